@@ -41,6 +41,17 @@ func (r *Reader) Buffered() int { return r.end - r.start }
 // Unread returns the buffered, unconsumed bytes. They are valid until the next read.
 func (r *Reader) Unread() []byte { return r.buf[r.start:r.end] }
 
+// CanShrink reports whether the buffer has grown, although the unconsumed bytes would fit into the smallest buffer.
+func (r *Reader) CanShrink() bool { return len(r.buf) > readBufferMin && r.Buffered() < readBufferMin }
+
+// Shrink returns to the smallest buffer if CanShrink is true. It keeps the unconsumed bytes.
+func (r *Reader) Shrink() {
+	if r.CanShrink() {
+		r.move(readBufferMin)
+		r.filled, r.quiet = false, 0
+	}
+}
+
 // ReadGreeting reads the eight octets that open a connection.
 func (r *Reader) ReadGreeting() (h [8]byte, err error) {
 	if err := r.fill(len(h)); err != nil {

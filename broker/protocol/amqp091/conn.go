@@ -37,7 +37,8 @@ type conn struct {
 	spareBody   []byte            // reusable buffer for bodies that span several frames
 	ended       bool              // all channels are shut down
 
-	interrupted  bool      // the last read was interrupted without data from the client, so the next read must not reset silentSince
+	mayShrink    bool      // the current read may end with socket.ErrPaused
+	interrupted  bool      // the last read was interrupted, so silentSince must not be reset
 	silentSince  time.Time // when the reader began to wait
 	rechecked    bool      // a read is retried once after a heartbeat timeout; set if that retry has been used
 	handshakeEnd time.Time // deadline for completing the handshake

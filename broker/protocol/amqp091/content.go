@@ -160,7 +160,7 @@ func (ch *channel) complete(ctx context.Context, body []byte) error {
 	}
 	c.body = nil
 	if cap(c.raw) > headerKept {
-		c.raw = nil
+		c.raw, c.header = nil, wire.ContentHeader{} // The header points into raw.
 	}
 	if err != nil {
 		return causedBy(basicPublish, err)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -27,7 +28,12 @@ func (s source) Read(p []byte) (int, error) {
 		c.silentSince, c.rechecked = time.Now(), false
 	}
 	c.interrupted = false
-	if err := c.nc.SetReadDeadline(c.readDeadline()); err != nil {
+	deadline := c.readDeadline()
+	shrinkAt, shrinks := c.shrinkDeadline(deadline)
+	if shrinks {
+		deadline = shrinkAt
+	}
+	if err := c.nc.SetReadDeadline(deadline); err != nil {
 		return 0, err
 	}
 	if (c.closing.Load() != 0 && !c.ended) || c.client.Woken() {
@@ -36,6 +42,12 @@ func (s source) Read(p []byte) (int, error) {
 	c.client.SetReading(true)
 	defer c.client.SetReading(false)
 	n, err := c.nc.Read(p)
+	if shrinks && n == 0 && errors.Is(err, os.ErrDeadlineExceeded) && !time.Now().Before(shrinkAt) {
+		return 0, socket.ErrPaused
+	}
+	if shrinks && n > 0 {
+		err = nil // The shrink deadline is not a heartbeat timeout, and the next read reports any permanent error.
+	}
 	if c.shouldRecheck(err) {
 		n, err = c.nc.Read(p)
 	}
@@ -92,7 +104,7 @@ func (c *conn) wasWoken(err error) bool {
 // without connection.close.
 func (c *conn) read(ctx context.Context) error {
 	for {
-		f, err := c.frames.ReadFrame()
+		f, err := c.nextFrame()
 		closing := c.closing.Load() != 0
 		if closing && !c.ended {
 			c.endChannels() // requeue unacknowledged messages now, without waiting for close-ok

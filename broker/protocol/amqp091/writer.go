@@ -14,10 +14,8 @@ import (
 const (
 	writeBytes     = 64 << 10  // bytes to buffer before writing
 	writeBytesKept = 256 << 10 // largest buffer kept for reuse
-	wholeBodyMax   = 32 << 10  // largest body encoded in one piece; larger bodies are encoded frame by frame
-	deadlineBytes  = 256 << 10 // maximum size of one socket write; each write has its own timeout
-
-	trimAfter = 30 * time.Second // how often a connection without heartbeats checks whether it is idle and can free its buffers
+	wholeBodyMax   = 32 << 10  // larger bodies are encoded frame by frame
+	deadlineBytes  = 256 << 10 // writes are split into chunks of this size, each with its own timeout
 )
 
 // writer owns the socket's sending side.
@@ -29,6 +27,7 @@ type writer struct {
 	heartbeat time.Duration // idle time before a heartbeat is sent; 0: never
 	timeout   time.Duration // per write
 
+	large     shrinkTimer
 	batch     batch
 	buf       []byte
 	responses int             // response bytes buffered or written since the last call to outbox.take
@@ -39,12 +38,12 @@ type writer struct {
 
 // run is the write loop. It returns when the socket fails, or when the outbox is closed and empty.
 func (w *writer) run() error {
-	interval := trimAfter
+	var ticks <-chan time.Time
 	if w.heartbeat > 0 {
-		interval = w.heartbeat
+		ticker := time.NewTicker(w.heartbeat)
+		defer ticker.Stop()
+		ticks = ticker.C
 	}
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
 	for {
 		some := w.out.take(&w.batch, w.responses)
 		w.responses = 0
@@ -59,7 +58,9 @@ func (w *writer) run() error {
 		}
 		select {
 		case <-w.out.wake:
-		case <-ticker.C:
+		case <-w.large.due:
+			w.shrink()
+		case <-ticks:
 			if err := w.tick(); err != nil {
 				return err
 			}
@@ -73,11 +74,7 @@ func (w *writer) tick() error {
 		w.wrote = false
 		return nil
 	}
-	w.out.trim(&w.batch)
-	w.buf, w.fresh = nil, nil
-	if w.heartbeat == 0 {
-		return nil
-	}
+	w.trim()
 	w.buf = wire.AppendHeartbeat(w.buf)
 	err := w.flush()
 	w.wrote = false
@@ -86,6 +83,9 @@ func (w *writer) tick() error {
 
 // encode turns the batch into frames, and writes when the buffer is full.
 func (w *writer) encode() error {
+	if len(w.batch.items)+len(w.batch.confirms) > idleWriteItems {
+		w.large.noteUse()
+	}
 	for i := range w.batch.items {
 		p := &w.batch.items[i]
 		encode := w.encodeDelivery
@@ -189,6 +189,9 @@ func (w *writer) flushFull() error {
 func (w *writer) flush() error {
 	if len(w.buf) == 0 {
 		return nil
+	}
+	if len(w.buf) > idleWriteBytes {
+		w.large.noteUse()
 	}
 	w.flagStale()
 	if err := w.write(w.buf); err != nil {

@@ -64,7 +64,7 @@ func newConn(s *Server, nc *listener.Conn, received []byte) *conn {
 	})
 	c.input = input{
 		socket:   socket.Reader{Conn: nc.Conn, Client: c.client, Deadline: nc.LoginDeadline()},
-		frameMax: s.cfg.InitialFrameMax, buf: received, end: len(received),
+		frameMax: s.cfg.InitialFrameMax, buf: received, end: len(received), shrunk: c.releaseScratch,
 	}
 	c.encoder.c, c.interrupted = c, make(chan struct{}, 1)
 	c.writer.Init(nc.Conn, c.client, &c.encoder, c.limits.WriteTimeout, &s.queues)
@@ -102,6 +102,9 @@ func (c *conn) run(ctx context.Context) (written <-chan struct{}) {
 	c.nc.BeginClose()
 	return c.close(ctx, err)
 }
+
+// releaseScratch drops the decoded form of the last message, which can be large and points into the old read buffer.
+func (c *conn) releaseScratch() { c.decoder, c.scratch = wire10.Decoder{}, nil }
 
 // gone reports whether the client has disconnected without sending anything after the current frame.
 func (c *conn) gone() bool { return c.input.start == c.input.end && c.input.socket.Ahead.Ended(c.nc) }

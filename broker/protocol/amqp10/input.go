@@ -21,6 +21,7 @@ type input struct {
 	buf        []byte
 	start, end int // buf[start:end] is unread
 	quiet      int
+	shrunk     func() // called after a pause has released the buffer
 }
 
 // header reads a protocol header.
@@ -72,8 +73,15 @@ func (in *input) fill(ctx context.Context) error {
 	read := in.socket.Read
 	if in.end > 0 {
 		read = in.socket.ReadMore
+	} else if size > minReadBuffer {
+		read = in.socket.ReadUntilPause
 	}
 	n, err := read(ctx, in.buf[in.end:])
+	if err == socket.ErrPaused {
+		in.buf, in.quiet = nil, 0
+		in.shrunk()
+		return nil
+	}
 	in.end += n
 	if in.end <= size/4 {
 		in.quiet++

@@ -44,6 +44,8 @@ type Reader struct {
 	// The time spent in ReadMore and the bytes received there. Both are reset when a packet begins or has made enough progress.
 	waited   time.Duration
 	received int
+
+	paused bool // the last read returned ErrPaused
 }
 
 // BeginPacket restarts the timeout of ReadMore. The front end calls it after each complete packet.
@@ -77,7 +79,12 @@ func (r *Reader) ReadMore(ctx context.Context, p []byte) (int, error) {
 // Read flushes the client's settlements and counters, then waits for data. If Client.Wake is called during the wait, Read runs the front
 // end's Attend method, which must not read from the socket. If Interrupt is called after ctx is done, Read returns context.Cause(ctx).
 func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
-	return r.read(ctx, p, r.IdleTimeout)
+	timeout := r.IdleTimeout
+	if r.paused && timeout > ShrinkAfter {
+		timeout -= ShrinkAfter
+	}
+	r.paused = false
+	return r.read(ctx, p, timeout)
 }
 
 func (r *Reader) read(ctx context.Context, p []byte, timeout time.Duration) (int, error) {

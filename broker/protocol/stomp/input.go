@@ -35,8 +35,15 @@ func (in *input) Read(p []byte) (int, error) {
 	read := in.socket.Read
 	if in.c.frames.Partial() > 0 {
 		read = in.socket.ReadMore
+	} else if in.c.frames.CanShrink() {
+		read = in.socket.ReadUntilPause
 	}
 	n, err := read(in.ctx, p)
+	if err == socket.ErrPaused {
+		in.c.frames.Shrink()
+		in.c.publication, in.c.properties = core.Publication{}, nil
+		return 0, nil // The frame reader reads again, into a small buffer.
+	}
 	if n > 0 && !in.started {
 		in.started = true
 		if wrong := listener.WrongProtocol(p[:n], "STOMP"); wrong != nil {

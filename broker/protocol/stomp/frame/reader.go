@@ -15,7 +15,10 @@ const (
 
 const (
 	minBuffer = 1 << 10
-	// readAheadBuffer is the maximum buffer size for read-ahead. The buffer exceeds this size only to fit a larger frame.
+	// idleBuffer is the largest buffer that Shrink keeps.
+	idleBuffer = 4 << 10
+	// readAheadBuffer is the maximum size that the buffer grows to for read-ahead. It grows further only to fit a larger
+	// frame.
 	readAheadBuffer = 64 << 10
 	// keptBuffer is the largest buffer that is reused for a frame that follows without a pause.
 	keptBuffer = 256 << 10
@@ -111,6 +114,17 @@ func (r *Reader) Next() (*Frame, error) {
 
 // Drained reports whether nothing but line ends has arrived after the last frame.
 func (r *Reader) Drained() bool { return len(bytes.Trim(r.buf[r.start:], "\r\n")) == 0 }
+
+// CanShrink reports whether the buffer has grown beyond the size for an idle connection and is now empty.
+func (r *Reader) CanShrink() bool { return cap(r.buf) > idleBuffer && r.start == len(r.buf) }
+
+// Shrink releases the buffer if CanShrink is true. The source may call it during a Read that returns no data.
+func (r *Reader) Shrink() {
+	if r.CanShrink() {
+		r.buf, r.start, r.filled = nil, 0, false
+		r.command, r.headers, r.frame = span{}, nil, Frame{}
+	}
+}
 
 // Partial returns how many bytes of an incomplete frame have arrived.
 func (r *Reader) Partial() int {
