@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -81,7 +82,7 @@ func (c *conn) run(ctx context.Context, socket *listener.Conn) {
 	ctx, c.cancel = context.WithCancel(ctx)
 	defer c.closeOks.awaitAll()
 	defer c.cancel()
-	defer c.closeWhenDone(ctx)()
+	defer wait.AfterFunc(ctx, c.closeForShutdown)() // a late interrupt would close the lingering socket early
 	ctx = c.client.Start(ctx)
 	c.written = make(chan struct{})
 	go func() {
@@ -105,22 +106,6 @@ func (c *conn) run(ctx context.Context, socket *listener.Conn) {
 	c.client.DeleteExclusiveQueues()
 	c.out.end(nil)
 	socket.DiscardUntil(c.written)
-}
-
-// closeWhenDone calls closeForShutdown when ctx ends. The returned function prevents that call, or waits for it to finish.
-// A late call would reset the read deadline of the lingering socket, and so close that socket early.
-func (c *conn) closeWhenDone(ctx context.Context) (stop func()) {
-	finished := make(chan struct{})
-	prevent := context.AfterFunc(ctx, func() {
-		defer close(finished)
-		c.closeForShutdown()
-	})
-	return func() {
-		prevented := prevent()
-		if !prevented {
-			<-finished
-		}
-	}
 }
 
 var errPanic = errors.New("panic")

@@ -74,7 +74,7 @@ func newConn(s *Server, nc *listener.Conn, received []byte) *conn {
 func (c *conn) serve(ctx context.Context) {
 	ctx, c.cancel = context.WithCancelCause(ctx)
 	defer c.cancel(nil)
-	defer context.AfterFunc(ctx, c.Interrupt)()
+	defer wait.AfterFunc(ctx, c.Interrupt)() // a late interrupt would close the lingering socket early
 	if written := c.run(ctx); written != nil {
 		c.linger(ctx, written)
 	}

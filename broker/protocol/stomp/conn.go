@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/internal/admission"
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
@@ -70,7 +71,7 @@ func newConn(s *Server, nc *listener.Conn) *conn {
 func (c *conn) serve(ctx context.Context) {
 	ctx, c.cancel = context.WithCancelCause(ctx)
 	defer c.cancel(nil)
-	defer context.AfterFunc(ctx, c.Interrupt)()
+	defer wait.AfterFunc(ctx, c.Interrupt)() // a late interrupt would close the lingering socket early
 	written := c.run(ctx)
 	if written != nil {
 		c.linger(ctx, written)
