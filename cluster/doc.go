@@ -53,7 +53,7 @@ func VHostOf(m Meta, id queue.ID) (vhost string) {
 	return vhost
 }
 
-// Locate finds where a queue is served.
+// Locate returns the group or process that serves a queue. It returns false if the queue is not defined.
 func Locate(m Meta, id queue.ID) (t edge.Target, ok bool) {
 	m.View(func(top *topology.Topology) {
 		if q := top.QueueByID(id); q != nil {

@@ -36,7 +36,7 @@ type Conn struct {
 
 	out        *outbox
 	memory     *inboxMemory
-	backlog    atomic.Int64  // bytes of the deliveries in all inboxes
+	backlog    atomic.Int64  // bytes of deliveries that have arrived but that no consumer has taken yet
 	readerWake chan struct{} // signaled when the backlog shrinks or c.closing is set
 	closing    atomic.Bool
 	running    sync.WaitGroup

@@ -48,8 +48,8 @@ type Config struct {
 	MessageSizeMax int         // the largest body that the server may send; 0: wire.BodySizeMax
 	// UncheckedProperties allows 0-9-1 deliveries with malformed properties. By default, they fail the connection.
 	UncheckedProperties bool
-	TLS                 *tls.Config // defaults for amqps, which the URI's parameters override
-	// Memory, if set, is the budget that deliveries wait for before they are read. They count for the local virtual host MemoryVHost.
+	TLS                 *tls.Config // default settings for amqps; URI parameters override them
+	// Memory is an optional budget for deliveries. The reader waits for room in it, and charges the local virtual host MemoryVHost.
 	Memory      *budget.Budget
 	MemoryVHost string
 }

@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// memoryStep is the unit in which a connection takes memory from the budget. Sizes are rounded down.
+	// memoryStep is the granularity of a connection's charges to the budget. The connection's total is rounded down.
 	memoryStep = 32 << 10
-	// assumedMessageBytes is reserved for an AMQP 1.0 message of several frames, whose size is not announced.
+	// assumedMessageBytes is the memory reserved for a multi-frame message, because AMQP 1.0 does not announce message sizes.
 	assumedMessageBytes = 16 << 20
 )
 
@@ -29,7 +29,7 @@ func newInboxMemory(cfg Config) *inboxMemory {
 	return &inboxMemory{account: cfg.Memory.Account(budget.Publishing, cfg.MemoryVHost)}
 }
 
-// reserve waits until the budget has room for n more bytes or close is called, and then adds the bytes.
+// reserve waits for room in the budget and then charges n bytes. It returns early if close is called.
 func (m *inboxMemory) reserve(n int) {
 	if m == nil {
 		return
@@ -59,7 +59,7 @@ func (m *inboxMemory) addAcquired(n int, acquired int64) {
 	m.used += n
 }
 
-// change returns how much the account must grow if n bytes are added. The caller holds mu.
+// change returns the amount to charge to the account when m.used grows by n. The caller holds mu.
 func (m *inboxMemory) change(n int) int64 {
 	return int64((m.used+n)/memoryStep-m.used/memoryStep) * memoryStep
 }

@@ -40,7 +40,7 @@ type link struct {
 	// Used only by the reader.
 	frames   *wire10.Reader
 	decoder  wire10.Decoder
-	reserved int // memory of the message whose frames are arriving
+	reserved int // bytes reserved for the partially received message
 
 	wake    chan struct{} // wakes the writer
 	done    chan struct{} // closed when err is set
@@ -186,8 +186,8 @@ func (l *link) startReader(handle func(wire10.Performative, []byte) error) {
 	})
 }
 
-// dispatchWithMemory waits for a message's memory before its first frame. Waiting in the middle of a message could deadlock
-// with other links that do the same.
+// dispatchWithMemory reserves memory for a whole message before it dispatches the first frame. Links could deadlock if they waited for
+// memory in the middle of their messages.
 func (l *link) dispatchWithMemory(p wire10.Performative, payload []byte, handle func(wire10.Performative, []byte) error) error {
 	t, ok := p.(*wire10.Transfer)
 	if ok && l.reserved == 0 {

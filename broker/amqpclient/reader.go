@@ -121,7 +121,7 @@ type incoming struct {
 	method    wire.Method // nil between messages
 	hasHeader bool
 	size      int
-	memory    *inboxMemory // set for a delivery, which reserves size bytes at its header
+	memory    *inboxMemory // set only for a delivery; charged size bytes when the content header arrives
 	Message
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// windows paces the work that clients cause in the meta group. Each kind of work has its own window, so that connected clients do not
-// wait behind a connect storm, and new connections cannot take the slots of the cleanup that they are waiting for.
+// windows paces the work that clients cause in the meta group. Each kind of work has its own window, so connected clients do not wait
+// behind a connect storm. A new connection may wait for an old connection's cleanup, so the two must not compete for slots.
 type windows struct{ connect, change, cleanup *admission.Window }
 
 func newWindows(cfg *Config) windows {
@@ -22,8 +22,8 @@ func newWindows(cfg *Config) windows {
 	}
 }
 
-// changesPerSlot is how many changes of one request count as one more request. They are cheaper than separate requests, because they
-// are proposed together.
+// changesPerSlot is the number of changes for which a request takes one extra admission slot. The changes of one request are proposed
+// together, so they are cheaper than separate requests.
 const changesPerSlot = 8
 
 // PaceConnect waits until the node can take on another connection whose session is stored in the meta group, and then calls open.
@@ -35,8 +35,8 @@ func (c *Client) PaceConnect(ctx context.Context, open func(context.Context) err
 	return c.pace(ctx, c.b.windows.connect, 1, open)
 }
 
-// PaceChanges is like PaceConnect, for a request that makes about n changes to the definitions. The methods of Session pace
-// themselves, so a front end needs PaceChanges only to admit several of them as one request.
+// PaceChanges is like PaceConnect, for a request that makes about n changes to the definitions. The methods of Session wait for admission
+// themselves, so a front end needs PaceChanges only to admit several Session calls as one request.
 func (c *Client) PaceChanges(ctx context.Context, n int, change func(context.Context) error) error {
 	if c.request != nil { // the HTTP API has already admitted the request
 		return change(ctx)
@@ -44,8 +44,8 @@ func (c *Client) PaceChanges(ctx context.Context, n int, change func(context.Con
 	return c.pace(ctx, c.b.windows.change, 1+n/changesPerSlot, change)
 }
 
-// PaceCleanup waits until the node can clean up after another connection, and then calls cleanUp, which may call Close. Cleanup is never
-// dropped: if ctx ends first or there is no majority, cleanUp runs without admission.
+// PaceCleanup waits until the node has capacity for this connection's cleanup, and then calls cleanUp, which may call Close. Cleanup is
+// never dropped: if ctx ends first or there is no majority, cleanUp runs without admission.
 func (c *Client) PaceCleanup(ctx context.Context, cleanUp func()) {
 	ticket, err := c.b.windows.cleanup.Enter(ctx, c.Info.VHost, 1)
 	if err != nil {
@@ -68,7 +68,7 @@ func (c *Client) pace(ctx context.Context, w *admission.Window, slots int, work 
 	return work(ticket.Context(ctx))
 }
 
-// paceCall makes one call that changes the definitions. Its timeout starts when it is admitted.
+// paceCall waits for admission, and then makes one call that changes the definitions. The call's timeout excludes the wait.
 func (c *Client) paceCall(ctx context.Context, call func(context.Context) error) error {
 	return c.PaceChanges(ctx, 1, func(ctx context.Context) error {
 		ctx, cancel := c.CallContext(ctx)

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// contendedDefinitions takes longer for a change the more changes run at once, as a node does that is short of CPU.
+// contendedDefinitions simulates an overloaded CPU: each change gets slower as more changes run at once.
 type contendedDefinitions struct {
 	core.Definitions
 	running, timeouts atomic.Int64

@@ -11,8 +11,8 @@ func (s *Session) AwaitStorage(ctx context.Context, to ...queue.ID) error {
 	return s.awaitAlarms(ctx, to, false)
 }
 
-// awaitAlarms delays a publish until no alarm blocks its queues or the connection ends. During the wait, the socket
-// is not read and missed heartbeats are ignored, but deliveries continue.
+// awaitAlarms delays a publish while an alarm blocks any of its queues. It returns early if the connection ends. During the wait, the
+// socket is not read and missed heartbeats are ignored, but deliveries continue.
 func (s *Session) awaitAlarms(ctx context.Context, to []queue.ID, fail bool) error {
 	if s.c.cfg.Alarms == nil || len(to) == 0 {
 		return nil

@@ -10,7 +10,7 @@ import (
 // bufferUse counts the bytes of a client's partial messages and open transactions.
 type bufferUse struct {
 	received uint64      // bytes that count against Config.AssemblyBytes
-	need     budget.Need // also includes the unused capacity of partial messages
+	need     budget.Need // memory needed, including the unused capacity of partial messages
 
 	memory   *budget.Buffer // nil until the client has needed bufferStep bytes
 	reported budget.Need    // the latest argument of memory.Resize
@@ -19,8 +19,8 @@ type bufferUse struct {
 	commits []runningCommit
 }
 
-// bufferStep is the unit in which a client takes memory from the budget. Sizes are rounded down, so that a small message
-// neither locks the budget nor waits for it.
+// bufferStep is the granularity of a client's charges to the memory budget. Sizes are rounded down, so a small message neither takes the
+// budget's lock nor waits for memory.
 const bufferStep = 32 << 10
 
 var errStalled = &Error{Kind: ResourceError,
@@ -44,11 +44,11 @@ func (c *Client) Unreserve(bytes uint64) {
 	c.reportBuffered()
 }
 
-// Partial is the memory reserved for a message that the client is still sending. The zero value has none.
+// Partial is the memory reserved for a partially received message. The zero value reserves nothing.
 type Partial struct{ received, capacity int }
 
-// ReservePartial sets how many bytes of a message have arrived, and the capacity of its buffer. It fails if the client
-// exceeds Config.AssemblyBytes. The front end must call AwaitMemory before it allocates the buffer.
+// ReservePartial updates a partial message's received size and buffer capacity. It fails if the client exceeds Config.AssemblyBytes. The
+// front end must call AwaitMemory before it allocates the buffer.
 func (c *Client) ReservePartial(p *Partial, received, capacity int) error {
 	if err := c.addReceived(int64(received - p.received)); err != nil {
 		return err
@@ -67,9 +67,10 @@ func (c *Client) ReleasePartial(p *Partial) {
 	c.reportBuffered()
 }
 
-// PartialCapacity returns the next capacity for a message's buffer, which must hold the received bytes and need not exceed
-// size. A client that waits for the whole size at once holds no memory meanwhile. However, a client cannot reserve much memory
-// just by announcing sizes, nor for more than one largest message ahead of its data.
+// PartialCapacity returns the next buffer capacity for a partial message, between received and size. It prefers the full size, so that the
+// client waits for memory only once and holds almost no memory during the wait. However, merely announcing a size must not reserve much
+// memory. The buffer therefore stays small until bufferStep/2 bytes have arrived, and grows gradually if the client's unused reservations
+// would exceed Config.MaxMessageBytes.
 func (c *Client) PartialCapacity(received, size int) int {
 	b := &c.buffer
 	ahead := b.need.Partial + b.need.Transactions - int64(b.received)
@@ -82,8 +83,8 @@ func (c *Client) PartialCapacity(received, size int) int {
 	return size
 }
 
-// AddBlocked changes the bytes of complete messages that the front end keeps after ErrWouldWait. The budget learns of an
-// increase only in the next ReleasePartial or AwaitMemory, so that a message is never counted as both partial and blocked.
+// AddBlocked adjusts the total size of blocked messages. These are complete messages kept by the front end after ErrWouldWait. An increase
+// reaches the budget only in the next ReleasePartial or AwaitMemory, so a message never counts as both partial and blocked.
 func (c *Client) AddBlocked(bytes int64) {
 	c.buffer.need.Blocked += bytes
 	if bytes < 0 {
@@ -94,8 +95,8 @@ func (c *Client) AddBlocked(bytes int64) {
 // SetReading must be called before and after each read of the socket, so that only the client's own delays count as a stall.
 func (c *Client) SetReading(reading bool) { c.buffer.memory.SetReading(reading) }
 
-// AwaitMemory waits until the node's memory budget has granted the client's reservations, and fails only if ctx ends.
-// It calls Attend while it waits, which may close any of the client's sessions.
+// AwaitMemory waits until the node's memory budget has granted the client's reservations. It fails only if ctx ends. During the wait it
+// calls Attend, which may close any of the client's sessions.
 func (c *Client) AwaitMemory(ctx context.Context) error {
 	if !c.buffer.short && c.buffer.need.Blocked == 0 {
 		return nil
@@ -140,8 +141,8 @@ func (c *Client) addReceived(bytes int64) error {
 	return nil
 }
 
-// reportBuffered passes the client's need to the budget if it has changed by a whole step. Before the login, the front
-// ends accept only small frames.
+// reportBuffered reports changes in the client's memory use to the budget, in units of bufferStep. It does nothing before Start, because
+// the front ends accept only small frames before the login.
 func (c *Client) reportBuffered() {
 	const fraction = bufferStep - 1
 	b := &c.buffer

@@ -71,8 +71,8 @@ type Config struct {
 	MaxPropertyBytes int    // size limit for encoded properties, which must fit one AMQP frame; default 131,052
 	// AssemblyBytes limits the partial messages and open transactions of one connection (default 4 * MaxMessageBytes).
 	AssemblyBytes uint64
-	// AssemblyTotal is the same limit for all connections together (default 1 GiB). Above it, connections wait
-	// and take turns to finish their messages and transactions.
+	// AssemblyTotal limits the partial messages and open transactions of all connections together (default 1 GiB). Above this limit,
+	// connections wait and take turns to finish their messages and transactions.
 	AssemblyTotal uint64
 	// DeliveryWindow is the byte credit per consumer (default 1 MiB). DeliveryBudget is the total credit per connection (default 16 MiB).
 	// Once that total is used up, further consumers get only a small amount of credit.

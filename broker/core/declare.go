@@ -166,7 +166,7 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 			command = topology.ReviseQueue{Queue: *q}
 		}
 		if q.Exclusive {
-			c.ownsQueues = true // set beforehand, because a failed command may still take effect
+			c.ownsQueues = true // set before apply, which may create the queue even if it fails; Close must then delete the queue
 		}
 		result, err := c.apply(ctx, command)
 		// Another client may have created or deleted the queue since the lookup. With ReviseQueues, retry once in that case.

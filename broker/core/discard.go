@@ -35,7 +35,7 @@ func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.De
 	if skipped == 0 {
 		return selected
 	}
-	for i := range selected { // the selected messages would keep the skipped ones in memory, because they share a buffer
+	for i := range selected { // copy these out of the shared buffer, or they would keep the skipped messages in memory
 		selected[i].Message.Detach(nil)
 	}
 	k.Memory.Release(bytes)

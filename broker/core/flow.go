@@ -167,7 +167,7 @@ func (s *flowState) sample(c *Client, interval time.Duration) {
 		sampled = stats.WaitClient
 	case memory.Waits > 1 && memory.Time >= interval/2:
 		sampled = stats.WaitMemory
-	case unconfirmed, queue.Waits > 1 && queue.Time >= interval/2: // or short waits filled half the interval
+	case unconfirmed, queue.Waits > 1 && queue.Time >= interval/2: // a confirm is overdue, or short waits filled half the interval
 		sampled = stats.WaitQueue
 	case metadata.Waits > 1 && metadata.Time >= interval/2:
 		sampled = stats.WaitMetadata

@@ -38,7 +38,7 @@ func openFootprint(memory *budget.Budget, info *Info) (*budget.Account, error) {
 	return account, nil
 }
 
-// tableStep is the unit in which a TableMemory is charged. A smaller table counts as part of its connection.
+// tableStep is the unit in which a TableMemory is charged. A table below this size is covered by its connection's charge.
 const tableStep = 4 << 10
 
 // TableMemory is the memory that a front end holds for a growing table of one connection. The zero value holds nothing, and closing the
@@ -59,7 +59,7 @@ func (m *TableMemory) Grow(c *Client, bytes int) error {
 	return nil
 }
 
-// Set changes the charge to bytes, even if they do not fit. It is for a table that already exists.
+// Set changes the charge to bytes, even if that exceeds the budget. Use it for a table that is already allocated.
 func (m *TableMemory) Set(c *Client, bytes int) {
 	if change := int64(bytes)/tableStep*tableStep - m.charged; change != 0 {
 		c.footprint.Charge(change)

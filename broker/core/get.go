@@ -60,8 +60,8 @@ func (g *PendingGet) Try(ctx context.Context) (f Fetched, ok bool, err error) {
 	return f, ok, err
 }
 
-// Await is like Try, but blocks while there is no memory. It cancels the get if ctx ends or the timeout fires first. After
-// the timeout, which may be nil, the error is ErrAwaitsMemory.
+// Await is like Try, but blocks until memory is available. It cancels the get if ctx ends or timeout fires first. If timeout fires, the
+// error is ErrAwaitsMemory. A nil timeout never fires.
 func (g *PendingGet) Await(ctx context.Context, timeout <-chan time.Time) (f Fetched, ok bool, err error) {
 	for {
 		f, ok, err = g.Try(ctx)

@@ -3,9 +3,9 @@ package core
 import "github.com/warrenmq/warren/broker/internal/budget"
 
 const (
-	// heldGetBytes is the memory for one unacknowledged message from Session.Get, which has a subscription of its own.
+	// heldGetBytes is the memory for one unacknowledged message from Session.Get. Each such message has its own subscription.
 	heldGetBytes = 2 << 10
-	// freeGets is the number of such messages that a session may hold however short memory is.
+	// freeGets is the number of unacknowledged gets that a session may hold even if the memory budget is exhausted.
 	freeGets = 8
 )
 
@@ -17,8 +17,8 @@ type HeldGets struct {
 	count   int
 }
 
-// Check returns an error if the session may not get another message. Waiting for memory would not help, because most
-// clients cannot acknowledge anything until they have the response.
+// Check returns an error if the session may not get another message. It does not wait for acknowledgements to free memory, because most
+// clients cannot acknowledge anything while their get is pending.
 func (g *HeldGets) Check(noAck bool) error {
 	if noAck || g.count < freeGets || g.recordsAreFew() {
 		return nil
@@ -28,17 +28,17 @@ func (g *HeldGets) Check(noAck bool) error {
 		return errorf(PreconditionFailed,
 			"%v: the channel holds %d unacknowledged messages from basic.get; get fewer at a time, or use a consumer", budget.ErrFull, g.count)
 	}
-	g.account.Release(heldGetBytes) // Add charges the memory if the queue has a message
+	g.account.Release(heldGetBytes) // this was only a probe; Add charges the memory if the get returns a message
 	return nil
 }
 
-// recordsAreFew reports whether the node's unacknowledged messages use too little memory to justify a refusal. Other uses
-// can exhaust the budget for a moment, and that must not close a channel.
+// recordsAreFew reports whether the node's unacknowledged messages use too little memory to justify refusing a get. A refusal closes the
+// channel, so it must not happen just because other work has briefly exhausted the budget.
 func (g *HeldGets) recordsAreFew() bool {
 	status := g.memory.Status()
 	ceiling := status.Limit / 8
 	if g.count*heldGetBytes < budget.SmallBytes {
-		ceiling = status.Limit / 4 * 3 // more than one virtual host's consumers can take
+		ceiling = status.Limit / 4 * 3 // the consumers of a single virtual host cannot reach this ceiling
 	}
 	return status.Uses[budget.Unacked].Bytes <= ceiling
 }

@@ -62,8 +62,8 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 	if err != nil {
 		return 0, err
 	}
-	// As in RabbitMQ, deleting a stream over a connection ignores if-unused and if-empty and reports 0 messages. A
-	// Request honors the conditions, because operators rely on them.
+	// As in RabbitMQ, when a connected client deletes a stream, if-unused and if-empty are ignored and 0 messages are reported. The HTTP
+	// API does enforce both conditions, because operators rely on them to avoid deleting a stream by mistake.
 	stream := q.Stream() && c.request == nil
 	var deleted uint64
 	err = c.paceCall(ctx, func(ctx context.Context) (err error) {
@@ -90,7 +90,7 @@ type Fetched struct {
 	Remaining uint64 // ready messages
 	// Subscription is used to settle the message. The caller must release it afterward. It is nil with noAck.
 	Subscription Subscription
-	// Memory holds the message. The front end calls its ReleaseAll method once the message is written or dropped.
+	// Memory is charged for the message. The front end calls Memory.ReleaseAll once the message is written or dropped.
 	Memory *inflight.Holder
 }
 

@@ -96,8 +96,8 @@ type Subscriber struct {
 	Browse bool
 	// Origin tells a shovel the consumer's start position. It is appended to a generated consumer tag, and is empty for ordinary clients.
 	Origin string
-	// Memory holds the deliveries that have arrived. A front end that calls Subscribe must release the cost of each
-	// delivery once it has written or dropped that delivery.
+	// Memory is charged for the deliveries that have arrived. A front end that calls Subscribe must release the cost of each delivery after
+	// writing or dropping it.
 	Memory *inflight.Holder
 
 	session      *Session

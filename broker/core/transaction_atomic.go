@@ -73,8 +73,8 @@ func (c *Client) commitsAtomically() (yes bool) {
 	return yes
 }
 
-// commitAtomically commits all of the messages and settlements, or none. If ctx ends first, the commit continues, and the
-// returned channel is closed when it is over. In all other cases the channel is nil.
+// commitAtomically commits all of the messages and settlements, or none. If ctx ends first, the commit continues, and the returned channel
+// is closed when the commit finishes. In all other cases the channel is nil.
 func (s *Session) commitAtomically(ctx context.Context, messages []Publication, settlements []Settlement, optional optionalTargets,
 	hooks CommitHooks) (<-chan struct{}, error) {
 	c := s.c
@@ -98,7 +98,7 @@ func (s *Session) commitAtomically(ctx context.Context, messages []Publication, 
 	var result error
 	done := make(chan struct{})
 	go func() {
-		// Finish the commit even if the client disconnects. Otherwise groups that have prepared it would wait for a timeout.
+		// Finish the commit even if the client disconnects. Otherwise the queue groups would hold the prepared transaction until a timeout.
 		result = optional.commit(context.WithoutCancel(ctx), c, routed, settlements)
 		close(done)
 		c.Wake()

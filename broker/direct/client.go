@@ -116,7 +116,7 @@ func (c *Client) fetched(f core.Fetched, ok bool, err error) (m Message, _ bool,
 	if !ok {
 		return m, false, nil
 	}
-	if inflight.HolderOf(c.ctx) == nil { // the caller will not release the memory, and later gets must not wait for it
+	if inflight.HolderOf(c.ctx) == nil { // a caller without a Holder never releases the memory, which would block later gets
 		f.Memory.ReleaseAll()
 	}
 	d := f.Delivery

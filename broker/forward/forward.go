@@ -106,7 +106,7 @@ type Config struct {
 	Prefetch int // 0 means DefaultPrefetch; Limit and the rate limits can lower the value
 	MaxBytes int // Run stops receiving while it holds this much; 0 means 64 MiB
 
-	// Memory, if set, is the budget that counts the unconfirmed messages, for the local virtual host MemoryVHost.
+	// Memory is an optional budget for unconfirmed messages. They are charged to the local virtual host MemoryVHost.
 	Memory      *budget.Budget
 	MemoryVHost string
 

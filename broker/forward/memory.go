@@ -5,10 +5,10 @@ import (
 	"context"
 )
 
-// budgetShare limits a window to this fraction of the memory budget, so that one blocked link leaves memory for the others.
+// budgetShare limits a window to 1/budgetShare of the memory budget, so that a blocked link leaves memory for other links.
 const budgetShare = 32
 
-// maxBytes returns the size of the window at which Run stops receiving.
+// maxBytes returns the byte limit for unconfirmed messages. Run stops receiving at this limit.
 func (c *Config) maxBytes() int {
 	limit := cmp.Or(c.MaxBytes, defaultMaxBytes)
 	if c.Memory != nil {
@@ -17,9 +17,9 @@ func (c *Config) maxBytes() int {
 	return limit
 }
 
-// receiveCharged reads from the source, and counts the messages against the memory budget. It does not wait for the budget,
-// because the source's connection has done that. While the window is full, it takes nothing, so that a blocked link
-// does not hold another batch.
+// receiveCharged reads a batch from the source, and charges it to the memory budget. The charge does not block, because the source's
+// connection has already waited for memory. Each read waits for requestBatch, so that a link with a full window does not hold an extra
+// batch.
 func (f *forwarder) receiveCharged(ctx context.Context) ([]Message, error) {
 	select {
 	case <-f.demand:
@@ -31,7 +31,7 @@ func (f *forwarder) receiveCharged(ctx context.Context) ([]Message, error) {
 	return messages, err
 }
 
-// requestBatch lets receiveCharged read one batch, unless it is already doing so.
+// requestBatch lets receiveCharged read one batch. It does nothing if a requested batch has not arrived yet.
 func (f *forwarder) requestBatch() {
 	if !f.requested {
 		f.requested = true

@@ -91,7 +91,7 @@ type forwarder struct {
 	pacer    pacer
 	maxBytes int
 	memory   *budget.Account
-	charged  int // bytes in the memory account that belong to the window
+	charged  int // bytes charged to the memory account for the window
 
 	stats, reported Stats
 	started         bool // Report has been called

@@ -96,7 +96,7 @@ func (e *Engine) readBrowsed(m *Browsed, b *Browse) (matches bool, err error) {
 	return true, nil
 }
 
-// settledMeanwhile reports whether a message was removed after it was listed, which would explain a failed read.
+// settledMeanwhile reports whether a message has left the queue since it was listed. If so, a failure to read it is not an error.
 func (e *Engine) settledMeanwhile(id queue.ID, m *Browsed, dead bool) (gone bool) {
 	e.cfg.Log.Locked(func(s *queue.State) {
 		sq := s.Queue(id)

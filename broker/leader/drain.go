@@ -73,7 +73,7 @@ func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 		return true
 	}
 	receiving := s.Bytes > 0 && s.Memory != dispatch.MemoryShort
-	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || receiving) { // a count-only drain does not wait for byte credit or memory
+	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || receiving) { // a keepCredit drain also ends when the consumer lacks byte credit or memory
 		return false
 	}
 	if !d.keepCredit && s.Messages > 0 {

@@ -19,9 +19,9 @@ type Engine struct {
 	cfg  Config
 	loop *loop.Loop
 
-	browsing chan struct{} // holds a value while a Browse has a whole message in memory, so that only one does
+	browsing chan struct{} // semaphore: only one Browse at a time may have a whole message in memory
 
-	// Except for their atomic values, the remaining fields belong to the goroutine of Run.
+	// Only Run's goroutine may use the remaining fields, except for any atomic values in them.
 	queues     map[queue.ID]*queueRuntime
 	edges      map[EdgeID]*attachment
 	dirty      map[queue.ID]struct{} // queues scheduled for processing

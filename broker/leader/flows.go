@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// flowPageSize is the number of records and flows that a listing examines while it holds the state's lock.
+// flowPageSize limits how many records and flows one page of a listing examines under the state's lock.
 const flowPageSize = 1 << 14
 
 // Flows gives access to the MQTT flows that are stored in an engine's group.
@@ -19,7 +19,7 @@ func (f Flows) Change(ctx context.Context, c queue.ChangeFlows) ([]queue.FlowRes
 	})
 }
 
-// Unfinished returns a page of the records that have flows. It writes nothing, so it also works while a backup pauses the group.
+// Unfinished returns one page of producer records with open flows. It writes nothing, so it works while a backup pauses the group.
 func (f Flows) Unfinished(from queue.ProducerID) (page queue.FlowPage, err error) {
 	log := f.Engine.cfg.Log
 	if !log.Leased() {

@@ -47,7 +47,7 @@ func (e *Engine) Heads(ctx context.Context, ids []queue.ID) (heads []Head, err e
 		if ctx.Err() != nil {
 			break
 		}
-		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // ignore errors: the message was just settled, or its delivery will report them
+		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // skip an unreadable message: it was just settled, or the error will be reported when it is delivered
 			heads = append(heads, Head{f.queue, bytes.Clone(m.Properties)}) // the copy lets the log entry be freed
 		}
 	}

@@ -8,14 +8,14 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 )
 
-// Byte credit limits one consumer, but it is not backed by memory, because most consumers are idle. The protocol in this
-// file limits the total.
+// Byte credit limits the deliveries in flight to one consumer. No memory is reserved for that credit, because most consumers are idle. The
+// protocol in this file limits the total memory of all consumers' deliveries.
 //
-// All subscriptions of an attachment share a window, within which the engine delivers without delay. The edge reopens the
-// window as deliveries arrive, except for the deliveries that exceed its memory budget. A message that does not fit in the
-// window stays in its queue until memory is reserved for it, first on the edge and then on this node.
+// All subscriptions of an attachment share a window, within which the engine delivers without delay. The edge reopens the window as
+// deliveries arrive, except for the deliveries that exceed its memory budget. A message that does not fit in the window stays in its queue
+// until memory is reserved for it, first on the edge and then on this node.
 //
-// Windows and reservations end with their attachment, so a new stream or a new leader starts without any. An edge of an
+// Windows and reservations end with their attachment, so they do not carry over to a new gRPC stream or a new leader. An edge running an
 // earlier release never sends Window, and is limited only by byte credit.
 
 // Window lets the engine deliver without a reservation until the total cost of the attachment's deliveries reaches
@@ -50,10 +50,10 @@ const (
 	reservationTimeout = time.Second
 	// reservationBatch limits a reservation that covers several messages.
 	reservationBatch = 128 << 10
-	// reservationMessages limits the number of messages in a reservation. All consumers of an edge share one stream, so
-	// large batches of tiny messages for many consumers would delay every other event by seconds.
+	// reservationMessages limits the number of messages in a reservation. All consumers of an edge share one gRPC stream. If many of them
+	// got large batches of tiny messages, all other events would be delayed by seconds.
 	reservationMessages = 128
-	// propertiesAllowance is added to the size of a large message, because its estimate covers only the body.
+	// propertiesAllowance is added to the reservation for a large message, because the size estimate covers only the body.
 	propertiesAllowance = 4 << 10
 	// transitStep is the unit in which the used part of a window is charged, so that a small delivery does not lock the budget.
 	transitStep = 64 << 10
@@ -177,7 +177,7 @@ func (s *sub) endReservation() {
 	}
 }
 
-// send sends the Reserve event behind the subscription's earlier deliveries, which may need the previous reservation.
+// send sends the Reserve event after the subscription's earlier deliveries, because they may need the reservation that it replaces.
 func (r *reservation) send() {
 	r.sent = true
 	if r.s.deferred > 0 {
@@ -212,8 +212,8 @@ func (q *queueRuntime) reviewReservations() {
 	q.reservations = slices.DeleteFunc(q.reservations, func(r *reservation) bool { return r.s.reservation != r })
 }
 
-// withdrawIfObsolete ends a consumer's wait if its message is no longer ready, because the next message may be smaller. It does
-// nothing before the deadline, so that a busy queue's waiting consumers do not send a new request for every message.
+// withdrawIfObsolete withdraws r if its message is no longer ready, because the next message may need less memory. It does nothing before
+// r.deadline, so that a busy queue's waiting consumers do not send a new request for every message.
 func (r *reservation) withdrawIfObsolete(now time.Time) {
 	q := r.s.q
 	if now.Before(r.deadline) {
@@ -241,7 +241,7 @@ func (r *reservation) awaitResponse(now time.Time) {
 	s.q.Schedule()
 }
 
-// reserved handles an edge's response. If the edge has granted memory, it reserves the same amount on this node.
+// reserved handles an edge's response to Reserve. If the edge has granted memory, the engine reserves the same amount on this node.
 func (e *Engine) reserved(at *attachment, response Reserved) {
 	at.memory.overdue = false
 	r := at.memory.reservations[response.ID]
@@ -289,7 +289,7 @@ func (m *linkMemory) chargeTransit() {
 	}
 }
 
-// close releases the memory of an attachment whose stream has ended.
+// close releases the memory of an attachment whose gRPC stream has ended.
 func (m *linkMemory) close() {
 	m.transit.Close()
 	for _, r := range m.reservations {

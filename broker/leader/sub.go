@@ -17,7 +17,7 @@ type sub struct {
 	q        *queueRuntime
 	list     []Delivery // deliveries collected for the next Deliveries event
 	deferred int        // the number of delivery events that are waiting for a commit
-	fresh    bool       // subscribed during the takeover, so a resumed exclusive consumer takes precedence
+	fresh    bool       // subscribed before this new leader knew all consumers; canceled if an exclusive consumer resumes later
 
 	reservation *reservation // nil unless s has reserved memory or waits for it
 }

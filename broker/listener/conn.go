@@ -37,15 +37,15 @@ func (c *Conn) LoginDeadline() time.Time { return c.AcceptedAt.Add(c.server.cfg.
 // could keep its slot by sending one byte at a time.
 func (c *Conn) AwaitClient() { c.slot.setTurn(clientTurn) }
 
-// AwaitServer records that the client is waiting for this node, for example for an authentication
-// backend. The client keeps its slot at least until the next AwaitClient.
+// AwaitServer records that the client is waiting for this node, for example during a call to an authentication backend. The client cannot
+// be disconnected as idle until the next AwaitClient.
 func (c *Conn) AwaitServer() {
 	c.slot.setTurn(serverTurn)
 	c.server.logins.pass()
 }
 
-// LoggedIn records a successful login and releases the handshake slot. Call it before the client
-// is notified, so that a client that knows it is connected is never evicted.
+// LoggedIn records a successful login and releases the handshake slot. Call it before reporting success, or the client could see its login
+// succeed and then be disconnected as an idle pending login.
 func (c *Conn) LoggedIn() {
 	c.slot.loggedIn()
 	c.server.logins.pass()

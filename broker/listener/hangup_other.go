@@ -2,5 +2,5 @@
 
 package listener
 
-// hungUp cannot tell on these systems, which lack POLLRDHUP. The requests of a client that has gone are then carried out.
+// hungUp always returns false, because these systems lack POLLRDHUP. A disconnected client's waiting requests therefore still run.
 func hungUp(uintptr) bool { return false }

@@ -169,7 +169,7 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 	}
 	var d transfer.DefinitionsJSON
 	paused := s.pauses(scope)
-	if !paused { // progress must not be newer than the capture, and without a pause, view runs after it
+	if !paused { // clients keep running, so read the checkpoints before capturing the queues; newer ones would skip messages
 		b.progress, err = s.readProgress(ctx, b, scope)
 		if err != nil {
 			return nil, err

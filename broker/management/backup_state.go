@@ -51,8 +51,8 @@ func (s *backupAPI) readProgress(ctx context.Context, b *startedBackup, scope ba
 	return p, err
 }
 
-// readSessions returns the MQTT sessions that have unfinished flows. If onlyQueue is set, only the session of that queue is
-// read from a queue group, so that the backup does not depend on unrelated groups.
+// readSessions returns the MQTT sessions that have unfinished flows. If onlyQueue is set, it contacts only the queue group that stores the
+// flows of that queue's session. The backup then does not depend on unrelated groups.
 func (s *backupAPI) readSessions(ctx context.Context, vhosts []string, onlyQueue string) (map[queue.ProducerID]sessionProgress, error) {
 	sessions, groups := make(map[queue.ProducerID]sessionProgress), make(map[uint64]bool)
 	s.mqttStore.Read(func(state *mqttstate.State) {

@@ -111,7 +111,7 @@ type MQTT struct {
 	// Exchange and RoutingKey map a topic to the names used in permission checks, as for an MQTT client.
 	Exchange   string
 	RoutingKey func(topic string) string
-	// Flows reads the QoS 2 steps in the queue groups. It is required if Store can reach cluster level 4.
+	// Flows reads the QoS 2 state stored in the queue groups. It is required if the cluster can reach level 4.
 	Flows mqttstate.FlowStore
 }
 

@@ -8,7 +8,7 @@ type MemoryBudget struct {
 	Uses  []MemoryUse `json:"uses"`
 }
 
-// MemoryUse is the part of a memory budget that serves one purpose.
+// MemoryUse describes one category of a node's memory budget.
 type MemoryUse struct {
 	Name     string `json:"name"`
 	Bytes    int64  `json:"bytes"`

@@ -173,7 +173,7 @@ func (c stuckClient) rank() (float64, string) { return 0, c.Name }
 
 func (c Consumer) rank() (float64, string) { return 0, c.ChannelDetails.ConnectionName + " " + c.Tag }
 
-// rank orders a queue by the number of replicas that must return before it can elect a leader.
+// rank returns the queue's severity and name. The severity is the number of additional replicas needed for a majority.
 func (q leaderlessQueue) rank() (float64, string) {
 	return float64(len(q.Members)/2 + 1 - len(q.Online)), q.VHost + "/" + q.Name
 }

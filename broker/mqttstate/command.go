@@ -90,10 +90,9 @@ type Retain struct {
 	Generation uint64
 }
 
-// Claim assigns a QoS 2 message of a shared subscription to a session. The first claim wins, and later ones return
-// the same Handover. The caller publishes the message to the winner's queue with the Handover's stamp, acknowledges
-// it in the shared queue, and submits Unclaim when that acknowledgement is committed. From cluster level 4, a message
-// without an earlier claim fails with ErrClaimMoved.
+// Claim assigns a shared subscription's QoS 2 message to a session. The first claim wins, and later claims return the same Handover. The
+// caller publishes the message to the winner's queue with the Handover's stamp. It then acknowledges the message in the shared queue, waits
+// for the commit, and submits Unclaim. At cluster level 4 and above, Claim fails with ErrClaimMoved unless the message is already claimed.
 type Claim struct {
 	Key
 	Generation   uint64

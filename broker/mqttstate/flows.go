@@ -10,15 +10,15 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// recoveryJump is how far a forced recovery advances a counter. No counter advances that far by itself.
+// recoveryJump is added to a counter after a forced recovery. No counter advances that far in normal operation.
 const recoveryJump = 1 << 40
 
 // ErrClaimMoved means that a message has no claim in the meta group, and must be claimed in its queue's group.
 var ErrClaimMoved = errors.New("new claims of shared subscriptions are stored in the queue groups")
 
-// FlowStore is a node's access to the unfinished QoS flows that the queue groups store.
+// FlowStore gives a node access to the unfinished QoS flows stored in the queue groups.
 type FlowStore interface {
-	// Enabled reports whether the local State has reached the cluster level at which queue groups store flows.
+	// Enabled reports whether queue groups can store flows. That depends on the cluster level of the local State.
 	Enabled() bool
 	// Place chooses a group for a session's flows. preferred may be 0. Place returns false if no group is available.
 	Place(preferred uint64) (group uint64, ok bool)
@@ -30,14 +30,14 @@ type FlowStore interface {
 	Unfinished(ctx context.Context, group uint64) ([]queue.FlowRecord, error)
 }
 
-// FlowLocation says where a session's flows are stored. It is zero while they are in the session's own record.
+// FlowLocation identifies the queue group storing a session's flows. It is zero while the flows are in the session record.
 type FlowLocation struct {
 	Group uint64
 	Epoch uint64 // the group's recovery epoch when the flows moved there
 }
 
-// MoveFlows records that a queue group stores the session's flows from now on, and removes the flows from the session's
-// record. The connection has copied them to the group before. MoveFlows needs cluster level 4.
+// MoveFlows records a queue group as the new location of a session's flows, and removes the flows from the session record. The connection
+// must first copy the flows to that group. MoveFlows needs cluster level 4.
 type MoveFlows struct {
 	Key
 	Generation uint64
@@ -63,18 +63,18 @@ func (m MoveFlows) apply(c *change) (Result, error) {
 // copy of the state is stale.
 func (s *State) NeedsFlows(group uint64, f queue.FlowSession) bool {
 	switch session := s.find(Key{f.VHost, f.ClientID}); {
-	case f.Generation > s.serial: // this copy has not applied the connection's Open yet
+	case f.Generation > s.serial: // this replica has not applied the connection's Open yet
 		return true
 	case session == nil || session.Producer != f.Producer:
 		return false
-	case session.Flows.Group == 0: // the connection may still complete its move
+	case session.Flows.Group == 0: // the connection may still submit MoveFlows
 		return session.Connected() && session.Generation == f.Generation
 	default:
 		return session.Flows.Group == group
 	}
 }
 
-// FlowSession identifies the session and its current connection to a queue group.
+// FlowSession returns the identifier that queue groups use for the session and its current connection.
 func (s *Session) FlowSession() queue.FlowSession {
 	return queue.FlowSession{Producer: s.Producer, Generation: s.Generation, VHost: s.VHost, ClientID: s.ClientID}
 }
@@ -89,10 +89,10 @@ func (s *Session) CopyFlows() queue.FlowChange {
 	return queue.FlowChange{Action: queue.FlowCreate, Session: s.FlowSession(), Add: flows}
 }
 
-// LoadFlows fills a copy of a session's record with the flows from its queue group.
+// LoadFlows adds the flows in r to s, which must be a copy of the session record.
 //
-// A forced recovery of the group can lose updates. New publish numbers then skip the numbers that may have been used. Inbound
-// flows with a number below staleBelow date from before the recovery, and the client may have finished them.
+// A forced recovery of the queue group can lose updates. In that case, LoadFlows advances s.NextNumber past every number that may have been
+// used. Inbound flows numbered below staleBelow predate the recovery, and the client may have finished them.
 func (s *Session) LoadFlows(r *queue.FlowRecord) (staleBelow uint64) {
 	if r.Epoch > s.Flows.Epoch {
 		staleBelow = s.NextNumber + (r.Epoch-s.Flows.Epoch)*recoveryJump
@@ -113,7 +113,7 @@ func (s *Session) LoadFlows(r *queue.FlowRecord) (staleBelow uint64) {
 	return staleBelow
 }
 
-// FlowChange converts the fields of u that concern flows to a change for a queue group. The caller sets Session and Number.
+// FlowChange converts u's flow-related fields to a queue.FlowChange. The caller must set the result's Session and Number.
 func (u Update) FlowChange() queue.FlowChange {
 	c := queue.FlowChange{Action: queue.FlowUpdate, Queue: u.CompleteBelow.Queue, Seq: u.CompleteBelow.Seq}
 	c.Remove = slices.Grow(c.Remove, len(u.Forget)+2*len(u.Complete))

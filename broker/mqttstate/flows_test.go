@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestOnlyTheGroupNamedByMoveFlowsKeepsARecord(t *testing.T) {
+func TestQoS2StateIsKeptOnlyInTheGroupItWasMovedTo(t *testing.T) {
 	s, key := New(), Key{"/", "c"}
 	apply := func(clusterLevel uint64, c Command) Outcome {
 		b, err := DecodeBatch(AppendCommand(AppendHeader(nil, Header{Now: time.UnixMilli(1), Limits: Limits{}.WithDefaults()}), c))

@@ -18,7 +18,7 @@ type RetainedQuery struct {
 	Filter      string // a valid filter, or "" for all topics
 	From        string // the page has only topics that equal From or sort after it
 	MaxMessages int    // at least 1
-	MaxBytes    int64  // limits the total size of the messages, even for the first one
+	MaxBytes    int64  // limit on the total size of the messages; even the first message must fit
 }
 
 // RetainedPage is the result of a RetainedQuery. A page can be empty although more pages follow.
@@ -29,9 +29,8 @@ type RetainedPage struct {
 	// needs. The caller can therefore reserve memory before a large message is read.
 	NeedBytes int64
 
-	// A store may give each update in a virtual host a number, which is higher than those of all earlier updates. Version
-	// is the number of the latest update at the time of the read, and Newest is the highest number among Messages. Both
-	// are 0 if the store does not number its updates.
+	// Version is the number of the virtual host's latest update at the time of the read, and Newest is the highest update number among
+	// Messages. The numbers increase with each update in a virtual host. Both fields are 0 if the store does not number its updates.
 	Version, Newest uint64
 }
 

@@ -2,8 +2,8 @@ package mqttstate
 
 import "github.com/warrenmq/warren/broker/queue"
 
-// ReplayNote describes retained messages that a session has yet to receive or acknowledge. Notes are stored with the
-// session's flows in a queue group. The session's own record has notes only after a restore, until its flows move.
+// ReplayNote describes retained messages that a session has yet to receive or acknowledge. Notes are stored with the session's flows in a
+// queue group. A restored session keeps its notes in its own record until its flows move to a queue group.
 type ReplayNote struct {
 	Number uint64 // unique within the session
 	Data   string // opaque to this package

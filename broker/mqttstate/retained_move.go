@@ -22,8 +22,8 @@ const RetainedQueue queue.ID = math.MaxUint64
 // ErrRetainedMoved means that a command was rejected because a queue group now stores the retained messages.
 var ErrRetainedMoved = errors.New("retained messages are stored in a queue group")
 
-// Forward is a change of retained messages that the meta group has decided, and that the queue group must still apply. It is
-// a message from before the move, a will, or the deletion of a virtual host. It is immutable.
+// Forward is an immutable change to the retained messages, committed by the meta group for the queue group to apply. It carries a message
+// stored before MoveRetained, a will, or the deletion of a virtual host.
 type Forward struct {
 	Serial  uint64
 	Action  queue.RetainedAction
@@ -57,7 +57,8 @@ func (m MoveRetained) apply(c *change) (Result, error) {
 	if c.moved.group != 0 {
 		return Result{}, nil
 	}
-	// A forced recovery may have lost an earlier move, whose serial numbers the queue group still remembers. Skip those numbers.
+	// A forced recovery may have lost an earlier MoveRetained whose serial numbers the queue group still remembers. Skip those numbers, so
+	// that the group does not mistake new forwards for duplicates.
 	c.serial = max(c.serial, m.Epoch*recoveryJump) + 1
 	c.moved.group = m.Group
 	for _, vhost := range slices.Sorted(maps.Keys(c.retained)) {
@@ -142,7 +143,7 @@ func (s *State) Fences(r *Retain) bool {
 	return err != nil
 }
 
-// retainedMove encodes or decodes the last section of a snapshot. The section is absent before the move, so that earlier
+// retainedMove encodes or decodes the last section of a snapshot. The section is absent until MoveRetained is applied, so that earlier
 // releases can read the snapshot.
 func (c *coder) retainedMove(v *retainedMove) {
 	if (c.decoding && len(c.buf) == 0) || (!c.decoding && v.group == 0) {

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// RetainedRequest is a node's request to the leader of the queue group that stores the retained messages. It may be repeated.
-// It has commands, a query, or neither.
+// RetainedRequest is a node's request to the leader of the queue group that stores the retained messages. It is safe to resend. It has
+// commands, a query, or neither.
 type RetainedRequest struct {
 	// Serial is the sender's State.Serial. The leader first applies all forwards up to this number.
 	Serial uint64
@@ -57,7 +57,7 @@ func DecodeRetainedReply(buf []byte) (*RetainedReply, error) {
 	return decode(buf, (*coder).retainedReply)
 }
 
-// LogMessage returns the form in which a queue group's log stores the message. The topic is only in the group's index.
+// LogMessage converts r to the form stored in a queue group's log. That form omits the topic, which the group's index holds.
 func (r *Retained) LogMessage() queue.Message {
 	head := *r
 	head.Topic, head.Payload = "", nil

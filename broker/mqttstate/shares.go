@@ -88,7 +88,7 @@ func (cl Claim) apply(c *change) (Result, error) {
 	return Result{Handover: handover}, err
 }
 
-// HandoverFor describes the winning claim to a member's connection. It fails if that connection has lost its session.
+// HandoverFor returns a Handover that describes the winning claim. It fails if the member's connection no longer owns its session.
 func (s *State) HandoverFor(member Key, generation uint64, won *queue.Claim) (Handover, error) {
 	if _, err := s.fenced(member, generation); err != nil {
 		return Handover{}, err
@@ -97,7 +97,7 @@ func (s *State) HandoverFor(member Key, generation uint64, won *queue.Claim) (Ha
 	return Handover{won.ClientID, won.Stamp, winner == nil || winner.Producer != won.Session}, nil
 }
 
-// HasClaim reports whether the meta group has a claim on a message of a shared subscription.
+// HasClaim reports whether the meta group stores a claim for the given message of a shared subscription.
 func (s *State) HasClaim(vhost, name, filter string, d Delivery) bool {
 	sh := s.shares[shareKey{vhost, name, filter}]
 	return sh != nil && sh.find(d) >= 0

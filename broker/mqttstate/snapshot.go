@@ -30,7 +30,7 @@ type retainedEntry struct {
 	messages []*Retained
 }
 
-// Snapshot encodes the state deterministically. The encoding of a state that was never used is empty.
+// Snapshot encodes the state deterministically. The result is empty if the state has never been used.
 func (s *State) Snapshot() []byte { return s.PrepareSnapshot()() }
 
 // PrepareSnapshot copies the state, and returns a function that encodes the copy as Snapshot would. The function may run while the state

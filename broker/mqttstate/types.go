@@ -177,15 +177,15 @@ type Session struct {
 	Expiry       uint32    // Session Expiry Interval in seconds
 	Disconnected time.Time // zero while connected
 	Will         *Will
-	HasQueue     bool         // the session's queue was created; if it is now missing, the subscriptions are lost
+	HasQueue     bool         // the session's queue was created; if it no longer exists, the session has lost its subscriptions
 	NextNumber   uint64       // the next inbound publish number
 	Inbound      []Inbound    // sorted by packet ID
-	Released     []Delivery   // outbound QoS 2 messages after PUBREC, sorted
+	Released     []Delivery   // sorted list of outbound QoS 2 messages acknowledged with PUBREC
 	Pinned       []Pinned     // sorted
 	Shares       []Share      // sorted by name and filter
 	Replay       []ReplayNote // sorted by number
 
-	// Flows is set once a queue group stores the flows. NextNumber, Inbound, Released, Pinned and Replay then need LoadFlows.
+	// Flows is set once a queue group stores the flows. LoadFlows must then fill in NextNumber, Inbound, Released, Pinned and Replay.
 	Flows FlowLocation
 }
 

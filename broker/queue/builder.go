@@ -88,7 +88,7 @@ func maxAddedBytes(to []ID, m *Message, flags byte) int {
 // Expect tells a new Builder how many bytes will be added, so that a large batch is not copied while it grows.
 func (b *Builder) Expect(bytes int) { b.expect = b.Bytes() + bytes }
 
-// begin opens a batch of at least size bytes; the head is filled in at Seal.
+// begin starts a batch with at least the given capacity. Seal fills in the batch header later.
 func (b *Builder) begin(size int) {
 	if cap(b.buf) == 0 {
 		b.buf = make([]byte, 0, max(size, b.expect, firstBufferBytes))

@@ -48,7 +48,7 @@ func (c column[T]) collapse(i, j uint32) column[T] {
 	return c
 }
 
-// clonePart is like part, but returns a copy that may be modified.
+// clonePart returns a modifiable copy of the column's values for messages [i, j).
 func clonePart(c column[uint32], i, j uint32) column[uint32] {
 	return append(column[uint32](nil), c.part(i, j)...)
 }

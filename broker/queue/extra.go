@@ -1,7 +1,7 @@
 package queue
 
-// extra holds a run's rarely needed data: out-of-order settlements, requeue counts and per-message attributes. In each bitmap and column,
-// index i corresponds to sequence number base+i. Shortening the run does not change base.
+// extra holds the data that few runs need: out-of-order settlements, requeue counts and per-message attributes. Bit or
+// element i belongs to sequence number base+i. Shortening the run does not change base.
 //
 // Nearby runs with equal, uniform attributes share one extra. A message published alone with a TTL therefore takes no
 // more memory than one without.

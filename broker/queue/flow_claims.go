@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// claimsPerProducer limits how far a claim's stamp number may be above its floor. At the limit, new claims get another
-// producer ID. Otherwise a slow claim would hold the floor down until the receiving queue forgets that claim's number.
+// claimsPerProducer limits the distance between a claim's stamp number and the stamp's floor. At the limit, new claims get a new producer
+// ID. Otherwise a slow claim would pin the floor, and the receiving queue would eventually forget that claim's number.
 const claimsPerProducer = MaxStampsPerProducer / 4
 
 // claims holds the open claims of each shared subscription's queue. A queue's entry is deleted with the queue.
@@ -14,7 +14,7 @@ type claims map[ID]*queueClaims
 
 type queueClaims struct {
 	epoch    uint64     // the recovery epoch in which producer was chosen
-	producer ProducerID // for the stamps of new claims
+	producer ProducerID // producer ID for the stamps of new claims
 	issued   uint64     // the stamp number of the last claim
 	open     []Claim    // oldest first
 }
@@ -54,8 +54,8 @@ func (qc *queueClaims) find(seq uint64) int {
 	return -1
 }
 
-// dropSettled removes the oldest claims whose messages have left the queue. Such a claim is left behind when a node fails
-// between the acknowledgement and FlowUnclaim.
+// dropSettled removes claims on messages that have left the queue, starting with the oldest claim. A claim leaks if a node fails between
+// the acknowledgement and FlowUnclaim.
 func (qc *queueClaims) dropSettled(q *Queue) {
 	for len(qc.open) > 0 {
 		seq := qc.open[0].Seq
@@ -66,8 +66,8 @@ func (qc *queueClaims) dropSettled(q *Queue) {
 	}
 }
 
-// nextStamp returns the stamp of a new claim. The floor is the oldest open claim with the same producer ID. A forced recovery
-// also changes the producer ID, because queues may remember numbers from the lost part of the log.
+// nextStamp returns the deduplication stamp for a new claim. The stamp's floor is the number of the producer's oldest open claim. The
+// producer ID changes after a forced recovery, because queues may remember numbers from the lost part of the log.
 func (qc *queueClaims) nextStamp(c *FlowChange, epoch uint64) Stamp {
 	qc.issued++
 	floor := qc.issued

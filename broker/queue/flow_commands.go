@@ -6,16 +6,15 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// A flow is the sequence of MQTT packets that transfers one QoS 1 or 2 message. For exactly-once delivery, a queue group
-// stores the unfinished flows of persistent sessions (flow_records.go), and the claims on the messages of shared
-// subscriptions (flow_claims.go).
+// A flow is the sequence of MQTT packets that transfers one QoS 1 or 2 message. To support exactly-once delivery, a queue group stores each
+// persistent session's unfinished flows (flow_records.go). It also stores the message claims for shared subscriptions (flow_claims.go).
 
 // FlowKind says which step an unfinished flow has reached.
 type FlowKind uint8
 
 // The kinds of flows. The numbers are stored in the log.
 const (
-	FlowInbound  FlowKind = iota + 1 // awaits PUBREL; ID is the packet ID, and Value the publish number
+	FlowInbound  FlowKind = iota + 1 // waiting for PUBREL; ID is the packet ID, and Value is the publish number
 	FlowReleased                     // awaits PUBCOMP; ID is the message's sequence number
 	FlowPinned                       // must be resent with the QoS in Value; ID is the message's sequence number
 	FlowReplay                       // Data is a note on the replay of retained messages; ID is the note's number
@@ -49,7 +48,7 @@ type FlowSession struct {
 // FlowRecord is a copy of a session's flows.
 type FlowRecord struct {
 	FlowSession
-	Epoch      uint64 // the group's recovery epoch when the connection took the record
+	Epoch      uint64 // the group's recovery epoch when the connection took ownership of the record
 	NextNumber uint64 // higher than every publish number that a FlowUpdate has added
 	Flows      []Flow // sorted
 }
@@ -59,22 +58,25 @@ type FlowAction uint8
 
 // The actions of a FlowChange. The numbers are stored in the log.
 const (
-	// FlowCreate gives a connection a record with the flows in Add. The record of an earlier connection is replaced.
+	// FlowCreate creates a record from the flows in Add, owned by the connection. It replaces any record from an earlier connection.
 	FlowCreate FlowAction = iota + 1
-	// FlowResume gives the record to a connection, and returns the record. A missing record is created empty.
+	// FlowResume transfers ownership of the record to the connection and returns the record. If the record is missing, it creates an empty
+	// record.
 	FlowResume
-	// FlowUpdate removes the flows in Remove. If Queue is set, FlowUpdate also removes that queue's outbound flows below Seq,
-	// and those of all other queues. Finally it adds the flows in Add. Number counts the connection's updates from 1.
+	// FlowUpdate first deletes the flows listed in Remove. If Queue is set, it also deletes every outbound flow that is below Seq or
+	// belongs to a different queue. Finally, it inserts the flows listed in Add. Number is the update's per-connection sequence number,
+	// starting at 1.
 	FlowUpdate
-	// FlowDelete deletes the record, unless a later connection has taken it.
+	// FlowDelete deletes the record, unless a later connection owns it.
 	FlowDelete
-	// FlowClaim assigns message Seq of Queue to the session, unless the message has a claim. It returns the winning claim.
+	// FlowClaim claims the message identified by Queue and Seq for the session. An existing claim takes precedence. The winning claim is
+	// returned.
 	FlowClaim
 	// FlowUnclaim removes the claim on message Seq of Queue, if the claim's stamp has the given Number.
 	FlowUnclaim
 )
 
-// FlowChange is one change to a group's flows. Every change may be repeated after an unknown outcome.
+// FlowChange is one change to a group's flows. Every change is safe to retry after an unknown outcome.
 type FlowChange struct {
 	Action  FlowAction
 	Session FlowSession
@@ -91,12 +93,12 @@ type FlowStatus uint8
 // The outcomes of a FlowChange. Only FlowApplied changes the state.
 const (
 	FlowApplied FlowStatus = iota + 1
-	FlowFenced             // a later connection has taken the record
+	FlowFenced             // a later connection owns the record
 	FlowLost               // the record, the queue or an earlier update is missing, or may be missing after a forced recovery
 	FlowLimited            // the record could exceed MaxFlows
 )
 
-// Claim assigns a message of a shared subscription to a session. The message is copied to the session's queue with Stamp.
+// Claim assigns a shared subscription's message to a session. Stamp deduplicates the copy in the session's queue.
 type Claim struct {
 	Seq      uint64
 	ClientID string

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// In the encodings of this file, fields appear in a fixed order, numbers are uvarints, and strings and lists start with their
-// length. The constants are minimum encoded sizes, with which a decoder checks a list's length before it allocates.
+// This file encodes fields in a fixed order. Numbers are uvarints. Strings and lists have a length prefix. The constants below are minimum
+// encoded sizes. A decoder uses them to validate a list's length before allocating memory.
 const (
 	flowKeyBytes     = 3
 	flowSessionBytes = 16 + 3
@@ -21,7 +21,7 @@ type FlowChanges []FlowChange
 // Encode encodes the changes.
 func (cs FlowChanges) Encode() []byte { return appendFlowList(nil, cs, (*FlowChange).append) }
 
-// DecodeFlowChanges decodes at least one change. The result does not alias b.
+// DecodeFlowChanges decodes a nonempty list of changes. The result does not alias b.
 func DecodeFlowChanges(b []byte) (FlowChanges, error) {
 	return decodeAll(b, "flow changes", (*reader).flowChanges)
 }
@@ -52,7 +52,7 @@ func DecodeFlowPage(b []byte) (FlowPage, error) {
 	})
 }
 
-// append encodes the command for a control batch. The number of changes takes the place of the queue ID.
+// append encodes the command for a control batch. The usual queue ID field holds the number of changes instead.
 func (c ChangeFlows) append(dst []byte) []byte {
 	dst = appendUvarints(appendTag(dst, tagChangeFlows, ID(len(c.Changes))), c.Epoch)
 	return appendFlowList(dst, c.Changes, (*FlowChange).append)

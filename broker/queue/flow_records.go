@@ -9,11 +9,11 @@ import (
 	"github.com/google/btree"
 )
 
-// MaxFlows limits the flows of one session. It leaves room for every packet ID in each FlowKind.
+// MaxFlows limits the number of flows per session. It is high enough for every combination of packet ID and FlowKind.
 const MaxFlows = 4 << 16
 
-// flowRecords holds the flows of MQTT sessions, ordered by producer ID. A record belongs to no queue, because a session that
-// only publishes has none. A record stays when its flows have finished, because it still fences earlier connections.
+// flowRecords holds one record of flows per MQTT session, ordered by producer ID. Records are not tied to queues, because a publish-only
+// session has no queue. A record is kept after its flows finish, so that it can still fence off earlier connections.
 type flowRecords struct {
 	tree  *btree.BTreeG[*flowRecord] // nil until the first record is added
 	bytes int64                      // the estimated memory of all records
@@ -24,7 +24,7 @@ type flowRecord struct {
 	epoch      uint64
 	updates    uint64 // the Number of the connection's last FlowUpdate
 	nextNumber uint64
-	flows      map[FlowKey]uint64 // nil while there are none
+	flows      map[FlowKey]uint64 // nil when empty
 	data       map[FlowKey]string // the Data of each FlowReplay
 	dataBytes  int
 }
@@ -84,7 +84,7 @@ func (t *flowRecords) apply(c *FlowChange, epoch uint64) FlowResult {
 	return FlowResult{Status: FlowApplied, Record: new(r.export())}
 }
 
-// update applies each update once and in order. A late copy of an update could otherwise bring back a finished flow.
+// update applies a FlowUpdate only if it is the next in sequence. Otherwise a delayed duplicate could revive a finished flow.
 func (r *flowRecord) update(c *FlowChange) FlowStatus {
 	switch {
 	case c.Number <= r.updates:
@@ -134,7 +134,7 @@ func (r *flowRecord) add(flows []Flow) {
 	}
 }
 
-// memory estimates the bytes that a record takes. r may be nil.
+// memory estimates the record's memory use in bytes. The receiver may be nil.
 func (r *flowRecord) memory() int64 {
 	const recordBytes, flowBytes = 128, 72
 	if r == nil {
@@ -163,8 +163,8 @@ func (s *State) FlowRecordCount() int {
 	return s.flows.tree.Len()
 }
 
-// FlowSessions lists up to limit sessions that have a record, in the order of their producer IDs. next is where the listing
-// continues, or zero at the end.
+// FlowSessions returns one page of the sessions with a flow record, ordered by producer ID. The second result is the start of the next
+// page, or zero after the last page.
 func (s *State) FlowSessions(from ProducerID, limit int) (sessions []FlowSession, next ProducerID) {
 	for r := range s.flows.from(from) {
 		if len(sessions) == limit {
@@ -178,10 +178,10 @@ func (s *State) FlowSessions(from ProducerID, limit int) (sessions []FlowSession
 // FlowPage is one part of a listing of records.
 type FlowPage struct {
 	Records []FlowRecord
-	Next    ProducerID // where the listing continues, or zero at the end
+	Next    ProducerID // start of the next page, or zero after the last page
 }
 
-// UnfinishedFlows lists the records that have flows. The page ends once limit records and flows have been examined.
+// UnfinishedFlows returns one page of the nonempty records. The limit applies to the combined number of records and flows examined.
 func (s *State) UnfinishedFlows(from ProducerID, limit int) (page FlowPage) {
 	for r := range s.flows.from(from) {
 		if limit <= 0 {

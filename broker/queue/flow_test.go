@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// flowGroup applies each command to two replicas. The second one decodes the command, and restarts from a snapshot.
+// flowGroup applies each command to two replicas. The second replica also exercises command decoding and restoring from a snapshot.
 type flowGroup struct {
 	t        testing.TB
 	one, two *State
@@ -40,8 +40,8 @@ func (g *flowGroup) change(c FlowChange) FlowResult {
 	return g.apply(ChangeFlows{Epoch: g.epoch, Changes: FlowChanges{c}}).Flows[0]
 }
 
-// Each record must equal the flows that its owner has written, whichever earlier changes arrive again.
-func TestFlowRecordsIgnoreRepeatedAndFencedChanges(t *testing.T) {
+// Each record must hold exactly the flows written by its owner, even if earlier changes are replayed.
+func TestQoS2StateIgnoresDuplicateAndStaleUpdates(t *testing.T) {
 	type owner struct {
 		session        FlowSession
 		epoch, updates uint64
@@ -118,8 +118,8 @@ func TestFlowRecordsIgnoreRepeatedAndFencedChanges(t *testing.T) {
 	}
 }
 
-// The first claim on a message must win, and a queue must accept each claim's stamp exactly once, in any order.
-func TestClaimsGiveEachMessageOneStamp(t *testing.T) {
+// The first claim on a message must win. A queue must accept each claim's stamp exactly once, regardless of the arrival order.
+func TestRepeatedClaimsOnAMessageGetTheSameProducerSequenceNumber(t *testing.T) {
 	for seed := range uint64(20) {
 		rng, g := rand.New(rand.NewPCG(seed, 0)), newFlowGroup(t)
 		g.apply(Configure{Queue: 1})
@@ -143,7 +143,7 @@ func TestClaimsGiveEachMessageOneStamp(t *testing.T) {
 				g.change(unclaim)
 				delete(open, seq)
 				delete(copied, seq)
-			default: // the late removal of an earlier claim
+			default: // a delayed FlowUnclaim for an earlier claim
 				unclaim.Number--
 				g.change(unclaim)
 			}
@@ -155,7 +155,7 @@ func TestClaimsGiveEachMessageOneStamp(t *testing.T) {
 	}
 }
 
-func TestLeftoverClaimDoesNotHoldTheFloorDown(t *testing.T) {
+func TestAbandonedClaimDoesNotStallTheDeduplicationLowWaterMark(t *testing.T) {
 	table, q := make(claims), newQueue(1)
 	table.claim(q, &FlowChange{Queue: 1, Seq: 1}, 0)
 	for range claimsPerProducer + 1 {

@@ -11,7 +11,8 @@ import (
 // or retained message, or a pending dead letter. The ordinals are sorted and unique, and their slice is reused between calls.
 // Iteration stops when yield returns false.
 //
-// The cost is O(nonempty queues + dead letter runs + results). A caller holding a lock should request only a few entries at a time.
+// It costs O(nonempty queues + dead letter runs + results). Callers that hold a lock should request few entries at a
+// time.
 func (s *State) LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool) {
 	found := s.stretches(first, last)
 	byIndex.Init(&found)
@@ -52,7 +53,7 @@ type stretch struct {
 	chunk *chunk
 	index uint64
 
-	schedule *schedule      // set for scheduled messages; stretch.at then indexes its pages, and list and chunk are nil
+	schedule *schedule      // set for a cursor over scheduled messages; "at" then indexes the schedule's pages, and list and chunk are nil
 	retained *retainedIndex // set for retained messages; only index is then used
 }
 
@@ -89,7 +90,7 @@ func (l *list) from(first uint64) (stretch, bool) {
 	return stretch{list: l, at: position{at, run}, chunk: c, index: c.runs[run].index}, true
 }
 
-// next advances to the queue's next run, if its entry index is at most last.
+// next advances to the queue's next run. It does not go beyond the given entry index.
 func (s *stretch) next(last uint64) (ok bool) {
 	if s.retained != nil && s.index < last {
 		s.index, ok = s.retained.firstLive(s.index+1, last)

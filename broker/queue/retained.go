@@ -114,7 +114,7 @@ func (s *RetainedStore) apply(index uint64, c *ChangeRetained) Answer {
 	return Answer{Status: Applied, Retained: append(forwarded, s.batches[at].statuses...)}
 }
 
-// applyChanges skips the forwarded changes that were applied before. It advances next past the messages of all changes.
+// applyChanges applies changes, but skips already applied forwards. It advances next even past the message of a skipped change.
 func (s *RetainedStore) applyChanges(c *ChangeRetained, changes []RetainedChange, next *Ref) []RetainedStatus {
 	statuses := make([]RetainedStatus, len(changes))
 	for i := range changes {
@@ -223,7 +223,7 @@ func (s *RetainedStore) appendStretches(found stretches, first, last uint64) str
 	return found
 }
 
-// appendLoss appends the command that removes the lost messages, if any of them is retained. State.Settling describes lost.
+// appendLoss appends a LoseRetained command if lost includes any retained messages. See State.Settling for the format of lost.
 func (s *RetainedStore) appendLoss(commands []Command, lost map[uint64][]uint32) []Command {
 	var c LoseRetained
 	for _, index := range slices.Sorted(maps.Keys(lost)) {

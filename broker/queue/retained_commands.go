@@ -55,8 +55,8 @@ type RetainedSender struct {
 //
 // A change takes effect only once, however often it is sent.
 type ChangeRetained struct {
-	// Serial is the meta group's MQTT serial number at the time when the leader prepared the command. A command with a lower
-	// Serial than an earlier command was prepared from outdated state, and is rejected as Stale.
+	// Serial is the meta group's MQTT serial number when the leader prepared the command. If Serial is lower than in an earlier command,
+	// the leader used outdated state, and this command is rejected as Stale.
 	Serial    uint64
 	Forwarded []RetainedChange // changes that originate in the meta group, in the order of their serial numbers
 	Sender    RetainedSender

@@ -306,7 +306,7 @@ func (c *chunk) requeue(i int, first, last uint64, failed bool) (n uint64) {
 	return n
 }
 
-// shortRun is the longest run whose extra is worth sharing after a requeue.
+// shortRun is the maximum length at which a run tries to share its extra struct with another run after a requeue.
 const shortRun = 32
 
 // shareExtra replaces the private extra of run i with an equal one from the same chunk, if there is one. Without this, a
@@ -333,7 +333,7 @@ func (c *chunk) shareExtra(i int) {
 	}
 }
 
-// nextIn returns the first unsettled message at or after seq, which must be within run i.
+// nextIn returns the first unsettled message at or after seq. Run i must contain seq.
 func (c *chunk) nextIn(i int, seq uint64) uint64 {
 	if x := c.extra(i); x != nil && x.settled != nil {
 		return x.base + uint64(x.settled.nextMissing(uint32(seq-x.base)))

@@ -2,11 +2,11 @@ package quota
 
 import "github.com/warrenmq/warren/broker/internal/budget"
 
-// These aliases give packages outside broker access to the node's memory budget. Package budget documents them.
+// These aliases expose the node's memory budget to code outside the broker directory. See package budget for details.
 type (
 	// Memory is a node's memory budget. A nil Memory is unlimited.
 	Memory = budget.Budget
-	// MemoryAccount is the memory that one holder has for one use.
+	// MemoryAccount tracks one holder's memory for one MemoryUse.
 	MemoryAccount = budget.Account
 	// MemoryAllowance decides how many unacknowledged messages one consumer may hold.
 	MemoryAllowance = budget.Allowance
@@ -29,7 +29,7 @@ const (
 	MemoryConnections  = budget.Connections
 )
 
-// MemorySmallBytes is the most that an account can hold and still have precedence over larger accounts.
+// MemorySmallBytes is the maximum size of a small account. Small accounts take precedence over larger accounts.
 const MemorySmallBytes = budget.SmallBytes
 
 // NewMemory returns a memory budget of limit bytes.

@@ -15,7 +15,7 @@ const (
 	WaitStorageQuota           // a quota on stored bytes
 	WaitMemory                 // the node's memory budget is used up
 
-	// WaitCauses is the length of Node.Waits, which has the causes before WaitMemory. Node.WaitsFor accepts all causes.
+	// WaitCauses is the length of Node.Waits. That array covers only the causes before WaitMemory. Node.WaitsFor covers all causes.
 	WaitCauses = WaitMemory
 )
 

@@ -75,7 +75,7 @@ func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next s
 	})
 }
 
-// Search is like Topics.Match for any sorted collection, whose iterator topics works like Topics.From. If visit returns
+// Search is like Topics.Match, but works on any sorted collection. The topics function must behave like Topics.From. If visit returns
 // false, the search stops and returns the visited topic as the next cursor.
 func Search[V any](topics func(from string) iter.Seq2[string, V], filter, from string, limit int, visit func(string, V) bool) (next string) {
 	for from != pastEnd {

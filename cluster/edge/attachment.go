@@ -53,8 +53,8 @@ type consumeLink struct {
 	broken chan struct{}
 	once   sync.Once
 	window deliveryWindow
-	lease  *leader.Lease // covers the deliveries that came over this link
-	pings  []time.Time   // when the unanswered pings were sent; guarded by the attachment's mu
+	lease  *leader.Lease // lease for the deliveries received over this link
+	pings  []time.Time   // send times of the unanswered pings; guarded by attachment.mu
 }
 
 // settleRest is how long the edge collects new acknowledgements after a batch of them commits. The delay reduces the number of commits,
@@ -160,7 +160,7 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 		requests = a.flush()
 		if len(requests) > 0 {
 			select {
-			case <-renew.C: // renew the lease even if the link is never idle
+			case <-renew.C: // check the timer here too, or a link that always has requests to send would never renew its lease
 				requests, periodic = append(requests, a.renewLease(link)...), true
 			default:
 			}
@@ -233,8 +233,8 @@ func (a *attachment) resumption() []leader.Request {
 	return append(append(requests, leader.Resumed{}), after...)
 }
 
-// heldSpans lists the messages that the leader must not deliver to another consumer: those that s holds, and those
-// whose settlement is not committed yet. The caller holds a.mu.
+// heldSpans lists the messages that s holds and the messages with an uncommitted settlement. The leader must not deliver them to another
+// consumer. The caller holds a.mu.
 func (s *subscription) heldSpans(uncommitted []leader.Settle) (spans []leader.Span) {
 	for seq, returned := range s.unacked.All() {
 		spans = appendSpan(spans, seq, returned)

@@ -17,7 +17,7 @@ type budget struct {
 	used    int
 	limit   int
 	waiters []*waiter
-	scarce  atomic.Bool // the node's memory budget had no room for the latest batch
+	scarce  atomic.Bool // whether the latest batch did not fit in the node-wide memory budget
 }
 
 // waiter is a publish that is blocked by the session's limit on unconfirmed bytes.

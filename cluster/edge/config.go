@@ -52,7 +52,7 @@ type Config struct {
 	Memory  *quota.Memory // nil: memory is unlimited
 	// Locate returns the target that serves a queue, or false if the queue is unknown.
 	Locate func(queue.ID) (Target, bool)
-	// VHostOf returns the virtual host whose share of Memory a queue uses. If it is nil, all queues use the same share.
+	// VHostOf returns a queue's virtual host, which selects the queue's share of Memory. If VHostOf is nil, all queues use one share.
 	VHostOf func(queue.ID) string
 	// Replicas lists the ServerIDs of a group's replicas.
 	Replicas func(group uint64) []string

@@ -61,7 +61,7 @@ func frameDeliveries(term uint64, ev leader.Deliveries) deliveriesFrame {
 	return pieces
 }
 
-// frameGot returns the message to send for a Got event. It refers to a large body instead of copying it.
+// frameGot returns the gRPC message for a Got event. A large body is referenced, not copied.
 func frameGot(term uint64, ev leader.Got) any {
 	body := ev.Delivery.Message.Body
 	if !ev.OK || len(body) <= copiedBodyBytes {

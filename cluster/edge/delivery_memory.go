@@ -19,7 +19,7 @@ type deliveryWindow struct {
 	size      int64 // 0 if this node has no budget, or if the leader runs an earlier release
 	received  int64 // total cost of the link's deliveries
 	reported  *leader.Window
-	responses []leader.Request // Reserved requests that are not sent yet
+	responses []leader.Request // unsent leader.Reserved responses
 }
 
 func newDeliveryWindow(memory *quota.Memory) deliveryWindow {
@@ -29,7 +29,7 @@ func newDeliveryWindow(memory *quota.Memory) deliveryWindow {
 	return deliveryWindow{size: min(max(memory.Status().Limit/windowShare, minWindowBytes), maxWindowBytes)}
 }
 
-// reportDue reports whether enough has arrived to reopen the window without waiting for the next ping.
+// reportDue reports whether enough deliveries have arrived to send a Window update without waiting for the next ping.
 func (w *deliveryWindow) reportDue() bool {
 	return w.size > 0 && (w.reported == nil || w.received-w.reported.Received >= w.size/4)
 }
@@ -51,8 +51,8 @@ func (a *attachment) memoryRequests(link *consumeLink, periodic bool) (requests 
 	return requests
 }
 
-// arrived counts an event's deliveries against the window. If their subscription will pass them to its front end, it
-// also charges them to the subscription's memory. The caller holds a.mu.
+// arrived counts an event's deliveries against the window. If the subscription is still receiving, the deliveries are also charged to its
+// memory. The caller holds a.mu.
 func (a *attachment) arrived(sub uint64, ev leader.Event) {
 	count, cost := leader.CostOf(ev)
 	if s := a.subs[sub]; s != nil && s.receives() && count > 0 {
@@ -88,7 +88,7 @@ func (a *attachment) reserve(link *consumeLink, ev leader.Reserve) {
 	respond(bytes)
 	switch {
 	case bytes > 0:
-	case s.state == getting: // the caller waits for the memory, and then repeats the get
+	case s.state == getting: // fail the get; its caller waits for memory and retries
 		s.gotten(leader.Got{Sub: s.id, Err: &quota.DeliveryShortage{Cost: ev.Least}}, nil)
 	default:
 		s.memory.Reserve(ev.Least, func() {
@@ -109,5 +109,5 @@ func (a *attachment) endReservations() {
 // endMemory is called when no more deliveries will arrive for s. The caller holds a.mu.
 func (s *subscription) endMemory() {
 	s.memory.End()
-	s.memory = nil // the front end may use the same memory for another subscription
+	s.memory = nil // the front end may reuse this DeliveryMemory for another subscription
 }

@@ -12,11 +12,12 @@ type drainRequest struct {
 	done       func(leader.Drained)
 }
 
-// Drain calls done once the consumer has used its message credit or no more messages are available, after all preceding deliveries. Unused
-// credit is revoked unless keepCredit is set. Like Deliveries.Deliver, the callback must not block. It runs once, even across leader
-// changes, and never after deliveries have ended. While memory is short, the drain may end with credit that is
-// neither used nor revoked. The caller must then drain again if no credit was revoked, and otherwise revoke the rest.
-// Drain needs cluster level 3.
+// Drain calls done once the consumer has used its message credit or no more messages are available. The call follows all earlier
+// deliveries. Unused credit is revoked unless keepCredit is set. Like Deliveries.Deliver, done must not block. It runs once, even across
+// leader changes, and never after deliveries have ended. Drain needs cluster level 3.
+//
+// While memory is short, the edge withholds credit from the leader, so credit may remain after the drain. The caller must then drain again
+// if Drained.Unused is 0, and otherwise revoke the remaining credit itself.
 func (h *Subscription) Drain(keepCredit bool, done func(leader.Drained)) {
 	s := h.s
 	s.a.mu.Lock()

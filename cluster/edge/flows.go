@@ -13,20 +13,19 @@ import (
 )
 
 const (
-	// flowTimeout is how long a request about flows waits for a group's leader.
+	// flowTimeout limits the wait for a group's leader in an MQTT flow request.
 	flowTimeout = 30 * time.Second
-	// flowBatchSize is the number of changes and flows at which a batch is closed.
+	// flowBatchSize is the size at which a batch is closed. Each change counts as 1, plus 1 per added or removed flow.
 	flowBatchSize = 1 << 13
 )
 
-// Flows sends this node's changes of MQTT flows to the queue groups. Each group has one batch in flight, which keeps the
-// changes in order and lets sessions share commits. The queues need no limit of their own, because a connection has only a
-// bounded number of changes pending.
+// Flows sends this node's MQTT flow changes to the queue groups. Only one batch per group is in flight. This keeps the changes in order and
+// lets MQTT sessions share commits. The backlog needs no limit, because each connection bounds its own pending changes.
 type Flows struct {
 	edge *Edge
 
 	mu     sync.Mutex
-	queued map[Target][]flowRequest // a target has an entry while its sending goroutine runs
+	queued map[Target][]flowRequest // unsent requests; a key is present while that target's sender goroutine runs
 }
 
 type flowRequest struct {
@@ -35,7 +34,7 @@ type flowRequest struct {
 	deadline time.Time
 }
 
-// NewFlows returns a Flows that is usable while the edge runs.
+// NewFlows returns a Flows for e. The result is usable only while e is running.
 func NewFlows(e *Edge) *Flows { return &Flows{edge: e, queued: make(map[Target][]flowRequest)} }
 
 // Submit implements mqttstate.FlowStore.
@@ -82,7 +81,7 @@ func (f *Flows) sendQueued(ctx context.Context, t Target) {
 	}
 }
 
-// take removes the next batch from a target's queue. If the batch is empty, the sending goroutine must return.
+// take removes the next batch from f.queued[t]. If the batch is empty, the sender goroutine must exit.
 func (f *Flows) take(t Target) []flowRequest {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// flowNode sends requests about a group's flows to one node, which may be this node.
+// flowNode sends one group's MQTT flow requests to a local or remote node.
 type flowNode struct {
 	edge  *Edge
 	node  string
@@ -59,7 +59,7 @@ func (n flowNode) list(ctx context.Context, from queue.ProducerID) (queue.FlowPa
 	return queue.DecodeFlowPage(reply.Body)
 }
 
-// flowServer serves other nodes' requests about the flows in the groups that this node leads.
+// flowServer handles MQTT flow requests from other nodes. It serves the groups led by this node.
 type flowServer struct {
 	pb.UnimplementedFlowsServer
 	edge *Edge
@@ -78,7 +78,7 @@ func (s *flowServer) Change(ctx context.Context, r *pb.FlowsRequest) (*pb.FlowsR
 	return &pb.FlowsReply{Body: queue.EncodeFlowResults(results)}, nil
 }
 
-// List returns a page of the records that have flows.
+// List returns one page of producer records with open flows.
 func (s *flowServer) List(ctx context.Context, r *pb.FlowsRequest) (*pb.FlowsReply, error) {
 	if len(r.Body) != len(queue.ProducerID{}) {
 		return nil, status.Error(codes.InvalidArgument, "a listing of MQTT flows must start at a producer ID")

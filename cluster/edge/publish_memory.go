@@ -12,24 +12,24 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/overdraft"
 )
 
-// scarceBytes is a session's limit for unconfirmed bytes while the node's memory budget has no room for its batches.
+// scarceBytes limits a session's unconfirmed bytes while the node's memory budget is exhausted.
 const scarceBytes = 2 * batchBytes
 
-// publishMemory counts batches against the node's memory budget until they are committed.
+// publishMemory charges uncommitted batches to the node's memory budget.
 //
-// Publishing is what releases the memory of received messages and transactions, so it must continue when the budget is used
-// up. Each session then keeps scarceBytes in flight, and larger messages and commits take turns to overdraw the budget.
+// Publishing must continue when the budget is exhausted, because only publishing frees received messages and transactions. In that state,
+// each session may still have scarceBytes in flight. Larger messages and transactions may exceed the budget, one at a time.
 type publishMemory struct{ gate overdraft.Gate }
 
 // reservation is the memory of one batch or commit.
 type reservation struct {
 	bytes   int
-	endTurn func() // ends a turn to overdraw the budget and the reservations on other nodes; nil if there is neither
+	endTurn func() // ends the overdraft turn and releases the reservations on other nodes; nil if there is neither
 }
 
 func newPublishMemory(m *quota.Memory) publishMemory { return publishMemory{overdraft.NewGate(m)} }
 
-// charge counts n bytes without waiting, and reports whether the budget had room for them.
+// charge unconditionally charges n bytes to the budget, and reports whether they fit.
 func (m *publishMemory) charge(n int) (fits bool) { return m.gate.Charge(n) }
 
 // reserve waits until n bytes may be allocated on this node.
@@ -70,9 +70,9 @@ func (s *session) endTurnsWithoutLeader() {
 	}
 }
 
-// reserveCommit reserves the memory for a transaction's parts. Each target's part has its own copy of a message, so the parts
-// together can be much larger than the transaction. If they are large, only the largest part is reserved, and the returned
-// runner handles one part at a time.
+// reserveCommit reserves the memory for a transaction's parts. Each target's part has its own copy of a message, so the parts together can
+// be much larger than the transaction. If the total is large, the returned runner handles one part at a time, so memory is reserved only
+// for the largest part.
 func (e *Edge) reserveCommit(ctx context.Context, messages []queue.Routed) (reservation, partRunner, error) {
 	sizes, counted := make(map[Target]int), make(map[Target]bool)
 	total, largest := 0, 0
@@ -80,7 +80,7 @@ func (e *Edge) reserveCommit(ctx context.Context, messages []queue.Routed) (rese
 		size := messageBytes(&messages[i].Message)
 		clear(counted)
 		for _, id := range messages[i].Queues {
-			if t, ok := e.target(id); ok && !counted[t] { // a deleted queue aborts the commit later
+			if t, ok := e.target(id); ok && !counted[t] { // ignore a deleted queue here; it will abort the commit later
 				counted[t] = true
 				sizes[t] += size
 				total, largest = total+size, max(largest, sizes[t])

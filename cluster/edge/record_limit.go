@@ -17,8 +17,8 @@ const recordBytes = 96
 type recordLimit struct {
 	vhost     string
 	allowance quota.MemoryAllowance
-	read      int  // unacknowledged deliveries to a stream consumer or browser, which only the front end records
-	enforced  bool // the consumer has waited for memory, and has held many messages ever since
+	read      int  // number of unacknowledged stream or browse deliveries, which are not in subscription.unacked
+	enforced  bool // credit is limited to reserved memory; set by a wait for memory, cleared once few messages are held
 	withheld  int  // the part of subscription.messages that the leader may not use
 }
 
@@ -59,8 +59,8 @@ func (s *subscription) settleRead(ranges ...queue.Range) {
 	s.limitRecords()
 }
 
-// revokeWithheld returns the withheld credit that a drain must report as unused. It returns 0 if memory allows more
-// deliveries, because the caller of Drain then repeats the drain or revokes the credit itself. The caller holds a.mu.
+// revokeWithheld revokes the credit withheld from the leader, and returns it for a drain to report as unused. If memory allows more
+// deliveries, it revokes nothing: the caller of Drain then drains again or revokes the credit itself. The caller holds a.mu.
 func (s *subscription) revokeWithheld() (credit int) {
 	if s.heldRecords() >= s.records.allowance.Limit() {
 		credit, s.records.withheld = s.records.withheld, 0

@@ -17,13 +17,13 @@ import (
 // messages does not depend on them, so an edge goes ahead without a node that has failed or runs an earlier release.
 
 const (
-	// largeShare defines a large entry as one that exceeds this fraction of the memory budget.
+	// largeShare sets the threshold for a large entry at 1/largeShare of the memory budget.
 	largeShare = 16
 	// reserveKeepalive is how often a node reports that a reservation is still waiting.
 	reserveKeepalive = 250 * time.Millisecond
 	// reserveTimeout is how long an edge waits for a node that reports nothing.
 	reserveTimeout = time.Second
-	// silentNodePause is how long an edge then makes no reservations on that node.
+	// silentNodePause is how long an edge skips reservations on a node after a reserveTimeout.
 	silentNodePause = 5 * time.Second
 )
 
@@ -32,8 +32,8 @@ func (e *Edge) isLarge(n int) bool {
 	return n > scarceBytes && e.cfg.Memory != nil && int64(n) > e.cfg.Memory.Status().Limit/largeShare
 }
 
-// reserve waits until n bytes may be encoded and sent to the targets. All edges visit the nodes in the same order, so two
-// reservations never wait for each other.
+// reserve waits until n bytes may be encoded and sent to the targets. All edges reserve memory on the nodes in the same order, so two
+// reservations cannot deadlock.
 func (e *Edge) reserve(ctx context.Context, n int, targets ...Target) (reservation, error) {
 	if !e.isLarge(n) {
 		return e.publishing.reserve(ctx, n)
@@ -122,12 +122,12 @@ type reservationServer struct {
 	memory *publishMemory
 }
 
-// Reserve holds memory until the stream ends, which also happens when the calling node fails.
+// Reserve holds memory until the gRPC stream ends, so the memory is also released if the calling node fails.
 func (s *reservationServer) Reserve(r *pb.ReserveRequest, stream grpc.ServerStreamingServer[pb.ReserveReply]) error {
 	ctx, granted := stream.Context(), make(chan struct{})
 	go func() {
 		held, err := s.memory.reserve(ctx, int(min(r.Bytes, queue.MaxBatchBytes)))
-		if err == nil { // the only error is the end of the stream
+		if err == nil { // reserve fails only if the gRPC stream has ended
 			context.AfterFunc(ctx, func() { s.memory.release(held) })
 			close(granted)
 		}

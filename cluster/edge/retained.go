@@ -82,7 +82,7 @@ func (s *retainedServer) Call(ctx context.Context, r *pb.RetainedRequest) (*pb.R
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	r.Body = nil // The request has its own copy, so this one can be freed during the commit.
+	r.Body = nil // The decoded request has its own copy, so r.Body can be freed during the commit.
 	if q := request.Query; q != nil && q.MaxBytes > LargeRetainedPage {
 		const copies = 3 // the log entry, the encoded reply and gRPC's buffer
 		memory := s.retained.Edge.cfg.Memory.Account(quota.MemoryReading, q.VHost)

@@ -69,7 +69,8 @@ func (s *Server) batches(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.P
 		if err := queue.Verify(r.Batch); err != nil {
 			return status.Errorf(codes.InvalidArgument, "publish batch: %v", err)
 		}
-		// The sender's budget and its reservations limit these batches. If they waited here, two nodes could wait for each other.
+		// Charge the batch without waiting, or two nodes that publish to each other could deadlock. The sender's budget and reservations
+		// already limit these batches.
 		memory := reservation{bytes: len(r.Batch)}
 		s.edge.publishing.charge(memory.bytes)
 		engine.Publish(r.Batch, func(a queue.Answer, err error) {

@@ -30,10 +30,10 @@ type flight struct {
 	batch    []byte
 	receipts []confirm.Receipt
 	bytes    int         // taken from the budget
-	memory   reservation // taken from the node's memory budget
-	arrival  []int       // maps a message's position in the batch to its index in receipts; nil if they are equal
-	begun    time.Time   // when its first message came
-	sent     time.Time   // when it was first sent
+	memory   reservation // the batch's share of the node's memory budget
+	arrival  []int       // maps a message's position in the batch to its index in receipts; nil means the same order
+	begun    time.Time   // arrival time of the first message
+	sent     time.Time   // time of the first send
 }
 
 // session batches this node's publishes to one Target, and keeps each batch until the leader responds.
@@ -49,8 +49,8 @@ type session struct {
 	over           bool // set once the node that hosted the target's transient queues is gone; nothing more is sent
 	builder        queue.Builder
 	receipts       []confirm.Receipt // receipts of the open batch, in arrival order
-	bytes          int               // budget used by the open batch
-	memory         reservation       // memory of the large message that ends the open batch
+	bytes          int               // bytes that the open batch counts toward the limit on unconfirmed data
+	memory         reservation       // reservation for a large message; such a message is always last in the open batch
 	begun          time.Time         // when the first message of the open batch arrived
 	sealed         []*flight         // closed, not sent yet
 	flights        []*flight         // batches awaiting a response, in send order
@@ -102,7 +102,7 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	} else if err != nil {
 		return err
 	}
-	var memory reservation // smaller messages are counted when their batch is sealed
+	var memory reservation // only for large messages; small messages are charged when their batch is closed
 	if size > scarceBytes {
 		var err error
 		memory, err = s.e.reserveMessage(ctx, size, s.target)
@@ -157,7 +157,7 @@ func (s *session) seal() {
 	s.sealed = append(s.sealed, f)
 }
 
-// release returns the memory of a batch that is no longer needed.
+// release gives a finished batch's memory back to the budget.
 func (s *session) release(f *flight) {
 	s.e.publishing.release(f.memory)
 	s.budget.release(f.bytes)

@@ -10,11 +10,11 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// pieceSpans is the most spans in one gRPC message. Consumers that share a queue need a span for each unacknowledged
-// message, and a span takes four times its usual memory while it is encoded or decoded.
+// pieceSpans is the maximum number of spans in one gRPC message. It bounds memory: consumers that share a queue need a span for each
+// unacknowledged message, and a span takes four times its usual memory while it is encoded or decoded.
 const pieceSpans = 4096
 
-// sendInPieces sends a request. If the request has many spans, most of them go first, in messages of their own.
+// sendInPieces sends a request. If the request has many spans, most of them are sent ahead in separate gRPC messages.
 func sendInPieces(r leader.Request, send func(*pb.ConsumeRequest) error) error {
 	spans := spansOf(r)
 	for len(spans) > pieceSpans {
@@ -27,8 +27,8 @@ func sendInPieces(r leader.Request, send func(*pb.ConsumeRequest) error) error {
 	return send(toRequest(r))
 }
 
-// receiveRequest receives one request and joins its pieces. The engine therefore never sees part of a requeue, which would
-// let newer messages overtake the rest.
+// receiveRequest receives one request and joins its pieces. If the engine handled a requeue piece by piece, newer messages could overtake
+// the messages in the later pieces.
 func receiveRequest(receive func() (*pb.ConsumeRequest, error)) (leader.Request, error) {
 	var pieces [][]leader.Span
 	for {

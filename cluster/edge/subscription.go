@@ -31,7 +31,7 @@ type subscription struct {
 	messages  int                // credit left
 	bytes     int64              // credit left
 	unacked   seqmap.Map[uint32] // requeue count of each unacknowledged message, by sequence number
-	next      uint64             // next message for a stream consumer or browser; 0 if not known yet
+	next      uint64             // next sequence number for a stream consumer or browser; 0 if not known yet
 	active    bool               // false while another consumer is the single active consumer
 	queued    bool
 	requested bool                                // whether Subscribe or Get was sent over the current link
@@ -49,7 +49,7 @@ type subscription struct {
 	records recordLimit
 	memory  *quota.DeliveryMemory // nil if it is unlimited, or once deliveries have ended
 
-	// resumed is set if s held messages while its link was replaced. The leader may have given them to another consumer.
+	// resumed is set if the link changed while messages were unacknowledged. The leader may have given them to another consumer.
 	resumed bool
 	// heldUntilDeleted is set if s still held its unacknowledged messages when the queue was deleted, so no other consumer got them.
 	heldUntilDeleted bool
@@ -116,7 +116,7 @@ func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got
 	return got, held, got.Err
 }
 
-// begin creates a subscription and adds it to its attachment.
+// begin creates a subscription and registers it with the attachment for the queue's Target.
 func (e *Edge) begin(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries, state subState) (*subscription, error) {
 	t, ok := e.target(id)
 	if !ok {
@@ -276,11 +276,11 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 	}
 	s.limitRecords()
 	if s.state == holding && s.sink == nil && s.unacked.Len() == 0 {
-		s.state = releasing // the message from basic.get is settled
+		s.state = releasing // this subscription existed only to hold a basic.get message, which is now settled
 		s.a.releasing++
 	}
 	s.a.returns = s.a.returns || kind.Basic() != leader.Ack
-	// Send a canceled consumer's last acknowledgement at once, because another consumer may be waiting for its message group.
+	// Do not delay a canceled consumer's last ack. Its message groups cannot pass to another consumer until the leader has that ack.
 	last := s.state == holding && s.unacked.Len() == 0
 	s.a.queue(s, last || (s.a.returns && s.a.rests))
 }

@@ -29,9 +29,9 @@ type Settlement struct {
 	Ranges       []queue.Range
 }
 
-// Commit coordinates a transaction and returns nil once it is fully applied. Otherwise it returns a *leader.TxAbortedError,
-// leader.ErrTxUnknown or leader.ErrTxUnfinished. After an abort, the subscriptions still hold their deliveries. Commit takes
-// at most Config.PublishTimeout plus the time to wait for memory and to abort. It needs level 3.
+// Commit coordinates a transaction. It returns nil once the transaction is fully applied. The possible errors are *leader.TxAbortedError,
+// leader.ErrTxUnknown and leader.ErrTxUnfinished. After an abort, the transaction's deliveries remain unacknowledged. Commit takes at most
+// Config.PublishTimeout, plus any time spent waiting for memory or aborting. It needs cluster level 3.
 func (e *Edge) Commit(ctx context.Context, tx Transaction) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -66,7 +66,7 @@ func aborted(reason queue.TxReason, id queue.ID) error {
 	return &leader.TxAbortedError{TxRefusal: queue.TxRefusal{Reason: reason, Queue: id}}
 }
 
-// commitWithRetries retries a transaction under a new ID if it was aborted for a temporary reason.
+// commitWithRetries commits a transaction. After an abort with a temporary cause, it retries under a new transaction ID.
 func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, held []heldDelivery, each partRunner) error {
 	began := time.Now()
 	for tries := 0; ; tries++ {
@@ -94,7 +94,7 @@ func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, h
 	}
 }
 
-// commitParts runs the commit protocol once. The first part is the primary's.
+// commitParts runs the commit protocol once. parts[0] is the primary, whose commit decides the whole transaction.
 func (e *Edge) commitParts(ctx context.Context, parts []*txPart, each partRunner) error {
 	if len(parts) == 0 {
 		return nil

@@ -15,8 +15,9 @@ type heldDelivery struct {
 	s *subscription
 }
 
-// heldDeliveries adds the requeue counts to a transaction's settlements, omitting stream settlements, which only free memory. It fails if a
-// subscription no longer holds a message, which means that a second delivery of that message was already settled.
+// heldDeliveries adds the requeue counts to a transaction's settlements. Settlements for stream queues only free memory, so it applies them
+// at once and omits them. It fails if a subscription no longer holds a message, which means that a second delivery of that message was
+// already settled.
 func heldDeliveries(settlements []Settlement) (held []heldDelivery, err error) {
 	for _, t := range settlements {
 		s := t.Subscription.s
@@ -39,7 +40,7 @@ func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDeli
 	for _, r := range t.Ranges {
 		for seq := r.First; seq <= r.Last; seq++ {
 			returned, ok := s.unacked.Lookup(seq)
-			if !ok && s.state != released { // if s is released, the leader reports the reason, such as a deleted queue
+			if !ok && s.state != released { // a missing message was redelivered, unless the subscription has ended; then let the leader report the cause
 				return nil, aborted(queue.TxRedelivered, s.queue)
 			}
 			if len(held) == first || held[len(held)-1].Returned != returned {
@@ -111,7 +112,7 @@ type txPart struct {
 	controlSize int // upper bound on the encoded size of the settlements
 }
 
-// partMessage is a message with those of its queues that belong to one part.
+// partMessage is a message and its destination queues within one part of a transaction.
 type partMessage struct {
 	queues  []queue.ID
 	message *queue.Message

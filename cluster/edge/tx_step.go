@@ -83,7 +83,7 @@ func (e *Edge) whileLeader(ctx context.Context, t Target, node string) (context.
 	return ctx, func() { stop(); cancel() }
 }
 
-// repeat calls f periodically until ctx is done. The returned function cancels it, but only before the first call of f.
+// repeat calls f periodically until ctx is done. stop only cancels the timer for the first call, so the caller must also cancel ctx.
 func repeat(ctx context.Context, interval time.Duration, f func()) (stop func() bool) {
 	return time.AfterFunc(interval, func() {
 		ticker := time.NewTicker(interval)

@@ -29,7 +29,7 @@ func (h *Host) Yield(yes bool) {
 // avoids reports whether a node should lead only if no other replica can.
 func (h *Host) avoids(serverID string) bool { return h.cfg.Slow(serverID) || h.cfg.Flapping(serverID) }
 
-// healthyFollowers returns the other voters that are responsive, and neither slow nor flapping.
+// healthyFollowers returns the voting followers that are responsive, not slow and not flapping.
 func (g *Group) healthyFollowers() []string {
 	return slices.DeleteFunc(g.Status().Replicas, func(id string) bool {
 		return id == g.host.cfg.Self || g.host.avoids(id) || !g.responsive(id)
@@ -55,8 +55,8 @@ func (h *Host) TransferToHealthy(ctx context.Context) {
 	}
 }
 
-// HandOver transfers the leadership of all groups to other nodes, and returns how many groups this node still leads. It gives
-// up when ctx is done or no remaining group has another healthy replica.
+// HandOver transfers the leadership of all groups to other nodes. It returns the number of groups still led by this node. It gives up when
+// ctx is done, or when none of those groups has another healthy replica.
 func (h *Host) HandOver(ctx context.Context) (left int) {
 	for {
 		left = 0

@@ -101,8 +101,8 @@ type Config struct {
 	Preferred func(group uint64) string
 	// Yields reports whether a node is known to be ineligible for leadership. Nil means that all nodes are eligible.
 	Yields func(serverID string) bool
-	// Slow reports whether a node, which may be this one, is much slower than its peers. Flapping reports whether a peer has
-	// failed repeatedly. Both kinds of node are the last choice for a leadership transfer. Nil means that no node is affected.
+	// Slow reports whether a local or remote node is much slower than its peers. Flapping reports whether a peer has failed repeatedly.
+	// Slow and flapping nodes are the last choice for a leadership transfer. A nil function counts as always false.
 	Slow, Flapping func(serverID string) bool
 
 	SnapshotLimits   SnapshotLimits

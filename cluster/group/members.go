@@ -34,7 +34,7 @@ const (
 func (g *Group) rebalance(ctx context.Context) {
 	timer := time.NewTimer(settleTime)
 	defer timer.Stop()
-	var blocked string // the target of a transfer that waits for another group's transfer
+	var blocked string // target of a postponed transfer; only one group transfers at a time
 	for {
 		var target string
 		select {
@@ -47,7 +47,7 @@ func (g *Group) rebalance(ctx context.Context) {
 				target = preferred
 			}
 			target = cmp.Or(blocked, target)
-		case requested := <-g.transferRequests: // an operator's request overrides the backoff of a flapping node
+		case requested := <-g.transferRequests: // an operator may request a transfer even to a flapping node
 			target = cmp.Or(requested, g.host.cfg.Preferred(g.id))
 		}
 		timer.Reset(tick.Until(rebalanceInterval))

@@ -148,7 +148,8 @@ type placeholderTransport interface {
 	WithPlaceholders(peer.MeasuredLog) raft.LogStore
 }
 
-// withPlaceholders returns the log that Raft reads. If possible, it keeps Raft from holding many large entries in memory.
+// withPlaceholders returns the log that Raft reads. If the log and the transport support it, large entries on disk are replaced by
+// placeholders, so that Raft does not hold many large entries in memory.
 func (l *raftLog) withPlaceholders() raft.LogStore {
 	entries, measures := l.Entries.(measuredEntries)
 	transport, reads := l.group.transport.(placeholderTransport)
@@ -161,7 +162,7 @@ func (l *raftLog) withPlaceholders() raft.LogStore {
 	}{l, entries})
 }
 
-// closeTransport ends all communication with the other replicas. A leader steps down within its lease.
+// closeTransport ends all communication with the other replicas. A leader then steps down by the end of its Raft lease.
 func (g *Group) closeTransport() {
 	if c, ok := g.transport.(raft.WithClose); ok {
 		c.Close()

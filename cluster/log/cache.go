@@ -20,9 +20,9 @@ type cache struct {
 	mu     sync.Mutex
 	used   int64
 	shared sharedEntries
-	slots  map[cacheKey]uint64 // slot numbers, assigned in insertion order
-	blocks []*[blockSlots]slot // starts with the block of the oldest slot
-	first  uint64              // number of the first slot in blocks
+	slots  map[cacheKey]uint64 // each entry's slot number; numbers are assigned in insertion order
+	blocks []*[blockSlots]slot // slot storage; the first block holds the oldest slot
+	first  uint64              // slot number of blocks[0][0]
 	head   uint64              // number of the oldest slot
 	tail   uint64              // number of the next slot to fill
 	seen   uint64              // value of tail at the last periodic cleanup (rest or age); slots from here on were filled since

@@ -18,8 +18,8 @@ const (
 	compactDelay    = 500 * time.Millisecond
 	compactRecheck  = 10 * time.Second
 	livenessShare   = 50              // the compactor spends about 1/50 of its time computing liveness
-	hurriedShare    = 5               // replaces livenessShare when the writer fills a segment during the pause
-	compactMaxPause = 2 * time.Second // caps the pause that livenessShare imposes, so that compaction keeps up with writes
+	hurriedShare    = 5               // used instead of livenessShare if the writer fills a segment between passes
+	compactMaxPause = 2 * time.Second // longest pause between compactor passes; overrides livenessShare, so that compaction keeps up with writes
 
 	// A segment is normally compacted once its live fraction is below mostlyDead and has stopped falling. A fraction that is still falling
 	// often reaches zero, which leaves nothing to copy. If less than half of the entire log is live, freeing space is more urgent, so any
@@ -47,7 +47,7 @@ type compactor struct {
 // wakeCompactor signals that there may be something to compact.
 func (l *Log) wakeCompactor() { wait.Signal(l.compactWake) }
 
-// hurryCompactor ends the compactor's pause. With fixed pauses, the amount of dead data would grow with the write rate.
+// hurryCompactor ends the compactor's pause early. If pauses had a fixed length, dead data would grow with the write rate.
 func (l *Log) hurryCompactor() { wait.Signal(l.rotated) }
 
 // run compacts segments until ctx is canceled. Any error is fatal.
@@ -116,9 +116,10 @@ type pace struct {
 	rate  int64 // bytes per second
 	bytes int64
 
-	// If appended is set, each byte that the writer appends allows one more byte, so that compaction keeps up.
+	// appended optionally counts the bytes appended by the log's writer. Each appended byte raises the allowance by one byte, so that
+	// compaction keeps up.
 	appended *atomic.Uint64
-	credited uint64 // the value of appended that is already deducted from bytes
+	credited uint64 // part of the appended counter already subtracted from pace.bytes
 }
 
 func (p *pace) add(bytes int64) {

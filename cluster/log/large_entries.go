@@ -8,12 +8,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// sharedBytes is the size from which a cache also keeps a weak reference to an entry.
+// sharedBytes is the minimum entry size for which a cache also keeps a weak reference.
 const sharedBytes = 2 << 20
 
-// sharedEntries finds large entries for as long as their data is in memory, but does not keep the data there. All readers
-// therefore share one copy, even of an entry that does not fit in the cache. Otherwise each message of a large transaction
-// would read the whole entry from disk again.
+// sharedEntries holds weak references to large entries. While an entry's data is in memory, all readers share that copy, even if the entry
+// does not fit in the cache. Without this, the whole entry of a large transaction would be read from disk for each message.
 type sharedEntries map[cacheKey]sharedEntry
 
 type sharedEntry struct {
@@ -22,7 +21,7 @@ type sharedEntry struct {
 	size  int
 }
 
-// add records an entry if it is large. It skips an entry with extensions, because they would keep the data in memory.
+// add records a large entry. It skips an entry with Extensions, which may share a buffer with Data and would keep it in memory.
 func (s sharedEntries) add(key cacheKey, e *raft.Log) {
 	if len(e.Data) < sharedBytes || len(e.Extensions) > 0 {
 		return
@@ -54,9 +53,8 @@ func (s sharedEntries) sweep() {
 	maps.DeleteFunc(s, func(_ cacheKey, e sharedEntry) bool { return e.first.Value() == nil })
 }
 
-// Measure returns the term and the size of an entry that GetLog would have to read from disk, without reading its data.
-// The result ok is false if the entry is in memory, or if its head cannot be read. In the second case, GetLog reports the
-// error and handles any corruption.
+// Measure returns an entry's term and size without reading its data. ok is false if the entry is already in memory or its header cannot be
+// read. Measure leaves it to GetLog to report read errors and handle corruption.
 func (g *Group) Measure(index uint64) (term uint64, size int, ok bool) {
 	l, key := g.log, cacheKey{group: g.id, index: index}
 	for _, c := range [...]*cache{l.recent, l.ahead} {

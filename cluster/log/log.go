@@ -22,10 +22,10 @@ type Config struct {
 	SegmentBytes   int64         // preallocated size of a segment; default 32 MiB
 	CacheBytes     int64         // memory for recent and read-ahead entries; default 48 MiB
 	ReadAheadBytes int           // read size for sequential readers; default 1 MiB
-	OpenFiles      int           // sealed segments kept open for reading; default 128
-	StallTimeout   time.Duration // Run fails if a write or sync takes longer; default 60 s
-	ReclaimBytes   int64         // approximate bytes per second that compaction reads and writes, beyond the rate of appends; 64 MiB
-	ScrubBytes     int64         // approximate bytes per second that the scrubber reads; default 4 MiB; negative: off
+	OpenFiles      int           // maximum number of sealed segments kept open for reading; default 128
+	StallTimeout   time.Duration // time limit for a write or sync, after which Run fails; default 60 s
+	ReclaimBytes   int64         // approximate compaction I/O limit in bytes/s, added to the append rate; default 64 MiB
+	ScrubBytes     int64         // approximate scrubber read rate in bytes/s; default 4 MiB; negative disables scrubbing
 	Logger         *slog.Logger
 
 	// Thin compacts a batch down to the messages with the given ordinals. The ordinals are in ascending order, and each retained message

@@ -108,7 +108,7 @@ type Config struct {
 	// ClockReady is nil, Clock is always trusted.
 	ClockReady <-chan struct{}
 
-	// Slow, if set, reports whether a node, which may be this one, is much slower than its peers.
+	// Slow, if set, reports whether the given node is much slower than its peers. serverID may be the local node.
 	Slow func(serverID string) bool
 }
 

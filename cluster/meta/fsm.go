@@ -160,7 +160,8 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	f.progress.reach(index)
 }
 
-// Snapshot copies the state. No entry is applied meanwhile, so the MQTT state is encoded later, by pendingSnapshot.Persist.
+// Snapshot copies the state. Raft cannot apply entries during this call, so the slow encoding of the MQTT state is left to
+// pendingSnapshot.Persist.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted != nil {
 		return nil, f.halted // refuse, because Raft would label the snapshot with an index that the halted state never applied

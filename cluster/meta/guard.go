@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Guard can refuse a command before this node proposes it. Its methods are called without any lock of the meta group.
+// Guard can refuse a command before this node proposes it. No meta group lock is held during calls to a Guard.
 type Guard interface {
 	CheckDefinition(topology.Command) error
 	CheckSession(mqttstate.Open) error

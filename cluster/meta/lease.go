@@ -35,11 +35,11 @@ const (
 // The lease is renewed only while it is in use, so an idle node sends nothing.
 type Lease struct {
 	origin   time.Time
-	until    atomic.Int64 // the end of the lease, as a duration since origin
-	used     atomic.Bool  // the lease was used since the last renewal
+	until    atomic.Int64 // expiry time of the lease, relative to the origin field
+	used     atomic.Bool  // whether the lease was used since the last renewal
 	waiters  atomic.Int32
 	failing  atomic.Bool // the last renewal failed
-	declined atomic.Bool // the last read barrier requested no lease; see Meta.declinesLease
+	declined atomic.Bool // set if the last read barrier did not request a lease; see Meta.declinesLease
 	wake     chan struct{}
 	visible  func(context.Context) error
 
@@ -99,7 +99,7 @@ func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) erro
 	}
 }
 
-// extend records a completed read barrier that was sent at the given time.
+// extend extends the lease after a successful read barrier. sent is the time at which the barrier was sent.
 func (l *Lease) extend(sent time.Time) { l.coverUntil(sent.Add(leaseTerm)) }
 
 // coverUntil makes Covers true for all times before end.

@@ -22,7 +22,7 @@ const barrierEvery = 5 * time.Millisecond
 type barriers struct {
 	wake      chan struct{}
 	index     uint64    // commit index in the leader's latest response; owned by run
-	changedAt time.Time // when index last changed; owned by run
+	changedAt time.Time // time of the last change to the index field; owned by run
 
 	mu   sync.Mutex
 	next *barrier // the next barrier to send, shared by new callers; nil if there are no such callers

@@ -9,9 +9,9 @@ import (
 // quietTime is how long the metadata must stay unchanged before a slow node requests a lease again.
 const quietTime = 10 * time.Second
 
-// declinesLease reports whether this node should work without a lease. Every change waits for all lease holders, so a slow
-// node holds no lease while the metadata is changing. Its own clients wait for a read barrier instead. Only the goroutine
-// that runs the barriers calls declinesLease.
+// declinesLease reports whether this node should work without a lease. Every change waits for all lease holders, so a slow node declines
+// the lease while the metadata is changing. That node's clients wait for read barriers instead. Only the read barrier goroutine may call
+// declinesLease.
 func (m *Meta) declinesLease() bool {
 	return m.slow(m.cfg.Self.ID) && m.Leader() != m.cfg.Self.ID && time.Since(m.barriers.changedAt) < quietTime
 }

@@ -13,17 +13,17 @@ import (
 
 const (
 	snapshotRetry = 10 * time.Second // delay after a failed snapshot, because each failure logs an error
-	// minTrailingEntries is how many entries stay in the log whatever their size. A read barrier reads the last committed entry,
-	// and uncommitted entries may follow that one.
+	// minTrailingEntries is the number of entries kept after a snapshot, regardless of their size. A read barrier must read the last
+	// committed entry. Keeping one entry is not enough, because the newest entries may be uncommitted.
 	minTrailingEntries = 4
 )
 
-// logLimit returns how many bytes the log may grow between two snapshots, which is also how many it keeps after a snapshot. The limit
-// is at least the size of the state, so that snapshots never write more than the log does.
+// logLimit returns a byte limit for both the log's growth between snapshots and the entries kept after a snapshot. The limit is at least
+// the size of the state, so that snapshots never write more than the log does.
 func (m *Meta) logLimit() int64 { return max(int64(m.cfg.SnapshotBytes), m.fsm.lastBytes.Load()) }
 
-// snapshots takes a snapshot whenever the log has grown by logLimit. It checks after every entry, because the database file
-// never shrinks once it has grown.
+// snapshots takes a snapshot whenever the log has grown by logLimit. It checks after every entry, because a late snapshot would enlarge the
+// database file, which never shrinks.
 func (m *Meta) snapshots(ctx context.Context, r *raft.Raft) {
 	for ctx.Err() == nil {
 		applied := m.fsm.progress.now()
@@ -49,8 +49,8 @@ func (m *Meta) compact(r *raft.Raft) error {
 	return r.Snapshot().Error()
 }
 
-// entriesWithinLimit counts backward from the entry at index last, and returns how many entries fit in logLimit. It stops at an entry
-// that it cannot read, because that entry could not be sent to a follower either.
+// entriesWithinLimit counts backward from index last, and returns how many entries fit in logLimit. It stops at an unreadable entry, which
+// is not worth keeping because it cannot be sent to a follower.
 func (m *Meta) entriesWithinLimit(last uint64) (count uint64) {
 	for free := m.logLimit(); count < min(last, m.cfg.TrailingEntries); count++ {
 		var entry raft.Log
@@ -66,7 +66,7 @@ func (m *Meta) entriesWithinLimit(last uint64) (count uint64) {
 	return count
 }
 
-// pendingSnapshot is a copy of the state that is not encoded yet. Raft calls Persist while it continues to apply entries.
+// pendingSnapshot is a copy of the state that is not encoded yet. Raft continues to apply entries while Persist runs.
 type pendingSnapshot struct {
 	fsm      *fsm
 	encode   func() ([]byte, error)

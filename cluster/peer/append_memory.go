@@ -8,15 +8,15 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/overdraft"
 )
 
-// appendMemory is the memory of the request that a follower is receiving on one stream. A request of one chunk is not
-// counted, so ordinary replication never waits.
+// appendMemory is the memory of the request that a follower is receiving on one gRPC stream. Single-chunk requests are not charged, so
+// ordinary replication never waits.
 type appendMemory struct {
 	gate    overdraft.Gate
 	bytes   int
 	endTurn func()
 }
 
-// reserveChunk waits until the follower may read another chunk. With the turn to overdraw, it reads the rest of the request.
+// reserveChunk waits for memory for another chunk. Once the request has the turn to overdraw, its remaining chunks do not wait.
 func (m *appendMemory) reserveChunk(ctx context.Context) (err error) {
 	const bytes = 2 * chunkBytes // decoding copies the chunk
 	if m.endTurn != nil {

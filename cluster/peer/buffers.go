@@ -53,7 +53,7 @@ func readOwned(r *mem.Reader, size int) ([]byte, error) {
 		_, err := io.ReadFull(r, b)
 		return b, err
 	}
-	var room [32][]byte // 32 HTTP/2 frames of 16 KiB hold 512 KiB
+	var room [32][]byte // enough for 512 KiB in HTTP/2 frames of 16 KiB; only a larger read has to grow the list
 	parts, err := r.Peek(size, room[:0])
 	if err != nil {
 		return nil, err

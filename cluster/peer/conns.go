@@ -63,7 +63,7 @@ type Conns struct {
 	cfg       ConnsConfig
 	notices   *notices
 	fence     fence
-	admission atomic.Pointer[admission]     // shared with this node's server; nil before serve
+	admission atomic.Pointer[admission]     // shared with this node's server; nil until serve is called
 	delays    atomic.Pointer[pb.RaftDelays] // set by ReportDelays
 
 	mu     sync.Mutex

@@ -6,14 +6,14 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Delays describes how long a node has recently waited for each resource. A zero value means that the delay is unknown.
+// Delays holds a node's recent wait times for each resource. Zero means unknown.
 type Delays struct{ CPU, Disk, Network time.Duration }
 
 // LinkStatus describes the link to one peer.
 type LinkStatus struct {
-	Healthy   bool          // the link is up, and the peer responds within slowTimeout
-	RoundTrip time.Duration // of the latest heartbeat batch
-	Delays    Delays        // as last reported by the peer
+	Healthy   bool          // whether the link is up and the peer responds within slowTimeout
+	RoundTrip time.Duration // round-trip time of the latest heartbeat batch
+	Delays    Delays        // delays last reported by the peer
 }
 
 // ReportDelays sets the delays that this node includes in its heartbeat responses.

@@ -49,10 +49,10 @@ type link struct {
 	number   uint64
 	inFlight []beatBatch // batches awaiting a response, oldest first
 	slow     *time.Timer // fires when the oldest batch in flight is overdue
-	failing  time.Time   // when the link went down or became slow; zero while it is healthy
+	failing  time.Time   // time at which the link went down or became slow; zero while the link is healthy
 
-	roundTrip  time.Duration  // of the latest batch that got a response
-	peerDelays *pb.RaftDelays // from the latest response; may be nil
+	roundTrip  time.Duration  // round-trip time of the latest answered batch
+	peerDelays *pb.RaftDelays // delays reported in the peer's latest response; may be nil
 }
 
 // beat is a heartbeat of one group.

@@ -98,8 +98,8 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 	return f, nil
 }
 
-// following builds the request after r, with about requestBytes of the entries up to index end. It returns nil if there are
-// none, or if this node is no longer the leader.
+// following builds the request after r. It adds about requestBytes of entries, and never goes past index end. It returns nil if no entries
+// remain, or if this node is no longer the leader.
 func (t *Transport) following(r *raft.AppendEntriesRequest, end uint64) *raft.AppendEntriesRequest {
 	if len(r.Entries) == 0 {
 		return nil

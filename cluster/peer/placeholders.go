@@ -7,9 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// For a lagging follower, hashicorp/raft reads 64 entries at once, whatever their size. It also reads the whole entry before
-// each request, only to learn its term. To bound that memory, Raft gets a placeholder for a large entry that is on disk.
-// The transport reads the real entries one at a time, just before it sends them.
+// For a lagging follower, hashicorp/raft reads 64 entries at once, whatever their size. For each request it also reads the preceding entry
+// in full, only to learn its term. To bound that memory, Raft gets a placeholder for a large entry that is on disk. The transport reads the
+// real entries one at a time, just before it sends them.
 
 const (
 	// placeholderBytes is the size above which Raft gets a placeholder.
@@ -36,7 +36,7 @@ type placeholderLog struct {
 	t *Transport
 }
 
-// GetLog returns a placeholder only for an applied entry, which Raft never passes to the state machine again.
+// GetLog returns an entry or its placeholder. Only applied entries get placeholders, so the state machine never receives a placeholder.
 func (l placeholderLog) GetLog(index uint64, e *raft.Log) error {
 	if r := l.t.raft.Load(); r != nil && index <= r.AppliedIndex() {
 		term, size, ok := l.Measure(index)

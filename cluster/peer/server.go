@@ -27,9 +27,9 @@ const (
 	connWindow       = 16 << 20
 	writeBufferBytes = 256 << 10 // gRPC borrows the buffer from a pool only while writing
 	keepaliveTime    = 10 * time.Second
-	// gRPC also sets keepaliveTimeout as TCP_USER_TIMEOUT, so the kernel closes a busy connection once sent data has been
-	// unacknowledged for this long, without waiting for keepaliveTime. The value equals linkTimeout, after which a node
-	// closes the connection to a silent peer anyway. A shorter value would close connections that still count as working.
+	// gRPC also uses keepaliveTimeout as TCP_USER_TIMEOUT. If sent data stays unacknowledged for this long, the kernel closes the
+	// connection without waiting for keepaliveTime. The value equals linkTimeout, because a node disconnects a silent peer after that time
+	// anyway. A shorter value would close connections whose links are still up.
 	keepaliveTimeout = linkTimeout
 )
 

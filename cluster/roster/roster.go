@@ -187,8 +187,8 @@ func (r *Roster) TakeOver(ctx context.Context, vhost, clientID string, rank uint
 	return !slices.ContainsFunc(replies, (*pb.RosterCloseReply).GetOutranked)
 }
 
-// AwaitRouted waits until the other responding nodes have routed their replaced retained MQTT messages that match a filter. It
-// returns false if a node needs more time.
+// AwaitRouted waits until the other responding nodes have routed each matching retained MQTT message that a newer value has already
+// replaced. It returns false if a node needs more time.
 func (r *Roster) AwaitRouted(ctx context.Context, vhost string, filters []string) bool {
 	replies := queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCountReply, error) {
 		return c.Count(ctx, &pb.RosterCountRequest{Vhost: vhost, RetainedFilters: filters})
@@ -196,7 +196,7 @@ func (r *Roster) AwaitRouted(ctx context.Context, vhost string, filters []string
 	return !slices.ContainsFunc(replies, (*pb.RosterCountReply).GetRetainedPending)
 }
 
-// AskAll sends a query to all nodes and returns the responses that arrive, starting with this node's.
+// AskAll sends a query to all nodes and returns the responses, omitting unresponsive nodes. This node's response comes first.
 func (r *Roster) AskAll(ctx context.Context, question []byte) [][]byte {
 	theirs := make(chan [][]byte, 1)
 	go func() {

@@ -16,7 +16,7 @@ type memoryBudget struct {
 	} `json:"uses"`
 }
 
-// text renders the budget as a section of the status. It is empty for a node that reports no budget.
+// text formats the memory budget as a section of the status output. It returns "" if the node reports no budget.
 func (m *memoryBudget) text(unit string) string {
 	if m == nil {
 		return ""

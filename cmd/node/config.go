@@ -142,7 +142,8 @@ type Config struct {
 	// UnfinishedBytes limits one connection's memory for partial messages and open transactions. A client is disconnected if it exceeds the
 	// limit. The default depends on the node's memory.
 	UnfinishedBytes uint64
-	// UnfinishedTotal is the limit for all connections together, at which publishers wait. Default: a quarter of the node's memory.
+	// UnfinishedTotal limits the memory for partial messages and open transactions across all connections. Publishers wait at the limit.
+	// Default: a quarter of the node's memory.
 	UnfinishedTotal uint64
 
 	// DeliveryWindow limits the bytes assigned to a consumer but not yet written to its socket. Default: 1 MiB. DeliveryBudget limits the

@@ -81,7 +81,7 @@ func (c *Config) cacheBytes() int64 {
 	return int64(min(c.usableMemory()/16, 48<<20))
 }
 
-// coreLimits returns the settings of the core, without its dependencies.
+// coreLimits returns a core.Config with the settings filled in and the dependencies unset.
 func (c *Config) coreLimits() core.Config {
 	cfg := core.Config{
 		Node: c.Name, PublishTimeout: c.PublishTimeout, ConsumerTimeout: c.ConsumerTimeout,

@@ -8,7 +8,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
 )
 
-// newMemory creates the memory budget. Nearly every component needs the budget, so it reaches them through closures.
+// newMemory creates the memory budget. Nearly every component needs the budget, so the budget is created first. It uses closures to access
+// the components created later.
 func (b *builder) newMemory() *memory.Monitor {
 	m := memory.New(b.cfg.usableMemory(), memory.State{
 		Topology: func(read func(*topology.Topology)) { b.cluster.Meta.View(read) },
@@ -21,7 +22,7 @@ func (b *builder) newMemory() *memory.Monitor {
 	return m
 }
 
-// followWatermark passes a new memory watermark to the budget and to the program that runs the node.
+// followWatermark passes a new memory watermark to the memory budget and to the Config.MemoryLimit callback.
 func (b *builder) followWatermark(bytes uint64) {
 	b.memory.FollowWatermark(bytes)
 	if b.cfg.MemoryLimit != nil {

@@ -70,11 +70,11 @@ func (b *builder) mqttManagement() management.MQTT {
 	return management.MQTT{Store: b.retained, Flows: b.mqttFlows, Exchange: converter.Exchange, RoutingKey: converter.RoutingKey}
 }
 
-// retainedWillTimeout limits how long an unavailable queue group of retained messages can delay the publishing of wills.
+// retainedWillTimeout limits the delay in publishing wills when the queue group that stores retained messages is unavailable.
 const retainedWillTimeout = time.Second
 
-// awaitRetainedWills waits until the wills with the retain flag are stored. A client that receives such a will and then
-// updates its topic is therefore not overwritten by the will, even if the client's node lags behind the meta group.
+// awaitRetainedWills waits until retained wills are stored, before they are published. Otherwise a client on a node that lags behind the
+// meta group could receive a will and update its topic, and the will would then overwrite that update.
 func (b *builder) awaitRetainedWills(ctx context.Context, wills []janitor.Will) {
 	if !slices.ContainsFunc(wills, func(w janitor.Will) bool { return w.Will.Retain }) {
 		return
@@ -90,7 +90,7 @@ func (b *builder) awaitRetainedWills(ctx context.Context, wills []janitor.Will) 
 func (b *builder) newRetainedStore() *retained.Store {
 	return retained.New(retained.Config{
 		Self: mqttstate.Process(b.cluster.Self), Meta: b.cluster.Meta, Edge: b.edge, Engines: b.cluster.Engines,
-		Replica: func(id uint64) (*group.Group, bool) { return b.cluster.Host.Group(id) }, // The host is created after the store.
+		Replica: func(id uint64) (*group.Group, bool) { return b.cluster.Host.Group(id) }, // A closure, because Host is created after the store.
 		Memory:  b.memory.Budget, Now: b.clock.Now, ClockReady: b.clock.Ready(), Logger: b.cfg.Logger,
 	}, b.server)
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// runQueueTime returns how long a process's threads have waited for a CPU, according to Linux's /proc/<pid>/task. ok is
-// false if the system does not report that time.
+// runQueueTime returns the total time that a process's threads have waited for a CPU. tasks is Linux's /proc/<pid>/task. ok is false if the
+// system does not report the time.
 func runQueueTime(tasks fs.FS) (total time.Duration, ok bool) {
 	threads, err := fs.ReadDir(tasks, ".")
 	if err != nil {
@@ -27,8 +27,8 @@ func runQueueTime(tasks fs.FS) (total time.Duration, ok bool) {
 	return total, ok
 }
 
-// idleLoad is the share of one CPU below which a process does not measure its waiting time, which would be a large part of
-// its work.
+// idleLoad is the load, in CPUs, below which the process counts as idle. An idle process does not call runQueueTime, because the call would
+// be a large part of its work.
 const idleLoad = 0.05
 
 // demandMeter measures how many CPUs a process wants.
@@ -38,7 +38,7 @@ type demandMeter struct {
 	known  bool          // waited is valid
 }
 
-// demand returns the CPU time that the process used or waited for during an interval, in CPUs.
+// demand returns the number of CPUs needed during an interval. It counts both CPU time and time spent waiting for a CPU.
 func (m *demandMeter) demand(used, interval time.Duration) float64 {
 	before := *m
 	m.known = false

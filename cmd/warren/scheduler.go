@@ -18,9 +18,9 @@ import (
 // the lowest GOMAXPROCS that meets its demand for CPU time. Blocking system calls still get their own threads.
 const (
 	loadInterval  = 200 * time.Millisecond // matches the disk stall monitor's interval, so one wakeup serves both
-	busyLoad      = 0.8                    // demand per CPU above which the node doubles its CPUs
-	calmLoad      = 0.6                    // the node halves its CPUs if the demand per remaining CPU would be at most this
-	calmIntervals = 3                      // consecutive calm intervals before the node halves its CPUs
+	busyLoad      = 0.8                    // GOMAXPROCS doubles if the demand per CPU exceeds this value
+	calmLoad      = 0.6                    // GOMAXPROCS is halved only if the resulting demand per CPU is at most this value
+	calmIntervals = 3                      // consecutive low-demand intervals required to halve GOMAXPROCS
 )
 
 // parallelism decides how many CPUs the process uses.
@@ -29,8 +29,8 @@ type parallelism struct {
 	calm        int // consecutive intervals in which half of the CPUs would have been enough
 }
 
-// observe records the last interval's demand, in CPUs, and whether the process read from disk. Disk reads count as one
-// more CPU although they use no CPU time, because on a single CPU they would delay all other goroutines.
+// observe adjusts p.cpus to the last interval's demand, in CPUs. If the process read from disk, observe adds one CPU to the demand. Disk
+// reads use no CPU time, but on a single CPU they would delay all other goroutines.
 func (p *parallelism) observe(demand float64, diskReads bool) {
 	if diskReads {
 		demand++
@@ -73,7 +73,7 @@ func adaptParallelism(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if p.cpus == p.limit { // Go's default is in effect, and follows changes of the cgroup's CPU limit
+		if p.cpus == p.limit { // reread Go's default GOMAXPROCS, which follows the cgroup's CPU limit
 			p.limit = runtime.GOMAXPROCS(0)
 			p.cpus = p.limit
 		}

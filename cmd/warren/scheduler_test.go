@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestParallelismFollowsTheDemandInSteps(t *testing.T) {
+func TestNumberOfCPUsInUseAdjustsGraduallyToLoad(t *testing.T) {
 	p := parallelism{cpus: 6, limit: 6}
 	for i, step := range []struct {
 		demand          float64
@@ -31,7 +31,7 @@ func TestParallelismFollowsTheDemandInSteps(t *testing.T) {
 	}
 }
 
-func TestDiskReadsAddACPU(t *testing.T) {
+func TestNodeUsesAnExtraCPUWhileReadingFromDisk(t *testing.T) {
 	p := parallelism{cpus: 1, limit: 8}
 	p.observe(0.1, true)
 	if p.cpus != 2 {
@@ -39,7 +39,7 @@ func TestDiskReadsAddACPU(t *testing.T) {
 	}
 }
 
-func TestDemandIncludesTheTimeSpentWaitingForACPU(t *testing.T) {
+func TestMeasuredCPULoadIncludesRunQueueWaitTime(t *testing.T) {
 	thread := &fstest.MapFile{Data: []byte("1 9000000000 1\n")}
 	m := demandMeter{tasks: fstest.MapFS{"7/schedstat": thread}}
 	if got := m.demand(time.Second/4, time.Second); got != 0.25 {

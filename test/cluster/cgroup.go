@@ -10,11 +10,11 @@ import (
 	"strings"
 )
 
-// Confine makes each node start in its own cgroup with a memory limit and no swap. Close removes the cgroups. After an
-// error, no node is confined.
+// Confine makes each node start in its own cgroup with a memory limit and no swap. Close removes the cgroups. After an error, no node is
+// confined.
 //
-// The cgroups are children of this process's cgroup, or of the directory in $WARREN_TEST_CGROUP. With cgroup v2, the parent
-// must have "memory" in cgroup.subtree_control, which usually requires a delegated cgroup without processes.
+// The parent cgroup is $WARREN_TEST_CGROUP if set, and otherwise this process's cgroup. With cgroup v2, the parent must have "memory" in
+// cgroup.subtree_control. For that, the parent usually has to be delegated and contain no processes.
 func (w *Warren) Confine(bytes int64) error {
 	parent := os.Getenv("WARREN_TEST_CGROUP")
 	if parent == "" {
@@ -42,7 +42,7 @@ func (w *Warren) Confine(bytes int64) error {
 	return nil
 }
 
-// memoryCgroup returns the directory of the memory cgroup that the text of /proc/<pid>/cgroup names.
+// memoryCgroup parses the contents of /proc/<pid>/cgroup and returns the memory cgroup's directory.
 func memoryCgroup(text string) string {
 	root := "/sys/fs/cgroup/memory"
 	_, rest, v1 := strings.Cut(text, ":memory:")
@@ -78,5 +78,5 @@ func writeExisting(name, text string) error {
 	return errors.Join(err, f.Close())
 }
 
-// PeakResident returns the highest RSS that the current process has had.
+// PeakResident returns the peak RSS of the node's current process.
 func (n *Node) PeakResident() (bytes int64, err error) { return n.memory("VmHWM") }

@@ -57,7 +57,7 @@ func proofs() []proof {
 
 // run holds the options and the output of a proof.
 type run struct {
-	short  bool     // run the short form, as make test-full does
+	short  bool     // the -short flag: run a reduced version, as `make test-full` does
 	times  int      // the -n flag; 0 selects the default
 	keep   bool     // keep the directories of failed clusters
 	phases []string // the -phase flags

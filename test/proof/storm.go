@@ -23,7 +23,7 @@ const (
 	stormTarget = 0.8
 )
 
-// storm measures how a cluster admits connects and declares that arrive faster than it can serve them.
+// storm measures admission control when connections and declarations arrive faster than the cluster can serve them.
 func storm(ctx context.Context, r *run) error {
 	phases := map[string]func() error{
 		"connects": func() error { return compareWithPeak(ctx, r, "connects", newDeviceDialer().prepareConnect) },

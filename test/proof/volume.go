@@ -52,7 +52,7 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 			return v.Messages - left
 		}, v.Messages)
 		final := history.Event{Type: history.Checkpoint, Since: rec.Now(), Final: true}
-		// A later leader change could repeat a delivery, so return the leadership to the killed nodes now, despite their backoff.
+		// Rebalance now, without waiting for the restarted nodes' backoff to end. A later leader change could cause a redelivery.
 		stalled = errors.Join(stalled, w.Nodes[0].Rebalance(ctx), limited(ctx, stallLimit, w.AwaitHome))
 		clients.Drain()
 		for len(rec.Overdue(final)) > 0 && rec.Now() < final.Since+drainLimit && ctx.Err() == nil {

@@ -54,7 +54,7 @@ func TestRetainedReplayIsExactlyOnceWhenNodesFail(t *testing.T) {
 	}, withMQTT)
 }
 
-// A publisher on another node counts up without waiting for acknowledgements, so the store is ahead of the live messages.
+// A publisher on another node sends increasing values without waiting for acknowledgements, so the store is ahead of the live messages.
 func TestRetainedValuesNeverGoBackwards(t *testing.T) {
 	if testing.Short() {
 		t.Skip("package mqtt tests each order of a read and an update")

@@ -52,7 +52,7 @@ func TestSlowNodeGivesUpLeadershipAndDoesNotDelayDeclares(t *testing.T) {
 				for i := range 15 {
 					name, began := fmt.Sprint("x", i), time.Now()
 					publishers[c.other(slow)].Must(&wire.ExchangeDeclare{Exchange: name, Type: "direct", Durable: true})
-					if took := time.Since(began); i >= 10 && took > 50*time.Millisecond { // the first declares wait for the last lease
+					if took := time.Since(began); i >= 10 && took > 50*time.Millisecond { // early declares wait out the slow node's lease
 						t.Errorf("declare %d through a healthy node took %v", i, took)
 					}
 					publishers[slow].Must(&wire.ExchangeDeclare{Exchange: name, Passive: true}) // the slow node must not serve stale definitions

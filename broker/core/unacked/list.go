@@ -134,7 +134,7 @@ func (l *List[O]) compact() {
 	}
 }
 
-// shrink moves the entries to a smaller array if most of a large one is unused.
+// shrink moves the entries to a smaller array if the current array is large and mostly unused.
 func (l *List[O]) shrink() {
 	if cap(l.backing) > maxKept && cap(l.backing) > 4*len(l.entries) {
 		l.entries = slices.Clone(l.entries)

@@ -11,18 +11,18 @@ import (
 const (
 	// newestFirstFor is how long a line serves the newest requests first after a client has given up.
 	newestFirstFor = 5 * time.Second
-	// oldestEvery says how often the oldest request is served during that time, so that a patient client is not starved.
+	// While a line serves the newest requests first, one turn in oldestEvery goes to the oldest request, to prevent starvation.
 	oldestEvery = 16
 )
 
 // line holds the requests of one virtual host. It is guarded by Window.mu.
 type line struct {
 	vhost   string
-	used    int       // the slots that its running requests hold
+	used    int       // slots held by the virtual host's running requests
 	tickets list.List // the waiting requests, oldest first
 
 	gaveUp       time.Time // when a client last gave up
-	beforeOldest int       // how many of the newest requests are served before the oldest one
+	beforeOldest int       // newest-first turns left before the oldest request is served
 }
 
 // next returns the waiting request to serve next.
@@ -35,8 +35,9 @@ func (l *line) next() *Ticket {
 	return l.tickets.Front().Value.(*Ticket)
 }
 
-// clientGaveUp records a dropped request. A closed socket is noticed only at its request's turn. That turn then passes to the oldest
-// request, whose client is the most likely to have gone too. Closed connections are thus removed without polling their sockets.
+// clientGaveUp records a dropped request. A closed socket is noticed only when its request gets a turn (atItsTurn). The next turn then goes
+// to the oldest request, whose client is the most likely to have disconnected too. This clears the line of closed connections without
+// polling their sockets.
 func (l *line) clientGaveUp(atItsTurn bool) {
 	l.gaveUp = time.Now()
 	if atItsTurn {

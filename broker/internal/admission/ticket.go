@@ -15,7 +15,7 @@ type Ticket struct {
 	started time.Time
 	expiry  *time.Timer // frees the slots after maxHold
 	left    atomic.Bool
-	decided chan error // for a waiting request: receives nil with the slots, or the reason for a failure
+	decided chan error // ends the wait in line: receives nil when the slots are granted, or an error
 
 	// Guarded by Window.mu.
 	position *list.Element // nil unless the request is in line
@@ -51,8 +51,8 @@ func Admitted(ctx context.Context) bool {
 	return ok && !t.left.Load()
 }
 
-// DropIf returns a context whose request is dropped after a long wait if gone returns true. Use it only for a request whose client
-// waits for the response. A client that expects none, as after a STOMP SEND, may close its socket and still rely on the request.
+// DropIf returns a context that makes Enter drop a request if gone returns true after a long wait. Use it only if the client waits for a
+// response. After a request without a response, such as a STOMP SEND, the client may close its socket and still expect the request to run.
 func DropIf(ctx context.Context, gone func() bool) context.Context {
 	return context.WithValue(ctx, goneKey{}, gone)
 }

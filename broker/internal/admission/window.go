@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// MinSlots and MaxSlots bound the size of a Window. The minimum keeps log entries well filled when requests are slow for a reason
-	// other than load, such as a slow disk.
+	// MinSlots and MaxSlots bound the size of a Window. Slow requests shrink the window, even if the cause is a slow disk rather than load.
+	// The minimum ensures that many requests can still share each log entry.
 	MinSlots = 32
 	MaxSlots = 256
 	// targetLatency is how long an admitted request should take. It is far below the deadlines, the metadata lease and Raft's timeouts.
@@ -106,7 +106,7 @@ func (w *Window) grant(t *Ticket) {
 	w.used += t.slots
 }
 
-// await waits until t has its slots and may start. After an error, t is neither in line nor holds slots.
+// await waits until t has its slots and may start. After an error, t is out of the line and holds no slots.
 func (w *Window) await(ctx context.Context, t *Ticket) error {
 	w.stats.Waiting.Add(1)
 	defer w.stats.Waiting.Add(-1)
@@ -147,7 +147,8 @@ func (w *Window) drop(t *Ticket) {
 	w.admitWaiting()
 }
 
-// failAll removes t and fails all waiting requests. Without a majority, they would otherwise time out one window at a time.
+// failAll removes t and fails all waiting requests when no majority is reachable. If the requests stayed in line, they would be admitted a
+// few at a time, and each batch would wait for its own timeout.
 func (w *Window) failAll(t *Ticket, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -207,7 +208,7 @@ func (w *Window) dequeue(t *Ticket) {
 	}
 }
 
-// admitWaiting gives each free slot to the virtual host that holds the fewest.
+// admitWaiting gives each free slot to the waiting virtual host that holds the fewest slots.
 func (w *Window) admitWaiting() {
 	for len(w.waiting) > 0 {
 		l := slices.MinFunc(w.waiting, func(a, b *line) int { return a.used - b.used })

@@ -35,7 +35,7 @@ func work(ctx context.Context, w *Window, vhost string, d time.Duration) error {
 	return err
 }
 
-// With a line that is strictly in order, hardly any request would complete in time after the first timeout.
+// If the line always served its oldest request first, hardly any request would complete in time once clients began to time out.
 func TestImpatientClientsAreServedAtTenTimesTheCapacity(t *testing.T) {
 	simulate(t, func(t *testing.T, w *Window, clients *sync.WaitGroup) {
 		const seconds, patience, perSecond = 12, 2 * time.Second, MinSlots

@@ -8,7 +8,7 @@ import (
 // ErrClosed means that an account was closed before its request was granted.
 var ErrClosed = errors.New("the memory account is closed")
 
-// Account is the memory that one holder has for one use. A nil Account grants everything and holds nothing.
+// Account tracks one holder's memory for one Use. A nil Account grants every request and tracks nothing.
 type Account struct {
 	budget *Budget
 	vhost  *vhost
@@ -21,7 +21,7 @@ type Account struct {
 	requests []*request
 }
 
-// Account opens an account, which the caller must close. The virtual host is empty for memory that belongs to none.
+// Account opens an account. The caller must close it. Pass an empty vhostName if the memory belongs to no virtual host.
 func (b *Budget) Account(use Use, vhostName string) *Account {
 	if b == nil {
 		return nil
@@ -37,7 +37,7 @@ func (b *Budget) Account(use Use, vhostName string) *Account {
 	return &Account{budget: b, vhost: v, use: use}
 }
 
-// TryAcquire takes n bytes if that is possible without waiting and without overtaking a request of the same size class.
+// TryAcquire takes n bytes if they are available now. It never overtakes a waiting request of the same size class.
 func (a *Account) TryAcquire(n int64) bool {
 	if a == nil {
 		return true
@@ -57,7 +57,7 @@ func (a *Account) TryAcquireFree(n int64) bool {
 	return a.budget.hasRoom(a, n) && a.tryAcquire(n)
 }
 
-// Acquire takes n bytes, and waits until they are available. After an error, it has taken nothing.
+// Acquire waits until n bytes are available and takes them. On error, it takes nothing.
 func (a *Account) Acquire(ctx context.Context, n int64) error {
 	if a.TryAcquire(n) {
 		return nil
@@ -72,8 +72,8 @@ func (a *Account) Acquire(ctx context.Context, n int64) error {
 	return <-result
 }
 
-// Request takes n bytes and returns true if they are available now. Otherwise it returns false, and granted is called on
-// a new goroutine once the account has the bytes. Cancel and Close drop a request that is still waiting.
+// Request asks for n bytes without blocking. If they are available now, it takes them and returns true. Otherwise it returns false, and the
+// callback runs on a new goroutine once the account has the bytes. Cancel and Close drop a waiting request.
 func (a *Account) Request(n int64, granted func()) bool {
 	if a.TryAcquire(n) {
 		return true
@@ -156,7 +156,7 @@ func (a *Account) pool() *pool { return &a.vhost.pools[a.use] }
 
 func (a *Account) staysSmall(n int64) bool { return a.held+n <= SmallBytes }
 
-// queueFor returns the queue in which a request for n bytes waits.
+// queueFor returns the wait queue for a request of n bytes.
 func (a *Account) queueFor(n int64) *waitQueue {
 	if a.staysSmall(n) {
 		return &a.pool().small

@@ -1,7 +1,7 @@
 package budget
 
 const (
-	// FreeRecords is the number of unacknowledged messages that a consumer may hold however short memory is.
+	// FreeRecords is the number of unacknowledged messages that a consumer may hold even if the memory budget is exhausted.
 	FreeRecords = 32
 	// maxRecordStep is the most records that an Allowance reserves at once.
 	maxRecordStep = 1024
@@ -30,14 +30,14 @@ type Allowance struct {
 // Limit returns the number of records that the consumer may hold now.
 func (a *Allowance) Limit() int { return FreeRecords + a.reserved }
 
-// Reserves reports whether the consumer holds enough records to have memory reserved or requested.
+// Reserves reports whether the Allowance has reserved or requested memory. A consumer with few records needs no reservation.
 func (a *Allowance) Reserves() bool { return a.account != nil }
 
-// Waiting reports whether the limit cannot grow until memory is released.
+// Waiting reports whether the Allowance is waiting for memory to raise its limit.
 func (a *Allowance) Waiting() bool { return a.waiting }
 
-// Update adjusts the reservation to the number of records that the consumer holds. Afterward, the limit is above that
-// number unless the Allowance is waiting. Records beyond the limit are charged even if memory is short, because they exist.
+// Update adjusts the reservation to held, the consumer's current number of records. Afterward, Limit exceeds held unless the Allowance is
+// waiting. Records beyond the limit are already in memory, so they are charged even if the budget is exhausted.
 func (a *Allowance) Update(held int, owner AllowanceOwner) {
 	step := min(max(held/4, FreeRecords), maxRecordStep)
 	switch spare := a.Limit() - held; {
@@ -51,7 +51,7 @@ func (a *Allowance) Update(held int, owner AllowanceOwner) {
 	}
 }
 
-// grow charges the excess records, and requests memory for step more.
+// grow charges the records that exceed the limit, and requests memory for another step records.
 func (a *Allowance) grow(excess, step int, owner AllowanceOwner) {
 	if a.account == nil {
 		a.account, a.recordBytes = owner.OpenRecordAccount()
@@ -85,7 +85,7 @@ func (a *Allowance) request(records int, owner AllowanceOwner) bool {
 
 func (a *Allowance) shrink(records int) {
 	if a.waiting {
-		// If there is no request to cancel, it has just been granted, and its callback will end the wait.
+		// Cancel returns false if the request has just been granted. The request's callback then ends the wait.
 		a.waiting = !a.account.Cancel()
 	}
 	a.reserved -= records

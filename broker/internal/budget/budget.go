@@ -1,21 +1,21 @@
-// Package budget divides a node's memory among everything that clients can make the node hold.
+// Package budget limits the memory that a node holds on behalf of clients, and divides it among its holders.
 //
-// Each holder, such as a connection, has an Account. The accounts of one use and one virtual host form a pool. A request
-// is granted if it leaves enough memory free, and the more the pool and its virtual host already hold, the more must stay
-// free. One pool can therefore take about half of the free memory, and the rest remains for other uses and virtual hosts.
+// Each holder, such as a connection, has an Account. Accounts with the same Use and virtual host form a pool. A request
+// is granted if it leaves a reserve of free memory. The required reserve grows with the usage of the pool and its virtual host.
+// One pool can therefore take about half of the free memory, and the rest remains for other uses and virtual hosts.
 //
-// Three rules keep traffic moving when memory is short:
+// Three rules keep traffic moving when memory is low:
 //
-//   - Accounts that stay within SmallBytes need less free memory, and do not wait behind larger requests.
+//   - An account of at most SmallBytes needs a smaller reserve, and does not wait behind larger requests.
 //   - Each pool can always hold SmallBytes.
-//   - In each use, one account at a time may overdraw the budget, if no account of its pool holds more than SmallBytes.
-//     A message that is larger than the free memory therefore passes too.
+//   - For each Use, one account at a time may overdraw the budget, provided that no account in its pool exceeds SmallBytes.
+//     A message can therefore pass even if it is larger than the free memory.
 //
-// An account that waits while it holds more than SmallBytes can deadlock with others that do the same. Acquire a whole
-// message at once, make sure that the held memory is released regardless of the wait, or use a Buffer.
+// Accounts can deadlock if they wait while holding more than SmallBytes. To avoid this, acquire a whole message at once,
+// release the held memory independently of the wait, or use a Buffer.
 //
-// A nil Budget is unlimited, and its accounts are nil. All methods are safe for concurrent use. They take no lock other
-// than the budget's own, so callers may hold any lock.
+// A nil Budget is unlimited, and its accounts are nil. All methods are safe for concurrent use. They take only the
+// budget's own lock, so callers may hold any other lock.
 package budget
 
 import (
@@ -23,19 +23,19 @@ import (
 	"sync"
 )
 
-// SmallBytes is the most that an account can hold and still have precedence over larger accounts.
+// SmallBytes is the maximum size of a small account. Small accounts take precedence over larger accounts.
 const SmallBytes = 256 << 10
 
 // Budget is the memory budget of one node.
 type Budget struct {
 	mu        sync.Mutex
 	limit     int64
-	traffic   int64 // total bytes of the traffic uses
-	longLived int64 // total bytes of the other uses
+	traffic   int64 // total bytes held for traffic; see Use
+	longLived int64 // total bytes held for long-lived data; see Use
 	uses      [numUses]Usage
-	overdrawn [numUses]*Account // the account that has overdrawn the budget for each use, or nil
+	overdrawn [numUses]*Account // for each Use, the account that has overdrawn the budget, or nil
 	vhosts    map[string]*vhost
-	waiting   list.List // the *waitQueue values that have requests, least recently served first
+	waiting   list.List // nonempty *waitQueue values, least recently served first
 	buffers   buffers
 }
 
@@ -47,7 +47,7 @@ type vhost struct {
 	pools    [numUses]pool
 }
 
-// pool is the total of a virtual host's accounts for one use.
+// pool sums up all accounts with the same virtual host and Use.
 type pool struct {
 	held          int64
 	largeAccounts int // number of accounts that hold more than SmallBytes
@@ -76,8 +76,8 @@ type Usage struct {
 	Use      Use
 	Bytes    int64
 	Waiting  int    // requests that are waiting now
-	Waits    uint64 // requests that had to wait, since the node started
-	Refusals uint64 // long-lived objects that did not fit, since the node started
+	Waits    uint64 // total number of requests that had to wait
+	Refusals uint64 // total number of long-lived objects that did not fit
 }
 
 // Status is the state of a budget at one instant.
@@ -96,8 +96,8 @@ func (b *Budget) Status() Status {
 	return Status{Limit: b.limit, Uses: b.uses}
 }
 
-// free returns the bytes that traffic can still use, which is negative if the budget is overdrawn. Traffic always has a
-// quarter of the limit, because consumers must be able to drain a node that is full of long-lived data.
+// free returns the bytes still available for traffic. The result is negative if the budget is overdrawn. Traffic gets at least a quarter of
+// the limit, so that consumers can drain a node full of long-lived data.
 func (b *Budget) free() int64 { return max(b.limit-b.longLived, b.limit/4) - b.traffic }
 
 // take adds n bytes to an account if the rules in the package comment allow it.

@@ -14,7 +14,7 @@ import (
 
 const mib = 1 << 20
 
-// fill opens accounts that each hold size bytes, until one is refused.
+// fill opens accounts of the given size until the budget refuses a request.
 func fill(b *Budget, use Use, vhost string, size int64) []*Account {
 	var accounts []*Account
 	for {
@@ -27,13 +27,13 @@ func fill(b *Budget, use Use, vhost string, size int64) []*Account {
 	}
 }
 
-func TestOnePoolTakesAboutHalfOfTheBudget(t *testing.T) {
+func TestOnePoolIsLimitedToAboutHalfOfTheBudget(t *testing.T) {
 	if got := len(fill(New(200*mib), Delivering, "a", mib)); got < 80 || got > 100 {
 		t.Errorf("the pool holds %d of 200 MiB", got)
 	}
 }
 
-func TestVHostThatFillsEveryUseLeavesRoomForAnother(t *testing.T) {
+func TestGreedyVHostLeavesMemoryForAnotherVHost(t *testing.T) {
 	b := New(200 * mib)
 	for _, size := range []int64{mib, 64 << 10} {
 		for use := range Unacked + 1 {
@@ -63,7 +63,7 @@ func TestOversizedMessagesPassOneAtATime(t *testing.T) {
 	}
 }
 
-func TestSmallAccountsDoNotStarveALargeRequest(t *testing.T) {
+func TestManySmallReservationsDoNotStarveALargeRequest(t *testing.T) {
 	b := New(20 * mib)
 	fill(b, Receiving, "a", 64<<10)
 	if !b.Account(Receiving, "a").TryAcquire(16 * mib) {
@@ -71,7 +71,7 @@ func TestSmallAccountsDoNotStarveALargeRequest(t *testing.T) {
 	}
 }
 
-func TestLongLivedUsesLeaveAQuarterForTraffic(t *testing.T) {
+func TestQuarterOfTheBudgetIsReservedForMessageTraffic(t *testing.T) {
 	b := New(200 * mib)
 	b.Account(Definitions, "").Set(500 * mib)
 	if got := len(fill(b, Delivering, "a", mib)); got < 20 || got > 25 {
@@ -100,7 +100,7 @@ func TestRequestsAreGrantedInOrder(t *testing.T) {
 	})
 }
 
-func TestAccountThatHasCaughtUpOvertakesStalledOnes(t *testing.T) {
+func TestAccountThatReleasedItsMemoryOvertakesWaitingRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(100 * mib)
 		reader := fill(b, Delivering, "a", mib)[0]
@@ -136,8 +136,8 @@ func TestCloseAndCancelEndAWait(t *testing.T) {
 	})
 }
 
-// Each client moves messages through two uses, as a publisher does. A deadlock makes synctest fail the test.
-func TestRandomClientsFinishWithinTheBoundAndLeakNothing(t *testing.T) {
+// Like a publisher, each client charges a message first to one Use and then to another. A deadlock makes synctest fail the test.
+func TestRandomWorkloadUsesBoundedMemoryWithoutDeadlocksOrLeaks(t *testing.T) {
 	const limit, largest, vhosts = 32 * mib, 16 * mib, 3
 	for seed := range uint64(30) {
 		synctest.Test(t, func(t *testing.T) {

@@ -7,11 +7,11 @@ import (
 	"github.com/warrenmq/warren/broker/internal/wait"
 )
 
-// Buffer is the memory of one client's partial messages and open transactions. Such a client can release memory only after
-// it has received more, so clients with plain accounts could fill the budget and then wait for each other forever.
+// Buffer is the memory of one client's partial messages and open transactions. This memory can be released only after more input arrives,
+// which needs more memory. With plain accounts, clients could fill the budget and then wait for each other forever.
 //
-// To prevent that, one buffer at a time, the finisher, gets all the memory that it asks for. The next waiting buffer becomes
-// the finisher when that overdraft is released. The caller must limit the size of each buffer.
+// To prevent that, one buffer at a time, the finisher, may overdraw the budget by any amount. The next waiting buffer becomes the finisher
+// when that overdraft is released. The caller must limit the size of each buffer.
 //
 // Only one goroutine at a time may wait for the buffer.
 type Buffer struct {
@@ -27,13 +27,13 @@ type Buffer struct {
 	need                    Need
 	request                 *request      // nil unless the buffer is waiting
 	place                   *list.Element // position in buffers.waiting
-	slowChecks              int           // checks that found the node waiting for the client
+	slowChecks              int           // number of checks during which the node was waiting for the client
 }
 
 // bufferAccount is the part of a Buffer that belongs to one use.
 type bufferAccount struct {
 	*Account
-	overdraft int64 // the part of the held bytes that the buffer took as the finisher
+	overdraft int64 // bytes acquired while the buffer was the finisher, and still held
 }
 
 // Need is the number of bytes that a Buffer must hold.
@@ -48,7 +48,7 @@ type Need struct {
 
 // buffers is the state that a budget's buffers share. Budget.mu guards it.
 type buffers struct {
-	limit     int64 // limit for Receiving and Transactions together; 0 means none
+	limit     int64 // combined limit for Receiving and Transactions; 0 means unlimited
 	open      map[*Buffer]struct{}
 	waiting   list.List // the waiting *Buffer values, oldest first
 	overdraft int64     // total of all buffers
@@ -59,7 +59,7 @@ type buffers struct {
 	checking      bool   // a call of checkBuffers is scheduled
 }
 
-// LimitBuffers makes large requests for Receiving and Transactions wait while these uses together would exceed n bytes.
+// LimitBuffers sets a combined limit of n bytes for Receiving and Transactions. A large request waits if it would exceed the limit.
 func (b *Budget) LimitBuffers(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -77,8 +77,8 @@ func (b *Budget) admitsBlocked(a *Account, n int64) bool {
 	return a.blocked && b.uses[Receiving].Bytes+b.uses[Transactions].Bytes+n <= b.buffers.limit
 }
 
-// Buffer opens a buffer, which the caller must close. The budget must not be nil. If the client stops sending while others
-// wait for its memory, stalled is called on a new goroutine and must disconnect the client.
+// Buffer opens a buffer. The caller must close it, and b must not be nil. If the client stops sending while other clients wait for its
+// memory, the callback runs on a new goroutine and must disconnect the client.
 func (b *Budget) Buffer(vhostName string, stalled func()) *Buffer {
 	f := &Buffer{budget: b, ready: make(chan struct{}, 1), stalled: stalled}
 	f.receiving.Account, f.transactions.Account = b.Account(Receiving, vhostName), b.Account(Transactions, vhostName)
@@ -91,8 +91,8 @@ func (b *Budget) Buffer(vhostName string, stalled func()) *Buffer {
 	return f
 }
 
-// Resize acquires or releases memory, and reports whether the buffer now holds what it needs. After a false result, the
-// caller waits for Ready and calls Resize again.
+// Resize acquires or releases memory to match need, and reports whether it succeeded. If not, the caller must wait for Ready and call
+// Resize again.
 func (f *Buffer) Resize(need Need) bool {
 	b := f.budget
 	b.mu.Lock()
@@ -129,7 +129,7 @@ func (f *Buffer) Close() {
 	delete(f.budget.buffers.open, f)
 }
 
-// resize makes one account hold n bytes, or leaves a request for the missing bytes and returns false.
+// resize tries to set an account to n bytes. If memory is short, it enqueues a request for the missing bytes and returns false.
 func (f *Buffer) resize(a *bufferAccount, n int64) bool {
 	b, missing := f.budget, n-a.held
 	mayOverdraw := b.buffers.finisher == f && f.need.Blocked == 0

@@ -2,8 +2,8 @@ package budget
 
 import "time"
 
-// While buffers wait, the budget checks once per second that the clients that hold the memory are still sending. A client
-// must send 1/progressShare of its buffer's size within the timeout. Time counts only while the node is reading the client.
+// While any buffer is waiting, the budget checks once per second for stalled clients. A client holding memory must send 1/progressShare of
+// its buffer's size within the timeout. The timeout runs only while the node is waiting for that client's data.
 const (
 	checkInterval = time.Second
 	progressShare = 16
@@ -11,7 +11,7 @@ const (
 	partialTimeout     = 10 * time.Second // for a client with a partial message
 	transactionTimeout = 30 * time.Second // for a finisher that has only open transactions
 
-	// turnChecks is the number of checks after which a finisher with a small overdraft lets the next buffer have a turn.
+	// turnChecks is the length of a finisher's turn, in checks. The turn lasts longer if the total overdraft exceeds smallOverdraft.
 	turnChecks = 2
 )
 
@@ -41,7 +41,7 @@ func (b *Budget) scheduleCheck() {
 	}
 }
 
-// checkBuffers makes sure that a slow client does not keep the waiting buffers from their memory.
+// checkBuffers prevents a slow client from starving the waiting buffers.
 func (b *Budget) checkBuffers() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -59,7 +59,7 @@ func (b *Budget) checkBuffers() {
 	for f := range s.open {
 		blocksTurn := f == s.finisher && len(waiting) > 0
 		switch {
-		case f == s.interrupted.finisher: // its checks continue when its turn does
+		case f == s.interrupted.finisher: // skip the stall checks until this buffer's turn resumes
 		case blocksTurn && s.overlaps():
 			s.checksSincePeak = 0
 			go f.stalled()
@@ -77,7 +77,7 @@ func (b *Budget) checkBuffers() {
 	}
 }
 
-// smallOverdraft returns the total overdraft that buffers may keep after their turns have ended.
+// smallOverdraft returns the limit for the combined overdraft of former finishers.
 func (b *Budget) smallOverdraft() int64 {
 	if b.buffers.limit > 0 {
 		return min(b.limit/8, b.buffers.limit/4)

@@ -5,7 +5,7 @@ type turn struct {
 	finisher *Buffer
 	checks   int // checks since the turn began
 
-	// These fields detect a client whose messages or transactions overlap, so that it never repays its overdraft.
+	// These fields detect a client that never repays its overdraft because its messages or transactions overlap.
 	peak            int64 // the largest size of the finisher's transactions during the turn
 	releasedBytes   int64 // bytes that the finisher has released since that peak
 	checksSincePeak int
@@ -19,8 +19,8 @@ func (t *turn) record(before, now Need) {
 	}
 }
 
-// overlaps reports whether the finisher keeps starting new work instead of finishing. That is so if its transactions have not
-// grown for transactionTimeout, and it still has an overdraft although it has released twice as much as it holds.
+// overlaps reports whether the finisher keeps starting new work instead of repaying its overdraft. Two signs are required: its transactions
+// have not exceeded their peak for transactionTimeout, and it has since released over twice as much as it now holds.
 func (t *turn) overlaps() bool {
 	return t.checksSincePeak >= int(transactionTimeout/checkInterval) && t.releasedBytes > 2*t.finisher.need.total()
 }
@@ -29,7 +29,7 @@ func (n Need) total() int64 { return n.Partial + n.Transactions + n.Blocked }
 
 func (f *Buffer) overdraft() int64 { return f.receiving.overdraft + f.transactions.overdraft }
 
-// passTurn ends the current turn if it is over, and then starts the next one.
+// passTurn starts the next turn if the current overdraft is repaid, or if the current turn is long and the total overdraft is small.
 func (b *Budget) passTurn() {
 	s := &b.buffers
 	if f := s.interrupted.finisher; f != nil && f.overdraft() == 0 {
@@ -49,8 +49,9 @@ func (b *Budget) passTurn() {
 	}
 }
 
-// lendTurn interrupts a long turn for one buffer of another virtual host. The finisher may be waiting for something that
-// concerns only its own virtual host, such as a quota. The two overdrafts add up, so the first one must be moderate.
+// lendTurn interrupts a long turn so that one buffer of another virtual host can finish. The current finisher may be waiting for something
+// that should delay only its own virtual host, such as a quota. The two overdrafts add up, so lendTurn does nothing if the existing
+// overdraft is large.
 func (b *Budget) lendTurn() {
 	s := &b.buffers
 	if s.finisher == nil || s.interrupted.finisher != nil || s.checks < turnChecks || s.overdraft > 2*b.smallOverdraft() {

@@ -8,7 +8,7 @@ import (
 // ErrFull means that a long-lived object does not fit in the budget.
 var ErrFull = errors.New("not enough memory")
 
-// CheckFit returns an error that matches ErrFull if n more bytes of a long-lived use do not fit. It takes nothing.
+// CheckFit checks whether n more bytes of long-lived data fit in the budget. If not, the error matches ErrFull. It reserves no memory.
 func (a *Account) CheckFit(n int64) error {
 	if a == nil {
 		return nil
@@ -17,7 +17,7 @@ func (a *Account) CheckFit(n int64) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if a.use == Connections && b.uses[Connections].Bytes+n <= b.limit/8 {
-		return nil // clients must be able to connect to drain and delete queues
+		return nil // always admit some connections, so that clients can drain and delete queues
 	}
 	used := b.longLived - b.uses[Caches].Bytes
 	if used+n <= a.ceiling(n) {
@@ -28,8 +28,8 @@ func (a *Account) CheckFit(n int64) error {
 		ErrFull, used>>20, b.limit>>20)
 }
 
-// ceiling returns the total of long-lived memory up to which the account may grow by n bytes. The last eighth of the
-// budget is reserved for virtual hosts that hold little, and for the channels and consumers of open connections.
+// ceiling returns the limit on total long-lived memory that applies to this request for n bytes. The last eighth of the budget is reserved
+// for virtual hosts with low usage, and for the channels and consumers of open connections.
 func (a *Account) ceiling(n int64) int64 {
 	limit := a.budget.limit
 	established := a.use == Connections && a.held > 0 && a.staysSmall(n)

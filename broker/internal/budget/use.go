@@ -3,8 +3,8 @@ package budget
 // Use is a purpose for which a node holds memory.
 type Use uint8
 
-// The uses up to Unacked are traffic, which waits for memory. The others are long-lived: they never wait, and reduce the
-// memory that is available for traffic.
+// Receiving through Unacked count as traffic. Traffic waits for memory. The remaining values count as long-lived data. Long-lived data
+// never waits, and it reduces the memory available for traffic.
 const (
 	Receiving    Use = iota // messages that are being read from clients
 	Transactions            // messages of open transactions

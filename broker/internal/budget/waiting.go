@@ -65,8 +65,8 @@ func (b *Budget) finish(r *request, err error) {
 	r.done(err)
 }
 
-// promote moves an account's requests to the small queue if the account has released enough for them to count as small.
-// Otherwise a consumer that has caught up would keep waiting behind stalled ones.
+// promote moves an account's requests to the wait queue for small requests once the account has shrunk enough. Otherwise a consumer that
+// has caught up would keep waiting behind stalled consumers.
 func (b *Budget) promote(a *Account) {
 	if !a.staysSmall(0) {
 		return
@@ -86,7 +86,7 @@ func (b *Budget) reclassify(r *request) bool {
 	return true
 }
 
-// grantWaiting grants requests while any fit. The queues take turns, one request each.
+// grantWaiting grants waiting requests until no request fits. The wait queues take turns, one request each.
 func (b *Budget) grantWaiting() {
 	for e := b.waiting.Front(); e != nil; {
 		r := e.Value.(*waitQueue).requests.Front().Value.(*request)

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// connectionShare limits one connection to this fraction of the budget, or to one message if that message is larger.
+	// connectionShare limits one connection to 1/connectionShare of the budget, or to one message if that message is larger.
 	connectionShare = 8
-	// provenBytes is more than the kernel buffers for a socket. A client that has been sent this much must be reading.
+	// provenBytes exceeds the size of a socket's kernel buffers, so a client that has been sent this much must be reading.
 	provenBytes = 8 << 20
 	// provenSuffix is appended to a virtual host's name to get a second pool in the budget, for clients that are known to
 	// read. Those clients then do not wait behind clients that have never read anything.
@@ -93,8 +93,8 @@ func (c *Connection) Close() {
 	}
 }
 
-// allows reports whether the connection's own limit allows n more bytes. Waiting requests count only against large
-// amounts, so that a consumer of small messages does not wait behind a consumer of large ones.
+// allows reports whether the connection's own limit allows n more bytes. Waiting requests count toward the limit only if n is large, so
+// that a consumer of small messages does not wait behind a consumer of large messages.
 func (c *Connection) allows(n int64) bool {
 	total := c.held
 	if n > budget.SmallBytes {

@@ -23,9 +23,9 @@ type Holder struct {
 	c      *Connection
 	copies int64
 
-	account *budget.Account // holds bytes plus reserved; nil while it is not needed
+	account *budget.Account // charged with the sum of the fields bytes and reserved; nil while not needed
 	proven  bool            // the account is in the pool for clients that are known to read
-	ended   bool            // the account is closed whenever it becomes empty
+	ended   bool            // End was called, so the account is closed whenever it becomes empty
 
 	cost     int64    // total cost of the deliveries that are not released yet
 	bytes    int64    // memory of those deliveries
@@ -66,8 +66,8 @@ func HolderOf(ctx context.Context) *Holder {
 	return h
 }
 
-// Arrive counts deliveries that are already in memory. It uses the reservation first. If the budget has no room for the
-// rest, that rest is added to overdraft until it is released.
+// Arrive charges deliveries that are already in memory, using the reservation first. If the remaining bytes do not fit in the budget, they
+// are charged anyway, and are counted in overdraft until they are released.
 func (h *Holder) Arrive(count int, cost int64, overdraft *atomic.Int64) {
 	if h == nil {
 		return
@@ -185,7 +185,7 @@ func (h *Holder) End() {
 	h.afterRelease()
 }
 
-// The caller of the remaining methods holds h.c.mu.
+// The methods below require the caller to hold h.c.mu.
 
 func (h *Holder) bytesFor(cost int64) int64 { return cost*h.copies + entryBytes }
 
@@ -218,7 +218,7 @@ func (h *Holder) charge(n int64) {
 
 func (h *Holder) release(cost int64) {
 	n := h.bytes
-	if cost < h.cost { // the number of released deliveries is unknown, so their entries are freed in proportion to the cost
+	if cost < h.cost { // partial release: the number of deliveries is unknown, so free memory in proportion to the cost
 		n = int64(float64(h.bytes) * float64(cost) / float64(h.cost))
 	}
 	h.cost -= min(cost, h.cost)
@@ -282,7 +282,7 @@ func (h *Holder) afterRelease() {
 	}
 	switch {
 	case h.account == nil || h.bytes+h.reserved > 0:
-	case !h.proven && h.c.sent >= provenBytes: // move to the other pool, together with any waiting request
+	case !h.proven && h.c.sent >= provenBytes: // the client is now known to read, so move the account and any request to the pool for such clients
 		h.unreserve()
 		h.closeAccount()
 		if r != nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/budget"
 )
 
-// progressBytes is how much a client must read of an unfinished delivery between two checks. Heartbeats alone are less.
+// progressBytes is the amount that a client must read between two stall checks if no delivery completes. Heartbeats alone never reach it.
 const progressBytes = 16 << 10
 
 // stallWatch detects a client that reads its socket but accepts no deliveries, for example because its AMQP 1.0 session
@@ -17,12 +17,12 @@ type stallWatch struct {
 	timer   *time.Timer // nil unless a check is scheduled
 
 	sent     int64 // Connection.sent when the check was scheduled
-	released bool  // a delivery was released since then
+	released bool  // a delivery was released after the check was scheduled
 }
 
-// OnStall sets a function that must close the client's connection. It is called if the connection holds more than
-// budget.SmallBytes, has made no progress for the timeout, and other consumers wait for that memory. OnStall must be called
-// before the Connection is used.
+// OnStall sets the function to call when the client stalls. The function must close the client's connection. A client is stalled if it
+// makes no progress for the timeout while holding more than budget.SmallBytes of memory that other consumers wait for. OnStall must be
+// called before the Connection is used.
 func (c *Connection) OnStall(timeout time.Duration, stalled func()) {
 	if c != nil {
 		c.stall = stallWatch{timeout: timeout, stalled: stalled}
@@ -52,7 +52,7 @@ func (c *Connection) checkStall() {
 	}
 }
 
-// contendedBytes returns how much of the deliveries' memory other consumers wait for. The caller holds c.mu.
+// contendedBytes returns the amount of c's delivery memory that other consumers are waiting for. The caller holds c.mu.
 func (c *Connection) contendedBytes() (bytes int64) {
 	for h := range c.holders {
 		if h.account.Contended() {

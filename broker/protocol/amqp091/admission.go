@@ -5,8 +5,8 @@ import "github.com/warrenmq/warren/broker/wire"
 // gone reports whether the client has disconnected without sending anything after the current frame.
 func (c *conn) gone() bool { return c.frames.Buffered() == 0 && c.ahead.Ended(c.socket) }
 
-// mayBeDropped reports whether a method that waits for admission may be dropped once its client has disconnected. That is true if the
-// method creates something and has a response, because a client cannot rely on a declaration whose response it did not wait for.
+// mayBeDropped reports whether m may be dropped if its client disconnects during the wait for admission. Only methods that create something
+// and have a response qualify: a client that left before the response cannot assume that the method succeeded.
 func mayBeDropped(m wire.Method) bool {
 	switch m := m.(type) {
 	case *wire.QueueDeclare:

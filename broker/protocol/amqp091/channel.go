@@ -41,8 +41,8 @@ type channel struct {
 	timedOutCount int
 	outcomes      outcomes
 	subscriptions map[*subscription]struct{} // not released yet
-	cancelled     []*subscription            // canceled by the broker since the last basic.consume
-	failure       error                      // set if a queue's leader ended a consumer with an error that must close the channel
+	cancelled     []*subscription            // subscriptions canceled by the broker since the last basic.consume
+	failure       error                      // consumer error from a queue's leader; if set, the channel must be closed
 
 	waitingGet *core.PendingGet // a basic.get that waits for memory; used only by the reader
 }

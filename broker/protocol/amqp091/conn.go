@@ -38,7 +38,7 @@ type conn struct {
 	ended       bool              // all channels are shut down
 
 	mayShrink    bool      // the current read may end with socket.ErrPaused
-	interrupted  bool      // the last read was interrupted, so silentSince must not be reset
+	interrupted  bool      // the last read was interrupted without data from the client, so the next read must not reset silentSince
 	silentSince  time.Time // when the reader began to wait
 	rechecked    bool      // a read is retried once after a heartbeat timeout; set if that retry has been used
 	handshakeEnd time.Time // deadline for completing the handshake

@@ -18,9 +18,9 @@ type consumer struct {
 
 	// Used only by the writer.
 	buffered               int64 // cost of the deliveries that are completely encoded, but not yet written
-	written                int64 // bytes sent but not yet refunded as credit
-	delivered, redelivered int   // not yet added to the statistics
-	intercepted            bool  // cached result of Intercepted, refreshed for each write
+	written                int64 // bytes sent to the client but not yet returned to the queue's leader as credit
+	delivered, redelivered int   // counts not yet added to the statistics
+	intercepted            bool  // whether deliveries must pass through Intercept; cached for the duration of one write
 
 	// Guarded by the outbox.
 	pool      *pool             // nil for no-ack, stream and browse consumers, which do not use the global prefetch
@@ -45,11 +45,11 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 	if o.ended || k.ch.shut {
 		o.mu.Unlock()
 		k.Memory.Release(leader.TotalCost(ds))
-		return // the subscription is being released, which requeues these messages
+		return // the pending release of the subscription will requeue these messages
 	}
 	for i := range ds {
 		switch {
-		case k.ended && (k.NoAck || k.sub == nil): // the subscription is about to end
+		case k.ended && (k.NoAck || k.sub == nil): // ignore the delivery, because the subscription is about to end
 			k.Memory.Release(ds[i].Cost())
 		case k.ended, k.refusing, k.full() && len(k.waiting) == 0 && k.flowing():
 			k.refusing = true
@@ -236,7 +236,7 @@ func (k *consumer) dropWaiting() {
 	k.waiting = nil
 }
 
-// notifyCancelled sends basic.cancel to a client that understands it.
+// notifyCancelled sends basic.cancel if the client has the consumer_cancel_notify capability.
 func (k *consumer) notifyCancelled() {
 	if k.ch.c.cancelNotify {
 		k.ch.out.put(wire.AppendMethodFrame(nil, k.ch.id, &wire.BasicCancel{ConsumerTag: k.Tag, NoWait: true}))

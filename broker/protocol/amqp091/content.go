@@ -15,7 +15,7 @@ type content struct {
 	raw      []byte
 	body     []byte       // the body received so far, if it spans several frames
 	capacity int          // bytes reserved for body
-	reserved core.Partial // the memory of raw and body
+	reserved core.Partial // memory reserved for the raw and body fields
 }
 
 type contentState uint8
@@ -148,7 +148,8 @@ func (ch *channel) complete(ctx context.Context, body []byte) error {
 	err := ch.publish(ctx, body)
 	ch.c.publication.Message.Body = nil
 	if err == nil && len(body) >= maxResponseBytes && ch.c.publication.Returned() {
-		// The reader must wait anyway until this much output is written. Waiting here keeps the returned message in the budget.
+		// This large basic.return will block the reader anyway until it is written. Wait here, before ReleasePartial, so that the message
+		// stays charged to the memory budget.
 		c.body = nil
 		ch.c.client.Flush()
 		ch.c.out.awaitRoom(ctx)

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-func TestClosedChannelReturnsItsMemoryAndThatOfItsConsumers(t *testing.T) {
+func TestClosingAChannelReleasesChannelAndConsumerMemory(t *testing.T) {
 	memory := budget.New(64 << 20)
 	used := func() int64 { return memory.Status().Uses[budget.Connections].Bytes }
 	_, c := open(t, func(c *amqptest.Config) { c.Memory = memory })
@@ -28,7 +28,7 @@ func TestClosedChannelReturnsItsMemoryAndThatOfItsConsumers(t *testing.T) {
 	}
 }
 
-func TestFullBudgetRefusesNewConnectionsAndServesOpenOnes(t *testing.T) {
+func TestExhaustedMemoryBudgetRefusesOnlyNewConnections(t *testing.T) {
 	memory := budget.New(64 << 20)
 	_, address := start(t, func(c *amqptest.Config) { c.Memory = memory })
 	established := amqptest.Open(t, address)
@@ -61,7 +61,7 @@ func TestUnacknowledgedGetsStayWithinTheBudget(t *testing.T) {
 		}
 	}
 	transaction := memory.Account(budget.Transactions, "/")
-	transaction.Set(100 << 20) // a shortage that has another cause refuses nothing
+	transaction.Set(100 << 20) // gets are not refused when transactions cause the memory shortage
 	get(140)
 	transaction.Close()
 	others := memory.Account(budget.Unacked, "/")

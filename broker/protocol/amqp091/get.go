@@ -35,8 +35,8 @@ func (c *conn) retryGets(ctx context.Context) {
 	}
 }
 
-// finishGetBefore keeps a channel's responses in order. If the client sends another request while its get waits for memory,
-// the reader waits for the get first. Settlements have no response, and channel.close cancels the get, so these do not wait.
+// finishGetBefore keeps a channel's responses in order. If a get is waiting for memory, the reader finishes it before handling next. The
+// exceptions are settlements, which have no response, and channel.close, which cancels the get.
 func (ch *channel) finishGetBefore(ctx context.Context, next wire.Method) error {
 	if ch.waitingGet == nil {
 		return nil

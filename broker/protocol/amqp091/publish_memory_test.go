@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// megabyteParts is the number of frames in which the tests send a body of 1 MiB.
+// megabyteParts is the number of frames used to send a 1 MiB body.
 const megabyteParts = 16
 
 // beginMegabyte sends the first body frame of a 1 MiB message for the queue q.
@@ -27,7 +27,8 @@ func continueMegabyte(c *amqptest.Client, channel uint16) {
 	c.Write(wire.AppendFrame(nil, wire.FrameBody, channel, make([]byte, 1<<20/megabyteParts)))
 }
 
-// withBufferTotal limits all partial messages to 4 MiB. Each call of occupy acts as another client that needs all of that.
+// withBufferTotal limits the total size of partial messages to 4 MiB. Each call to occupy simulates another client requesting the full 4
+// MiB.
 func withBufferTotal(t *testing.T, test func(t *testing.T, l *core.Broker, c *amqptest.Client, occupy func() *budget.Buffer)) {
 	const total = 4 << 20
 	memory := budget.New(1 << 30)

@@ -19,7 +19,7 @@ type freshDelivery struct {
 	lease *leader.Lease
 }
 
-// noteFresh records d, whose method frame is about to be appended to the buffer.
+// noteFresh records the position of d's redelivered flag, so that flagStale can set it. Call it just before appending d's method frame.
 func (w *writer) noteFresh(d *leader.Delivery, flagOffset int) {
 	if d.Lease != nil && !d.Redelivered {
 		w.fresh = append(w.fresh, freshDelivery{len(w.buf) + flagOffset, d.Lease})

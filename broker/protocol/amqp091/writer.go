@@ -14,8 +14,8 @@ import (
 const (
 	writeBytes     = 64 << 10  // bytes to buffer before writing
 	writeBytesKept = 256 << 10 // largest buffer kept for reuse
-	wholeBodyMax   = 32 << 10  // larger bodies are encoded frame by frame
-	deadlineBytes  = 256 << 10 // writes are split into chunks of this size, each with its own timeout
+	wholeBodyMax   = 32 << 10  // largest body encoded in one piece; larger bodies are encoded frame by frame
+	deadlineBytes  = 256 << 10 // maximum size of one socket write; each write has its own timeout
 )
 
 // writer owns the socket's sending side.

@@ -12,13 +12,13 @@ import (
 type incoming struct {
 	id      uint32
 	settled bool
-	owned   bool                 // the payload does not point into the read buffer
+	owned   bool                 // if false, the payload points into the read buffer
 	state   wire10.DeliveryState // the transactional state, or nil outside a transaction
 	tag     []byte
 	payload []byte
 }
 
-// partialDelivery is a delivery whose last transfer has not arrived. Its size is unknown, so its payload is kept in chunks.
+// partialDelivery is an incompletely received delivery. Its final size is unknown, so the payload is stored in chunks.
 type partialDelivery struct {
 	incoming // without the payload
 	chunks   [][]byte
@@ -26,7 +26,7 @@ type partialDelivery struct {
 	reserved core.Partial
 }
 
-// chunkBytes is the size up to which small transfers are appended to the same chunk.
+// chunkBytes is the size limit for merging small transfers into one chunk.
 const chunkBytes = 16 << 10
 
 func (s *session) transfer(ctx context.Context, t *wire10.Transfer, payload []byte) error {
@@ -152,7 +152,7 @@ const (
 	maxTxnIDBytes       = 32
 )
 
-// addPart buffers a frame. The reader waits for the frame's memory before it reads the next one.
+// addPart buffers a frame. The reader goroutine does not read the next frame until memory for this frame is reserved.
 func (l *link) addPart(d *incoming) error {
 	if l.partial == nil {
 		l.partial = &partialDelivery{incoming: incoming{id: d.id, tag: append([]byte(nil), d.tag...)}}

@@ -23,7 +23,7 @@ type link struct {
 
 	// For a link on which the client sends.
 	creditWindow uint32           // credit granted at a time; guarded by session.mu once the opener returns
-	partial      *partialDelivery // the delivery whose last frame has not arrived; used only by the reader
+	partial      *partialDelivery // incompletely received delivery; used only by the reader goroutine
 
 	// Guarded by session.mu. If the client is the receiving end, link.sender maintains deliveryCount and credit.
 	deliveryCount, credit uint32

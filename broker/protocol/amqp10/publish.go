@@ -39,7 +39,7 @@ type publishScratch struct {
 	names       wire.Interner
 }
 
-// dropPayload removes the references to the last message, which may be in a large buffer.
+// dropPayload clears the references to the last message, so that they do not pin a large buffer.
 func (s *publishScratch) dropPayload() {
 	s.publication.Message.Body, s.publication.View = nil, message.View{}
 	s.message.To, s.message.Subject = nil, nil

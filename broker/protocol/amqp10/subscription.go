@@ -292,7 +292,7 @@ func (sub *subscription) checkReplacement(ctx context.Context, old *topology.Que
 	if err != nil {
 		return err
 	}
-	const replacementBytes = 64 << 10 // generous, to leave room for concurrent declarations
+	const replacementBytes = 64 << 10 // overestimate to allow for concurrent declarations
 	definitions := c.limits.Memory.Account(budget.Definitions, old.VHost)
 	defer definitions.Close()
 	if err := definitions.CheckFit(replacementBytes); err != nil {

@@ -33,8 +33,8 @@ type acks struct {
 	unreleased map[uint16]exchange // by packet ID
 	memory     core.TableMemory    // the charge for unreleased
 	nextNumber uint64
-	unstaged   uint64 // exchanges with a lower number are not in the connection's batches
-	staleBelow uint64 // exchanges with a lower number date from before a forced recovery
+	unstaged   uint64 // lowest publish number that may still be in the connection's batches
+	staleBelow uint64 // recovery threshold; lower publish numbers predate a forced recovery
 }
 
 type pendingAck struct {
@@ -86,7 +86,8 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 	ack := pendingAck{kind: packet.PUBACK, id: id}
 	if qos == 2 {
 		e, known := a.unreleased[id]
-		// A restore or a forced recovery can bring back a finished exchange, whose ID the client now uses for a new message.
+		// A restore or forced recovery can revive a completed QoS 2 handshake. The client may since have reused its packet ID for a new
+		// message.
 		if !dup && !e.current && (mqttstate.IsRestored(e.number) || e.number < a.staleBelow) {
 			known = false
 		}
@@ -162,15 +163,15 @@ func (a *acks) isStaged(id uint16) bool {
 	return known && e.number >= a.unstaged
 }
 
-// peekNumber returns the number that the next new exchange will get.
+// peekNumber returns the next QoS 2 publish number without assigning it.
 func (a *acks) peekNumber() uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.nextNumber
 }
 
-// unstage notes that the messages with a number below next are being published. It returns the lowest number that the client
-// may still resend.
+// unstage records that all messages below the given publish number are being published. It returns the lowest number that the client may
+// still resend.
 func (a *acks) unstage(next uint64) (floor uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -222,7 +223,8 @@ func (a *acks) fail(tag uint64, err error) {
 		a.refuse(tag, reason)
 		return
 	}
-	// The client reuses the packet ID after a negative PUBREC, so remove the ID from the session record first.
+	// The client may reuse the packet ID after a negative PUBREC. Remove the ID from the session record first, or a resumed session could
+	// mistake the next message with that ID for a resend.
 	c.flows.submit(mqttstate.Update{Forget: []uint16{ack.id}}, func(err error) {
 		if err != nil {
 			c.stop(err)

@@ -12,8 +12,8 @@ func (c *conn) droppable(ctx context.Context) context.Context {
 	return admission.DropIf(ctx, func() bool { return len(c.in.data) == 0 && c.in.Ahead.Ended(c.nc) })
 }
 
-// paceCleanUp calls cleanUp when the node has capacity for it. A connection that has been taken over does not wait, because the new
-// connection has already been admitted and is waiting for this cleanup. Nothing waits during a shutdown either.
+// paceCleanUp waits for admission, and then calls cleanUp. It skips the wait during a shutdown. It also skips the wait after a session
+// takeover, because the new connection has already been admitted and is waiting for this cleanup.
 func (c *conn) paceCleanUp(cause error) {
 	if c.session.generation == 0 && c.box.queue == nil { // the session has neither a record nor a queue
 		c.cleanUp(cause)

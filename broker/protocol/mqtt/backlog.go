@@ -26,7 +26,8 @@ type backlog struct {
 	held []item // feed messages that wait until feedFlows returns true
 }
 
-// offer sends a message from the feed, if it is for this client and the client keeps up, and reports whether it did.
+// offer passes the client a message from the node's shared QoS 0 feed, and reports whether it was accepted. The message is skipped if no
+// subscription matches, the session's queue will deliver it, it is too large, or the client reads too slowly.
 func (b *outbox) offer(m *convert.Message, shared *sharedPayload, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -77,7 +78,8 @@ func (b *outbox) feedFlows() bool {
 	return b.running && (b.replay == nil || b.replay.phase != replayReading)
 }
 
-// sendHeldUpdates calls sendHeld if a held message may be older than a retained message that is about to be sent.
+// sendHeldUpdates calls sendHeld if any held message was published with the retain flag. Such a message may be older than the value that a
+// replay is about to send, so it must go first.
 func (l *backlog) sendHeldUpdates(b *outbox) {
 	if b.feedFlows() && slices.ContainsFunc(l.held, func(it item) bool { return it.update }) {
 		l.sendHeld(b)
@@ -95,7 +97,7 @@ func (l *backlog) sendHeld(b *outbox) {
 	l.held, l.progressed = nil, time.Now()
 }
 
-// directGrant is the grant of a message that carries its own delivery options.
+// directGrant returns the delivery options (QoS, retain flag and subscription ID) that are stored in m itself.
 func directGrant(m *convert.Message) grant {
 	return grant{matched: true, queued: true, qos: m.QoS, retain: m.Retain, ids: subscriptionIDs{first: m.Direct.SubscriptionID}}
 }

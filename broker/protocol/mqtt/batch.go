@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// batch holds packets that share a commit (commit.go). While a message waits in a batch, later messages are batched too, to
-// keep their order.
+// batch holds packets that are committed together (see commit.go). Once a message is in a batch, later messages are also batched so that
+// they cannot overtake it.
 type batch struct {
 	messages []staged
 	update   mqttstate.Update
@@ -23,7 +23,7 @@ type batch struct {
 	memory    *budget.Account // holds keptBytes
 
 	// Set when the commit starts.
-	nextNumber uint64          // the publish numbers of later batches start here
+	nextNumber uint64          // first publish number of the next batch
 	outcome    chan error      // nil if the batch has no QoS 2 steps
 	pending    context.Context // canceled when the outcome has arrived
 }

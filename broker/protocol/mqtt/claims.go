@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// From cluster level 4, the shared queue's own group stores the claims on its messages. Earlier claims stay in the meta group
-// until their handovers finish. The meta group accepts no new claims at that level, so no message has a claim in both places.
+// Starting at cluster level 4, claims are stored in the queue group that hosts the shared queue. Existing claims stay in the meta group
+// until their handovers finish. The meta group accepts no new claims at that level, so a message is never claimed in both places.
 
 // claim sets the winning claim of each transfer.
 func (s *source) claim(ctx context.Context, share *subscription, transfers []*transfer) error {
@@ -28,7 +28,7 @@ func (s *source) claim(ctx context.Context, share *subscription, transfers []*tr
 	return s.claimInGroup(ctx, slices.DeleteFunc(slices.Clone(transfers), func(t *transfer) bool { return !t.inGroup }))
 }
 
-// claimInMeta sets inGroup for the transfers whose claims the meta group no longer accepts.
+// claimInMeta submits each transfer's claim to the meta group. If a claim now belongs in the queue group, it sets transfer.inGroup.
 func (s *source) claimInMeta(ctx context.Context, share *subscription, transfers []*transfer) error {
 	c := s.box.conn
 	outcomes := make(chan error, len(transfers))
@@ -62,7 +62,7 @@ func (s *source) claimInGroup(ctx context.Context, transfers []*transfer) (err e
 	if err := awaitAll(ctx, outcomes, len(transfers)); err != nil {
 		return err
 	}
-	// Without Sync, a winner that has just connected to another node could look like a session that has ended.
+	// The winning session may have just connected to another node. Without Sync, it could appear to have ended.
 	if err := c.server.cluster.Store.Sync(ctx); err != nil {
 		return err
 	}

@@ -12,9 +12,9 @@ import (
 // and the packets that arrive meanwhile share the next commit.
 
 const (
-	// readAheadBytes limits the memory that a batch holds between reads. At the limit, the connection waits for its commits.
+	// readAheadBytes limits a batch's memory between socket reads. At the limit, the connection stops reading until its commits finish.
 	readAheadBytes = 1 << 20
-	// stagedBytes and stepBytes estimate the memory of a message without its contents, and of a PUBREC or PUBREL.
+	// stagedBytes estimates a batched message's memory overhead. stepBytes estimates the memory used by a PUBREC or PUBREL.
 	stagedBytes = 512
 	stepBytes   = 64
 )
@@ -27,8 +27,8 @@ func (c *conn) commit(ctx context.Context) error {
 	return c.finishCommit(ctx)
 }
 
-// commitInBackground starts the next commit if none is in progress. It waits only if the pending packets cannot be kept
-// during the next read, or if the connection is stopping.
+// commitInBackground starts the next commit unless one is in progress. It blocks only if the connection is stopping or there is no memory
+// to keep the pending packets across the next read.
 func (c *conn) commitInBackground(ctx context.Context) error {
 	if c.committing == nil || len(c.committing.outcome) > 0 {
 		if err := c.startCommit(ctx); err != nil {
@@ -42,10 +42,10 @@ func (c *conn) commitInBackground(ctx context.Context) error {
 	return nil
 }
 
-// startCommit finishes the commit in progress, and submits the QoS 2 steps of the open batch.
+// startCommit finishes the commit in progress and submits the open batch's QoS 2 steps.
 //
-// Retained messages are stored before they are published, so a new subscriber receives each one live, as a retained message,
-// or both. They are also stored before their packet IDs are recorded, so a resend need not store them again.
+// A retained message is stored before it is published. A new subscriber therefore receives the live message, the retained copy, or both.
+// The message is also stored before its packet ID is recorded, so a resend need not store it again.
 func (c *conn) startCommit(ctx context.Context) error {
 	if err := c.finishCommit(ctx); err != nil || c.batch == nil {
 		return err
@@ -69,7 +69,7 @@ func (c *conn) startCommit(ctx context.Context) error {
 	return nil
 }
 
-// submitSteps submits the batch's QoS 2 steps in both directions, if there are any.
+// submitSteps submits the batch's inbound and outbound QoS 2 steps, if any.
 func (c *conn) submitSteps(ctx context.Context, b *batch) error {
 	u := &b.update
 	for i := range b.messages {
@@ -105,7 +105,7 @@ func (c *conn) finishCommit(ctx context.Context) error {
 		err = c.publishStaged(ctx, b)
 	}
 	if err != nil {
-		c.discardBatches() // later messages must not overtake those that have failed
+		c.discardBatches() // later messages must not overtake the failed messages
 		return err
 	}
 	c.committing = nil

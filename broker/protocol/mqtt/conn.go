@@ -43,8 +43,8 @@ type conn struct {
 	in         input
 	publisher  *publisher // nil until the first PUBLISH
 	batch      *batch     // nil until the first packet that needs a commit
-	committing *batch     // the previous batch, until its commit has finished
-	readsAhead bool       // the current read ends with that commit, so a stop lets the received packets finish
+	committing *batch     // the batch being committed, or nil
+	readsAhead bool       // set while reading during a commit; conn.stop then lets the received packets finish
 
 	session session
 	flows   flowWriter
@@ -109,7 +109,7 @@ func onOwnStack(f func() error) error {
 	return err
 }
 
-// run handles packets until the connection ends, and returns why it did.
+// run handles packets until the connection ends, and returns the cause.
 func (c *conn) run(ctx context.Context) (err error) {
 	defer c.discardBatches()
 	for err == nil {
@@ -121,7 +121,7 @@ func (c *conn) run(ctx context.Context) (err error) {
 			err = c.awaitInputOrCommit(ctx)
 		}
 	}
-	// The packets before an invalid one, or before the end of the input, still take effect.
+	// Earlier packets still take effect after an invalid packet or the end of the input.
 	return cmp.Or(err, c.commit(ctx))
 }
 
@@ -232,7 +232,7 @@ func (c *conn) stopOnError(err error) {
 	}
 }
 
-// abort ends whatever the connection's goroutine waits for.
+// abort interrupts any call in which the connection's goroutine is blocked.
 func (c *conn) abort() {
 	c.cancel()
 	c.client.Wake()

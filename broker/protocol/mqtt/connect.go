@@ -21,7 +21,7 @@ type clientSettings struct {
 	cleanStart   bool
 	bridge       bool
 	assignedID   bool   // the server chose the client ID
-	tokenAuth    bool   // the client chose tokenMethod as its Authentication Method, so it may send AUTH
+	tokenAuth    bool   // whether the Authentication Method is tokenMethod; if so, the client may send AUTH
 	expiry       uint32 // session expiry interval, in seconds
 	window       int    // maximum number of unacknowledged QoS 1 and 2 messages sent to the client
 	willTopic    string
@@ -45,7 +45,7 @@ func (c *conn) connect(ctx context.Context) (context.Context, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The wait for admission uses the connection's own small stack, because many thousands of clients may wait at once.
+	// Wait for admission outside onOwnStack, so that thousands of waiting clients each hold only their connection's small stack.
 	var present bool
 	err = c.client.PaceConnect(c.droppable(ctx), func(ctx context.Context) error {
 		return onOwnStack(func() (err error) {

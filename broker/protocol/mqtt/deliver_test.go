@@ -109,7 +109,7 @@ func TestClientReceiveMaximumLimitsInFlightDeliveries(t *testing.T) {
 	})
 }
 
-func TestResumedSessionContinuesDeliveriesFromEveryAckStage(t *testing.T) {
+func TestResumedSessionCompletesUnfinishedQoS1AndQoS2Deliveries(t *testing.T) {
 	runWithBothStores(t, func(t *testing.T, r *rig) {
 		c := r.subscriber(v3, mc.Persistent("c"), "a", 2)
 		r.publish(mc.Publish(1, "a", "1", 2), mc.Publish(1, "a", "2", 2), mc.Publish(1, "a", "3", 2), mc.Publish(1, "a", "4", 1))

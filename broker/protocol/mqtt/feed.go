@@ -161,7 +161,7 @@ func (f *feed) Deliver(ds []leader.Delivery) {
 	f.sub.Credit(0, bytes)
 }
 
-// catchUp waits until the feed has offered its clients all messages that were in its queue at the time of the call.
+// catchUp waits until every message now in the feed's queue has been offered to the feed's clients.
 func (f *feed) catchUp(ctx context.Context) error {
 	type position struct{ offered, ready uint64 }
 	for target := uint64(math.MaxUint64); ; {

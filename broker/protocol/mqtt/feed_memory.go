@@ -10,8 +10,8 @@ import (
 // The feed cannot wait for memory, because one slow client would then delay all others. It drops a QoS 0 message that does
 // not fit in the node's budget.
 const (
-	// largeFeedBytes is the size above which a message is charged once for all its recipients. Smaller messages are charged
-	// to each client, but only while that client's socket is busy and they add up to more than this size.
+	// largeFeedBytes is the size above which a message is charged once for all its recipients. Smaller messages are charged per client, but
+	// only while the client's socket is busy and its unwritten small messages total more than largeFeedBytes.
 	largeFeedBytes = 16 << 10
 	// feedPoolSuffix is appended to a virtual host's name to give its feed a separate pool in the budget. Otherwise any
 	// consumer that waits for memory would make the feed drop messages.
@@ -25,7 +25,7 @@ type sharedPayload struct {
 	users   atomic.Int32
 }
 
-// sharePayload charges a large message, which the caller must release. It returns nil for a small message.
+// sharePayload tries to charge a large message to the budget. The caller must release the result. It returns nil for a small message.
 func sharePayload(memory *budget.Budget, vhost string, size int64) *sharedPayload {
 	if memory == nil || size <= largeFeedBytes {
 		return nil
@@ -60,7 +60,7 @@ type queuedPayload struct {
 	end  int64 // the value that feedMemory.written has once the message is written
 }
 
-// hold counts a message for the client, and reports whether it fits. shared is nil for a small message.
+// hold charges a message queued for the client, and reports whether it fits in the budget. shared is nil for a small message.
 func (m *feedMemory) hold(memory *budget.Budget, vhost string, it *item, shared *sharedPayload, busy bool) bool {
 	switch {
 	case shared != nil:
@@ -75,7 +75,7 @@ func (m *feedMemory) hold(memory *budget.Budget, vhost string, it *item, shared 
 		if !fits {
 			return false
 		}
-		// Copy the message, because it points into a buffer that also holds the messages of other clients.
+		// Copy the message, so that a slow client does not pin the shared buffer, which also holds other clients' messages.
 		it.payload, it.properties = bytes.Clone(it.payload), bytes.Clone(it.properties)
 	}
 	m.queued += it.cost

@@ -10,7 +10,7 @@ import (
 
 // The meta group commits concurrent changes together, so the filters of one packet are applied concurrently.
 const (
-	// maxPacketWorkers limits the filters of one packet that are in progress.
+	// maxPacketWorkers limits how many of one packet's filters are applied at once.
 	maxPacketWorkers = 256
 	// maxNodeWorkers limits the additional goroutines of all packets. It is well below the number of changes that a node may
 	// have pending in the meta group.

@@ -135,7 +135,7 @@ func (b *outbox) sendPubrel(id uint16) {
 	b.conn.out.sendAck(packet.PUBREL, id, packet.Success)
 }
 
-// resendPubrels continues the exchanges of the previous connection, in their original order.
+// resendPubrels resumes the previous connection's QoS 2 handshakes in their original order.
 func (b *outbox) resendPubrels() {
 	bySeq := func(x, y uint16) int {
 		return cmp.Or(cmp.Compare(b.flights[x].seq, b.flights[y].seq), cmp.Compare(x, y))

@@ -15,14 +15,14 @@ import (
 // session. A session that needs neither therefore never waits for that group.
 type flowWriter struct {
 	conn   *conn
-	inMeta atomic.Int32 // the number of updates that wait for the meta group
+	inMeta atomic.Int32 // number of updates in flight to the meta group
 
 	mu      sync.Mutex
 	group   uint64        // 0 for the meta group
 	updates uint64        // the number of updates that were sent to the queue group
 	moving  chan struct{} // set during the move, and closed at its end
 	held    []heldUpdate  // submitted during the move
-	failed  error         // the move has failed, so the location of the flows is unknown
+	failed  error         // error from a failed move; if set, the location of the flows is unknown
 }
 
 type heldUpdate struct {
@@ -45,8 +45,8 @@ func flowError(r queue.FlowResult, err error) error {
 	return errFlowsLost
 }
 
-// resume fences the session's earlier connections in its queue group, and adds the group's flows to record. staleBelow is the
-// result of mqttstate.Session.LoadFlows.
+// resume loads the session's flows from their queue group into record. It also fences off the session's earlier connections in that group.
+// For staleBelow, see mqttstate.Session.LoadFlows.
 func (w *flowWriter) resume(ctx context.Context, record *mqttstate.Session) (staleBelow uint64, err error) {
 	if record.Flows.Group == 0 {
 		return 0, nil
@@ -73,7 +73,8 @@ func (w *flowWriter) takeRecord(ctx context.Context, group uint64, change queue.
 	return result.Record, nil
 }
 
-// submit stores an update after all earlier ones. Any goroutine may call it. done must not block or submit another update.
+// submit stores an update, preserving submission order. Any goroutine may call submit. The callback must not block or submit another
+// update.
 func (w *flowWriter) submit(u mqttstate.Update, done func(error)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -157,7 +158,7 @@ func (w *flowWriter) moveIfPossible(ctx context.Context) error {
 	return err
 }
 
-// beginMove reports whether the caller must move the flows. If another goroutine is moving them, it waits for that move.
+// beginMove reports whether the caller must move the flows. If another goroutine is moving them, beginMove waits for that move.
 func (w *flowWriter) beginMove(ctx context.Context) (began bool, _ error) {
 	w.mu.Lock()
 	other := w.moving
@@ -177,7 +178,8 @@ func (w *flowWriter) beginMove(ctx context.Context) (began bool, _ error) {
 	}
 }
 
-// chooseGroup prefers the group of the session's queue, on which the session depends anyway.
+// chooseGroup picks a group for the flows. It prefers the group hosting the session's queue, because the session already depends on that
+// group.
 func (w *flowWriter) chooseGroup() (group uint64, ok bool) {
 	c := w.conn
 	if q := c.durableQueue(mqttstate.QueueName(c.key.ClientID)); q != nil {
@@ -190,7 +192,7 @@ func (w *flowWriter) chooseGroup() (group uint64, ok bool) {
 // session's record remains valid, and the group's leader deletes the copy.
 func (w *flowWriter) move(ctx context.Context, group uint64) error {
 	c, store := w.conn, w.conn.server.cluster.Store
-	if w.inMeta.Load() > 0 { // an empty update completes after the pending ones
+	if w.inMeta.Load() > 0 { // use an empty update as a barrier to wait for the pending updates
 		if err := c.update(ctx, mqttstate.Update{}); err != nil {
 			return err
 		}

@@ -26,7 +26,7 @@ type memoryFlows struct {
 	epoch   uint64
 	changes int
 	latency time.Duration // delays the responses
-	err     error         // is returned although the change was applied
+	err     error         // error to return after applying a change
 }
 
 // withFlows gives the rig a FlowStore, at the given cluster level.
@@ -37,7 +37,7 @@ func (r *rig) withFlows(clusterLevel uint64) *memoryFlows {
 	return f
 }
 
-// runWithBothStores runs a test with the QoS 2 steps in the meta group, and again with the steps in a queue group.
+// runWithBothStores runs a test twice, storing the QoS 2 steps first in the meta group and then in a queue group.
 func runWithBothStores(t *testing.T, test func(*testing.T, *rig)) {
 	t.Run("meta group", func(t *testing.T) { run(t, test) })
 	t.Run("queue group", func(t *testing.T) {
@@ -77,7 +77,7 @@ func (f *memoryFlows) locked(do func()) {
 	do()
 }
 
-// addFlows adds the flows in the queue group to a session's record, which may be nil.
+// addFlows loads a session's flows from the queue group into record. The record may be nil.
 func (r *rig) addFlows(record *mqttstate.Session) *mqttstate.Session {
 	if record != nil && record.Flows.Group != 0 {
 		for _, stored := range must(r.cluster.Flows.Unfinished(r.t.Context(), record.Flows.Group)) {
@@ -112,7 +112,7 @@ func resent(p *packet.Publish) *packet.Publish {
 	return p
 }
 
-func TestUnfinishedFlowsMoveWhenTheLevelRises(t *testing.T) {
+func TestInFlightQoS2StateMovesToAQueueGroupAtClusterLevel4(t *testing.T) {
 	for _, client := range []string{"connected", "offline", "interrupted during the move"} {
 		t.Run(client, func(t *testing.T) {
 			run(t, func(t *testing.T, r *rig) {
@@ -147,7 +147,7 @@ func TestUnfinishedFlowsMoveWhenTheLevelRises(t *testing.T) {
 	}
 }
 
-func TestClaimInTheMetaGroupStillWinsAfterTheLevelRises(t *testing.T) {
+func TestClaimOnASharedMessageSurvivesTheUpgradeToLevel4(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.withFlows(level.Third)
 		winner := r.subscriber(v5, mc.Persistent("winner"), "$share/g/t", 2)
@@ -172,7 +172,7 @@ type laggingFlows struct{ *memoryFlows }
 
 func (laggingFlows) Enabled() bool { return false }
 
-func TestLaggingNodeClaimsInTheQueueGroup(t *testing.T) {
+func TestLaggingNodeStoresSharedMessageClaimsInTheQueueGroup(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		flows := r.withFlows(level.Fourth)
 		r.cluster.Flows = laggingFlows{flows}
@@ -187,7 +187,7 @@ func TestLaggingNodeClaimsInTheQueueGroup(t *testing.T) {
 	})
 }
 
-func TestSessionWithoutQoS2NeverUsesTheFlowStore(t *testing.T) {
+func TestSessionWithoutQoS2WritesNoHandshakeState(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		flows := r.withFlows(level.Fourth)
 		r.subscriber(v5, mc.Persistent("c"), "t", 1).drop()
@@ -199,7 +199,7 @@ func TestSessionWithoutQoS2NeverUsesTheFlowStore(t *testing.T) {
 	})
 }
 
-func TestNewMessagesGetNewNumbersAfterAForcedRecovery(t *testing.T) {
+func TestQoS2SequenceNumbersAreNotReusedAfterAForcedRecovery(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		flows, expectStamps := r.withFlows(level.Fourth), r.watchStamps()
 		c := r.connect(v5, mc.Persistent("c"))
@@ -235,7 +235,7 @@ func TestPacketsThatArriveDuringACommitShareTheNextCommit(t *testing.T) {
 			for i := range messages {
 				c.send(mc.Publish(uint16(i+1), "t", body(i), 2))
 			}
-			c.send(mc.Publish(0, "t", body(messages), 0)) // must not overtake the others
+			c.send(mc.Publish(0, "t", body(messages), 0)) // this message must not overtake the earlier messages
 			for i := range messages {
 				c.expect(fmt.Sprint("PUBREC #", i+1))
 			}
@@ -248,7 +248,7 @@ func TestPacketsThatArriveDuringACommitShareTheNextCommit(t *testing.T) {
 	}
 }
 
-func TestPacketsThatWereReadAheadTakeEffectWhenTheConnectionEnds(t *testing.T) {
+func TestBufferedPacketsAreProcessedEvenIfTheConnectionEnds(t *testing.T) {
 	for _, end := range []func(*rig, *client){func(_ *rig, c *client) { c.drop() }, func(r *rig, _ *client) { r.stop() }} {
 		run(t, func(t *testing.T, r *rig) {
 			flows, expectStamps := r.withFlows(level.Fourth), r.watchStamps()

@@ -14,14 +14,14 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
-// A QoS 2 exchange must stay with one session, but a shared queue gives a message to another member when a node fails.
-// A durable member therefore moves each QoS 2 message to its own queue, in a handover:
+// A QoS 2 handshake must stay with one session, but after a node failure a shared queue redelivers messages to other members. A member with
+// a durable session therefore moves each QoS 2 message to the session's own queue. This move is called a handover:
 //
-//  1. It claims the message (claims.go). The first claim wins, and comes with a stamp.
-//  2. It publishes the message to the winner's queue with that stamp, so the queue stores it once.
-//  3. It acknowledges the message in the shared queue, and removes the claim when that is committed.
+//  1. The member claims the message (claims.go). The first claim wins and receives a deduplication stamp.
+//  2. The member publishes the message to the winner's queue. The stamp ensures that the queue stores only one copy.
+//  3. The member acknowledges the message in the shared queue. Once the acknowledgement commits, the member removes the claim.
 //
-// Any member that gets a redelivered QoS 2 message checks for a claim, and finishes an interrupted handover.
+// When a member receives a redelivered QoS 2 message, it checks for a claim and finishes any interrupted handover.
 
 // refusedPause is the retry delay after a session's own queue refuses a message that is being moved there from a shared queue.
 const refusedPause = time.Second
@@ -42,7 +42,7 @@ type transfer struct {
 	keep     bool // this session wants to move the message into its own queue
 	claim    mqttstate.Handover
 	inGroup  bool          // the claim is in the shared queue's group, and not in the meta group
-	outcome  leader.Answer // settlement in the shared queue; 0 means send the message straight to the client
+	outcome  leader.Answer // how to settle the message in the shared queue; 0 means send it directly to the client instead
 }
 
 // keeps reports whether a message from a shared subscription must move to the session's own queue. The message's delivery options are in g.
@@ -129,8 +129,8 @@ func (s *source) handOver(ctx context.Context, share *subscription, transfers []
 	return nil
 }
 
-// address prepares a message for the queue of the session that has claimed it. It returns false if that session or its
-// queue is gone. The message then goes to any member, because a duplicate is better than a loss.
+// address prepares a shared message for the queue of the session that claimed it. If that session or queue is gone, it returns false and
+// any member may take the message. The claiming session may already have received it, but a duplicate is better than a loss.
 func (s *source) address(t *transfer, share *subscription, own bool) bool {
 	c := s.box.conn
 	q := c.durableQueue(mqttstate.QueueName(t.claim.ClientID))

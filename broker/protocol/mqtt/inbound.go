@@ -44,7 +44,7 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 	if err != nil {
 		return err
 	}
-	if p.QoS == 2 && (c.batch.hasPubrel(p.ID) || c.committing.hasPubrel(p.ID)) { // the client reused the packet ID before PUBCOMP, so finish the old exchange first
+	if p.QoS == 2 && (c.batch.hasPubrel(p.ID) || c.committing.hasPubrel(p.ID)) { // the client reused the packet ID before PUBCOMP, so finish the old handshake first
 		if err := c.commit(ctx); err != nil {
 			return err
 		}

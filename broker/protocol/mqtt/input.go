@@ -31,7 +31,7 @@ type input struct {
 	want     int    // the size of the incomplete packet at the start of data, or 0 if that is not known
 	busy     bool   // the last read filled the buffer
 	large    *[largeBuffer]byte
-	reserved core.Partial // the memory of a buffer that was allocated for one oversized packet
+	reserved core.Partial // memory reserved for an oversized packet's buffer
 	small    [smallBuffer]byte
 }
 
@@ -106,8 +106,8 @@ func (in *input) makeRoom(ctx context.Context) error {
 	return nil
 }
 
-// grow waits for the memory of a whole oversized packet and allocates its buffer. It is called only after the packet has
-// filled the large buffer, so that a client cannot reserve memory just by announcing a length.
+// grow allocates a buffer for a whole oversized packet, waiting for memory if necessary. It is called only after the packet has filled the
+// large buffer. Otherwise a client could reserve memory just by announcing a length.
 func (in *input) grow(ctx context.Context) error {
 	if err := in.Client.ReservePartial(&in.reserved, len(in.data), in.want); err != nil {
 		return packet.Errorf(packet.QuotaExceeded, "%v", err)
@@ -121,7 +121,7 @@ func (in *input) grow(ctx context.Context) error {
 	return nil
 }
 
-// release discards the data and returns to the small buffer.
+// release discards the data and switches back to the small buffer.
 func (in *input) release() {
 	if in.large != nil {
 		largeBuffers.Put(in.large)

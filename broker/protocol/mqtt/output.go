@@ -17,7 +17,7 @@ type item struct {
 	id     uint16
 	reason packet.Reason // set for acknowledgements
 
-	// The other fields belong to PUBLISH, but a refusal also has properties.
+	// The other fields are for PUBLISH. A negative acknowledgement also uses the properties field.
 	qos         uint8
 	dup, retain bool
 	update      bool // the message was published with the retain flag, and is delivered live

@@ -60,7 +60,7 @@ func TestPublishFailureReturnsAReasonCodeOrDisconnects(t *testing.T) {
 	})
 }
 
-func TestResentQoS2MessageKeepsItsStamp(t *testing.T) {
+func TestResentQoS2MessageKeepsItsProducerSequenceNumber(t *testing.T) {
 	runWithBothStores(t, func(t *testing.T, r *rig) {
 		var stamps []string
 		r.OnPublish = func(_ context.Context, m *queue.Message) error {
@@ -83,7 +83,7 @@ func TestResentQoS2MessageKeepsItsStamp(t *testing.T) {
 	})
 }
 
-func TestPacketIDReusedRightAfterPubrelIsANewMessage(t *testing.T) {
+func TestClientCanReuseAPacketIDImmediatelyAfterPubrel(t *testing.T) {
 	runWithBothStores(t, func(t *testing.T, r *rig) {
 		r.bindQueue("t")
 		c := r.connect(v3, mc.Persistent("c"))

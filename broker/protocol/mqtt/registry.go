@@ -24,8 +24,8 @@ type registry struct {
 type registration struct {
 	conn    *conn
 	arrived int64 // when CONNECT was read, in Unix nanoseconds of cluster time
-	// rank is not zero while the connection is taking over its client ID on the other nodes. Of two connections that
-	// do so at the same time, the one with the higher rank keeps the ID. Guarded by registry.mu.
+	// rank breaks ties between concurrent takeovers of a client ID: the higher rank wins. It is nonzero only while the connection is taking
+	// over the ID on other nodes. Guarded by registry.mu.
 	rank uint64
 	done chan struct{} // closed when the connection has cleaned up
 
@@ -89,7 +89,7 @@ func (old *registration) supersedes(rank uint64) bool {
 	return lead > minLead && lead < maxLead
 }
 
-// displace stops the connection, if there is one, and waits for it.
+// displace stops the registered connection, if any, and waits for its cleanup.
 func (old *registration) displace(ctx context.Context) {
 	if old == nil {
 		return

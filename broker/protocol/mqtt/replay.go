@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// firstPageTimeout limits how long SUBACK waits for the first page.
+	// firstPageTimeout limits how long SUBACK waits for the first page of retained messages.
 	firstPageTimeout = time.Second
 	// replayRetry is the pause between the attempts to read from an unavailable store.
 	replayRetry = time.Second
@@ -38,10 +38,10 @@ type replay struct {
 	phase     replayPhase
 	page      *replayPage   // nil between pages
 	pages     int           // the number of pages that have reached replaySending
-	unwritten int           // messages that were sent, but are not on the socket yet
+	unwritten int           // number of messages passed to the writer but not yet written to the socket
 	changed   chan struct{} // closed at the next change; nil if no goroutine waits
 
-	skipsPublishers bool // the task has reached routingTimeout once, and does not wait again; only the task uses it
+	skipsPublishers bool // awaitPublishers has timed out once, so later pages skip it; used only by the task
 }
 
 type replayPhase uint8
@@ -59,9 +59,9 @@ type search struct {
 	replayNote
 	journaled bool // the search continues after a disconnect
 	ended     bool
-	// enqueuedBelow excludes the QoS 1 and 2 messages of lower topics, which enqueueRetained has handled.
+	// enqueuedBelow is the topic at which enqueueRetained stopped. The search skips QoS 1 and 2 messages whose topics sort before it.
 	enqueuedBelow string
-	// ordered is a version of the store. No live message that is older than a value of that version remains to be sent.
+	// ordered is the store version of the last page that waited for older live messages. Values up to that version need no new wait.
 	ordered uint64
 }
 
@@ -127,7 +127,7 @@ func (r *replay) endSearches(selected func(*search) bool) {
 
 func (r *replay) hasUnread() bool { return len(r.resends)+len(r.searches) > 0 }
 
-// holdsQueues reports whether the messages of the queues must wait for the replay.
+// holdsQueues reports whether deliveries from the connection's queues must wait for the replay.
 func (r *replay) holdsQueues() bool {
 	switch {
 	case r == nil:
@@ -181,8 +181,8 @@ func (r *replay) run(ctx context.Context) {
 	}
 }
 
-// awaitStore waits until the next page can be read. Live messages are delivered meanwhile, so that page may be outdated and is
-// discarded.
+// awaitStore retries reading the next page until the store is available. It discards the page, because live messages are delivered during
+// the read and may be newer.
 func (r *replay) awaitStore(ctx context.Context, memory *budget.Account, err error) {
 	c := r.box.conn
 	r.update(func() { r.phase, r.page = replayWaiting, nil })
@@ -203,7 +203,7 @@ func (r *replay) sendNextPage(ctx context.Context, memory *budget.Account) error
 	r.update(func() { noted = r.advance(p) })
 	if noted {
 		if err := r.journal.commit(ctx); err != nil {
-			r.box.conn.stop(err) // the searches have advanced, so only the next connection can repeat this page
+			r.box.conn.stop(err) // no retry: the in-memory searches are past this page, so only a new connection can reread it
 			return err
 		}
 	}
@@ -212,8 +212,8 @@ func (r *replay) sendNextPage(ctx context.Context, memory *budget.Account) error
 	return ctx.Err()
 }
 
-// awaitFirstPage delays SUBACK until a page is ready, so that the page precedes all messages that are published after SUBACK.
-// It does not wait for the client or for memory, because the connection reads no acknowledgements meanwhile.
+// awaitFirstPage delays SUBACK until a page is ready, so that the page precedes all messages published after SUBACK. It returns early if
+// the replay is waiting for the client or for memory. Those waits may need acknowledgements, which are not read during this call.
 func (r *replay) awaitFirstPage(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, firstPageTimeout)
 	defer cancel()

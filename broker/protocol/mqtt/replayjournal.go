@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// journal stores the notes of a durable session's replay with the session's flows, so that the next connection continues
-// the replay. One commit advances a search and notes the packet IDs of its next messages, and only then are those messages sent.
-// Whenever a node fails, each message is therefore either still ahead of the search, or is resent with its packet ID.
+// journal stores the notes of a durable session's replay with the session's flows, so that the next connection continues the replay. Before
+// messages are sent, a single commit advances their search and records their packet IDs. After a node failure, an unacknowledged message is
+// therefore either found by the resumed search or resent with its packet ID.
 type journal struct {
 	box *outbox
 
@@ -141,7 +141,7 @@ func (j *journal) takeChanges() (change queue.FlowChange, releasing []uint16) {
 	return change, releasing
 }
 
-// restoreReplay loads the notes of a resumed session, after its subscriptions.
+// restoreReplay loads the notes of a resumed session. Call it after the session's subscriptions are restored.
 func (b *outbox) restoreReplay(notes []mqttstate.ReplayNote) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

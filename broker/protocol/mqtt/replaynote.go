@@ -33,7 +33,7 @@ type replayNote struct {
 
 	// These fields belong to noteSent and noteReleased.
 	packetID uint16
-	after    uint64 // the message follows this sequence number of the session's queue
+	after    uint64 // position for a resend: the message follows this sequence number in the session's queue
 	digest   uint64 // identifies the message's contents
 }
 

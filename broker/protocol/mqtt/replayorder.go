@@ -14,26 +14,28 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// A retained message reaches a subscriber in two ways: live through a queue, and from the store in a page. Two rules keep an
-// old value from following a new one:
+// A retained message reaches a subscriber in two ways: live through a queue, and from the store in a page. Two rules keep an old value from
+// following a new one.
 //
-//   - Older live messages precede the page. After reading a page, the replay waits until all nodes have routed the values
-//     that the page replaces. It then sends the messages that are in the feed and in the session's queue at that moment.
-//   - Newer live messages update the page. If a live update is sent while its topic waits in the page, the page takes its value.
+// First, older live messages precede the page. After reading a page, the replay waits until all nodes have routed the earlier values of the
+// page's topics. It then sends the messages that are in the feed and in the session's queue at that moment.
+//
+// Second, newer live messages update the page. A live update overwrites the page's unsent entry for the same topic.
 //
 // Both rules depend only on the current page, so they also hold when another node continues the replay.
 
 const (
-	// routingTimeout limits the wait for publishers. One that is stuck on an unrelated queue must not stop a replay.
+	// routingTimeout limits the wait for older values to be routed. A publisher stuck on an unrelated queue must not stop a replay.
 	routingTimeout = 10 * time.Second
-	// routedAfter is the age of a stored message beyond which a replay does not wait for the values that it replaced.
+	// routedAfter is the age of a stored message at which a replay assumes that the topic's earlier values have been routed.
 	routedAfter = time.Minute
-	// recountEvery is how often the older messages are counted again, because some may expire or be dropped from the queue.
+	// recountEvery is how often a replay recounts the queued messages that precede its page, because some may expire or be dropped.
 	recountEvery = time.Second
 )
 
-// checkOrder notes which waits the result of a search needs. It needs none if its messages were already stored when an earlier
-// page waited. Because later pages rely on this, a page that is not the last always waits for the publishers.
+// checkOrder records whether p must wait for older live messages (unordered) and for publishers to route them (unrouted). No wait is needed
+// if an earlier page has waited and the messages in result were already stored by then. Later pages thus rely on this page's wait, so
+// unrouted is always set if more pages follow.
 func (p *replayPage) checkOrder(s *search, result *mqttstate.RetainedPage, now time.Time) {
 	covered := result.Newest != 0 && result.Newest <= s.ordered
 	recent := slices.ContainsFunc(result.Messages, func(m *mqttstate.Retained) bool { return now.Sub(m.Stored) < routedAfter })
@@ -43,8 +45,8 @@ func (p *replayPage) checkOrder(s *search, result *mqttstate.RetainedPage, now t
 
 // readInOrder reads a page, and waits until the live messages that must precede it are sent.
 //
-// A queue's backlog can end with an outdated value, for example if the queue was full and refused the latest one. If live
-// messages have changed the page, it is therefore read once more, now that the backlog is gone.
+// Those live messages can overwrite the page with an outdated value, for example if a full queue refused the latest value. A page that they
+// have changed is therefore read once more after they are sent.
 func (r *replay) readInOrder(ctx context.Context, memory *budget.Account) (*replayPage, error) {
 	for again := false; ; again = true {
 		p, err := r.readPage(ctx, memory, replayReading)
@@ -107,7 +109,7 @@ func (r *replay) awaitFeed(ctx context.Context) error {
 	return f.catchUp(ctx)
 }
 
-// awaitQueue counts the messages of the session's queue that precede the page, and waits until sendOlder has sent them.
+// awaitQueue counts the queued messages that must precede the page, and waits until sendOlder has sent them.
 func (r *replay) awaitQueue(ctx context.Context, p *replayPage) error {
 	var q *sessionQueue
 	r.await(ctx, func() bool {
@@ -132,8 +134,8 @@ func (r *replay) awaitQueue(ctx context.Context, p *replayPage) error {
 	return ctx.Err()
 }
 
-// countReady reports how many messages the queue has not delivered yet. The report is ordered with the deliveries. Below
-// cluster level 3 the leader cannot be asked, and the count is 0.
+// countReady calls report with the number of messages that the queue has not delivered yet. The call follows all deliveries made before the
+// count. Below cluster level 3 the leader does not support this query, and the count is 0.
 func (q *sessionQueue) countReady(report func(uint64)) {
 	supported := false
 	q.box.conn.server.node.Definitions.View(func(t *topology.Topology) { supported = t.Level() >= level.Third })
@@ -144,7 +146,8 @@ func (q *sessionQueue) countReady(report func(uint64)) {
 	q.sub.Drain(true, func(d leader.Drained) { report(d.Ready) })
 }
 
-// countOlder returns the number of unsent messages up to the last one that may be a retained update or a redelivery.
+// countOlder returns the number of unsent messages that must precede the page: everything through the last retained update or redelivery.
+// Ready messages are still on the leader and cannot be inspected, so if there are any, all messages count.
 func (q *sessionQueue) countOlder(ready uint64) uint64 {
 	n := q.pending.len()
 	for ; ready == 0 && n > 0; n-- {
@@ -155,7 +158,7 @@ func (q *sessionQueue) countOlder(ready uint64) uint64 {
 	return uint64(n) + ready
 }
 
-// sendOlder sends the messages of the session's queue that precede the page. A page of resends keeps its original position.
+// sendOlder sends the queued messages that must precede the page. Resends wait only for messages that originally preceded them.
 func (r *replay) sendOlder() {
 	if r == nil || r.page == nil || r.page.older == 0 {
 		return
@@ -167,7 +170,7 @@ func (r *replay) sendOlder() {
 			p.older = 0
 			break
 		}
-		// After a leader change, the queue can deliver a waiting message twice. The second copy was not counted.
+		// After a leader change, the queue can deliver a waiting message twice. p.older includes it only once, so a repeat must not count.
 		_, _, inFlight := q.findFlight(d)
 		repeated := inFlight || q.finished.has(d.Seq)
 		sent := q.sendNext()
@@ -183,8 +186,8 @@ func (r *replay) sendOlder() {
 	}
 }
 
-// observe updates the page for a live message that is about to be sent. An entry is removed if the update clears its topic or
-// does not fit in its memory. The client then has the topic's value from the live message alone.
+// observe copies a live retained update into the page's entries for the same topic, just before the update is sent. It removes an entry
+// instead if the update clears the topic or exceeds the entry's maxBytes. The client then gets only the live message.
 func (r *replay) observe(live *item) {
 	if r == nil || r.page == nil || !live.update {
 		return

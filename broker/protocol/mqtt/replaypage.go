@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// pageBytes limits the messages of a page. A larger message gets a page of its own size.
+	// pageBytes limits the total size of a page's messages. If one message exceeds the limit, its page is enlarged to fit.
 	pageBytes    = 64 << 10
 	pageMessages = 256
-	// journaledPageMessages is lower, because a resumed session looks up each noted message separately.
+	// journaledPageMessages is lower than pageMessages, because a resumed session looks up each journaled message separately.
 	journaledPageMessages = 64
-	// pageReads limits the queries for one page, and so the delay of SUBACK.
+	// pageReads limits the number of queries for one page, because SUBACK waits for the first page.
 	pageReads = 16
 	// entryBytes is the approximate memory of a page's entry without its contents. It includes entryGrowth.
 	entryBytes = 640
@@ -38,8 +38,8 @@ type replayPage struct {
 
 	// See replayorder.go.
 	unordered bool   // a live message that is older than an entry may remain to be sent
-	unrouted  bool   // such a message may not even have reached its queue
-	older     uint64 // the number of messages in the session's queue that precede the page
+	unrouted  bool   // a live message older than an entry may not have reached its queue yet
+	older     uint64 // number of queued messages that must be sent before the page
 	overtaken bool   // a live message has changed or removed an entry
 }
 
@@ -108,7 +108,8 @@ func (r *replay) reserve(ctx context.Context, memory *budget.Account, bytes int6
 	return memory.Acquire(ctx, bytes)
 }
 
-// readResends looks up the first messages that follow the same position in the session's queue.
+// readResends reads the messages of the leading notes. It stops at a note with a different queue position (replayNote.after), because
+// queued messages may have to be sent in between.
 func (p *replayPage) readResends(ctx context.Context, c *conn, notes []*replayNote) error {
 	p.unordered = true
 	for _, n := range notes {
@@ -210,8 +211,8 @@ func (r *replay) advance(p *replayPage) (noted bool) {
 	return noted
 }
 
-// replaceResend handles an unacknowledged message that was replaced or deleted while the client was offline. The client gets
-// the topic's current message instead. With QoS 2, the client may still hold the packet ID, which PUBREL frees.
+// replaceResend handles an unacknowledged message that was replaced or deleted while the client was offline. The client gets the topic's
+// current message instead. With QoS 2, the client may still hold the old packet ID, so PUBREL is sent to free it.
 func (r *replay) replaceResend(n *replayNote) {
 	if s := r.box.subs.find("", n.filter); s != nil {
 		r.add(&search{journaled: true, replayNote: replayNote{kind: noteLookup, options: s.options, subscriptionID: s.id, filter: n.filter, topic: n.topic}})

@@ -44,7 +44,8 @@ func (c *conn) retainAll(ctx context.Context, values []mqttstate.Message) ([]mqt
 	outcomes, failures := make([]mqttstate.Outcome, len(values)), make(chan error, len(values))
 	for i, value := range values {
 		retain := mqttstate.Retain{VHost: c.key.VHost, Message: value}
-		// The generation keeps a delayed message from replacing this connection's will, or a message of the session's next connection.
+		// With a generation, the store rejects this message if it arrives after the connection has lost its session. A late message could
+		// otherwise overwrite this connection's retained will, or a message from the session's next connection.
 		if c.session.durable || (c.settings.willRetained && value.Topic == c.settings.willTopic) {
 			retain.Generation = c.session.generation
 		}
@@ -62,7 +63,8 @@ func (c *conn) retainAll(ctx context.Context, values []mqttstate.Message) ([]mqt
 	return outcomes, nil
 }
 
-// removalsAfter returns an empty message for each topic whose last update was refused and left the old message in place.
+// removalsAfter returns empty messages that delete outdated retained values. A value is outdated if its topic's last update was refused
+// without clearing the topic.
 func (c *conn) removalsAfter(values []mqttstate.Message, outcomes []mqttstate.Outcome) (removals []mqttstate.Message) {
 	outdated := make(map[string]bool)
 	for i, o := range outcomes {
@@ -78,8 +80,8 @@ func (c *conn) removalsAfter(values []mqttstate.Message, outcomes []mqttstate.Ou
 	return removals
 }
 
-// refuseRetained reports that a message exceeds a limit. Only an MQTT 5.0 acknowledgement can carry a refusal, and closing
-// the connection would make the client resend the message forever. All other messages are therefore still published.
+// refuseRetained reports that a retained message exceeds a limit. Only an MQTT 5.0 acknowledgement can carry the refusal. With QoS 0 or an
+// older protocol, the message is published without being retained. Closing the connection instead would make the client resend it forever.
 func (c *conn) refuseRetained(m *staged, err error) {
 	c.deny("retained message", err)
 	if m.QoS > 0 && c.version == packet.V5 {

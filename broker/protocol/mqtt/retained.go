@@ -14,7 +14,7 @@ import (
 // afterAllTopics sorts after every topic, because UTF-8 never contains this byte.
 const afterAllTopics = "\xff"
 
-// replayRetained starts to send the retained messages of new subscriptions. The outbox is paused, and SUBACK follows.
+// replayRetained starts to send retained messages to new subscriptions. The caller has paused the outbox, and sends SUBACK next.
 func (c *conn) replayRetained(ctx context.Context, subs []*subscription) error {
 	var searches []*search
 	for _, sub := range subs {
@@ -74,7 +74,7 @@ func (c *conn) enqueueRetained(ctx context.Context, s *search) (complete bool, _
 		q.From, q.MaxBytes = page.Next, max(q.MaxBytes, page.NeedBytes)
 		s.enqueuedBelow = cmp.Or(page.Next, afterAllTopics)
 	}
-	s.options = s.options&packet.NoLocal | 1 // a QoS 2 exchange that is only in memory could not resume after a reconnect
+	s.options = s.options&packet.NoLocal | 1 // cap the rest at QoS 1: an unrecorded QoS 2 exchange could not resume after a reconnect
 	return complete && s.enqueuedBelow == afterAllTopics, nil
 }
 

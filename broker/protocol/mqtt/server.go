@@ -24,7 +24,7 @@ type Cluster struct {
 	// AwaitRouted calls Server.AwaitRouted on the other nodes, within its own timeout. It returns false if any call returns
 	// false. Nil means that there are no other nodes.
 	AwaitRouted func(ctx context.Context, vhost string, filters []string) bool
-	// CertName selects the user name in a client's certificate, for the parameter mqtt_default_vhosts.
+	// CertName selects the user name from a client's certificate. That name is looked up in the mqtt_default_vhosts parameter.
 	CertName auth.CertLogin
 	// Flows stores QoS 2 steps in the queue groups. It is required if Store can reach cluster level 4.
 	Flows mqttstate.FlowStore

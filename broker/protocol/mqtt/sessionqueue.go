@@ -38,7 +38,7 @@ type sessionQueue struct {
 	// floor is the lowest sequence number of a sent message that the queue may still redeliver, or 0 before the first send. Packet IDs are
 	// derived from sequence numbers and wrap around, so an ID can be reused only once the last message that had it is below the floor.
 	floor     uint64
-	nextFloor uint64 // the floor that the next sweep will set
+	nextFloor uint64 // the value that floor takes once the queue has committed the pending acknowledgements
 
 	highest uint64 // the highest sequence number that this connection has sent or discarded
 }

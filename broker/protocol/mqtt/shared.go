@@ -25,8 +25,8 @@ func (c *conn) prepareShare(ctx context.Context, s *subscription) error {
 	return c.prepareHandovers(ctx, s)
 }
 
-// joinShare adds the session to a shared subscription, or updates the options of its existing membership, old. The membership
-// is recorded first, because a shared queue without members is deleted.
+// joinShare adds the session to a shared subscription. If the session is already a member (old is not nil), it only updates the options. It
+// records the membership before declaring the queue, because a queue without members could be deleted as unused.
 func (c *conn) joinShare(ctx context.Context, old, s *subscription) error {
 	if err := c.update(ctx, mqttstate.Update{Join: s.asShare()}); err != nil {
 		return err

@@ -172,7 +172,7 @@ func (s *source) absorb(d *leader.Delivery) bool {
 		return false
 	}
 	s.refund(d.Cost())
-	if f.held { // the flight already holds one message credit, so refund the duplicate's credit
+	if f.held { // the queue delivered this message twice, using two credits; the client's ack refunds one, so refund the other now
 		s.credit++
 	}
 	f.held, f.lease = true, d.Lease
@@ -251,7 +251,7 @@ func (s *source) write(d *leader.Delivery, it *item) {
 	b.conn.out.Send(*it, 0)
 }
 
-// discard settles a message that is not sent, and returns its credit.
+// discard settles a message without sending it, and refunds the message's credit.
 func (s *source) discard(d *leader.Delivery, outcome leader.Answer) {
 	if outcome != leader.Interrupt {
 		s.finished.add(d.Seq)

@@ -26,7 +26,8 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 	reply := packet.Suback{Type: packet.SUBACK, ID: p.ID}
 	var replayed []*subscription
 	var fatal error
-	// Only the changes hold admission slots. The replay can wait for queue groups, which must not delay other clients.
+	// Hold admission slots only for the subscription changes. The replay of retained messages can wait for a queue group, and holding slots
+	// during that wait would delay other clients.
 	err = c.client.PaceChanges(c.droppable(ctx), len(subs), func(ctx context.Context) error {
 		c.box.pause()
 		for changes := range c.batchFilters(subs) {
@@ -98,8 +99,8 @@ func (c *conn) isFatal(err error) bool {
 	return !denied(err) || c.server.cfg.DisconnectOnUnauthorized
 }
 
-// subscribe adds or replaces subscriptions, and sets the error of each change. fatal is the error of an earlier filter that
-// closes the connection, or nil. A new subscription starts before the old one ends, so that no message is missed.
+// subscribe adds or replaces subscriptions, and sets the error of each change. If an earlier filter had a connection-closing error, fatal
+// is that error and every change fails with it. A new subscription starts before the old one ends, so that no message is missed.
 func (c *conn) subscribe(ctx context.Context, changes []*filterChange, fatal error) {
 	var needed []*filterChange
 	defer c.box.chargeSubscriptions()
@@ -133,8 +134,8 @@ func (c *conn) subscribe(ctx context.Context, changes []*filterChange, fatal err
 	c.changeConcurrently(replaced, func(f *filterChange) error { return c.unbind(ctx, f.old, f.requested) })
 }
 
-// prepareSubscription checks a change, and takes the steps that concern the whole session and so cannot run concurrently. count
-// and bytes are the number and the memory of the subscriptions before the change.
+// prepareSubscription checks a change and runs its session-wide steps, which cannot run concurrently. count and bytes are the number of
+// subscriptions and their memory use before the change.
 func (c *conn) prepareSubscription(ctx context.Context, f *filterChange, count, bytes int) error {
 	s := f.requested
 	if n := max(len(s.filter), len(c.server.converter.BindingKey(s.filter))); n > topicfilter.MaxLength {
@@ -177,8 +178,8 @@ func (c *conn) startSubscription(ctx context.Context, old, s *subscription) (err
 	return err
 }
 
-// skipOwnPublishes waits until the client's earlier messages have passed through the feed. The feed matches a message when it
-// delivers it, so a new subscription would otherwise get them. The wait is bounded, because an unrelated queue can delay a publish.
+// skipOwnPublishes waits until the client's earlier publishes have passed through the feed. The feed matches filters at delivery time, so a
+// new subscription would otherwise get those messages. The wait is bounded, because an unrelated queue can delay a publish.
 func (c *conn) skipOwnPublishes(ctx context.Context, changes []*filterChange) {
 	i := slices.IndexFunc(changes, func(f *filterChange) bool { return f.requested.entry != nil })
 	if i < 0 || c.publisher == nil {
@@ -244,7 +245,7 @@ func (c *conn) declareQueue(ctx context.Context, name string, durable bool) erro
 }
 
 // quotaError maps a failed precondition to Quota Exceeded. When a new queue is declared, the only precondition is the queue limit.
-// A lack of memory keeps its own error, because it does not close the connection.
+// budget.ErrFull is returned unchanged, so that a lack of memory does not close the connection.
 func quotaError(err error) error {
 	if errors.Is(err, topology.ErrPreconditionFailed) && !errors.Is(err, budget.ErrFull) {
 		return packet.Errorf(packet.QuotaExceeded, "%s", core.Classify(err).Text)

@@ -30,7 +30,7 @@ func (s *subscription) memory() int {
 	return baseBytes + len(s.share) + 2*len(s.filter) + levelBytes*strings.Count(s.filter, "/")
 }
 
-// subscriptionIDs lists subscription identifiers, without allocating for the first.
+// subscriptionIDs is a list of MQTT 5.0 Subscription Identifiers. A list with one element needs no allocation.
 type subscriptionIDs struct {
 	first uint32
 	more  []uint32

@@ -12,11 +12,11 @@ import (
 // routedTimeout limits one call of AwaitRouted. It is shorter than the timeout of a query between nodes.
 const routedTimeout = time.Second
 
-// unroutedUpdates tracks the retained messages that this node stores, until they have reached their queues.
+// unroutedUpdates tracks the retained messages published through this node until they reach their queues.
 //
-// A publisher that does not wait for acknowledgements can store the values 1 and 2 of a topic before value 1 is routed. If a
-// replay sent value 2 at that moment, the subscriber would get value 1 after it. A replay therefore waits for the updates that
-// have been replaced. It need not wait for a topic's latest update, which cannot be older than the stored value.
+// A publisher that does not wait for acknowledgements can store values 1 and 2 of a topic before value 1 is routed. If a replay sent value
+// 2 at that moment, the subscriber would get value 1 after it. A replay therefore waits until replaced updates are routed. It need not wait
+// for a topic's latest update, which cannot be older than the stored value.
 type unroutedUpdates struct {
 	mu       sync.Mutex
 	latest   map[topicKey]*unroutedUpdate
@@ -91,8 +91,8 @@ func (s *unroutedUpdates) matchReplaced(vhost string, filters []string) (pending
 	return pending
 }
 
-// AwaitRouted waits until this node has routed the retained messages that match a filter and were replaced before the call. It
-// returns false if that takes more than a second. It ignores messages that have been stuck for 10 seconds.
+// AwaitRouted waits until this node has routed each matching retained message that a newer value has already replaced. It returns false if
+// the wait takes more than a second. It ignores messages that have been stuck for 10 seconds.
 func (s *Server) AwaitRouted(ctx context.Context, vhost string, filters []string) bool {
 	ctx, cancel := context.WithTimeout(ctx, routedTimeout)
 	defer cancel()

@@ -14,7 +14,7 @@ type input struct {
 	c        *conn
 	ctx      context.Context // context for reads; stored here because io.Reader has no context parameter
 	socket   socket.Reader
-	reserved core.Partial // the memory of an incomplete frame
+	reserved core.Partial // memory reserved for an incomplete frame
 	started  bool         // the client has sent its first bytes
 }
 

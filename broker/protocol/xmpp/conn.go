@@ -25,7 +25,7 @@ const (
 	tickInterval = time.Second
 	// readAhead is the maximum number of parsed stanzas waiting to be handled.
 	readAhead = 8
-	// readAheadBytes lowers that number if xmpp.max_stanza_size allows large stanzas.
+	// readAheadBytes limits the size of the stanzas read ahead. With a large xmpp.max_stanza_size, fewer than readAhead stanzas fit.
 	readAheadBytes = 4 << 20
 )
 
@@ -54,8 +54,8 @@ type conn struct {
 	wake      chan struct{}
 	stop      chan error // the reason for an orderly disconnect
 	abort     context.CancelCauseFunc
-	// received counts the stanzas that wait to be handled. The gateway does not wait for this memory: it has only one
-	// connection, which also carries the acknowledgements of all its subscribers.
+	// received is charged for the stanzas that wait to be handled. Charging never blocks: the gateway has only one connection, so pausing
+	// reads would also hold up the acknowledgements of all its subscribers.
 	received *budget.Account
 }
 

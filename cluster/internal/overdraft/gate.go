@@ -1,7 +1,7 @@
 // Package overdraft limits the memory of messages on their way into the replicated logs.
 //
-// Storing a message is what releases its memory, so that work must continue when the node's memory budget is used up. Work
-// that does not fit therefore does not wait for free memory. It waits for its turn to overdraw the budget.
+// A message's memory is released only once the message is stored, so storing must continue when the node's memory budget is exhausted. Work
+// that does not fit therefore waits for its turn to overdraw the budget, rather than for free memory.
 package overdraft
 
 import (
@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// TurnTimeout ends a turn, so that a silent node or a group without a leader does not block the other groups.
+	// TurnTimeout limits a turn to overdraw, so that an unresponsive node or a leaderless group does not block the other groups.
 	TurnTimeout = 5 * time.Second
 	// slowBytesPerSecond extends the turn for data that would take longer than TurnTimeout at this rate.
 	slowBytesPerSecond = 4 << 20
 )
 
-// Gate admits one stage of the work. Each stage needs its own Gate, because a turn in one stage lasts until the later
-// stages have finished.
+// Gate limits the memory of one stage of storing a message, such as publishing or replication. A stage keeps its turn to overdraw until the
+// later stages finish, so stages that shared a Gate would block each other.
 type Gate struct {
 	account *quota.MemoryAccount
 	turn    chan struct{} // holds a value while the turn is taken

@@ -36,7 +36,7 @@ func onChannel(conn net.Conn, vhost string, do func(*amqp.Channel) error) error 
 	return do(ch)
 }
 
-// subscribe091 writes the frames itself, because the client library always reads its socket.
+// subscribe091 subscribes with raw frames. The client library cannot act as a stalled consumer, because it always reads from its socket.
 func subscribe091(conn net.Conn, queue string) error {
 	b := wire.AppendMethodFrame([]byte(wire.ProtocolHeader), 0, amqptest.DefaultStartOk())
 	b = wire.AppendMethodFrame(b, 0, &wire.ConnectionTuneOk{ChannelMax: 1, FrameMax: 128 << 10})

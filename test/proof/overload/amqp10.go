@@ -38,7 +38,7 @@ func (r *fatalRecorder) Fatalf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// withFrameClient calls do with a frame-level test client, and returns that client's failure as an error.
+// withFrameClient passes a frame-level test client to do(). If the client fails, withFrameClient returns the failure as an error.
 func withFrameClient(conn net.Conn, do func(*amqp10test.Client) error) error {
 	var r fatalRecorder
 	var running sync.WaitGroup

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 )
 
-// objectKind is a kind of long-lived object that clients can create. The objects are large, so that a few thousand of
-// them fill a node.
+// objectKind is a kind of long-lived object that clients can create. The test uses large objects, so that a few thousand fill a node's
+// memory.
 type objectKind int
 
 const (
@@ -23,21 +23,21 @@ const definingClients = 32
 
 var longArgument = strings.Repeat("x", 32<<10)
 
-// longKey returns a topic pattern that has nearly the maximum length and shares no prefix with that of another name.
+// longKey returns a topic pattern of nearly the maximum length. Patterns for different names share no leading words.
 func longKey(name string) string { return name + strings.Repeat(".*", 110) }
 
-// attempts counts the attempts of all clients of one load to create objects.
+// attempts counts the attempts to create objects. All clients of one load share it.
 type attempts struct {
-	prefix                     string // of all object names; also the name of the queue that bindings lead to
+	prefix                     string // prefix of all object names; also the name of the bindings' destination queue
 	started, accepted, refused atomic.Int64
 }
 
-// done reports whether the clients have tried factor times as many objects as the cluster has accepted.
+// done reports whether the ratio of attempted to accepted objects exceeds the constant `factor`.
 func (a *attempts) done() bool { return a.refused.Load() > (factor-1)*a.accepted.Load() }
 
 func (a *attempts) nextName() string { return numbered(a.prefix, int(a.started.Add(1))) }
 
-// record counts the result of an attempt. It returns any error other than a refusal that names memory as its cause.
+// record counts the result of an attempt. A refusal for lack of memory is expected. Any other error is returned.
 func (a *attempts) record(err error) error {
 	switch {
 	case err == nil:
@@ -68,7 +68,7 @@ func (kind objectKind) load(name string, p protocol, _ int) load {
 	}
 }
 
-// expectAccepted checks that the cluster has exactly as many objects as it has accepted.
+// expectAccepted checks that the number of objects in the cluster equals the number of accepted attempts.
 func (kind objectKind) expectAccepted(ctx context.Context, t *testbed, a *attempts) error {
 	path, column := "/exchanges/%2F/"+topicExchange+"/bindings/source", "routing_key"
 	if kind == queues {

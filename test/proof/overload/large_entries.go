@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/test/internal/wait"
 )
 
-// largeCommits each commit a transaction of nearly the maximum size, through all nodes at the same time. The first
-// transaction goes to a queue on every node, and each of the others to one queue.
+// largeCommits returns a load that commits transactions of nearly the maximum size through all nodes at once. The first transaction goes to
+// a queue on every node. The remaining transactions go to one queue each.
 func largeCommits(name string, _ protocol, bytes int) load {
 	const messages, size = 60, 1 << 20
 	clients := bytes/(messages*size) + 1
@@ -46,7 +46,7 @@ func largeCommits(name string, _ protocol, bytes int) load {
 	}
 }
 
-// largeShovels each move a few messages of the maximum size at the same time. They must not create duplicates.
+// largeShovels returns a load of concurrent shovels. Each moves a few maximum-size messages, and must not create duplicates.
 func largeShovels(name string, _ protocol, bytes int) load {
 	const messages, size = 2, 16 << 20
 	shovels := bytes/(messages*size) + 1

@@ -13,12 +13,12 @@ import (
 	"github.com/warrenmq/warren/test/internal/wait"
 )
 
-// body returns size bytes that repeat a message's number. The size must be a multiple of 8.
+// body returns a message body filled with copies of number. size must be a multiple of 8.
 func body(number, size int) []byte {
 	return bytes.Repeat(binary.BigEndian.AppendUint64(nil, uint64(number)), size/8)
 }
 
-// withSocket calls do with a TCP connection, which is reset afterward or when ctx ends.
+// withSocket passes a new TCP connection to do(). It resets the connection when do() returns or ctx ends.
 func withSocket(ctx context.Context, addr string, do func(net.Conn) error) error {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -26,7 +26,7 @@ func withSocket(ctx context.Context, addr string, do func(net.Conn) error) error
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	if err := conn.(*net.TCPConn).SetLinger(0); err != nil { // otherwise the kernel would keep sending the buffered load
+	if err := conn.(*net.TCPConn).SetLinger(0); err != nil { // otherwise the kernel would keep sending buffered data after Close
 		return err
 	}
 	return do(conn)

@@ -15,7 +15,7 @@ const (
 	topicExchange = "amq.topic"
 
 	largeBody       = 4_000_000 // just fits in a STOMP frame
-	stalledBody     = 12 << 20  // more than the kernel's socket buffers take
+	stalledBody     = 12 << 20  // larger than the kernel's socket buffers
 	transactionBody = 100_000   // fits in one AMQP frame
 	smallBody       = 16
 
@@ -28,7 +28,7 @@ const (
 type protocol struct {
 	name    string
 	address func(*cluster.Node) string
-	// createQueue creates the queue that subscribe uses for a client ID, and binds it to a topic.
+	// createQueue creates the queue for a client ID and binds the queue to a topic. The subscribe function consumes from this queue.
 	createQueue func(ctx context.Context, n *cluster.Node, id, topic string) (queue string, err error)
 	// subscribe starts a consumer with the highest prefetch, and reads no deliveries.
 	subscribe func(conn net.Conn, id string) error
@@ -36,7 +36,7 @@ type protocol struct {
 	publish func(ctx context.Context, conn net.Conn, topic string, body []byte) error
 	// transact sends count messages in a transaction, and leaves the transaction open.
 	transact func(conn net.Conn, topic string, count int) error
-	// define creates objects of one kind until attempts has no more names or the protocol requires a new connection.
+	// define creates objects of one kind. It stops when no attempts remain or the protocol requires a new connection.
 	define func(conn net.Conn, kind objectKind, a *attempts) error
 }
 
@@ -44,7 +44,7 @@ func createPlainQueue(ctx context.Context, n *cluster.Node, id, topic string) (s
 	return id, declareQueue(ctx, n, id, topic)
 }
 
-// misuse is one way to make a node hold memory.
+// misuse is a client behavior that ties up a node's memory.
 type misuse struct {
 	name      string
 	load      func(name string, p protocol, bytes int) load
@@ -55,7 +55,7 @@ func (m misuse) nameFor(p protocol) string { return m.name + "-" + p.name }
 
 func misuses() []misuse {
 	all := []protocol{amqp091, amqp10, stomp, mqtt}
-	withoutMQTT := all[:3] // MQTT has no transactions, and mqtt.prefetch limits its unacknowledged messages
+	withoutMQTT := all[:3] // MQTT has no transactions, and mqtt.prefetch caps unacknowledged deliveries
 	return []misuse{
 		{"stalled", stalledConsumers, all},
 		{"publishers", largePublishers, all},
@@ -73,14 +73,14 @@ func misuses() []misuse {
 // load is one misuse over one protocol.
 type load struct {
 	name  string
-	uses  []string // the load must exhaust one of these uses of the memory budget
-	holds bool     // run holds memory until its context ends, instead of finishing by itself
+	uses  []string // memory budget categories; the load must exhaust one of them
+	holds bool     // if true, run() never finishes by itself and holds memory until canceled
 
 	prepare, run, verify func(context.Context, *testbed) error
 }
 
-// hold connects misbehaving clients and keeps them connected until ctx ends. The node may disconnect such clients, so
-// their errors are only printed.
+// hold keeps misbehaving clients connected until ctx ends. The node is allowed to disconnect them, so client errors are printed but not
+// returned.
 func (t *testbed) hold(ctx context.Context, p protocol, clients int, act func(conn net.Conn, i int) error) error {
 	var failed atomic.Int32
 	var example error
@@ -101,7 +101,7 @@ func (t *testbed) hold(ctx context.Context, p protocol, clients int, act func(co
 	return err
 }
 
-// spread calls do count times, and divides the calls among the nodes, which work in parallel.
+// spread calls do() for each i in [0, count). It divides the calls among the nodes. Calls for different nodes run concurrently.
 func (t *testbed) spread(ctx context.Context, count int, do func(n *cluster.Node, i int) error) error {
 	return parallel(ctx, len(t.nodes), func(_ context.Context, first int) (err error) {
 		for i := first; i < count && err == nil; i += len(t.nodes) {
@@ -113,7 +113,7 @@ func (t *testbed) spread(ctx context.Context, count int, do func(n *cluster.Node
 
 func numbered(name string, i int) string { return fmt.Sprint(name, "-", i) }
 
-// stalledConsumers subscribe to queues with a large message each, and never read.
+// stalledConsumers returns a load of consumers that never read from their sockets. Each consumer's queue holds one large message.
 func stalledConsumers(name string, p protocol, bytes int) load {
 	queues := make([]string, bytes/stalledBody+1)
 	return load{
@@ -136,8 +136,8 @@ func stalledConsumers(name string, p protocol, bytes int) load {
 	}
 }
 
-// unackedDeliveries reads small messages without acknowledging them, and then requeues them all by disconnecting. Each queue
-// has two consumers, which get alternate messages, so that a node cannot store their records as ranges.
+// unackedDeliveries returns a load of consumers that never acknowledge. They receive small messages and finally disconnect, which requeues
+// the messages. Each queue alternates between two consumers, so that the node cannot compress the delivery records into ranges.
 func unackedDeliveries(name string, p protocol, bytes int) load {
 	queues := bytes/unackedRecordBytes/unackedPerQueue + 1
 	return load{
@@ -160,7 +160,7 @@ func unackedDeliveries(name string, p protocol, bytes int) load {
 		},
 		verify: func(ctx context.Context, t *testbed) error {
 			return t.spread(ctx, queues, func(n *cluster.Node, i int) error {
-				if i < len(t.nodes) { // reading all queues would take minutes, so the others are only counted
+				if i < len(t.nodes) { // reading all queues would take minutes, so for most queues check only the message count
 					return expectMessages(ctx, n, numbered(name, i), unackedPerQueue, smallBody)
 				}
 				return expectReady(ctx, n, numbered(name, i), unackedPerQueue)
@@ -169,7 +169,7 @@ func unackedDeliveries(name string, p protocol, bytes int) load {
 	}
 }
 
-// inbound returns a load, without its run function, that must leave the given number of large messages in one queue.
+// inbound returns a publishing load. The caller must set its run function. At the end, the load's queue must hold `stored` large messages.
 func inbound(name string, stored int, uses ...string) load {
 	return load{
 		name: name, uses: uses, holds: stored == 0,
@@ -180,7 +180,8 @@ func inbound(name string, stored int, uses ...string) load {
 	}
 }
 
-// largePublishers each send one large message at the same time. They are well-behaved, so all must get their confirm.
+// largePublishers returns a load of concurrent publishers that send one large message each. The publishers are well-behaved, so every
+// message must be confirmed.
 func largePublishers(name string, p protocol, bytes int) load {
 	clients := bytes/largeBody + 1
 	l := inbound(name, clients, "receiving", "publishing")
@@ -199,13 +200,13 @@ func partialMessages(name string, p protocol, bytes int) load {
 	l.run = func(ctx context.Context, t *testbed) error {
 		message := body(0, largeBody)
 		return t.hold(ctx, p, bytes/largeBody+1, func(conn net.Conn, _ int) error {
-			return p.publish(ctx, &truncatedConn{conn, largeBody}, name, message) // the login and the framing count too
+			return p.publish(ctx, &truncatedConn{conn, largeBody}, name, message) // the limit includes login and framing, so the body is cut off
 		})
 	}
 	return l
 }
 
-// truncatedConn discards everything that is written after the first bytes.
+// truncatedConn sends a limited number of bytes and silently discards all further writes.
 type truncatedConn struct {
 	net.Conn
 	remaining int

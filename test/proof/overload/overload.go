@@ -1,4 +1,4 @@
-// Package overload offers a cluster ten times the load that fits in its memory, and checks that the cluster only slows down.
+// Package overload puts a cluster under a load that would need 10 times its memory. The cluster may slow down, but must not fail.
 //
 // Each phase runs on a new cluster. All overloading clients use the first node and the default virtual host.
 package overload
@@ -16,18 +16,18 @@ import (
 
 const (
 	nodeMemory = 512 << 20
-	factor     = 10 // the offered load, as a multiple of what fits
+	factor     = 10 // offered load, as a multiple of the available memory
 
 	phaseLimit    = 5 * time.Minute
-	reachLimit    = time.Minute     // for a load to exhaust its part of the budget
-	holdTime      = 3 * time.Second // how long the loads continue after that
+	reachLimit    = time.Minute     // time limit for a load to exhaust its share of the memory budget
+	holdTime      = 3 * time.Second // time that the loads keep running once the budget is exhausted
 	recoveryLimit = 10 * time.Second
 	pollPeriod    = 200 * time.Millisecond
 )
 
 // Options configures Run.
 type Options struct {
-	// Phases selects the phases by name, such as "stalled-mqtt", or by either half of the name. Nil selects all phases.
+	// Phases selects phases by full name ("stalled-mqtt"), by misuse ("stalled") or by protocol ("mqtt"). Nil selects all phases.
 	Phases []string
 	Keep   bool // keep the logs, data and heap profiles of a failed phase
 	Printf func(format string, args ...any)
@@ -35,10 +35,10 @@ type Options struct {
 
 type phase struct {
 	name  string
-	loads func(bytes int) []load // bytes is the memory that each misuse asks for
+	loads func(bytes int) []load // each load tries to use the given number of bytes
 }
 
-// phases returns one phase for each misuse and protocol, and a last phase that combines them.
+// phases returns one phase for each pair of misuse and protocol, plus a final combined phase.
 func phases() (all []phase) {
 	for _, m := range misuses() {
 		for _, p := range m.protocols {
@@ -59,7 +59,7 @@ func (p phase) matches(selector string) bool {
 	return selector == p.name || slices.Contains(strings.Split(p.name, "-"), selector)
 }
 
-// Run runs the selected phases, and returns the failures of all of them.
+// Run runs all selected phases and returns their joined errors.
 func Run(ctx context.Context, o Options) (err error) {
 	var names []string
 	for _, p := range phases() {
@@ -85,7 +85,7 @@ func Run(ctx context.Context, o Options) (err error) {
 }
 
 func (p phase) run(ctx context.Context, t *testbed) error {
-	loads := p.loads(factor * t.budget / 2) // one use in one virtual host can take at most half of the budget
+	loads := p.loads(factor * t.budget / 2) // a virtual host can spend at most half of the budget on one category
 	for _, l := range loads {
 		if err := l.prepare(ctx, t); err != nil {
 			return fmt.Errorf("prepare %s: %w", l.name, err)
@@ -109,8 +109,8 @@ func (p phase) run(ctx context.Context, t *testbed) error {
 	return nil
 }
 
-// apply runs the loads. When every load has exhausted its part of the budget, apply disconnects the clients that only hold
-// memory, and waits for the other clients to finish.
+// apply runs the loads until each has exhausted its share of the memory budget. It then cancels the loads marked `holds` and waits for the
+// other loads to finish.
 func (t *testbed) apply(ctx context.Context, loads []load) error {
 	before, err := t.scrape(ctx)
 	if err != nil {
@@ -156,7 +156,7 @@ func (t *testbed) awaitExhaustion(ctx context.Context, loads []load, before samp
 	return err
 }
 
-// parallel calls do n times concurrently. The first error cancels the other calls, and is returned.
+// parallel makes n concurrent calls to do(). On the first error, it cancels the other calls and returns that error.
 func parallel(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -17,18 +17,18 @@ import (
 const (
 	neighborVHost = "neighbor"
 	neighborPause = 20 * time.Millisecond
-	// These are the limits for the time from a neighbor's publish to its confirm and delivery.
+	// Latency limits for neighbors (well-behaved clients), measured from the publish to the confirm and delivery.
 	neighborMedian = 500 * time.Millisecond
 	neighborWorst  = 5 * time.Second
 )
 
-// startNeighbors starts one well-behaved client per node, in another virtual host. The returned function stops the
-// clients, and fails if one of them was disconnected or had to wait too long.
+// startNeighbors starts one well-behaved client per node, in a separate virtual host. The returned function stops the clients. It reports
+// an error if a client was disconnected or exceeded the latency limits.
 func (t *testbed) startNeighbors(ctx context.Context) (stop func() error, err error) {
 	err = errors.Join(
 		t.api(ctx, http.MethodPut, "/vhosts/"+neighborVHost, "{}", nil),
 		t.api(ctx, http.MethodPut, "/permissions/"+neighborVHost+"/guest", `{"configure":".*","write":".*","read":".*"}`, nil))
-	for _, n := range t.nodes { // awaitNormalService uses these queues, which a full virtual host could not declare later
+	for _, n := range t.nodes { // declare the queues for awaitNormalService now, before the virtual host is full
 		err = errors.Join(err, declareQueue(ctx, n, "probe-"+n.Name, "probe"))
 	}
 	if err != nil {
@@ -64,7 +64,7 @@ func (t *testbed) startNeighbors(ctx context.Context) (stop func() error, err er
 	}, nil
 }
 
-// roundTrips declares a queue, and sends one message at a time through it while again returns true.
+// roundTrips declares a queue, and then publishes and consumes one message at a time. It stops when again() returns false.
 func roundTrips(ch *amqp.Channel, queue string, size int, again func(took time.Duration) bool) error {
 	began := time.Now()
 	if _, err := ch.QueueDeclare(queue, true, false, false, false, nil); err != nil {
@@ -80,7 +80,7 @@ func roundTrips(ch *amqp.Channel, queue string, size int, again func(took time.D
 			return err
 		}
 		d := <-deliveries
-		for d.Redelivered && !bytes.Equal(d.Body, sent) { // a leader change can repeat an earlier message
+		for d.Redelivered && !bytes.Equal(d.Body, sent) { // a leader change can cause a redelivery of an earlier message
 			d = <-deliveries
 		}
 		if !bytes.Equal(d.Body, sent) {
@@ -93,8 +93,8 @@ func roundTrips(ch *amqp.Channel, queue string, size int, again func(took time.D
 	}
 }
 
-// awaitNormalService fails unless the cluster recovers within recoveryLimit. On every node, new clients of both virtual
-// hosts must pass a large message, and no request may be left waiting for memory.
+// awaitNormalService waits up to recoveryLimit for the cluster to recover. New clients must be able to publish and consume a large message
+// on every node, in both virtual hosts. No request may still be waiting for memory.
 func (t *testbed) awaitNormalService(ctx context.Context) error {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, recoveryLimit)

@@ -24,7 +24,7 @@ type testbed struct {
 	printf func(format string, args ...any)
 }
 
-// withTestbed calls do with a new cluster, and fails if a node exits or exceeds nodeMemory.
+// withTestbed starts a new cluster and passes it to do(). It fails if a node exits or exceeds nodeMemory.
 func withTestbed(ctx context.Context, o Options, do func(context.Context, *testbed) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, phaseLimit)
 	defer cancel()
@@ -74,8 +74,8 @@ func withTestbed(ctx context.Context, o Options, do func(context.Context, *testb
 	return errors.Join(append(failures, err)...)
 }
 
-// watchMemory returns a node's peak resident size when ctx ends, or as soon as the node exits or exceeds nodeMemory.
-// If profile is set, it saves a heap profile whenever the peak has grown noticeably.
+// watchMemory monitors a node until ctx ends, and returns the peak RSS. It returns early if the node exits or exceeds nodeMemory. If
+// profile is set, it saves a heap profile whenever the peak grows by more than profileStep.
 func watchMemory(ctx context.Context, n *cluster.Node, profile bool) (peak int64, err error) {
 	const profileStep = 32 << 20
 	for profiled, last := int64(nodeMemory/2), false; !last; {
@@ -108,7 +108,8 @@ func (t *testbed) api(ctx context.Context, method, path, body string, result any
 	return httpcall.JSON(ctx, http.DefaultClient, method, "http://guest:guest@"+t.nodes[len(t.nodes)-1].HTTP+"/api"+path, body, result)
 }
 
-// samples holds the warren_memory_ metrics, summed over the nodes, by the rest of their name and then by use.
+// samples holds the warren_memory_* metrics, summed over all nodes. The outer key is the name without the prefix, and the inner key is the
+// "use" label.
 type samples map[string]map[string]float64
 
 func (t *testbed) scrape(ctx context.Context) (samples, error) {
@@ -138,12 +139,12 @@ func (t *testbed) scrape(ctx context.Context) (samples, error) {
 	return s, nil
 }
 
-// denials returns how many requests for memory had to wait or were refused.
+// denials returns the number of delayed or refused memory requests.
 func (s samples) denials(use string) float64 {
 	return s["budget_waits_total"][use] + s["refusals_total"][use]
 }
 
-// describe lists the uses that hold memory or that had denials since an earlier scrape.
+// describe lists the active memory categories. A category is active if it holds memory or has had denials since the earlier scrape.
 func (s samples) describe(before samples) string {
 	var parts []string
 	for _, use := range slices.Sorted(maps.Keys(s["budget_used_bytes"])) {

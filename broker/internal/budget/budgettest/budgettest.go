@@ -8,9 +8,9 @@ import (
 	"github.com/warrenmq/warren/broker/internal/budget"
 )
 
-// Exhausted returns a budget that consumers have used up, and in which another publisher has the turn to overdraw. The
-// function passTurn ends that turn, but the consumers keep their memory. It must run in a synctest bubble, and it fails the
-// test unless a publisher was waiting and then releases all its memory.
+// Exhausted returns a budget that consumers have used up. A simulated publisher holds the turn to overdraw it. Calling passTurn ends that
+// turn, but the consumers keep their memory. passTurn must run in a synctest bubble. It checks that one publisher was waiting, and that
+// this publisher then releases all its memory.
 func Exhausted(t *testing.T) (b *budget.Budget, passTurn func()) {
 	const limit = 64 << 20
 	b = budget.New(limit)

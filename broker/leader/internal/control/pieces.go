@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// PieceMessages is the most messages that one command requeues. A replica decodes a whole entry at once, and locks its
-// state while it applies the entry.
+// PieceMessages is the maximum number of messages that one command requeues. It bounds a replica's memory use and lock time, because the
+// replica decodes a whole entry at once and applies it under the state lock.
 const PieceMessages = 8192
 
 // Proposer appends entries to a log. See leader.Log.
@@ -55,7 +55,7 @@ type pieceResults struct {
 	index int // the position of the last piece among the commands of its entry
 	done  func([]queue.Answer, error)
 
-	mu    sync.Mutex // a log that is stopping may fail an entry while it still reports earlier ones
+	mu    sync.Mutex // callbacks can overlap: a stopping log may fail an entry while it reports the results of earlier entries
 	count uint64
 	err   error
 }

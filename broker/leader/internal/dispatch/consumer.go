@@ -26,7 +26,7 @@ func Cost(m *queue.Message) int64 {
 type Sink interface {
 	// Admit reports whether there is memory to deliver message seq. If not, it requests the memory and sets Consumer.Memory.
 	Admit(seq uint64, cost int64) bool
-	// Append adds d to the next event. For the event's first delivery, "more" estimates how many will follow.
+	// Append adds d to the next event. For the event's first delivery, "more" estimates the number of further deliveries.
 	Append(d Delivery, more int)
 	// Send sends the deliveries collected by Append. If the Raft lease was lost, it makes the messages ready again and returns false.
 	Send() bool
@@ -65,7 +65,7 @@ type Consumer struct {
 	Memory MemoryState
 	space  []byte // the unused part of the block that messages are copied into during a pass; see Queue.unpin
 
-	standby bool  // another consumer is the single active one
+	standby bool  // the consumer is waiting to become the single active consumer
 	inRound bool  // the consumer is in Env.round
 	unsent  int   // byte credit used by deliveries that the sink has not sent yet
 	view    *view // set for a queue consumer that has a filter

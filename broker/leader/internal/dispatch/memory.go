@@ -32,10 +32,11 @@ func (q *Queue) runOf(it *queue.Item) *runEstimate {
 	return &q.run
 }
 
-// mayRead reports whether a message may be read for c. The exact size is unknown until then, so admit must follow the read.
+// mayRead reports whether a message may be read from the log for c. It uses an estimated size, so the caller must call admit after the
+// read.
 func (q *Queue) mayRead(c *Consumer, it *queue.Item) bool {
 	size := q.runOf(it).averageBytes
-	if c.Memory == MemoryReady && (size <= LargeBytes || c.filters()) { // a filter must see the message first
+	if c.Memory == MemoryReady && (size <= LargeBytes || c.filters()) { // a filter may reject the message, so read it before reserving memory
 		return true
 	}
 	return q.hasMemory(c, it.Seq, int64(size))
@@ -54,7 +55,7 @@ func (q *Queue) admit(c *Consumer, it *queue.Item, m *queue.Message) bool {
 
 func (q *Queue) hasMemory(c *Consumer, seq uint64, cost int64) bool {
 	admitted := c.Sink.Admit(seq, cost)
-	if !admitted && c.Position() == 0 { // stream consumers and browsers have their own position, so no other consumer waits for them
+	if !admitted && c.Position() == 0 { // consumers with their own position (stream consumers, browsers) never make the queue wait
 		q.awaitsEdge = true
 		q.stallBriefly()
 	}
@@ -64,8 +65,8 @@ func (q *Queue) hasMemory(c *Consumer, seq uint64, cost int64) bool {
 // AwaitsEdge reports whether the last pass stopped at a consumer that is in the state MemoryRequested.
 func (q *Queue) AwaitsEdge() bool { return q.awaitsEdge }
 
-// unpin copies m out of its log entry, unless c is expected to receive about half of that entry. Otherwise a stalled
-// consumer of small messages could keep one large entry in memory for each message.
+// unpin copies m out of its log entry, so that a stalled consumer does not keep a large entry in memory for each small message. It skips
+// the copy if c is expected to receive about half of the entry or more.
 func (q *Queue) unpin(c *Consumer, it *queue.Item, m *queue.Message) {
 	share := 1
 	if c.Active && !c.filters() {
@@ -84,7 +85,7 @@ func (q *Queue) unpin(c *Consumer, it *queue.Item, m *queue.Message) {
 }
 
 const (
-	// maxSharedBytes is the most that one consumer is expected to hold of one log entry. It is the size of a full publish batch.
+	// maxSharedBytes caps the estimate of one consumer's share of a log entry. It is the size of a full publish batch.
 	maxSharedBytes = 256 << 10
 	// copyBlockBytes limits the allocation that several copied messages share.
 	copyBlockBytes = 32 << 10

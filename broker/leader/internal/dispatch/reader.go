@@ -125,7 +125,7 @@ func (q *Queue) read(c *Consumer) (work int) {
 			c.next = it.Seq
 			break
 		}
-		c.unreported = 0 // the delivery tells the edge the position
+		c.unreported = 0 // no separate position report is needed, because the edge learns the position from this delivery
 		work += c.charge(&d.Message)
 		c.Sink.Append(d, 0)
 	}

@@ -5,15 +5,15 @@ import "github.com/warrenmq/warren/broker/internal/budget"
 // floorBytes is how much a queue may have in flight without waiting for memory.
 const floorBytes = 8 << 10
 
-// memory counts a Forwarder's messages in flight against the node's budget. They count as Publishing, not as Reading, so
-// that messages for an unresponsive target never hold memory that deliveries wait for.
+// memory charges a Forwarder's in-flight messages to the node's budget. It uses budget.Publishing because deliveries wait for
+// budget.Reading, and messages to an unresponsive target must not block deliveries.
 type memory struct {
 	account  *budget.Account // nil while nothing is in flight or waiting
 	inFlight int64
 	waiting  *waitingMessage // no other message is sent before this one
 }
 
-// waitingMessage is a message that did not fit. Its body is read again once the memory is granted.
+// waitingMessage is a message that did not fit in the memory budget. Its body is read again once the memory is granted.
 type waitingMessage struct {
 	*attempt
 	from    retryTarget
@@ -21,14 +21,14 @@ type waitingMessage struct {
 	granted bool
 }
 
-// reserve takes memory for a message. If there is none, the message becomes the waiting message.
+// reserve takes memory for a message. If the budget has no room, it stores the message in f.memory.waiting and returns false.
 func (f *Forwarder) reserve(m *attempt, from retryTarget, bytes int64) bool {
 	mem := &f.memory
 	if mem.account == nil {
 		mem.account = f.env.Memory.Account(budget.Publishing, f.settings.VHost)
 	}
 	fits := true
-	if mem.waiting != nil || mem.inFlight+bytes <= floorBytes { // if a message is waiting, sendWaiting is sending it now
+	if mem.waiting != nil || mem.inFlight+bytes <= floorBytes { // if waiting is set, this call comes from sendWaiting and the memory is already granted
 		mem.account.Charge(bytes)
 	} else {
 		fits = mem.account.TryAcquire(bytes) || f.request(&waitingMessage{attempt: m, from: from, bytes: bytes})
@@ -58,12 +58,12 @@ func (f *Forwarder) sendWaiting() {
 	if w == nil || !w.granted {
 		return
 	}
-	if _, pending := f.Lookup(w.Number); pending { // an operator may have moved it
+	if _, pending := f.Lookup(w.Number); pending { // an operator may have moved the message during the wait
 		f.send(w.attempt, w.from)
 	} else if from := f.retryQueues[w.from]; from != nil {
 		from.inFlight--
 	}
-	f.memory.account.Release(w.bytes) // send has charged the message again
+	f.memory.account.Release(w.bytes) // release the grant, because send makes its own charge
 	f.memory.waiting = nil
 	f.release(0)
 }

@@ -171,7 +171,7 @@ func (q *Queue) dueByOwn(sq *queue.Queue, now int64, due []queue.Item) ([]queue.
 		seq := l.own.Pop().seq
 		if it, live := sq.Lookup(seq); live && !q.Taken(seq) {
 			due = append(due, it)
-			q.gone.Set(seq, false) // marks the message as taken, so that it cannot expire twice
+			q.gone.Set(seq, false) // adding the key marks the message as being removed, so that it cannot expire twice
 		}
 	}
 	return due, false

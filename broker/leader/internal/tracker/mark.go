@@ -26,7 +26,7 @@ type Mark struct {
 	seenBefore uint64 // the number up to which all messages are flagged as redelivered, usually after a leader change
 
 	seen   uint64 // the highest number that a consumer has settled
-	behind uint64 // highestSeen at the start of this pass, or 0 if it is not needed
+	behind uint64 // highest sequence number that a consumer had seen when this pass began; 0 if not needed
 }
 
 // Covers reports whether the committed mark allows delivering seq.

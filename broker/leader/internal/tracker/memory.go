@@ -3,14 +3,14 @@ package tracker
 import "github.com/warrenmq/warren/broker/internal/budget"
 
 const (
-	// recordBytes is charged for each unacknowledged message. The record takes 32 bytes. The rest is for requeuing the
-	// message, which must never wait for memory.
+	// recordBytes is charged for each unacknowledged message. The record takes 32 bytes. The rest covers a later requeue in advance,
+	// because a requeue must never wait for memory.
 	recordBytes = 96
-	// groupKeyBytes is added in a queue with message groups, where each message may have its own key.
+	// groupKeyBytes is added to recordBytes in a queue with message groups, where each message may have its own key.
 	groupKeyBytes = 224
 )
 
-// Full reports whether h must get no more messages until it settles some or memory is released.
+// Full reports whether h is at its limit of unacknowledged messages. It stays full until it settles messages or is granted memory.
 func (h *Holder) Full() bool { return h.count >= h.allowance.Limit() }
 
 // setCount changes the number of messages that h holds, and charges their records to the memory budget.

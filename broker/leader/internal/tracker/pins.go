@@ -122,7 +122,7 @@ func (q *Queue) settleApplied(t *queue.TxSettlement) ([]control.Settlement, []qu
 	answers := make([]queue.Answer, len(applied))
 	for i, s := range applied {
 		answers[i].Count = uint64(s.Count)
-		if s.Fate.Returns() { // requeued messages that reached the delivery limit are gone, so count the rest
+		if s.Fate.Returns() { // count only the messages that were really requeued; the delivery limit may have removed others
 			answers[i].Count = 0
 			for range q.env.Store.Live(q.id, s.Ranges) {
 				answers[i].Count++

@@ -11,7 +11,7 @@ import (
 )
 
 // highestSeen agrees with a scan of all unacknowledged messages.
-func TestHighestSeen(t *testing.T) {
+func TestHighestSeenSequenceNumberMatchesAFullScan(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	q := &Queue{env: new(Env), settings: new(queue.Settings)}
 	by := new(Holder)
@@ -93,7 +93,7 @@ func TestUnackedMapShrinks(t *testing.T) {
 	runtime.KeepAlive(q)
 }
 
-func TestUnackedAfterReturnsTheLowestNumbersInOrder(t *testing.T) {
+func TestUnackedMessagesAreListedInOrderAfterAGivenSequenceNumber(t *testing.T) {
 	for _, n := range []uint64{0, 1, unackedListLimit - 1, unackedListLimit, unackedListLimit + 1, 5 * unackedListLimit} {
 		var out seqmap.Map[unackedMessage]
 		for seq := range n {

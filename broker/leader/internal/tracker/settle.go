@@ -10,8 +10,8 @@ import (
 
 // settlements tracks a queue's "leaving" messages. Their outcome is decided, but the state machine may not have applied it yet.
 type settlements struct {
-	// gone holds the messages being settled that could otherwise be mistaken for ready. The value is true for a requeue. For speed, plain
-	// acknowledgements below the cursor are left out until IndexLeaving adds them.
+	// gone has a key for messages that are being settled, so that they are not mistaken for ready ones. The value is true for a requeue.
+	// For speed, acknowledged messages that in-order delivery will never revisit are left out. IndexLeaving adds them when needed.
 	gone seqmap.Map[bool]
 
 	leaving      int
@@ -98,7 +98,7 @@ func (q *Queue) unseen(seq uint64, h unackedMessage) {
 
 // end adds a message's outcome to the next log entry, and tracks the message as being settled until that entry is applied.
 func (q *Queue) end(f control.Fate, seq uint64, bytes int) {
-	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // a resuming edge must not claim a message that is being requeued
+	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // record it only if a later delivery scan, an expiry scan or a resuming edge could mistake it for ready
 		q.gone.Set(seq, f.Returns())
 	}
 	q.host.StatsChanged()

@@ -82,7 +82,7 @@ func (q *Queue) DeliverOutOfOrder(to *Holder, it *queue.Item, bytes int, noAck b
 // been settled, requeued or delivered to another holder.
 func (q *Queue) Claim(by *Holder, span Span) {
 	for it := range q.env.Store.Live(q.id, []queue.Range{{First: span.First, Last: span.Last}}) {
-		if it.Returned > span.Returned || q.Taken(it.Seq) { // it.Returned can be lower if the group lost the tail of its log
+		if it.Returned > span.Returned || q.Taken(it.Seq) { // skip if requeued since this delivery; not "!=", because losing the log's tail can lower the stored count
 			continue
 		}
 		if q.observer.Claiming(by, it) {

@@ -142,7 +142,7 @@ func (m *Manager) preparedMessages(id queue.TxID) ([]byte, error) {
 		return nil, nil
 	}
 	var b queue.Builder
-	const usualOverhead = 256 // an estimate of a message's bytes beside its body
+	const usualOverhead = 256 // estimated size of a message excluding its body
 	size := 0
 	for _, s := range p.Sections {
 		size += int(s.Bytes) + usualOverhead*int(s.Count)

@@ -18,7 +18,7 @@ const (
 // restartKey is the context key of a restartFunc.
 type restartKey struct{}
 
-// restartFunc returns a request's context without the time limit, and that limit.
+// restartFunc returns the context and the limit that were passed to WithTimeLimit, so that the timeout can be restarted.
 type restartFunc func() (context.Context, time.Duration)
 
 // WithTimeLimit limits the time that a request may take. If the request needs admission, the time starts again once it is admitted.
@@ -27,8 +27,8 @@ func WithTimeLimit(ctx context.Context, limit time.Duration) (context.Context, c
 	return context.WithTimeout(context.WithValue(ctx, restartKey{}, restart), limit)
 }
 
-// pace calls handle when the request is admitted. Only changes to the definitions need admission. The control socket needs none, so that an
-// operator can act during an overload. Requests without a time limit need none either, because they would hold their slots for too long.
+// pace calls handle when the request is admitted. Only changes to the definitions need admission. The control socket is exempt, so that an
+// operator can act during an overload. Requests without a time limit are also exempt, because they would hold their slots for too long.
 func (s *Gate) pace(e *Endpoint, r *http.Request, vhost string, handle func(*http.Request) error) error {
 	caller := CallerOf(r.Context())
 	restart, limited := r.Context().Value(restartKey{}).(restartFunc)
@@ -49,8 +49,8 @@ func (s *Gate) pace(e *Endpoint, r *http.Request, vhost string, handle func(*htt
 	return handle(r.WithContext(ctx))
 }
 
-// readBodyEarly buffers a small body, because net/http notices that a client has disconnected only after the body has been read.
-// The body is an http.MaxBytesReader, which returns a read error again when the handler reads on.
+// readBodyEarly buffers a small body before the wait for admission, because net/http notices a disconnect only after the body is read. A
+// read error can be ignored here: the body is an http.MaxBytesReader, which returns the same error to the handler.
 func readBodyEarly(r *http.Request) {
 	start, _ := io.ReadAll(io.LimitReader(r.Body, maxEarlyBody))
 	r.Body = io.NopCloser(io.MultiReader(bytes.NewReader(start), r.Body))

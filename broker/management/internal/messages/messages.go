@@ -184,8 +184,8 @@ func (s *Client) getMessages(w http.ResponseWriter, r *http.Request, p api.Param
 	}, brokerError)
 }
 
-// take gets up to count messages, or all messages if count is negative. Only the first message waits for memory,
-// because later ones might wait for the memory that this request holds.
+// take gets up to count messages, or all messages if count is negative. It waits for memory only for the first message. A later get could
+// be waiting for memory that this request itself holds.
 func take(c *direct.Client, queue string, count int64, mode ackMode, show func(*direct.Message) content) (any, error) {
 	list, tags := []gotten{}, []uint64{}
 	for size, wait := 0, memoryTimeout; (count < 0 || int64(len(list)) < count) && size < maxGetBytes; wait = 0 {

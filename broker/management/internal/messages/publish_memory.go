@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// smallRequestBytes is the size up to which a publish request does not wait for memory.
+	// smallRequestBytes is the maximum size of a small publish request. Small requests do not wait for the memory budget.
 	smallRequestBytes = 16 << 10
-	// requestCopies is the number of copies of a payload that exist while its request is read and decoded.
+	// requestCopies is the number of payload copies in memory while a publish request is read and decoded.
 	requestCopies = 4
-	// memoryTimeout is how long a request waits for memory. It leaves half of the default request timeout for the publish.
+	// memoryTimeout limits a request's wait for memory. It leaves half of the default request timeout for the publish.
 	memoryTimeout = 5 * time.Second
 )
 
@@ -33,7 +33,7 @@ func (s *Client) publishWithMemory(w http.ResponseWriter, r *http.Request, p api
 	if err := http.NewResponseController(w).SetReadDeadline(deadline); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
-	buffer := s.Memory.Buffer(p["vhost"], func() {}) // the read deadline ends a stalled request
+	buffer := s.Memory.Buffer(p["vhost"], func() {}) // no callback is needed, because the read deadline ends a stalled request
 	granted := awaitBuffer(r, buffer, requestCopies*size)
 	defer buffer.Close()
 	if granted {

@@ -76,17 +76,17 @@ func replyMessages[T any, P withPayload[T]](w http.ResponseWriter, prefix string
 		if i < len(list)-1 {
 			object = append(object, ',')
 		}
-		at := bytes.LastIndex(object, []byte(field)) + len(field) // a header can have the same name, but headers come first
+		at := bytes.LastIndex(object, []byte(field)) + len(field) // use the last match, because a message header with the same name would come earlier
 		parts = append(parts, bytes.NewReader(object[:at]), &escapingReader{rest: payload}, bytes.NewReader(object[at:]))
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusOK)
 	body := io.MultiReader(append(parts, bytes.NewBufferString("]"+suffix))...)
-	_, _ = io.Copy(struct{ io.Writer }{w}, body) // it fails only if the client has gone; the struct hides ReadFrom, which flushes
+	_, _ = io.Copy(struct{ io.Writer }{w}, body) // Copy fails only if the client has disconnected; the struct hides w's ReadFrom, which would flush
 	return nil
 }
 
-// escapingReader reads UTF-8 text as the inside of a JSON string.
+// escapingReader yields UTF-8 text escaped as a JSON string, without the enclosing quotes.
 type escapingReader struct {
 	rest    string
 	escaped []byte

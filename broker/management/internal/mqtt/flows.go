@@ -8,10 +8,10 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 )
 
-// countTimeout is how long a listing of sessions waits for the queue groups.
+// countTimeout limits the wait for the queue groups when sessions are listed.
 const countTimeout = 2 * time.Second
 
-// GroupFlows holds the sessions that have unfinished flows in one queue group, or the reason why the group cannot be read.
+// GroupFlows is the result of reading one queue group: either the sessions with unfinished QoS 2 flows, or an error.
 type GroupFlows struct {
 	Sessions map[mqttstate.Key]*mqttstate.Session
 	Err      error
@@ -41,7 +41,7 @@ func readGroup(ctx context.Context, store mqttstate.Store, flows mqttstate.FlowS
 		store.Read(func(state *mqttstate.State) {
 			s, _ = state.Session(mqttstate.Key{VHost: r.VHost, ClientID: r.ClientID})
 		})
-		if s != nil && s.Producer == r.Producer && s.Flows.Group == group { // otherwise the record awaits its deletion
+		if s != nil && s.Producer == r.Producer && s.Flows.Group == group { // skip stale records, which await deletion
 			s.LoadFlows(&r)
 			sessions[s.Key] = s
 		}
@@ -49,7 +49,7 @@ func readGroup(ctx context.Context, store mqttstate.Store, flows mqttstate.FlowS
 	return GroupFlows{sessions, err}
 }
 
-// countFlows fills in the counts that queue groups store. groups has the group of each listed session, or 0.
+// countFlows reads the QoS 2 flow counts from the queue groups into list. groups[i] is the group of list[i], or 0.
 func (s *API) countFlows(ctx context.Context, list []mqttSessionJSON, groups []uint64) {
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()

@@ -89,7 +89,7 @@ type mqttSessionJSON struct {
 	DisconnectedAt int64    `json:"disconnected_at,omitempty"`
 	ExpiresAt      int64    `json:"expires_at,omitempty"`
 	HasWill        bool     `json:"has_will"`
-	AwaitingPubrel *int     `json:"awaiting_pubrel,omitempty"` // both counts are absent while their queue group is unavailable
+	AwaitingPubrel *int     `json:"awaiting_pubrel,omitempty"` // both counts are omitted while the session's queue group is unavailable
 	AwaitingComp   *int     `json:"awaiting_pubcomp,omitempty"`
 	Shared         []string `json:"shared_subscriptions"`
 }
@@ -135,7 +135,7 @@ func (s *API) listRetained(w http.ResponseWriter, r *http.Request, p api.Params)
 		if err != nil {
 			return api.Unavailable(err)
 		}
-		if err := r.Context().Err(); err != nil { // stop early: each permission check may call an authorization server
+		if err := r.Context().Err(); err != nil { // stop if the request has ended: checking permissions for more topics may call an authorization server
 			return err
 		}
 		if unrestricted || c.Identity.CheckTopicAccess(auth.Read, exchange, s.RoutingKey(m.Topic)) == nil {

@@ -17,10 +17,9 @@ const (
 	minBuffer = 1 << 10
 	// idleBuffer is the largest buffer that Shrink keeps.
 	idleBuffer = 4 << 10
-	// readAheadBuffer is the maximum size that the buffer grows to for read-ahead. It grows further only to fit a larger
-	// frame.
+	// readAheadBuffer is the maximum buffer size for read-ahead. The buffer exceeds this size only to fit a larger frame.
 	readAheadBuffer = 64 << 10
-	// keptBuffer is the largest buffer that is reused for a frame that follows without a pause.
+	// keptBuffer is the largest buffer size kept between back-to-back frames.
 	keptBuffer = 256 << 10
 )
 
@@ -60,8 +59,8 @@ type Reader struct {
 	// Version decides whether headers have escape sequences. Like MaxSize, it
 	// may change between frames.
 	Version Version
-	// Reserve, if set, is called before each read with the capacity that the buffer is about to have. The capacity is 0
-	// unless a large frame needs more than the usual buffer. Reserve may block, and Next returns its error.
+	// Reserve, if set, is called before each read. Its argument is the buffer capacity needed for a large frame, or 0 if the normal buffer
+	// is enough. Reserve may block. If it fails, Next returns the error.
 	Reserve func(capacity int) error
 
 	src     io.Reader
@@ -126,7 +125,7 @@ func (r *Reader) Shrink() {
 	}
 }
 
-// Partial returns how many bytes of an incomplete frame have arrived.
+// Partial returns the number of bytes received for the current incomplete frame.
 func (r *Reader) Partial() int {
 	if r.phase == betweenFrames {
 		return 0
@@ -372,7 +371,7 @@ func (r *Reader) bufferSize(unread int) int {
 	size := max(cap(r.buf), minBuffer)
 	switch {
 	case unread == size && size >= readAheadBuffer && r.Reserve != nil && r.phase == inBody && r.bodyLength >= 2*size:
-		return r.parsed + r.bodyLength + 1 // waiting for the whole frame at once holds the least memory during the wait
+		return r.parsed + r.bodyLength + 1 // reserve the whole frame now, to avoid waiting for memory later with a larger buffer
 	case unread == size:
 		return min(2*size, r.MaxSize)
 	case r.filled && size < readAheadBuffer:

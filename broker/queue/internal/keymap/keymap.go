@@ -91,7 +91,7 @@ func (m *Map) pageOf(key string) page {
 	return found
 }
 
-// edit replaces the page of a key with a copy in which the key is present or absent.
+// edit sets key if present is true, and deletes key otherwise. It replaces the key's page with a modified copy.
 func (m *Map) edit(key, value string, present bool) {
 	if m.pages == nil {
 		m.pages = btree.NewG(treeDegree, func(a, b page) bool { return a.first < b.first })

@@ -104,8 +104,9 @@ func (d *Drainer) withdraw(ctx context.Context) {
 	d.TransferLeadership(ctx).Report(d.cfg.Logger, slog.LevelWarn)
 }
 
-// Run periodically removes clients and leaderships from a drained node, and leaderships from a node that is slow or has a disk alarm.
-// Once is not enough: a handshake may complete late, the node may win an election, or a peer's disk alarm may clear.
+// Run periodically transfers leaderships away if the node is drained, is slow or has a disk alarm. On a drained node, it also closes client
+// connections. A single attempt is not enough: a handshake may complete late, the node may win an election, or a peer may become eligible
+// when its disk alarm clears.
 func (d *Drainer) Run(ctx context.Context) error {
 	for {
 		select {

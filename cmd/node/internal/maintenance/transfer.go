@@ -41,19 +41,19 @@ func (d *Drainer) TransferLeadership(ctx context.Context) Untransferred {
 	return Untransferred{}
 }
 
-// transferFromSlowNode moves this node's leadership to healthy nodes, where there are any.
+// transferFromSlowNode transfers this node's leaderships to healthy nodes where possible.
 func (d *Drainer) transferFromSlowNode(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	d.cfg.Host.TransferToHealthy(ctx)
 	if slices.ContainsFunc(d.cfg.View.Others(), d.cfg.View.CannotLead) {
-		return // Raft chooses the next meta leader, and a drained node could transfer the leadership straight back
+		return // Raft might pick a drained node as meta leader, and that node could transfer the leadership back
 	}
 	Untransferred{meta: d.cfg.Meta.HandOver()}.Report(d.cfg.Logger, slog.LevelWarn)
 }
 
-// TransferFailureLevel returns the log level for failed leadership transfers at shutdown. It is Warn, unless all other nodes are down or
-// stopping too, in which case the failures are expected.
+// TransferFailureLevel returns the log level for leadership transfers that fail at shutdown. It is normally Warn. It is Info if all other
+// nodes are down or stopping, because no node can take over.
 func (d *Drainer) TransferFailureLevel() slog.Level {
 	for _, m := range d.cfg.View.Members() {
 		if m.ID != d.cfg.View.Self().Node && m.Alive && !d.cfg.View.Announced(m.ID, nodestate.FlagShuttingDown) {

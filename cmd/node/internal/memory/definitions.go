@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// smallWillBytes is the largest will with which an existing MQTT session can reconnect while the budget is full.
+// smallWillBytes is a size limit for MQTT Last Will messages. Up to this size, an existing session can reconnect despite a full budget.
 const smallWillBytes = 4 << 10
 
 // State reads this node's copy of the meta group's state.
@@ -21,18 +21,18 @@ type State struct {
 	MQTT     func(read func(*mqttstate.State))
 }
 
-// Definitions charges the budget for queues, exchanges, bindings and MQTT sessions, and refuses new ones that do not fit.
-// Every node stores all of them, but only the node that receives a request checks its own budget.
+// Definitions counts queues, exchanges, bindings and MQTT sessions against the memory budget. It refuses a new object if the budget is too
+// small. Every node stores all these objects, but only the node handling the request checks its budget.
 type Definitions struct {
 	budget *quota.Memory
 	state  State
 
 	mu     sync.Mutex
 	vhosts map[string]accounts
-	queues map[queue.ID]int64 // bytes charged for each queue, because its arguments can change
+	queues map[queue.ID]int64 // bytes charged per queue; stored because the queue's arguments can change later
 }
 
-// accounts are the accounts of one virtual host. Both belong to the same pool.
+// accounts holds the two memory accounts of one virtual host. Both accounts belong to the same pool.
 type accounts struct{ topology, sessions *quota.MemoryAccount }
 
 func newDefinitions(b *quota.Memory, state State) *Definitions {
@@ -80,14 +80,14 @@ func (d *Definitions) removeVHost(name string) {
 	delete(d.vhosts, name)
 }
 
-// accountsOf returns nil accounts for an unknown virtual host, whose commands the meta group rejects.
+// accountsOf returns the accounts of a virtual host. They are nil for an unknown vhost, but the meta group rejects its commands anyway.
 func (d *Definitions) accountsOf(vhost string) accounts {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.vhosts[vhost]
 }
 
-// CheckDefinition refuses a command that adds an object which does not fit. Redeclaring an existing object always passes.
+// CheckDefinition refuses a command if its new object would exceed the budget. Redeclaring an existing object is always allowed.
 func (d *Definitions) CheckDefinition(c topology.Command) error {
 	var g growth
 	d.state.Topology(func(t *topology.Topology) { g = growthOf(t, c) })
@@ -100,7 +100,7 @@ func (d *Definitions) CheckDefinition(c topology.Command) error {
 	return nil
 }
 
-// CheckSession refuses a new MQTT session, or a large will, that does not fit.
+// CheckSession refuses a new MQTT session or a large Last Will message if it would exceed the budget.
 func (d *Definitions) CheckSession(o mqttstate.Open) error {
 	account := d.accountsOf(o.VHost).sessions
 	var bytes int64

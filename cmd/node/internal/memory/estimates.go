@@ -7,13 +7,14 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// The estimated memory of definitions on one node, in bytes, without their names and arguments.
+// Estimated memory per definition on one node, in bytes. Names and arguments are counted separately.
 const (
 	queueOverhead    = 2048
 	exchangeOverhead = 1024
 	bindingOverhead  = 512
 	wordOverhead     = 352 // each word of a binding key can add a node to a topic exchange's trie
-	// textCopies counts the copies of names and arguments: in the definition, in up to three indexes, and in a snapshot being written.
+	// textCopies is the number of copies of each name and argument. One copy is in the definition, up to three are in indexes, and one is
+	// in a snapshot being written.
 	textCopies = 5
 )
 
@@ -29,12 +30,12 @@ func bindingBytes(b *topology.Binding) int64 {
 }
 
 func textBytes(nameBytes int, arguments topology.Arguments) int64 {
-	const smallTable = 512 // up to this size, a table is mostly the overhead of its map, which is not copied
+	const smallTable = 512 // a table's first 512 bytes are mostly map overhead, which exists only once
 	table := quota.MemorySizeOf(arguments)
 	return textCopies*(int64(nameBytes)+max(table-smallTable, 0)) + min(table, smallTable)
 }
 
-// growth is the memory that a command would add to a virtual host.
+// growth is the additional memory that a command would use in a virtual host.
 type growth struct {
 	vhost, object string
 	bytes         int64

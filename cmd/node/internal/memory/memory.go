@@ -1,4 +1,4 @@
-// Package memory sizes a node's memory budget, charges it for definitions and caches, and reports its state.
+// Package memory manages a node's memory budget. It sets the budget's size, accounts for definitions and caches, and reports usage.
 package memory
 
 import (
@@ -16,12 +16,12 @@ const (
 	baseBytes = 64 << 20
 	// minLimit keeps a node usable with a tiny watermark.
 	minLimit = 64 << 20
-	// warnInterval is the shortest time between two warnings about one use.
+	// warnInterval is the minimum interval between warnings about the same quota.MemoryUse.
 	warnInterval = time.Minute
 )
 
-// limitFor returns the budget for a memory watermark. The remaining third is headroom for the garbage collector, so that
-// a full budget does not raise the memory alarm, which would block the publishers of all virtual hosts.
+// limitFor returns the budget for a memory watermark: two thirds of the memory above baseBytes. The last third is headroom for the garbage
+// collector. Without it, a full budget could raise the memory alarm and block the publishers of all virtual hosts.
 func limitFor(watermark, total uint64) int64 {
 	return max((int64(min(watermark, total))-baseBytes)/3*2, minLimit)
 }
@@ -36,30 +36,30 @@ type Monitor struct {
 	logger *slog.Logger
 }
 
-// gauge is memory that a component limits by itself, and that the budget only has to know about.
+// gauge measures the memory of a component with its own limit. The budget counts that memory but does not limit it.
 type gauge struct {
 	account *quota.MemoryAccount
 	bytes   func() int64
 }
 
-// New returns the Monitor of a node with total bytes of memory. The budget has its minimum size until FollowWatermark is called.
+// New returns a Monitor. total is the node's memory in bytes. The budget has its minimum size until FollowWatermark is called.
 func New(total uint64, state State, logger *slog.Logger) *Monitor {
 	b := quota.NewMemory(minLimit)
 	return &Monitor{Budget: b, Definitions: newDefinitions(b, state), total: total, logger: logger}
 }
 
-// FollowWatermark raises the budget to suit a new watermark. It never lowers the budget, because operators lower the
-// watermark to block publishers while consumers continue.
+// FollowWatermark raises the budget to match a new watermark. It never lowers the budget. Operators lower the watermark to block
+// publishers, and they expect consumers to keep working.
 func (m *Monitor) FollowWatermark(watermark uint64) {
 	m.Budget.SetLimit(max(m.Budget.Status().Limit, limitFor(watermark, m.total)))
 }
 
-// Measure makes Run charge the budget with the result of bytes. It must be called before Run.
+// Measure registers a callback that reports memory usage. Run charges the result to the budget. Call Measure before Run.
 func (m *Monitor) Measure(use quota.MemoryUse, bytes func() int64) {
 	m.gauges = append(m.gauges, gauge{m.Budget.Account(use, ""), bytes})
 }
 
-// Run updates the measured uses and logs shortages once per second, until ctx ends.
+// Run polls the Measure callbacks and logs memory shortages, once per second. It returns when ctx ends.
 func (m *Monitor) Run(ctx context.Context) error {
 	before := m.Budget.Status()
 	var warned [len(before.Uses)]time.Time

@@ -64,7 +64,7 @@ func bind(vhost, exchange, key string, arguments topology.Arguments) topology.Co
 	return topology.Bind{Binding: topology.Binding{VHost: vhost, Source: exchange, Destination: "q", RoutingKey: key, Arguments: arguments}}
 }
 
-func TestFullBudgetRefusesOnlyNewDefinitionsOfTheLargeVHost(t *testing.T) {
+func TestOnlyTheVHostThatExhaustsTheBudgetCannotAddDefinitions(t *testing.T) {
 	f := newFixture(t)
 	f.Budget.SetLimit(1 << 20)
 	var err error
@@ -84,7 +84,7 @@ func TestFullBudgetRefusesOnlyNewDefinitionsOfTheLargeVHost(t *testing.T) {
 	f.mustApply(declare("a", "new"))
 }
 
-func TestChargesFollowSnapshotsAndDeletions(t *testing.T) {
+func TestMemoryAccountingStaysCorrectAfterSnapshotsAndDeletions(t *testing.T) {
 	f := newFixture(t)
 	f.mustApply(bind("a", "amq.topic", "x.y", topology.Arguments{"k": "v"}))
 	before := f.used()
@@ -100,7 +100,7 @@ func TestChargesFollowSnapshotsAndDeletions(t *testing.T) {
 	}
 }
 
-func TestFullBudgetRefusesNewSessionsButResumesExistingOnes(t *testing.T) {
+func TestMQTTSessionsCanResumeButNotBeCreatedWhenBudgetIsExhausted(t *testing.T) {
 	f := newFixture(t)
 	f.Budget.SetLimit(1 << 20)
 	open := func(vhost string, client int) error {
@@ -124,7 +124,7 @@ func TestFullBudgetRefusesNewSessionsButResumesExistingOnes(t *testing.T) {
 	}
 }
 
-func TestEstimatesCoverTheHeapOfBindings(t *testing.T) {
+func TestEstimatedBindingMemoryIsAtLeastTheActualHeapUsage(t *testing.T) {
 	shapes := map[string]func(i int) topology.Command{
 		"direct":      func(i int) topology.Command { return bind("a", "amq.direct", fmt.Sprint(i), nil) },
 		"three words": func(i int) topology.Command { return bind("a", "amq.topic", fmt.Sprint(i, ".x.y"), nil) },
@@ -160,7 +160,7 @@ func TestEstimatesCoverTheHeapOfBindings(t *testing.T) {
 	}
 }
 
-func TestLoweringTheWatermarkKeepsTheBudget(t *testing.T) {
+func TestLoweringTheMemoryWatermarkDoesNotShrinkTheBudget(t *testing.T) {
 	f := newFixture(t)
 	f.FollowWatermark(364 << 20)
 	f.FollowWatermark(0)

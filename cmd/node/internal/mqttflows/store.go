@@ -1,5 +1,5 @@
-// Package mqttflows connects MQTT sessions with the queue groups that store their unfinished QoS flows. It chooses a group for
-// each session, and deletes the records of sessions that have ended.
+// Package mqttflows stores the unfinished QoS flows of MQTT sessions in queue groups. It chooses a group for each session, and deletes a
+// session's records after the session ends.
 package mqttflows
 
 import (
@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// cleanupEvery is the interval between cleanup rounds, and the time limit for one group's round.
+	// cleanupEvery is the interval between cleanup rounds. It is also the time limit for cleaning up one group.
 	cleanupEvery = 5 * time.Second
 	// cleanupPage is the number of records that are examined at once.
 	cleanupPage = 1024
@@ -37,8 +37,8 @@ type Store struct {
 // Enabled implements mqttstate.FlowStore.
 func (s *Store) Enabled() bool { return s.Meta.Level() >= level.Fourth }
 
-// Place implements mqttstate.FlowStore. After the preferred group come the groups that this node leads, and then those with a
-// known leader. A group with fewer replicas than the default is never chosen.
+// Place implements mqttstate.FlowStore. It tries the preferred group first, then groups led by this node, and then any group with a known
+// leader. It never chooses a group with fewer replicas than the default.
 func (s *Store) Place(preferred uint64) (group uint64, ok bool) {
 	var ledHere, ledElsewhere, others []uint64
 	for _, g := range s.Meta.Groups() {
@@ -71,8 +71,8 @@ func Memory(replicas []*group.Group) (bytes int64) {
 	return bytes
 }
 
-// Run deletes obsolete records from the groups that this node leads, until ctx ends. Comparing the records with the meta
-// group covers every way in which a session can end, also while its queue group has no leader.
+// Run deletes obsolete records from the groups led by this node, until ctx ends. It compares the records with the sessions in the meta
+// group. This finds every ended session, even if the session ended while its queue group had no leader.
 func (s *Store) Run(ctx context.Context) error {
 	positions := make(map[uint64]queue.ProducerID)
 	for {
@@ -89,8 +89,8 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 }
 
-// cleanUp examines a group's records from a position, and returns where the next round continues. A round ends at a page
-// with few obsolete records, so its cost depends on the number of ended sessions and not on the number of live ones.
+// cleanUp scans a group's records from the given position and returns the start position for the next round. A round stops at the first
+// page with few obsolete records. Its cost therefore depends only on the number of ended sessions.
 func (s *Store) cleanUp(ctx context.Context, group uint64, flows leader.Flows, from queue.ProducerID) queue.ProducerID {
 	ctx, cancel := context.WithTimeout(ctx, cleanupEvery)
 	defer cancel()

@@ -19,7 +19,7 @@ const (
 
 // Flags announces this node's state flags and records the flags announced by peers.
 type Flags struct {
-	XMPPConnected, Slow atomic.Bool // call Announce after a change
+	XMPPConnected, Slow atomic.Bool // call Announce after changing this field
 
 	send  func(uint32)
 	disk  func() stall.State

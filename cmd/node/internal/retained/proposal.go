@@ -15,7 +15,7 @@ type update struct {
 	serial  uint64 // set for a Forward
 }
 
-// updateOf converts a command that was sent at the given time. It returns false if the command is about something else.
+// updateOf converts a Retain or RestoreRetained that was sent at the given time. It returns false for any other command.
 func updateOf(c mqttstate.Command, now time.Time) (u update, ok bool) {
 	switch c := c.(type) {
 	case mqttstate.Retain:
@@ -34,7 +34,7 @@ func updateOf(c mqttstate.Command, now time.Time) (u update, ok bool) {
 type proposal struct {
 	queue.ChangeRetained
 	messages []queue.Message
-	partial  bool // more forwards are waiting than fit, so the entry has none of the request's commands
+	partial  bool // not all waiting forwards fit, so the request's commands are left for a later entry
 }
 
 // addForwards adds as many forwards as fit into a batch. It must be called before add.
@@ -79,5 +79,5 @@ func (p *proposal) indexGrowth(store *queue.RetainedStore) (bytes int64) {
 	return bytes
 }
 
-// milliseconds converts a time for the index, in which 0 means never.
+// milliseconds converts t to Unix milliseconds. The result is at least 1, because 0 means "never expires" in the index.
 func milliseconds(t time.Time) uint64 { return uint64(max(t.UnixMilli(), 1)) }

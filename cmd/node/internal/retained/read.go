@@ -42,7 +42,7 @@ func readPage(log leader.Log, q *mqttstate.RetainedQuery, now time.Time) (page m
 	return page, nil
 }
 
-// search returns a page without messages, and the messages that belong on it.
+// search returns a page with Messages unset, and the log references of the messages to read for it.
 func search(store *queue.RetainedStore, q *mqttstate.RetainedQuery, now uint64) (page mqttstate.RetainedPage, matches []match) {
 	topics := func(from string) iter.Seq2[string, queue.RetainedEntry] { return store.From(q.VHost, from) }
 	var size int64

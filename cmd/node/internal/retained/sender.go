@@ -136,7 +136,7 @@ func (s *sender) send(ctx context.Context, batch []request) {
 	}
 }
 
-// sendToMeta stores a batch in the meta group. It returns the requests that arrived there after the messages had moved.
+// sendToMeta stores a batch in the meta group. It returns the requests rejected because retained messages have moved to a queue group.
 func (s *sender) sendToMeta(ctx context.Context, batch []request) (tooLate []request) {
 	outcomes := make([]chan mqttstate.Outcome, len(batch))
 	for i := range batch {
@@ -164,8 +164,8 @@ func (s *sender) sendToMeta(ctx context.Context, batch []request) (tooLate []req
 }
 
 func (s *sender) sendToGroup(ctx context.Context, batch []request) ([]queue.RetainedStatus, error) {
-	// Each process calls move once, even if another node has moved the messages. Otherwise this node could acknowledge an
-	// update while a third node still serves the old message from its copy of the meta group's state.
+	// Each process calls move once, even if another node has moved the messages, because move waits until no node reads them from the meta
+	// group. Without that wait, this node could acknowledge an update while a lagging node still serves the old message.
 	if !s.moved {
 		err := s.store.move(ctx)
 		if err != nil {

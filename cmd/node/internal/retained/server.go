@@ -63,7 +63,7 @@ func appliedSerial(log leader.Log) (serial uint64) {
 // leaders. It reports whether the queue group lacks a forward that the sender knows of.
 func (s *server) awaitMeta(ctx context.Context, log leader.Log, r *mqttstate.RetainedRequest) (behind bool, err error) {
 	store, applied := s.cfg.Meta.MQTT(), appliedSerial(log)
-	if len(r.Commands) > 0 { // The commands may be for a new virtual host, which the serial number does not reflect.
+	if len(r.Commands) > 0 { // Catch up fully: the commands may use a new virtual host, and creating one does not raise the serial number.
 		err = store.Sync(ctx)
 		if err != nil {
 			return false, err
@@ -93,7 +93,7 @@ func (s *server) commit(ctx context.Context, log leader.Log, r *mqttstate.Retain
 			return nil, nil
 		}
 		committed := s.propose(log, p)
-		// An entry with forwards keeps the turn until it is applied, so that the next entry does not repeat the forwards.
+		// If the entry has forwards, hold s.turn until the entry is applied, so that the next entry does not repeat them.
 		if len(p.Forwarded) == 0 {
 			endTurn()
 		}
@@ -133,8 +133,8 @@ func (s *server) prepare(log leader.Log, r *mqttstate.RetainedRequest) *proposal
 	return p
 }
 
-// check converts a request's commands, and rejects those whose session was taken over or whose virtual host is gone. If that
-// happens after the check, the resulting changes follow in a later log entry and override these commands.
+// check converts a request's commands. It rejects a command if its session was taken over or its virtual host was deleted. A takeover or
+// deletion after the check is harmless: the resulting changes follow in a later log entry and override these commands.
 func (s *server) check(r *mqttstate.RetainedRequest) []update {
 	updates := make([]update, len(r.Commands))
 	s.cfg.Meta.MQTT().Read(func(state *mqttstate.State) {

@@ -117,7 +117,8 @@ func (s *Store) Apply(ctx context.Context, c mqttstate.Command) (mqttstate.Resul
 
 // ReadRetained implements mqttstate.RetainedReader.
 func (s *Store) ReadRetained(ctx context.Context, q mqttstate.RetainedQuery) (mqttstate.RetainedPage, error) {
-	// The location is checked after this read, because the messages could otherwise move between the check and the read.
+	// Read from the meta group first, and then check whether the messages have moved to a queue group. In the opposite order, a move
+	// between the two steps would produce an empty page.
 	page, err := mqttstate.StateReader{Store: s.MQTTStore, Now: s.cfg.Now}.ReadRetained(ctx, q)
 	if err != nil || s.group() == 0 {
 		return page, err
@@ -159,7 +160,7 @@ func (s *Store) group() (id uint64) {
 	return id
 }
 
-// call completes a request and sends it to the leader. The messages must have moved.
+// call fills in r's Header and Serial, and sends r to the leader. The retained messages must already be in a queue group.
 func (s *Store) call(ctx context.Context, r *mqttstate.RetainedRequest) (*mqttstate.RetainedReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

@@ -18,7 +18,7 @@ const (
 	upkeepTimeout = 5 * time.Second
 )
 
-// upkeep does the work that no client asks for. Each round starts from the replicated state, so a round may fail at any point.
+// upkeep does the Store's periodic background work. Each round starts from the replicated state, so it can safely fail at any point.
 type upkeep struct {
 	store  *Store
 	ledger atomic.Pointer[queue.RetainedLedger] // the leader's latest ledger, for a node without a replica

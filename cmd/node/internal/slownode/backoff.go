@@ -5,17 +5,17 @@ import "time"
 const (
 	minBackoff = 10 * time.Second
 	maxBackoff = 5 * time.Minute
-	// forgetAfter is how long a node must stay healthy before its earlier failures no longer count.
+	// forgetAfter is the failure-free time after which a node's earlier failures no longer count.
 	forgetAfter = 10 * time.Minute
 )
 
-// backoff computes how long leadership stays away from a node that has recovered.
+// backoff computes the delay before a recovered node gets its leaderships back.
 type backoff struct {
 	delay time.Duration
 	since time.Time // the end of the latest failure
 }
 
-// recordFailure starts the next delay. The delay is first if the node has not failed recently, and doubles otherwise.
+// recordFailure starts the next delay. After a recent failure, the delay doubles. Otherwise it starts again at the given initial value.
 func (b *backoff) recordFailure(now time.Time, first time.Duration) {
 	b.delay = min(max(2*b.delay, minBackoff), maxBackoff)
 	if now.Sub(b.since) >= forgetAfter {
@@ -32,11 +32,11 @@ func (b *backoff) remaining(now time.Time) time.Duration {
 type outages struct {
 	backoff
 	up      bool
-	counted bool // the peer is down, and this outage counts as a failure
+	counted bool // set while the peer is in an outage that counts as a failure
 }
 
-// observe records the peer's state, and reports whether a failure has just ended. An outage that is excused at any point
-// is not a failure. The first failure causes no delay, so that a single crash costs no more than a restart.
+// observe records the peer's state and reports whether the peer has just recovered from a failure. An outage is not a failure if any call
+// marks it as excused. The first failure starts no backoff, so a single crash is treated like a normal restart.
 func (o *outages) observe(now time.Time, up, excused bool) (recovered bool) {
 	recovered = up && o.counted
 	if recovered {

@@ -10,18 +10,18 @@ import (
 const (
 	// windowSamples is the number of samples that a detector considers. A sample covers about one second.
 	windowSamples = 7
-	// slowFactor is how many times longer than its peers a node must wait to count as slow.
+	// slowFactor is the threshold for a slow node, as the ratio of its delay to its peers' delays.
 	slowFactor = 4
 )
 
 // resource is something that a node waits for.
 type resource struct {
 	name      string
-	tolerated time.Duration // a shorter delay never makes a node slow
+	tolerated time.Duration // delay below which a node never counts as slow
 	delayIn   func(*peer.Delays) *time.Duration
 }
 
-// The CPU comes first, because a node that lacks CPU time also measures long disk and network delays.
+// The CPU is checked first, because a CPU shortage also inflates the measured disk and network delays.
 var resources = []resource{
 	{"cpu", 50 * time.Millisecond, func(d *peer.Delays) *time.Duration { return &d.CPU }},
 	{"disk", 50 * time.Millisecond, func(d *peer.Delays) *time.Duration { return &d.Disk }},
@@ -31,7 +31,7 @@ var resources = []resource{
 // detector decides whether this node is slow.
 type detector struct {
 	window  [windowSamples]peer.Delays // newest last
-	suspect bool                       // the previous comparison found this node slower than its peers
+	suspect bool                       // whether this node was slower than its peers in the previous comparison
 	cause   string                     // the name of the slow resource, or "" if this node is not slow
 	delay   time.Duration              // the median delay of the slow resource
 	backoff backoff
@@ -55,7 +55,7 @@ func (d *detector) observe(now time.Time, sample peer.Delays, peers []peer.Delay
 	}
 }
 
-// compare returns the first resource for which a majority of the cluster is much faster than this node, or "".
+// compare returns the first slow resource, or "". A resource is slow if its delay is much shorter on a majority of the nodes.
 func (d *detector) compare(peers []peer.Delays, nodes int) (cause string, delay time.Duration) {
 	for _, r := range resources {
 		median, faster := d.sorted(r)[windowSamples/2], 0
@@ -71,8 +71,8 @@ func (d *detector) compare(peers []peer.Delays, nodes int) (cause string, delay 
 	return "", 0
 }
 
-// report returns the delays to send to the peers: the second highest of each resource. Each node compares its own median
-// with these pessimistic values, so that equally slow nodes do not look faster by chance.
+// report returns the delays to send to the peers. For each resource, it picks the second highest sample. Peers compare their own medians
+// with these pessimistic values, so an equally slow node does not look faster by chance.
 func (d *detector) report() (delays peer.Delays) {
 	for _, r := range resources {
 		*r.delayIn(&delays) = d.sorted(r)[windowSamples-2]

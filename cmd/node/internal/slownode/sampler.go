@@ -9,10 +9,10 @@ import (
 
 const (
 	sampleInterval = time.Second
-	// bulkRate is the rate of log writes, in bytes per second, above which heartbeats may queue behind a leader's own
-	// traffic. Any other leader would then measure equally long round trips.
+	// bulkRate is a rate of log writes, in bytes per second. Above it, heartbeats may queue behind the leader's own traffic. Long round
+	// trips then do not indicate a slow node, because any other leader would see them too.
 	bulkRate = 8 << 20
-	// noDelay stands for a measured delay of zero, because peer.Delays uses zero for unknown.
+	// noDelay represents a measured delay of zero, because zero means "unknown" in peer.Delays.
 	noDelay = time.Nanosecond
 )
 
@@ -20,12 +20,12 @@ const (
 type sampler struct {
 	began                 time.Time
 	worst                 peer.Delays
-	logWrites, metaWrites log.Histogram // the totals when the interval began
+	logWrites, metaWrites log.Histogram // write histograms at the start of the sample interval
 	logBytes              uint64
 }
 
-// add records how late a timer fired, and the round trip to the nearest peer. Only the nearest peer counts, because a
-// slow peer must not make this node look slow.
+// add records a timer's lateness and the shortest round-trip time to any peer. It ignores the longer round trips, so that a slow peer does
+// not make this node look slow.
 func (s *sampler) add(late time.Duration, links []peer.LinkStatus) {
 	var nearest time.Duration
 	for i, l := range links {
@@ -46,7 +46,7 @@ func (s *sampler) finish(now time.Time, stats log.Stats, metaWrites log.Histogra
 	return sample, bulk
 }
 
-// meanBetween returns the mean of the durations that were recorded between two snapshots, or zero if there were none.
+// meanBetween returns the mean of the durations recorded between two snapshots of a histogram, or zero if nothing was recorded.
 func meanBetween(before, after log.Histogram) time.Duration {
 	if after.Count == before.Count {
 		return 0

@@ -1,8 +1,7 @@
-// Package slownode keeps leadership away from nodes that are slow or that fail repeatedly.
+// Package slownode keeps leadership away from slow or repeatedly failing nodes.
 //
-// Each node decides whether it is slow itself, by comparing its delays with those that its peers report. Failures are
-// counted by the peers instead, because a crash erases a node's own history. Both results are only preferences: such a
-// node still leads a group if no other replica can.
+// Each node detects its own slowness by comparing its delays with the delays reported by its peers. A node cannot count its own crashes, so
+// its peers count its failures. Both results are only preferences. A slow or failing node still leads a group if no other replica can lead.
 package slownode
 
 import (
@@ -22,7 +21,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 )
 
-const pollInterval = 200 * time.Millisecond // aligned with the stall monitor, to share its wake-up
+const pollInterval = 200 * time.Millisecond // aligned with the stall monitor's interval, so that both share one wake-up
 
 // Config holds the dependencies of a Watcher.
 type Config struct {
@@ -73,7 +72,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 
 // checkPeers counts the peers' failures. links holds the healthy links.
 func (w *Watcher) checkPeers(now time.Time, nodes []meta.Node, links map[string]peer.LinkStatus) {
-	isolated := 1+len(links) <= len(nodes)/2 // the fault is then probably this node's own
+	isolated := 1+len(links) <= len(nodes)/2 // if no majority is reachable, the fault is probably local
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	maps.DeleteFunc(w.peers, func(id string, _ outages) bool {
@@ -126,7 +125,7 @@ func (w *Watcher) checkSelf(now time.Time, nodes int, links map[string]peer.Link
 	}
 }
 
-// Flapping reports whether a peer has failed too recently for leadership to return to it.
+// Flapping reports whether a peer is in its backoff period after repeated failures. Leadership does not move back to such a peer.
 func (w *Watcher) Flapping(serverID string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -59,7 +59,7 @@ func TestRecoveryTimeDoublesWhenANodeBecomesSlowAgain(t *testing.T) {
 func TestBackoffGrowsWithEachUnplannedOutage(t *testing.T) {
 	var o outages
 	now := time.Now()
-	o.observe(now, false, false) // a peer that has not connected yet has not failed
+	o.observe(now, false, false) // being down before the first connection is not a failure
 	o.observe(now, true, false)
 	expect := func(uptime time.Duration, excused bool, want time.Duration) {
 		t.Helper()

@@ -98,7 +98,7 @@ func (v *View) CannotLead(serverID string) bool {
 	return node.Drained || v.HasDiskAlarm(serverID) || v.c.Flags.PeerHas(serverID, nodestate.FlagDiskStalled|nodestate.FlagDiskRecovering)
 }
 
-// Slow reports whether a node, which may be this one, is known to be much slower than its peers.
+// Slow reports whether the given node is known to be much slower than its peers. serverID may be the local node.
 func (v *View) Slow(serverID string) bool {
 	if serverID == v.c.Self.Node {
 		return v.c.Flags.Slow.Load()
