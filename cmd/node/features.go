@@ -89,7 +89,7 @@ func (b *builder) newImporter() *provision.Importer {
 func (b *builder) newResetter() *reset.Resetter {
 	cfg := reset.Config{
 		Name: b.cfg.Name, Seeds: b.cfg.Seeds, Dir: b.dir, Meta: b.cluster.Meta, Members: b.cluster.Members, Ineligible: b.ineligible,
-		Serving: b.health.Serving, Dial: b.cfg.World.Dial, Logger: b.cfg.Logger,
+		Retained: b.retained, Serving: b.health.Serving, Dial: b.cfg.World.Dial, Logger: b.cfg.Logger,
 		DefaultVHost: b.cfg.First.VHost, DefaultUsers: []string{b.cfg.First.User},
 	}
 	for _, u := range b.cfg.NewVHosts.Users {

@@ -9,8 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node/internal/discovery"
+	"github.com/warrenmq/warren/cmd/node/internal/reset"
 	"github.com/warrenmq/warren/test/ports"
 )
 
@@ -61,5 +63,74 @@ func TestNodeThatRestartsDuringAJoinDoesNotFormACluster(t *testing.T) {
 		if err := errors.Join(err, f.Close()); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestResetKeepsRetainedMessages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a node six times")
+	}
+	for name, test := range map[string]struct{ inMeta, late bool }{
+		"empty again":                     {},
+		"late message in the queue group": {late: true},
+		"late message in the meta group":  {inMeta: true, late: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var at [3]string
+			for i := range at {
+				var err error
+				at[i], err = ports.Address()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			ctx, stop := context.WithTimeout(t.Context(), 3*time.Minute)
+			defer stop()
+			var clusterIDs []string
+			cfg := Config{Name: "n", DataDir: t.TempDir(), Expect: 1, Listen: at[0], Gossip: at[1], Peer: at[2], Logger: slog.New(slog.DiscardHandler)}
+			cfg.StopTimeout, cfg.First.VHost = 3*time.Minute, "/"
+			cfg.World = World{NoControl: true, Ready: func(n *Node) {
+				clusterIDs = append(clusterIDs, n.cluster.Meta.ClusterID())
+				if len(clusterIDs) > 1 {
+					stop()
+					return
+				}
+				defer n.halt()
+				retain := func(payload string) (err error) {
+					c := mqttstate.Retain{VHost: "/", Message: mqttstate.Message{Topic: "t", Payload: []byte(payload)}}
+					if test.inMeta {
+						_, err = n.retained.MetaStore().Apply(ctx, c)
+					}
+					if !test.inMeta || errors.Is(err, mqttstate.ErrRetainedMoved) {
+						_, err = n.retained.Apply(ctx, c)
+					}
+					return err
+				}
+				for len(n.cluster.Meta.Groups()) == 0 && ctx.Err() == nil {
+					time.Sleep(10 * time.Millisecond)
+				}
+				err := errors.Join(retain("x"), n.Drain(ctx))
+				_, refusal := n.resetter.Reset(ctx, false)
+				if !errors.Is(refusal, reset.ErrNotEmpty) || !strings.Contains(refusal.Error(), "retained") {
+					t.Errorf("reset with a retained message: %v", refusal)
+				}
+				err = errors.Join(err, retain(""))
+				_, refusal = n.resetter.Reset(ctx, false)
+				if test.late {
+					err = errors.Join(err, retain("late"))
+				}
+				if err != nil || refusal != nil {
+					t.Error(errors.Join(err, refusal))
+				}
+			}}
+			err := Run(ctx, cfg)
+			if err != nil || len(clusterIDs) != 2 {
+				t.Fatalf("the node started %d times, want 2: %v", len(clusterIDs), err)
+			}
+			if kept := clusterIDs[0] == clusterIDs[1]; kept != test.late {
+				t.Errorf("data kept: %v, want %v", kept, test.late)
+			}
+		})
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+	"github.com/warrenmq/warren/cmd/node/internal/retained"
 )
 
 // Errors for refusing a reset or join command.
@@ -34,6 +35,7 @@ type Config struct {
 	Seeds      []string
 	Dir        *datadir.Dir // nil if an embedding program manages the data directory
 	Meta       *meta.Meta
+	Retained   *retained.Store
 	Members    *membership.Membership
 	Ineligible *nodestate.Ineligibility
 	Serving    func() bool
@@ -75,11 +77,15 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 	case r.alone() && force:
 		return "", r.Schedule(datadir.Plan{Alone: true}, false)
 	case r.alone():
-		if has := r.userData(); has != "" {
+		has, err := r.userData(ctx)
+		if err != nil {
+			return "", err
+		}
+		if has != "" {
 			return "", fmt.Errorf("%w: it has %s that exist on no other node. To delete them and all messages, use force_reset", ErrNotEmpty, has)
 		}
 		return "", r.Schedule(datadir.Plan{Alone: true}, true)
-	case seeded && !force && r.userData() == "":
+	case seeded && !force && r.knownEmpty(ctx):
 		return "Nothing to do: the node has no data to delete. It remains a member of the cluster that its seeds point to", nil
 	default:
 		err := r.cfg.Meta.Leave(ctx)
@@ -120,7 +126,11 @@ func (r *Resetter) Join(ctx context.Context, other string) (notNeeded string, er
 	if err != nil {
 		return "", fmt.Errorf("cannot join %s (nothing was changed): %w", other, err)
 	}
-	if has := r.userData(); has != "" {
+	has, err := r.userData(ctx)
+	if err != nil {
+		return "", err
+	}
+	if has != "" {
 		return "", fmt.Errorf("%w: it has %s, which would be lost. To delete them and all messages, use force_reset", ErrNotEmpty, has)
 	}
 	return "", r.Schedule(datadir.Plan{Cluster: found.ClusterID, Through: datadir.Seed{Address: found.Seed, Node: found.Name}}, true)
@@ -162,9 +172,31 @@ func (r *Resetter) alone() bool {
 	return len(r.cfg.Meta.Nodes()) <= 1 && len(s.Voters)+len(s.NonVoters) <= 1
 }
 
-// userData lists the kinds of user-created objects on the node, or returns "" if there are none. Defaults from the first start do not
+// userData describes the data that keeps the node from being empty, or returns "" if there is none.
+func (r *Resetter) userData(ctx context.Context) (string, error) {
+	if has := r.definitions(); has != "" {
+		return has, nil
+	}
+	empty, err := r.cfg.Retained.Empty(ctx)
+	if err != nil {
+		return "", fmt.Errorf("cannot check whether the node has retained MQTT messages, so nothing was changed. "+
+			"Try again, or use force_reset to delete all data. Cause: %w", err)
+	}
+	if !empty {
+		return "retained MQTT messages", nil
+	}
+	return "", nil
+}
+
+// knownEmpty reports whether the node certainly has no user data.
+func (r *Resetter) knownEmpty(ctx context.Context) bool {
+	has, err := r.userData(ctx)
+	return err == nil && has == ""
+}
+
+// definitions lists the kinds of user-created objects on the node, or returns "" if there are none. Defaults from the first start do not
 // count.
-func (r *Resetter) userData() string {
+func (r *Resetter) definitions() string {
 	var kinds []string
 	note := func(kind string, has bool) {
 		if has && !slices.Contains(kinds, kind) {
@@ -213,8 +245,8 @@ func (r *Resetter) Finish() error {
 	switch {
 	case p == nil || !p.ifEmpty:
 		return nil
-	case r.userData() != "" || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // the last condition detects a join that timed out but then succeeded, giving the node a cluster ID
-		r.cfg.Logger.Warn("reset or join canceled and data kept, because definitions or cluster membership changed while the node was stopping")
+	case r.definitions() != "" || !r.cfg.Retained.EmptyAfterStop() || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // the last condition detects a join that timed out but then succeeded, giving the node a cluster ID
+		r.cfg.Logger.Warn("reset or join canceled and data kept, because definitions, retained MQTT messages or cluster membership may have changed while the node was stopping")
 		return nil
 	}
 	return r.cfg.Dir.MarkForReset(p.then)

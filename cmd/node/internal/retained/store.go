@@ -60,6 +60,7 @@ type Store struct {
 	upkeep     *upkeep
 	reads      chan struct{} // holds a value for each read in flight
 	largeReads chan struct{}
+	emptyCheck emptyCheck
 }
 
 // New returns a Store, and registers its service for other nodes. Changes wait until Run is called.
@@ -77,6 +78,8 @@ func (s *Store) Run(ctx context.Context) error {
 	running.Go(func() { s.sender.run(ctx) })
 	s.upkeep.run(ctx)
 	running.Wait()
+	replica, _ := s.cfg.Replica(s.group())
+	s.emptyCheck.atStop.Store(replica)
 	return nil
 }
 
