@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
@@ -322,6 +323,38 @@ func FuzzReplayNote(f *testing.F) {
 		n, err := decodeNote(mqttstate.ReplayNote{Number: 1, Data: data})
 		if err == nil && n.encode() != data {
 			t.Fatalf("%q came back as %q", data, n.encode())
+		}
+	})
+}
+
+// deliveryTraces is a firehose that records deliveries.
+type deliveryTraces chan string
+
+func (deliveryTraces) Wants(string) bool                                      { return true }
+func (deliveryTraces) Published(*core.Info, uint16, *queue.Message, []string) {}
+func (d deliveryTraces) Delivered(_ *core.Info, _ uint16, m *queue.Message, queue string, redelivered bool) {
+	d <- fmt.Sprintf("%s %s=%s %v", queue, m.RoutingKey, m.Body, redelivered)
+}
+
+func TestReplayToAPersistentSessionIsTraced(t *testing.T) {
+	runReplay(t, func(t *testing.T, r *rig) {
+		traces := make(deliveryTraces, 8)
+		r.coreCfg.Firehose = traces
+		r.retain("a/0", "x", 0)
+		r.retain("a/1", "y", 1)
+		c := r.subscriber(v5, mc.Persistent("c"), "#", 1)
+		c.next()
+		c.next()
+		c.drop()
+		r.open(v5, mc.Persistent("c"), "CONNACK present").expectValues("y*")
+		if len(traces) != 2 {
+			t.Fatalf("%d deliveries were traced, want 2", len(traces))
+		}
+		for _, redelivered := range []string{"false", "true"} {
+			got, want := <-traces, mqttstate.QueueName("c")+" a.1=y "+redelivered
+			if got != want {
+				t.Errorf("trace %q, want %q", got, want)
+			}
 		}
 	})
 }

@@ -273,6 +273,22 @@ func (r *replay) send(e *pageEntry) {
 	if it.qos > 0 {
 		b.addFlight(it.id, flight{qos: it.qos})
 	}
+	if it.qos > 0 && c.session.durable && c.core.Traced() {
+		r.trace(&e.Message, it.dup)
+	}
 	r.unwritten++
 	c.out.Send(it, 0)
+}
+
+// trace copies a retained message to the firehose as a delivery from the session's queue. The trace is therefore the same as
+// below cluster level 4, where the message passes through that queue.
+func (r *replay) trace(m *convert.Message, redelivered bool) {
+	c := r.box.conn
+	encoder := convert.Encoder{Converter: c.server.converter}
+	stored, err := encoder.Encode(m, c.server.node.Clock.Now())
+	if err != nil {
+		c.client.Logger().Debug("cannot trace the delivery of a retained MQTT message", "topic", m.Topic, "error", err)
+		return
+	}
+	c.core.TraceDelivery(r.box.queue.subscriber.Queue.Name, stored, redelivered)
 }
