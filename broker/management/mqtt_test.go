@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/internal/mqtt"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/mqttstate/memstore"
@@ -105,4 +107,40 @@ func TestMQTTRoutesCheckPermissions(t *testing.T) {
 	expect(http.MethodDelete, retainedPath+"/open%2Fa", 204, "")
 	expect(http.MethodDelete, sessionsPath+"/other", 401, "")
 	expect(http.MethodDelete, sessionsPath+"/mine", 204, "")
+}
+
+func TestRetainedListingIsChargedToTheMemoryBudget(t *testing.T) {
+	// This is 1/50 of 100,000 messages on a 512 MiB node, where other uses hold 62 MiB of the 162 MiB budget.
+	const messages, limit = 100_000 / 50, 100 << 20 / 50
+	w, memory := newWorld(t), budget.New(limit)
+	w.server.cfg.Core.Memory = memory
+	w.rewire()
+	for i := range messages {
+		w.retain(fmt.Sprintf("devices/%04d/state", i), strings.Repeat("x", 200))
+	}
+	code, body := w.do("GET " + retainedPath + "?sort=topic&sort_reverse=true")
+	var list []struct{ Topic string }
+	err := json.Unmarshal([]byte(body), &list)
+	if err != nil || len(list) != messages || list[0].Topic != "devices/1999/state" {
+		t.Errorf("status %d with %d messages: %.200s: %v", code, len(list), body, err)
+	}
+	memory.SetLimit(limit / 2)
+	w.steps([]step{
+		{"GET " + retainedPath, 503, "select fewer topics with topic_filter"},
+		{"GET " + retainedPath + "?topic_filter=devices/0007/%23", 200, "devices/0007/state"},
+		{"GET " + retainedPath + "?topic_filter=none", 200, "[]"},
+	})
+	if held := memory.Status().Uses[budget.Replaying].Bytes; held != 0 {
+		t.Errorf("%d bytes are still held", held)
+	}
+}
+
+func TestRecoveryPlanNamesRetainedMessages(t *testing.T) {
+	w := populatedWorld(t)
+	state := memstore.New(nil)
+	state.Level.Store(level.Fourth)
+	w.server.cfg.MQTT.Store = state.Node("n1@0123")
+	w.rewire()
+	w.applyMQTT(mqttstate.MoveRetained{Group: 7})
+	w.steps([]step{{"GET /api/warren/recovery", 200, `"stores_retained_messages":true`}})
 }

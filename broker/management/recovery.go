@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -17,12 +18,18 @@ type Remains struct {
 	Corrupt           []string `json:"corrupt,omitempty"`            // nodes in Missing that are running but have a corrupt replica
 	UnreadableEntries uint64   `json:"unreadable_entries,omitempty"` // number of unreadable entries erased from the end of the recovery source's log
 	EmptiedQueues     []string `json:"emptied_queues,omitempty"`     // queues that lose all their messages in the recovery; at most emptiedQueuesMax are listed
+
+	StoresRetained bool `json:"stores_retained_messages,omitempty"` // the group stores all retained MQTT messages of the cluster
 }
 
 // emptiedQueuesMax bounds Remains.EmptiedQueues.
 const emptiedQueuesMax = 100
 
-func (s *groupAPI) addQueues(r *Remains) {
+// addContents fills in the fields that describe the group's queues and retained messages.
+func (s *groupAPI) addContents(r *Remains) {
+	if s.mqtt != nil {
+		s.mqtt.Read(func(state *mqttstate.State) { r.StoresRetained = state.RetainedGroup() == r.Group })
+	}
 	s.defs.View(func(t *topology.Topology) {
 		r.Queues = t.CountIn(r.Group)
 		if r.Heir != "" {
@@ -43,7 +50,7 @@ func (s *groupAPI) listLost(w http.ResponseWriter, r *http.Request, _ api.Params
 		return api.Unavailable(err)
 	}
 	for i := range list {
-		s.addQueues(&list[i])
+		s.addContents(&list[i])
 	}
 	return api.ReplyList(w, r, append([]Remains{}, list...))
 }
@@ -57,7 +64,7 @@ func (s *groupAPI) recoverGroup(w http.ResponseWriter, r *http.Request, p api.Pa
 	if err != nil {
 		return api.Unavailable(err)
 	}
-	s.addQueues(&left)
+	s.addContents(&left)
 	s.audit.Record(r, "group.recover", "group", id, "queues", left.Queues, "with", left.Heir, "without", left.Missing)
 	return api.Reply(w, left)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -22,6 +23,7 @@ type groupAPI struct {
 	nodes    Nodes
 	replicas Replicas
 	health   func() Health
+	mqtt     mqttstate.Store // may be nil
 }
 
 func (s *groupAPI) routes() []api.Route {

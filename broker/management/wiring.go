@@ -67,7 +67,7 @@ func (s *Server) wire() error {
 		operations: operations, clients: clients,
 	}
 	s.nodeAPI = &nodeAPI{audit: s.audit, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, settings: cfg.Settings}
-	s.queueGroups = &groupAPI{defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas, health: cfg.Health}
+	s.queueGroups = &groupAPI{defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas, health: cfg.Health, mqtt: cfg.MQTT.Store}
 	s.rebalancer = &rebalanceAPI{
 		defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas,
 		balancer: cfg.Balancer, local: cfg.Local, timeout: cfg.Timeout, queueGroups: s.queueGroups,
@@ -99,7 +99,7 @@ func (s *Server) wire() error {
 		(&messages.Browser{Defs: defs, Audit: s.audit, Store: cfg.Messages, Now: cfg.Core.Clock.Now, Memory: cfg.Core.Memory}).Routes(),
 		(&mqtt.API{
 			Defs: defs, Audit: s.audit, Store: cfg.MQTT.Store, Exchange: cfg.MQTT.Exchange,
-			RoutingKey: cfg.MQTT.RoutingKey, Flows: cfg.MQTT.Flows, Now: cfg.Core.Clock.Now,
+			RoutingKey: cfg.MQTT.RoutingKey, Flows: cfg.MQTT.Flows, Now: cfg.Core.Clock.Now, Memory: cfg.Core.Memory,
 		}).Routes(),
 		exporter.Routes(),
 		s.importer.Routes(),

@@ -58,7 +58,8 @@ func (m *Meta) onlyVoter(self raft.ServerID) error {
 	if err != nil {
 		return err
 	}
-	m.log.Error("force recovery: this node is restarting as a single-node cluster; data stored only on the other nodes is lost")
+	m.log.Error("force recovery: this node is restarting as a single-node cluster; data stored only on the other nodes is lost, " +
+		"including all retained MQTT messages if this node has no replica of their queue group")
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: self, Address: raft.ServerAddress(self)}}}
 	return st.Log.StoreLog(&raft.Log{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)})
 }

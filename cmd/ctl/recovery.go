@@ -23,6 +23,7 @@ type recoveryPlan struct {
 	Corrupt           []string
 	UnreadableEntries uint64   `json:"unreadable_entries"`
 	EmptiedQueues     []string `json:"emptied_queues"`
+	StoresRetained    bool     `json:"stores_retained_messages"`
 }
 
 // erases describes the data that a forced recovery destroys.
@@ -32,7 +33,7 @@ func (p recoveryPlan) erases() string {
 	var parts []string
 	switch {
 	case p.Source == "":
-		all := fmt.Sprintf("ALL messages of its %d queues, because no usable replica is running", p.Queues)
+		all := p.allMessages() + ", because no usable replica is running"
 		if len(p.EmptiedQueues) > 0 {
 			all += " (including " + strings.Join(p.EmptiedQueues, ", ") + ")"
 		}
@@ -44,11 +45,29 @@ func (p recoveryPlan) erases() string {
 		parts = append(parts, fmt.Sprintf("the publishes and acknowledgements in the last %d log entries on %s", p.UnreadableEntries, p.Source))
 	}
 	text += cmp.Or(strings.Join(parts, ", and "), "only the messages that cannot be read") + "."
+	if p.StoresRetained && p.Source != "" {
+		text += " This group stores all retained MQTT messages, so recent changes to them can be lost too."
+	}
 	if len(p.Corrupt) > 0 {
 		text += " The corrupt data on " + strings.Join(p.Corrupt, ", ") + " may contain intact messages. To keep it, copy the data directory before you use --force."
 	}
 	return text
 }
+
+// allMessages describes everything that the group stores.
+func (p recoveryPlan) allMessages() string {
+	const retained = "ALL retained MQTT messages of the cluster"
+	queued := fmt.Sprintf("ALL messages of its %d queues", p.Queues)
+	switch {
+	case !p.StoresRetained:
+		return queued
+	case p.Queues == 0:
+		return retained
+	}
+	return retained + " and " + queued
+}
+
+const standaloneRetainedWarning = "One queue group stores all retained MQTT messages. If this node has no replica of that group, ALL retained messages are lost."
 
 func recoveryCommands() []*command {
 	var force bool
@@ -71,7 +90,8 @@ func recoveryCommands() []*command {
 		long: "A cluster that has lost its majority cannot accept changes. " +
 			"Run this command on the surviving node with the most recent data, and on no other node. The node exits. When you start it again, " +
 			"it forms a single-node cluster with the definitions and messages that it has. " +
-			"Data stored only on other nodes is lost.\n\nThe new cluster rejects the other nodes until you empty their data directories. " +
+			"Data stored only on other nodes is lost.\n\n" + standaloneRetainedWarning +
+			"\n\nThe new cluster rejects the other nodes until you empty their data directories. " +
 			"They then join as new nodes. Never start them with their old data: a majority of them would continue as the old cluster.",
 		run: func(c *call, _ []string) error {
 			name, err := c.nodeName()
@@ -87,6 +107,7 @@ func recoveryCommands() []*command {
 			if err != nil {
 				return err
 			}
+			c.warn(standaloneRetainedWarning)
 			return c.result("Node %s is stopping. Start it again to run it as a single-node cluster.", name)
 		},
 	}}

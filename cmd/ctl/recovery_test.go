@@ -17,3 +17,21 @@ func TestRecoverQueuesCommandReportsWhichMessagesWouldBeLost(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoveryWarningsNameRetainedMessages(t *testing.T) {
+	for plan, want := range map[string]string{
+		`"queues":0`:  "erases ALL retained MQTT messages of the cluster, because",
+		`"queues":2`:  "erases ALL retained MQTT messages of the cluster and ALL messages of its 2 queues",
+		`"heir":"n1"`: "This group stores all retained MQTT messages",
+	} {
+		answers := map[string]string{"GET /api/warren/recovery": `[{"group":7,"stores_retained_messages":true,` + plan + `}]`}
+		r := run(t, (&fake{answers: answers}).serve(t), "recover_queues")
+		if r.code != 0 || !strings.Contains(r.err, want) {
+			t.Errorf("%s: exit code %d, %q, want %q", plan, r.code, r.err, want)
+		}
+	}
+	r := run(t, (&fake{answers: map[string]string{"POST /standalone": ""}}).serve(t), "force_standalone_khepri_boot")
+	if r.code != 0 || !strings.Contains(r.err, standaloneRetainedWarning) {
+		t.Errorf("force_standalone_khepri_boot: exit code %d, %q", r.code, r.err)
+	}
+}

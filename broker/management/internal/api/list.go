@@ -1,8 +1,10 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -40,6 +42,46 @@ func ReplyList[T any](w http.ResponseWriter, r *http.Request, list []T) error {
 
 // ReplyListBy is like ReplyList, but calls names to get the strings matched by the "name" query parameter.
 func ReplyListBy[T any](w http.ResponseWriter, r *http.Request, names func(*T) []string, list []T) error {
+	return replyList(w, r, names, list, func(w http.ResponseWriter, list []T, columns string) error {
+		return Reply(w, Projected(list, columns))
+	})
+}
+
+// StreamListBy is like ReplyListBy, but never holds the JSON of the whole list in memory.
+func StreamListBy[T any](w http.ResponseWriter, r *http.Request, names func(*T) []string, list []T) error {
+	return replyList(w, r, names, list, streamItems[T])
+}
+
+// streamItems responds with a JSON array, and encodes one item at a time.
+func streamItems[T any](w http.ResponseWriter, list []T, columns string) error {
+	const flushBytes = 32 << 10
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(http.StatusOK)
+	b := bytes.NewBufferString("[")
+	e := json.NewEncoder(b)
+	e.SetEscapeHTML(false)
+	for i := range list {
+		if i > 0 {
+			b.WriteByte(',')
+		}
+		err := e.Encode(Projected(list[i:i+1], columns)[0])
+		if err != nil {
+			return err
+		}
+		b.Truncate(b.Len() - 1) // Encode appends a newline.
+		if b.Len() >= flushBytes {
+			_, _ = w.Write(b.Next(b.Len())) // fails only if the client has disconnected
+		}
+	}
+	b.WriteByte(']')
+	_, _ = w.Write(b.Bytes()) // fails only if the client has disconnected
+	return nil
+}
+
+// replyList filters, sorts and pages a list. It calls replyAll if the request does not select a page.
+func replyList[T any](w http.ResponseWriter, r *http.Request, names func(*T) []string, list []T,
+	replyAll func(w http.ResponseWriter, list []T, columns string) error,
+) error {
 	q := r.URL.Query()
 	paged, total := q.Get("page") != "", len(list)
 	if paged {
@@ -60,7 +102,7 @@ func ReplyListBy[T any](w http.ResponseWriter, r *http.Request, names func(*T) [
 			list = slices.Clone(list)
 			slices.Reverse(list)
 		}
-		return Reply(w, Projected(list, q.Get("columns")))
+		return replyAll(w, list, q.Get("columns"))
 	}
 	p, err := PageOf(q, len(list), total)
 	if err != nil {

@@ -5,12 +5,14 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/mqttstate"
@@ -26,6 +28,7 @@ type API struct {
 	RoutingKey func(topic string) string
 	Now        func() time.Time
 	Flows      mqttstate.FlowStore
+	Memory     *budget.Budget // nil means unlimited
 }
 
 // Routes returns the route table.
@@ -59,6 +62,8 @@ const (
 	RetainedPreviewBytes = 256
 	// SessionsPerLock is the batch size for listing MQTT sessions. The store's lock is released between batches.
 	SessionsPerLock = 1024
+	// listedBytes estimates the memory of a listed retained message without its strings. It includes the memory for sorting.
+	listedBytes = 208
 )
 
 // retainedJSON is a retained message. Times are in Unix milliseconds.
@@ -73,9 +78,6 @@ type retainedJSON struct {
 	Payload      string `json:"payload"`
 	Encoding     string `json:"payload_encoding"`
 }
-
-// Names returns the fields matched by the "name" query parameter.
-func (m *retainedJSON) Names() []string { return []string{m.Topic} }
 
 // mqttSessionJSON describes an MQTT session stored in the cluster. Times are in Unix milliseconds.
 type mqttSessionJSON struct {
@@ -130,7 +132,10 @@ func (s *API) listRetained(w http.ResponseWriter, r *http.Request, p api.Params)
 	}
 	c, exchange := api.CallerOf(r.Context()), s.mqttExchange(p)
 	unrestricted := c.Operator || c.Identity.AnyTopic(exchange)
-	list := []retainedJSON{}
+	// The account belongs to no virtual host, so that a listing does not use up the share of that virtual host's subscribers.
+	memory := s.Memory.Account(budget.Replaying, "")
+	defer memory.Close()
+	var list []*retainedJSON
 	for m, err := range mqttstate.AllRetained(r.Context(), s.Store, p["vhost"], filter, s.Now) {
 		if err != nil {
 			return api.Unavailable(err)
@@ -138,11 +143,19 @@ func (s *API) listRetained(w http.ResponseWriter, r *http.Request, p api.Params)
 		if err := r.Context().Err(); err != nil { // stop if the request has ended: checking permissions for more topics may call an authorization server
 			return err
 		}
-		if unrestricted || c.Identity.CheckTopicAccess(auth.Read, exchange, s.RoutingKey(m.Topic)) == nil {
-			list = append(list, showRetained(p["vhost"], m, RetainedPreviewBytes))
+		if !unrestricted && c.Identity.CheckTopicAccess(auth.Read, exchange, s.RoutingKey(m.Topic)) != nil {
+			continue
 		}
+		item := showRetained(p["vhost"], m, RetainedPreviewBytes)
+		// Do not wait for memory, because two incomplete listings could wait for each other.
+		fits := memory.TryAcquireFree(int64(listedBytes + len(item.Topic) + len(item.ClientID) + len(item.Payload)))
+		if !fits {
+			return api.Unavailable(fmt.Errorf("the list of retained messages does not fit in the node's memory budget, "+
+				"which had room for %d messages; select fewer topics with topic_filter (--filter in warrenctl)", len(list)))
+		}
+		list = append(list, &item)
 	}
-	return api.ReplyList(w, r, list)
+	return api.StreamListBy(w, r, func(m **retainedJSON) []string { return []string{(*m).Topic} }, list)
 }
 
 func (s *API) getRetained(w http.ResponseWriter, r *http.Request, p api.Params) error {
