@@ -3,6 +3,7 @@ package edge
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -21,6 +22,8 @@ const LargeRetainedPage = 1 << 20
 // Retained carries requests about retained MQTT messages to the leader of the queue group that stores them.
 type Retained struct {
 	Edge *Edge
+	// Timeout limits how long Call waits for the leader. It starts after the wait for memory, which is backpressure and not a failure.
+	Timeout time.Duration
 	// Serve handles a request when this node is the leader.
 	Serve func(context.Context, leader.Log, *mqttstate.RetainedRequest) (*mqttstate.RetainedReply, error)
 }
@@ -30,13 +33,15 @@ func (r Retained) Register(server grpc.ServiceRegistrar) {
 	pb.RegisterRetainedServer(server, &retainedServer{retained: r})
 }
 
-// Call sends a request to the group's current leader until the request succeeds or ctx ends.
+// Call sends a request to the group's current leader until the request succeeds, Timeout passes or ctx ends.
 func (r Retained) Call(ctx context.Context, group uint64, request *mqttstate.RetainedRequest) (reply *mqttstate.RetainedReply, err error) {
 	memory, err := r.Edge.reserve(ctx, request.MessageBytes(), Target{Group: group})
 	if err != nil {
 		return nil, fmt.Errorf("%w: waiting for memory to store a retained message: %w", mqttstate.ErrUnavailable, err)
 	}
 	defer r.Edge.publishing.release(memory)
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
 	err = r.Edge.retryAtLeader(ctx, Target{Group: group}, func(ctx context.Context, node string) (err error) {
 		if node == r.Edge.cfg.Self.Node {
 			reply, err = r.callHere(ctx, group, request)

@@ -67,7 +67,7 @@ type Store struct {
 func New(cfg Config, peers grpc.ServiceRegistrar) *Store {
 	s := &Store{MQTTStore: cfg.Meta.MQTT(), cfg: cfg, reads: make(chan struct{}, maxReads), largeReads: make(chan struct{}, 1)}
 	s.server, s.sender, s.upkeep = newServer(cfg), newSender(s), &upkeep{store: s}
-	s.transport = edge.Retained{Edge: cfg.Edge, Serve: s.server.serve}
+	s.transport = edge.Retained{Edge: cfg.Edge, Timeout: requestTimeout, Serve: s.server.serve}
 	s.transport.Register(peers)
 	return s
 }
@@ -165,8 +165,6 @@ func (s *Store) group() (id uint64) {
 
 // call fills in r's Header and Serial, and sends r to the leader. The retained messages must already be in a queue group.
 func (s *Store) call(ctx context.Context, r *mqttstate.RetainedRequest) (*mqttstate.RetainedReply, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	r.Header = mqttstate.Header{Now: s.cfg.Now(), Process: s.cfg.Self, Limits: s.Limits()}
 	s.Read(func(state *mqttstate.State) { r.Serial = state.Serial() })
 	return s.transport.Call(ctx, s.group(), r)
