@@ -79,6 +79,16 @@ func TestADelayedConnectDoesNotEvictItsRetry(t *testing.T) {
 	})
 }
 
+func TestADelayedConnectDoesNotEvictAnImmediateRetryOnTheSameNode(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.cluster.Store = &delayedSync{Store: r.cluster.Store}
+		first := r.open(v5, mc.Clean("device"))
+		retry := r.connect(v5, mc.Clean("device"))
+		first.expect("CONNACK 0x88")
+		retry.expectOnly()
+	})
+}
+
 // delayedSync delays the first connection by three seconds.
 type delayedSync struct {
 	mqttstate.Store

@@ -70,6 +70,7 @@ func (c *conn) handshake(ctx context.Context) (*packet.Connect, error) {
 		return nil, err
 	}
 	c.registration.arrived = c.server.node.Clock.Now().UnixNano()
+	c.registration.serial = c.server.clients.connects.Add(1)
 	c.nc.AwaitServer()
 	if err := c.applyConnect(p); err != nil {
 		return nil, err

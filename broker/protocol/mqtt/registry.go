@@ -17,6 +17,8 @@ const takeoverTimeout = 2 * time.Second
 
 // registry holds this node's connections by client ID.
 type registry struct {
+	connects atomic.Uint64 // the number of CONNECT packets read so far
+
 	mu    sync.Mutex
 	conns map[mqttstate.Key]*registration
 }
@@ -24,6 +26,8 @@ type registry struct {
 type registration struct {
 	conn    *conn
 	arrived int64 // when CONNECT was read, in Unix nanoseconds of cluster time
+	// serial orders the CONNECT packets on this node. Unlike cluster time, it never repeats or goes backward.
+	serial uint64
 	// rank breaks ties between concurrent takeovers of a client ID: the higher rank wins. It is nonzero only while the connection is taking
 	// over the ID on other nodes. Guarded by registry.mu.
 	rank uint64
@@ -42,7 +46,7 @@ func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
 	c.registration.conn, c.registration.rank, c.registration.done = c, rank, make(chan struct{})
 	r.mu.Lock()
 	old := r.conns[c.key]
-	if old.supersedes(rank) {
+	if old != nil && old.serial > c.registration.serial { // the client has retried while this CONNECT waited for admission
 		r.mu.Unlock()
 		return errTakenOver
 	}
@@ -77,14 +81,11 @@ func (s *Server) Yield(ctx context.Context, vhost, clientID string, rank uint64)
 	return !outranks
 }
 
-// supersedes reports whether the registered connection, if there is one, arrived after the CONNECT with the given rank. That happens
+// supersedes reports whether the registered connection arrived after another node's CONNECT with the given rank. That happens
 // when a client retries while its first attempt still waits for admission. The first attempt must not evict the retry.
 func (old *registration) supersedes(rank uint64) bool {
 	// The nodes' clocks may differ by up to minLead. A lead above maxLead is more likely a wrong clock than a wait.
 	const minLead, maxLead = time.Second, 10 * time.Minute
-	if old == nil {
-		return false
-	}
 	lead := time.Duration(old.arrived - int64(rank))
 	return lead > minLead && lead < maxLead
 }
