@@ -182,17 +182,37 @@ func (m *Meta) committedIndex(ctx context.Context) (uint64, error) {
 		return 0, err
 	}
 	term, index := r.CurrentTerm(), r.CommitIndex()
-	var e raft.Log
-	if err := m.cfg.Stores.Log.GetLog(index, &e); err != nil {
-		return 0, fmt.Errorf("read entry %d: %w", index, err)
+	committedTerm, err := m.committedTerm(index)
+	if err != nil {
+		return 0, fmt.Errorf("read the term of entry %d: %w", index, err)
 	}
-	if e.Term != term {
+	if committedTerm != term {
 		return 0, errNotLeader // the leader has not committed an entry in its term yet
 	}
 	if err := m.verifyTerm(ctx, r, term); err != nil {
 		return 0, err
 	}
-	return m.lastChange(index, &e), nil
+	return m.lastChange(index), nil
+}
+
+// committedTerm returns the term of the committed entry at index. Compaction deletes even the last committed entry if enough uncommitted
+// entries follow it. In that case, the term comes from the snapshot that ends with the entry.
+func (m *Meta) committedTerm(index uint64) (uint64, error) {
+	var e raft.Log
+	err := m.cfg.Stores.Log.GetLog(index, &e)
+	if !errors.Is(err, raft.ErrLogNotFound) {
+		return e.Term, err
+	}
+	snapshots, err := m.cfg.Stores.Snapshots.List()
+	if err != nil {
+		return 0, fmt.Errorf("list snapshots: %w", err)
+	}
+	for _, s := range snapshots {
+		if s.Index == index {
+			return s.Term, nil
+		}
+	}
+	return 0, raft.ErrLogNotFound
 }
 
 // verifyTerm returns an error unless a majority of the voters is still in the given term. Success proves that no newer leader was elected
@@ -250,10 +270,11 @@ func (m *Meta) termOf(ctx context.Context, id string) uint64 {
 // lastChange returns the index of the last command entry at or before index. A read barrier needs to wait only for that entry, because
 // later ones, such as no-ops, change no state. Waiting for them would also be slow: the leader sends no commit notice for them (notice.go),
 // so followers apply them late.
-func (m *Meta) lastChange(index uint64, e *raft.Log) uint64 {
+func (m *Meta) lastChange(index uint64) uint64 {
+	var e raft.Log
 	for applied := m.fsm.changed.Load(); index > applied; index-- {
-		if err := m.cfg.Stores.Log.GetLog(index, e); err != nil {
-			return applied // the entry is covered by a snapshot, so it is applied
+		if err := m.cfg.Stores.Log.GetLog(index, &e); err != nil {
+			return m.fsm.changed.Load() // a snapshot covers the entry, so it has been applied, possibly after this loop began
 		}
 		if e.Type == raft.LogCommand {
 			break

@@ -121,3 +121,27 @@ func TestReadBarrierReturnsWhenTheLeaderStops(t *testing.T) {
 		readers.Wait()
 	})
 }
+
+func TestReadBarrierWorksWhenTheLastCommittedEntryIsCompacted(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.startThreeVoters(nil)
+		l := c.leader()
+		m := l.running()
+		_, _, err := m.Propose(t.Context(), declare("q"))
+		must(t, err)
+		r, err := m.leads()
+		must(t, err)
+		conf := r.ReloadableConfig()
+		conf.TrailingLogs = 0 // has the same effect as trailing entries that are all uncommitted
+		must(t, r.ReloadConfig(conf))
+		must(t, r.Snapshot().Error())
+		want := r.CommitIndex()
+		if err := l.disk.GetLog(want, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
+			t.Fatalf("entry %d was not compacted: %v", want, err)
+		}
+		index, err := m.committedIndex(t.Context())
+		if err != nil || index != want {
+			t.Errorf("got index %d and error %v, want index %d", index, err, want)
+		}
+	})
+}

@@ -13,8 +13,8 @@ import (
 
 const (
 	snapshotRetry = 10 * time.Second // delay after a failed snapshot, because each failure logs an error
-	// minTrailingEntries is the number of entries kept after a snapshot, regardless of their size. A read barrier must read the last
-	// committed entry. Keeping one entry is not enough, because the newest entries may be uncommitted.
+	// minTrailingEntries is the number of entries kept after a snapshot, regardless of their size. They let a follower that is
+	// only slightly behind catch up without a snapshot.
 	minTrailingEntries = 4
 )
 
