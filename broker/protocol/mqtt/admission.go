@@ -4,12 +4,33 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/internal/admission"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
 // droppable returns a context whose request is dropped if the client disconnects while it waits for admission. A client may send
 // PUBLISH or DISCONNECT without waiting for the response, so the request is kept if any input follows it.
 func (c *conn) droppable(ctx context.Context) context.Context {
-	return admission.DropIf(ctx, func() bool { return len(c.in.data) == 0 && c.in.Ahead.Ended(c.nc) })
+	return admission.DropIf(ctx, c.gone)
+}
+
+// gone reports whether the client has disconnected and left no unhandled input.
+func (c *conn) gone() bool { return len(c.in.data) == 0 && c.in.Ahead.Ended(c.nc) }
+
+// paceFilters waits until a SUBSCRIBE or UNSUBSCRIBE is admitted, and then calls change. It responds to pings during the wait. A
+// SUBSCRIBE is dropped if the client has gone, as with droppable.
+func (c *conn) paceFilters(ctx context.Context, p *packet.Subscribe, change func(context.Context) error) error {
+	stopResponder := c.startPingResponder(ctx)
+	defer stopResponder()
+	if p.Type == packet.SUBSCRIBE {
+		ctx = admission.DropIf(ctx, func() bool {
+			stopResponder()
+			return c.gone()
+		})
+	}
+	return c.client.PaceChanges(ctx, len(p.Filters), func(ctx context.Context) error {
+		stopResponder()
+		return change(ctx)
+	})
 }
 
 // paceCleanUp waits for admission, and then calls cleanUp. It skips the wait during a shutdown. It also skips the wait after a session

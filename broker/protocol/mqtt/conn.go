@@ -204,7 +204,7 @@ func (c *conn) handleControl(ctx context.Context, t packet.Type, body []byte) er
 		if t == packet.SUBSCRIBE {
 			return c.handleSubscribe(ctx, &p)
 		}
-		return c.client.PaceChanges(ctx, len(p.Filters), func(ctx context.Context) error { return c.handleUnsubscribe(ctx, &p) })
+		return c.paceFilters(ctx, &p, func(ctx context.Context) error { return c.handleUnsubscribe(ctx, &p) })
 	case packet.DISCONNECT, packet.AUTH:
 		var p packet.Control
 		if err := p.Parse(c.version, t, body); err != nil {

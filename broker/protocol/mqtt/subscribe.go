@@ -28,7 +28,7 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 	var fatal error
 	// Hold admission slots only for the subscription changes. The replay of retained messages can wait for a queue group, and holding slots
 	// during that wait would delay other clients.
-	err = c.client.PaceChanges(c.droppable(ctx), len(subs), func(ctx context.Context) error {
+	err = c.paceFilters(ctx, p, func(ctx context.Context) error {
 		c.box.pause()
 		for changes := range c.batchFilters(subs) {
 			c.subscribe(ctx, changes, fatal)
