@@ -107,9 +107,6 @@ func TestResetKeepsRetainedMessages(t *testing.T) {
 					}
 					return err
 				}
-				for len(n.cluster.Meta.Groups()) == 0 && ctx.Err() == nil {
-					time.Sleep(10 * time.Millisecond)
-				}
 				err := errors.Join(retain("x"), n.Drain(ctx))
 				_, refusal := n.resetter.Reset(ctx, false)
 				if !errors.Is(refusal, reset.ErrNotEmpty) || !strings.Contains(refusal.Error(), "retained") {

@@ -26,6 +26,7 @@ import (
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/internal/wait"
 )
 
 const (
@@ -173,10 +174,14 @@ func (s *Store) call(ctx context.Context, r *mqttstate.RetainedRequest) (*mqttst
 // move moves the messages to the first group that has the default number of replicas, unless they have already moved. When
 // move returns, no node reads retained messages from the meta group anymore.
 func (s *Store) move(ctx context.Context) error {
-	groups, replicas := s.cfg.Meta.Groups(), s.cfg.Meta.Replicas()
-	if len(groups) == 0 {
-		return fmt.Errorf("%w: the cluster has no queue group yet", mqttstate.ErrUnavailable)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	for len(s.cfg.Meta.Groups()) == 0 { // a new cluster accepts clients before it has created its groups
+		if !wait.Sleep(ctx, 20*time.Millisecond) {
+			return fmt.Errorf("%w: the cluster has no queue group yet", mqttstate.ErrUnavailable)
+		}
 	}
+	groups, replicas := s.cfg.Meta.Groups(), s.cfg.Meta.Replicas()
 	g := slices.MaxFunc(groups, func(a, b meta.GroupInfo) int { return cmp.Compare(min(a.Size, replicas), min(b.Size, replicas)) })
 	_, err := s.MQTTStore.Apply(ctx, mqttstate.MoveRetained{Group: g.ID, Epoch: g.Life})
 	return err
