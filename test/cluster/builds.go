@@ -8,7 +8,10 @@ import (
 )
 
 // NextBinary builds a Warren binary with support for the next cluster level, one above the maximum of the binary under test.
-var NextBinary = sync.OnceValues(func() (string, error) { return build("warren-nextlevel", "-tags", "nextlevel") })
+// The build tag recompiles most of Warren, so optimizations are disabled to save time.
+var NextBinary = sync.OnceValues(func() (string, error) {
+	return build("warren-nextlevel", "-tags", "nextlevel", "-gcflags=github.com/warrenmq/warren/...=-N -l -dwarf=false")
+})
 
 // Become makes the node run the given executable from its next start on.
 func (n *Node) Become(binary string) {
