@@ -39,7 +39,7 @@ type Session struct {
 	replyQueue    string // the direct reply-to consumer's queue
 	tally         *tally // nil until the first publish or acknowledgement
 	settlements   settlements
-	committed     bool // set while the front end settles deliveries that an atomic commit has already settled in their queues
+	committed     bool // set while the front end drops its records of deliveries that an atomic commit has settled
 	closed        bool
 	waiters       []*Waiter
 	lastConsumers int32 // consumer count when the session stopped

@@ -205,8 +205,8 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 
 func (s *backupAPI) pauses(scope backupScope) bool { return scope.queue == "" && s.cut != nil }
 
-// cutFunc returns the function that takes the snapshot for a scope. A single queue is captured without pausing clients, and the definitions
-// are read afterward. A queue deleted in the meantime is then detected as missing, instead of being backed up as empty.
+// cutFunc returns the function that takes the snapshot for a scope. If the scope is one queue, clients are not paused. The definitions are
+// read after the capture, so that a concurrently deleted queue is reported as missing instead of being backed up as empty.
 func (s *backupAPI) cutFunc(scope backupScope) CutFunc {
 	if s.pauses(scope) {
 		return s.cut

@@ -18,8 +18,8 @@ type beatAhead struct {
 	last time.Time // send time of the heartbeat that triggered the latest VerifyLeader call
 }
 
-// request makes Raft queue the next heartbeats to all followers, at most once per batch. sent is the send time of the last acknowledged
-// heartbeat, and consumer is the RPC channel of Raft's main loop. request never waits for that loop.
+// request asks Raft to prepare its next heartbeat to each follower, at most once per batch of heartbeats. Its arguments include the RPC
+// channel of Raft's main loop and the send time of the last acknowledged heartbeat. It never waits for the main loop.
 func (b *beatAhead) request(r *raft.Raft, consumer chan<- raft.RPC, sent time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -116,7 +116,7 @@ func operations() []operation {
 
 // rights returns the permissions whose combinations the test tries. These are normally all permissions on the operation's resources. With
 // more than two resources there would be too many combinations, so rights returns only the required permissions. Simpler operations cover
-// the others.
+// the permissions that are not required.
 func (op *operation) rights() (all []right) {
 	var on []string
 	for _, r := range op.needs {
