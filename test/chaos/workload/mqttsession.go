@@ -127,8 +127,9 @@ func (pingreq) Append(dst []byte, _ packet.Version) []byte {
 }
 
 // step counts one sent or received packet. It returns errDropped once the client should drop its connection.
+// Clients stay connected during the drain, because resuming a QoS 2 session writes to a queue group, and the groups must become idle.
 func (m *mqttClient) step() error {
-	if !m.steady && time.Now().After(m.dropAfter) {
+	if !m.steady && !m.isDraining() && time.Now().After(m.dropAfter) {
 		if m.lastSteps--; m.lastSteps < 0 {
 			return errDropped
 		}
