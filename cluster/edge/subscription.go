@@ -8,7 +8,6 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/quota"
-	"github.com/warrenmq/warren/internal/seqmap"
 )
 
 // Deliveries receives a subscription's messages. Deliver is called by one goroutine at a time, in order, and must not
@@ -28,11 +27,11 @@ type subscription struct {
 
 	// guarded by a.mu
 	state     subState
-	messages  int                // credit left
-	bytes     int64              // credit left
-	unacked   seqmap.Map[uint32] // requeue count of each unacknowledged message, by sequence number
-	next      uint64             // next sequence number for a stream consumer or browser; 0 if not known yet
-	active    bool               // false while another consumer is the single active consumer
+	messages  int                  // credit left
+	bytes     int64                // credit left
+	unacked   leader.RequeueCounts // requeue count of each unacknowledged message, by sequence number
+	next      uint64               // next sequence number for a stream consumer or browser; 0 if not known yet
+	active    bool                 // false while another consumer is the single active consumer
 	queued    bool
 	requested bool                                // whether Subscribe or Get was sent over the current link
 	outcomes  [leader.Interrupt + 1][]leader.Span // not sent yet
@@ -463,7 +462,7 @@ func (s *subscription) abandoned() Deliveries {
 		s.a.releasing--
 	}
 	s.state = released
-	s.unacked = seqmap.Map[uint32]{}
+	s.unacked = leader.RequeueCounts{}
 	s.releaseRecords()
 	switch state {
 	case subscribing:

@@ -18,7 +18,6 @@ const module = "github.com/warrenmq/warren/"
 // prefix applies, so X/internal/... follows the rule of X.
 var mayImport = map[string][]string{
 	"proto":           {},
-	"internal":        {},
 	"broker/wire":     {},
 	"broker/wire10":   {},
 	"broker/confirm":  {},
@@ -36,7 +35,7 @@ var mayImport = map[string][]string{
 	"broker/listener": {"broker/listener", "broker/auth", "broker/stats", "broker/tlsfiles"},
 	"broker/format10": {"broker/queue", "broker/wire", "broker/wire10"},
 	"broker/filter":   {"broker/format10", "broker/queue", "broker/selector", "broker/wire", "broker/wire10"},
-	"broker/leader":   {"broker/filter", "broker/message", "broker/queue", "broker/stats"},
+	"broker/leader":   {"broker/internal/seqmap", "broker/filter", "broker/message", "broker/queue", "broker/stats"},
 	"broker/mqttstate": {
 		"broker/level", "broker/mqttstate", "broker/queue", "broker/topicfilter",
 	},
@@ -150,12 +149,12 @@ func checkFile(t *testing.T, rel, path string) {
 }
 
 // rule returns the allowed imports of pkg: the mayImport entry with the longest matching prefix, that prefix's
-// internal packages, the module's internal packages, the memory budget, admission control, and the wait package in pkg's top-level directory.
+// internal packages, the memory budget, admission control, and the wait package in pkg's top-level directory.
 func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {
 			top, _, _ := strings.Cut(p, "/")
-			return slices.Concat(allowed, []string{p + "/internal", top + "/internal/wait", "broker/internal/budget", "broker/internal/admission", "internal"}), true
+			return slices.Concat(allowed, []string{p + "/internal", top + "/internal/wait", "broker/internal/budget", "broker/internal/admission"}), true
 		}
 	}
 	return nil, false

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/internal/seqmap"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/seqmap"
 )
 
 // highestSeen agrees with a scan of all unacknowledged messages.

@@ -1,11 +1,11 @@
 package tracker
 
 import (
+	"github.com/warrenmq/warren/broker/internal/seqmap"
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
-	"github.com/warrenmq/warren/internal/seqmap"
 )
 
 // settlements tracks a queue's "leaving" messages. Their outcome is decided, but the state machine may not have applied it yet.

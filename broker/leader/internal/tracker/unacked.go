@@ -4,10 +4,10 @@ import (
 	"iter"
 
 	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/broker/internal/seqmap"
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/seqmap"
 )
 
 // Edge mirrors leader.EdgeID.
