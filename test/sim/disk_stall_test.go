@@ -146,7 +146,7 @@ func TestAStalledLeaderThatCannotBeReplacedKeepsLeading(t *testing.T) {
 	})
 }
 
-func TestASlowDiskCausesNoElections(t *testing.T) {
+func TestASlowDiskIsNoStallAndMovesEachLeaderOnce(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
 		publishers := publishersOnAllNodes(c)
@@ -155,8 +155,12 @@ func TestASlowDiskCausesNoElections(t *testing.T) {
 		for range 30 {
 			publishRound(publishers, "q", new([]string))
 		}
-		if n := electionsSoFar(c) - before; before == 0 || n != 0 {
-			t.Errorf("%d elections at the start and %d with a slow disk, want some and none", before, n)
+		const groupsPerNode = 4
+		if n := electionsSoFar(c) - before; n != groupsPerNode || c.Leads("q") == 0 {
+			t.Errorf("%d leader changes, want one for each of the slow node's %d groups", n, groupsPerNode)
+		}
+		if strings.Contains(c.log.String(), "disk stalled") {
+			t.Error("the slow disk was reported as stalled")
 		}
 	})
 }
