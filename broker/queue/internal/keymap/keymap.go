@@ -139,9 +139,10 @@ func split(records string) (front, back string) {
 	if len(records) <= pageBytes {
 		return records, ""
 	}
-	key, value, rest := readRecord(nil, records)
+	key, _, rest := readRecord(nil, records)
 	for rest != "" {
 		at := len(records) - len(rest)
+		var value string
 		key, value, rest = readRecord(key, rest)
 		if len(rest) < len(records)/2 {
 			return strings.Clone(records[:at]), string(appendRecord(nil, nil, key, value)) + rest
