@@ -59,20 +59,20 @@ func TestRestoreResumesInboundAndOutboundQoS2Flows(t *testing.T) {
 		sub.exchange(mc.Ack(packet.PUBREC, 1), "PUBREL #1")
 		sub.exchange(mc.Ack(packet.PUBCOMP, 1))
 		sub.exchange(mc.Ack(packet.PUBREC, 2), "PUBREL #2")
-		sub.exchange(mc.Subscribe("+", 2), "SUBACK #1 0x02", "PUBLISH #4 t=c q2 retain")
+		sub.exchange(mc.Subscribe("+", 2), "SUBACK #1 0x02", "PUBLISH #49153 t=c q2 retain") // replayed messages have their own range of packet IDs
 		time.Sleep(time.Second)
 	}, func(t *testing.T, c *Cluster, _ []byte) {
 		sub, pub := connectMQTT(t, c, 0, mc.Persistent("sub"), "CONNACK present"), connectMQTT(t, c, 0, mc.Persistent("pub"), "CONNACK present")
 		defer sub.Close()
 		defer pub.Close()
-		sub.exchange(nil, "PUBREL #2", "PUBLISH #3 t=c q2 dup", "PUBLISH #4 t=c q2 dup retain")
+		sub.exchange(nil, "PUBREL #2", "PUBLISH #3 t=c q2 dup", "PUBLISH #49153 t=c q2 dup retain")
 		resent := mc.Publish(1, "t", "a", 2)
 		resent.Dup = true
 		pub.exchange(mc.Publish(2, "t", "new", 2), "PUBREC #2") // reuses packet ID 2, which was still in flight at the time of the backup
 		pub.exchange(resent, "PUBREC #1")
 		pub.exchange(mc.Ack(packet.PUBREL, 3), "PUBCOMP #3")
 		pub.exchange(mc.Publish(3, "t", "last", 2), "PUBREC #3")
-		sub.exchange(nil, "PUBLISH #5 t=new q2", "PUBLISH #6 t=last q2")
+		sub.exchange(nil, "PUBLISH #4 t=new q2", "PUBLISH #5 t=last q2")
 	})
 }
 
