@@ -128,6 +128,7 @@ func (c *conn) read(ctx context.Context) error {
 		if err == nil && ctx.Err() == nil {
 			closed, err = c.handle(ctx, f)
 		}
+		c.releaseLarge()
 		if closed {
 			c.publishBeforeClose(ctx)
 		}

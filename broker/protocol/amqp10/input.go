@@ -9,7 +9,7 @@ import (
 
 const (
 	minReadBuffer = 2 << 10  // for a new or idle connection
-	maxReadAhead  = 64 << 10 // for a busy connection; exceeded only to fit a larger frame
+	maxReadAhead  = 64 << 10 // for a busy connection; see largeFrame for larger frames
 	quietReads    = 16       // number of consecutive small reads after which the buffer is halved
 )
 
@@ -21,6 +21,8 @@ type input struct {
 	buf        []byte
 	start, end int // buf[start:end] is unread
 	quiet      int
+	large      largeFrame
+	hadLarge   bool   // a large frame has arrived since the last pause
 	shrunk     func() // called after a pause has released the buffer
 }
 
@@ -36,7 +38,7 @@ func (in *input) header(ctx context.Context) (string, error) {
 	return string(in.buf[in.start-size : in.start]), nil
 }
 
-// next reads a frame, whose body is valid until the next call.
+// next reads a frame, whose body is valid until the next call or until conn.releaseLarge.
 func (in *input) next(ctx context.Context) (wire10.Frame, error) {
 	for {
 		f, n, err := wire10.ParseFrame(in.buf[in.start:in.end], in.frameMax)
@@ -47,6 +49,16 @@ func (in *input) next(ctx context.Context) (wire10.Frame, error) {
 			in.start += n
 			in.socket.BeginPacket()
 			return f, nil
+		}
+		if size := in.largeFrameSize(); size > 0 {
+			data, err := in.readLarge(ctx, size)
+			if err != nil {
+				return f, err
+			}
+			in.hadLarge = true
+			in.socket.BeginPacket()
+			f, _, err = wire10.ParseFrame(data, in.frameMax)
+			return f, err
 		}
 		if err := in.fill(ctx); err != nil {
 			return f, err
@@ -73,12 +85,12 @@ func (in *input) fill(ctx context.Context) error {
 	read := in.socket.Read
 	if in.end > 0 {
 		read = in.socket.ReadMore
-	} else if size > minReadBuffer {
+	} else if size > minReadBuffer || in.hadLarge {
 		read = in.socket.ReadUntilPause
 	}
 	n, err := read(ctx, in.buf[in.end:])
 	if err == socket.ErrPaused {
-		in.buf, in.quiet = nil, 0
+		in.buf, in.quiet, in.hadLarge = nil, 0, false
 		in.shrunk()
 		return nil
 	}

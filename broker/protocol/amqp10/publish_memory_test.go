@@ -26,3 +26,38 @@ func TestAMessageOfSeveralFramesWaitsForMemory(t *testing.T) {
 		expectOutcome[wire10.Accepted](t, c, first.DeliveryID.Value)
 	})
 }
+
+func TestAWaitingPublisherHoldsNoLargeFrame(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		memory, passTurn := budgettest.Exhausted(t)
+		r.coreCfg.Memory = memory
+		r.declare("q")
+		c := r.connect()
+		c.AttachSender(0, "/queues/q")
+		expectOutcome[wire10.Accepted](t, c, c.Publish(0, amqp10test.Data("a small frame does not wait")))
+		message, first := amqp10test.Data(strings.Repeat("x", 300_000)), c.Transfer(0)
+		first.More = true
+		frames := wire10.AppendFrame(nil, 0, first, message[:100_000])
+		frames = wire10.AppendFrame(frames, 0, &wire10.Transfer{More: true}, message[100_000:200_000])
+		frames = wire10.AppendFrame(frames, 0, &wire10.Transfer{}, message[200_000:])
+
+		const networkBuffer = 256 << 10 // bytes that memconn accepts although the server does not read
+		if err := c.Conn.SetWriteDeadline(time.Now().Add(time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		written, err := c.Conn.Write(frames)
+		if read := written - networkBuffer; read > 16<<10 {
+			t.Fatalf("the server read at least %d bytes without memory for them (write error: %v)", read, err)
+		}
+		if err := c.Conn.SetWriteDeadline(time.Time{}); err != nil {
+			t.Fatal(err)
+		}
+		go func() {
+			if _, err := c.Conn.Write(frames[written:]); err != nil {
+				t.Error(err)
+			}
+		}()
+		passTurn()
+		expectOutcome[wire10.Accepted](t, c, first.DeliveryID.Value)
+	})
+}

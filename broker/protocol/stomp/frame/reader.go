@@ -17,6 +17,8 @@ const (
 	minBuffer = 1 << 10
 	// idleBuffer is the largest buffer that Shrink keeps.
 	idleBuffer = 4 << 10
+	// waitBuffer is the buffer size at which a frame with a large content-length waits for its memory.
+	waitBuffer = 16 << 10
 	// readAheadBuffer is the maximum buffer size for read-ahead. The buffer exceeds this size only to fit a larger frame.
 	readAheadBuffer = 64 << 10
 	// keptBuffer is the largest buffer size kept between back-to-back frames.
@@ -369,13 +371,17 @@ func (r *Reader) makeRoom() error {
 // bufferSize returns the buffer size for the next read. The buffer grows only after data has filled it.
 func (r *Reader) bufferSize(unread int) int {
 	size := max(cap(r.buf), minBuffer)
+	large := r.Reserve != nil && r.bodyLength >= 2*readAheadBuffer // between frames, this describes the previous frame
+	full := unread == size || (r.filled && size < readAheadBuffer)
 	switch {
-	case unread == size && size >= readAheadBuffer && r.Reserve != nil && r.phase == inBody && r.bodyLength >= 2*size:
+	case large && full && size >= waitBuffer && r.phase == inBody && r.bodyLength >= 2*size:
 		return r.parsed + r.bodyLength + 1 // reserve the whole frame now, to avoid waiting for memory later with a larger buffer
 	case unread == size:
 		return min(2*size, r.MaxSize)
 	case r.filled && size < readAheadBuffer:
 		return 2 * size
+	case unread == 0 && large:
+		return min(size, waitBuffer) // the next frame is probably large too
 	case unread == 0:
 		return min(size, readAheadBuffer)
 	case r.start > 0 && unread < keptBuffer:
