@@ -68,6 +68,19 @@ func (n *Node) memory(field string) (bytes int64, err error) {
 	return bytes << 10, nil
 }
 
+// Written returns the bytes that the node's process has written to storage.
+func (n *Node) Written() (bytes int64, err error) {
+	counters, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", n.PID()))
+	if err != nil {
+		return 0, fmt.Errorf("disk writes of %s: %w", n.Name, err)
+	}
+	_, after, _ := strings.Cut(string(counters), "\nwrite_bytes:")
+	if _, err := fmt.Sscan(after, &bytes); err != nil {
+		return 0, fmt.Errorf("disk writes of %s: %w", n.Name, err)
+	}
+	return bytes, nil
+}
+
 // stat returns the fields of /proc/<pid>/stat from field 3 on. It skips past field 2, the program name, which may contain spaces.
 func stat(pid int) ([]string, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
