@@ -30,9 +30,10 @@ type RosterCountRequest struct {
 	// If set, the request only asks whether an AMQP 1.0 connection to the virtual host has claimed this container ID.
 	ContainerId string `protobuf:"bytes,3,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	// If set, the request only waits until the virtual host's replaced retained MQTT messages that match a filter are routed.
-	RetainedFilters []string `protobuf:"bytes,4,rep,name=retained_filters,json=retainedFilters,proto3" json:"retained_filters,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	RetainedFilters  []string `protobuf:"bytes,4,rep,name=retained_filters,json=retainedFilters,proto3" json:"retained_filters,omitempty"`
+	RetainedMinAgeMs int64    `protobuf:"varint,5,opt,name=retained_min_age_ms,json=retainedMinAgeMs,proto3" json:"retained_min_age_ms,omitempty"` // the wait for retained_filters ignores younger messages
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RosterCountRequest) Reset() {
@@ -91,6 +92,13 @@ func (x *RosterCountRequest) GetRetainedFilters() []string {
 		return x.RetainedFilters
 	}
 	return nil
+}
+
+func (x *RosterCountRequest) GetRetainedMinAgeMs() int64 {
+	if x != nil {
+		return x.RetainedMinAgeMs
+	}
+	return 0
 }
 
 type RosterCountReply struct {
@@ -506,12 +514,13 @@ var File_roster_proto protoreflect.FileDescriptor
 
 const file_roster_proto_rawDesc = "" +
 	"\n" +
-	"\froster.proto\x12\twarren.v1\"\x8c\x01\n" +
+	"\froster.proto\x12\twarren.v1\"\xbb\x01\n" +
 	"\x12RosterCountRequest\x12\x14\n" +
 	"\x05vhost\x18\x01 \x01(\tR\x05vhost\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12!\n" +
 	"\fcontainer_id\x18\x03 \x01(\tR\vcontainerId\x12)\n" +
-	"\x10retained_filters\x18\x04 \x03(\tR\x0fretainedFilters\"\xa8\x01\n" +
+	"\x10retained_filters\x18\x04 \x03(\tR\x0fretainedFilters\x12-\n" +
+	"\x13retained_min_age_ms\x18\x05 \x01(\x03R\x10retainedMinAgeMs\"\xa8\x01\n" +
 	"\x10RosterCountReply\x12 \n" +
 	"\vconnections\x18\x01 \x01(\x04R\vconnections\x12\x1a\n" +
 	"\bchannels\x18\x02 \x01(\x04R\bchannels\x12+\n" +

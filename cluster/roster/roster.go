@@ -59,7 +59,7 @@ type Config struct {
 	// close. If the local connection has the higher rank, it stays open and Yield returns false. Yield may be nil without MQTT.
 	Yield func(ctx context.Context, vhost, clientID string, rank uint64) bool
 	// AwaitRouted serves another node's Roster.AwaitRouted. It returns false if it times out. Nil means no MQTT connections.
-	AwaitRouted func(ctx context.Context, vhost string, filters []string) bool
+	AwaitRouted func(ctx context.Context, vhost string, filters []string, minAge time.Duration) bool
 }
 
 // Roster counts this node's connections and queries the rosters of the other nodes.
@@ -188,10 +188,10 @@ func (r *Roster) TakeOver(ctx context.Context, vhost, clientID string, rank uint
 }
 
 // AwaitRouted waits until the other responding nodes have routed each matching retained MQTT message that a newer value has already
-// replaced. It returns false if a node needs more time.
-func (r *Roster) AwaitRouted(ctx context.Context, vhost string, filters []string) bool {
+// replaced. It ignores messages that are younger than minAge. It returns false if a node needs more time.
+func (r *Roster) AwaitRouted(ctx context.Context, vhost string, filters []string, minAge time.Duration) bool {
 	replies := queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCountReply, error) {
-		return c.Count(ctx, &pb.RosterCountRequest{Vhost: vhost, RetainedFilters: filters})
+		return c.Count(ctx, &pb.RosterCountRequest{Vhost: vhost, RetainedFilters: filters, RetainedMinAgeMs: minAge.Milliseconds()})
 	})
 	return !slices.ContainsFunc(replies, (*pb.RosterCountReply).GetRetainedPending)
 }
@@ -259,7 +259,7 @@ func queryOthers[T any](ctx context.Context, r *Roster, question func(context.Co
 // Count returns this node's counts to another node.
 func (r *Roster) Count(ctx context.Context, q *pb.RosterCountRequest) (*pb.RosterCountReply, error) {
 	if filters := q.GetRetainedFilters(); len(filters) > 0 && r.cfg.AwaitRouted != nil {
-		routed := r.cfg.AwaitRouted(ctx, q.GetVhost(), filters)
+		routed := r.cfg.AwaitRouted(ctx, q.GetVhost(), filters, time.Duration(q.GetRetainedMinAgeMs())*time.Millisecond)
 		return &pb.RosterCountReply{RetainedPending: !routed}, nil
 	}
 	if id := q.GetContainerId(); id != "" {

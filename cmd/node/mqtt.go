@@ -44,9 +44,9 @@ func (f *frontEnds) yieldClientID(ctx context.Context, vhost, clientID string, r
 }
 
 // awaitRouted handles the request of another node that is about to replay retained messages.
-func (f *frontEnds) awaitRouted(ctx context.Context, vhost string, filters []string) bool {
+func (f *frontEnds) awaitRouted(ctx context.Context, vhost string, filters []string, minAge time.Duration) bool {
 	server := f.mqtt.Load()
-	return server == nil || server.AwaitRouted(ctx, vhost, filters)
+	return server == nil || server.AwaitRouted(ctx, vhost, filters, minAge)
 }
 
 func (b *builder) mqttConverter() convert.Converter {

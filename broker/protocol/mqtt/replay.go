@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -40,15 +41,13 @@ type replay struct {
 	pages     int           // the number of pages that have reached replaySending
 	unwritten int           // number of messages passed to the writer but not yet written to the socket
 	changed   chan struct{} // closed at the next change; nil if no goroutine waits
-
-	skipsPublishers bool // awaitPublishers has timed out once, so later pages skip it; used only by the task
 }
 
 type replayPhase uint8
 
 const (
 	replayIdle    replayPhase = iota // no task runs
-	replayWaiting                    // for memory or for an unavailable store
+	replayWaiting                    // for memory, an unavailable store or a slow publisher
 	replayReading
 	replayOrdering
 	replaySending
@@ -158,14 +157,13 @@ func (r *replay) run(ctx context.Context) {
 	c := r.box.conn
 	memory := c.server.node.Memory.Account(budget.Replaying, c.key.VHost)
 	defer memory.Close()
-	r.skipsPublishers = false
 	for more := true; more; {
 		err := r.sendNextPage(ctx, memory)
 		memory.Set(0)
 		switch {
 		case ctx.Err() != nil || c.stopReason() != nil:
 			return
-		case err == nil:
+		case err == nil, errors.Is(err, errSearchEnded):
 		case reasonOf(err) == packet.ServerUnavailable:
 			r.awaitStore(ctx, memory, err)
 		default:

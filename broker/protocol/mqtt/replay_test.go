@@ -112,21 +112,57 @@ func TestReplayWaitsForValuesThatAreStoredButNotRouted(t *testing.T) {
 	})
 }
 
-func TestStuckPublisherDelaysAReplayOnlyOnce(t *testing.T) {
+func TestReplayWaitsForAStuckPublisherWhileLiveMessagesContinue(t *testing.T) {
+	forEachSubscriberKind(t, func(r *rig, connect packet.Connect, qos packet.Options) {
+		routed := make(chan error)
+		r.OnPublish = func(_ context.Context, m *queue.Message) error {
+			if string(m.Body) == "stuck" {
+				return <-routed
+			}
+			return nil
+		}
+		r.bindQueue("first")
+		r.connect(v5, mc.Clean("device")).send(
+			retained(mc.Publish(1, "first", "stuck", 1)), retained(mc.Publish(2, "t/a", "1", 1)), retained(mc.Publish(3, "t/a", "2", 1)))
+		time.Sleep(2 * time.Minute)
+		c := r.subscriber(v5, connect, "t/+", qos)
+		r.publish(mc.Publish(1, "t/b", "live", 1))
+		c.expectValues("live")
+		time.Sleep(2 * time.Minute)
+		c.expectValues("")
+		close(routed)
+		c.expectValues("1 2 2*")
+	})
+}
+
+func TestReplayDoesNotWaitForUpdatesThatFollowItsRead(t *testing.T) {
 	runReplay(t, func(t *testing.T, r *rig) {
-		r.cluster.AwaitRouted = func(context.Context, string, []string) bool {
+		var other Server
+		r.cluster.AwaitRouted = other.AwaitRouted
+		update := func() *unroutedUpdate { return other.unrouted.add(topicKey{"/", "a"}) }
+		first, second := update(), update()
+		r.retain("a", "2", 0)
+		c := r.subscriber(v5, mc.Clean("c"), "a", 0)
+		c.expectValues("")
+		update()
+		update()
+		first.finish()
+		second.finish()
+		c.expectValues("2*")
+	})
+}
+
+func TestUnsubscribeEndsTheWaitForAStuckPublisher(t *testing.T) {
+	runReplay(t, func(t *testing.T, r *rig) {
+		r.cluster.AwaitRouted = func(_ context.Context, _ string, filters []string, _ time.Duration) bool {
 			time.Sleep(routedTimeout)
-			return false
+			return filters[0] != "a"
 		}
-		r.retain("a", strings.Repeat("x", pageBytes), 0)
-		r.retain("b", "x", 0)
-		began := time.Now()
-		c := r.subscriber(v5, mc.Clean("c"), "#", 0)
-		c.next()
-		c.expect("PUBLISH b=x q0 retain")
-		if took := time.Since(began); took != routingTimeout {
-			t.Errorf("two pages took %v of virtual time", took)
-		}
+		r.retain("a", "1", 0)
+		r.retain("b", "2", 0)
+		c := r.subscriber(v5, mc.Clean("c"), "a", 0)
+		c.send(mc.Subscribe("b", 0), mc.Unsubscribe("a"))
+		c.expectValues("2*")
 	})
 }
 

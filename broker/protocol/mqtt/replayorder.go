@@ -3,10 +3,12 @@ package mqtt
 import (
 	"bytes"
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
@@ -25,22 +27,17 @@ import (
 // Both rules depend only on the current page, so they also hold when another node continues the replay.
 
 const (
-	// routingTimeout limits the wait for older values to be routed. A publisher stuck on an unrelated queue must not stop a replay.
-	routingTimeout = 10 * time.Second
-	// routedAfter is the age of a stored message at which a replay assumes that the topic's earlier values have been routed.
-	routedAfter = time.Minute
+	// maxRoutedPause is the longest pause before a replay checks again whether older values have been routed.
+	maxRoutedPause = 3 * time.Second
 	// recountEvery is how often a replay recounts the queued messages that precede its page, because some may expire or be dropped.
 	recountEvery = time.Second
 )
 
-// checkOrder records whether p must wait for older live messages (unordered) and for publishers to route them (unrouted). No wait is needed
-// if an earlier page has waited and the messages in result were already stored by then. Later pages thus rely on this page's wait, so
-// unrouted is always set if more pages follow.
-func (p *replayPage) checkOrder(s *search, result *mqttstate.RetainedPage, now time.Time) {
+// checkOrder records whether p must wait for older live messages. No wait is needed if an earlier page has waited and the messages in
+// result were already stored by then.
+func (p *replayPage) checkOrder(s *search, result *mqttstate.RetainedPage) {
 	covered := result.Newest != 0 && result.Newest <= s.ordered
-	recent := slices.ContainsFunc(result.Messages, func(m *mqttstate.Retained) bool { return now.Sub(m.Stored) < routedAfter })
 	p.unordered = p.unordered || (len(result.Messages) > 0 && !covered)
-	p.unrouted = p.unrouted || recent || result.Next != ""
 }
 
 // readInOrder reads a page, and waits until the live messages that must precede it are sent.
@@ -57,8 +54,8 @@ func (r *replay) readInOrder(ctx context.Context, memory *budget.Account) (*repl
 		if !p.unordered {
 			return p, nil
 		}
-		if p.unrouted && !r.skipsPublishers {
-			r.awaitPublishers(ctx, p)
+		if err := r.awaitPublishers(ctx, p); err != nil {
+			return nil, err
 		}
 		if err := r.awaitFeed(ctx); err != nil {
 			return nil, err
@@ -67,7 +64,7 @@ func (r *replay) readInOrder(ctx context.Context, memory *budget.Account) (*repl
 			return nil, err
 		}
 		r.box.mu.Lock()
-		final := again || !p.overtaken || r.box.queue == nil
+		final := again || !p.overtaken || (r.box.queue == nil && len(r.box.sources) == 0)
 		r.box.mu.Unlock()
 		if final {
 			return p, nil
@@ -75,22 +72,46 @@ func (r *replay) readInOrder(ctx context.Context, memory *budget.Account) (*repl
 	}
 }
 
-func (r *replay) awaitPublishers(ctx context.Context, p *replayPage) {
+// awaitPublishers waits until all nodes have routed the values that the page's messages have replaced. The wait has no time limit.
+//
+// If the first check fails, deliveries from the connection's queues resume, because a publisher may be blocked until those queues drain.
+func (r *replay) awaitPublishers(ctx context.Context, p *replayPage) error {
+	if len(p.searches) == 0 { // The page holds resends, which have waited before they were first sent.
+		return nil
+	}
 	c, others := r.box.conn, r.box.conn.server.cluster.AwaitRouted
 	var filters []string
 	for _, progress := range p.searches {
 		filters = append(filters, progress.search.query().Filter)
 	}
-	localDone, othersDone := false, others == nil
-	for began := time.Now(); !(localDone && othersDone) && ctx.Err() == nil; {
-		if time.Since(began) >= routingTimeout {
-			r.skipsPublishers = true
-			c.server.replayLog.Log(c.client.Logger(), "sending retained MQTT messages before their publisher's earlier updates are routed", "client_id", c.key.ClientID)
-			return
+	// Only updates that began before the read can be older than the page. If the replay also waited for later updates, a busy publisher
+	// could delay it forever. The age is reduced by 1%, because another node's clock may run slower.
+	readAt := time.Now()
+	minAge := func() time.Duration { return time.Since(readAt) / 100 * 99 }
+	for localDone, othersDone := false, others == nil; ctx.Err() == nil; {
+		localDone = localDone || c.server.AwaitRouted(ctx, c.key.VHost, filters, minAge())
+		othersDone = othersDone || others(ctx, c.key.VHost, filters, minAge())
+		if localDone && othersDone {
+			break
 		}
-		localDone = localDone || c.server.AwaitRouted(ctx, c.key.VHost, filters)
-		othersDone = othersDone || others(ctx, c.key.VHost, filters)
+		canceled := false
+		r.update(func() { r.phase, canceled = replayWaiting, p.hasEndedSearch() })
+		if canceled {
+			return errSearchEnded
+		}
+		c.server.replayLog.Log(c.client.Logger(), "retained MQTT messages are delayed until earlier updates of their topics reach their queues",
+			"client_id", c.key.ClientID)
+		core.Sleep(ctx, min(time.Since(readAt)/4, maxRoutedPause))
 	}
+	r.update(func() { r.phase = replayOrdering })
+	return ctx.Err()
+}
+
+// errSearchEnded makes the replay read its page again, so that it does not keep waiting for the topics of a subscription that has ended.
+var errSearchEnded = errors.New("a subscription has ended while its retained messages were delayed")
+
+func (p *replayPage) hasEndedSearch() bool {
+	return slices.ContainsFunc(p.searches, func(progress searchProgress) bool { return progress.search.ended })
 }
 
 func (r *replay) awaitFeed(ctx context.Context) error {

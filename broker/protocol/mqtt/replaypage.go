@@ -38,7 +38,6 @@ type replayPage struct {
 
 	// See replayorder.go.
 	unordered bool   // a live message that is older than an entry may remain to be sent
-	unrouted  bool   // a live message older than an entry may not have reached its queue yet
 	older     uint64 // number of queued messages that must be sent before the page
 	overtaken bool   // a live message has changed or removed an entry
 }
@@ -151,7 +150,7 @@ func (p *replayPage) readSearches(ctx context.Context, c *conn, searches []*sear
 			return err
 		}
 		p.searches = append(p.searches, searchProgress{s, result.Next, result.Version})
-		p.checkOrder(s, &result, c.server.node.Clock.Now())
+		p.checkOrder(s, &result)
 		for _, stored := range result.Messages {
 			m, wanted := s.message(stored, c.key.ClientID)
 			if wanted && (m.QoS == 0 || m.Topic >= s.enqueuedBelow) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
@@ -23,7 +24,7 @@ type Cluster struct {
 	TakeOver func(ctx context.Context, vhost, clientID string, rank uint64) bool
 	// AwaitRouted calls Server.AwaitRouted on the other nodes, within its own timeout. It returns false if any call returns
 	// false. Nil means that there are no other nodes.
-	AwaitRouted func(ctx context.Context, vhost string, filters []string) bool
+	AwaitRouted func(ctx context.Context, vhost string, filters []string, minAge time.Duration) bool
 	// CertName selects the user name from a client's certificate. That name is looked up in the mqtt_default_vhosts parameter.
 	CertName auth.CertLogin
 	// Flows stores QoS 2 steps in the queue groups. It is required if Store can reach cluster level 4.

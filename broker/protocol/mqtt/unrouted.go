@@ -79,12 +79,12 @@ func (b *batch) abandonUnrouted() {
 	}
 }
 
-func (s *unroutedUpdates) matchReplaced(vhost string, filters []string) (pending []chan struct{}) {
+func (s *unroutedUpdates) matchReplaced(vhost string, filters []string, minAge time.Duration) (pending []chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for u, done := range s.replaced {
-		stuck := time.Since(u.began) > routingTimeout
-		if !stuck && u.vhost == vhost && slices.ContainsFunc(filters, func(filter string) bool { return topicfilter.Match(filter, u.topic) }) {
+		oldEnough := time.Since(u.began) >= minAge
+		if oldEnough && u.vhost == vhost && slices.ContainsFunc(filters, func(filter string) bool { return topicfilter.Match(filter, u.topic) }) {
 			pending = append(pending, done)
 		}
 	}
@@ -92,11 +92,11 @@ func (s *unroutedUpdates) matchReplaced(vhost string, filters []string) (pending
 }
 
 // AwaitRouted waits until this node has routed each matching retained message that a newer value has already replaced. It returns false if
-// the wait takes more than a second. It ignores messages that have been stuck for 10 seconds.
-func (s *Server) AwaitRouted(ctx context.Context, vhost string, filters []string) bool {
+// the wait takes more than a second. It ignores messages that this node received less than minAge ago.
+func (s *Server) AwaitRouted(ctx context.Context, vhost string, filters []string, minAge time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, routedTimeout)
 	defer cancel()
-	for _, done := range s.unrouted.matchReplaced(vhost, filters) {
+	for _, done := range s.unrouted.matchReplaced(vhost, filters, minAge) {
 		select {
 		case <-done:
 		case <-ctx.Done():
