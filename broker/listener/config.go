@@ -12,7 +12,7 @@ import (
 
 // Config holds the limits that apply before login. A zero field uses the default given in the field's comment.
 type Config struct {
-	HandshakeTimeout time.Duration // time limit from accept to the end of the login; default 10 s
+	HandshakeTimeout time.Duration // time limit for the login, excluding waits for this node; default 10 s
 	TLSTimeout       time.Duration // time limit for the PROXY header and for the TLS handshake; default 5 s
 
 	// MaxConnections is the node's connection limit (default 50,000). The front ends enforce it, because each protocol reports its own

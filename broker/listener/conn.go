@@ -27,19 +27,28 @@ type Conn struct {
 	server   *Server
 	slot     *slot
 	graceful atomic.Bool
+
+	serverTime stopwatch // how long the client has waited for this node during its login
 }
 
-// LoginDeadline is the time by which the client must have logged in. The handler enforces it.
-func (c *Conn) LoginDeadline() time.Time { return c.AcceptedAt.Add(c.server.cfg.HandshakeTimeout) }
+// LoginDeadline is the time by which the client must have logged in. The handler enforces it. The time from AwaitServer to the next
+// AwaitClient postpones the deadline, so that a slow node does not disconnect a prompt client. Call LoginDeadline again after such a wait.
+func (c *Conn) LoginDeadline() time.Time {
+	return c.AcceptedAt.Add(c.server.cfg.HandshakeTimeout).Add(c.serverTime.elapsed())
+}
 
 // AwaitClient records that the login has advanced by one step and is now waiting for the client. A client that then stays idle may be
 // disconnected to free its handshake slot. Each call restarts the idle time, so call it once per step and not once per read, or a client
 // could keep its slot by sending one byte at a time.
-func (c *Conn) AwaitClient() { c.slot.setTurn(clientTurn) }
+func (c *Conn) AwaitClient() {
+	c.serverTime.stop()
+	c.slot.setTurn(clientTurn)
+}
 
 // AwaitServer records that the client is waiting for this node, for example during a call to an authentication backend. The client cannot
 // be disconnected as idle until the next AwaitClient.
 func (c *Conn) AwaitServer() {
+	c.serverTime.start()
 	c.slot.setTurn(serverTurn)
 	c.server.logins.pass()
 }

@@ -35,7 +35,7 @@ func (c *conn) handshake(ctx context.Context, socket *listener.Conn, greeting [8
 }
 
 func (c *conn) negotiate(ctx context.Context, socket *listener.Conn) error {
-	socket.AwaitClient()
+	c.awaitClient()
 	if err := c.writeMethod(&wire.ConnectionStart{
 		VersionMajor: 0, VersionMinor: 9,
 		ServerProperties: c.serverProperties(),
@@ -54,16 +54,25 @@ func (c *conn) negotiate(ctx context.Context, socket *listener.Conn) error {
 	if err := c.tune(); err != nil {
 		return err
 	}
-	socket.AwaitClient()
+	c.awaitClient()
 	open, err := await[*wire.ConnectionOpen](c, "opening")
 	if err != nil {
 		return err
 	}
+	socket.AwaitServer()
 	if err := c.client.Open(ctx, open.VirtualHost); err != nil {
+		c.awaitClient() // the client must now acknowledge the refusal
 		return causedBy(open, err)
 	}
 	socket.LoggedIn()
+	c.handshakeEnd = socket.LoginDeadline()
 	return c.writeMethod(&wire.ConnectionOpenOk{})
+}
+
+// awaitClient records that the client must act next. It postpones the deadline by the time that the client has waited for this node.
+func (c *conn) awaitClient() {
+	c.socket.AwaitClient()
+	c.handshakeEnd = c.socket.LoginDeadline()
 }
 
 // capabilities lists the protocol extensions that the server advertises in connection.start.
@@ -122,7 +131,7 @@ func (c *conn) login(ctx context.Context, socket *listener.Conn, m *wire.Connect
 	info.ClientProperties, info.Mechanism = m.ClientProperties, m.Mechanism
 	socket.AwaitServer()
 	err := c.client.Login(ctx, auth.Attempt{Protocol: info.ProtocolLabel, Mechanism: m.Mechanism, Response: m.Response, Peer: info.Peer, TLS: info.TLS})
-	socket.AwaitClient()
+	c.awaitClient()
 	if !errors.Is(err, auth.ErrRefused) {
 		return causedBy(m, err)
 	}
@@ -151,7 +160,7 @@ func (c *conn) refuseLogin(ctx context.Context, mechanism string, notify bool) (
 // refusalTimeout is the minimum time allowed for writing the connection.close that rejects a handshake.
 const refusalTimeout = time.Second
 
-// writeRefusal sends connection.close, even if the handshake deadline passed during a slow login.
+// writeRefusal sends connection.close, even if the handshake deadline has just passed.
 func (c *conn) writeRefusal(e *wire.Error) error {
 	if earliest := time.Now().Add(refusalTimeout); c.handshakeEnd.Before(earliest) {
 		c.handshakeEnd = earliest

@@ -275,3 +275,31 @@ func TestSlowClientKeepsItsSlotWhileOthersLogIn(t *testing.T) {
 		storm.Wait()
 	})
 }
+
+// slowAdmission takes 2 s to admit a client to its virtual host.
+type slowAdmission struct{ core.Admission }
+
+func (slowAdmission) Admit(context.Context, core.Info) (func(), error) {
+	time.Sleep(2 * time.Second)
+	return func() {}, nil
+}
+
+func TestHandshakeTimeoutCountsOnlyTheClientsTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := amqptest.NewConfig(coretest.New(t))
+		cfg.HandshakeTimeout, cfg.Authenticator, cfg.Admission = time.Second, slowly{cfg.Authenticator}, slowAdmission{}
+		ln, _, stop := servePipes(t, cfg)
+		defer stop()
+		prompt := amqptest.NewClient(t, ln.dial())
+		prompt.Login(amqptest.DefaultStartOk())
+		prompt.OpenVHost("/")
+
+		stalled, began := amqptest.NewClient(t, ln.dial()), time.Now()
+		time.Sleep(time.Second / 2)
+		stalled.Login(amqptest.DefaultStartOk())
+		stalled.ExpectEOF()
+		if passed := time.Since(began); passed != 3*time.Second {
+			t.Errorf("dropped after %v, want 1s plus the 2s that authentication took", passed)
+		}
+	})
+}

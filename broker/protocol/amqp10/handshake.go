@@ -49,9 +49,15 @@ func (c *conn) handshake(ctx context.Context) (*wire10.Open, error) {
 	return reply, err
 }
 
+// awaitClient records that the client must act next. It postpones the deadline by the time that the client has waited for this node.
+func (c *conn) awaitClient() {
+	c.nc.AwaitClient()
+	c.input.socket.Deadline = c.nc.LoginDeadline()
+}
+
 // exchangeHeaders reads the client's protocol header. It responds with the expected header even if the two differ.
 func (c *conn) exchangeHeaders(ctx context.Context, want string) error {
-	c.nc.AwaitClient()
+	c.awaitClient()
 	got, err := c.input.header(ctx)
 	if err != nil {
 		return fmt.Errorf("read protocol header: %w", err)
@@ -67,7 +73,7 @@ func (c *conn) exchangeHeaders(ctx context.Context, want string) error {
 
 // await reads the next handshake performative, which must have type P.
 func await[P wire10.Performative](ctx context.Context, c *conn, frameType uint8, name string) (p P, err error) {
-	c.nc.AwaitClient()
+	c.awaitClient()
 	var f wire10.Frame
 	for len(f.Body) == 0 {
 		if f, err = c.input.next(ctx); err != nil {

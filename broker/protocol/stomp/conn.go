@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/internal/admission"
@@ -116,7 +117,9 @@ func (c *conn) handshake(ctx context.Context) (first *frame.Frame, r connectRequ
 	if first, err = c.frames.Next(); err != nil {
 		return first, r, err
 	}
-	ctx, cancel := context.WithDeadline(ctx, c.input.socket.Deadline)
+	remaining := time.Until(c.input.socket.Deadline)
+	c.nc.AwaitServer() // a busy node makes the client wait here, which must not count toward the login timeout
+	ctx, cancel := context.WithTimeout(ctx, remaining)
 	defer cancel()
 	if r, err = c.login(ctx, first); err != nil {
 		return first, r, err

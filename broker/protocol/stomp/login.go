@@ -128,7 +128,6 @@ func (c *conn) login(ctx context.Context, first *frame.Frame) (r connectRequest,
 	if a.Mechanism == auth.Plain && a.User == "" && !r.hasLogin {
 		return r, errorf("Bad CONNECT", "Missing login or passcode header(s)")
 	}
-	c.nc.AwaitServer()
 	if err := c.client.Login(ctx, a); err != nil {
 		return r, loginError(&a, err)
 	}
