@@ -70,42 +70,32 @@ func prepareDeclare(ctx context.Context, n *cluster.Node, i int) (func() error, 
 
 func closeWhenDone(ctx context.Context, c net.Conn) { context.AfterFunc(ctx, func() { c.Close() }) }
 
-// compareWithPeak sends the same requests to two new clusters: first a few at a time, and then at ten times the resulting rate.
+// compareWithPeak compares the rate of a storm with the peak rate, at which paced requests complete. Half of the paced requests run before
+// the storm and half after it. A steady change in the machine's speed, or in the size of the metadata, thus affects both rates alike.
 func compareWithPeak(ctx context.Context, r *run, what string, prepare prepareRequest) error {
-	peak, err := measureRate(ctx, r, prepare, pacedRequests, 0)
-	if err != nil {
-		return fmt.Errorf("paced %s: %w", what, err)
-	}
-	rate, err := measureRate(ctx, r, prepare, 0, time.Duration(float64(time.Second)/(stormFactor*peak)))
-	if err != nil {
-		return fmt.Errorf("storm of %s: %w", what, err)
-	}
-	r.printf("%s: %.0f/s when paced, %.0f/s (%.0f%%) in a storm", what, peak, rate, 100*rate/peak)
-	if rate < stormTarget*peak && !r.short { // the short form is too brief to compare rates
-		return fmt.Errorf("a storm of %s completed at less than %.0f%% of the peak rate", what, 100*stormTarget)
-	}
-	return nil
-}
-
-// measureRate returns the requests per second that a new cluster completes. See sendAll for concurrency and interval.
-func measureRate(ctx context.Context, r *run, prepare prepareRequest, concurrency int, interval time.Duration) (rate float64, err error) {
-	err = withoutElections(ctx, r, nil, func(ctx context.Context, w *cluster.Warren) error {
-		requests := make([]func() error, r.size(15_000, 3000, 500))
-		err := sendAll(len(requests), pacedRequests, 0, func(i int) (err error) {
-			requests[i], err = prepare(ctx, w.Nodes[i%len(w.Nodes)], i)
-			return err
-		})
+	return withoutElections(ctx, r, nil, func(ctx context.Context, w *cluster.Warren) error {
+		rounds, count := loadRounds{cluster: w, prepare: prepare}, r.size(15_000, 3000, 500)
+		before, err := rounds.run(ctx, count/2, pacedRequests, 0)
 		if err != nil {
-			return err
+			return fmt.Errorf("paced %s before the storm: %w", what, err)
 		}
-		meter, began := w.Meter(), time.Now()
-		err = sendAll(len(requests), concurrency, interval, func(i int) error { return requests[i]() })
-		rate = float64(len(requests)) / time.Since(began).Seconds()
-		cpu, cpuErr := meter.CPU()
-		r.printf("  %d requests at %.0f/s, using %.1f CPU s", len(requests), rate, cpu.Seconds())
-		return errors.Join(err, cpuErr)
+		during, err := rounds.run(ctx, count, 0, time.Duration(float64(time.Second)/(stormFactor*before.rate())))
+		if err != nil {
+			return fmt.Errorf("storm of %s: %w", what, err)
+		}
+		after, err := rounds.run(ctx, count/2, pacedRequests, 0)
+		if err != nil {
+			return fmt.Errorf("paced %s after the storm: %w", what, err)
+		}
+		peak := float64(count) / (before.elapsed + after.elapsed).Seconds()
+		r.printf("%s: %.0f/s when paced, %.0f/s (%.0f%%) in a storm", what, peak, during.rate(), 100*during.rate()/peak)
+		r.printf("  paced: %v\n  storm: %v\n  paced: %v", before, during, after)
+		r.printf("  the storm arrived within %.2f s, and %d requests completed in that time", during.arrival.Seconds(), during.completedEarly)
+		if during.rate() < stormTarget*peak && !r.short { // the short form is too brief to compare rates
+			return fmt.Errorf("a storm of %s completed at less than %.0f%% of the peak rate", what, 100*stormTarget)
+		}
+		return nil
 	})
-	return rate, err
 }
 
 // sendAll starts count requests, one per interval and at most concurrency at a time, and waits for them. Zero disables either limit.

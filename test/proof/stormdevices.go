@@ -24,7 +24,7 @@ import (
 // own process, because a process may be limited to fewer open files than there are devices.
 const fleetVariable = "WARREN_PROOF_FLEET"
 
-// connectDevices connects all devices at once to three nodes that share one core, while an AMQP client keeps declaring exchanges.
+// connectDevices connects all devices at once to three nodes that share one core, and then drops all their connections at once.
 func connectDevices(ctx context.Context, r *run) error {
 	var fleets sync.WaitGroup
 	defer fleets.Wait()
@@ -35,23 +35,74 @@ func connectDevices(ctx context.Context, r *run) error {
 				return fmt.Errorf("confine %s to one core: %w: %s", n.Name, err, out)
 			}
 		}
-		return withChannel(ctx, w.Nodes[0].AMQP, time.Minute, func(ch *amqp.Channel) error {
-			each, meter, began := r.size(30_000, 6000, 1000)/len(w.Nodes), w.Meter(), time.Now()
-			connected := make(chan error, 1)
-			go func() {
-				connected <- sendAll(len(w.Nodes), 0, 0, func(i int) error { return startFleet(ctx, &fleets, w.Nodes[i].MQTT, each) })
-			}()
-			slowest, err := declareUntil(ch, func() bool { return len(connected) > 0 })
-			err = errors.Join(err, <-connected)
-			if err != nil {
-				return err
-			}
-			cpu, err := meter.CPU()
-			r.printf("devices: %d connected on one core in %.1f s, using %.1f CPU s; the slowest AMQP declare took %v",
-				each*len(w.Nodes), time.Since(began).Seconds(), cpu.Seconds(), slowest.Round(time.Millisecond))
+		online, disconnect := context.WithCancel(ctx)
+		defer disconnect()
+		each := r.size(30_000, 6000, 1000) / len(w.Nodes)
+		devices := each * len(w.Nodes)
+		err := whileDeclaring(ctx, r, w, fmt.Sprintf("%d connected on one core", devices), func() error {
+			return sendAll(len(w.Nodes), 0, 0, func(i int) error { return startFleet(online, &fleets, w.Nodes[i].MQTT, each) })
+		})
+		if err != nil {
 			return err
+		}
+		return whileDeclaring(ctx, r, w, "all disconnected and their wills published", func() error {
+			disconnect()
+			return awaitCleanup(ctx, w, devices)
 		})
 	})
+}
+
+// whileDeclaring runs one step of the devices phase while an AMQP client keeps declaring exchanges, and prints the step's measurements.
+func whileDeclaring(ctx context.Context, r *run, w *cluster.Warren, outcome string, step func() error) error {
+	return withChannel(ctx, w.Nodes[0].AMQP, time.Minute, func(ch *amqp.Channel) error {
+		var slowest time.Duration
+		used, err := measureCost(w, func() (err error) {
+			result := make(chan error, 1)
+			go func() { result <- step() }()
+			slowest, err = declareUntil(ch, func() bool { return len(result) > 0 })
+			return errors.Join(err, <-result)
+		})
+		if err != nil {
+			return err
+		}
+		r.printf("devices: %s in %.1f s, using %.1f CPU s; the slowest AMQP declare took %v",
+			outcome, used.elapsed.Seconds(), used.nodeCPU.Seconds(), slowest.Round(time.Millisecond))
+		return nil
+	})
+}
+
+// cleanupLimit is the time allowed for the cleanup after all clients have disconnected.
+const cleanupLimit = 2 * time.Minute
+
+// awaitCleanup waits until the cluster has recorded every device's disconnect, and has published and retained every will.
+func awaitCleanup(ctx context.Context, w *cluster.Warren, devices int) error {
+	return limited(ctx, cleanupLimit, func(ctx context.Context) error {
+		if err := awaitMetric(ctx, w.Nodes[0], "warren_mqtt_sessions_disconnected", devices); err != nil {
+			return err
+		}
+		if err := awaitMetric(ctx, w.Nodes[0], "warren_mqtt_pending_wills", 0); err != nil {
+			return err
+		}
+		return awaitMetric(ctx, w.Nodes[0], "warren_mqtt_retained_messages", devices)
+	})
+}
+
+// awaitMetric polls a node until one of its metrics has the wanted value.
+func awaitMetric(ctx context.Context, n *cluster.Node, family string, want int) error {
+	for {
+		got, err := metricSum(ctx, n, family)
+		if err != nil {
+			return fmt.Errorf("wait for %s to reach %d: %w", family, want, err)
+		}
+		if int(got) == want {
+			return nil
+		}
+		select {
+		case <-time.After(250 * time.Millisecond):
+		case <-ctx.Done():
+			return fmt.Errorf("%s is %.0f, want %d: %w", family, got, want, ctx.Err())
+		}
+	}
 }
 
 // declareUntil declares ten exchanges per second, and returns the longest time that one took. New queues would make the cluster
