@@ -314,7 +314,8 @@ func (r *compactor) choose(all []candidate) (from, to int) {
 		if c.pinned || c.rewritten || smallGain || noSpace {
 			return false
 		}
-		shrinking := c.need > 0 && time.Since(c.liveness.fell) < patience // no lock needed: only this goroutine writes c.liveness
+		// Waiting can only save the copying of the live data, so a segment with very little live data is freed at once.
+		shrinking := c.need >= least && time.Since(c.liveness.fell) < patience // no lock needed: only this goroutine writes c.liveness
 		r.deferred = r.deferred || shrinking
 		return !shrinking
 	}
