@@ -31,18 +31,19 @@ const (
 // retainedTopics measures the cost of retained MQTT messages: memory, the time to list them, and the disk writes of their updates.
 func retainedTopics(ctx context.Context, r *run) error {
 	topics := r.size(1_000_000, 20_000, 100_000)
-	queued, err := queuedMessageWrites(ctx, r, topics)
+	updates := topicLoad{name: "retained updates", messages: topics / 5, topics: topics, stride: retainedStride, retain: true}
+	queued, err := queuedMessageWrites(ctx, r, updates)
 	if err != nil {
 		return err
 	}
 	limits := []string{fmt.Sprint("--mqtt-retained-max-messages=", topics), "--mqtt-retained-max-size=1GiB"}
 	return withCluster(ctx, r, cluster.Options{Protocols: true, Args: limits}, func(w *cluster.Warren) error {
-		_, err := topicLoad{name: "new retained topics", topics: topics, stride: 1, retain: true}.measureWrites(ctx, r, w)
+		_, err := topicLoad{name: "new retained topics", messages: topics, topics: topics, stride: 1, retain: true}.measureWrites(ctx, r, w)
 		if err != nil {
 			return err
 		}
 		failures := errors.Join(checkRetainedMemory(r, w), listRetained(ctx, r, w, topics/retainedSites))
-		updated, err := topicLoad{name: "retained updates", topics: topics, stride: retainedStride, retain: true}.measureWrites(ctx, r, w)
+		updated, err := updates.measureWrites(ctx, r, w)
 		if err != nil {
 			return errors.Join(failures, err)
 		}
@@ -58,8 +59,9 @@ func retainedTopics(ctx context.Context, r *run) error {
 	})
 }
 
-// queuedMessageWrites returns the bytes that a node writes for each message that is routed to a durable queue and stays there.
-func queuedMessageWrites(ctx context.Context, r *run, messages int) (bytes float64, err error) {
+// queuedMessageWrites sends a load to a durable queue without the retain flag. It returns the bytes that a node writes per message.
+func queuedMessageWrites(ctx context.Context, r *run, load topicLoad) (bytes float64, err error) {
+	load.name, load.retain = "queued messages", false
 	err = withCluster(ctx, r, cluster.Options{Protocols: true}, func(w *cluster.Warren) error {
 		if err := declare(ctx, w.Nodes[0], "states"); err != nil {
 			return err
@@ -68,7 +70,7 @@ func queuedMessageWrites(ctx context.Context, r *run, messages int) (bytes float
 		if err != nil {
 			return fmt.Errorf("bind the queue: %w", err)
 		}
-		bytes, err = topicLoad{name: "queued messages", topics: messages, stride: retainedStride}.measureWrites(ctx, r, w)
+		bytes, err = load.measureWrites(ctx, r, w)
 		return err
 	})
 	return bytes, err
@@ -108,10 +110,11 @@ func listRetained(ctx context.Context, r *run, w *cluster.Warren, want int) erro
 	return nil
 }
 
-// topicLoad publishes one QoS 1 message to each of many topics, with one publisher per node.
+// topicLoad publishes QoS 1 messages to different topics, with one publisher per node.
 type topicLoad struct {
 	name           string
-	topics, stride int
+	messages       int
+	topics, stride int // message i goes to topic i*stride modulo topics
 	retain         bool
 }
 
@@ -122,7 +125,7 @@ func (l topicLoad) measureWrites(ctx context.Context, r *run, w *cluster.Warren)
 		return 0, err
 	}
 	began, nodes := time.Now(), len(w.Nodes)
-	err = wait.Parallel(nodes, func(i int) error { return l.publish(ctx, w.Nodes[i], l.topics*i/nodes, l.topics*(i+1)/nodes) })
+	err = wait.Parallel(nodes, func(i int) error { return l.publish(ctx, w.Nodes[i], l.messages*i/nodes, l.messages*(i+1)/nodes) })
 	if err != nil {
 		return 0, fmt.Errorf("publish %s: %w", l.name, err)
 	}
@@ -133,8 +136,8 @@ func (l topicLoad) measureWrites(ctx context.Context, r *run, w *cluster.Warren)
 	for i := range written {
 		written[i] -= before[i]
 	}
-	each := float64(slices.Max(written)) / float64(l.topics)
-	r.printf("%d %s in %.1f s: a node wrote %.0f bytes for each", l.topics, l.name, time.Since(began).Seconds(), each)
+	each := float64(slices.Max(written)) / float64(l.messages)
+	r.printf("%d %s in %.1f s: a node wrote %.0f bytes for each", l.messages, l.name, time.Since(began).Seconds(), each)
 	return each, nil
 }
 
