@@ -11,10 +11,27 @@ import (
 type Wait struct {
 	First  func()                    // called on the publisher's goroutine before it blocks; may be nil
 	Memory *Wait                     // tracks the same publisher's waits for the node's memory budget; may be nil
+	Clock  Clock                     // measures the acknowledgement timeouts of the publisher's connection; may be nil
 	since  atomic.Pointer[time.Time] // nil while not blocked
 
 	// Totals for the waits that have ended since the last Take.
 	waits, nanoseconds atomic.Int64
+}
+
+// Clock is a clock that can be paused. Any goroutine may call its methods, and pauses may overlap.
+type Clock interface {
+	Pause()
+	Resume()
+}
+
+// PauseTimeouts pauses w.Clock until resume is called. Call it before a wait for memory, because the connection's acknowledgements are not
+// read during that wait.
+func (w *Wait) PauseTimeouts() (resume func()) {
+	if w == nil || w.Clock == nil {
+		return func() {}
+	}
+	w.Clock.Pause()
+	return w.Clock.Resume
 }
 
 // Totals holds the number and total duration of completed waits.

@@ -60,7 +60,9 @@ func (c *Client) pace(ctx context.Context, w *admission.Window, slots int, work 
 	if admission.Admitted(ctx) {
 		return work(ctx)
 	}
+	c.ackClock.Pause()
 	ticket, err := w.Enter(ctx, c.Info.VHost, slots)
+	c.ackClock.Resume()
 	if err != nil {
 		return unavailable(err)
 	}

@@ -113,6 +113,8 @@ func (c *Client) waitForMemory(ctx context.Context) error {
 	c.watchFlow()
 	c.flow.memory.Begin(new(time.Now()))
 	defer c.flow.memory.End()
+	c.ackClock.Pause()
+	defer c.ackClock.Resume()
 	for b.short {
 		select {
 		case <-b.memory.Ready():

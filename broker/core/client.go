@@ -78,6 +78,7 @@ type Client struct {
 
 	// Used by any goroutine.
 	deliveries         *inflight.Connection // nil before Start
+	ackClock           *inflight.AckClock
 	traffic            stats.Connection
 	history            stats.History   // uses stats.ConnectionSchema
 	vhostStats         *stats.VHost    // nil before Start
@@ -110,7 +111,8 @@ func (b *Broker) NewClient(conn Conn, info Info) *Client {
 	c := &Client{Info: info, b: b, cfg: &b.cfg, conn: conn, receivedAt: now, wake: make(chan struct{}, 1)}
 	c.flow.queue.First = c.flushSettlements // send acks before blocking: they may free the space that the publish needs
 	c.flow.metadata.First, c.flow.memory.First = c.flow.queue.First, c.flow.queue.First
-	c.flow.queue.Memory = &c.flow.memory
+	c.ackClock = inflight.NewAckClock()
+	c.flow.queue.Memory, c.flow.queue.Clock = &c.flow.memory, c.ackClock
 	return c
 }
 
@@ -171,7 +173,7 @@ func (c *Client) Start(ctx context.Context) context.Context {
 	c.quotas.Publisher = c.cfg.Quotas.Publisher(c.Info.VHost, c.Info.User)
 	c.mover = c.Info.isMover()
 	c.deliveries = inflight.NewConnection(c.cfg.Memory, c.Info.VHost)
-	c.deliveries.OnStall(c.cfg.WriteTimeout, func() { c.Disconnect(errDeliveriesStalled) })
+	c.deliveries.OnStall(c.ackClock, c.cfg.WriteTimeout, func() { c.Disconnect(errDeliveriesStalled) })
 	c.started.Store(true)
 	if !c.Info.Internal {
 		c.cfg.Stats.AddChurn(stats.ConnectionCreated, 1)
@@ -186,6 +188,10 @@ func (c *Client) Start(ctx context.Context) context.Context {
 	c.watchExpiry()
 	return c.flow.queue.Context(ctx)
 }
+
+// AckTime returns the time on the clock that measures acknowledgement timeouts. That clock starts with the connection, and is paused while
+// the client's goroutine waits for memory or admission. Any goroutine may call AckTime.
+func (c *Client) AckTime() time.Duration { return c.ackClock.Now() }
 
 // CallContext limits one call to the cluster to Config.CallTimeout. Any goroutine may call it.
 func (c *Client) CallContext(ctx context.Context) (context.Context, context.CancelFunc) {

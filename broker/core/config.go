@@ -22,6 +22,7 @@ import (
 type Config struct {
 	Publisher     Publisher
 	Capacity      Capacity // reports when the Publisher would block; nil if the Publisher never blocks
+	Reserver      Reserver // nil if the Publisher never waits for memory
 	Definitions   Definitions
 	Queues        Queues
 	Authenticator Authenticator

@@ -63,6 +63,8 @@ func (g *PendingGet) Try(ctx context.Context) (f Fetched, ok bool, err error) {
 // Await is like Try, but blocks until memory is available. It cancels the get if ctx ends or timeout fires first. If timeout fires, the
 // error is ErrAwaitsMemory. A nil timeout never fires.
 func (g *PendingGet) Await(ctx context.Context, timeout <-chan time.Time) (f Fetched, ok bool, err error) {
+	g.s.c.ackClock.Pause()
+	defer g.s.c.ackClock.Resume()
 	for {
 		f, ok, err = g.Try(ctx)
 		if !errors.Is(err, ErrAwaitsMemory) {

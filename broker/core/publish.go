@@ -24,6 +24,10 @@ func (s *Session) Publish(ctx context.Context, p *Publication, tag uint64) error
 			s.fail(r, w.failed)
 			return nil
 		}
+		if w.memory != nil {
+			ctx = w.memory.Context(ctx)
+			defer w.releaseMemory()
+		}
 	}
 	return s.send(ctx, p, r)
 }

@@ -33,6 +33,8 @@ type Publication struct {
 	AliasKeys []string
 	// Waiter, if set, makes Route return ErrWouldWait if Route or Publish would otherwise block.
 	Waiter *Waiter
+	// Transactional tells the Waiter that the message will be added to a transaction, so that it reserves no memory for Publish.
+	Transactional bool
 	// Finished, if set, is called when the publish is committed or has failed, with or without a tag. It must not block. If
 	// Publish itself returns an error, Finished may never be called.
 	Finished func()

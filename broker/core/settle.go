@@ -145,7 +145,7 @@ func (k *Consumer) refill() {
 	}
 }
 
-func (k *Consumer) clock() int64 { return int64(time.Since(k.session.openedAt)) }
+func (k *Consumer) clock() int64 { return int64(k.session.c.AckTime()) }
 
 // WatchTimeout makes an ack timeout call requeue instead of canceling the consumer. requeue should requeue the overdue deliveries, or
 // return false to have the consumer canceled after all. It is called repeatedly while deliveries are overdue, and must follow the rules for
@@ -157,7 +157,7 @@ func (k *Consumer) checkTimeout() {
 	k.mu.Lock()
 	k.timing = false
 	for oldest := range k.unacked.All() {
-		if left := time.Duration(oldest.At-k.clock()) + k.Timeout; left > 0 {
+		if left := k.session.c.ackClock.Until(time.Duration(oldest.At) + k.Timeout); left > 0 {
 			k.timing = true
 			k.timer.Reset(left)
 		} else {

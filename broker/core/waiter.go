@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/quota"
 )
@@ -21,7 +22,7 @@ type Capacity interface {
 }
 
 // Waiter lets an ordered flow of messages, such as an AMQP 1.0 link, wait without blocking its connection. It handles waits caused by the
-// metadata lease, an alarm, a full publish buffer or a quota. It runs a goroutine only while waiting.
+// metadata lease, an alarm, a full publish buffer, a quota or the memory budget. It runs a goroutine only while waiting.
 //
 // After ErrWouldWait, the front end holds that message and all later messages. When woken, the front end routes the same message again. It
 // must first rebuild the Publication, because Route modifies it. Once Route succeeds, the message must be published immediately, even if
@@ -37,6 +38,8 @@ type Waiter struct {
 	alarm                      bool      // the latest wait is for a resource alarm
 	leaseTimedOut              time.Time // when a publish last timed out waiting for the metadata lease
 	failed                     error     // error to report for the most recently routed message
+
+	memory confirm.Reservation // the current message's memory, kept from Route until Publish; nil if there is none
 }
 
 // pendingWait is a background goroutine that waits on behalf of a Waiter.
@@ -69,6 +72,7 @@ func (s *Session) NewWaiter(wake func()) *Waiter {
 
 // Close abandons the waiting message. Session.Close also closes the Waiter.
 func (w *Waiter) Close() {
+	w.releaseMemory()
 	w.reset()
 	w.s.waiters = without(w.s.waiters, w)
 }
@@ -91,15 +95,20 @@ func (w *Waiter) route(ctx context.Context, p *Publication) error {
 	}
 	w.failed = nil
 	err := w.s.route(ctx, p)
-	if !errors.Is(err, ErrWouldWait) {
-		w.reset()
+	if errors.Is(err, ErrWouldWait) {
+		return err
 	}
+	if err != nil {
+		w.releaseMemory()
+	}
+	w.reset()
 	return err
 }
 
 // start runs await on a new goroutine. When await returns, that goroutine wakes the front end.
 func (w *Waiter) start(await func(context.Context) error) *pendingWait {
-	w.s.c.Flush() // send pending acknowledgements, which may free the needed space
+	w.s.c.Flush()     // send pending acknowledgements, which may free the needed space
+	w.releaseMemory() // other publishers may need the memory during this wait
 	ctx, cancel := context.WithCancel(context.Background())
 	t := &pendingWait{cancel: cancel, done: make(chan struct{})}
 	w.latest, w.alarm = t, false
@@ -142,7 +151,7 @@ func (w *Waiter) awaitLease(received time.Time, reliable bool) error {
 	return ErrWouldWait
 }
 
-// admit checks alarms, quotas and publish capacity without blocking.
+// admit checks alarms, publish capacity, quotas and memory without blocking.
 func (w *Waiter) admit(p *Publication) error {
 	to := p.Route.Queues
 	if len(p.Route.Delayed) > 0 {
@@ -151,14 +160,20 @@ func (w *Waiter) admit(p *Publication) error {
 	if !w.checkAlarms(to) || !w.checkCapacity(to, p) {
 		return ErrWouldWait
 	}
-	if w.failed != nil || !w.quota.Limited() || w.s.c.quotas.checking {
+	if w.failed != nil {
 		return nil
 	}
-	if !w.checkQuotas(len(to), p) {
-		return ErrWouldWait
+	if w.quota.Limited() && !w.s.c.quotas.checking {
+		if !w.checkQuotas(len(to), p) {
+			return ErrWouldWait
+		}
+		if w.quota.UserStorageLimited() {
+			w.s.c.setOwner(&p.Message)
+		}
 	}
-	if w.quota.UserStorageLimited() {
-		w.s.c.setOwner(&p.Message)
+	ready := w.checkMemory(to, p)
+	if !ready {
+		return ErrWouldWait
 	}
 	return nil
 }

@@ -56,6 +56,10 @@ func (b *budget) acquire(ctx context.Context, n int, mayFail bool) error {
 	wait := confirm.WaitOf(ctx)
 	wait.Begin(&t.since)
 	defer wait.End()
+	if b.scarce.Load() {
+		resume := wait.PauseTimeouts()
+		defer resume()
+	}
 	select {
 	case <-t.over:
 		if t.timedOut {

@@ -38,6 +38,8 @@ func (m *publishMemory) reserve(ctx context.Context, n int) (reservation, error)
 		m.charge(n)
 		return reservation{bytes: n}, nil
 	}
+	resume := confirm.WaitOf(ctx).PauseTimeouts()
+	defer resume()
 	endTurn, err := m.gate.Reserve(ctx, n)
 	if err != nil {
 		return reservation{}, err
@@ -49,6 +51,10 @@ func (m *publishMemory) release(r reservation) { m.gate.Release(r.bytes, r.endTu
 
 // reserveMessage is like Edge.reserve, and reports the wait to the publisher's connection. It must run on the publisher's goroutine.
 func (e *Edge) reserveMessage(ctx context.Context, n int, t Target) (reservation, error) {
+	early, ok := takeEarlyReservation(ctx, n, t)
+	if ok {
+		return early, nil
+	}
 	if wait := confirm.WaitOf(ctx); wait != nil {
 		wait.Memory.Begin(new(time.Now()))
 		defer wait.Memory.End()

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/queue"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -38,6 +39,8 @@ func (e *Edge) reserve(ctx context.Context, n int, targets ...Target) (reservati
 	if !e.isLarge(n) {
 		return e.publishing.reserve(ctx, n)
 	}
+	resume := confirm.WaitOf(ctx).PauseTimeouts()
+	defer resume()
 	var releases []func()
 	r := reservation{endTurn: func() {
 		for _, release := range releases {

@@ -20,7 +20,7 @@ import (
 func (b *builder) startCore(p *parts) (*core.Broker, error) {
 	cfg := b.cfg.coreLimits()
 	cfg.Publisher, cfg.Queues, cfg.Routes = b.edge, b.queues(), b.routes
-	cfg.Committer, cfg.Capacity = adapt.Committer{Edge: b.edge}, b.edge
+	cfg.Committer, cfg.Capacity, cfg.Reserver = adapt.Committer{Edge: b.edge}, b.edge, b.edge
 	cfg.Definitions, cfg.Cleanup, cfg.Lease = b.definitions, b.definitions, b.cluster.Meta.Lease()
 	cfg.Authenticator, cfg.ChannelsElsewhere = b.logins, b.roster.ChannelsElsewhere
 	cfg.Admission = adapt.Admission{Roster: b.roster, Meta: b.cluster.Meta}

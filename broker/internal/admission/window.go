@@ -111,12 +111,15 @@ func (w *Window) await(ctx context.Context, t *Ticket) error {
 	w.stats.Waiting.Add(1)
 	defer w.stats.Waiting.Add(-1)
 	joined := time.Now()
+	stop := startWhileWaiting(ctx)
 	select {
 	case err := <-t.decided:
+		stop()
 		if err != nil {
 			return err
 		}
 	case <-ctx.Done():
+		stop()
 		w.drop(t)
 		return ctx.Err()
 	}

@@ -12,20 +12,22 @@ const progressBytes = 16 << 10
 // stallWatch detects a client that reads its socket but accepts no deliveries, for example because its AMQP 1.0 session
 // window or its MQTT Receive Maximum is used up. No write is blocked then, so the write timeout does not apply.
 type stallWatch struct {
+	clock   *AckClock
 	timeout time.Duration
 	stalled func()      // nil if stalls are not watched
 	timer   *time.Timer // nil unless a check is scheduled
 
-	sent     int64 // Connection.sent when the check was scheduled
-	released bool  // a delivery was released after the check was scheduled
+	deadline time.Duration // when the check is due, on clock
+	sent     int64         // Connection.sent when the check was scheduled
+	released bool          // a delivery was released after the check was scheduled
 }
 
 // OnStall sets the function to call when the client stalls. The function must close the client's connection. A client is stalled if it
 // makes no progress for the timeout while holding more than budget.SmallBytes of memory that other consumers wait for. OnStall must be
-// called before the Connection is used.
-func (c *Connection) OnStall(timeout time.Duration, stalled func()) {
+// called before the Connection is used. The timeout is measured on clock.
+func (c *Connection) OnStall(clock *AckClock, timeout time.Duration, stalled func()) {
 	if c != nil {
-		c.stall = stallWatch{timeout: timeout, stalled: stalled}
+		c.stall = stallWatch{clock: clock, timeout: timeout, stalled: stalled}
 	}
 }
 
@@ -33,7 +35,7 @@ func (c *Connection) OnStall(timeout time.Duration, stalled func()) {
 func (c *Connection) watchStall() {
 	w := &c.stall
 	if w.stalled != nil && w.timer == nil && c.held > budget.SmallBytes {
-		w.sent, w.released = c.sent, false
+		w.deadline, w.sent, w.released = w.clock.Now()+w.timeout, c.sent, false
 		w.timer = time.AfterFunc(w.timeout, c.checkStall)
 	}
 }
@@ -41,6 +43,11 @@ func (c *Connection) watchStall() {
 func (c *Connection) checkStall() {
 	c.mu.Lock()
 	w := &c.stall
+	if left := w.clock.Until(w.deadline); left > 0 && !c.closed {
+		w.timer.Reset(left)
+		c.mu.Unlock()
+		return
+	}
 	stalled := !w.released && c.sent-w.sent < progressBytes && c.contendedBytes() > budget.SmallBytes
 	if !stalled {
 		w.timer = nil

@@ -125,9 +125,9 @@ func (ch *channel) method(ctx context.Context, m wire.Method) error {
 		ch.send(&wire.AccessRequestOk{Ticket: 1})
 		return nil
 	case *wire.ExchangeDeclare, *wire.ExchangeDelete, *wire.ExchangeBind, *wire.ExchangeUnbind:
-		return ch.exchangeMethod(ctx, m)
+		return ch.exchangeMethod(ch.withEarlyAcks(ctx), m)
 	case *wire.QueueDeclare, *wire.QueueBind, *wire.QueueUnbind, *wire.QueuePurge, *wire.QueueDelete:
-		return ch.queueMethod(ctx, m)
+		return ch.queueMethod(ch.withEarlyAcks(ctx), m)
 	case *wire.ConfirmSelect:
 		return ch.confirmSelect(m)
 	case *wire.TxSelect, *wire.TxCommit, *wire.TxRollback:
@@ -142,10 +142,12 @@ func (ch *channel) basicMethod(ctx context.Context, m wire.Method) error {
 	case *wire.BasicQos:
 		return ch.qos(m)
 	case *wire.BasicConsume:
+		ch.c.consumes = true
 		return ch.consume(ctx, m)
 	case *wire.BasicCancel:
 		return ch.cancel(ctx, m)
 	case *wire.BasicGet:
+		ch.c.consumes = true
 		return ch.get(ctx, m)
 	case *wire.BasicReject: // a requeue counts against the delivery limit
 		return ch.settle(m.DeliveryTag, false, ch.rejectUnless(m.Requeue, leader.Fail))

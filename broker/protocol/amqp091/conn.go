@@ -37,6 +37,9 @@ type conn struct {
 	spareBody   []byte            // reusable buffer for bodies that span several frames
 	ended       bool              // all channels are shut down
 
+	consumes     bool          // the client has sent basic.consume or basic.get
+	earlyFailure *earlyFailure // nil unless an acknowledgement failed while a method waited for admission
+
 	mayShrink    bool      // the current read may end with socket.ErrPaused
 	interrupted  bool      // the last read was interrupted without data from the client, so the next read must not reset silentSince
 	silentSince  time.Time // when the reader began to wait

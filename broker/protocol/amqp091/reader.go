@@ -144,6 +144,9 @@ func (c *conn) dispatch(ctx context.Context, f wire.Frame) (closed bool) {
 	case err != nil:
 		c.fail(ctx, f.Channel, err)
 	}
+	if c.earlyFailure != nil {
+		c.reportEarlyFailure(ctx)
+	}
 	c.out.awaitRoom(ctx)
 	return false
 }

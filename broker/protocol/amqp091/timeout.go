@@ -14,8 +14,8 @@ import (
 // requeues it and cancels the consumer. If the client does not support basic.cancel, the broker closes the channel. Each connection has a
 // single timer for its earliest deadline.
 
-// clock returns the milliseconds since the connection was accepted, starting at 1.
-func (c *conn) clock() int64 { return time.Since(c.client.Info.ConnectedAt).Milliseconds() + 1 }
+// clock returns core.Client.AckTime in milliseconds, starting at 1.
+func (c *conn) clock() int64 { return c.client.AckTime().Milliseconds() + 1 }
 
 // minAckTimer is the minimum interval between checks for overdue deliveries, in milliseconds.
 const minAckTimer = 100
@@ -46,12 +46,13 @@ func (c *conn) stopTimer() {
 func (c *conn) expire(ctx context.Context) {
 	now := c.clock()
 	c.out.mu.Lock()
-	fired := c.ackDue != 0 && now >= c.ackDue
-	if fired {
-		c.ackDue = 0
+	due := c.ackDue
+	c.ackDue = 0
+	if due > now {
+		c.setAckTimer(now, due) // The timer may have fired too early, because it keeps running while the clock is paused.
 	}
 	c.out.mu.Unlock()
-	if !fired {
+	if due == 0 || due > now {
 		return
 	}
 	for _, ch := range c.channels {

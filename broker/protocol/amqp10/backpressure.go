@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -169,7 +170,13 @@ func (s *session) renewWindowLocked() {
 // awaitBacklog blocks the reader goroutine while the messages buffered under backpressure exceed the connection's byte limit. While the
 // node-wide limit is exceeded, it blocks if the connection has any such message.
 func (c *conn) awaitBacklog(ctx context.Context) {
-	for c.resumeLinks(ctx); c.backlog.bytes > 0; {
+	c.resumeLinks(ctx)
+	if c.backlog.bytes == 0 {
+		return
+	}
+	resume := confirm.WaitOf(ctx).PauseTimeouts()
+	defer resume()
+	for c.backlog.bytes > 0 {
 		relief, exceeded := c.server.held.exceeds(c.limits.AssemblyTotal)
 		if (!exceeded && uint64(c.backlog.bytes) <= c.limits.AssemblyBytes) || !c.awaitWake(ctx, relief) {
 			return

@@ -112,7 +112,7 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 	if err := p.prepare(ctx, d, c.scratch); err != nil {
 		return p.reject(d, err)
 	}
-	pub.Waiter = p.waiter
+	pub.Waiter, pub.Transactional = p.waiter, d.state != nil
 	if err := p.link.s.core.Route(ctx, pub); errors.Is(err, core.ErrWouldWait) {
 		return err
 	} else if err != nil {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/budget/budgettest"
 	"github.com/warrenmq/warren/broker/protocol/amqp10/amqp10test"
 	"github.com/warrenmq/warren/broker/wire10"
@@ -59,5 +60,36 @@ func TestAWaitingPublisherHoldsNoLargeFrame(t *testing.T) {
 		}()
 		passTurn()
 		expectOutcome[wire10.Accepted](t, c, first.DeliveryID.Value)
+	})
+}
+
+// worker returns a client that has one unsettled delivery from the queue "in", and publishes to the queue "out" with handle 0.
+func (r *rig) worker() *amqp10test.Client {
+	r.declare("in", "out")
+	c := r.connect()
+	c.AttachSender(0, "/queues/out")
+	c.AttachSender(1, "/queues/in")
+	c.Publish(1, amqp10test.Data("a"))
+	amqp10test.Expect[*wire10.Disposition](c)
+	c.AttachReceiver(2, sourceAt("/queues/in"))
+	c.Credit(2, 0, 1)
+	c.Receive()
+	return c
+}
+
+func TestAWorkerDoesNotTimeOutWhileItsPublishWaitsForMemory(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.coreCfg.Memory, r.coreCfg.ConsumerTimeout = budget.New(64<<20), 10*time.Second
+		c := r.worker()
+		passTurn := budgettest.Fill(t, r.coreCfg.Memory)
+		id := c.Publish(0, amqp10test.Data(strings.Repeat("x", 100_000)))
+		c.Settle(0, 0, wire10.Accepted{})
+		time.Sleep(time.Minute)
+		c.ExpectNothing()
+		passTurn()
+		expectOutcome[wire10.Accepted](t, c, id)
+		if r.ready("in") != 0 || r.Held("/", "in") != 0 {
+			t.Error("the delivery was not settled")
+		}
 	})
 }

@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/budget/budgettest"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
@@ -21,5 +23,24 @@ func TestAPublishWaitsForMemoryBeyondTheKeepAlive(t *testing.T) {
 		c.expectOnly()
 		passTurn()
 		c.expectOnly("PUBACK #1")
+	})
+}
+
+func TestAWorkerIsNotStalledWhileItsPublishWaitsForMemory(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.coreCfg.Memory = budget.New(64 << 20)
+		r.bindQueue("out")
+		c := r.subscriber(v5, packet.Connect{ClientID: "c", Properties: number(packet.ReceiveMaximum, 1)}, "in", 1)
+		r.publish(mc.Publish(1, "in", "1", 1), mc.Publish(1, "in", strings.Repeat("x", budget.SmallBytes), 1))
+		c.expectOnly("PUBLISH #1 in=1 q1")
+		passTurn := budgettest.Fill(t, r.coreCfg.Memory)
+		c.send(mc.Publish(1, "out", strings.Repeat("x", 100_000), 1), mc.Ack(packet.PUBACK, 1))
+		time.Sleep(2 * time.Minute)
+		c.expectOnly()
+		passTurn()
+		got := map[packet.Type]bool{c.next().Type: true, c.next().Type: true}
+		if !got[packet.PUBACK] || !got[packet.PUBLISH] {
+			t.Errorf("got %v, want the PUBACK and the next delivery", got)
+		}
 	})
 }

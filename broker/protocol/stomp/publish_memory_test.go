@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/budget/budgettest"
 	"github.com/warrenmq/warren/broker/listener"
 )
@@ -27,4 +28,23 @@ func TestAPublishAndTheAckBehindItWaitOnlyForOtherPublishers(t *testing.T) {
 			a.expect("RECEIPT|receipt-id:acked")
 		})
 	}
+}
+
+func TestAWorkerDoesNotTimeOutWhileItsPublishWaitsForMemory(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.coreCfg.Memory, r.coreCfg.ConsumerTimeout = budget.New(64<<20), 10*time.Second
+		a := r.connect()
+		a.send("SEND|destination:out", "SEND|destination:in", "SEND|destination:in", "SUBSCRIBE|id:1|destination:in|ack:client")
+		id := a.expect("MESSAGE").Header("ack")
+		a.expect("MESSAGE")
+		passTurn := budgettest.Fill(t, r.coreCfg.Memory)
+		a.send("SEND|destination:out|receipt:sent||"+strings.Repeat("x", 100_000), "ACK|receipt:acked|id:"+id)
+		time.Sleep(time.Minute)
+		a.expectNothing()
+		passTurn()
+		a.expect("RECEIPT|receipt-id:sent")
+		a.expect("RECEIPT|receipt-id:acked")
+		time.Sleep(11 * time.Second)
+		a.expectLast("ERROR") // The second delivery still times out.
+	})
 }

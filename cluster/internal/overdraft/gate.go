@@ -40,6 +40,9 @@ func (g Gate) Charge(n int) (fits bool) {
 	return false
 }
 
+// TryReserve counts n bytes if the budget has room for them, and reports whether it had.
+func (g Gate) TryReserve(n int) bool { return g.account.TryAcquireFree(int64(n)) }
+
 // Reserve waits until n bytes may be allocated, and counts them. If they overdraw the budget, endTurn is not nil, and the
 // caller must pass it to Release.
 func (g Gate) Reserve(ctx context.Context, n int) (endTurn func(), err error) {

@@ -1,0 +1,68 @@
+package amqp10_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/protocol/amqp10/amqp10test"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// scarceMemory makes messages with the body "large" wait until granted is closed.
+type scarceMemory struct {
+	granted        chan struct{}
+	used, released atomic.Int32
+}
+
+func (s *scarceMemory) NewReservation(_ []queue.ID, m *queue.Message) confirm.Reservation {
+	if string(m.Body) != "large" {
+		return nil
+	}
+	return s
+}
+
+func (s *scarceMemory) TryAcquire() bool { return false }
+func (s *scarceMemory) Release()         { s.released.Add(1) }
+
+func (s *scarceMemory) Acquire(ctx context.Context) error {
+	select {
+	case <-s.granted:
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
+func (s *scarceMemory) Context(ctx context.Context) context.Context {
+	s.used.Add(1)
+	return ctx
+}
+
+func TestADispositionPassesAMessageThatWaitsForPublishingMemory(t *testing.T) {
+	for _, detach := range []bool{false, true} {
+		run(t, func(t *testing.T, r *rig) {
+			memory := &scarceMemory{granted: make(chan struct{})}
+			r.coreCfg.Reserver = memory
+			c := r.worker()
+			c.Publish(0, amqp10test.Data("large"))
+			c.Publish(0, amqp10test.Data("small"))
+			c.Settle(0, 0, wire10.Accepted{})
+			if published, unsettled := r.ready("out"), r.Held("/", "in"); published != 0 || unsettled != 0 {
+				t.Errorf("during the wait, %d messages are published and %d unsettled", published, unsettled)
+			}
+			wantPublished, wantUsed := uint64(0), int32(0)
+			if detach {
+				c.Send(0, &wire10.Detach{Handle: 0, Closed: true})
+			} else {
+				close(memory.granted)
+				wantPublished, wantUsed = 2, 1
+			}
+			published, used, released := r.ready("out"), memory.used.Load(), memory.released.Load()
+			if published != wantPublished || used != wantUsed || released != 1 {
+				t.Errorf("detach %v: %d messages are published, %d reservations used and %d released", detach, published, used, released)
+			}
+		})
+	}
+}

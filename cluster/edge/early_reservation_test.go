@@ -1,0 +1,46 @@
+package edge
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
+)
+
+// pauseCounter is a confirm.Clock that counts its calls.
+type pauseCounter struct{ pauses, resumes int }
+
+func (c *pauseCounter) Pause()  { c.pauses++ }
+func (c *pauseCounter) Resume() { c.resumes++ }
+
+func TestAPublishTakesOverOrReplacesItsEarlyReservation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := newSlowRig(t)
+		r.edge.publishing = newPublishMemory(quota.NewMemory(1))
+		to := []queue.ID{rigQueue}
+		for key, wantPauses := range map[string]int{"": 0, "a key that changes the size": 1} {
+			m := queue.Message{Body: make([]byte, scarceBytes), TTL: queue.NoTTL}
+			early := r.edge.NewReservation(to, &m)
+			acquired := early.TryAcquire()
+			err := early.Acquire(t.Context())
+			if acquired || err != nil {
+				t.Fatalf("TryAcquire returned %v, and Acquire %v", acquired, err)
+			}
+			m.RoutingKey = key
+			clock, began := new(pauseCounter), time.Now()
+			wait := confirm.Wait{Clock: clock}
+			err = r.edge.Publish(early.Context(wait.Context(t.Context())), to, &m, confirm.Receipt{Admitted: true})
+			early.Release()
+			if err != nil || time.Since(began) != 0 || *clock != (pauseCounter{wantPauses, wantPauses}) {
+				t.Errorf("key %q: Publish returned %v after %v, with %+v", key, err, time.Since(began), *clock)
+			}
+			time.Sleep(time.Second)
+			if held := r.edge.publishing.gate.Held(); held != 0 {
+				t.Errorf("key %q: %d bytes are held after the commit", key, held)
+			}
+		}
+	})
+}
