@@ -46,7 +46,7 @@ func (b *snapshotPayload) Send(serverID string, have, through uint64, to func(in
 	w := window{next: have + 1, last: through}
 	for w.more() {
 		for _, e := range g.fsm.liveIn(&w) {
-			if err := b.send(e, to); err != nil {
+			if err := b.send(serverID, e, to); err != nil {
 				return 0, fmt.Errorf("send snapshot payload for entry %d: %w", e.index, err)
 			}
 		}
@@ -54,10 +54,10 @@ func (b *snapshotPayload) Send(serverID string, have, through uint64, to func(in
 	return g.fsm.settledBy(), nil
 }
 
-func (b *snapshotPayload) send(e liveEntry, to func(index, term uint64, payload []byte) error) error {
-	term, payload, err := b.group.entries.Body(e.index)
+func (b *snapshotPayload) send(serverID string, e liveEntry, to func(index, term uint64, payload []byte) error) error {
+	term, payload, endTurn, err := b.readInTurn(serverID, e.index)
 	if b.group.repairer.await(e.index, err) {
-		term, payload, err = b.group.entries.Body(e.index)
+		term, payload, endTurn, err = b.readInTurn(serverID, e.index)
 	}
 	if errors.Is(err, raft.ErrLogNotFound) {
 		if b.group.fsm.needs(e.index) {
@@ -68,7 +68,37 @@ func (b *snapshotPayload) send(e liveEntry, to func(index, term uint64, payload 
 	if err != nil {
 		return err
 	}
+	defer endTurn()
 	return to(e.index, term, queue.Thin(payload, e.ordinals))
+}
+
+// readInTurn waits for the turn to send an entry to a peer, and then reads the entry. After an error, the turn has already ended, so that
+// a repair does not delay the other groups.
+func (b *snapshotPayload) readInTurn(serverID string, index uint64) (term uint64, payload []byte, endTurn func(), err error) {
+	endTurn, err = b.awaitTurn(serverID)
+	if err != nil {
+		return 0, nil, nil, err
+	}
+	term, payload, err = b.group.entries.Body(index)
+	if err != nil {
+		endTurn()
+		return 0, nil, nil, err
+	}
+	return term, payload, endTurn, nil
+}
+
+// turnTransport is a Transport on which the groups take turns to send the entries of their snapshot payloads.
+type turnTransport interface {
+	AwaitPayloadTurn(serverID string) (endTurn func(), err error)
+}
+
+var _ turnTransport = (*peer.Transport)(nil)
+
+func (b *snapshotPayload) awaitTurn(serverID string) (endTurn func(), err error) {
+	if transport, ok := b.group.transport.(turnTransport); ok {
+		return transport.AwaitPayloadTurn(serverID)
+	}
+	return func() {}, nil
 }
 
 // Receive starts to store the message bodies that accompany a snapshot. An interrupted transfer resumes only within the same term. The old

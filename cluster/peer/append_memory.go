@@ -16,9 +16,13 @@ type appendMemory struct {
 	endTurn func()
 }
 
-// reserveChunk waits for memory for another chunk. Once the request has the turn to overdraw, its remaining chunks do not wait.
-func (m *appendMemory) reserveChunk(ctx context.Context) (err error) {
-	const bytes = 2 * chunkBytes // decoding copies the chunk
+// reserveChunk waits for memory for another chunk.
+func (m *appendMemory) reserveChunk(ctx context.Context) error {
+	return m.reserve(ctx, 2*chunkBytes) // decoding copies the chunk
+}
+
+// reserve waits for more memory. Once the request has the turn to overdraw, it does not wait again.
+func (m *appendMemory) reserve(ctx context.Context, bytes int) (err error) {
 	if m.endTurn != nil {
 		m.gate.Charge(bytes)
 	} else {

@@ -32,6 +32,8 @@ type conn struct {
 	link   *link
 	cancel context.CancelFunc // stops the goroutines that run conn.hold and conn.route; nil before Run
 
+	payloadTurn chan struct{} // holds a value while the turn of Transport.AwaitPayloadTurn is taken
+
 	epoch   atomic.Uint64 // the peer's process epoch on the latest link
 	trusted atomic.Bool   // set when the link comes up, cleared when watchers are told that the peer refuses connections
 

@@ -166,7 +166,7 @@ func (cs *Conns) conn(serverID string) (*conn, error) {
 	case serverID == "":
 		return nil, errors.New("peer: cannot connect to an empty ServerID")
 	}
-	c := &conn{conns: cs, id: serverID}
+	c := &conn{conns: cs, id: serverID, payloadTurn: make(chan struct{}, 1)}
 	c.link = newLink()
 	c.link.alarms = cs.alarms
 	if clock := cs.cfg.Clock; clock != nil && serverID != cs.cfg.Identity.ServerID {

@@ -163,6 +163,7 @@ func (s *snapshotSender) body(index, term uint64, payload []byte) error {
 	}
 	s.bodies++
 	s.bytes += int64(len(payload))
+	split := len(payload) > snapshotChunkBytes
 	for more := true; more; {
 		part := payload[:min(len(payload), snapshotChunkBytes)]
 		payload = payload[len(part):]
@@ -177,6 +178,9 @@ func (s *snapshotSender) body(index, term uint64, payload []byte) error {
 		}
 		s.chunk.Bodies = append(s.chunk.Bodies, &pb.RaftSnapshotBody{Index: index, Term: term, Data: part, More: more})
 		s.filled += len(part) + bodyHeadBytes
+	}
+	if split {
+		return s.flush() // both nodes hold the whole body until its last part is sent
 	}
 	return nil
 }
@@ -307,7 +311,8 @@ func (t *Transport) receiveBodies(stream pb.Raft_InstallSnapshotServer, head *pb
 	if err := stream.Send(answer); err != nil {
 		return err
 	}
-	var whole []byte // the current body, as received so far
+	body := bodyAssembler{memory: appendMemory{gate: t.all.ingesting}}
+	defer body.reset()
 	for {
 		chunk, err := stream.Recv()
 		if err != nil {
@@ -317,21 +322,19 @@ func (t *Transport) receiveBodies(stream pb.Raft_InstallSnapshotServer, head *pb
 			return err
 		}
 		for _, b := range chunk.Bodies {
-			if len(whole)+len(b.Data) > maxBodyBytes || sink == nil {
+			if body.size+len(b.Data) > maxBodyBytes || sink == nil {
 				return status.Error(codes.InvalidArgument, "the snapshot payload is too large, or this group does not accept payloads")
 			}
-			if whole == nil && !b.More {
-				whole = b.Data
-			} else {
-				whole = append(whole, b.Data...)
+			if err := body.add(stream.Context(), b); err != nil {
+				return err
 			}
 			if b.More {
 				continue
 			}
-			if err := sink.Adopt(b.Index, b.Term, whole); err != nil {
+			if err := sink.Adopt(b.Index, b.Term, body.join()); err != nil {
 				return status.Error(codes.Aborted, err.Error())
 			}
-			whole = nil
+			body.reset()
 		}
 		if chunk.Settled == nil {
 			continue

@@ -53,6 +53,7 @@ type Transports struct {
 
 	loading   overdraft.Gate // large entries that are read from disk for a follower
 	receiving overdraft.Gate // large requests that are arriving from a leader
+	ingesting overdraft.Gate // large bodies that are arriving with a snapshot
 
 	mu     sync.Mutex
 	groups map[uint64]*Transport
@@ -79,7 +80,7 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 	}
 	ts := &Transports{
 		cfg: cfg, started: time.Now(),
-		loading: overdraft.NewGate(cfg.Memory), receiving: overdraft.NewGate(cfg.Memory),
+		loading: overdraft.NewGate(cfg.Memory), receiving: overdraft.NewGate(cfg.Memory), ingesting: overdraft.NewGate(cfg.Memory),
 		dead:     make(chan string, 64),
 		throttle: throttle{perSecond: cfg.SnapshotRate},
 		groups:   make(map[uint64]*Transport),
