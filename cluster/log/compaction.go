@@ -237,9 +237,16 @@ func (w *compaction) entry(ctx context.Context, g *Group, c *survivor) error {
 		return fmt.Errorf("compacted segment %d would be too large: %w", w.out.number, errPinned)
 	}
 	w.control(h)
-	w.buf = append(append(w.buf, e.Extensions...), e.Data...)
-	w.buf = append(w.buf, padding[:h.size()-headBytes-int64(h.bodyBytes)]...)
-	w.pos = at + h.size()
+	w.add(e.Extensions)
+	for len(e.Data) > writeMax/4 { // write a large entry in parts, so that the buffer never holds a copy of it
+		w.add(e.Data[:writeMax/4])
+		e.Data = e.Data[writeMax/4:]
+		if err := w.flush(0); err != nil {
+			return err
+		}
+	}
+	w.add(e.Data)
+	w.add(padding[:h.size()-headBytes-int64(h.bodyBytes)])
 	if x := w.out.index.group(g.id); c.ingested {
 		x.ingest(c.index, uint32(at), h.size())
 	} else {
@@ -254,8 +261,13 @@ func (w *compaction) control(h head) {
 	var b [headBytes]byte
 	h.put(b[:])
 	stamp(b[:], w.out.seed, blockBytes)
-	w.buf = append(w.buf, b[:]...)
-	w.pos += headBytes
+	w.add(b[:])
+}
+
+// add appends bytes to the output.
+func (w *compaction) add(b []byte) {
+	w.buf = append(w.buf, b...)
+	w.pos += int64(len(b))
 }
 
 // flush writes the buffer if its size exceeds atLeast. It syncs in small steps, because a large sync would delay log appends.

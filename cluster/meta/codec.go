@@ -39,7 +39,8 @@ func decode(b []byte, m proto.Message) error {
 }
 
 // prepareSnapshot copies the state, and returns a function that encodes the copy. Equal states give equal bytes.
-func (s *state) prepareSnapshot() func() ([]byte, error) {
+// The caller passes the snapshot of s.topology as definitions.
+func (s *state) prepareSnapshot(definitions []byte) func() ([]byte, error) {
 	p := &pb.MetaSnapshot{
 		Applied: s.applied, ClusterId: s.clusterID, Expect: uint32(s.expect),
 		LastGroup: s.lastGroup, Origins: s.sessions.toProto(),
@@ -63,7 +64,7 @@ func (s *state) prepareSnapshot() func() ([]byte, error) {
 	for _, g := range s.sortedGroups() {
 		p.Groups = append(p.Groups, groupToProto(g))
 	}
-	definitions, encodeMQTT := s.topology.AppendSnapshot(nil), s.mqtt.PrepareSnapshot()
+	encodeMQTT := s.mqtt.PrepareSnapshot()
 	p = proto.CloneOf(p) // until here, p shares slices and maps with the state
 	return func() ([]byte, error) {
 		p.Topology, p.Mqtt = definitions, encodeMQTT()

@@ -34,6 +34,8 @@ type fsm struct {
 	logBytes  atomic.Int64  // size of the entries since the last snapshot
 	lastBytes atomic.Int64  // size of the last snapshot
 
+	definitionBytes atomic.Int64 // size of the definitions in the latest snapshot that this process took
+
 	order      sync.Mutex // keeps calls to watchers in log order; taken before mu
 	watchers   []func([]topology.Change)
 	groups     []func([]GroupInfo)
@@ -168,7 +170,10 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	}
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return pendingSnapshot{fsm: f, encode: f.state.prepareSnapshot(), logBytes: f.logBytes.Load()}, nil
+	// Start with about the right capacity, because growing a large buffer by appending allocates five times its final size.
+	definitions := f.state.topology.AppendSnapshot(make([]byte, 0, f.definitionBytes.Load()*9/8))
+	f.definitionBytes.Store(int64(len(definitions)))
+	return pendingSnapshot{fsm: f, encode: f.state.prepareSnapshot(definitions), logBytes: f.logBytes.Load()}, nil
 }
 
 // Restore replaces the state.

@@ -33,4 +33,6 @@ func TestLogIsBoundedByBytes(t *testing.T) {
 	})
 }
 
-func (s *state) snapshot() ([]byte, error) { return s.prepareSnapshot()() }
+func (s *state) snapshot() ([]byte, error) {
+	return s.prepareSnapshot(s.topology.AppendSnapshot(nil))()
+}
