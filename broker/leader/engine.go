@@ -42,6 +42,7 @@ type Engine struct {
 	writes        writes
 
 	demandWatches     map[queue.ID][]*demandWatch // nil until the first AwaitDemand
+	moves             map[*moveMemory]struct{}    // the memory of the moves in progress
 	annotationsWarned time.Time                   // when dropped annotations were last logged
 }
 
@@ -52,6 +53,7 @@ func New(cfg Config) *Engine {
 		cfg:        cfg,
 		browsing:   make(chan struct{}, 1),
 		loop:       loop.New(cfg.Logger, ErrNotLeading),
+		moves:      make(map[*moveMemory]struct{}),
 		queues:     make(map[queue.ID]*queueRuntime),
 		edges:      make(map[EdgeID]*attachment),
 		dirty:      make(map[queue.ID]struct{}),

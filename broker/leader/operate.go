@@ -70,6 +70,7 @@ type operation struct {
 	left     []uint64 // the remaining message numbers, ascending
 	inFlight int
 	bytes    int
+	memory   moveMemory
 	result   Operated
 	done     func()
 }
@@ -77,12 +78,12 @@ type operation struct {
 // advance starts moving or dropping the next messages, up to the in-flight limits. It finishes the operation when all messages are handled
 // and the result is committed.
 func (o *operation) advance() {
+	o.memory.short, o.memory.waiting = false, false
 	if q := o.e.queues[o.id]; q != nil && len(o.left) > 0 {
 		q.msgs.IndexLeaving() // a message that a consumer has just settled is still stored, and must not look ready
 	}
 	for len(o.left) > 0 && o.inFlight < movesAhead && o.bytes < dlx.MaxBytesInFlight {
 		number := o.left[0]
-		o.left = o.left[1:]
 		q := o.e.runtimeOf(o.id)
 		if q == nil { // the queue was deleted
 			o.left = nil
@@ -93,8 +94,14 @@ func (o *operation) advance() {
 		} else {
 			o.take(q, number)
 		}
+		if o.memory.short {
+			break
+		}
+		o.left = o.left[1:]
 	}
+	o.releaseUnused()
 	if o.inFlight == 0 && len(o.left) == 0 {
+		o.closeMemory()
 		o.e.control.afterCommit(o.done)
 		o.e.loop.Wake()
 	}
@@ -152,17 +159,21 @@ func (o *operation) takeDeadLetter(q *queueRuntime, number uint64) {
 	}
 }
 
-// send routes a message, and returns false if the message cannot be read. Otherwise the "then" callback later receives the result, on the
-// engine's goroutine.
+// send routes a message, and returns false if the message cannot be read or must wait for memory. Otherwise the "then" callback
+// later receives the result, on the engine's goroutine.
 func (o *operation) send(q *queueRuntime, d Dead, it *queue.Item, begin func(bytes int), then func(error)) (sent bool) {
 	m, _, err := o.e.store.Message(it)
 	if err != nil {
 		o.fail(err)
 		return false
 	}
+	size := m.PayloadSize()
+	fits := o.reserve(q.settings.VHost, size)
+	if !fits {
+		return false
+	}
 	begin(len(m.Body))
 	m.Unpin()
-	size := m.PayloadSize()
 	o.inFlight++
 	o.bytes += size
 	d.Message, d.To = m, o.To
@@ -170,6 +181,7 @@ func (o *operation) send(q *queueRuntime, d Dead, it *queue.Item, begin func(byt
 		o.e.loop.Post(func() {
 			o.inFlight--
 			o.bytes -= size
+			o.releaseUnused()
 			then(err)
 			o.advance()
 		})

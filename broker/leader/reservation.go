@@ -309,4 +309,7 @@ func (e *Engine) releaseMemory() {
 	for _, q := range e.queues {
 		q.deadLetters.Close()
 	}
+	for m := range e.moves {
+		m.account.Close()
+	}
 }
