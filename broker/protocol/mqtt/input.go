@@ -97,6 +97,7 @@ func (in *input) makeRoom(ctx context.Context) error {
 		return in.grow(ctx)
 	case in.large == nil && !in.busy && in.want <= smallBuffer:
 		in.data = append(in.small[:0], in.data...)
+		in.Client.ReleasePartial(&in.reserved) // an oversized packet that a pingResponder began to read never used the large buffer
 		return nil
 	case in.large == nil:
 		in.large = largeBuffers.Get().(*[largeBuffer]byte)
