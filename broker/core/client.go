@@ -69,6 +69,7 @@ type Client struct {
 	tallied       []*Session  // sessions with statistics that Flush has yet to report
 	settling      []*Consumer // consumers with buffered settlements
 	buffer        bufferUse
+	readAhead     budget.Share
 	quotas        clientQuotas
 	footprint     *budget.Account // the memory of the idle connection, its sessions and its consumers
 
@@ -113,6 +114,7 @@ func (b *Broker) NewClient(conn Conn, info Info) *Client {
 	c.flow.metadata.First, c.flow.memory.First = c.flow.queue.First, c.flow.queue.First
 	c.ackClock = inflight.NewAckClock()
 	c.flow.queue.Memory, c.flow.queue.Clock = &c.flow.memory, c.ackClock
+	c.readAhead = b.cfg.Memory.Share(budget.ReadAhead)
 	return c
 }
 
@@ -290,6 +292,7 @@ func (c *Client) Close() {
 	c.DeleteExclusiveQueues()
 	c.stopExpiry()
 	c.buffer.close()
+	c.readAhead.Close()
 	if c.started.Load() && !c.Info.Internal {
 		c.cfg.Stats.AddChurn(stats.ConnectionClosed, 1)
 		c.protocolStats.Connections.Add(-1)

@@ -19,6 +19,10 @@ const (
 
 // Reader reads frames into a buffer that grows and shrinks with the traffic. It is not safe for concurrent use.
 type Reader struct {
+	// ResizeReadAhead, if set, is called with the buffer's current or planned size. If it returns false, the buffer grows only to fit
+	// a frame, and the Reader reads so little past that frame that Shrink can release the buffer.
+	ResizeReadAhead func(size int) bool
+
 	src        io.Reader
 	buf        []byte
 	start, end int // buf[start:end] holds the unconsumed bytes
@@ -48,6 +52,7 @@ func (r *Reader) CanShrink() bool { return len(r.buf) > readBufferMin && r.Buffe
 func (r *Reader) Shrink() {
 	if r.CanShrink() {
 		r.move(readBufferMin)
+		r.resizeReadAhead(readBufferMin)
 		r.filled, r.quiet = false, 0
 	}
 }
@@ -129,7 +134,12 @@ func (r *Reader) fill(n int) error {
 		if r.end == len(r.buf) {
 			r.makeRoom()
 		}
-		got, err := r.src.Read(r.buf[r.end:])
+		limit := len(r.buf)
+		granted := r.resizeReadAhead(limit)
+		if !granted {
+			limit = min(limit, r.start+n+readBufferMin-1)
+		}
+		got, err := r.src.Read(r.buf[r.end:limit])
 		r.end += got
 		r.filled = r.end == len(r.buf)
 		if r.end <= len(r.buf)/4 {
@@ -160,12 +170,20 @@ func (r *Reader) prepare() {
 	size := len(r.buf)
 	switch {
 	case r.filled && size < readBufferMax:
-		size = min(2*size, readBufferMax)
+		larger := min(2*size, readBufferMax)
+		granted := r.resizeReadAhead(larger)
+		if granted {
+			size = larger
+		}
 	case r.start == r.end && r.quiet >= quietReads && size > readBufferMin:
 		size = max(size/2, readBufferMin)
 		r.quiet = 0
 	}
 	r.move(size)
+}
+
+func (r *Reader) resizeReadAhead(size int) bool {
+	return r.ResizeReadAhead == nil || r.ResizeReadAhead(size)
 }
 
 // makeRoom doubles the buffer when it fills up mid-frame. It does not grow straight to the size in the frame header, so that a client

@@ -72,6 +72,7 @@ func newConn(s *Server, socket *listener.Conn) *conn {
 		Peer: socket.RemoteAddr(), Local: socket.LocalAddr(), TLS: socket.TLS, ConnectedAt: socket.AcceptedAt,
 	})
 	c.frames = wire.NewReader(source{c}, s.cfg.InitialFrameMax-wire.FrameOverhead)
+	c.frames.ResizeReadAhead, c.out.share = c.client.ResizeReadAhead, c.client.NewResponseShare()
 	return c
 }
 

@@ -147,9 +147,9 @@ func (ch *channel) complete(ctx context.Context, body []byte) error {
 	c.state = contentNone
 	err := ch.publish(ctx, body)
 	ch.c.publication.Message.Body = nil
-	if err == nil && len(body) >= maxResponseBytes && ch.c.publication.Returned() {
-		// This large basic.return will block the reader anyway until it is written. Wait here, before ReleasePartial, so that the message
-		// stays charged to the memory budget.
+	if err == nil && len(body) > wholeBodyMax && ch.c.publication.Returned() {
+		// If this large basic.return exceeds the limit on unread responses, it blocks the reader anyway. Wait here, before
+		// ReleasePartial, so that the message stays charged to the memory budget.
 		c.body = nil
 		ch.c.client.Flush()
 		ch.c.out.awaitRoom(ctx)

@@ -92,6 +92,7 @@ type getContent struct {
 func (o *outbox) putGetOk(channel uint16, got *core.Fetched, frame []byte) {
 	if !o.ended {
 		o.items = append(o.items, item{frames: frame, delivery: got.Delivery, get: &getContent{channel, got.Memory}})
+		o.queued++
 		o.responseBytes += len(frame) + got.Delivery.Message.PayloadSize()
 	}
 }

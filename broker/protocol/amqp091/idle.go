@@ -1,6 +1,7 @@
 package amqp091
 
 import (
+	"context"
 	"time"
 
 	"github.com/warrenmq/warren/broker/protocol/socket"
@@ -15,10 +16,23 @@ func (c *conn) nextFrame() (wire.Frame, error) {
 	if err != socket.ErrPaused {
 		return f, err
 	}
-	c.frames.Shrink()
-	c.spareBody, c.publication = nil, nil
+	c.releaseReadBuffers()
 	c.interrupted = true // The pause counts toward the heartbeat timeout.
 	return c.frames.ReadFrame()
+}
+
+// awaitMemory waits between two frames until the budget has granted the connection's reservations. It first releases the buffers of
+// earlier messages, because the budget does not count them and thousands of publishers may be waiting.
+func (c *conn) awaitMemory(ctx context.Context) error {
+	if c.client.ShortOfMemory() {
+		c.releaseReadBuffers()
+	}
+	return c.client.AwaitMemory(ctx)
+}
+
+func (c *conn) releaseReadBuffers() {
+	c.frames.Shrink()
+	c.spareBody, c.publication = nil, nil
 }
 
 // shrinkDeadline returns when the current read should end so that large buffers can be released. It returns false if there

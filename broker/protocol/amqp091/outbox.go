@@ -4,12 +4,14 @@ import (
 	"context"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/leader"
 )
 
 // outbox holds a connection's pending output: responses, deliveries and confirms. Each kind is bounded. Deliveries are limited by consumer
-// credit, and confirms by the limit on unconfirmed bytes. The reader goroutine blocks while the responses exceed maxResponseBytes.
+// credit, and confirms by the limit on unconfirmed bytes. The reader goroutine blocks while the responses exceed maxResponseBytes,
+// or the memory that the node can spare for them.
 type outbox struct {
 	wake chan struct{} // wakes the writer goroutine when there is output
 	room chan struct{} // wakes the reader goroutine when there is space for responses
@@ -21,6 +23,9 @@ type outbox struct {
 	idle          bool       // the writer waits
 	full          bool       // the reader waits
 	ended         bool       // no more output is accepted
+
+	queued, writing int          // number of responses in items, and in the writer's batch
+	share           budget.Share // the memory of the responses
 }
 
 // item is one unit of output: either encoded frames or a delivery.
@@ -34,6 +39,9 @@ type item struct {
 
 // maxResponseBytes limits the total size of a client's unread responses.
 const maxResponseBytes = 1 << 20
+
+// itemBytes is the approximate memory of a queued response, without its frames.
+const itemBytes = 256
 
 func newOutbox() outbox {
 	return outbox{wake: make(chan struct{}, 1), room: make(chan struct{}, 1)}
@@ -59,6 +67,7 @@ func (o *outbox) abandon() {
 	o.mu.Lock()
 	o.ended = true
 	o.items, o.confirming, o.responseBytes = nil, nil, 0
+	o.share.Close()
 	o.mu.Unlock()
 	wait.Signal(o.room)
 }
@@ -69,7 +78,13 @@ func (o *outbox) put(frames []byte) {
 		return
 	}
 	o.items = append(o.items, item{frames: frames})
+	o.queued++
 	o.responseBytes += len(frames)
+}
+
+// resizeShare adjusts o.share to the unread responses, and reports whether they are within both limits. The caller must hold the mutex.
+func (o *outbox) resizeShare() (fits bool) {
+	return o.responseBytes <= maxResponseBytes && o.share.Resize(o.responseBytes+(o.queued+o.writing)*itemBytes)
 }
 
 // needsWake reports whether the writer must be woken. The mutex is held.
@@ -96,7 +111,7 @@ func (o *outbox) unlockAndWake() {
 func (o *outbox) awaitRoom(ctx context.Context) {
 	for {
 		o.mu.Lock()
-		o.full = o.responseBytes > maxResponseBytes && !o.ended
+		o.full = !o.ended && !o.resizeShare()
 		full := o.full
 		o.mu.Unlock()
 		if !full {
@@ -133,7 +148,8 @@ func (o *outbox) take(b *batch, written int) (some bool) {
 
 	o.mu.Lock()
 	o.responseBytes -= written
-	room := o.full && o.responseBytes <= maxResponseBytes
+	o.queued, o.writing = 0, o.queued
+	room := o.resizeShare() && o.full
 	if room {
 		o.full = false
 	}

@@ -134,7 +134,7 @@ func (c *conn) read(ctx context.Context) error {
 func (c *conn) dispatch(ctx context.Context, f wire.Frame) (closed bool) {
 	closed, err := c.frame(ctx, f)
 	if !closed && err == nil {
-		err = c.client.AwaitMemory(ctx)
+		err = c.awaitMemory(ctx)
 	}
 	switch {
 	case closed:

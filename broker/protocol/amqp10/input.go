@@ -69,12 +69,18 @@ func (in *input) next(ctx context.Context) (wire10.Frame, error) {
 func (in *input) fill(ctx context.Context) error {
 	size, unread := max(len(in.buf), minReadBuffer), in.buf[in.start:in.end]
 	switch {
-	case len(unread) == size, in.end == size && size < maxReadAhead:
+	case len(unread) == size:
 		size *= 2
+	case in.end == size && size < maxReadAhead:
+		granted := in.socket.Client.ResizeReadAhead(2 * size)
+		if granted {
+			size *= 2
+		}
 	case len(unread) == 0 && in.quiet >= quietReads:
 		size, in.quiet = max(size/2, minReadBuffer), 0
 	}
 	if size != len(in.buf) {
+		in.socket.Client.ResizeReadAhead(size) // this is refused only if a frame needs the size, so the buffer must grow anyway
 		in.buf = make([]byte, size)
 		copy(in.buf, unread)
 	} else if in.start > 0 {

@@ -186,6 +186,7 @@ func (c *conn) handle(ctx context.Context, h packet.Header, body []byte) error {
 		return c.box.acknowledged(&ack)
 	case packet.PINGREQ:
 		c.out.sendEncoded(pingResponse)
+		c.out.AwaitRoom(ctx) // the responses to one read buffer full of pings would take megabytes
 		return nil
 	}
 	if err := c.commit(ctx); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/budget"
 )
 
 // Encoder turns a front end's queued items into bytes. Its methods run on the writing goroutine, without the
@@ -21,6 +22,7 @@ type Encoder[T any] interface {
 }
 
 // MaxPending limits a client's unread responses, in bytes. Above the limit, the server stops reading from the connection.
+// The server stops earlier if the unread responses of all connections have used up their pool; see budget.Share.
 const MaxPending = 1 << 20
 
 // Writer writes items to a client in order. Any goroutine may call its methods, and only AwaitRoom blocks.
@@ -32,9 +34,10 @@ type Writer[T any] struct {
 	queues  *Pool[T]
 
 	mu      sync.Mutex
-	queue   *[]T // nil while empty
-	queued  int  // response bytes in queue
-	pending int  // total size of the responses that are queued or being written
+	queue   *[]T         // nil while empty
+	queued  int          // response bytes in queue
+	pending int          // total size of the responses that are queued or being written
+	share   budget.Share // the memory of the pending responses
 	running bool
 	closed  bool
 	room    chan struct{} // non-nil while AwaitRoom is blocked
@@ -65,6 +68,7 @@ func (p *Pool[T]) put(queue *[]T) {
 // Init prepares a Writer. Written bytes count toward the client's traffic statistics. The timeout applies to each socket write.
 func (w *Writer[T]) Init(conn net.Conn, client *core.Client, encoder Encoder[T], timeout time.Duration, queues *Pool[T]) {
 	w.conn, w.client, w.encoder, w.timeout, w.queues = conn, client, encoder, timeout, queues
+	w.share = client.NewResponseShare()
 }
 
 // Send queues an item and reports whether the Writer accepted it. For a response, responseBytes is the item's approximate memory use. For a
@@ -88,10 +92,12 @@ func (w *Writer[T]) Send(item T, responseBytes int) bool {
 	return true
 }
 
-// AwaitRoom blocks until at most MaxPending bytes of responses remain unwritten, or until ctx is done. The reader goroutine calls it.
+// AwaitRoom blocks until the unwritten responses are within the limits described at MaxPending, or until ctx is done.
+// The reader goroutine calls it.
 func (w *Writer[T]) AwaitRoom(ctx context.Context) {
 	w.mu.Lock()
-	if w.pending <= MaxPending || w.closed {
+	fits := w.resizeShare()
+	if fits || w.closed {
 		w.mu.Unlock()
 		return
 	}
@@ -134,8 +140,15 @@ func (w *Writer[T]) Close(last ...T) <-chan struct{} {
 	return w.done
 }
 
+// resizeShare adjusts w.share to the pending responses, and reports whether they are within both limits.
+func (w *Writer[T]) resizeShare() (fits bool) {
+	return w.pending <= MaxPending && w.share.Resize(w.pending)
+}
+
+// wakeReader releases the memory of the written responses, and ends AwaitRoom if it has no reason to wait anymore.
 func (w *Writer[T]) wakeReader() {
-	if w.room != nil && (w.pending <= MaxPending || w.closed) {
+	fits := w.resizeShare()
+	if w.room != nil && (fits || w.closed) {
 		close(w.room)
 		w.room = nil
 	}

@@ -63,6 +63,7 @@ func newConn(s *Server, nc *listener.Conn) *conn {
 	})
 	c.input = input{c: c, socket: socket.Reader{Conn: nc.Conn, Client: c.client, Deadline: nc.AcceptedAt.Add(s.cfg.LoginTimeout)}}
 	c.frames = frame.NewReader(&c.input, min(s.cfg.MaxFrameSizeUnauthenticated, s.cfg.MaxFrameSize))
+	c.frames.ResizeReadAhead = c.client.ResizeReadAhead
 	c.encoder.c = c
 	c.writer.Init(nc.Conn, c.client, &c.encoder, s.broker.Config().WriteTimeout, &s.queues)
 	c.receipts.writer, c.receipts.refused = &c.writer, c.abort

@@ -64,6 +64,9 @@ type Reader struct {
 	// Reserve, if set, is called before each read. Its argument is the buffer capacity needed for a large frame, or 0 if the normal buffer
 	// is enough. Reserve may block. If it fails, Next returns the error.
 	Reserve func(capacity int) error
+	// ResizeReadAhead, if set, is called with the current or planned size of the normal buffer. If it returns false, the buffer grows
+	// only to fit a frame.
+	ResizeReadAhead func(size int) bool
 
 	src     io.Reader
 	buf     []byte // buf[start:] holds the unconsumed input
@@ -354,6 +357,12 @@ func (r *Reader) fill() error {
 func (r *Reader) makeRoom() error {
 	rest := r.buf[r.start:]
 	size := r.bufferSize(len(rest))
+	if r.ResizeReadAhead != nil && size <= readAheadBuffer {
+		granted := r.ResizeReadAhead(size)
+		if !granted && len(rest) < cap(r.buf) {
+			size = min(size, cap(r.buf))
+		}
+	}
 	if err := r.reserve(size); err != nil {
 		return err
 	}
@@ -371,7 +380,7 @@ func (r *Reader) makeRoom() error {
 // bufferSize returns the buffer size for the next read. The buffer grows only after data has filled it.
 func (r *Reader) bufferSize(unread int) int {
 	size := max(cap(r.buf), minBuffer)
-	large := r.Reserve != nil && r.bodyLength >= 2*readAheadBuffer // between frames, this describes the previous frame
+	large := r.Reserve != nil && r.bodyLength >= readAheadBuffer // between frames, this describes the previous frame
 	full := unread == size || (r.filled && size < readAheadBuffer)
 	switch {
 	case large && full && size >= waitBuffer && r.phase == inBody && r.bodyLength >= 2*size:
