@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -365,5 +367,24 @@ func TestAuthenticationAppliesToMetricsButNotToHealthProbes(t *testing.T) {
 		if code, _ := get(s, path, ""); code != want {
 			t.Errorf("%s: %d, want %d", path, code, want)
 		}
+	}
+}
+
+func TestACanceledScrapeIsLoggedOnce(t *testing.T) {
+	var log strings.Builder
+	synctest.Test(t, func(t *testing.T) {
+		_, cfg := newServer(t)
+		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		ctx, cancel := context.WithCancel(t.Context())
+		abandoned := make(chan struct{})
+		cfg.Replication = func(*Families) {
+			cancel()
+			<-abandoned
+		}
+		mustNew(t, cfg).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/metrics", nil))
+		close(abandoned)
+	})
+	if n := strings.Count(log.String(), "metrics scrape failed"); n != 1 {
+		t.Errorf("the failure was logged %d times", n)
 	}
 }

@@ -372,7 +372,7 @@ func (s *Server) perObjectHandler(fill func(*scrape, url.Values) error) http.Han
 // text streams families in a text format, because the response may be too large to buffer.
 func (s *Server) text(list []*dto.MetricFamily) http.Handler {
 	h := promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return list, nil }), promhttp.HandlerOpts{
-		ErrorLog: errorLog{s.cfg.Logger}, ErrorHandling: promhttp.HTTPErrorOnError, EnableOpenMetrics: true, DisableCompression: true,
+		ErrorLog: &errorLog{logger: s.cfg.Logger}, ErrorHandling: promhttp.HTTPErrorOnError, EnableOpenMetrics: true, DisableCompression: true,
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		accepted := "text/plain"

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -125,15 +126,29 @@ func (g gatherer) Gather() ([]*dto.MetricFamily, error) {
 
 func (s *Server) serve(g prometheus.Gatherer) http.Handler {
 	return promhttp.HandlerFor(g, promhttp.HandlerOpts{
-		ErrorLog: errorLog{s.cfg.Logger}, ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: scrapes, Timeout: scrapeTime,
+		ErrorLog: &errorLog{logger: s.cfg.Logger}, ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: scrapes, Timeout: scrapeTime,
 		EnableOpenMetrics: true, // writes histogram bounds as le="100.0", which RabbitMQ's dashboards expect
 	})
 }
 
-type errorLog struct{ logger *slog.Logger }
+// errorLog logs the errors of scrapes. A canceled scrape fails in the same way for every metric family, so errorLog skips an error that
+// it has logged within the last second.
+type errorLog struct {
+	logger *slog.Logger
 
-func (l errorLog) Println(v ...any) {
-	l.logger.Warn("metrics scrape failed", "error", fmt.Sprint(v...))
+	mu       sync.Mutex
+	last     string
+	loggedAt time.Time
+}
+
+func (l *errorLog) Println(v ...any) {
+	text := fmt.Sprint(v...)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if text != l.last || time.Since(l.loggedAt) >= time.Second {
+		l.last, l.loggedAt = text, time.Now()
+		l.logger.Warn("metrics scrape failed", "error", text)
+	}
 }
 
 // aggregated serves /metrics.
