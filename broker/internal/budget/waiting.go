@@ -19,6 +19,26 @@ type request struct {
 type waitQueue struct {
 	requests list.List
 	place    *list.Element // position in Budget.waiting while the queue has requests
+
+	alternates bool // see Account.AlternateTurns
+	newestNext bool // the next turn belongs to the newest request
+}
+
+// AlternateTurns makes the account's pool grant its oldest and its newest waiting request in turn. It is for pools in which many holders
+// may keep their memory until a timeout. A new request then need not wait for all those timeouts, and an old one waits at most twice as
+// many turns.
+func (a *Account) AlternateTurns() {
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	a.pool().small.alternates, a.pool().large.alternates = true, true
+}
+
+// next returns the request that has the next turn. The queue must not be empty.
+func (q *waitQueue) next() *request {
+	if q.newestNext {
+		return q.requests.Back().Value.(*request)
+	}
+	return q.requests.Front().Value.(*request)
 }
 
 // submit returns true if it grants r at once. Otherwise r.done reports the result.
@@ -89,7 +109,8 @@ func (b *Budget) reclassify(r *request) bool {
 // grantWaiting grants waiting requests until no request fits. The wait queues take turns, one request each.
 func (b *Budget) grantWaiting() {
 	for e := b.waiting.Front(); e != nil; {
-		r := e.Value.(*waitQueue).requests.Front().Value.(*request)
+		q := e.Value.(*waitQueue)
+		r := q.next()
 		if b.reclassify(r) {
 			e = b.waiting.Front()
 			continue
@@ -98,6 +119,7 @@ func (b *Budget) grantWaiting() {
 			e = e.Next()
 			continue
 		}
+		q.newestNext = q.alternates && !q.newestNext
 		b.waiting.MoveToBack(e)
 		b.finish(r, nil)
 		e = b.waiting.Front()

@@ -34,6 +34,9 @@ type Holder struct {
 
 	excess    int64         // the part of bytes for which the budget had no room
 	overdraft *atomic.Int64 // the counter that includes excess; see Arrive
+
+	reclaim     func()      // see OnReclaim; may be nil
+	recordsFull atomic.Bool // see SetRecordsFull
 }
 
 // request is a wait for a reservation.
@@ -151,14 +154,21 @@ func (h *Holder) Reserve(cost int64, granted func()) {
 	h.afterRelease()
 }
 
-// Waiting reports whether the Holder waits for a reservation.
+// SetRecordsFull records whether the consumer gets no deliveries because this node has no memory for more unacknowledged messages.
+func (h *Holder) SetRecordsFull(full bool) {
+	if h != nil {
+		h.recordsFull.Store(full)
+	}
+}
+
+// Waiting reports whether the consumer waits for a reservation, or for memory for more unacknowledged messages.
 func (h *Holder) Waiting() bool {
 	if h == nil {
 		return false
 	}
 	h.c.mu.Lock()
 	defer h.c.mu.Unlock()
-	return h.request != nil
+	return h.request != nil || h.recordsFull.Load()
 }
 
 // Unreserve frees the unused part of the reservation, or stops waiting for the reservation.
@@ -308,6 +318,9 @@ func (h *Holder) openAccount() *budget.Account {
 		c.holders = make(map[*Holder]struct{})
 	}
 	h.account, c.holders[h] = c.budget.Account(budget.Delivering, pool), struct{}{}
+	if !h.proven {
+		h.account.AlternateTurns()
+	}
 	return h.account
 }
 

@@ -87,6 +87,7 @@ func (k *consumer) start(context.Context) {
 	}
 	k.core.WatchTimeout(k.timedOut)
 	k.core.Start()
+	k.core.Memory.OnReclaim(k.reclaim)
 }
 
 // Deliver sends as many messages as the link's credit allows, and holds the rest.
@@ -96,7 +97,7 @@ func (k *consumer) Deliver(ds []core.Delivery) {
 	defer l.s.mu.Unlock()
 	k.granted -= len(ds)
 	for i := range ds {
-		if l.credit > 0 && !k.closed && !l.detached {
+		if k.usableCreditLocked() > 0 && !k.closed && !l.detached {
 			k.sendLocked(&ds[i])
 		} else {
 			k.holdLocked(&ds[i])

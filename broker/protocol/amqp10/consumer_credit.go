@@ -17,7 +17,7 @@ import (
 // in-flight deliveries, so at that point the link can requeue the remaining surplus in order.
 type creditState struct {
 	granted int             // credit granted to the leader, minus the deliveries received
-	held    []core.Delivery // deliveries waiting for link credit; empty while the link has credit
+	held    []core.Delivery // deliveries waiting for link credit; empty while the link has usable credit
 
 	drainWanted bool // the client's last flow frame requested a drain, which has not started yet
 	draining    bool // the leader has not responded to a drain yet
@@ -26,6 +26,7 @@ type creditState struct {
 	counting    bool // the leader has not responded with its ready count yet
 	recount     bool // the client lowered its credit while a request for the leader's ready count was in flight
 	flowed      bool // the client has sent at least one flow frame
+	suspended   bool // the link uses none of its credit until the session window opens; see reclaim
 }
 
 func (k *consumer) flow(_ context.Context, f *wire10.Flow) error {
@@ -63,10 +64,15 @@ func (k *consumer) setCreditLocked(clientCount, credit uint32) {
 	l := k.l
 	unseen := uint32(max(int32(l.deliveryCount-clientCount), 0))
 	l.credit = credit - min(unseen, credit)
-	if unseen <= credit {
-		return
+	if unseen > credit {
+		k.recallLocked(int(unseen - credit))
 	}
-	recalled := l.s.queue.recall(l, int(unseen-credit))
+}
+
+// recallLocked moves up to n of the link's newest deliveries from the send queue to k.held, and returns their number.
+func (k *consumer) recallLocked(n int) uint32 {
+	l := k.l
+	recalled := l.s.queue.recall(l, n)
 	l.deliveryCount -= uint32(len(recalled))
 	k.queued = k.queued[:len(k.queued)-len(recalled)]
 	k.flushSentLocked() // this normally runs after the last queued delivery is encoded, but that delivery may just have been withdrawn
@@ -76,6 +82,7 @@ func (k *consumer) setCreditLocked(clientCount, credit uint32) {
 		k.holdLocked(&recalled[i])
 	}
 	k.held = append(k.held, later...)
+	return uint32(len(recalled))
 }
 
 // recall removes the link's newest deliveries from the send queue, up to n, and returns them in order. It stops at a queued flow frame,
@@ -108,7 +115,7 @@ func (k *consumer) advanceLocked() {
 	if k.closed || k.l.detached || k.replies != nil {
 		return
 	}
-	if n := int(min(uint64(len(k.held)), uint64(k.l.credit))); n > 0 {
+	if n := int(min(uint64(len(k.held)), uint64(k.usableCreditLocked()))); n > 0 {
 		for i := range n {
 			k.sendLocked(&k.held[i])
 		}
@@ -117,7 +124,7 @@ func (k *consumer) advanceLocked() {
 	k.grantLocked()
 	switch {
 	case k.draining: // the drain response also serves as the echo response
-	case k.drainWanted:
+	case k.drainWanted && !k.suspended:
 		k.drainWanted, k.draining = false, true
 		k.core.Drain(k.drained)
 	case !k.counting && (k.echoWanted || (len(k.held) > 0 && !k.readsOnly())):
@@ -131,7 +138,7 @@ const maxGranted = 1 << 30
 
 // grantLocked adjusts the credit granted to the leader. It does not add credit during a drain, because the drain would revoke it.
 func (k *consumer) grantLocked() {
-	if change := int(min(k.l.credit, maxGranted)) - k.granted; change < 0 || (change > 0 && !k.draining) {
+	if change := int(min(k.usableCreditLocked(), maxGranted)) - k.granted; change < 0 || (change > 0 && !k.draining) {
 		k.granted += change
 		k.recount = k.recount || change < 0
 		k.core.AddCredit(change)

@@ -49,6 +49,8 @@ type session struct {
 	unsettled  unacked.List[link] // Tag is the unwrapped delivery ID; Seq is the link's delivery tag
 	revokedEnd uint64             // exclusive upper bound on the IDs of deliveries that were requeued by a detach or a consumer timeout
 	publishes  pendingPublishes
+
+	hasSuspended bool // a consumer link waits for the session window to open; see consumer.reclaim
 }
 
 func (c *conn) begin(ctx context.Context, channel uint16, b *wire10.Begin) error {
@@ -177,6 +179,7 @@ func (s *session) updateWindows(f *wire10.Flow) error {
 	if f.Echo && !f.Handle.Set {
 		s.sendSessionFlowLocked()
 	}
+	s.resumeConsumersLocked()
 	if !s.queue.empty() {
 		s.scheduleLocked()
 	}

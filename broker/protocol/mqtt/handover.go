@@ -193,18 +193,22 @@ func (s *source) finishHandover(transfers []*transfer) {
 	b.pump()
 }
 
-// returnPending requeues the unsent messages. If a session may have claimed a shared message in the meta group, the message is flagged as
-// redelivered, because other members look for a claim only on redeliveries.
+// returnPending requeues the unsent messages.
 func (s *source) returnPending() {
 	for s.pending.len() > 0 {
 		d := s.pending.pop()
 		s.subscriber.Memory.Release(d.Cost())
-		seq, outcome := d.Seq, leader.Unseen
-		if s.handover.retried.has(seq) {
-			outcome = leader.Interrupt
-		}
-		s.settle(seq, outcome)
+		s.settle(d.Seq, s.unsentOutcome(d.Seq))
 	}
+}
+
+// unsentOutcome returns the outcome that requeues an unsent message. If a session may have claimed a shared message, the message is flagged
+// as redelivered, because other members look for a claim only on redeliveries.
+func (s *source) unsentOutcome(seq uint64) leader.Answer {
+	if s.handover.retried.has(seq) {
+		return leader.Interrupt
+	}
+	return leader.Unseen
 }
 
 // removeClaims deletes the meta group's record of which session took each message, once the shared queue has the acknowledgement. If the

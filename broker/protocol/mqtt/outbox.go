@@ -109,6 +109,9 @@ func (b *outbox) pump() {
 	if b.closed {
 		return
 	}
+	for _, s := range b.sources {
+		s.restoreCredit()
+	}
 	if b.running {
 		b.replay.sendOlder()
 		b.backlog.sendHeldUpdates(b)

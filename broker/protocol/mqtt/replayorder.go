@@ -158,13 +158,25 @@ func (r *replay) awaitQueue(ctx context.Context, p *replayPage) error {
 // countReady calls report with the number of messages that the queue has not delivered yet. The call follows all deliveries made before the
 // count. Below cluster level 3 the leader does not support this query, and the count is 0.
 func (q *sessionQueue) countReady(report func(uint64)) {
-	supported := false
-	q.box.conn.server.node.Definitions.View(func(t *topology.Topology) { supported = t.Level() >= level.Third })
-	if !supported {
+	if !q.box.conn.server.leadersDrain() {
 		report(0)
 		return
 	}
-	q.sub.Drain(true, func(d leader.Drained) { report(d.Ready) })
+	q.box.mu.Lock()
+	q.reclaiming.counts++
+	q.box.mu.Unlock()
+	q.sub.Drain(true, func(d leader.Drained) {
+		report(d.Ready)
+		q.box.mu.Lock()
+		defer q.box.mu.Unlock()
+		q.reclaiming.counts--
+	})
+}
+
+// leadersDrain reports whether all queue leaders support core.Subscription.Drain.
+func (s *Server) leadersDrain() (supported bool) {
+	s.node.Definitions.View(func(t *topology.Topology) { supported = t.Level() >= level.Third })
+	return supported
 }
 
 // countOlder returns the number of unsent messages that must precede the page: everything through the last retained update or redelivery.

@@ -37,8 +37,9 @@ type source struct {
 	inFlight int
 	// finished holds the sequence numbers of the messages completed on this connection. The queue may redeliver these messages after losing
 	// contact with this node, but the client must not receive them twice.
-	finished seqSet
-	handover handoverState
+	finished   seqSet
+	handover   handoverState
+	reclaiming reclaimState
 
 	// Pending until the next flush.
 	outcome leader.Answer
@@ -109,6 +110,7 @@ func (s *source) tryAttach(ctx context.Context) error {
 		s.release()
 		return nil
 	}
+	s.subscriber.Memory.OnReclaim(s.reclaim)
 	s.box.replay.notify()
 	s.receive(early.items)
 	return nil
