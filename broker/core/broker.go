@@ -21,6 +21,7 @@ type Broker struct {
 	cfg Config
 
 	open     atomic.Int64   // number of open connections
+	heldGets atomic.Int64   // number of unacknowledged messages in all HeldGets
 	buffers  *budget.Budget // Config.Memory, or a budget that enforces only Config.AssemblyTotal
 	windows  windows
 	dirty    dirtySet

@@ -49,13 +49,14 @@ func (g *PendingGet) Try(ctx context.Context) (f Fetched, ok bool, err error) {
 	if short, is := errors.AsType[*inflight.Shortage](err); is {
 		reserved := make(chan struct{})
 		g.reserved = reserved
+		g.s.waitingGet.Store(g)
 		g.memory.Reserve(short.Cost, func() {
 			close(reserved)
 			g.s.c.Wake()
 		})
 		return f, false, ErrAwaitsMemory
 	}
-	g.memory.End()
+	g.Cancel()
 	f.Memory = g.memory
 	return f, ok, err
 }
@@ -83,4 +84,7 @@ func (g *PendingGet) Await(ctx context.Context, timeout <-chan time.Time) (f Fet
 }
 
 // Cancel stops waiting for memory.
-func (g *PendingGet) Cancel() { g.memory.End() }
+func (g *PendingGet) Cancel() {
+	g.s.waitingGet.Store(nil)
+	g.memory.End()
+}

@@ -12,7 +12,7 @@ const (
 // HeldGets charges a session's unacknowledged messages from Session.Get to the memory budget. The zero value is ready.
 // Only the client's goroutine may use it.
 type HeldGets struct {
-	memory  *budget.Budget
+	broker  *Broker
 	account *budget.Account // nil until the first message
 	count   int
 }
@@ -35,29 +35,38 @@ func (g *HeldGets) Check(noAck bool) error {
 // recordsAreFew reports whether the node's unacknowledged messages use too little memory to justify refusing a get. A refusal closes the
 // channel, so it must not happen just because other work has briefly exhausted the budget.
 func (g *HeldGets) recordsAreFew() bool {
-	status := g.memory.Status()
-	ceiling := status.Limit / 8
-	if g.count*heldGetBytes < budget.SmallBytes {
-		ceiling = status.Limit / 4 * 3 // the consumers of a single virtual host cannot reach this ceiling
-	}
-	return status.Uses[budget.Unacked].Bytes <= ceiling
+	status := g.broker.cfg.Memory.Status()
+	// Gets have their own share, so that consumers without a prefetch limit cannot make an ordinary batch of gets fail.
+	few := g.count*heldGetBytes < budget.SmallBytes || g.broker.heldGets.Load()*heldGetBytes < status.Limit/8
+	return few && status.Uses[budget.Unacked].Bytes <= status.Limit/4*3 // the consumers of a single virtual host cannot reach this ceiling
 }
 
 // Add charges the memory of a message that the session now holds.
 func (g *HeldGets) Add(s *Session) {
 	if g.account == nil {
-		g.memory = s.c.cfg.Memory
-		g.account = g.memory.Account(budget.Unacked, s.vhost())
+		g.broker = s.c.b
+		g.account = s.c.cfg.Memory.Account(budget.Unacked, s.vhost())
 	}
 	g.count++
+	g.broker.heldGets.Add(1)
 	g.account.Charge(heldGetBytes)
 }
 
 // Remove releases the memory of a settled message.
 func (g *HeldGets) Remove() {
+	if g.count == 0 { // Close has already released the message
+		return
+	}
 	g.count--
+	g.broker.heldGets.Add(-1)
 	g.account.Release(heldGetBytes)
 }
 
 // Close releases the memory of all messages.
-func (g *HeldGets) Close() { g.account.Close() }
+func (g *HeldGets) Close() {
+	if g.count > 0 {
+		g.broker.heldGets.Add(-int64(g.count))
+		g.count = 0
+	}
+	g.account.Close()
+}

@@ -77,6 +77,7 @@ type ChannelInfo struct {
 	Uncommitted     int64 // publishes in the open transaction
 	UncommittedAcks int64 // acknowledgements in the open transaction
 	OpenedAt        time.Time
+	WaitingGetQueue string // the queue of a basic.get that waits for memory, or ""
 
 	Messages stats.Tally
 	History  *stats.History
@@ -178,6 +179,9 @@ func (s *Session) describe() ChannelInfo {
 	for _, k := range consumers {
 		i.Consumers++
 		i.Unacked += k.Unacked()
+	}
+	if g := s.waitingGet.Load(); g != nil {
+		i.WaitingGetQueue = g.name
 	}
 	if s.options.Describe != nil {
 		s.options.Describe(&i)

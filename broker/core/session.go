@@ -52,6 +52,8 @@ type Session struct {
 	stopped   atomic.Bool
 	lastTag   atomic.Uint64 // last delivery tag used by the session's Consumers
 
+	waitingGet atomic.Pointer[PendingGet] // the get that waits for memory, or nil
+
 	consumers []*Consumer // changed only by the client's goroutine, under Client.mu
 }
 

@@ -55,7 +55,7 @@ type stuckJSON struct {
 	ChurnRate      float64             `json:"turnover" renamed:"connection_churn_rate"` // connections opened and closed per second; 0 if below minChurnRate
 	Recent         []recentConnections `json:"newcomers" renamed:"recent_connections"`
 
-	WaitingForMemory []Consumer `json:"waiting_for_memory,omitempty"`
+	WaitingForMemory []Consumer `json:"waiting_for_memory,omitempty"` // a basic.get is listed as a consumer without a tag
 }
 
 type stuckClient struct {
@@ -241,6 +241,9 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 		if channel.Returned+channel.Dropped > 0 {
 			j.Unroutable = append(j.Unroutable, channel)
 		}
+		if c.WaitingGetQueue != "" {
+			j.WaitingForMemory = append(j.WaitingForMemory, waitingGet(&c))
+		}
 		if c.Transactional {
 			j.Transactional = append(j.Transactional, channel)
 		}
@@ -255,6 +258,17 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 	s.addStuckQueues(ctx, &j, req)
 	j.cut()
 	return j
+}
+
+// waitingGet describes a channel's basic.get that waits for memory.
+func waitingGet(c *Channel) Consumer {
+	conn := c.ConnectionDetails
+	return Consumer{
+		Queue: QueueName{c.WaitingGetQueue, c.VHost}, Arguments: map[string]any{}, WaitingForMemory: true,
+		ChannelDetails: ChannelDetails{
+			Name: c.Name, Number: c.Number, User: c.User, Node: c.Node, ConnectionName: conn.Name, PeerHost: conn.PeerHost, PeerPort: conn.PeerPort,
+		},
+	}
 }
 
 // addStuckQueues adds the stalled queues that this node leads.

@@ -127,3 +127,12 @@ func TestStuckReportListsTheUsersConsumersThatWaitForMemory(t *testing.T) {
 		t.Errorf("got %s, want only the consumer with the tag own", body)
 	}
 }
+
+func TestStuckReportListsTheUsersGetsThatWaitForMemory(t *testing.T) {
+	w := stalled(t)
+	w.channels[0].WaitingGetQueue, w.channels[1].WaitingGetQueue = "foreign", "own"
+	body := w.as("clerk", "GET /api/warren/stuck").Body.String()
+	if strings.Contains(body, "foreign") || !strings.Contains(body, `"waiting_for_memory":[{"queue":{"name":"own"`) {
+		t.Errorf("got %s, want only the get from the queue own", body)
+	}
+}

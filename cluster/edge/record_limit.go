@@ -38,6 +38,7 @@ func (s *subscription) limitRecords() {
 	if r.enforced {
 		withheld = max(s.messages-(r.allowance.Limit()-held), 0)
 	}
+	s.memory.SetRecordsFull(withheld > 0 && held >= r.allowance.Limit())
 	if withheld != r.withheld && s.state == consuming {
 		s.credit.Messages += r.withheld - withheld
 		r.withheld = withheld

@@ -34,7 +34,8 @@ func TestEdgeWithholdsCreditWhileRecordsDoNotFit(t *testing.T) {
 				memory, hog := exhaust()
 				r.edge.cfg.Memory = memory
 				c.Messages, c.Bytes = 1000, 1<<20
-				s, err := r.edge.Subscribe(t.Context(), rigQueue, c, h)
+				deliveries := quota.NewDeliveryMemory(quota.NewMemory(1<<30), "/")
+				s, err := r.edge.Subscribe(deliveries.Context(t.Context()), rigQueue, c, h)
 				must(t, err)
 				expect := func(when string, want int) {
 					t.Helper()
@@ -47,6 +48,9 @@ func TestEdgeWithholdsCreditWhileRecordsDoNotFit(t *testing.T) {
 				expect("with few records", 32)
 				r.publish(make([]string, 300)...)
 				expect("at the limit", 0)
+				if !deliveries.Waiting() {
+					t.Error("the wait for memory is not reported")
+				}
 				r.change()
 				expect("under the next leader", 0)
 				s.Settle(leader.Ack, []queue.Range{{First: 1, Last: 5}})
@@ -61,6 +65,9 @@ func TestEdgeWithholdsCreditWhileRecordsDoNotFit(t *testing.T) {
 				expect("with new credit", 0)
 				hog.Close()
 				expect("with free memory", 200)
+				if deliveries.Waiting() {
+					t.Error("the wait for memory is still reported")
+				}
 				s.Release(leader.Interrupt)
 				expect("after the release", 0)
 				if bytes, waiting := unackedUse(memory); bytes != 0 || waiting != 0 {

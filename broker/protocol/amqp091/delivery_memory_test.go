@@ -79,3 +79,45 @@ func TestAnUnreadReturnKeepsTheMemoryOfItsPublish(t *testing.T) {
 		c.Message()
 	})
 }
+
+func TestConsumersCannotUseUpTheMemoryForUnacknowledgedGets(t *testing.T) {
+	const limit, share = 4 << 20, 256 // an eighth of the limit holds the records of 256 gets
+	memory := budget.New(limit)
+	bubble(t, func(_ *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
+		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
+		c.Channel(2)
+		memory.Account(budget.Unacked, "/").Charge(limit / 2)
+		for range share {
+			b.Put("/", "q", "m")
+		}
+		for _, channel := range []uint16{1, 2} { // the second channel gets the memory that the first one has released
+			for range share {
+				c.Send(channel, &wire.BasicGet{Queue: "q"})
+				amqptest.Expect[*wire.BasicGetOk](c, channel)
+				c.Message()
+			}
+			c.Send(channel, &wire.BasicGet{Queue: "q"})
+			amqptest.Expect[*wire.ChannelClose](c, channel)
+			c.Send(channel, &wire.ChannelCloseOk{})
+		}
+	}, func(cfg *amqptest.Config) { cfg.Memory = memory })
+}
+
+func TestAChannelReportsItsWaitingGet(t *testing.T) {
+	memory := budget.New(64 << 20)
+	bubble(t, func(t *testing.T, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
+		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
+		b.Put("/", "q", strings.Repeat("x", 16<<10))
+		other := memory.Account(budget.Delivering, "/")
+		other.Charge(64 << 20)
+		c.Send(1, &wire.BasicGet{Queue: "q"})
+		synctest.Wait()
+		during := l.Channels("")[0].WaitingGetQueue
+		other.Close()
+		amqptest.Expect[*wire.BasicGetOk](c, 1)
+		c.Message()
+		if after := l.Channels("")[0].WaitingGetQueue; during != "q" || after != "" {
+			t.Errorf("the channel reports the queue %q during the wait, and %q after it", during, after)
+		}
+	}, func(cfg *amqptest.Config) { cfg.Memory = memory })
+}
