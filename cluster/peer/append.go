@@ -223,7 +223,7 @@ func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, aske
 			return status.Error(codes.InvalidArgument, err.Error())
 		}
 		if r == nil {
-			if err := memory.reserveChunk(stream.Context()); err != nil {
+			if err := memory.growTo(stream.Context(), assembler.memory()); err != nil {
 				return err
 			}
 			continue

@@ -78,39 +78,18 @@ func window(data mem.BufferSlice, from, size int) mem.BufferSlice {
 	return part
 }
 
-// appendAssembler reassembles requests from the chunks of a stream.
-type appendAssembler struct {
-	data  mem.BufferSlice
-	bytes int
-}
-
-// add takes ownership of a chunk. If the chunk completes a request, add returns that request.
-func (a *appendAssembler) add(c *appendChunk) (*raft.AppendEntriesRequest, error) {
-	a.bytes += c.data.Len()
-	a.data = append(a.data, c.data...)
-	if a.bytes > maxRequestBytes {
-		return nil, fmt.Errorf("%w: it exceeds %d bytes", errMalformed, maxRequestBytes)
-	}
-	if c.more {
-		return nil, nil
-	}
-	defer a.reset()
-	return decodeAppend(a.data)
-}
-
-func (a *appendAssembler) reset() {
-	a.data.Free()
-	a.data, a.bytes = nil, 0
-}
-
 // decodeAppend decodes a RaftAppendRequest. It copies each entry's payload once, into its own allocation, so that a payload retained by the
 // log does not keep the others in memory.
 func decodeAppend(data mem.BufferSlice) (*raft.AppendEntriesRequest, error) {
-	r := fieldReader{r: data.Reader()}
-	defer r.r.Close()
+	return fieldReader{r: data.Reader()}.request()
+}
+
+// request reads a RaftAppendRequest, and closes the reader.
+func (f fieldReader) request() (*raft.AppendEntriesRequest, error) {
+	defer f.r.Close()
 	req := &raft.AppendEntriesRequest{}
-	for r.r.Remaining() > 0 {
-		number, kind, err := r.tag()
+	for f.r.Remaining() > 0 {
+		number, kind, err := f.tag()
 		if err != nil {
 			return nil, err
 		}
@@ -118,7 +97,7 @@ func decodeAppend(data mem.BufferSlice) (*raft.AppendEntriesRequest, error) {
 			if len(req.Entries) >= maxRequestEntries {
 				return nil, fmt.Errorf("%w: more than %d entries", errMalformed, maxRequestEntries)
 			}
-			e, err := r.entry()
+			e, err := f.entry()
 			if err != nil {
 				return nil, err
 			}
@@ -128,7 +107,7 @@ func decodeAppend(data mem.BufferSlice) (*raft.AppendEntriesRequest, error) {
 		if kind != protowire.VarintType {
 			return nil, fmt.Errorf("%w: invalid field %d", errMalformed, number)
 		}
-		v, err := r.varint()
+		v, err := f.varint()
 		if err != nil {
 			return nil, err
 		}
@@ -149,7 +128,10 @@ func decodeAppend(data mem.BufferSlice) (*raft.AppendEntriesRequest, error) {
 }
 
 // fieldReader reads protobuf fields from gRPC's buffers.
-type fieldReader struct{ r *mem.Reader }
+type fieldReader struct {
+	r     *mem.Reader
+	owned []byte // if not nil, the buffer that r reads; a large field refers to it instead of being copied
+}
 
 func (f fieldReader) varint() (uint64, error) {
 	v, err := binary.ReadUvarint(f.r)
@@ -188,7 +170,12 @@ func (f fieldReader) bytes(limit int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return readOwned(f.r, size)
+	if f.owned == nil || size <= requestBytes {
+		return readOwned(f.r, size)
+	}
+	rest := f.owned[len(f.owned)-f.r.Remaining():]
+	_, err = f.r.Discard(size)
+	return rest[:size:size], err
 }
 
 // entry reads one RaftEntry.

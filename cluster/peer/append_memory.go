@@ -16,9 +16,12 @@ type appendMemory struct {
 	endTurn func()
 }
 
-// reserveChunk waits for memory for another chunk.
-func (m *appendMemory) reserveChunk(ctx context.Context) error {
-	return m.reserve(ctx, 2*chunkBytes) // decoding copies the chunk
+// growTo waits until the request may hold total bytes.
+func (m *appendMemory) growTo(ctx context.Context, total int) error {
+	if total <= m.bytes {
+		return nil
+	}
+	return m.reserve(ctx, total-m.bytes)
 }
 
 // reserve waits for more memory. Once the request has the turn to overdraw, it does not wait again.

@@ -93,6 +93,29 @@ func TestRequestEncodingRoundTrip(t *testing.T) {
 	}
 }
 
+func TestLargeEntryDoesNotAccumulateInReceiveBuffers(t *testing.T) {
+	large := &raft.Log{Index: 9, Extensions: []byte("x"), Data: bytes.Repeat([]byte("large"), requestBytes/4)}
+	r := &raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 8, Entries: []*raft.Log{large}}
+	var a appendAssembler
+	for _, f := range encodeAppend(r) {
+		buffer := a.large
+		got, err := a.add(&appendChunk{data: f.pieces, more: f.more})
+		if err != nil || a.data.Len() > chunkBytes || (f.more && a.memory() < len(large.Data)) {
+			t.Fatalf("%d bytes are in receive buffers and %d are reserved; error %v", a.data.Len(), a.memory(), err)
+		}
+		if !f.more && &got.Entries[0].Data[0] != &buffer[cap(buffer)-len(large.Data)] {
+			t.Error("the entry was copied a second time")
+		}
+	}
+	small := &raft.Log{Index: 10, Data: []byte("small")}
+	for i, entries := range [][]*raft.Log{{large}, {large, small}, {small, large}} {
+		r.Entries = entries
+		if !reflect.DeepEqual(travel(t, rand.New(rand.NewPCG(1, 2)), r), r) {
+			t.Errorf("request %d changed on its way", i)
+		}
+	}
+}
+
 func TestHandWrittenEncodingMatchesGeneratedCode(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 100 {
