@@ -54,7 +54,12 @@ type Config struct {
 	Locate func(queue.ID) (leader string, replicas []string, ok bool)
 	// MemoryLimit is an optional callback that receives the watermark in bytes. It is called when Run starts and after each change.
 	MemoryLimit func(bytes uint64)
-	Logger      *slog.Logger
+	// InFlight is an optional callback that returns the memory of messages in flight. Within limits, that memory raises no alarm.
+	InFlight func() uint64
+	// MemoryTarget is an optional callback that receives the memory use for the garbage collector to stay below: the watermark plus an
+	// allowance for InFlight. It is called after each change, and must not call Alarms.
+	MemoryTarget func(bytes uint64)
+	Logger       *slog.Logger
 }
 
 // Status holds a node's latest measurements and its limits.
@@ -69,8 +74,9 @@ type Status struct {
 type Alarms struct {
 	cfg Config
 	// alarmed is nil while no node has an alarm. Every publish checks it.
-	alarmed atomic.Pointer[alarmedNodes]
-	measure chan struct{} // signals that a limit has changed
+	alarmed   atomic.Pointer[alarmedNodes]
+	measure   chan struct{}     // signals that a limit has changed
+	allowance inFlightAllowance // used only by Run
 
 	mu     sync.Mutex
 	status Status
@@ -107,15 +113,22 @@ func New(cfg Config) (*Alarms, error) {
 	if cfg.MemoryLimit == nil {
 		cfg.MemoryLimit = func(uint64) {}
 	}
+	if cfg.MemoryTarget == nil {
+		cfg.MemoryTarget = func(uint64) {}
+	}
+	if cfg.InFlight == nil {
+		cfg.InFlight = func() uint64 { return 0 }
+	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
 	return &Alarms{
-		cfg:     cfg,
-		measure: make(chan struct{}, 1),
-		status:  Status{Watermark: cfg.Watermark, DiskLimit: cfg.DiskFreeLimit},
-		failed:  make(map[string]string),
-		others:  make(map[string]report),
+		cfg:       cfg,
+		allowance: inFlightAllowance{measure: cfg.InFlight, setTarget: cfg.MemoryTarget},
+		measure:   make(chan struct{}, 1),
+		status:    Status{Watermark: cfg.Watermark, DiskLimit: cfg.DiskFreeLimit},
+		failed:    make(map[string]string),
+		others:    make(map[string]report),
 	}, nil
 }
 
@@ -143,8 +156,9 @@ func (a *Alarms) awaitPoll(ctx context.Context, due <-chan time.Time) bool {
 			return true
 		case <-nextMemoryCheck(s):
 		}
+		threshold := a.allowance.update(s)
 		var err error
-		if s.MemoryUsed, _, err = a.cfg.Resources.Memory(); err == nil && s.MemoryUsed > s.MemoryLimit {
+		if s.MemoryUsed, _, err = a.cfg.Resources.Memory(); err == nil && s.MemoryUsed > threshold {
 			return true
 		}
 	}
@@ -178,8 +192,11 @@ func (a *Alarms) poll() {
 		s.DiskFreeLimit = max(s.DiskFreeLimit, a.cfg.DiskNeeded)
 	}
 	s.Alarms = None
-	if memoryErr == nil && used > s.MemoryLimit {
-		s.Alarms |= Memory
+	if memoryErr == nil {
+		threshold := a.allowance.update(*s)
+		if used > threshold {
+			s.Alarms |= Memory
+		}
 	}
 	if diskErr == nil && free < s.DiskFreeLimit {
 		s.Alarms |= Disk

@@ -127,6 +127,8 @@ type Config struct {
 	Watermark     alarm.Limit
 	DiskFreeLimit alarm.Limit
 	MemoryLimit   func(bytes uint64)
+	// MemoryTarget, if set, is called with the memory use for the garbage collector to stay below; see alarm.Config.
+	MemoryTarget func(bytes uint64)
 
 	// StallTimeout is how long the disk may stall before the node exits. Default: 60 s. Independently of this setting, the node steps down
 	// as leader of its groups after a stall of 1 s.

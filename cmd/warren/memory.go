@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// setGCLimit sets Go's memory limit below the watermark, so that uncollected garbage does not raise the memory alarm. GOMEMLIMIT, if set,
-// takes precedence.
-func setGCLimit(watermark uint64) {
+// setGCLimit sets Go's memory limit below the node's memory target, so that uncollected garbage does not raise the memory alarm.
+// The target is the watermark plus an allowance for messages in flight. GOMEMLIMIT, if set, takes precedence.
+func setGCLimit(target uint64) {
 	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(garbageLimit(watermark))
+		debug.SetMemoryLimit(garbageLimit(target))
 	}
 }
 

@@ -97,6 +97,13 @@ func (b *Budget) Status() Status {
 	return Status{Limit: b.limit, Uses: b.uses}
 }
 
+// Traffic returns the bytes that are held for messages in flight; see Use.
+func (b *Budget) Traffic() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return uint64(max(b.traffic, 0))
+}
+
 // free returns the bytes still available for traffic. The result is negative if the budget is overdrawn. Traffic gets at least a quarter of
 // the limit, so that consumers can drain a node full of long-lived data.
 func (b *Budget) free() int64 { return max(b.limit-b.longLived, b.limit/4) - b.traffic }
