@@ -13,6 +13,7 @@ import (
 
 const (
 	topicExchange = "amq.topic"
+	backlogTopic  = "backlog"
 
 	largeBody       = 4_000_000 // just fits in a STOMP frame
 	stalledBody     = 12 << 20  // larger than the kernel's socket buffers
@@ -75,6 +76,8 @@ type load struct {
 	name  string
 	uses  []string // memory budget categories; the load must exhaust one of them
 	holds bool     // if true, run() never finishes by itself and holds memory until canceled
+	// needsBacklog requests unackedPerQueue messages on backlogTopic. They are published once, after all loads are prepared.
+	needsBacklog bool
 
 	prepare, run, verify func(context.Context, *testbed) error
 }
@@ -141,13 +144,9 @@ func stalledConsumers(name string, p protocol, bytes int) load {
 func unackedDeliveries(name string, p protocol, bytes int) load {
 	queues := bytes/unackedRecordBytes/unackedPerQueue + 1
 	return load{
-		name: name, uses: []string{"unacked"}, holds: true,
+		name: name, uses: []string{"unacked"}, holds: true, needsBacklog: true,
 		prepare: func(ctx context.Context, t *testbed) error {
-			err := t.spread(ctx, queues, func(n *cluster.Node, i int) error { return declareQueue(ctx, n, numbered(name, i), name) })
-			if err != nil {
-				return err
-			}
-			return fill(ctx, t.nodes[0], name, unackedPerQueue, smallBody)
+			return t.spread(ctx, queues, func(n *cluster.Node, i int) error { return declareQueue(ctx, n, numbered(name, i), backlogTopic) })
 		},
 		run: func(ctx context.Context, t *testbed) error {
 			return t.hold(ctx, p, 2*queues, func(conn net.Conn, i int) error {
@@ -185,10 +184,13 @@ func inbound(name string, stored int, uses ...string) load {
 func largePublishers(name string, p protocol, bytes int) load {
 	clients := bytes/largeBody + 1
 	l := inbound(name, clients, "receiving", "publishing")
+	messages := make([][]byte, clients) // built in advance, because the clients share the nodes' CPU
+	for i := range messages {
+		messages[i] = body(i, largeBody)
+	}
 	l.run = func(ctx context.Context, t *testbed) error {
 		return parallel(ctx, clients, func(ctx context.Context, i int) error {
-			message := body(i, largeBody)
-			return withSocket(ctx, p.address(t.nodes[0]), func(conn net.Conn) error { return p.publish(ctx, conn, name, message) })
+			return withSocket(ctx, p.address(t.nodes[0]), func(conn net.Conn) error { return p.publish(ctx, conn, name, messages[i]) })
 		})
 	}
 	return l

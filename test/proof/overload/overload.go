@@ -91,6 +91,11 @@ func (p phase) run(ctx context.Context, t *testbed) error {
 			return fmt.Errorf("prepare %s: %w", l.name, err)
 		}
 	}
+	if slices.ContainsFunc(loads, func(l load) bool { return l.needsBacklog }) {
+		if err := fill(ctx, t.nodes[0], backlogTopic, unackedPerQueue, smallBody); err != nil {
+			return fmt.Errorf("publish the backlog: %w", err)
+		}
+	}
 	stopNeighbors, err := t.startNeighbors(ctx)
 	if err != nil {
 		return err
