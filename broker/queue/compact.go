@@ -1,6 +1,9 @@
 package queue
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"errors"
+)
 
 // Thin compacts a batch, keeping only the messages with the given ordinals. The ordinals must be ascending. Kept messages retain their
 // ordinals, and ReadMessage returns ErrMalformed for removed messages. The result serves only as message storage and cannot be applied.
@@ -36,6 +39,30 @@ func Thin(batch []byte, keep []uint32) []byte {
 	compacted = append(compacted, offsets...)
 	compacted = binary.LittleEndian.AppendUint32(compacted, 0) // the section count is always 0 in a compacted batch
 	return binary.LittleEndian.AppendUint32(compacted, trailer)
+}
+
+// CountMessages returns the number of messages in a stored batch of the given size. It includes the messages that Thin has removed before
+// the last kept message. It reads only a few bytes, and does not validate the rest. readAt must fill its buffer or fail.
+func CountMessages(size int64, readAt func(b []byte, offset int64) error) (int, error) {
+	var head [mixedHead]byte
+	var word [4]byte
+	if size < publishHead+12 {
+		return 0, malformed("size of a publish batch")
+	}
+	if err := errors.Join(readAt(head[:], 0), readAt(word[:], size-4)); err != nil {
+		return 0, err
+	}
+	trailer := int64(binary.LittleEndian.Uint32(word[:]))
+	if isKind(head[:], kindMixed) {
+		trailer += mixedHead + int64(binary.LittleEndian.Uint32(head[2:])) // the publish batch follows the control batch
+	} else if !isKind(head[:], kindPublish) {
+		return 0, malformed("kind of a publish batch")
+	}
+	if trailer > size-12 {
+		return 0, malformed("offset of the trailer")
+	}
+	err := readAt(word[:], trailer)
+	return int(binary.LittleEndian.Uint32(word[:])), err
 }
 
 // Thinned returns those of the given ordinals whose messages compaction (Thin) has removed from the batch.

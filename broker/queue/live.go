@@ -29,13 +29,33 @@ func (s *State) LiveEntries(first, last uint64, yield func(index uint64, ordinal
 			}
 		}
 		if !slices.IsSortedFunc(ordinals, compareStrictly) { // if several queues share the entry, the ordinals may be repeated or out of order
-			slices.Sort(ordinals)
-			ordinals = slices.Compact(ordinals)
+			ordinals = sortedUnique(ordinals)
 		}
 		if !yield(index, ordinals) {
 			return
 		}
 	}
+}
+
+// sortedUnique sorts ordinals in place and removes repetitions. After a fanout, the same dense range repeats once per queue. Marking such
+// ordinals in a table takes linear time.
+func sortedUnique(ordinals []uint32) []uint32 {
+	highest := uint64(slices.Max(ordinals))
+	if highest > 4*uint64(len(ordinals)) {
+		slices.Sort(ordinals)
+		return slices.Compact(ordinals)
+	}
+	present := make([]bool, highest+1)
+	for _, o := range ordinals {
+		present[o] = true
+	}
+	ordinals = ordinals[:0]
+	for o, found := range present {
+		if found {
+			ordinals = append(ordinals, uint32(o))
+		}
+	}
+	return ordinals
 }
 
 // compareStrictly makes slices.IsSortedFunc require strictly increasing numbers.

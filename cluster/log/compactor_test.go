@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -357,6 +358,34 @@ func TestStuckMessageDoesNotBlockCompaction(t *testing.T) {
 			l.mustEnd(t)
 			l = start(t, disk, dir, cfg)
 			l.Group(1).SetLive(live)
+		}
+		l.mustEnd(t)
+	})
+}
+
+func TestLargeEntryIsReadOnlyIfItHasDeadMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var read [3]atomic.Bool
+		cfg := small
+		cfg.Thin = func(b []byte, _ []uint32) []byte {
+			read[b[0]].Store(true)
+			return b
+		}
+		cfg.CountMessages = func(size int64, readAt func([]byte, int64) error) (int, error) {
+			var last [1]byte
+			err := readAt(last[:], size-1)
+			return int(last[0]), err
+		}
+		l, live := start(t, memfs.New(1), dir, cfg), newLiveSet()
+		for n := uint64(1); n <= 4; n++ { // entry n has n messages, of which one is live
+			store(t, l.Log, 1, []*raft.Log{{Index: n, Term: 1, Extensions: []byte("x"), Data: bytes.Repeat([]byte{byte(n)}, 600<<10)}})
+			live.set(n, 0)
+		}
+		must(t, l.Group(1).DeleteRange(1, 2))
+		l.Group(1).SetLive(live)
+		time.Sleep(time.Minute)
+		if read[1].Load() || !read[2].Load() {
+			t.Errorf("fully live entry read: %v; partly dead entry read: %v", read[1].Load(), read[2].Load())
 		}
 		l.mustEnd(t)
 	})

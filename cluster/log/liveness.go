@@ -22,6 +22,8 @@ const (
 
 	measuresMax = 64 // maximum number of segments measured in one pass
 	samplesMax  = 16 // entries sampled per group and segment to estimate the bytes saved by removing their dead messages
+	// sampleMaxBytes is the size above which an entry is sampled only if it has dead messages.
+	sampleMaxBytes = 512 << 10
 )
 
 // liveness holds the compactor's estimates of the live data in an inactive segment.
@@ -341,11 +343,15 @@ func (r *compactor) measure(s *segment) (int64, error) {
 	var need int64
 	for i, live := range all {
 		fullBytes, partialBytes := int64(0), int64(0)
-		for _, c := range live {
+		for j := range live {
+			c := &live[j]
 			at, _ := slices.BinarySearch(offsets, c.offset)
 			size := int64(0)
 			if at+1 < len(offsets) {
 				size = int64(offsets[at+1] - c.offset)
+			}
+			if !c.keepAll && size > sampleMaxBytes {
+				c.keepAll = r.isFullyLive(f, c)
 			}
 			if c.keepAll {
 				fullBytes += size
@@ -363,6 +369,22 @@ func (r *compactor) measure(s *segment) (int64, error) {
 		need += fullBytes + partialBytes
 	}
 	return need, nil
+}
+
+// isFullyLive reports whether all messages of an entry are live. It does not verify the body's checksum, so the result may be used only
+// for estimates. After any error it returns false, which leaves the entry to sample and its handling of corruption.
+func (r *compactor) isFullyLive(f File, c *survivor) bool {
+	var b [headBytes]byte
+	if r.l.cfg.CountMessages == nil || readWritten(f, b[:], int64(c.offset)) != nil {
+		return false
+	}
+	h, ok := parseHead(b[:], c.seg.seed)
+	if !ok {
+		return false
+	}
+	start, size := int64(c.offset)+headBytes+int64(h.extBytes), int64(h.bodyBytes)-int64(h.extBytes)
+	n, err := r.l.cfg.CountMessages(size, func(b []byte, offset int64) error { return readWritten(f, b, start+offset) })
+	return err == nil && n == len(c.ordinals)
 }
 
 // sample estimates the fraction of bytes left after Config.Thin removes the dead messages from the given entries.

@@ -31,6 +31,9 @@ type Config struct {
 	// Thin compacts a batch down to the messages with the given ordinals. The ordinals are in ascending order, and each retained message
 	// must keep its ordinal. If Thin is nil, compaction keeps or removes entire entries.
 	Thin func(payload []byte, ordinals []uint32) []byte
+	// CountMessages optionally returns the number of messages in a stored batch from a few small reads. It lets the compactor skip reading
+	// a large entry whose messages are all live.
+	CountMessages func(size int64, readAt func(b []byte, offset int64) error) (int, error)
 
 	// OnCorrupt is called the first time a read reveals that a group is corrupt. It must not block. For corruption found during Open, use
 	// Log.Corrupt instead.
