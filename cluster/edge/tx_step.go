@@ -175,6 +175,7 @@ func (s *txServer) Step(ctx context.Context, r *pb.TransactionStepRequest) (*pb.
 		return &pb.TransactionStepReply{}, nil
 	}
 	s.edge.publishing.charge(len(r.Messages))
+	s.edge.publishing.gate.MakeRoom(len(r.Messages)) // the engine copies the messages into a log entry
 	defer s.edge.publishing.release(reservation{bytes: len(r.Messages)})
 	result, err := engine.Transact(ctx, leader.TxRequest{Command: c, Messages: r.Messages, From: caller})
 	if err != nil {

@@ -27,6 +27,9 @@ func marshalPayload(m proto.Message, field protowire.Number, payload []byte) (me
 // unmarshalPayload is like proto.Unmarshal, but copies one large field (payload) once instead of twice. It passes that field's bytes to
 // set.
 func unmarshalPayload(data mem.BufferSlice, m proto.Message, payload protowire.Number, set func([]byte)) error {
+	if data.Len() > 2*connWindow {
+		data.Ref() // keeps this many buffers from returning to the pool, where they would survive the next garbage collection
+	}
 	r := data.Reader()
 	defer r.Close()
 	b, err := readOwned(r, r.Remaining())

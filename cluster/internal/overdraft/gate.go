@@ -6,6 +6,7 @@ package overdraft
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"time"
 
@@ -22,13 +23,14 @@ const (
 // Gate limits the memory of one stage of storing a message, such as publishing or replication. A stage keeps its turn to overdraw until the
 // later stages finish, so stages that shared a Gate would block each other.
 type Gate struct {
+	memory  *quota.Memory
 	account *quota.MemoryAccount
 	turn    chan struct{} // holds a value while the turn is taken
 }
 
 // NewGate returns a gate that counts its memory as publishing. With a nil budget, the gate admits everything at once.
 func NewGate(m *quota.Memory) Gate {
-	return Gate{account: m.Account(quota.MemoryPublishing, ""), turn: make(chan struct{}, 1)}
+	return Gate{memory: m, account: m.Account(quota.MemoryPublishing, ""), turn: make(chan struct{}, 1)}
 }
 
 // Charge counts n bytes without waiting, and reports whether the budget had room for them.
@@ -60,11 +62,20 @@ func (g Gate) Reserve(ctx context.Context, n int) (endTurn func(), err error) {
 		end()
 		return nil, nil
 	}
+	g.MakeRoom(n)
 	timer := time.AfterFunc(max(TurnTimeout, time.Duration(n/slowBytesPerSecond)*time.Second), end)
 	return func() {
 		timer.Stop()
 		end()
 	}, nil
+}
+
+// MakeRoom collects garbage if the caller is about to allocate more than a quarter of the budget at once. Go would start collecting only
+// after that allocation, which could take a small node past its memory limit.
+func (g Gate) MakeRoom(n int) {
+	if g.memory != nil && n > 1<<20 && int64(n) > g.memory.Status().Limit/4 { // small sizes do not take the budget's lock
+		runtime.GC()
+	}
 }
 
 // Release returns n bytes, and then calls endTurn unless it is nil.
