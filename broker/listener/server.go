@@ -39,6 +39,7 @@ type Server struct {
 
 	longLinger, shortLinger *linger
 	logins, closes          turnstile
+	closeGate               pollGate
 }
 
 // NewServer returns a server that has no endpoints yet.

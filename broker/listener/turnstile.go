@@ -19,4 +19,11 @@ func (t turnstile) pass() {
 }
 
 // BeginClose lets the node's other work go first if many connections end at once. Call it before cleaning up after a client.
-func (c *Conn) BeginClose() { c.server.closes.pass() }
+func (c *Conn) BeginClose() {
+	s := c.server
+	err := s.closeGate.pass()
+	if err != nil {
+		s.cfg.Logger.Debug("closing a connection without waiting for the network poller", "error", err)
+	}
+	s.closes.pass()
+}
