@@ -41,6 +41,9 @@ func (w *Waiter) checkMemory(to []queue.ID, p *Publication) bool {
 	return acquired
 }
 
+// AwaitsMemory reports whether the current message has only its memory left to wait for.
+func (w *Waiter) AwaitsMemory() bool { return w.memory != nil }
+
 // releaseMemory releases the current message's reservation. If a goroutine is still acquiring it, the release follows when that
 // goroutine has finished.
 func (w *Waiter) releaseMemory() {

@@ -25,6 +25,21 @@ type backlog struct {
 	bytes     int64
 	woken     []*publisher // links that may be able to resume publishing
 	postponed []*postponed
+	reserving []*publisher // links whose oldest held message waits for publishing memory
+}
+
+// trackReservation updates b.reserving. Call it after the link's Waiter has routed a message or has been closed.
+func (b *backlog) trackReservation(p *publisher, waits bool) {
+	b.reserving = slices.DeleteFunc(b.reserving, func(other *publisher) bool { return other == p })
+	if waits {
+		b.reserving = append(b.reserving, p)
+	}
+}
+
+// presettledAwaitMemory reports whether a wait for publishing memory delays a presettled message. The client will not resend that message,
+// so its link must stay open. Unlike an alarm, this wait always ends without help from a client or an operator.
+func (b *backlog) presettledAwaitMemory() bool {
+	return slices.ContainsFunc(b.reserving, func(p *publisher) bool { return p.presettled > 0 })
 }
 
 // nodeBacklog counts the bytes that all of the node's connections buffer under backpressure. It is safe for concurrent use.
@@ -136,6 +151,7 @@ func (p *publisher) close(context.Context, ending) {
 		return
 	}
 	p.waiter.Close()
+	p.link.s.c.backlog.trackReservation(p, false)
 	p.unwatchQueue()
 	if p.presettled > 0 {
 		p.link.s.c.client.Logger().Warn("presettled messages dropped: their link ended while it was blocked", "link", p.link.name, "messages", p.presettled)
@@ -168,7 +184,8 @@ func (s *session) renewWindowLocked() {
 }
 
 // awaitBacklog blocks the reader goroutine while the messages buffered under backpressure exceed the connection's byte limit. While the
-// node-wide limit is exceeded, it blocks if the connection has any such message.
+// node-wide limit is exceeded, it blocks if the connection has any such message. It also blocks while a presettled message waits for
+// memory, because reading the end of the connection would drop that message.
 func (c *conn) awaitBacklog(ctx context.Context) {
 	c.resumeLinks(ctx)
 	if c.backlog.bytes == 0 {
@@ -178,7 +195,8 @@ func (c *conn) awaitBacklog(ctx context.Context) {
 	defer resume()
 	for c.backlog.bytes > 0 {
 		relief, exceeded := c.server.held.exceeds(c.limits.AssemblyTotal)
-		if (!exceeded && uint64(c.backlog.bytes) <= c.limits.AssemblyBytes) || !c.awaitWake(ctx, relief) {
+		mayRead := !exceeded && uint64(c.backlog.bytes) <= c.limits.AssemblyBytes && !c.backlog.presettledAwaitMemory()
+		if mayRead || !c.awaitWake(ctx, relief) {
 			return
 		}
 	}

@@ -67,8 +67,8 @@ func (c *conn) postpone(p *postponed) {
 }
 
 // due reports whether p should be handled now, because its messages are published or its wait has timed out. Progress extends the deadline.
-// The wait does not time out while a wake-up of the reader goroutine is pending, because that wake-up may unblock a link.
-func (p *postponed) due(now time.Time, timeout time.Duration, woken bool) bool {
+// The wait does not time out if wakeExpected is set, because the next wake-up of the reader goroutine may unblock a link.
+func (p *postponed) due(now time.Time, timeout time.Duration, wakeExpected bool) bool {
 	held := 0
 	for _, l := range p.links {
 		held += l.heldPresettled()
@@ -77,7 +77,7 @@ func (p *postponed) due(now time.Time, timeout time.Duration, woken bool) bool {
 		p.held, p.deadline = held, now.Add(timeout)
 		p.timer.Reset(timeout)
 	}
-	return held == 0 || (!woken && !now.Before(p.deadline))
+	return held == 0 || (!wakeExpected && !now.Before(p.deadline))
 }
 
 // finishPostponed handles, in arrival order, the postponed frames whose wait is over. A session's end frame is never ready before the
@@ -87,9 +87,9 @@ func (c *conn) finishPostponed(ctx context.Context) {
 		return
 	}
 	var due []*postponed
-	now, woken := time.Now(), c.client.Woken()
+	now, wakeExpected := time.Now(), c.client.Woken() || c.backlog.presettledAwaitMemory()
 	c.backlog.postponed = slices.DeleteFunc(c.backlog.postponed, func(p *postponed) bool {
-		if !p.due(now, c.limits.CallTimeout, woken) {
+		if !p.due(now, c.limits.CallTimeout, wakeExpected) {
 			return false
 		}
 		due = append(due, p)

@@ -113,7 +113,10 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 		return p.reject(d, err)
 	}
 	pub.Waiter, pub.Transactional = p.waiter, d.state != nil
-	if err := p.link.s.core.Route(ctx, pub); errors.Is(err, core.ErrWouldWait) {
+	err := p.link.s.core.Route(ctx, pub)
+	waits := errors.Is(err, core.ErrWouldWait)
+	c.backlog.trackReservation(p, waits && p.waiter.AwaitsMemory())
+	if waits {
 		return err
 	} else if err != nil {
 		return p.routingFailed(d, pub, err)
@@ -123,7 +126,6 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 	if !p.watching && p.to.queue != "" && !unroutable && !topology.IsReplyQueue(p.to.queue) {
 		p.watchQueue()
 	}
-	var err error
 	if state, ok := d.state.(wire10.TransactionalState); ok {
 		err = p.addToTransaction(d, state, pub)
 	} else {

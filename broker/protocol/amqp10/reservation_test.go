@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/protocol/amqp10/amqp10test"
@@ -64,5 +65,33 @@ func TestADispositionPassesAMessageThatWaitsForPublishingMemory(t *testing.T) {
 				t.Errorf("detach %v: %d messages are published, %d reservations used and %d released", detach, published, used, released)
 			}
 		})
+	}
+}
+
+func TestAPresettledMessageThatWaitsForMemoryOutlastsItsLink(t *testing.T) {
+	endings := map[string]func(*amqp10test.Client){
+		"detach":     func(c *amqp10test.Client) { c.Send(0, &wire10.Detach{Handle: 0, Closed: true}) },
+		"disconnect": func(c *amqp10test.Client) { c.Conn.Close() },
+	}
+	for name, end := range endings {
+		for _, bodies := range [][]string{{"large"}, {"large", "small"}} {
+			run(t, func(t *testing.T, r *rig) {
+				memory := &scarceMemory{granted: make(chan struct{})}
+				r.coreCfg.Reserver = memory
+				c := r.worker()
+				for i, body := range bodies {
+					transfer := c.Transfer(0)
+					transfer.Settled = i == len(bodies)-1
+					c.Send(0, transfer, amqp10test.Data(body))
+				}
+				wait := 10 * time.Second // longer than CallTimeout
+				time.AfterFunc(wait, func() { close(memory.granted) })
+				end(c)
+				time.Sleep(wait + time.Second)
+				if published := r.ready("out"); published != uint64(len(bodies)) {
+					t.Errorf("%s after %v: %d messages are published", name, bodies, published)
+				}
+			})
+		}
 	}
 }
