@@ -168,7 +168,7 @@ func eachPart(ctx context.Context, parts []*txPart, f func(context.Context, *txP
 func (e *Edge) beginPart(ctx context.Context, step queue.TxStep, id queue.TxID, p *txPart, peers []queue.TxTarget) (queue.TxResult, error) {
 	c := e.txs.command(step, id, p.target)
 	c.Peers, c.Settlements = peers, p.settlements
-	return e.step(ctx, p.target, leader.TxRequest{Command: c, Messages: p.encode()})
+	return e.step(ctx, p.target, c, p)
 }
 
 // prepare asks a participant to prepare its part of a transaction. Any failure, even a lost response, is a definite abort, because the
@@ -212,7 +212,7 @@ func (e *Edge) abort(ctx context.Context, id queue.TxID, participants []*txPart,
 		calls.Go(func() {
 			c := e.txs.command(queue.TxAbort, id, p.target)
 			c.Refusal = why
-			if _, err := e.step(ctx, p.target, leader.TxRequest{Command: c}); err != nil {
+			if _, err := e.step(ctx, p.target, c, nil); err != nil {
 				e.logger.Debug("cannot reach a participant of an aborted transaction", "group", p.target.Group, "error", err)
 			}
 		})

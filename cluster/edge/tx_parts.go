@@ -121,7 +121,7 @@ type partMessage struct {
 // encode returns the part's publish batch, or nil if it has no messages. The part does not keep the batch, so that the parts
 // of a large transaction are not all in memory at once.
 func (p *txPart) encode() []byte {
-	if len(p.messages) == 0 {
+	if p == nil || len(p.messages) == 0 {
 		return nil
 	}
 	var b queue.Builder

@@ -26,14 +26,14 @@ func fromTxTarget(t queue.TxTarget) Target {
 }
 
 // step applies one transaction step to t's log. It retries until ctx ends or t's home node is gone.
-func (e *Edge) step(ctx context.Context, t Target, r leader.TxRequest) (queue.TxResult, error) {
-	r.From = e.cfg.Self
+// part may be nil. Its messages are encoded for each attempt, so that the encoded copy is not kept while the step is replicated.
+func (e *Edge) step(ctx context.Context, t Target, c queue.Tx, part *txPart) (queue.TxResult, error) {
 	sent := false
 	for tries := 0; ; tries++ {
 		node, err := e.leaderOf(ctx, t)
 		if err == nil && ctx.Err() == nil {
 			var result queue.TxResult
-			if result, err = e.stepAt(ctx, t, node, r); err == nil {
+			if result, err = e.stepAt(ctx, t, node, c, part); err == nil {
 				return result, nil
 			}
 			sent = true
@@ -49,7 +49,7 @@ func (e *Edge) step(ctx context.Context, t Target, r leader.TxRequest) (queue.Tx
 
 // stepAt sends a step to one node. There is no timeout, because a large transaction or a slow disk can take a long time. To avoid waiting
 // forever for a failed node, the call is canceled when another node becomes leader.
-func (e *Edge) stepAt(ctx context.Context, t Target, node string, r leader.TxRequest) (queue.TxResult, error) {
+func (e *Edge) stepAt(ctx context.Context, t Target, node string, c queue.Tx, part *txPart) (queue.TxResult, error) {
 	ctx, cancel := e.whileLeader(ctx, t, node)
 	defer cancel()
 	if node == e.cfg.Self.Node {
@@ -57,9 +57,9 @@ func (e *Edge) stepAt(ctx context.Context, t Target, node string, r leader.TxReq
 		if !ok {
 			return queue.TxResult{}, leader.ErrNotLeading
 		}
-		return engine.Transact(ctx, r)
+		return engine.Transact(ctx, leader.TxRequest{Command: c, Messages: part.encode(), From: e.cfg.Self})
 	}
-	reply, err := e.sendStep(ctx, node, &pb.TransactionStepRequest{Group: t.Group, Command: queue.EncodeCommands(r.Command), Messages: r.Messages})
+	reply, err := e.sendStep(ctx, node, &pb.TransactionStepRequest{Group: t.Group, Command: queue.EncodeCommands(c), Messages: part.encode()})
 	refusal := queue.TxRefusal{Reason: queue.TxReason(reply.GetReason()), Queue: queue.ID(reply.GetQueue())}
 	return queue.TxResult{Status: queue.TxStatus(reply.GetStatus()), Refusal: refusal}, err
 }
@@ -124,7 +124,7 @@ func (e *Edge) keepPrepared(ctx context.Context, t Target, id queue.TxID) {
 // reports the transaction as aborted.
 func (e *Edge) Resolve(ctx context.Context, primary queue.TxTarget, id queue.TxID) (committed bool, err error) {
 	abort := queue.Tx{Step: queue.TxAbort, ID: id, Refusal: queue.TxRefusal{Reason: queue.TxTimedOut}}
-	result, err := e.step(ctx, fromTxTarget(primary), leader.TxRequest{Command: abort})
+	result, err := e.step(ctx, fromTxTarget(primary), abort, nil)
 	if err != nil && !errors.Is(err, errHomeGone) {
 		return false, err
 	}
@@ -140,7 +140,7 @@ func (e *Edge) Finish(ctx context.Context, participant queue.TxTarget, id queue.
 
 // finishPart sends a TxFinish step to one participant. If the participant's transient queues died with their node, it does nothing.
 func (e *Edge) finishPart(ctx context.Context, t Target, finish queue.Tx) error {
-	result, err := e.step(ctx, t, leader.TxRequest{Command: finish})
+	result, err := e.step(ctx, t, finish, nil)
 	switch {
 	case errors.Is(err, errHomeGone):
 		return nil
