@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"runtime"
 	"strconv"
 	"sync"
 	"time"
@@ -121,6 +122,9 @@ func declareUntil(ch *amqp.Channel, done func() bool) (slowest time.Duration, er
 // startFleet starts a process that runs until ctx ends, and waits until all its devices are connected.
 func startFleet(ctx context.Context, fleets *sync.WaitGroup, addr string, count int) error {
 	cmd := exec.CommandContext(ctx, os.Args[0])
+	if cores := runtime.NumCPU(); cores > 1 { // leave core 0 to the nodes
+		cmd = exec.CommandContext(ctx, "taskset", "-c", fmt.Sprint("1-", cores-1), os.Args[0])
+	}
 	cmd.Env, cmd.Stderr = append(os.Environ(), fmt.Sprintf("%s=%s %d", fleetVariable, addr, count)), os.Stderr
 	if _, err := cmd.StdinPipe(); err != nil { // the fleet exits when this pipe closes, even if the proof is killed
 		return err
