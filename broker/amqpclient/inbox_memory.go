@@ -12,6 +12,8 @@ const (
 	memoryStep = 32 << 10
 	// assumedMessageBytes is the memory reserved for a multi-frame message, because AMQP 1.0 does not announce message sizes.
 	assumedMessageBytes = 16 << 20
+	// copiesPerDelivery counts a delivery and the copy that its link encodes for the destination.
+	copiesPerDelivery = 2
 )
 
 // inboxMemory counts a connection's unread deliveries against the node's memory budget. A nil inboxMemory is unlimited.
@@ -61,7 +63,7 @@ func (m *inboxMemory) addAcquired(n int, acquired int64) {
 
 // change returns the amount to charge to the account when m.used grows by n. The caller holds mu.
 func (m *inboxMemory) change(n int) int64 {
-	return int64((m.used+n)/memoryStep-m.used/memoryStep) * memoryStep
+	return int64((m.used+n)/memoryStep-m.used/memoryStep) * memoryStep * copiesPerDelivery
 }
 
 func (m *inboxMemory) close() {

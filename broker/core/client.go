@@ -175,7 +175,7 @@ func (c *Client) Start(ctx context.Context) context.Context {
 	c.quotas.Publisher = c.cfg.Quotas.Publisher(c.Info.VHost, c.Info.User)
 	c.mover = c.Info.isMover()
 	c.deliveries = inflight.NewConnection(c.cfg.Memory, c.Info.VHost)
-	c.deliveries.OnStall(c.ackClock, c.cfg.WriteTimeout, func() { c.Disconnect(errDeliveriesStalled) })
+	c.deliveries.OnStall(c.ackClock, c.WriteTimeout(), func() { c.Disconnect(errDeliveriesStalled) })
 	c.started.Store(true)
 	if !c.Info.Internal {
 		c.cfg.Stats.AddChurn(stats.ConnectionCreated, 1)
@@ -194,6 +194,18 @@ func (c *Client) Start(ctx context.Context) context.Context {
 // AckTime returns the time on the clock that measures acknowledgement timeouts. That clock starts with the connection, and is paused while
 // the client's goroutine waits for memory or admission. Any goroutine may call AckTime.
 func (c *Client) AckTime() time.Duration { return c.ackClock.Now() }
+
+// linkTimeoutFactor extends the write timeout for this node's own shovels and federation links. They stop reading while they wait for
+// memory, and closing their source would duplicate the messages in flight. The timeout still frees the memory of a blocked link.
+const linkTimeoutFactor = 10
+
+// WriteTimeout returns how long the client may accept no data before it is disconnected.
+func (c *Client) WriteTimeout() time.Duration {
+	if c.Info.Peer != nil && c.Info.Peer.Network() == "in-process" { // see package inprocess
+		return linkTimeoutFactor * c.cfg.WriteTimeout
+	}
+	return c.cfg.WriteTimeout
+}
 
 // CallContext limits one call to the cluster to Config.CallTimeout. Any goroutine may call it.
 func (c *Client) CallContext(ctx context.Context) (context.Context, context.CancelFunc) {

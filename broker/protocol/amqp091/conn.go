@@ -79,7 +79,7 @@ func newConn(s *Server, socket *listener.Conn) *conn {
 // write runs the writer loop. If the socket fails, it stops the reader goroutine.
 func (c *conn) write() {
 	info := &c.client.Info
-	w := writer{nc: c.nc, out: &c.out, sent: c.client.Sent, frameMax: info.FrameMax, heartbeat: info.Heartbeat / 2, timeout: c.limits.WriteTimeout}
+	w := writer{nc: c.nc, out: &c.out, sent: c.client.Sent, frameMax: info.FrameMax, heartbeat: info.Heartbeat / 2, timeout: c.client.WriteTimeout()}
 	if err := w.run(); err != nil {
 		c.out.abandon()
 		if !errors.Is(err, net.ErrClosed) {

@@ -67,7 +67,7 @@ func newConn(s *Server, nc *listener.Conn, received []byte) *conn {
 		frameMax: s.cfg.InitialFrameMax, buf: received, end: len(received), shrunk: c.releaseScratch,
 	}
 	c.encoder.c, c.interrupted = c, make(chan struct{}, 1)
-	c.writer.Init(nc.Conn, c.client, &c.encoder, c.limits.WriteTimeout, &s.queues)
+	c.writer.Init(nc.Conn, c.client, &c.encoder, c.client.WriteTimeout(), &s.queues)
 	return c
 }
 
