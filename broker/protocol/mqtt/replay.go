@@ -62,6 +62,8 @@ type search struct {
 	enqueuedBelow string
 	// ordered is the store version of the last page that waited for older live messages. Values up to that version need no new wait.
 	ordered uint64
+	// routed is the store version of the last page that waited for publishers. Values up to that version need no new wait for publishers.
+	routed uint64
 }
 
 func (b *outbox) ensureReplay() *replay {

@@ -130,13 +130,26 @@ func TestReplayWaitsForAStuckPublisherWhileLiveMessagesContinue(t *testing.T) {
 		c.expectValues("live")
 		time.Sleep(2 * time.Minute)
 		c.expectValues("")
+		if held := r.replayBytes(); held != 0 {
+			r.t.Errorf("the waiting replay holds %d bytes", held)
+		}
 		close(routed)
 		c.expectValues("1 2 2*")
 	})
 }
 
+// unchangedReader reports the same store version for every read.
+type unchangedReader struct{ mqttstate.StateReader }
+
+func (u unchangedReader) ReadRetained(ctx context.Context, q mqttstate.RetainedQuery) (mqttstate.RetainedPage, error) {
+	page, err := u.StateReader.ReadRetained(ctx, q)
+	page.Version, page.Newest = 1, 1
+	return page, err
+}
+
 func TestReplayDoesNotWaitForUpdatesThatFollowItsRead(t *testing.T) {
 	runReplay(t, func(t *testing.T, r *rig) {
+		r.cluster.Retained = unchangedReader{mqttstate.StateReader{Store: r.cluster.Store, Now: time.Now}}
 		var other Server
 		r.cluster.AwaitRouted = other.AwaitRouted
 		update := func() *unroutedUpdate { return other.unrouted.add(topicKey{"/", "a"}) }
@@ -149,6 +162,23 @@ func TestReplayDoesNotWaitForUpdatesThatFollowItsRead(t *testing.T) {
 		first.finish()
 		second.finish()
 		c.expectValues("2*")
+	})
+}
+
+func TestReplayFinishesBehindAPublisherThatIsAlwaysLate(t *testing.T) {
+	runReplay(t, func(t *testing.T, r *rig) {
+		const delay = 20 * time.Second
+		r.cluster.AwaitRouted = func(_ context.Context, _ string, _ []string, minAge time.Duration) bool {
+			time.Sleep(routedTimeout)
+			r.retain("a", "new", 0)
+			return minAge > delay
+		}
+		r.retain("a", "old", 0)
+		c := r.subscriber(v5, mc.Clean("c"), "a", 0)
+		time.Sleep(delay * 3 / 2)
+		c.expectValues("") // the second read has found a newer value, which needs its own wait
+		time.Sleep(3 * delay)
+		c.expectValues("new*")
 	})
 }
 

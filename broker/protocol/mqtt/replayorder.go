@@ -29,6 +29,8 @@ import (
 const (
 	// maxRoutedPause is the longest pause before a replay checks again whether older values have been routed.
 	maxRoutedPause = 3 * time.Second
+	// firstHoldLimit is how long a page initially keeps its memory while it waits for publishers.
+	firstHoldLimit = 2 * time.Second
 	// recountEvery is how often a replay recounts the queued messages that precede its page, because some may expire or be dropped.
 	recountEvery = time.Second
 )
@@ -38,14 +40,20 @@ const (
 func (p *replayPage) checkOrder(s *search, result *mqttstate.RetainedPage) {
 	covered := result.Newest != 0 && result.Newest <= s.ordered
 	p.unordered = p.unordered || (len(result.Messages) > 0 && !covered)
+	routed := result.Newest != 0 && result.Newest <= s.routed
+	p.unrouted = p.unrouted || (len(result.Messages) > 0 && !routed)
 }
 
 // readInOrder reads a page, and waits until the live messages that must precede it are sent.
 //
 // Those live messages can overwrite the page with an outdated value, for example if a full queue refused the latest value. A page that they
 // have changed is therefore read once more after they are sent.
+//
+// A page that was released during a long wait is also read again. If it then has newer values, it needs another wait. The hold limit grows
+// with each release, so that the page eventually outlasts the delay of a publisher that is always behind.
 func (r *replay) readInOrder(ctx context.Context, memory *budget.Account) (*replayPage, error) {
-	for again := false; ; again = true {
+	again, holdLimit := false, firstHoldLimit
+	for {
 		p, err := r.readPage(ctx, memory, replayReading)
 		if err != nil {
 			return nil, err
@@ -54,8 +62,13 @@ func (r *replay) readInOrder(ctx context.Context, memory *budget.Account) (*repl
 		if !p.unordered {
 			return p, nil
 		}
-		if err := r.awaitPublishers(ctx, p); err != nil {
+		released, err := r.awaitPublishers(ctx, p, memory, holdLimit)
+		if err != nil {
 			return nil, err
+		}
+		if released {
+			holdLimit *= 4
+			continue
 		}
 		if err := r.awaitFeed(ctx); err != nil {
 			return nil, err
@@ -69,15 +82,17 @@ func (r *replay) readInOrder(ctx context.Context, memory *budget.Account) (*repl
 		if final {
 			return p, nil
 		}
+		again = true
 	}
 }
 
 // awaitPublishers waits until all nodes have routed the values that the page's messages have replaced. The wait has no time limit.
 //
 // If the first check fails, deliveries from the connection's queues resume, because a publisher may be blocked until those queues drain.
-func (r *replay) awaitPublishers(ctx context.Context, p *replayPage) error {
-	if len(p.searches) == 0 { // The page holds resends, which have waited before they were first sent.
-		return nil
+// After holdLimit, it releases the page's messages and memory, so that other replays can run. The caller must then read the page again.
+func (r *replay) awaitPublishers(ctx context.Context, p *replayPage, memory *budget.Account, holdLimit time.Duration) (released bool, err error) {
+	if !p.unrouted { // This includes a page of resends, which have waited before they were first sent.
+		return false, nil
 	}
 	c, others := r.box.conn, r.box.conn.server.cluster.AwaitRouted
 	var filters []string
@@ -97,14 +112,27 @@ func (r *replay) awaitPublishers(ctx context.Context, p *replayPage) error {
 		canceled := false
 		r.update(func() { r.phase, canceled = replayWaiting, p.hasEndedSearch() })
 		if canceled {
-			return errSearchEnded
+			return released, errSearchEnded
+		}
+		if !released && time.Since(readAt) >= holdLimit {
+			r.update(func() { r.page, p.entries = nil, nil })
+			memory.Set(0)
+			released = true
 		}
 		c.server.replayLog.Log(c.client.Logger(), "retained MQTT messages are delayed until earlier updates of their topics reach their queues",
 			"client_id", c.key.ClientID)
 		core.Sleep(ctx, min(time.Since(readAt)/4, maxRoutedPause))
 	}
-	r.update(func() { r.phase = replayOrdering })
-	return ctx.Err()
+	if ctx.Err() != nil {
+		return released, ctx.Err()
+	}
+	r.update(func() {
+		r.phase = replayOrdering
+		for _, progress := range p.searches {
+			progress.search.routed = progress.version
+		}
+	})
+	return released, nil
 }
 
 // errSearchEnded makes the replay read its page again, so that it does not keep waiting for the topics of a subscription that has ended.

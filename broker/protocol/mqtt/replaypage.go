@@ -38,6 +38,7 @@ type replayPage struct {
 
 	// See replayorder.go.
 	unordered bool   // a live message that is older than an entry may remain to be sent
+	unrouted  bool   // a live message that is older than an entry may not have reached its queues
 	older     uint64 // number of queued messages that must be sent before the page
 	overtaken bool   // a live message has changed or removed an entry
 }
