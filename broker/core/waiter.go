@@ -72,9 +72,14 @@ func (s *Session) NewWaiter(wake func()) *Waiter {
 
 // Close abandons the waiting message. Session.Close also closes the Waiter.
 func (w *Waiter) Close() {
+	w.Abandon()
+	w.s.waiters = without(w.s.waiters, w)
+}
+
+// Abandon ends the waits of the current message and releases its memory. Call it if the message will not be routed again.
+func (w *Waiter) Abandon() {
 	w.releaseMemory()
 	w.reset()
-	w.s.waiters = without(w.s.waiters, w)
 }
 
 // Alarm reports whether the last ErrWouldWait was caused by a resource alarm.

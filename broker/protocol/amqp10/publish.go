@@ -110,6 +110,8 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 	pub := &c.scratch.publication
 	defer c.scratch.dropPayload()
 	if err := p.prepare(ctx, d, c.scratch); err != nil {
+		p.waiter.Abandon() // an earlier attempt may have reserved memory for this message
+		c.backlog.trackReservation(p, false)
 		return p.reject(d, err)
 	}
 	pub.Waiter, pub.Transactional = p.waiter, d.state != nil

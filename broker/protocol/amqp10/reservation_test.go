@@ -1,25 +1,28 @@
 package amqp10_test
 
 import (
+	"bytes"
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/protocol/amqp10/amqp10test"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// scarceMemory makes messages with the body "large" wait until granted is closed.
+// scarceMemory makes messages whose body ends in "large" wait until granted is closed.
 type scarceMemory struct {
 	granted        chan struct{}
 	used, released atomic.Int32
 }
 
 func (s *scarceMemory) NewReservation(_ []queue.ID, m *queue.Message) confirm.Reservation {
-	if string(m.Body) != "large" {
+	if !bytes.HasSuffix(m.Body, []byte("large")) {
 		return nil
 	}
 	return s
@@ -66,6 +69,31 @@ func TestADispositionPassesAMessageThatWaitsForPublishingMemory(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAMessageThatIsRejectedAfterItsWaitReleasesItsMemory(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		memory := &scarceMemory{granted: make(chan struct{})}
+		r.coreCfg.Reserver = memory
+		var refuse atomic.Bool
+		r.OnApply = func(context.Context, topology.Command) error {
+			if refuse.Load() {
+				return &topology.Error{Kind: topology.ErrPreconditionFailed, Text: "too many queues"}
+			}
+			return nil
+		}
+		c := r.worker()
+		c.AttachSender(3, "")
+		id := c.Publish(3, amqp10test.JMSMessage("large", "out", wire10.Entry{Key: wire10.Symbol("x-opt-jms-dest"), Value: int8(0)}))
+		synctest.Wait()
+		must(r.Apply(t.Context(), topology.DeleteQueue{VHost: "/", Name: "out"}))
+		refuse.Store(true) // the retry cannot declare the queue again
+		close(memory.granted)
+		expectOutcome[wire10.Rejected](t, c, id)
+		if released := memory.released.Load(); released != 1 {
+			t.Errorf("%d reservations are released, want 1", released)
+		}
+	})
 }
 
 func TestAPresettledMessageThatWaitsForMemoryOutlastsItsLink(t *testing.T) {
