@@ -114,7 +114,7 @@ func (b *Broker) NewClient(conn Conn, info Info) *Client {
 	c.flow.metadata.First, c.flow.memory.First = c.flow.queue.First, c.flow.queue.First
 	c.ackClock = inflight.NewAckClock()
 	c.flow.queue.Memory, c.flow.queue.Clock = &c.flow.memory, c.ackClock
-	c.readAhead = b.cfg.Memory.Share(budget.ReadAhead)
+	c.readAhead = b.cfg.Memory.Share(budget.ReadAhead, c.startedVHost)
 	return c
 }
 

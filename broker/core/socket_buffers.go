@@ -7,7 +7,17 @@ import "github.com/warrenmq/warren/broker/internal/budget"
 func (c *Client) ResizeReadAhead(size int) bool { return c.readAhead.Resize(size) }
 
 // NewResponseShare returns the share that limits the connection's unread responses. The front end's writer owns it.
-func (c *Client) NewResponseShare() budget.Share { return c.cfg.Memory.Share(budget.Responses) }
+func (c *Client) NewResponseShare() budget.Share {
+	return c.cfg.Memory.Share(budget.Responses, c.startedVHost)
+}
+
+// startedVHost returns the client's virtual host, or "" before Start. Any goroutine may call it.
+func (c *Client) startedVHost() string {
+	if !c.started.Load() {
+		return ""
+	}
+	return c.Info.VHost
+}
 
 // ShortOfMemory reports whether the budget has yet to grant the client's latest reservation.
 func (c *Client) ShortOfMemory() bool { return c.buffer.short }

@@ -37,7 +37,7 @@ type Budget struct {
 	vhosts    map[string]*vhost
 	waiting   list.List // nonempty *waitQueue values, least recently served first
 	buffers   buffers
-	shared    [numDirections]int64 // bytes in each pool of socket buffers; see Share
+	shared    [numDirections]sharePool
 }
 
 // vhost holds the pools of a virtual host. It exists while the virtual host has open accounts.

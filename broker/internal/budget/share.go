@@ -21,16 +21,45 @@ const (
 	numDirections
 )
 
+// sharePool counts the bytes in one pool of socket buffers.
+type sharePool struct {
+	total   int64
+	byVHost map[string]int64
+}
+
+func (p *sharePool) add(vhost string, n int64) {
+	if p.byVHost == nil {
+		p.byVHost = make(map[string]int64)
+	}
+	p.total += n
+	p.byVHost[vhost] += n
+	if p.byVHost[vhost] == 0 {
+		delete(p.byVHost, vhost)
+	}
+}
+
+// hasRoom reports whether a virtual host may take n more bytes. It may hold half of the space that the other virtual hosts leave free.
+func (p *sharePool) hasRoom(vhost string, n, poolSize int64) bool {
+	own := p.byVHost[vhost]
+	others := p.total - own
+	return own+n <= (poolSize-others)/2
+}
+
 // Share is one connection's part of a pool of socket buffers. It is not safe for concurrent use. The zero value is unlimited.
 type Share struct {
 	budget    *Budget
-	held      int64 // bytes above ShareFloor
+	vhost     func() string
+	chargedTo string // the virtual host that the held bytes count toward
+	held      int64  // bytes above ShareFloor
 	direction Direction
 	closed    bool
 }
 
 // Share returns an empty share. The caller must close it, or resize it to 0.
-func (b *Budget) Share(d Direction) Share { return Share{budget: b, direction: d} }
+// The virtual host is passed as a function, because a connection has buffers before it selects a virtual host.
+func (b *Budget) Share(d Direction, vhost func() string) Share {
+	return Share{budget: b, direction: d, vhost: vhost}
+}
 
 // Resize makes the share cover a buffer of the given size. If the pool has no room, Resize changes nothing and returns false.
 // Shrinking always succeeds.
@@ -39,13 +68,19 @@ func (s *Share) Resize(size int) bool {
 	if change == 0 || s.budget == nil {
 		return true
 	}
-	b := s.budget
+	b, vhost := s.budget, s.vhost()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if change > 0 && (s.closed || b.shared[s.direction]+change > b.limit/sharePoolDivisor) {
+	p := &b.shared[s.direction]
+	if vhost != s.chargedTo {
+		p.add(s.chargedTo, -s.held)
+		p.add(vhost, s.held)
+		s.chargedTo = vhost
+	}
+	if change > 0 && (s.closed || !p.hasRoom(vhost, change, b.limit/sharePoolDivisor)) {
 		return false
 	}
-	b.shared[s.direction] += change
+	p.add(vhost, change)
 	s.held += change
 	return true
 }

@@ -17,7 +17,7 @@ func TestUnreadReturnsOfAllConnectionsShareOneLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const pool, size, count = 128 << 10, 4000, 150
 		ln, cfg := newPipeListener(), amqptest.NewConfig(coretest.New(t))
-		cfg.Memory = budget.New(16 * pool)
+		cfg.Memory = budget.New(2 * 16 * pool) // one virtual host gets half of the node's pool
 		_, stop := amqptest.Run(t, ln, cfg)
 		defer stop()
 		frames := wire.AppendMethodFrame(nil, 1, &wire.BasicPublish{RoutingKey: "nowhere", Mandatory: true})
@@ -52,7 +52,7 @@ func TestUnreadReturnsOfAllConnectionsShareOneLimit(t *testing.T) {
 		first.Close()
 		time.Sleep(time.Second)
 		for _, d := range []budget.Direction{budget.ReadAhead, budget.Responses} {
-			share := cfg.Memory.Share(d)
+			share := cfg.Memory.Share(d, func() string { return "/" })
 			free := share.Resize(pool + budget.ShareFloor)
 			if !free {
 				t.Errorf("pool %d is still in use", d)
