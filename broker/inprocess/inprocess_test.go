@@ -6,12 +6,14 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/core/coretest"
 	"github.com/warrenmq/warren/broker/inprocess"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/amqp091"
 	"github.com/warrenmq/warren/broker/wire"
@@ -119,6 +121,30 @@ func TestOperatorsCanListAndCloseTheConnection(t *testing.T) {
 		<-conn.Done()
 		if !amqpclient.HasCode(conn.Err(), wire.ConnectionForced) {
 			t.Errorf("got %v", conn.Err())
+		}
+	})
+}
+
+func TestALinkKeepsItsSourceWhileItWaitsForMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		broker, cfg := serve(t)
+		cfg.Memory = budget.New(1 << 20)
+		cfg.Memory.Account(budget.Publishing, cfg.MemoryVHost).Charge(1 << 20)
+		ctx := t.Context()
+		conn := must(amqpclient.Dial(ctx, must(amqpclient.ParseURI("amqp://")), cfg))
+		defer conn.Abort()
+		ch := must(conn.Channel(ctx))
+		if err := ch.Do(ctx, &wire.QueueDeclare{Queue: "q", Durable: true}); err != nil {
+			t.Fatal(err)
+		}
+		must(ch.Consume(ctx, wire.BasicConsume{Queue: "q", ConsumerTag: "c"}))
+		must(ch.Publish(ctx, amqpclient.Message{RoutingKey: "q", Properties: []byte{0, 0}, Body: make([]byte, 1<<20)}, false))
+		conn.StartFlush()
+		for i, want := range []int{1, 0} { // a link that stays blocked is closed after 5 minutes
+			time.Sleep(3 * time.Minute)
+			if got := len(broker.Connections("")); got != want {
+				t.Fatalf("%d connections after %d minutes, want %d", got, 3*(i+1), want)
+			}
 		}
 	})
 }
