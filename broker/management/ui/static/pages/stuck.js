@@ -50,11 +50,11 @@ export function Stuck() {
         <${Table} rows=${data.paused} columns=${[queue, ready, consumers, oldest]} />
       <//>
       <${Finding} title="Stalled deliveries" count=${data.undelivered.length} fine="No deliveries are stalled."
-        why="These queues have ready messages and consumers, but are not delivering. Usually the consumers have reached their prefetch limit. With single active consumer, only the active consumer receives messages. Messages also wait if no consumer's filter selects them, if their message group is busy, or if the queue's leader has no memory for more unacked messages.">
+        why="These queues have ready messages and consumers, but are not delivering. Usually the consumers have reached their prefetch limit. With single active consumer, only the active consumer receives messages. Messages also wait if no consumer's filter selects them, if their message group is busy, or if the consumer's node or the queue's leader is short of memory.">
         <${Table} rows=${data.undelivered} columns=${[queue, ready, unacked, consumers]} />
       <//>
       ${data.waiting_for_memory && html`<${Finding} title="Consumers that wait for memory" count=${data.waiting_for_memory.length}
-        why="The next message for these consumers does not fit in their node's memory budget. Usually clients on that node have stopped reading their deliveries, or hold too many unacked messages. Close those connections, set a prefetch limit, or add memory.">
+        why="The next message for these consumers does not fit in their node's memory budget. Usually other clients hold that memory, because they have stopped reading or have too many unacked messages. Look for their queues under “Consumers that do not acknowledge”. Disconnect those clients, set a prefetch limit, or add memory.">
         <${Table} rows=${data.waiting_for_memory} columns=${[
           { name: "Queue", show: (c) => queue.show(c.queue) }, { name: "Consumer tag", show: (c) => c.consumer_tag || "(basic.get)" },
           { name: "Connection", show: (c) => client({ name: c.channel_details.connection_name }) },

@@ -33,7 +33,7 @@ const columns = [
   { name: "Holds", show: (u) => meanings[u.name] },
   { name: "Size", number: true, show: (u) => bytes(u.bytes) },
   { name: "Waiting", number: true, show: (u) => (u.waiting ? html`<${Badge} is="warn">${count(u.waiting)}<//>` : "0") },
-  { name: "Refused", number: true, show: (u) => count(u.refusals) },
+  { name: "Refused since start", number: true, show: (u) => count(u.refusals) },
 ];
 
 /**
@@ -43,6 +43,7 @@ const columns = [
 export function MemoryBudget({ of: { limit, uses } }) {
   const used = uses.reduce((sum, u) => sum + u.bytes, 0);
   return html`<${Section} title="Memory budget">
+    <p>Clients can wait before the budget is full, because one use in one virtual host gets about half of the free budget. New definitions are refused when definitions, connections and queued together reach 75%.</p>
     <${Meter} value=${used} most=${limit} bad=${uses.some((u) => u.waiting)} text=${`${bytes(used)} of ${bytes(limit)}`} />
     <${Table} caption="Budget by use" rows=${uses} columns=${columns} />
   <//>`;

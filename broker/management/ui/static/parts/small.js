@@ -14,7 +14,7 @@ export const Node = ({ name }) => (!name ? html`<${Badge} is="bad">none<//>` : m
 export function Meter({ value, most, text, bad, plain }) {
   const part = most > 0 ? Math.min(1, value / most) : 0;
   return html`<span class="meter ${bad ? "bad" : part > 0.8 && !plain ? "warn" : ""}" role="img" aria-label=${text}>
-    <svg viewBox="0 0 100 6" preserveAspectRatio="none" aria-hidden="true"><rect class="whole" width="100" height="6" rx="3" /><rect class="part" width=${100 * part} height="6" rx="3" /></svg>
+    <svg viewBox="0 0 100 6" preserveAspectRatio="none" aria-hidden="true"><rect class="whole" width="100" height="6" /><rect class="part" width=${100 * part} height="6" /></svg>
     <span>${text}</span>
   </span>`;
 }
