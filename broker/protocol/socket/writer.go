@@ -34,10 +34,10 @@ type Writer[T any] struct {
 	queues  *Pool[T]
 
 	mu      sync.Mutex
-	queue   *[]T         // nil while empty
-	queued  int          // response bytes in queue
-	pending int          // total size of the responses that are queued or being written
-	share   budget.Share // the memory of the pending responses
+	queue   *[]T          // nil while empty
+	queued  int           // response bytes in queue
+	pending int           // total size of the responses that are queued or being written
+	share   *budget.Share // the memory of the pending responses; nil before Init
 	running bool
 	closed  bool
 	room    chan struct{} // non-nil while AwaitRoom is blocked
@@ -68,7 +68,7 @@ func (p *Pool[T]) put(queue *[]T) {
 // Init prepares a Writer. Written bytes count toward the client's traffic statistics. The timeout applies to each socket write.
 func (w *Writer[T]) Init(conn net.Conn, client *core.Client, encoder Encoder[T], timeout time.Duration, queues *Pool[T]) {
 	w.conn, w.client, w.encoder, w.timeout, w.queues = conn, client, encoder, timeout, queues
-	w.share = client.NewResponseShare()
+	w.share = new(client.NewResponseShare())
 }
 
 // Send queues an item and reports whether the Writer accepted it. For a response, responseBytes is the item's approximate memory use. For a
@@ -142,7 +142,7 @@ func (w *Writer[T]) Close(last ...T) <-chan struct{} {
 
 // resizeShare adjusts w.share to the pending responses, and reports whether they are within both limits.
 func (w *Writer[T]) resizeShare() (fits bool) {
-	return w.pending <= MaxPending && w.share.Resize(w.pending)
+	return w.pending <= MaxPending && (w.share == nil || w.share.Resize(w.pending))
 }
 
 // wakeReader releases the memory of the written responses, and ends AwaitRoom if it has no reason to wait anymore.
