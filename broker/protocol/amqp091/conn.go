@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -82,7 +83,9 @@ func (c *conn) write() {
 	w := writer{nc: c.nc, out: &c.out, sent: c.client.Sent, frameMax: info.FrameMax, heartbeat: info.Heartbeat / 2, timeout: c.client.WriteTimeout()}
 	if err := w.run(); err != nil {
 		c.out.abandon()
-		if !errors.Is(err, net.ErrClosed) {
+		if errors.Is(err, os.ErrDeadlineExceeded) && !c.brokerEnds.Load() {
+			c.client.Logger().Warn("the client has stopped reading; closing the connection", "write_timeout", w.timeout, "error", err)
+		} else if !errors.Is(err, net.ErrClosed) {
 			c.client.Logger().Info("cannot write to the client; closing the connection", "error", err)
 		}
 		c.lost.Store(!c.brokerEnds.Load())
