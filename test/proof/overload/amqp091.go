@@ -17,11 +17,22 @@ var amqp091 = protocol{
 	subscribe: subscribe091, publish: publish091, transact: transact091, define: define091,
 }
 
-// connect091 uses the server's default heartbeat. While a write is blocked, the client library ignores the heartbeats that it
-// receives, so with a short interval it would close a connection that is only waiting for memory.
+const heartbeat = time.Minute
+
+// heartbeatConn fails a read after the node has been silent for 1.5 heartbeat timeouts. The client library has the same limit, but does
+// not renew its deadline while a write is blocked. It would close a connection that waits for memory and still receives heartbeats.
+type heartbeatConn struct{ net.Conn }
+
+func (c heartbeatConn) Read(b []byte) (int, error) {
+	if err := c.SetReadDeadline(time.Now().Add(heartbeat * 3 / 2)); err != nil {
+		return 0, err
+	}
+	return c.Conn.Read(b)
+}
+
 func connect091(conn net.Conn, vhost string) (*amqp.Connection, error) {
 	login := &amqp.PlainAuth{Username: "guest", Password: "guest"}
-	return amqp.Open(conn, amqp.Config{SASL: []amqp.Authentication{login}, Vhost: vhost, Heartbeat: time.Minute, Locale: "en_US"})
+	return amqp.Open(heartbeatConn{conn}, amqp.Config{SASL: []amqp.Authentication{login}, Vhost: vhost, Heartbeat: heartbeat, Locale: "en_US"})
 }
 
 func onChannel(conn net.Conn, vhost string, do func(*amqp.Channel) error) error {
