@@ -44,6 +44,7 @@ func (m *publishMemory) reserve(ctx context.Context, n int) (reservation, error)
 	if err != nil {
 		return reservation{}, err
 	}
+	m.gate.AwaitRoom(ctx, n)
 	return reservation{n, endTurn}, nil
 }
 

@@ -168,6 +168,9 @@ func eachPart(ctx context.Context, parts []*txPart, f func(context.Context, *txP
 func (e *Edge) beginPart(ctx context.Context, step queue.TxStep, id queue.TxID, p *txPart, peers []queue.TxTarget) (queue.TxResult, error) {
 	c := e.txs.command(step, id, p.target)
 	c.Peers, c.Settlements = peers, p.settlements
+	if len(peers) > 0 { // this node may still be storing the transaction's previous part
+		e.publishing.gate.AwaitRoom(ctx, p.messageSize)
+	}
 	return e.step(ctx, p.target, c, p)
 }
 

@@ -6,7 +6,6 @@ package overdraft
 
 import (
 	"context"
-	"runtime"
 	"sync"
 	"time"
 
@@ -68,14 +67,6 @@ func (g Gate) Reserve(ctx context.Context, n int) (endTurn func(), err error) {
 		timer.Stop()
 		end()
 	}, nil
-}
-
-// MakeRoom collects garbage if the caller is about to allocate more than a quarter of the budget at once. Go would start collecting only
-// after that allocation, which could take a small node past its memory limit.
-func (g Gate) MakeRoom(n int) {
-	if g.memory != nil && n > 1<<20 && int64(n) > g.memory.Status().Limit/4 { // small sizes do not take the budget's lock
-		runtime.GC()
-	}
 }
 
 // Release returns n bytes, and then calls endTurn unless it is nil.
