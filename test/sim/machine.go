@@ -52,6 +52,7 @@ type process struct {
 	machine      *Machine
 	files        *memfs.FS
 	writes       writes
+	metaWrites   atomic.Int64
 	gossip       *memnet.Transport
 	cancel       context.CancelFunc
 	dead         atomic.Bool // disconnected from the network

@@ -84,6 +84,9 @@ func (p *process) store(name string) *store {
 func (s *store) write(change func(*raftState)) {
 	d := s.p.machine.disk
 	if !s.p.detached.Load() {
+		if s.name == "meta" {
+			s.p.metaWrites.Add(1)
+		}
 		done := s.p.writes.begin()
 		_ = s.p.files.SyncDir("/gate") // this sync only simulates the disk's latency; ignore its error, because the shared log reports disk failures
 		done()
