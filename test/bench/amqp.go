@@ -14,8 +14,17 @@ import (
 // Heartbeat is the heartbeat interval of every client connection.
 const Heartbeat = 10 * time.Second
 
+// Values of x-queue-type.
+const (
+	classicQueue = "classic"
+	quorumQueue  = "quorum"
+)
+
 // amqpCluster implements the part of Cluster that Warren and RabbitMQ have in common.
-type amqpCluster struct{ set *cluster.Set }
+type amqpCluster struct {
+	set       *cluster.Set
+	queueType string
+}
 
 func (c amqpCluster) Processes() *cluster.Set { return c.set }
 
@@ -24,6 +33,7 @@ func (c amqpCluster) Connect(node int) (Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	client.queueType = c.queueType
 	return client, nil
 }
 
@@ -45,13 +55,14 @@ func dialAMQP(addr string) (*amqpClient, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open a channel on %s: %w", addr, err), conn.Close())
 	}
-	return &amqpClient{conn: conn, ch: ch}, nil
+	return &amqpClient{conn: conn, ch: ch, queueType: quorumQueue}, nil
 }
 
 // amqpClient is an amqp091-go connection with one channel. Each publish and each acknowledgement is a separate socket write.
 type amqpClient struct {
 	conn        *amqp.Connection
 	ch          *amqp.Channel
+	queueType   string
 	prefetchSet bool
 }
 
@@ -62,7 +73,7 @@ func (c *amqpClient) Declare(_ context.Context, t Topology, queue int) error {
 		}
 	}
 	name := t.Queue(queue)
-	if _, err := c.ch.QueueDeclare(name, true, false, false, false, amqp.Table{"x-queue-type": "quorum"}); err != nil {
+	if _, err := c.ch.QueueDeclare(name, true, false, false, false, amqp.Table{"x-queue-type": c.queueType}); err != nil {
 		return fmt.Errorf("declare queue %s: %w", name, err)
 	}
 	for _, key := range t.Bindings(queue) {

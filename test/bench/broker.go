@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Nodes is the size of every cluster, and the number of replicas of every durable queue.
+// Nodes is the size of a cluster and the number of replicas of a replicated queue, except in the Single setup.
 const Nodes = 3
 
 // Prefetch is the number of unacknowledged messages that a consumer may hold.
@@ -15,20 +15,29 @@ const Prefetch = 2000
 
 // Broker IDs, as used in flags and saved results.
 const (
-	IDRabbitMQ = "rabbitmq"
+	IDClassic  = "classic"  // RabbitMQ with classic queues
+	IDRabbitMQ = "rabbitmq" // RabbitMQ with quorum queues
 	IDNATSSync = "nats-sync"
 	IDNATS     = "nats"
 	IDBefore   = "before"
 	IDWarren   = "warren"
 )
 
+// BrokerIDs returns all broker IDs, in the order of the tables' columns.
+func BrokerIDs() []string {
+	return []string{IDClassic, IDRabbitMQ, IDNATSSync, IDNATS, IDBefore, IDWarren}
+}
+
+func isNATS(broker string) bool { return broker == IDNATS || broker == IDNATSSync }
+
 // Broker is a broker under test. The results have one column per broker.
 type Broker struct {
 	ID      string `json:"id"`
 	Title   string `json:"title"`
 	Version string `json:"version"`
-	// Start starts a new, empty cluster.
-	Start func(context.Context) (Cluster, error) `json:"-"`
+	Digest  string `json:"sha256,omitempty"` // of Warren's executable
+	// Start starts a new, empty cluster. It starts the processes from the calling goroutine, so that they inherit delayed syncs.
+	Start func(ctx context.Context, nodes int) (Cluster, error) `json:"-"`
 }
 
 // Cluster is a running cluster of a broker.

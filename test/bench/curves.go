@@ -75,7 +75,7 @@ func RunCurves(ctx context.Context, progress io.Writer, report *Report, names []
 
 // onCurve reports whether a curve is measured for a broker. To save time, NATS skips the two slowest curves.
 func onCurve(b Broker, curve string) bool {
-	return (b.ID != IDNATS && b.ID != IDNATSSync) || (curve != curveQueues && curve != curveBacklog)
+	return !isNATS(b.ID) || (curve != curveQueues && curve != curveBacklog)
 }
 
 // mostConnections returns the number of idle connections to open: maxConnections, capped by the open file limit.
@@ -113,7 +113,7 @@ func curvePlan() ([][]curve, error) {
 }
 
 func runCurves(ctx context.Context, progress io.Writer, report *Report, b Broker, curves []curve) (err error) {
-	s, err := startSession(ctx, b)
+	s, err := startSession(ctx, b, Local)
 	if err != nil {
 		return err
 	}

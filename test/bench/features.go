@@ -38,6 +38,8 @@ func (r *Result) add(phase Result) {
 	r.Count, r.Seconds, r.NodeRSS = count, r.Seconds+phase.Seconds, phase.NodeRSS
 	r.PerSec = float64(count) / r.Seconds
 	r.DeliveredPerSec = r.PerSec
+	r.Packets.Add(phase.Packets)
+	r.Syncs.Add(phase.Syncs)
 }
 
 // callAPI sends a request to a node's HTTP API. If response is not nil, it receives the decoded body.

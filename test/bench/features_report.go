@@ -48,7 +48,7 @@ func (r *Report) FeatureTable() string {
 	return markdownTable(lines, 2)
 }
 
-// PublishFeatures updates only the feature table in benchmarks.md. It rejects a report with any failed sample, because the failure may mean
+// PublishFeatures updates only the feature table in the documentation. It rejects a report with any failed sample, because the failure may mean
 // that a feature violated its guarantee.
 func PublishFeatures(docs string, r *Report) error {
 	if r.Duration < fullScheduleDuration {
@@ -60,5 +60,5 @@ func PublishFeatures(docs string, r *Report) error {
 		}
 	}
 	sampling := fmt.Sprintf("- **Samples:** %d per workload, with `-duration %v`. Scheduling is measured once.\n", r.Rounds, r.Duration)
-	return write(docs, map[string]string{"features": r.setup() + sampling + "\n" + r.FeatureTable()}, map[string]string{})
+	return write(docs, extraPage, map[string]string{"features": r.setup() + sampling + "\n" + r.FeatureTable()}, map[string]string{})
 }

@@ -24,6 +24,7 @@ type Limits struct {
 const (
 	bandwidthBytes = 512 * mib
 	limitSamples   = 2000
+	syncBlock      = 4 * kib
 )
 
 // MeasureLimits measures the loopback interface and the disk that holds dir.
@@ -36,10 +37,10 @@ func MeasureLimits(dir string) (l Limits, err error) {
 	if l.WriteBandwidth, err = measureBandwidth(f); err != nil {
 		return l, fmt.Errorf("measure the write bandwidth: %w", err)
 	}
-	if l.Sync, l.SyncCPU, err = measureSync(f); err != nil {
+	if l.Sync, l.SyncCPU, err = measureSync(f, limitSamples); err != nil {
 		return l, fmt.Errorf("measure fdatasync: %w", err)
 	}
-	if l.RoundTrip, err = measureRoundTrip(); err != nil {
+	if l.RoundTrip, err = measureRoundTrip(limitSamples); err != nil {
 		return l, fmt.Errorf("measure the loopback round trip: %w", err)
 	}
 	return l, nil
@@ -61,25 +62,25 @@ func measureBandwidth(f *os.File) (float64, error) {
 }
 
 // measureSync measures the cheapest possible durable write. It overwrites existing blocks, so no metadata changes.
-func measureSync(f *os.File) (latency, cpu time.Duration, err error) {
+func measureSync(f *os.File, samples int) (latency, cpu time.Duration, err error) {
 	// Drop the file from the page cache: large pages left by the bandwidth test would make each small write more expensive.
 	if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
 		return 0, 0, err
 	}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	block := make([]byte, 4*kib)
+	block := make([]byte, syncBlock)
 	before := cpuClock(unix.CLOCK_THREAD_CPUTIME_ID)
-	latency, err = medianTime(func(i int) error {
+	latency, err = medianTime(samples, func(i int) error {
 		if _, err := f.WriteAt(block, int64(i*len(block))); err != nil {
 			return err
 		}
 		return unix.Fdatasync(int(f.Fd()))
 	})
-	return latency, (cpuClock(unix.CLOCK_THREAD_CPUTIME_ID) - before) / limitSamples, err
+	return latency, (cpuClock(unix.CLOCK_THREAD_CPUTIME_ID) - before) / time.Duration(samples), err
 }
 
-func measureRoundTrip() (time.Duration, error) {
+func measureRoundTrip(samples int) (time.Duration, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return 0, err
@@ -106,7 +107,7 @@ func measureRoundTrip() (time.Duration, error) {
 		}
 	}()
 	buf := make([]byte, kib)
-	return medianTime(func(int) error {
+	return medianTime(samples, func(int) error {
 		if _, err := client.Write(buf); err != nil {
 			return err
 		}
@@ -115,9 +116,9 @@ func measureRoundTrip() (time.Duration, error) {
 	})
 }
 
-func medianTime(do func(i int) error) (time.Duration, error) {
+func medianTime(samples int, do func(i int) error) (time.Duration, error) {
 	var times histogram
-	for i := range limitSamples {
+	for i := range samples {
 		start := time.Now()
 		if err := do(i); err != nil {
 			return 0, err

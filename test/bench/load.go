@@ -125,13 +125,15 @@ func (l *load) onDelivery(err error) {
 func (l *load) publish(ctx context.Context, duration time.Duration, limit int) error {
 	ctx, cancel := context.WithTimeout(ctx, duration)
 	defer cancel()
-	return wait.Parallel(len(l.publishers), func(i int) error { return l.runPublisher(ctx, l.publishers[i], limit) })
+	return wait.Parallel(len(l.publishers), func(i int) error { return l.runPublisher(ctx, i, limit) })
 }
 
-func (l *load) runPublisher(ctx context.Context, p *publisher, limit int) (err error) {
+func (l *load) runPublisher(ctx context.Context, i, limit int) (err error) {
+	p := l.publishers[i]
 	var pace *pacer
 	if l.workload.Rate > 0 {
-		if pace, err = newPacer(l.workload.Rate); err != nil {
+		offset := time.Duration(i) * time.Second / time.Duration(l.workload.Rate*len(l.publishers)) // the publishers take turns
+		if pace, err = newPacer(l.workload.Rate, offset); err != nil {
 			return err
 		}
 		defer pace.timer.Close()

@@ -16,6 +16,8 @@ import (
 const (
 	// overheadLimit is the time allowed for a measurement beyond its configured duration.
 	overheadLimit = time.Minute
+	// queueLimit is the extra time allowed for setting up each queue.
+	queueLimit = 200 * time.Millisecond
 	// featureLimit is the extra time allowed for a feature workload, which can have several phases or a fixed number of messages.
 	featureLimit = 3 * time.Minute
 	// tailLimit caps the wait after the last delivery for the broker's background work, such as replicating acknowledgements.
@@ -28,7 +30,7 @@ const (
 
 // measure runs one workload on the cluster. After an error, the cluster must not be used again.
 func (s *session) measure(ctx context.Context, w Workload) (r Result, err error) {
-	limit := w.Measure + overheadLimit
+	limit := 2*w.Measure + overheadLimit + time.Duration(w.Queues)*queueLimit // filling or draining a backlog can take as long as the load
 	if w.custom != nil {
 		limit = 2*tenantPhases*w.Measure + featureLimit
 	}
@@ -40,6 +42,8 @@ func (s *session) measure(ctx context.Context, w Workload) (r Result, err error)
 			return w.custom(ctx, s, w, &r)
 		}
 		switch w.Kind {
+		case Pattern:
+			return s.measurePattern(ctx, w, &r)
 		case Idle:
 			return s.measureIdle(ctx, w, &r)
 		case Declare:
@@ -51,7 +55,7 @@ func (s *session) measure(ctx context.Context, w Workload) (r Result, err error)
 		if err := s.declare(ctx, t); err != nil {
 			return err
 		}
-		if err := s.measureMessages(ctx, w, t, &r); err != nil {
+		if err := s.measureMessages(ctx, w, t, &r); err != nil || w.LeavesQueues {
 			return err
 		}
 		return s.delete(ctx, t)
@@ -91,6 +95,7 @@ func (s *session) measureLoad(ctx context.Context, l *load, duration time.Durati
 	if err != nil {
 		return err
 	}
+	s.delayed()
 	clientBefore, start := cpuClock(unix.CLOCK_PROCESS_CPUTIME_ID), time.Now()
 	if err := l.publish(ctx, duration, limit); err != nil {
 		return errors.Join(err, context.Cause(ctx))
@@ -115,6 +120,7 @@ func (s *session) measureLoad(ctx context.Context, l *load, duration time.Durati
 		return fmt.Errorf("no message was published in %v; use a longer duration", duration)
 	}
 	r.CPU, r.ClientCPU = micros(cpuAfter-cpuBefore)/float64(r.Count), micros(client)/float64(r.Count)
+	r.Packets, r.Syncs = s.delayed()
 	latency := l.latency()
 	r.P50, r.P99 = latency.quantile(0.5), latency.quantile(0.99)
 	return nil

@@ -22,14 +22,16 @@ type pacer struct {
 	sent  int64
 }
 
-func newPacer(rate int) (*pacer, error) {
+// newPacer starts a schedule, shifted by the given offset.
+func newPacer(rate int, offset time.Duration) (*pacer, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("create a timer: %w", err)
 	}
-	p := &pacer{timer: os.NewFile(uintptr(fd), "timerfd"), start: time.Now(), rate: int64(rate)}
-	tick := unix.NsecToTimespec(int64(max(time.Second/time.Duration(rate), minTick)))
-	if err := unix.TimerfdSettime(fd, 0, &unix.ItimerSpec{Interval: tick, Value: tick}, nil); err != nil {
+	p := &pacer{timer: os.NewFile(uintptr(fd), "timerfd"), start: time.Now().Add(offset), rate: int64(rate)}
+	tick := max(time.Second/time.Duration(rate), minTick)
+	schedule := unix.ItimerSpec{Interval: unix.NsecToTimespec(int64(tick)), Value: unix.NsecToTimespec(int64(offset + tick))}
+	if err := unix.TimerfdSettime(fd, 0, &schedule, nil); err != nil {
 		return nil, errors.Join(fmt.Errorf("start a timer: %w", err), p.timer.Close())
 	}
 	return p, nil

@@ -15,11 +15,14 @@ import (
 // secret) and on Debian's RabbitMQ. If RabbitMQ is not installed, Run prints a notice and returns only Warren's results.
 func Run(ctx context.Context, out io.Writer) (warren, rabbit []Result, err error) {
 	workloads := slices.DeleteFunc(Workloads(15*time.Second), func(w Workload) bool { return w.Name != "1k" && w.Name != "12b" })
-	warren, err = runTurn(ctx, out, Warren(IDWarren, "Warren", "", cluster.Options{}), 1, workloads)
+	measure := func(b Broker) ([]Result, error) {
+		return turn{broker: b, round: 1, workloads: workloads}.run(ctx, out, func(Result) error { return nil })
+	}
+	warren, err = measure(Warren(IDWarren, "Warren", "", cluster.Options{}))
 	if err != nil {
 		return warren, nil, err
 	}
-	rabbit, err = runTurn(ctx, out, RabbitMQ("", "", false), 1, workloads)
+	rabbit, err = measure(RabbitMQ(IDRabbitMQ, "", "", false))
 	if errors.Is(err, cluster.ErrNotInstalled) {
 		fmt.Fprintf(out, "no comparison: %v\n", err)
 		return warren, nil, nil

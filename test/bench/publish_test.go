@@ -12,8 +12,8 @@ import (
 
 func sampleReports() (table, curves *Report) {
 	limits := Limits{Sync: 200 * time.Microsecond, SyncCPU: 50 * time.Microsecond, WriteBandwidth: 1e9, RoundTrip: 25 * time.Microsecond}
-	table = &Report{Mode: ModeTable, Brokers: brokers(IDRabbitMQ, IDWarren), Limits: limits, Rounds: 1, Duration: time.Second}
-	curves = &Report{Mode: ModeCurves, Brokers: table.Brokers, Limits: limits}
+	table = &Report{Mode: ModeTable, Brokers: brokers(IDClassic, IDRabbitMQ, IDWarren), Limits: limits, Rounds: 1, Duration: SampleDuration}
+	curves = &Report{Mode: ModeCurves, Brokers: table.Brokers[1:], Limits: limits}
 	add := func(r *Report, broker, workload string, x int, stopped string) {
 		r.Samples = append(r.Samples, Result{
 			Broker: broker, Workload: workload, X: x, Stopped: stopped, Count: 1000, Seconds: 1, PerSec: 1000, DeliveredPerSec: 1000, CPU: 40,
@@ -23,6 +23,15 @@ func sampleReports() (table, curves *Report) {
 	for _, w := range Workloads(0) {
 		add(table, IDRabbitMQ, w.Name, 0, "")
 		add(table, IDWarren, w.Name, 0, "")
+		add(table, IDClassic, w.Name, 0, "")
+	}
+	for _, p := range patterns {
+		for broker, rate := range map[string]float64{IDClassic: 400, IDRabbitMQ: 100, IDWarren: 500} {
+			if broker == IDClassic && p.name == "get-ack" {
+				rate = 2000
+			}
+			table.Samples = append(table.Samples, Result{Broker: broker, Workload: p.name, Clients: 1, PerSec: rate, CPU: 50})
+		}
 	}
 	for _, curve := range Curves() {
 		add(curves, IDRabbitMQ, curve, 700, "too slow")
@@ -47,10 +56,17 @@ func readFile(t *testing.T, path ...string) string {
 	return string(text)
 }
 
-func TestBenchmarkPageIsGeneratedFromSavedResults(t *testing.T) {
+func copyPages(t *testing.T) string {
 	docs := t.TempDir()
 	check(t, os.Mkdir(filepath.Join(docs, "images"), 0o755))
-	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(readFile(t, "../../docs/start/benchmarks.md")), 0o644))
+	for _, page := range []string{mainPage, extraPage} {
+		check(t, os.WriteFile(filepath.Join(docs, page), []byte(readFile(t, "../../docs/start", page)), 0o644))
+	}
+	return docs
+}
+
+func TestBenchmarkPageIsGeneratedFromSavedResults(t *testing.T) {
+	docs := copyPages(t)
 	reload := func(r *Report) *Report {
 		path, err := r.Save(docs)
 		check(t, err)
@@ -59,14 +75,18 @@ func TestBenchmarkPageIsGeneratedFromSavedResults(t *testing.T) {
 		return r
 	}
 	table, curves := sampleReports()
-	check(t, Publish(docs, reload(table), reload(curves)))
-	page := readFile(t, docs, "benchmarks.md")
+	check(t, Publish(docs, reload(table)))
+	check(t, PublishCurves(docs, reload(curves)))
+	page := readFile(t, docs, mainPage) + readFile(t, docs, extraPage)
 	for _, want := range []string{
 		"| 1 fdatasync and 2 round trips per confirm | 4,000 | 1,000 | 4.0x |",
 		"| N × 4 cores ÷ 40 µs | 300,000 | 900,000 | 3,000,000 |",
 		"| warren | | 10,000 | 30.0 | 40.0 | 380 |", // KB per connection
 		"| warren | | 10,000 | 200 | 40.0 | 380 |",  // MB above idle
 		"| rabbitmq | too slow | 700 | | 40.0 | 101 |",
+		"| `get-ack` | **2,000** (50.0) | 100 (50.0) | 500 (50.0) | 0.25x (1.0x) | 5.0x (1.0x) |",
+		"| 3 nodes, 1 client | 1 of 14: `get-ack` 0.25x | 0 of 14 |",
+		"<!-- begin generated: cloud --> Not measured in this run.",
 		"## Failover time",
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(page), " "), want) {
@@ -80,33 +100,47 @@ func TestBenchmarkPageIsGeneratedFromSavedResults(t *testing.T) {
 			t.Errorf("the %s plot has an invalid coordinate or does not mark the stop:\n%s", curve, svg)
 		}
 	}
-	table.Brokers = brokers(IDRabbitMQ, IDBefore, IDWarren)
-	check(t, Publish(docs, table, curves))
-	if readFile(t, docs, "benchmarks.md") != page {
+	table.Brokers = brokers(IDClassic, IDRabbitMQ, IDBefore, IDWarren)
+	check(t, Publish(docs, table))
+	if readFile(t, docs, mainPage)+readFile(t, docs, extraPage) != page {
 		t.Error("publishing the same results with an earlier build beside them changed the page")
 	}
 }
 
 func TestBenchmarkPageIsNotGeneratedFromAnIncompleteRun(t *testing.T) {
-	table, curves := sampleReports()
+	table, _ := sampleReports()
 	table.Samples[0].Error = "timeout"
-	if err := Publish(t.TempDir(), table, curves); err == nil || !strings.Contains(err.Error(), "workload idle on rabbitmq") {
+	if err := Publish(t.TempDir(), table); err == nil || !strings.Contains(err.Error(), "workload idle on rabbitmq") {
 		t.Errorf("with a failed workload: %v", err)
 	}
 	table, _ = sampleReports()
 	table.Rounds = 3
-	if err := Publish(t.TempDir(), table, curves); err == nil || !strings.Contains(err.Error(), "1 of 3 samples") {
+	if err := Publish(t.TempDir(), table); err == nil || !strings.Contains(err.Error(), "1 of 3 samples") {
 		t.Errorf("with missing rounds: %v", err)
 	}
-	table, _ = sampleReports()
-	if err := Publish(t.TempDir(), table, &Report{}); err == nil || !strings.Contains(err.Error(), "size curve") {
+	for want, spoil := range map[string]func(*Report){
+		"at least 10s": func(r *Report) { r.Duration-- },
+		"on classic": func(r *Report) {
+			r.Samples = slices.DeleteFunc(r.Samples, func(s Result) bool { return s.Broker == IDClassic })
+		},
+		"cloud profile": func(r *Report) {
+			r.Samples = append(r.Samples, Result{Broker: IDWarren, Workload: "mixed", Setup: Cloud})
+		},
+	} {
+		table, _ = sampleReports()
+		spoil(table)
+		if err := Publish(t.TempDir(), table); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+	}
+	if err := PublishCurves(t.TempDir(), &Report{}); err == nil || !strings.Contains(err.Error(), "size curve") {
 		t.Errorf("without curves: %v", err)
 	}
 }
 
 func TestProtocolBenchmarksUpdateOnlyTheirSectionOfThePage(t *testing.T) {
-	docs, before := t.TempDir(), readFile(t, "../../docs/start/benchmarks.md")
-	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(before), 0o644))
+	docs := copyPages(t)
+	before := readFile(t, docs, extraPage)
 	r := &Report{Mode: ModeProtocols, Brokers: brokers(IDRabbitMQ, IDWarren), Rounds: 1}
 	for _, w := range ProtocolWorkloads(0) {
 		if err := PublishProtocols(docs, r); err == nil {
@@ -118,7 +152,7 @@ func TestProtocolBenchmarksUpdateOnlyTheirSectionOfThePage(t *testing.T) {
 		}
 	}
 	check(t, PublishProtocols(docs, r))
-	after := readFile(t, docs, "benchmarks.md")
+	after := readFile(t, docs, extraPage)
 	for _, want := range []string{
 		"| MQTT QoS 1 | CPU µs per message | 25.0 | 10.0 | 2.5x |",
 		"| MQTT QoS 2 | CPU µs per message | not run | 10.0 | |",
@@ -139,8 +173,7 @@ func TestProtocolBenchmarksUpdateOnlyTheirSectionOfThePage(t *testing.T) {
 }
 
 func TestBenchmarkPageComparesEachFeatureWithItsBaseline(t *testing.T) {
-	docs := t.TempDir()
-	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(readFile(t, "../../docs/start/benchmarks.md")), 0o644))
+	docs := copyPages(t)
 	r := &Report{Mode: ModeFeatures, Brokers: brokers(IDWarren), Rounds: 1, Duration: fullScheduleDuration}
 	for _, w := range FeatureWorkloads(0) {
 		sample := Result{Broker: IDWarren, Workload: w.Name, PerSec: 900, CPU: 25, P99: 5 * time.Millisecond, RSSGrowth: 101e6, RSSGrowthAtRest: 50e6, MaxLateness: time.Second}
@@ -158,7 +191,7 @@ func TestBenchmarkPageComparesEachFeatureWithItsBaseline(t *testing.T) {
 	r, err = Load(path)
 	check(t, err)
 	check(t, PublishFeatures(docs, r))
-	page := strings.Join(strings.Fields(readFile(t, docs, "benchmarks.md")), " ")
+	page := strings.Join(strings.Fields(readFile(t, docs, extraPage)), " ")
 	for _, want := range []string{
 		"| Deduplication | CPU µs per message | 20.0 | 25.0 | 1.25 |",
 		"| Flood under a rate quota | Confirm p99, ms | 4.00 | 5.00 | 1.25 |",

@@ -17,18 +17,23 @@ const rabbitMQConfig = "management.disable_stats = true\nmanagement_agent.disabl
 var rabbitMQProtocolConfig = fmt.Sprintf("mqtt.durable_queue_type = quorum\nmqtt.prefetch = %d\nmqtt.mailbox_soft_limit = 0\n", Prefetch)
 
 // RabbitMQ returns a broker that runs the conda-forge installation in prefix. An empty prefix selects Debian's package. If protocols is
-// set, the broker also serves MQTT and STOMP.
-func RabbitMQ(prefix, version string, protocols bool) Broker {
-	o := cluster.RabbitMQOptions{Size: Nodes, Prefix: prefix, Discover: true, Plugins: []string{"rabbitmq_management"}, Config: rabbitMQConfig}
+// set, the broker also serves MQTT and STOMP. id is IDClassic or IDRabbitMQ.
+func RabbitMQ(id, prefix, version string, protocols bool) Broker {
+	o := cluster.RabbitMQOptions{Prefix: prefix, Plugins: []string{"rabbitmq_management"}, Config: rabbitMQConfig}
 	if protocols {
 		o.Plugins, o.Config = append(o.Plugins, "rabbitmq_mqtt", "rabbitmq_stomp"), o.Config+rabbitMQProtocolConfig
 	}
-	return Broker{ID: IDRabbitMQ, Title: "RabbitMQ", Version: version, Start: func(ctx context.Context) (Cluster, error) {
+	queueType := quorumQueue
+	if id == IDClassic {
+		queueType = classicQueue
+	}
+	return Broker{ID: id, Title: "RabbitMQ " + queueType, Version: version, Start: func(ctx context.Context, nodes int) (Cluster, error) {
+		o.Size, o.Discover = nodes, nodes > 1
 		set, err := cluster.RunRabbitMQWith(ctx, o)
 		if err != nil {
 			return nil, err
 		}
-		return rabbitMQCluster{amqpCluster{set}}, nil
+		return rabbitMQCluster{amqpCluster{set, queueType}}, nil
 	}}
 }
 
@@ -38,6 +43,7 @@ func (c rabbitMQCluster) Leaders(ctx context.Context, t Topology) ([]int, error)
 	var queues []struct {
 		Name    string
 		Type    string
+		Node    string
 		Leader  string
 		Members []string
 	}
@@ -46,7 +52,11 @@ func (c rabbitMQCluster) Leaders(ctx context.Context, t Topology) ([]int, error)
 	}
 	leaders := map[string]string{}
 	for _, q := range queues {
-		if q.Type == "quorum" && len(q.Members) == Nodes {
+		switch {
+		case q.Type != c.queueType:
+		case q.Type == classicQueue:
+			leaders[q.Name], _, _ = strings.Cut(q.Node, "@")
+		case len(q.Members) == len(c.set.Nodes):
 			leaders[q.Name], _, _ = strings.Cut(q.Leader, "@")
 		}
 	}

@@ -7,21 +7,25 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/test/bench/cloud"
 )
 
 // Result is one sample: one workload, measured once on one broker.
 type Result struct {
 	Broker   string `json:"broker"`
 	Workload string `json:"workload"` // name of the workload or curve
+	Setup    Setup  `json:"setup,omitempty"`
+	Clients  int    `json:"clients,omitempty"` // of a pattern
 	Round    int    `json:"round,omitempty"`
 	Error    string `json:"error,omitempty"` // if set, the measured values are invalid
 
 	X       int    `json:"x,omitempty"`       // the position on a curve
 	Stopped string `json:"stopped,omitempty"` // reason for ending the curve early at this point
 
-	Count           int64         `json:"count"`                // number of deliveries; without consumers, number of messages, declared queues or connections
+	Count           int64         `json:"count"`                // number of deliveries; without consumers, number of messages, operations, queues or connections
 	Seconds         float64       `json:"seconds"`              // elapsed time up to the last confirm and the last delivery
-	PerSec          float64       `json:"per_second"`           // confirms per second while publishing, or queues declared per second
+	PerSec          float64       `json:"per_second"`           // confirms per second while publishing, or operations or declarations per second
 	DeliveredPerSec float64       `json:"delivered_per_second"` // measured only while the publishers run
 	Backlog         int64         `json:"backlog"`              // number of deliveries still owed for confirmed messages when publishing ends
 	P50             time.Duration `json:"p50_ns"`               // median latency from the intended send time to the confirm
@@ -30,6 +34,10 @@ type Result struct {
 	ClientCPU       float64       `json:"client_cpu_us"` // CPU microseconds of the load generator, divided by Count
 	IdlePercent     float64       `json:"idle_percent"`  // idle CPU use of all nodes, as a percentage of one core
 	NodeRSS         []int64       `json:"node_rss"`      // resident bytes of each node at the end of publishing
+
+	// What the cloud profile delayed, summed over all nodes.
+	Packets cloud.Tally `json:"packets,omitzero"`
+	Syncs   cloud.Tally `json:"syncs,omitzero"`
 
 	// RSS growth per connection, summed over all nodes. It is measured right after the last client connects, and again after a pause.
 	KBPerNewConnection float64 `json:"kb_per_new_connection,omitempty"`
@@ -64,6 +72,7 @@ type Report struct {
 	Date     time.Time     `json:"date"`
 	Machine  Machine       `json:"machine"`
 	Limits   Limits        `json:"limits"`
+	Delays   Delays        `json:"cloud_delays,omitzero"`
 	Brokers  []Broker      `json:"brokers"`
 	Rounds   int           `json:"rounds"`
 	Duration time.Duration `json:"duration_ns"`
@@ -77,7 +86,7 @@ func (r *Report) samples(broker, workload string) []Result {
 	return slices.DeleteFunc(slices.Clone(r.Samples), func(s Result) bool { return s.Broker != broker || s.Workload != workload })
 }
 
-// Save writes the report to a new file in dir and returns the file's path.
+// Save writes the report to dir and returns the file's path. It atomically replaces an earlier copy of the same run.
 func (r *Report) Save(dir string) (string, error) {
 	data, err := json.MarshalIndent(r, "", " ")
 	if err != nil {
@@ -87,7 +96,10 @@ func (r *Report) Save(dir string) (string, error) {
 		return "", fmt.Errorf("save the results: %w", err)
 	}
 	path := filepath.Join(dir, r.Mode+"-"+r.Date.UTC().Format("20060102T150405Z")+".json")
-	if err := os.WriteFile(path, append(data, '\n'), 0o644); err != nil {
+	if err := os.WriteFile(path+".tmp", append(data, '\n'), 0o644); err != nil {
+		return "", fmt.Errorf("save the results: %w", err)
+	}
+	if err := os.Rename(path+".tmp", path); err != nil {
 		return "", fmt.Errorf("save the results: %w", err)
 	}
 	return path, nil

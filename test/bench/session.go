@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/warrenmq/warren/test/bench/cloud"
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/internal/wait"
 )
@@ -28,26 +29,60 @@ const (
 // session is a cluster under measurement. Only one session exists at a time, so brokers never compete for the CPU or the disk.
 type session struct {
 	Cluster
-	meter cluster.Meter
+	broker  string
+	meter   cluster.Meter
+	profile *cloud.Profile // nil except in the Cloud setup
 }
 
-func startSession(ctx context.Context, b Broker) (*session, error) {
+func startSession(ctx context.Context, b Broker, setup Setup) (*session, error) {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
-	c, err := b.Start(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("start %s: %w", b.Title, err)
+	s := &session{broker: b.ID}
+	if err := s.start(ctx, b, setup); err != nil {
+		return nil, errors.Join(fmt.Errorf("start %s: %w", b.Title, err), s.close())
 	}
-	s := &session{Cluster: c}
 	// Wait for short-lived startup processes to exit, so that the CPU and memory meter does not include them.
 	if err := wait.Sleep(ctx, 200*time.Millisecond); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
-	s.meter = c.Processes().Meter()
+	s.meter = s.Processes().Meter()
 	return s, nil
 }
 
-func (s *session) close() error { return s.Processes().Close() }
+func (s *session) start(ctx context.Context, b Broker, setup Setup) (err error) {
+	start := func() (err error) {
+		s.Cluster, err = b.Start(ctx, setup.Nodes())
+		return err
+	}
+	if setup != Cloud {
+		return start()
+	}
+	if s.profile, err = cloud.Open(); err != nil {
+		return err
+	}
+	if err := s.profile.WithSlowSyncs(start); err != nil {
+		return err
+	}
+	return s.profile.Exempt(s.Processes().Addrs()...)
+}
+
+// delayed returns and resets the cloud profile's tallies.
+func (s *session) delayed() (packets, syncs cloud.Tally) {
+	if s.profile == nil {
+		return packets, syncs
+	}
+	return s.profile.Take()
+}
+
+func (s *session) close() (err error) {
+	if s.Cluster != nil {
+		err = s.Processes().Close()
+	}
+	if s.profile != nil {
+		err = errors.Join(err, s.profile.Close())
+	}
+	return err
+}
 
 // within runs do() with a timeout. On timeout it kills the cluster, to unblock clients that cannot be canceled.
 func (s *session) within(ctx context.Context, limit time.Duration, do func(context.Context) error) error {
@@ -169,7 +204,7 @@ func (s *session) checkLeaders(ctx context.Context, t Topology) error {
 	}
 	for queue, node := range leaders {
 		if node < 0 {
-			return fmt.Errorf("queue %s does not have a leader and %d replicas", t.Queue(queue), Nodes)
+			return fmt.Errorf("queue %s does not have a leader and all its replicas", t.Queue(queue))
 		}
 		if node != t.Leader(queue) {
 			return fmt.Errorf("queue %s is led by node %d instead of node %d", t.Queue(queue), node+1, t.Leader(queue)+1)

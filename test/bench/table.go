@@ -17,6 +17,7 @@ type figure struct {
 var (
 	confirmRate    = figure{"Confirms/s", func(r Result) float64 { return r.PerSec }, true}
 	deliveryRate   = figure{"Deliveries/s", func(r Result) float64 { return r.DeliveredPerSec }, true}
+	operationRate  = figure{"Operations/s", func(r Result) float64 { return r.PerSec }, true}
 	declareRate    = figure{"Queues/s", func(r Result) float64 { return r.PerSec }, true}
 	throughput     = figure{"Messages/s", func(r Result) float64 { return float64(r.Count) / r.Seconds }, true}
 	cpuPerMessage  = figure{"CPU µs per message", func(r Result) float64 { return r.CPU }, false}
@@ -60,6 +61,10 @@ var rows = []row{
 	{"4queues", "4 saturated queues", confirmRate},
 	{"4queues", "4 saturated queues", deliveryRate},
 	{"4queues", "4 saturated queues", deliveredShare},
+	{"mixed", "1,000 queues at 2 messages/s each", cpuPerMessage},
+	{"mixed", "1,000 queues at 2 messages/s each", confirmP50},
+	{"mixed", "1,000 queues at 2 messages/s each", confirmP99},
+	{"mixed", "1,000 queues at 2 messages/s each", memory},
 	{"declare", "Declaring queues", declareRate},
 	{"idle", "Idle", idleCPU},
 	{"idle", "Idle", memory},
@@ -111,23 +116,42 @@ func (r *Report) has(broker string) bool {
 
 // Table renders a Markdown table of the medians, the spreads and the ratios to RabbitMQ.
 func (r *Report) Table() string {
-	header := []string{"Workload", "Figure"}
-	var compared []string
-	for _, b := range r.Brokers {
-		header = append(header, b.Title)
-	}
-	for _, b := range r.Brokers {
-		if r.has(IDRabbitMQ) && (b.ID == IDBefore || b.ID == IDWarren) {
-			header, compared = append(header, b.Title+" vs. RabbitMQ"), append(compared, b.ID)
-		}
-	}
-	lines := [][]string{header}
-	for _, row := range rows {
-		if slices.ContainsFunc(r.Samples, func(s Result) bool { return s.Workload == row.workload }) {
-			lines = append(lines, r.cells(row, compared))
-		}
+	lines := [][]string{append([]string{"Workload", "Figure"}, r.columns()...)}
+	for _, row := range r.measured(rows) {
+		lines = append(lines, append([]string{row.title, row.figure.title}, r.cells(row.workload, row.figure)...))
 	}
 	return markdownTable(lines, 2) + r.amqp10Cost()
+}
+
+// measured returns the rows that have samples.
+func (r *Report) measured(rows []row) []row {
+	return slices.DeleteFunc(slices.Clone(rows), func(row row) bool {
+		return !slices.ContainsFunc(r.Samples, func(s Result) bool { return s.Workload == row.workload })
+	})
+}
+
+// comparison is a column of ratios between two brokers.
+type comparison struct{ title, broker, reference string }
+
+func (r *Report) comparisons() []comparison {
+	return slices.DeleteFunc([]comparison{
+		{"Before vs. classic", IDBefore, IDClassic},
+		{"Warren vs. classic", IDWarren, IDClassic},
+		{"Before vs. quorum", IDBefore, IDRabbitMQ},
+		{"Warren vs. quorum", IDWarren, IDRabbitMQ},
+		{"Warren vs. before", IDWarren, IDBefore},
+	}, func(c comparison) bool { return !r.has(c.broker) || !r.has(c.reference) })
+}
+
+// columns returns the headings that belong to cells.
+func (r *Report) columns() (titles []string) {
+	for _, b := range r.Brokers {
+		titles = append(titles, b.Title)
+	}
+	for _, c := range r.comparisons() {
+		titles = append(titles, c.title)
+	}
+	return titles
 }
 
 // amqp10Cost compares Warren's CPU time per message for AMQP 1.0 and AMQP 0-9-1, if the report covers both.
@@ -139,24 +163,31 @@ func (r *Report) amqp10Cost() string {
 	return fmt.Sprintf("\nOn Warren, AMQP 1.0 takes %.2f times the CPU per message of AMQP 0-9-1.\n", math.Ceil(ratio*100-1e-9)/100)
 }
 
-func (r *Report) cells(row row, compared []string) []string {
-	of := func(broker string) summary { return r.summary(broker, row.workload, row.figure) }
-	cells := []string{row.title, row.figure.title}
+func (r *Report) cells(workload string, f figure) (cells []string) {
+	of := func(broker string) summary { return r.summary(broker, workload, f) }
 	for _, b := range r.Brokers {
 		cell := of(b.ID).String()
-		if ratio, ok := row.figure.ratio(of(b.ID), of(IDWarren)); ok && ratio > 1 && b.ID != IDBefore {
+		if ratio, ok := f.ratio(of(b.ID), of(IDWarren)); ok && ratio > 1 && b.ID != IDBefore {
 			cell = "**" + cell + "**" // this broker beats Warren
 		}
 		cells = append(cells, cell)
 	}
-	for _, id := range compared {
+	for _, c := range r.comparisons() {
 		cell := ""
-		if ratio, ok := row.figure.ratio(of(id), of(IDRabbitMQ)); ok {
-			cell = fmt.Sprintf("%.1fx", math.Floor(ratio*10+1e-9)/10) // round down, so that the table never overstates Warren's advantage
+		if ratio, ok := f.ratio(of(c.broker), of(c.reference)); ok {
+			cell = formatRatio(ratio)
 		}
 		cells = append(cells, cell)
 	}
 	return cells
+}
+
+// formatRatio rounds down, so that a table never overstates Warren's advantage.
+func formatRatio(ratio float64) string {
+	if ratio < 1 {
+		return fmt.Sprintf("%.2fx", math.Floor(ratio*100+1e-9)/100)
+	}
+	return fmt.Sprintf("%.1fx", math.Floor(ratio*10+1e-9)/10)
 }
 
 // markdownTable renders a header and rows with padded cells, so that the table is also readable in a terminal.

@@ -53,11 +53,11 @@ func TestTableShowsRatiosAndHighlightsBrokersThatBeatWarren(t *testing.T) {
 		{Broker: IDWarren, Workload: "idle", IdlePercent: 1.2, NodeRSS: []int64{20e6, 30e6}},
 	}}
 	want := []string{
-		"| Workload | Figure | rabbitmq | nats | before | warren | before vs. RabbitMQ | warren vs. RabbitMQ |",
-		"| 1 publisher that waits for each confirm | Confirms/s | 500 | **2,000** | 400 | 990 | 0.8x | 1.9x |",
-		"| Saturated, 12 B | CPU µs per message | 150 | failed | not run | 10.0 | | 15.0x |",
-		"| Idle | CPU, % of a core | not run | not run | not run | 1.20 | | |",
-		"| Idle | Resident memory, MB | not run | not run | not run | 50.0 | | |",
+		"| Workload | Figure | rabbitmq | nats | before | warren | Before vs. quorum | Warren vs. quorum | Warren vs. before |",
+		"| 1 publisher that waits for each confirm | Confirms/s | 500 | **2,000** | 400 | 990 | 0.80x | 1.9x | 2.4x |",
+		"| Saturated, 12 B | CPU µs per message | 150 | failed | not run | 10.0 | | 15.0x | |",
+		"| Idle | CPU, % of a core | not run | not run | not run | 1.20 | | | |",
+		"| Idle | Resident memory, MB | not run | not run | not run | 50.0 | | | |",
 	}
 	var got []string
 	for line := range strings.Lines(r.Table()) {

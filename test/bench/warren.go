@@ -13,12 +13,13 @@ func Warren(id, title, version string, o cluster.Options) Broker {
 	if o.Protocols { // match the protocol settings used for RabbitMQ
 		o.Args = append(slices.Clip(o.Args), "--mqtt-durable-queue-type=quorum", fmt.Sprint("--mqtt-prefetch=", Prefetch), "--mqtt-mailbox-soft-limit=0")
 	}
-	return Broker{ID: id, Title: title, Version: version, Start: func(ctx context.Context) (Cluster, error) {
+	return Broker{ID: id, Title: title, Version: version, Start: func(ctx context.Context, nodes int) (Cluster, error) {
+		o.Size = nodes
 		w, err := cluster.Run(ctx, o)
 		if err != nil {
 			return nil, err
 		}
-		return warrenCluster{amqpCluster{&w.Set}}, nil
+		return warrenCluster{amqpCluster{&w.Set, quorumQueue}}, nil
 	}}
 }
 
@@ -39,7 +40,7 @@ func (c warrenCluster) Leaders(ctx context.Context, t Topology) ([]int, error) {
 	}
 	leaders := map[string]string{}
 	for _, q := range status.Queues {
-		if replicas[q.Group] == Nodes {
+		if replicas[q.Group] == len(c.set.Nodes) {
 			leaders[q.Name] = names[q.Leader]
 		}
 	}

@@ -1,26 +1,33 @@
 package bench
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Workload is the load of one measurement.
 type Workload struct {
-	Name       string // identifies the workload in flags and saved results
-	Kind       Kind
-	Protocol   Protocol
-	QoS        uint8 // MQTT QoS level; use 0 with Transient
-	Size       int   // bytes per message body
-	Queues     int   // each has one consumer
-	Publishers int   // each publisher has its own connection
-	Routing    Routing
-	Transient  bool // use an exclusive queue, without confirms or acknowledgements
-	Apart      bool // connect the publisher and the consumer to different followers of the queue
-	Window     int  // limit on unconfirmed messages per publisher; if Transient, limit on undelivered messages
-	Rate       int  // messages per second per publisher; 0 means as fast as the window allows
-	Warm       time.Duration
-	Measure    time.Duration
-	Once       bool // measure on a dedicated cluster, once per broker instead of once per round
+	Name         string // identifies the workload in flags and saved results
+	Kind         Kind
+	Protocol     Protocol
+	QoS          uint8 // MQTT QoS level; use 0 with Transient
+	Size         int   // bytes per message body
+	Queues       int   // each has one consumer
+	Publishers   int   // each publisher has its own connection
+	Routing      Routing
+	Transient    bool // use an exclusive queue, without confirms or acknowledgements
+	Apart        bool // connect the publisher and the consumer to different followers of the queue
+	Window       int  // limit on unconfirmed messages per publisher; if Transient, limit on undelivered messages
+	Rate         int  // messages per second per publisher; 0 means as fast as the window allows
+	Warm         time.Duration
+	Measure      time.Duration
+	Once         bool // measure on a dedicated cluster, once per broker instead of once per round
+	Clients      int  // number of clients that run a pattern
+	InCloud      bool // also measure this steady workload in the Cloud setup
+	LeavesQueues bool // discard the cluster afterward, which is faster than deleting the queues
 
-	custom measureFunc // if set, overrides the measurement selected by Kind
+	pattern *pattern
+	custom  measureFunc // if set, overrides the measurement selected by Kind
 }
 
 // Kind selects what a workload does.
@@ -31,6 +38,7 @@ const (
 	Idle                    // apply no load
 	Declare                 // declare queues, and leave them in the cluster
 	IdleClients             // connect idle MQTT clients
+	Pattern                 // repeat an everyday operation
 )
 
 const (
@@ -42,24 +50,30 @@ const (
 	warmUp          = 200 * time.Millisecond
 )
 
-// Workloads returns the workloads of the comparison table in the order in which they run.
-// The idle workload needs a new cluster and runs first. The declare workload fills the cluster and runs last.
+// TableWorkloads returns the steady workloads and the patterns, in the order in which they run. The patterns follow the idle workload, so
+// that they do not pay for compacting the logs of the saturated workloads.
+func TableWorkloads(duration time.Duration) []Workload {
+	return slices.Insert(Workloads(duration), 1, patternWorkloads(duration)...)
+}
+
+// Workloads returns the steady workloads. The idle workload needs a new cluster and runs first.
 func Workloads(duration time.Duration) []Workload {
 	all := []Workload{
 		{Name: "idle", Kind: Idle},
-		{Name: "sync1", Size: kib, Window: 1},
-		{Name: "sync64", Size: kib, Window: 1, Publishers: 64},
+		{Name: "sync1", Size: kib, Window: 1, InCloud: true},
+		{Name: "sync64", Size: kib, Window: 1, Publishers: 64, InCloud: true},
 		{Name: "rate500", Size: kib, Window: openWindow, Rate: 500},
-		{Name: "rate2000", Size: kib, Window: openWindow, Rate: 2000},
+		{Name: "rate2000", Size: kib, Window: openWindow, Rate: 2000, InCloud: true},
 		{Name: "12b", Size: 12},
-		{Name: "1k", Size: kib},
+		{Name: "1k", Size: kib, InCloud: true},
 		{Name: "apart", Size: kib, Apart: true},
 		{Name: "4queues", Size: kib, Queues: 4, Publishers: 4},
 		{Name: "transient", Size: 12, Window: openWindow, Transient: true},
 		{Name: "fanout", Size: kib, Queues: 10, Routing: Fanout},
 		{Name: "topic", Size: kib, Queues: 10, Routing: Topic},
 		{Name: "64k", Size: 64 * kib},
-		{Name: "declare", Kind: Declare},
+		{Name: "mixed", Size: kib, Queues: 1000, Publishers: 10, Rate: 200, InCloud: true, LeavesQueues: true},
+		{Name: "declare", Kind: Declare, LeavesQueues: true},
 	}
 	for i, w := range all {
 		all[i] = w.withDefaults(duration)
@@ -73,8 +87,8 @@ func (w Workload) withDefaults(duration time.Duration) Workload {
 		w.Window = saturatedWindow
 	}
 	w.Warm, w.Measure = warmUp, duration
-	if w.Kind == Idle { // measure for longer (5 s by default), to include infrequent periodic work
-		w.Measure = duration * 5 / 2
+	if w.Rate > 0 && w.Publishers > 1 { // long enough to reach every queue
+		w.Warm += time.Duration(w.Queues) * time.Second / time.Duration(w.Rate*w.Publishers)
 	}
 	if w.Kind == IdleClients {
 		w.Measure = connectLimit + settleDelay
@@ -96,3 +110,11 @@ func (w Workload) samples(rounds int) int {
 
 // runsOn reports whether a broker supports the workload. RabbitMQ has no QoS 2.
 func (w Workload) runsOn(broker string) bool { return w.QoS < 2 || broker != IDRabbitMQ }
+
+// runsIn reports whether the workload is measured in a setup. NATS has no equivalent of the patterns, and skips "mixed" to save time.
+func (w Workload) runsIn(setup Setup, broker string) bool {
+	if isNATS(broker) {
+		return setup == Local && w.Kind != Pattern && w.Name != "mixed"
+	}
+	return setup == Local || w.Kind == Pattern || (setup == Cloud && w.InCloud)
+}

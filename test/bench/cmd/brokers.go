@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"os/exec"
@@ -19,8 +20,8 @@ const secret = "the secret of the benchmark cluster"
 // prepare installs or builds a broker if necessary, and determines its version.
 func prepare(ctx context.Context, id string, o options) (bench.Broker, error) {
 	switch id {
-	case bench.IDRabbitMQ:
-		return prepareRabbitMQ(ctx, o.protocols)
+	case bench.IDClassic, bench.IDRabbitMQ:
+		return prepareRabbitMQ(ctx, id, o.protocols)
 	case bench.IDNATSSync:
 		return prepareNATS(ctx, id, "NATS, fsync always", true)
 	case bench.IDNATS:
@@ -41,7 +42,7 @@ func install(ctx context.Context, target, path string) (string, error) {
 	return filepath.Abs(path)
 }
 
-func prepareRabbitMQ(ctx context.Context, protocols bool) (bench.Broker, error) {
+func prepareRabbitMQ(ctx context.Context, id string, protocols bool) (bench.Broker, error) {
 	prefix, err := install(ctx, "rabbitmq", "bin/rabbitmq")
 	if err != nil {
 		return bench.Broker{}, err
@@ -59,7 +60,7 @@ func prepareRabbitMQ(ctx context.Context, protocols bool) (bench.Broker, error) 
 	if len(versions) != 2 {
 		return bench.Broker{}, fmt.Errorf("%s lacks RabbitMQ or Erlang; remove the directory to reinstall them", prefix)
 	}
-	return bench.RabbitMQ(prefix, versions["rabbitmq-server"]+" on Erlang "+versions["erlang"], protocols), nil
+	return bench.RabbitMQ(id, prefix, versions["rabbitmq-server"]+" on Erlang "+versions["erlang"], protocols), nil
 }
 
 func prepareNATS(ctx context.Context, id, title string, syncAlways bool) (bench.Broker, error) {
@@ -71,7 +72,7 @@ func prepareNATS(ctx context.Context, id, title string, syncAlways bool) (bench.
 	if err != nil {
 		return bench.Broker{}, err
 	}
-	return natsBroker(id, title, strings.TrimPrefix(version, "v"), cluster.NATSOptions{Binary: binary, Size: bench.Nodes, SyncAlways: syncAlways}), nil
+	return natsBroker(id, title, strings.TrimPrefix(version, "v"), cluster.NATSOptions{Binary: binary, SyncAlways: syncAlways}), nil
 }
 
 // prepareWarren returns a Warren broker. build is either the path of an executable or a git revision.
@@ -89,7 +90,13 @@ func prepareWarren(ctx context.Context, id, title, build string, protocols bool)
 	if err != nil {
 		return bench.Broker{}, err
 	}
-	return bench.Warren(id, title, version, cluster.Options{Binary: binary, Secret: secret, Protocols: protocols}), nil
+	executable, err := os.ReadFile(binary)
+	if err != nil {
+		return bench.Broker{}, err
+	}
+	b := bench.Warren(id, title, version, cluster.Options{Binary: binary, Secret: secret, Protocols: protocols})
+	b.Digest = fmt.Sprintf("%x", sha256.Sum256(executable))
+	return b, nil
 }
 
 // buildRevision builds Warren at a git revision and caches the executable in bin/bench. It uses the same flags as `make build`.

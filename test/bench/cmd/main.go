@@ -1,5 +1,5 @@
 // Command cmd implements `make bench`. It compares Warren with RabbitMQ and NATS JetStream, saves the samples, and writes saved results to
-// docs/start/benchmarks.md. The script test/bench/run builds the command and starts it in the repository root.
+// the pages in docs/start. The script test/bench/run builds the command and starts it in the repository root.
 package main
 
 import (
@@ -15,37 +15,43 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/bench"
+	"github.com/warrenmq/warren/test/bench/cloud"
 )
 
-var brokerIDs = []string{bench.IDRabbitMQ, bench.IDNATSSync, bench.IDNATS, bench.IDBefore, bench.IDWarren}
-
 type options struct {
-	brokers, workloads  string
-	warren, before      string
-	rounds              int
-	duration, stepLimit time.Duration
-	curves, publish     bool
-	protocols, features bool
-	results             string
+	brokers, workloads       string
+	profiles, nodes, clients string
+	resume                   bool
+	warren, before           string
+	rounds                   int
+	duration, stepLimit      time.Duration
+	curves, publish          bool
+	protocols, features      bool
+	results                  string
 }
 
 func main() {
 	var o options
-	flag.StringVar(&o.brokers, "brokers", "", "comma-separated brokers to measure: "+strings.Join(brokerIDs, ", ")+" (default: all; with -curves, all but nats; with -protocols, all but nats and nats-sync; with -features, only warren)")
-	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads to run: "+strings.Join(names(bench.Workloads(0)), ", ")+
+	flag.StringVar(&o.brokers, "brokers", "", "comma-separated brokers to measure: "+strings.Join(bench.BrokerIDs(), ", ")+
+		"; classic and rabbitmq are RabbitMQ with classic and quorum queues (default: all; with -curves, all but classic and nats; with -protocols, rabbitmq and warren; with -features, only warren)")
+	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads to run: the groups steady and patterns, or "+strings.Join(names(bench.TableWorkloads(0)), ", ")+
 		"; with -protocols: "+strings.Join(names(bench.ProtocolWorkloads(0)), ", ")+
 		"; with -features: "+strings.Join(names(bench.FeatureWorkloads(0)), ", ")+
 		"; with -curves: "+strings.Join(bench.Curves(), ", ")+" (default: all)")
+	flag.StringVar(&o.profiles, "profiles", "", "comma-separated latency profiles: local, or cloud, which has 3 nodes and delays their packets and syncs (default: both)")
+	flag.StringVar(&o.nodes, "nodes", "", "comma-separated cluster sizes: 3, or 1, which runs only the patterns (default: both)")
+	flag.StringVar(&o.clients, "clients", "", "comma-separated numbers of clients that run each pattern: 1 or 32 (default: both)")
+	flag.BoolVar(&o.resume, "resume", false, "continue the newest saved run, if there is one, and take only the selected samples that it lacks")
 	flag.StringVar(&o.warren, "warren", "bin/warren", "executable or git revision of the Warren build to measure")
 	flag.StringVar(&o.before, "before", "", "executable or git revision of a second Warren build to compare with")
-	flag.IntVar(&o.rounds, "rounds", 3, "number of samples per broker and workload; with -protocols or -features, the default is 2")
-	flag.DurationVar(&o.duration, "duration", 0, "publishing time of each sample (default 2s; with -curves, 1.5s)")
+	flag.IntVar(&o.rounds, "rounds", 1, "number of samples per broker and workload; with -protocols or -features, the default is 2")
+	flag.DurationVar(&o.duration, "duration", 0, "duration of each sample (default 10s; with -protocols or -features, 2s; with -curves, 1.5s)")
 	flag.StringVar(&o.results, "results", "data/bench", "directory for the saved samples")
-	flag.BoolVar(&o.curves, "curves", false, "measure latency against load, and cost against size, queues, connections and backlog, instead of the table")
+	flag.BoolVar(&o.curves, "curves", false, "measure latency against load, and cost against size, queues, connections and backlog; with -publish, write only these results")
 	flag.BoolVar(&o.protocols, "protocols", false, "measure AMQP 1.0, MQTT and STOMP; with -publish, write only their results")
 	flag.BoolVar(&o.features, "features", false, "measure Warren's deduplication, message groups, selectors, transactions, quotas and scheduling; with -publish, write only their results")
 	flag.DurationVar(&o.stepLimit, "step-limit", 20*time.Second, "with -curves, the time that a broker has to grow from one point to the next")
-	flag.BoolVar(&o.publish, "publish", false, "write the newest saved table and curves, or the files given as arguments, into docs/start/benchmarks.md")
+	flag.BoolVar(&o.publish, "publish", false, "write the newest saved run, or the file given as the argument, into the documentation")
 	flag.Parse()
 	if (o.protocols || o.features) && !isSet("rounds") {
 		o.rounds = 2
@@ -64,22 +70,35 @@ func isSet(name string) (set bool) {
 	return set
 }
 
+func (o options) mode() string {
+	switch {
+	case o.curves:
+		return bench.ModeCurves
+	case o.protocols:
+		return bench.ModeProtocols
+	case o.features:
+		return bench.ModeFeatures
+	}
+	return bench.ModeTable
+}
+
+var defaultDurations = map[string]time.Duration{
+	bench.ModeTable:     bench.SampleDuration,
+	bench.ModeCurves:    1500 * time.Millisecond,
+	bench.ModeProtocols: 2 * time.Second,
+	bench.ModeFeatures:  2 * time.Second,
+}
+
 func run(ctx context.Context, o options) error {
 	if o.duration == 0 {
-		if o.duration = 2 * time.Second; o.curves {
-			o.duration = 1500 * time.Millisecond
-		}
+		o.duration = defaultDurations[o.mode()]
 	}
 	if err := o.validate(); err != nil {
 		return err
 	}
 	switch {
-	case o.publish && o.protocols:
-		return publishSection(o.results, flag.Args(), bench.ModeProtocols, bench.PublishProtocols)
-	case o.publish && o.features:
-		return publishSection(o.results, flag.Args(), bench.ModeFeatures, bench.PublishFeatures)
 	case o.publish:
-		return publish(o.results, flag.Args())
+		return publish(o.results, flag.Arg(0), o.mode())
 	case o.curves:
 		return runCurves(ctx, o)
 	}
@@ -89,12 +108,16 @@ func run(ctx context.Context, o options) error {
 func (o options) validate() (err error) {
 	flag.Visit(func(f *flag.Flag) {
 		switch {
-		case o.publish && f.Name != "publish" && f.Name != "results" && f.Name != "protocols" && f.Name != "features":
+		case o.publish && !slices.Contains([]string{"publish", "results", "curves", "protocols", "features"}, f.Name):
 			err = fmt.Errorf("-publish measures nothing; remove -%s", f.Name)
 		case o.features && (f.Name == "brokers" || f.Name == "before"):
 			err = fmt.Errorf("-features measures one build of Warren; remove -%s", f.Name)
 		case o.curves && f.Name == "rounds":
 			err = errors.New("-curves measures each point once; remove -rounds")
+		case o.curves && f.Name == "resume":
+			err = errors.New("-curves cannot be resumed; remove -resume")
+		case o.mode() != bench.ModeTable && slices.Contains([]string{"profiles", "nodes", "clients"}, f.Name):
+			err = fmt.Errorf("-%s does not apply to -%s; remove it", f.Name, o.mode())
 		case !o.curves && f.Name == "step-limit":
 			err = errors.New("-step-limit applies only to -curves")
 		}
@@ -102,6 +125,8 @@ func (o options) validate() (err error) {
 	switch {
 	case flag.NArg() > 0 && !o.publish:
 		return fmt.Errorf("unexpected argument %q; see -help", flag.Arg(0))
+	case flag.NArg() > 1:
+		return errors.New("-publish writes one run; give at most one file")
 	case o.curves && o.protocols, o.features && (o.curves || o.protocols):
 		return errors.New("-curves, -protocols and -features are separate runs; use only one of them")
 	case o.rounds < 1:
@@ -115,14 +140,18 @@ func (o options) validate() (err error) {
 }
 
 func runTable(ctx context.Context, o options) error {
-	mode, workloads, table := bench.ModeTable, bench.Workloads(o.duration), (*bench.Report).Table
+	workloads, table := bench.TableWorkloads(o.duration), (*bench.Report).Tables
 	switch {
 	case o.protocols:
-		mode, workloads = bench.ModeProtocols, bench.ProtocolWorkloads(o.duration)
+		workloads, table = bench.ProtocolWorkloads(o.duration), (*bench.Report).Table
 	case o.features:
-		mode, workloads, table = bench.ModeFeatures, bench.FeatureWorkloads(o.duration), (*bench.Report).FeatureTable
+		workloads, table = bench.FeatureWorkloads(o.duration), (*bench.Report).FeatureTable
 	}
-	selected, err := selection("-workloads", o.workloads, names(workloads))
+	workloads, err := selectWorkloads(o, workloads)
+	if err != nil {
+		return err
+	}
+	setups, err := selectSetups(o)
 	if err != nil {
 		return err
 	}
@@ -130,11 +159,37 @@ func runTable(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	report.Mode, report.Rounds = mode, o.rounds
-	workloads = slices.DeleteFunc(workloads, func(w bench.Workload) bool { return !slices.Contains(selected, w.Name) })
-	err = bench.RunTable(ctx, os.Stderr, report, workloads)
+	plan := bench.Plan{Brokers: report.Brokers, Setups: setups, Workloads: workloads}
+	if plan.Missing(report) == 0 {
+		return errors.New("no selected workload runs with the selected brokers, profiles and nodes; see docs/start/benchmarks.md")
+	}
+	if o.resume {
+		if err := resume(report, o.results); err != nil {
+			return err
+		}
+	}
+	if err := measureMachine(report, slices.Contains(setups, bench.Cloud)); err != nil {
+		return err
+	}
+	fmt.Printf("Samples: %d saved, %d to take.\n", len(report.Samples), plan.Missing(report))
+	err = bench.RunTable(ctx, os.Stderr, report, plan, o.results)
 	fmt.Printf("\n%s", table(report))
 	return errors.Join(err, save(report, o.results))
+}
+
+func resume(report *bench.Report, dir string) error {
+	path, err := newestRun(dir, report.Mode)
+	if path == "" {
+		return err
+	}
+	earlier, err := bench.Load(path)
+	if err != nil {
+		return err
+	}
+	if err := report.Resume(earlier); err != nil {
+		return fmt.Errorf("cannot resume %s: %w; remove -resume to start a new run", path, err)
+	}
+	return nil
 }
 
 func runCurves(ctx context.Context, o options) error {
@@ -146,7 +201,10 @@ func runCurves(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	report.Mode, report.Rounds, report.StepLimit = bench.ModeCurves, 1, o.stepLimit
+	if err := measureMachine(report, false); err != nil {
+		return err
+	}
+	report.StepLimit = o.stepLimit
 	err = bench.RunCurves(ctx, os.Stderr, report, names)
 	for _, name := range names {
 		fmt.Printf("\nThe last points of the %s curve:\n\n%s", name, report.CurveTable(name))
@@ -154,13 +212,13 @@ func runCurves(ctx context.Context, o options) error {
 	return errors.Join(err, save(report, o.results))
 }
 
-// newReport prepares the selected brokers and measures the machine.
+// newReport prepares the selected brokers and identifies the machine.
 func newReport(ctx context.Context, o options) (*bench.Report, error) {
 	ids, err := selectBrokers(o)
 	if err != nil {
 		return nil, err
 	}
-	report := &bench.Report{Duration: o.duration}
+	report := &bench.Report{Mode: o.mode(), Rounds: o.rounds, Duration: o.duration}
 	if report.Machine, err = bench.Inspect(os.TempDir()); err != nil {
 		return nil, err
 	}
@@ -172,58 +230,30 @@ func newReport(ctx context.Context, o options) (*bench.Report, error) {
 		report.Brokers = append(report.Brokers, b)
 	}
 	report.Date = time.Now()
-	if report.Limits, err = bench.MeasureLimits(os.TempDir()); err != nil {
-		return nil, err
-	}
-	fmt.Printf("%s.\nOn this machine, %s.\n", report.Machine, report.Limits)
 	return report, nil
 }
 
-func selectBrokers(o options) ([]string, error) {
-	if o.features {
-		return []string{bench.IDWarren}, nil
-	}
-	known := brokerIDs
-	if o.protocols {
-		known = []string{bench.IDRabbitMQ, bench.IDBefore, bench.IDWarren}
-	}
-	ids, err := selection("-brokers", o.brokers, known)
-	if err != nil {
-		return nil, err
-	}
-	selected := slices.Contains(ids, bench.IDBefore)
-	switch {
-	case o.brokers == "":
-		return slices.DeleteFunc(ids, func(id string) bool {
-			return (id == bench.IDBefore && o.before == "") || (id == bench.IDNATS && o.curves)
-		}), nil
-	case o.before == "" && selected:
-		return nil, errors.New("-brokers includes before; name that build with -before")
-	case o.before != "" && !selected:
-		return nil, errors.New("-before is set; add before to -brokers")
-	}
-	return ids, nil
-}
-
-// selection returns the names selected by a comma-separated list. An empty list selects all known names.
-func selection(flagName, list string, known []string) ([]string, error) {
-	if list == "" {
-		return slices.Clone(known), nil
-	}
-	chosen := strings.Split(list, ",")
-	for _, name := range chosen {
-		if !slices.Contains(known, name) {
-			return nil, fmt.Errorf("%s contains the unknown name %q; choose from %s", flagName, name, strings.Join(known, ", "))
+// measureMachine prints the machine's limits and the cloud profile's delays, and measures them unless the report has them. For the cloud
+// profile, it restarts the command in a private network namespace, so the brokers must already be installed.
+func measureMachine(report *bench.Report, withCloud bool) (err error) {
+	if withCloud {
+		if err = cloud.Isolate(); err == nil && report.Delays == (bench.Delays{}) {
+			report.Delays, err = bench.MeasureDelays(os.TempDir())
+		}
+		if err != nil {
+			return fmt.Errorf("cloud profile: %w; run as root, or leave it out with -profiles local", err)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(known), func(name string) bool { return !slices.Contains(chosen, name) }), nil
-}
-
-func names(workloads []bench.Workload) (names []string) {
-	for _, w := range workloads {
-		names = append(names, w.Name)
+	if report.Limits == (bench.Limits{}) {
+		if report.Limits, err = bench.MeasureLimits(os.TempDir()); err != nil {
+			return err
+		}
 	}
-	return names
+	fmt.Printf("%s.\nOn this machine, %s.\n", report.Machine, report.Limits)
+	if withCloud {
+		fmt.Printf("In the cloud profile, %s.\n", report.Delays)
+	}
+	return nil
 }
 
 func save(report *bench.Report, dir string) error {
@@ -234,6 +264,6 @@ func save(report *bench.Report, dir string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("\nThe run took %v. Its samples are in %s.\n", time.Since(report.Date).Round(time.Second), path)
+	fmt.Printf("\nThe run began %v ago. Its samples are in %s.\n", time.Since(report.Date).Round(time.Second), path)
 	return nil
 }

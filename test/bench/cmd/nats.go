@@ -26,7 +26,8 @@ const (
 type natsCluster struct{ set *cluster.Set }
 
 func natsBroker(id, title, version string, o cluster.NATSOptions) bench.Broker {
-	return bench.Broker{ID: id, Title: title, Version: version, Start: func(ctx context.Context) (bench.Cluster, error) {
+	return bench.Broker{ID: id, Title: title, Version: version, Start: func(ctx context.Context, nodes int) (bench.Cluster, error) {
+		o.Size = nodes
 		set, err := cluster.RunNATS(ctx, o)
 		if err != nil {
 			return nil, err
