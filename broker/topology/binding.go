@@ -1,7 +1,7 @@
 package topology
 
 import (
-	"maps"
+	"iter"
 	"slices"
 )
 
@@ -23,14 +23,12 @@ func (t *Topology) bind(c Bind) (Result, error) {
 	if err := v.checkOwner(&b, c.Connection); err != nil {
 		return Result{}, err
 	}
-	key := b.Identity()
-	if v.from[b.Source][key] != nil {
+	if v.bindings.find(&b) != nil {
 		return Result{}, nil
 	}
 	t.serial++
 	b.Serial = t.serial
-	v.link(key, &b)
-	return Result{Created: true, Changes: []Change{v.bindingChange(BindingAdded, &b)}}, nil
+	return Result{Created: true, Changes: []Change{v.bindingChange(BindingAdded, v.link(b))}}, nil
 }
 
 func (t *Topology) unbind(c Unbind) (Result, error) {
@@ -39,15 +37,14 @@ func (t *Topology) unbind(c Unbind) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	key := b.Identity()
-	old := v.from[b.Source][key]
+	old := v.bindings.find(&b)
 	if old == nil {
 		return Result{}, nil
 	}
 	if err := v.checkOwner(old, c.Connection); err != nil {
 		return Result{}, err
 	}
-	sources, changes := v.removeBindings(bindings{key: old}, nil)
+	sources, changes := v.removeBindings(slices.Values([]*Binding{old}), nil)
 	return Result{Changes: t.autoDelete(v, sources, changes)}, nil
 }
 
@@ -104,38 +101,31 @@ func (v *vhost) checkOwner(b *Binding, connection string) error {
 	return CheckExclusive(v.queues[b.Destination], connection)
 }
 
-func (v *vhost) link(key string, b *Binding) {
-	if v.from[b.Source] == nil {
-		v.from[b.Source] = make(bindings)
+// link stores a binding whose source and destination exist. The stored binding shares their names, to save memory.
+func (v *vhost) link(b Binding) *Binding {
+	b.VHost, b.Source = v.name, v.exchanges[b.Source].Name
+	if b.ToExchange {
+		b.Destination = v.exchanges[b.Destination].Name
+	} else {
+		b.Destination = v.queues[b.Destination].Name
 	}
-	v.from[b.Source][key] = b
-	if v.to[b.end()] == nil {
-		v.to[b.end()] = make(bindings)
+	if b.RoutingKey == b.Destination {
+		b.RoutingKey = b.Destination
 	}
-	v.to[b.end()][b.Source+"\x00"+key] = b
+	return v.bindings.put(&b)
 }
 
 // removeBindings removes bs and returns their source exchanges, in order and without duplicates.
-func (v *vhost) removeBindings(bs bindings, changes []Change) ([]string, []Change) {
+func (v *vhost) removeBindings(bs iter.Seq[*Binding], changes []Change) ([]string, []Change) {
 	var sources []string
-	for _, key := range slices.Sorted(maps.Keys(bs)) {
-		b := bs[key]
-		identity := b.Identity()
-		unlink(v.from, b.Source, identity)
-		unlink(v.to, b.end(), b.Source+"\x00"+identity)
+	for _, b := range slices.Collect(bs) { // collected first, because the index must not change during an iteration
+		v.bindings.remove(b)
 		changes = append(changes, v.bindingChange(BindingRemoved, b))
 		if len(sources) == 0 || sources[len(sources)-1] != b.Source { // bindings are sorted by source, so duplicates are adjacent
 			sources = append(sources, b.Source)
 		}
 	}
 	return sources, changes
-}
-
-func unlink[K comparable](m map[K]bindings, k K, key string) {
-	delete(m[k], key)
-	if len(m[k]) == 0 {
-		delete(m, k)
-	}
 }
 
 func (v *vhost) bindingChange(kind ChangeKind, b *Binding) Change {

@@ -149,19 +149,18 @@ func checkIndexes(t testing.TB, top *Topology) {
 				t.Fatalf("hidden queue %+v has no exchange", q)
 			}
 		}
-		from, to := 0, 0
-		for source, bs := range v.from {
-			if v.exchanges[source] == nil || len(bs) == 0 {
-				t.Fatalf("vhost %q: %d bindings from the missing exchange %q", name, len(bs), source)
+		for b := range v.bindings.bySource.Ascend {
+			if v.exchanges[b.Source] == nil || !v.has(b.end()) {
+				t.Fatalf("vhost %q: binding %+v lacks its source or destination", name, b)
 			}
-			from += len(bs)
-		}
-		for e, bs := range v.to {
-			if !v.has(e) || len(bs) == 0 {
-				t.Fatalf("vhost %q: %d bindings to the missing %+v", name, len(bs), e)
+			if other, _ := v.bindings.byDestination.Get(b); other != b {
+				t.Fatalf("vhost %q: binding %+v is %+v by destination", name, b, other)
 			}
-			to += len(bs)
 		}
+		if !slices.Equal(top.Queues(name), sortedQueues(v.queues)) {
+			t.Fatalf("vhost %q: the sorted queues differ from the queues by name", name)
+		}
+		from, to := v.bindings.bySource.Len(), v.bindings.byDestination.Len()
 		if from != to {
 			t.Fatalf("vhost %q: %d bindings by source, %d by destination", name, from, to)
 		}

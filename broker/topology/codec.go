@@ -25,6 +25,9 @@ func (w *writer) fixed(n uint64)  { w.buf = binary.BigEndian.AppendUint64(w.buf,
 func (w *writer) string(s string) { w.uint(uint64(len(s))); w.buf = append(w.buf, s...) }
 func (w *writer) table(t Arguments) {
 	w.uint(uint64(len(t)))
+	if len(t) == 0 {
+		return // sorting allocates even without keys
+	}
 	for _, k := range slices.Sorted(maps.Keys(t)) {
 		w.string(k)
 		w.value(t[k])
@@ -250,7 +253,7 @@ func (r *reader) value(depth int) any {
 	case 'S':
 		return r.string()
 	case 'x':
-		return r.take(r.count())
+		return slices.Clone(r.take(r.count())) // a slice of the input would keep a whole snapshot in memory
 	case 'D':
 		return Decimal{Scale: r.byte(), Value: int32(r.uint(math.MaxUint32))}
 	case 'A':

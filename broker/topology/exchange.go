@@ -152,7 +152,7 @@ func (t *Topology) deleteExchange(c DeleteExchange) (Result, error) {
 	if x == nil {
 		return Result{}, nil
 	}
-	if c.IfUnused && len(v.from[c.Name]) > 0 {
+	if c.IfUnused && v.bindings.hasSource(c.Name) {
 		return Result{}, refuse(ErrPreconditionFailed, "%v in use", exchangeNamed(c.VHost, c.Name))
 	}
 	sources, changes := t.removeExchange(v, x, nil)
@@ -161,8 +161,8 @@ func (t *Topology) deleteExchange(c DeleteExchange) (Result, error) {
 
 // removeExchange removes x and its incoming and outgoing bindings. It returns the exchanges that lost a binding.
 func (t *Topology) removeExchange(v *vhost, x *Exchange, changes []Change) ([]string, []Change) {
-	_, changes = v.removeBindings(v.from[x.Name], changes)
-	sources, changes := v.removeBindings(v.to[end{x.Name, true}], changes)
+	_, changes = v.removeBindings(v.bindings.from(x.Name), changes)
+	sources, changes := v.removeBindings(v.bindings.to(end{x.Name, true}), changes)
 	delete(v.exchanges, x.Name)
 	changes = append(changes, Change{Kind: ExchangeRemoved, VHost: v.name, Exchange: x})
 	if q := t.hiddenQueue(x); q != nil {
@@ -178,7 +178,7 @@ func (t *Topology) autoDelete(v *vhost, names []string, changes []Change) []Chan
 	for len(names) > 0 {
 		x := v.exchanges[names[0]]
 		names = names[1:]
-		if x == nil || !x.AutoDelete || len(v.from[x.Name]) > 0 {
+		if x == nil || !x.AutoDelete || v.bindings.hasSource(x.Name) {
 			continue
 		}
 		var sources []string

@@ -43,7 +43,7 @@ func revisableGroupKey(declared *Queue, at uint64) []string {
 // groupsTurnedOn returns a Change for each queue whose stored x-group-key takes effect at cluster level 3.
 func (t *Topology) groupsTurnedOn() (changes []Change) {
 	for _, name := range t.VHosts() {
-		for _, q := range sortedQueues(t.vhosts[name].queues) {
+		for _, q := range t.Queues(name) {
 			if t.Settings(q).GroupKey != "" {
 				t.revisions++
 				changes = append(changes, Change{Kind: QueueChanged, VHost: name, Queue: q})

@@ -31,7 +31,7 @@ func (t *Topology) Limits(vhost string) map[string]int64 {
 // Bound reports whether the binding exists.
 func (t *Topology) Bound(b *Binding) bool {
 	v := t.vhosts[b.VHost]
-	return v != nil && v.from[b.Source][b.Identity()] != nil
+	return v != nil && v.bindings.find(b) != nil
 }
 
 // Serial returns the serial number of the most recently created exchange or binding.
@@ -101,7 +101,7 @@ func (t *Topology) ExchangeCount(vhost string) int {
 // Queues lists the queues of a vhost, sorted by name. Hidden queues are omitted.
 func (t *Topology) Queues(vhost string) []*Queue {
 	if v := t.vhosts[vhost]; v != nil {
-		return sortedQueues(v.queues)
+		return v.appendQueues(nil)
 	}
 	return nil
 }
@@ -117,17 +117,13 @@ func (t *Topology) Bindings(vhost string) []*Binding {
 	if v == nil {
 		return nil
 	}
-	var all []*Binding
-	for _, source := range slices.Sorted(maps.Keys(v.from)) {
-		all = append(all, v.from[source].sorted()...)
-	}
-	return all
+	return slices.AppendSeq(slices.Grow([]*Binding(nil), v.bindings.len()), v.bindings.all)
 }
 
 // BindingsFrom lists the bindings with the given source exchange.
 func (t *Topology) BindingsFrom(vhost, exchange string) []*Binding {
 	if v := t.vhosts[vhost]; v != nil {
-		return v.from[exchange].sorted()
+		return slices.AppendSeq([]*Binding{}, v.bindings.from(exchange))
 	}
 	return nil
 }
@@ -135,27 +131,18 @@ func (t *Topology) BindingsFrom(vhost, exchange string) []*Binding {
 // EachBindingFrom yields an exchange's outgoing bindings in no particular order. It does not copy them. The definitions must not change
 // during the iteration.
 func (t *Topology) EachBindingFrom(vhost, exchange string) iter.Seq[*Binding] {
-	var from bindings
 	if v := t.vhosts[vhost]; v != nil {
-		from = v.from[exchange]
+		return v.bindings.from(exchange)
 	}
-	return maps.Values(from)
+	return func(func(*Binding) bool) {}
 }
 
 // BindingsTo lists the bindings with the given destination.
 func (t *Topology) BindingsTo(vhost, destination string, exchange bool) []*Binding {
 	if v := t.vhosts[vhost]; v != nil {
-		return v.to[end{destination, exchange}].sorted()
+		return slices.AppendSeq([]*Binding{}, v.bindings.to(end{destination, exchange}))
 	}
 	return nil
-}
-
-func (bs bindings) sorted() []*Binding {
-	list := make([]*Binding, 0, len(bs))
-	for _, key := range slices.Sorted(maps.Keys(bs)) {
-		list = append(list, bs[key])
-	}
-	return list
 }
 
 // FindQueue looks up a queue for a client operation, including a passive declare. It fails with 404 if the queue is missing, and with 405

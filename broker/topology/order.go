@@ -35,7 +35,7 @@ func (t *Topology) findOrdered(c OrderBindings) (stored []*Binding, serials []ui
 	}
 	seen := make(map[*Binding]bool)
 	for _, b := range c.Bindings {
-		old := v.from[b.Source][b.Identity()]
+		old := v.bindings.find(&b)
 		switch {
 		case old == nil:
 			return nil, nil, refuse(ErrNotFound, "no binding from exchange '%s' to %v", b.Source, b.destination())
@@ -64,8 +64,7 @@ func (t *Topology) orderBindings(c OrderBindings) (Result, error) {
 		}
 		now := *old // copy, because readers may still hold the old value
 		now.Serial = serials[i]
-		v.link(now.Identity(), &now)
-		removed, added = append(removed, v.bindingChange(BindingRemoved, old)), append(added, v.bindingChange(BindingAdded, &now))
+		removed, added = append(removed, v.bindingChange(BindingRemoved, old)), append(added, v.bindingChange(BindingAdded, v.link(now)))
 	}
 	return Result{Changes: append(removed, added...)}, nil
 }

@@ -147,7 +147,7 @@ func (t *Topology) clearPolicy(c ClearPolicy) (Result, error) {
 func (t *Topology) policiesChanged(v *vhost) []Change {
 	t.revisions++
 	changes := []Change{{Kind: PoliciesChanged, VHost: v.name}}
-	queues := sortedQueues(v.queues)
+	queues := t.Queues(v.name)
 	before := make([]queue.Settings, len(queues))
 	for i, q := range queues {
 		before[i] = t.Settings(q)

@@ -33,7 +33,7 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 		return Result{}, err
 	}
 	t.lastID++
-	q.ID = t.lastID
+	q.ID, q.VHost, q.Arguments = t.lastID, v.name, t.arguments.share(q.Arguments)
 	t.keep(v, &q)
 	change := Change{Kind: QueueAdded, VHost: q.VHost, Queue: &q}
 	return Result{Queue: &q, Created: true, Changes: []Change{change}}, nil
@@ -185,7 +185,7 @@ func (t *Topology) dropTransient(c DropTransient) (Result, error) {
 // removeQueue removes q, its bindings, and any auto-delete exchanges that are left without bindings.
 func (t *Topology) removeQueue(q *Queue, changes []Change) []Change {
 	v := t.vhosts[q.VHost]
-	sources, changes := v.removeBindings(v.to[end{q.Name, false}], changes)
+	sources, changes := v.removeBindings(v.bindings.to(end{q.Name, false}), changes)
 	t.forget(q)
 	changes = append(changes, Change{Kind: QueueRemoved, VHost: q.VHost, Queue: q})
 	return t.autoDelete(v, sources, changes)
@@ -197,6 +197,7 @@ func (t *Topology) keep(v *vhost, q *Queue) {
 		v.hidden[q.Name] = q
 	} else {
 		v.queues[q.Name] = q
+		v.sorted.ReplaceOrInsert(q)
 		v.policies.enter(q)
 		if IsReplyQueue(q.Name) {
 			v.replies++
@@ -218,6 +219,7 @@ func (t *Topology) forget(q *Queue) {
 		delete(v.hidden, q.Name)
 	} else {
 		delete(v.queues, q.Name)
+		v.sorted.Delete(q)
 		v.policies.leave(q)
 		if IsReplyQueue(q.Name) {
 			v.replies--

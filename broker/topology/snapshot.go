@@ -5,6 +5,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/google/btree"
 )
 
 // snapshotVersion is the first byte of a snapshot.
@@ -13,8 +15,47 @@ const snapshotVersion = 1
 // AppendSnapshot appends the whole state to dst. The snapshot starts with the format version, the last queue ID and the last serial number.
 // Each vhost follows, with its limits, policies, exchanges, queues and bindings. The parameters and their links come last. All lists are
 // sorted.
-func (t *Topology) AppendSnapshot(dst []byte) []byte {
-	w := &writer{buf: append(dst, snapshotVersion)}
+func (t *Topology) AppendSnapshot(dst []byte) []byte { return t.outline().append(dst) }
+
+// PrepareSnapshot returns a function that appends a snapshot of the current state, and that may run while later commands are applied. The
+// cost of PrepareSnapshot does not depend on the number of queues and bindings. It may run concurrently with reads, but not with itself.
+func (t *Topology) PrepareSnapshot() func(dst []byte) []byte {
+	s := t.outline()
+	for i, v := range s.vhosts {
+		s.vhosts[i].queues, s.vhosts[i].bindings = v.queues.Clone(), v.bindings.Clone() // copy-on-write
+	}
+	return s.append
+}
+
+// snapshotOutline is a snapshot in which everything is encoded except the ordinary queues and the bindings.
+type snapshotOutline struct {
+	vhosts []vhostOutline
+	tail   []byte
+}
+
+type vhostOutline struct {
+	head     []byte // the bytes between the previous vhost's bindings and this vhost's ordinary queues
+	queues   *btree.BTreeG[*Queue]
+	bindings *btree.BTreeG[*indexedBinding]
+}
+
+func (s snapshotOutline) append(dst []byte) []byte {
+	w := &writer{buf: dst}
+	for _, v := range s.vhosts {
+		w.buf = append(w.buf, v.head...)
+		for q := range v.queues.Ascend {
+			w.queue(q)
+		}
+		w.uint(uint64(v.bindings.Len()))
+		for b := range v.bindings.Ascend {
+			w.binding(&b.Binding)
+		}
+	}
+	return append(w.buf, s.tail...)
+}
+
+func (t *Topology) outline() (s snapshotOutline) {
+	w := &writer{buf: []byte{snapshotVersion}}
 	w.uint(uint64(t.lastID))
 	w.uint(t.serial)
 	w.uint(uint64(len(t.vhosts)))
@@ -34,16 +75,11 @@ func (t *Topology) AppendSnapshot(dst []byte) []byte {
 		for _, x := range exchanges {
 			w.exchange(x)
 		}
-		queues := v.allQueues()
-		w.uint(uint64(len(queues)))
-		for _, q := range queues {
+		w.uint(uint64(len(v.hidden) + len(v.queues)))
+		for _, q := range sortedQueues(v.hidden) {
 			w.queue(q)
 		}
-		bindings := t.Bindings(name)
-		w.uint(uint64(len(bindings)))
-		for _, b := range bindings {
-			w.binding(b)
-		}
+		s.vhosts, w.buf = append(s.vhosts, vhostOutline{w.buf, v.sorted, v.bindings.bySource}), nil
 	}
 	parameters := t.Parameters()
 	w.uint(uint64(len(parameters)))
@@ -51,12 +87,13 @@ func (t *Topology) AppendSnapshot(dst []byte) []byte {
 		w.parameter(&parameters[i])
 	}
 	t.appendLinks(w, parameters)
-	return w.buf
+	s.tail = w.buf
+	return s
 }
 
 // RestoreTopology builds a Topology from a snapshot. It rejects malformed or inconsistent snapshots.
 func RestoreTopology(snapshot []byte) (*Topology, error) {
-	r := &reader{buf: slices.Clone(snapshot)} // cloned because decoded byte arrays alias the buffer
+	r := &reader{buf: snapshot}
 	if v := r.byte(); r.err == nil && v != snapshotVersion {
 		return nil, fmt.Errorf("topology: snapshot has format version %d, but this node supports version %d", v, snapshotVersion)
 	}
@@ -123,6 +160,7 @@ func (t *Topology) restoreQueues(v *vhost, r *reader) {
 			r.fail("hidden queue without its exchange")
 			return
 		}
+		q.Arguments = t.arguments.share(q.Arguments)
 		t.keep(v, &q)
 	}
 	for _, x := range v.exchanges {
@@ -143,17 +181,20 @@ func (v *vhost) owns(q *Queue) bool {
 }
 
 func (t *Topology) restoreBindings(v *vhost, r *reader) {
-	for range r.count() {
+	for i := range r.count() {
 		b := r.binding(v.name)
-		key := b.Identity()
-		if v.exchanges[b.Source] == nil || !v.has(b.end()) || v.from[b.Source][key] != nil || b.Serial > t.serial {
-			r.fail("binding twice or without its ends")
+		if v.exchanges[b.Source] == nil || !v.has(b.end()) || b.Serial > t.serial {
+			r.fail("binding out of range or without its ends")
 			return
 		}
 		if v.exchanges[b.Source].RoutingType() == JMSTopic && checkSelector(&b) != nil {
 			r.fail("binding with an invalid JMS selector")
 			return
 		}
-		v.link(key, &b)
+		v.link(b)
+		if v.bindings.len() != i+1 {
+			r.fail("binding twice")
+			return
+		}
 	}
 }

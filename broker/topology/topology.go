@@ -33,6 +33,8 @@ type Topology struct {
 	homes  index // transient queues by home node
 	groups index // replicated queues by their group
 
+	arguments sharedArguments
+
 	parameters   map[parameterKey]Parameter
 	links        map[parameterKey]Link // state of shovels and federation upstreams; omits those created below level 3 and never changed since
 	linkRevision uint64                // the most recently assigned Link.Revision
@@ -62,6 +64,7 @@ func empty() *Topology {
 		homes:  make(index),
 		groups: make(index),
 
+		arguments:  make(sharedArguments),
 		parameters: make(map[parameterKey]Parameter),
 		links:      make(map[parameterKey]Link),
 		level:      level.Known,
@@ -172,7 +175,11 @@ func (t *Topology) Apply(c Command) (Result, error) {
 
 // Contents returns the whole state as a list of changes, starting with Reset. Use it to initialize or resynchronize a subscriber.
 func (t *Topology) Contents() []Change {
-	changes := []Change{{Kind: Reset}}
+	count := 1 + len(t.byID)
+	for _, v := range t.vhosts {
+		count += 1 + len(v.exchanges) + v.bindings.len()
+	}
+	changes := append(make([]Change, 0, count), Change{Kind: Reset})
 	for _, name := range slices.Sorted(maps.Keys(t.vhosts)) {
 		v := t.vhosts[name]
 		changes = append(changes, Change{Kind: VHostAdded, VHost: name})
@@ -182,7 +189,7 @@ func (t *Topology) Contents() []Change {
 		for _, x := range t.Exchanges(name) {
 			changes = append(changes, Change{Kind: ExchangeAdded, VHost: name, Exchange: x})
 		}
-		for _, b := range t.Bindings(name) {
+		for b := range v.bindings.all {
 			changes = append(changes, v.bindingChange(BindingAdded, b))
 		}
 	}

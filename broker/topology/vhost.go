@@ -3,21 +3,22 @@ package topology
 import (
 	"slices"
 
+	"github.com/google/btree"
+
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// vhost holds the contents of a virtual host. Bindings have two indexes. The source index serves listings and if-unused checks. The
-// destination index serves cascading deletes.
+// vhost holds the contents of a virtual host.
 type vhost struct {
 	name      string
 	def       *VHost // copy-on-write
 	limits    map[string]int64
 	exchanges map[string]*Exchange
-	queues    map[string]*Queue // queues visible to clients
-	replies   int               // number of direct reply-to queues; they do not count toward limits
-	hidden    map[string]*Queue // internal queues of exchanges
-	from      map[string]bindings
-	to        map[end]bindings
+	queues    map[string]*Queue     // queues visible to clients
+	sorted    *btree.BTreeG[*Queue] // the same queues, sorted by name
+	replies   int                   // number of direct reply-to queues; they do not count toward limits
+	hidden    map[string]*Queue     // internal queues of exchanges
+	bindings  bindingIndex
 	policies  policies
 }
 
@@ -26,9 +27,6 @@ type end struct {
 	name     string
 	exchange bool
 }
-
-// bindings is a set of bindings, keyed by identity.
-type bindings map[string]*Binding
 
 // predeclared lists the built-in exchanges of every vhost, sorted by name.
 var predeclared = [...]Exchange{
@@ -111,7 +109,16 @@ func (v *VHost) same(w *VHost) bool {
 
 // allQueues lists the hidden queues and then the ordinary queues, each sorted by name.
 func (v *vhost) allQueues() []*Queue {
-	return append(sortedQueues(v.hidden), sortedQueues(v.queues)...)
+	return v.appendQueues(sortedQueues(v.hidden))
+}
+
+// appendQueues appends the ordinary queues, sorted by name.
+func (v *vhost) appendQueues(list []*Queue) []*Queue {
+	list = slices.Grow(list, len(v.queues))
+	for q := range v.sorted.Ascend {
+		list = append(list, q)
+	}
+	return list
 }
 
 // addVHost creates a vhost with its predeclared exchanges, and appends a Change for each new object.
@@ -133,8 +140,8 @@ func (t *Topology) newVHost(def VHost) *vhost {
 		exchanges: make(map[string]*Exchange),
 		queues:    make(map[string]*Queue),
 		hidden:    make(map[string]*Queue),
-		from:      make(map[string]bindings),
-		to:        make(map[end]bindings),
+		sorted:    btree.NewG(treeDegree, func(a, b *Queue) bool { return a.Name < b.Name }),
+		bindings:  newBindingIndex(),
 	}
 	t.vhosts[def.Name] = v
 	return v

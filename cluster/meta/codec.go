@@ -39,8 +39,8 @@ func decode(b []byte, m proto.Message) error {
 }
 
 // prepareSnapshot copies the state, and returns a function that encodes the copy. Equal states give equal bytes.
-// The caller passes the snapshot of s.topology as definitions.
-func (s *state) prepareSnapshot(definitions []byte) func() ([]byte, error) {
+// The definitions function encodes a copy of s.topology.
+func (s *state) prepareSnapshot(definitions func() []byte) func() ([]byte, error) {
 	p := &pb.MetaSnapshot{
 		Applied: s.applied, ClusterId: s.clusterID, Expect: uint32(s.expect),
 		LastGroup: s.lastGroup, Origins: s.sessions.toProto(),
@@ -67,7 +67,7 @@ func (s *state) prepareSnapshot(definitions []byte) func() ([]byte, error) {
 	encodeMQTT := s.mqtt.PrepareSnapshot()
 	p = proto.CloneOf(p) // until here, p shares slices and maps with the state
 	return func() ([]byte, error) {
-		p.Topology, p.Mqtt = definitions, encodeMQTT()
+		p.Topology, p.Mqtt = definitions(), encodeMQTT()
 		return encode(p)
 	}
 }

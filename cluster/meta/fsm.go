@@ -162,17 +162,21 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	f.progress.reach(index)
 }
 
-// Snapshot copies the state. Raft cannot apply entries during this call, so the slow encoding of the MQTT state is left to
-// pendingSnapshot.Persist.
+// Snapshot copies the state. Raft cannot apply entries during this call, so the slow encoding of the definitions and the MQTT state is
+// left to pendingSnapshot.Persist.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted != nil {
 		return nil, f.halted // refuse, because Raft would label the snapshot with an index that the halted state never applied
 	}
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	// Start with about the right capacity, because growing a large buffer by appending allocates five times its final size.
-	definitions := f.state.topology.AppendSnapshot(make([]byte, 0, f.definitionBytes.Load()*9/8))
-	f.definitionBytes.Store(int64(len(definitions)))
+	appendDefinitions := f.state.topology.PrepareSnapshot()
+	definitions := func() []byte {
+		// Start with about the right capacity, because growing a large buffer by appending allocates five times its final size.
+		b := appendDefinitions(make([]byte, 0, f.definitionBytes.Load()*9/8))
+		f.definitionBytes.Store(int64(len(b)))
+		return b
+	}
 	return pendingSnapshot{fsm: f, encode: f.state.prepareSnapshot(definitions), logBytes: f.logBytes.Load()}, nil
 }
 

@@ -34,5 +34,5 @@ func TestLogIsBoundedByBytes(t *testing.T) {
 }
 
 func (s *state) snapshot() ([]byte, error) {
-	return s.prepareSnapshot(s.topology.AppendSnapshot(nil))()
+	return s.prepareSnapshot(func() []byte { return s.topology.AppendSnapshot(nil) })()
 }
