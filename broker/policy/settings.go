@@ -44,13 +44,18 @@ func resolvesFor(k Kind) map[string]rule {
 	case Stream:
 		return streamResolves
 	case QuorumQueue:
+		return quorumResolves
 	default:
 		return resolves
 	}
-	quorum := maps.Clone(resolves)
-	quorum["overflow"] = second
-	return quorum
 }
+
+// quorumResolves differs from resolves in one rule: a policy's overflow overrides the argument.
+var quorumResolves = func() map[string]rule {
+	rules := maps.Clone(resolves)
+	rules["overflow"] = second
+	return rules
+}()
 
 // streamResolves holds the rules that combine a stream's argument with a policy. As in RabbitMQ, the policy wins.
 var streamResolves = map[string]rule{

@@ -13,6 +13,7 @@ type accounting struct {
 	// The observer is local to this replica and is not part of the replicated state.
 	observer LedgerObserver
 	term     uint64
+	settings Settings // passed to the observer; a local variable would be allocated for every call
 }
 
 // KeepsLedgers reports whether the group's level is high enough for ledgers, which count each queue's messages by outcome.
@@ -35,7 +36,8 @@ func (q *Queue) account(m moment, c Counter, n uint64) {
 		q.addCount(c, n)
 	}
 	if c != CountStored && c != CountAcknowledged && a.observer != nil && a.term == m.term {
-		a.observer(&q.settings, c, n)
+		a.settings = q.Settings()
+		a.observer(&a.settings, c, n)
 	}
 }
 

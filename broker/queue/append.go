@@ -88,7 +88,7 @@ func (q *Queue) extra(l *load, i, j uint32) *extra {
 }
 
 // unconfigured reports whether the queue has no settings yet. This happens if a publish creates the queue before its settings arrive.
-func (q *Queue) unconfigured() bool { return q.settings == Settings{} }
+func (q *Queue) unconfigured() bool { return q.name == "" && *q.settings == Settings{} }
 
 // exceeded reports whether new messages would exceed the limit. The arguments are, in order, the amount in the queue, its unacknowledged
 // part (which limits ignore), and the amount to add.
@@ -135,7 +135,7 @@ func (q *Queue) waiting(m moment) waiting {
 // fit reports whether the queue's limits leave room for the given messages and bytes, with w as its dead letter backlog. taken and
 // takenBytes cover messages that the caller has accepted but not yet appended.
 func (q *Queue) fit(w waiting, taken, takenBytes, messages, bytes uint64) bool {
-	s := &q.settings
+	s := q.settings
 	if q.restored.rejectsPublishes() {
 		return false
 	}
@@ -163,7 +163,7 @@ func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool
 	if m.refusesMoved && l.isMoved(i) {
 		return false
 	}
-	w := q.waiting(m).allowForHops(&q.settings, l.passed.get(i))
+	w := q.waiting(m).allowForHops(q.settings, l.passed.get(i))
 	return m.admitted || q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i)))
 }
 
@@ -199,7 +199,7 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 // It returns true if it dead-lettered a message that another queue forwarded. The caller must confirm such a message, because a nack would
 // make the forwarding queue resend it, creating a second dead letter.
 func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
-	s, w, size := &q.settings, q.waiting(m), l.sizes.get(i)
+	s, w, size := q.settings, q.waiting(m), l.sizes.get(i)
 	full := w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size)))
 	if s.Overflow != RejectPublishDLX || !s.DeadLetters || full {
 		return false

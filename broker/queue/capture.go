@@ -38,7 +38,7 @@ func (q *Queue) Capture(completed []DeadLetter) *Capture {
 	c := &Capture{
 		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),
 		QueuedCount: q.messages, ScheduledCount: q.Scheduled(), DeadLetterCount: q.dead.messages + uint64(len(completed)),
-		settings: q.settings, queued: q.list.encodeChunks(false), dead: q.dead.encodeChunks(true), completed: completed,
+		settings: q.Settings(), queued: q.list.encodeChunks(false), dead: q.dead.encodeChunks(true), completed: completed,
 		restored: q.RestoreProgress(), modified: modifications{bySeq: maps.Clone(q.modified.bySeq)},
 		deduplication: q.captureDeduplication(),
 	}
@@ -93,7 +93,7 @@ func eachEncoded(chunks []encodedChunk, dead bool, visit func(c *chunk, number u
 // Queued yields the ready and unacknowledged messages in order.
 func (c *Capture) Queued() iter.Seq[Item] {
 	return func(yield func(Item) bool) {
-		q := Queue{settings: c.settings, restored: &c.restored, modified: c.modified}
+		q := Queue{settings: &c.settings, restored: &c.restored, modified: c.modified}
 		eachEncoded(c.queued, false, func(runs *chunk, seq uint64) bool {
 			var it Item
 			q.item(&it, runs, 0, seq)
@@ -126,7 +126,7 @@ func (c *Capture) DeadLetters() iter.Seq[DeadLetter] {
 				return
 			}
 		}
-		q := Queue{settings: c.settings, modified: c.modified}
+		q := Queue{settings: &c.settings, modified: c.modified}
 		eachEncoded(c.dead, true, func(runs *chunk, number uint64) bool { return yield(q.deadLetterAt(runs, 0, number)) })
 	}
 }

@@ -14,7 +14,7 @@ func (q *Queue) deduplicates(m moment, s *Section) bool {
 // settings have not arrived yet, it returns defaults. Such a queue drops no duplicates, but records IDs in case its settings turn out to
 // enable deduplication.
 func (q *Queue) ownWindow(m moment) Deduplication {
-	if q.settings.Name == "" && m.level >= level.Third && q.unconfigured() {
+	if m.level >= level.Third && q.unconfigured() {
 		return Deduplication{TTL: DefaultDeduplicationTTL, Size: DefaultDeduplicationSize}
 	}
 	return q.settings.Deduplication

@@ -26,7 +26,7 @@ func TestUpgradingToLevel2ChangesOnlyTheLevelByteOfASnapshot(t *testing.T) {
 func TestDeliveryCountSettingSurvivesTheLogAndASnapshot(t *testing.T) {
 	s, want := NewState(), Settings{Quorum: true, Counting: CountReturns}
 	s.Apply(decoded(t, 1, time.Time{}, EncodeCommands(Configure{1, want})))
-	if got := restored(t, s).Queue(1).settings; got != want {
+	if got := restored(t, s).Queue(1).Settings(); got != want {
 		t.Errorf("settings are %+v, want %+v", got, want)
 	}
 }

@@ -9,8 +9,9 @@ import (
 // Even concurrent reads are unsafe, because a read updates a cached position.
 type Queue struct {
 	id       ID
-	settings Settings
-	revision uint64 // settings revision; see Revise
+	name     string
+	settings *Settings // immutable and without the name; see sharedSettings
+	revision uint64    // settings revision; see Revise
 	sealed   bool
 	next     uint64 // sequence number of the next message, starting at 1
 	mark     uint64
@@ -39,13 +40,17 @@ type Queue struct {
 	fresh           uint64 // first dead letter number assigned in the Apply call deadLetterApply; only runs from here on may be merged
 }
 
-func newQueue(id ID) *Queue { return &Queue{id: id, next: 1} }
+func newQueue(id ID) *Queue { return &Queue{id: id, settings: &noSettings, next: 1} }
 
 // ID returns the queue's ID.
 func (q *Queue) ID() ID { return q.id }
 
 // Settings returns the queue's current settings.
-func (q *Queue) Settings() Settings { return q.settings }
+func (q *Queue) Settings() Settings {
+	s := *q.settings
+	s.Name = q.name
+	return s
+}
 
 // Sealed reports whether the queue is sealed for deletion and accepts no messages.
 func (q *Queue) Sealed() bool { return q.sealed }

@@ -36,9 +36,9 @@ func (s *State) configure(c Revise) Answer {
 		return Answer{Status: Stale}
 	}
 	q.revision = c.Revision
-	if isNew || q.settings != c.Settings {
+	if isNew || q.Settings() != c.Settings {
 		s.totals.remove(q)
-		q.settings = c.Settings
+		s.settings.assign(q, c.Settings)
 		q.configureDeduplication()
 		s.count(q)
 		s.touch(q)

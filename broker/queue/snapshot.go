@@ -127,7 +127,8 @@ func (s *State) appendSessions(dst []byte) []byte {
 
 // appendSnapshot encodes a queue, except for its schedule and deduplication windows.
 func (q *Queue) appendSnapshot(dst []byte) []byte {
-	dst = q.settings.append(dst)
+	settings := q.Settings()
+	dst = settings.append(dst)
 	var flags byte
 	if q.sealed {
 		flags = isSealed
@@ -310,6 +311,7 @@ func RestoreState(snapshot []byte) (*State, error) {
 		id += step
 		q := newQueue(id)
 		q.tx = s.txs.holds[id]
+		s.settings.assign(q, r.settings())
 		if err := q.restore(&r, s.level); err != nil {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}
@@ -354,8 +356,8 @@ func (s *State) restoreSessions(r *reader) error {
 	return nil
 }
 
+// restore decodes the part of appendSnapshot's output that follows the settings.
 func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
-	q.settings = r.settings()
 	flags := r.u8()
 	if q.settings.level() > stateLevel {
 		return malformed("settings above the level of the snapshot")

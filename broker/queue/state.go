@@ -24,6 +24,7 @@ type State struct {
 	txs      transactions
 
 	accounting accounting
+	settings   sharedSettings
 
 	flows  flowRecords
 	claims claims
@@ -83,7 +84,9 @@ func (p *progress) advance(seq uint64, ordinals []uint32, sealed []ID) {
 
 // NewState returns the state of a group before its first entry.
 func NewState() *State {
-	return &State{queues: make(map[ID]*Queue), sessions: make(map[uint64]progress), claims: make(claims), level: level.First}
+	return &State{
+		queues: make(map[ID]*Queue), sessions: make(map[uint64]progress), settings: make(sharedSettings), claims: make(claims), level: level.First,
+	}
 }
 
 // Apply applies one log entry. It is a pure function of the state and the entry. Its only clock is the entry's timestamp, and it does not

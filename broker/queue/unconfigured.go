@@ -14,7 +14,7 @@ import (
 // returns false if another target of the same section is known to exist. That target stores the messages, and a refusal would make the
 // source resend them, creating duplicates there.
 func (s *State) refusesMoved(q *Queue, section *Section) bool {
-	if q.settings.Name != "" || s.level < level.Fourth {
+	if q.name != "" || s.level < level.Fourth {
 		return false
 	}
 	return !slices.ContainsFunc(section.Queues, func(id ID) bool {
