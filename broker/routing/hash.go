@@ -1,10 +1,11 @@
 package routing
 
 import (
-	"cmp"
 	"encoding/binary"
+	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -15,13 +16,15 @@ import (
 //
 // Destinations are sorted by the serial numbers of their bindings, so every node uses the same order.
 type ring struct {
-	header, property string // which header or property to hash; if both are empty, the routing key is hashed
-	bindings         []ringBinding
-	ends             []ringEnd
+	header, property string                 // which header or property to hash; if both are empty, the routing key is hashed
+	bindings         map[uint64]ringBinding // by serial number
+
+	// The first match after a change computes ends, so that loading many bindings computes it only once.
+	assigned sync.Once
+	ends     []ringEnd
 }
 
 type ringBinding struct {
-	serial uint64
 	weight int
 	to     target
 }
@@ -33,35 +36,29 @@ type ringEnd struct {
 }
 
 func newRing(def *topology.Exchange) *ring {
-	r := &ring{}
+	r := &ring{bindings: make(map[uint64]ringBinding)}
 	r.header, _ = def.Arguments[topology.HashHeader].(string)
 	r.property, _ = def.Arguments[topology.HashProperty].(string)
 	return r
 }
 
 func (r *ring) add(b *topology.Binding, to target) {
-	i, _ := r.find(b.Serial)
-	r.bindings = slices.Insert(r.bindings, i, ringBinding{b.Serial, b.Weight(), to})
-	r.assignBuckets()
+	r.bindings[b.Serial] = ringBinding{b.Weight(), to}
+	r.assigned, r.ends = sync.Once{}, nil
 }
 
 func (r *ring) remove(b *topology.Binding, _ target) {
-	if i, ok := r.find(b.Serial); ok {
-		r.bindings = slices.Delete(r.bindings, i, i+1)
-		r.assignBuckets()
-	}
-}
-
-func (r *ring) find(serial uint64) (int, bool) {
-	return slices.BinarySearchFunc(r.bindings, serial, func(b ringBinding, s uint64) int { return cmp.Compare(b.serial, s) })
+	delete(r.bindings, b.Serial)
+	r.assigned, r.ends = sync.Once{}, nil
 }
 
 // assignBuckets reassigns the buckets. Only the first binding to each destination counts.
 func (r *ring) assignBuckets() {
 	seen := make(map[target]struct{}, len(r.bindings))
-	r.ends = r.ends[:0]
+	r.ends = make([]ringEnd, 0, len(r.bindings))
 	buckets := 0
-	for _, b := range r.bindings {
+	for _, serial := range slices.Sorted(maps.Keys(r.bindings)) {
+		b := r.bindings[serial]
 		if _, ok := seen[b.to]; ok {
 			continue
 		}
@@ -72,6 +69,7 @@ func (r *ring) assignBuckets() {
 }
 
 func (r *ring) match(w *walk) {
+	r.assigned.Do(r.assignBuckets)
 	if len(r.ends) == 0 {
 		return
 	}

@@ -6,13 +6,13 @@ import (
 )
 
 // random implements x-random, which picks one destination and ignores the routing key.
-type random struct{ targets }
+type random struct{ targetSet }
 
-func (r *random) add(_ *topology.Binding, to target)    { r.targets.add(to) }
-func (r *random) remove(_ *topology.Binding, to target) { r.targets.remove(to) }
+func (r *random) add(_ *topology.Binding, to target)    { r.targetSet.add(to) }
+func (r *random) remove(_ *topology.Binding, to target) { r.targetSet.remove(to) }
 
 func (r *random) match(w *walk) {
-	n := len(r.queues) + len(r.exchanges)
+	n := r.queues.len() + len(r.exchanges)
 	if n == 0 {
 		return
 	}
@@ -20,18 +20,21 @@ func (r *random) match(w *walk) {
 }
 
 // at returns destination i, counting queues first and then exchanges.
-func (t *targets) at(i int) target {
-	if i < len(t.queues) {
-		return target{queue: t.queues[i]}
+func (t *targetSet) at(i int) target {
+	for _, block := range t.queues {
+		if i < len(block) {
+			return target{queue: block[i]}
+		}
+		i -= len(block)
 	}
-	return target{exchange: t.exchanges[i-len(t.queues)]}
+	return target{exchange: t.exchanges[i]}
 }
 
 // local implements x-local-random. It picks at random among the bound queues led by this node.
-type local struct{ targets }
+type local struct{ targetSet }
 
-func (l *local) add(_ *topology.Binding, to target)    { l.targets.add(to) }
-func (l *local) remove(_ *topology.Binding, to target) { l.targets.remove(to) }
+func (l *local) add(_ *topology.Binding, to target)    { l.targetSet.add(to) }
+func (l *local) remove(_ *topology.Binding, to target) { l.targetSet.remove(to) }
 
 func (l *local) match(w *walk) {
 	w.on |= onChance // not cacheable, because leaders move
@@ -39,9 +42,11 @@ func (l *local) match(w *walk) {
 		return
 	}
 	here := make([]queue.ID, 0, 16)
-	for _, id := range l.queues {
-		if w.cfg.Local(id) {
-			here = append(here, id)
+	for _, block := range l.queues {
+		for _, id := range block {
+			if w.cfg.Local(id) {
+				here = append(here, id)
+			}
 		}
 	}
 	if len(here) > 0 {

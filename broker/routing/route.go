@@ -160,12 +160,22 @@ func (w *walk) keyAt(i int) string {
 
 // visit adds the destinations of a matching binding.
 func (w *walk) visit(t *targets) {
-	w.arrivals += len(t.queues) + len(t.exchanges)
-	if len(t.queues) > 0 {
-		w.queues = append(w.queues, t.queues...)
+	if t.only != 0 {
+		w.take(target{queue: t.only})
+	}
+	if t.many == nil {
+		return
+	}
+	count := t.many.queues.len()
+	w.arrivals += count + len(t.many.exchanges)
+	if count > 0 {
+		w.queues = slices.Grow(w.queues, count)
+		for _, block := range t.many.queues {
+			w.queues = append(w.queues, block...)
+		}
 		w.lists++
 	}
-	for _, x := range t.exchanges {
+	for _, x := range t.many.exchanges {
 		w.reach(x)
 	}
 }

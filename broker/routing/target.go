@@ -12,24 +12,55 @@ type target struct {
 	queue    queue.ID
 }
 
-// targets is a set of destinations, reference-counted by their bindings.
+// targets is a set of destinations, reference-counted by their bindings. Most routing keys have a single binding to a queue, which needs
+// no targetSet.
 type targets struct {
-	queues    []queue.ID // sorted by ID; adding a new queue is cheap because it has the highest ID
+	only queue.ID // the queue of the single binding; 0 if there is none, or if many is set
+	many *targetSet
+}
+
+func (t *targets) add(to target) {
+	if t.empty() && to.exchange == nil {
+		t.only = to.queue
+		return
+	}
+	if t.many == nil {
+		t.many = new(targetSet)
+	}
+	if t.only != 0 {
+		t.many.add(target{queue: t.only})
+		t.only = 0
+	}
+	t.many.add(to)
+}
+
+func (t *targets) remove(to target) {
+	switch {
+	case t.many != nil:
+		t.many.remove(to)
+		if t.many.empty() {
+			t.many = nil
+		}
+	case t.only == to.queue:
+		t.only = 0
+	}
+}
+
+func (t *targets) empty() bool { return *t == targets{} }
+
+// targetSet is the general form of targets.
+type targetSet struct {
+	queues    queueSet
 	exchanges []*exchange
 	more      map[target]int // for a destination with several bindings, the number of bindings minus 1
 }
 
-func (t *targets) add(to target) {
+func (t *targetSet) add(to target) {
 	var found bool
-	if to.exchange != nil {
-		if found = slices.Contains(t.exchanges, to.exchange); !found {
-			t.exchanges = append(t.exchanges, to.exchange)
-		}
-	} else {
-		var i int
-		if i, found = slices.BinarySearch(t.queues, to.queue); !found {
-			t.queues = slices.Insert(t.queues, i, to.queue)
-		}
+	if to.exchange == nil {
+		found = !t.queues.add(to.queue)
+	} else if found = slices.Contains(t.exchanges, to.exchange); !found {
+		t.exchanges = append(t.exchanges, to.exchange)
 	}
 	if found {
 		if t.more == nil {
@@ -39,19 +70,17 @@ func (t *targets) add(to target) {
 	}
 }
 
-func (t *targets) remove(to target) {
-	if n := t.more[to]; n > 1 {
+func (t *targetSet) remove(to target) {
+	switch n := t.more[to]; {
+	case n > 1:
 		t.more[to] = n - 1
-		return
-	} else if n == 1 {
+	case n == 1:
 		delete(t.more, to)
-		return
-	}
-	if to.exchange != nil {
+	case to.exchange != nil:
 		t.exchanges = without(t.exchanges, to.exchange)
-	} else if i, found := slices.BinarySearch(t.queues, to.queue); found {
-		t.queues = slices.Delete(t.queues, i, i+1)
+	default:
+		t.queues.remove(to.queue)
 	}
 }
 
-func (t *targets) empty() bool { return len(t.queues) == 0 && len(t.exchanges) == 0 }
+func (t *targetSet) empty() bool { return len(t.queues) == 0 && len(t.exchanges) == 0 }

@@ -16,15 +16,6 @@ type topic struct {
 	free  []int // unused slots
 }
 
-// node is a trie node, which represents a pattern prefix.
-type node struct {
-	words map[string]*node
-	star  *node
-	hash  *node // the child for #; after normalization, that child has no wildcard children
-	leaf  targets
-	slot  int // for a # node, its index in topicScratch.marks
-}
-
 func newTopic() *topic { return &topic{} }
 
 // normalize splits a pattern into words. It rewrites consecutive wildcards so that the stars come first, followed by at most one #. For
@@ -57,13 +48,13 @@ func normalize(pattern string) []string {
 }
 
 func (t *topic) add(b *topology.Binding, to target) {
-	n := &t.root
+	n, belowHash := &t.root, false
 	for _, word := range normalize(b.RoutingKey) {
 		next := n.child(word)
 		if next == nil {
-			next = t.grow(n, word)
+			next = t.grow(n, word, belowHash)
 		}
-		n = next
+		n, belowHash = next, belowHash || word == "#"
 	}
 	n.leaf.add(to)
 }
@@ -81,57 +72,33 @@ func (t *topic) remove(b *topology.Binding, to target) {
 	}
 	path[len(words)].leaf.remove(to)
 	for i := len(words); i > 0 && path[i].useless(); i-- {
-		t.prune(path[i-1], words[i-1])
+		t.prune(path[i-1], path[i])
 	}
 }
 
-func (n *node) child(word string) *node {
-	switch word {
-	case "*":
-		return n.star
-	case "#":
-		return n.hash
-	default:
-		return n.words[word]
+func (t *topic) grow(n *node, word string, belowHash bool) *node {
+	next := &node{word: word}
+	if word == "#" && belowHash {
+		next.many = &branches{slot: t.takeSlot()}
 	}
-}
-
-func (n *node) useless() bool {
-	return n.leaf.empty() && len(n.words) == 0 && n.star == nil && n.hash == nil
-}
-
-func (t *topic) grow(n *node, word string) *node {
-	next := &node{}
-	switch word {
-	case "*":
-		n.star = next
-	case "#":
-		n.hash = next
-		if last := len(t.free) - 1; last >= 0 {
-			next.slot, t.free = t.free[last], t.free[:last]
-		} else {
-			next.slot = t.slots
-			t.slots++
-		}
-	default:
-		if n.words == nil {
-			n.words = make(map[string]*node)
-		}
-		n.words[word] = next
-	}
+	n.setChild(word, next)
 	return next
 }
 
-func (t *topic) prune(n *node, word string) {
-	switch word {
-	case "*":
-		n.star = nil
-	case "#":
-		t.free = append(t.free, n.hash.slot)
-		n.hash = nil
-	default:
-		delete(n.words, word)
+func (t *topic) takeSlot() (slot int) {
+	if last := len(t.free) - 1; last >= 0 {
+		slot, t.free = t.free[last], t.free[:last]
+		return slot
 	}
+	t.slots++
+	return t.slots
+}
+
+func (t *topic) prune(n, child *node) {
+	if slot := child.slot(); slot != 0 {
+		t.free = append(t.free, slot)
+	}
+	n.setChild(child.word, nil)
 }
 
 // topicScratch holds reusable buffers for a topic match.
@@ -139,7 +106,7 @@ type topicScratch struct {
 	current, next []*node // reachable nodes before and after the current word, excluding # nodes
 	hashes        []*node // reachable # nodes with children; a # node stays reachable for all later words
 	marks         []uint32
-	stamp         uint32 // ID of the current match; marks[node.slot] is set to it when the match reaches that # node
+	stamp         uint32 // ID of the current match; a # node's mark is set to it when the match reaches that node
 }
 
 func (t *topic) match(w *walk) {
@@ -157,16 +124,17 @@ func (t *topic) matchKey(w *walk, key string) {
 		word, rest, more = strings.Cut(rest, ".")
 		s.current, s.next = s.next, s.current[:0]
 		before := len(s.hashes)
+		literal := word != "*" && word != "#" // in a routing key, * and # are ordinary words that only a wildcard matches
 		for _, n := range s.current {
-			if c := n.words[word]; c != nil {
+			if c := n.child(word); c != nil && literal {
 				s.enter(c, w)
 			}
-			if n.star != nil {
-				s.enter(n.star, w)
+			if c := n.child("*"); c != nil {
+				s.enter(c, w)
 			}
 		}
 		for _, n := range s.hashes[:before] {
-			if c := n.words[word]; c != nil {
+			if c := n.child(word); c != nil && literal {
 				s.enter(c, w)
 			}
 		}
@@ -184,13 +152,18 @@ func (t *topic) matchKey(w *walk, key string) {
 // therefore entered at most once per word.
 func (s *topicScratch) enter(n *node, w *walk) {
 	s.next = append(s.next, n)
-	h := n.hash
-	if h == nil || s.marks[h.slot] == s.stamp {
+	h := n.child("#")
+	if h == nil {
 		return
 	}
-	s.marks[h.slot] = s.stamp
+	if slot := h.slot(); slot != 0 {
+		if s.marks[slot-1] == s.stamp {
+			return
+		}
+		s.marks[slot-1] = s.stamp
+	}
 	w.visit(&h.leaf)
-	if len(h.words) > 0 {
+	if h.hasChildren() {
 		s.hashes = append(s.hashes, h)
 	}
 }

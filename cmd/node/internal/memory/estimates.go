@@ -11,9 +11,9 @@ import (
 const (
 	queueOverhead    = 2048
 	exchangeOverhead = 1024
-	bindingOverhead  = 512
-	wordOverhead     = 352 // each word of a binding key can add a node to a topic exchange's trie
-	// textCopies is the number of copies of each name and argument. One copy is in the definition, up to three are in indexes, and one is
+	bindingOverhead  = 448 // about half is used only if the binding adds a branch to a topic exchange's trie
+	wordOverhead     = 64  // each word of a binding key can add a node to a topic exchange's trie
+	// textCopies is the number of copies of each name and argument. One copy is in the definition, up to two are in indexes, and two are
 	// in a snapshot being written.
 	textCopies = 5
 )

@@ -131,6 +131,11 @@ func TestEstimatedBindingMemoryIsAtLeastTheActualHeapUsage(t *testing.T) {
 		"many words": func(i int) topology.Command {
 			return bind("a", "amq.topic", fmt.Sprint(i, strings.Repeat(".x", 30)), nil)
 		},
+		"a branch for each": func(i int) topology.Command {
+			return bind("a", "amq.topic", strings.Join(strings.Split(fmt.Sprintf("%011b", i), ""), "."), nil)
+		},
+		"pairs":      func(i int) topology.Command { return bind("a", "amq.topic", fmt.Sprint(i/2, ".", i%2), nil) },
+		"two hashes": func(i int) topology.Command { return bind("a", "amq.topic", fmt.Sprint(i, ".#.x.#.y"), nil) },
 		"long header": func(i int) topology.Command {
 			return bind("a", "amq.headers", "", topology.Arguments{"k": fmt.Sprint(i, strings.Repeat("x", 2000))})
 		},
