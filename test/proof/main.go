@@ -35,6 +35,7 @@ func proofs() []proof {
 		{"expiry", "messages expire within per second of their time, wherever they are in a long queue", 5 * time.Minute, expiry},
 		{"idle", "an idle cluster: CPU and memory of each node", 3 * time.Minute, idle},
 		{"queues", "20,000 replicated queues: declares per second, a killed node, a cold start, idle CPU and memory (-n: twenty thousands)", 15 * time.Minute, queues},
+		{"definitions", "1,000,000 idle replicated queues and 1,000,000 bindings: memory for each, and a restart in a minute (-n: fifty thousands)", 20 * time.Minute, manyDefinitions},
 		{"lists", "the first page of 100,000 queues in 1 s, later ones in 200 ms, a scrape in 100 ms (-n: hundreds of thousands)", 15 * time.Minute, lists},
 		{"retained", "1,000,000 retained MQTT topics: memory, an HTTP listing, and disk writes compared with queued messages (-n: hundreds of thousands)", 10 * time.Minute, retainedTopics},
 		{"backlog", "10,000,000 messages in one queue, then drained in order: memory, disk, drain rate, start (-n: millions)", 2 * time.Hour, backlog},

@@ -52,7 +52,8 @@ func queues(ctx context.Context, r *run) error {
 type fleet struct {
 	times int // queue count as a multiple of manyQueues; scales the limits
 	names []string
-	seen  []atomic.Uint64 // round number of the last delivered message, by queue
+	seen  []atomic.Uint64                        // round number of the last delivered message, by queue
+	route func(queue int) (exchange, key string) // where to publish; nil selects the default exchange
 	round uint64
 	conns []*traffic.Conn // the consumers' connections
 	reads sync.WaitGroup
@@ -172,7 +173,11 @@ func (f *fleet) publish(ctx context.Context, addrs []string, message func(queue 
 		}
 		confirms := ch.NotifyPublish(make(chan amqp.Confirmation, to-from))
 		for i, name := range f.names[from:to] {
-			if err := ch.PublishWithContext(ctx, "", name, true, false, message(from+i)); err != nil {
+			exchange, key := "", name
+			if f.route != nil {
+				exchange, key = f.route(from + i)
+			}
+			if err := ch.PublishWithContext(ctx, exchange, key, true, false, message(from+i)); err != nil {
 				return fmt.Errorf("publish to %s: %w", name, err)
 			}
 		}
