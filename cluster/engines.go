@@ -136,7 +136,7 @@ func (e *Engines) Totals() (sum leader.Totals) {
 	return sum
 }
 
-// Changed reports deleted and modified queue definitions to the reconciler of each group led by this node.
+// Changed reports new, deleted and modified queue definitions to the reconciler of each group led by this node.
 func (e *Engines) Changed(changes []topology.Change) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -146,9 +146,9 @@ func (e *Engines) Changed(changes []topology.Change) {
 			for _, r := range e.running {
 				r.reconciler.noteAll()
 			}
-		case topology.QueueRemoved, topology.QueueChanged:
+		case topology.QueueAdded, topology.QueueRemoved, topology.QueueChanged:
 			if r, ok := e.running[c.Queue.Group]; ok {
-				r.reconciler.note(c.Queue.ID)
+				r.reconciler.note(c)
 			}
 		}
 	}

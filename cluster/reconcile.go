@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// reconcileSoon is how often all queues are compared with their definitions while any queue differs, or is being created or deleted.
+	// reconcileSoon is how often the queues that are being created or deleted are compared with their definitions.
 	// Deletions and settings changes that are reported to the reconciler do not wait for this interval.
 	reconcileSoon = 5 * time.Second
 	// reconcileEvery is how often all queues are normally compared with their definitions. This full pass is only a safety net and is
@@ -29,6 +29,8 @@ const (
 	// reconcileAtOnce is the maximum number of concurrent queue changes. The engine batches concurrent changes into a few log entries. This
 	// lets the reconciler keep up when clients delete many queues.
 	reconcileAtOnce = 256
+	// compareAtOnce is the number of queues compared while a lock is held. Both locks keep log entries from being applied.
+	compareAtOnce = 256
 )
 
 // reconciler runs on a group's leader and makes the group's queues match the definitions. It creates missing queues and drops deleted
@@ -45,11 +47,13 @@ type reconciler struct {
 	lastFullPass time.Time              // time of the last comparison of all queues with their definitions
 	seen         uint64                 // number of applied entries at the last full pass
 	unsure       bool                   // set if some queues may not match their definitions yet
+	earlier      []queue.ID             // the recent queues of the previous periodic check
 
-	wake  chan struct{}
-	mu    sync.Mutex
-	noted map[queue.ID]struct{} // queues deleted or changed since the last pass
-	all   bool                  // set if the next pass must compare all queues with their definitions
+	wake   chan struct{}
+	mu     sync.Mutex
+	noted  map[queue.ID]struct{} // queues deleted or changed since the last pass
+	recent []queue.ID            // queues declared or deleted since the last periodic check
+	all    bool                  // set if the next pass must compare all queues with their definitions
 
 	clock leader.TimeSource
 }
@@ -62,12 +66,25 @@ func newReconciler(group uint64, self leader.EdgeID, m Meta, log leader.Log, eng
 	}
 }
 
-// note records that a queue's definition has changed. It never blocks.
-func (r *reconciler) note(id queue.ID) {
+// note records that a queue was declared, changed or deleted. It never blocks.
+func (r *reconciler) note(c topology.Change) {
+	if !r.holds(c.Queue) {
+		return
+	}
 	r.mu.Lock()
-	r.noted[id] = struct{}{}
-	r.mu.Unlock()
-	r.signal()
+	defer r.mu.Unlock()
+	if c.Kind != topology.QueueChanged {
+		r.recent = append(r.recent, c.Queue.ID)
+	}
+	if c.Kind != topology.QueueAdded { // the declaring node creates the queue itself, unless it fails
+		r.noted[c.Queue.ID] = struct{}{}
+		r.signal()
+	}
+}
+
+// holds reports whether q belongs in this reconciler's group.
+func (r *reconciler) holds(q *topology.Queue) bool {
+	return q.Group == r.group && (r.group != TransientGroup || here(q, r.self))
 }
 
 // noteAll records that any definition may have changed. It never blocks.
@@ -85,30 +102,50 @@ type plan struct {
 	configure map[queue.ID]queue.Settings
 	forget    []queue.ID
 	unseal    []queue.ID
-	early     bool // set if the group has queues not yet present in this node's definitions
 }
 
 // run reconciles until ctx ends.
 func (r *reconciler) run(ctx context.Context) {
 	due := tick.Next(reconcileSoon)
 	for {
-		if err := r.pass(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, leader.ErrNotLeading) {
-			r.logger.Warn("failed to apply queue definitions to a queue group; will retry", "group", r.group, "error", err)
-		}
+		r.logFailure(ctx, r.pass(ctx))
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.wake:
 		case <-due:
 			due = tick.Next(reconcileSoon)
-			if r.unsure || r.hasPendingQueues() || r.due(time.Now()) {
-				r.noteAll()
-			}
+			r.logFailure(ctx, r.check(ctx))
 			if err := r.trimWindows(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, leader.ErrNotLeading) {
 				r.logger.Warn("failed to release deduplication windows; will retry", "group", r.group, "error", err)
 			}
 		}
 	}
+}
+
+func (r *reconciler) logFailure(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, leader.ErrNotLeading) {
+		r.logger.Warn("failed to apply queue definitions to a queue group; will retry", "group", r.group, "error", err)
+	}
+}
+
+// check is the periodic check. While clients declare or delete queues, the group always differs a little from the definitions, so check
+// compares only the queues concerned. It compares each of them twice, because a delayed request can re-create a deleted queue. A difference
+// that remains after the clients have stopped causes a full pass.
+func (r *reconciler) check(ctx context.Context) error {
+	r.mu.Lock()
+	queues := append(r.earlier, r.recent...)
+	r.earlier, r.recent = r.recent, nil
+	r.mu.Unlock()
+	switch {
+	case r.unsure || r.due(time.Now()):
+		r.noteAll()
+	case len(queues) > 0:
+		return r.execute(ctx, r.differencesAmong(queues, time.Now()))
+	case r.hasPendingQueues():
+		r.noteAll()
+	}
+	return nil
 }
 
 // due reports whether to compare all queues with their definitions again: reconcileEvery has passed, and the group was not idle.
@@ -140,8 +177,12 @@ func (r *reconciler) pass(ctx context.Context) error {
 	p := r.changes(noted)
 	if all {
 		p = r.differences(time.Now())
-		r.lastFullPass, r.unsure = time.Now(), p.early
+		r.lastFullPass, r.unsure = time.Now(), false
 	}
+	return r.execute(ctx, p)
+}
+
+func (r *reconciler) execute(ctx context.Context, p plan) error {
 	err := errors.Join(
 		r.raise(ctx),
 		forEach(slices.Values(p.forget), func(id queue.ID) error { return r.engine.Forget(ctx, id) }),
@@ -219,7 +260,7 @@ func (r *reconciler) changes(noted map[queue.ID]struct{}) (p plan) {
 			switch q := t.QueueByID(id); {
 			case q == nil:
 				p.forget = append(p.forget, id)
-			case r.group != TransientGroup || here(q, r.self):
+			case r.holds(q):
 				p.configure[id] = t.Settings(q)
 			}
 		}
@@ -234,54 +275,84 @@ func (r *reconciler) changes(noted map[queue.ID]struct{}) (p plan) {
 	return p
 }
 
-// differences compares all queues with their definitions. A queue without a definition counts as deleted only if the local definitions have
-// already allocated its ID. A higher ID means that the queue is new and the local definitions lag.
-func (r *reconciler) differences(now time.Time) (p plan) {
-	missing, given := r.defined()
+// differences compares all queues with their definitions.
+func (r *reconciler) differences(now time.Time) plan {
+	queues := r.defined()
 	r.log.Locked(func(s *queue.State) {
 		r.seen = s.Applies()
-		maps.DeleteFunc(r.sealed, func(id queue.ID, _ time.Time) bool { return s.Queue(id) == nil })
-		for id := range s.Queues() {
-			q := s.Queue(id)
-			want, ok := missing[id]
-			if !ok {
-				if id <= given {
-					p.forget = append(p.forget, id)
-				} else {
-					p.early = true
-				}
-				continue
-			}
-			if q.Settings() == want {
-				delete(missing, id)
-			}
-			if since, seen := r.sealed[id]; !q.Sealed() {
-				delete(r.sealed, id)
-			} else if !seen {
-				r.sealed[id] = now
-			} else if now.Sub(since) > 2*metadataTimeout {
-				p.unseal = append(p.unseal, id) // the deletion has failed
-			}
+		s.Each(func(q *queue.Queue) { queues = append(queues, q.ID()) })
+	})
+	return r.differencesAmong(queues, now)
+}
+
+// differencesAmong compares the given queues with their definitions, and also all queues that are sealed or have no settings.
+func (r *reconciler) differencesAmong(queues []queue.ID, now time.Time) plan {
+	r.log.Locked(func(s *queue.State) {
+		queues = append(queues, s.Unfinished()...)
+		maps.DeleteFunc(r.sealed, func(id queue.ID, _ time.Time) bool { return s.Queue(id) == nil || !s.Queue(id).Sealed() })
+	})
+	p := plan{configure: make(map[queue.ID]queue.Settings)}
+	slices.Sort(queues)
+	r.compare(slices.Compact(queues), func(id queue.ID, want *definition, q *queue.Queue) {
+		if want.differsFrom(q) {
+			p.configure[id] = want.settings
+		}
+		switch since, seen := r.sealed[id]; {
+		case q == nil:
+		case want.deleted:
+			p.forget = append(p.forget, id)
+		case !want.exists || !q.Sealed():
+		case !seen:
+			r.sealed[id] = now
+		case now.Sub(since) > 2*metadataTimeout:
+			p.unseal = append(p.unseal, id) // the deletion has failed
 		}
 	})
-	p.configure = missing
 	return p
 }
 
-// defined returns the settings of each queue defined for the group. It also returns the highest queue ID allocated so far.
-func (r *reconciler) defined() (queues map[queue.ID]queue.Settings, given queue.ID) {
-	queues = make(map[queue.ID]queue.Settings)
+// definition is what the local definitions say about a queue ID. If neither flag is set, they have not allocated the ID yet: the queue is
+// new, and the local definitions lag.
+type definition struct {
+	exists, deleted bool
+	settings        queue.Settings
+}
+
+func (d *definition) differsFrom(q *queue.Queue) bool {
+	return d.exists && (q == nil || q.Settings() != d.settings)
+}
+
+// compare calls visit with the definition and the state of each queue, while the group's state is locked. q is nil for a missing queue.
+func (r *reconciler) compare(queues []queue.ID, visit func(id queue.ID, want *definition, q *queue.Queue)) {
+	wanted := make([]definition, min(len(queues), compareAtOnce))
+	for part := range slices.Chunk(queues, compareAtOnce) {
+		r.meta.View(func(t *topology.Topology) {
+			for i, id := range part {
+				if q := t.QueueByID(id); q != nil && r.holds(q) {
+					wanted[i] = definition{exists: true, settings: t.Settings(q)}
+				} else {
+					wanted[i] = definition{deleted: id <= t.LastID()}
+				}
+			}
+		})
+		r.log.Locked(func(s *queue.State) {
+			for i, id := range part {
+				visit(id, &wanted[i], s.Queue(id))
+			}
+		})
+	}
+}
+
+// defined lists the queues defined for the group.
+func (r *reconciler) defined() (queues []queue.ID) {
 	r.meta.View(func(t *topology.Topology) {
-		given = t.LastID()
 		list := t.QueuesIn(r.group)
 		if r.group == TransientGroup {
 			list = t.QueuesAt(r.self.Node)
 		}
 		for _, q := range list {
-			if r.group != TransientGroup || here(q, r.self) {
-				queues[q.ID] = t.Settings(q)
-			}
+			queues = append(queues, q.ID)
 		}
 	})
-	return queues, given
+	return queues
 }

@@ -195,3 +195,77 @@ func TestDeletedQueuesAreDroppedInBatches(t *testing.T) {
 		}
 	})
 }
+
+// While clients declare and delete queues, the reconciler repairs interrupted requests without visiting all queues.
+func TestQueueChurnIsReconciledWithoutAFullPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		defined, logger := topology.New(), slog.New(slog.DiscardHandler)
+		log := transient.NewLog(1<<20, func([]queue.ID) {})
+		engine := leader.New(leader.Config{Log: log, Logger: logger})
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() { ended <- engine.Run(ctx) }()
+		defer func() { cancel(); <-ended }()
+		r := newReconciler(7, leader.EdgeID{Node: "a@1", Epoch: 1}, definedHere{defined}, log, engine, logger)
+		var engines Engines
+		engines.add(7, 1, engine, r)
+
+		check := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		define := func(c topology.Command) queue.ID {
+			result, err := defined.Apply(c)
+			check(err)
+			engines.Changed(result.Changes)
+			check(r.pass(ctx))
+			return defined.LastID()
+		}
+		declare := func(name string) queue.ID {
+			return define(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: name, Durable: true, Group: 7}})
+		}
+		commit := func(c ...queue.Command) {
+			log.Propose(queue.EncodeCommands(c...), func(_ []queue.Answer, err error) { check(err) })
+		}
+		run := func(checks int, churn bool) {
+			for range checks {
+				if churn {
+					declare(fmt.Sprint("q", defined.LastID()))
+				}
+				time.Sleep(reconcileSoon)
+				check(errors.Join(r.check(ctx), r.pass(ctx)))
+			}
+		}
+		expectMatch := func(when string) {
+			t.Helper()
+			if r.hasPendingQueues() {
+				t.Fatalf("%s: the group differs from the definitions: %+v", when, r.differences(time.Now()))
+			}
+		}
+
+		sealed, deleted := declare("sealed"), declare("deleted")
+		firstPass := r.lastFullPass
+		run(3, true)
+		expectMatch("declares that did not reach the group")
+
+		recreate := queue.Configure{Queue: deleted, Settings: defined.Settings(defined.QueueByID(deleted))}
+		define(topology.DeleteQueue{VHost: "/", Name: "deleted"})
+		run(1, true)
+		commit(recreate)
+		run(1, true)
+		expectMatch("settings that arrived after the deletion")
+
+		commit(queue.Seal{Queue: sealed}, queue.Renew{Queue: deleted, Life: 1})
+		run(4, true)
+		expectMatch("a failed deletion, and a deleted queue without settings")
+		if r.lastFullPass != firstPass {
+			t.Error("the reconciler compared all queues")
+		}
+
+		commit(recreate)
+		run(2, false)
+		expectMatch("a difference that no recent change explains")
+	})
+}

@@ -98,7 +98,11 @@ func (r *reconciler) configureDiffering(ctx context.Context) error {
 	if err := r.meta.Current(ctx); err != nil {
 		return err
 	}
-	queues, _ := r.defined()
-	maps.DeleteFunc(queues, func(id queue.ID, s queue.Settings) bool { return r.hasSettings(queue.Revise{Queue: id, Settings: s}) })
+	queues := make(map[queue.ID]queue.Settings)
+	r.compare(r.defined(), func(id queue.ID, want *definition, q *queue.Queue) {
+		if want.differsFrom(q) {
+			queues[id] = want.settings
+		}
+	})
 	return r.configureCurrent(ctx, queues)
 }

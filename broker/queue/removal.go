@@ -43,6 +43,7 @@ func (s *State) forget(m moment, q *Queue) uint64 {
 	delete(s.queues, q.id)
 	delete(s.claims, q.id)
 	s.holding.remove(q)
+	s.setUnfinished(q.id, false)
 	held := q.messages + q.Scheduled()
 	q.account(m, DiscardedWithQueue, held)
 	q.account(m, DeadLetterWithQueue, q.dead.messages)

@@ -20,6 +20,7 @@ type State struct {
 	level    uint64              // the cluster level that this group's log has enabled
 	totals   Totals              // sums over all queues
 	holding  holding
+	pending  map[ID]struct{} // the queues counted in totals.Unfinished; nil if there are none
 	trial    trial
 	txs      transactions
 

@@ -1,5 +1,10 @@
 package queue
 
+import (
+	"maps"
+	"slices"
+)
+
 // Totals are sums over all queues of a group. They are updated with every entry, so reading them takes constant time.
 type Totals struct {
 	Messages    uint64 // unsettled messages
@@ -39,6 +44,7 @@ func (t *Totals) remove(q *Queue) {
 // count adds q to the totals and updates the set of nonempty queues. Call s.totals.remove before changing a queue, and count afterward.
 func (s *State) count(q *Queue) {
 	s.totals.add(q)
+	s.setUnfinished(q.id, q.unfinished())
 	if q.messages+q.dead.messages+q.Scheduled() > 0 {
 		s.holding.add(q)
 	} else {
@@ -68,6 +74,22 @@ func (h *holding) remove(q *Queue) {
 }
 
 func (q *Queue) unfinished() bool { return q.sealed || q.unconfigured() }
+
+func (s *State) setUnfinished(id ID, unfinished bool) {
+	switch {
+	case unfinished && s.pending == nil:
+		s.pending = map[ID]struct{}{id: {}}
+	case unfinished:
+		s.pending[id] = struct{}{}
+	case s.pending != nil:
+		if delete(s.pending, id); len(s.pending) == 0 {
+			s.pending = nil // a map never shrinks
+		}
+	}
+}
+
+// Unfinished lists the queues that are being created or deleted, in ascending order. It does not visit other queues.
+func (s *State) Unfinished() []ID { return slices.Sorted(maps.Keys(s.pending)) }
 
 // QueueCount returns the number of queues in the group.
 func (s *State) QueueCount() int { return len(s.queues) }
