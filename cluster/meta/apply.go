@@ -28,6 +28,7 @@ func (m *Meta) Propose(ctx context.Context, c topology.Command) (topology.Result
 	if err := m.cfg.guard().CheckDefinition(c); err != nil {
 		return topology.Result{}, 0, err
 	}
+	m.visibility.prepare(ctx)
 	out := m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Topology{Topology: topology.EncodeCommand(m.cfg.Limits.Attach(c))}})
 	return out.result, out.index, out.err
 }

@@ -50,6 +50,9 @@ type simNode struct {
 	disk  *simDisk
 	epoch uint64
 
+	unaryOnly atomic.Bool  // if set, the node serves no streams, like the releases before level 4
+	streamed  atomic.Int64 // number of messages that the node has received on its own streams
+
 	mu        sync.Mutex
 	meta      *Meta
 	transport *raft.InmemTransport
@@ -431,6 +434,13 @@ func (n *simNode) Conn(id string) (*grpc.ClientConn, error) {
 			}
 			return ln.DialContext(ctx)
 		}),
+		grpc.WithStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+			if to.unaryOnly.Load() {
+				method += "Unknown"
+			}
+			stream, err := open(ctx, desc, cc, method, opts...)
+			return simStream{stream, n, to}, err
+		}),
 		grpc.WithUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 			if !n.c.reaches(n, to) {
 				return status.Error(codes.Unavailable, "cut before the request")
@@ -447,6 +457,30 @@ func (n *simNode) Conn(id string) (*grpc.ClientConn, error) {
 		n.conns[id] = conn
 	}
 	return conn, err
+}
+
+// simStream applies the cluster's cuts and delays to each message of a stream.
+type simStream struct {
+	grpc.ClientStream
+	from, to *simNode
+}
+
+func (s simStream) SendMsg(m any) error {
+	if !s.from.c.reaches(s.from, s.to) {
+		return status.Error(codes.Unavailable, "cut before the request")
+	}
+	s.from.c.delay()
+	return s.ClientStream.SendMsg(m)
+}
+
+func (s simStream) RecvMsg(m any) error {
+	err := s.ClientStream.RecvMsg(m)
+	s.from.c.delay()
+	if !s.from.c.reaches(s.to, s.from) {
+		return status.Error(codes.Unavailable, "cut before the response")
+	}
+	s.from.streamed.Add(1)
+	return err
 }
 
 // simulate runs a test in virtual time and then stops all nodes.

@@ -51,7 +51,7 @@ func (m *Meta) openRaft() (*raft.Raft, error) {
 		}
 	}
 	stable := &termguard.Store{StableStore: st.Stable, Failed: m.stalls.fail}
-	r, err := raft.NewRaft(conf, replacing{m.fsm, st}, st.Log, stable, st.Snapshots, m.cfg.Transport)
+	r, err := raft.NewRaft(conf, replacing{m.fsm, st}, withEarlySend(st.Log, m.cfg.Transport), stable, st.Snapshots, m.cfg.Transport)
 	stable.Arm()
 	if err != nil {
 		select {

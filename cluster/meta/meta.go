@@ -70,9 +70,11 @@ func New(cfg Config) (*Meta, error) {
 		events: &eventSource{to: cfg.Events, proposals: m.proposals},
 	}
 	m.fsm.state.known = cfg.Self.Level
-	m.cfg.Stores.Log = monitoredLog{cfg.Stores.Log, m.stalls}
 	m.cfg.Stores.Stable = monitoredStable{cfg.Stores.Stable, m.stalls}
 	var err error
+	if m.cfg.Stores.Log, err = raft.NewLogCache(cachedEntries, monitoredLog{cfg.Stores.Log, m.stalls}); err != nil {
+		return nil, fmt.Errorf("create the cache of the meta group's log: %w", err)
+	}
 	if m.bootstrap, err = openBootstrapState(m.cfg.Stores.Stable, cfg.Self.Epoch, cfg.Self.Level); err != nil {
 		return nil, err
 	}

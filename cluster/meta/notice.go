@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/cluster/peer"
 )
 
 const (
@@ -88,6 +89,9 @@ func (n *notifier) run(ctx context.Context, r *raft.Raft, trans raft.Transport) 
 
 // send tells one follower of each new commit. If several commits are pending, it reports only the latest.
 func (n *notifier) send(ctx context.Context, wake <-chan struct{}, trans raft.Transport, to raft.Server) {
+	if t, ok := trans.(*peer.Transport); ok {
+		trans = streamingTransport{t, t.CommitStream(to.ID)}
+	}
 	for {
 		select {
 		case <-wake:
@@ -101,6 +105,16 @@ func (n *notifier) send(ctx context.Context, wake <-chan struct{}, trans raft.Tr
 			wait.Sleep(ctx, noticePause<<attempt)
 		}
 	}
+}
+
+// streamingTransport sends all notices for one follower over the same stream.
+type streamingTransport struct {
+	raft.Transport
+	stream *peer.CommitStream
+}
+
+func (t streamingTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	return t.stream.Send(r, resp)
 }
 
 // notify tells a follower of the latest commit, and returns false if a retry may help. If all attempts fail, the follower learns of the

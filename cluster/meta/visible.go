@@ -3,19 +3,21 @@ package meta
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/cluster/internal/wait"
-	pb "github.com/warrenmq/warren/proto"
 )
 
-// visibility tracks the applied index of each other node. Callers waiting for the same node share a single in-flight query.
+// visibility tracks the applied index of each other node.
 type visibility struct {
 	timeout    time.Duration
 	conns      Conns
-	queries    chan appliedQuery
-	everywhere progress // index up to which every lease holder has applied the log
+	watches    chan *remote  // processes for which run must start a watch
+	stopped    chan struct{} // closed when run starts no more watches
+	everywhere progress      // index up to which every lease holder has applied the log
 
 	mu    sync.Mutex
 	nodes map[process]*remote
@@ -27,24 +29,8 @@ type process struct {
 	epoch uint64
 }
 
-// appliedQuery asks a node to respond when it has applied the index.
-type appliedQuery struct {
-	id     string
-	remote *remote
-	index  uint64
-}
-
-type remote struct {
-	mu       sync.Mutex
-	applied  uint64
-	want     uint64
-	inFlight bool
-	silent   bool          // set from a query timeout until the node responds; meanwhile, callers wait only for its lease to expire
-	changed  chan struct{} // closed and replaced when a query completes
-}
-
 func newVisibility(conns Conns, timeout time.Duration) *visibility {
-	return &visibility{timeout: timeout, conns: conns, queries: make(chan appliedQuery), nodes: make(map[process]*remote)}
+	return &visibility{timeout: timeout, conns: conns, watches: make(chan *remote), stopped: make(chan struct{}), nodes: make(map[process]*remote)}
 }
 
 // AwaitVisible waits until every other registered node has either applied the given committed index or lost any lease that it got before
@@ -60,14 +46,14 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 	defer cancel()
 	others, running := m.otherProcesses()
 	remotes := v.remotes(others)
-	for i, r := range remotes {
-		if running[others[i].id] {
-			v.request(bounded, others[i].id, r, index) // query all nodes in parallel
+	for _, r := range remotes {
+		if running[r.id] && r.need(index) {
+			v.startWatch(bounded, r) // watch all nodes in parallel
 		}
 	}
 	expiries := sync.OnceValues(func() (leaseExpiries, error) { return m.leaseExpiries(bounded, index) })
-	for i, r := range remotes {
-		id := others[i].id
+	for _, r := range remotes {
+		id := r.id
 		applied, silent, _ := r.state()
 		if applied >= index {
 			continue
@@ -80,7 +66,7 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 				deadline = e.of(id)
 			}
 		}
-		if !v.await(bounded, id, r, index, deadline) {
+		if !v.await(bounded, r, index, deadline) {
 			if ctx.Err() != nil {
 				return fmt.Errorf("%w: node %s has not applied the change yet (%w)", ErrUnavailable, id, ctx.Err())
 			}
@@ -126,7 +112,7 @@ func (m *Meta) otherProcesses() (others []process, running map[string]bool) {
 }
 
 // await waits for a node to apply the index. It returns false if the deadline passes or ctx is canceled first.
-func (v *visibility) await(ctx context.Context, id string, r *remote, index uint64, deadline time.Time) bool {
+func (v *visibility) await(ctx context.Context, r *remote, index uint64, deadline time.Time) bool {
 	for {
 		applied, _, news := r.state()
 		if applied >= index {
@@ -135,7 +121,9 @@ func (v *visibility) await(ctx context.Context, id string, r *remote, index uint
 		if !time.Now().Before(deadline) {
 			return false
 		}
-		v.request(ctx, id, r, index)
+		if r.need(index) {
+			v.startWatch(ctx, r)
+		}
 		select {
 		case <-news:
 		case <-time.After(time.Until(deadline)):
@@ -145,7 +133,7 @@ func (v *visibility) await(ctx context.Context, id string, r *remote, index uint
 	}
 }
 
-// remotes returns the tracking state for each given process, and discards the state of earlier processes.
+// remotes returns the tracking state for each given process, and discards the state of all others.
 func (v *visibility) remotes(all []process) []*remote {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -153,91 +141,56 @@ func (v *visibility) remotes(all []process) []*remote {
 	for i, p := range all {
 		r := v.nodes[p]
 		if r == nil {
-			r = &remote{changed: make(chan struct{})}
-			for old := range v.nodes {
-				if old.id == p.id {
-					delete(v.nodes, old)
-				}
-			}
+			r = &remote{id: p.id, changed: make(chan struct{})}
 			v.nodes[p] = r
 		}
 		list[i] = r
 	}
+	if len(v.nodes) > len(all) {
+		maps.DeleteFunc(v.nodes, func(p process, _ *remote) bool { return !slices.Contains(all, p) })
+	}
 	return list
 }
 
-func (r *remote) state() (applied uint64, silent bool, news <-chan struct{}) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.applied, r.silent, r.changed
-}
-
-// missed notes that the node did not apply the index in time.
-func (r *remote) missed(index uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.silent = r.silent || r.applied < index
-}
-
-// request asks a node to report when it has applied index. If a query to that node is in flight, it or the next one covers index.
-func (v *visibility) request(ctx context.Context, id string, r *remote, index uint64) {
-	r.mu.Lock()
-	r.want = max(r.want, index)
-	if r.inFlight || r.applied >= index {
-		r.mu.Unlock()
-		return
+// prepare starts to watch the known processes before a change is proposed, so that the wait for its visibility needs no request.
+func (v *visibility) prepare(ctx context.Context) {
+	var unwatched []*remote
+	v.mu.Lock()
+	for _, r := range v.nodes {
+		if r.needSoon() {
+			unwatched = append(unwatched, r)
+		}
 	}
-	r.inFlight = true
-	q := appliedQuery{id, r, r.want}
-	r.mu.Unlock()
+	v.mu.Unlock()
+	for _, r := range unwatched {
+		v.startWatch(ctx, r)
+	}
+}
+
+func (v *visibility) startWatch(ctx context.Context, r *remote) {
 	select {
-	case v.queries <- q:
+	case v.watches <- r:
+	case <-v.stopped: // r stays marked as watched, so that callers wait for their deadline instead of trying again
 	case <-ctx.Done():
-		r.complete(q, 0, ctx.Err())
+		r.endWatch()
 	}
 }
 
-// run sends the queries for other nodes' applied indexes, until ctx ends. Many callers may share one query.
+// run runs the watches until ctx ends. Each watch has a time limit, so that a stream on a dead connection is replaced.
 func (v *visibility) run(ctx context.Context) {
-	var asks sync.WaitGroup
-	defer asks.Wait()
+	var watches sync.WaitGroup
+	defer watches.Wait()
+	defer close(v.stopped)
 	for {
 		select {
-		case q := <-v.queries:
-			asks.Go(func() { v.send(ctx, q) })
+		case r := <-v.watches:
+			watches.Go(func() {
+				ctx, cancel := context.WithTimeout(ctx, v.timeout)
+				defer cancel()
+				r.watch(ctx, v.conns)
+			})
 		case <-ctx.Done():
 			return
 		}
 	}
-}
-
-func (v *visibility) send(ctx context.Context, q appliedQuery) {
-	ctx, cancel := context.WithTimeout(ctx, v.timeout)
-	defer cancel()
-	applied, err := awaitApplied(ctx, v.conns, q.id, q.index)
-	if err != nil {
-		wait.Sleep(ctx, retryPause)
-	}
-	q.remote.complete(q, applied, err)
-}
-
-func (r *remote) complete(q appliedQuery, applied uint64, err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.inFlight = false
-	if err == nil {
-		r.applied = max(r.applied, applied)
-		r.silent = r.silent && applied < q.index
-	}
-	close(r.changed)
-	r.changed = make(chan struct{})
-}
-
-func awaitApplied(ctx context.Context, conns Conns, id string, index uint64) (uint64, error) {
-	conn, err := conns.Conn(id)
-	if err != nil {
-		return 0, err
-	}
-	resp, err := pb.NewMetaClient(conn).AwaitApplied(ctx, &pb.MetaAwaitAppliedRequest{Index: index})
-	return resp.GetApplied(), err
 }
