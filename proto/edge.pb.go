@@ -960,6 +960,7 @@ type Settle struct {
 	Spans         []*Span                `protobuf:"bytes,5,rep,name=spans,proto3" json:"spans,omitempty"`
 	Modification  *Modification          `protobuf:"bytes,6,opt,name=modification,proto3" json:"modification,omitempty"`                         // from level 3
 	RefinedAnswer uint32                 `protobuf:"varint,7,opt,name=refined_answer,json=refinedAnswer,proto3" json:"refined_answer,omitempty"` // replaces answer if it is not 0; releases before level 4 ignore it
+	MaxDelay      int64                  `protobuf:"varint,8,opt,name=max_delay,json=maxDelay,proto3" json:"max_delay,omitempty"`                // nanoseconds; releases before level 4 ignore it and commit at once
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1039,6 +1040,13 @@ func (x *Settle) GetModification() *Modification {
 func (x *Settle) GetRefinedAnswer() uint32 {
 	if x != nil {
 		return x.RefinedAnswer
+	}
+	return 0
+}
+
+func (x *Settle) GetMaxDelay() int64 {
+	if x != nil {
+		return x.MaxDelay
 	}
 	return 0
 }
@@ -3257,7 +3265,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x03Get\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x15\n" +
-	"\x06no_ack\x18\x03 \x01(\bR\x05noAck\"\xeb\x01\n" +
+	"\x06no_ack\x18\x03 \x01(\bR\x05noAck\"\x88\x02\n" +
 	"\x06Settle\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x16\n" +
@@ -3265,7 +3273,8 @@ const file_edge_proto_rawDesc = "" +
 	"\x06answer\x18\x04 \x01(\rR\x06answer\x12%\n" +
 	"\x05spans\x18\x05 \x03(\v2\x0f.warren.v1.SpanR\x05spans\x12;\n" +
 	"\fmodification\x18\x06 \x01(\v2\x17.warren.v1.ModificationR\fmodification\x12%\n" +
-	"\x0erefined_answer\x18\a \x01(\rR\rrefinedAnswer\"O\n" +
+	"\x0erefined_answer\x18\a \x01(\rR\rrefinedAnswer\x12\x1b\n" +
+	"\tmax_delay\x18\b \x01(\x03R\bmaxDelay\"O\n" +
 	"\fModification\x12 \n" +
 	"\vannotations\x18\x01 \x01(\fR\vannotations\x12\x1d\n" +
 	"\n" +

@@ -247,8 +247,11 @@ func (e *Engine) settle(at *attachment, r Settle) {
 	}
 	s := at.subs[r.Sub]
 	if s == nil {
+		e.control.gathering.add(0, r.MaxDelay)
 		return
 	}
+	before := e.control.Size()
+	defer func() { e.control.gathering.add(e.control.Size()-before, s.q.commitDelay(r)) }()
 	if s.q.settings.SingleActive {
 		s.q.Schedule() // a higher-priority consumer may be waiting for this one to settle its messages before taking over
 	}

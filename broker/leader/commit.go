@@ -16,6 +16,8 @@ type pendingCommit struct {
 	then     []func()
 	toReport map[queue.ID]struct{} // queues whose unacknowledged totals must be reported to the log
 
+	gathering gathering
+
 	withReasons bool // the queue group supports counting removed messages by reason, so commands may include the reason
 }
 
@@ -34,13 +36,16 @@ func (c *pendingCommit) send(at *attachment, event Event) {
 // afterCommit runs f when this batch and all earlier ones are committed.
 func (c *pendingCommit) afterCommit(f func()) { c.then = append(c.then, f) }
 
-// flushControl proposes the collected batch, unless controlFlights batches are already in flight.
+// flushControl proposes the collected batch, unless it is still gathering or controlFlights batches are already in flight.
 func (e *Engine) flushControl() {
 	c := &e.control
-	if c.InFlight() >= controlFlights {
+	full := c.InFlight() >= controlFlights
+	if !full {
+		e.flushUnackedReports()
+	}
+	if e.keepGathering() || full {
 		return
 	}
-	e.flushUnackedReports()
 	if c.Empty() {
 		if c.InFlight() == 0 { // no commit is pending, so the deferred events can be sent now
 			sendDeferred(c.events)
@@ -49,6 +54,7 @@ func (e *Engine) flushControl() {
 			}
 			then := c.then
 			c.events, c.acked, c.then = nil, c.acked[:0], nil
+			c.gathering.reset()
 			for _, f := range then {
 				f()
 			}
@@ -58,16 +64,29 @@ func (e *Engine) flushControl() {
 		}
 		return
 	}
+	e.proposeControl(e.cfg.Log)
+}
+
+// proposeControl passes the collected batch to log, and handles its result.
+func (e *Engine) proposeControl(log control.Proposer) {
+	c := &e.control
+	if c.gathering.count > 0 && !e.resigning {
+		e.raiseMarksEarly()
+	}
+	c.gathering.reset()
 	entry, acked, events, then := c.Take(), c.acked, c.events, c.then
 	c.acked, c.events, c.then = nil, nil, nil
 	if !c.withReasons {
 		e.cfg.Log.Locked(func(s *queue.State) { c.withReasons = s.KeepsLedgers() })
+		if c.withReasons && e.cfg.Term != 0 { // both need level 4, and only a replicated log accepts joined batches
+			c.gathering.rider.AllowJoining()
+		}
 	}
 	numbers := make([]uint64, len(acked))
 	for i, at := range acked {
 		numbers[i] = at.number
 	}
-	entry.Propose(e.cfg.Log, c.withReasons, func(answers []queue.Answer, err error) {
+	entry.Propose(log, c.withReasons, func(answers []queue.Answer, err error) {
 		e.loop.Post(func() {
 			c.Finish()
 			if err != nil {

@@ -85,6 +85,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	ctx = e.loop.Start(ctx)
 	defer e.loop.Close()
 	defer e.releaseMemory()
+	defer e.control.gathering.rider.Discard()
 	e.trackerEnv.Since = e.cfg.Clock.Now()
 	e.settings = settingsCheck{e.cfg.SettingsVerified, time.Now().Add(settingsPatience)}
 	e.router = router{ctx, e.cfg.DeadLetter, e.cfg.Underway}
@@ -218,7 +219,7 @@ func (e *Engine) runtimeOf(id queue.ID) *queueRuntime {
 // Publish appends a publish batch and calls done once with the result. Results arrive in call order. After an error, the outcome is
 // unknown.
 func (e *Engine) Publish(batch []byte, done func(queue.Answer, error)) {
-	e.cfg.Log.Propose(batch, func(answers []queue.Answer, err error) {
+	e.control.gathering.rider.Publish(e.cfg.Log, batch, func(answers []queue.Answer, err error) {
 		if err != nil {
 			done(queue.Answer{}, err)
 			return

@@ -8,10 +8,28 @@ import (
 
 // Reserve proposes a higher mark if seq is near the end of the sequence numbers reserved for delivery. See tracker.Mark.
 func (q *queueRuntime) Reserve(seq uint64) {
-	to, needed := q.msgs.Mark.BeginRaise(seq)
-	if !needed {
+	if !q.msgs.Mark.Near(seq) {
 		return
 	}
+	if to, needed := q.msgs.Mark.BeginRaise(seq); needed {
+		q.raiseMark(to)
+	} else if g := &q.e.control.gathering; !g.riderDue.IsZero() {
+		g.urgent = true // the higher mark may be in the entry that waits for a publish
+	}
+}
+
+// raiseMarksEarly adds the marks that are needed soon to a batch of acknowledgements, so that the marks need no commit of their own.
+func (e *Engine) raiseMarksEarly() {
+	for _, s := range e.control.Unproposed() {
+		if q := e.queues[s.Queue]; q != nil {
+			if to, ok := q.msgs.Mark.BeginEarlyRaise(); ok {
+				q.raiseMark(to)
+			}
+		}
+	}
+}
+
+func (q *queueRuntime) raiseMark(to uint64) {
 	q.e.control.Submit(queue.Mark{Queue: q.id, Seq: to}, func(queue.Answer) {
 		if q := q.e.queues[q.id]; q != nil {
 			q.msgs.Mark.EndRaise(to)
@@ -67,6 +85,10 @@ func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func()) {
 			q.Schedule()
 			one()
 		})
+	}
+	if e.control.gathering.active() { // this node's own edge cannot resend its acknowledgements once the node has stopped
+		open++
+		e.control.afterCommit(one)
 	}
 	one()
 }

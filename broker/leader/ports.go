@@ -225,6 +225,9 @@ type Settle struct {
 	Spans  []Span
 
 	Modification *Modification // applies to each delivery; may be nil
+	// MaxDelay is how long the leader may wait for more acknowledgements before it commits. If it is 0, all earlier settlements are
+	// committed at once too. An edge requests only that with a Settle that has no Sub and repeats the last Number.
+	MaxDelay time.Duration
 }
 
 // Credit adds to the credit of Sub. The amounts may be negative.

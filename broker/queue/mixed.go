@@ -1,6 +1,9 @@
 package queue
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+)
 
 // A mixed batch (kind 3) holds commands and the messages appended by those commands. It requires level 3. The encoding is:
 //
@@ -8,6 +11,8 @@ import "encoding/binary"
 //
 // The embedded publish batch has no session and takes effect only through the commands. Its messages are read, compacted and transferred in
 // the usual way.
+//
+// From level 4, the publish batch may instead belong to a session. It is then applied as a Publish after the commands; see JoinPublish.
 const mixedHead = 2 + 4
 
 // Carried holds the messages that are stored together with commands in a mixed batch. The zero value has no messages.
@@ -26,6 +31,11 @@ type carrier interface {
 	carried() Carried
 }
 
+func isCarrier(c Command) bool {
+	_, ok := c.(carrier)
+	return ok
+}
+
 // SealCarried finishes the batch for use with EncodeMixed, and resets the Builder.
 func (b *Builder) SealCarried() []byte { return b.Seal(Session{}, 1) }
 
@@ -36,6 +46,28 @@ func EncodeMixed(messages []byte, cs ...Command) []byte {
 	if len(messages) == 0 {
 		return control
 	}
+	return joinBatches(control, messages)
+}
+
+// JoinPublish returns one batch with the effect of a control batch followed by a session's publish batch. The result requires level 4. It
+// is nil if the batches are of other kinds.
+func JoinPublish(control, publish []byte) []byte {
+	if !isKind(control, kindControl) || !hasSession(publish) {
+		return nil
+	}
+	return joinBatches(control, publish)
+}
+
+// hasSession reports whether batch is the publish batch of a session.
+func hasSession(batch []byte) bool {
+	if !isKind(batch, kindPublish) || len(batch) < publishHead {
+		return false
+	}
+	head := reader{b: batch[2:publishHead]}
+	return Session{Incarnation: head.u64(), Epoch: head.u64()} != Session{}
+}
+
+func joinBatches(control, messages []byte) []byte {
 	dst := append(make([]byte, 0, mixedHead+len(control)+len(messages)), batchVersion, kindMixed)
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(control)))
 	return append(append(dst, control...), messages...)
@@ -80,6 +112,13 @@ func decodeMixed(batch []byte) ([]Command, error) {
 	commands, err := decodeControl(reader{b: control[2:]})
 	if err != nil {
 		return nil, err
+	}
+	if hasSession(messages) && !slices.ContainsFunc(commands, isCarrier) {
+		publish, err := Decode(messages)
+		if err != nil {
+			return nil, err
+		}
+		return append(commands, publish...), nil
 	}
 	carried, err := openCarried(messages)
 	if err != nil {

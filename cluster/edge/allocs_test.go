@@ -52,7 +52,7 @@ func TestAllocationsFromPublishToAcknowledgement(t *testing.T) {
 			t.Helper()
 			n := testing.AllocsPerRun(runs-1, func() { // AllocsPerRun adds one warm-up run
 				f()
-				time.Sleep(2 * settleRest)
+				time.Sleep(2 * leader.GatherInterval)
 				synctest.Wait()
 			})
 			t.Logf("%s: %v allocations for %d messages", what, n, messages)

@@ -35,8 +35,10 @@ type attachment struct {
 	urgent         bool            // whether to send pending requests without waiting for earlier settlements to commit
 	number         uint64          // sequence number of the last settlement
 	unsettled      []leader.Settle // uncommitted settlements, sent or unsent, in sequence order
-	rests          bool            // whether acknowledgements are being held back for batching; see settleRest
-	returns        bool            // whether a requeue or rejection is unsent; it skips the batching delay, as another consumer may be waiting
+	awaited        uint64          // sequence number of the last settlement that the leader was told to commit at once
+	hurry          bool            // whether the next flush tells the leader to commit at once
+	pacer          settlePacer
+	returns        bool // whether a requeue or rejection is unsent; it skips the batching delay, as another consumer may be waiting
 	link           *consumeLink
 	pendingCancels map[uint64]struct{} // ended subscriptions, kept until the engine confirms their cancellation
 	term           uint64              // highest term seen from a leader
@@ -57,18 +59,18 @@ type consumeLink struct {
 	pings  []time.Time   // send times of the unanswered pings; guarded by attachment.mu
 }
 
-// settleRest is how long the edge collects new acknowledgements after a batch of them commits. The delay reduces the number of commits,
-// each of which costs a write and a sync on every replica and slows publishes. Urgent requests are sent immediately, as is the first
-// acknowledgement after an idle period.
-const settleRest = 20 * time.Millisecond
+// maxUnsettled is the number of uncommitted settlements at which only urgent requests are sent.
+const maxUnsettled = 4096
 
 func (l *consumeLink) fail() { l.once.Do(func() { close(l.broken) }) }
 
 func newAttachment(e *Edge, t Target) *attachment {
-	return &attachment{
+	a := &attachment{
 		e: e, target: t, wake: make(chan struct{}, 1),
 		subs: make(map[uint64]*subscription), pendingCancels: make(map[uint64]struct{}),
 	}
+	a.pacer = newSettlePacer(t, a.signal)
+	return a
 }
 
 func (a *attachment) signal() { wait.Signal(a.wake) }
@@ -202,12 +204,13 @@ func (a *attachment) resumption() []leader.Request {
 		s := a.subs[id]
 		s.outcomes[leader.Unseen] = nil
 		s.resumed = s.resumed || s.unacked.Len() > 0
-		s.drainSent = false // the next flush resends the drain request
+		s.drainSent = false   // the next flush resends the drain request
+		s.releaseSent = false // the Resume request creates the subscription again
 		firstNew := len(a.unsettled)
 		s.numberModified(nil)
 		for kind, spans := range s.outcomes {
 			if len(spans) > 0 {
-				s.newSettle(leader.Answer(kind))
+				s.newSettle(leader.Answer(kind), 0)
 			}
 		}
 		uncommitted := append(sent[id], a.unsettled[firstNew:]...)
@@ -227,6 +230,8 @@ func (a *attachment) resumption() []leader.Request {
 			Get: s.sink == nil, Active: s.active && s.state == consuming})
 		a.queue(s, true) // schedule a flush, in case s has a Release request to send
 	}
+	a.pacer.sending()
+	a.awaited = a.number
 	for _, settle := range a.unsettled {
 		requests = append(requests, settle)
 	}
@@ -255,21 +260,45 @@ func appendSpan(spans []leader.Span, seq uint64, returned uint32) []leader.Span 
 	return append(spans, leader.Span{First: seq, Last: seq, Returned: returned})
 }
 
-// flush returns the requests to send now. To batch settlements, it holds all requests back until the earlier settlements have committed and
-// settleRest has passed. An urgent request ends that wait.
+// flush returns the requests to send now.
 func (a *attachment) flush() []leader.Request {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.work) == 0 || ((len(a.unsettled) > 0 || a.rests) && !a.urgent) {
+	if !a.due() {
 		return nil
+	}
+	maxDelay, before := a.pacer.sending(), a.number
+	if a.hurry || a.returns {
+		maxDelay = 0
 	}
 	var requests []leader.Request
 	for _, s := range a.work {
-		requests = s.flush(requests)
+		requests = s.flush(requests, maxDelay)
+	}
+	switch {
+	case a.number > before && maxDelay == 0:
+		a.awaited = a.number
+	case a.hurry && len(a.unsettled) > 0 && a.awaited < a.number: // the leader may still be gathering
+		requests = append(requests, leader.Settle{Number: a.number, Answer: leader.Ack})
+		a.awaited = a.number
 	}
 	clear(a.work)
-	a.work, a.urgent, a.returns = a.work[:0], false, false
+	a.work, a.urgent, a.returns, a.hurry = a.work[:0], false, false, false
 	return requests
+}
+
+// due reports whether there are requests to send now. To batch settlements, requests that are not urgent wait for a commit in progress
+// and for the pacer. The caller holds mu.
+func (a *attachment) due() bool {
+	switch {
+	case len(a.work) == 0:
+		return false
+	case a.urgent:
+		return true
+	case len(a.unsettled) >= maxUnsettled, len(a.unsettled) > 0 && a.unsettled[0].Number <= a.awaited:
+		return false
+	}
+	return a.returns || a.pacer.due()
 }
 
 // event handles an event from the engine behind link.
@@ -351,29 +380,20 @@ func (a *attachment) settled(number uint64) {
 	}
 	a.unsettled = slices.Delete(a.unsettled, 0, n)
 	a.progressed()
-	if n > 0 && len(a.unsettled) == 0 && !a.rests && !a.returns && a.target.Group != 0 {
-		a.rests = true
-		time.AfterFunc(settleRest, a.rested)
-	}
-	if len(a.work) > 0 && !a.rests {
+	if a.due() {
 		a.signal()
 	}
 	if a.releasing == 0 {
 		return
 	}
 	for _, s := range a.subs {
-		if s.state == releasing && !s.queued && s.committed() {
+		switch {
+		case s.state != releasing || s.queued || !s.committed():
+		case s.releaseSent:
+			s.finishRelease()
+		default:
 			a.queue(s, true)
 		}
-	}
-}
-
-func (a *attachment) rested() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.rests = false
-	if len(a.work) > 0 {
-		a.signal()
 	}
 }
 
@@ -384,7 +404,7 @@ func (a *attachment) queue(s *subscription, urgent bool) {
 		a.work = append(a.work, s)
 	}
 	a.urgent = a.urgent || urgent
-	if a.urgent || (len(a.unsettled) == 0 && !a.rests) {
+	if a.due() {
 		a.signal()
 	}
 }

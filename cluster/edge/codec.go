@@ -312,7 +312,7 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 	case leader.Settle:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Settle{Settle: &pb.Settle{
 			Sub: r.Sub, Queue: uint64(r.Queue), Number: r.Number, Answer: uint32(r.Answer.Basic()), RefinedAnswer: refinedAnswer(r.Answer),
-			Spans: toSpans(r.Spans), Modification: toModification(r.Modification)}}}
+			Spans: toSpans(r.Spans), Modification: toModification(r.Modification), MaxDelay: int64(r.MaxDelay)}}}
 	case leader.Drain:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Drain{Drain: &pb.Drain{Sub: r.Sub, KeepCredit: r.KeepCredit}}}
 	case leader.Credit:
@@ -345,7 +345,7 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 	case *pb.ConsumeRequest_Settle:
 		return leader.Settle{Sub: r.Settle.Sub, Queue: queue.ID(r.Settle.Queue), Number: r.Settle.Number,
 			Answer: leader.Answer(cmp.Or(r.Settle.RefinedAnswer, r.Settle.Answer)), Spans: fromSpans(r.Settle.Spans),
-			Modification: fromModification(r.Settle.Modification)}, true
+			Modification: fromModification(r.Settle.Modification), MaxDelay: time.Duration(r.Settle.MaxDelay)}, true
 	case *pb.ConsumeRequest_Drain:
 		return leader.Drain{Sub: r.Drain.Sub, KeepCredit: r.Drain.KeepCredit}, true
 	case *pb.ConsumeRequest_Credit:

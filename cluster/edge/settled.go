@@ -17,9 +17,7 @@ func (h *Subscription) Settled(ctx context.Context) error {
 			s.a.mu.Unlock()
 			return nil
 		}
-		if s.hasUnsentOutcomes() {
-			s.a.queue(s, true)
-		}
+		s.hurry()
 		progress := s.a.progressing()
 		s.a.mu.Unlock()
 		select {
@@ -27,6 +25,14 @@ func (h *Subscription) Settled(ctx context.Context) error {
 		case <-ctx.Done():
 			return errors.Join(leader.ErrUnavailable, ctx.Err())
 		}
+	}
+}
+
+// hurry has the outcomes of s committed without further gathering. The caller holds a.mu.
+func (s *subscription) hurry() {
+	if s.hasUnsentOutcomes() || (!s.committed() && s.last > s.a.awaited) {
+		s.a.hurry = true
+		s.a.queue(s, true)
 	}
 }
 

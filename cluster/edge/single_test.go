@@ -24,7 +24,7 @@ func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
 		a := first.s.a
 		a.mu.Lock()
 		first.s.release(leader.Requeue)
-		requests := first.s.flush(nil)
+		requests := first.s.flush(nil, 0)
 		a.mu.Unlock()
 		for _, request := range requests {
 			must(t, a.link.send(request))

@@ -42,6 +42,7 @@ type subscription struct {
 	modified      []leader.Settle // unsent outcomes from Modify; they have no settlement numbers yet
 	drains        []drainRequest  // awaiting a response
 	drainSent     bool            // whether drains[0] was sent over the current link
+	releaseSent   bool            // whether Release was sent over the current link
 	peakCredit    int             // highest message credit so far; if the initial credit was 0, credit counts as low at half of this peak
 	activeChanged func(bool)      // may be nil
 
@@ -192,6 +193,7 @@ func (h *Subscription) Cancel(ctx context.Context) error {
 		return nil
 	}
 	s.state, s.cancel = cancelling, true
+	s.hurry()
 	s.a.queue(s, true)
 	s.a.mu.Unlock()
 	select {
@@ -263,6 +265,7 @@ func (s *subscription) release(held leader.Answer) {
 	}
 	s.state = releasing
 	s.a.releasing++
+	s.hurry()
 	s.a.queue(s, true)
 }
 
@@ -278,10 +281,15 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 		s.state = releasing // this subscription existed only to hold a basic.get message, which is now settled
 		s.a.releasing++
 	}
-	s.a.returns = s.a.returns || kind.Basic() != leader.Ack
-	// Do not delay a canceled consumer's last ack. Its message groups cannot pass to another consumer until the leader has that ack.
-	last := s.state == holding && s.unacked.Len() == 0
-	s.a.queue(s, last || (s.a.returns && s.a.rests))
+	s.a.returns = s.a.returns || (kind.Basic() != leader.Ack && kind != leader.Unseen)
+	last := s.unacked.Len() == 0
+	s.a.pacer.recorded(last)
+	if last && s.state == holding { // a canceled consumer's message groups cannot pass to another consumer until its last ack is committed
+		s.hurry()
+	}
+	// Without credit, no delivery can add to these outcomes, so only the leader can gather them with others.
+	stalled := last && s.consumer.Messages >= 0 && s.messages <= 0
+	s.a.queue(s, stalled || kind == leader.Unseen)
 }
 
 // recordOutcome records the outcome of one message. It ignores a message not held by s. The caller holds a.mu.
@@ -296,7 +304,7 @@ func (s *subscription) recordOutcome(kind leader.Answer, seq uint64) {
 func (s *subscription) clearPendingCredit() { s.credit = leader.Credit{} }
 
 // flush appends the unsent requests of s to requests. The caller holds a.mu.
-func (s *subscription) flush(requests []leader.Request) []leader.Request {
+func (s *subscription) flush(requests []leader.Request, maxDelay time.Duration) []leader.Request {
 	s.queued = false
 	switch s.state {
 	case released:
@@ -309,12 +317,12 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 	requests = s.numberModified(requests)
 	for kind, spans := range s.outcomes {
 		if len(spans) > 0 && leader.Answer(kind) != leader.Unseen {
-			requests = append(requests, s.newSettle(leader.Answer(kind)))
+			requests = append(requests, s.newSettle(leader.Answer(kind), maxDelay))
 		}
 	}
 	requests = s.flushCancel(requests)
 	if len(s.outcomes[leader.Unseen]) > 0 { // requeue undelivered messages only after the Cancel, or the leader could send them straight back to s
-		requests = append(requests, s.newSettle(leader.Unseen))
+		requests = append(requests, s.newSettle(leader.Unseen, maxDelay))
 	}
 	if c := s.credit; c.Messages != 0 || c.Bytes != 0 {
 		c.Sub = s.id
@@ -322,20 +330,38 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 		s.clearPendingCredit()
 	}
 	requests = s.flushDrain(requests)
-	if s.state == releasing && s.committed() {
-		delete(s.a.subs, s.id)
-		s.state = released
-		s.a.releasing--
-		s.releaseRecords()
+	return s.flushRelease(requests)
+}
+
+// flushRelease appends the Release request once the settlements of s are committed. The leader releases the holder of a basic.get message
+// sooner, because each holder slows the queue's deliveries. The edge keeps s until the commit, to resume it. The caller holds a.mu.
+func (s *subscription) flushRelease(requests []leader.Request) []leader.Request {
+	if s.state != releasing {
+		return requests
+	}
+	if !s.releaseSent && (s.sink == nil || s.committed()) {
+		s.releaseSent = true
 		requests = append(requests, leader.Release{Sub: s.id})
+	}
+	if s.committed() {
+		s.finishRelease()
 	}
 	return requests
 }
 
+// finishRelease forgets s. The caller holds a.mu.
+func (s *subscription) finishRelease() {
+	delete(s.a.subs, s.id)
+	s.state = released
+	s.a.releasing--
+	s.releaseRecords()
+}
+
 // newSettle turns the unsent outcomes of one kind into a numbered Settle request. The caller holds a.mu.
-func (s *subscription) newSettle(kind leader.Answer) leader.Settle {
+func (s *subscription) newSettle(kind leader.Answer, maxDelay time.Duration) leader.Settle {
 	settle := s.number(leader.Settle{Sub: s.id, Queue: s.queue, Answer: kind, Spans: s.outcomes[kind]})
 	s.outcomes[kind] = nil
+	settle.MaxDelay = maxDelay // not in the copy in a.unsettled, because a resent settlement has already waited
 	return settle
 }
 

@@ -152,7 +152,7 @@ func TestConsumersResumeAtTheNextLeader(t *testing.T) {
 	})
 }
 
-// The first acknowledgement is sent immediately, and later acknowledgements are batched. Urgent requests are not delayed.
+// Acknowledgements are committed within one interval, whether the leader or the edge holds them. Urgent requests are not delayed.
 func TestAcknowledgementsAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
@@ -168,13 +168,13 @@ func TestAcknowledgementsAreBatched(t *testing.T) {
 			}
 		}
 		s.Settle(leader.Ack, one(got[0].Seq))
-		unacked("the first", 3)
+		unacked("the first waits at the leader", 4)
 		s.Settle(leader.Ack, one(got[1].Seq))
-		unacked("the second waits", 3)
+		unacked("the second waits at the edge", 4)
 		s.Settle(leader.Ack, one(got[2].Seq))
-		unacked("for the third", 3)
-		time.Sleep(settleRest)
-		unacked("and both go", 1)
+		unacked("for the third", 4)
+		time.Sleep(leader.GatherInterval)
+		unacked("and all go", 1)
 		s.Settle(leader.Requeue, one(got[3].Seq))
 		synctest.Wait()
 		wantBodies(t, "a requeue is not delayed", h.take(), "4*")

@@ -13,6 +13,7 @@ import (
 type Batch struct {
 	next            Entry
 	index           map[settleKey]int // positions in next.Settlements
+	messages        int               // number of messages in next.Settlements
 	annotationBytes int               // total size of the annotations in next.Modifies
 	flights         [][]Settlement    // the settlements of each entry in flight, oldest entry first
 }
@@ -57,6 +58,7 @@ func (c *Batch) add(key settleKey, seq uint64, bytes int) {
 		c.index[key] = i
 	}
 	s := &c.next.Settlements[i]
+	c.messages++
 	s.Count++
 	s.Bytes += uint64(max(bytes, 0))
 	s.unknown = s.unknown || bytes == UnknownBytes
@@ -83,16 +85,22 @@ func (c *Batch) Modify(m queue.Modify) bool {
 
 // Capture runs f and returns the settlements added by f. These settlements are not kept in the batch.
 func (c *Batch) Capture(f func()) []Settlement {
-	unproposed, index := c.next.Settlements, c.index
+	unproposed, index, messages := c.next.Settlements, c.index, c.messages
 	c.next.Settlements, c.index = nil, nil
 	f()
 	captured := c.next.Settlements
-	c.next.Settlements, c.index = unproposed, index
+	c.next.Settlements, c.index, c.messages = unproposed, index, messages
 	return captured
 }
 
 // Empty reports whether there is nothing to propose.
 func (c *Batch) Empty() bool { return len(c.next.Settlements) == 0 && len(c.next.Requests) == 0 }
+
+// Size returns the number of settled messages and requests in the batch.
+func (c *Batch) Size() int { return c.messages + len(c.next.Requests) }
+
+// Unproposed lists the settlements in the batch. The caller must not change them.
+func (c *Batch) Unproposed() []Settlement { return c.next.Settlements }
 
 // Take returns the collected entry and empties the batch. The entry counts as in flight until Finish is called.
 func (c *Batch) Take() Entry {

@@ -32,9 +32,21 @@ type Mark struct {
 // Covers reports whether the committed mark allows delivering seq.
 func (m *Mark) Covers(seq uint64) bool { return seq <= m.reserved }
 
+// Near reports whether the mark must be raised now, so that the deliveries after seq do not have to wait.
+func (m *Mark) Near(seq uint64) bool { return seq+markAhead/2 > m.reserved }
+
+// BeginEarlyRaise is like BeginRaise, but succeeds shortly before the deliveries come near the mark. It never undoes a lowered mark.
+func (m *Mark) BeginEarlyRaise() (to uint64, ok bool) {
+	if m.raising || m.Lowering() || m.Near(m.delivered) || !m.Near(m.delivered+markAhead/4) {
+		return 0, false
+	}
+	m.raising = true
+	return m.delivered + markAhead, true
+}
+
 // BeginRaise returns a higher mark to propose if seq is near or above the current one. Call EndRaise once the new mark is committed.
 func (m *Mark) BeginRaise(seq uint64) (to uint64, ok bool) {
-	if m.raising || seq+markAhead/2 <= m.reserved {
+	if m.raising || !m.Near(seq) {
 		return 0, false
 	}
 	m.raising = true

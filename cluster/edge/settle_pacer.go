@@ -1,0 +1,68 @@
+package edge
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// settlePacer divides leader.GatherInterval between an edge and the leader. The edge holds acknowledgements to save requests, and the
+// leader holds them for the rest of the interval to save commits. The attachment's mu guards the fields.
+type settlePacer struct {
+	interval time.Duration // 0 for transient queues, whose commits need no sync
+	wake     func()        // called when held requests become due
+
+	sentAt time.Time // when settlements were last sent
+	oldest time.Time // when the oldest unsent outcome was recorded; zero if there is none
+	// caughtUp is set if a consumer has settled all its messages, and so waits for a publish. Its acknowledgements are sent after half of
+	// the interval, which leaves time for that publish to carry them to the log.
+	caughtUp bool
+
+	timer  *time.Timer
+	wakeAt time.Time
+}
+
+// recorded notes an unsent outcome.
+func (p *settlePacer) recorded(caughtUp bool) {
+	if p.oldest.IsZero() {
+		p.oldest = time.Now()
+	}
+	p.caughtUp = p.caughtUp || caughtUp
+}
+
+// due reports whether requests that are not urgent may be sent. If not, wake is called when they may.
+func (p *settlePacer) due() bool {
+	at := p.sentAt.Add(p.interval)
+	if p.caughtUp {
+		at = p.sentAt.Add(p.interval / 2)
+	}
+	left := time.Until(at)
+	switch {
+	case left <= 0:
+		return true
+	case p.timer == nil:
+		p.timer = time.AfterFunc(left, p.wake)
+	case !at.Equal(p.wakeAt):
+		p.timer.Reset(left)
+	}
+	p.wakeAt = at
+	return false
+}
+
+// sending notes that all outcomes are being sent, and returns how long the leader may delay their commit.
+func (p *settlePacer) sending() (maxDelay time.Duration) {
+	if p.oldest.IsZero() {
+		return 0
+	}
+	p.sentAt = time.Now()
+	maxDelay = max(p.interval-p.sentAt.Sub(p.oldest), 0)
+	p.oldest, p.caughtUp = time.Time{}, false
+	return maxDelay
+}
+
+func newSettlePacer(t Target, wake func()) settlePacer {
+	if t.Group == 0 {
+		return settlePacer{wake: wake}
+	}
+	return settlePacer{interval: leader.GatherInterval, wake: wake}
+}
