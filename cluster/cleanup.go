@@ -39,7 +39,7 @@ const (
 func (d *Definitions) AwaitQueueCleanup(ctx context.Context, vhost, name string) error {
 	return d.awaitCleanup(ctx, "queue", name, func() bool {
 		var q *topology.Queue
-		d.View(func(t *topology.Topology) { q = t.Queue(vhost, name) })
+		d.View(func(t *topology.Topology) { q = t.LiveQueue(vhost, name) })
 		return q != nil && d.removable(q) && d.removalPending(ctx, q)
 	})
 }

@@ -29,6 +29,8 @@ type DefinitionsConfig struct {
 	Meta    Meta
 	Edge    *edge.Edge
 	Engines *Engines
+	// Change executes a command. The default is Meta.Apply, which commits every command.
+	Change func(context.Context, topology.Command) (topology.Result, error)
 	// GroupSize is the default number of replicas per group. EnsureGroup creates a group of the given size and makes this node the
 	// preferred leader.
 	GroupSize   int
@@ -140,7 +142,11 @@ func (d *Definitions) Apply(ctx context.Context, c topology.Command) (topology.R
 }
 
 func (d *Definitions) apply(ctx context.Context, c topology.Command) (topology.Result, error) {
-	r, err := d.cfg.Meta.Apply(ctx, c)
+	change := d.cfg.Change
+	if change == nil {
+		change = d.cfg.Meta.Apply
+	}
+	r, err := change(ctx, c)
 	if errors.Is(err, meta.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("%w: %w", leader.ErrUnavailable, err)
 	}
@@ -343,6 +349,12 @@ func (d *Definitions) Delete(ctx context.Context, q topology.Queue, ifUnused, if
 		return 0, err
 	}
 	_, err = d.apply(ctx, topology.DeleteQueue{VHost: q.VHost, Name: q.Name, ID: q.ID, Connection: connection})
+	if err == nil && !ifUnused && q.Temporary() && here(&q, d.cfg.Self) {
+		// Cancel the consumers at once. The reconciler would do so only after the commit, which may still be pending.
+		if err := d.cfg.Edge.ForgetQueue(ctx, q.ID, targetOf(&q)); err != nil {
+			d.logger.Debug("deleted queue not dropped yet; the reconciler will drop it", "queue", q.ID, "error", err)
+		}
+	}
 	return ready, err
 }
 

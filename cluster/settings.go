@@ -46,6 +46,11 @@ func currentSettings(m Meta, id queue.ID) (c queue.Revise, defined bool) {
 // out. Suppose that a policy was set and then removed, and neither change reached the group. A node that has seen only the first change
 // would send the removed policy, and the group would accept it as the newest revision.
 func (r *reconciler) configureCurrent(ctx context.Context, queues map[queue.ID]queue.Settings) error {
+	if r.group == TransientGroup {
+		r.meta.View(func(t *topology.Topology) {
+			maps.DeleteFunc(queues, func(id queue.ID, _ queue.Settings) bool { return t.DeletionAnnounced(id) })
+		})
+	}
 	if len(queues) == 0 {
 		return nil
 	}

@@ -956,6 +956,7 @@ type MetaBatch struct {
 	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`  // of the origin's process
 	Floor         uint64                 `protobuf:"varint,3,opt,name=floor,proto3" json:"floor,omitempty"`  // the origin waits for no command with a lower number
 	Commands      []*MetaCommand         `protobuf:"bytes,4,rep,name=commands,proto3" json:"commands,omitempty"`
+	DeletedQueues []uint64               `protobuf:"varint,5,rep,packed,name=deleted_queues,json=deletedQueues,proto3" json:"deleted_queues,omitempty"` // from level 4: announced deletions, which are applied before the commands
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1014,6 +1015,13 @@ func (x *MetaBatch) GetFloor() uint64 {
 func (x *MetaBatch) GetCommands() []*MetaCommand {
 	if x != nil {
 		return x.Commands
+	}
+	return nil
+}
+
+func (x *MetaBatch) GetDeletedQueues() []uint64 {
+	if x != nil {
+		return x.DeletedQueues
 	}
 	return nil
 }
@@ -3061,12 +3069,13 @@ const file_meta_proto_rawDesc = "" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\"W\n" +
 	"\tMetaEntry\x12\x1a\n" +
 	"\bproposer\x18\x01 \x01(\tR\bproposer\x12.\n" +
-	"\abatches\x18\x02 \x03(\v2\x14.warren.v1.MetaBatchR\abatches\"\x83\x01\n" +
+	"\abatches\x18\x02 \x03(\v2\x14.warren.v1.MetaBatchR\abatches\"\xaa\x01\n" +
 	"\tMetaBatch\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\tR\x06origin\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05floor\x18\x03 \x01(\x04R\x05floor\x122\n" +
-	"\bcommands\x18\x04 \x03(\v2\x16.warren.v1.MetaCommandR\bcommands\"\xd8\t\n" +
+	"\bcommands\x18\x04 \x03(\v2\x16.warren.v1.MetaCommandR\bcommands\x12%\n" +
+	"\x0edeleted_queues\x18\x05 \x03(\x04R\rdeletedQueues\"\xd8\t\n" +
 	"\vMetaCommand\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
 	"\btopology\x18\x02 \x01(\fH\x00R\btopology\x12)\n" +

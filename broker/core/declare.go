@@ -185,7 +185,7 @@ func (c *Client) compareQueue(ctx context.Context, q *topology.Queue) (existing,
 		check = topology.CheckRelaxed
 	}
 	err = c.lookup(ctx, func(t *topology.Topology) (err error) {
-		existing, wanted = t.Queue(q.VHost, q.Name), q
+		existing, wanted = t.LiveQueue(q.VHost, q.Name), q
 		if existing == nil {
 			return nil
 		}

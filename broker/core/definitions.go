@@ -20,7 +20,7 @@ func (c *Client) view(read func(*topology.Topology) error) (err error) {
 // barrier. The metadata lease is not enough here, because it covers only acknowledged changes. A client can learn of a change before it is
 // acknowledged, for example when a queue's leader reports the queue's deletion.
 func (c *Client) lookup(ctx context.Context, read func(*topology.Topology) error) error {
-	err := c.view(read)
+	err := c.viewCommitted(ctx, read)
 	if !dependsOnDefinitions(err) {
 		return err
 	}
@@ -28,10 +28,24 @@ func (c *Client) lookup(ctx context.Context, read func(*topology.Topology) error
 		return err
 	}
 	c.readBarrier(ctx) // best effort: the metadata lease already ensures that this node has every acknowledged change
-	if err = c.view(read); !dependsOnDefinitions(err) {
+	if err = c.viewCommitted(ctx, read); !dependsOnDefinitions(err) {
 		return err
 	}
 	return cmp.Or(c.awaitVisible(ctx), err)
+}
+
+// viewCommitted is like view, but first commits an announced deletion that read runs into. Some nodes may not have the announcement yet, so
+// the queue cannot be reported as missing before the commit.
+func (c *Client) viewCommitted(ctx context.Context, read func(*topology.Topology) error) error {
+	for {
+		err := c.view(read)
+		if !errors.Is(err, topology.ErrDeletionAnnounced) {
+			return err
+		}
+		if !c.readBarrier(ctx) {
+			return unavailable(err)
+		}
+	}
 }
 
 func dependsOnDefinitions(err error) bool {
@@ -52,7 +66,7 @@ func (c *Client) readBarrier(ctx context.Context) bool {
 // findQueue looks up a queue for the client. It refuses another client's exclusive queue, except in a Request made by an administrator.
 func (c *Client) findQueue(ctx context.Context, name string) (q *topology.Queue, err error) {
 	err = c.lookup(ctx, func(t *topology.Topology) (err error) {
-		if q = t.Queue(c.Info.VHost, name); q == nil || c.request == nil || !c.request.Administrator {
+		if q = t.LiveQueue(c.Info.VHost, name); q == nil || c.request == nil || !c.request.Administrator {
 			q, err = t.FindQueue(c.Info.VHost, name, c.Info.ID)
 		}
 		return err

@@ -32,7 +32,7 @@ func (c *Client) CheckQueueExists(ctx context.Context, name string) error {
 		return err
 	}
 	return c.lookup(ctx, func(t *topology.Topology) (err error) {
-		if t.Queue(c.Info.VHost, name) == nil {
+		if t.LiveQueue(c.Info.VHost, name) == nil {
 			_, err = t.FindQueue(c.Info.VHost, name, c.Info.ID)
 		}
 		return err

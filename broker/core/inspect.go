@@ -17,7 +17,7 @@ func (s *Session) InspectQueue(ctx context.Context, name string) (QueueInfo, err
 		return info, err
 	}
 	if err := c.lookup(ctx, func(t *topology.Topology) (err error) {
-		info.Queue = t.Queue(s.vhost(), name)
+		info.Queue = t.LiveQueue(s.vhost(), name)
 		if info.Queue == nil {
 			_, err = t.FindQueue(s.vhost(), name, c.Info.ID)
 		}
@@ -47,6 +47,9 @@ func (s *Session) Bindings(ctx context.Context, like topology.Binding) (list []t
 		return nil, err
 	}
 	s.c.cfg.Definitions.View(func(t *topology.Topology) {
+		if !like.ToExchange && t.LiveQueue(s.vhost(), like.Destination) == nil {
+			return
+		}
 		for _, b := range t.BindingsTo(s.vhost(), like.Destination, like.ToExchange) {
 			if b.Source == like.Source && b.RoutingKey == like.RoutingKey {
 				list = append(list, *b)

@@ -38,6 +38,9 @@ func (o *optionalTargets) add(t *topology.Topology, p *Publication) {
 
 // commit runs an atomic commit. If an optional queue was deleted, it retries without that queue. Any goroutine may call it.
 func (o optionalTargets) commit(ctx context.Context, c *Client, messages []queue.Routed, settlements []Settlement) error {
+	if id := o.requiredButAnnounced(c); id != 0 {
+		return &leader.TxAbortedError{TxRefusal: queue.TxRefusal{Reason: queue.TxQueueDeleted, Queue: id}}
+	}
 	var dropped uint64
 	for {
 		err := c.cfg.Committer.Commit(ctx, messages, settlements)
@@ -63,10 +66,25 @@ func (o optionalTargets) commit(ctx context.Context, c *Client, messages []queue
 	}
 }
 
+// requiredButAnnounced returns a required queue whose deletion has been announced, or 0. That queue may still accept messages.
+func (o optionalTargets) requiredButAnnounced(c *Client) (found queue.ID) {
+	if len(o) == 0 {
+		return 0
+	}
+	c.cfg.Definitions.View(func(t *topology.Topology) {
+		for id, optional := range o {
+			if !optional && t.DeletionAnnounced(id) {
+				found = id
+			}
+		}
+	})
+	return found
+}
+
 // anyOtherDeleted reports whether any non-optional target queue of the messages has been deleted since they were routed.
 func (o optionalTargets) anyOtherDeleted(c *Client, messages []Publication) (found bool) {
 	c.cfg.Definitions.View(func(t *topology.Topology) {
-		deleted := func(id queue.ID) bool { return !o[id] && t.QueueByID(id) == nil }
+		deleted := func(id queue.ID) bool { return !o[id] && (t.QueueByID(id) == nil || t.DeletionAnnounced(id)) }
 		for i := range messages {
 			to := &messages[i].Route
 			found = found || slices.ContainsFunc(to.Queues, deleted) || slices.ContainsFunc(to.Delayed, deleted)

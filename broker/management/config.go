@@ -137,6 +137,9 @@ type Config struct {
 	Cut         CutFunc          // used instead of Capture to back up several queues at the same instant; optional
 	Restore     *restore.Service // optional
 	Firehose    Firehose         // optional
+	// AwaitDeletions runs before each request. It waits until the definitions omit the temporary queues that clients have deleted. It is
+	// optional.
+	AwaitDeletions func(context.Context)
 	// Workers returns the supervisor of shovels and federation links, or nil while the node starts. It is optional.
 	Workers func() *worker.Supervisor
 

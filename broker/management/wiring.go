@@ -28,7 +28,7 @@ func (s *Server) wire() error {
 	rules.Definitions, rules.ReviseQueues, rules.CallTimeout, rules.Logger = cfg.Definitions, cfg.ReviseQueues, cfg.Timeout, cfg.Logger
 
 	s.gate = &api.Gate{
-		Defs: defs, MetadataLoaded: func() bool { return cfg.Health().MetadataReady },
+		Defs: defs, MetadataLoaded: func() bool { return cfg.Health().MetadataReady }, AwaitDeletions: cfg.AwaitDeletions,
 		LoginPassword: cfg.Authenticator.LoginPassword, Penalty: cfg.Penalty,
 		TokensOnly: cfg.Restrictions.Passwords, Counters: cfg.Attempts, FindUser: cfg.Access.User,
 		ResolveNode: func(name string) string { return resolveNode(cfg.Nodes.Names(), name) },

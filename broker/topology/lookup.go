@@ -146,11 +146,14 @@ func (t *Topology) BindingsTo(vhost, destination string, exchange bool) []*Bindi
 }
 
 // FindQueue looks up a queue for a client operation, including a passive declare. It fails with 404 if the queue is missing, and with 405
-// if the queue is exclusive to another connection.
+// if the queue is exclusive to another connection. It can also fail with ErrDeletionAnnounced.
 func (t *Topology) FindQueue(vhost, name, connection string) (*Queue, error) {
 	q := t.Queue(vhost, name)
 	if q == nil {
 		return nil, notFound(queueNamed(vhost, name))
+	}
+	if q.Temporary() && t.DeletionAnnounced(q.ID) {
+		return nil, ErrDeletionAnnounced
 	}
 	if err := CheckExclusive(q, connection); err != nil {
 		return nil, err

@@ -46,6 +46,8 @@ type Topology struct {
 	revisions uint64 // not replicated; see Revisions
 
 	appliedIndex uint64 // the last applied log index; not in snapshots, see SetAppliedIndex
+
+	announced func(queue.ID) bool // not replicated; see DeletionAnnounced
 }
 
 // New returns the definitions of a new cluster: the vhost "/" with its predeclared exchanges.

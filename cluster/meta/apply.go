@@ -74,6 +74,7 @@ func (m *Meta) await(ctx context.Context, prop *proposal) outcome {
 func (m *Meta) send(ctx context.Context, b *pb.MetaBatch) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
+	b.DeletedQueues = m.deletions.carry()
 	leader := m.Leader()
 	switch leader {
 	case "":

@@ -9,6 +9,8 @@
 //     command's origin, epoch and number (sessions.go, proposals.go).
 //   - Apply returns only when every node has either applied the command or lost its lease (lease.go). Without a
 //     majority, Apply fails within five seconds.
+//   - Change is as linearizable as Apply, but waits for no commit if the command changes nothing or deletes a
+//     temporary queue (change.go, announcer.go).
 //
 // # Entries
 //

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/events"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -15,6 +16,7 @@ import (
 type eventSource struct {
 	to        events.Publisher // nil if events are disabled
 	proposals *proposals
+	deletions *deletions
 	recorder  events.Recorder
 }
 
@@ -31,6 +33,18 @@ func (e *eventSource) begin(s *state, b *pb.MetaBatch, c *pb.MetaCommand) (end f
 			applied()
 		}
 		e.recorder.Changes(s.topology, out.result.Changes, eventNodes{s})
+	}
+}
+
+// deleted records the events of an announced deletion. Any node's batch may carry the deletion, but only the process that announced it
+// publishes the events.
+func (e *eventSource) deleted(s *state, id queue.ID, changes []topology.Change) {
+	if e == nil || e.to == nil || !e.to.Wanted() {
+		return
+	}
+	if d := e.deletions.find(id); d != nil && d.own {
+		e.recorder.Actor = d.actor
+		e.recorder.Changes(s.topology, changes, eventNodes{s})
 	}
 }
 

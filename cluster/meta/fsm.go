@@ -28,6 +28,7 @@ type fsm struct {
 	refused   func(error)                               // called when the FSM stops applying entries; must not block
 	self      mqttstate.Process                         // this process; watchers are told only about MQTT evictions that concern it
 	events    *eventSource
+	deletions *deletions
 	progress  progress
 	changed   atomic.Uint64 // index of the last applied command entry
 	defined   atomic.Uint64 // index of the last entry that changed definitions; set before the change is visible in View
@@ -124,6 +125,7 @@ func (f *fsm) notify(eff effects) {
 		for _, watch := range f.watchers {
 			watch(eff.changes)
 		}
+		f.deletions.prune()
 	}
 	for _, user := range eff.permitted {
 		for _, watch := range f.permitted {
@@ -203,6 +205,7 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 	evictions := s.mqtt.EvictedSince(f.state.mqtt, f.self)
 	limited := usersWithLimits(f.state, s)
 	s.topology.SetAppliedIndex(s.applied)
+	s.topology.SetAnnouncedDeletions(f.deletions.has)
 	f.state = s
 	f.defined.Store(s.applied)
 	f.mu.Unlock()

@@ -28,6 +28,8 @@ type Meta struct {
 	visibility   *visibility
 	barriers     *barriers
 	lease        *Lease
+	deletions    *deletions
+	announcer    *announcer
 	mqtt         *MQTTStore
 	workers      WorkerStore
 	grants       grants
@@ -69,6 +71,10 @@ func New(cfg Config) (*Meta, error) {
 		reached: m.reached, refused: m.refuse, self: m.mqtt.process,
 		events: &eventSource{to: cfg.Events, proposals: m.proposals},
 	}
+	m.deletions = newDeletions(process{cfg.Self.ID, cfg.Self.Epoch}, m.fsm)
+	m.announcer = &announcer{m: m, wake: make(chan struct{}, 1)}
+	m.fsm.deletions, m.fsm.events.deletions = m.deletions, m.deletions
+	m.fsm.state.topology.SetAnnouncedDeletions(m.deletions.has)
 	m.fsm.state.known = cfg.Self.Level
 	m.cfg.Stores.Stable = monitoredStable{cfg.Stores.Stable, m.stalls}
 	var err error
@@ -127,7 +133,9 @@ func (m *Meta) run(ctx context.Context) error {
 	parts.Go(func() { m.notifier.run(ctx, r, m.cfg.Transport) })
 	parts.Go(func() { m.visibility.run(ctx) })
 	parts.Go(func() { m.barriers.run(ctx, m.catchUp) })
-	parts.Go(func() { m.lease.run(ctx, m.Current, m.log) })
+	parts.Go(func() { m.lease.run(ctx, m.readBarrier, m.log) })
+	parts.Go(func() { m.announcer.run(ctx) })
+	parts.Go(func() { m.commitDueDeletions(ctx) })
 	parts.Go(func() { m.mqtt.run(ctx) })
 	parts.Go(func() { m.watchElections(ctx, r) })
 	parts.Go(func() { m.snapshots(ctx, r) })

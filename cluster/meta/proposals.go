@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -27,6 +28,8 @@ type proposals struct {
 	origin string
 	epoch  uint64
 	wake   chan struct{} // signals unsent commands
+
+	abandoned atomic.Uint64 // the highest number of an abandoned command; changed under mu
 
 	mu      sync.Mutex
 	last    uint64
@@ -91,6 +94,7 @@ func (p *proposals) abandon(prop *proposal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.waiting, prop.command.GetNumber())
+	p.abandoned.Store(max(p.abandoned.Load(), prop.command.GetNumber()))
 }
 
 // finish delivers the results of the commands that this process proposed.

@@ -73,9 +73,16 @@ func (b *barriers) run(ctx context.Context, pass func(context.Context) error) {
 }
 
 // Current is a read barrier, which makes a following View linearizable. If any node applied a change before the call, this node has applied
-// it too when Current returns. Current writes nothing to the log. If the leader is unreachable, Current returns ErrUnavailable, at the
-// latest when ctx ends.
+// it too when Current returns. Current writes nothing to the log, except for announced deletions. If the leader is unreachable, Current
+// returns ErrUnavailable, at the latest when ctx ends.
 func (m *Meta) Current(ctx context.Context) error {
+	if len(m.deletions.list()) > 0 {
+		return m.commitDeletions(ctx) // the new entry follows every committed one, so it serves as the barrier
+	}
+	return m.readBarrier(ctx)
+}
+
+func (m *Meta) readBarrier(ctx context.Context) error {
 	b := m.barriers.join()
 	select {
 	case <-b.done:

@@ -10,13 +10,13 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Register adds the Bootstrap, Meta, MetaLeases and MetaProgress services to the node's server. Nodes without a cluster may call
-// Bootstrap too.
+// Register adds the meta group's services to the node's server. Nodes without a cluster may call Bootstrap too.
 func (m *Meta) Register(s grpc.ServiceRegistrar) {
 	pb.RegisterBootstrapServer(s, bootstrapService{m: m})
 	pb.RegisterMetaServer(s, metaService{m: m})
 	pb.RegisterMetaLeasesServer(s, leasesService{m: m})
 	pb.RegisterMetaProgressServer(s, progressService{applied: &m.fsm.progress})
+	pb.RegisterMetaDeletionsServer(s, m.announcer)
 }
 
 type bootstrapService struct {

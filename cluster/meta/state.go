@@ -106,6 +106,7 @@ func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effect
 		if !ok {
 			continue
 		}
+		s.deleteAnnounced(b.GetDeletedQueues(), &eff, source)
 		for _, c := range b.GetCommands() {
 			if !rec.first(c.GetNumber()) {
 				continue

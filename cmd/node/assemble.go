@@ -122,8 +122,8 @@ func (b *builder) assemble(keys *security.Keys, incarnation string) error {
 	b.logins = adapt.LeasedLogins{Checker: auth.New(users), Meta: b.cluster.Meta, Logger: b.cfg.Logger}
 	users.Backends = api
 	apiLogins := adapt.LeasedLogins{Checker: auth.New(users), Meta: b.cluster.Meta, Logger: b.cfg.Logger}
+	b.cluster.Meta.WatchRoutes(b.routes.Apply)
 	b.cluster.Meta.Watch(func(changes []topology.Change) {
-		b.routes.Apply(changes)
 		b.definitions.Changed(changes)
 		b.cluster.Engines.Changed(changes)
 		b.memory.Definitions.Changed(changes)

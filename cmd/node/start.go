@@ -94,6 +94,11 @@ func (b *builder) startQueues(p *parts) {
 	p.start("events", func(ctx context.Context) error { return b.outboxes.Events.Run(ctx, forEvents) })
 	p.start("firehose", func(ctx context.Context) error { return b.outboxes.Firehose.Run(ctx, forTraces) })
 	p.start("event exchange", b.eventExchange.Run)
+	p.start("announced deletions", func(ctx context.Context) error {
+		<-ctx.Done()
+		b.cluster.Meta.AwaitDeletions(context.WithoutCancel(ctx)) // only this process publishes their events
+		return nil
+	})
 	p.start("MQTT flow cleanup", b.mqttFlows.Run)
 	p.start("retained MQTT messages", b.retained.Run)
 	p.start("quotas", b.quotas.Run)

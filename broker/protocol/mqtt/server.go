@@ -95,7 +95,7 @@ func (s *Server) admit(webSocket bool) (count *atomic.Int64, err error) {
 
 // findQueue looks up a queue in this node's copy of the definitions. It returns nil if the queue is not found.
 func (s *Server) findQueue(vhost, name string) (q *topology.Queue) {
-	s.node.Definitions.View(func(t *topology.Topology) { q = t.Queue(vhost, name) })
+	s.node.Definitions.View(func(t *topology.Topology) { q = t.LiveQueue(vhost, name) })
 	return q
 }
 

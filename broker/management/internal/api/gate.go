@@ -16,6 +16,7 @@ import (
 type Gate struct {
 	Defs           Catalog
 	MetadataLoaded func() bool
+	AwaitDeletions func(context.Context) // may be nil
 	LoginPassword  func(ctx context.Context, user, password string, peer net.Addr) (*auth.Identity, error)
 	Penalty        func(http.ResponseWriter, *http.Request)
 	TokensOnly     bool
@@ -103,6 +104,9 @@ func (s *Gate) serveAdmitted(e *Endpoint, w http.ResponseWriter, r *http.Request
 	r, err := s.readBarrier(e, w, r, p)
 	if err != nil {
 		return err
+	}
+	if s.AwaitDeletions != nil && e.Tag > LoggingIn {
+		s.AwaitDeletions(r.Context())
 	}
 	if e.MustExist && !s.Defs.Exists(p, s.FindUser) {
 		return ErrMissing

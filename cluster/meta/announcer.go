@@ -1,0 +1,224 @@
+package meta
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/internal/wait"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// announceTimeout limits one call to the MetaDeletions service.
+const announceTimeout = time.Second
+
+// announcer tells the other nodes which temporary queues this process has deleted.
+//
+// Such a deletion needs no sync to be durable, because the queue cannot outlive this process anyway. It only has to be visible. So it is
+// acknowledged once every registered process has it in memory (see deletions), and committed later. If any process does not accept the
+// announcement, the client waits for the commit instead.
+//
+// A new process inherits the pending deletions from a ready one, which first applies the new registration. An announcement that arrives
+// there later is refused, unless it was sent to the new process too.
+type announcer struct {
+	pb.UnimplementedMetaDeletionsServer
+	m    *Meta
+	wake chan struct{}
+
+	mu   sync.Mutex
+	next *announcement // collects deletions while another announcement is in flight
+}
+
+// announcement is one request to all other nodes.
+type announcement struct {
+	queues   []uint64
+	accepted bool
+	done     chan struct{} // closed after accepted is set
+}
+
+// await waits until this process's deletions are in effect on every node. They take effect eventually even if await fails.
+func (a *announcer) await(ctx context.Context, deleted []*deletion) error {
+	for i, round := range a.join(deleted) {
+		select {
+		case <-round.done:
+			if round.accepted {
+				continue
+			}
+			if a.m.deletions.has(deleted[i].queue) {
+				if err := a.m.commitDeletions(ctx); err != nil {
+					return err
+				}
+			}
+		case <-deleted[i].applied:
+		case <-ctx.Done():
+			return fmt.Errorf("%w: not all nodes know that the queue is deleted (%w)", ErrUnavailable, ctx.Err())
+		}
+		if err := a.m.lease.AwaitVisible(ctx); err != nil {
+			return err
+		}
+	}
+	return a.m.awaitForgottenLeases(ctx)
+}
+
+// join returns the announcement of each deletion. New deletions are added to the next announcement.
+func (a *announcer) join(deleted []*deletion) (rounds []*announcement) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, d := range deleted {
+		if d.round == nil {
+			if a.next == nil {
+				a.next = &announcement{done: make(chan struct{})}
+				wait.Signal(a.wake)
+			}
+			d.round, a.next.queues = a.next, append(a.next.queues, uint64(d.queue))
+		}
+		rounds = append(rounds, d.round)
+	}
+	return rounds
+}
+
+// run sends the announcements until ctx ends.
+func (a *announcer) run(ctx context.Context) {
+	for {
+		select {
+		case <-a.wake:
+		case <-ctx.Done():
+			return
+		}
+		a.mu.Lock()
+		round := a.next
+		a.next = nil
+		a.mu.Unlock()
+		round.accepted = a.broadcast(ctx, round.queues)
+		close(round.done)
+	}
+}
+
+// broadcast reports whether every registered process has accepted the deletions.
+func (a *announcer) broadcast(ctx context.Context, queues []uint64) bool {
+	req := &pb.MetaAnnounceRequest{Queues: queues, Processes: a.processes()}
+	var others []string
+	for _, p := range req.Processes {
+		if p.GetId() != a.m.cfg.Self.ID {
+			others = append(others, p.GetId())
+		}
+	}
+	live := a.m.liveOthers()
+	if slices.ContainsFunc(others, func(id string) bool { return !slices.Contains(live, id) || a.m.slow(id) }) {
+		return false
+	}
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
+	defer cancel()
+	accepted := make(chan bool, len(others))
+	for _, id := range others {
+		calls.Go(func() { accepted <- a.send(ctx, id, req) })
+	}
+	for range others {
+		if !<-accepted {
+			return false
+		}
+	}
+	return a.accepts(req) // a bind or a registration may have begun on this node too
+}
+
+func (a *announcer) send(ctx context.Context, id string, req *pb.MetaAnnounceRequest) (accepted bool) {
+	var resp *pb.MetaAnnounceResponse
+	conn, err := a.m.cfg.Conns.Conn(id)
+	if err == nil {
+		resp, err = pb.NewMetaDeletionsClient(conn).Announce(ctx, req)
+	}
+	if err != nil {
+		a.m.log.Debug("failed to announce the deletion of temporary queues; committing it instead", "node", id, "error", err)
+	}
+	return resp.GetAccepted()
+}
+
+func (a *announcer) processes() (list []*pb.MetaProcess) {
+	for _, n := range a.m.Nodes() {
+		list = append(list, &pb.MetaProcess{Id: n.ID, Epoch: n.Epoch})
+	}
+	return list
+}
+
+// accepts records the deletions, and reports whether they may be acknowledged. It compares the processes last, so a new process either
+// inherits the deletions or makes the comparison fail.
+func (a *announcer) accepts(req *pb.MetaAnnounceRequest) bool {
+	return a.m.deletions.receive(req.GetQueues()) && slices.EqualFunc(a.processes(), req.GetProcesses(), func(p, q *pb.MetaProcess) bool {
+		return p.GetId() == q.GetId() && p.GetEpoch() == q.GetEpoch()
+	})
+}
+
+func (a *announcer) Announce(_ context.Context, req *pb.MetaAnnounceRequest) (*pb.MetaAnnounceResponse, error) {
+	return &pb.MetaAnnounceResponse{Accepted: a.accepts(req)}, nil
+}
+
+func (a *announcer) Pending(ctx context.Context, req *pb.MetaPendingRequest) (*pb.MetaPendingResponse, error) {
+	select {
+	case <-a.m.ready:
+	default:
+		return nil, status.Error(codes.Unavailable, "this node is still starting")
+	}
+	if a.m.fsm.progress.await(ctx, req.GetIndex()) < req.GetIndex() {
+		return nil, status.Error(codes.Unavailable, "this node has not caught up with the meta group leader")
+	}
+	queues := queueIDs(a.m.deletions.list())
+	return &pb.MetaPendingResponse{Queues: queues, Applied: a.m.fsm.defined.Load()}, nil
+}
+
+// inherit gets the deletions that were announced before this process registered. If no other node is ready, as after a power failure, they
+// are unknown. inherit then waits until the earlier processes' temporary queues are dropped, or until ctx ends.
+func (a *announcer) inherit(ctx context.Context) {
+	for reported := time.Now(); ctx.Err() == nil && a.mayHaveMissed(); wait.Sleep(ctx, pollInterval) {
+		for _, id := range a.m.liveOthers() {
+			err := a.inheritFrom(ctx, id)
+			if err == nil {
+				return
+			}
+			a.m.log.Debug("failed to get the pending deletions of temporary queues", "node", id, "error", err)
+		}
+		if time.Since(reported) >= waitReport {
+			a.m.log.Warn("waiting for a node with temporary queues to respond or to be declared dead")
+			reported = time.Now()
+		}
+	}
+}
+
+// mayHaveMissed reports whether any node has a queue whose deletion it could have announced.
+func (a *announcer) mayHaveMissed() (may bool) {
+	a.m.fsm.view(func(s *state) {
+		may = s.level >= level.Fourth && slices.ContainsFunc(s.sortedNodes(), func(n Node) bool {
+			return n.ID != a.m.cfg.Self.ID && slices.ContainsFunc(s.topology.QueuesAt(n.ID), (*topology.Queue).Temporary)
+		})
+	})
+	return may
+}
+
+func (a *announcer) inheritFrom(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
+	defer cancel()
+	conn, err := a.m.cfg.Conns.Conn(id)
+	if err != nil {
+		return err
+	}
+	var req pb.MetaPendingRequest
+	a.m.fsm.view(func(s *state) { req.Index = s.applied })
+	resp, err := pb.NewMetaDeletionsClient(conn).Pending(ctx, &req)
+	if err != nil {
+		return err
+	}
+	// The response omits the deletions that the other node has already applied.
+	if a.m.fsm.progress.await(ctx, resp.GetApplied()) < resp.GetApplied() {
+		return ctx.Err()
+	}
+	a.m.deletions.receive(resp.GetQueues())
+	return nil
+}

@@ -1,0 +1,72 @@
+package meta
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Change is like Apply, but does not wait for a commit if clients cannot tell the difference. It answers a command that changes nothing
+// under the lease, and announces the deletion of this process's temporary queues (see announcer).
+func (m *Meta) Change(ctx context.Context, c topology.Command) (topology.Result, error) {
+	// A command that timed out can still commit. If c is meant to undo that command, c must follow it in the log.
+	if !m.mayApplyAbandoned() {
+		if deleted, r := m.deletions.begin(ctx, c); len(deleted) > 0 {
+			return r, m.announcer.await(ctx, deleted)
+		}
+		if r, answered, err := m.answerUnchanged(ctx, c); answered {
+			return r, err
+		}
+	}
+	if _, binds := c.(topology.Bind); binds {
+		m.deletions.binds.Add(1)
+		defer m.deletions.binds.Add(-1)
+	}
+	return m.Apply(ctx, c)
+}
+
+// answerUnchanged treats a command that succeeds without changing anything as a linearizable read. Refusals are left to the log, because
+// the client may know of a change that is not acknowledged yet, which the lease does not cover.
+func (m *Meta) answerUnchanged(ctx context.Context, c topology.Command) (r topology.Result, answered bool, err error) {
+	now := time.Now()
+	leased := m.lease.Covers(now)
+	r, answered = m.unchanged(c)
+	if answered && !leased {
+		bounded, cancel := context.WithTimeout(ctx, m.cfg.ApplyTimeout)
+		defer cancel()
+		if err := m.lease.Await(bounded, now); err != nil {
+			return topology.Result{}, true, err
+		}
+		r, answered = m.unchanged(c)
+	}
+	if answered {
+		err = m.lease.AwaitVisible(ctx)
+	}
+	return r, answered, err
+}
+
+// unchanged returns the result of c if it succeeds without changing this node's definitions.
+func (m *Meta) unchanged(c topology.Command) (r topology.Result, ok bool) {
+	m.View(func(t *topology.Topology) {
+		if t.ChangesNothing(c) {
+			var err error
+			r, err = t.Apply(c)
+			ok = err == nil
+		}
+	})
+	return r, ok
+}
+
+// mayApplyAbandoned reports whether the state machine would still accept a command that this process has stopped waiting for.
+func (m *Meta) mayApplyAbandoned() (may bool) {
+	number := m.proposals.abandoned.Load()
+	if number == 0 {
+		return false
+	}
+	m.fsm.view(func(s *state) {
+		own := s.sessions[m.cfg.Self.ID]
+		may = own == nil || own.epoch != m.cfg.Self.Epoch || own.floor <= number
+	})
+	return may
+}
