@@ -16,7 +16,7 @@ type objectKind int
 const (
 	bindings objectKind = iota // topic bindings with a longKey
 	queues                     // queues with a long argument
-	sessions                   // MQTT sessions or durable STOMP subscriptions: a queue and a binding with a longKey
+	sessions                   // MQTT sessions or STOMP clients with durable subscriptions: queues and bindings with a longKey
 )
 
 const definingClients = 32
@@ -25,6 +25,12 @@ var longArgument = strings.Repeat("x", 32<<10)
 
 // longKey returns a topic pattern of nearly the maximum length. Patterns for different names share no leading words.
 func longKey(name string) string { return name + strings.Repeat(".*", 110) }
+
+// subscriptionNames returns the names for one attempt to create a session. Several subscriptions make the session large. Only the last has
+// the load's prefix, so a partly refused attempt is not listed as accepted.
+func subscriptionNames(name string) []string {
+	return []string{"1" + name, "2" + name, "3" + name, name}
+}
 
 // attempts counts the attempts to create objects. All clients of one load share it.
 type attempts struct {

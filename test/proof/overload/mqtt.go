@@ -62,6 +62,9 @@ func publishMQTT(_ context.Context, conn net.Conn, topic string, body []byte) er
 
 func defineMQTT(conn net.Conn, _ objectKind, a *attempts) error {
 	name := a.nextName()
-	filter := strings.ReplaceAll(longKey(name), ".*", "/+")
-	return a.record(requestMQTT(conn, mqttclient.Persistent(name), mqttclient.Subscribe(filter, 1)))
+	var requests []mqttclient.Encodable
+	for _, topic := range subscriptionNames(name) {
+		requests = append(requests, mqttclient.Subscribe(strings.ReplaceAll(longKey(topic), ".*", "/+"), 1))
+	}
+	return a.record(requestMQTT(conn, mqttclient.Persistent(name), requests...))
 }

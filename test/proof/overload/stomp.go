@@ -49,6 +49,15 @@ func transactSTOMP(conn net.Conn, topic string, count int) error {
 }
 
 func defineSTOMP(conn net.Conn, _ objectKind, a *attempts) error {
-	name := a.nextName()
-	return a.record(requestSTOMP(conn, "SUBSCRIBE", nil, "id:"+name, "destination:/topic/"+longKey(name), "durable:true", "auto-delete:false"))
+	c := stompclient.New(conn)
+	_, err := c.Connect()
+	for _, name := range subscriptionNames(a.nextName()) {
+		if err == nil {
+			err = c.Send("SUBSCRIBE", nil, "id:"+name, "destination:/topic/"+longKey(name), "durable:true", "auto-delete:false", "receipt:1")
+		}
+		if err == nil {
+			_, err = c.Expect("RECEIPT")
+		}
+	}
+	return a.record(err)
 }
