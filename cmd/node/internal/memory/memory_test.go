@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/topology"
@@ -147,12 +148,6 @@ func TestEstimatedBindingMemoryIsAtLeastTheActualHeapUsage(t *testing.T) {
 			return bind("a", "amq.headers", "", arguments)
 		},
 	}
-	heap := func() int64 {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
 	for name, shape := range shapes {
 		f := newFixture(t)
 		before := heap()
@@ -163,6 +158,39 @@ func TestEstimatedBindingMemoryIsAtLeastTheActualHeapUsage(t *testing.T) {
 			t.Errorf("%s: estimated %d bytes, and the heap grew by %d", name, f.used(), grown)
 		}
 	}
+}
+
+func heap() int64 {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
+func TestIdleQueuesAndTheirBindingsStaySmall(t *testing.T) {
+	const count = 3000
+	f, group := newFixture(t), queue.NewState()
+	measure := func(what string, limit int64, add func(name string)) {
+		before, estimated := heap(), f.used()
+		for i := range count {
+			add(fmt.Sprint("device.", i))
+		}
+		if each, estimate := (heap()-before)/count, (f.used()-estimated)/count; each > min(limit, estimate) {
+			t.Errorf("a %s takes %d bytes; the limit is %d and the estimate %d", what, each, limit, estimate)
+		}
+	}
+	measure("queue", 1000, func(name string) {
+		arguments := topology.Arguments{"x-queue-type": "quorum"}
+		f.mustApply(topology.DeclareQueue{Queue: topology.Queue{VHost: "a", Name: name, Durable: true, Group: 1, Arguments: arguments}})
+		q := f.topology.Queue("a", name)
+		group.Apply(queue.Entry{Commands: []queue.Command{queue.Configure{Queue: q.ID, Settings: f.topology.Settings(q)}}})
+	})
+	for _, exchange := range []string{"amq.direct", "amq.topic"} {
+		measure("binding to "+exchange, 300, func(name string) {
+			f.mustApply(topology.Bind{Binding: topology.Binding{VHost: "a", Source: exchange, Destination: name, RoutingKey: name + ".#"}})
+		})
+	}
+	runtime.KeepAlive(group)
 }
 
 func TestLoweringTheMemoryWatermarkDoesNotShrinkTheBudget(t *testing.T) {
