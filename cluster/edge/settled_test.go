@@ -54,3 +54,25 @@ func TestCallerCanWaitForSettlementsToCommitAcrossALeaderChange(t *testing.T) {
 		}
 	})
 }
+
+// The leader releases the holder of a basic.get message before the acknowledgement is committed.
+func TestGatheredAcknowledgementOfAGetSurvivesAReconnect(t *testing.T) {
+	for _, reconnect := range []func(*consumerRig){(*consumerRig).change, func(r *consumerRig) { r.breakLink() }} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newConsumerRig(t)
+			r.publish("1")
+			synctest.Wait()
+			got, held, err := r.edge.Get(t.Context(), rigQueue, false)
+			must(t, err)
+			_, other := r.subscribe(1)
+			held.Settle(leader.Ack, one(got.Delivery.Seq))
+			synctest.Wait()
+			reconnect(r)
+			must(t, held.Settled(t.Context()))
+			wantBodies(t, "another consumer", other.take())
+			if c, err := r.edge.Counts(t.Context(), rigQueue); err != nil || c.Ready+c.Unacked != 0 {
+				t.Errorf("Counts = %+v, %v", c, err)
+			}
+		})
+	}
+}

@@ -242,7 +242,8 @@ func checkRPCSyncs(c *Cluster, machine int, prefetch uint16, acksFirst bool) {
 			longest = max(longest, call())
 		}
 	})
-	if syncs.Log > calls || longest > ackSyncTime+5*linkLatency {
+	// A call takes up to four round trips: to the leader, to its followers, and two to renew the metadata lease.
+	if syncs.Log > calls || longest > ackSyncTime+8*linkLatency {
 		c.tb.Errorf("%s: %d calls took %d syncs of %v, and the longest call took %v", name, calls, syncs.Log, ackSyncTime, longest)
 	}
 	if unacked != 0 {
