@@ -70,6 +70,34 @@ func TestLeaderAndFollowersSyncAnEntryConcurrently(t *testing.T) {
 	}
 }
 
+func TestEntryIsSentEarlyWhileThePreviousEntryIsInFlight(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		disks, a, followers := startWithSlowDisks(t)
+		committed := a.group.raft.CommitIndex()
+		disks.delays.Store(a.id, 10*time.Millisecond)
+		for _, f := range followers {
+			disks.delays.Store(f.id, 14*time.Millisecond)
+		}
+		done := make(chan error, 2)
+		a.group.Propose(numbered(2), func(_ []queue.Answer, err error) { done <- err })
+		time.Sleep(11 * time.Millisecond) // only the leader has stored the entry
+		disks.delays.Store(a.id, 100*time.Millisecond)
+		a.group.Propose(numbered(3), func(_ []queue.Answer, err error) { done <- err })
+		time.Sleep(99 * time.Millisecond)
+		for _, f := range followers {
+			if last := f.group.raft.LastIndex(); last != committed+2 {
+				t.Errorf("the log of %s ends at %d, want %d", f.id, last, committed+2)
+			}
+		}
+		if a.group.raft.CommitIndex() > committed+1 || len(done) > 1 {
+			t.Error("the second entry was committed before the leader stored it")
+		}
+		if err := errors.Join(<-done, <-done); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
 func TestLeaderDoesNotCommitAnEntryBeforeStoringIt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		disks, a, followers := startWithSlowDisks(t)

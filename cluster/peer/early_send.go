@@ -21,6 +21,9 @@ import (
 // earlySendBytes limits SendEarly to one gRPC message. An idle stream accepts that much at once, so Raft's main loop does not block.
 const earlySendBytes = chunkBytes / 2
 
+// streamQuota is the number of bytes that gRPC queues for a stream before the next send blocks.
+const streamQuota = 64 << 10
+
 // pipelines is the set of a transport's open replication streams to followers.
 type pipelines struct {
 	mu   sync.Mutex
@@ -45,7 +48,7 @@ func (ps *pipelines) list() []*pipeline {
 	return ps.open
 }
 
-// SendEarly replicates entries just before the leader stores them. It skips followers with unacknowledged earlier entries, and does nothing
+// SendEarly replicates entries just before the leader stores them. It skips followers that are behind, and does nothing
 // unless this node is the leader. It does not wait for the network. Call it only from Raft's main loop, so that the term cannot change
 // during the call.
 func (t *Transport) SendEarly(entries []*raft.Log) {
@@ -71,24 +74,33 @@ func (t *Transport) SendEarly(entries []*raft.Log) {
 // maySendEarly reports whether entries may be sent to followers before the leader has stored them. A membership change may not, because it
 // takes effect as soon as a follower stores it.
 func maySendEarly(entries []*raft.Log) bool {
-	size := 0
-	for _, e := range entries {
-		size += headBytes + len(e.Data) + len(e.Extensions)
-		if e.Type != raft.LogCommand || size > earlySendBytes {
-			return false
-		}
-	}
-	return len(entries) > 0
+	return len(entries) > 0 && maxEncodedSize(entries) <= earlySendBytes &&
+		!slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand })
 }
 
-// sendEarly tries to send entries that the leader has not stored yet, and reports whether it did. It sends nothing if other requests are in
-// flight, because the follower's and the leader's disk syncs then already overlap.
+// maxEncodedSize returns an upper bound for the size of a request with these entries.
+func maxEncodedSize(entries []*raft.Log) int {
+	size := headBytes
+	for _, e := range entries {
+		size += headBytes + dataSize(e) + len(e.Extensions)
+	}
+	return size
+}
+
+// hasRoom reports whether at most one small request is in flight. The next send then cannot block, even if the follower has stopped
+// reading. A follower that is further behind catches up sooner with Raft's larger requests. The caller holds p.sending.
+func (p *pipeline) hasRoom() bool {
+	n := p.unanswered.Load()
+	return n == 0 || (n == 1 && p.latestBytes < streamQuota/2)
+}
+
+// sendEarly tries to send entries that the leader has not stored yet, and reports whether it did.
 func (p *pipeline) sendEarly(term, commitIndex uint64, entries []*raft.Log) bool {
 	if !p.sending.TryLock() {
 		return false
 	}
 	defer p.sending.Unlock()
-	if p.unanswered.Load() > 0 || p.position.leaderTerm != term || p.position.index+1 != entries[0].Index {
+	if !p.hasRoom() || p.position.leaderTerm != term || p.position.index+1 != entries[0].Index {
 		return false
 	}
 	r := &raft.AppendEntriesRequest{
@@ -100,20 +112,22 @@ func (p *pipeline) sendEarly(term, commitIndex uint64, entries []*raft.Log) bool
 		p.cancel() // close the stream, so that Raft's next request fails and reports an error
 		return false
 	}
-	p.early = &appendPart{request: r, sent: sent}
+	p.early = append(p.early, &appendPart{request: r, sent: sent})
 	return true
 }
 
-// claimEarly makes a request that SendEarly has already sent count as the first part of Raft's request f. It returns true if both have the
-// same entries, so that nothing more must be sent. Otherwise the caller sends all of f, and the follower ignores the duplicates.
+// claimEarly makes requests that SendEarly has already sent count as the first parts of Raft's request f. It returns true if they have
+// exactly the entries of f, so that nothing more must be sent. Otherwise the caller sends all of f, and the follower ignores the duplicates.
 func (p *pipeline) claimEarly(f *appendFuture) (complete bool, err error) {
-	part, r := p.early, f.request
-	if part == nil {
-		return false, nil
+	r := f.request
+	sameStart := len(p.early) > 0 && r.Term == p.early[0].request.Term && r.PrevLogEntry == p.early[0].request.PrevLogEntry
+	for claimed := 0; len(p.early) > 0 && !complete && err == nil; {
+		part := p.early[0]
+		p.early = slices.Delete(p.early, 0, 1)
+		claimed += len(part.request.Entries)
+		complete = sameStart && claimed == len(r.Entries)
+		part.future, part.last = f, complete
+		err = p.awaitResponse(part)
 	}
-	p.early = nil
-	early := part.request
-	complete = r.Term == early.Term && r.PrevLogEntry == early.PrevLogEntry && len(r.Entries) == len(early.Entries)
-	part.future, part.last = f, complete
-	return complete, p.awaitResponse(part)
+	return complete, err
 }

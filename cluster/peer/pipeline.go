@@ -22,9 +22,10 @@ type pipeline struct {
 
 	unanswered atomic.Int32 // number of sent requests whose responses have not been read yet
 
-	sending  sync.Mutex     // held while sending; guards the fields below
-	position streamPosition // zero before the first request
-	early    *appendPart    // request that was sent before the leader stored its entries, and that Raft has not issued itself yet
+	sending     sync.Mutex     // held while sending; guards the fields below
+	position    streamPosition // zero before the first request
+	latestBytes int            // upper bound for the size of the latest request
+	early       []*appendPart  // consecutive requests that were sent before the leader stored their entries, and that Raft has not issued itself yet
 }
 
 // streamPosition is the log position at the end of a pipeline's latest request.
@@ -151,6 +152,7 @@ func (p *pipeline) transmit(r *raft.AppendEntriesRequest) error {
 	if err := p.t.sendAppend(p.stream, r); err != nil {
 		return fmt.Errorf("append to %s: %w", p.id, err)
 	}
+	p.latestBytes = maxEncodedSize(r.Entries)
 	p.position = streamPosition{leaderTerm: r.Term, index: r.PrevLogEntry, term: r.PrevLogTerm}
 	if n := len(r.Entries); n > 0 {
 		p.position.index, p.position.term = r.Entries[n-1].Index, r.Entries[n-1].Term
