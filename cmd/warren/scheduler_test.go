@@ -50,3 +50,11 @@ func TestMeasuredCPULoadIncludesRunQueueWaitTime(t *testing.T) {
 		t.Errorf("the demand is %v, want 1", got)
 	}
 }
+
+func TestWaitTimeOfAMostlyIdleThreadIsNotLoad(t *testing.T) {
+	before := map[string]threadTimes{"worker": {}, "other worker": {}, "monitor": {}}
+	after := map[string]threadTimes{"worker": {40, 10}, "other worker": {30, 5}, "monitor": {8, 50}}
+	if got := runQueueTime(before, after); got != 15 {
+		t.Errorf("the run queue time is %d, want 15", got)
+	}
+}
