@@ -55,6 +55,7 @@ type session struct {
 	sealed         []*flight         // closed, not sent yet
 	flights        []*flight         // batches awaiting a response, in send order
 	seq            uint64            // sequence number of the last closed batch
+	linger         linger
 	link           *publishLink
 	disconnectedAt time.Time // time of the first link failure since the last response, or zero
 	silent         bool      // whether the publish timeout warning has been logged since the leader was lost
@@ -72,7 +73,9 @@ func newSession(e *Edge, t Target) *session {
 		id.Incarnation = ^id.Incarnation
 	}
 	id.Incarnation ^= uint64(t.Hops) << 56 // give each hop count's session its own ID; using the top byte avoids clashes with other epochs' IDs
-	return &session{e: e, target: t, id: id, budget: budget{limit: e.cfg.UnconfirmedBytes}, wake: make(chan struct{}, 1)}
+	s := &session{e: e, target: t, id: id, budget: budget{limit: e.cfg.UnconfirmedBytes}, wake: make(chan struct{}, 1)}
+	s.linger.wake = s.signal
+	return s
 }
 
 // publishLink is one connection to a leader: a gRPC stream, or direct calls to a local engine.
@@ -145,6 +148,7 @@ func (s *session) seal() {
 	if n == 0 {
 		return
 	}
+	s.linger.end(s.receipts)
 	s.seq++
 	f := &flight{seq: s.seq, receipts: s.receipts, bytes: s.bytes, begun: s.begun}
 	fits := s.e.publishing.charge(s.bytes - s.memory.bytes)
@@ -174,7 +178,7 @@ func (s *session) ready() bool {
 	case s.builder.Len() == 0:
 		return false
 	}
-	return n == 0 || s.builder.Bytes() >= eagerBytes
+	return s.builder.Bytes() >= eagerBytes || (n == 0 && !s.linger.holds(s.builder.Len()))
 }
 
 // next returns the next batch to send and marks it as in flight. It returns nil if no batch can be sent now.
@@ -325,6 +329,9 @@ func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, 
 	f := s.flights[0]
 	s.flights = slices.Delete(s.flights, 0, 1)
 	s.disconnectedAt, s.silent = time.Time{}, false
+	if s.target.Group != 0 && len(s.flights)+len(s.sealed) == 0 {
+		s.linger.begin(f.receipts, s.receipts, time.Since(f.sent))
+	}
 	send := s.ready()
 	s.mu.Unlock()
 	if send {
