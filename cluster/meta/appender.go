@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,6 +27,8 @@ type appender struct {
 	self  string
 	calls *calls
 	queue chan appendRequest
+
+	waiting atomic.Int64 // number of commands whose senders are waiting, including those being committed
 }
 
 type appendRequest struct {
@@ -43,6 +46,8 @@ func (a *appender) append(ctx context.Context, b *pb.MetaBatch) error {
 	if err := checkBatch(b); err != nil {
 		return err
 	}
+	a.waiting.Add(int64(len(b.GetCommands())))
+	defer a.waiting.Add(-int64(len(b.GetCommands())))
 	req := appendRequest{b, make(chan error, 1)}
 	select {
 	case a.queue <- req:
@@ -76,15 +81,18 @@ func (a *appender) run(ctx context.Context, r *raft.Raft) {
 		select {
 		case first := <-a.queue:
 			reqs := a.gather(first, expected)
-			a.commit(r, reqs)
-			expected = forecastAfter(reqs, len(a.queue))
+			err := a.commit(r, reqs)
+			expected = forecastAfter(int(a.waiting.Load()))
+			for _, req := range reqs {
+				req.done <- err
+			}
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (a *appender) commit(r *raft.Raft, reqs []appendRequest) {
+func (a *appender) commit(r *raft.Raft, reqs []appendRequest) error {
 	e := &pb.MetaEntry{Proposer: a.self}
 	for _, req := range reqs {
 		e.Batches = append(e.Batches, req.batch)
@@ -94,9 +102,7 @@ func (a *appender) commit(r *raft.Raft, reqs []appendRequest) {
 		err = a.calls.do(func() raft.Future { return r.Apply(data, enqueueTimeout) })
 	}
 	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrEnqueueTimeout) {
-		err = errNotLeader
+		return errNotLeader
 	}
-	for _, req := range reqs {
-		req.done <- err
-	}
+	return err
 }

@@ -9,10 +9,17 @@ import (
 // Every log entry costs two fsyncs and several requests on every node, so commands should share entries. But clients that each send one
 // command at a time drift apart, until every command gets its own entry. The leader therefore delays the next entry briefly, like
 // PostgreSQL's commit_delay. If n commands were in flight during the last commit, the leader assumes n active clients and waits for n
-// commands. It does not wait if n is less than gatherClients.
+// commands. It does not wait if n is less than gatherClients. A proposing node does the same for its own clients.
 const (
-	// gatherWindow is the maximum wait for more commands, measured from the last commit.
-	gatherWindow = 5 * time.Millisecond
+	// The leader waits at most gatherPerCommand for each expected command, measured from the last commit, because many clients need longer
+	// to come back than a few. That limit is at least gatherWindow and at most maxGatherWindow.
+	gatherPerCommand = 400 * time.Microsecond
+	gatherWindow     = 5 * time.Millisecond
+	maxGatherWindow  = 20 * time.Millisecond
+	// maxBatchWindow limits the wait of a proposing node. It is shorter than the leader's, so that the batch still joins the entry.
+	maxBatchWindow = maxGatherWindow / 2
+	// clientsGoneAfter is how long after its last commit a proposing node stops expecting the clients of that commit.
+	clientsGoneAfter = 50 * time.Millisecond
 	// gatherClients is the minimum number of concurrent commands for which the leader delays an entry to batch them.
 	gatherClients = 4
 )
@@ -23,16 +30,12 @@ type forecast struct {
 	until    time.Time
 }
 
-// forecastAfter estimates the next entry's commands from those just committed plus the batches that arrived meanwhile (queued).
-func forecastAfter(committed []appendRequest, queued int) forecast {
-	commands := queued
-	for _, req := range committed {
-		commands += len(req.batch.GetCommands())
-	}
+// forecastAfter returns the forecast after a commit. The count includes the commands just committed and those that arrived meanwhile.
+func forecastAfter(commands int) forecast {
 	if commands < gatherClients {
 		return forecast{}
 	}
-	return forecast{commands, time.Now().Add(gatherWindow)}
+	return forecast{commands, time.Now().Add(min(max(gatherWindow, time.Duration(commands)*gatherPerCommand), maxGatherWindow))}
 }
 
 // gather collects the requests for one entry, starting with the first request and any queued requests. It then waits until the expected
@@ -79,4 +82,33 @@ func batchBytes(b *pb.MetaBatch) (n int) {
 		n += len(c.GetTopology()) + len(c.GetMqtt()) + 32
 	}
 	return n
+}
+
+// gather waits briefly until the clients of this node's last commit have sent their next commands. Otherwise the first few commands would
+// each take a request and a send slot, and all others would miss the entry.
+func (p *proposals) gather() {
+	window := p.batchWindow()
+	if window == 0 {
+		return
+	}
+	for deadline := time.After(window); p.batchWindow() > 0; {
+		select {
+		case <-p.wake:
+		case <-deadline:
+			return
+		}
+	}
+}
+
+// batchWindow returns how long the next batch may wait for more commands, or 0 if none are expected.
+func (p *proposals) batchWindow() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.clients < gatherClients, time.Since(p.appliedAt) >= clientsGoneAfter:
+		return 0
+	case len(p.waiting) >= p.clients, len(p.unsent) == 0, len(p.unsent) >= maxBatchLength:
+		return 0
+	}
+	return min(time.Duration(p.clients)*gatherPerCommand, maxBatchWindow)
 }

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,17 +26,15 @@ func TestProposalsAreDelayedForBatchingOnlyUnderConcurrentLoad(t *testing.T) {
 		{name: "three clients do not wait", committed: 2, queued: 1, arrivals: "bc", want: 1},
 		{name: "four clients share an entry", committed: 2, queued: 2, arrivals: "bcab", want: 4, wait: 3 * time.Millisecond},
 		{name: "the window bounds the wait", committed: 6, arrivals: "b", want: 2, wait: gatherWindow},
+		{name: "the window grows with the clients", committed: 30, arrivals: "b", want: 2, wait: 30 * gatherPerCommand},
+		{name: "the window has a maximum", committed: 1000, arrivals: "b", want: 2, wait: maxGatherWindow},
 		{name: "the window starts at the commit", committed: 6, idle: gatherWindow, arrivals: "b", want: 1},
 		{name: "an origin at its limit ends the wait", committed: 100, arrivals: "aaab", want: maxSending, wait: 3 * time.Millisecond},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				a := newAppender("a", nil)
-				var committed []appendRequest
-				for range c.committed {
-					committed = append(committed, request('a'))
-				}
-				expected := forecastAfter(committed, c.queued)
+				expected := forecastAfter(c.committed + c.queued)
 				time.Sleep(c.idle)
 				for i, origin := range c.arrivals {
 					defer time.AfterFunc(time.Duration(i+1)*time.Millisecond, func() { a.queue <- request(origin) }).Stop()
@@ -46,4 +46,38 @@ func TestProposalsAreDelayedForBatchingOnlyUnderConcurrentLoad(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestManyClientsShareEntriesAndALaterClientDoesNotWait(t *testing.T) {
+	const clients, rounds = 64, 8
+	simulate(t, func(t *testing.T, c *simCluster) {
+		threeNodes(c)
+		m := c.follower().running()
+		before := m.Status().Applied
+		c.setLatency(time.Millisecond)
+		var running sync.WaitGroup
+		for client := range clients {
+			running.Go(func() {
+				for round := range rounds {
+					if _, err := m.Apply(t.Context(), declare(fmt.Sprint(client, "-", round))); err != nil {
+						t.Error(err)
+					}
+					time.Sleep(time.Duration(client) * 100 * time.Microsecond)
+				}
+			})
+		}
+		running.Wait()
+		if entries := m.Status().Applied - before; entries > 3*rounds {
+			t.Errorf("%d rounds took %d entries, want at most %d", rounds, entries, 3*rounds)
+		}
+		c.setLatency(0)
+		time.Sleep(clientsGoneAfter)
+		m.proposals.mu.Lock()
+		m.proposals.clients = clients // as if all of them had shared the last entry
+		m.proposals.mu.Unlock()
+		began := time.Now()
+		if _, err := m.Apply(t.Context(), declare("alone")); err != nil || time.Since(began) >= maxBatchWindow {
+			t.Errorf("a single declare returned %v after %v", err, time.Since(began))
+		}
+	})
 }

@@ -35,6 +35,9 @@ type proposals struct {
 	last    uint64
 	waiting map[uint64]*proposal
 	unsent  []*proposal
+
+	appliedAt time.Time // when a pending command was last applied
+	clients   int       // number of commands that were pending then
 }
 
 type proposal struct {
@@ -101,11 +104,13 @@ func (p *proposals) abandon(prop *proposal) {
 func (p *proposals) finish(results []commandResult) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	pending, now := len(p.waiting), time.Now()
 	for _, a := range results {
 		if a.origin != p.origin || a.epoch != p.epoch {
 			continue
 		}
 		if prop := p.waiting[a.number]; prop != nil {
+			p.clients, p.appliedAt = pending, now
 			delete(p.waiting, a.number)
 			prop.done <- a.outcome
 		}
@@ -142,6 +147,7 @@ func (p *proposals) run(ctx context.Context, send func(context.Context, *pb.Meta
 		case <-ctx.Done():
 			return
 		}
+		p.gather()
 		props, batch := p.take()
 		if batch == nil {
 			<-slots
