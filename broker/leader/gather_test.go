@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -78,7 +77,7 @@ func TestAcknowledgementsThatFreeSomethingAreNotGathered(t *testing.T) {
 
 // Older releases cannot decode an entry that has both a publish and settlements.
 func TestAcknowledgementsShareAnEntryWithAPublishFromLevel4(t *testing.T) {
-	for enabled, entries := range map[uint64]int{level.Third: 2, level.Fourth: 1} {
+	for enabled, entries := range map[uint64]int{3: 2, 4: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			log := &slowLog{}
 			r := newRig(t, leader.Config{Log: log, Term: 1})
