@@ -175,9 +175,15 @@ func (a *announcer) Pending(ctx context.Context, req *pb.MetaPendingRequest) (*p
 }
 
 // inherit gets the deletions that were announced before this process registered. If no other node is ready, as after a power failure, they
-// are unknown. inherit then waits until the earlier processes' temporary queues are dropped, or until ctx ends.
+// are unknown. inherit then waits until the earlier processes' temporary queues are dropped, or until ctx ends. The wait is bounded,
+// because a node that responds only to gossip is never declared dead, and must not keep a majority from serving durable queues.
 func (a *announcer) inherit(ctx context.Context) {
-	for reported := time.Now(); ctx.Err() == nil && a.mayHaveMissed(); wait.Sleep(ctx, pollInterval) {
+	deadline := time.Now().Add(3 * a.m.cfg.DropAfter)
+	for reported := false; ctx.Err() == nil; wait.Sleep(ctx, pollInterval) {
+		hosts := a.otherHosts()
+		if len(hosts) == 0 {
+			return
+		}
 		for _, id := range a.m.liveOthers() {
 			err := a.inheritFrom(ctx, id)
 			if err == nil {
@@ -185,21 +191,27 @@ func (a *announcer) inherit(ctx context.Context) {
 			}
 			a.m.log.Debug("failed to get the pending deletions of temporary queues", "node", id, "error", err)
 		}
-		if time.Since(reported) >= waitReport {
-			a.m.log.Warn("waiting for a node with temporary queues to respond or to be declared dead")
-			reported = time.Now()
+		if time.Now().After(deadline) {
+			a.m.log.Warn("starting without a response from nodes that host temporary queues; check their disks and cluster ports", "nodes", hosts)
+			return
+		}
+		if !reported {
+			a.m.log.Info("waiting for nodes that host temporary queues to respond or to be declared dead", "nodes", hosts)
+			reported = true
 		}
 	}
 }
 
-// mayHaveMissed reports whether any node has a queue whose deletion it could have announced.
-func (a *announcer) mayHaveMissed() (may bool) {
+// otherHosts returns the other nodes that have a queue whose deletion they could have announced.
+func (a *announcer) otherHosts() (ids []string) {
 	a.m.fsm.view(func(s *state) {
-		may = s.level >= level.Fourth && slices.ContainsFunc(s.sortedNodes(), func(n Node) bool {
-			return n.ID != a.m.cfg.Self.ID && slices.ContainsFunc(s.topology.QueuesAt(n.ID), (*topology.Queue).Temporary)
-		})
+		for _, n := range s.sortedNodes() {
+			if s.level >= level.Fourth && n.ID != a.m.cfg.Self.ID && slices.ContainsFunc(s.topology.QueuesAt(n.ID), (*topology.Queue).Temporary) {
+				ids = append(ids, n.ID)
+			}
+		}
 	})
-	return may
+	return ids
 }
 
 func (a *announcer) inheritFrom(ctx context.Context, id string) error {

@@ -111,3 +111,46 @@ func TestChangeUsesTheLogUntilAnAbandonedCommandCannotCommit(t *testing.T) {
 		}
 	})
 }
+
+func TestUnreachableNodeThatGossipReportsAliveDoesNotKeepAMajorityFromStarting(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		nodes := c.startThreeVoters(nil)
+		nodes[0].declareTemporary(t)
+		c.unaware.Store(true)
+		c.isolate(nodes[0])
+		must(t, errors.Join(nodes[1].stop(), nodes[2].stop()))
+		nodes[1].start()
+		nodes[2].start()
+		c.awaitReady(time.Minute)
+		if !nodes[1].findsTemporary() {
+			t.Error("the queue of a live node was dropped")
+		}
+	})
+}
+
+func TestReadBarriersShareTheCommitOfAnnouncedDeletions(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.startThreeVoters(nil)
+		n := c.follower()
+		m := n.running()
+		proposed := func() uint64 {
+			m.proposals.mu.Lock()
+			defer m.proposals.mu.Unlock()
+			return m.proposals.last
+		}
+		c.setLatency(time.Millisecond)
+		n.declareTemporary(t)
+		must(t, n.dropTemporary(t))
+		before := proposed()
+		results := make(chan error, 100)
+		for range cap(results) {
+			go func() { results <- m.Current(t.Context()) }()
+		}
+		for range cap(results) {
+			must(t, <-results)
+		}
+		if commands := proposed() - before; commands > 2 || n.has("reply") {
+			t.Errorf("the barriers proposed %d commands, want at most 2; the queue is still defined: %v", commands, n.has("reply"))
+		}
+	})
+}

@@ -39,7 +39,7 @@ func (m *Meta) commitDeletions(ctx context.Context) error {
 }
 
 func (m *Meta) tryCommitDeletions(ctx context.Context) {
-	if err := m.commitDeletions(ctx); err != nil {
+	if err := m.commits.await(ctx); err != nil {
 		m.log.Debug("failed to commit the deletion of temporary queues; will retry", "error", err)
 	}
 }

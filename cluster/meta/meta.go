@@ -27,6 +27,7 @@ type Meta struct {
 	notifier     *notifier
 	visibility   *visibility
 	barriers     *barriers
+	commits      *barriers // barriers that commit the announced deletions
 	lease        *Lease
 	deletions    *deletions
 	announcer    *announcer
@@ -57,6 +58,7 @@ func New(cfg Config) (*Meta, error) {
 		notifier:   newNotifier(cfg.Self.ID),
 		visibility: newVisibility(cfg.Conns, cfg.VisibleTimeout),
 		barriers:   newBarriers(),
+		commits:    newBarriers(),
 		wake:       make(chan struct{}, 1),
 		formed:     make(chan struct{}),
 		ready:      make(chan struct{}),
@@ -133,7 +135,8 @@ func (m *Meta) run(ctx context.Context) error {
 	parts.Go(func() { m.notifier.run(ctx, r, m.cfg.Transport) })
 	parts.Go(func() { m.visibility.run(ctx) })
 	parts.Go(func() { m.barriers.run(ctx, m.catchUp) })
-	parts.Go(func() { m.lease.run(ctx, m.readBarrier, m.log) })
+	parts.Go(func() { m.lease.run(ctx, m.barriers.await, m.log) })
+	parts.Go(func() { m.commits.run(ctx, m.commitDeletions) })
 	parts.Go(func() { m.announcer.run(ctx) })
 	parts.Go(func() { m.commitDueDeletions(ctx) })
 	parts.Go(func() { m.mqtt.run(ctx) })

@@ -77,16 +77,17 @@ func (b *barriers) run(ctx context.Context, pass func(context.Context) error) {
 // returns ErrUnavailable, at the latest when ctx ends.
 func (m *Meta) Current(ctx context.Context) error {
 	if len(m.deletions.list()) > 0 {
-		return m.commitDeletions(ctx) // the new entry follows every committed one, so it serves as the barrier
+		return m.commits.await(ctx) // the new entry follows every committed one, so it serves as the barrier
 	}
-	return m.readBarrier(ctx)
+	return m.barriers.await(ctx)
 }
 
-func (m *Meta) readBarrier(ctx context.Context) error {
-	b := m.barriers.join()
+// await waits for a barrier that starts after the call.
+func (b *barriers) await(ctx context.Context) error {
+	next := b.join()
 	select {
-	case <-b.done:
-		return b.err
+	case <-next.done:
+		return next.err
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
 	}
