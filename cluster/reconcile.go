@@ -206,6 +206,9 @@ func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 	r.meta.View(func(t *topology.Topology) {
 		queues = slices.DeleteFunc(queues, func(id queue.ID) bool { return t.QueueByID(id) == nil })
 	})
+	for _, id := range queues {
+		delete(r.sealed, id) // the next deletion of the queue gets its full time to commit
+	}
 	return forEach(slices.Values(queues), func(id queue.ID) error { return r.engine.Unseal(ctx, id) })
 }
 

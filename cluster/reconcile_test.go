@@ -267,5 +267,16 @@ func TestQueueChurnIsReconciledWithoutAFullPass(t *testing.T) {
 		commit(recreate)
 		run(2, false)
 		expectMatch("a difference that no recent change explains")
+
+		// A failed deletion in a quiet group must not shorten the time that the next deletion gets.
+		for attempt := range 2 {
+			commit(queue.Seal{Queue: sealed})
+			run(1, false)
+			if !r.hasPendingQueues() {
+				t.Fatalf("the queue was reopened while deletion %d could still commit", attempt+1)
+			}
+			run(3, false)
+			expectMatch("a failed deletion in a quiet group")
+		}
 	})
 }
