@@ -37,6 +37,9 @@ func (m *Mark) Near(seq uint64) bool { return seq+markAhead/2 > m.reserved }
 
 // BeginEarlyRaise is like BeginRaise, but succeeds shortly before the deliveries come near the mark. It never undoes a lowered mark.
 func (m *Mark) BeginEarlyRaise() (to uint64, ok bool) {
+	if m.delivered <= m.seenBefore { // m.delivered may be the previous leader's mark, which is far ahead of the deliveries
+		return 0, false
+	}
 	if m.raising || m.Lowering() || m.Near(m.delivered) || !m.Near(m.delivered+markAhead/4) {
 		return 0, false
 	}
