@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// GatherInterval is the longest time for which an edge and a leader together hold an acknowledgement before they commit it. Each commit
-	// costs a sync on every replica.
+	// GatherInterval is the longest time for which an edge and a leader together hold an acknowledgement to gather others, because each
+	// commit costs a sync on every replica. A slow earlier commit can delay an acknowledgement further.
 	GatherInterval = 20 * time.Millisecond
 	// maxGathered is the number of gathered acknowledgements that starts a commit early.
 	maxGathered = 8192

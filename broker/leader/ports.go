@@ -226,7 +226,7 @@ type Settle struct {
 
 	Modification *Modification // applies to each delivery; may be nil
 	// MaxDelay is how long the leader may wait for more acknowledgements before it commits. If it is 0, all earlier settlements are
-	// committed at once too. An edge requests only that with a Settle that has no Sub and repeats the last Number.
+	// committed at once too. To start that commit without settling anything, an edge sends a Settle with no Sub and the last Number.
 	MaxDelay time.Duration
 }
 
