@@ -166,7 +166,8 @@ func (x *MetaPendingRequest) GetIndex() uint64 {
 type MetaPendingResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Queues        []uint64               `protobuf:"varint,1,rep,packed,name=queues,proto3" json:"queues,omitempty"`
-	Applied       uint64                 `protobuf:"varint,2,opt,name=applied,proto3" json:"applied,omitempty"` // the node's applied index after it listed the queues
+	Applied       uint64                 `protobuf:"varint,2,opt,name=applied,proto3" json:"applied,omitempty"`                       // the node's applied index after it listed the queues
+	InDoubt       []uint64               `protobuf:"varint,3,rep,packed,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"` // queues whose announced deletion the node may have missed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -215,6 +216,13 @@ func (x *MetaPendingResponse) GetApplied() uint64 {
 	return 0
 }
 
+func (x *MetaPendingResponse) GetInDoubt() []uint64 {
+	if x != nil {
+		return x.InDoubt
+	}
+	return nil
+}
+
 var File_deletions_proto protoreflect.FileDescriptor
 
 const file_deletions_proto_rawDesc = "" +
@@ -227,10 +235,11 @@ const file_deletions_proto_rawDesc = "" +
 	"\x14MetaAnnounceResponse\x12\x1a\n" +
 	"\baccepted\x18\x01 \x01(\bR\baccepted\"*\n" +
 	"\x12MetaPendingRequest\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\"G\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"b\n" +
 	"\x13MetaPendingResponse\x12\x16\n" +
 	"\x06queues\x18\x01 \x03(\x04R\x06queues\x12\x18\n" +
-	"\aapplied\x18\x02 \x01(\x04R\aapplied2\xa6\x01\n" +
+	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x19\n" +
+	"\bin_doubt\x18\x03 \x03(\x04R\ainDoubt2\xa6\x01\n" +
 	"\rMetaDeletions\x12K\n" +
 	"\bAnnounce\x12\x1e.warren.v1.MetaAnnounceRequest\x1a\x1f.warren.v1.MetaAnnounceResponse\x12H\n" +
 	"\aPending\x12\x1d.warren.v1.MetaPendingRequest\x1a\x1e.warren.v1.MetaPendingResponseB%Z#github.com/warrenmq/warren/proto;pbb\x06proto3"

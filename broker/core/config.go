@@ -30,6 +30,8 @@ type Config struct {
 
 	Clock leader.TimeSource // nil: the system clock
 
+	InDoubt func() topology.Doubt // nil: no queue is ever in doubt
+
 	Committer Committer      // nil: transactions are not atomic
 	Lease     Lease          // nil: Definitions are always current
 	Alarms    Alarms         // nil: there are no alarms

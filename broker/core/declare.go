@@ -184,7 +184,7 @@ func (c *Client) compareQueue(ctx context.Context, q *topology.Queue) (existing,
 	if c.cfg.RelaxedRedeclare {
 		check = topology.CheckRelaxed
 	}
-	err = c.lookup(ctx, func(t *topology.Topology) (err error) {
+	err = c.lookupQueue(ctx, q.Name, func(t *topology.Topology) (err error) {
 		existing, wanted = t.LiveQueue(q.VHost, q.Name), q
 		if existing == nil {
 			return nil

@@ -65,7 +65,7 @@ func (c *Client) readBarrier(ctx context.Context) bool {
 
 // findQueue looks up a queue for the client. It refuses another client's exclusive queue, except in a Request made by an administrator.
 func (c *Client) findQueue(ctx context.Context, name string) (q *topology.Queue, err error) {
-	err = c.lookup(ctx, func(t *topology.Topology) (err error) {
+	err = c.lookupQueue(ctx, name, func(t *topology.Topology) (err error) {
 		if q = t.LiveQueue(c.Info.VHost, name); q == nil || c.request == nil || !c.request.Administrator {
 			q, err = t.FindQueue(c.Info.VHost, name, c.Info.ID)
 		}

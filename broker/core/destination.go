@@ -31,7 +31,7 @@ func (c *Client) CheckQueueExists(ctx context.Context, name string) error {
 	if err := c.preferLease(ctx); err != nil {
 		return err
 	}
-	return c.lookup(ctx, func(t *topology.Topology) (err error) {
+	return c.lookupQueue(ctx, name, func(t *topology.Topology) (err error) {
 		if t.LiveQueue(c.Info.VHost, name) == nil {
 			_, err = t.FindQueue(c.Info.VHost, name, c.Info.ID)
 		}

@@ -16,7 +16,7 @@ func (s *Session) InspectQueue(ctx context.Context, name string) (QueueInfo, err
 	if err := c.awaitCleanup(ctx, Cleanup.AwaitQueueCleanup, name); err != nil {
 		return info, err
 	}
-	if err := c.lookup(ctx, func(t *topology.Topology) (err error) {
+	if err := c.lookupQueue(ctx, name, func(t *topology.Topology) (err error) {
 		info.Queue = t.LiveQueue(s.vhost(), name)
 		if info.Queue == nil {
 			_, err = t.FindQueue(s.vhost(), name, c.Info.ID)
@@ -45,6 +45,11 @@ func (s *Session) Replicas(q *topology.Queue) (leader string, replicas []string)
 func (s *Session) Bindings(ctx context.Context, like topology.Binding) (list []topology.Binding, err error) {
 	if err := s.c.RequireLease(ctx); err != nil {
 		return nil, err
+	}
+	if !like.ToExchange {
+		if err := s.c.awaitCertainQueue(ctx, like.Destination); err != nil {
+			return nil, err
+		}
 	}
 	s.c.cfg.Definitions.View(func(t *topology.Topology) {
 		if !like.ToExchange && t.LiveQueue(s.vhost(), like.Destination) == nil {

@@ -53,14 +53,26 @@ func (c *Client) awaitVisible(ctx context.Context) error {
 // reliable publish (one with a confirm or in a transaction) fails after PublishTimeout. Any other publish proceeds without the lease if no
 // majority is reachable.
 func (c *Client) awaitPublishLease(ctx context.Context, received time.Time, reliable bool) error {
+	return c.awaitMetadata(ctx, received, reliable, c.publishLease(reliable))
+}
+
+// metadataWait blocks until this node's definitions are good enough for a request that was received at the given time.
+type metadataWait func(ctx context.Context, received time.Time) error
+
+func (c *Client) publishLease(reliable bool) metadataWait {
+	if reliable {
+		return c.cfg.Lease.Await
+	}
+	return c.cfg.Lease.AwaitUnlessOffline
+}
+
+// awaitMetadata delays a publish until await returns. With mayFail, PublishTimeout limits the wait.
+func (c *Client) awaitMetadata(ctx context.Context, received time.Time, mayFail bool, await metadataWait) error {
 	began := time.Now()
 	c.flow.metadata.Begin(&began)
 	defer c.flow.metadata.End()
-	if !reliable {
-		return unavailable(c.cfg.Lease.AwaitUnlessOffline(ctx, received))
-	}
-	if c.cfg.PublishTimeout < 0 {
-		return unavailable(c.cfg.Lease.Await(ctx, received))
+	if !mayFail || c.cfg.PublishTimeout < 0 {
+		return unavailable(await(ctx, received))
 	}
 	backlog := received.Sub(c.leaseTimedOut) < backlogTime
 	deadline := received.Add(c.cfg.PublishTimeout)
@@ -69,7 +81,7 @@ func (c *Client) awaitPublishLease(ctx context.Context, received time.Time, reli
 	}
 	bounded, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	err := c.cfg.Lease.Await(bounded, received)
+	err := await(bounded, received)
 	if err != nil && !backlog {
 		c.leaseTimedOut = time.Now()
 	}

@@ -86,9 +86,10 @@ func (s *Session) route(ctx context.Context, p *Publication) error {
 	if err := s.checkWritable(m.Exchange, received); err != nil {
 		return err
 	}
-	s.findQueues(p, p.AliasKeys)
+	doubt, moreKeys := c.inDoubt(), p.AliasKeys
+	s.findQueues(p, moreKeys)
 	if p.Route.Exchange == nil && c.readBarrier(ctx) {
-		s.findQueues(p, p.AliasKeys)
+		s.findQueues(p, moreKeys)
 	}
 	x := p.Route.Exchange
 	if x == nil {
@@ -103,11 +104,19 @@ func (s *Session) route(ctx context.Context, p *Publication) error {
 			return err
 		}
 		if len(keys) > 0 {
-			s.findQueues(p, append(keys, p.AliasKeys...))
-			if p.Route.Exchange == nil {
-				return topology.ExchangeNotFound(s.vhost(), m.Exchange)
-			}
+			moreKeys = append(keys, moreKeys...)
+			s.findQueues(p, moreKeys)
 		}
+	}
+	for doubt.Any(p.Route.Queues) && p.needsCertainRoute() {
+		if err := c.awaitCertainRoute(ctx, p, received); err != nil {
+			return err
+		}
+		doubt = c.inDoubt()
+		s.findQueues(p, moreKeys)
+	}
+	if p.Route.Exchange == nil {
+		return topology.ExchangeNotFound(s.vhost(), m.Exchange)
 	}
 	if p.Waiter != nil {
 		return p.Waiter.admit(p)

@@ -34,6 +34,7 @@ type Waiter struct {
 
 	// The current message's waits for the metadata lease, buffer space and quotas. Each happens at most once, to prevent starvation.
 	lease, capacity, admission *pendingWait
+	doubt                      *pendingWait // the wait for queues in doubt, which repeats if the route changes
 	latest                     *pendingWait
 	alarm                      bool      // the latest wait is for a resource alarm
 	leaseTimedOut              time.Time // when a publish last timed out waiting for the metadata lease
@@ -90,7 +91,7 @@ func (w *Waiter) reset() {
 	if w.latest != nil {
 		w.latest.cancel()
 	}
-	w.lease, w.capacity, w.admission, w.latest, w.alarm = nil, nil, nil, nil, false
+	w.lease, w.capacity, w.admission, w.doubt, w.latest, w.alarm = nil, nil, nil, nil, nil, false
 }
 
 // route routes p without blocking. It returns ErrWouldWait if the message has to wait, or if its previous wait is still running.
@@ -130,28 +131,30 @@ func (w *Waiter) start(await func(context.Context) error) *pendingWait {
 
 // awaitLease is the nonblocking form of Client.awaitPublishLease.
 func (w *Waiter) awaitLease(received time.Time, reliable bool) error {
+	return w.awaitMetadata(&w.lease, received, reliable, w.s.c.publishLease(reliable))
+}
+
+// awaitMetadata is the nonblocking form of Client.awaitMetadata. It stores the wait in slot.
+func (w *Waiter) awaitMetadata(slot **pendingWait, received time.Time, mayFail bool, await metadataWait) error {
 	c, now := w.s.c, time.Now()
 	switch {
-	case w.lease != nil && w.lease.err != nil:
+	case *slot != nil && (*slot).err != nil:
 		w.leaseTimedOut = now
-		return unavailable(w.lease.err)
-	case w.lease != nil:
+		return unavailable((*slot).err)
+	case *slot != nil:
 		return nil
-	case reliable && now.Sub(w.leaseTimedOut) < backlogTime:
+	case mayFail && now.Sub(w.leaseTimedOut) < backlogTime:
 		return unavailable(context.DeadlineExceeded)
 	}
-	w.lease = w.start(func(ctx context.Context) error {
+	*slot = w.start(func(ctx context.Context) error {
 		c.flow.metadata.Mark(&now)
 		defer c.flow.metadata.End()
-		if !reliable {
-			return c.cfg.Lease.AwaitUnlessOffline(ctx, received)
-		}
-		if c.cfg.PublishTimeout >= 0 {
+		if mayFail && c.cfg.PublishTimeout >= 0 {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, c.cfg.PublishTimeout)
 			defer cancel()
 		}
-		return c.cfg.Lease.Await(ctx, received)
+		return await(ctx, received)
 	})
 	return ErrWouldWait
 }

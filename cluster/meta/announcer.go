@@ -7,11 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	"github.com/warrenmq/warren/broker/level"
-	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -26,7 +21,7 @@ const announceTimeout = time.Second
 // announcement, the client waits for the commit instead.
 //
 // A new process inherits the pending deletions from a ready one, which first applies the new registration. An announcement that arrives
-// there later is refused, unless it was sent to the new process too.
+// there later is refused, unless it was sent to the new process too. See doubt.go.
 type announcer struct {
 	pb.UnimplementedMetaDeletionsServer
 	m    *Meta
@@ -159,78 +154,4 @@ func (a *announcer) accepts(req *pb.MetaAnnounceRequest) bool {
 
 func (a *announcer) Announce(_ context.Context, req *pb.MetaAnnounceRequest) (*pb.MetaAnnounceResponse, error) {
 	return &pb.MetaAnnounceResponse{Accepted: a.accepts(req)}, nil
-}
-
-func (a *announcer) Pending(ctx context.Context, req *pb.MetaPendingRequest) (*pb.MetaPendingResponse, error) {
-	select {
-	case <-a.m.ready:
-	default:
-		return nil, status.Error(codes.Unavailable, "this node is still starting")
-	}
-	if a.m.fsm.progress.await(ctx, req.GetIndex()) < req.GetIndex() {
-		return nil, status.Error(codes.Unavailable, "this node has not caught up with the meta group leader")
-	}
-	queues := queueIDs(a.m.deletions.list())
-	return &pb.MetaPendingResponse{Queues: queues, Applied: a.m.fsm.defined.Load()}, nil
-}
-
-// inherit gets the deletions that were announced before this process registered. If no other node is ready, as after a power failure, they
-// are unknown. inherit then waits until the earlier processes' temporary queues are dropped, or until ctx ends. The wait is bounded,
-// because a node that responds only to gossip is never declared dead, and must not keep a majority from serving durable queues.
-func (a *announcer) inherit(ctx context.Context) {
-	deadline := time.Now().Add(3 * a.m.cfg.DropAfter)
-	for reported := false; ctx.Err() == nil; wait.Sleep(ctx, pollInterval) {
-		hosts := a.otherHosts()
-		if len(hosts) == 0 {
-			return
-		}
-		for _, id := range a.m.liveOthers() {
-			err := a.inheritFrom(ctx, id)
-			if err == nil {
-				return
-			}
-			a.m.log.Debug("failed to get the pending deletions of temporary queues", "node", id, "error", err)
-		}
-		if time.Now().After(deadline) {
-			a.m.log.Warn("starting without a response from nodes that host temporary queues; check their disks and cluster ports", "nodes", hosts)
-			return
-		}
-		if !reported {
-			a.m.log.Info("waiting for nodes that host temporary queues to respond or to be declared dead", "nodes", hosts)
-			reported = true
-		}
-	}
-}
-
-// otherHosts returns the other nodes that have a queue whose deletion they could have announced.
-func (a *announcer) otherHosts() (ids []string) {
-	a.m.fsm.view(func(s *state) {
-		for _, n := range s.sortedNodes() {
-			if s.level >= level.Fourth && n.ID != a.m.cfg.Self.ID && slices.ContainsFunc(s.topology.QueuesAt(n.ID), (*topology.Queue).Temporary) {
-				ids = append(ids, n.ID)
-			}
-		}
-	})
-	return ids
-}
-
-func (a *announcer) inheritFrom(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
-	defer cancel()
-	conn, err := a.m.cfg.Conns.Conn(id)
-	if err != nil {
-		return err
-	}
-	var req pb.MetaPendingRequest
-	a.m.fsm.view(func(s *state) { req.Index = s.applied })
-	resp, err := pb.NewMetaDeletionsClient(conn).Pending(ctx, &req)
-	if err != nil {
-		return err
-	}
-	// The response omits the deletions that the other node has already applied.
-	if a.m.fsm.progress.await(ctx, resp.GetApplied()) < resp.GetApplied() {
-		return ctx.Err()
-	}
-	a.m.deletions.receive(resp.GetQueues())
-	return nil
 }

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/warrenmq/warren/broker/topology"
@@ -10,6 +11,10 @@ import (
 // Change is like Apply, but does not wait for a commit if clients cannot tell the difference. It answers a command that changes nothing
 // under the lease, and announces the deletion of this process's temporary queues (see announcer).
 func (m *Meta) Change(ctx context.Context, c topology.Command) (topology.Result, error) {
+	doubt, err := m.awaitCertain(ctx, c)
+	if err != nil {
+		return topology.Result{}, err
+	}
 	// A command that timed out can still commit. If c is meant to undo that command, c must follow it in the log.
 	if !m.mayApplyAbandoned() {
 		if deleted, r := m.deletions.begin(ctx, c); len(deleted) > 0 {
@@ -23,7 +28,11 @@ func (m *Meta) Change(ctx context.Context, c topology.Command) (topology.Result,
 		m.deletions.binds.Add(1)
 		defer m.deletions.binds.Add(-1)
 	}
-	return m.Apply(ctx, c)
+	r, err := m.Apply(ctx, c)
+	if errors.Is(err, topology.ErrPreconditionFailed) && m.doubtAffects(doubt, c) {
+		return r, errInDoubt // a concurrent declaration reached a queue limit, which counts the queues in doubt
+	}
+	return r, err
 }
 
 // answerUnchanged treats a command that succeeds without changing anything as a linearizable read. Refusals are left to the log, because

@@ -23,7 +23,8 @@ func (n *simNode) dropTemporary(t *testing.T) error {
 }
 
 func (n *simNode) findsTemporary() (found bool) {
-	n.running().View(func(t *topology.Topology) { found = t.LiveQueue("/", "reply") != nil })
+	doubt := n.running().InDoubt()
+	n.running().View(func(t *topology.Topology) { found = t.LiveQueue("/", "reply") != nil && !doubt.Named(t, "/", "reply") })
 	return found
 }
 
@@ -86,9 +87,7 @@ func TestRestartedNodeDoesNotWaitForLiveTemporaryQueues(t *testing.T) {
 		must(t, n.stop())
 		n.start()
 		c.awaitReady(5 * time.Second)
-		if !n.findsTemporary() {
-			t.Error("the restarted node does not find the queue")
-		}
+		eventually(t, time.Second, "the restarted node finds the queue", n.findsTemporary)
 	})
 }
 
@@ -121,8 +120,12 @@ func TestUnreachableNodeThatGossipReportsAliveDoesNotKeepAMajorityFromStarting(t
 		must(t, errors.Join(nodes[1].stop(), nodes[2].stop()))
 		nodes[1].start()
 		nodes[2].start()
-		c.awaitReady(time.Minute)
-		if !nodes[1].findsTemporary() {
+		c.awaitReady(5 * time.Second)
+		time.Sleep(time.Minute)
+		if nodes[1].findsTemporary() {
+			t.Error("the doubt ended without a response from a node that is certain")
+		}
+		if !nodes[1].has("reply") {
 			t.Error("the queue of a live node was dropped")
 		}
 	})

@@ -32,10 +32,7 @@ func (m *Meta) register(ctx context.Context) error {
 	if id != m.ClusterID() {
 		return fmt.Errorf("cluster ID mismatch: this node belongs to cluster %s, but its meta group log belongs to cluster %s", m.ClusterID(), id)
 	}
-	m.announcer.inherit(ctx)
-	if ctx.Err() != nil {
-		return nil
-	}
+	m.beginDoubt()
 	close(m.ready)
 	return m.watchRemoval(ctx)
 }

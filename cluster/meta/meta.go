@@ -31,6 +31,7 @@ type Meta struct {
 	lease        *Lease
 	deletions    *deletions
 	announcer    *announcer
+	doubt        atomic.Pointer[topology.Doubt]
 	mqtt         *MQTTStore
 	workers      WorkerStore
 	grants       grants
@@ -139,6 +140,7 @@ func (m *Meta) run(ctx context.Context) error {
 	parts.Go(func() { m.commits.run(ctx, m.commitDeletions) })
 	parts.Go(func() { m.announcer.run(ctx) })
 	parts.Go(func() { m.commitDueDeletions(ctx) })
+	parts.Go(func() { m.resolveDoubt(ctx) })
 	parts.Go(func() { m.mqtt.run(ctx) })
 	parts.Go(func() { m.watchElections(ctx, r) })
 	parts.Go(func() { m.snapshots(ctx, r) })

@@ -22,6 +22,7 @@ func (b *builder) startCore(p *parts) (*core.Broker, error) {
 	cfg.Publisher, cfg.Queues, cfg.Routes = b.edge, b.queues(), b.routes
 	cfg.Committer, cfg.Capacity, cfg.Reserver = adapt.Committer{Edge: b.edge}, b.edge, b.edge
 	cfg.Definitions, cfg.Cleanup, cfg.Lease = b.definitions, b.definitions, b.cluster.Meta.Lease()
+	cfg.InDoubt = b.cluster.Meta.InDoubt
 	cfg.Authenticator, cfg.ChannelsElsewhere = b.logins, b.roster.ChannelsElsewhere
 	cfg.Admission = adapt.Admission{Roster: b.roster, Meta: b.cluster.Meta}
 	cfg.Alarms, cfg.Stats, cfg.Changed, cfg.Logger = b.cluster.Alarms, &b.stats, b.management.ClientChanged, b.cfg.Logger

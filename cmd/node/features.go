@@ -128,7 +128,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Replicas: operator.Replicas{Meta: b.cluster.Meta, Transports: b.cluster.Transports},
 		Balancer: operator.Balancer{Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view},
 		Core: core.Config{
-			Clock: b.clock.Now, Queues: b.queues(), Cleanup: b.definitions, Lease: b.cluster.Meta.Lease(),
+			Clock: b.clock.Now, Queues: b.queues(), Cleanup: b.definitions, Lease: b.cluster.Meta.Lease(), InDoubt: b.cluster.Meta.InDoubt,
 			Stats: &b.stats, Quotas: b.quotas.Limiter, Memory: b.memory.Budget, RelaxedRedeclare: c.RelaxedRedeclare,
 		},
 		Definitions: b.importer.VHosts, Access: b.cluster.Meta, Clients: b.roster, Dialer: b.clients, Messages: b.edge, Health: b.health.Health,
