@@ -153,6 +153,9 @@ func (c *Clients) Run(ctx context.Context) {
 	for node := 1; (c.uses(AMQP) || c.uses(Metadata)) && node <= len(c.hosts); node++ {
 		clients.Go(func() { c.changeMetadata(ctx, node) })
 	}
+	if c.uses(AMQP) {
+		clients.Go(func() { c.dropTemporaryQueues(ctx) })
+	}
 	if c.uses(AMQP10) {
 		for _, f := range amqp10Flows {
 			clients.Go(func() { c.publishAMQP10(ctx, f) })
