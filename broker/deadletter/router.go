@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 // targetTimeout limits the wait for a target's response. After this time, the source queue proceeds with its other dead letters.
@@ -26,6 +27,9 @@ var errUnroutable = errors.New("the message is not routed to any queue")
 
 // errAvoided means that a target was skipped because it is known to be full or unresponsive.
 var errAvoided = errors.New("the dead-letter target is full or not responding")
+
+// errInDoubt means that a target was skipped because it may have been deleted. The retry routes the message again.
+var errInDoubt = errors.New("the dead-letter target may have been deleted, and the node that hosts it does not respond")
 
 // Routes is the routing table.
 type Routes interface {
@@ -50,6 +54,8 @@ type Config struct {
 	// Current returns nil once this node has every definition that was acknowledged before the call. It is called for
 	// each message, so it must be cheap. If Current is nil, the definitions are always up to date.
 	Current func(ctx context.Context) error
+	// InDoubt returns the queues that may have been deleted although Routes still has them. It may be nil.
+	InDoubt func() topology.Doubt
 	// Name returns the name of a queue, or false if the queue no longer exists.
 	Name func(queue.ID) (string, bool)
 	// Level returns the cluster's level (broker/level). Nil: the highest.
@@ -85,7 +91,8 @@ type job struct {
 	settings queue.Settings
 	dead     leader.Dead
 	done     func(error)
-	cycles   bool // routing left out a target that would form a cycle
+	cycles   bool           // routing left out a target that would form a cycle
+	doubt    topology.Doubt // read before routing
 }
 
 // drop finishes a dead letter that has no target left. It counts as dropped unless an earlier attempt stored it in some queue.
@@ -175,6 +182,9 @@ func (r *Router) send(j *job) {
 		j.done(err)
 		return
 	}
+	if r.cfg.InDoubt != nil {
+		j.doubt = r.cfg.InDoubt()
+	}
 	m, now, later, delay, err := r.route(j)
 	if err == nil && j.dead.To == nil && len(now)+len(later) > 0 {
 		if err := r.readable(m); err != nil {
@@ -241,6 +251,10 @@ func (j *job) missing(to []queue.ID) []queue.ID {
 }
 
 func (r *Router) publish(wait *outcome, id queue.ID, m *queue.Message) {
+	if wait.job.doubt[id] {
+		wait.record(id, errInDoubt)
+		return
+	}
 	if avoid := wait.job.dead.Avoid; avoid != nil && avoid(id) {
 		wait.record(id, errAvoided)
 		return

@@ -418,3 +418,14 @@ func TestUnresponsiveTargetsDoNotBlockOthers(t *testing.T) {
 		}
 	})
 }
+
+func TestATargetInDoubtIsLeftForARetry(t *testing.T) {
+	dead := leader.Dead{Message: queue.Message{Properties: []byte{0, 0}}}
+	p := &fakePublisher{}
+	heard := routed(t, &fakeRoutes{after: []queue.ID{2, 3}}, p, queue.Settings{Delays: "x"}, dead, time.Second, func(c *Config) {
+		c.InDoubt = func() topology.Doubt { return topology.Doubt{3: true} }
+	})
+	if full, ok := errors.AsType[*leader.Full](errors.Join(heard...)); !ok || full.Target != 3 || !slices.Equal(p.queues(), []queue.ID{2}) {
+		t.Errorf("got %v after publishing to %v, want only queue 2 and a retry for queue 3", heard, p.queues())
+	}
+}

@@ -58,7 +58,7 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 	queueLogger := b.cfg.Logger.With("category", "queue")
 	b.deadLetters = deadletter.New(deadletter.Config{
 		Routes: b.routes, Publisher: adapt.DeadLetterPublisher{Edge: b.edge}, Ready: b.cluster.Meta.Ready(), Current: b.current, Level: b.cluster.Meta.Level,
-		Name: b.view.QueueName, Logger: queueLogger,
+		InDoubt: b.cluster.Meta.InDoubt, Name: b.view.QueueName, Logger: queueLogger,
 	})
 	b.removals = removals.New(&b.stats, queueLogger)
 	b.leading = &cluster.Leading{
