@@ -487,6 +487,7 @@ func (s simStream) RecvMsg(m any) error {
 func simulate(t *testing.T, f func(t *testing.T, c *simCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSimCluster(t)
+		defer time.Sleep(time.Minute) // virtual time stops when this function returns, so let delayed calls finish
 		defer c.stopAll()
 		f(t, c)
 	})
