@@ -74,7 +74,8 @@ func (l *Lease) AwaitUnlessOffline(ctx context.Context, t time.Time) error {
 }
 
 // AwaitVisible waits until every lease holder has applied the definitions that this node has now. A read calls it before responding,
-// because this node may be ahead of the others, and a later read on another node must not return older definitions.
+// because this node may be ahead of the others, and a later read on another node must not return older definitions. It also waits for this
+// node's watchers, so that a later publish is routed by those definitions.
 func (l *Lease) AwaitVisible(ctx context.Context) error { return l.visible(ctx) }
 
 func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) error {

@@ -65,7 +65,7 @@ func New(cfg Config) (*Meta, error) {
 		ready:      make(chan struct{}),
 		refused:    make(chan error, 1),
 	}
-	m.lease = newLease(func(ctx context.Context) error { return m.AwaitVisible(ctx, m.fsm.defined.Load()) })
+	m.lease = newLease(m.awaitDefinitionsVisible)
 	m.appender = newAppender(cfg.Self.ID, &m.calls)
 	m.mqtt = newMQTTStore(m)
 	m.workers.m = m

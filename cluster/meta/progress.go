@@ -3,22 +3,23 @@ package meta
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 )
 
 // progress lets goroutines wait for an index to be applied.
 type progress struct {
 	mu      sync.Mutex
-	index   uint64
+	index   atomic.Uint64 // changed under mu
 	reached chan struct{} // closed and cleared when index grows; nil if there are no waiters
 }
 
 func (p *progress) reach(index uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if index <= p.index {
+	if index <= p.index.Load() {
 		return
 	}
-	p.index = index
+	p.index.Store(index)
 	if p.reached != nil {
 		close(p.reached)
 		p.reached = nil
@@ -29,7 +30,7 @@ func (p *progress) reach(index uint64) {
 func (p *progress) await(ctx context.Context, index uint64) uint64 {
 	for {
 		p.mu.Lock()
-		applied := p.index
+		applied := p.index.Load()
 		if applied >= index {
 			p.mu.Unlock()
 			return applied
@@ -47,8 +48,4 @@ func (p *progress) await(ctx context.Context, index uint64) uint64 {
 	}
 }
 
-func (p *progress) now() uint64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.index
-}
+func (p *progress) now() uint64 { return p.index.Load() }

@@ -80,6 +80,21 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 	return nil
 }
 
+// awaitDefinitionsVisible waits until the definitions that View shows are in effect on every node. That includes this node, because View
+// shows an entry before the watchers, such as the routing table, have it.
+func (m *Meta) awaitDefinitionsVisible(ctx context.Context) error {
+	index := m.fsm.defined.Load()
+	if m.fsm.progress.now() < index {
+		bounded, cancel := context.WithTimeout(ctx, m.cfg.ApplyTimeout)
+		defer cancel()
+		applied := m.fsm.progress.await(bounded, index)
+		if applied < index {
+			return fmt.Errorf("%w: this node has not finished applying a change (%w)", ErrUnavailable, bounded.Err())
+		}
+	}
+	return m.AwaitVisible(ctx, index)
+}
+
 // awaitForgottenLeases waits for the lease of a recently removed node to expire. The node may still be running and using that lease, but it
 // cannot renew it.
 func (m *Meta) awaitForgottenLeases(ctx context.Context) error {
