@@ -24,9 +24,10 @@ func (m *Meta) Change(ctx context.Context, c topology.Command) (topology.Result,
 			return r, err
 		}
 	}
-	if _, binds := c.(topology.Bind); binds {
-		m.deletions.binds.Add(1)
-		defer m.deletions.binds.Add(-1)
+	if bind, ok := c.(topology.Bind); ok && !bind.Binding.ToExchange {
+		q := queueName{bind.Binding.VHost, bind.Binding.Destination}
+		m.deletions.binds.begin(q)
+		defer m.deletions.binds.end(q)
 	}
 	r, err := m.Apply(ctx, c)
 	if errors.Is(err, topology.ErrPreconditionFailed) && m.doubtAffects(doubt, c) {

@@ -28,8 +28,8 @@ type deletions struct {
 	self   process
 	fsm    *fsm
 	routes []func([]topology.Change) // called under fsm.order
-	binds  atomic.Int32              // number of this node's bind commands in flight
 	added  chan struct{}             // signals a new deletion
+	binds  *pendingBinds
 
 	mu      sync.Mutex             // taken after the locks of fsm
 	pending map[queue.ID]*deletion // changed only under fsm.order
@@ -48,7 +48,7 @@ type deletion struct {
 }
 
 func newDeletions(self process, f *fsm) *deletions {
-	return &deletions{self: self, fsm: f, added: make(chan struct{}, 1), pending: make(map[queue.ID]*deletion)}
+	return &deletions{self: self, fsm: f, binds: newPendingBinds(), added: make(chan struct{}, 1), pending: make(map[queue.ID]*deletion)}
 }
 
 // WatchRoutes is like Watch, but reports the removal of a queue and its bindings as soon as the queue's deletion is announced.
@@ -159,7 +159,10 @@ func (d *deletions) hosts(q *topology.Queue) bool {
 // selfContained reports whether deleting q removes only q and its bindings. An auto-delete exchange could be removed too, if it is bound to
 // q or another client is binding it.
 func (d *deletions) selfContained(t *topology.Topology, q *topology.Queue) bool {
-	return (q.Exclusive || d.binds.Load() == 0) && !slices.ContainsFunc(t.BindingsTo(q.VHost, q.Name, false), func(b *topology.Binding) bool {
+	if !q.Exclusive && d.binds.mayApply(queueName{q.VHost, q.Name}) {
+		return false
+	}
+	return !slices.ContainsFunc(t.BindingsTo(q.VHost, q.Name, false), func(b *topology.Binding) bool {
 		return t.Exchange(b.VHost, b.Source).AutoDelete
 	})
 }

@@ -1,0 +1,52 @@
+package meta
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// deletionIsCommitted declares and deletes the auto-delete queue "reply". It reports whether the deletion proposed a command.
+func (n *simNode) deletionIsCommitted(t *testing.T, beforeDeletion func()) bool {
+	t.Helper()
+	m := n.running()
+	proposed := func() uint64 {
+		m.proposals.mu.Lock()
+		defer m.proposals.mu.Unlock()
+		return m.proposals.last
+	}
+	r, err := m.Change(t.Context(), topology.DeclareQueue{Queue: topology.Queue{
+		VHost: "/", Name: "reply", AutoDelete: true, Home: n.id(), HomeEpoch: n.process(),
+	}})
+	must(t, err)
+	beforeDeletion()
+	before := proposed()
+	_, err = m.Change(t.Context(), topology.DeleteQueue{VHost: "/", Name: "reply", ID: r.Queue.ID})
+	must(t, err)
+	return proposed() > before
+}
+
+func TestBindToAnotherQueueDoesNotDelayADeletion(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.startThreeVoters(nil)
+		home, binder := c.leader(), c.follower().running()
+		_, err := binder.Change(t.Context(), declare("q"))
+		must(t, err)
+		c.setLatency(time.Millisecond)
+		for round := range 10 {
+			bound := make(chan error, 1)
+			committed := home.deletionIsCommitted(t, func() {
+				go func() {
+					_, err := binder.Change(t.Context(), bindTo("q", strconv.Itoa(round)))
+					bound <- err
+				}()
+			})
+			must(t, <-bound)
+			if committed {
+				t.Fatal("the deletion waited for a commit")
+			}
+		}
+	})
+}
