@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"context"
 	"strconv"
 	"testing"
 	"time"
@@ -47,6 +48,34 @@ func TestBindToAnotherQueueDoesNotDelayADeletion(t *testing.T) {
 			if committed {
 				t.Fatal("the deletion waited for a commit")
 			}
+		}
+	})
+}
+
+func TestDeletionIsCommittedWhileAnAbandonedBindCanCommit(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.startThreeVoters(nil)
+		home, binder := c.leader(), c.follower().running()
+		c.setLatency(time.Millisecond)
+		abandonBind := func(queue string) func() {
+			return func() {
+				canceled, cancel := context.WithCancel(t.Context())
+				cancel()
+				if _, err := binder.Change(canceled, bindTo(queue, "key")); err == nil {
+					t.Fatal("a canceled bind succeeded")
+				}
+			}
+		}
+		if home.deletionIsCommitted(t, abandonBind("other")) {
+			t.Error("an abandoned bind to another queue made the deletion wait for a commit")
+		}
+		if !home.deletionIsCommitted(t, abandonBind("reply")) {
+			t.Error("the deletion was acknowledged while a bind to the queue could still commit")
+		}
+		_, err := binder.Change(t.Context(), declare("q"))
+		must(t, err)
+		if home.deletionIsCommitted(t, func() {}) {
+			t.Error("the deletion waited for a commit although the abandoned bind can no longer commit")
 		}
 	})
 }

@@ -25,14 +25,25 @@ func (m *Meta) Change(ctx context.Context, c topology.Command) (topology.Result,
 		}
 	}
 	if bind, ok := c.(topology.Bind); ok && !bind.Binding.ToExchange {
-		q := queueName{bind.Binding.VHost, bind.Binding.Destination}
-		m.deletions.binds.begin(q)
-		defer m.deletions.binds.end(q)
+		return m.bindQueue(ctx, bind)
 	}
 	r, err := m.Apply(ctx, c)
 	if errors.Is(err, topology.ErrPreconditionFailed) && m.doubtAffects(doubt, c) {
 		return r, errInDoubt // a concurrent declaration reached a queue limit, which counts the queues in doubt
 	}
+	return r, err
+}
+
+// bindQueue applies a bind. While the bind can commit, this node does not accept an announced deletion of its queue.
+func (m *Meta) bindQueue(ctx context.Context, c topology.Bind) (topology.Result, error) {
+	q := queueName{c.Binding.VHost, c.Binding.Destination}
+	m.deletions.binds.begin(q)
+	r, err := m.Apply(ctx, c)
+	var abandoned uint64
+	if err != nil {
+		abandoned = m.proposals.abandoned.Load()
+	}
+	m.deletions.binds.end(q, abandoned, m.sessionFloor())
 	return r, err
 }
 
@@ -69,14 +80,13 @@ func (m *Meta) unchanged(c topology.Command) (r topology.Result, ok bool) {
 }
 
 // mayApplyAbandoned reports whether the state machine would still accept a command that this process has stopped waiting for.
-func (m *Meta) mayApplyAbandoned() (may bool) {
+func (m *Meta) mayApplyAbandoned() bool {
 	number := m.proposals.abandoned.Load()
-	if number == 0 {
-		return false
-	}
-	m.fsm.view(func(s *state) {
-		own := s.sessions[m.cfg.Self.ID]
-		may = own == nil || own.epoch != m.cfg.Self.Epoch || own.floor <= number
-	})
-	return may
+	return number != 0 && number >= m.sessionFloor()
+}
+
+// sessionFloor returns the number below which the state machine refuses this process's commands.
+func (m *Meta) sessionFloor() (floor uint64) {
+	m.fsm.view(func(s *state) { floor = s.sessions.floor(process{m.cfg.Self.ID, m.cfg.Self.Epoch}) })
+	return floor
 }

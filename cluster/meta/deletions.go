@@ -105,7 +105,7 @@ func (d *deletions) begin(ctx context.Context, c topology.Command) (begun []*del
 	}
 	r.Changes = d.update(func(s *state) (changes []topology.Change) {
 		queues := deletedBy(s.topology, c)
-		needsCommit := func(q *topology.Queue) bool { return !d.hosts(q) || !d.selfContained(s.topology, q) }
+		needsCommit := func(q *topology.Queue) bool { return !d.hosts(q) || !d.selfContained(s, q) }
 		if s.level < level.Fourth || len(d.pending)+len(queues) > maxDeletions || slices.ContainsFunc(queues, needsCommit) {
 			return nil
 		}
@@ -142,7 +142,7 @@ func (d *deletions) receive(ids []uint64) (complete bool) {
 			switch q := s.topology.QueueByID(queue.ID(id)); {
 			case q != nil && q.Temporary():
 				changes = append(changes, d.add(s.topology, q, "")...)
-				complete = complete && d.selfContained(s.topology, q)
+				complete = complete && d.selfContained(s, q)
 			case q != nil || queue.ID(id) > s.topology.LastID(): // a higher ID means that this node has not applied the declaration yet
 				complete = false
 			}
@@ -157,11 +157,12 @@ func (d *deletions) hosts(q *topology.Queue) bool {
 }
 
 // selfContained reports whether deleting q removes only q and its bindings. An auto-delete exchange could be removed too, if it is bound to
-// q or another client is binding it.
-func (d *deletions) selfContained(t *topology.Topology, q *topology.Queue) bool {
-	if !q.Exclusive && d.binds.mayApply(queueName{q.VHost, q.Name}) {
+// q or if a bind to q can still commit. Only its own connection can bind an exclusive queue.
+func (d *deletions) selfContained(s *state, q *topology.Queue) bool {
+	if !q.Exclusive && d.binds.mayApply(queueName{q.VHost, q.Name}, s.sessions.floor(d.self)) {
 		return false
 	}
+	t := s.topology
 	return !slices.ContainsFunc(t.BindingsTo(q.VHost, q.Name, false), func(b *topology.Binding) bool {
 		return t.Exchange(b.VHost, b.Source).AutoDelete
 	})

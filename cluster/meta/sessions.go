@@ -51,6 +51,15 @@ func (o *session) first(number uint64) bool {
 	return true
 }
 
+// floor returns the number below which the commands of a process are refused, or 0 if it has no session.
+func (o sessions) floor(p process) uint64 {
+	rec := o[p.id]
+	if rec == nil || rec.epoch != p.epoch {
+		return 0
+	}
+	return rec.floor
+}
+
 func (o sessions) applied(id string, epoch, number uint64) bool {
 	rec := o[id]
 	if rec == nil || rec.epoch != epoch {
