@@ -171,8 +171,6 @@ func (s skipped) Error() string { return string(s) }
 // record adds the outcome of an entry to the report. It returns an error only if the import must stop.
 func (i *importer) record(e entry, err error) error {
 	_, skip := errors.AsType[skipped](err)
-	_, invalid := errors.AsType[spec.InvalidError](err)
-	_, refused := errors.AsType[*topology.Error](err)
 	switch {
 	case errors.Is(err, policy.ErrPending): // the policy is stored but has not reached a queue group that is down; failing here could prevent node startup
 		i.warn(e, err.Error())
@@ -184,7 +182,7 @@ func (i *importer) record(e entry, err error) error {
 	case errors.Is(err, errDeferred):
 	case skip:
 		i.skip(e, err.Error())
-	case invalid || refused:
+	case isRefusal(err):
 		i.fail(e, err.Error())
 	default:
 		return err
@@ -291,12 +289,18 @@ func (i *importer) requireVHost(e entry) (string, error) {
 
 // declare creates a queue, an exchange or a binding, and records the change in the audit log.
 func (i *importer) declare(ctx context.Context, c topology.Command) error {
+	_, err := i.applyAudited(ctx, c)
+	return err
+}
+
+// applyAudited is like declare, but also returns the result.
+func (i *importer) applyAudited(ctx context.Context, c topology.Command) (topology.Result, error) {
 	result, err := i.cfg.Topology.Apply(ctx, c)
 	change := result.Main()
 	if what, attrs := audit.Change(&change); what != "" { // audit even on error: the queue may be created but not ready yet
 		i.cfg.Audit(what, attrs...)
 	}
-	return err
+	return result, err
 }
 
 // change applies an operator command and records any resulting change in the audit log.

@@ -119,7 +119,7 @@ func (i *importer) queues() []entry {
 	i.cfg.Topology.View(func(t *topology.Topology) {
 		more := make(map[string]int)
 		for _, e := range entries {
-			if vhost, name := i.vhostOf(e), e.String("name"); !i.ignoresQueue(name) && t.Queue(vhost, name) == nil {
+			if vhost, name := i.vhostOf(e), e.String("name"); !i.ignoresQueue(name) && t.LiveQueue(vhost, name) == nil {
 				more[vhost]++
 			}
 		}
@@ -128,7 +128,9 @@ func (i *importer) queues() []entry {
 			if !limited || limit < 0 {
 				continue
 			}
-			have := len(slices.DeleteFunc(t.Queues(vhost), func(q *topology.Queue) bool { return topology.IsReplyQueue(q.Name) }))
+			have := len(slices.DeleteFunc(t.Queues(vhost), func(q *topology.Queue) bool {
+				return topology.IsReplyQueue(q.Name) || t.DeletionAnnounced(q.ID)
+			}))
 			if int64(have+n) > limit {
 				i.full[vhost] = fmt.Sprintf("Adding %d queue(s) to virtual host \"%s\" would exceed the limit of %d queue(s). "+
 					"This virtual host currently has %d queue(s) defined. Raise max-queues and import again.", n, vhost, limit, have)
@@ -167,7 +169,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	}
 	var old *topology.Queue
 	i.cfg.Topology.View(func(t *topology.Topology) {
-		old = t.Queue(vhost, name)
+		old = t.LiveQueue(vhost, name)
 		t.Complete(&q)
 	})
 	exported := queueTypeName(e.Object["type"])
@@ -175,15 +177,20 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 		q.Arguments[typeArgument] = exported
 	}
 	switch {
-	case old != nil:
+	case old == nil && i.full[vhost] != "":
+		return spec.Invalid(i.full[vhost])
+	case old == nil:
+		_, err = i.declareQueue(ctx, e, q)
+	case old.Temporary():
+		old, err = i.redeclareTemporary(ctx, e, q)
+	}
+	if err != nil {
+		return err
+	}
+	if old != nil {
 		i.warnOfDifference(e, topology.CheckQueueEquivalent(old, &q))
 		i.warnOfDeduplication(e, vhost, name, false)
 		return nil
-	case i.full[vhost] != "":
-		return spec.Invalid(i.full[vhost])
-	}
-	if err := i.declareQueue(ctx, e, q); err != nil {
-		return err
 	}
 	if exported != nil && exported != q.Type() {
 		i.warn(e, fmt.Sprintf(`it is a %s queue: as in RabbitMQ, "type" is ignored and the argument %s sets the type`, q.Type(), typeArgument))
@@ -192,28 +199,29 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	return nil
 }
 
-// declareQueue creates a queue. It also applies the extra fields of Warren's "exact" export format, such as "paused" and "declared_by".
-func (i *importer) declareQueue(ctx context.Context, e entry, q topology.Queue) error {
+// declareQueue creates a queue, and applies the extra fields of Warren's "exact" export format, such as "paused" and "declared_by". If an
+// equivalent queue exists, it leaves that queue unchanged.
+func (i *importer) declareQueue(ctx context.Context, e entry, q topology.Queue) (topology.Result, error) {
 	legacy, err := i.legacy(e)
 	if err != nil {
-		return err
+		return topology.Result{}, err
 	}
 	paused, reason := e.Bool("paused")
 	if reason != "" {
-		return spec.Invalid(reason)
+		return topology.Result{}, spec.Invalid(reason)
 	}
 	if user := e.Object["declared_by"]; user != nil {
 		name, ok := user.(string)
 		if !ok {
-			return spec.Invalid(e.NotString("declared_by"))
+			return topology.Result{}, spec.Invalid(e.NotString("declared_by"))
 		}
 		q.User = name
 	}
-	err = i.declare(ctx, topology.DeclareQueue{Queue: q, ServerNamed: reserved(q.Name), Legacy: legacy})
-	if err == nil && paused {
+	result, err := i.applyAudited(ctx, topology.DeclareQueue{Queue: q, ServerNamed: reserved(q.Name), Legacy: legacy})
+	if err == nil && result.Created && paused {
 		_, err = i.cfg.Topology.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: true})
 	}
-	return err
+	return result, err
 }
 
 func (i *importer) binding(ctx context.Context, e entry) error {
@@ -240,12 +248,18 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 	if err := i.noteOrder(e, b); err != nil {
 		return err
 	}
-	var bound, hasSource, hasDestination bool
+	var bound, hasSource, hasDestination, temporary bool
 	i.cfg.Topology.View(func(t *topology.Topology) {
 		bound, hasSource = t.Bound(&b), t.Exchange(vhost, b.Source) != nil
-		hasDestination = (b.ToExchange && t.Exchange(vhost, b.Destination) != nil) || (!b.ToExchange && t.Queue(vhost, b.Destination) != nil)
+		if b.ToExchange {
+			hasDestination = t.Exchange(vhost, b.Destination) != nil
+		} else if q := t.Queue(vhost, b.Destination); q != nil {
+			hasDestination, temporary = true, q.Temporary()
+		}
 	})
 	switch {
+	case bound && temporary:
+		return i.rebindTemporary(ctx, b)
 	case bound:
 		return nil
 	case !hasDestination && b.ToExchange:

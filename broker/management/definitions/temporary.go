@@ -1,0 +1,69 @@
+package definitions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// This node's definitions can still have a temporary queue whose deletion was acknowledged (see topology.Doubt). So an import does not skip
+// such a queue or its bindings, but sends the commands. They change nothing if the queue exists.
+
+// temporaryTimeout limits the wait for the node of a temporary queue.
+const temporaryTimeout = 30 * time.Second
+
+// redeclareTemporary declares q, whose name belongs to a temporary queue. It returns the existing queue, or nil if it has created q.
+func (i *importer) redeclareTemporary(ctx context.Context, e entry, q topology.Queue) (existing *topology.Queue, err error) {
+	bounded, cancel := context.WithTimeout(ctx, temporaryTimeout)
+	defer cancel()
+	result, err := i.declareQueue(bounded, e, q)
+	switch {
+	case result.Created:
+		return nil, err
+	case err == nil:
+		return result.Queue, nil
+	case !isRefusal(err):
+		return nil, unverified(ctx, q.Name, err)
+	}
+	i.cfg.Topology.View(func(t *topology.Topology) { existing = t.LiveQueue(q.VHost, q.Name) })
+	if existing == nil {
+		return nil, err
+	}
+	return existing, nil // the queue exists with other properties
+}
+
+// rebindTemporary repeats an existing binding of a temporary queue.
+func (i *importer) rebindTemporary(ctx context.Context, b topology.Binding) error {
+	err := i.declare(ctx, topology.Bind{Binding: b})
+	if err == nil {
+		return nil
+	}
+	if !isRefusal(err) {
+		return unverified(ctx, b.Destination, err)
+	}
+	var bound bool
+	i.cfg.Topology.View(func(t *topology.Topology) { bound = t.Bound(&b) })
+	if bound { // an exclusive queue refuses even a binding that it has
+		return nil
+	}
+	return err
+}
+
+// isRefusal reports whether err is the fault of an entry, and not of the cluster.
+func isRefusal(err error) bool {
+	_, invalid := errors.AsType[spec.InvalidError](err)
+	_, refused := errors.AsType[*topology.Error](err)
+	return invalid || refused
+}
+
+// unverified turns a cluster error into the failure of one entry, so that an unresponsive node cannot stop the import of a starting node.
+func unverified(ctx context.Context, queue string, err error) error {
+	if ctx.Err() != nil {
+		return err
+	}
+	return spec.Invalid(fmt.Sprintf("cannot verify that the temporary queue %q still exists: %v; import again when its node responds", queue, err))
+}
