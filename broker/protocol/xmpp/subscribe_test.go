@@ -1,6 +1,7 @@
 package xmpp
 
 import (
+	"context"
 	"regexp"
 	"slices"
 	"strconv"
@@ -179,6 +180,23 @@ func TestGatewayDoesNotTreatAnOrdinaryQueueAsASubscription(t *testing.T) {
 		s.expect("type='unsubscribed'|does not belong", "type='error'|<conflict", "<conflict", "<item-not-found", "Subscriptions: 0")
 		s.say(admin, "amq.fanout@gw", "still bound")
 		r.expectQueue(alice, 2, 0)
+	})
+}
+
+func TestDeletedTemporaryQueueDoesNotBlockASubscription(t *testing.T) {
+	run(t, func(r *rig) {
+		deleted := must(r.Apply(r.t.Context(), topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: alice, AutoDelete: true}})).Queue.ID
+		r.View(func(t *topology.Topology) { t.SetAnnouncedDeletions(func(id queue.ID) bool { return id == deleted }) })
+		r.OnApply = func(ctx context.Context, c topology.Command) (err error) {
+			if _, declares := c.(topology.DeclareQueue); declares { // a command commits the announced deletions first
+				_, err = r.Apply(ctx, topology.DeleteQueue{VHost: "/", Name: alice, ID: deleted})
+			}
+			return err
+		}
+		r.connect().subscribe(alice, "amq.fanout@gw")
+		if q := r.Queue("/", alice); q == nil || q.ID == deleted {
+			r.t.Error("the subscription queue was not declared")
+		}
 	})
 }
 

@@ -39,7 +39,7 @@ func (c *conn) subscriberOf(q *topology.Queue) (user stanza.JID, ok bool) {
 
 // subscriptionQueue returns the user's queue, or nil.
 func (c *conn) subscriptionQueue(user stanza.JID) (q *topology.Queue) {
-	c.view(func(t *topology.Topology) { q = t.Queue(c.cfg.VHost, user.String()) })
+	c.view(func(t *topology.Topology) { q = t.LiveQueue(c.cfg.VHost, user.String()) })
 	if !c.isSubscription(q) {
 		return nil
 	}
@@ -49,7 +49,7 @@ func (c *conn) subscriptionQueue(user stanza.JID) (q *topology.Queue) {
 // allBindings returns the bindings of the user's queue.
 func (c *conn) allBindings(user stanza.JID) (list []*topology.Binding) {
 	c.view(func(t *topology.Topology) {
-		if name := user.String(); c.isSubscription(t.Queue(c.cfg.VHost, name)) {
+		if name := user.String(); c.isSubscription(t.LiveQueue(c.cfg.VHost, name)) {
 			list = slices.Clone(t.BindingsTo(c.cfg.VHost, name, false))
 		}
 	})
@@ -100,7 +100,7 @@ func (c *conn) checkSubscription(ctx context.Context, user stanza.JID, exchange,
 		return err
 	}
 	var q *topology.Queue
-	c.view(func(t *topology.Topology) { q = t.Queue(c.cfg.VHost, name) })
+	c.view(func(t *topology.Topology) { q = t.LiveQueue(c.cfg.VHost, name) })
 	if q == nil {
 		return c.client.CheckQueueAccess(auth.Configure, name)
 	}
