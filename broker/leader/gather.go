@@ -104,9 +104,12 @@ func (e *Engine) offerToPublishes(now time.Time) (retryAt time.Time) {
 	if c.Empty() || !g.riderDue.IsZero() || !g.rider.SawPublish() || c.InFlight() >= controlFlights {
 		return time.Time{}
 	}
-	// A client that waits for each of its messages publishes about once per commit.
-	if at := g.due.Add(-max(GatherInterval/2, 2*e.cfg.Log.Latency())); now.Before(at) {
-		return at
+	// The offer lasts for two of the expected gaps between publishes. A client that waits for each of its messages publishes at most once
+	// per commit.
+	gap := min(max(g.rider.PublishGap(), e.cfg.Log.Latency()), GatherInterval)
+	offerAt := g.due.Add(-max(GatherInterval/2, 2*gap))
+	if now.Before(offerAt) {
+		return offerAt
 	}
 	g.riderDue = g.due
 	e.proposeControl(&g.rider)

@@ -200,22 +200,26 @@ func TestConsumingOneAtATimeTakesOneSyncPerInterval(t *testing.T) {
 }
 
 func TestRPCWaitsForOneCommit(t *testing.T) {
-	directed(t, func(t *testing.T, c *Cluster) {
-		durable(c, "requests", 0)
-		c.SlowDisks(ackSyncTime)
-		for _, prefetch := range []uint16{1, 0} {
-			for machine := range 2 {
-				checkRPCSyncs(c, machine, prefetch, true)
-				checkRPCSyncs(c, machine, prefetch, false)
-			}
+	for _, prefetch := range []uint16{1, 0} {
+		for machine := range 2 {
+			// Each cluster writes less than one log segment, because starting a segment takes syncs of its own.
+			directed(t, func(t *testing.T, c *Cluster) {
+				durable(c, "requests", 0)
+				c.SlowDisks(ackSyncTime)
+				for _, millis := range []time.Duration{0, 7, 9, 11, 13, 15, 17, 19} {
+					checkRPCSyncs(c, machine, prefetch, true, millis*time.Millisecond)
+					checkRPCSyncs(c, machine, prefetch, false, millis*time.Millisecond)
+				}
+			}, withSharedGroup)
 		}
-	}, withSharedGroup)
+	}
 }
 
-// checkRPCSyncs runs a caller and a server on one machine. The server acknowledges before or after it replies.
-func checkRPCSyncs(c *Cluster, machine int, prefetch uint16, acksFirst bool) {
+// checkRPCSyncs runs a caller and a server on one machine. The server acknowledges before or after it replies. Calls start at
+// least one period apart.
+func checkRPCSyncs(c *Cluster, machine int, prefetch uint16, acksFirst bool, period time.Duration) {
 	const calls = 25
-	name := fmt.Sprintf("node %d, prefetch %d, acknowledges first: %v", machine+1, prefetch, acksFirst)
+	name := fmt.Sprintf("node %d, prefetch %d, acknowledges first: %v, period %v", machine+1, prefetch, acksFirst, period)
 	server := c.taker(machine, &wire.BasicQos{PrefetchCount: prefetch}, &wire.BasicConsume{Queue: "requests"})
 	caller := c.taker(machine, &wire.QueueDeclare{Queue: name, Exclusive: true}, &wire.BasicConsume{Queue: name, NoAck: true})
 	var unacked uint64
@@ -233,7 +237,9 @@ func checkRPCSyncs(c *Cluster, machine int, prefetch uint16, acksFirst bool) {
 		}
 		server.PublishTo(name, "reply")
 		caller.next()
-		return time.Since(began)
+		took := time.Since(began)
+		time.Sleep(period - took)
+		return took
 	}
 	call() // a queue's first delivery waits for its mark
 	var longest time.Duration

@@ -3,6 +3,7 @@ package control
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -17,6 +18,9 @@ type Rider struct {
 	mayJoin    atomic.Bool
 	offered    atomic.Bool // whether commands is set; it lets a callback of the log publish while mu is held
 
+	lastPublish atomic.Int64 // when Publish was last called, in Unix nanoseconds
+	publishGap  atomic.Int64 // the nanoseconds between the last two calls
+
 	mu       sync.Mutex // held while the entry is proposed, so that the engine's next entry cannot overtake it
 	commands []byte     // nil if no entry waits
 	done     func([]queue.Answer, error)
@@ -27,6 +31,10 @@ func (r *Rider) AllowJoining() { r.mayJoin.Store(true) }
 
 // SawPublish reports whether Publish was called since the last Propose.
 func (r *Rider) SawPublish() bool { return r.sawPublish.Load() }
+
+// PublishGap returns the time between the last two calls of Publish. It is only a hint, because concurrent calls or a step of the wall
+// clock can distort it. It is very long after the first call.
+func (r *Rider) PublishGap() time.Duration { return time.Duration(r.publishGap.Load()) }
 
 // Propose holds an entry until the next Publish or Flush. No other entry may be waiting.
 func (r *Rider) Propose(commands []byte, done func([]queue.Answer, error)) {
@@ -73,6 +81,9 @@ func (r *Rider) take() (commands []byte, done func([]queue.Answer, error)) {
 
 // Publish proposes a publish batch, together with the waiting entry if there is one.
 func (r *Rider) Publish(log Proposer, batch []byte, done func([]queue.Answer, error)) {
+	now := time.Now().UnixNano()
+	previous := r.lastPublish.Swap(now)
+	r.publishGap.Store(now - previous)
 	r.sawPublish.Store(true)
 	if !r.offered.Load() || !r.proposeBoth(log, batch, done) {
 		log.Propose(batch, done)
