@@ -22,6 +22,8 @@ type gathering struct {
 	due    time.Time // the earliest of their deadlines; zero if there is none
 	urgent bool      // something waits for the commit of the batch, or of an earlier one
 
+	disabled bool // the node is stopping, and its own edge cannot resend acknowledgements after that
+
 	rider    control.Rider
 	riderDue time.Time // the deadline of the entry that was last given to rider; zero once that entry is known to be proposed
 
@@ -82,7 +84,7 @@ func (e *Engine) keepGathering() bool {
 		return false
 	}
 	now := time.Now()
-	awaited := g.urgent || e.resigning || c.Size() > g.count || len(c.events) > 0 || len(c.then) > 0
+	awaited := g.urgent || g.disabled || e.resigning || c.Size() > g.count || len(c.events) > 0 || len(c.then) > 0
 	ends := awaited || (!g.due.IsZero() && !now.Before(g.due))
 	if !g.riderDue.IsZero() && (ends || !now.Before(g.riderDue) || !g.rider.Waiting()) {
 		g.rider.Flush(e.cfg.Log)

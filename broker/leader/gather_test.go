@@ -107,3 +107,16 @@ func TestEndedEngineDoesNotCommitItsGatheredAcknowledgements(t *testing.T) {
 		r.wantMessages(3)
 	})
 }
+
+// A stopping node's clients stay connected after LowerMarks, and its own edge cannot resend their acknowledgements.
+func TestStoppingEngineDoesNotGather(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		must(t, r.engine.LowerMarks(t.Context()))
+		r.engine.Stay() // a failed leadership transfer does not cancel the stop
+		ackFirstOfTwo(r)
+		synctest.Wait()
+		r.end()
+		r.wantMessages(1)
+	})
+}

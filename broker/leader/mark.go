@@ -56,9 +56,10 @@ func (e *Engine) Resign(ctx context.Context) error {
 
 // LowerMarks lowers the delivery mark of each queue that has delivered out of order, so that the next leader flags fewer undelivered
 // messages as redelivered. It waits for the commit and does not stop deliveries. A stopping node calls it, because Resign, which also
-// lowers marks, runs only if leadership can be transferred.
+// lowers marks, runs only if leadership can be transferred. From then on, the engine commits acknowledgements without gathering them.
 func (e *Engine) LowerMarks(ctx context.Context) error {
 	return e.exec(ctx, func(done func()) {
+		e.control.gathering.disabled = true
 		e.lowerMarks(func(q *queueRuntime) bool { return q.msgs.Mark.Overtaken() }, done)
 	})
 }

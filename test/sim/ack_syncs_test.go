@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -288,4 +289,44 @@ func TestGatheredAcknowledgementsSurviveFailures(t *testing.T) {
 			t.Errorf("the queue has %q, want only message 3", got)
 		}
 	}, withSharedGroup)
+}
+
+// A single node cannot transfer leadership, and no other node can resend its acknowledgements.
+func TestAcknowledgementsSurviveTheStopOfASingleNode(t *testing.T) {
+	for name, start := range map[string]func(*Cluster) consumeStep{
+		"get":        func(c *Cluster) consumeStep { return stepWithGet(c, 0, "q") },
+		"prefetch 1": func(c *Cluster) consumeStep { return stepWithPrefetch(c, 0, false, "q") },
+		"no prefetch limit": func(c *Cluster) consumeStep { // the edge holds these acknowledgements
+			k := c.taker(0, &wire.BasicConsume{Queue: "q"})
+			return func() { k.ack(k.next()) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const stored, acked = 10, 3
+				c := NewCluster(t, *seed, 1)
+				defer c.finish(t)
+				c.Start()
+				if !c.AwaitReady(time.Minute) {
+					return
+				}
+				durable(c, "q", 0)
+				fillQueue(c, "q", stored)
+				c.SlowDisks(ackSyncTime)
+				step := start(c)
+				for range acked {
+					step()
+					time.Sleep(time.Millisecond)
+				}
+				if !c.restartAll((*Machine).Stop) {
+					return
+				}
+				rest := c.Connect("rest", c.Machines[0])
+				rest.Must(&wire.BasicConsume{Queue: "q"})
+				if got := strings.Fields(rest.Deliveries(stored, 10*time.Second)); len(got) != stored-acked {
+					t.Errorf("the queue has %d messages, want %d", len(got), stored-acked)
+				}
+			})
+		})
+	}
 }
