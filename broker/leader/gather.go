@@ -84,9 +84,11 @@ func (e *Engine) keepGathering() bool {
 		return false
 	}
 	now := time.Now()
+	// If no publish took the offered entry, the batch follows that entry at once, so that both can share a sync.
+	offerExpired := !g.riderDue.IsZero() && !now.Before(g.riderDue) && g.rider.Waiting()
 	awaited := g.urgent || g.disabled || e.resigning || c.Size() > g.count || len(c.events) > 0 || len(c.then) > 0
-	ends := awaited || (!g.due.IsZero() && !now.Before(g.due))
-	if !g.riderDue.IsZero() && (ends || !now.Before(g.riderDue) || !g.rider.Waiting()) {
+	ends := awaited || offerExpired || (!g.due.IsZero() && !now.Before(g.due))
+	if !g.riderDue.IsZero() && (ends || !g.rider.Waiting()) {
 		g.rider.Flush(e.cfg.Log)
 		g.riderDue = time.Time{}
 	}

@@ -120,3 +120,14 @@ func TestStoppingEngineDoesNotGather(t *testing.T) {
 		r.wantMessages(1)
 	})
 }
+
+func TestUnusedOfferCommitsLaterAcknowledgementsToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		at, o := ackFirstOfTwo(r)
+		time.Sleep(leader.GatherInterval * 3 / 4)
+		request(t, at, delayedSettle(2, leader.Ack))
+		time.Sleep(leader.GatherInterval / 4)
+		want(t, "at the first deadline", o.take(), "settled 1", "settled 2")
+	})
+}
