@@ -2,8 +2,10 @@ package leader
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -100,12 +102,23 @@ func (q *queueRuntime) forwarding() bool {
 	return q.msgs.Moving() || q.deadLetters.Pending() > 0
 }
 
+// mayDeadLetter reports whether an uncommitted settlement may dead-letter a message. Acknowledged and skipped messages are never
+// dead-lettered, and a busy queue always has some that are gathering.
+func (q *queueRuntime) mayDeadLetter() bool {
+	if !q.settings.DeadLetters || !q.msgs.Leaving() {
+		return false
+	}
+	return slices.ContainsFunc(q.e.control.Uncommitted(), func(s control.Settlement) bool {
+		return s.Queue == q.id && s.Fate != control.Acked && s.Fate != control.Skipped
+	})
+}
+
 // awaitForwarded runs f when the queue has no messages on their way to other queues, or at the deadline.
 func (e *Engine) awaitForwarded(ctx context.Context, id queue.ID, deadline time.Time, f func()) {
 	waits := false
 	if q := e.runtimeOf(id); q != nil {
 		q.upToDate()
-		waits = q.forwarding() || (q.msgs.Leaving() && q.settings.DeadLetters)
+		waits = q.forwarding() || q.mayDeadLetter()
 	}
 	if !waits || ctx.Err() != nil || !time.Now().Before(deadline) {
 		f()
@@ -135,7 +148,7 @@ func (e *Engine) beginDrain(id queue.ID) bool {
 	switch {
 	case q == nil || e.cfg.DeadLetter == nil:
 		return false
-	case q.deadLetters.Pending() == 0 && (!q.msgs.Leaving() || !q.settings.DeadLetters):
+	case q.deadLetters.Pending() == 0 && !q.mayDeadLetter():
 		return false
 	case !q.draining():
 		q.drainDeadline = time.Now().Add(drainTimeout)

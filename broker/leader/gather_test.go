@@ -131,3 +131,34 @@ func TestUnusedOfferCommitsLaterAcknowledgementsToo(t *testing.T) {
 		want(t, "at the first deadline", o.take(), "settled 1", "settled 2")
 	})
 }
+
+func TestDeletionDoesNotWaitForGatheredAcknowledgements(t *testing.T) {
+	for name, outcome := range map[string]leader.Answer{"ack": leader.Ack, "skip": leader.Skip} {
+		settled := func(t *testing.T) *rig {
+			r := newQueue(t, withDLX)
+			at, o := r.connect("a", subscription(1, consumer(1)))
+			r.publish("1")
+			o.take()
+			request(t, at, delayedSettle(1, outcome))
+			r.wantMessages(1)
+			return r
+		}
+		subtest(t, "if-empty after "+name, func(t *testing.T) {
+			r, began := settled(t), time.Now()
+			_, err := r.engine.Seal(t.Context(), q1, false, true)
+			must(t, err)
+			if took := time.Since(began); took > 0 {
+				t.Errorf("Seal waited for %v", took)
+			}
+		})
+		subtest(t, "removal after "+name, func(t *testing.T) {
+			r := settled(t)
+			must(t, r.engine.Forget(t.Context(), q1))
+			r.log.Locked(func(s *queue.State) {
+				if s.Queue(q1) != nil {
+					t.Error("the queue's removal was deferred")
+				}
+			})
+		})
+	}
+}
