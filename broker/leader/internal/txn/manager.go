@@ -58,6 +58,7 @@ type Manager struct {
 	// queued has a key for each transaction with a step in flight. The value lists the transaction's waiting steps.
 	queued map[queue.TxID][]func()
 
+	sharing  sharing
 	recovery recovery
 }
 
@@ -79,9 +80,17 @@ func (m *Manager) KeepPrepared(id queue.TxID) {
 // reported. An immediate refusal could be wrong: this node may have lost leadership without noticing, and a new leader may have committed
 // the transaction.
 func (m *Manager) Step(r Request, done func(queue.TxResult, error)) {
+	if m.sharing.holds(r) {
+		m.sharing.held = append(m.sharing.held, func() { m.propose(r, done) })
+		return
+	}
+	m.propose(r, done)
+}
+
+func (m *Manager) propose(r Request, done func(queue.TxResult, error)) {
 	id := r.Command.ID
 	if steps, busy := m.queued[id]; busy {
-		m.queued[id] = append(steps, func() { m.Step(r, done) })
+		m.queued[id] = append(steps, func() { m.propose(r, done) })
 		return
 	}
 	batch, err := m.entry(r)
@@ -90,6 +99,7 @@ func (m *Manager) Step(r Request, done func(queue.TxResult, error)) {
 		return
 	}
 	m.queued[id] = nil
+	m.sharing.proposed(r)
 	m.Log.Propose(batch, func(answers []queue.Answer, err error) {
 		m.Loop.Post(func() {
 			if err != nil {
@@ -103,6 +113,7 @@ func (m *Manager) Step(r Request, done func(queue.TxResult, error)) {
 			for _, step := range steps {
 				step()
 			}
+			m.sharing.applied(r)
 		})
 	})
 }
