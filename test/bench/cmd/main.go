@@ -18,6 +18,14 @@ import (
 	"github.com/warrenmq/warren/test/bench/cloud"
 )
 
+const usage = `Usage: test/bench/run [flags]
+       test/bench/run -publish [FILE]
+
+Compares Warren with RabbitMQ and NATS JetStream. Without flags, a run takes about 75 minutes.
+docs/start/benchmarks.md has the method and examples.
+
+`
+
 type options struct {
 	brokers, workloads       string
 	profiles, nodes, clients string
@@ -33,25 +41,32 @@ type options struct {
 func main() {
 	var o options
 	flag.StringVar(&o.brokers, "brokers", "", "comma-separated brokers to measure: "+strings.Join(bench.BrokerIDs(), ", ")+
-		"; classic and rabbitmq are RabbitMQ with classic and quorum queues (default: all; with -curves, all but classic and nats; with -protocols, rabbitmq and warren; with -features, only warren)")
-	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads to run: the groups steady and patterns, or "+strings.Join(names(bench.TableWorkloads(0)), ", ")+
-		"; with -protocols: "+strings.Join(names(bench.ProtocolWorkloads(0)), ", ")+
-		"; with -features: "+strings.Join(names(bench.FeatureWorkloads(0)), ", ")+
-		"; with -curves: "+strings.Join(bench.Curves(), ", ")+" (default: all)")
-	flag.StringVar(&o.profiles, "profiles", "", "comma-separated latency profiles: local, or cloud, which has 3 nodes and delays their packets and syncs (default: both)")
-	flag.StringVar(&o.nodes, "nodes", "", "comma-separated cluster sizes: 3, or 1, which runs only the patterns (default: both)")
+		"\nclassic and rabbitmq are RabbitMQ with classic and quorum queues, nats-sync syncs every message, and before is the build given by -before"+
+		"\n(default: all; with -curves, all but classic and nats; with -protocols, rabbitmq and warren; with -features, only warren)")
+	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads or groups of workloads to run (default: all)"+
+		"\nthe group steady: "+strings.Join(names(bench.Workloads(0)), ", ")+
+		"\nthe group patterns: "+strings.Join(patternNames(), ", ")+
+		"\nwith -protocols: "+strings.Join(names(bench.ProtocolWorkloads(0)), ", ")+
+		"\nwith -features: "+strings.Join(names(bench.FeatureWorkloads(0)), ", ")+
+		"\nwith -curves: "+strings.Join(bench.Curves(), ", "))
+	flag.StringVar(&o.profiles, "profiles", "", "comma-separated latency profiles: local or cloud; cloud delays the packets and syncs of 3 nodes (default: both)")
+	flag.StringVar(&o.nodes, "nodes", "", "comma-separated cluster sizes: 3 or 1; a single node runs only the patterns (default: both)")
 	flag.StringVar(&o.clients, "clients", "", "comma-separated numbers of clients that run each pattern: 1 or 32 (default: both)")
 	flag.BoolVar(&o.resume, "resume", false, "continue the newest saved run, if there is one, and take only the selected samples that it lacks")
 	flag.StringVar(&o.warren, "warren", "bin/warren", "executable or git revision of the Warren build to measure")
 	flag.StringVar(&o.before, "before", "", "executable or git revision of a second Warren build to compare with")
-	flag.IntVar(&o.rounds, "rounds", 1, "number of samples per broker and workload; with -protocols or -features, the default is 2")
+	flag.IntVar(&o.rounds, "rounds", 1, "number of samples per broker and workload; -protocols and -features take 2 unless this flag is set")
 	flag.DurationVar(&o.duration, "duration", 0, "duration of each sample (default 10s; with -protocols or -features, 2s; with -curves, 1.5s)")
 	flag.StringVar(&o.results, "results", "data/bench", "directory for the saved samples")
 	flag.BoolVar(&o.curves, "curves", false, "measure latency against load, and cost against size, queues, connections and backlog; with -publish, write only these results")
 	flag.BoolVar(&o.protocols, "protocols", false, "measure AMQP 1.0, MQTT and STOMP; with -publish, write only their results")
 	flag.BoolVar(&o.features, "features", false, "measure Warren's deduplication, message groups, selectors, transactions, quotas and scheduling; with -publish, write only their results")
-	flag.DurationVar(&o.stepLimit, "step-limit", 20*time.Second, "with -curves, the time that a broker has to grow from one point to the next")
-	flag.BoolVar(&o.publish, "publish", false, "write the newest saved run, or the file given as the argument, into the documentation")
+	flag.DurationVar(&o.stepLimit, "step-limit", 20*time.Second, "with -curves, the time allowed to add the queues, connections or backlog for the next point; a slower broker's curve ends there")
+	flag.BoolVar(&o.publish, "publish", false, "measure nothing, and write the newest saved run or FILE into the benchmark pages in docs/start")
+	flag.Usage = func() {
+		fmt.Fprint(flag.CommandLine.Output(), usage)
+		flag.PrintDefaults()
+	}
 	flag.Parse()
 	if (o.protocols || o.features) && !isSet("rounds") {
 		o.rounds = 2

@@ -108,3 +108,7 @@ func names(workloads []bench.Workload) (names []string) {
 	}
 	return names
 }
+
+func patternNames() []string {
+	return names(slices.DeleteFunc(bench.TableWorkloads(0), func(w bench.Workload) bool { return w.Kind != bench.Pattern }))
+}
