@@ -80,6 +80,8 @@ func TestCheck(t *testing.T) {
 		{"a node is paused just before it writes", with(one, Event{At: at(1.1), Type: Paused, Node: 2}, flagged(deliver(7, 1, 1)), deliver(15, 1, 2)), ""},
 		{"a node delivers what it received while paused", with(one, Event{At: at(0.5), Type: Paused, Node: 2}, flagged(deliver(14, 1, 1)), deliver(15, 1, 2)), Duplicate},
 		{"the original waits in a socket buffer after a pause", with(one, Event{At: at(0.5), Type: Paused, Node: 2}, Event{At: at(13), Type: Resuming, Node: 2}, flagged(deliver(14, 1, 1)), deliver(15, 1, 2)), ""},
+		{"the original waits in a socket buffer after a power loss", with(one, Event{At: at(0.2), Type: Paused, Node: 2}, Event{At: at(0.5), Type: Heal}, flagged(deliver(14, 1, 1)), deliver(15, 1, 2)), ""},
+		{"the original comes too late after a power loss", with(one, Event{At: at(1.1), Type: Paused, Node: 2}, Event{At: at(2), Type: Heal}, flagged(deliver(7, 1, 1)), deliver(15, 1, 2)), Duplicate},
 		{"the original comes long after a flagged delivery", with(one, flagged(deliver(2, 1, 1)), deliver(9, 1, 2)), Duplicate},
 		{"a dead letter arrives twice", with(one, declare("q", Rules{DeadLetters: true}), deliver(2, 1, 1), deliver(9, 1, 1)), ""},
 

@@ -51,6 +51,10 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 			pausedAt[e.Node], resumedAt[e.Node] = e.At, math.MaxInt64
 		case Resuming:
 			resumedAt[e.Node] = e.At
+		case Heal: // a node that loses power is paused and then killed, so it has no Resuming event
+			for node, at := range resumedAt {
+				resumedAt[node] = min(at, e.At)
+			}
 		}
 		if r := l.rules[e.Queue]; e.Type != Deliver || r.DeadLetters || r.AtLeastOnce || r.ExactlyOnce {
 			continue
