@@ -5,7 +5,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -17,7 +16,7 @@ const (
 // deletingStore has a bound temporary queue whose deletion is acknowledged but not committed. Any command commits the deletion first.
 type deletingStore struct {
 	*store
-	deleted queue.ID
+	deleted *topology.Queue
 }
 
 // newDeletingStore returns a deletingStore. If the deletion is not announced to this node, the queue is in doubt.
@@ -27,13 +26,17 @@ func newDeletingStore(t *testing.T, announced bool) *deletingStore {
 	if _, err := Import(t.Context(), config(s, "/"), []byte("{"+replyQueue+","+replyBinding+"}")); err != nil {
 		t.Fatal(err)
 	}
-	deleted := s.top.Queue("/", "reply").ID
-	s.top.SetAnnouncedDeletions(func(id queue.ID) bool { return announced && id == deleted })
+	deleted := s.top.Queue("/", "reply")
+	if announced {
+		s.top.SetAnnouncedDeletions(equalTo(deleted.ID))
+	}
 	return &deletingStore{s, deleted}
 }
 
+func equalTo[T comparable](want T) func(T) bool { return func(got T) bool { return got == want } }
+
 func (s *deletingStore) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
-	if _, err := s.store.Apply(ctx, topology.DeleteQueue{VHost: "/", Name: "reply", ID: s.deleted}); err != nil {
+	if _, err := s.store.Apply(ctx, topology.DeleteQueue{VHost: "/", Name: "reply", ID: s.deleted.ID}); err != nil {
 		return topology.Result{}, err
 	}
 	return s.store.Apply(ctx, c)
@@ -51,7 +54,7 @@ func TestImportRecreatesADeletedTemporaryQueue(t *testing.T) {
 		if _, err := s.importFile(t, "{"+replyQueue+","+replyBinding+"}"); err != nil {
 			t.Fatal(err)
 		}
-		if q := s.top.Queue("/", "reply"); q == nil || q.ID == s.deleted || len(s.top.BindingsTo("/", "reply", false)) != 1 {
+		if q := s.top.Queue("/", "reply"); q == nil || q.ID == s.deleted.ID || len(s.top.BindingsTo("/", "reply", false)) != 1 {
 			t.Errorf("announced=%v: the import succeeded without creating the queue and its binding", announced)
 		}
 	}
