@@ -150,7 +150,7 @@ func (m *Meta) HandOver() error {
 	if term := r.CurrentTerm(); m.transferTerm.Swap(term) == term {
 		return nil
 	}
-	if err := r.LeadershipTransfer().Error(); err != nil {
+	if err := m.calls.do(r.LeadershipTransfer); err != nil {
 		return fmt.Errorf("transfer meta group leadership: %w", err)
 	}
 	return nil
