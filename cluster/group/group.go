@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/firstelection"
 	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/log"
 )
@@ -261,6 +262,9 @@ func (g *Group) Status() Status {
 func (g *Group) run(ctx context.Context) {
 	var parts sync.WaitGroup
 	defer parts.Wait()
+	if err := firstelection.Start(g.raft); err != nil {
+		g.logger.Warn("cannot start the first election early", "error", err)
+	}
 	parts.Go(g.deliverResults)
 	parts.Go(func() { g.takeSnapshots(ctx) })
 	if g.repairer != nil {

@@ -59,6 +59,7 @@ func (m *Meta) errSelfForgotten() error {
 // retryJoin sends join requests until done reports true or the node is permanently refused.
 func (m *Meta) retryJoin(ctx context.Context, done func() bool) error {
 	reported := time.Now()
+	pause := pollInterval / 64 // short at first, because the first election of a new cluster takes only milliseconds
 	for !done() {
 		if ctx.Err() != nil {
 			return nil
@@ -78,7 +79,8 @@ func (m *Meta) retryJoin(ctx context.Context, done func() bool) error {
 			m.log.Warn("this node has not joined the cluster yet; still trying", "error", err)
 			reported = time.Now()
 		}
-		wait.Sleep(ctx, pollInterval)
+		wait.Sleep(ctx, pause)
+		pause = min(2*pause, pollInterval)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/internal/firstelection"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -129,6 +130,9 @@ func (m *Meta) run(ctx context.Context) error {
 		return err
 	}
 	m.raft.Store(r)
+	if err := firstelection.Start(r); err != nil {
+		m.log.Warn("cannot start the first election early", "error", err)
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var parts sync.WaitGroup
 	parts.Go(func() { m.proposals.run(ctx, m.send) })
