@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -39,14 +40,20 @@ const (
 	exportTime = 5 * time.Second
 	// export is the full gRPC method name for sending spans to an OTLP collector.
 	export = "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
+	// retries makes gRPC repeat an export after the errors that OTLP defines as temporary. All attempts share exportTime.
+	retries = `{"methodConfig": [{"name": [{}], "retryPolicy": {
+		"maxAttempts": 5, "initialBackoff": "0.1s", "maxBackoff": "2s", "backoffMultiplier": 3,
+		"retryableStatusCodes": ["CANCELLED", "DEADLINE_EXCEEDED", "ABORTED", "OUT_OF_RANGE", "UNAVAILABLE", "DATA_LOSS"]}}]}`
 )
 
 // Config configures a Tracer.
 type Config struct {
 	// Endpoint is the URL of an OTLP gRPC collector: http://host:4317, or https://host:4317 for TLS.
 	Endpoint string
-	Node     string
-	Version  string
+	// Headers are sent with every export, in the format that ParseHeaders reads.
+	Headers string
+	Node    string
+	Version string
 	// QueueName returns a queue's name, or false if the queue no longer exists.
 	QueueName func(queue.ID) (string, bool)
 	Logger    *slog.Logger // default slog.Default()
@@ -56,6 +63,7 @@ type Config struct {
 type Tracer struct {
 	cfg     Config
 	conn    *grpc.ClientConn
+	headers metadata.MD
 	spans   chan *trace.Span
 	dropped atomic.Uint64
 }
@@ -82,16 +90,20 @@ func New(cfg Config) (*Tracer, error) {
 	if err != nil {
 		return nil, err
 	}
+	headers, err := ParseHeaders(cfg.Headers)
+	if err != nil {
+		return nil, err
+	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	creds := insecure.NewCredentials()
 	if secure {
 		creds = credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS12})
 	}
-	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(creds))
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(creds), grpc.WithDefaultServiceConfig(retries))
 	if err != nil {
 		return nil, fmt.Errorf("tracing: %w", err)
 	}
-	return &Tracer{cfg: cfg, conn: conn, spans: make(chan *trace.Span, spansMax)}, nil
+	return &Tracer{cfg: cfg, conn: conn, headers: headers, spans: make(chan *trace.Span, spansMax)}, nil
 }
 
 // add queues a finished span for export. If the export queue is full, it drops the span instead of blocking.
@@ -129,7 +141,7 @@ func (t *Tracer) Run(ctx context.Context) error {
 	}
 }
 
-// send exports a batch. Tracing is best effort, so a failed export is not retried.
+// send exports a batch. Tracing is best effort, so spans that the collector does not accept within exportTime are logged and dropped.
 func (t *Tracer) send(ctx context.Context, batch []*trace.Span) {
 	if dropped := t.dropped.Swap(0); dropped > 0 {
 		t.cfg.Logger.Warn("trace spans dropped: the collector cannot keep up", "count", dropped)
@@ -137,7 +149,7 @@ func (t *Tracer) send(ctx context.Context, batch []*trace.Span) {
 	if len(batch) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, exportTime)
+	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(ctx, t.headers), exportTime)
 	defer cancel()
 	request := &collector.ExportTraceServiceRequest{ResourceSpans: []*trace.ResourceSpans{{
 		Resource: &resource.Resource{Attributes: []*common.KeyValue{
@@ -145,8 +157,16 @@ func (t *Tracer) send(ctx context.Context, batch []*trace.Span) {
 		}},
 		ScopeSpans: []*trace.ScopeSpans{{Scope: &common.InstrumentationScope{Name: "github.com/warrenmq/warren"}, Spans: batch}},
 	}}}
-	if err := t.conn.Invoke(ctx, export, request, &collector.ExportTraceServiceResponse{}); err != nil {
+	var response collector.ExportTraceServiceResponse
+	err := t.conn.Invoke(ctx, export, request, &response)
+	partial := response.GetPartialSuccess()
+	switch {
+	case err != nil:
 		t.cfg.Logger.Warn("cannot export trace spans to the collector", "endpoint", t.cfg.Endpoint, "count", len(batch), "error", err)
+	case partial.GetRejectedSpans() > 0:
+		t.cfg.Logger.Warn("the collector rejected trace spans", "endpoint", t.cfg.Endpoint, "count", partial.GetRejectedSpans(), "reason", partial.GetErrorMessage())
+	case partial.GetErrorMessage() != "":
+		t.cfg.Logger.Warn("the collector accepted trace spans with a warning", "endpoint", t.cfg.Endpoint, "warning", partial.GetErrorMessage())
 	}
 }
 

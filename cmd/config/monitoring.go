@@ -32,6 +32,8 @@ func (s *Settings) monitoring() []Setting {
 		{Flag: "traces", Value: text(&c.Traces),
 			Meaning: "Address of an OpenTelemetry collector (OTLP over gRPC), such as http://host:4317. " +
 				"The node sends spans for messages whose traceparent header requests tracing (default: no tracing)."},
+		{Flag: "traces-headers", Secret: true, Value: text(&c.TracesHeaders),
+			Meaning: "Headers for the OpenTelemetry collector, such as an API key. The format is that of OTEL_EXPORTER_OTLP_HEADERS: name=value,name=value."},
 	})
 }
 

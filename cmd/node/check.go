@@ -217,6 +217,11 @@ func (c *Config) checkPeering() error {
 	return nil
 }
 
+func badHeaders(headers string) error {
+	_, err := tracing.ParseHeaders(headers)
+	return err
+}
+
 func badEndpoint(endpoint string) error {
 	_, _, err := tracing.ParseEndpoint(endpoint)
 	return err

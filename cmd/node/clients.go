@@ -110,7 +110,8 @@ func (b *builder) trace(p *parts, clients *core.Config) error {
 		return nil
 	}
 	t, err := tracing.New(tracing.Config{
-		Endpoint: b.cfg.Traces, Node: b.cfg.Name, Version: b.cfg.Version, QueueName: b.view.QueueName, Logger: b.cfg.Logger,
+		Endpoint: b.cfg.Traces, Headers: b.cfg.TracesHeaders, Node: b.cfg.Name, Version: b.cfg.Version,
+		QueueName: b.view.QueueName, Logger: b.cfg.Logger,
 	})
 	if err != nil {
 		return err

@@ -176,6 +176,8 @@ type Config struct {
 	MetricsForUsers     bool   // if set, reading metrics requires a login with monitoring access
 	// Traces is the endpoint of an OpenTelemetry collector for message spans; "" disables tracing.
 	Traces string
+	// TracesHeaders holds the headers for the collector; see tracing.ParseHeaders.
+	TracesHeaders string
 
 	StopTimeout time.Duration // time limit for the whole graceful shutdown; default: 18 s
 
@@ -308,6 +310,8 @@ func (c Config) Validate() error {
 		return c.invalid("listen", "the node has no AMQP listener; set an address, or add a TLS listener with listeners.ssl.default or --tls-listen")
 	case c.Traces != "" && badEndpoint(c.Traces) != nil:
 		return c.invalid("traces", "%w", badEndpoint(c.Traces))
+	case badHeaders(c.TracesHeaders) != nil:
+		return c.invalid("traces-headers", "%w", badHeaders(c.TracesHeaders))
 	case c.Expect < 0:
 		return c.invalid("expect", "%d is negative; use the number of nodes that form the cluster", c.Expect)
 	case c.Expect == 0 && len(c.Seeds) == 0:
