@@ -9,7 +9,7 @@
 //
 // # Node
 //
-//   - node: assembles, starts and stops a node
+//   - node: assembles, starts and stops a node. Its subdirectory nodetest runs nodes inside the tests of other modules.
 //   - plugins: the optional protocols
 //   - datadir, logs, process: the data directory, logging and the operating system process
 //

@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cmd/node/internal/abort"
 	"github.com/warrenmq/warren/cmd/node/internal/admin"
 	"github.com/warrenmq/warren/cmd/node/internal/clients"
 	"github.com/warrenmq/warren/cmd/node/internal/diskwatch"
@@ -102,7 +103,7 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 	}
 	stopping := time.Now()
 	var left maintenance.Untransferred
-	if n.health.Serving() {
+	if n.health.Serving() && !errors.Is(context.Cause(ctx), abort.ErrAborted) {
 		if !n.disk.Stalled() {
 			n.cluster.Engines.LowerMarks(context.WithoutCancel(ctx))
 		}

@@ -1,10 +1,12 @@
 package release
 
 import (
+	"bytes"
 	"context"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
-// The test runs `go install` on the current sources, by redirecting Git to a local repository. Git's network protocols are disabled.
+// The test runs `go install` and `go get` on the current sources, by redirecting Git to a local repository. Git's network protocols are disabled.
 func TestGoInstall(t *testing.T) {
 	const module = "github.com/warrenmq/warren"
 	repository, bin := t.TempDir(), t.TempDir()
@@ -25,12 +27,35 @@ func TestGoInstall(t *testing.T) {
 	command(t, repository, "env", "GIT_CONFIG_GLOBAL="+os.DevNull, "sh", "-ec",
 		`git init -q && git add -A && git -c user.name=test -c user.email=test@example.org commit -qm sources && git tag "$0"`, version)
 	goEnv := func(name string) string { return strings.TrimSpace(command(t, ".", "go", "env", name)) }
-	command(t, t.TempDir(), "env", "GOBIN="+bin, "CGO_ENABLED=0", "GOFLAGS=-trimpath -modcacherw", "GOPRIVATE=github.com/warrenmq", "GOSUMDB=off",
+	env := []string{"GOBIN=" + bin, "CGO_ENABLED=0", "GOFLAGS=-trimpath -modcacherw", "GOPRIVATE=github.com/warrenmq", "GOSUMDB=off",
 		// Use a temporary module cache, to keep the test version out of the real cache. The real cache serves as GOPROXY.
-		"GOMODCACHE="+t.TempDir(), "GOPROXY=file://"+goEnv("GOMODCACHE")+"/cache/download,"+goEnv("GOPROXY"),
-		"GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+repository+".insteadOf", "GIT_CONFIG_VALUE_0=https://"+module,
-		"go", "install", module+"/cmd/warren@"+version, module+"/cmd/warrenctl@"+version)
+		"GOMODCACHE=" + t.TempDir(), "GOPROXY=file://" + goEnv("GOMODCACHE") + "/cache/download," + goEnv("GOPROXY"),
+		"GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + repository + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + module,
+	}
+	run := func(dir string, args ...string) string { return command(t, dir, "env", slices.Concat(env, args)...) }
+	run(t.TempDir(), "go", "install", module+"/cmd/warren@"+version, module+"/cmd/warrenctl@"+version)
 	installed(t, bin)
+
+	// An application's module runs the test that the manual shows.
+	application := t.TempDir()
+	if err := os.WriteFile(filepath.Join(application, "orders_test.go"), documentedGoTest(t), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	run(application, "go", "mod", "init", "example.org/shop")
+	run(application, "go", "get", module+"/cmd/node/nodetest@"+version, "github.com/rabbitmq/amqp091-go")
+	if out := run(application, "go", "test", "-vet=off", "-v"); !strings.Contains(out, "--- PASS: TestOrderArrives") {
+		t.Errorf("the documented test did not pass:\n%s", out)
+	}
+}
+
+func documentedGoTest(t *testing.T) []byte {
+	page, err := os.ReadFile("../../docs/use/testing-with-warren.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rest, _ := bytes.Cut(page, []byte("```go\n"))
+	code, _, _ := bytes.Cut(rest, []byte("```"))
+	return code
 }
 
 // installed checks that the programs in bin report the right version everywhere and can deliver a message.

@@ -1,0 +1,184 @@
+package nodetest
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"path/filepath"
+	"strconv"
+	"sync"
+
+	"github.com/warrenmq/warren/cmd/node"
+)
+
+// segmentBytes keeps the log's preallocated files small.
+const segmentBytes = 4 << 20
+
+// Node is one node of a Cluster. Its addresses and its data directory stay the same when it restarts.
+type Node struct {
+	// Name is node1, node2 and so on.
+	Name string
+	// DataDir is the node's data directory. warrenctl reaches the node with --data DataDir.
+	DataDir string
+	// AMQPAddr is the host and port for AMQP 0-9-1 and AMQP 1.0.
+	AMQPAddr string
+	// MQTTAddr and STOMPAddr are the host and port for each protocol. They are empty without WithMQTT and WithSTOMP.
+	MQTTAddr, STOMPAddr string
+
+	cluster                              *Cluster
+	managementAddr, peerAddr, gossipAddr string
+	ports                                reservedPorts
+
+	mu      sync.Mutex
+	process *process // the latest run of the node; nil before the first start
+	closed  bool
+}
+
+func newNode(c *Cluster, index int) *Node {
+	name := "node" + strconv.Itoa(index+1)
+	return &Node{Name: name, DataDir: filepath.Join(c.dir, name), cluster: c, gossipAddr: "127.0.0.1:" + strconv.Itoa(index+1)}
+}
+
+func (n *Node) reservePorts() (err error) {
+	addresses := []*string{&n.AMQPAddr, &n.managementAddr, &n.peerAddr}
+	if n.cluster.options.mqtt {
+		addresses = append(addresses, &n.MQTTAddr)
+	}
+	if n.cluster.options.stomp {
+		addresses = append(addresses, &n.STOMPAddr)
+	}
+	for _, address := range addresses {
+		*address, err = n.ports.reserve()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// URL returns the node's AMQP URL, with the credentials of guest.
+func (n *Node) URL() string {
+	return (&url.URL{Scheme: "amqp", User: url.UserPassword("guest", "guest"), Host: n.AMQPAddr}).String()
+}
+
+// ManagementURL returns the base URL of the node's HTTP API and management UI, without credentials.
+func (n *Node) ManagementURL() string { return "http://" + n.managementAddr }
+
+// Kill makes the node fail without warning. Its clients and the other nodes see what they would see after kill -9: connections end without a
+// closing handshake, and new ones are refused. The node then shuts down in the background, so Kill does not test recovery from a torn write.
+// Kill has no effect on a node that is not running.
+func (n *Node) Kill() {
+	if p := n.current(); p != nil {
+		p.kill()
+	}
+}
+
+// Stop shuts the node down gracefully, as SIGTERM does, and waits for it. The node transfers its leaderships and notifies its clients.
+func (n *Node) Stop() error {
+	p := n.current()
+	p.cancel()
+	if err := p.wait(); err != nil {
+		return fmt.Errorf("nodetest: %w", err)
+	}
+	return nil
+}
+
+// Restart starts a killed or stopped node again, and waits until it is ready. A node can become ready only if a majority of the nodes is
+// running. To restart several nodes, use Cluster.Restart.
+func (n *Node) Restart() error {
+	if err := startAll([]*Node{n}); err != nil {
+		return fmt.Errorf("nodetest: %w", err)
+	}
+	return nil
+}
+
+// startAll starts all the nodes before it waits for any, because they may need each other for a majority.
+func startAll(nodes []*Node) error {
+	for _, n := range nodes {
+		if err := n.start(); err != nil {
+			return err
+		}
+	}
+	for _, n := range nodes {
+		if err := n.current().awaitReady(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// start starts a new process, once the previous one has released the data directory.
+func (n *Node) start() error {
+	if n.running() {
+		return fmt.Errorf("%s is already running; call Kill or Stop first", n.Name)
+	}
+	previous := n.current()
+	if previous != nil {
+		if err := previous.wait(); err != nil {
+			return err
+		}
+	}
+	cfg := n.config()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch {
+	case n.closed:
+		return errors.New("the cluster is closed")
+	case n.process != previous:
+		return fmt.Errorf("%s was restarted by another goroutine", n.Name)
+	}
+	gossip, err := n.cluster.gossip.Listen(n.gossipAddr)
+	if err != nil {
+		return err
+	}
+	n.process = startProcess(cfg, gossip)
+	return nil
+}
+
+func (n *Node) config() node.Config {
+	o := n.cluster.options
+	cfg := node.Config{
+		Name: n.Name, DataDir: n.DataDir, Logger: o.logger.With("node", n.Name),
+		Listen: n.AMQPAddr, Management: node.Management{Listen: n.managementAddr},
+		Peer: n.peerAddr, Gossip: n.gossipAddr, Expect: o.nodes,
+		World: node.World{Segments: segmentBytes},
+	}
+	for _, other := range n.cluster.Nodes {
+		if other != n { // a single node with seeds would first search for an existing cluster
+			cfg.Seeds = append(cfg.Seeds, other.gossipAddr)
+		}
+	}
+	cfg.Protocols.MQTT.Listen, cfg.Protocols.STOMP.Listen = n.MQTTAddr, n.STOMPAddr
+	for _, change := range o.configure {
+		change(&cfg)
+	}
+	return cfg
+}
+
+func (n *Node) current() *process {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.process
+}
+
+func (n *Node) running() bool {
+	p := n.current()
+	return p != nil && !p.stopping()
+}
+
+// close ends the node's last process and releases its ports.
+func (n *Node) close() error {
+	n.mu.Lock()
+	p, wasClosed := n.process, n.closed
+	n.closed = true
+	n.mu.Unlock()
+	if wasClosed {
+		return nil
+	}
+	var err error
+	if p != nil {
+		p.kill()
+		err = p.wait()
+	}
+	return errors.Join(err, n.ports.release())
+}
