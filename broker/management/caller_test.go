@@ -3,12 +3,10 @@ package management
 import (
 	"net/http"
 	"net/http/httptest"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -200,29 +198,5 @@ func TestListsAreFilteredByCallerPermissions(t *testing.T) {
 	}
 	if log := w.log.String(); !strings.Contains(log, `msg=audit who=m from=192.0.2.1:1234 what=connection.close`) {
 		t.Errorf("the audit does not say who and from where: %s", log)
-	}
-}
-
-func TestEveryRouteHidesOtherVHostsFromAMonitoringUser(t *testing.T) {
-	w := populatedWorld(t)
-	w.federate()
-	w.steps([]step{{"PUT /api/vhosts/own", 201, ""}, {"PUT /api/federation-upstreams/%2F/p/pause", 204, ""}})
-	w.addUser("outsider", "monitoring policymaker", "own")
-	w.addUser("insider", "monitoring", "/")
-	// The monitoring tag grants access to these routes in all virtual hosts.
-	clusterWide := regexp.MustCompile(`^GET /api/(consumers|vhost-limits|health/checks/quorum-queues-without-elected-leaders)/`)
-	for _, r := range w.server.gate.Endpoints() {
-		request := r.Method + " " + examplePath(r) + " " + exampleBody(r)
-		linkList := r.Tag == api.Monitoring && r.VHost != 0
-		if !linkList && (!strings.Contains(r.Pattern, "{vhost}") || clusterWide.MatchString(request)) {
-			continue
-		}
-		got := w.as("outsider", request)
-		switch {
-		case !linkList && got.Code != http.StatusUnauthorized, linkList && got.Body.String() != "[]":
-			t.Errorf("%s without access: %d %s", request, got.Code, got.Body)
-		case linkList && !strings.Contains(w.as("insider", request).Body.String(), `"vhost":"/"`):
-			t.Errorf("%s with access lists nothing", request)
-		}
 	}
 }

@@ -240,13 +240,13 @@ func (s *healthAPI) replicated(vhost string, match func(*topology.Queue, Place) 
 	return list
 }
 
-// visibleQueues returns the queues in virtual hosts accessible to the caller, and whether it left any out. A health check must still fail
+// visibleQueues returns the queues whose virtual host passes the check, and whether it left any out. A health check must still fail
 // because of the queues left out, although it cannot name them.
-func visibleQueues(r *http.Request, all []affectedQueue) (visible []affectedQueue, hidden bool) {
+func visibleQueues(all []affectedQueue, check func(vhost string) bool) (visible []affectedQueue, hidden bool) {
 	allowed := make(map[string]bool) // cached, because an access check can query an external backend
 	visible = slices.DeleteFunc(all, func(q affectedQueue) bool {
 		if _, known := allowed[q.VHost]; !known {
-			allowed[q.VHost] = api.CallerOf(r.Context()).CanSeeVHost(q.VHost)
+			allowed[q.VHost] = check(q.VHost)
 		}
 		return !allowed[q.VHost]
 	})
@@ -272,7 +272,7 @@ func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api
 		used[q.Group] = true
 		return slices.Contains(critical, q.Group)
 	})
-	list, hidden := visibleQueues(r, list)
+	list, hidden := visibleQueues(list, api.CallerOf(r.Context()).CanAccess)
 	for _, id := range critical {
 		if !used[id] {
 			name := fmt.Sprintf("queue group %d", id)
@@ -298,11 +298,13 @@ func (s *healthAPI) leaderless(w http.ResponseWriter, r *http.Request, p api.Par
 	list := s.replicated(p["vhost"], func(_ *topology.Queue, place Place) bool {
 		return place.Leader == "" || len(place.Online) <= len(place.Members)/2
 	})
-	// Apply the name pattern only to queues that the caller may see. Any other leaderless queue fails the check regardless of the pattern,
-	// or the caller could discover its name by trying patterns.
-	list, hidden := visibleQueues(r, list)
+	// Apply the name pattern only in the virtual hosts that the caller may monitor. Any other leaderless queue fails the check regardless of
+	// the pattern, or the caller could discover its name by trying patterns.
+	caller := api.CallerOf(r.Context())
+	list, hidden := visibleQueues(list, caller.CanSeeVHost)
 	list = slices.DeleteFunc(list, func(q affectedQueue) bool { return !names.Match(q.Name) })
-	if len(list) > 0 || hidden {
+	list, unnamed := visibleQueues(list, caller.CanAccess)
+	if len(list) > 0 || hidden || unnamed {
 		return unhealthy("Detected quorum queues without an elected leader", map[string]any{"queues": list})
 	}
 	return healthy(w)

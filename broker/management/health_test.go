@@ -122,7 +122,7 @@ func TestQuorumHealthChecks(t *testing.T) {
 	w.addUser("insider", "management", "/")
 	w.addUser("monitor", "monitoring")
 	for _, path := range []string{critical, leaders + "all-vhosts", leaders + "vhost/%2F", leaders + "vhost/%2F/pattern/%5Ea"} {
-		for user, wantName := range map[string]bool{"outsider": false, "insider": true, "monitor": true} {
+		for user, wantName := range map[string]bool{"outsider": false, "insider": true, "monitor": false} {
 			if got := w.as(user, "GET "+path); got.Code != 503 || strings.Contains(got.Body.String(), "a.1") != wantName {
 				t.Errorf("%s as %s: %d %s", path, user, got.Code, got.Body)
 			}
@@ -130,6 +130,9 @@ func TestQuorumHealthChecks(t *testing.T) {
 	}
 	if got := w.as("outsider", "GET "+leaders+"all-vhosts/pattern/%5Eb"); got.Code != 503 {
 		t.Errorf("status %d reveals that a hidden queue does not match the pattern", got.Code)
+	}
+	if got := w.as("monitor", "GET "+leaders+"all-vhosts/pattern/%5Eb"); got.Code != 200 {
+		t.Errorf("status %d: the pattern of a monitoring user was not applied", got.Code)
 	}
 }
 

@@ -1,7 +1,9 @@
 package management
 
 import (
+	"context"
 	"net/http"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/mqttstate"
@@ -25,8 +27,10 @@ type Remains struct {
 // emptiedQueuesMax bounds Remains.EmptiedQueues.
 const emptiedQueuesMax = 100
 
-// addContents fills in the fields that describe the group's queues and retained messages.
-func (s *groupAPI) addContents(r *Remains) {
+// addContents fills in the fields that describe the group's queues and retained messages. It counts all queues, but names only those in
+// virtual hosts that the caller may access.
+func (s *groupAPI) addContents(ctx context.Context, r *Remains) {
+	visible := s.defs.Visible(ctx, nil)
 	if s.mqtt != nil {
 		s.mqtt.Read(func(state *mqttstate.State) { r.StoresRetained = state.RetainedGroup() == r.Group })
 	}
@@ -39,7 +43,9 @@ func (s *groupAPI) addContents(r *Remains) {
 			if len(r.EmptiedQueues) == emptiedQueuesMax {
 				break
 			}
-			r.EmptiedQueues = append(r.EmptiedQueues, "'"+q.Name+"' in vhost '"+q.VHost+"'")
+			if slices.Contains(visible, q.VHost) {
+				r.EmptiedQueues = append(r.EmptiedQueues, "'"+q.Name+"' in vhost '"+q.VHost+"'")
+			}
 		}
 	})
 }
@@ -50,7 +56,7 @@ func (s *groupAPI) listLost(w http.ResponseWriter, r *http.Request, _ api.Params
 		return api.Unavailable(err)
 	}
 	for i := range list {
-		s.addContents(&list[i])
+		s.addContents(r.Context(), &list[i])
 	}
 	return api.ReplyList(w, r, append([]Remains{}, list...))
 }
@@ -64,7 +70,7 @@ func (s *groupAPI) recoverGroup(w http.ResponseWriter, r *http.Request, p api.Pa
 	if err != nil {
 		return api.Unavailable(err)
 	}
-	s.addContents(&left)
+	s.addContents(r.Context(), &left)
 	s.audit.Record(r, "group.recover", "group", id, "queues", left.Queues, "with", left.Heir, "without", left.Missing)
 	return api.Reply(w, left)
 }

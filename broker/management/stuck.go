@@ -101,12 +101,15 @@ type recentConnections struct {
 	Connections      int    `json:"connections"`
 }
 
+// noUser selects no clients. It stands in for the empty user name that an external backend can admit, because "" selects all clients.
+const noUser = "\x00"
+
 // stuck serves the problems that the caller may see.
 func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	caller := api.CallerOf(r.Context())
 	request := nodequery.Request{Kind: nodequery.Stuck, Limit: maxStuck, VHosts: s.defs.Visible(r.Context(), nil)}
 	if !caller.CanMonitor() {
-		request.Name = caller.User()
+		request.Name = cmp.Or(caller.User(), noUser)
 	}
 	var sum stuckJSON
 	for _, part := range nodequery.Collect[stuckJSON](r.Context(), s.peers, request) {

@@ -102,7 +102,7 @@ func (c *Caller) CanAccess(vhost string) bool {
 	return c.IsAdministrator() || (c.Identity != nil && c.Identity.VHostAccess(vhost) == nil)
 }
 
-// CanSeeVHost reports whether the caller may know that a virtual host exists.
+// CanSeeVHost reports whether the caller may know that a virtual host exists. To show the objects in it, check CanAccess instead.
 func (c *Caller) CanSeeVHost(vhost string) bool { return c.CanMonitor() || c.CanAccess(vhost) }
 
 // CanActOn reports whether the caller may apply an HTTP method to a user's objects, such as connections. That user and administrators may

@@ -72,6 +72,8 @@ func (e *Endpoint) validate() error {
 	switch {
 	case e.Tag == 0:
 		return fmt.Errorf("route %s %s declares no tag", e.Method, e.Pattern)
+	case e.Tag != Administrator && strings.Contains(e.Query+e.Body, "vhost"): // the Gate checks only a virtual host in the path
+		return fmt.Errorf("route %s %s takes a virtual host in its query or body, which only an administrator route may do", e.Method, e.Pattern)
 	case !strings.Contains(e.Pattern, "{vhost}"):
 	case e.VHost == 0:
 		return fmt.Errorf("route %s %s declares no virtual host check", e.Method, e.Pattern)

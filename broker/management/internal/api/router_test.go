@@ -79,6 +79,8 @@ func TestRouteWithoutAuthorizationChecksCannotBeRegistered(t *testing.T) {
 		"no tag":                {Match: "GET /api/things"},
 		"no virtual host check": {Match: "GET /api/things/{vhost}", Tag: Monitoring},
 		"needs a login":         {Match: "GET /api/things/{vhost}", Tag: Anyone, VHost: VHostAccess},
+		"in its query or body":  {Match: "GET /api/things", Tag: Monitoring, Query: "vhost"},
+		"only an administrator": {Match: "POST /api/things", Tag: Policymaker, Body: "vhost_pattern:string"},
 	} {
 		var g Gate
 		if err := g.Register([]Route{x}); err == nil || !strings.Contains(err.Error(), want) || len(g.router.resources) > 0 {
