@@ -2,7 +2,9 @@ package auth
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 )
 
 // The SASL mechanisms.
@@ -35,6 +37,18 @@ func (c *Checker) Offer(a Attempt) (names []string) {
 	return names
 }
 
+// mechanismName is the syntax of a SASL mechanism's name (RFC 4422, section 3.1). It also allows the empty name.
+var mechanismName = regexp.MustCompile(`^[A-Z0-9_-]{0,20}$`)
+
+// unknownMechanism quotes only a well-formed name, or a known name in the wrong case. Other text could be misplaced credentials.
+func unknownMechanism(name string) error {
+	text := "unknown authentication mechanism: the name is malformed"
+	if mechanismName.MatchString(name) || CheckMechanism(strings.ToUpper(name)) == nil {
+		text = fmt.Sprintf("unknown authentication mechanism '%s'", name)
+	}
+	return &Error{Kind: ErrUnknownMechanism, Text: text}
+}
+
 // claim extracts the credentials from a login attempt.
 func (c *Checker) claim(a Attempt) (claim Credentials, err error) {
 	switch {
@@ -42,7 +56,7 @@ func (c *Checker) claim(a Attempt) (claim Credentials, err error) {
 		return Credentials{User: a.User, Password: a.Password}, nil
 	case a.WithoutSASL && a.Mechanism == External, a.WithoutSASL && a.Mechanism == Anonymous && c.cfg.AnonymousUser != "":
 	case !slices.Contains(c.Offer(a), a.Mechanism):
-		return claim, &Error{Kind: ErrUnknownMechanism, Text: fmt.Sprintf("unknown authentication mechanism '%s'", a.Mechanism)}
+		return claim, unknownMechanism(a.Mechanism)
 	}
 	switch a.Mechanism {
 	case Plain:

@@ -85,7 +85,7 @@ const (
 
 var errNoProxyHeader = errors.New("the header is missing")
 
-// readProxyHeader reads a header of either version.
+// readProxyHeader reads a header of either version. Its errors quote no input, because a malformed header can run into the client's login.
 func readProxyHeader(r io.Reader) (h proxyHeader, err error) {
 	start := make([]byte, len(proxySignature), proxyLineMax)
 	if _, err := io.ReadFull(r, start); err != nil {
@@ -116,14 +116,14 @@ func parseProxyLine(line string) (h proxyHeader, err error) {
 		return h, nil
 	}
 	if len(fields) != 6 || (fields[1] != "TCP4" && fields[1] != "TCP6") {
-		return h, fmt.Errorf("invalid header %q", line)
+		return h, errors.New("invalid version 1 header: expected TCP4 or TCP6, two addresses and two ports")
 	}
 	var addrs [2]net.Addr
 	for i := range addrs {
 		ip, err := netip.ParseAddr(fields[2+i])
 		port, perr := strconv.ParseUint(fields[4+i], 10, 16)
 		if err != nil || perr != nil || ip.Is4() != (fields[1] == "TCP4") || ip.Zone() != "" {
-			return h, fmt.Errorf("invalid header %q", line)
+			return h, errors.New("invalid address or port in a version 1 header")
 		}
 		addrs[i] = tcpAddr(ip, uint16(port))
 	}
@@ -138,7 +138,7 @@ func readProxyBinary(r io.Reader) (h proxyHeader, err error) {
 	}
 	length := int(binary.BigEndian.Uint16(head[2:]))
 	if head[0]>>4 != 2 || head[0]&0xf > 1 || length > proxyBytesMax {
-		return h, fmt.Errorf("invalid version 2 header % x", head)
+		return h, fmt.Errorf("invalid version 2 header: unknown version or command, or more than %d bytes", proxyBytesMax)
 	}
 	h.local = head[0]&0xf == 0
 	size := map[byte]int{0x11: 4, 0x21: 16}[head[1]] // address length for TCP over IPv4 and over IPv6
@@ -148,7 +148,7 @@ func readProxyBinary(r io.Reader) (h proxyHeader, err error) {
 		addrs = nil
 	}
 	if len(addrs) > length {
-		return h, fmt.Errorf("version 2 header % x is too short for its addresses", head)
+		return h, errors.New("the version 2 header is too short for its addresses")
 	}
 	if _, err := io.ReadFull(r, addrs); err != nil {
 		return h, err

@@ -58,6 +58,9 @@ func (o *WebSocketOptions) negotiate(r *http.Request, sharedPort bool) (u upgrad
 
 	origin := r.Header.Get("Origin")
 	access := checkOrigin(o.Origins, origin, r.Host, sharedPort)
+	if access == originRefused && validateOrigin(origin) != nil { // do not quote it: a full URL can hold credentials
+		return u, &refusal{http.StatusForbidden, "the Origin header is malformed; send scheme://host[:port], and add it to " + o.originsSetting()}
+	}
 	if access == originRefused {
 		return u, &refusal{http.StatusForbidden, fmt.Sprintf("origin %.256q is not allowed; add it to %s", origin, o.originsSetting())}
 	}

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"unicode/utf8"
@@ -16,6 +17,15 @@ type Error struct {
 	ClassID  uint16 // with MethodID, identifies the offending method; both are 0 if no method is at fault
 	MethodID uint16
 	Cause    error // underlying error; logged but never sent to the client
+
+	unquoted string // Text without the bytes that it quotes from a frame; "" if it quotes none
+}
+
+// WithoutInput returns the error with a text that quotes no frame payload. Use it before login, when a payload may hold a password.
+func (e *Error) WithoutInput() *Error {
+	plain := *e
+	plain.Text = cmp.Or(e.unquoted, e.Text)
+	return &plain
 }
 
 // Error returns the reply text followed by the cause, if any.
@@ -80,15 +90,19 @@ func cutReplyText(text string) string {
 // frameFault returns RabbitMQ's error for an invalid frame.
 func frameFault(code uint16, frameType uint8, payload []byte, reason string) *Error {
 	const snippet = 16
-	which := "all"
+	which, size := "all", len(payload)
 	if len(payload) > snippet {
 		which, payload = "first 16", payload[:snippet]
 	}
-	text := fmt.Sprintf("type %d, %s octets = %s", frameType, which, erlangText(payload))
 	if reason != "" {
-		text += ": " + reason
+		reason = ": " + reason
 	}
-	return &Error{Code: code, Text: text}
+	e := &Error{Code: code, Text: fmt.Sprintf("type %d, %s octets = %s%s", frameType, which, erlangText(payload), reason)}
+	onlyIDs := frameType == FrameMethod && size <= methodHeaderSize+1 // a method without data, such as channel.open
+	if size > 0 && !onlyIDs {
+		e.unquoted = fmt.Sprintf("type %d, %d octets%s", frameType, size, reason)
+	}
+	return e
 }
 
 // Unexpected returns the error for a frame that is not allowed in the connection's current state.

@@ -74,9 +74,10 @@ func decodeFault(key MethodKey, payload []byte, cause error) error {
 		cause = errTrailing
 	}
 	class, method := key.IDs()
-	text := errUTF8.Error()
+	e := &Error{Code: FrameError, Text: errUTF8.Error(), ClassID: class, MethodID: method, Cause: cause}
 	if !errors.Is(cause, errUTF8) {
-		text = "cannot decode " + erlangOctets(payload[min(len(payload), methodHeaderSize):])
+		arguments := payload[min(len(payload), methodHeaderSize):]
+		e.Text, e.unquoted = "cannot decode "+erlangOctets(arguments), fmt.Sprintf("cannot decode %d octets", len(arguments))
 	}
-	return &Error{Code: FrameError, Text: text, ClassID: class, MethodID: method, Cause: cause}
+	return e
 }

@@ -94,7 +94,7 @@ func Name(code uint64) string {
 			return strings.Split(symbol, ":")[1]
 		}
 	}
-	if code == codeUnknown {
+	if code == codeUnknown || code > 0xff { // the 8 bytes of a large code could be misplaced text, such as a password
 		return "unknown type"
 	}
 	return fmt.Sprintf("descriptor 0x%x", code)

@@ -76,7 +76,7 @@ func (s *signer) key(ctx context.Context, t *jwt.Token) (any, error) {
 // find returns a key, fetching it from the provider if necessary.
 func (k *keys) find(ctx context.Context, id string) (any, error) {
 	if key, given := k.given[id]; given || (k.metadata == "" && k.url == "") {
-		return key, missing(key, id)
+		return key, missing(key)
 	}
 	if key, fetched := k.cached(id); key != nil && time.Since(fetched) < keysAge {
 		return key, nil
@@ -94,7 +94,7 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 		return key, nil
 	}
 	if !k.mayFetch() {
-		return key, missing(key, id)
+		return key, missing(key)
 	}
 	// Finish the fetch even if this caller cancels, because other logins need the keys too.
 	fetching, end := context.WithTimeout(context.WithoutCancel(ctx), fetchTime)
@@ -112,7 +112,7 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	case err != nil:
 		return nil, fmt.Errorf("fetch signing keys from the identity provider: %w: %w", auth.ErrUnavailable, err)
 	}
-	return known[id], missing(known[id], id)
+	return known[id], missing(known[id])
 }
 
 // mayFetch reports whether the rate limit allows fetching keys now. The limit keeps tokens with made-up key IDs from overloading the
@@ -143,9 +143,10 @@ func (k *keys) fetchedAt() time.Time {
 	return at
 }
 
-func missing(key any, id string) error {
+// missing returns an error for a nil key. It does not quote the key ID, which comes from a token that is not verified.
+func missing(key any) error {
 	if key == nil {
-		return fmt.Errorf("unknown signing key %q", id)
+		return errors.New("unknown signing key; check that the token's kid names a key of the configured provider")
 	}
 	return nil
 }

@@ -236,6 +236,9 @@ func (b *Backend) read(ctx context.Context, text string) (*token, error) {
 		keysFetched = s.signer.keys.fetchedAt()
 		return s.signer.key(ctx, t)
 	})
+	if errors.Is(err, jwt.ErrTokenMalformed) {
+		return nil, jwt.ErrTokenMalformed // drop the details: they quote parts of the text, which may be a password for another backend
+	}
 	if err != nil {
 		return nil, err
 	}

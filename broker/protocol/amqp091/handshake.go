@@ -23,13 +23,19 @@ func (c *conn) handshake(ctx context.Context, socket *listener.Conn, greeting [8
 		if wrong := listener.WrongProtocol(greeting[:], "AMQP"); wrong != nil {
 			cause = wrong.Error()
 		}
-		return errors.Join(fmt.Errorf("protocol header % x: %s", greeting, cause), err)
+		return errors.Join(fmt.Errorf("unsupported protocol header: %s", cause), err)
 	}
 	err := c.negotiate(ctx, socket)
-	if e, ok := errors.AsType[*wire.Error](err); ok {
-		if err := c.writeRefusal(e); err == nil {
-			c.awaitCloseOk()
-		}
+	e, refused := errors.AsType[*wire.Error](err)
+	if !refused {
+		return err
+	}
+	if c.client.Identity() == nil { // a malformed connection.start-ok holds the password
+		e = e.WithoutInput()
+		err = e
+	}
+	if err := c.writeRefusal(e); err == nil {
+		c.awaitCloseOk()
 	}
 	return err
 }

@@ -68,7 +68,7 @@ func (c *conn) exchangeHeaders(ctx context.Context, want string) error {
 	if want == wire10.HeaderSASL {
 		return refusal{errors.New("AMQP 1.0 requires SASL; enable it in the client, and give the client a user name and a password")}
 	}
-	return refusal{fmt.Errorf("unexpected protocol header % x after SASL", got)}
+	return refusal{errors.New("expected the AMQP 1.0 protocol header after SASL")}
 }
 
 // await reads the next handshake performative, which must have type P.

@@ -19,6 +19,9 @@ func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 	if ctx.Err() != nil {
 		err = endReason(ctx)
 	}
+	if malformed, ok := errors.AsType[*frame.Error](err); ok {
+		err = malformed.WithoutInput()
+	}
 	e, speak := err.(*protocolError)
 	if first != nil {
 		e, speak = responseTo(first, err), true

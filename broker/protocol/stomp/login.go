@@ -51,7 +51,7 @@ func parseConnect(f *frame.Frame, defaultVHost string) (r connectRequest, err er
 		r.receiveInterval, ok1 = heartbeatInterval(clientSends)
 		r.sendInterval, ok2 = heartbeatInterval(clientReceives)
 		if !ok1 || !ok2 {
-			return r, errorf("Bad CONNECT", "'heart-beat' must be two numbers of milliseconds, such as 10000,10000, not '%.64s'.\n", pair)
+			return r, errorf("Bad CONNECT", "'heart-beat' must be two numbers of milliseconds, such as 10000,10000.\n")
 		}
 	}
 	return r, nil

@@ -108,8 +108,9 @@ func (c *conn) handshake() error {
 		}
 	}
 	e, err := c.reader.Next()
-	if err == nil && (e.Name != "handshake" || id == "") {
-		err = fmt.Errorf("expected a handshake but got <%.64s>; check that xmpp.server is the port for components", e.Name)
+	_, malformed := errors.AsType[*stanza.Error](err) // its text quotes the input
+	if malformed || (err == nil && (e.Name != "handshake" || id == "")) {
+		err = errors.New("expected a handshake but got another element; check that xmpp.server is the port for components")
 	}
 	return err
 }

@@ -93,6 +93,9 @@ func (s *Gate) serve(e *Endpoint, w http.ResponseWriter, r *http.Request, p Para
 		return err
 	}
 	r, err = e.checkInput(&s.router, r)
+	if err != nil && e.Tag <= LoggingIn { // the error quotes the query, and the client has not logged in
+		return BadRequest("the query string is malformed or has a parameter more than once; percent-encode its values, and give each parameter once")
+	}
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package frame
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"strconv"
@@ -29,12 +30,24 @@ const (
 type Error struct {
 	TooLarge bool // a limit was exceeded
 	Text     string
+
+	unquoted string // Text without the input that it quotes; "" if it quotes none
+}
+
+// WithoutInput returns the error with a text that quotes no input. Use it before login, when a line may hold a password.
+func (e *Error) WithoutInput() *Error {
+	return &Error{TooLarge: e.TooLarge, Text: cmp.Or(e.unquoted, e.Text)}
 }
 
 func (e *Error) Error() string { return e.Text }
 
 func malformed(format string, args ...any) error {
 	return &Error{Text: fmt.Sprintf(format, args...)}
+}
+
+// malformedPart returns an error about a part of a frame. It identifies the part by its kind and text, or only by its position.
+func malformedPart(kind string, text []byte, position, fault string) error {
+	return &Error{Text: fmt.Sprintf("%s %.64q %s", kind, text, fault), unquoted: position + " " + fault}
 }
 
 func tooLarge(format string, args ...any) error {
@@ -215,7 +228,7 @@ func (r *Reader) nextLine(data []byte) (line span, ok bool, err error) {
 		line.to--
 	}
 	if bytes.IndexByte(r.bytes(line), '\r') >= 0 {
-		return span{}, false, malformed("the line %.64q contains a carriage return", r.bytes(line))
+		return span{}, false, malformedPart("the line", r.bytes(line), "a command or header line", "contains a carriage return")
 	}
 	return line, true, nil
 }
@@ -235,7 +248,7 @@ func (r *Reader) parseLine(line span) error {
 	}
 	colon := bytes.IndexByte(r.bytes(line), ':')
 	if colon < 0 {
-		return malformed("the header %.64q has no colon", r.bytes(line))
+		return malformedPart("the header", r.bytes(line), "header "+strconv.Itoa(r.lines), "has no colon")
 	}
 	name, value := span{line.from, line.from + colon}, span{line.from + colon + 1, line.to}
 	switch {
@@ -308,7 +321,7 @@ func (r *Reader) parseContentLength() error {
 	n, err := strconv.ParseUint(string(bytes.Trim(value, " ")), 10, 63)
 	switch {
 	case err != nil:
-		return malformed("content-length %.64q is not a number of bytes", value)
+		return malformedPart("content-length", value, "content-length", "is not a number of bytes")
 	case int64(n) >= int64(r.MaxSize-r.parsed):
 		return tooLarge("a frame with content-length %d exceeds the limit of %d bytes", n, r.MaxSize)
 	}
