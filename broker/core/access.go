@@ -44,6 +44,11 @@ func CheckBinding(id *auth.Identity, view func(func(*topology.Topology)), b *top
 	if b.Source == "" || (b.ToExchange && b.Destination == "") {
 		return nil // skip the other checks: package topology will reject a binding of the default exchange with its own error
 	}
+	return checkBindingSource(id, view, b)
+}
+
+// checkBindingSource checks the permissions to receive messages through a binding.
+func checkBindingSource(id *auth.Identity, view func(func(*topology.Topology)), b *topology.Binding) error {
 	source := auth.Resource{VHost: b.VHost, Name: b.Source, Exchange: true}
 	if err := id.CheckAccess(auth.Read, source); err != nil {
 		return err

@@ -242,8 +242,8 @@ func (c *Client) Attend(ctx context.Context) {
 	c.conn.Attend(ctx, changed)
 }
 
-// CheckConsumers cancels each Consumer whose queue the client is no longer allowed to read. Attend calls it after a permission change, and
-// a front end calls it after Renew.
+// CheckConsumers cancels each Consumer that has lost a read permission (see Subscriber.CheckAccess). Attend calls it after a permission
+// change, and a front end calls it after Renew.
 func (c *Client) CheckConsumers(ctx context.Context) {
 	for _, s := range c.listSessions() {
 		s.checkConsumers(ctx)

@@ -219,11 +219,11 @@ func (k *Consumer) Close(outcome leader.Answer) Subscription {
 	return k.sub
 }
 
-// checkConsumers cancels each consumer whose queue the client is no longer allowed to read.
+// checkConsumers cancels each consumer whose queue, exchange or topic the client is no longer allowed to read.
 func (s *Session) checkConsumers(ctx context.Context) {
 	for _, k := range s.consumers {
 		if err := k.CheckAccess(); err != nil {
-			s.Logger().Warn("consumer cancelled: read permission for its queue was revoked", "consumer", k.Tag, "error", err)
+			s.Logger().Warn("consumer cancelled: a read permission was revoked", "consumer", k.Tag, "error", err)
 			k.Subscriber.Cancel(ctx)
 			k.abort(err)
 		}

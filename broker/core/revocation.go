@@ -19,7 +19,7 @@ type revocations struct {
 // maxRevokedUsers limits the number of users tracked by name. Above this limit, all clients are rechecked.
 const maxRevokedUsers = 1000
 
-// Revise cancels a user's consumers that are no longer allowed to read their queues. An empty user name means all users. Call Revise after
+// Revise cancels a user's consumers that have lost a read permission. An empty user name means all users. Call Revise after
 // a permission change. It does not block.
 func (b *Broker) Revise(user string) {
 	r := &b.revoked

@@ -81,6 +81,15 @@ type ConsumeOptions struct {
 	Presettled bool
 	// AMQP10 leaves deliveries in their stored form. The front end encodes them with format10.AppendDelivery.
 	AMQP10 bool
+	// Bindings returns the bindings that the broker has made for this subscription. The consumer needs read permission for their exchanges
+	// and routing keys for as long as it runs. Bindings is called on the client's goroutine. It is nil if the client binds the queue itself.
+	Bindings func() []*topology.Binding
+}
+
+// BoundBy returns the ConsumeOptions.Bindings of a subscription with one binding.
+func BoundBy(exchange, key string) func() []*topology.Binding {
+	bindings := []*topology.Binding{{Source: exchange, RoutingKey: key}}
+	return func() []*topology.Binding { return bindings }
 }
 
 // Subscriber is a consumer whose permissions and options have been checked. Unlike Consumer, it leaves credit and unacknowledged messages
@@ -143,6 +152,9 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 		q, err = c.readableQueue(ctx, name)
 	}
 	if err != nil {
+		return nil, err
+	}
+	if err := k.checkBindings(); err != nil {
 		return nil, err
 	}
 	k.Source = c.source(q)
@@ -228,12 +240,29 @@ func (k *Subscriber) Cancel(ctx context.Context) {
 	}
 }
 
-// CheckAccess checks the read permission again, after permissions have changed.
+// CheckAccess checks the read permissions for the queue and for ConsumeOptions.Bindings again, after permissions have changed.
 func (k *Subscriber) CheckAccess() error {
 	if k.Replies {
 		return nil
 	}
-	return k.session.c.CheckQueueAccess(auth.Read, k.Queue.Name)
+	if err := k.session.c.CheckQueueAccess(auth.Read, k.Queue.Name); err != nil {
+		return err
+	}
+	return k.checkBindings()
+}
+
+func (k *Subscriber) checkBindings() error {
+	if k.Bindings == nil {
+		return nil
+	}
+	c := k.session.c
+	for _, b := range k.Bindings() {
+		source := topology.Binding{VHost: c.Info.VHost, Source: c.existingName(b.Source), RoutingKey: b.RoutingKey}
+		if err := checkBindingSource(c.identity, c.cfg.Definitions.View, &source); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // CountDeliveries counts messages that were written to the client. Any goroutine may call it.

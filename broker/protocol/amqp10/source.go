@@ -153,6 +153,7 @@ func resolveAddress(ctx context.Context, p *sourcePlan) (bool, error) {
 			return false, err
 		}
 		p.subscription, p.options.DiscardUnselected = true, true
+		p.options.Bindings = core.BoundBy(from.exchange, from.key)
 		return true, s.core.Bind(ctx, topology.Binding{Source: from.exchange, Destination: p.queue, RoutingKey: from.key})
 	}
 	return false, linkErrorf(wire10.InvalidField, "'%.255s' is not a source address; use /queues/NAME", source.Address.Value)

@@ -211,6 +211,7 @@ func (sub *subscription) releaseWithLink(p *sourcePlan) {
 func (sub *subscription) configure(p *sourcePlan) {
 	p.queue, p.subscription = sub.queue, true
 	p.options.DiscardUnselected, p.options.Exclusive = true, !sub.shared
+	p.options.Bindings = core.BoundBy(topicExchange, sub.topic)
 	if slices.Contains(p.link.attach.DesiredCapabilities, capabilitySharedSubscriptions) {
 		p.link.reply.OfferedCapabilities = []wire10.Symbol{capabilitySharedSubscriptions}
 	}

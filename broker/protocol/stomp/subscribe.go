@@ -157,7 +157,7 @@ func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscript
 	if err != nil {
 		return err
 	}
-	s.randomQueue = !chosen
+	s.randomQueue, o.Bindings = !chosen, core.BoundBy(d.exchange, d.key)
 	named, _ := f.Header("x-queue-name")
 	o.DiscardUnselected = len(named) == 0 // with x-queue-name, keep the messages that fail the selector, since another subscriber may want them
 	if err = c.session.Bind(ctx, topology.Binding{Source: d.exchange, Destination: q.Name, RoutingKey: d.key}); err == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 const (
@@ -194,7 +195,9 @@ func (s *subscriber) preferred() *stanza.JID {
 func (c *conn) startFeed(ctx context.Context, s *subscriber) (err error) {
 	f := &feed{c: c, owner: s, bounced: make(map[uint64]bool)}
 	f.to.Store(s.preferred())
-	if f.consumer, err = c.session.Consume(ctx, s.jid.String(), core.ConsumeOptions{Tag: "xmpp:" + core.RandomName(), Prefetch: prefetch}, f); err != nil {
+	options := core.ConsumeOptions{Tag: "xmpp:" + core.RandomName(), Prefetch: prefetch}
+	options.Bindings = func() []*topology.Binding { return c.allBindings(s.jid) }
+	if f.consumer, err = c.session.Consume(ctx, s.jid.String(), options, f); err != nil {
 		return err
 	}
 	if !c.isSubscription(f.consumer.Queue) { // the gateway's queue has been replaced by an unrelated queue with the same name
