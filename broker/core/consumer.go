@@ -60,12 +60,20 @@ type Consumer struct {
 
 // Consume subscribes to a queue. Nothing reaches the sink before Start.
 func (s *Session) Consume(ctx context.Context, name string, o ConsumeOptions, sink Sink) (*Consumer, error) {
+	return s.consume(ctx, name, 0, o, sink)
+}
+
+// consume implements Consume. Unless id is 0, it refuses a queue with another ID, which may have other settings and bindings.
+func (s *Session) consume(ctx context.Context, name string, id queue.ID, o ConsumeOptions, sink Sink) (*Consumer, error) {
 	if err := s.CheckConsumerCount(len(s.consumers)); err != nil {
 		return nil, err
 	}
 	subscriber, err := s.NewSubscriber(ctx, name, o)
 	if err != nil {
 		return nil, err
+	}
+	if id != 0 && subscriber.Queue.ID != id {
+		return nil, aboutQueue(s.vhost(), name, leader.ErrNoQueue)
 	}
 	k := &Consumer{Subscriber: subscriber, sink: sink, granted: -1}
 	if k.ExplicitCredit {

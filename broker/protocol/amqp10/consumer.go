@@ -77,7 +77,12 @@ func (k *consumer) subscribe(ctx context.Context) (err error) {
 		}
 		session = k.replies
 	}
-	k.core, err = session.Consume(ctx, k.plan.queue, k.plan.options, k)
+	if k.plan.setUp != nil {
+		k.core, err = session.Join(ctx, k.plan.setUp, k.plan.options, k)
+		k.plan.setUp = nil // it refers to the context of the attach
+	} else {
+		k.core, err = session.Consume(ctx, k.plan.queue, k.plan.options, k)
+	}
 	return renameArgument(err)
 }
 

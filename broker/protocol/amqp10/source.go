@@ -19,6 +19,8 @@ type sourcePlan struct {
 	// subscription is set if the queue belongs to a topic subscription. Distribution mode "copy" browses other queues, but not this one.
 	subscription bool
 	noLocal      bool // the source has the no-local filter
+	// setUp, if not nil, declares and binds the queue. It may run several times; see core.Session.Join.
+	setUp func() (*topology.Queue, error)
 	// release, if not nil, undoes a resolver's setup after the consumer ends or fails to start. Its last argument is true if the client
 	// sent a detach frame with the closed flag.
 	release func(ctx context.Context, closed bool)

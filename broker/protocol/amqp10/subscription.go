@@ -124,9 +124,7 @@ func resolveTopic(ctx context.Context, p *sourcePlan) (bool, error) {
 	if err := p.checkReply(); err != nil {
 		return true, err
 	}
-	if err := sub.declare(ctx, p.options); err != nil {
-		return true, err
-	}
+	p.setUp = func() (*topology.Queue, error) { return sub.declare(ctx, p.options) }
 	sub.releaseWithLink(p)
 	return true, nil
 }
@@ -196,13 +194,17 @@ func resumeSubscription(ctx context.Context, s *session, p *sourcePlan) error {
 	return p.applyOutcomes()
 }
 
-// releaseWithLink arranges for the subscription to be deleted when the link ends, if it is no longer needed.
+// releaseWithLink arranges for a durable subscription to be deleted when the client closes the link. A nondurable subscription has an
+// auto-delete queue. It must not be deleted by name here, because another client may just have created a new queue with that name.
 func (sub *subscription) releaseWithLink(p *sourcePlan) {
 	p.release = func(ctx context.Context, closed bool) {
-		if refused := p.link.sender == nil; refused && sub.created {
-			sub.discard(ctx) // the link was refused, so the new queue would fill up without a consumer
-		} else if err := sub.release(ctx, closed); err != nil {
-			p.link.sendError(classify(err)) // report the error in the response to the client's detach
+		switch refused := p.link.sender == nil; {
+		case refused && sub.created:
+			sub.discard(ctx) // the new queue would fill up without a consumer
+		case sub.durable && closed:
+			if err := sub.delete(ctx); err != nil {
+				p.link.sendError(classify(err)) // report the error in the response to the client's detach
+			}
 		}
 	}
 }
@@ -232,35 +234,33 @@ func (sub *subscription) find(ctx context.Context) (core.QueueInfo, error) {
 
 // declare creates or resumes the subscription. It always binds the queue, because an earlier attempt may have failed between declaring and
 // binding.
-func (sub *subscription) declare(ctx context.Context, options core.ConsumeOptions) error {
+func (sub *subscription) declare(ctx context.Context, options core.ConsumeOptions) (*topology.Queue, error) {
+	sub.created = false
 	client, named := sub.s.c.client, sub.durable || sub.shared
 	binding := topology.Binding{VHost: client.Info.VHost, Source: topicExchange, Destination: sub.queue, RoutingKey: sub.topic}
 	// Check read permission first, so that an unauthorized client cannot replace an existing subscription.
 	if err := client.CheckQueueAccess(auth.Read, sub.queue); err != nil {
-		return err
+		return nil, err
 	}
 	if err := core.CheckBinding(client.Identity(), sub.s.c.limits.Definitions.View, &binding); err != nil {
-		return err
+		return nil, err
 	}
 	if named {
 		if err := sub.deleteIfChanged(ctx, options); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	info, err := sub.s.core.DeclareQueue(ctx, core.QueueSpec{
 		Name: sub.queue, Durable: named, Exclusive: !named, AutoDelete: !sub.durable, Arguments: sub.arguments(), SkipCounts: true,
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if termsOf(info.Queue) != sub.terms { // another client has just created the subscription with different settings
-		return sub.inUse()
+		return nil, sub.inUse()
 	}
 	sub.created = info.Created
-	if err = sub.s.core.Bind(ctx, binding); err != nil && sub.created {
-		sub.discard(ctx)
-	}
-	return err
+	return info.Queue, sub.s.core.Bind(ctx, binding)
 }
 
 // deleteIfChanged deletes an existing subscription of the same name if its settings (see terms) differ, as JMS requires.
@@ -300,17 +300,6 @@ func (sub *subscription) checkReplacement(ctx context.Context, old *topology.Que
 		return linkErrorf(wire10.ResourceLimitExceeded, "cannot replace the subscription: %v", err)
 	}
 	return sub.s.core.CheckConsume(ctx, sub.queue, options)
-}
-
-// release deletes a durable subscription if the client has closed the link. It deletes a nondurable subscription if no consumers remain.
-func (sub *subscription) release(ctx context.Context, closed bool) error {
-	if sub.durable && closed {
-		return sub.delete(ctx)
-	}
-	if !sub.durable {
-		sub.discard(ctx)
-	}
-	return nil
 }
 
 // delete deletes the subscription unless it has a consumer.

@@ -122,16 +122,29 @@ func (c *conn) consumeOptions(f *frame.Frame, s *subscription) (core.ConsumeOpti
 }
 
 func (c *conn) consumeNamedQueue(ctx context.Context, f *frame.Frame, s *subscription, o core.ConsumeOptions) error {
-	for d := s.destination; ; {
-		remembered, err := c.declareOnce(ctx, f, d)
-		if err == nil {
-			err = c.consume(ctx, s, d.key, o)
-		}
-		if err == nil || !remembered || core.Classify(err).Kind != core.NotFound {
+	d := s.destination
+	if _, declared := c.declared[d.key]; declared || d.kind != kindQueue {
+		err := c.consume(ctx, s, d.key, o)
+		if err == nil || d.kind != kindQueue || core.Classify(err).Kind != core.NotFound {
 			return err
 		}
-		delete(c.declared, d.key) // the queue was deleted since its declaration; forget it, so that the retry declares it again
 	}
+	err := c.join(ctx, s, o, func() (*topology.Queue, error) {
+		q, err := c.declare(ctx, f, d.kind, d.key)
+		return q.Queue, err
+	})
+	if err == nil {
+		c.rememberDeclared(d.key)
+	}
+	return err
+}
+
+// rememberDeclared records a declared queue, so that declareOnce does not declare it again with another frame's options.
+func (c *conn) rememberDeclared(name string) {
+	if c.declared == nil || len(c.declared) == maxDeclared {
+		c.declared = make(map[string]struct{})
+	}
+	c.declared[name] = struct{}{}
 }
 
 // ownQueueName returns the queue name for a topic or exchange subscription. The second result is false if the name is random.
@@ -153,16 +166,16 @@ func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscript
 	if len(name) > maxNameSize {
 		return errorf("Invalid header", "The value of 'x-queue-name' has %d bytes; the limit is %d.\n", len(name), maxNameSize)
 	}
-	q, err := c.declare(ctx, f, d.kind, name)
-	if err != nil {
-		return err
-	}
 	s.randomQueue, o.Bindings = !chosen, core.BoundBy(d.exchange, d.key)
 	named, _ := f.Header("x-queue-name")
 	o.DiscardUnselected = len(named) == 0 // with x-queue-name, keep the messages that fail the selector, since another subscriber may want them
-	if err = c.session.Bind(ctx, topology.Binding{Source: d.exchange, Destination: q.Name, RoutingKey: d.key}); err == nil {
-		err = c.consume(ctx, s, q.Name, o)
-	}
+	var q core.QueueInfo
+	err := c.join(ctx, s, o, func() (_ *topology.Queue, err error) {
+		if q, err = c.declare(ctx, f, d.kind, name); err != nil {
+			return nil, err
+		}
+		return q.Queue, c.session.Bind(ctx, topology.Binding{Source: d.exchange, Destination: q.Name, RoutingKey: d.key})
+	})
 	if err != nil && q.Created { // delete the new queue, because auto-delete applies only after a queue has had a consumer
 		ifUnused, ifEmpty := true, chosen // if the client chose the name, the queue may already hold another client's messages
 		if _, failed := c.session.DeleteQueue(context.WithoutCancel(ctx), q.Name, ifUnused, ifEmpty); failed != nil {
@@ -175,15 +188,27 @@ func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscript
 // consume creates a consumer for s. The consumer delivers no messages until it is started.
 func (c *conn) consume(ctx context.Context, s *subscription, queue string, o core.ConsumeOptions) (err error) {
 	o.Tag = string(s.name)
-	if s.consumer, err = c.session.Consume(ctx, queue, o, s); err != nil {
-		return err
+	if s.consumer, err = c.session.Consume(ctx, queue, o, s); err == nil {
+		c.register(s)
 	}
+	return err
+}
+
+// join is like consume, for a queue that setUp declares. See core.Session.Join.
+func (c *conn) join(ctx context.Context, s *subscription, o core.ConsumeOptions, setUp func() (*topology.Queue, error)) (err error) {
+	o.Tag = string(s.name)
+	if s.consumer, err = c.session.Join(ctx, setUp, o, s); err == nil {
+		c.register(s)
+	}
+	return err
+}
+
+func (c *conn) register(s *subscription) {
 	if c.subscriptions == nil {
 		c.subscriptions = make(map[subscriptionName][]*subscription)
 	}
 	c.subscriptions[s.name] = append(c.subscriptions[s.name], s)
 	c.subscriptionCount++
-	return nil
 }
 
 func (c *conn) unsubscribe(ctx context.Context, f *frame.Frame) error {
