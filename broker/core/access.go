@@ -38,6 +38,13 @@ func (c *Client) checkTopicWrite(x *topology.Exchange, key string, more []string
 // CheckBinding checks the permissions for adding or removing a binding. The user needs write access to the destination and read access to
 // the source. A topic exchange also requires read access to the routing key. The view function provides the definitions.
 func CheckBinding(id *auth.Identity, view func(func(*topology.Topology)), b *topology.Binding) error {
+	if err := checkBindingAccess(id, view, b); err != nil {
+		return err
+	}
+	return checkTemporaryTopic(b)
+}
+
+func checkBindingAccess(id *auth.Identity, view func(func(*topology.Topology)), b *topology.Binding) error {
 	if err := id.CheckAccess(auth.Write, auth.Resource{VHost: b.VHost, Name: b.Destination, Exchange: b.ToExchange}); err != nil {
 		return err
 	}

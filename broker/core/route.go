@@ -31,6 +31,8 @@ type Publication struct {
 	FailOnQuota bool
 	// AliasKeys are other spellings of the routing key. The message is also routed by these keys, without extra permission checks.
 	AliasKeys []string
+	// Origin, if set, identifies the publisher to JMS subscriptions with the no-local filter.
+	Origin routing.Origin
 	// Waiter, if set, makes Route return ErrWouldWait if Route or Publish would otherwise block.
 	Waiter *Waiter
 	// Transactional tells the Waiter that the message will be added to a transaction, so that it reserves no memory for Publish.
@@ -41,6 +43,8 @@ type Publication struct {
 
 	// Route is set by Session.Route. Its slices are valid until the session routes again.
 	Route routing.Result
+	// Unselected is set by Session.Route. It counts the JMS subscriptions that were left out of Route because of their filters.
+	Unselected int
 }
 
 // Returned reports whether the message is mandatory and unroutable, and so must go back to its publisher. Replies sent through direct
@@ -118,6 +122,7 @@ func (s *Session) route(ctx context.Context, p *Publication) error {
 	if p.Route.Exchange == nil {
 		return topology.ExchangeNotFound(s.vhost(), m.Exchange)
 	}
+	p.Unselected = p.Route.Select(m, p.Origin, &s.selected)
 	if p.Waiter != nil {
 		return p.Waiter.admit(p)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -35,6 +36,7 @@ type Session struct {
 
 	// Used only by the client's goroutine.
 	routes        *routing.Cache
+	selected      []queue.ID // the buffer for routing.Result.Select
 	writable      writableExchanges
 	replyQueue    string // the direct reply-to consumer's queue
 	tally         *tally // nil until the first publish or acknowledgement

@@ -38,6 +38,7 @@ type route struct {
 	generation uint64
 	queues     []queue.ID
 	check      *queue.DuplicateCheck
+	selective  []*subscription
 }
 
 // NewCache returns an empty cache for publishing in a vhost.
@@ -54,20 +55,20 @@ func (c *Cache) Route(exchange, key string, also []string, m Message) Result {
 	}
 	old := c.routes[at]
 	if old != nil && old.generation == old.x.generation.Load() {
-		return Result{Exchange: old.definition, Queues: old.queues, DuplicateCheck: old.check}
+		return Result{Exchange: old.definition, Queues: old.queues, DuplicateCheck: old.check, selective: old.selective}
 	}
 	out, x, generation, keep := c.find(exchange, &r)
 	switch {
 	case old != nil && keep:
 		c.queues += len(c.fresh) - len(old.queues)
-		*old = route{x, out.Exchange, generation, append(old.queues[:0], c.fresh...), out.DuplicateCheck}
+		*old = route{x, out.Exchange, generation, append(old.queues[:0], c.fresh...), out.DuplicateCheck, out.selective}
 	case old != nil:
 		c.queues -= len(old.queues)
 		delete(c.routes, at)
 	case keep:
 		c.missed++
 		if c.missed%admitEvery == 0 {
-			c.admit(at, &route{x, out.Exchange, generation, slices.Clone(c.fresh), out.DuplicateCheck})
+			c.admit(at, &route{x, out.Exchange, generation, slices.Clone(c.fresh), out.DuplicateCheck, out.selective})
 		}
 	}
 	if c.queues > maxCachedQueues {

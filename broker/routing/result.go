@@ -21,6 +21,8 @@ type Result struct {
 	Delay   time.Duration
 	// DuplicateCheck must be attached to the message. It is nil unless the route includes a deduplicating exchange.
 	DuplicateCheck *queue.DuplicateCheck
+
+	selective []*subscription // the queues that Select may remove, in the order of Queues; never modified
 }
 
 // Unroutable reports whether the message reaches no client-visible queue and is not delayed.

@@ -57,6 +57,9 @@ func (t *Table) route(v *vhost, x *exchange, r *request, out *Result) dependence
 	w.queues, w.from = out.Queues, len(out.Queues)
 	w.run(v, x)
 	w.result(out)
+	if w.topics {
+		out.selective = v.selective.among(out.Queues)
+	}
 	on := w.on
 	w.release()
 	return on
@@ -96,6 +99,7 @@ type walk struct {
 	delayed   []queue.ID // hidden queues of x-delayed-message exchanges; like path, it has no duplicates
 	histories []queue.ID // hidden queues of x-recent-history exchanges
 	deferred  []deferredExchange
+	topics    bool // the message has passed the exchange of the JMS topics
 
 	topic topicScratch
 }
@@ -126,9 +130,15 @@ func (w *walk) enter(v *vhost, x *exchange) {
 		return
 	}
 	before := w.arrivals
-	if x.matcher != nil {
+	switch {
+	case x.temporary != nil:
+		public := w.matchTopics(x)
+		if !public {
+			return
+		}
+	case x.matcher != nil:
 		x.matcher.match(w)
-	} else {
+	default:
 		w.matchDefault(v)
 	}
 	if x.hasAlt && w.arrivals == before {

@@ -8,6 +8,7 @@
 // It guarantees that:
 //
 //   - A message reaches each queue once, however many bindings lead there.
+//   - A temporary JMS topic reaches only its own subscriptions.
 //   - Routing terminates even if bindings form a cycle.
 //   - The cost of a topic match is at most the number of words in the routing key times the number of nodes in the
 //     trie.
@@ -18,6 +19,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/internal/jmstopic"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -55,6 +57,7 @@ type vhost struct {
 	queues    map[string]queue.ID
 	// alternates groups exchanges by the name of their alternate exchange. The alternate exchange need not exist.
 	alternates map[string][]*exchange
+	selective  subscriptions
 }
 
 // exchange is an exchange with its bindings. The table's lock guards all fields except generation.
@@ -64,6 +67,7 @@ type exchange struct {
 	hasAlt     bool
 	check      *queue.DuplicateCheck // nil unless it deduplicates
 	matcher    matcher               // nil for the default exchange
+	temporary  direct                // the subscriptions to temporary topics; nil except for jmstopic.Exchange
 	sources    []*exchange           // source exchange of each binding to this exchange; may contain duplicates
 
 	// generation increases whenever this exchange or any downstream exchange changes. An increase invalidates cached routes.
@@ -128,7 +132,9 @@ func (t *Table) apply(c *topology.Change) {
 		if !c.Queue.Hidden() {
 			v.queues[c.Queue.Name] = c.Queue.ID
 		}
+		v.selective.add(c.Queue)
 	case topology.QueueRemoved:
+		v.selective.remove(c.Queue.ID)
 		if !c.Queue.Hidden() {
 			delete(v.queues, c.Queue.Name)
 		}
@@ -141,6 +147,9 @@ func (t *Table) apply(c *topology.Change) {
 
 func (v *vhost) addExchange(def *topology.Exchange) {
 	x := &exchange{definition: def, check: checkFor(def), matcher: newMatcher(def)}
+	if def.Name == jmstopic.Exchange {
+		x.temporary = make(direct)
+	}
 	alternate, has := def.AlternateExchange()
 	v.setAlternate(x, alternate, has)
 	v.exchanges[def.Name] = x
@@ -235,10 +244,14 @@ func (v *vhost) bind(c *topology.Change, add bool) {
 	} else {
 		to.queue = c.Queue.ID
 	}
+	index := x.matcher
+	if jmstopic.SubscribesToTemporary(b) {
+		index = x.temporary
+	}
 	if add {
-		x.matcher.add(b, to)
+		index.add(b, to)
 	} else {
-		x.matcher.remove(b, to)
+		index.remove(b, to)
 	}
 	v.changed(x)
 }

@@ -37,7 +37,6 @@ type conn struct {
 	closers  []func()
 
 	temporaryTopics map[string]bool // by name
-	selectors       selectorCache
 
 	// Used by any goroutine.
 	writer      socket.Writer[output]

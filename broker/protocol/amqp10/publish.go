@@ -123,7 +123,6 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 	} else if err != nil {
 		return p.routingFailed(d, pub, err)
 	}
-	c.narrowRecipients(pub)
 	unroutable := pub.Route.Unroutable() && !p.to.topic && !p.lastParsed.topic && !(pub.Message.Exchange == "" && topology.IsReplyQueue(pub.Message.RoutingKey))
 	if !p.watching && p.to.queue != "" && !unroutable && !topology.IsReplyQueue(p.to.queue) {
 		p.watchQueue()
@@ -143,7 +142,7 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 // prepare decodes the client's message into scratch.publication, and sets its exchange and routing key from the target address.
 func (p *publisher) prepare(ctx context.Context, d *incoming, scratch *publishScratch) error {
 	pub, in := &scratch.publication, &scratch.message
-	*pub = core.Publication{Reliable: !d.settled || d.state != nil, Mandatory: !d.settled}
+	*pub = core.Publication{Reliable: !d.settled || d.state != nil, Mandatory: !d.settled, Origin: p.link.s.c}
 	m := &pub.Message
 	if err := in.Read(d.payload, m); errors.Is(err, format10.ErrInvalidField) {
 		return linkErrorf(wire10.InvalidField, "%v", err)

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/broker/internal/jmstopic"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -23,42 +24,29 @@ const (
 	capabilityGlobal wire10.Symbol = "global" // excludes the container ID from the subscription's identity
 )
 
-// subscriptionPrefix begins the name of each subscription's queue.
-const subscriptionPrefix = "jms-subscription-"
-
-// These queue arguments store a subscription's selection criteria (see type terms).
-const (
-	topicArgument   = "x-jms-topic"
-	filtersArgument = "x-jms-filters"
-	noLocalArgument = "x-jms-no-local"
-	sharedArgument  = "x-jms-shared"
-)
-
-// subscription is a JMS topic subscription: a queue that is bound to topicExchange.
+// subscription is a JMS topic subscription: a queue that is bound to jmstopic.Exchange.
 type subscription struct {
 	s       *session
 	name    string // subscription name used by the client
 	queue   string
 	durable bool
 	created bool // this attach created the subscription's queue
-	terms
+	jmstopic.Terms
 }
 
-// terms holds a subscription's criteria for selecting messages. They are stored with the queue, so that any node can resume the
-// subscription.
-type terms struct {
-	topic   string
-	filters string // the text of a filter.Set
-	noLocal string // publisher whose messages are excluded; see conn.origins
-	shared  bool
-}
+// The no-local filter of a durable subscription names a container. That of any other subscription names a connection.
+const (
+	containerOrigin  = "container:"
+	connectionOrigin = "connection:"
+)
 
-func termsOf(q *topology.Queue) (t terms) {
-	t.topic, _ = q.Arguments[topicArgument].(string)
-	t.filters, _ = q.Arguments[filtersArgument].(string)
-	t.noLocal, _ = q.Arguments[noLocalArgument].(string)
-	t.shared, _ = q.Arguments[sharedArgument].(bool)
-	return t
+// IsOrigin implements routing.Origin.
+func (c *conn) IsOrigin(name string) bool {
+	if id, ok := strings.CutPrefix(name, containerOrigin); ok {
+		return id == c.open.ContainerID
+	}
+	id, ok := strings.CutPrefix(name, connectionOrigin)
+	return ok && id == c.client.Info.ID
 }
 
 // sharedExpiry is the lifetime of a nondurable shared subscription that never gets a consumer. A subscription is left without one if a node
@@ -67,19 +55,10 @@ const sharedExpiry = 10 * time.Minute
 
 // arguments returns the subscription's queue arguments. They set the queue type, because the virtual host's default could be "stream".
 func (sub *subscription) arguments() map[string]any {
-	t := sub.terms
-	arguments := map[string]any{topicArgument: t.topic, "x-queue-type": "classic"}
-	if t.shared && !sub.durable {
+	arguments := sub.Arguments()
+	arguments["x-queue-type"] = "classic"
+	if sub.Shared && !sub.durable {
 		arguments["x-expires"] = sharedExpiry.Milliseconds()
-	}
-	if t.filters != "" {
-		arguments[filtersArgument] = t.filters
-	}
-	if t.noLocal != "" {
-		arguments[noLocalArgument] = t.noLocal
-	}
-	if t.shared {
-		arguments[sharedArgument] = true
 	}
 	return arguments
 }
@@ -101,7 +80,7 @@ func (s *session) namedSubscription(link string, durable, shared, global bool) *
 		return c
 	}, name)
 	hash := sha256.Sum256(fmt.Appendf(nil, "%t %q %q", durable, scope, name))
-	return &subscription{s: s, name: name, durable: durable, queue: fmt.Sprintf("%s%.64s-%x", subscriptionPrefix, readable, hash[:16])}
+	return &subscription{s: s, name: name, durable: durable, queue: fmt.Sprintf("%s%.64s-%x", jmstopic.QueuePrefix, readable, hash[:16])}
 }
 
 // resolveTopic resolves topic sources and null sources. A null source refers to an existing durable subscription.
@@ -152,18 +131,18 @@ func (s *session) newSubscription(p *sourcePlan) (*subscription, error) {
 	switch {
 	case shared && p.noLocal:
 		return nil, linkErrorf(wire10.NotImplemented, "a shared subscription cannot have the no-local filter")
-	case durable && isTemporaryTopic(topic):
+	case durable && jmstopic.IsTemporary(topic):
 		return nil, linkErrorf(wire10.NotAllowed, "a temporary topic cannot have a durable subscription")
 	}
-	sub := &subscription{s: s, name: p.link.attach.Name, queue: subscriptionPrefix + core.RandomName()}
+	sub := &subscription{s: s, name: p.link.attach.Name, queue: jmstopic.QueuePrefix + core.RandomName()}
 	if durable || shared {
 		sub = s.namedSubscription(p.link.attach.Name, durable, shared, shared && slices.Contains(source.Capabilities, capabilityGlobal))
 	}
-	sub.terms = terms{topic: topic, filters: p.options.Filters.Text(), shared: shared}
-	if connection, container := s.c.origins(); p.noLocal && durable {
-		sub.noLocal = container
+	sub.Terms = jmstopic.Terms{Topic: topic, Filters: p.options.Filters.Text(), Shared: shared}
+	if p.noLocal && durable {
+		sub.NoLocal = containerOrigin + s.c.open.ContainerID
 	} else if p.noLocal {
-		sub.noLocal = connection
+		sub.NoLocal = connectionOrigin + s.c.client.Info.ID
 	}
 	return sub, nil
 }
@@ -182,12 +161,12 @@ func resumeSubscription(ctx context.Context, s *session, p *sourcePlan) error {
 	case existing.Consumers > 0:
 		return sub.inUse()
 	}
-	sub.terms = termsOf(existing.Queue)
-	if p.options.Filters, err = filter.ParseSet(sub.filters); err != nil {
+	sub.Terms = jmstopic.TermsOf(existing.Queue)
+	if p.options.Filters, err = filter.ParseSet(sub.Filters); err != nil {
 		return fmt.Errorf("read the filters of queue '%s': %w", sub.queue, err)
 	}
 	p.answer = &wire10.Source{
-		Address: wire10.Some(sub.topic), Durable: 1, DistributionMode: wire10.DistributionCopy, Capabilities: []wire10.Symbol{capabilityTopic},
+		Address: wire10.Some(sub.Topic), Durable: 1, DistributionMode: wire10.DistributionCopy, Capabilities: []wire10.Symbol{capabilityTopic},
 	}
 	sub.configure(p)
 	sub.releaseWithLink(p)
@@ -212,8 +191,8 @@ func (sub *subscription) releaseWithLink(p *sourcePlan) {
 // configure makes the subscription's queue the source of a link.
 func (sub *subscription) configure(p *sourcePlan) {
 	p.queue, p.subscription = sub.queue, true
-	p.options.DiscardUnselected, p.options.Exclusive = true, !sub.shared
-	p.options.Bindings = core.BoundBy(topicExchange, sub.topic)
+	p.options.DiscardUnselected, p.options.Exclusive = true, !sub.Shared
+	p.options.Bindings = core.BoundBy(jmstopic.Exchange, sub.Topic)
 	if slices.Contains(p.link.attach.DesiredCapabilities, capabilitySharedSubscriptions) {
 		p.link.reply.OfferedCapabilities = []wire10.Symbol{capabilitySharedSubscriptions}
 	}
@@ -236,13 +215,12 @@ func (sub *subscription) find(ctx context.Context) (core.QueueInfo, error) {
 // binding.
 func (sub *subscription) declare(ctx context.Context, options core.ConsumeOptions) (*topology.Queue, error) {
 	sub.created = false
-	client, named := sub.s.c.client, sub.durable || sub.shared
-	binding := topology.Binding{VHost: client.Info.VHost, Source: topicExchange, Destination: sub.queue, RoutingKey: sub.topic}
+	client, named := sub.s.c.client, sub.durable || sub.Shared
 	// Check read permission first, so that an unauthorized client cannot replace an existing subscription.
 	if err := client.CheckQueueAccess(auth.Read, sub.queue); err != nil {
 		return nil, err
 	}
-	if err := core.CheckBinding(client.Identity(), sub.s.c.limits.Definitions.View, &binding); err != nil {
+	if err := sub.s.core.CheckTopicSubscription(sub.queue, sub.Topic); err != nil {
 		return nil, err
 	}
 	if named {
@@ -250,34 +228,35 @@ func (sub *subscription) declare(ctx context.Context, options core.ConsumeOption
 			return nil, err
 		}
 	}
+	private := !named || jmstopic.IsTemporary(sub.Topic) // only this connection may consume from the queue
 	info, err := sub.s.core.DeclareQueue(ctx, core.QueueSpec{
-		Name: sub.queue, Durable: named, Exclusive: !named, AutoDelete: !sub.durable, Arguments: sub.arguments(), SkipCounts: true,
+		Name: sub.queue, Durable: !private, Exclusive: private, AutoDelete: !sub.durable, Arguments: sub.arguments(), SkipCounts: true,
 	})
 	if err != nil {
 		return nil, err
 	}
-	if termsOf(info.Queue) != sub.terms { // another client has just created the subscription with different settings
+	if jmstopic.TermsOf(info.Queue) != sub.Terms { // another client has just created the subscription with different settings
 		return nil, sub.inUse()
 	}
 	sub.created = info.Created
-	return info.Queue, sub.s.core.Bind(ctx, binding)
+	return info.Queue, sub.s.core.BindTopicSubscription(ctx, sub.queue, sub.Topic)
 }
 
-// deleteIfChanged deletes an existing subscription of the same name if its settings (see terms) differ, as JMS requires.
+// deleteIfChanged deletes an existing subscription of the same name if its settings (see jmstopic.Terms) differ, as JMS requires.
 func (sub *subscription) deleteIfChanged(ctx context.Context, options core.ConsumeOptions) error {
 	existing, err := sub.find(ctx)
 	if err != nil || existing.Queue == nil {
 		return err
 	}
-	switch old := termsOf(existing.Queue); {
-	case old.shared != sub.shared:
+	switch old := jmstopic.TermsOf(existing.Queue); {
+	case old.Shared != sub.Shared:
 		return linkErrorf(wire10.NotAllowed, "a shared and an unshared subscription cannot both have the name '%.255s'; unsubscribe first", sub.name)
-	case old != sub.terms:
+	case old != sub.Terms:
 		if err := sub.checkReplacement(ctx, existing.Queue, options); err != nil {
 			return err
 		}
 		return sub.delete(ctx)
-	case !sub.shared && existing.Consumers > 0:
+	case !sub.Shared && existing.Consumers > 0:
 		return sub.inUse()
 	}
 	return nil

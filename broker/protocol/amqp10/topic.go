@@ -9,17 +9,10 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/internal/jmstopic"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire10"
 )
-
-// topicExchange carries the JMS topics. A topic's name is a routing key.
-const topicExchange = "amq.topic"
-
-// temporaryTopicPrefix is the name prefix reserved for temporary topics.
-const temporaryTopicPrefix = "jms-temporary-topic-"
-
-func isTemporaryTopic(name string) bool { return strings.HasPrefix(name, temporaryTopicPrefix) }
 
 // The capabilities that JMS clients use to declare a terminus's destination type.
 const (
@@ -71,7 +64,7 @@ func queueDurability(requested uint32, capabilities []wire10.Symbol) uint32 {
 
 // topicAddress parses a topic's address, which is either a topic name or an exchange address.
 func (c *conn) topicAddress(text string) (a address, err error) {
-	a = address{kind: addressExchange, exchange: topicExchange, key: text, hasKey: true}
+	a = address{kind: addressExchange, exchange: jmstopic.Exchange, key: text, hasKey: true}
 	if strings.HasPrefix(text, "/") {
 		a, err = c.parseAddress(text)
 	}
@@ -88,9 +81,9 @@ func (c *conn) sourceTopic(source *wire10.Source) (string, error) {
 	switch {
 	case err != nil:
 		return "", err
-	case a.exchange != topicExchange || !a.hasKey:
-		return "", linkErrorf(wire10.InvalidField, "a topic subscription needs a topic's name, or a routing key of the exchange %s", topicExchange)
-	case (isTemporaryTopic(a.key) || slices.Contains(source.Capabilities, capabilityTemporaryTopic)) && !c.temporaryTopics[a.key]:
+	case a.exchange != jmstopic.Exchange || !a.hasKey:
+		return "", linkErrorf(wire10.InvalidField, "a topic subscription needs a topic's name, or a routing key of the exchange %s", jmstopic.Exchange)
+	case (jmstopic.IsTemporary(a.key) || slices.Contains(source.Capabilities, capabilityTemporaryTopic)) && !c.temporaryTopics[a.key]:
 		return "", linkErrorf(wire10.NotFound, "this connection has no temporary topic '%s'", a.key)
 	}
 	return a.key, nil
@@ -99,7 +92,7 @@ func (c *conn) sourceTopic(source *wire10.Source) (string, error) {
 // checkPlainSource refuses a source that reaches a temporary topic through a plain exchange address. The link would get no messages,
 // because a temporary topic delivers only to its own JMS subscriptions.
 func (c *conn) checkPlainSource(source *wire10.Source) error {
-	if a, ok := parseAddressV1(source.Address.Value); ok && a.exchange == topicExchange && isTemporaryTopic(a.key) {
+	if a, ok := parseAddressV1(source.Address.Value); ok && a.exchange == jmstopic.Exchange && jmstopic.IsTemporary(a.key) {
 		return linkErrorf(wire10.NotFound, "only its own connection can subscribe to temporary topic '%s', with the capability '%s'", a.key, capabilityTemporaryTopic)
 	}
 	return nil
@@ -119,7 +112,7 @@ func openTopicTarget(ctx context.Context, l *link) (receiver, error) {
 		if target.Address.Set || !slices.Contains(target.Capabilities, capabilityTemporaryTopic) {
 			return nil, linkErrorf(wire10.NotImplemented, "a dynamic topic needs capability '%s' and no address", capabilityTemporaryTopic)
 		}
-		name = temporaryTopicPrefix + core.RandomName()
+		name = jmstopic.TemporaryPrefix + core.RandomName()
 	}
 	to, err := c.topicAddress(name)
 	if err == nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/broker/topology"
 )
 
 const (
