@@ -29,6 +29,7 @@ type publisher struct {
 
 	// An anonymous relay caches the last "to" address, because consecutive messages often go to the same address.
 	lastTo     string
+	lastKind   jmsKind
 	lastParsed address
 }
 
@@ -123,14 +124,18 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 	} else if err != nil {
 		return p.routingFailed(d, pub, err)
 	}
-	unroutable := pub.Route.Unroutable() && !p.to.topic && !p.lastParsed.topic && !(pub.Message.Exchange == "" && topology.IsReplyQueue(pub.Message.RoutingKey))
+	refusal := p.unroutableOutcome(pub)
+	unroutable := refusal != nil
+	if unroutable && p.toTopic() {
+		pub.Mandatory = !d.settled // so that a transaction reports the message as released
+	}
 	if !p.watching && p.to.queue != "" && !unroutable && !topology.IsReplyQueue(p.to.queue) {
 		p.watchQueue()
 	}
 	if state, ok := d.state.(wire10.TransactionalState); ok {
 		err = p.addToTransaction(d, state, pub)
 	} else {
-		err = p.publish(ctx, d, pub, unroutable)
+		err = p.publish(ctx, d, pub, refusal)
 	}
 	if err == nil && unroutable && p.to.queue != "" {
 		p.link.s.transactions.refuse(d.state)
@@ -176,20 +181,42 @@ func (p *publisher) parseTo(ctx context.Context, m *queue.Message, to []byte) er
 	if to == nil {
 		return linkErrorf(wire10.PreconditionFailed, "anonymous terminus requires 'to' address to be set")
 	}
-	if p.lastTo == string(to) && p.lastTo != "" {
+	if p.lastTo == string(to) && p.lastTo != "" && (p.lastKind == notJMS || p.lastKind == jmsKindOf(m)) {
 		return nil
 	}
-	if parsed, err := p.link.s.jmsDestination(ctx, m, to); err != nil || parsed.kind != addressNone {
-		p.lastTo, p.lastParsed = "", parsed
-		return err
-	}
 	text := string(to)
-	parsed, ok := parseAddressV2(text)
-	if !ok {
-		return linkErrorf(wire10.PreconditionFailed, "bad 'to' address string: %.255s; use /queues/NAME, /exchanges/NAME or /exchanges/NAME/KEY", text)
+	p.lastTo, p.lastKind = "", jmsKindOf(m)
+	var err error
+	if p.lastKind != notJMS && text != "" {
+		p.lastParsed, err = p.link.s.jmsDestination(ctx, p.lastKind, text)
+	} else if parsed, ok := parseAddressV2(text); ok {
+		p.lastParsed = parsed
+	} else {
+		err = linkErrorf(wire10.PreconditionFailed, "bad 'to' address string: %.255s; use /queues/NAME, /exchanges/NAME or /exchanges/NAME/KEY", text)
 	}
-	p.lastTo, p.lastParsed = text, parsed
-	return nil
+	if err == nil && !p.lastParsed.declare { // a queue that is declared on first use may have been deleted before the next message
+		p.lastTo = text
+	}
+	return err
+}
+
+// toTopic reports whether the current message goes to a JMS topic.
+func (p *publisher) toTopic() bool { return p.to.topic || p.lastParsed.topic }
+
+// unroutableOutcome returns the outcome of a message that has reached no queue, or nil if that does not count as a failure.
+func (p *publisher) unroutableOutcome(pub *core.Publication) wire10.DeliveryState {
+	c, m := p.link.s.c, &pub.Message
+	switch {
+	case !pub.Route.Unroutable(), m.Exchange == "" && topology.IsReplyQueue(m.RoutingKey):
+		return nil
+	case p.toTopic() && c.isDeletedTopic(pub):
+		return wire10.Rejected{Error: wire10.Errorf(wire10.NotFound, "no temporary topic '%s' in vhost '%s'", m.RoutingKey, c.client.Info.VHost)}
+	case p.toTopic():
+		return nil
+	case p.lastKind != notJMS && p.lastParsed.kind == addressQueue: // Qpid JMS turns this condition into an InvalidDestinationException
+		return wire10.Rejected{Error: wire10.Errorf(wire10.NotFound, "no queue '%s' in vhost '%s'", m.RoutingKey, c.client.Info.VHost)}
+	}
+	return wire10.Released{}
 }
 
 // reject handles a failed publish. If the link is still usable and the client expects an outcome, it rejects only the delivery. Otherwise
@@ -233,11 +260,12 @@ func (p *publisher) routingFailed(d *incoming, pub *core.Publication, err error)
 	return p.reject(d, err)
 }
 
-// publish sends a routed message to its queues. The outcome is "accepted" only after every queue has confirmed the message.
-func (p *publisher) publish(ctx context.Context, d *incoming, pub *core.Publication, unroutable bool) error {
+// publish sends a routed message to its queues. The outcome is "accepted" only after every queue has confirmed the message. If refusal is
+// not nil, the message has no queues, and refusal is its outcome.
+func (p *publisher) publish(ctx context.Context, d *incoming, pub *core.Publication, refusal wire10.DeliveryState) error {
 	l := p.link
 	var tag uint64
-	if !d.settled && !unroutable {
+	if !d.settled && refusal == nil {
 		tag = p.track(d.id)
 	} else if !d.settled {
 		l.s.core.Count(stats.NoQueue, stats.PublishConfirm, 1) // count the confirm here, because the core counts only messages with a confirm tag
@@ -246,7 +274,7 @@ func (p *publisher) publish(ctx context.Context, d *incoming, pub *core.Publicat
 		return atLeast(sessionScope, err) // end the session, or the core would wait forever for this message's outcome
 	}
 	if tag == 0 {
-		l.finish(d.id, d.settled, wire10.Released{})
+		l.finish(d.id, d.settled, refusal) // refusal is nil only for a presettled message, which gets no outcome
 	}
 	return nil
 }

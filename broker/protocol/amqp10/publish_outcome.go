@@ -8,20 +8,27 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// pendingPublishes holds a session's unsettled publishes until they are confirmed. In each list entry, Tag is the confirm tag and Seq is
-// the delivery ID.
+// pendingPublishes holds a session's unsettled publishes until they are confirmed. In each list entry, Tag is the confirm tag, Seq is
+// the delivery ID, and At is topicMessage or 0.
 type pendingPublishes struct {
 	lastTag uint64
 	list    unacked.List[publisher]
 }
 
+// topicMessage marks a pending message for a JMS topic.
+const topicMessage = 1
+
 // track assigns a confirm tag to the given delivery ID, so that the confirm can later be matched to the delivery.
 func (p *publisher) track(id uint32) uint64 {
+	var mark int64
+	if p.toTopic() {
+		mark = topicMessage
+	}
 	s := p.link.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.publishes.lastTag++
-	s.publishes.list.Add(s.publishes.lastTag, uint64(id), p, 0)
+	s.publishes.list.Add(s.publishes.lastTag, uint64(id), p, mark)
 	return s.publishes.lastTag
 }
 
@@ -47,13 +54,15 @@ func (s *session) Confirmed(tags []uint64, err error) {
 	defer s.mu.Unlock()
 	for _, tag := range tags {
 		if e, ok := s.publishes.list.Take(tag); ok {
-			e.Owner.link.finishLocked(uint32(e.Seq), false, e.Owner.outcome(err))
+			e.Owner.link.finishLocked(uint32(e.Seq), false, e.Owner.outcome(err, e.At == topicMessage))
 		}
 	}
 }
 
-func (p *publisher) outcome(err error) wire10.DeliveryState {
-	if err == nil {
+func (p *publisher) outcome(err error, topic bool) wire10.DeliveryState {
+	// With ErrLost, only nondurable subscriptions missed the message, and they ended with their node. Sending it again would duplicate it
+	// for the other subscribers.
+	if err == nil || (topic && errors.Is(err, confirm.ErrLost)) {
 		return wire10.Accepted{}
 	}
 	reason, e := "unavailable", wire10.Errorf(wire10.InternalError, "the message was not confirmed, because a queue is unavailable; send it again")

@@ -10,7 +10,9 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/internal/jmstopic"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
@@ -99,7 +101,27 @@ func (c *conn) checkPlainSource(source *wire10.Source) error {
 }
 
 // temporaryTopic is the endpoint of a link that created a temporary topic.
-type temporaryTopic struct{ *publisher }
+type temporaryTopic struct {
+	*publisher
+	marker *topology.Queue
+}
+
+// markerName returns the name of the empty exclusive queue that shows all nodes that a temporary topic exists. The name has the prefix of a
+// subscription, so that it needs no other permission than subscribing does.
+func markerName(topic string) string { return jmstopic.QueuePrefix + topic }
+
+// isDeletedTopic reports whether a publication's topic is a temporary topic that no longer exists. Below level 4, a topic may have been
+// created by a node that declares no marker.
+func (c *conn) isDeletedTopic(pub *core.Publication) (deleted bool) {
+	m := &pub.Message
+	if m.Exchange != jmstopic.Exchange || !jmstopic.IsTemporary(m.RoutingKey) || pub.Unselected > 0 {
+		return false
+	}
+	c.limits.Definitions.View(func(t *topology.Topology) {
+		deleted = t.Level() >= level.Fourth && t.LiveQueue(c.client.Info.VHost, markerName(m.RoutingKey)) == nil
+	})
+	return deleted
+}
 
 // openTopicTarget opens a link for publishing to a topic or for creating a temporary topic.
 func openTopicTarget(ctx context.Context, l *link) (receiver, error) {
@@ -124,6 +146,12 @@ func openTopicTarget(ctx context.Context, l *link) (receiver, error) {
 	if !target.Dynamic {
 		return newPublisher(l, to), nil
 	}
+	marker, err := l.s.core.DeclareQueue(ctx, core.QueueSpec{
+		Name: markerName(name), Exclusive: true, SkipCounts: true, Arguments: map[string]any{"x-queue-type": "classic", "x-max-length": int64(0)},
+	})
+	if err != nil {
+		return nil, err
+	}
 	if c.temporaryTopics == nil {
 		c.temporaryTopics = make(map[string]bool)
 	}
@@ -131,31 +159,47 @@ func openTopicTarget(ctx context.Context, l *link) (receiver, error) {
 	l.reply.Target = &wire10.Target{
 		Address: wire10.Some(name), ExpiryPolicy: wire10.ExpiryLinkDetach, Dynamic: true, Capabilities: []wire10.Symbol{capabilityTemporaryTopic},
 	}
-	return temporaryTopic{newPublisher(l, to)}, nil
+	return temporaryTopic{newPublisher(l, to), marker.Queue}, nil
 }
 
 func (t temporaryTopic) close(ctx context.Context, why ending) {
 	t.publisher.close(ctx, why)
 	delete(t.link.s.c.temporaryTopics, t.to.key)
+	t.link.s.core.DeleteTemporaryQueue(ctx, t.marker)
 }
 
-// jmsDestination returns the destination of a message from an anonymous JMS producer. Such a message has a plain name in its
-// "to" field and the type in an annotation. For other messages, the result's kind is addressNone.
-func (s *session) jmsDestination(ctx context.Context, m *queue.Message, to []byte) (address, error) {
-	const jmsQueue, jmsTopic, jmsTemporaryTopic = 0, 1, 3
-	if len(to) == 0 || to[0] == '/' {
-		return address{}, nil
-	}
+// jmsKind is the type of an anonymous JMS producer's destination.
+type jmsKind uint8
+
+const (
+	notJMS jmsKind = iota
+	jmsQueue
+	jmsTopic
+	jmsTemporaryQueue
+)
+
+// jmsKindOf returns the type that a message's annotation gives to its "to" field.
+func jmsKindOf(m *queue.Message) jmsKind {
 	annotation, _ := wire10.Raw(format10.SectionsOf(m, new([]byte)).Annotations).Lookup("x-opt-jms-dest")
-	switch kind, ok := annotation.Int(); {
-	case ok && (kind == jmsTopic || kind == jmsTemporaryTopic):
-		return s.c.topicAddress(string(to))
-	case ok && kind == jmsQueue:
-		a, err := s.c.parseAddress(string(to))
-		if err == nil {
-			err = s.declareV1Queue(ctx, a.queue, 1)
-		}
-		return a, err
+	kinds := [...]jmsKind{jmsQueue, jmsTopic, jmsTemporaryQueue, jmsTopic} // the last one is a temporary topic
+	if n, ok := annotation.Int(); ok && n >= 0 && int(n) < len(kinds) {
+		return kinds[n]
 	}
-	return address{}, nil
+	return notJMS
+}
+
+// jmsDestination resolves the "to" field of a message from an anonymous JMS producer, in the same way as the address of a producer's link.
+func (s *session) jmsDestination(ctx context.Context, kind jmsKind, to string) (address, error) {
+	if a, ok := parseAddressV2(to); ok && a.kind == addressQueue {
+		return a, nil
+	}
+	if kind == jmsTopic {
+		return s.c.topicAddress(to)
+	}
+	a, err := s.c.parseAddress(to)
+	a.declare = a.declare && kind == jmsQueue
+	if err == nil && a.declare {
+		err = s.declareV1Queue(ctx, a.queue, 1)
+	}
+	return a, err
 }
