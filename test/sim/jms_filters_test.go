@@ -81,12 +81,14 @@ func drainWithSelector10(t *testing.T, c *Cluster) {
 	const selector = "n = 300 OR n = 301"
 	browser := amqp10test.JMSSource("many", selector, "queue")
 	browser.DistributionMode = wire10.DistributionCopy
+	// A filter that reads the clock makes the topic subscription also store messages that do not match its selector.
+	topic := amqp10test.JMSSource("news", selector, "topic")
+	topic.Filter = append(topic.Filter, wire10.Entry{Key: wire10.Symbol("sql"), Value: wire10.Described{Descriptor: uint64(0x120), Value: "UTC() > 0"}})
 	var consumers []*amqp10test.Client
-	for _, source := range []*wire10.Source{browser, amqp10test.JMSSource("many", selector, "queue"), amqp10test.JMSSource("news", selector, "topic")} {
+	for _, source := range []*wire10.Source{browser, amqp10test.JMSSource("many", selector, "queue"), topic} {
 		k, _ := receiver10(t, c, 2, source, wire10.SenderSettled)
 		consumers = append(consumers, k)
 	}
-	// Publish over AMQP 0-9-1, so that the topic subscription also stores messages that do not match its selector.
 	old := c.Publisher("publisher", c.Machines[0])
 	for _, to := range []*wire.BasicPublish{{RoutingKey: "many"}, {Exchange: "amq.topic", RoutingKey: "news"}} {
 		publishNumberedTo(old, to, 1, 320)
