@@ -3,6 +3,8 @@ package ctl
 import (
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/cmd/ctl/internal/rabbitmqadmin"
 )
 
 // programs is a bit set of RabbitMQ's command-line tools. Each tool offers its own set of commands.
@@ -19,7 +21,7 @@ const (
 	inBoth = inCtl | inDiagnostics
 )
 
-// rabbitMQTools lists the names of RabbitMQ's command-line tools.
+// rabbitMQTools lists the RabbitMQ tools that share warrenctl's commands. rabbitmqadmin has a syntax and a package of its own.
 var rabbitMQTools = []struct {
 	name string
 	is   programs
@@ -29,7 +31,7 @@ var rabbitMQTools = []struct {
 }
 
 // IsProgram reports whether name is one of RabbitMQ's tools.
-func IsProgram(name string) bool { return programOf(name) != 0 }
+func IsProgram(name string) bool { return programOf(name) != 0 || name == rabbitmqadmin.Name }
 
 func programOf(name string) programs {
 	for _, r := range rabbitMQTools {

@@ -26,7 +26,7 @@ var update = flag.Bool("update", false, "write what the tool says now into testd
 
 // TestMain lets the test scripts invoke the test binary as a command-line tool, such as rabbitmqctl.
 func TestMain(m *testing.M) {
-	programs := map[string]func(){"warrenctl": runTool}
+	programs := map[string]func(){"warrenctl": runTool, "rabbitmqadmin": runTool}
 	for _, r := range rabbitMQTools {
 		programs[r.name] = runTool
 	}

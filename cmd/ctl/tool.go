@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/cmd/ctl/internal/rabbitmqadmin"
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
@@ -29,6 +31,10 @@ type Tool struct {
 
 // Run carries out one command and returns the process's exit code.
 func (t *Tool) Run(ctx context.Context, args []string) int {
+	if t.Program == rabbitmqadmin.Name {
+		admin := rabbitmqadmin.Tool{Version: management.RabbitMQVersion, In: t.In, Out: t.Out, Err: t.Err, Escape: printable}
+		return admin.Run(ctx, args)
+	}
 	t.rawArgs, t.typedArgs = hidePasswords(args), args
 	root := t.root()
 	root.SetArgs(t.ordered(root.PersistentFlags(), args))
