@@ -48,7 +48,8 @@ func commands() []command {
 		{"list", "vhost_limits", get, "vhost-limits", "", "list_vhost_limits", list},
 		{"show", "overview", get, "overview", "rabbitmq_version cluster_name queue_totals.messages object_totals.queues", "status", list},
 
-		{"declare", "exchange", put, "exchanges/{vhost}/{name}", "name type auto_delete=false durable=true internal=false arguments={}", "declare_exchange", change},
+		{"declare", "exchange", put, "exchanges/{vhost}/{name}",
+			"name type auto_delete=false durable=true internal=false arguments={}", "declare_exchange", change},
 		{"declare", "queue", put, "queues/{vhost}/{name}", "name auto_delete=false durable=true arguments={} node? queue_type?", "declare_queue", change},
 		{"declare", "binding", post, binding, "source destination destination_type=queue routing_key= arguments={}", "declare_binding", change},
 		{"declare", "vhost", put, "vhosts/{name}", "name tracing? default_queue_type?", "add_vhost", change},

@@ -63,7 +63,7 @@ func (o *options) readConfig(f *pflag.FlagSet) error {
 // may hold a password.
 func parseConfig(text string) (map[string][]setting, error) {
 	sections, section := map[string][]setting{}, ""
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n") {
 		line = strings.TrimSpace(line)
 		separator := strings.IndexAny(line, "=:")
 		switch {

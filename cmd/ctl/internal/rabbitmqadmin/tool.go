@@ -34,6 +34,13 @@ func (e usageError) Error() string { return string(e) }
 
 func usagef(format string, args ...any) error { return usageError(fmt.Sprintf(format, args...)) }
 
+// requestError is a failed request. Its text starts with the words of RabbitMQ's tool, because scripts search for them.
+type requestError string
+
+func (e requestError) Error() string { return string(e) }
+
+func failf(format string, args ...any) error { return requestError(fmt.Sprintf(format, args...)) }
+
 // Run carries out one command and returns the process's exit code, which is 1 for every failure.
 func (t *Tool) Run(ctx context.Context, args []string) int {
 	err := t.run(ctx, args)
@@ -108,19 +115,19 @@ func (c *call) send(ctx context.Context, method, path string, body []byte) ([]by
 	defer cancel()
 	response, err := c.node.Exchange(ctx, method, path, http.Header{"Content-Type": {"application/json"}}, bytes.NewReader(body))
 	refusal, refused := errors.AsType[*control.Refusal](err)
-	switch { // scripts search for the first words of these messages
+	switch {
 	case refused && refusal.Code == http.StatusUnauthorized:
-		return nil, fmt.Errorf("Access refused: %s\n%w", c.pathPrefix+path, err)
+		return nil, failf("Access refused: %s\n%v", c.pathPrefix+path, err)
 	case refused && refusal.Code == http.StatusNotFound:
-		return nil, fmt.Errorf("Not found: %s", c.pathPrefix+path)
+		return nil, failf("Not found: %s", c.pathPrefix+path)
 	case refused && refusal.Code != http.StatusBadRequest:
-		return nil, fmt.Errorf("Received response %d for path %s: %w", refusal.Code, c.pathPrefix+path, err)
+		return nil, failf("Received response %d for path %s: %v", refusal.Code, c.pathPrefix+path, err)
 	case errors.Is(err, context.DeadlineExceeded):
-		return nil, fmt.Errorf("Timed out getting HTTP response (request timeout: %d seconds)", c.timeoutSeconds)
+		return nil, failf("Timed out getting HTTP response (request timeout: %d seconds)", c.timeoutSeconds)
 	case errors.Is(err, context.Canceled):
 		return nil, errInterrupted
 	case errors.Is(err, control.ErrUnreachable):
-		return nil, fmt.Errorf("Could not connect: %w", err)
+		return nil, failf("Could not connect: %v", err)
 	}
 	return bytes.TrimSpace(response), err
 }

@@ -50,6 +50,7 @@ func TestOptionsComeFromTheCommandLineAndTheFile(t *testing.T) {
 		{file, "-H h", "guest:5% #;@h:1 /"},
 		{file, "-N b", "u:p@@b:2 v TLS"},
 		{file, "-N b -P 3", "u:p@@b:3 v TLS"},
+		{"[default]\rport = 1\r", "", "guest:guest@localhost:1 /"},
 		{"[default]\nssl = false", "", "guest:guest@localhost:15672 /"},
 
 		{file, "-N c", "Could not read section 'c'"},
