@@ -1,28 +1,9 @@
 package ctl
 
-import (
-	"strings"
-)
-
 // stubCommands returns stubs for the RabbitMQ commands that do not apply to Warren. Each stub prints one line with the reason and an
 // alternative. The exit code is 0 if the command's goal is already met, and 64 otherwise.
 func stubCommands() []*command {
-	return append([]*command{
-		{
-			use: "eval <expression>", maxArgs: -1, section: notSupported, tools: inCtl, short: "Not supported: Warren has no Erlang runtime",
-			long: "The only exception is `rabbit_nodes:reached_target_cluster_size().`, which the RabbitMQ Cluster Operator for Kubernetes uses.",
-			run: func(c *call, args []string) error {
-				if strings.HasPrefix(strings.Join(args, ""), "rabbit_nodes:reached_target_cluster_size(") { // RabbitMQ's Kubernetes operator evaluates this expression
-					ok, _, err := c.healthy("reached-target-cluster-size")
-					if err != nil {
-						return err
-					}
-					return c.printResult(term(ok), ok)
-				}
-				return unsupported("Not supported: Warren has no Erlang runtime, so it cannot evaluate expressions")
-			},
-		},
-	}, offlineStubs()...)
+	return append([]*command{evalCommand()}, offlineStubs()...)
 }
 
 // unsupported returns the error for an operation that Warren does not support.
