@@ -1,6 +1,7 @@
 package management
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/management/spec"
@@ -28,6 +29,7 @@ func Plugins() []Plugin {
 		{"rabbitmq_jms_topic_exchange", "Exchange type x-jms-topic"},
 		{"rabbitmq_management", "HTTP API and management UI"},
 		{"rabbitmq_management_agent", "Node statistics for the HTTP API"},
+		{"rabbitmq_message_deduplication", "Deduplication in queues and exchanges"},
 		{"rabbitmq_peer_discovery_common", "Peer discovery"},
 		{"rabbitmq_peer_discovery_k8s", "Peer discovery on Kubernetes"},
 		{"rabbitmq_prometheus", "Prometheus metrics"},
@@ -44,23 +46,46 @@ func Plugins() []Plugin {
 // ShardingPlugin is RabbitMQ's sharding plugin. Plugins does not list it, because Warren implements only its exchange type.
 const ShardingPlugin = "rabbitmq_sharding"
 
-// UnsupportedPlugins returns the standard RabbitMQ plugins that Warren lacks. Each description names the missing feature or an alternative.
-func UnsupportedPlugins() (list []Plugin) {
-	for _, group := range []struct{ names, reason string }{
-		{"auth_backend_internal_loopback", "use loopback_users"},
-		{"aws peer_discovery_aws peer_discovery_consul peer_discovery_etcd", "use seed addresses, DNS or Kubernetes for peer discovery"},
-		{"message_timestamp", "set message_interceptors.incoming.set_header_timestamp.overwrite instead"},
-		{"routing_node_stamp", "set message_interceptors.incoming.set_header_routing_node.overwrite instead"},
-		{"sharding", spec.NoSharding},
-		{"stream stream_common stream_management", "the stream protocol is not supported; use streams over AMQP 0-9-1"},
-		{"top", "there are no Erlang processes"},
-		{"tracing", spec.NoTracer},
-		{"trust_store", "client certificates are verified only against ssl_options.cacertfile"},
-		{"web_mqtt_examples web_stomp_examples", "there are no example pages"},
-	} {
-		for name := range strings.FieldsSeq(group.names) {
-			list = append(list, Plugin{"rabbitmq_" + name, group.reason})
-		}
+// UnsupportedPlugins returns the standard and common community plugins that Warren lacks. Each description names the missing feature or an
+// alternative.
+func UnsupportedPlugins() []Plugin {
+	return slices.Concat(harmlessPlugins(),
+		pluginGroup("use loopback_users", "rabbitmq_auth_backend_internal_loopback"),
+		pluginGroup("use the HTTP, LDAP or OAuth 2 authentication backend", "rabbitmq_auth_backend_amqp rabbitmq_auth_backend_ip_range"),
+		pluginGroup("client certificates are verified only against ssl_options.cacertfile", "rabbitmq_trust_store"),
+		pluginGroup("use seed addresses, DNS or Kubernetes for peer discovery",
+			"rabbitmq_peer_discovery_aws rabbitmq_peer_discovery_consul rabbitmq_peer_discovery_etcd autocluster rabbitmq_clusterer"),
+		pluginGroup("set message_interceptors.incoming.set_header_timestamp.overwrite instead", "rabbitmq_message_timestamp"),
+		pluginGroup("set message_interceptors.incoming.set_header_routing_node.overwrite instead", "rabbitmq_routing_node_stamp"),
+		pluginGroup("the stream protocol is not supported; use streams over AMQP 0-9-1", "rabbitmq_stream rabbitmq_stream_management"),
+		pluginGroup("the exchange type x-lvc is not supported", "rabbitmq_lvc rabbitmq_lvc_exchange"),
+		pluginGroup("the exchange type x-rtopic is not supported", "rabbitmq_rtopic_exchange"),
+		pluginGroup("the exchange type x-management is not supported; use the HTTP API", "rabbitmq_management_exchange"),
+		pluginGroup("SMTP is not supported", "rabbitmq_email"),
+		pluginGroup("collect the built-in Prometheus metrics instead", "rabbitmq_cloudwatch_exporter prometheus_rabbitmq_exporter"))
+}
+
+// IsHarmlessPlugin reports whether name is an unsupported plugin that can be skipped with a warning. Without any other unsupported plugin,
+// a node lacks a protocol, or authenticates, routes, clusters or reports metrics differently.
+func IsHarmlessPlugin(name string) bool {
+	return slices.ContainsFunc(harmlessPlugins(), func(p Plugin) bool { return p.Name == name })
+}
+
+func harmlessPlugins() []Plugin {
+	return slices.Concat(
+		pluginGroup("there are no Erlang processes", "rabbitmq_top rabbitmq_boot_steps_visualiser prometheus_process_collector"),
+		pluginGroup(spec.NoTracer, "rabbitmq_tracing"),
+		pluginGroup("there are no example pages", "rabbitmq_web_mqtt_examples rabbitmq_web_stomp_examples"),
+		pluginGroup("the management UI has no extensions", "rabbitmq_management_visualiser rabbitmq_management_themes"),
+		pluginGroup("it is an Erlang library, which Warren does not need", "rabbitmq_aws rabbitmq_stream_common rabbitmq_amqp_client "+
+			"amqp_client amqp10_client amqp10_common oauth2_client accept base64url cowboy cowlib eetcd gun jose prometheus"),
+		pluginGroup(spec.NoSharding, ShardingPlugin)) // scripts enable it to get the exchange type x-modulus-hash, which is built in
+}
+
+// pluginGroup returns the plugins in a space-separated list, all with one description.
+func pluginGroup(description, names string) (list []Plugin) {
+	for name := range strings.FieldsSeq(names) {
+		list = append(list, Plugin{name, description})
 	}
 	return list
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/management"
-	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/plugins"
 )
@@ -99,7 +98,12 @@ func (s *Settings) fromRabbitMQsPlugins(from conf.Sources) error {
 	for _, file := range files {
 		switch text, err := from.Read(file); {
 		case err == nil:
-			return row.set(strings.Join(plugins.Parse(string(tlsfiles.DecodeText(text))), ","), file, enabledPlugins)
+			names, err := plugins.ParseFile(text)
+			if err != nil {
+				s.reportPluginError(fmt.Errorf("%s: %w (this file turns no protocol on until it is corrected)", file, err))
+				return nil
+			}
+			return row.set(strings.Join(names, ","), file, enabledPlugins)
 		case named != "" || !errors.Is(err, fs.ErrNotExist):
 			s.warn("cannot read the list of enabled plugins, so it turns no protocol on: %v", err)
 			return nil
@@ -112,13 +116,15 @@ func (s *Settings) fromRabbitMQsPlugins(from conf.Sources) error {
 func (s *Settings) completePlugins() (errs error) {
 	origin, unsupported := s.origins()["enabled-plugins"], management.UnsupportedPlugins()
 	s.Node.Protocols.Plugins = nil
-	for _, name := range s.pluginNames {
+	for _, name := range plugins.WithExampleProtocols(s.pluginNames) {
 		switch i := slices.IndexFunc(unsupported, func(p management.Plugin) bool { return p.Name == name }); {
 		case plugins.IsOptional(name):
 			s.Node.Protocols.Plugins = append(s.Node.Protocols.Plugins, name)
 		case name == "none" || slices.Contains(management.PluginNames(), name):
-		case i >= 0:
+		case management.IsHarmlessPlugin(name):
 			s.warn("%s: plugin %s is not available: %s", origin.Prefix(), name, unsupported[i].Description)
+		case i >= 0:
+			s.reportPluginError(fmt.Errorf("%s: plugin %s is not available: %s", origin.Prefix(), name, unsupported[i].Description))
 		case origin.Place != "":
 			hint := ""
 			if near := conf.Nearest(name, plugins.Names()); near != "" {
@@ -132,12 +138,20 @@ func (s *Settings) completePlugins() (errs error) {
 	return errs
 }
 
-// CheckPlugins returns an error if a configuration file enables a protocol with invalid settings. The error is not fatal: the server logs
-// it and starts without that protocol. For a disabled protocol, invalid settings cause only warnings.
+// reportPluginError records an error in the list of plugins for CheckPlugins. The server only logs it as a warning, because earlier
+// releases started with such a list.
+func (s *Settings) reportPluginError(err error) {
+	s.warn("%v", err)
+	s.pluginErrors = errors.Join(s.pluginErrors, err)
+}
+
+// CheckPlugins returns an error if the list of plugins is malformed, if it names a missing plugin that clients depend on, or if a
+// configuration file enables a protocol with invalid settings. The error is not fatal: the server logs it and starts without those plugins.
+// For a disabled protocol, invalid settings cause only warnings.
 func (s *Settings) CheckPlugins() error {
 	enabled, disabled := s.Node.CheckPlugins()
 	if disabled != nil {
 		s.warn("if it is enabled, %s", strings.ReplaceAll(disabled.Error(), "\n", "; "))
 	}
-	return enabled
+	return errors.Join(s.pluginErrors, enabled)
 }

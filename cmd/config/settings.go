@@ -52,8 +52,9 @@ type Settings struct {
 	logins             []conf.Setting
 	passwordRegexp     string // validated only if the regexp validator is selected
 
-	pluginNames []string       // all names in enabled_plugins, including built-in and unsupported plugins
-	clientID    auth.CertLogin // the certificate field that an MQTT client ID must match
+	pluginNames  []string       // all names in enabled_plugins, including built-in and unsupported plugins
+	pluginErrors error          // problems in enabled_plugins that do not stop the server
+	clientID     auth.CertLogin // the certificate field that an MQTT client ID must match
 
 	logDir, logFile string
 	dataParent      string // parent of the data directory, if only the parent is configured; default "data"

@@ -25,7 +25,8 @@ func (t *Tool) pluginCommand() *cobra.Command {
 }
 
 const pluginHelp = "The plugins for STOMP, MQTT and WebSocket start and stop their listeners at once, on this node only. " +
-	"The choice is kept in the data directory and overrides the configuration. All other plugins are built in and always active."
+	"The choice is kept in the data directory and overrides the configuration. All other plugins are built in and always active. " +
+	"Enabling a plugin that Warren lacks fails, unless clients do not depend on it, as with rabbitmq_top. Then it only prints a warning."
 
 func pluginCommands() []*command {
 	var all bool
@@ -148,10 +149,17 @@ func (c *call) warnOfFailures(status plugins.Status, names []string) {
 }
 
 func (c *call) enablePlugins(change plugins.Change) error {
-	c.warnOfUnsupported(func(name string) bool { return slices.Contains(change.Enable, name) })
-	// Also accept the sharding plugin. Scripts enable it to get the x-modulus-hash exchange type, which is built into Warren.
-	if absent := plugins.Without(change.Enable, withBuiltIn(append(plugins.Names(), management.ShardingPlugin))); len(absent) > 0 {
+	named := change.Enable
+	change.Enable = slices.DeleteFunc(plugins.WithExampleProtocols(named), management.IsHarmlessPlugin)
+	absent := plugins.Without(change.Enable, withBuiltIn(plugins.Names()))
+	if len(absent) > 0 {
+		c.warnOfUnsupported(func(name string) bool { return slices.Contains(absent, name) })
 		return &failure{code: exitData, text: "The following plugins were not found: " + strings.Join(absent, ", ")}
+	}
+	for _, p := range management.UnsupportedPlugins() {
+		if slices.Contains(named, p.Name) {
+			c.warn("plugin " + p.Name + " is not available: " + p.Description)
+		}
 	}
 	return c.changePlugins(change, true)
 }

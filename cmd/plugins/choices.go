@@ -2,6 +2,7 @@ package plugins
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -96,7 +97,14 @@ func read(file string) ([]string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	return union(Parse(string(text))), err
+	if err != nil {
+		return nil, err
+	}
+	names, err := ParseFile(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return union(names), nil
 }
 
 // write replaces a file atomically. The file is world-readable, so that the node can read it even if root wrote it.

@@ -59,6 +59,18 @@ func WithDependencies(names []string) (all []string) {
 	return union(all)
 }
 
+// WithExampleProtocols adds the protocol of each example plugin to names. Warren has no example pages, but in RabbitMQ, enabling
+// rabbitmq_web_stomp_examples also enables rabbitmq_web_stomp.
+func WithExampleProtocols(names []string) []string {
+	all := slices.Clone(names)
+	for _, protocol := range []string{WebMQTT, WebSTOMP} {
+		if slices.Contains(names, protocol+"_examples") && !slices.Contains(names, protocol) {
+			all = append(all, protocol)
+		}
+	}
+	return all
+}
+
 // WithDependents returns the named plugins and all plugins that depend on them.
 func WithDependents(names []string) []string {
 	all := slices.Clone(names)
@@ -71,11 +83,11 @@ func WithDependents(names []string) []string {
 }
 
 var (
-	comment = regexp.MustCompile(`%.*`)
-	word    = regexp.MustCompile(`\w+`)
+	comment = regexp.MustCompile(`[%#].*`)
+	word    = regexp.MustCompile(`\w[\w-]*`)
 )
 
-// Parse returns the plugin names in text. It accepts a comma-separated list or the Erlang list of an enabled_plugins file.
+// Parse returns the plugin names in a setting, which is a comma-separated list or an Erlang list. For a file, use ParseFile.
 func Parse(text string) []string { return word.FindAllString(comment.ReplaceAllString(text, ""), -1) }
 
 // Without returns the names that are not in remove.

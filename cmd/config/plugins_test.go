@@ -1,0 +1,36 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestPluginFileIsUnderstoodOrRefused(t *testing.T) {
+	for _, c := range []struct{ file, enabled, warning, checkError string }{
+		{file: "[rabbitmq_mqtt\n# ,rabbitmq_stomp\n].\n", enabled: "rabbitmq_mqtt"},
+		{file: "\ufeff[rabbitmq_mqtt,\r\n'rabbitmq_web_amqp']\r\n", enabled: "rabbitmq_mqtt rabbitmq_web_amqp"},
+		{file: "[rabbitmq_message_deduplication]."},
+		{file: "[rabbitmq_top, rabbitmq_mqtt].", enabled: "rabbitmq_mqtt", warning: "rabbitmq_top is not available"},
+		{file: "[rabbitmq_web_stomp_examples].", enabled: "rabbitmq_web_stomp", warning: "no example pages"},
+		{file: "[rabbitmq-stomp].", warning: "did you mean rabbitmq_stomp?"},
+		// These do not stop a node, because earlier releases started with them.
+		{file: "[rabbitmq_stream, rabbitmq_mqtt].", enabled: "rabbitmq_mqtt", warning: "rabbitmq_stream", checkError: "rabbitmq_stream is not available"},
+		{file: "[rabbitmq_mqtt\n// ,rabbitmq_stomp\n].", warning: "line 2", checkError: "/etc/rabbitmq/enabled_plugins: line 2"},
+	} {
+		s, err := machine{files: map[string]string{"/etc/rabbitmq/enabled_plugins": c.file}}.load("--name", "n")
+		if err != nil {
+			t.Fatalf("%q: %v", c.file, err)
+		}
+		enabled, warnings, checked := strings.Join(s.Node.Protocols.Plugins, " "), strings.Join(s.Warnings, "\n"), s.CheckPlugins()
+		if enabled != c.enabled {
+			t.Errorf("%q enables %q, want %q", c.file, enabled, c.enabled)
+		}
+		if !strings.Contains(warnings, c.warning) || (warnings == "") != (c.warning == "") {
+			t.Errorf("%q warns %q, want %q", c.file, warnings, c.warning)
+		}
+		if !strings.Contains(fmt.Sprint(checked), c.checkError) || (checked == nil) != (c.checkError == "") {
+			t.Errorf("%q: the check returns %v, want %q", c.file, checked, c.checkError)
+		}
+	}
+}
