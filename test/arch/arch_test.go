@@ -52,6 +52,8 @@ var mayImport = map[string][]string{
 	"broker/management/audit":       {"broker/auth", "broker/policy", "broker/topology"},
 	"broker/management/definitions": {"broker/auth", "broker/level", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
 
+	"broker/internal/typed": {"broker/wire10"},
+
 	"broker/protocol/xmpp/stanza": {},
 	"broker/protocol/xmpp": {
 		"broker/protocol/xmpp", "broker/protocol/socket", "broker/core", "broker/message",
@@ -149,12 +151,13 @@ func checkFile(t *testing.T, rel, path string) {
 }
 
 // rule returns the allowed imports of pkg: the mayImport entry with the longest matching prefix, that prefix's
-// internal packages, the memory budget, admission control, and the wait package in pkg's top-level directory.
+// internal packages, the memory budget, admission control, the reader of typed values, and the wait package in pkg's top-level directory.
 func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {
 			top, _, _ := strings.Cut(p, "/")
-			return slices.Concat(allowed, []string{p + "/internal", top + "/internal/wait", "broker/internal/budget", "broker/internal/admission"}), true
+			shared := []string{top + "/internal/wait", "broker/internal/budget", "broker/internal/admission", "broker/internal/typed"}
+			return slices.Concat(allowed, []string{p + "/internal"}, shared), true
 		}
 	}
 	return nil, false
@@ -166,7 +169,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
+	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

@@ -1,0 +1,202 @@
+package typed
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// Integer reads a whole number. It returns ErrFraction for 1.5, and ErrRange for a number that does not fit in an int64.
+func Integer(v any) (int64, error) { return read(v).integer() }
+
+// IntegerIn is like Integer, but also requires a number from least to most. Its error for a number outside that range names both limits.
+func IntegerIn(v any, least, most int64) (int64, error) {
+	n, err := Integer(v)
+	if err == ErrRange || (err == nil && (n < least || n > most)) {
+		return 0, fmt.Errorf("%w: it must be from %d to %d", ErrRange, least, most)
+	}
+	return n, err
+}
+
+// Float reads a finite number that may have a fraction.
+func Float(v any) (float64, error) {
+	n := read(v)
+	if n.err == ErrRange && !math.IsInf(n.float, 0) {
+		return n.float, nil
+	}
+	if n.err != nil {
+		return 0, n.err
+	}
+	return n.float, nil
+}
+
+// Milliseconds reads a duration in milliseconds, which may be negative. It rounds a fraction away from zero, so that a delay never ends
+// early and 0.5 does not become 0, which often has a special meaning.
+func Milliseconds(v any) (int64, error) { return read(v).rounded() }
+
+// number is the result of reading a value of any type.
+type number struct {
+	whole int64   // the number without its fraction
+	rest  int64   // the sign of the fraction: -1, 0 or 1
+	float float64 // the nearest float64; also set if err is ErrRange
+	err   error
+}
+
+func (n number) integer() (int64, error) {
+	switch {
+	case n.err != nil:
+		return 0, n.err
+	case n.rest != 0:
+		return 0, ErrFraction
+	}
+	return n.whole, nil
+}
+
+func (n number) rounded() (int64, error) {
+	switch {
+	case n.err != nil:
+		return 0, n.err
+	case (n.rest > 0 && n.whole == math.MaxInt64) || (n.rest < 0 && n.whole == math.MinInt64):
+		return 0, ErrRange
+	}
+	return n.whole + n.rest, nil
+}
+
+func read(v any) number {
+	switch v := v.(type) {
+	case int8:
+		return fromInt(int64(v))
+	case int16:
+		return fromInt(int64(v))
+	case int32:
+		return fromInt(int64(v))
+	case int64:
+		return fromInt(v)
+	case int:
+		return fromInt(int64(v))
+	case uint8:
+		return fromInt(int64(v))
+	case uint16:
+		return fromInt(int64(v))
+	case uint32:
+		return fromInt(int64(v))
+	case uint64:
+		if v > math.MaxInt64 {
+			return number{float: float64(v), err: ErrRange}
+		}
+		return fromInt(int64(v))
+	case float32:
+		return fromFloat(float64(v))
+	case float64:
+		return fromFloat(v)
+	case json.Number:
+		return parse(string(v))
+	case string:
+		return fromText(v)
+	case wire10.Symbol:
+		return fromText(string(v))
+	case []byte:
+		return fromText(string(bytes.TrimSpace(v)))
+	}
+	return readDecimal(v)
+}
+
+func fromInt(n int64) number { return number{whole: n, float: float64(n)} }
+
+func fromFloat(f float64) number {
+	switch {
+	case math.IsNaN(f):
+		return number{err: ErrNotNumber}
+	case f >= 1<<63 || f < -(1<<63):
+		return number{float: f, err: ErrRange}
+	}
+	whole, fraction := math.Modf(f)
+	n := number{whole: int64(whole), float: f}
+	if fraction != 0 {
+		n.rest = int64(math.Copysign(1, fraction))
+	}
+	return n
+}
+
+// fromText reads a number that a person may have typed. It refuses text such as "60.000", which means 60000 in many countries.
+func fromText(text string) number {
+	text = strings.TrimSpace(text)
+	_, unsigned := cutSign(text)
+	before, after, _ := strings.Cut(unsigned, ".")
+	if len(after) == 3 && len(before) >= 1 && len(before) <= 3 && before[0] != '0' && isDigits(before) && isDigits(after) {
+		return number{err: ErrAmbiguous}
+	}
+	return parse(text)
+}
+
+// parse reads decimal text with an optional sign, fraction and exponent. It computes the whole part from the digits, because a float64
+// would round numbers above 2^53.
+func parse(text string) number {
+	negative, mantissa := cutSign(text)
+	exponent, ok := 0, true
+	if at := strings.IndexAny(mantissa, "eE"); at >= 0 {
+		exponent, ok = parseExponent(mantissa[at+1:])
+		mantissa = mantissa[:at]
+	}
+	before, after, _ := strings.Cut(mantissa, ".")
+	if !ok || len(before)+len(after) == 0 || !isDigits(before) || !isDigits(after) {
+		return number{err: ErrNotNumber}
+	}
+	var n number
+	n.float, _ = strconv.ParseFloat(text, 64) // the syntax is valid, and an overflow yields an infinity
+	sign, limit := int64(1), uint64(math.MaxInt64)
+	if negative {
+		sign, limit = -1, limit+1
+	}
+	var magnitude uint64
+	point := len(before) + exponent
+	for i := range max(len(before)+len(after), point) {
+		var digit uint64
+		if i < len(before) {
+			digit = uint64(before[i] - '0')
+		} else if i-len(before) < len(after) {
+			digit = uint64(after[i-len(before)] - '0')
+		}
+		switch {
+		case i >= point && digit != 0:
+			n.rest = sign
+		case i >= point:
+		case magnitude > (limit-digit)/10:
+			return number{float: n.float, err: ErrRange}
+		default:
+			magnitude = 10*magnitude + digit
+		}
+	}
+	n.whole = sign * int64(magnitude)
+	return n
+}
+
+// parseExponent accepts at most four digits, which covers decimal128 and bounds the work of parse.
+func parseExponent(text string) (exponent int, ok bool) {
+	if _, digits := cutSign(text); digits == "" || len(digits) > 4 || !isDigits(digits) {
+		return 0, false
+	}
+	exponent, err := strconv.Atoi(text)
+	return exponent, err == nil
+}
+
+func cutSign(text string) (negative bool, rest string) {
+	if text != "" && (text[0] == '-' || text[0] == '+') {
+		return text[0] == '-', text[1:]
+	}
+	return false, text
+}
+
+func isDigits(text string) bool {
+	for i := range len(text) {
+		if text[i] < '0' || text[i] > '9' {
+			return false
+		}
+	}
+	return true
+}
