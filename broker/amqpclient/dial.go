@@ -44,6 +44,7 @@ type Config struct {
 	Dialer         Dialer      // nil: TCP
 	Local          LocalDialer // dials URIs without a host; if nil, such URIs are refused
 	Name           string      // shown in the server's list of connections
+	LinkName       string      // the name of an AMQP 1.0 link; "": random
 	TrustUserID    bool        // lets a local connection publish with any user-id property
 	MessageSizeMax int         // the largest body that the server may send; 0: wire.BodySizeMax
 	// UncheckedProperties allows 0-9-1 deliveries with malformed properties. By default, they fail the connection.
@@ -70,7 +71,7 @@ func Dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
 	defer cancel()
 	c, err := dial(ctx, u, cfg)
 	if err != nil {
-		return nil, fmt.Errorf("cannot connect to %v: %w", u, cmp.Or(context.Cause(ctx), err))
+		return nil, fmt.Errorf("cannot connect to %v: %w", u, u.hideIn(cmp.Or(context.Cause(ctx), err)))
 	}
 	c.memory = newInboxMemory(cfg)
 	c.running.Go(func() { c.fail(c.read()) })
@@ -84,7 +85,7 @@ func Dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
 }
 
 func dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
-	socket, stream, err := openTransport(ctx, u, cfg)
+	socket, stream, err := OpenTransport(ctx, u, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -92,10 +93,9 @@ func dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
 	c.uncheckedProperties = cfg.UncheckedProperties
 	stop := context.AfterFunc(ctx, func() { socket.Close() })
 	// As in RabbitMQ, the user and the password default to guest.
-	err = c.handshake(Login{
-		Product: "Warren", Name: cfg.Name, User: cmp.Or(u.user, "guest"), Password: *cmp.Or(u.password, new("guest")), VHost: u.VHost(),
-		Mechanisms: u.mechanisms, Heartbeat: u.heartbeat, FrameMax: u.frameMax, ChannelMax: u.channelMax,
-	})
+	login := u.Login()
+	login.Product, login.Name, login.User, login.Password = "Warren", cfg.Name, cmp.Or(u.user, "guest"), *cmp.Or(u.password, new("guest"))
+	err = c.handshake(login)
 	if !stop() {
 		err = context.Cause(ctx)
 	}
@@ -106,8 +106,9 @@ func dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
 	return c, nil
 }
 
-// openTransport returns the raw socket and the stream to use, which is the socket itself or a TLS connection on it.
-func openTransport(ctx context.Context, u URI, cfg Config) (socket, stream net.Conn, err error) {
+// OpenTransport connects without logging in. It returns the raw socket and the stream to use, which is the socket itself or a TLS
+// connection on it.
+func OpenTransport(ctx context.Context, u URI, cfg Config) (socket, stream net.Conn, err error) {
 	if u.Local() {
 		if cfg.Local == nil {
 			return nil, nil, errors.New("the URI needs a host")
@@ -127,8 +128,12 @@ func openTransport(ctx context.Context, u URI, cfg Config) (socket, stream net.C
 	if dialer == nil {
 		dialer = &net.Dialer{}
 	}
-	if socket, err = dialer.DialContext(ctx, "tcp", u.address()); err != nil || secured == nil {
-		return socket, socket, err
+	socket, err = dialer.DialContext(ctx, "tcp", u.address())
+	if err != nil {
+		return nil, nil, u.hideIn(err)
+	}
+	if secured == nil {
+		return socket, socket, nil
 	}
 	return socket, tls.Client(socket, secured), nil
 }

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -28,40 +27,12 @@ type uriOptions10 struct {
 
 // ParseURI10 parses a URI for an AMQP 1.0 connection. Unlike ParseURI, it also accepts the parameters of RabbitMQ's AMQP 1.0 client.
 func ParseURI10(s string) (URI, error) {
-	u, err := parseURI(s, true)
+	p := uriParser{URI: URI{amqp10: uriOptions10{enabled: true}}}
+	u, err := p.parse(s)
 	if err == nil && u.vhost != "" && u.amqp10.hostname != "" {
-		err = errors.New("give either a virtual host or the parameter hostname")
+		return URI{}, errors.New("invalid AMQP URI: give either a virtual host or the parameter hostname")
 	}
-	if err != nil {
-		return URI{}, fmt.Errorf("invalid AMQP URI: %w", err)
-	}
-	return u, nil
-}
-
-func (u *URI) setParameter10(key, value string) error {
-	switch key {
-	case "hostname":
-		u.amqp10.hostname = value
-	case "container_id":
-		u.amqp10.containerID = value
-	case "idle_time_out":
-		n, err := parseNumber(key, value, 0, math.MaxUint32)
-		u.heartbeat = time.Duration(n) * time.Millisecond
-		return err
-	case "max_frame_size":
-		n, err := parseNumber(key, value, wire10.MinMaxFrameSize, math.MaxUint32)
-		u.frameMax = uint32(n)
-		return err
-	case "sasl":
-		mechanism, ok := map[string]string{"anon": anonymous, "plain": plain, "external": external}[value]
-		if !ok {
-			return errors.New("sasl must be anon, plain or external")
-		}
-		u.mechanisms += mechanism + " "
-	default:
-		return u.setParameter(key, value)
-	}
-	return nil
+	return u, err
 }
 
 // dialLink connects, logs in, begins a session and attaches a link. It returns the link and the server's attach frame. The caller must then
@@ -72,10 +43,10 @@ func dialLink(ctx context.Context, u URI, cfg Config, attach *wire10.Attach) (l 
 	defer cancel()
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("cannot connect to %v: %w", u, cmp.Or(context.Cause(ctx), err))
+			err = fmt.Errorf("cannot connect to %v: %w", u, u.hideIn(cmp.Or(context.Cause(ctx), err)))
 		}
 	}()
-	socket, stream, err := openTransport(ctx, u, cfg)
+	socket, stream, err := OpenTransport(ctx, u, cfg)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -83,7 +54,8 @@ func dialLink(ctx context.Context, u URI, cfg Config, attach *wire10.Attach) (l 
 		socket: socket, stream: stream, changed: make(chan struct{}), wake: make(chan struct{}, 1), done: make(chan struct{}),
 		messageSizeMax: cmp.Or(cfg.MessageSizeMax, wire.BodySizeMax) + sectionBytesMax,
 	}
-	attach.Name = "warren-" + rand.Text()
+	random := "warren-" + rand.Text()
+	attach.Name, u.amqp10.containerID = cmp.Or(cfg.LinkName, random), cmp.Or(u.amqp10.containerID, random)
 	stop := context.AfterFunc(ctx, func() { socket.Close() })
 	reply, err = l.handshake(u, cfg.Name, attach)
 	if !stop() {
@@ -121,7 +93,7 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 
 	heartbeat := cmp.Or(u.heartbeat, defaultHeartbeat)
 	l.sendBytes(wire10.AppendFrame([]byte(wire10.HeaderAMQP), 0, &wire10.Open{
-		ContainerID: cmp.Or(u.amqp10.containerID, attach.Name), Hostname: hostname,
+		ContainerID: u.amqp10.containerID, Hostname: hostname,
 		MaxFrameSize: frameMax, IdleTimeout: uint32(heartbeat.Milliseconds()),
 		Properties: wire10.Map{{Key: wire10.Symbol("product"), Value: "Warren"}, {Key: wire10.Symbol("connection_name"), Value: name}},
 	}))

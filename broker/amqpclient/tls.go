@@ -10,6 +10,7 @@ import (
 	"math"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
@@ -18,17 +19,17 @@ const pemFileBytesMax = 4 << 20
 
 // tlsOptions are the query parameters of an amqps URI.
 type tlsOptions struct {
-	given                         bool
 	caCertFile, certFile, keyFile string
 	keyPassword                   *string
 	verify                        string
 	serverName                    string // "disable" turns off SNI and the host name check
 	chainMax                      int    // maximum length of a verified chain; 0: unlimited
+	versionMin, versionMax        uint16 // 0: the default
 }
 
-func (o *tlsOptions) setParameter(key, value string) error {
-	o.given = true
-	switch key {
+func (p *uriParser) setTLSParameter(q parameter) error {
+	o, value := &p.tls, q.value
+	switch q.key {
 	case "cacertfile":
 		o.caCertFile = value
 	case "certfile":
@@ -49,23 +50,36 @@ func (o *tlsOptions) setParameter(key, value string) error {
 			return errors.New("fail_if_no_peer_cert must be true or false")
 		}
 	case "depth":
-		intermediates, err := parseNumber(key, value, 0, math.MaxUint8)
-		o.chainMax = int(intermediates) + 2
+		intermediates, err := p.integer(q)
+		o.chainMax = int(p.clamp(q, intermediates, 0, math.MaxUint8)) + 2
 		return err
-	default:
-		return errors.New("unknown query parameter; use heartbeat, connection_timeout, channel_max, frame_max, auth_mechanism, " +
-			"cacertfile, certfile, keyfile, password, verify, server_name_indication, depth or fail_if_no_peer_cert")
+	case "customize_hostname_check": // crypto/tls always matches names by the rules of HTTPS
+		if value != "https" {
+			return errors.New("customize_hostname_check must be https")
+		}
+	case "versions":
+		return o.setVersions(value)
 	}
 	return nil
 }
 
-func (o *tlsOptions) validate(secure bool) error {
-	switch {
-	case o.given && !secure:
-		return errors.New("TLS parameters need the scheme amqps")
-	case o.certFile == "" && (o.keyFile != "" || o.keyPassword != nil):
-		return errors.New("keyfile and password need certfile")
+func (o *tlsOptions) setVersions(list string) error {
+	var versions []uint16
+	for name := range strings.SplitSeq(list, ",") {
+		switch strings.TrimSpace(name) {
+		case "tlsv1.2":
+			versions = append(versions, tls.VersionTLS12)
+		case "tlsv1.3":
+			versions = append(versions, tls.VersionTLS13)
+		case "tlsv1", "tlsv1.1": // never offered, which only narrows the list
+		default:
+			return errors.New("versions must be a list of TLS versions, such as tlsv1.2,tlsv1.3")
+		}
 	}
+	if len(versions) == 0 {
+		return errors.New("versions must include tlsv1.2 or tlsv1.3, because older versions are not supported")
+	}
+	o.versionMin, o.versionMax = slices.Min(versions), slices.Max(versions)
 	return nil
 }
 
@@ -77,6 +91,7 @@ func (o *tlsOptions) validate(secure bool) error {
 func (o *tlsOptions) config(base *tls.Config, host string) (*tls.Config, error) {
 	cfg := cmp.Or(base, &tls.Config{}).Clone()
 	cfg.ServerName = cmp.Or(o.serverName, cfg.ServerName, host)
+	cfg.MinVersion, cfg.MaxVersion = max(o.versionMin, cfg.MinVersion), cmp.Or(o.versionMax, cfg.MaxVersion)
 	if o.caCertFile != "" {
 		cfg.RootCAs = x509.NewCertPool()
 		if pem, err := readPEMFile(o.caCertFile); err != nil || !cfg.RootCAs.AppendCertsFromPEM(pem) {

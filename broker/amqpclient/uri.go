@@ -6,14 +6,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"net"
 	"net/url"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/warrenmq/warren/broker/wire"
 )
 
 const (
@@ -21,6 +18,8 @@ const (
 	defaultHeartbeat      = 10 * time.Second
 	defaultConnectTimeout = 60 * time.Second
 	defaultFrameMax       = 128 << 10
+
+	hidden = "(hidden)" // replaces a part of an ambiguous URI
 )
 
 // URI is a parsed amqp or amqps URI. When printed, logged or marshaled, it shows only the scheme, host, port and virtual host.
@@ -35,126 +34,24 @@ type URI struct {
 	password *string // nil if not given
 
 	heartbeat      time.Duration // 0: the server's choice
-	connectTimeout time.Duration
-	frameMax       uint32 // 0: the server's choice
-	channelMax     uint16 // 0: the server's choice
-	mechanisms     string // SASL mechanisms in order of preference, separated by spaces
+	connectTimeout time.Duration // 0: the default
+	frameMax       uint32        // 0: the server's choice
+	channelMax     uint16        // 0: the server's choice
+	mechanisms     string        // SASL mechanisms in order of preference, separated by spaces
 	tls            tlsOptions
 	amqp10         uriOptions10
-}
 
-// ParseURI parses a URI in RabbitMQ's format. Its errors quote no part of s, because any part of a malformed URI may
-// be a password.
-func ParseURI(s string) (URI, error) {
-	u, err := parseURI(s, false)
-	if err != nil {
-		return URI{}, fmt.Errorf("invalid AMQP URI: %w", err)
-	}
-	return u, nil
-}
-
-func parseURI(s string, amqp10 bool) (u URI, err error) {
-	if len(s) > uriBytesMax {
-		return u, fmt.Errorf("it is longer than %d bytes", uriBytesMax)
-	}
-	scheme, rest, ok := strings.Cut(s, "://")
-	if scheme = strings.ToLower(scheme); !ok || (scheme != "amqp" && scheme != "amqps") {
-		return u, errors.New("it must start with amqp:// or amqps://")
-	}
-	// Reject an @ after the first / or ?. It means the password has an unescaped / or ?, so part of the password would parse as the vhost.
-	end := strings.IndexAny(rest, "/?")
-	parsed, err := url.Parse(s)
-	if err != nil || strings.Contains(s, "#") || (end >= 0 && strings.Contains(rest[end:], "@")) {
-		return u, errors.New("the format is amqp://USER:PASSWORD@HOST:PORT/VHOST; percent-encode special characters such as @ / ? # and %")
-	}
-	u = URI{
-		secure: scheme == "amqps", host: parsed.Hostname(), port: parsed.Port(), user: parsed.User.Username(),
-		vhost: strings.TrimPrefix(parsed.Path, "/"), path: parsed.EscapedPath(), heartbeat: defaultHeartbeat, connectTimeout: defaultConnectTimeout,
-	}
-	u.amqp10.enabled = amqp10
-	if password, ok := parsed.User.Password(); ok {
-		u.password = &password
-	}
-	port, err := strconv.ParseUint(cmp.Or(u.port, "1"), 10, 16)
-	switch {
-	case err != nil || port == 0:
-		return u, errors.New("the port must be between 1 and 65535")
-	case strings.Contains(u.host, ":") && !strings.HasPrefix(parsed.Host, "["):
-		return u, errors.New("an IPv6 address must be in brackets")
-	case u.Local() && (u.port != "" || u.secure || parsed.RawQuery != ""):
-		return u, errors.New("a port, amqps and query parameters need a host")
-	case u.Local() && u.user == "" && u.password != nil:
-		return u, errors.New("a password needs a user")
-	case strings.Count(cmp.Or(parsed.RawPath, parsed.EscapedPath()), "/") > 1:
-		return u, errors.New("write a / in the name of the virtual host as %2F")
-	case len(u.vhost) > math.MaxUint8:
-		return u, errors.New("the name of the virtual host is longer than 255 bytes")
-	}
-	err = u.parseQuery(parsed.RawQuery)
-	return u, err
-}
-
-func (u *URI) parseQuery(query string) error {
-	set := u.setParameter
-	if u.amqp10.enabled {
-		set = u.setParameter10
-	}
-	for pair := range strings.SplitSeq(query, "&") {
-		if pair == "" {
-			continue
-		}
-		key, escaped, _ := strings.Cut(pair, "=")
-		value, err := url.PathUnescape(escaped) // not QueryUnescape, because a + does not stand for a space in RabbitMQ's URIs
-		if err != nil {
-			return errors.New("a query parameter has an invalid percent-encoding")
-		}
-		if err := set(key, value); err != nil {
-			return err
-		}
-	}
-	return u.tls.validate(u.secure)
-}
-
-func (u *URI) setParameter(key, value string) (err error) {
-	var n uint64
-	switch key {
-	case "heartbeat":
-		n, err = parseNumber(key, value, 0, math.MaxUint16)
-		u.heartbeat = time.Duration(n) * time.Second
-	case "connection_timeout":
-		n, err = parseNumber(key, value, 1, math.MaxUint32)
-		u.connectTimeout = time.Duration(n) * time.Millisecond
-	case "channel_max":
-		n, err = parseNumber(key, value, 0, math.MaxUint16)
-		u.channelMax = uint16(n)
-	case "frame_max":
-		if value != "0" {
-			n, err = parseNumber(key, value, wire.FrameMinSize, math.MaxUint32)
-		}
-		u.frameMax = uint32(n)
-	case "auth_mechanism":
-		mechanism := strings.ToUpper(value)
-		if mechanism != plain && mechanism != amqPlain && mechanism != external {
-			return errors.New("auth_mechanism must be plain, amqplain or external")
-		}
-		u.mechanisms += mechanism + " "
-	default:
-		return u.tls.setParameter(key, value)
-	}
-	return err
-}
-
-func parseNumber(key, value string, low, high uint64) (uint64, error) {
-	n, err := strconv.ParseUint(value, 10, 64)
-	if err != nil || n < low || n > high {
-		return 0, fmt.Errorf("%s must be an integer between %d and %d", key, low, high)
-	}
-	return n, nil
+	warnings  string // one per line, which keeps URI comparable
+	ambiguous bool   // the host, the port or the vhost may be part of a password
+	newSyntax bool   // releases before level 4 refuse the URI
 }
 
 // Redact returns a form of s that is safe to show, even if s is not a valid URI.
 func Redact(s string) string {
-	u, err := parseURI(s, true) // accepts the parameters of both protocols
+	u, err := ParseURI10(s) // accepts the parameters of both protocols
+	if err != nil {
+		u, err = ParseURI(s) // ignores hostname, which conflicts with a virtual host only in AMQP 1.0
+	}
 	if err != nil {
 		return "(invalid URI)"
 	}
@@ -169,6 +66,49 @@ func (u URI) VHost() string { return cmp.Or(u.vhost, "/") }
 
 // User returns the URI's user name, or "".
 func (u URI) User() string { return u.user }
+
+// HasPassword reports whether the URI has a password, which may be empty.
+func (u URI) HasPassword() bool { return u.password != nil }
+
+// Secure reports whether the scheme is amqps.
+func (u URI) Secure() bool { return u.secure }
+
+// ConnectTimeout returns the parameter connection_timeout, or 0 if it is not set.
+func (u URI) ConnectTimeout() time.Duration { return u.connectTimeout }
+
+// Login returns the URI's credentials, virtual host and connection limits. A missing user or password is empty.
+func (u URI) Login() Login {
+	return Login{
+		User: u.user, Password: *cmp.Or(u.password, new("")), VHost: u.VHost(),
+		Mechanisms: u.mechanisms, Heartbeat: u.heartbeat, FrameMax: u.frameMax, ChannelMax: u.channelMax,
+	}
+}
+
+// Warnings describes the parts of the URI that were ignored or adjusted. The texts contain no secrets.
+func (u URI) Warnings() []string {
+	return strings.FieldsFunc(u.warnings, func(r rune) bool { return r == '\n' })
+}
+
+// Ambiguous reports whether the host, the port or the virtual host may be part of a password that was not percent-encoded. These parts must
+// then not be shown.
+func (u URI) Ambiguous() bool { return u.ambiguous }
+
+// NewSyntax reports whether releases before cluster level 4 refuse the URI.
+func (u URI) NewSyntax() bool { return u.newSyntax }
+
+// SameTarget reports whether both URIs have the same scheme, host, port and virtual host.
+func (u URI) SameTarget(other URI) bool {
+	return u.secure == other.secure && u.address() == other.address() && u.VHost() == other.VHost()
+}
+
+// WithoutHost returns a URI for the local cluster with u's credentials and virtual host.
+func (u URI) WithoutHost() URI {
+	local := URI{vhost: u.vhost, path: u.path, user: u.user, password: u.password, heartbeat: defaultHeartbeat, ambiguous: u.ambiguous}
+	if u.password != nil {
+		local.user = cmp.Or(u.user, "guest")
+	}
+	return local
+}
 
 // WithVHost returns u with another virtual host.
 func (u URI) WithVHost(vhost string) URI {
@@ -185,6 +125,39 @@ func (u URI) WithCredentials(user, password string) URI {
 	return u
 }
 
+// Address returns the host and port for display.
+func (u URI) Address() string {
+	if u.ambiguous {
+		return hidden
+	}
+	return u.address()
+}
+
+// hideIn returns err without the parts of an ambiguous URI that network errors and a broker's refusals quote.
+func (u URI) hideIn(err error) error {
+	if !u.ambiguous {
+		return err
+	}
+	text := err.Error()
+	if lookup, ok := errors.AsType[*net.DNSError](err); ok {
+		text = "cannot resolve the host: " + lookup.Err
+	} else if op, ok := errors.AsType[*net.OpError](err); ok {
+		text = op.Err.Error()
+	} else if u.vhost != "" {
+		text = strings.ReplaceAll(text, u.vhost, hidden)
+	}
+	return &rewordedError{text, err}
+}
+
+// rewordedError replaces the text of an error, and keeps its identity for errors.Is and errors.As.
+type rewordedError struct {
+	text  string
+	cause error
+}
+
+func (e *rewordedError) Error() string { return e.text }
+func (e *rewordedError) Unwrap() error { return e.cause }
+
 // address returns the host and port to dial.
 func (u URI) address() string {
 	if u.secure {
@@ -193,16 +166,19 @@ func (u URI) address() string {
 	return net.JoinHostPort(u.host, cmp.Or(u.port, "5672"))
 }
 
-// String returns the URI without credentials and query.
+// String returns the URI without credentials and query. It returns only the scheme of an ambiguous URI.
 func (u URI) String() string {
 	s, host := "amqp://", u.host
 	if u.secure {
 		s = "amqps://"
 	}
+	if u.ambiguous {
+		return s + hidden
+	}
 	if strings.Contains(host, ":") {
 		host = "[" + host + "]"
 	}
-	s += strings.ReplaceAll(host, "%", "%25")
+	s += strings.NewReplacer("%", "%25", " ", "%20").Replace(host)
 	if u.port != "" {
 		s += ":" + u.port
 	}

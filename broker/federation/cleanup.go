@@ -78,7 +78,7 @@ func (x *exchangeLink) sharesQueue(ctx context.Context, other *Link) (bool, erro
 		if uri = uri.WithDefaultVHost(other.VHost); uri.VHost() != x.upstreamVHost {
 			continue
 		}
-		if slices.ContainsFunc(x.link.Upstream.URIs, func(own amqpclient.URI) bool { return own.WithDefaultVHost(other.VHost).String() == uri.String() }) {
+		if slices.ContainsFunc(x.link.Upstream.URIs, func(own amqpclient.URI) bool { return own.WithDefaultVHost(other.VHost).SameTarget(uri) }) {
 			return true, nil
 		}
 		var name string

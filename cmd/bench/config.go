@@ -162,7 +162,7 @@ func (c *Config) endpoints() ([]endpoint, error) {
 			return nil, fmt.Errorf("URL %d of %d is invalid: %w", i+1, len(c.URLs), err)
 		}
 	}
-	if c.TLS != nil && !slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.tls }) {
+	if c.TLS != nil && !slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.uri.Secure() }) {
 		return nil, errors.New("TLS files are set, but no URL uses TLS; start the URL with amqps://")
 	}
 	return endpoints, nil

@@ -45,22 +45,30 @@ func TestValidationErrorsIncludeFlagName(t *testing.T) {
 }
 
 func TestParseEndpoint(t *testing.T) {
-	for raw, want := range map[string]endpoint{
-		"amqp://h":                      {host: "h", port: "5672", user: "guest", password: "guest", vhost: "/"},
-		"amqps://h/":                    {tls: true, host: "h", port: "5671", user: "guest", password: "guest", vhost: "/"},
-		"amqp://u:p%2F@[::1]:1/%2F":     {host: "::1", port: "1", user: "u", password: "p/", vhost: "/"},
-		"amqp://:token@h/team%40a%2Fb1": {host: "h", port: "5672", password: "token", vhost: "team@a/b1"},
+	for raw, want := range map[string]string{
+		"amqp://h":                             "amqp://guest@h:5672/%2F guest",
+		"amqps://h/":                           "amqps://guest@h:5671/%2F guest",
+		"amqp://u:p%2F@[::1]:1/%2F":            "amqp://u@[::1]:1/%2F p/",
+		"amqp://:token@h/team%40a%2Fb1":        "amqp://@h:5672/team@a%2Fb1 token",
+		"amqp://u@h/a/b":                       "amqp://u@h:5672/a%2Fb ",
+		"amqp://u:p^|@h:1/team@eu?heartbeat=1": "amqp://u@h:1/team@eu p^|",
+		"amqp:///v":                            "amqp://guest@localhost:5672/v guest",
+		"amqp://u:4242/x@h":                    "amqp://(hidden) guest",
+		"amqp://u:4242#x@h":                    "amqp://(hidden) guest",
+		"amqp://u:4242?x@h":                    "amqp://(hidden) guest",
+		"amqp://u:4242/x y@h":                  "amqp://(hidden) guest",
 	} {
-		if got, err := parseEndpoint(raw); got != want || err != nil {
-			t.Errorf("parseEndpoint(%q) = %#v, %v; want %#v", raw, got, err, want)
+		e, err := parseEndpoint(raw)
+		if got := e.String() + " " + e.uri.Login().Password; got != want || err != nil {
+			t.Errorf("parseEndpoint(%q) = %q, %v; want %q", raw, got, err, want)
 		}
 	}
 }
 
 func TestMalformedURLsDoNotRevealThePassword(t *testing.T) {
 	for _, raw := range []string{
-		"u:4242@h", "http://u:4242@h", "amqp://u:4242/x@h", "amqp://u:4242#x@h", "amqp://u:4242?x@h", "amqp://u:4242%zz@h",
-		"amqp://u:4242@h:port", "amqp://u:4242@h:70000", "amqp://u:4242@h1,h2", "amqp://u:4242@h?heartbeat=1", "amqp://u:4242/x y@h",
+		"u:4242@h", "http://u:4242@h", "amqp://u:4242x/x@h", "amqp://u:4242%zz@h",
+		"amqp://u:4242@h:port", "amqp://u:4242@h:70000", "amqp://u:4242@h1,h2", "amqps://u:4242@h?verfy=verify_peer",
 	} {
 		if e, err := parseEndpoint(raw); err == nil || strings.Contains(err.Error(), "4242") {
 			t.Errorf("parseEndpoint(%q) = %v, %v", raw, e, err)

@@ -20,8 +20,8 @@ const (
 
 // connect opens a connection and its channel. The name appears in the broker's list of connections.
 func (r *run) connect(ctx context.Context, e endpoint, name string) (*conn, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, r.cfg.Timeout,
-		fmt.Errorf("no response within %v; check the address, or raise --timeout", r.cfg.Timeout))
+	timeout := cmp.Or(e.uri.ConnectTimeout(), r.cfg.Timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no response within %v; check the address, or raise --timeout", timeout))
 	defer cancel()
 	c, err := r.open(ctx, e, name)
 	if err != nil {
@@ -32,11 +32,11 @@ func (r *run) connect(ctx context.Context, e endpoint, name string) (*conn, erro
 }
 
 func (r *run) open(ctx context.Context, e endpoint, name string) (*conn, error) {
-	socket, err := r.dial(ctx, "tcp", e.address())
+	socket, stream, err := amqpclient.OpenTransport(ctx, e.uri, amqpclient.Config{Dialer: amqpclient.DialFunc(r.dial), TLS: r.cfg.TLS})
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{run: r, endpoint: e, socket: socket, stream: socket, writeLock: make(chan struct{}, 1), ended: make(chan struct{})}
+	c := &conn{run: r, endpoint: e, socket: socket, stream: stream, writeLock: make(chan struct{}, 1), ended: make(chan struct{})}
 	c.frames = wire.NewReader(c, frameMaxWanted)
 	defer context.AfterFunc(ctx, c.abort)()
 	heartbeat, err := c.handshake(name)
@@ -72,17 +72,10 @@ func remedy(err error) string {
 
 // handshake logs in and opens the channel. It returns the negotiated heartbeat timeout.
 func (c *conn) handshake(name string) (heartbeat time.Duration, err error) {
-	e := c.endpoint
-	if e.tls {
-		config := cmp.Or(c.run.cfg.TLS, &tls.Config{}).Clone()
-		config.ServerName = cmp.Or(config.ServerName, e.host)
-		c.stream = tls.Client(c.socket, config)
-	}
-	login := amqpclient.Login{
-		Product: "warren bench", Name: "warren bench " + name, User: e.user, Password: e.password, VHost: e.vhost,
-		Heartbeat: min(max(c.run.cfg.Timeout/2, time.Second), heartbeatMax).Truncate(time.Second),
-		FrameMax:  frameMaxWanted, ChannelMax: channelID,
-	}
+	login := c.endpoint.uri.Login()
+	login.Product, login.Name = "warren bench", "warren bench "+name
+	login.Heartbeat = cmp.Or(login.Heartbeat, min(max(c.run.cfg.Timeout/2, time.Second), heartbeatMax).Truncate(time.Second))
+	login.FrameMax, login.ChannelMax = min(cmp.Or(login.FrameMax, frameMaxWanted), frameMaxWanted), channelID
 	if c.frameMax, heartbeat, err = login.Handshake(c.stream, c.frames); err != nil {
 		return 0, err
 	}

@@ -78,6 +78,11 @@ func newRun(cfg Config, log io.Writer) (*run, error) {
 		cfg: cfg, endpoints: endpoints, log: log, dial: new(net.Dialer).DialContext, newSleeper: newSleeper,
 		epoch: time.Now(), queues: queueNames(&cfg), start: never, failed: make(chan error, 1),
 	}
+	for i, e := range endpoints {
+		for _, warning := range e.uri.Warnings() {
+			r.logf("Warning: URL %d: %s", i+1, warning)
+		}
+	}
 	// Use random bodies, so that file system or network compression cannot inflate the result.
 	random := make([]byte, 4+cfg.SizeBytes)
 	rand.Read(random)

@@ -1,14 +1,10 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"net"
-	"net/url"
-	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
@@ -31,10 +27,11 @@ func deliveryCommand() *command {
 }
 
 func (c *call) checkDelivery(address string) error {
-	uri, at, err := c.deliveryURI(address)
+	uri, err := c.deliveryURI(address)
 	if err != nil {
 		return misuse(err.Error())
 	}
+	at := uri.Address()
 	if c.dryRun {
 		_, err := fmt.Fprintf(c.Err, "Dry run: would publish and consume a test message at %s\n", at)
 		return err
@@ -54,27 +51,17 @@ func (c *call) checkDelivery(address string) error {
 	return c.failed(fmt.Sprintf("Delivery check failed at %s: %v", at, err), map[string]any{"address": at})
 }
 
-// deliveryURI parses an AMQP URI and also returns its host and port. It is more lenient than the parser for shovel URIs. A missing host
-// means localhost, and the virtual host may contain slashes. Query parameters meant for other client libraries cause only a warning.
-func (c *call) deliveryURI(address string) (uri amqpclient.URI, hostPort string, err error) {
-	u, err := url.Parse(address)
+// deliveryURI parses an AMQP URI and prints its warnings. An application's own URI must work here, so the TLS flags replace the URI's TLS
+// parameters, and parameters meant for other client libraries cause only a warning.
+func (c *call) deliveryURI(address string) (amqpclient.URI, error) {
+	uri, err := amqpclient.ParseClientURI(address, c.ca != "" || c.cert != "" || c.insecure)
 	if err != nil {
-		return uri, "", errors.New("invalid AMQP URI; percent-encode special characters in the user and the password")
+		uri, err = amqpclient.ParseClientURI(address, true)
 	}
-	port := "5672"
-	if u.Scheme == "amqps" {
-		port = "5671"
+	for _, warning := range uri.Warnings() {
+		fmt.Fprintf(c.Err, "Warning: %s\n", warning)
 	}
-	hostPort = net.JoinHostPort(cmp.Or(u.Hostname(), "localhost"), cmp.Or(u.Port(), port))
-	query := u.Query()
-	for key := range query {
-		if key != "heartbeat" && key != "connection_timeout" && key != "channel_max" && key != "auth_mechanism" {
-			fmt.Fprintf(c.Err, "Warning: ignoring the URI parameter %q; for TLS, use --cacert and the related flags\n", key)
-			query.Del(key)
-		}
-	}
-	uri, err = amqpclient.ParseURI((&url.URL{Scheme: u.Scheme, User: u.User, Host: hostPort, RawQuery: query.Encode()}).String())
-	return uri.WithVHost(strings.TrimPrefix(u.Path, "/")), hostPort, err
+	return uri, err
 }
 
 // dial connects to the broker. The flags override the URI's user and virtual host.

@@ -147,19 +147,10 @@ func (b *broker) findAMQP(selected string) (err error) {
 	switch {
 	case !b.namedUser:
 		b.uri = b.uri.WithCredentials(b.User, b.Password)
-	case !hasPassword(address): // the URI may omit the password, to keep it off the command line
+	case !b.uri.HasPassword(): // the URI may omit the password, to keep it off the command line
 		b.uri = b.uri.WithCredentials(b.uri.User(), b.Password)
 	}
 	return nil
-}
-
-func hasPassword(address string) bool {
-	u, err := url.Parse(address)
-	if err != nil {
-		return true // only amqpclient can parse this address; assume that it has a password, so that the caller does not overwrite it
-	}
-	_, set := u.User.Password()
-	return set
 }
 
 // listenerURI combines the host of the HTTP API with the port of an AMQP listener. If the HTTP API uses TLS, only a TLS listener qualifies.

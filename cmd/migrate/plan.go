@@ -83,6 +83,11 @@ func (m *Migration) plan(ctx context.Context) (err error) {
 			return err
 		}
 		m.Plan.SourceAMQP, m.Plan.TargetAMQP = m.source.uri.String(), m.target.uri.String()
+		for _, b := range []*broker{m.source, m.target} {
+			for _, warning := range b.uri.Warnings() {
+				m.Plan.add(Differs, b.flag, warning)
+			}
+		}
 	}
 	selected, imported := m.selectDefinitions(), file{}
 	if !m.cfg.SkipDefinitions {
