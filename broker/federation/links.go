@@ -156,6 +156,7 @@ func choose(t *topology.Topology, vhost string, p *policy.Policy, upstreams []pa
 	if err != nil {
 		return failed(upstreams, fmt.Errorf("invalid policy %q: %w", p.Name, err))
 	}
+	c.resolve(t, vhost)
 	if c.key == bySet && c.value != allUpstreams {
 		return chooseSet(t, vhost, c.value, upstreams)
 	}
@@ -173,14 +174,15 @@ func chooseSet(t *topology.Topology, vhost, name string, upstreams []parsedUpstr
 	if !found {
 		return nil
 	}
-	members, err := parseSet(name, set.Value)
+	members, err := new(Review).parseSet(name, set.Value)
 	if err != nil {
 		return failed(upstreams, fmt.Errorf("invalid upstream set %q: %w", name, err))
 	}
 	for _, m := range members {
-		if i := slices.IndexFunc(upstreams, func(u parsedUpstream) bool { return u.Name == m.upstream }); i >= 0 {
+		wanted := resolveName(t, vhost, UpstreamComponent, m.upstream)
+		if i := slices.IndexFunc(upstreams, func(u parsedUpstream) bool { return u.Name == wanted }); i >= 0 {
 			u := upstreams[i]
-			u.err = cmp.Or(u.err, u.apply(m.overrides, "upstream"))
+			u.err = cmp.Or(u.err, new(Review).apply(&u.Upstream, m.overrides, "upstream"))
 			chosen = append(chosen, u)
 		}
 	}

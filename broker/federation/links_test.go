@@ -96,9 +96,9 @@ func TestInvalidDefinitionsAreRefusedWithoutQuotingSecrets(t *testing.T) {
 	for value, want := range map[string]string{
 		`"amqp://u:secret@h"`: "should be an object", `{}`: `Key "uri" not found`, `{"uri":[]}`: `Key "uri" not found`,
 		`{"uri":[["amqp://u:secret@h"]]}`: "uri should be", `{"uri":"amqp://u:secret/@h"}`: "invalid AMQP URI",
-		`{"uri":"amqp://","url":"amqp://u:secret@h"}`: "url is not a key", `{"uri":"amqp://","max-hops":0}`: "max-hops should be",
-		`{"uri":"amqp://","prefetch-count":65536}`: "prefetch-count should be", `{"uri":"amqp://","expires":1.5}`: "expires should be",
-		`{"uri":"amqp://","reconnect-delay":"5"}`: "reconnect-delay should be", `{"uri":"amqp://","ack-mode":"secret"}`: "ack-mode should be",
+		`{"uri":"amqp://","url":"amqp://u:secret@h"}`: "url is not a key", `{"uri":"amqp://","max-hops":-1}`: "max-hops should be",
+		`{"uri":"amqp://","prefetch-count":-1}`: "prefetch-count should be", `{"uri":"amqp://","expires":1.5}`: "expires should be",
+		`{"uri":"amqp://","reconnect-delay":"secret"}`: "reconnect-delay should be", `{"uri":"amqp://","ack-mode":"secret"}`: "ack-mode should be",
 		`{"uri":"amqp://","trust-user-id":1}`: "trust-user-id should be", `{"uri":"amqp://","max-byte-rate":-1}`: "max-byte-rate should be",
 		`{"uri":"amqp://","queue":"` + strings.Repeat("q", 256) + `"}`: "at most 255 bytes",
 	} {
@@ -123,6 +123,8 @@ func TestPoliciesChooseUpstreams(t *testing.T) {
 	d.set(UpstreamComponent, "a", `{"uri":"amqp://a"}`)
 	d.set(UpstreamComponent, "b", `{"uri":"amqp://b","exchange":"far"}`)
 	d.set(SetComponent, "s", `[{"upstream":"a"},{"upstream":"a"},{"upstream":"a","exchange":"other"},{"upstream":"missing"}]`)
+	d.set(SetComponent, "spaced", `[{"upstream":" b "}]`)
+	d.set(SetComponent, "s ", `[]`)
 	d.set(SetComponent, "malformed", `{}`)
 	d.must(topology.DeclareExchange{Exchange: topology.Exchange{VHost: "/", Name: "x", Type: topology.Topic}})
 	const a, b = "exchange x from a", "exchange x from b exchange far"
@@ -130,6 +132,8 @@ func TestPoliciesChooseUpstreams(t *testing.T) {
 		`{"federation-upstream":"a"}`: a, `{"federation-upstream":"missing"}`: "", `{"max-length":1}`: "",
 		`{"federation-upstream-set":"all"}`: a + "; " + b, `{"federation-upstream-set":"missing"}`: "",
 		`{"federation-upstream-set":"s"}`: a + "; " + a + " exchange other", `{"federation-upstream-pattern":"^[b-z]"}`: b,
+		`{"federation-upstream":" a "}`: a, `{"federation-upstream-set":"all "}`: a + "; " + b,
+		`{"federation-upstream-set":" spaced"}`: b, `{"federation-upstream-set":"s "}`: "",
 		`{"federation-upstream-set":"malformed"}`: a + " (failed); " + b + " (failed)", `{"federation-upstream":7}`: a + " (failed); " + b + " (failed)",
 	} {
 		d.policy("^x$", definition)

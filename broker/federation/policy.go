@@ -3,6 +3,7 @@ package federation
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/policy"
@@ -35,6 +36,7 @@ func CheckPolicy(definition map[string]any) error {
 // PolicyWarnings returns a warning if a policy definition names an unknown upstream or upstream set.
 func PolicyWarnings(t *topology.Topology, vhost string, definition map[string]any) []string {
 	c, err := parseChoice(definition)
+	c.resolve(t, vhost)
 	component, noun := UpstreamComponent, "upstream"
 	switch {
 	case err == nil && c.key == byName:
@@ -47,6 +49,21 @@ func PolicyWarnings(t *topology.Topology, vhost string, definition map[string]an
 		return nil
 	}
 	return []string{fmt.Sprintf("%s has no effect until the %s %.255q is defined in this virtual host", c.key, noun, c.value)}
+}
+
+// resolve removes the spaces around the name of the chosen upstream or set, as resolveName does.
+func (c *choice) resolve(t *topology.Topology, vhost string) {
+	if c.key == byName || c.key == bySet {
+		c.value = resolveName(t, vhost, c.key, c.value) // each of these policy keys is also the name of its component
+	}
+}
+
+// resolveName removes the spaces around a reference to an upstream or a set, unless a parameter has exactly that name.
+func resolveName(t *topology.Topology, vhost, component, name string) string {
+	if _, exists := t.Parameter(vhost, component, name); exists {
+		return name
+	}
+	return strings.TrimSpace(name)
 }
 
 func parseChoice(definition map[string]any) (c choice, err error) {
