@@ -26,6 +26,8 @@ func TestShovelRoutes(t *testing.T) {
 		{put + shovelValue(`"dest-protocol":"amqp10"`) + "}", 400, `Key \"dest-address\" not found in s`},
 		{"GET /api/shovels/vhost/%2F/s", 404, objectNotFound},
 		{put + shovelValue(`"internal":true`) + "}", 201, ""},
+		{"DELETE /api/shovels/vhost/%2F/s", 405, "Cannot delete protected shovel"},
+		{put + shovelValue(`"internal":"true"`) + "}", 204, ""},
 		{"GET /api/shovels/vhost/%2F/s", 200, `"component":"shovel","name":"s"`},
 		{"DELETE /api/shovels/vhost/%2F/s", 405, "Cannot delete protected shovel"},
 		{put + shovelValue(`"internal":false`) + "}", 204, ""},
@@ -42,15 +44,48 @@ func TestSettingAShovelRequiresAccessToItsLocalVHosts(t *testing.T) {
 	w.steps([]step{{"PUT /api/vhosts/own {}", 201, ""}})
 	w.addUser("p", "policymaker", "own")
 	for keys, want := range map[string]string{
-		`"src-uri":"amqp:///own"`:  "",
-		`"src-uri":"amqp://"`:      `user \"p\" may not connect to vhost \"/\"`,
-		`"src-uri":"amqp:///none"`: `may not connect to vhost \"none\"`,
+		`"src-uri":"amqp:///own"`:                                    "",
+		`"src-uri":"amqp://"`:                                        `user \"p\" may not connect to vhost \"/\"`,
+		`"src-uri":"amqp://h","src-protocol":"local"`:                `may not connect to vhost \"/\"`,
+		`"src-uri":"amqp://u:a@/secret@h"`:                           `may not connect to vhost \"(hidden)@h\"`,
+		`"src-uri":"amqp:///none"`:                                   `may not connect to vhost \"none\"`,
 		`"src-uri":"amqp://h","dest-uri":["amqp://h","amqp:///%2F"]`: `may not connect to vhost \"/\"`,
 	} {
 		got := w.as("p", `PUT /api/parameters/shovel/own/s {"value":`+shovelValue(keys)+"}")
 		if (got.Code == 400) != (want != "") || got.Code > 400 || !strings.Contains(got.Body.String(), want) {
 			t.Errorf("%s: %d %s, want %s", keys, got.Code, got.Body, want)
 		}
+	}
+}
+
+func TestShovelFaultsRefuseOnlyNewDefinitions(t *testing.T) {
+	value := shovelValue(`"dest-queue":"b","dest-queue-args":{"x-message-ttl":-1}`)
+	put := `PUT /api/parameters/shovel/%2F/s {"value":` + value + "}"
+	w := newWorld(t)
+	w.steps([]step{{put, 400, "invalid arg 'x-message-ttl' in dest-queue-args"}})
+	_, report := w.post("/api/definitions/%2F", `{"parameters":[{"component":"shovel","name":"s","value":`+value+`}]}`)
+	if report.FailedCount != 0 || report.WarningCount != 1 {
+		t.Errorf("the import reports %+v, want one warning", report)
+	}
+	w.steps([]step{{put, 204, ""}})
+}
+
+func TestLinksThatOlderNodesRefuseWaitForTheUpgrade(t *testing.T) {
+	for component, value := range map[string]string{
+		topology.ShovelComponent:   shovelValue(`"src-prefetch-count":"5"`),
+		topology.UpstreamComponent: `{"uri":"amqp://h?locale=en"}`,
+		federation.SetComponent:    `[{"upstream":"u","max-hops":0}]`,
+	} {
+		w := newWorld(t)
+		w.top.SetLevel(level.Third)
+		put := "PUT /api/parameters/" + component + `/%2F/l {"value":` + value + "}"
+		w.steps([]step{{put, 400, "finish upgrading all nodes"}})
+		_, report := w.post("/api/definitions/%2F", `{"parameters":[{"component":"`+component+`","name":"l","value":`+value+`}]}`)
+		if report.FailedCount != 1 {
+			t.Errorf("%s: the import reports %+v, want one failure", component, report)
+		}
+		w.top.SetLevel(level.Fourth)
+		w.steps([]step{{put, 201, ""}})
 	}
 }
 

@@ -3,6 +3,7 @@ package shovel
 import (
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -12,12 +13,13 @@ import (
 	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
 func parseEnd10(f *fields, prefix string) end {
 	key := prefix + "-address"
-	e := end{prefix: prefix, protocol: amqp10, uris: f.uris(prefix+"-uri", amqpclient.ParseURI10), address: typed[string](f, key, "binary")}
+	e := end{prefix: prefix, protocol: amqp10, uris: f.uris(prefix+"-uri", amqpclient.ParseURI10), address: f.text(key)}
 	if !f.has(key) {
 		f.fail("Key %q not found in %s", key, f.name)
 	} else if e.address != nil && *e.address == "" {
@@ -25,14 +27,20 @@ func parseEnd10(f *fields, prefix string) end {
 	} else if e.address != nil && strings.Contains(*e.address, "://") && strings.Contains(*e.address, "@") {
 		f.fail("%s must not contain credentials, because logs and the status show it; put them in %s-uri", key, prefix)
 	}
+	if predeclared := f.boolean(prefix + "-predeclared"); predeclared != nil {
+		f.newSyntax = true
+		if !*predeclared {
+			f.fault("%s-predeclared cannot be false, because an amqp10 end declares no queue; declare the queue, and remove the key", prefix)
+		}
+	}
 	return e
 }
 
-// warnOfIgnoredKeys10 accepts obsolete AMQP 1.0 keys with a warning. RabbitMQ has ignored these keys since version 4.2.
-func warnOfIgnoredKeys10(f *fields) {
-	for _, key := range []string{"dest-properties", "dest-application-properties", "dest-message-annotations"} {
-		if len(f.object(key)) > 0 {
-			f.warn("%s has no effect, because a shovel does not change AMQP 1.0 messages (as in RabbitMQ 4.2)", key)
+func checkConsumerArguments10(f *fields, arguments wire.Table) {
+	f.newSyntax = f.newSyntax || f.has("src-consumer-args")
+	for _, name := range slices.Sorted(maps.Keys(arguments)) {
+		if name != streamOffset {
+			f.fail("src-consumer-args cannot set %s, because an amqp10 source takes only %s", show(name), streamOffset)
 		}
 	}
 }
@@ -43,8 +51,8 @@ func (a *attempt) connectSender(ctx context.Context) (*amqpclient.Sender, error)
 	})
 }
 
-// rewrite10 prepares an AMQP 0-9-1 or 1.0 message for an AMQP 1.0 destination. For AMQP 1.0 input, it preserves the bare message and the
-// footer byte for byte. It removes fields specific to the delivery from the source.
+// rewrite10 prepares an AMQP 0-9-1 or 1.0 message for an AMQP 1.0 destination. For AMQP 1.0 input, it preserves the footer and, without
+// overrides, the bare message byte for byte. It removes fields specific to the delivery from the source.
 func (a *attempt) rewrite10(m *forward.Message) error {
 	payload := m.Body
 	if !m.AMQP10 {
@@ -65,14 +73,23 @@ func (a *attempt) rewrite10(m *forward.Message) error {
 		header.FirstAcquirer, header.DeliveryCount = false, 0
 		head = header.Append(nil)
 	}
-	head = appendAnnotations(head, s.MessageAnnotations, a.annotations())
-	m.Properties, m.Body, m.AMQP10 = nil, slices.Concat(head, s.Bare, s.Footer), true
+	bare, err := a.overrides.bareMessage(&s)
+	if err != nil {
+		return err
+	}
+	head = appendMerged(head, wire10.CodeMessageAnnotations, s.MessageAnnotations, a.annotations(), "x-delivery-count", "x-acquired-count")
+	m.Properties, m.Body, m.AMQP10 = nil, slices.Concat(head, bare, s.Footer), true
 	return nil
 }
 
 // annotations returns the message annotations that the shovel is configured to add.
 func (a *attempt) annotations() (added wire10.Map) {
-	add := func(key wire10.Symbol, value any) { added = append(added, wire10.Entry{Key: key, Value: value}) }
+	added = slices.Clip(a.overrides.annotations)
+	add := func(key wire10.Symbol, value any) {
+		if _, overridden := a.overrides.annotations.Get(string(key)); !overridden {
+			added = append(added, wire10.Entry{Key: key, Value: value})
+		}
+	}
 	if a.forwardHeaders {
 		add("x-opt-shovelled-by", a.clusterName)
 		add("x-opt-shovel-type", "dynamic")
@@ -82,24 +99,6 @@ func (a *attempt) annotations() (added wire10.Map) {
 		add("x-opt-shovelled-timestamp", time.Now().UnixMilli())
 	}
 	return added
-}
-
-// appendAnnotations appends a message-annotations section to dst, omitting the source queue's delivery counts. An entry in "added" replaces
-// an existing entry with the same key.
-func appendAnnotations(dst, section []byte, added wire10.Map) []byte {
-	var merged wire10.Map
-	for entries := wire10.SectionValue(section).Map(); entries.Len() > 0; {
-		key, value, _ := entries.Next()
-		name, _ := key.Text()
-		if _, replaced := added.Get(string(name)); !replaced && string(name) != "x-delivery-count" && string(name) != "x-acquired-count" {
-			merged = append(merged, wire10.Entry{Key: key, Value: value})
-		}
-	}
-	merged = append(merged, added...)
-	if len(merged) == 0 {
-		return dst
-	}
-	return wire10.AppendValue(wire10.AppendDescriptor(dst, wire10.CodeMessageAnnotations), merged)
 }
 
 // convertTo091 converts an AMQP 1.0 message to AMQP 0-9-1. The exchange and routing key come from annotations added by RabbitMQ or Warren.

@@ -27,17 +27,17 @@ func TestAMQP10Definitions(t *testing.T) {
 		"AMQP 1.0 has no queue length":       {"src-delete-after": "queue-length"},
 		`[{<<"dest-queue">>,a string}]`:      {"dest-queue": "q"},
 		"set dest-protocol to amqp10":        {"dest-protocol": amqp091},
-		`<<"src-consumer-args">>`:            {"src-consumer-args": keys{}},
+		"takes only x-stream-offset":         {"src-consumer-args": keys{"x-priority": int64(1)}},
 		"sasl must be anon, plain or":        {"src-uri": "amqp://u:secret@h?sasl=secret"},
 		"either a virtual host or the param": {"src-uri": "amqp://u:secret@h/v?hostname=vhost:w"},
-		"dest-uri: invalid AMQP URI":         {"dest-protocol": nil, "dest-address": nil, "dest-uri": "amqp://h?hostname=x"},
+		"dest-uri: invalid AMQP URI":         {"dest-protocol": nil, "dest-address": nil, "dest-uri": "amqp://h?sasl=external"},
 	} {
 		if _, err := parse10(changes); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%v: got %v, want %q and no password", changes, err, want)
 		}
 	}
 	d, err := parse10(keys{"src-uri": "amqp://h?hostname=vhost:v&sasl=anon&idle_time_out=5000", "dest-properties": keys{"subject": "s"}})
-	if err != nil || len(d.Warnings) != 1 || !strings.Contains(d.Warnings[0], "dest-properties has no effect") {
+	if err != nil || len(d.Warnings) != 0 || d.NewSyntax {
 		t.Errorf("got %+v, %v", d, err)
 	}
 }

@@ -3,12 +3,16 @@
 package shovel
 
 import (
+	"cmp"
+	"errors"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/internal/typed"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -18,8 +22,13 @@ const (
 	local   = "local"
 
 	defaultReconnectDelay = 5 * time.Second
-	maxReconnectSeconds   = 365 * 24 * 60 * 60
+	secondsPerYear        = 365 * 24 * 60 * 60
+	maxSeconds            = 100 * secondsPerYear // keeps durations and their backoff from overflowing
+	minLifetime           = time.Minute          // RabbitMQ's lower bound for src-delete-after-duration
 )
+
+// NewSyntaxLevel is the cluster level from which every node accepts the link definitions that are marked as NewSyntax.
+const NewSyntaxLevel = level.Fourth
 
 // Values of Definition.deleteAfter that are not counts.
 const (
@@ -29,8 +38,13 @@ const (
 
 // Definition is a validated shovel parameter.
 type Definition struct {
-	// Warnings describes problems that do not invalidate the shovel: keys that have no effect, and publishing to its own source queue.
+	// Faults describes keys that are invalid or cannot take effect. A new definition with faults must be refused. Earlier releases and
+	// RabbitMQ stored such definitions, so a stored or imported one still runs.
+	Faults []string
+	// Warnings describes the faults, the values that were ignored or adjusted, and publishing to the shovel's own source queue.
 	Warnings []string
+	// NewSyntax is true if releases before cluster level 4 refuse the definition.
+	NewSyntax bool
 
 	revision uint64 // the parameter's revision
 
@@ -38,8 +52,11 @@ type Definition struct {
 	consumerArguments   wire.Table
 	prefetch            int
 	deleteAfter         int64
+	lifetime            time.Duration // src-delete-after-duration; 0: unlimited
+	consumerName        string
 
-	properties                      []property
+	properties                      []property // for an AMQP 0-9-1 destination
+	overrides                       overrides  // for an AMQP 1.0 destination
 	forwardHeaders, timestampHeader bool
 	keepUnroutable                  bool
 
@@ -72,8 +89,9 @@ func Parse(name string, value any) (*Definition, error) {
 
 	d.ackMode, _ = forward.ParseAckMode(f.enum("ack-mode", "on-confirm", "on-publish", "no-ack"))
 	d.reconnectDelay = defaultReconnectDelay
-	if seconds, ok := f.number("reconnect-delay", maxReconnectSeconds); ok {
-		d.reconnectDelay = time.Duration(seconds * float64(time.Second))
+	if seconds, ok := f.signed("reconnect-delay"); ok { // in RabbitMQ, a negative delay turns retries off like 0
+		d.reconnectDelay = time.Duration(min(max(seconds, 0), maxSeconds) * float64(time.Second))
+		f.newSyntax = f.newSyntax || seconds < 0 || seconds > secondsPerYear
 	}
 	d.messageRate, _ = f.number("max-message-rate", math.MaxInt64)
 	d.byteRate, _ = f.number("max-byte-rate", math.MaxInt64)
@@ -93,7 +111,7 @@ func Parse(name string, value any) (*Definition, error) {
 	if d.loops() {
 		f.warn("the source and the destination are the same queue, so the shovel republishes its messages in an endless loop")
 	}
-	d.Warnings = f.warnings
+	d.Faults, d.Warnings, d.NewSyntax = f.faults, slices.Concat(f.faults, f.warnings), f.newSyntax
 	return d, nil
 }
 
@@ -121,8 +139,8 @@ func parseEnd(f *fields, prefix string) end {
 	}
 	e := end{
 		prefix: prefix, protocol: protocol, uris: f.uris(prefix+"-uri", amqpclient.ParseURI),
-		queue: f.shortString(prefix + "-queue"), exchange: f.shortString(prefix + "-exchange"), key: f.shortString(prefix + "-exchange-key"),
-		queueArguments: f.table(prefix + "-queue-args"), predeclared: f.boolean(prefix + "-predeclared"),
+		queue: f.objectName(prefix + "-queue"), exchange: f.objectName(prefix + "-exchange"), key: f.shortString(prefix + "-exchange-key"),
+		queueArguments: f.queueArguments(prefix + "-queue-args"), predeclared: f.boolean(prefix + "-predeclared"),
 	}
 	if e.queue != nil && e.exchange != nil {
 		f.fail("Cannot specify '%s-exchange' and '%[1]s-queue'", prefix)
@@ -130,14 +148,17 @@ func parseEnd(f *fields, prefix string) end {
 	if e.queue != nil && *e.queue == "" {
 		f.fail("%s-queue must not be empty", prefix)
 	}
-	if e.protocol == local && slices.ContainsFunc(e.uris, func(u amqpclient.URI) bool { return !u.Local() }) {
-		f.fail("%s-uri must have no host if %[1]s-protocol is local; use amqp:///VHOST", prefix)
+	for i, u := range e.uris {
+		if e.protocol == local && !u.Local() {
+			e.uris[i], f.newSyntax = u.WithoutHost(), true
+			f.warn("%s-uri: ignoring the host, because %[1]s-protocol local always means this cluster", prefix)
+		}
 	}
 	if e.queue != nil && e.key != nil && *e.key != "" {
-		f.warn("%s-exchange-key has no effect with %[1]s-queue", prefix)
+		f.fault("%s-exchange-key has no effect with %[1]s-queue; remove it, or use %[1]s-exchange", prefix)
 	}
 	if len(e.queueArguments) > 0 && (e.queue == nil || isTrue(e.predeclared)) {
-		f.warn("%s-queue-args has no effect unless the shovel declares %[1]s-queue", prefix)
+		f.fault("%s-queue-args has no effect unless the shovel declares %[1]s-queue; remove it, or set %[1]s-queue without %[1]s-predeclared", prefix)
 	}
 	return e
 }
@@ -149,37 +170,66 @@ func (d *Definition) parseSource(f *fields) {
 	if d.source.exchange != nil && d.source.key == nil {
 		d.source.key = new("")
 	}
-	if d.source.protocol != amqp10 {
-		d.consumerArguments = f.table("src-consumer-args")
+	d.consumerArguments = f.arguments("src-consumer-args", consumerArgumentRules)
+	if d.source.protocol == amqp10 {
+		checkConsumerArguments10(f, d.consumerArguments)
 	}
-	if n, ok := f.integer(f.either("src-", "prefetch-count"), math.MaxUint16); ok {
-		d.prefetch = int(n)
-		if n == 0 {
-			d.prefetch = math.MaxUint16 // in RabbitMQ, 0 means no limit
-		}
+	if name := f.shortString("src-consumer-name"); name != nil {
+		d.consumerName, f.newSyntax = *name, true
 	}
+	d.parsePrefetch(f)
+	d.parseDeleteAfter(f)
+	d.parseLifetime(f)
+}
 
+func (d *Definition) parsePrefetch(f *fields) {
+	key := f.either("src-", "prefetch-count")
+	n, ok := f.integer(key, 1<<53)
+	if n > math.MaxUint16 {
+		f.warn("%s is above the limit; using %d", key, math.MaxUint16)
+		f.newSyntax = true
+	}
+	if ok {
+		d.prefetch = int(min(cmp.Or(n, math.MaxUint16), math.MaxUint16)) // in RabbitMQ, 0 means no limit
+	}
+}
+
+func (d *Definition) parseDeleteAfter(f *fields) {
 	key := f.either("src-", "delete-after")
 	value, given := f.take(key)
-	if n, ok := value.(float64); ok && n == math.Trunc(n) && math.Abs(n) < math.MaxInt64 {
-		value = int64(n) // some JSON encoders write 5 as 5.0
-	} else if ok {
-		f.wrongType(key, "an integer", n)
-		value = "never"
-	}
-	switch n, isCount := value.(int64); {
-	case !given || value == "never":
-		d.deleteAfter = never
-	case value == "queue-length" && d.source.protocol == amqp10:
-		d.deleteAfter = never
+	word, notText := typed.Name(value)
+	n, err := typed.Integer(value)
+	f.newSyntax = f.newSyntax || (notText == nil && value != "never" && value != "queue-length")
+	d.deleteAfter = never
+	switch {
+	case !given || word == "never":
+	case word == "queue-length" && d.source.protocol == amqp10:
 		f.fail(`%s should be a number greater than or equal to 0 or "never", because AMQP 1.0 has no queue length`, key)
-	case value == "queue-length":
+	case word == "queue-length":
 		d.deleteAfter = queueLength
-	case isCount && n >= 0:
+	case err == nil && n >= 0:
 		d.deleteAfter = n
+		_, isInteger := value.(int64)
+		f.newSyntax = f.newSyntax || !isInteger
+	case err != nil && !errors.Is(err, typed.ErrNotNumber):
+		f.fail("%s %s %v", key, show(value), err)
 	default:
-		d.deleteAfter = never
 		f.fail(`%s should be a number greater than or equal to 0, "never" or "queue-length", actually was %s`, key, show(value))
+	}
+}
+
+func (d *Definition) parseLifetime(f *fields) {
+	const key = "src-delete-after-duration"
+	seconds, ok := f.integer(key, maxSeconds)
+	if !ok {
+		return
+	}
+	d.lifetime, f.newSyntax = time.Duration(seconds)*time.Second, true
+	if seconds == 0 {
+		f.wrongType(key, "a positive integer (seconds)", seconds)
+	} else if d.lifetime < minLifetime {
+		d.lifetime = minLifetime
+		f.warn("%s is below the minimum; using %.0f seconds", key, minLifetime.Seconds())
 	}
 }
 
@@ -188,14 +238,19 @@ func (d *Definition) parseDestination(f *fields) {
 	d.timestampHeader = isTrue(f.boolean(f.either("dest-", "add-timestamp-header")))
 	d.keepUnroutable = f.enum("on-unroutable", "drop", "keep") == "keep"
 	if d.destination.protocol == amqp10 {
-		warnOfIgnoredKeys10(f)
+		d.overrides = parseOverrides(f)
 		return
+	}
+	for _, key := range []string{propertiesKey, applicationPropertiesKey, annotationsKey} {
+		if _, given := f.take(key); given {
+			f.fail("%s sets a section of an AMQP 1.0 message; set dest-protocol to amqp10, or use dest-publish-properties", key)
+		}
 	}
 	key := f.either("dest-", "publish-properties")
 	if object := f.object(key); object != nil {
 		nested := newFields(key, object)
 		d.properties = parseProperties(nested)
-		f.problems = append(f.problems, nested.problems...)
+		f.problems, f.newSyntax = append(f.problems, nested.problems...), f.newSyntax || nested.newSyntax
 	}
 }
 

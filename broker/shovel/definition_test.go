@@ -40,17 +40,19 @@ func TestInvalidDefinitionErrorsDoNotLeakPasswords(t *testing.T) {
 		"src-queue should be binary, actually was a list":      {"src-queue": []any{uri}},
 		"src-queue must not be empty":                          {"src-queue": ""},
 		"dest-queue should be less than 255 bytes":             {"dest-queue": strings.Repeat("q", 256)},
-		"src-prefetch-count should be between 0 and 65535":     {"src-prefetch-count": int64(65536)},
+		"src-prefetch-count should be between 0 and":           {"src-prefetch-count": int64(-1)},
 		"prefetch-count should be an integer":                  {"prefetch-count": 1.5},
-		`reconnect-delay should be a number, actually was <<"`: {"reconnect-delay": "5"},
-		"max-byte-rate should be between 0":                    {"max-byte-rate": int64(-1)},
-		"src-delete-after should be a number greater":          {"src-delete-after": []any{}},
-		"dest-predeclared should be boolean":                   {"dest-predeclared": "true"},
-		"src-consumer-args should be an object":                {"src-consumer-args": "x"},
-		"src-queue-args is not a valid field table":            {"src-queue-args": keys{strings.Repeat("k", 256): true}},
-		"dest-uri must have no host":                           {"dest-protocol": "local"},
-		"in dest-publish-properties":                           {"dest-publish-properties": keys{"headers": keys{}}},
-		"expiration should be a number of milliseconds":        {"publish-properties": keys{"expiration": "soon"}},
+		`reconnect-delay should be a number, actually was <<"`: {"reconnect-delay": "5s"},
+		"is ambiguous":                                  {"src-delete-after": "1.000"},
+		"should be a positive integer":                  {"src-delete-after-duration": int64(0)},
+		"max-byte-rate should be between 0":             {"max-byte-rate": int64(-1)},
+		"src-delete-after should be a number greater":   {"src-delete-after": []any{}},
+		"dest-predeclared should be boolean":            {"dest-predeclared": "yes"},
+		"src-consumer-args should be an object":         {"src-consumer-args": "x"},
+		"src-queue-args is not a valid field table":     {"src-queue-args": keys{strings.Repeat("k", 256): true}},
+		"dest-properties sets a section of an AMQP 1.0": {"dest-properties": keys{"subject": "s"}},
+		"in dest-publish-properties":                    {"dest-publish-properties": keys{"headers": keys{}}},
+		"expiration should be a number of milliseconds": {"publish-properties": keys{"expiration": "soon"}},
 	} {
 		if _, err := parse(changes); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%v: got %v, want %q and no password", changes, err, want)
@@ -72,7 +74,8 @@ func TestLegacyKeysApplyAndIgnoredKeysCauseWarnings(t *testing.T) {
 	if d.prefetch != 7 || d.deleteAfter != 3 || !d.timestampHeader || d.reconnectDelay != 500*time.Millisecond {
 		t.Errorf("parsed %+v", d)
 	}
-	want := "dest-exchange-key has no effect with dest-queue; delete-after has no effect, because src-delete-after is set"
+	want := "dest-exchange-key has no effect with dest-queue; remove it, or use dest-exchange; " +
+		"delete-after has no effect, because src-delete-after is set to another value; remove one of them"
 	if got := strings.Join(d.Warnings, "; "); got != want {
 		t.Errorf("got the warnings %q, want %q", got, want)
 	}

@@ -5,20 +5,23 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
 // fields reads the keys of a JSON object and collects validation errors. It never changes the object.
 type fields struct {
-	name               string
-	values             map[string]any
-	read               map[string]bool
-	problems, warnings []string
+	name                       string
+	values                     map[string]any
+	read                       map[string]bool
+	problems, faults, warnings []string // see Parse and Definition
+	newSyntax                  bool
 }
 
 func newFields(name string, value any) *fields {
@@ -36,6 +39,10 @@ func (f *fields) fail(format string, args ...any) {
 
 func (f *fields) warn(format string, args ...any) {
 	f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
+}
+
+func (f *fields) fault(format string, args ...any) {
+	f.faults = append(f.faults, fmt.Sprintf(format, args...))
 }
 
 func (f *fields) wrongType(key, want string, value any) {
@@ -80,10 +87,26 @@ func (f *fields) either(prefix, old string) string {
 	if !f.has(prefix + old) {
 		return old
 	}
-	if _, both := f.take(old); both {
-		f.warn("%s has no effect, because %s%[1]s is set", old, prefix)
+	if value, both := f.take(old); both && !sameValue(value, f.values[prefix+old]) {
+		f.fault("%s has no effect, because %s%[1]s is set to another value; remove one of them", old, prefix)
 	}
 	return prefix + old
+}
+
+func sameValue(a, b any) bool {
+	canonical := func(v any) any {
+		if n, err := typed.Float(v); err == nil {
+			return n
+		}
+		if b, err := typed.Bool(v); err == nil {
+			return b
+		}
+		if word, err := typed.Name(v); err == nil {
+			return word
+		}
+		return v
+	}
+	return reflect.DeepEqual(canonical(a), canonical(b))
 }
 
 func (f *fields) rejectUnknown() {
@@ -103,52 +126,81 @@ func (f *fields) rejectUnknown() {
 	}
 }
 
-// typed returns a key's value, or nil if it is missing or not a T.
-func typed[T any](f *fields, key, want string) *T {
+// text returns a key's value with all its spaces, or nil if it is missing or not a string.
+func (f *fields) text(key string) *string {
 	value, given := f.take(key)
-	if v, ok := value.(T); ok {
-		return &v
+	text, err := typed.Text(value)
+	if err == nil {
+		return &text
 	}
 	if given {
-		f.wrongType(key, want, value)
+		f.wrongType(key, "binary", value)
 	}
 	return nil
 }
 
-func (f *fields) boolean(key string) *bool { return typed[bool](f, key, "boolean") }
+func (f *fields) boolean(key string) *bool {
+	value, given := f.take(key)
+	b, err := typed.Bool(value)
+	if err == nil {
+		f.newSyntax = f.newSyntax || value != b
+		return &b
+	}
+	if given {
+		f.wrongType(key, "boolean", value)
+	}
+	return nil
+}
 
 func (f *fields) shortString(key string) *string {
-	s := typed[string](f, key, "binary")
+	s := f.text(key)
 	if s != nil && len(*s) > math.MaxUint8 {
 		f.fail("%s should be less than 255 bytes, actually was %d", key, len(*s))
 	}
 	return s
 }
 
+// objectName reads the name of a queue or an exchange. It keeps the spaces around it, because a name without them is another object.
+func (f *fields) objectName(key string) *string {
+	s := f.shortString(key)
+	if s != nil && *s != strings.TrimSpace(*s) {
+		f.warn("%s starts or ends with a space, which is part of the name", key)
+	}
+	return s
+}
+
 // enum returns the key's value, defaulting to the first choice.
 func (f *fields) enum(key string, choices ...string) string {
-	s := typed[string](f, key, "binary")
+	s := f.text(key)
 	if s == nil {
 		return choices[0]
 	}
-	if !slices.Contains(choices, *s) {
+	word := strings.TrimSpace(*s)
+	if !slices.Contains(choices, word) {
 		f.wrongType(key, `one of [<<"`+strings.Join(choices, `">>,<<"`)+`">>]`, *s)
 	}
-	return *s
+	f.newSyntax = f.newSyntax || word != *s
+	return word
+}
+
+// signed reads a number of any size.
+func (f *fields) signed(key string) (n float64, ok bool) {
+	value, given := f.take(key)
+	n, err := typed.Float(value)
+	if errors.Is(err, typed.ErrAmbiguous) {
+		f.fail("%s %s %v", key, show(value), err)
+	} else if given && err != nil {
+		f.wrongType(key, "a number", value)
+	}
+	_, quoted := value.(string)
+	f.newSyntax = f.newSyntax || quoted
+	return n, err == nil
 }
 
 func (f *fields) number(key string, limit int64) (n float64, ok bool) {
-	value, given := f.take(key)
-	switch v := value.(type) {
-	case int64:
-		n, ok = float64(v), true
-	case float64:
-		n, ok = v, true
-	}
-	if given && !ok {
-		f.wrongType(key, "a number", value)
-	} else if !(n >= 0 && n <= float64(limit)) {
-		f.wrongType(key, fmt.Sprintf("between 0 and %d", limit), value)
+	n, ok = f.signed(key)
+	if n < 0 || n > float64(limit) {
+		f.wrongType(key, fmt.Sprintf("between 0 and %d", limit), f.values[key])
 		return 0, false
 	}
 	return n, ok
@@ -212,11 +264,16 @@ func (f *fields) uris(key string, parse func(string) (amqpclient.URI, error)) (u
 	}
 	for _, element := range list {
 		text, _ := element.(string)
-		if u, err := parse(text); err != nil {
+		u, err := parse(text)
+		if err != nil {
 			f.fail("%s: %v", key, err)
-		} else {
-			uris = append(uris, u)
+			continue
 		}
+		for _, warning := range u.Warnings() {
+			f.warn("%s: %s", key, warning)
+		}
+		f.newSyntax = f.newSyntax || u.NewSyntax()
+		uris = append(uris, u)
 	}
 	return uris
 }

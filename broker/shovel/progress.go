@@ -70,6 +70,8 @@ func (p *progress) run(ctx context.Context, from subscribe, to forward.OpenDesti
 	if p.deleteAfter == queueLength {
 		cfg.Finished = p.queueIsEmpty
 	}
+	ctx, expire := context.WithCancelCause(ctx)
+	defer expire(nil)
 	opened := false
 	var saver sync.WaitGroup
 	saving, stopSaving := context.WithCancel(ctx)
@@ -86,6 +88,9 @@ func (p *progress) run(ctx context.Context, from subscribe, to forward.OpenDesti
 		// Only warn if the save fails; it is retried later. Returning an error would requeue the deliveries already received.
 		p.warnIfUnsaved(saving, p.save(saving, 0))
 		opened = true
+		if p.lifetime > 0 {
+			saver.Go(func() { expireAfter(saving, p.lifetime, expire) })
+		}
 		if p.deleteAfter != never || p.cursor.tracks() {
 			saver.Go(func() { p.savePeriodically(saving, int64(prefetch)) })
 		}
@@ -94,7 +99,7 @@ func (p *progress) run(ctx context.Context, from subscribe, to forward.OpenDesti
 	stopSaving()
 	saver.Wait()
 
-	if stats.Complete && err == nil {
+	if (stats.Complete && err == nil) || errors.Is(context.Cause(ctx), errLifetimeOver) {
 		return worker.ErrFinished
 	}
 	if !opened || (err != nil && p.deleteAfter == queueLength && !p.cursor.isStream) || errors.Is(context.Cause(ctx), worker.ErrFenced) {
@@ -107,6 +112,17 @@ func (p *progress) run(ctx context.Context, from subscribe, to forward.OpenDesti
 	final, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	return cmp.Or(err, p.save(final, stats.Acked))
+}
+
+var errLifetimeOver = errors.New("src-delete-after-duration has passed")
+
+// expireAfter stops the shovel in order after its lifetime, unless ctx ends first.
+func expireAfter(ctx context.Context, lifetime time.Duration, expire context.CancelCauseFunc) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(lifetime):
+		expire(errLifetimeOver)
+	}
 }
 
 func (p *progress) save(ctx context.Context, acked int64) error {

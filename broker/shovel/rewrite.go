@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -34,15 +35,20 @@ func parseProperties(f *fields) (properties []property) {
 			if n, ok := f.integer(name, 1<<53); ok {
 				properties = append(properties, property{flag, binary.BigEndian.AppendUint64(nil, uint64(n))})
 			}
+		case wire.HasExpiration:
+			value, given := f.take(name)
+			ms, err := typed.IntegerIn(value, 0, math.MaxInt64)
+			if given && err != nil {
+				f.wrongType(name, "a number of milliseconds", value) // brokers reject messages with an invalid expiration
+			} else if given {
+				text := strconv.FormatInt(ms, 10)
+				f.newSyntax = f.newSyntax || value != text
+				properties = append(properties, property{flag, append([]byte{byte(len(text))}, text...)})
+			}
 		default:
-			s := f.shortString(name)
-			if s == nil {
-				continue
+			if s := f.shortString(name); s != nil {
+				properties = append(properties, property{flag, append([]byte{byte(len(*s))}, *s...)})
 			}
-			if _, err := strconv.ParseUint(*s, 10, 63); err != nil && flag == wire.HasExpiration {
-				f.wrongType(name, "a number of milliseconds in a string", *s) // brokers reject messages with an invalid expiration
-			}
-			properties = append(properties, property{flag, append([]byte{byte(len(*s))}, *s...)})
 		}
 	}
 	f.rejectUnknown()

@@ -25,7 +25,11 @@ func (a *attempt) subscribe091(conn *amqpclient.Conn, queue string) subscribe {
 			arguments[streamOffset] = start
 		}
 		var tag string
-		source, err := forward.FromQueue(conn, forward.Subscription{Queue: queue, Arguments: arguments, ServerTag: &tag})(ctx, prefetch, noAck)
+		wanted := forward.Subscription{Queue: queue, ConsumerTag: a.consumerName, Arguments: arguments}
+		if a.consumerName == "" {
+			wanted.ServerTag = &tag // Warren reports a stream's identity in the tags that it generates
+		}
+		source, err := forward.FromQueue(conn, wanted)(ctx, prefetch, noAck)
 		if err != nil {
 			return subscription{}, err
 		}
@@ -38,9 +42,13 @@ func (a *attempt) subscribe091(conn *amqpclient.Conn, queue string) subscribe {
 }
 
 func (a *attempt) subscribe10(ctx context.Context, start any, prefetch int, noAck bool) (subscription, error) {
+	if start == nil {
+		start = a.consumerArguments[streamOffset]
+	}
 	var r *amqpclient.Receiver
 	source, err := forward.FromReceiver(func(ctx context.Context, prefetch int, noAck bool) (_ *amqpclient.Receiver, err error) {
 		r, err = dial(ctx, a, &a.source, &a.sourceURI, func(ctx context.Context, u amqpclient.URI, cfg amqpclient.Config) (*amqpclient.Receiver, error) {
+			cfg.LinkName = a.consumerName
 			return amqpclient.DialReceiverAt(ctx, u, cfg, *a.source.address, start, prefetch, noAck)
 		})
 		return r, err

@@ -57,6 +57,46 @@ func TestAMQP10Shovels(t *testing.T) {
 	})
 }
 
+func TestShovelAppliesItsOverridesAndItsLifetime(t *testing.T) {
+	directed(t, func(t *testing.T, cluster *Cluster) {
+		c := shovelScript{cluster, t}
+		c.change(c.up(), "PUT", "/api/queues/%2F/dst", `{"durable":true}`)
+		c.change(c.up(), "PUT", "/api/queues/%2F/log", `{"durable":true,"arguments":{"x-queue-type":"stream"}}`)
+		c.fill(1, 2, 20)
+		c.define(`"src-protocol":"local","src-uri":"amqp://localhost","dest-queue":"log","src-consumer-name":"mover","src-delete-after-duration":"60"`)
+		c.await(c.up(), "all is forwarded", func(s shovelStatus) bool { return s.Forwarded == 2 })
+		time.Sleep(10 * time.Second)
+		var consumers []struct {
+			Tag string `json:"consumer_tag"`
+		}
+		c.get(c.up(), "/api/consumers", &consumers)
+		if len(consumers) != 1 || consumers[0].Tag != "mover" {
+			t.Errorf("the consumers are %v, want mover", consumers)
+		}
+		c.await(c.up(), "the lifetime ends", func(s shovelStatus) bool { return s.State == "" })
+
+		c.change(c.up(), "PUT", "/api/parameters/shovel/%2F/s", `{"value":{
+			"src-protocol":"amqp10","src-uri":"amqp://","src-address":"/queues/log","src-consumer-args":{"x-stream-offset":1},"src-consumer-name":"reader",
+			"dest-protocol":"amqp10","dest-uri":"amqp://","dest-address":"/queues/dst","dest-properties":{"correlation_id":"c"},
+			"dest-application-properties":{"region":"eu"},"dest-message-annotations":{"x-via":"s"}}}`)
+		c.await(c.up(), "one message is forwarded", func(s shovelStatus) bool { return s.Forwarded == 1 })
+		var got []struct {
+			Payload    string
+			Properties struct {
+				CorrelationID string `json:"correlation_id"`
+				Headers       map[string]any
+			}
+		}
+		(&Script{tb: t}).api(c.up(), "POST", "/api/queues/%2F/dst/get", `{"count":5,"ackmode":"ack_requeue_false","encoding":"auto"}`, &got)
+		if len(got) != 1 || got[0].Payload != numbers(2, 2)[0] {
+			t.Fatalf("got %+v, want the second message", got)
+		}
+		if p := got[0].Properties; p.CorrelationID != "c" || p.Headers["region"] != "eu" || p.Headers["x-via"] != "s" {
+			t.Errorf("got the properties %+v", p)
+		}
+	})
+}
+
 func TestAMQP10ShovelSurvivesTheLossOfItsNodeAndWorksWithoutAcks(t *testing.T) {
 	directed(t, func(t *testing.T, cluster *Cluster) {
 		c := shovelScript{cluster, t}

@@ -29,6 +29,11 @@ func (i *importer) storeParameter(ctx context.Context, e entry, c topology.Comma
 	case link && (paused || i.cfg.PauseLinks):
 		c = topology.SetPausedParameter(set)
 	}
+	var reason string
+	i.cfg.Topology.View(func(t *topology.Topology) { reason = spec.CheckLinkLevel(t, set.Parameter) })
+	if reason != "" {
+		return spec.Invalid(reason)
+	}
 	if err := i.change(ctx, c); err != nil {
 		return err
 	}

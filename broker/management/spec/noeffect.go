@@ -55,10 +55,7 @@ func ParameterWarnings(x topology.Parameter) []string {
 	if x.Component == OperatorPolicyComponent {
 		return PolicyWarnings(ObjectOf(ObjectOf(x.Value)["definition"]))
 	}
-	if x.Component == topology.ShovelComponent {
-		return shovelWarnings(x)
-	}
-	return storedOnly(inactiveComponents[x.Component])
+	return append(reviewLink(x).warnings, storedOnly(inactiveComponents[x.Component])...)
 }
 
 func storedOnly(reason string) []string {

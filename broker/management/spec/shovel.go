@@ -12,13 +12,6 @@ func shovelCommand(x topology.Parameter) (topology.Command, string) {
 	return topology.SetParameter{Parameter: x}, ""
 }
 
-func shovelWarnings(x topology.Parameter) []string {
-	if d, err := shovel.Parse(x.Name, x.Value); err == nil {
-		return d.Warnings
-	}
-	return nil
-}
-
 // ShovelPauseWarnings returns the warnings for pausing a shovel.
 func ShovelPauseWarnings(x topology.Parameter) []string {
 	if d, err := shovel.Parse(x.Name, x.Value); err == nil && d.HasTemporarySource() {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
@@ -53,10 +54,11 @@ func showShovel(status *worker.Status) map[string]any {
 func (s *API) deleteShovel(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	x, found := s.Params.Find(p)
 	value, _ := x.Value.(map[string]any)
+	protected, _ := typed.Bool(value["internal"]) // a missing key means false, and validation refused any other value
 	switch {
 	case !found && s.Defs.HasVHost(p["vhost"]):
 		return api.Done(w, false) // as in RabbitMQ, deleting a missing shovel succeeds
-	case value["internal"] == true:
+	case protected:
 		return api.NewError(http.StatusMethodNotAllowed, "protected", fmt.Sprintf(
 			"Cannot delete protected shovel '%s' in virtual host '%s'. Use delete_shovel --force, or clear its parameter.", x.Name, x.VHost))
 	default:

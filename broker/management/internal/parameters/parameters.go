@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/federation"
 	"github.com/warrenmq/warren/broker/management/internal/api"
@@ -123,6 +124,7 @@ func (s *Runtime) putParameter(w http.ResponseWriter, r *http.Request, p api.Par
 	x := topology.Parameter{VHost: p["vhost"], Component: p["component"], Name: p["name"], Value: f["value"]}
 	c, reason := spec.ParameterCommand(x)
 	reason = cmp.Or(reason, s.checkShovelAccess(api.CallerOf(r.Context()), x), checkUpstreamAccess(api.CallerOf(r.Context()), x))
+	s.Defs.View(func(t *topology.Topology) { reason = cmp.Or(reason, spec.CheckNewLink(t, x)) })
 	if reason != "" {
 		return api.BadRequest(reason)
 	}
@@ -183,10 +185,18 @@ func (s *Runtime) checkShovelAccess(c *api.Caller, x topology.Parameter) (reason
 	}
 	for _, vhost := range d.LocalVHosts() {
 		if !s.Defs.HasVHost(vhost) || !c.CanAccess(vhost) {
-			return fmt.Sprintf("Validation failed\n\nuser %q may not connect to vhost %q\n", c.Name(), vhost)
+			return fmt.Sprintf("Validation failed\n\nuser %q may not connect to vhost %q\n", c.Name(), shownVHost(vhost))
 		}
 	}
 	return ""
+}
+
+// shownVHost hides the part of a URI's virtual host before an @, which could be the end of a password that was not percent-encoded.
+func shownVHost(vhost string) string {
+	if at := strings.LastIndex(vhost, "@"); at >= 0 {
+		return "(hidden)" + vhost[at:]
+	}
+	return vhost
 }
 
 // checkUpstreamAccess refuses a federation upstream with a local URI for a vhost that the caller cannot access. See checkShovelAccess.
@@ -200,7 +210,7 @@ func checkUpstreamAccess(c *api.Caller, x topology.Parameter) (reason string) {
 	}
 	for _, uri := range u.URIs {
 		if vhost := uri.WithDefaultVHost(x.VHost).VHost(); uri.Local() && vhost != x.VHost && !c.CanAccess(vhost) {
-			return fmt.Sprintf("Validation failed\n\nuser %q may not connect to vhost %q\n", c.Name(), vhost)
+			return fmt.Sprintf("Validation failed\n\nuser %q may not connect to vhost %q\n", c.Name(), shownVHost(vhost))
 		}
 	}
 	return ""
