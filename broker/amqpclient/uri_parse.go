@@ -17,8 +17,9 @@ var errURIFormat = errors.New("the format is amqp://USER:PASSWORD@HOST:PORT/VHOS
 // uriParser parses one URI. It splits the text itself, because net/url refuses characters in passwords and hosts that RabbitMQ accepts.
 // Its errors and warnings quote nothing that could be part of a password.
 type uriParser struct {
-	client    bool // the URI is for a command-line tool; see ParseClientURI
-	basicOnly bool
+	client      bool // the URI is for a command-line tool; see ParseClientURI
+	defaultHost string
+	basicOnly   bool
 
 	URI
 }
@@ -26,11 +27,11 @@ type uriParser struct {
 // ParseURI parses a URI in RabbitMQ's format. Its errors quote no part of s that could belong to a password.
 func ParseURI(s string) (URI, error) { return new(uriParser).parse(s) }
 
-// ParseClientURI parses a URI for a command-line tool. Unlike in ParseURI, a missing host means localhost, the virtual host may contain
+// ParseClientURI parses a URI for a command-line tool. Unlike in ParseURI, a missing host means defaultHost, the virtual host may contain
 // slashes, and the heartbeat has no default. With basicOnly, all parameters except heartbeat, connection_timeout, channel_max and
 // auth_mechanism are ignored with a warning.
-func ParseClientURI(s string, basicOnly bool) (URI, error) {
-	return (&uriParser{client: true, basicOnly: basicOnly}).parse(s)
+func ParseClientURI(s, defaultHost string, basicOnly bool) (URI, error) {
+	return (&uriParser{client: true, defaultHost: defaultHost, basicOnly: basicOnly}).parse(s)
 }
 
 func (p *uriParser) parse(s string) (URI, error) {
@@ -103,10 +104,7 @@ func (p *uriParser) parseHost(hostPort string) (err error) {
 	if err != nil || strings.Contains(host, " ") || strings.ContainsAny(p.host, delimiters) || strings.ContainsFunc(p.host, isASCIIControl) {
 		return errURIFormat
 	}
-	if p.client {
-		p.host = cmp.Or(p.host, "localhost")
-	}
-	p.port = port
+	p.host, p.port = cmp.Or(p.host, p.defaultHost), port
 	n, err := strconv.ParseUint(cmp.Or(port, "1"), 10, 16)
 	switch {
 	case errors.Is(err, strconv.ErrSyntax):

@@ -52,7 +52,6 @@ func TestParseEndpoint(t *testing.T) {
 		"amqp://:token@h/team%40a%2Fb1":        "amqp://@h:5672/team@a%2Fb1 token",
 		"amqp://u@h/a/b":                       "amqp://u@h:5672/a%2Fb ",
 		"amqp://u:p^|@h:1/team@eu?heartbeat=1": "amqp://u@h:1/team@eu p^|",
-		"amqp:///v":                            "amqp://guest@localhost:5672/v guest",
 		"amqp://u:4242/x@h":                    "amqp://(hidden) guest",
 		"amqp://u:4242#x@h":                    "amqp://(hidden) guest",
 		"amqp://u:4242?x@h":                    "amqp://(hidden) guest",

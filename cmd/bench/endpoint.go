@@ -14,10 +14,12 @@ type endpoint struct{ uri amqpclient.URI }
 
 // parseEndpoint parses amqp[s]://user:password@host:port/vhost?parameters. Its errors never quote the password.
 func parseEndpoint(raw string) (endpoint, error) {
-	uri, err := amqpclient.ParseClientURI(raw, false)
+	uri, err := amqpclient.ParseClientURI(raw, "", false)
 	switch {
 	case err != nil:
 		return endpoint{}, err
+	case uri.Local():
+		return endpoint{}, errors.New("no host; use amqp://user:password@host:port/vhost")
 	case strings.Contains(uri.Address(), ","):
 		return endpoint{}, errors.New("several hosts in one URL; repeat the entire URL for each host")
 	case uri.User() == "" && !uri.HasPassword():

@@ -54,9 +54,9 @@ func (c *call) checkDelivery(address string) error {
 // deliveryURI parses an AMQP URI and prints its warnings. An application's own URI must work here, so the TLS flags replace the URI's TLS
 // parameters, and parameters meant for other client libraries cause only a warning.
 func (c *call) deliveryURI(address string) (amqpclient.URI, error) {
-	uri, err := amqpclient.ParseClientURI(address, c.ca != "" || c.cert != "" || c.insecure)
+	uri, err := amqpclient.ParseClientURI(address, "localhost", c.ca != "" || c.cert != "" || c.insecure)
 	if err != nil {
-		uri, err = amqpclient.ParseClientURI(address, true)
+		uri, err = amqpclient.ParseClientURI(address, "localhost", true)
 	}
 	for _, warning := range uri.Warnings() {
 		fmt.Fprintf(c.Err, "Warning: %s\n", warning)
