@@ -19,8 +19,15 @@ var notOurs = [...]string{
 	"unacceptable label",
 }
 
+// emptyStream is part of memberlist's log line about a connection that was closed before its first byte. An overloaded node does that when
+// its deadline passes right after connecting, and so does a TCP health check.
+const emptyStream = `stream with unacceptable label ""`
+
 // wrongSecret reports whether a memberlist message indicates mismatched secrets.
 func wrongSecret(text string) bool {
+	if strings.Contains(text, emptyStream) {
+		return false
+	}
 	for _, part := range notOurs {
 		if strings.Contains(text, part) {
 			return true

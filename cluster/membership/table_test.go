@@ -116,6 +116,7 @@ func TestMemberlistOutputIsLoggedAtDebugLevel(t *testing.T) {
 	b := &logBridge{log: newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))}
 	for _, line := range []string{
 		"[ERR] memberlist: Failed fallback TCP ping: timeout 1s: read tcp\n",
+		"[ERR] memberlist: discarding stream with unacceptable label \"\": from=10.0.0.1:41000\n",
 		"[WARN] memberlist: Refuting a suspect message (from: x)\n",
 		"[INFO] memberlist: Suspect x has failed, no acks received\n",
 		"[DEBUG] memberlist: failed to join 10.0.0.1:7946: no installed keys could decrypt the message\n",
