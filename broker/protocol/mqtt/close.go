@@ -113,14 +113,18 @@ func (c *conn) refuse(cause error) {
 	if reason == packet.ServerShuttingDown || reason == packet.SessionTakenOver {
 		reason = packet.ServerUnavailable
 	}
-	invalid := reason == packet.MalformedPacket || reason == packet.ProtocolError || reason == packet.TopicNameInvalid
+	invalid := reason == packet.MalformedPacket || reason == packet.ProtocolError || reason == packet.TopicNameInvalid || reason == packet.PacketTooLarge
 	if !spoke || (invalid && c.version != packet.V5) { // MQTT 3 has no return code for an invalid packet
 		return
 	}
 	connack := packet.Connack{Reason: reason.In(packet.CONNACK), Properties: reasonString(text, c.out.maxPacketSize)}
+	encoded := connack.Append(nil, c.version)
+	if len(encoded) > c.out.maxPacketSize {
+		return
+	}
 	err := c.nc.SetWriteDeadline(time.Now().Add(closeTimeout))
 	if err == nil {
-		_, err = c.nc.Write(connack.Append(nil, c.version))
+		_, err = c.nc.Write(encoded)
 	}
 	if err != nil {
 		c.client.Logger().Debug("cannot send the refusal to an MQTT client", "error", err)

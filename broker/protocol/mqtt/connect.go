@@ -79,6 +79,9 @@ func (c *conn) handshake(ctx context.Context) (*packet.Connect, error) {
 		return nil, err
 	}
 	c.nc.LoggedIn()
+	if err := c.out.checkSize(packet.CONNACK, len(c.connack(p, false).Append(nil, c.version))); err != nil {
+		return nil, err
+	}
 	return p, c.server.checkLevel()
 }
 
@@ -92,10 +95,10 @@ func (c *conn) accept(p *packet.Connect, present bool) {
 }
 
 func (c *conn) readConnect(ctx context.Context) (*packet.Connect, error) {
+	if err := c.readVersion(ctx); err != nil {
+		return nil, err
+	}
 	for {
-		if err := listener.WrongProtocol(c.in.data, "MQTT"); err != nil {
-			return nil, err
-		}
 		h, body, ok, err := c.in.next()
 		switch {
 		case len(c.in.data)+h.Size > 0 && h.Type != packet.CONNECT:
@@ -105,13 +108,34 @@ func (c *conn) readConnect(ctx context.Context) (*packet.Connect, error) {
 		case ok:
 			p := new(packet.Connect)
 			err := p.Parse(body)
-			c.version, c.key.ClientID = p.Version, p.ClientID
+			c.version = p.Version
 			return p, err
 		}
 		if err := c.in.fill(ctx); err != nil {
 			return nil, fmt.Errorf("read CONNECT: %w", err)
 		}
 	}
+}
+
+// readVersion reads the start of CONNECT, so that a packet that is too large can be refused with a reason code.
+func (c *conn) readVersion(ctx context.Context) error {
+	for {
+		if err := listener.WrongProtocol(c.in.data, "MQTT"); err != nil {
+			return err
+		}
+		version, ok := packet.PeekVersion(c.in.data)
+		if ok {
+			c.version = version
+			break
+		}
+		if err := c.in.fill(ctx); err != nil {
+			return fmt.Errorf("read CONNECT: %w", err)
+		}
+	}
+	if c.version == packet.V31 { // only MQTT 3.1 has other rules for the fixed header of CONNECT
+		c.in.version = packet.V31
+	}
+	return nil
 }
 
 // applyConnect checks the client ID, and takes the client's settings from the packet.
@@ -131,7 +155,6 @@ func (c *conn) applyConnect(p *packet.Connect) error {
 	}
 	switch {
 	case len(p.ClientID) > mqttstate.MaxClientIDLength:
-		c.key.ClientID = ""
 		return packet.Errorf(packet.ClientIdentifierNotValid, "the client ID has %d bytes; the limit is %d", len(p.ClientID), mqttstate.MaxClientIDLength)
 	case topology.CleanName(p.ClientID) != p.ClientID:
 		return packet.Errorf(packet.ClientIdentifierNotValid, "the client ID must not contain line breaks")
@@ -139,6 +162,8 @@ func (c *conn) applyConnect(p *packet.Connect) error {
 		return packet.Errorf(packet.ClientIdentifierNotValid, "a persistent session needs a client ID")
 	case s.assignedID:
 		c.key.ClientID = "mqtt-" + core.RandomName()
+	default:
+		c.key.ClientID = p.ClientID
 	}
 	c.describe(p)
 	return nil

@@ -72,7 +72,7 @@ func (c *conn) applyAuthMethod(p *packet.Connect) error {
 		return nil
 	}
 	if string(method.Value) != tokenMethod {
-		return packet.Errorf(packet.BadAuthenticationMethod, "authentication method %.64q is not supported; use %s, or none", method.Value, tokenMethod)
+		return packet.Errorf(packet.BadAuthenticationMethod, "the authentication method is not supported; use %s, or none", tokenMethod)
 	}
 	c.settings.tokenAuth, p.HasUser = true, true // CONNECT needs no user name, because the token identifies the user
 	if token, ok := p.Properties.Find(packet.AuthenticationData); ok {

@@ -95,6 +95,14 @@ func (o *output) fits(it *item) bool {
 	return p.Size(o.conn.version) <= o.maxPacketSize
 }
 
+// checkSize fails if a response would exceed the client's Maximum Packet Size. Call it before the request takes effect.
+func (o *output) checkSize(response packet.Type, size int) error {
+	if size > o.maxPacketSize {
+		return packet.Errorf(packet.PacketTooLarge, "%v needs %d bytes, but the client's Maximum Packet Size is %d", response, size, o.maxPacketSize)
+	}
+	return nil
+}
+
 // Encode implements socket.Encoder.
 func (o *output) Encode(out *socket.Output, it *item) {
 	v := o.conn.version

@@ -61,6 +61,13 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 
 // parseFilters returns a subscription for each filter. An overlong filter does not fail the packet; only that filter is rejected later.
 func (c *conn) parseFilters(p *packet.Subscribe) ([]*subscription, error) {
+	reply := packet.Suback{Type: packet.SUBACK, Reasons: make([]packet.Reason, len(p.Filters))}
+	if p.Type == packet.UNSUBSCRIBE {
+		reply.Type = packet.UNSUBACK
+	}
+	if err := c.out.checkSize(reply.Type, len(reply.Append(nil, c.version))); err != nil {
+		return nil, err
+	}
 	subs := make([]*subscription, len(p.Filters))
 	for i, f := range p.Filters {
 		s := &subscription{options: f.Options, id: p.Properties.Number(packet.SubscriptionIdentifier, 0)}

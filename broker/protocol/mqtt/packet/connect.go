@@ -43,14 +43,60 @@ func protocolName(v Version) string {
 	return "MQTT"
 }
 
-// Parse parses the packet's body. On error, the caller should respond using protocol version c.Version. Version 0 means that the peer does
-// not speak MQTT.
+// PeekVersion returns the protocol version of the CONNECT packet at the start of b, or 0 if b does not start with a supported one. It
+// returns false if it needs more bytes. With it, a caller can refuse a packet in the client's version without reading the whole packet.
+func PeekVersion(b []byte) (v Version, ok bool) {
+	h, ok, err := ParseHeader(V31, b) // the most lenient version
+	if err != nil || (len(b) > 0 && h.Type != CONNECT) {
+		return 0, true
+	}
+	const longestStart = len("\x00\x06MQIsdp\x03")
+	end := h.Size + min(h.BodySize, longestStart)
+	if !ok || len(b) < end {
+		return 0, false
+	}
+	var c Connect
+	if c.parseProtocol(&decoder{of: CONNECT, b: b[h.Size:end]}) != nil {
+		return 0, true
+	}
+	return c.Version, true
+}
+
+// Parse parses the packet's body. Errors never quote the packet, because it has credentials.
+//
+// On error, the caller should respond using protocol version c.Version. Version 0 means that the peer does not speak MQTT.
 func (c *Connect) Parse(body []byte) error {
 	*c = Connect{}
 	d := decoder{of: CONNECT, b: body}
+	if err := c.parseProtocol(&d); err != nil {
+		return err
+	}
+	level := c.Version
+	flags := d.connectFlags(level)
+	c.CleanStart, c.HasUser, c.HasPassword = flags&connectClean != 0, flags&connectUser != 0, flags&connectPassword != 0
+	c.KeepAlive = d.uint16()
+	c.Properties = d.properties(level, CONNECT)
+	c.ClientID = string(d.text("client identifier"))
+	if flags&connectWill != 0 {
+		c.Will = d.will(level, flags)
+	}
+	// MQTT 3.1 lets a packet end before the user name or the password, even if their flags are set.
+	c.HasUser = c.HasUser && (level != V31 || len(d.b) > 0)
+	if c.HasUser {
+		c.User = string(d.text("user name"))
+	}
+	c.HasPassword = c.HasPassword && (level != V31 || len(d.b) > 0)
+	if c.HasPassword {
+		c.Password = string(d.binary())
+	}
+	return d.finish()
+}
+
+// parseProtocol reads the protocol name and level.
+func (c *Connect) parseProtocol(d *decoder) error {
 	name, level := string(d.binary()), Version(d.uint8())
 	if d.err != nil || (name != protocolName(V31) && name != protocolName(V5)) {
-		return malformed("invalid CONNECT: the protocol name is %.16q; it must be MQTT or MQIsdp", name)
+		return malformed("invalid CONNECT: the protocol name must be MQTT or MQIsdp")
 	}
 	if level == V31|bridgeBit || level == V311|bridgeBit {
 		c.Bridge, level = true, level&^bridgeBit
@@ -60,31 +106,20 @@ func (c *Connect) Parse(body []byte) error {
 		return Errorf(UnsupportedProtocolVersion, "protocol %s level %d is not supported; use MQTT 3.1, 3.1.1 or 5.0", name, uint8(level))
 	}
 	c.Version = level
-	flags := d.connectFlags(level)
-	c.CleanStart, c.HasUser, c.HasPassword = flags&connectClean != 0, flags&connectUser != 0, flags&connectPassword != 0
-	c.KeepAlive = d.uint16()
-	c.Properties = d.properties(level, CONNECT)
-	c.ClientID = string(d.text("client identifier"))
-	if flags&connectWill != 0 {
-		c.Will = d.will(level, flags)
-	}
-	if c.HasUser {
-		c.User = string(d.text("user name"))
-	}
-	if c.HasPassword {
-		c.Password = string(d.binary())
-	}
-	return d.finish()
+	return nil
 }
 
 func (d *decoder) connectFlags(v Version) uint8 {
 	flags := d.uint8()
+	if v == V31 { // clear the bits that MQTT 3.1 leaves unused
+		flags &^= connectReserved | bit(flags&connectWill == 0, connectWillQoS|connectWillRetain)
+	}
 	switch {
 	case flags&connectReserved != 0:
 		d.fail(MalformedPacket, "the reserved flag is set")
 	case flags&connectWillQoS == connectWillQoS:
 		d.fail(MalformedPacket, "the will's QoS is 3")
-	case flags&connectWill == 0 && flags&(connectWillQoS|connectWillRetain) != 0 && v != V31:
+	case flags&connectWill == 0 && flags&(connectWillQoS|connectWillRetain) != 0:
 		d.fail(MalformedPacket, "Will QoS or Will Retain is set without a will")
 	}
 	return flags

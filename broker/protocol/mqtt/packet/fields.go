@@ -3,6 +3,7 @@ package packet
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"unicode/utf8"
 )
 
@@ -22,7 +23,7 @@ func (d *decoder) fail(r Reason, format string, args ...any) {
 
 func (d *decoder) take(n int) []byte {
 	if n > len(d.b) {
-		d.fail(MalformedPacket, "a field needs %d bytes, and only %d remain", n, len(d.b))
+		d.fail(MalformedPacket, "a field is longer than the %d bytes that remain", len(d.b))
 		return nil
 	}
 	v := d.b[:n:n]
@@ -72,9 +73,18 @@ func (d *decoder) text(name string) []byte {
 func (d *decoder) topic(name string) []byte {
 	v := d.text(name)
 	if hasWildcard(v) {
-		d.fail(TopicNameInvalid, "the %s %.64q contains a wildcard", name, v)
+		d.fail(TopicNameInvalid, "the %s%s contains a wildcard", name, d.quote(v))
 	}
 	return v
+}
+
+// quote formats a field for an error message, with a leading space. It returns "" for CONNECT, where a wrong length can make a password
+// look like any other field.
+func (d *decoder) quote(v []byte) string {
+	if d.of == CONNECT {
+		return ""
+	}
+	return fmt.Sprintf(" %.64q", v)
 }
 
 func hasWildcard(topic []byte) bool {
@@ -91,7 +101,7 @@ func (d *decoder) packetID() uint16 {
 
 func (d *decoder) reason() Reason {
 	r := Reason(d.uint8())
-	if r.In(d.of) != r {
+	if !r.allowedIn(d.of) {
 		d.fail(ProtocolError, "reason code %v is not allowed", r)
 	}
 	return r

@@ -131,8 +131,11 @@ func (h Header) check(v Version) error {
 		return nil
 	}
 	flags, want := h.Flags, h.Type.reservedFlags()
-	if v == V31 && want != 0 {
-		flags &^= flagDup // MQTT 3.1 clients set DUP when they resend PUBREL, SUBSCRIBE or UNSUBSCRIBE
+	if v == V31 { // MQTT 3.1 reserves no flags. It only prescribes the QoS of PUBREL, SUBSCRIBE and UNSUBSCRIBE.
+		flags &^= flagDup | flagRetain
+		if want == 0 {
+			flags = 0
+		}
 	}
 	if flags != want {
 		return malformed("the flags of %v are %04b; they must be %04b", h.Type, h.Flags, want)

@@ -247,6 +247,6 @@ func (d *decoder) checkProperty(p Property, seen uint64) {
 	case row.kind == kindFlag && p.Number > 1:
 		d.fail(ProtocolError, "%s is %d; it must be 0 or 1", row.name, p.Number)
 	case p.ID == ResponseTopic && (len(p.Value) == 0 || hasWildcard(p.Value)):
-		d.fail(ProtocolError, "Response Topic %.64q is empty or contains a wildcard", p.Value)
+		d.fail(ProtocolError, "Response Topic%s is empty or contains a wildcard", d.quote(p.Value))
 	}
 }

@@ -67,11 +67,13 @@ var validReasons = [...][]byte{
 
 // In returns r if a packet of type t may carry it, and UnspecifiedError otherwise.
 func (r Reason) In(t Type) Reason {
-	if bytes.IndexByte(validReasons[t], byte(r)) < 0 {
+	if !r.allowedIn(t) {
 		return UnspecifiedError
 	}
 	return r
 }
+
+func (r Reason) allowedIn(t Type) bool { return bytes.IndexByte(validReasons[t], byte(r)) >= 0 }
 
 // returnCodes maps MQTT 3 CONNACK return codes to reason codes.
 var returnCodes = [...]Reason{Success, UnsupportedProtocolVersion, ClientIdentifierNotValid, ServerUnavailable, BadUserNameOrPassword, NotAuthorized}

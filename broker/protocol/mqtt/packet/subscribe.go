@@ -59,6 +59,9 @@ func (s *Subscribe) Parse(v Version, t Type, body []byte) error {
 
 func (d *decoder) options(v Version) Options {
 	o := Options(d.uint8())
+	if v == V31 {
+		o = Options(o.QoS()) // the other bits are unused
+	}
 	switch {
 	case o > 0x3F, v != V5 && o > 3:
 		d.fail(MalformedPacket, "reserved bits are set in the subscription options %08b", uint8(o))
