@@ -81,7 +81,7 @@ func (d *decoder) topic(name string) []byte {
 // quote formats a field for an error message, with a leading space. It returns "" for CONNECT, where a wrong length can make a password
 // look like any other field.
 func (d *decoder) quote(v []byte) string {
-	if d.of == CONNECT {
+	if d.of == CONNECT || d.of == will {
 		return ""
 	}
 	return fmt.Sprintf(" %.64q", v)
