@@ -22,7 +22,7 @@ import (
 func (b *builder) startMQTT(p *parts, broker *core.Broker) (listener.Handler, error) {
 	settings := validOr(b.cfg.Protocols.MQTTSettings, mqtt.DefaultConfig())
 	server, err := mqtt.New(broker, mqtt.Cluster{
-		Store: b.retained, Retained: b.retained, Flows: b.mqttFlows,
+		Store: b.retained, Retained: b.retained, Flows: b.mqttFlows, CheckOpen: b.retained.CheckOpen,
 		TakeOver: b.roster.TakeOver, AwaitRouted: b.roster.AwaitRouted, CertName: b.cfg.Auth.CertLogin,
 	}, settings)
 	if err != nil {

@@ -86,6 +86,13 @@ func (s *Store) Apply(_ context.Context, command mqttstate.Command) (mqttstate.R
 	return outcomes[0].Result, outcomes[0].Err
 }
 
+// CheckOpen returns the error, if any, with which Apply would refuse o after the session's current connection has ended.
+func (s *Store) CheckOpen(o mqttstate.Open) (err error) {
+	c := s.cluster
+	s.Read(func(state *mqttstate.State) { _, err = state.CheckOpen(o, c.Limits.WithDefaults(), c.Level.Load()) })
+	return err
+}
+
 // Sync returns immediately, because there is only one copy of the state.
 func (s *Store) Sync(context.Context) error { return nil }
 

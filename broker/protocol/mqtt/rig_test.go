@@ -51,7 +51,7 @@ func newRig(t *testing.T) *rig {
 			r.apply(topology.DeleteQueue{VHost: vhost, Name: name})
 		}
 	})
-	r.cluster.Store = r.state.Node("a")
+	r.cluster.Store, r.cluster.CheckOpen = r.state.Node("a"), r.state.Node("a").CheckOpen
 	return r
 }
 

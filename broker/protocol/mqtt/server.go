@@ -19,6 +19,9 @@ import (
 // Cluster holds a Server's dependencies other than the core.
 type Cluster struct {
 	Store mqttstate.Store
+	// CheckOpen returns the error, if any, with which Store would refuse a session after its current connection has ended. If CheckOpen is
+	// nil, limits are checked only after a takeover.
+	CheckOpen func(mqttstate.Open) error
 	// TakeOver calls Server.Yield on the other nodes and returns false if any call returns false. It applies its own timeout. TakeOver is
 	// nil if there are no other nodes.
 	TakeOver func(ctx context.Context, vhost, clientID string, rank uint64) bool

@@ -44,27 +44,25 @@ func (c *conn) durableQueue(name string) *topology.Queue {
 
 // openSession takes over the client ID and then resumes or discards the stored session. It reports whether a session was resumed.
 func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, err error) {
-	c.session.cleanStart = c.settings.cleanStart
 	will, err := c.prepareWill(w)
 	if err != nil {
 		return false, err
 	}
-	if _, err := c.findSession(ctx); err != nil { // called only for its permission check, so that an unauthorized client cannot disconnect the session's owner
+	if err := c.checkTakeover(ctx, will); err != nil {
 		return false, err
 	}
 	if err := c.server.takeOver(ctx, c, c.settings.assignedID); err != nil {
 		return false, err
 	}
-	stored, err := c.findSession(ctx)
-	if err == nil && !c.session.cleanStart && c.queueIsLost() {
-		c.client.Logger().Warn("starting a new MQTT session, because the queue of the stored one was deleted", "client_id", c.key.ClientID)
-		c.session.cleanStart = true
-		stored, err = c.findSession(ctx)
-	}
+	stored, err := c.findSession(ctx) // look again, because the previous connection may have changed the session before it ended
 	if err != nil {
 		return false, err
 	}
-	record, resumed, err := c.claimRecord(ctx, stored, will)
+	if stored.lost {
+		c.client.Logger().Warn("starting a new MQTT session, because the queue of the stored one was deleted", "client_id", c.key.ClientID)
+	}
+	c.session.cleanStart = stored.discard
+	record, resumed, err := c.claimRecord(ctx, &stored, will)
 	if err != nil {
 		return false, err
 	}
@@ -84,40 +82,6 @@ func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, e
 	return true, c.resume(ctx, record, imported)
 }
 
-// findSession reports whether a session record or queue exists for the client ID. It fails if the user may not use the session's queues.
-func (c *conn) findSession(ctx context.Context) (stored bool, err error) {
-	store := c.server.cluster.Store
-	ctx, cancel := c.client.CallContext(ctx)
-	defer cancel()
-	if err := store.Sync(ctx); err != nil {
-		return false, err
-	}
-	var record *mqttstate.Session
-	store.Read(func(s *mqttstate.State) { record, _ = s.Session(c.key) })
-	queues := c.storedQueues(record)
-	if !c.session.cleanStart {
-		err = c.checkQueues(auth.Read, queues)
-	}
-	if err == nil && c.shortens(record) {
-		err = c.checkQueues(auth.Configure, queues)
-	}
-	return record != nil || len(queues) > 0, err
-}
-
-// queueIsLost reports whether an operator or a policy deleted the session's queue, and with it the bindings that store the subscriptions.
-// Such a session must not be resumed, because the client would see Session Present and would not resubscribe.
-func (c *conn) queueIsLost() bool {
-	var record *mqttstate.Session
-	c.server.cluster.Store.Read(func(s *mqttstate.State) { record, _ = s.Session(c.key) })
-	return record != nil && record.HasQueue && c.durableQueue(mqttstate.QueueName(c.key.ClientID)) == nil
-}
-
-// shortens reports whether the connection's settings would end a stored session or lower its expiry. The record may be nil.
-func (c *conn) shortens(record *mqttstate.Session) bool {
-	s := &c.settings
-	return c.session.cleanStart || s.expiry == 0 || (record != nil && s.expiry < min(record.Expiry, c.server.cfg.MaxSessionExpiry))
-}
-
 // storedQueues lists the queues that may be deleted when the session ends. The record may be nil.
 func (c *conn) storedQueues(record *mqttstate.Session) (names []string) {
 	for _, name := range [...]string{mqttstate.QueueName(c.key.ClientID), qos0QueueName(c.key.ClientID)} {
@@ -134,20 +98,29 @@ func (c *conn) storedQueues(record *mqttstate.Session) (names []string) {
 }
 
 // claimRecord makes this connection the owner of the session record. If no record is needed, it removes any old one and returns nil.
-func (c *conn) claimRecord(ctx context.Context, stored bool, will *mqttstate.Will) (record *mqttstate.Session, resumed bool, err error) {
-	s := &c.settings
-	if s.expiry > 0 || will != nil || (stored && !c.session.cleanStart) {
-		result, err := c.openRecord(ctx, mqttstate.Open{CleanStart: c.session.cleanStart, Expiry: s.expiry, Will: will})
+func (c *conn) claimRecord(ctx context.Context, stored *storedSession, will *mqttstate.Will) (record *mqttstate.Session, resumed bool, err error) {
+	if open, needed := c.openCommand(stored, will); needed {
+		result, err := c.openRecord(ctx, open)
 		return result.Session, result.Resumed, err
 	}
-	if stored {
+	if stored.exists() {
 		_, err = c.server.cluster.Store.Apply(ctx, mqttstate.Remove{Key: c.key})
 	}
 	return nil, false, err
 }
 
+// openCommand returns the command that claims the session record, and whether the session needs a record at CONNECT.
+func (c *conn) openCommand(stored *storedSession, will *mqttstate.Will) (open mqttstate.Open, needed bool) {
+	open = c.newOpen()
+	open.CleanStart, open.Expiry, open.Will = stored.discard, c.settings.expiry, will
+	return open, open.Expiry > 0 || will != nil || (stored.exists() && !stored.discard)
+}
+
+func (c *conn) newOpen() mqttstate.Open {
+	return mqttstate.Open{Key: c.key, Connection: c.client.Info.ID, User: c.client.Info.User}
+}
+
 func (c *conn) openRecord(ctx context.Context, open mqttstate.Open) (mqttstate.Result, error) {
-	open.Key, open.Connection, open.User = c.key, c.client.Info.ID, c.client.Info.User
 	result, err := c.server.cluster.Store.Apply(ctx, open)
 	if err != nil {
 		return result, err
@@ -179,7 +152,7 @@ func (c *conn) resume(ctx context.Context, record *mqttstate.Session, imported *
 		}
 	}
 	for _, share := range record.Shares {
-		s := &subscription{share: share.Name, filter: share.Filter, options: packet.Options(share.Options), id: share.ID, queued: true}
+		s := sharedSubscription(share)
 		if err := c.openShare(ctx, s); err != nil {
 			return err
 		}

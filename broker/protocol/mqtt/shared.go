@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/topicfilter"
 )
 
@@ -15,10 +16,17 @@ func (s *subscription) asShare() []mqttstate.Share {
 	return []mqttstate.Share{{Name: s.share, Filter: s.filter, Options: uint8(s.options), ID: s.id}}
 }
 
+// sharedSubscription is the inverse of asShare.
+func sharedSubscription(share mqttstate.Share) *subscription {
+	return &subscription{share: share.Name, filter: share.Filter, options: packet.Options(share.Options), id: share.ID, queued: true}
+}
+
 // prepareShare gives the session the record and the queue that joinShare needs.
 func (c *conn) prepareShare(ctx context.Context, s *subscription) error {
 	if c.session.generation == 0 {
-		if _, err := c.openRecord(ctx, mqttstate.Open{IfAbsent: true}); err != nil {
+		open := c.newOpen()
+		open.IfAbsent = true
+		if _, err := c.openRecord(ctx, open); err != nil {
 			return err
 		}
 	}
