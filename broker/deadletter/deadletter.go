@@ -121,7 +121,7 @@ func entry(d *Death, died time.Time, m *queue.Message, cc []string) []byte {
 	text("exchange", m.Exchange)
 	cc = cc[:min(len(cc), wire.ArrayEntriesMax-1)] // the routing key takes one place in the array
 	keys := make([][]byte, 0, 1+len(cc))
-	for _, key := range append([]string{m.RoutingKey}, cc...) {
+	for _, key := range append([]string{wire.Shorten(m.RoutingKey)}, cc...) {
 		keys = append(keys, wire.AppendLongstr(nil, key))
 	}
 	fields = append(fields, wire.Entry{Key: "routing-keys", Value: wire.JoinArray(nil, keys)})

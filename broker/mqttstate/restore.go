@@ -37,7 +37,7 @@ func (b *Batch) Restores() bool {
 
 func (r RestoreRetained) apply(c *change) (Result, error) {
 	m := r.Retained.Message
-	if err := m.validate(); err != nil {
+	if err := m.validate(c.level); err != nil {
 		return Result{}, err
 	}
 	if err := c.checkVHost(r.VHost); err != nil {
@@ -59,7 +59,7 @@ func (r RestoreSession) apply(c *change) (Result, error) {
 		return Result{}, err
 	}
 	join := Update{Join: r.Shares}
-	if err := join.validateShares(); err != nil {
+	if err := join.validateShares(c.level); err != nil {
 		return Result{}, err
 	}
 	if len(r.Shares) > MaxShares {

@@ -10,7 +10,7 @@ import (
 )
 
 func (r Retain) apply(c *change) (Result, error) {
-	if err := r.Message.validate(); err != nil {
+	if err := r.Message.validate(c.level); err != nil {
 		return Result{}, err
 	}
 	if err := c.checkVHost(r.VHost); err != nil {
@@ -32,7 +32,7 @@ func ValidateRetained(c Command) error {
 	case RestoreRetained:
 		r := &c.Retained
 		if len(r.Payload) == 0 || r.QoS > 2 || r.Stored.IsZero() {
-			return fmt.Errorf("%w: the retained message for topic %q needs a payload, a QoS of at most 2 and a time", ErrInvalid, r.Topic)
+			return fmt.Errorf("%w: the retained message for topic %.300q needs a payload, a QoS of at most 2 and a time", ErrInvalid, r.Topic)
 		}
 		return r.validateTopic()
 	}
@@ -51,12 +51,16 @@ func (m *Message) SameContent(other *Message) bool {
 	return m.QoS == other.QoS && slices.Equal(m.Payload, other.Payload) && slices.Equal(m.Properties, other.Properties)
 }
 
-func (m *Message) validate() error {
+func (m *Message) validate(clusterLevel uint64) error {
 	if err := m.validateTopic(); err != nil {
 		return err
 	}
+	if err := topicfilter.CheckLevel(len(m.Topic), clusterLevel); err != nil {
+		return fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
 	if m.Size() > MaxMessageBytes {
-		return fmt.Errorf("%w: the message for topic %q has %d bytes; a retained message or will may have %d", ErrTooLarge, m.Topic, m.Size(), MaxMessageBytes)
+		return fmt.Errorf("%w: the message for topic %.300q has %d bytes including its topic, properties and client ID; the limit is %d",
+			ErrTooLarge, m.Topic, m.Size(), MaxMessageBytes)
 	}
 	return nil
 }
@@ -142,7 +146,7 @@ func RetainedOutcome(status queue.RetainedStatus, topic string, limits Limits) O
 	case queue.RetainedTooLarge:
 		return Outcome{cleared, tooManyRetainedBytes(topic, limits.RetainedBytes)}
 	case queue.RetainedNoMemory:
-		return Outcome{cleared, fmt.Errorf("%w: cannot retain topic %q because the memory budget has no room for more topics; "+
+		return Outcome{cleared, fmt.Errorf("%w: cannot retain topic %.300q because the memory budget has no room for more topics; "+
 			"delete some or add memory", ErrRetainedLimit, topic)}
 	case queue.RetainedFenced:
 		return Outcome{Err: ErrFenced}
@@ -153,11 +157,11 @@ func RetainedOutcome(status queue.RetainedStatus, topic string, limits Limits) O
 }
 
 func tooManyRetained(topic string, count int64) error {
-	return fmt.Errorf("%w: cannot retain topic %q because the cluster has %d retained messages; "+
+	return fmt.Errorf("%w: cannot retain topic %.300q because the cluster has %d retained messages; "+
 		"delete some or raise mqtt.retained_message_store.max_messages", ErrRetainedLimit, topic, count)
 }
 
 func tooManyRetainedBytes(topic string, limit int64) error {
-	return fmt.Errorf("%w: cannot retain topic %q because retained messages would exceed %d bytes; "+
+	return fmt.Errorf("%w: cannot retain topic %.300q because retained messages would exceed %d bytes; "+
 		"delete some or raise mqtt.retained_message_store.max_size_bytes", ErrRetainedLimit, topic, limit)
 }

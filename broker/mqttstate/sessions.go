@@ -47,7 +47,7 @@ func (o Open) validate(c *change) error {
 		return fmt.Errorf("%w: the connection has no name", ErrInvalid)
 	}
 	if o.Will != nil {
-		if err := o.Will.validate(); err != nil {
+		if err := o.Will.validate(c.level); err != nil {
 			return err
 		}
 	}

@@ -21,6 +21,9 @@ const (
 	MaxMessageBytes = 1_000_000
 	// MaxShares bounds the shared subscriptions of a session.
 	MaxShares = 1024
+	// maxShareBytes bounds the names and filters of a session's shared subscriptions, so that a restored session fits into one meta command.
+	// Only filters over 255 bytes can reach it.
+	maxShareBytes = 512 << 10
 	// MaxInFlight limits a session's in-flight QoS 2 messages in each direction. It equals the number of possible packet IDs.
 	MaxInFlight = math.MaxUint16
 

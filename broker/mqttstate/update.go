@@ -18,7 +18,7 @@ func (u Update) apply(c *change) (Result, error) {
 		}
 		return Result{}, err
 	}
-	if err := u.validateShares(); err != nil {
+	if err := u.validateShares(c.level); err != nil {
 		return Result{}, err
 	}
 	if max(len(s.Released)+len(u.Release), len(s.Pinned)+len(u.Pin)) > MaxInFlight || len(s.Shares)+len(u.Join) > MaxShares {
@@ -26,10 +26,14 @@ func (u Update) apply(c *change) (Result, error) {
 			return Result{}, err
 		}
 	}
-	u.editInFlight(s)
 	if len(u.Join)+len(u.Leave) > 0 {
-		c.setShares(s, u.editShares(slices.Clone(s.Shares)))
+		shares := u.editShares(slices.Clone(s.Shares))
+		if shareBytes(shares) > maxShareBytes {
+			return Result{}, fmt.Errorf("%w: the shared subscriptions of client %q exceed %d bytes; unsubscribe from some", ErrLimit, u.ClientID, maxShareBytes)
+		}
+		c.setShares(s, shares)
 	}
+	u.editInFlight(s)
 	s.HasQueue = s.HasQueue || u.HasQueue
 	if u.DropWill {
 		c.dropWill(s)
@@ -37,8 +41,18 @@ func (u Update) apply(c *change) (Result, error) {
 	return Result{}, nil
 }
 
-func (u Update) validateShares() error {
+func shareBytes(shares []Share) (bytes int) {
+	for _, sub := range shares {
+		bytes += len(sub.Name) + len(sub.Filter)
+	}
+	return bytes
+}
+
+func (u Update) validateShares(clusterLevel uint64) error {
 	for _, sub := range u.Join {
+		if err := topicfilter.CheckLevel(len(sub.Filter), clusterLevel); err != nil {
+			return fmt.Errorf("%w: %w", ErrInvalid, err)
+		}
 		if name, _, err := topicfilter.Parse("$share/" + sub.Name + "/" + sub.Filter); err != nil || name != sub.Name {
 			return fmt.Errorf("%w: shared subscription %.300q with filter %.300q", ErrInvalid, sub.Name, sub.Filter)
 		}

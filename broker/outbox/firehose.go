@@ -128,9 +128,15 @@ func (f *Firehose) trace(key string, c *core.Info, channel uint16, m *queue.Mess
 			return queue.Message{}, false
 		}
 		cc, _, _ := message.Stored(m.Properties).RoutingKeys("CC") // ignore an invalid CC header, as routing did
+		keys := slices.Concat([]string{m.RoutingKey}, cc, m.Blind)
+		if len(m.RoutingKey) > maxRoutingKeyBytes { // the properties have the whole key, and a frame may have no room for more copies
+			for i := range keys {
+				keys[i] = wire.Shorten(keys[i])
+			}
+		}
 		properties, err := wire.JoinTable(binary.BigEndian.AppendUint16(nil, uint16(wire.HasHeaders)), []wire.Entry{
 			{Key: "exchange_name", Value: text(m.Exchange)},
-			{Key: "routing_keys", Value: stringArray(slices.Concat([]string{m.RoutingKey}, cc, m.Blind))},
+			{Key: "routing_keys", Value: stringArray(keys)},
 			{Key: "properties", Value: original},
 			{Key: "node", Value: text(f.node)},
 			{Key: "vhost", Value: text(c.VHost)},

@@ -9,34 +9,51 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
-// MaxLength is the maximum length of a topic or filter in bytes. AMQP routing keys have the same limit.
-const MaxLength = 255
+const (
+	// MaxLength is MQTT's limit for a topic or filter, in bytes.
+	MaxLength = 65_535
+	// ShortLength limits the name of a shared subscription. Below cluster level 4, it also limits topics and filters.
+	ShortLength = 255
+)
 
 const sharePrefix = "$share/"
 
 var (
 	// ErrInvalid means that a topic or filter breaks MQTT's rules.
 	ErrInvalid = errors.New("invalid topic")
-	// ErrTooLong means that a topic or filter is longer than MaxLength.
+	// ErrTooLong means that a topic or filter is longer than its limit.
 	ErrTooLong = errors.New("topic is too long")
 )
 
 // ValidateTopic checks the topic name of a message.
 func ValidateTopic(topic string) error {
-	if err := validateText(topic); err != nil {
+	if err := validateText(topic, MaxLength); err != nil {
 		return err
 	}
 	if HasWildcard(topic) {
-		return fmt.Errorf("%w name %q: the wildcards + and # are allowed only in filters", ErrInvalid, topic)
+		return fmt.Errorf("%w name %.300q: the wildcards + and # are allowed only in filters", ErrInvalid, topic)
+	}
+	return nil
+}
+
+// CheckLevel returns ErrTooLong if a topic or filter of the given length needs a higher cluster level.
+func CheckLevel(length int, clusterLevel uint64) error {
+	if length <= ShortLength {
+		return nil
+	}
+	if err := level.Require("a topic or filter of more than 255 bytes", level.Fourth, clusterLevel); err != nil {
+		return fmt.Errorf("%w: %w", ErrTooLong, err)
 	}
 	return nil
 }
 
 // ValidateFilter checks a topic filter. Use Parse for a filter that may name a shared subscription.
 func ValidateFilter(filter string) error {
-	if err := validateText(filter); err != nil {
+	if err := validateText(filter, MaxLength); err != nil {
 		return err
 	}
 	for rest, more := filter, true; more; {
@@ -44,28 +61,28 @@ func ValidateFilter(filter string) error {
 		level, rest, more = strings.Cut(rest, "/")
 		switch {
 		case len(level) > 1 && HasWildcard(level):
-			return fmt.Errorf("%w filter %q: a wildcard must be a whole level", ErrInvalid, filter)
+			return fmt.Errorf("%w filter %.300q: a wildcard must be a whole level", ErrInvalid, filter)
 		case level == "#" && more:
-			return fmt.Errorf("%w filter %q: # must be the last level", ErrInvalid, filter)
+			return fmt.Errorf("%w filter %.300q: # must be the last level", ErrInvalid, filter)
 		}
 	}
 	return nil
 }
 
-func validateText(s string) error {
+func validateText(s string, limit int) error {
 	switch {
 	case s == "":
 		return fmt.Errorf("%w: it must not be empty", ErrInvalid)
-	case len(s) > MaxLength:
-		return fmt.Errorf("%w: %.32q... has %d bytes; use at most %d", ErrTooLong, s, len(s), MaxLength)
+	case len(s) > limit:
+		return fmt.Errorf("%w: %.32q... has %d bytes; use at most %d", ErrTooLong, s, len(s), limit)
 	case !utf8.ValidString(s) || strings.IndexByte(s, 0) >= 0:
-		return fmt.Errorf("%w %q: it must be UTF-8 without NUL characters", ErrInvalid, s)
+		return fmt.Errorf("%w %.300q: it must be UTF-8 without NUL characters", ErrInvalid, s)
 	}
 	return nil
 }
 
 // Parse validates the filter of a subscription. If s has the form $share/name/filter, the share result is the name. Otherwise share is
-// empty. MaxLength applies separately to the name and the filter.
+// empty.
 func Parse(s string) (share, filter string, err error) {
 	filter, shared := strings.CutPrefix(s, sharePrefix)
 	if shared {
@@ -73,7 +90,7 @@ func Parse(s string) (share, filter string, err error) {
 		if share == "" || filter == "" || HasWildcard(share) {
 			return "", "", fmt.Errorf("%w filter %.300q: use $share/name/filter, with a name that has no wildcards", ErrInvalid, s)
 		}
-		if err := validateText(share); err != nil {
+		if err := validateText(share, ShortLength); err != nil {
 			return "", "", err
 		}
 	}

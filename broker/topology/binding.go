@@ -17,7 +17,7 @@ func (t *Topology) bind(c Bind) (Result, error) {
 	if !v.has(b.end()) {
 		return Result{}, notFound(b.destination())
 	}
-	if err := v.checkBinding(x, &b); err != nil {
+	if err := t.checkBindingOfAnyLength(v, x, b); err != nil {
 		return Result{}, err
 	}
 	if err := v.checkOwner(&b, c.Connection); err != nil {

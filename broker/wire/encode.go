@@ -16,10 +16,11 @@ func appendShort(dst []byte, v uint16) []byte    { return binary.BigEndian.Appen
 func appendLong(dst []byte, v uint32) []byte     { return binary.BigEndian.AppendUint32(dst, v) }
 func appendLonglong(dst []byte, v uint64) []byte { return binary.BigEndian.AppendUint64(dst, v) }
 
-// appendShortstr appends s as a short string. Validation should have rejected strings over 255 bytes. If one slips through, it is truncated
-// rather than allowed to crash the node.
+// appendShortstr appends s as a short string. It shortens a string over 255 bytes, such as the routing key of a long MQTT topic.
 func appendShortstr(dst []byte, s string) []byte {
-	s = s[:min(len(s), shortStringMax)]
+	if len(s) > shortStringMax {
+		s = Shorten(s)
+	}
 	dst = append(dst, byte(len(s)))
 	return append(dst, s...)
 }

@@ -88,6 +88,9 @@ func (f *Flows) take(t Target) []flowRequest {
 	queued, n := f.queued[t], 0
 	for size := 0; n < len(queued) && size < flowBatchSize; n++ {
 		size += 1 + len(queued[n].change.Add) + len(queued[n].change.Remove)
+		for _, flow := range queued[n].change.Add {
+			size += len(flow.Data) >> 9 // a replay note with a long topic counts as several flows
+		}
 	}
 	f.queued[t] = slices.Clone(queued[n:])
 	if n == 0 {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -150,16 +151,35 @@ func (w *writer) encodeDelivery(p *item) error {
 }
 
 func (w *writer) encodeContent(channel uint16, m *queue.Message) error {
-	if len(m.Body) > wholeBodyMax {
-		return w.encodeLarge(channel, m.Properties, m.Body)
+	properties := m.Properties
+	if w.frameMax > 0 && len(properties)+contentHeaderBytes+wire.FrameOverhead > int(w.frameMax) {
+		properties = withoutFullKey(properties)
 	}
-	w.buf = wire.AppendContent(w.buf, channel, w.frameMax, wire.ClassBasic, m.Properties, m.Body)
+	if len(m.Body) > wholeBodyMax {
+		return w.encodeLarge(channel, properties, m.Body)
+	}
+	w.buf = wire.AppendContent(w.buf, channel, w.frameMax, wire.ClassBasic, properties, m.Body)
 	return nil
+}
+
+// contentHeaderBytes is the size of a content header without its properties.
+const contentHeaderBytes = 12
+
+// withoutFullKey removes wire.FullKeyHeader, so that a long MQTT topic does not make a frame too large for the client.
+func withoutFullKey(properties []byte) []byte {
+	if _, found := message.Stored(properties).Header(wire.FullKeyHeader); !found {
+		return properties
+	}
+	shorter, err := message.WithoutHeader(properties, wire.FullKeyHeader)
+	if err != nil { // cannot happen, because the properties were just parsed
+		return properties
+	}
+	return shorter
 }
 
 // encodeLarge writes a body one frame at a time. This avoids keeping a full copy of the body for every slow client.
 func (w *writer) encodeLarge(channel uint16, properties, body []byte) error {
-	header := make([]byte, 0, 12+len(properties))
+	header := make([]byte, 0, contentHeaderBytes+len(properties))
 	header = binary.BigEndian.AppendUint32(header, uint32(wire.ClassBasic)<<16)
 	header = binary.BigEndian.AppendUint64(header, uint64(len(body)))
 	w.buf = wire.AppendFrame(w.buf, wire.FrameHeader, channel, append(header, properties...))

@@ -42,7 +42,7 @@ func TestRefusedConnects(t *testing.T) {
 		{"line break in the ID", v5, mc.Clean("a\n"), nil, "CONNACK 0x85"},
 		{"authentication method", v5, packet.Connect{Properties: packet.Properties{}.AppendString(packet.AuthenticationMethod, "SCRAM")}, nil, "CONNACK 0x8C"},
 		{"Receive Maximum 0", v5, packet.Connect{Properties: number(packet.ReceiveMaximum, 0)}, nil, "CONNACK 0x82"},
-		{"long will topic", v5, packet.Connect{Will: &packet.Will{Topic: strings.Repeat("x", 256)}}, nil, "CONNACK 0x90"},
+		{"long will topic at level 3", v5, packet.Connect{Will: &packet.Will{Topic: strings.Repeat("x", 256)}}, func(r *rig) { r.SetLevel(3) }, "CONNACK 0x90"},
 		{"large CONNECT", v3, login("guest", "guest"), func(r *rig) { r.cfg.MaxPacketSizeUnauthenticated = 16 }, ""},
 		{"level 1", v3, mc.Clean("c"), func(r *rig) { r.SetLevel(1) }, "CONNACK 0x88"},
 		{"MQTT connection limit", v5, mc.Clean("c"), func(r *rig) { r.cfg.MaxConnections = 1; r.connect(v5, mc.Clean("")) }, "CONNACK 0x97"},
@@ -80,7 +80,7 @@ func TestInvalidPacketsCloseTheConnection(t *testing.T) {
 				withProperties(mc.Publish(0, "a", "", 0), number(packet.SubscriptionIdentifier, 1)).Append(nil, v5),
 			},
 			"DISCONNECT 0x8F": {mc.Subscribe("a/#/b", 0).Append(nil, v5), mc.Subscribe("$share/g", 0).Append(nil, v5)},
-			"DISCONNECT 0x90": {mc.Publish(0, strings.Repeat("x", 256), "", 0).Append(nil, v5)},
+			"DISCONNECT 0x90": {mc.Publish(0, "a/#", "", 0).Append(nil, v5)},
 			"DISCONNECT 0x94": {alias("a", 17)},
 			"DISCONNECT 0x95": {{0x30, 0xFF, 0xFF, 0xFF, 0x7F}},
 		} {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -40,8 +41,11 @@ type widerKey struct {
 	threshold int
 }
 
-// widerKeys returns wildcard generalizations of key, narrowest first.
+// widerKeys returns wildcard generalizations of key, narrowest first. A long key has none, because they would take too much memory.
 func widerKeys(key string) (keys []widerKey) {
+	if len(key) > topicfilter.ShortLength {
+		return nil
+	}
 	words := strings.Split(key, ".")
 	n := min(len(words), maxWidenedWords)
 	for i, word := range words[:n] {

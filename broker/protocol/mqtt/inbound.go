@@ -20,6 +20,8 @@ type publisher struct {
 	stamp       queue.Stamp
 	topic       string
 	aliases     map[uint16]string
+	aliasBytes  int // total length of the topics in aliases
+	aliasMemory core.TableMemory
 	properties  packet.Properties // buffer for the properties of all packets from one socket read
 }
 
@@ -43,6 +45,9 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 	err := c.publisher.read(&p, &in, c.server.cfg.TopicAliasMaximum)
 	if err != nil {
 		return err
+	}
+	if err := c.publisher.aliasMemory.Grow(c.client, c.publisher.aliasBytes); err != nil {
+		return packet.Errorf(packet.QuotaExceeded, "cannot store the Topic Alias: %v", err)
 	}
 	if p.QoS == 2 && (c.batch.hasPubrel(p.ID) || c.committing.hasPubrel(p.ID)) { // the client reused the packet ID before PUBCOMP, so finish the old handshake first
 		if err := c.commit(ctx); err != nil {
@@ -99,9 +104,11 @@ func (pub *publisher) applyAlias(alias uint16, in *incoming, limit int) error {
 		if in.Topic == "" {
 			return packet.Errorf(packet.ProtocolError, "Topic Alias %d was not defined on this connection", alias)
 		}
-	case pub.aliases == nil:
-		pub.aliases = map[uint16]string{alias: in.Topic}
 	default:
+		if pub.aliases == nil {
+			pub.aliases = make(map[uint16]string)
+		}
+		pub.aliasBytes += len(in.Topic) - len(pub.aliases[alias])
 		pub.aliases[alias] = in.Topic
 	}
 	return nil
@@ -114,6 +121,9 @@ func (pub *publisher) release() {
 	}
 	pub.encoder.Release()
 	pub.publication = core.Publication{}
+	if len(pub.topic) > largeBuffer/8 {
+		pub.topic = ""
+	}
 	pub.properties = pub.properties[:0]
 	if cap(pub.properties) > largeBuffer/8 {
 		pub.properties = nil
@@ -124,6 +134,9 @@ func (pub *publisher) release() {
 // is core.Session.Route, or core.Session.Check to avoid charging quotas for a message that will be routed again.
 func (c *conn) route(ctx context.Context, in *incoming, step func(*core.Session, context.Context, *core.Publication) error) error {
 	stored, err := c.publisher.encoder.Encode(&in.Message, in.at)
+	if err == nil {
+		err = c.server.checkLength(stored.RoutingKey, packet.TopicNameInvalid)
+	}
 	if err != nil {
 		return err
 	}

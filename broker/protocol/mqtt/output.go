@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topicfilter"
 )
 
 // item is a packet that waits to be written.
@@ -121,6 +122,9 @@ func (o *output) Encode(out *socket.Output, it *item) {
 		}
 		out.B = p.AppendHead(out.B, v)
 		out.Body(it.payload)
+		if cap(o.topic) > largeBuffer/8 {
+			o.topic = nil
+		}
 	default:
 		ack := packet.Ack{Type: it.kind, ID: it.id, Reason: it.reason, Properties: it.properties}
 		out.B = ack.Append(out.B, v)
@@ -130,8 +134,8 @@ func (o *output) Encode(out *socket.Output, it *item) {
 // addAlias adds a topic alias to p. Aliases are assigned first come, first served. If the client already knows the alias, the topic is
 // omitted.
 func (o *output) addAlias(p *packet.Publish, topic string) {
-	const aliasBytes, growth = 3, 5 // the alias property takes 3 bytes; the packet can grow by 5, since two length prefixes may each gain a byte
-	if o.maxAliases == 0 || len(topic) <= aliasBytes {
+	const aliasBytes, growth = 3, 5                                                            // the alias property takes 3 bytes; the packet can grow by 5, since two length prefixes may each gain a byte
+	if o.maxAliases == 0 || len(topic) <= aliasBytes || len(topic) > topicfilter.ShortLength { // the memory budget does not count these aliases
 		return
 	}
 	alias, known := o.aliases[topic]

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/fnv"
+	"math"
 
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
@@ -37,7 +38,8 @@ type replayNote struct {
 	digest   uint64 // identifies the message's contents
 }
 
-// noteHeaderBytes is the size of an encoded note without its filter and topic.
+// noteHeaderBytes is the size of an encoded note without its filter and topic. The last byte is the filter's length. If that byte is 0, the
+// length follows in 2 more bytes.
 const noteHeaderBytes = 25
 
 var errInvalidNote = errors.New("the session's progress in its retained messages is corrupt; connect with a clean start")
@@ -47,7 +49,12 @@ func (n *replayNote) encode() string {
 	b = binary.BigEndian.AppendUint32(b, n.subscriptionID)
 	b = binary.BigEndian.AppendUint64(b, n.after)
 	b = binary.BigEndian.AppendUint64(b, n.digest)
-	return string(append(b, byte(len(n.filter)))) + n.filter + n.topic
+	if len(n.filter) <= math.MaxUint8 {
+		b = append(b, byte(len(n.filter)))
+	} else {
+		b = binary.BigEndian.AppendUint16(append(b, 0), uint16(len(n.filter)))
+	}
+	return string(b) + n.filter + n.topic
 }
 
 func decodeNote(stored mqttstate.ReplayNote) (*replayNote, error) {
@@ -56,6 +63,9 @@ func decodeNote(stored mqttstate.ReplayNote) (*replayNote, error) {
 		return nil, errInvalidNote
 	}
 	names, filterBytes := stored.Data[noteHeaderBytes:], int(b[noteHeaderBytes-1])
+	if filterBytes == 0 && len(names) >= 2 {
+		names, filterBytes = names[2:], int(binary.BigEndian.Uint16(b[noteHeaderBytes:]))
+	}
 	if filterBytes > len(names) {
 		return nil, errInvalidNote
 	}

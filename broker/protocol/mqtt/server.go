@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -94,6 +95,19 @@ func (s *Server) admit(webSocket bool) (count *atomic.Int64, err error) {
 		return nil, packet.Errorf(packet.QuotaExceeded, "this node has reached its limit of %d connections (%s)", limit, key)
 	}
 	return count, nil
+}
+
+// checkLength fails with the given reason code if the key of a topic or filter needs a higher cluster level.
+func (s *Server) checkLength(key string, reason packet.Reason) error {
+	if len(key) <= topicfilter.ShortLength {
+		return nil
+	}
+	var err error
+	s.node.Definitions.View(func(t *topology.Topology) { err = topicfilter.CheckLevel(len(key), t.Level()) })
+	if err != nil {
+		return packet.Errorf(reason, "%v", err)
+	}
+	return nil
 }
 
 // findQueue looks up a queue in this node's copy of the definitions. It returns nil if the queue is not found.

@@ -191,7 +191,11 @@ func (c *conn) prepareWill(w *packet.Will) (*mqttstate.Will, error) {
 	if expiry, ok := w.Properties.Find(packet.MessageExpiry); ok {
 		will.Expiry = max(1, expiry.Number) // 0 would mean no expiry
 	}
-	if _, err := c.server.converter.Will(&will.Message, will.Retain, time.Now()); err != nil {
+	stored, err := c.server.converter.Will(&will.Message, will.Retain, time.Now())
+	if err == nil {
+		err = c.server.checkLength(stored.RoutingKey, packet.TopicNameInvalid)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if !c.mayPublishWill() {

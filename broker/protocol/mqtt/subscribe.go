@@ -59,7 +59,7 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 	return fatal
 }
 
-// parseFilters returns a subscription for each filter. An overlong filter does not fail the packet; only that filter is rejected later.
+// parseFilters returns a subscription for each filter. An overlong share name does not fail the packet; only that filter is rejected later.
 func (c *conn) parseFilters(p *packet.Subscribe) ([]*subscription, error) {
 	reply := packet.Suback{Type: packet.SUBACK, Reasons: make([]packet.Reason, len(p.Filters))}
 	if p.Type == packet.UNSUBSCRIBE {
@@ -73,12 +73,12 @@ func (c *conn) parseFilters(p *packet.Subscribe) ([]*subscription, error) {
 		s := &subscription{options: f.Options, id: p.Properties.Number(packet.SubscriptionIdentifier, 0)}
 		var err error
 		if s.share, s.filter, err = topicfilter.Parse(f.Filter); errors.Is(err, topicfilter.ErrTooLong) {
-			s.share, s.filter = "", f.Filter
+			s.share, s.filter, s.invalid = "", f.Filter, packet.Errorf(packet.TopicFilterInvalid, "the name of a shared subscription: %v", err)
 		} else if err != nil {
 			return nil, packet.Errorf(packet.TopicFilterInvalid, "%v", err)
 		}
 		if s.share != "" && s.options.Has(packet.NoLocal) {
-			return nil, packet.Errorf(packet.ProtocolError, "the shared subscription %q must not set No Local", f.Filter)
+			return nil, packet.Errorf(packet.ProtocolError, "the shared subscription %.300q must not set No Local", f.Filter)
 		}
 		if s.share == "" && c.settings.bridge {
 			s.options |= packet.NoLocal | packet.RetainAsPublished
@@ -145,8 +145,11 @@ func (c *conn) subscribe(ctx context.Context, changes []*filterChange, fatal err
 // subscriptions and their memory use before the change.
 func (c *conn) prepareSubscription(ctx context.Context, f *filterChange, count, bytes int) error {
 	s := f.requested
-	if n := max(len(s.filter), len(c.server.converter.BindingKey(s.filter))); n > topicfilter.MaxLength {
-		return packet.Errorf(packet.TopicFilterInvalid, "topic filter %.64q has %d bytes; the limit is %d", s.filter, n, topicfilter.MaxLength)
+	if s.invalid != nil {
+		return s.invalid
+	}
+	if err := c.server.checkLength(c.server.converter.BindingKey(s.filter), packet.TopicFilterInvalid); err != nil {
+		return err
 	}
 	if f.old == nil && count >= maxSubscriptions {
 		return packet.Errorf(packet.QuotaExceeded, "the session has reached its limit of %d subscriptions", maxSubscriptions)

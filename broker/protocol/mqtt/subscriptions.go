@@ -18,6 +18,7 @@ type subscription struct {
 	options packet.Options
 	queued  bool   // whether messages come from a queue rather than from the node's shared QoS 0 feed
 	id      uint32 // the subscription identifier, or 0
+	invalid error  // why a requested filter is refused, if that is known from parsing it
 
 	bindings []topology.Binding // bindings to the session's queue; more than one only if a change was interrupted
 	entry    *feedEntry

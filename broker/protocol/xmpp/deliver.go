@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
+	"github.com/warrenmq/warren/broker/wire"
 )
 
 // prefetch limits the unacknowledged deliveries per subscriber. Unwritten deliveries are also limited by the core's byte credit.
@@ -90,7 +91,7 @@ func (e *encoder) encodeDelivery(out *socket.Output, o *output) {
 	if o.skipped {
 		return
 	}
-	from := c.address(d.Message.Exchange, d.Message.RoutingKey)
+	from := c.address(d.Message.Exchange, wire.Shorten(d.Message.RoutingKey))
 	m := stanza.New("", "message", "type", "chat", "id", c.ids+strconv.FormatUint(d.Tag, 10), "from", from.String(), "to", to.String())
 	if body := string(d.Message.Body); stanza.IsText(body) {
 		m.Add(stanza.NewText("", "body", body))

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
@@ -45,8 +46,12 @@ func TestTopicsAreConvertedToRoutingAndBindingKeys(t *testing.T) {
 			t.Errorf("Topic(%q) = %q, want %q", key, got, want)
 		}
 	}
-	if _, err := (&Encoder{Converter: converter}).Encode(&Message{Topic: "spBv1.0/" + strings.Repeat("x", 247)}, now); err == nil {
-		t.Error("a routing key of 257 bytes was accepted")
+	m, err := (&Encoder{Converter: Converter{Sparkplug: true}}).Encode(&Message{Topic: "spBv1.0/" + strings.Repeat("x", 247)}, time.Time{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if full, _ := message.Stored(m.Properties).Header(wire.FullKeyHeader); len(m.RoutingKey) != 257 || full != m.RoutingKey {
+		t.Errorf("the routing key has %d bytes, and the header is %v", len(m.RoutingKey), full)
 	}
 }
 

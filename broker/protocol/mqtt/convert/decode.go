@@ -97,6 +97,7 @@ func (c Converter) mqttProperties(p *wire.Properties) (out packet.Properties) {
 		out = out.AppendString(packet.ResponseTopic, c.Topic(key))
 		delete(p.Headers, headerReplyTopic)
 	}
+	delete(p.Headers, wire.FullKeyHeader) // the topic has the same information
 	if p.Present&wire.HasCorrelationID != 0 {
 		out = out.AppendString(packet.CorrelationData, p.CorrelationID)
 	} else if data, ok := p.Headers[headerCorrelation].(string); ok && len(data) <= 0xFFFF {

@@ -2,6 +2,7 @@ package convert
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -9,7 +10,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -23,6 +23,8 @@ const (
 	// maxTTL is the longest expiration that AMQP 0-9-1 accepts.
 	maxTTL = 10 * 365 * 24 * time.Hour
 )
+
+var routingHeaders = []string{"CC", "BCC", wire.FullKeyHeader}
 
 // Encoder turns MQTT messages into stored messages. It reuses its buffers, and allocates only for a new topic and
 // for properties.
@@ -40,10 +42,6 @@ func (e *Encoder) Encode(m *Message, now time.Time) (*queue.Message, error) {
 	key, blind := s.RoutingKey, s.Blind
 	if m.Topic != e.topic {
 		key, blind = e.RoutingKey(m.Topic), nil
-		if max(len(key), len(m.Topic)) > topicfilter.MaxLength {
-			return nil, packet.Errorf(packet.TopicNameInvalid,
-				"topic %.64q is too long; the limit for a topic and its routing key is %d bytes", m.Topic, topicfilter.MaxLength)
-		}
 		if strings.Contains(m.Topic, ".") {
 			if second := e.BindingKey(m.Topic); second != key {
 				blind = []string{second}
@@ -54,9 +52,9 @@ func (e *Encoder) Encode(m *Message, now time.Time) (*queue.Message, error) {
 	if !m.ExpiresAt.IsZero() {
 		ttl = min(max(m.ExpiresAt.Sub(now), 0), maxTTL)
 	}
-	properties, err := e.appendProperties(s.Properties[:0], m, ttl)
+	properties, err := e.appendProperties(s.Properties[:0], m, key, ttl)
 	if err != nil {
-		return nil, fmt.Errorf("convert the properties of a message for topic %q: %w", m.Topic, err)
+		return nil, fmt.Errorf("convert the properties of a message for topic %.300q: %w", m.Topic, err)
 	}
 	e.topic, e.original = m.Topic, appendOriginal(e.original[:0], m)
 	*s = queue.Message{
@@ -73,11 +71,14 @@ func (e *Encoder) Release() {
 	if cap(e.original) > keep {
 		e.original, e.stored.Extensions, e.stored.Properties = nil, nil, nil
 	}
+	if len(e.topic) > keep {
+		e.topic, e.stored.RoutingKey, e.stored.Blind = "", "", nil
+	}
 }
 
-func (e *Encoder) appendProperties(dst []byte, m *Message, ttl time.Duration) ([]byte, error) {
+func (e *Encoder) appendProperties(dst []byte, m *Message, key string, ttl time.Duration) ([]byte, error) {
 	mode := 1 + min(m.QoS, 1)
-	if len(m.Properties) == 0 && ttl < 0 {
+	if len(m.Properties) == 0 && ttl < 0 && len(key) <= maxShortString {
 		return append(dst, byte(wire.HasDeliveryMode>>8), 0, mode), nil
 	}
 	out := wire.Properties{DeliveryMode: mode}
@@ -85,6 +86,9 @@ func (e *Encoder) appendProperties(dst []byte, m *Message, ttl time.Duration) ([
 		out.Expiration = strconv.FormatInt(ttl.Milliseconds(), 10)
 	}
 	var h headers
+	if len(key) > maxShortString {
+		h.add(wire.FullKeyHeader, key)
+	}
 	for p := range m.Properties.All() {
 		switch {
 		case p.ID == packet.ContentType && len(p.Value) <= maxShortString && utf8.RuneCount(p.Value) == len(p.Value):
@@ -98,8 +102,8 @@ func (e *Encoder) appendProperties(dst []byte, m *Message, ttl time.Duration) ([
 		}
 	}
 	for p := range m.Properties.All() {
-		// Skip user properties named CC or BCC, because AMQP requires those headers to be arrays of routing keys.
-		if p.ID == packet.UserProperty && len(p.Name) <= maxShortString && string(p.Name) != "CC" && string(p.Name) != "BCC" {
+		// Skip user properties with the name of a header that affects routing.
+		if p.ID == packet.UserProperty && len(p.Name) <= maxShortString && !slices.Contains(routingHeaders, string(p.Name)) {
 			h.add(string(p.Name), string(p.Value))
 		}
 	}

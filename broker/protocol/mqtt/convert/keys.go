@@ -23,11 +23,15 @@ func (c Converter) Filter(key string) string {
 	return c.unescapeSparkplug(translate(key, ".*/", "/+."))
 }
 
-// Topic converts a routing key to a topic. It replaces invalid characters with "_". An empty key also becomes "_".
+// Topic converts a routing key to a topic. It replaces invalid characters with "_". An empty key also becomes "_". The result is cut to the
+// length that a packet can carry.
 func (c Converter) Topic(key string) string {
 	topic := c.unescapeSparkplug(translate(strings.ToValidUTF8(key, "_"), "./+#\x00", "/.___"))
 	if topic == "" {
 		return "_"
+	}
+	if len(topic) > topicfilter.MaxLength {
+		return strings.ToValidUTF8(topic[:topicfilter.MaxLength], "")
 	}
 	return topic
 }
@@ -38,7 +42,7 @@ func translate(s, from, to string) string {
 	if first < 0 {
 		return s
 	}
-	var buffer [topicfilter.MaxLength]byte
+	var buffer [topicfilter.ShortLength]byte
 	b := append(buffer[:0], s...)
 	for i := first; i < len(b); i++ {
 		if j := strings.IndexByte(from, b[i]); j >= 0 {

@@ -5,28 +5,36 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topicfilter"
 )
 
 // The value of the extension queue.ExtensionMQTT. uv is an unsigned varint.
 //
-//	flags u8 (3: QoS, 4: retain, 8: expires, 16: direct)
-//	topic and client ID, each u8 length and bytes
+//	flags u8 (3: QoS, 4: retain, 8: expires, 16: direct, 32: long topic)
+//	topic and client ID, each u8 length and bytes; a long topic has a uv length, and needs level 4
 //	[expiry time uv, Unix milliseconds] [direct: queue uv, subscription identifier uv]
 //	MQTT 5.0 properties, up to the end
 //
 // A value with other flags was written by a later version, and is ignored in favor of the AMQP properties.
 const (
-	maskQoS     = 3
-	flagRetain  = 4
-	flagExpires = 8
-	flagDirect  = 16
-	knownFlags  = 31
+	maskQoS       = 3
+	flagRetain    = 4
+	flagExpires   = 8
+	flagDirect    = 16
+	flagLongTopic = 32
+	knownFlags    = 63
 )
 
 func appendOriginal(dst []byte, m *Message) []byte {
 	at := len(dst)
 	dst = append(dst, m.QoS)
-	dst = append(append(dst, byte(len(m.Topic))), m.Topic...)
+	if len(m.Topic) > maxShortString {
+		dst[at] |= flagLongTopic
+		dst = binary.AppendUvarint(dst, uint64(len(m.Topic)))
+	} else {
+		dst = append(dst, byte(len(m.Topic)))
+	}
+	dst = append(dst, m.Topic...)
 	dst = append(append(dst, byte(len(m.ClientID))), m.ClientID...)
 	if m.Retain {
 		dst[at] |= flagRetain
@@ -48,7 +56,12 @@ func parseOriginal(b []byte, m *Message) (topic, clientID []byte, ok bool) {
 		return nil, nil, false
 	}
 	flags, r := b[0], fieldReader{b: b[1:]}
-	topic, clientID = r.bytes(), r.bytes()
+	if flags&flagLongTopic != 0 {
+		topic = r.take(r.uvarint())
+	} else {
+		topic = r.bytes()
+	}
+	clientID = r.bytes()
 	m.QoS, m.Retain = flags&maskQoS, flags&flagRetain != 0
 	if flags&flagExpires != 0 {
 		m.ExpiresAt = time.UnixMilli(int64(r.uvarint()))
@@ -57,7 +70,7 @@ func parseOriginal(b []byte, m *Message) (topic, clientID []byte, ok bool) {
 		m.Direct.Queue, m.Direct.SubscriptionID = queue.ID(r.uvarint()), uint32(r.uvarint())
 	}
 	m.Properties = r.b
-	return topic, clientID, !r.short && len(topic) > 0
+	return topic, clientID, !r.short && len(topic) > 0 && len(topic) <= topicfilter.MaxLength
 }
 
 type fieldReader struct {
@@ -66,13 +79,20 @@ type fieldReader struct {
 }
 
 func (r *fieldReader) bytes() []byte {
-	if len(r.b) == 0 || int(r.b[0]) >= len(r.b) {
+	length := r.take(1)
+	if r.short {
+		return nil
+	}
+	return r.take(uint64(length[0]))
+}
+
+func (r *fieldReader) take(n uint64) []byte {
+	if n > uint64(len(r.b)) {
 		r.short = true
 		return nil
 	}
-	end := 1 + int(r.b[0])
-	v := r.b[1:end]
-	r.b = r.b[end:]
+	v := r.b[:n]
+	r.b = r.b[n:]
 	return v
 }
 
