@@ -32,6 +32,8 @@ type RetainedPage struct {
 	// Version is the number of the virtual host's latest update at the time of the read, and Newest is the highest update number among
 	// Messages. The numbers increase with each update in a virtual host. Both fields are 0 if the store does not number its updates.
 	Version, Newest uint64
+	// Total is the number of the virtual host's messages, whatever the query. It includes expired messages that are not removed yet.
+	Total uint64
 }
 
 // StateReader reads the retained messages that the meta group stores.
@@ -49,6 +51,7 @@ func (r StateReader) ReadRetained(ctx context.Context, q RetainedQuery) (Retaine
 	var matches []*Retained
 	r.Store.Read(func(s *State) {
 		if topics := s.retained[q.VHost]; topics != nil {
+			page.Total = uint64(topics.Len())
 			page.Next = topics.Match(q.Filter, q.From, matchPiece, func(m *Retained) { matches = append(matches, m) })
 		}
 	})

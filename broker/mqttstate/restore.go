@@ -78,7 +78,7 @@ func (r RestoreSession) apply(c *change) (Result, error) {
 	if s == nil {
 		s = &Session{Key: r.Key}
 		c.sessions.ReplaceOrInsert(s)
-		c.addSessionBytes(s.VHost, recordBytes(s.Key))
+		c.countRecord(s.Key, 1)
 	}
 	c.evict(s, Removed)
 	c.releaseWill(s)

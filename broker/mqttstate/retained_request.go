@@ -144,7 +144,7 @@ func (c *coder) retainedCommand(v *Command) {
 func (c *coder) retainedReply(v *RetainedReply) {
 	list(c, &v.Statuses, number)
 	p, l := &v.Page, &v.Ledger
-	for _, n := range [...]*uint64{&p.Version, &p.Newest, &l.Messages, &l.Bytes, &l.Stored, &l.Replaced, &l.Deleted, &l.Expired, &l.Lost} {
+	for _, n := range [...]*uint64{&p.Version, &p.Newest, &p.Total, &l.Messages, &l.Bytes, &l.Stored, &l.Replaced, &l.Deleted, &l.Expired, &l.Lost} {
 		number(c, n)
 	}
 	text(c, &p.Next)

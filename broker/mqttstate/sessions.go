@@ -30,7 +30,7 @@ func (o Open) apply(c *change) (Result, error) {
 	if !resumed {
 		s = &Session{Key: o.Key, Producer: c.newProducer(), NextNumber: 1}
 		c.sessions.ReplaceOrInsert(s)
-		c.addSessionBytes(s.VHost, recordBytes(s.Key))
+		c.countRecord(s.Key, 1)
 	}
 	c.modify(s, func() {
 		s.Generation, s.Owner, s.User = c.nextSerial(), owner, o.User
@@ -175,7 +175,7 @@ func (c *change) end(s *Session) {
 	}
 	c.unindex(s)
 	c.sessions.Delete(s)
-	c.addSessionBytes(s.VHost, -recordBytes(s.Key))
+	c.countRecord(s.Key, -1)
 	c.deleteQueue(s.VHost, QueueName(s.ClientID))
 }
 
@@ -202,6 +202,7 @@ func (s *State) index(session *Session) {
 			s.owned[p] = make(map[*Session]struct{})
 		}
 		s.owned[p][session] = struct{}{}
+		s.addOffline(session.VHost, -1)
 	}
 }
 
@@ -211,6 +212,9 @@ func (s *State) unindex(session *Session) {
 	}
 	if t, ok := sessionTimer(session); ok {
 		s.timers.Delete(t)
+	}
+	if session.Connected() {
+		s.addOffline(session.VHost, 1)
 	}
 	p := session.Owner.Process
 	delete(s.owned[p], session)
@@ -223,6 +227,22 @@ func (s *State) find(k Key) *Session {
 	session, _ := s.sessions.Get(&Session{Key: k})
 	return session
 }
+
+// countRecord counts a record that was added (n is 1) or removed (n is -1). The record counts as disconnected while it is not indexed.
+func (s *State) countRecord(k Key, n int) {
+	s.addSessionBytes(k.VHost, n*recordBytes(k))
+	s.addOffline(k.VHost, n)
+}
+
+func (s *State) addOffline(vhost string, n int) {
+	s.offline[vhost] += n
+	if s.offline[vhost] == 0 {
+		delete(s.offline, vhost)
+	}
+}
+
+// OfflineSessions returns the number of a virtual host's sessions that have no connection.
+func (s *State) OfflineSessions(vhost string) int { return s.offline[vhost] }
 
 // Has reports whether a session has a record.
 func (s *State) Has(k Key) bool { return s.find(k) != nil }

@@ -84,7 +84,7 @@ func Restore(buf []byte) (*State, error) {
 		if _, duplicate := s.sessions.ReplaceOrInsert(session); duplicate {
 			return nil, errEncoding
 		}
-		s.addSessionBytes(session.VHost, recordBytes(session.Key))
+		s.countRecord(session.Key, 1)
 		s.index(session)
 		for _, sub := range session.Shares {
 			s.join(session.VHost, sub)

@@ -30,6 +30,7 @@ type State struct {
 	timers        *btree.BTreeG[timer]
 	pendingWills  map[Key]int
 	sessionBytes  map[string]int64 // by virtual host
+	offline       map[string]int   // number of disconnected sessions, by virtual host
 	willBytes     int64
 	retainedCount int64
 	retainedBytes int64
@@ -45,6 +46,7 @@ func New() *State {
 		owned:        make(map[Process]map[*Session]struct{}),
 		timers:       btree.NewG(treeDegree, timer.less),
 		sessionBytes: make(map[string]int64),
+		offline:      make(map[string]int),
 		pendingWills: make(map[Key]int),
 	}
 }

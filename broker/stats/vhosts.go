@@ -10,6 +10,7 @@ type VHost struct {
 	Messages
 	Traffic Connection
 	Disk    Disk
+	MQTT    MQTT
 
 	History History // uses VHostSchema
 	Lengths History // total lengths of the queues led by this node; uses LengthSchema

@@ -23,7 +23,7 @@ func (b *builder) startMQTT(p *parts, broker *core.Broker) (listener.Handler, er
 	settings := validOr(b.cfg.Protocols.MQTTSettings, mqtt.DefaultConfig())
 	server, err := mqtt.New(broker, mqtt.Cluster{
 		Store: b.retained, Retained: b.retained, Flows: b.mqttFlows, CheckOpen: b.retained.CheckOpen,
-		TakeOver: b.roster.TakeOver, AwaitRouted: b.roster.AwaitRouted, CertName: b.cfg.Auth.CertLogin,
+		TakeOver: b.roster.TakeOver, AwaitRouted: b.roster.AwaitRouted, CertName: b.cfg.Auth.CertLogin, Version: b.cfg.Version,
 	}, settings)
 	if err != nil {
 		return nil, err

@@ -31,12 +31,17 @@ type backlog struct {
 func (b *outbox) offer(m *convert.Message, shared *sharedPayload, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	c, l := b.conn, &b.backlog
+	c := b.conn
 	g := b.subs.match(m, c.key.ClientID)
 	if !g.matched || g.queued || b.closed {
 		return false
 	}
-	it := publishItem(m, g, b.conn.server.node.Clock)
+	return b.enqueue(publishItem(m, g, c.server.node.Clock), shared, now)
+}
+
+// enqueue adds a QoS 0 message to the backlog, and reports whether it fits. The caller holds b.mu.
+func (b *outbox) enqueue(it item, shared *sharedPayload, now time.Time) bool {
+	c, l := b.conn, &b.backlog
 	if !c.out.fits(&it) {
 		c.client.CountUnsent(stats.UnsentTooLarge)
 		return false
@@ -52,6 +57,7 @@ func (b *outbox) offer(m *convert.Message, shared *sharedPayload, now time.Time)
 				"memory_budget_used_up", l.bytes <= maxBacklogBytes && !stalled)
 		}
 		l.dropped++
+		c.counts.Dropped.Add(1)
 		return false
 	}
 	l.count(&it, now)

@@ -54,6 +54,7 @@ func (c *conn) close(cause error, connected bool) {
 		c.refuse(cause)
 		return
 	}
+	c.counts.Connected.Add(-1)
 	c.logClose(cause)
 	c.awaitPublishes() // wait so that publishes are acknowledged before the server's DISCONNECT, and stored before the will message
 	written := c.out.Close(c.farewell(cause)...)

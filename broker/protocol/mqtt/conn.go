@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/stats"
 )
 
 const (
@@ -38,6 +39,7 @@ type conn struct {
 	settings     clientSettings
 	registration registration
 	admitted     *atomic.Int64 // connection counter that includes this connection
+	counts       *stats.MQTT   // of the virtual host
 
 	// Used only by the connection's goroutine.
 	in         input
@@ -158,6 +160,7 @@ func (c *conn) awaitInput(ctx context.Context) error {
 
 // handleReceived handles the complete packets in the input buffer.
 func (c *conn) handleReceived(ctx context.Context) error {
+	defer c.in.tally.Flush(&c.counts.Received)
 	for {
 		h, body, ok, err := c.in.next()
 		if !ok {
@@ -192,6 +195,7 @@ func (c *conn) handle(ctx context.Context, h packet.Header, body []byte) error {
 	if err := c.commit(ctx); err != nil {
 		return err
 	}
+	c.in.tally.Flush(&c.counts.Received) // a subscription to $SYS must see the earlier packets
 	return onOwnStack(func() error { return c.handleControl(ctx, h.Type, body) })
 }
 

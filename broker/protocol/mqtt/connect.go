@@ -38,7 +38,7 @@ func (c *conn) connect(ctx context.Context) (context.Context, error) {
 		if err != nil {
 			return err
 		}
-		ctx = c.client.Start(ctx)
+		ctx, c.counts = c.client.Start(ctx), &c.server.node.Stats.VHosts.Of(c.key.VHost).MQTT
 		c.core, err = c.client.NewSession(ctx, core.SessionOptions{Confirms: &c.acks})
 		return err
 	})
@@ -89,6 +89,7 @@ func (c *conn) handshake(ctx context.Context) (*packet.Connect, error) {
 func (c *conn) accept(p *packet.Connect, present bool) {
 	c.in.version, c.in.limit = c.version, c.server.cfg.MaxPacketSize
 	c.in.Deadline, c.in.IdleTimeout = time.Time{}, c.client.Info.Heartbeat*3/2
+	c.counts.Connected.Add(1)
 	c.out.sendEncoded(c.connack(p, present).Append(nil, c.version))
 	c.box.start()
 	c.log(slog.LevelInfo, "MQTT connection accepted", "version", c.version.String(), "session_present", present)

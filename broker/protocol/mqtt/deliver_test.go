@@ -20,10 +20,10 @@ import (
 )
 
 func TestTopicFiltersUseMQTTRatherThanAMQPMatchingRules(t *testing.T) {
-	topics := []string{"a/b", "a.b", "a.b/c", "a/b/c", "a/*", "$SYS/c", "/c", "a"}
+	topics := []string{"a/b", "a.b", "a.b/c", "a/b/c", "a/*", "$aws/c", "/c", "a"}
 	for filter, want := range map[string]string{
 		"a/b": "a/b", "a.b": "a.b", "+/c": "a.b/c /c", "a/*": "a/*", "a/#": "a/b a/b/c a/* a", "+": "a.b a",
-		"#": "a/b a.b a.b/c a/b/c a/* /c a", "$SYS/#": "$SYS/c", "a.b/+": "a.b/c",
+		"#": "a/b a.b a.b/c a/b/c a/* /c a", "$aws/#": "$aws/c", "a.b/+": "a.b/c",
 	} {
 		run(t, func(t *testing.T, r *rig) {
 			r.subscriber(v3, mc.Persistent("stored"), filter, 1).drop()

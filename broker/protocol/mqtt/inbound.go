@@ -38,6 +38,7 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 	if err := p.Parse(c.version, flags, body); err != nil {
 		return err
 	}
+	c.in.tally.Publish(len(p.Payload))
 	if c.publisher == nil {
 		c.publisher = &publisher{clock: c.server.node.Clock, encoder: convert.Encoder{Converter: c.server.converter}}
 	}
@@ -58,6 +59,10 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 		if in.receipt, err = c.acks.expect(p.QoS, p.ID, p.Dup); err != nil || in.forwarded {
 			return err
 		}
+	}
+	if isSys(in.Topic) {
+		c.refuseSys(&in)
+		return nil
 	}
 	if p.Retain || (p.QoS == 2 && c.session.durable) || c.batch.hasMessages() || c.committing.hasMessages() {
 		return c.stage(ctx, &in)

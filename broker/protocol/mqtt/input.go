@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/stats"
 )
 
 const (
@@ -26,6 +27,7 @@ type input struct {
 	socket.Reader
 	version packet.Version
 	limit   int // maximum packet size
+	tally   stats.MQTTTally
 
 	data     []byte // unconsumed input; the slice's capacity extends to the end of the current buffer
 	want     int    // the size of the incomplete packet at the start of data, or 0 if that is not known
@@ -51,6 +53,7 @@ func (in *input) next() (h packet.Header, body []byte, ok bool, err error) {
 		return h, nil, false, nil
 	}
 	in.BeginPacket()
+	in.tally.Packet(size)
 	body, in.data = in.data[h.Size:size:size], in.data[size:]
 	return h, body, true, nil
 }

@@ -24,14 +24,15 @@ type outbox struct {
 	turn    int           // index of the source to serve next, for round-robin
 	running bool          // whether messages may be sent; false before CONNACK and while subscriptions change
 	closed  bool
-	counted bool // whether the metrics count this client as a subscriber
+	counted int // the number of this client's subscriptions that the metrics include
 
 	subsMemory core.TableMemory // the charge for subs; used only by the connection's goroutine
 
 	flights     map[uint16]flight // by packet ID
 	lastLocalID uint16
 	backlog     backlog
-	replay      *replay // nil until a subscription asks for retained messages
+	replay      *replay    // nil until a subscription asks for retained messages
+	sys         *sysSender // nil without a $SYS subscription
 }
 
 // start begins deliveries after CONNACK.
@@ -59,6 +60,7 @@ func (b *outbox) resume() {
 	defer b.mu.Unlock()
 	b.running = true
 	b.replay.start()
+	b.startSys(nil)
 	b.pump()
 }
 
@@ -81,17 +83,16 @@ func (b *outbox) remove(s *subscription) {
 
 // countSubscriber keeps the metrics up to date after a change of the subscriptions. The caller holds b.mu.
 func (b *outbox) countSubscriber() {
-	subscribed := !b.closed && b.subs.len() > 0
-	if subscribed == b.counted {
+	c, n := b.conn, b.subs.len()
+	if b.closed {
+		n = 0
+	}
+	if n == b.counted {
 		return
 	}
-	subscribers := &b.conn.server.node.Stats.ForProtocol(b.conn.client.Info.ProtocolLabel).Subscribers
-	b.counted = subscribed
-	if subscribed {
-		subscribers.Add(1)
-	} else {
-		subscribers.Add(-1)
-	}
+	c.counts.Subscriptions.Add(int64(n - b.counted))
+	c.server.node.Stats.ForProtocol(c.client.Info.ProtocolLabel).Subscribers.Add(int64(min(n, 1) - min(b.counted, 1)))
+	b.counted = n
 }
 
 // flush forwards the client's acknowledgements to the queues, then sends as many messages as the client's in-flight limit allows.

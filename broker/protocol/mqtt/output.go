@@ -57,6 +57,7 @@ type output struct {
 	omitReasons   bool // the client wants no Reason String in acknowledgements
 
 	// Used only by the writing goroutine.
+	tally      stats.MQTTTally
 	aliases    map[string]uint16
 	topic      []byte
 	properties packet.Properties
@@ -106,10 +107,11 @@ func (o *output) checkSize(response packet.Type, size int) error {
 
 // Encode implements socket.Encoder.
 func (o *output) Encode(out *socket.Output, it *item) {
-	v := o.conn.version
+	v, start := o.conn.version, len(out.B)
 	switch it.kind {
 	case 0:
 		out.B = append(out.B, it.payload...)
+		o.tally.Packet(len(it.payload))
 	case packet.PUBLISH:
 		o.topic = append(o.topic[:0], it.topic...)
 		p := packet.Publish{Dup: it.dup, QoS: it.qos, Retain: it.retain, Topic: o.topic, ID: it.id, Payload: it.payload}
@@ -121,6 +123,8 @@ func (o *output) Encode(out *socket.Output, it *item) {
 			}
 		}
 		out.B = p.AppendHead(out.B, v)
+		o.tally.Packet(len(out.B) - start + len(it.payload))
+		o.tally.Publish(len(it.payload))
 		out.Body(it.payload)
 		if cap(o.topic) > largeBuffer/8 {
 			o.topic = nil
@@ -128,6 +132,7 @@ func (o *output) Encode(out *socket.Output, it *item) {
 	default:
 		ack := packet.Ack{Type: it.kind, ID: it.id, Reason: it.reason, Properties: it.properties}
 		out.B = ack.Append(out.B, v)
+		o.tally.Packet(len(out.B) - start)
 	}
 }
 
@@ -156,6 +161,7 @@ func (o *output) addAlias(p *packet.Publish, topic string) {
 
 // Written implements socket.Encoder. It counts the deliveries and releases their credit or backlog space.
 func (o *output) Written(items []item) {
+	o.tally.Flush(&o.conn.counts.Sent)
 	for len(items) > 0 {
 		from, replayed := items[0].from, items[0].replayed
 		var messages, redelivered int

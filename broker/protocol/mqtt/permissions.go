@@ -20,7 +20,7 @@ func (c *conn) checkSubscription(s *subscription, queueAccess ...auth.Access) er
 	name := qos0QueueName(c.key.ClientID)
 	if s.share != "" {
 		name = mqttstate.ShareQueueName(s.share, s.filter)
-	} else if s.queued {
+	} else if s.queued || s.options.QoS() > 0 {
 		name = mqttstate.QueueName(c.key.ClientID)
 	}
 	for _, a := range queueAccess {

@@ -71,6 +71,7 @@ func (r *pingResponder) respond() error {
 			return err
 		}
 		if h.Type == packet.PINGREQ {
+			in.tally.Packet(h.PacketSize())
 			r.conn.out.sendEncoded(pingResponse)
 		} else {
 			kept = append(kept, rest[:h.PacketSize()]...)

@@ -35,6 +35,8 @@ type Cluster struct {
 	Flows mqttstate.FlowStore
 	// Retained reads the retained messages for new subscriptions. Nil selects the messages in Store.
 	Retained mqttstate.RetainedReader
+	// Version is this node's version, for $SYS/broker/version.
+	Version string
 }
 
 // Server serves the MQTT clients of one node, over any transport.
@@ -44,6 +46,7 @@ type Server struct {
 	node      *core.Config
 	cluster   Cluster
 	converter convert.Converter
+	started   time.Time
 
 	clients registry
 	feeds   feeds
@@ -64,7 +67,7 @@ func New(b *core.Broker, cluster Cluster, cfg Config) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, broker: b, node: b.Config(), cluster: cluster}
+	s := &Server{cfg: cfg, broker: b, node: b.Config(), cluster: cluster, started: time.Now()}
 	s.cfg.MaxPacketSize = int(min(uint64(cfg.MaxPacketSize), s.node.MaxMessageBytes))
 	s.converter = convert.Converter{Exchange: cfg.Exchange, Sparkplug: cfg.Sparkplug}
 	s.feeds.server = s

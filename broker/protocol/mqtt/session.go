@@ -206,7 +206,10 @@ func (c *conn) prepareWill(w *packet.Will) (*mqttstate.Will, error) {
 }
 
 func (c *conn) mayPublishWill() bool {
-	err := c.checkTopic(auth.Write, c.settings.willTopic)
+	err := errSysReadOnly
+	if !isSys(c.settings.willTopic) {
+		err = c.checkTopic(auth.Write, c.settings.willTopic)
+	}
 	if err != nil {
 		c.deny("will", err)
 	}

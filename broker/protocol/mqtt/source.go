@@ -224,7 +224,7 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 	dup = dup && g.qos > 0
 	it.from, it.cost, it.dup = s, d.Cost(), dup
 	switch {
-	case !g.matched:
+	case !g.matched, isSys(m.Topic): // a queued $SYS message comes from another protocol, or from an earlier release
 		s.discard(d, leader.Skip)
 	case !dup && b.expired(m.ExpiresAt), !b.conn.out.fits(&it):
 		s.discard(d, leader.Reject)

@@ -39,6 +39,7 @@ func TestRefusedClientDisplacesNobody(t *testing.T) {
 		r.state.Limits.Sessions = 1
 	}
 	fillMemory := func(r *rig) { // leave room for the connection, but not for its consumer
+		r.coreCfg.Memory.Account(budget.Definitions, "/").Charge(64 << 20)
 		for account := r.coreCfg.Memory.Account(budget.Connections, "/"); account.CheckFit(18<<10) == nil; {
 			account.Charge(1 << 10)
 		}

@@ -24,7 +24,7 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 		return err
 	}
 	reply := packet.Suback{Type: packet.SUBACK, ID: p.ID}
-	var replayed []*subscription
+	var replayed, sys []*subscription
 	var fatal error
 	// Hold admission slots only for the subscription changes. The replay of retained messages can wait for a queue group, and holding slots
 	// during that wait would delay other clients.
@@ -36,6 +36,8 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 				reason := packet.Reason(f.requested.options.QoS())
 				if f.err != nil {
 					reason, fatal = reasonOf(f.err).In(packet.SUBACK), cmp.Or(fatal, c.subscriptionError(f.err))
+				} else if f.wantsRetained() && f.requested.isSys() {
+					sys = append(sys, f.requested)
 				} else if f.wantsRetained() {
 					replayed = append(replayed, f.requested)
 				}
@@ -55,6 +57,7 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 	c.out.sendEncoded(reply.Append(nil, c.version))
 	if fatal == nil {
 		c.box.resume()
+		c.box.sendSys(sys)
 	}
 	return fatal
 }
@@ -83,7 +86,11 @@ func (c *conn) parseFilters(p *packet.Subscribe) ([]*subscription, error) {
 		if s.share == "" && c.settings.bridge {
 			s.options |= packet.NoLocal | packet.RetainAsPublished
 		}
-		s.queued = s.share != "" || s.options.QoS() > 0 || c.session.durable
+		if s.share != "" && isSys(s.filter) {
+			s.invalid = errSysShared
+		}
+		// A $SYS subscription needs a queue only to outlive the connection, because subscriptions are stored as bindings.
+		s.queued = s.share != "" || (s.options.QoS() > 0 && !s.isSys()) || c.session.durable
 		subs[i] = s
 	}
 	return subs, nil
@@ -183,6 +190,8 @@ func (c *conn) startSubscription(ctx context.Context, old, s *subscription) (err
 		return c.joinShare(ctx, old, s)
 	case s.queued:
 		return c.subscribeQueue(ctx, s)
+	case s.isSys():
+		return nil
 	}
 	s.entry, err = c.server.feeds.subscribe(ctx, c, s.filter)
 	return err

@@ -25,6 +25,8 @@ type subscription struct {
 	source   *source // set for a shared subscription
 }
 
+func (s *subscription) isSys() bool { return s.share == "" && isSys(s.filter) }
+
 // memory estimates the bytes of a subscription, with its nodes in the filter trees of the connection and the feed.
 func (s *subscription) memory() int {
 	const baseBytes, levelBytes = 768, 512
@@ -87,6 +89,7 @@ type subscriptions struct {
 	plain, shared []*subscription
 	index         *topicfilter.Filters[*subscription] // index of the non-shared subscriptions; nil while there are only a few
 	bytes         int                                 // estimated memory
+	sys           int                                 // number of non-shared $SYS subscriptions
 }
 
 func (t *subscriptions) len() int { return len(t.plain) + len(t.shared) }
@@ -124,6 +127,9 @@ func (t *subscriptions) put(s *subscription) {
 	list := t.list(s.share)
 	*list = append(*list, s)
 	t.bytes += s.memory()
+	if s.isSys() {
+		t.sys++
+	}
 	switch {
 	case s.share != "":
 	case t.index != nil:
@@ -140,6 +146,9 @@ func (t *subscriptions) remove(s *subscription) {
 	list := t.list(s.share)
 	*list = slices.DeleteFunc(*list, func(other *subscription) bool { return other == s })
 	t.bytes -= s.memory()
+	if s.isSys() {
+		t.sys--
+	}
 	if s.share == "" && t.index != nil {
 		t.index.Delete(s.filter)
 	}

@@ -46,7 +46,7 @@ func readPage(log leader.Log, q *mqttstate.RetainedQuery, now time.Time) (page m
 func search(store *queue.RetainedStore, q *mqttstate.RetainedQuery, now uint64) (page mqttstate.RetainedPage, matches []match) {
 	topics := func(from string) iter.Seq2[string, queue.RetainedEntry] { return store.From(q.VHost, from) }
 	var size int64
-	page.Version = store.Version()
+	page.Version, page.Total = store.Version(), store.Count(q.VHost)
 	page.Next = topicfilter.Search(topics, q.Filter, q.From, searchTopics, func(topic string, e queue.RetainedEntry) bool {
 		if e.ExpiresAt != 0 && e.ExpiresAt <= now {
 			return true
