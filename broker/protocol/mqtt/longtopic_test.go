@@ -28,7 +28,8 @@ func TestLongTopics(t *testing.T) {
 							topic, properties := longTopic(n, "a"), packet.Properties{}.AppendString(packet.ResponseTopic, longTopic(n, "r"))
 							c := r.subscriber(v5, connect, prefix+topic, packet.Options(qos))
 							r.publish(mc.Publish(1, longTopic(n, "b"), "other", 1), withProperties(mc.Publish(1, topic, "x", 2), properties))
-							if p := c.next(); string(p.Topic) != topic || string(p.Payload) != "x" || p.QoS != qos || string(p.Properties) != string(properties) {
+							p := c.next()
+							if string(p.Topic) != topic || string(p.Payload) != "x" || p.QoS != qos || string(p.Properties) != string(properties) {
 								t.Errorf("QoS %d: got %.100v", qos, p)
 							}
 						})

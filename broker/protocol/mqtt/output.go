@@ -139,8 +139,9 @@ func (o *output) Encode(out *socket.Output, it *item) {
 // addAlias adds a topic alias to p. Aliases are assigned first come, first served. If the client already knows the alias, the topic is
 // omitted.
 func (o *output) addAlias(p *packet.Publish, topic string) {
-	const aliasBytes, growth = 3, 5                                                            // the alias property takes 3 bytes; the packet can grow by 5, since two length prefixes may each gain a byte
-	if o.maxAliases == 0 || len(topic) <= aliasBytes || len(topic) > topicfilter.ShortLength { // the memory budget does not count these aliases
+	const aliasBytes, growth = 3, 5 // the alias property takes 3 bytes; the packet can grow by 5, since two length prefixes may each gain a byte
+	// A long topic gets no alias, because the memory budget does not count this table.
+	if o.maxAliases == 0 || len(topic) <= aliasBytes || len(topic) > topicfilter.ShortLength {
 		return
 	}
 	alias, known := o.aliases[topic]

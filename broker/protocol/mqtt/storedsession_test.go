@@ -30,6 +30,7 @@ func withWill(p packet.Connect, topic string) packet.Connect {
 func TestRefusedClientDisplacesNobody(t *testing.T) {
 	const denied, limited, shared = "CONNACK 0x87", "CONNACK 0x97", "$share/g/a"
 	clean, persistent := mc.Clean("c"), mc.Persistent("c")
+	tiny := packet.Connect{ClientID: "c", Properties: number(packet.MaximumPacketSize, 8)}
 	allow := func(configure, write, read string) func(*rig) {
 		return func(r *rig) { r.Allow(configure, write, read) }
 	}
@@ -71,7 +72,7 @@ func TestRefusedClientDisplacesNobody(t *testing.T) {
 		{"will limit", persistent, withWill(persistent, "w"), "a", 1, limitWills, limited},
 		{"will limit, clean", clean, withWill(clean, "w"), "a", 0, limitWills, limited},
 		{"memory", persistent, persistent, "a", 1, fillMemory, limited},
-		{"Maximum Packet Size", persistent, packet.Connect{ClientID: "c", Properties: number(packet.MaximumPacketSize, 8)}, "a", 1, func(*rig) {}, "CONNACK 0x95"},
+		{"Maximum Packet Size", persistent, tiny, "a", 1, func(*rig) {}, "CONNACK 0x95"},
 	} {
 		for _, remote := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/remote=%t", tc.name, remote), func(t *testing.T) {

@@ -78,6 +78,7 @@ func TestErrorsDoNotQuoteAMalformedConnect(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		var log strings.Builder
 		r.coreCfg.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		responseTopic := packet.Properties{}.AppendString(packet.ResponseTopic, secret+"#")
 		truncated := encode(packet.Connect{ClientID: secret, HasUser: true})
 		truncated[len(truncated)-1] = 9
 		for name, input := range map[string][]byte{
@@ -85,7 +86,7 @@ func TestErrorsDoNotQuoteAMalformedConnect(t *testing.T) {
 			"client ID":             encode(packet.Connect{ClientID: secret + "\n"}),
 			"field after the ID":    truncated,
 			"will topic":            encode(packet.Connect{Will: &packet.Will{Topic: secret + "#"}}),
-			"response topic":        encode(packet.Connect{Will: &packet.Will{Topic: "a", Properties: packet.Properties{}.AppendString(packet.ResponseTopic, secret+"#")}}),
+			"response topic":        encode(packet.Connect{Will: &packet.Will{Topic: "a", Properties: responseTopic}}),
 			"authentication method": encode(packet.Connect{Properties: packet.Properties{}.AppendString(packet.AuthenticationMethod, secret)}),
 		} {
 			c := r.dial(v5)
