@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topicfilter"
 )
@@ -46,6 +47,14 @@ func (m *Message) validateTopic() error {
 	return nil
 }
 
+// CheckTopicLength fails if a topic or filter of the given length needs a higher cluster level.
+func CheckTopicLength(length int, clusterLevel uint64) error {
+	if length <= topicfilter.ShortLength {
+		return nil
+	}
+	return level.Require("a topic or filter of more than 255 bytes", level.Fourth, clusterLevel)
+}
+
 // SameContent reports whether two messages have the same QoS, payload and properties.
 func (m *Message) SameContent(other *Message) bool {
 	return m.QoS == other.QoS && slices.Equal(m.Payload, other.Payload) && slices.Equal(m.Properties, other.Properties)
@@ -55,7 +64,7 @@ func (m *Message) validate(clusterLevel uint64) error {
 	if err := m.validateTopic(); err != nil {
 		return err
 	}
-	if err := topicfilter.CheckLevel(len(m.Topic), clusterLevel); err != nil {
+	if err := CheckTopicLength(len(m.Topic), clusterLevel); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	if m.Size() > MaxMessageBytes {

@@ -50,7 +50,7 @@ func shareBytes(shares []Share) (bytes int) {
 
 func (u Update) validateShares(clusterLevel uint64) error {
 	for _, sub := range u.Join {
-		if err := topicfilter.CheckLevel(len(sub.Filter), clusterLevel); err != nil {
+		if err := CheckTopicLength(len(sub.Filter), clusterLevel); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
 		if name, _, err := topicfilter.Parse("$share/" + sub.Name + "/" + sub.Filter); err != nil || name != sub.Name {

@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/warrenmq/warren/broker/level"
 )
 
 const (
@@ -36,17 +34,6 @@ func ValidateTopic(topic string) error {
 	}
 	if HasWildcard(topic) {
 		return fmt.Errorf("%w name %.300q: the wildcards + and # are allowed only in filters", ErrInvalid, topic)
-	}
-	return nil
-}
-
-// CheckLevel returns ErrTooLong if a topic or filter of the given length needs a higher cluster level.
-func CheckLevel(length int, clusterLevel uint64) error {
-	if length <= ShortLength {
-		return nil
-	}
-	if err := level.Require("a topic or filter of more than 255 bytes", level.Fourth, clusterLevel); err != nil {
-		return fmt.Errorf("%w: %w", ErrTooLong, err)
 	}
 	return nil
 }

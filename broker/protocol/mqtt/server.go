@@ -106,7 +106,7 @@ func (s *Server) checkLength(key string, reason packet.Reason) error {
 		return nil
 	}
 	var err error
-	s.node.Definitions.View(func(t *topology.Topology) { err = topicfilter.CheckLevel(len(key), t.Level()) })
+	s.node.Definitions.View(func(t *topology.Topology) { err = mqttstate.CheckTopicLength(len(key), t.Level()) })
 	if err != nil {
 		return packet.Errorf(reason, "%v", err)
 	}
