@@ -70,6 +70,9 @@ func (s *Session) route(ctx context.Context, p *Publication) error {
 			return err
 		}
 	}
+	if err := c.resolveLongKey(p); err != nil {
+		return err
+	}
 	if err := c.checkSize(m); err != nil {
 		return err
 	}
@@ -143,13 +146,11 @@ func (s *Session) findQueues(p *Publication, moreKeys []string) {
 	}
 }
 
-// maxNameBytes limits the length of exchange names and routing keys, so that every protocol can deliver them.
+// maxNameBytes limits the length of exchange names and routing keys, so that every protocol can deliver them. See also resolveLongKey.
 const maxNameBytes = 255
 
 func (c *Client) checkSize(m *queue.Message) error {
 	switch {
-	case len(m.RoutingKey) > maxNameBytes:
-		return errorf(PreconditionFailed, "routing key of %d bytes is longer than the maximum of %d", len(m.RoutingKey), maxNameBytes)
 	case len(m.Properties) > c.cfg.MaxPropertyBytes:
 		return errorf(PreconditionFailed, "message properties and headers of %d bytes are larger than the maximum of %d, which frame_max sets",
 			len(m.Properties), c.cfg.MaxPropertyBytes)

@@ -37,6 +37,7 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 		}
 		return m, nil, nil, 0, nil
 	}
+	j.applySelectors(&routed, m)
 	now, cycles := r.withoutCycles(l, routed.Queues)
 	j.cycles = len(cycles) > 0
 	if j.cycles && (len(now)+len(routed.Delayed) > 0 || !r.ledgerWarns(s)) {
@@ -45,6 +46,16 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 		}
 	}
 	return m, now, routed.Delayed, routed.Delay, nil
+}
+
+// applySelectors removes the JMS subscriptions that do not select m from the route. It keeps them if the message would be left without the
+// target that it needs: an operator's move would fail, and an at-least-once dead letter would stay in its queue forever.
+func (j *job) applySelectors(routed *routing.Result, m *queue.Message) {
+	all := *routed
+	routed.Select(m, nil, new([]queue.ID))
+	if routed.Unroutable() && (j.dead.To != nil || j.settings.DeadLettersWait) {
+		*routed = all
+	}
 }
 
 // ledgerWarns reports whether unroutable dead letters already cause a warning about dropped messages, so the Router need not log them.
@@ -101,6 +112,7 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 		return nil, nil, nil, 0, err
 	}
 	routed := r.cfg.Routes.RouteDelayed(j.settings.VHost, j.settings.Delays, next.RoutingKey, also, new(message.Of(&next)))
+	j.applySelectors(&routed, &next)
 	next.DuplicateCheck = r.duplicateCheck(&next, &routed)
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
@@ -148,6 +160,7 @@ func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, de
 		next.RoutingKey, also = to.Key, nil
 	}
 	routed := r.cfg.Routes.Route(j.settings.VHost, next.Exchange, next.RoutingKey, also, new(message.Of(&next)))
+	j.applySelectors(&routed, &next)
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 

@@ -99,7 +99,7 @@ func (c *bindingCopier) copyOf(b *topology.Binding) *upstreamBinding {
 	maps.Copy(arguments, b.Arguments)
 	hop := wire.Table{"cluster-name": c.cluster, "vhost": c.vhost, "exchange": c.exchange, "hops": int16(hops)}
 	arguments[boundFrom] = append([]any{hop}, path...)
-	return &upstreamBinding{identity: identity, key: b.RoutingKey, arguments: wireTable(arguments)}
+	return &upstreamBinding{identity: identity, key: topology.CoveringKey(b.RoutingKey), arguments: wireTable(arguments)}
 }
 
 // wireTable converts a definition's arguments to a wire.Table. A type conversion is not enough, because the decimal types differ.

@@ -37,7 +37,7 @@ func TestSettingsWithoutEffectCauseWarnings(t *testing.T) {
 		`PUT /api/global-parameters/team {"value":{}}`:                                                                  "",
 
 		`PUT /api/parameters/shovel/%2F/s {"value":` + shovelValue(`"dest-queue":"b"`) + `}`:                                                 "",
-		`PUT /api/parameters/shovel/%2F/s {"value":` + shovelValue(`"src-exchange-key":"k"`) + `}`:                                           "src-exchange-key has no effect",
+		`PUT /api/parameters/shovel/%2F/s {"value":` + shovelValue(`"dest-queue":"b "`) + `}`:                                                "starts or ends with a space",
 		`POST /api/definitions/%2F {"parameters":[{"component":"shovel","name":"s","value":` + shovelValue(`"src-exchange-key":"k"`) + `}]}`: "src-exchange-key has no effect",
 	} {
 		w := newWorld(t)

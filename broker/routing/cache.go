@@ -14,6 +14,9 @@ const (
 	maxCachedQueues = 16 << 10 // total queue IDs across all cached routes
 )
 
+// maxCachedKey keeps the routing keys of long MQTT topics out of a Cache, whose memory is not counted.
+const maxCachedKey = 255
+
 // admitEvery makes the cache store the result of only one in this many misses. A frequent route misses often, so it is still cached soon,
 // while a routing key that is used only once rarely costs an insertion.
 const admitEvery = 4
@@ -49,7 +52,7 @@ func NewCache(t *Table, vhost string) *Cache { return &Cache{table: t, vhost: vh
 func (c *Cache) Route(exchange, key string, also []string, m Message) Result {
 	at := routeKey{exchange, key}
 	r := request{key: key, also: also, message: m}
-	if len(also) > 0 {
+	if len(also) > 0 || len(key) > maxCachedKey {
 		out, _, _, _ := c.find(exchange, &r)
 		return out
 	}

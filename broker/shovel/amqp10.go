@@ -122,6 +122,9 @@ func (a *attempt) convertTo091(m *forward.Message) error {
 	if !hasKey {
 		key = in.Subject
 	}
+	if full, _ := annotation(wire.FullKeyHeader); len(full) > 0 && string(full) == string(key) {
+		key = []byte(wire.Shorten(string(key))) // the header stays, so a Warren destination restores the whole key
+	}
 	switch to := &a.destination; {
 	case to.queue != nil:
 	case to.exchange == nil && (!hasExchange || len(exchange) > math.MaxUint8):

@@ -113,6 +113,11 @@ func mqttProbes() []probe {
 	}
 	return []probe{
 		{"mqtt", secret, "MQTT"},
+		{"mqtt", connect(field(secret) + "\x04\x02\x00\x00"), "protocol name"},
+		{"mqtt", v5("\xc2", "", field(secret)), "bytes that remain"}, // without its client ID and user name, the password is read as the client ID
+		{"mqtt", v5("\x06", "", field("device")+"\x00"+field(secret+"#")+field("")), "wildcard"},
+		{"mqtt", v5("\x06", "", field("device")+"\x15\x08"+field(secret+"#")+field("t")+field("")), "Response Topic"},
+		{"mqtt", v5("\x02", "\x15"+field(secret), field("device")), "method"},
 		{"mqtt", v5("\xc2", "", field("device")+field("shop\x00"+secret)+field(secret)), "not valid UTF-8"},
 		{"mqtt", v5("\xc2", "", field("device")+field("shop")+field(secret)), "user 'shop'"},
 	}
