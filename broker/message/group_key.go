@@ -1,10 +1,8 @@
 package message
 
 import (
-	"encoding/binary"
-	"strconv"
-
 	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -52,31 +50,23 @@ func encodedProperty(properties []byte, wanted wire.PropertyFlags) []byte {
 	return nil
 }
 
-// appendKeyValue converts an encoded header value to a message group key and appends it to dst. Integers of any width become decimal text,
-// so that they match the same number from a STOMP or MQTT client, which can send only text.
+// appendKeyValue converts an encoded header value to a message group key and appends it to dst. Whole numbers of any type become decimal
+// text, so that they match the same number from a STOMP or MQTT client, which can send only text.
 func appendKeyValue(dst, value []byte) []byte {
-	var n int64
-	switch b := value[1:]; value[0] {
-	case 'V':
-		return dst
-	case 'S', 'x':
-		return append(dst, b[4:]...)
-	case 'b':
-		n = int64(int8(b[0]))
-	case 'B':
-		n = int64(b[0])
-	case 's':
-		n = int64(int16(binary.BigEndian.Uint16(b)))
-	case 'u':
-		n = int64(binary.BigEndian.Uint16(b))
-	case 'I':
-		n = int64(int32(binary.BigEndian.Uint32(b)))
-	case 'i':
-		n = int64(binary.BigEndian.Uint32(b))
-	case 'l', 'L':
-		n = int64(binary.BigEndian.Uint64(b))
-	default:
-		return append(dst, value...)
+	f := fieldOf(value)
+	if f.Kind == 'V' || f.Kind == 'S' || f.Kind == 'x' {
+		return append(dst, f.Value...)
 	}
-	return strconv.AppendInt(dst, n, 10)
+	if key, ok := f.AppendID(dst); ok {
+		return key
+	}
+	return append(dst, value...)
+}
+
+// fieldOf splits a valid encoded header value.
+func fieldOf(value []byte) typed.Field {
+	if value[0] == 'S' || value[0] == 'x' {
+		return typed.Field{Kind: value[0], Value: value[5:]}
+	}
+	return typed.Field{Kind: value[0], Value: value[1:]}
 }

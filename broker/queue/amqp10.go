@@ -49,7 +49,7 @@ func (e Extensions) Without(tag ExtensionTag) (others Extensions) {
 // across the two protocols.
 
 // readMessageID10 reads the deduplication ID from the named annotation or application property. It falls back to the message-id property.
-func readMessageID10(parts *[5][]byte, header string) (id messageID) {
+func readMessageID10(parts *[5][]byte, header string, at uint64) (id messageID) {
 	if header == "" {
 		header = DeduplicationHeader
 	}
@@ -58,9 +58,9 @@ func readMessageID10(parts *[5][]byte, header string) (id messageID) {
 			switch name, v := entries.value10(), entries.value10(); {
 			case entries.bad:
 			case !id.found && string(name.data) == header && (i > 0 || strings.HasPrefix(header, "x-")):
-				id.digest, id.found = v.field().digest()
+				id.setID(v.field(), at)
 			case id.ttl == 0 && string(name.data) == ttlHeader:
-				id.ttl = v.field().ttl()
+				id.ttl = v.field().ttl(at)
 			}
 		}
 	}

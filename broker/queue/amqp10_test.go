@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -59,7 +60,7 @@ func TestDeduplicationIDsAreEqualAcrossProtocols(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, want := readMessageID10(&c.parts, c.header), readMessageID(properties, c.header); got != want || got.found == (name == "none") {
+		if got, want := readMessageID10(&c.parts, c.header, level.Known), readMessageID(properties, c.header, level.Known); got != want || got.found == (name == "none") {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
 	}
@@ -70,7 +71,7 @@ func FuzzMessageID10(f *testing.F) {
 	f.Add(slices.Concat([]byte{1, byte(len(p[0])), byte(len(p[1])), byte(len(p[2])), 0}, p[0], p[1], p[2]))
 	f.Fuzz(func(t *testing.T, value []byte) {
 		a := arrival{extensions: Extensions{}.Append(ExtensionAMQP10, value)}
-		if found := a.identify(""); found == (a.id.digest == digest{}) || a.id.ttl > MaxDeduplicationTTL {
+		if found := a.identify("", level.Known); found == (a.id.digest == digest{}) || a.id.ttl > MaxDeduplicationTTL {
 			t.Fatalf("inconsistent ID %+v", a.id)
 		}
 	})

@@ -58,7 +58,7 @@ func (q *Queue) isDuplicate(m moment, l *load, i uint32) bool {
 	duplicate := false
 	q.eachWindow(m, l, i, func(exchange uint64, settings Deduplication, id messageID) {
 		if w := q.windows.configure(exchange, settings); w != nil && (exchange != 0 || q.settings.Deduplication.Enabled()) {
-			duplicate = duplicate || w.contains(id.digest, m.at)
+			duplicate = duplicate || id.in(w, m.at)
 		}
 	})
 	if duplicate {
@@ -88,11 +88,11 @@ func (q *Queue) eachWindow(m moment, l *load, i uint32, f func(exchange uint64, 
 		return
 	}
 	a := &l.readArrivals()[i]
-	if own.Enabled() && a.identify(own.Header) {
+	if own.Enabled() && a.identify(own.Header, m.level) {
 		f(0, own, a.id)
 	}
 	for _, w := range a.check.Windows() {
-		if w.appliesTo(q.id) && a.identify(w.Settings.Header) {
+		if w.appliesTo(q.id) && a.identify(w.Settings.Header, m.level) {
 			f(w.Exchange, w.Settings, a.id)
 		}
 	}
@@ -109,12 +109,12 @@ type arrival struct {
 }
 
 // identify reads the message's deduplication ID into a.id, preferring the given header. It reports whether the message has an ID.
-func (a *arrival) identify(header string) bool {
+func (a *arrival) identify(header string, at uint64) bool {
 	if !a.identified || a.header != header {
 		if _, parts, ok := a.extensions.AMQP10(); ok {
-			a.id = readMessageID10(&parts, header)
+			a.id = readMessageID10(&parts, header, at)
 		} else {
-			a.id = readMessageID(a.properties, header)
+			a.id = readMessageID(a.properties, header, at)
 		}
 		a.header, a.identified = header, true
 	}

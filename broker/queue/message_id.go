@@ -4,10 +4,14 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"math"
+
+	"github.com/warrenmq/warren/broker/internal/typed"
+	"github.com/warrenmq/warren/broker/level"
 )
 
 // This file extracts the deduplication ID from a message's stored properties. The result becomes part of the replicated state, so it must
-// be the same in every version. This code therefore avoids the AMQP codec, whose behavior may change.
+// be the same in every version. This code therefore avoids the AMQP codec, whose behavior may change. From level 4, it reads numbers
+// with package typed.
 
 const (
 	// DeduplicationHeader holds a message's deduplication ID, unless Deduplication.Header names another header.
@@ -24,10 +28,31 @@ type messageID struct {
 	digest digest
 	ttl    uint32 // milliseconds; 0: use the window's TTL
 	found  bool
+
+	// former is the digest that the same value had below level 4, or zero if that digest is no different. A window may still hold it.
+	former digest
+}
+
+// setID takes the ID from f, unless f is not a valid ID. From level 4, a whole number is the same ID as its decimal text.
+func (id *messageID) setID(f headerField, at uint64) {
+	id.digest, id.found = f.digest()
+	if at < level.Fourth {
+		return
+	}
+	var buffer [20]byte
+	if text, ok := f.typed().AppendID(buffer[:0]); ok {
+		id.former = id.digest
+		id.digest, _ = headerField{'S', text}.digest()
+	}
+}
+
+// in reports whether w holds the ID at the given time.
+func (id *messageID) in(w *window, now int64) bool {
+	return w.contains(id.digest, now) || (id.former != digest{} && w.contains(id.former, now))
 }
 
 // readMessageID reads the deduplication ID from the given header. It falls back to the message_id property.
-func readMessageID(properties []byte, header string) (id messageID) {
+func readMessageID(properties []byte, header string, at uint64) (id messageID) {
 	if header == "" {
 		header = DeduplicationHeader
 	}
@@ -36,9 +61,9 @@ func readMessageID(properties []byte, header string) (id messageID) {
 		switch name, f := r.shortString(), r.headerField(); {
 		case r.bad:
 		case !id.found && string(name) == header:
-			id.digest, id.found = f.digest()
+			id.setID(f, at)
 		case id.ttl == 0 && string(name) == ttlHeader:
-			id.ttl = f.ttl()
+			id.ttl = f.ttl(at)
 		}
 	}
 	if !id.found {
@@ -106,6 +131,8 @@ func (r *reader) headerField() headerField {
 	return headerField{kind, r.take(size)}
 }
 
+func (f headerField) typed() typed.Field { return typed.Field{Kind: f.kind, Value: f.value} }
+
 func (f headerField) integer() (n int64, ok bool) {
 	r, size := reader{b: f.value}, uint64(len(f.value))
 	switch f.kind {
@@ -136,8 +163,12 @@ func (f headerField) digest() (d digest, ok bool) {
 	return digest(sum[:len(d)]), true
 }
 
-// ttl reads a positive number or a string of digits, and caps it at MaxDeduplicationTTL. It returns 0 for anything else.
-func (f headerField) ttl() uint32 {
+// ttl reads a positive number of milliseconds, and caps it at MaxDeduplicationTTL. It returns 0 for anything else. Below level 4, it reads
+// only integers, doubles and strings of digits.
+func (f headerField) ttl(at uint64) uint32 {
+	if ms, err := f.typed().Milliseconds(); at >= level.Fourth && err == nil {
+		return uint32(min(max(ms, 0), MaxDeduplicationTTL))
+	}
 	n, _ := f.integer()
 	switch f.kind {
 	case 'd': // accept a double, because JavaScript and JSON clients have no integer type

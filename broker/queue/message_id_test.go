@@ -3,8 +3,12 @@ package queue
 import (
 	"encoding/binary"
 	"encoding/hex"
+	"math"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 func text(s string) string {
@@ -57,7 +61,7 @@ func TestMessageIDsNeverChange(t *testing.T) {
 		"truncated":        {[]byte("\x00\x80\x04abc"), "", ""},
 	} {
 		got := ""
-		if id := readMessageID(c.properties, c.header); id.found {
+		if id := readMessageID(c.properties, c.header, level.Third); id.found {
 			got = hex.EncodeToString(id.digest[:])
 		}
 		if got != c.want {
@@ -69,8 +73,42 @@ func TestMessageIDsNeverChange(t *testing.T) {
 		"l\x7f\x00\x00\x00\x00\x00\x00\x00": 2_592_000_000, text(strings.Repeat("9", 30)): 2_592_000_000,
 		"b\xff": 0, text("1s"): 0, "t\x01": 0, "d\x7f\xf8\x00\x00\x00\x00\x00\x01": 0,
 	} {
-		if got := readMessageID(properties("a", header("x-cache-ttl", field)), "").ttl; got != want {
+		if got := readMessageID(properties("a", header("x-cache-ttl", field)), "", level.Third).ttl; got != want {
 			t.Errorf("x-cache-ttl %q: %d, want %d", field, got, want)
+		}
+	}
+}
+
+func double(f float64) string {
+	return "d" + string(binary.BigEndian.AppendUint64(nil, math.Float64bits(f)))
+}
+
+func TestNumericIDsEqualTheirTextFromLevel4(t *testing.T) {
+	const integer = "I\x00\x00\x00"
+	p := newIDPublisher(t, Level{Level: level.Third}, windowOf(time.Hour, 100))
+	expect := func(duplicate bool, fields ...string) {
+		t.Helper()
+		for _, field := range fields {
+			before := p.state.Queue(1).Duplicates()
+			p.send(withID("", header(DeduplicationHeader, field)))
+			if got := p.state.Queue(1).Duplicates() > before; got != duplicate {
+				t.Errorf("ID %q: duplicate is %t", field, got)
+			}
+		}
+	}
+	expect(false, integer+"\x01", double(1), text("1"), integer+"\x02", double(3), text("4"))
+	p.apply(Level{Level: level.Fourth})
+	expect(true, integer+"\x02", double(3), text("4"), integer+"\x04") // recorded before the upgrade
+	expect(false, integer+"\x11", double(1000), double(1<<53))
+	expect(true, double(17), text("17"), "b\x11", "D\x01\x00\x00\x00\xaa", double(1<<53))
+	expect(false, text("017"), text("17.0"), text(" 17"), text("1e3"), double(17.5), text("9007199254740992"))
+}
+
+func TestCacheTTLHeaderIsAnyNumberFromLevel4(t *testing.T) {
+	for _, field := range []string{text(" 1000"), text("1000.0"), "f\x44\x7a\x00\x00"} {
+		encoded := properties("a", header(ttlHeader, field))
+		if old, now := readMessageID(encoded, "", level.Third).ttl, readMessageID(encoded, "", level.Fourth).ttl; old != 0 || now != 1000 {
+			t.Errorf("x-cache-ttl %q: %d at level 3 and %d at level 4, want 0 and 1000", field, old, now)
 		}
 	}
 }
@@ -78,7 +116,7 @@ func TestMessageIDsNeverChange(t *testing.T) {
 func FuzzMessageID(f *testing.F) {
 	f.Add(properties("a", header(ttlHeader, text("5")), header(DeduplicationHeader, "I1234")))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		if id := readMessageID(p, ""); id.ttl > MaxDeduplicationTTL || id.found == (id.digest == digest{}) {
+		if id := readMessageID(p, "", level.Known); id.ttl > MaxDeduplicationTTL || id.found == (id.digest == digest{}) {
 			t.Errorf("read %+v", id)
 		}
 	})

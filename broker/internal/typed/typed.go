@@ -11,6 +11,7 @@ package typed
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/wire10"
@@ -68,4 +69,12 @@ func parseBool(text string) (bool, error) {
 		return false, nil
 	}
 	return false, ErrNotBool
+}
+
+// Quote formats a value for an error message, and shortens it. A client can send a value of any size.
+func Quote(v any) string {
+	if text, err := Text(v); err == nil {
+		return fmt.Sprintf("%.40q", text)
+	}
+	return fmt.Sprintf("%.40s", fmt.Sprint(v))
 }
