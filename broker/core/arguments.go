@@ -5,7 +5,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/internal/arguments"
+	"github.com/warrenmq/warren/broker/internal/typed"
 )
 
 const (
@@ -15,6 +16,7 @@ const (
 
 // applyArguments validates the consumer's arguments and applies them. The error texts quote Erlang terms, as RabbitMQ's do.
 func (k *Subscriber) applyArguments() error {
+	k.session.warnOfArguments(arguments.Consumer, k.Queue.Name, arguments.Consumer.Warnings(k.Arguments))
 	if err := k.applyBrowse(); err != nil {
 		return err
 	}
@@ -53,7 +55,8 @@ func (k *Subscriber) integerArgument(name string) (n int64, ok bool, err error) 
 	if !ok {
 		return 0, false, nil
 	}
-	if n, ok = topology.Integer(value); !ok {
+	n, err = typed.Integer(value)
+	if err != nil {
 		return 0, false, k.wrongType(name, "integer", value)
 	}
 	return n, true, nil

@@ -32,6 +32,8 @@ type Broker struct {
 
 	refusedPublishes, quotaBlocks, slowCloses, ignoredDueTimes auth.Refusals
 
+	argumentWarnings argumentWarnings
+
 	mu      sync.Mutex
 	clients map[string]*Client // by name
 }

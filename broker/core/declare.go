@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -155,8 +157,12 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 	c.cfg.Stats.AddChurn(stats.QueueDeclared, 1)
 	for retried := false; ; retried = true {
 		existing, wanted, err := c.compareQueue(ctx, q)
-		if err != nil || (existing != nil && wanted == existing) {
+		if err != nil {
 			return existing, false, err
+		}
+		if existing != nil && wanted == existing {
+			s.warnOfArguments(arguments.Queue, q.Name, append(arguments.Queue.Warnings(q.Arguments), arguments.Queue.Ineffective(existing.Arguments)...))
+			return existing, false, nil
 		}
 		if err := c.checkDeadLetterAccess(wanted); err != nil {
 			return nil, false, err
@@ -169,6 +175,9 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 			c.ownsQueues = true // set before apply, which may create the queue even if it fails; Close must then delete the queue
 		}
 		result, err := c.apply(ctx, command)
+		if err == nil {
+			s.warnOfArguments(arguments.Queue, q.Name, append(arguments.Queue.Warnings(q.Arguments), arguments.Queue.Ineffective(q.Arguments)...))
+		}
 		// Another client may have created or deleted the queue since the lookup. With ReviseQueues, retry once in that case.
 		raced := (errors.Is(err, topology.ErrNotFound) && existing != nil) || (errors.Is(err, topology.ErrPreconditionFailed) && existing == nil)
 		if !raced || !c.cfg.ReviseQueues || retried {
@@ -178,7 +187,7 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 }
 
 // compareQueue returns the queue's definition before and after the declaration. The first result is nil if the queue does not exist. Both
-// results are the same pointer if the declaration changes nothing.
+// results are the same pointer if the declaration changes nothing. compareQueue also converts q's arguments to their canonical form.
 func (c *Client) compareQueue(ctx context.Context, q *topology.Queue) (existing, wanted *topology.Queue, err error) {
 	check := topology.CheckQueueEquivalent
 	if c.cfg.RelaxedRedeclare {
@@ -186,8 +195,8 @@ func (c *Client) compareQueue(ctx context.Context, q *topology.Queue) (existing,
 	}
 	err = c.lookupQueue(ctx, q.Name, func(t *topology.Topology) (err error) {
 		existing, wanted = t.LiveQueue(q.VHost, q.Name), q
-		if existing == nil {
-			return nil
+		if err := prepareQueueArguments(t, q, existing); err != nil || existing == nil {
+			return err
 		}
 		t.Complete(q)
 		wanted, err = existing, check(existing, q)
@@ -197,6 +206,20 @@ func (c *Client) compareQueue(ctx context.Context, q *topology.Queue) (existing,
 		return err
 	})
 	return existing, wanted, err
+}
+
+// prepareQueueArguments converts and validates q's arguments. It does nothing below cluster level 4, because an older node would not
+// recognize the converted arguments when the client declares the queue again through that node.
+func prepareQueueArguments(t *topology.Topology, q, existing *topology.Queue) error {
+	if t.Level() < level.Fourth {
+		return nil
+	}
+	var stored topology.Arguments
+	if existing != nil {
+		stored = existing.Arguments
+	}
+	q.Arguments = arguments.Queue.Canonical(q.Arguments, stored)
+	return arguments.CheckQueue(q, stored)
 }
 
 // checkDeadLetterAccess checks the permissions that a new or changed queue needs for its dead letter exchange.

@@ -2,9 +2,13 @@ package core
 
 import (
 	"context"
+	"strconv"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/arguments"
+	"github.com/warrenmq/warren/broker/internal/typed"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -29,7 +33,9 @@ func (s *Session) DeclareExchange(ctx context.Context, x topology.Exchange) (cre
 	}
 	var existing *topology.Exchange
 	if err := c.lookup(ctx, func(t *topology.Topology) error {
-		if existing = t.Exchange(x.VHost, x.Name); existing == nil {
+		existing = t.Exchange(x.VHost, x.Name)
+		prepareExchangeArguments(t, &x, existing)
+		if existing == nil {
 			return nil
 		}
 		return topology.CheckExchangeEquivalent(existing, &x)
@@ -37,13 +43,29 @@ func (s *Session) DeclareExchange(ctx context.Context, x topology.Exchange) (cre
 		return false, err
 	}
 	if existing != nil {
+		s.warnOfArguments(arguments.Exchange, x.Name, append(arguments.Exchange.Warnings(x.Arguments), arguments.Exchange.Ineffective(existing.Arguments)...))
 		return false, c.awaitVisible(ctx)
 	}
 	if err := c.checkNewExchange(&x); err != nil {
 		return false, err
 	}
 	result, err := c.apply(ctx, topology.DeclareExchange{Exchange: x})
+	if err == nil {
+		s.warnOfArguments(arguments.Exchange, x.Name, append(arguments.Exchange.Warnings(x.Arguments), arguments.Exchange.Ineffective(x.Arguments)...))
+	}
 	return result.Created, err
+}
+
+// prepareExchangeArguments is the counterpart of prepareQueueArguments.
+func prepareExchangeArguments(t *topology.Topology, x, existing *topology.Exchange) {
+	if t.Level() < level.Fourth {
+		return
+	}
+	var stored topology.Arguments
+	if existing != nil {
+		stored = existing.Arguments
+	}
+	x.Arguments = arguments.Exchange.Canonical(x.Arguments, stored)
 }
 
 func (c *Client) checkNewExchange(x *topology.Exchange) error {
@@ -110,6 +132,9 @@ func (s *Session) Bind(ctx context.Context, b topology.Binding) error {
 		return err
 	}
 	_, err := s.c.apply(ctx, topology.Bind{Binding: b, Connection: s.c.Info.ID})
+	if err == nil {
+		s.warnOfArguments(arguments.Binding, b.Destination, arguments.Binding.Warnings(b.Arguments))
+	}
 	return err
 }
 
@@ -130,5 +155,19 @@ func (s *Session) prepareBinding(ctx context.Context, b *topology.Binding) error
 	if !b.ToExchange && topology.IsReplyQueue(b.Destination) {
 		return errorf(AccessRefused, "cannot bind or unbind to a volatile (direct reply-to) queue")
 	}
+	s.c.convertWeight(b)
 	return CheckBinding(s.c.identity, s.c.cfg.Definitions.View, b)
+}
+
+// convertWeight rewrites the key of a binding to a consistent-hash exchange, such as "10.0", as the integer that the state machine expects.
+func (c *Client) convertWeight(b *topology.Binding) {
+	weight, err := typed.Integer(b.RoutingKey)
+	if err != nil || strings.Trim(b.RoutingKey, "+-0123456789") == "" {
+		return
+	}
+	c.cfg.Definitions.View(func(t *topology.Topology) {
+		if x := t.Exchange(b.VHost, b.Source); x != nil && x.RoutingType() == topology.ConsistentHash {
+			b.RoutingKey = strconv.FormatInt(weight, 10)
+		}
+	})
 }

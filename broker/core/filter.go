@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/broker/filter"
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
@@ -40,8 +41,8 @@ func (k *Subscriber) applyFilter() error {
 	if !ok {
 		return k.applyFilterSet()
 	}
-	text, ok := stringArgument(value)
-	if !ok {
+	text, err := typed.Text(value)
+	if err != nil {
 		return k.wrongType(FilterArgument, "string", value)
 	}
 	if text == "" {
@@ -129,10 +130,11 @@ func (k *Subscriber) applyStreamFilter() error {
 	}
 	f, size := &filter.Stream{Values: make([]string, len(list))}, 0
 	for i, element := range list {
-		if f.Values[i], ok = stringArgument(element); !ok {
+		text, err := typed.Text(element)
+		if err != nil {
 			return k.wrongType(streamFilter, "string or array of strings", element)
 		}
-		size += len(f.Values[i])
+		f.Values[i], size = text, size+len(text)
 	}
 	if size > maxStreamFilterBytes {
 		return k.invalidArgument(streamFilter, fmt.Sprintf("its values have %d bytes, but the limit is %d", size, maxStreamFilterBytes))
@@ -143,25 +145,14 @@ func (k *Subscriber) applyStreamFilter() error {
 	return err
 }
 
-// stringArgument returns the text of a string or a byte array. Some clients send text as a byte array.
-func stringArgument(value any) (string, bool) {
-	if b, ok := value.([]byte); ok {
-		return string(b), true
-	}
-	text, ok := value.(string)
-	return text, ok
-}
-
-// booleanArgument parses a boolean argument. It also accepts "true" and "false", for tools that can send only strings.
+// booleanArgument reads a boolean argument, which defaults to false.
 func (k *Subscriber) booleanArgument(name string) (bool, error) {
 	value, ok := k.Arguments[name]
-	if b, isBool := value.(bool); isBool || !ok {
-		return b, nil
+	b, err := typed.Bool(value)
+	if ok && err != nil {
+		return false, k.wrongType(name, "true or false", value)
 	}
-	if text, _ := stringArgument(value); text == "true" || text == "false" {
-		return text == "true", nil
-	}
-	return false, k.wrongType(name, "true or false", value)
+	return b, nil
 }
 
 func (k *Subscriber) wrongType(name, expected string, value any) error {

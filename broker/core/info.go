@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -202,8 +203,8 @@ func (b *Broker) Consumers() (list []ConsumerInfo) {
 		subscribers := slices.Collect(maps.Keys(c.subscribers))
 		c.mu.Unlock()
 		for _, k := range subscribers {
-			filter, ok := stringArgument(k.Arguments[FilterArgument])
-			if !ok {
+			filter, err := typed.Text(k.Arguments[FilterArgument])
+			if err != nil {
 				filter = k.Filters.Text()
 			}
 			list = append(list, ConsumerInfo{

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/policy"
@@ -39,20 +40,15 @@ func (k *Subscriber) streamStart() (leader.Start, error) {
 	if !ok {
 		return leader.Start{From: leader.FromNext}, nil
 	}
-	if n, ok := topology.Integer(value); ok {
+	if at, ok := value.(time.Time); ok {
+		return startAt(at), nil
+	}
+	text, textErr := typed.Name(value)
+	if n, err := typed.Integer(value); err == nil && textErr != nil { // the text "10" is refused, because it could be an age without its unit
 		return leader.Start{From: leader.FromSeq, Seq: uint64(max(n, 0)) + 1}, nil
 	}
-	var text string
-	switch v := value.(type) {
-	case time.Time:
-		return startAt(v), nil
-	case string:
-		text = v
-		if age, ok := policy.Age(v); ok {
-			return startAt(k.session.c.cfg.Clock.Now().Add(-age)), nil
-		}
-	case []byte:
-		text = string(v)
+	if age, ok := policy.Age(text); ok {
+		return startAt(k.session.c.cfg.Clock.Now().Add(-age)), nil
 	}
 	switch text {
 	case "first":

@@ -119,7 +119,7 @@ func TestDeleteMoveAndRequeueMessages(t *testing.T) {
 	w.steps([]step{
 		{path + `delete {}`, 400, "either numbers or filter"},
 		{path + `delete {"numbers":[1],"filter":{}}`, 400, "either numbers or filter"},
-		{path + `delete {"numbers":["1"]}`, 400, "numbers must contain only positive integers"},
+		{path + `delete {"numbers":["one"]}`, 400, "numbers must contain only positive integers"},
 		{path + `move {"numbers":[1]}`, 400, `must be an object with either \"queue\" or \"exchange\"`},
 		{path + `move {"numbers":[1],"to":{"queue":"q","exchange":"x"}}`, 400, `must be an object with either \"queue\" or \"exchange\"`},
 	})

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/nodequery"
@@ -155,7 +156,13 @@ func (s *exchangeAPI) putExchange(w http.ResponseWriter, r *http.Request, p api.
 	if reason != "" {
 		return api.BadRequest(reason)
 	}
-	return s.operations.Perform(w, r, x.VHost, func(session *core.Session) (bool, error) { return session.DeclareExchange(r.Context(), x) })
+	return s.operations.Perform(w, r, x.VHost, func(session *core.Session) (bool, error) {
+		created, err := session.DeclareExchange(r.Context(), x)
+		if err == nil {
+			s.operations.WarnOfArguments(w, arguments.Exchange, x.VHost, x.Name, x.Arguments)
+		}
+		return created, err
+	})
 }
 
 func (s *exchangeAPI) deleteExchange(w http.ResponseWriter, r *http.Request, p api.Params) error {

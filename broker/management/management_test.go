@@ -416,7 +416,7 @@ func TestLimits(t *testing.T) {
 		{`PUT /api/vhost-limits/%2F/max-queues {"value":"4"}`, 204, ""},
 		{"GET /api/vhost-limits/%2F", 200, `[{"vhost":"/","value":{"max-connections":3,"max-queues":4}}]`},
 		{`PUT /api/vhost-limits/%2F/max-queues {"value":true}`, 400, `max-queues should be a number, actually was true`},
-		{`PUT /api/vhost-limits/%2F/max-stored-bytes {"value":1e9}`, 400, `max-stored-bytes must be an integer without a unit, fraction or exponent`},
+		{`PUT /api/vhost-limits/%2F/max-stored-bytes {"value":"1GB"}`, 400, `max-stored-bytes must be an integer without a unit`},
 		{`PUT /api/vhost-limits/%2F/max-x {"value":1}`, 400, `Unrecognised terms [{<<\"max-x\">>,1}] in vhost-limits`},
 		{`PUT /api/vhost-limits/%2F/max-queues {}`, 400, `[{key_missing,value}]`},
 		{`PUT /api/vhost-limits/v/max-queues {"value":1}`, 404, `{"error":"not_found","reason":"vhost_not_found"}`},

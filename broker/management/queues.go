@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
@@ -352,6 +353,9 @@ func (s *queueAPI) putQueue(w http.ResponseWriter, r *http.Request, p api.Params
 	}
 	return s.operations.Perform(w, r, q.VHost, func(session *core.Session) (bool, error) {
 		info, err := session.DeclareQueue(r.Context(), core.QueueSpec{Name: q.Name, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments})
+		if err == nil {
+			s.operations.WarnOfArguments(w, arguments.Queue, q.VHost, q.Name, q.Arguments)
+		}
 		return info.Created, err
 	})
 }

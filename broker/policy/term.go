@@ -33,7 +33,8 @@ func Integer(v any) (int64, bool) {
 	return 0, false
 }
 
-// whole is like Integer, but also accepts an integral float64, because policy definitions are decoded from JSON.
+// whole is like Integer, but also accepts an integral float64, because policy definitions are decoded from JSON. It reads stored
+// values, whose meaning must not change. Package arguments converts other forms of a number before they are stored.
 func whole(v any) (int64, bool) {
 	if f, ok := v.(float64); ok && f == math.Trunc(f) && math.Abs(f) < 1<<53 {
 		return int64(f), true

@@ -12,3 +12,6 @@ func IsQueueArgument(name string) bool {
 	return slices.ContainsFunc(arguments[:], func(a argument) bool { return a.name == name }) ||
 		name == policy.MessageDeduplication || name == policy.CacheSize
 }
+
+// QueueArguments lists the queue arguments that Warren shares with RabbitMQ.
+func QueueArguments() []string { return slices.Clone(knownArguments[:]) }

@@ -45,14 +45,17 @@ var mayImport = map[string][]string{
 	"broker/transient": {
 		"broker/queue", "broker/leader", "broker/transient",
 	},
-	"broker/federation":             {"broker/amqpclient", "broker/forward", "broker/level", "broker/pattern", "broker/policy", "broker/queue", "broker/topology", "broker/wire", "broker/worker"},
-	"broker/forward":                {"broker/amqpclient", "broker/wire", "broker/wire10"},
-	"broker/shovel":                 {"broker/amqpclient", "broker/format10", "broker/forward", "broker/internal/origin", "broker/level", "broker/policy", "broker/queue", "broker/topology", "broker/wire", "broker/wire10", "broker/worker"},
-	"broker/management/spec":        {"broker/auth", "broker/federation", "broker/pattern", "broker/policy", "broker/shovel", "broker/topology"},
-	"broker/management/audit":       {"broker/auth", "broker/policy", "broker/topology"},
-	"broker/management/definitions": {"broker/auth", "broker/level", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
+	"broker/federation":       {"broker/amqpclient", "broker/forward", "broker/level", "broker/pattern", "broker/policy", "broker/queue", "broker/topology", "broker/wire", "broker/worker"},
+	"broker/forward":          {"broker/amqpclient", "broker/wire", "broker/wire10"},
+	"broker/shovel":           {"broker/amqpclient", "broker/format10", "broker/forward", "broker/internal/origin", "broker/level", "broker/policy", "broker/queue", "broker/topology", "broker/wire", "broker/wire10", "broker/worker"},
+	"broker/management/spec":  {"broker/auth", "broker/federation", "broker/internal/arguments", "broker/pattern", "broker/policy", "broker/shovel", "broker/topology"},
+	"broker/management/audit": {"broker/auth", "broker/policy", "broker/topology"},
+	"broker/management/definitions": {
+		"broker/auth", "broker/internal/arguments", "broker/level", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology",
+	},
 
-	"broker/internal/typed": {"broker/wire10"},
+	"broker/internal/typed":     {"broker/wire10"},
+	"broker/internal/arguments": {"broker/policy", "broker/queue", "broker/topology"},
 
 	"broker/protocol/xmpp/stanza": {},
 	"broker/protocol/xmpp": {
@@ -62,7 +65,7 @@ var mayImport = map[string][]string{
 
 	"broker/protocol/stomp/frame": {},
 	"broker/protocol/stomp": {
-		"broker/protocol/stomp", "broker/protocol/socket", "broker/core", "broker/listener", "broker/message",
+		"broker/protocol/stomp", "broker/protocol/socket", "broker/core", "broker/internal/arguments", "broker/listener", "broker/message",
 		"broker/auth", "broker/confirm", "broker/leader", "broker/queue", "broker/tlsfiles/tlstest", "broker/topology", "broker/wire",
 	},
 
@@ -169,7 +172,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
+	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
@@ -40,14 +41,14 @@ func (e entry) durable() bool {
 // accepted here, although a PUT request rejects them, because Warren exports AMQP void fields as null.
 func (e entry) takeArguments() (topology.Arguments, error) {
 	v := asObject(e.Object["arguments"])
-	arguments, ok := v.(map[string]any)
+	args, ok := v.(map[string]any)
 	if !ok && v != nil {
 		return nil, spec.Invalid("arguments should be an object, actually was " + policy.Term(v))
 	}
 	delete(e.Object, "arguments")
 	switch typed := e.Object["typed_arguments"].(type) {
 	case nil:
-		return arguments, nil
+		return args, nil
 	case map[string]any:
 		table, err := decodeTyped(typed)
 		if err != nil {
@@ -59,7 +60,7 @@ func (e entry) takeArguments() (topology.Arguments, error) {
 }
 
 // declaration returns the fields that queue and exchange entries have in common.
-func (i *importer) declaration(e entry) (vhost, name string, arguments topology.Arguments, err error) {
+func (i *importer) declaration(e entry, kind arguments.Kind) (vhost, name string, args topology.Arguments, err error) {
 	if vhost, err = i.requireVHost(e); err != nil {
 		return "", "", nil, err
 	}
@@ -67,8 +68,11 @@ func (i *importer) declaration(e entry) (vhost, name string, arguments topology.
 	if err != nil {
 		return "", "", nil, err
 	}
-	arguments, err = e.takeArguments()
-	return vhost, text[0], arguments, err
+	args, err = e.takeArguments()
+	if err != nil {
+		return "", "", nil, err
+	}
+	return vhost, text[0], i.prepareArguments(e, vhost, text[0], kind, args), nil
 }
 
 // warnOfDifference warns that an existing queue or exchange differs from its definition in the file.
@@ -79,12 +83,12 @@ func (i *importer) warnOfDifference(e entry, difference error) {
 }
 
 func (i *importer) exchange(ctx context.Context, e entry) error {
-	vhost, name, arguments, err := i.declaration(e)
+	vhost, name, args, err := i.declaration(e, arguments.Exchange)
 	if err != nil {
 		return err
 	}
 	x, reason := spec.Exchange(vhost, name, e.Object)
-	x.Durable, x.Arguments = e.durable(), arguments
+	x.Durable, x.Arguments = e.durable(), args
 	var old *topology.Exchange
 	var at uint64
 	i.cfg.Topology.View(func(t *topology.Topology) { old, at = t.Exchange(vhost, x.Name), t.Level() })
@@ -150,7 +154,7 @@ func queueTypeName(v any) any {
 
 func (i *importer) queue(ctx context.Context, e entry) error {
 	const typeArgument = "x-queue-type"
-	vhost, name, arguments, err := i.declaration(e)
+	vhost, name, args, err := i.declaration(e, arguments.Queue)
 	if err != nil {
 		return err
 	}
@@ -162,10 +166,10 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	if reason != "" {
 		return spec.Invalid(reason)
 	}
-	q.Durable, q.Arguments, q.User = e.durable(), arguments, i.cfg.User
-	kind, typed := arguments[typeArgument]
+	q.Durable, q.Arguments, q.User = e.durable(), args, i.cfg.User
+	kind, typed := args[typeArgument]
 	if typed {
-		arguments[typeArgument] = queueTypeName(kind)
+		args[typeArgument] = queueTypeName(kind)
 	}
 	var old *topology.Queue
 	i.cfg.Topology.View(func(t *topology.Topology) {
@@ -236,7 +240,7 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 	if text[2] != "queue" && text[2] != "exchange" {
 		return spec.Invalid(fmt.Sprintf(`destination_type should be "queue" or "exchange", actually was %q`, text[2]))
 	}
-	arguments, err := e.takeArguments()
+	args, err := e.takeArguments()
 	if err != nil {
 		return err
 	}
@@ -244,7 +248,8 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 	if reason != "" || b.Source == "" { // bindings from the default exchange are implicit, so skip them (Invalid("") is nil)
 		return spec.Invalid(reason)
 	}
-	b.Arguments = arguments
+	b.Arguments = args
+	i.warn(e, arguments.Binding.Warnings(args)...)
 	if err := i.noteOrder(e, b); err != nil {
 		return err
 	}

@@ -8,9 +8,9 @@ package spec
 import (
 	"encoding/json"
 	"fmt"
-	"strconv"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
 )
 
@@ -76,27 +76,19 @@ func (f Object) NotString(key string) string {
 // MissingField returns the reason for rejecting an object that lacks a required field.
 func MissingField(key string) string { return fmt.Sprintf("the required field %q is missing", key) }
 
-// Int returns an integer field. It also accepts a decimal string, because rabbitmqadmin sends numbers as strings.
+// Int returns an integer field, which may also be written as 42.0 or "42".
 func (f Object) Int(key string) (n int64, ok bool) {
-	switch v := f[key].(type) {
-	case int64:
-		return v, true
-	case string:
-		n, err := strconv.ParseInt(v, 10, 64)
-		return n, err == nil
-	}
-	return 0, false
+	n, err := typed.Integer(f[key])
+	return n, err == nil
 }
 
 // Bool returns a boolean field, or false if it is missing. It also accepts "true" and "false".
 func (f Object) Bool(key string) (is bool, reason string) {
-	switch f[key] {
-	case true, "true":
-		return true, ""
-	case false, "false", nil:
-		return false, ""
+	is, err := typed.Bool(f[key])
+	if err != nil && f[key] != nil {
+		return false, "{not_boolean," + policy.Term(f[key]) + "}"
 	}
-	return false, "{not_boolean," + policy.Term(f[key]) + "}"
+	return is, ""
 }
 
 // bools reads several boolean fields into their variables.

@@ -43,7 +43,7 @@ func VHost(name string, f Object, old topology.VHost) (v topology.VHost, reason 
 	for _, key := range []string{"defaultqueuetype", "default_queue_type"} { // RabbitMQ 3.11 spells it without underscores
 		if kind := f[key]; kind != nil && kind != "undefined" {
 			text, ok := kind.(string)
-			text = topology.QueueTypeName(text)
+			text = topology.QueueTypeName(strings.TrimSpace(text))
 			switch {
 			case !ok:
 				return v, policy.Term(kind) + " is not a valid default_queue_type value"

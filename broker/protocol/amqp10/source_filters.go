@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
-	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
@@ -81,11 +81,12 @@ func findFilter(entry wire10.Entry) (*sourceFilter, any) {
 
 func applyStreamOffset(p *sourcePlan, value any) error {
 	var offset any
+	text, textErr := typed.Name(value)
 	if at, ok := value.(wire10.Timestamp); ok {
 		offset = time.UnixMilli(int64(at))
-	} else if text, ok := textValue(value); ok && isOffsetText(text) {
+	} else if isOffsetText(text) {
 		offset = text
-	} else if n, ok := integerValue(value); ok && n >= 0 {
+	} else if n, ok := integerValue(value); ok && n >= 0 && textErr != nil { // the text "10" could be an interval without its unit
 		offset = n
 	} else {
 		return linkErrorf(wire10.InvalidField, "filter '%s' must be first, last, next, an interval such as 10m, an offset or a timestamp", filterStreamOffset)
@@ -119,8 +120,8 @@ func applyStreamValues(p *sourcePlan, value any) error {
 }
 
 func applyMatchUnfiltered(p *sourcePlan, value any) error {
-	match, ok := value.(bool)
-	if !ok {
+	match, err := typed.Bool(value)
+	if err != nil {
 		return linkErrorf(wire10.InvalidField, "filter '%s' must be a boolean", filterMatchUnfiltered)
 	}
 	p.options.Arguments["x-stream-match-unfiltered"] = match
@@ -136,10 +137,11 @@ func textValue(value any) (string, bool) {
 	return text, ok
 }
 
-// integerValue converts an integer of any width to int64. Larger unsigned values are capped at math.MaxInt64.
+// integerValue reads a whole number in any form. Larger unsigned values are capped at math.MaxInt64.
 func integerValue(value any) (int64, bool) {
 	if n, ok := value.(uint64); ok {
 		return int64(min(n, math.MaxInt64)), true
 	}
-	return topology.Integer(value)
+	n, err := typed.Integer(value)
+	return n, err == nil
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
@@ -164,6 +165,7 @@ func (s between) post(w http.ResponseWriter, r *http.Request, p api.Params) erro
 	return s.Operations.Perform(w, r, b.VHost, func(session *core.Session) (bool, error) {
 		err := session.Bind(r.Context(), b)
 		if err == nil {
+			s.Operations.WarnOfArguments(w, arguments.Binding, b.VHost, b.Destination, b.Arguments)
 			w.Header().Set("Location", api.Escaped(p["destination"])+"/"+api.Escaped(Show(&b).PropertiesKey))
 		}
 		return true, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
@@ -347,8 +348,8 @@ func operationOf(f spec.Object) (o leader.Operation, reason string) {
 		o.Numbers = []uint64{}
 	}
 	for _, v := range list {
-		n, ok := v.(int64)
-		if !ok || n <= 0 {
+		n, err := typed.Integer(v)
+		if err != nil || n <= 0 {
 			return o, "numbers must contain only positive integers"
 		}
 		o.Numbers = append(o.Numbers, uint64(n))
@@ -387,9 +388,9 @@ func searchOf(f spec.Object) (search messageSearch, reason string) {
 	after, resumed := f.Int("after")
 	switch {
 	case f["limit"] != nil && (!limited || limit < 1):
-		return search, "limit must be a positive integer without a decimal point"
+		return search, "limit must be a positive integer"
 	case f["after"] != nil && (!resumed || after < 0):
-		return search, "after must be 0 or a positive integer without a decimal point"
+		return search, "after must be 0 or a positive integer"
 	case f["numbers"] != nil && (limited || resumed):
 		return search, "limit and after apply only to a filter, not to numbers"
 	case !limited || limit > leader.MaxOperated:

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/direct"
 	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/inflight"
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/message"
@@ -331,8 +332,8 @@ func readProperties(v any) (raw []byte, err error) {
 		{"timestamp", wire.HasTimestamp, math.MaxInt64, func(n int64) { p.Timestamp = time.Unix(n, 0) }},
 	} {
 		if value, there := object[number.name]; there {
-			n, ok := value.(int64)
-			if !ok || n < 0 || n > number.most {
+			n, err := typed.IntegerIn(value, 0, number.most)
+			if err != nil {
 				return nil, api.BadField("not_int", number.name)
 			}
 			number.to(n)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/management/audit"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
@@ -112,7 +113,7 @@ func (s *Policies) put(w http.ResponseWriter, r *http.Request, p api.Params) err
 	if _, err := s.Audit.Apply(r, topology.SetPolicy{VHost: p["vhost"], Operator: s.Operator, Policy: x}); err != nil {
 		return err
 	}
-	warnings := spec.PolicyWarnings(x.Definition)
+	warnings := append(spec.PolicyWarnings(x.Definition), arguments.PolicyWarnings(x.Definition)...)
 	s.Defs.View(func(t *topology.Topology) {
 		warnings = append(warnings, spec.UpstreamWarnings(t, p["vhost"], x.Definition)...)
 	})
