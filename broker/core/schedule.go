@@ -1,16 +1,30 @@
 package core
 
 import (
+	"cmp"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// setDueTime schedules the message for the time in its x-deliver-at header. Below cluster level 3, it ignores the header and logs a
-// warning. Earlier releases accept the header, so an error would break existing publishers during a rolling upgrade.
+// setDueTime validates the headers that hold a time, and schedules the message if it has x-deliver-at.
 func (s *Session) setDueTime(p *Publication) error {
+	if s.c.mover { // the message has already been delayed in its source queue, and a refusal would leave it stuck there
+		return nil
+	}
+	err := cmp.Or(s.checkDurationHeaders(p), s.applyDeliverAt(p))
+	if err != nil && s.c.Info.Internal { // the broker accepted the message earlier, as an MQTT will, so a refusal would lose it
+		s.c.b.ignoredDueTimes.Log(s.Logger(), "invalid header ignored", "reason", err)
+		return nil
+	}
+	return err
+}
+
+// applyDeliverAt schedules the message for the time in its x-deliver-at header. Below cluster level 3, it ignores the header and logs a
+// warning. Earlier releases accept the header, so an error would break existing publishers during a rolling upgrade.
+func (s *Session) applyDeliverAt(p *Publication) error {
 	name, value, ok := p.View.RequestedDueTime()
-	if !ok || s.c.mover { // a message from a shovel, federation link or migration has already been delayed in its source queue
+	if !ok {
 		return nil
 	}
 	if err := s.c.view(func(t *topology.Topology) error { return t.RequireLevel(level.Third, "scheduling") }); err != nil {

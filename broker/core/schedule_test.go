@@ -16,9 +16,9 @@ func TestDeliverAtHeaderIsIgnoredBelowClusterLevel3(t *testing.T) {
 		value              any
 		scheduled, refused bool
 	}{
-		{level.Second, int64(5), false, false},
+		{level.Second, int64(900_000_000_000), false, false},
 		{level.Second, "tomorrow", false, false},
-		{level.Third, int64(5), true, false},
+		{level.Third, int64(900_000_000_000), true, false},
 		{level.Third, "tomorrow", false, true},
 	} {
 		withQueue(t, nil, func(f *fixture) {

@@ -2,11 +2,11 @@ package message
 
 import (
 	"bytes"
-	"strconv"
 	"time"
 
 	"github.com/warrenmq/warren/broker/format10"
-	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/internal/typed"
+	"github.com/warrenmq/warren/broker/wire"
 )
 
 // DeliverAt is the header that holds a message's earliest delivery time, in Unix milliseconds.
@@ -44,26 +44,38 @@ func (v *View) DeliverAtHeader() (value any, ok bool) {
 	return v.Header(DeliverAt)
 }
 
-// DueTime converts an integer, a timestamp or a decimal string to Unix milliseconds. A time before 1970 becomes 0. A time more than ten
-// years in the future is rejected, because it probably uses the wrong unit. The name argument identifies the header or field in error
-// messages.
+// DueTime converts a time in any form that typed.Time reads to Unix milliseconds. It rejects a time more than ten years in the future,
+// which probably uses the wrong unit. The name argument identifies the header or field in error messages.
 func DueTime(name string, value any, now time.Time) (int64, error) {
-	due, ok := topology.Integer(value)
-	switch v := value.(type) {
-	case time.Time:
-		due, ok = min(max(v.Unix(), 0), 1<<50)*1000, true
-	case string:
-		var err error
-		if due, err = strconv.ParseInt(v, 10, 64); err != nil {
-			return 0, invalid("invalid %s %.40q: expected a whole number of milliseconds since 1970", name, v)
-		}
-		ok = true
+	if n, err := typed.Integer(value); err == nil && n == 1 { // like 0, a common way to say "now"
+		return n, nil
 	}
+	due, err := typed.Time(value)
 	switch {
-	case !ok:
-		return 0, invalid("invalid %s of type %s: expected an integer with milliseconds since 1970, or a timestamp", name, topology.FieldType(value))
+	case err != nil:
+		return 0, invalid("invalid %s: %s %v", name, typed.Quote(value), err)
 	case due > now.UnixMilli()+maxExpiration:
 		return 0, invalid("invalid %s %d: the time is more than 10 years ahead; the unit is milliseconds since 1970", name, due)
 	}
-	return max(due, 0), nil
+	return due, nil
+}
+
+// HasInvalidDuration reports whether the named header is present and is not a number of milliseconds up to most. The call is cheap if the
+// header is absent, and does not allocate for an AMQP 0-9-1 message.
+func (v *View) HasInvalidDuration(name string, most int64) bool {
+	if !bytes.Contains(v.PropertyView.Headers, []byte(name)) && !bytes.Contains(v.extensions, []byte(name)) {
+		return false
+	}
+	if v.amqp10 {
+		value, ok := format10.Lookup(v.extensions, name)
+		ms, err := typed.Milliseconds(value)
+		return ok && (err != nil || ms > most)
+	}
+	for key, value := range wire.Entries(v.PropertyView.Headers) {
+		if string(key) == name {
+			ms, err := fieldOf(value).Milliseconds()
+			return err != nil || ms > most
+		}
+	}
+	return false
 }

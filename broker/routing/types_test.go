@@ -222,7 +222,9 @@ func TestDelayed(t *testing.T) {
 		{"a delay may be text", "late", "k", "20", "", 20 * time.Millisecond},
 		{"a delay may be a fraction", "late", "k", 20.9, "", 20 * time.Millisecond},
 		{"a non-numeric delay is ignored", "late", "k", "soon", "then", 0},
-		{"a delay of fifty days is ignored", "late", "k", int64(1 << 32), "then", 0},
+		{"a delay may be a fraction in text", "late", "k", " 20.0", "", 20 * time.Millisecond},
+		{"a delay of fifty days waits", "late", "k", int64(1 << 32), "", 1 << 32 * time.Millisecond},
+		{"a delay of more than ten years is ignored", "late", "k", int64(MaxDelay + 1), "then", 0},
 		{"some go on and some wait", "both", "k", int32(1), "now", time.Millisecond},
 		{"other exchanges ignore the header", "amq.fanout", "k", int32(1), "lost", 0},
 	} {

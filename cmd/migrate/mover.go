@@ -337,7 +337,7 @@ func (v *mover) checkProperties(m *forward.Message) error {
 		return err
 	}
 	if name, value, ok := view.RequestedDueTime(); ok {
-		_, err = message.DueTime(name, value, time.Now())
+		err = checkDueTimeBelowLevel4(name, value, time.Now())
 	}
 	return cmp.Or(err, view.CheckDeliveryMode())
 }

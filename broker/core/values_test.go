@@ -1,0 +1,138 @@
+package core_test
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/core/coretest"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+func (f *fixture) declareWith(name string, args wire.Table) error {
+	_, err := f.session.DeclareQueue(f.ctx, core.QueueSpec{Name: name, Durable: true, Arguments: args})
+	return err
+}
+
+func (f *fixture) succeed(_ any, err error) {
+	f.Helper()
+	if err != nil {
+		f.Fatal(err)
+	}
+}
+
+func TestEveryFormOfAnArgumentIsEquivalent(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		for _, n := range []any{"42", 42.0, int8(42)} {
+			f.succeed(nil, f.declareWith("a", wire.Table{"x-queue-type": " quorum", "x-delivery-limit": n, "x-max-priority": n, "x-group-key": "header: k"}))
+		}
+		var s queue.Settings
+		q := f.backend.Queue("/", "a")
+		f.backend.View(func(t *topology.Topology) { s = t.Settings(q) })
+		if !s.Quorum || s.DeliveryLimit.N != 42 || s.MaxPriority != 42 || s.GroupKey != "header:k" {
+			f.Errorf("settings: %+v", s)
+		}
+		if err := f.declareWith("b", wire.Table{"x-delivery-limit": "many"}); err == nil || !strings.Contains(err.Error(), `"many" is not a number`) {
+			f.Errorf("an unreadable limit: %v", err)
+		}
+	})
+}
+
+func TestArgumentsStoredBelowLevel4CanBeDeclaredAgain(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		args := wire.Table{"x-queue-type": "quorum", "x-delivery-limit": "5", "x-delayed-retry-min": "soon", "x-group-key": "header: k"}
+		for _, at := range []uint64{level.Third, level.Fourth} {
+			f.backend.SetLevel(at)
+			f.succeed(nil, f.declareWith("old", args))
+			if stored := f.backend.Queue("/", "old").Arguments; stored["x-delivery-limit"] != "5" || stored["x-group-key"] != "header: k" {
+				f.Errorf("level %d: stored %v", at, stored)
+			}
+		}
+	})
+}
+
+func TestWeightMayBeAnyFormOfAWholeNumber(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		f.succeed(f.session.DeclareExchange(f.ctx, topology.Exchange{Name: "ring", Type: topology.ConsistentHash}))
+		for source, stored := range map[string]string{"ring": "10", "amq.direct": " 10.0"} {
+			f.succeed(nil, f.session.Bind(f.ctx, topology.Binding{Source: source, Destination: "q", RoutingKey: " 10.0"}))
+			f.backend.View(func(t *topology.Topology) {
+				if !t.Bound(&topology.Binding{VHost: "/", Source: source, Destination: "q", RoutingKey: stored}) {
+					f.Errorf("%s has no binding with the key %q", source, stored)
+				}
+			})
+		}
+	})
+}
+
+func TestMistypedArgumentsAreLoggedOncePerWindow(t *testing.T) {
+	var log bytes.Buffer
+	withQueue(t, func(c *core.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }, func(f *fixture) {
+		for range 2 {
+			f.succeed(nil, f.declareWith("a", wire.Table{"x-mesage-ttl": int32(1)}))
+			f.succeed(f.session.DeclareExchange(f.ctx, topology.Exchange{Name: "x", Type: "headers", Arguments: wire.Table{"alternate_exchange": "y"}}))
+			f.succeed(nil, f.session.Bind(f.ctx, topology.Binding{Source: "x", Destination: "a", Arguments: wire.Table{"X-Match": "any"}}))
+			f.consume(core.ConsumeOptions{Arguments: wire.Table{"x-prioirty": int32(1)}})
+		}
+		if got := strings.Count(log.String(), "did you mean"); got != 4 || !strings.Contains(log.String(), `name=a reason="unknown argument \"x-mesage-ttl\"`) {
+			f.Errorf("%d warnings, want 4:\n%s", got, &log)
+		}
+	})
+}
+
+func TestUnreadableTimeHeadersAreRefusedWhereTheyHaveAnEffect(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		f.succeed(f.session.DeclareExchange(f.ctx, topology.Exchange{Name: "later", Type: topology.Delayed, Arguments: wire.Table{"x-delayed-type": "fanout "}}))
+		f.succeed(nil, f.session.Bind(f.ctx, topology.Binding{Source: "amq.fanout", Destination: "later", ToExchange: true}))
+		f.succeed(nil, f.declareWith("once", wire.Table{"x-message-deduplication": true}))
+		sessions := []*core.Session{f.session}
+		for _, info := range []core.Info{{Internal: true}, {ClientProperties: wire.Table{"product": "Warren", "connection_name": "Shovel"}}} {
+			info.Name, info.VHost = "exempt", "/"
+			client := f.broker.NewClient(coretest.Conn{}, info)
+			defer client.Close()
+			client.SetIdentity(auth.Trusted("u", func(string) bool { return true }))
+			ctx := client.Start(f.ctx)
+			if !info.Internal {
+				f.succeed(nil, client.Open(ctx, "/"))
+			}
+			session, err := client.NewSession(ctx, core.SessionOptions{})
+			f.succeed(nil, err)
+			sessions = append(sessions, session)
+		}
+		for _, c := range []struct {
+			exchange, key, header string
+			value                 any
+			refusal               string
+		}{
+			{"later", "", "x-delay", "5s", "is not a number"},
+			{"later", "", "x-delay", time.Now().UnixMilli(), "is more than 10 years"},
+			{"amq.fanout", "", "x-delay", "60,000", "is not a number"},
+			{"later", "", "x-delay", "60000.0", ""},
+			{"", "q", "x-delay", "5s", ""},
+			{"", "once", "x-cache-ttl", "10m", "is not a number"},
+			{"", "q", "x-cache-ttl", "10m", ""},
+			{"", "q", "x-deliver-at", time.Now().Unix(), "probably in seconds"},
+		} {
+			properties, err := wire.Properties{Headers: wire.Table{c.header: c.value}}.Append(nil)
+			f.succeed(nil, err)
+			for i, session := range sessions {
+				p := &core.Publication{Message: queue.Message{Exchange: c.exchange, RoutingKey: c.key, Properties: properties}, View: *message.Stored(properties)}
+				err := session.Route(f.ctx, p)
+				if refused := i == 0 && c.refusal != ""; (err != nil) != refused || (refused && !strings.Contains(err.Error(), c.refusal)) {
+					f.Errorf("session %d, %+v: %v", i, c, err)
+				}
+				if c.key != "" && len(p.Route.Queues) != 1 {
+					f.Errorf("session %d, %+v: routed to %v", i, c, p.Route.Queues)
+				}
+			}
+		}
+	})
+}
