@@ -3,25 +3,21 @@ package stomp
 import (
 	"bytes"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/arguments"
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// parseBool parses a boolean header value. It also accepts "True" and "False", which Python clients send.
+// parseBool parses a boolean header value.
 func parseBool(value []byte) (b, ok bool) {
-	switch string(value) {
-	case "true", "True":
-		return true, true
-	case "false", "False":
-		return false, true
-	}
-	return false, false
+	b, err := typed.Bool(value)
+	return b, err == nil
 }
 
 func isTrue(f *frame.Frame, name string) bool {
@@ -44,11 +40,12 @@ func boolHeader(f *frame.Frame, name string, fallback bool) (bool, error) {
 }
 
 func parseUint(name string, value []byte, bits int) (uint64, error) {
-	n, err := strconv.ParseUint(string(bytes.Trim(value, " ")), 10, bits)
+	most := int64(min(uint64(math.MaxUint64)>>(64-bits), math.MaxInt64))
+	n, err := typed.IntegerIn(value, 0, most)
 	if err != nil {
-		return 0, errorf("Invalid header", "'%s' must be an integer from 0 to %d, not '%.64s'.\n", name, uint64(math.MaxUint64)>>(64-bits), value)
+		return 0, errorf("Invalid header", "'%s' must be an integer from 0 to %d, not '%.64s'.\n", name, most, value)
 	}
-	return n, nil
+	return uint64(n), nil
 }
 
 // isDurable reports whether a SUBSCRIBE or UNSUBSCRIBE is about a durable subscription.
@@ -73,19 +70,42 @@ func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err
 	if o.AutoDelete, err = boolHeader(f, "auto-delete", kind != kindQueue || !o.Durable); err != nil {
 		return o, err
 	}
+	if err := checkForeignDurability(f, kind, o); err != nil {
+		return o, err
+	}
 	o.Arguments = topology.Arguments{}
 	for _, h := range f.Headers {
-		if name := string(h.Name); topology.IsQueueArgument(name) || isGroupKeyArgument(f, h.Name, h.Value) || isWindowArgument(f, name) {
+		name := string(h.Name)
+		if topology.IsQueueArgument(name) || isGroupKeyArgument(f, h.Name, h.Value) || isWindowArgument(f, name) || isMistyped(f, arguments.Queue, name) {
 			o.Arguments[name] = argumentValue(name, h.Value)
 		}
 	}
 	return o, nil
 }
 
+// checkForeignDurability refuses a subscription that asks to be durable with a header of ActiveMQ or Artemis, unless it is durable by
+// Warren's headers too. Its queue would be deleted when the client disconnects, and the client would miss messages without noticing.
+func checkForeignDurability(f *frame.Frame, kind destinationKind, o core.QueueSpec) error {
+	if string(f.Command) != "SUBSCRIBE" || kind == kindQueue || (o.Durable && !o.AutoDelete && !o.Exclusive) {
+		return nil
+	}
+	for _, name := range [...]string{"activemq.subscriptionName", "activemq.subcriptionName", "durable-subscription-name", "durable-subscriber-name"} {
+		if _, ok := f.Header(name); ok {
+			return errorf("Invalid header", "'%s' does not make a subscription durable; add durable:true, auto-delete:false and exclusive:false.\n", name)
+		}
+	}
+	return nil
+}
+
+// isMistyped reports whether a SUBSCRIBE header resembles an argument. Such a header is passed on, so that package core warns of it.
+func isMistyped(f *frame.Frame, kind arguments.Kind, name string) bool {
+	return string(f.Command) == "SUBSCRIBE" && strings.HasPrefix(strings.ToLower(name), "x") && kind.Suggest(name) != ""
+}
+
 // isGroupKeyArgument reports whether a header is the x-group-key queue argument, which enables message groups. A SEND may also use this
 // header to name the message's own group. On a SEND, it is therefore an argument only if its value is a valid queue.GroupKey.
 func isGroupKeyArgument(f *frame.Frame, name, value []byte) bool {
-	return string(name) == "x-group-key" && (string(f.Command) == "SUBSCRIBE" || queue.GroupKey(value).Valid())
+	return string(name) == "x-group-key" && (string(f.Command) == "SUBSCRIBE" || arguments.IsGroupKey(value))
 }
 
 // isWindowArgument reports whether a header is a queue argument that configures deduplication. That is possible only on a SUBSCRIBE. On a
@@ -101,7 +121,7 @@ func argumentValue(name string, value []byte) any {
 	case "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-member-placement-tag", queue.DeduplicationHeader:
 		return string(value) // keep a name as a string even if it looks like a number
 	}
-	if n, err := strconv.ParseInt(string(value), 10, 64); err == nil {
+	if n, err := typed.Integer(value); err == nil {
 		return n
 	}
 	if b, ok := parseBool(value); ok {
@@ -131,6 +151,15 @@ func consumerArguments(f *frame.Frame) topology.Arguments {
 				filters = append(filters, filter)
 			}
 			args[name] = filters
+		default:
+			if isMistyped(f, arguments.Consumer, name) {
+				args[name] = string(h.Value)
+			}
+		}
+	}
+	if value, ok := f.Header("browser"); ok && args[core.BrowseArgument] != true { // the name that ActiveMQ uses; if in doubt, do not consume
+		if browse, valid := parseBool(value); browse || !valid {
+			args[core.BrowseArgument] = argumentValue(core.BrowseArgument, value)
 		}
 	}
 	return args
@@ -139,7 +168,8 @@ func consumerArguments(f *frame.Frame) topology.Arguments {
 // streamOffset parses the forms offset=N and timestamp=N. Other values are passed to package core for validation.
 func streamOffset(text string) any {
 	kind, number, _ := strings.Cut(text, "=")
-	switch n, err := strconv.ParseInt(number, 10, 64); {
+	kind = strings.TrimSpace(kind)
+	switch n, err := typed.Integer(number); {
 	case err == nil && kind == "offset":
 		return n
 	case err == nil && kind == "timestamp":

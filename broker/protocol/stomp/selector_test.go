@@ -8,6 +8,9 @@ import (
 func TestSubscribeHeadersBecomeConsumerArguments(t *testing.T) {
 	for headers, want := range map[string]map[string]any{
 		"selector:n > 1|x-browse:true":               {"x-filter": "n > 1", "x-browse": true},
+		"browser:true":                               {"x-browse": true},
+		"x-browse:false|browser: TRUE":               {"x-browse": true},
+		"browser:false|x-priority:5.0|x-prioirty:1":  {"x-priority": int64(5), "x-prioirty": "1"},
 		"x-filter:true|x-browse:true|selector:false": {"x-filter": "true", "x-browse": true},
 		"selector:false|x-filter:true|x-browse:true": {"x-filter": "true", "x-browse": true},
 		"x-queue-type:stream|ack:client|prefetch-count:1|x-stream-filter:a,b|x-stream-match-unfiltered:true": {"x-stream-filter": []any{"a", "b"}, "x-stream-match-unfiltered": true},
@@ -47,6 +50,8 @@ func TestInvalidSelectorsAndBrowsersAreRefused(t *testing.T) {
 	for headers, want := range map[string]string{
 		"destination:/topic/k|selector:a = = 1": "ERROR|message:precondition_failed||at position 5",
 		"destination:/topic/k|x-browse:true":    "ERROR|message:precondition_failed||a subscription's own queue cannot be browsed",
+		"destination:/topic/k|browser:true":     "ERROR|message:precondition_failed||a subscription's own queue cannot be browsed",
+		"destination:q|browser:yes":             "ERROR|message:precondition_failed||expected true or false",
 		"destination:q|x-browse:yes":            "ERROR|message:precondition_failed||expected true or false",
 	} {
 		run(t, func(t *testing.T, r *rig) {
@@ -55,4 +60,14 @@ func TestInvalidSelectorsAndBrowsersAreRefused(t *testing.T) {
 			a.expectLast(want)
 		})
 	}
+}
+
+func TestDurabilityHeadersOfOtherBrokersNeedADurableSubscription(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		a := r.connect()
+		a.send("SUBSCRIBE|id:1|destination:/topic/k|activemq.subscriptionName:s|durable:true|auto-delete:false|receipt:r")
+		a.expect("RECEIPT")
+		a.send("SUBSCRIBE|id:2|destination:/topic/k|activemq.subscriptionName:s")
+		a.expectLast("ERROR|message:Invalid header||does not make a subscription durable")
+	})
 }
