@@ -60,7 +60,8 @@ func TestDeduplicationIDsAreEqualAcrossProtocols(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, want := readMessageID10(&c.parts, c.header, level.Known), readMessageID(properties, c.header, level.Known); got != want || got.found == (name == "none") {
+		got, want := readMessageID10(&c.parts, c.header, level.Known), readMessageID(properties, c.header, level.Known)
+		if got != want || got.found == (name == "none") {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
 	}
