@@ -59,7 +59,7 @@ func TestInvalidInputNeverWidensASelection(t *testing.T) {
 	for _, body := range []string{
 		`{"filter":{"text":""}}`, `{"filter":{"header":""}}`, `{"filter":{"header":"=x"}}`, `{"filter":{"header":["a","b"]}}`,
 		`{"filter":{"routing_key":null}}`, `{"filter":{"routing_key":7}}`, `{"filter":{"routing-key":"k"}}`, `{"filter":{"text":"a","text":"b"}}`,
-		`{"filter":{},"text":"a"}`, `{"filter":{},"numbers":3}`, `{"filter":{},"limit":0}`, `{"filter":{},"limit":2.0}`,
+		`{"filter":{},"text":"a"}`, `{"filter":{},"numbers":3}`, `{"filter":{},"limit":0}`, `{"filter":{},"limit":2.5}`,
 		`{"filter":{},"after":"x"}`, `{"filter":{},"to":{"queue":"p"}}`, `{"numbers":[2,3],"limit":1}`,
 	} {
 		if code, text := w.do("POST " + path + "/delete " + body); code != 400 || w.operated != nil {

@@ -49,7 +49,7 @@ func (m *Message) validateTopic() error {
 
 // CheckTopicLength fails if a topic or filter of the given length needs a higher cluster level.
 func CheckTopicLength(length int, clusterLevel uint64) error {
-	if length <= topicfilter.ShortLength {
+	if length <= topicfilter.MaxLength {
 		return nil
 	}
 	return level.Require("a topic or filter of more than 255 bytes", level.Fourth, clusterLevel)

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// MaxLength is MQTT's limit for a topic or filter, in bytes.
-	MaxLength = 65_535
-	// ShortLength limits the name of a shared subscription. Below cluster level 4, it also limits topics and filters.
-	ShortLength = 255
+	// MaxTopicLength is MQTT's limit for a topic or filter, in bytes.
+	MaxTopicLength = 65_535
+	// MaxLength limits the name of a shared subscription. Below cluster level 4, it also limits topics and filters.
+	MaxLength = 255
 )
 
 const sharePrefix = "$share/"
@@ -29,7 +29,7 @@ var (
 
 // ValidateTopic checks the topic name of a message.
 func ValidateTopic(topic string) error {
-	if err := validateText(topic, MaxLength); err != nil {
+	if err := validateText(topic, MaxTopicLength); err != nil {
 		return err
 	}
 	if HasWildcard(topic) {
@@ -40,7 +40,7 @@ func ValidateTopic(topic string) error {
 
 // ValidateFilter checks a topic filter. Use Parse for a filter that may name a shared subscription.
 func ValidateFilter(filter string) error {
-	if err := validateText(filter, MaxLength); err != nil {
+	if err := validateText(filter, MaxTopicLength); err != nil {
 		return err
 	}
 	for rest, more := filter, true; more; {
@@ -77,7 +77,7 @@ func Parse(s string) (share, filter string, err error) {
 		if share == "" || filter == "" || HasWildcard(share) {
 			return "", "", fmt.Errorf("%w filter %.300q: use $share/name/filter, with a name that has no wildcards", ErrInvalid, s)
 		}
-		if err := validateText(share, ShortLength); err != nil {
+		if err := validateText(share, MaxLength); err != nil {
 			return "", "", err
 		}
 	}

@@ -36,7 +36,7 @@ func TestMatch(t *testing.T) {
 }
 
 func TestValidation(t *testing.T) {
-	long := strings.Repeat("a", MaxLength)
+	long := strings.Repeat("a", MaxTopicLength)
 	for topic, want := range map[string]error{
 		"/": nil, long: nil, "": ErrInvalid, "a/+": ErrInvalid, "a#": ErrInvalid, "a\x00": ErrInvalid, "\xff": ErrInvalid, long + "a": ErrTooLong,
 	} {

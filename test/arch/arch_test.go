@@ -30,7 +30,7 @@ var mayImport = map[string][]string{
 	"broker/quota":    {"broker/topology", "broker/internal/inflight"},
 	"broker/selector": {"broker/selector", "broker/pattern"},
 	"broker/topology": {"broker/queue", "broker/policy", "broker/level", "broker/selector"},
-	"broker/routing":  {"broker/topology", "broker/queue", "broker/selector"},
+	"broker/routing":  {"broker/topology", "broker/queue", "broker/selector", "broker/internal/jmstopic"},
 	"broker/policy":   {"broker/queue", "broker/pattern", "broker/level"},
 	"broker/listener": {"broker/listener", "broker/auth", "broker/stats", "broker/tlsfiles"},
 	"broker/format10": {"broker/queue", "broker/wire", "broker/wire10"},
@@ -52,6 +52,7 @@ var mayImport = map[string][]string{
 	"broker/management/audit":       {"broker/auth", "broker/policy", "broker/topology"},
 	"broker/management/definitions": {"broker/auth", "broker/internal/arguments", "broker/level", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
 
+	"broker/internal/jmstopic":  {"broker/filter", "broker/queue", "broker/topology"},
 	"broker/internal/typed":     {"broker/wire10"},
 	"broker/internal/arguments": {"broker/policy", "broker/queue", "broker/topology"},
 
@@ -170,7 +171,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
+	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "broker/internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

@@ -126,6 +126,9 @@ func (i *importer) setPolicy(ctx context.Context, e entry, value any) error {
 	if reason != "" || i.keeps(i.hasPolicy(vhost, false, p.Name)) {
 		return spec.Invalid(reason)
 	}
+	if i.copiesBroker() {
+		p.Definition = spec.ObjectOf(f["definition"])
+	}
 	if err := i.change(ctx, topology.SetPolicy{VHost: vhost, Policy: p}); err != nil {
 		return err
 	}
@@ -195,6 +198,10 @@ func (i *importer) setParameter(ctx context.Context, e entry) error {
 	c, reason := spec.ParameterCommand(x)
 	if reason != "" || i.keeps(exists) {
 		return spec.Invalid(reason)
+	}
+	if set, ok := c.(topology.SetPolicy); ok && i.copiesBroker() {
+		set.Policy.Definition = spec.ObjectOf(spec.ObjectOf(x.Value)["definition"])
+		c = set
 	}
 	if err := i.storeParameter(ctx, e, c); err != nil {
 		return err

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/federation"
+	"github.com/warrenmq/warren/broker/internal/arguments"
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
@@ -59,6 +61,7 @@ func Policy(name string, f Object) (x policy.Policy, reason string) {
 	if x.Definition, ok = f["definition"].(map[string]any); !ok {
 		return x, "Validation failed\n\ndefinition not a list " + policy.Term(f["definition"]) + "\n"
 	}
+	x.Definition = arguments.Policy(x.Definition)
 	if err := federation.CheckPolicy(x.Definition); err != nil {
 		return x, "Validation failed\n\n" + err.Error() + "\n"
 	}
@@ -69,8 +72,8 @@ func Policy(name string, f Object) (x policy.Policy, reason string) {
 	}
 	x.ApplyTo = policy.All
 	if to, given := f["apply-to"]; given && to != nil {
-		text, ok := to.(string)
-		if !ok {
+		text, err := typed.Name(to)
+		if err != nil {
 			return x, "Validation failed\n\napply-to should be binary, actually was " + policy.Term(to) + "\n"
 		}
 		x.ApplyTo = policy.ApplyTo(text)
@@ -96,7 +99,7 @@ func parseLimits(f Object, kind string, names ...string) (map[string]int64, stri
 		case !slices.Contains(names, name):
 			return nil, fmt.Sprintf("Validation failed\n\nUnrecognised terms [{%s,%s}] in %s\n", policy.Term(name), policy.Term(f[name]), kind)
 		case !ok && slices.Contains(topology.Quotas(), name):
-			return nil, fmt.Sprintf("Validation failed\n\n%s must be an integer without a unit, fraction or exponent, such as 1000000\n", name)
+			return nil, fmt.Sprintf("Validation failed\n\n%s must be an integer without a unit or fraction, such as 1000000\n", name)
 		case !ok:
 			return nil, fmt.Sprintf("Validation failed\n\n%s should be a number, actually was %s\n", name, policy.Term(f[name]))
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
@@ -113,17 +114,13 @@ func modifiedAnnotations(m wire10.Map) (annotations queue.Annotations, notBefore
 			return nil, 0, linkErrorf(wire10.InvalidField, "annotation '%.64v' of a modified outcome must be a symbol that begins with x-", entry.Key)
 		}
 		if key == redeliveryTimeKey {
-			at, ok := entry.Value.(wire10.Timestamp)
-			notBefore = int64(at)
-			if !ok {
-				notBefore, ok = integerValue(entry.Value)
-			}
-			if !ok {
-				return nil, 0, linkErrorf(wire10.InvalidField, "annotation '%s' must be a timestamp, or milliseconds since the Unix epoch", key)
+			notBefore, err = typed.Time(entry.Value)
+			if err != nil {
+				return nil, 0, linkErrorf(wire10.InvalidField, "annotation '%s': %s %v", key, typed.Quote(entry.Value), err)
 			}
 		}
 		encoded = wire10.AppendValue(encoded[:0], entry.Value)
 		annotations = annotations.Append([]byte(key), encoded)
 	}
-	return annotations, max(notBefore, 0), nil
+	return annotations, notBefore, nil
 }

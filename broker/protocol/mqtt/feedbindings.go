@@ -43,7 +43,7 @@ type widerKey struct {
 
 // widerKeys returns wildcard generalizations of key, narrowest first. A long key has none, because they would take too much memory.
 func widerKeys(key string) (keys []widerKey) {
-	if len(key) > topicfilter.ShortLength {
+	if len(key) > topicfilter.MaxLength {
 		return nil
 	}
 	words := strings.Split(key, ".")

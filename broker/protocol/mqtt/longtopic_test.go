@@ -18,7 +18,7 @@ func longTopic(n int, last string) string {
 }
 
 func TestLongTopics(t *testing.T) {
-	for _, n := range []int{255, 256, 300, topicfilter.MaxLength - len("$share/g/")} {
+	for _, n := range []int{255, 256, 300, topicfilter.MaxTopicLength - len("$share/g/")} {
 		for _, connect := range []packet.Connect{mc.Clean("c"), mc.Persistent("c")} {
 			for _, prefix := range []string{"", "$share/g/"} {
 				t.Run(fmt.Sprint(n, connect.CleanStart, prefix), func(t *testing.T) {

@@ -141,7 +141,7 @@ func (o *output) Encode(out *socket.Output, it *item) {
 func (o *output) addAlias(p *packet.Publish, topic string) {
 	const aliasBytes, growth = 3, 5 // the alias property takes 3 bytes; the packet can grow by 5, since two length prefixes may each gain a byte
 	// A long topic gets no alias, because the memory budget does not count this table.
-	if o.maxAliases == 0 || len(topic) <= aliasBytes || len(topic) > topicfilter.ShortLength {
+	if o.maxAliases == 0 || len(topic) <= aliasBytes || len(topic) > topicfilter.MaxLength {
 		return
 	}
 	alias, known := o.aliases[topic]

@@ -102,7 +102,7 @@ func (s *Server) admit(webSocket bool) (count *atomic.Int64, err error) {
 
 // checkLength fails with the given reason code if the key of a topic or filter needs a higher cluster level.
 func (s *Server) checkLength(key string, reason packet.Reason) error {
-	if len(key) <= topicfilter.ShortLength {
+	if len(key) <= topicfilter.MaxLength {
 		return nil
 	}
 	var err error

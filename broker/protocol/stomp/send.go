@@ -49,10 +49,7 @@ func (c *conn) declareOnce(ctx context.Context, f *frame.Frame, d destination) (
 	if _, err := c.declare(ctx, f, d.kind, d.key); err != nil {
 		return false, err
 	}
-	if c.declared == nil || len(c.declared) == maxDeclared {
-		c.declared = make(map[string]struct{})
-	}
-	c.declared[d.key] = struct{}{}
+	c.rememberDeclared(d.key)
 	return false, nil
 }
 

@@ -30,8 +30,8 @@ func (c Converter) Topic(key string) string {
 	if topic == "" {
 		return "_"
 	}
-	if len(topic) > topicfilter.MaxLength {
-		return strings.ToValidUTF8(topic[:topicfilter.MaxLength], "")
+	if len(topic) > topicfilter.MaxTopicLength {
+		return strings.ToValidUTF8(topic[:topicfilter.MaxTopicLength], "")
 	}
 	return topic
 }
@@ -42,7 +42,7 @@ func translate(s, from, to string) string {
 	if first < 0 {
 		return s
 	}
-	var buffer [topicfilter.ShortLength]byte
+	var buffer [topicfilter.MaxLength]byte
 	b := append(buffer[:0], s...)
 	for i := first; i < len(b); i++ {
 		if j := strings.IndexByte(from, b[i]); j >= 0 {

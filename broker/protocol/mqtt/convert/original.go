@@ -70,7 +70,7 @@ func parseOriginal(b []byte, m *Message) (topic, clientID []byte, ok bool) {
 		m.Direct.Queue, m.Direct.SubscriptionID = queue.ID(r.uvarint()), uint32(r.uvarint())
 	}
 	m.Properties = r.b
-	return topic, clientID, !r.short && len(topic) > 0 && len(topic) <= topicfilter.MaxLength
+	return topic, clientID, !r.short && len(topic) > 0 && len(topic) <= topicfilter.MaxTopicLength
 }
 
 type fieldReader struct {
