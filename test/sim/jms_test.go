@@ -124,6 +124,7 @@ func TestJMSCommitWithAnUnknownResult(t *testing.T) {
 		c.Cut(2, 0)
 		j.Publish(0, (&wire10.Discharge{TxnID: txn}).Append(wire10.AppendDescriptor(nil, wire10.CodeValue)))
 		j.Begin(1) // the connection still works
+		j.Channel = 0
 		if got := j.Detached(); got != wire10.InternalError {
 			t.Fatalf("the coordinator was detached with %q", got)
 		}

@@ -56,6 +56,7 @@ func (s *session) stop(ctx context.Context, why ending) {
 	for _, l := range s.links {
 		l.stop(ctx, why)
 	}
+	s.transactions.leave(why.err != nil)
 	if why.blameless || why.byClient {
 		s.core.CloseConsumers(leader.Interrupt)
 	}

@@ -24,8 +24,14 @@ type commitQueue struct {
 	overdue bool               // set after a wait for the running commit times out; later waits are skipped
 }
 
-// delays reports whether the published message d must wait. A nontransactional message must not overtake the running commit.
+// delays reports whether the published message d must wait. A nontransactional message must not overtake the running commit of its
+// session, or of a transaction that its session has joined.
 func (q *commitQueue) delays(p *publisher, d *incoming) bool {
+	for _, tx := range p.link.s.transactions.joined {
+		if other := &tx.owner().commits; other.current.commit == tx {
+			q = other
+		}
+	}
 	if q.running == nil {
 		return false
 	}
@@ -42,7 +48,7 @@ func (s *session) countHeld(state wire10.DeliveryState, change int) {
 	if tx := s.transactions.of(state); tx != nil {
 		tx.held += change
 		if tx.discharged && !tx.awaitsHeld() {
-			s.c.post(s.serveRequests)
+			s.c.post(tx.owner().serveRequests)
 		}
 	}
 }
@@ -70,7 +76,7 @@ func (s *session) serveRequests(ctx context.Context) {
 		} else if err := r.commit.prepareCommit(); err != nil {
 			r.respond(ctx, nil, err)
 		} else {
-			q.current, q.running = r, r.commit.work.StartCommit(ctx, func() { s.c.post(s.pollCommit) })
+			q.current, q.running = r, r.commit.startCommit(ctx, func() { s.c.post(s.pollCommit) })
 		}
 	}
 }
@@ -100,9 +106,19 @@ func (s *session) endCommit() (coordinatorRequest, error) {
 	return r, err
 }
 
-// awaitCommits waits for all requested commits. It must run before any of the session's links ends. Otherwise closing a consumer would
-// requeue the messages acknowledged in those commits.
+// awaitCommits waits for the requested commits of all transactions that the session has declared or joined. It must run before any of the
+// session's links ends. Otherwise closing a consumer would requeue the messages acknowledged in those commits.
 func (s *session) awaitCommits(ctx context.Context) {
+	s.awaitCommitQueue(ctx)
+	for _, tx := range slices.Clone(s.transactions.joined) { // a finished commit changes the list
+		if tx.discharged {
+			tx.owner().awaitCommitQueue(ctx)
+		}
+	}
+}
+
+// awaitCommitQueue waits until the session runs no commit.
+func (s *session) awaitCommitQueue(ctx context.Context) {
 	q := &s.commits
 	for s.pollCommit(ctx); q.running != nil && !q.overdue; s.pollCommit(ctx) {
 		select {
@@ -116,7 +132,7 @@ func (s *session) awaitCommits(ctx context.Context) {
 // boundAfterCommits waits for the session's commits, and then returns a context that limits the time for ending links. The two steps have
 // separate timeouts, so a slow commit still leaves time to release consumers and delete temporary queues.
 func (s *session) boundAfterCommits(ctx context.Context, why ending) (context.Context, context.CancelFunc) {
-	if s.commits.running != nil {
+	if s.commits.running != nil || len(s.transactions.joined) > 0 {
 		waiting, cancel := s.c.bound(ctx, why)
 		defer cancel()
 		s.awaitCommits(waiting)

@@ -5,14 +5,13 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// maxTransactions limits the open transactions of a session.
+// maxTransactions limits the open transactions that a session has declared.
 const maxTransactions = 64
 
-var coordinatorCapabilities = []wire10.Symbol{wire10.LocalTransactions, "amqp:multi-txns-per-ssn"}
+var coordinatorCapabilities = []wire10.Symbol{wire10.LocalTransactions, "amqp:multi-txns-per-ssn", "amqp:multi-ssns-per-txn"}
 
 // coordinator is a link on which the client declares and discharges transactions.
 type coordinator struct{ l *link }
@@ -29,7 +28,7 @@ func openCoordinator(_ context.Context, l *link) (receiver, error) {
 // close rolls back the link's open transactions.
 func (co coordinator) close(_ context.Context, why ending) {
 	co.l.s.dropRequests(co)
-	for _, tx := range co.l.s.transactions {
+	for _, tx := range co.l.s.transactions.declared {
 		switch {
 		case tx.coordinator != co:
 		case why.byBroker():
@@ -99,14 +98,15 @@ func (co coordinator) mayReject() bool {
 
 func (co coordinator) declare() (wire10.DeliveryState, error) {
 	s := co.l.s
-	if len(s.transactions) >= maxTransactions {
+	ts := &s.transactions
+	if len(ts.declared) >= maxTransactions {
 		return nil, wire10.Errorf(wire10.ResourceLimitExceeded, "the session has %d open transactions, which is the limit", maxTransactions)
 	}
-	if s.transactions == nil {
-		s.transactions = make(transactions)
+	if ts.declared == nil {
+		ts.declared = make(map[string]*transaction)
 	}
-	tx := &transaction{id: core.RandomName(), coordinator: co, work: s.core.Begin()}
-	s.transactions[tx.id] = tx
+	tx := &transaction{id: newTransactionID(s.channel), coordinator: co, work: s.core.Begin()}
+	ts.declared[tx.id] = tx
 	return wire10.Declared{TxnID: []byte(tx.id)}, nil
 }
 

@@ -66,6 +66,7 @@ func (c *conn) begin(ctx context.Context, channel uint16, b *wire10.Begin) error
 		nextIncomingID: b.NextOutgoingID, incomingWindow: incomingWindow,
 		remoteIncomingWindow: b.IncomingWindow, remoteOutgoingWindow: b.OutgoingWindow,
 	}
+	s.transactions.s = s
 	var err error
 	if s.core, err = c.client.NewSession(ctx, core.SessionOptions{Confirms: s}); err != nil {
 		return atLeast(connectionScope, err)
@@ -80,26 +81,30 @@ func (c *conn) begin(ctx context.Context, channel uint16, b *wire10.Begin) error
 }
 
 // handle processes one of the session's frames. A returned error ends the session or the connection.
-func (s *session) handle(ctx context.Context, p wire10.Performative, payload []byte, frameBytes int) error {
+func (s *session) handle(ctx context.Context, p wire10.Performative, payload []byte, frameBytes int) (err error) {
 	if end, ok := p.(*wire10.End); ok {
 		s.endByClient(ctx, end)
 	}
 	if s.stopped {
+		s.transactions.refuseFrame(p)
 		return nil
 	}
 	switch p := p.(type) {
 	case *wire10.Transfer:
-		return s.transfer(ctx, p, payload)
+		err = s.transfer(ctx, p, payload)
 	case *wire10.Disposition:
-		return s.disposition(ctx, p)
+		err = s.disposition(ctx, p)
 	case *wire10.Flow:
-		return s.flow(ctx, p)
+		err = s.flow(ctx, p)
 	case *wire10.Attach:
-		return s.attach(admission.DropIf(ctx, s.c.gone), p, frameBytes)
+		err = s.attach(admission.DropIf(ctx, s.c.gone), p, frameBytes)
 	case *wire10.Detach:
-		return s.detach(ctx, p)
+		err = s.detach(ctx, p)
 	}
-	return nil
+	if err != nil {
+		s.transactions.refuseFrame(p)
+	}
+	return err
 }
 
 func (s *session) endByClient(ctx context.Context, e *wire10.End) {

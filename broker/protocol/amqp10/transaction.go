@@ -1,7 +1,7 @@
 package amqp10
 
 import (
-	"bytes"
+	"context"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -10,19 +10,18 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// transactions are a session's open transactions by ID. Only the reader uses them.
-type transactions map[string]*transaction
-
 // transaction holds the operations to apply when the client commits.
 type transaction struct {
 	id          string
 	coordinator coordinator
+	joiners     []*session // the other sessions that have published or settled in the transaction
 	work        *core.Transaction
 	// missing counts the publishes that the client has started in this transaction but that have not been added to it. If one is refused,
 	// dropped or left incomplete, the commit must fail, because a client that does not wait for outcomes would not notice the loss.
 	missing     int
 	held        int  // number of this transaction's publishes that are buffered under backpressure; included in tx.missing
 	refused     bool // the commit must fail, because a frame was refused or settled a message that was already requeued
+	abandoned   bool // the commit must fail, because a session that had joined the transaction has ended; see transactions.leave
 	discharged  bool // the client has asked for the commit
 	settlements []txSettlement
 	reserved    uint64 // buffer bytes reserved for settlements
@@ -37,50 +36,6 @@ type txSettlement struct {
 
 // Memory use per settlement, and per delivery in a settlement.
 const txSettlementBytes, txTagBytes = 64, 8
-
-func (ts transactions) find(id []byte) (*transaction, error) {
-	if tx := ts[string(id)]; tx != nil && !tx.discharged {
-		return tx, nil
-	}
-	return nil, wire10.Errorf(wire10.TransactionUnknownID, "the session has no open transaction with this ID")
-}
-
-// check fails if a delivery state names a transaction that is not open.
-func (ts transactions) check(state wire10.DeliveryState) (err error) {
-	if state, ok := state.(wire10.TransactionalState); ok {
-		_, err = ts.find(state.TxnID)
-	}
-	return err
-}
-
-// of returns the transaction referenced by state, or nil.
-func (ts transactions) of(state wire10.DeliveryState) *transaction {
-	if state, ok := state.(wire10.TransactionalState); ok {
-		return ts[string(state.TxnID)]
-	}
-	return nil
-}
-
-// expect counts a publish as missing from its transaction until the whole message is added. It is called on the first transfer frame.
-func (ts transactions) expect(state wire10.DeliveryState) {
-	if tx := ts.of(state); tx != nil && !tx.discharged {
-		tx.missing++
-	}
-}
-
-// refuse records that a frame with the given state was refused. The frame's transaction will fail to commit.
-func (ts transactions) refuse(state wire10.DeliveryState) {
-	if tx := ts.of(state); tx != nil {
-		tx.refused = true
-	}
-}
-
-// sameTransaction reports whether two delivery states refer to the same transaction. It also returns true if neither is transactional.
-func sameTransaction(a, b wire10.DeliveryState) bool {
-	x, xOK := a.(wire10.TransactionalState)
-	y, yOK := b.(wire10.TransactionalState)
-	return xOK == yOK && bytes.Equal(x.TxnID, y.TxnID)
-}
 
 // addToTransaction copies a routed message into its transaction and reports the provisional outcome to the client. If the transaction was
 // rolled back while backpressure held the message, the message is discarded.
@@ -119,6 +74,7 @@ func (k *consumer) settleInTransaction(tags []uint64, state wire10.Transactional
 		tx.refused = true
 		return err
 	}
+	k.l.s.transactions.join(tx)
 	tx.reserved += size
 	tx.settlements = append(tx.settlements, txSettlement{k, slices.Clone(tags), k.answerFor(state.Outcome)})
 	return nil
@@ -139,6 +95,15 @@ func (tx *transaction) prepareCommit() error {
 		tx.work.SettleTags(t.consumer.core, outcomes, false)
 	}
 	return nil
+}
+
+// startCommit starts a prepared commit. It calls notify on another goroutine when the result is known.
+func (tx *transaction) startCommit(ctx context.Context, notify func()) *core.BackgroundCommit {
+	var others []*core.Session
+	for _, s := range tx.joiners {
+		others = append(others, s.core)
+	}
+	return tx.work.StartSharedCommit(ctx, others, notify)
 }
 
 // finishCommit ends the transaction. It returns a *wire10.Error only if nothing was committed. The discharge is then rejected, so the
@@ -170,6 +135,8 @@ func (tx *transaction) obstacle() string {
 		return "a message in it was refused, aborted or not completely received"
 	case tx.refused:
 		return "a frame in it was refused, or settles a message that was already requeued"
+	case tx.abandoned:
+		return "a session that took part in it has failed, or has ended and requeued a message that it settles"
 	}
 	for _, t := range tx.settlements {
 		if k := t.consumer; k.l.detached || slices.ContainsFunc(t.tags, func(tag uint64) bool { return !k.core.IsUnacked(tag) }) {
@@ -210,12 +177,6 @@ func (tx *transaction) rollback() {
 			}
 		}
 	}
-	tx.coordinator.l.s.c.client.Flush()
+	tx.owner().c.client.Flush()
 	tx.forget()
-}
-
-func (tx *transaction) forget() {
-	s := tx.coordinator.l.s
-	s.c.client.Unreserve(tx.reserved)
-	delete(s.transactions, tx.id)
 }

@@ -77,7 +77,7 @@ func skipFlows[P wire10.Performative](j *JMS) P {
 func (j *JMS) Detached() wire10.Symbol {
 	j.t.Helper()
 	d := skipFlows[*wire10.Detach](j)
-	j.Send(0, &wire10.Detach{Handle: d.Handle, Closed: true})
+	j.Send(j.Channel, &wire10.Detach{Handle: d.Handle, Closed: true})
 	return condition(d.Error)
 }
 
@@ -96,7 +96,7 @@ func (j *JMS) Consume(handle uint32, name string, source *wire10.Source, desired
 	if source != nil && source.DistributionMode == wire10.DistributionCopy && source.Durable == 0 {
 		a.SenderSettleMode = wire10.SenderSettled // a queue browser receives presettled messages
 	}
-	j.Send(0, a)
+	j.Send(j.Channel, a)
 	j.counts[handle] = 0
 	if skipFlows[*wire10.Attach](j).Source == nil {
 		return j.Detached()
@@ -126,7 +126,7 @@ func (j *JMS) Coordinate(handle uint32) {
 func (j *JMS) attachSender(a *wire10.Attach) *wire10.Attach {
 	j.t.Helper()
 	a.SenderSettleMode = wire10.SenderUnsettled
-	j.Send(0, a)
+	j.Send(j.Channel, a)
 	reply := skipFlows[*wire10.Attach](j)
 	Expect[*wire10.Flow](j.Client)
 	return reply
@@ -135,7 +135,7 @@ func (j *JMS) attachSender(a *wire10.Attach) *wire10.Attach {
 // Leave detaches a link and returns the error condition from the server's response.
 func (j *JMS) Leave(handle uint32, closed bool) wire10.Symbol {
 	j.t.Helper()
-	j.Send(0, &wire10.Detach{Handle: handle, Closed: closed})
+	j.Send(j.Channel, &wire10.Detach{Handle: handle, Closed: closed})
 	return condition(skipFlows[*wire10.Detach](j).Error)
 }
 
@@ -146,7 +146,7 @@ func (j *JMS) Start(handle uint32, txn, message []byte) {
 	if txn != nil {
 		t.State = wire10.TransactionalState{TxnID: txn}
 	}
-	j.Send(0, t, message)
+	j.Send(j.Channel, t, message)
 }
 
 // Exchange sends a message and returns its outcome.
@@ -198,7 +198,7 @@ func (j *JMS) Take(handle uint32, txn []byte, want string) {
 	j.t.Helper()
 	f := j.Flow()
 	f.Handle, f.DeliveryCount, f.LinkCredit, f.Drain = wire10.Some(handle), wire10.Some(j.counts[handle]), wire10.Some[uint32](100), true
-	j.Send(0, f)
+	j.Send(j.Channel, f)
 	j.counts[handle] += 100
 	var state wire10.DeliveryState = wire10.Accepted{}
 	if txn != nil {
@@ -210,7 +210,7 @@ func (j *JMS) Take(handle uint32, txn []byte, want string) {
 		case *wire10.Transfer:
 			got = j.appendBody(got, f.Payload)
 			if !p.Settled {
-				j.Send(0, &wire10.Disposition{Role: wire10.Receiver, First: p.DeliveryID.Value, Settled: true, State: state})
+				j.Send(j.Channel, &wire10.Disposition{Role: wire10.Receiver, First: p.DeliveryID.Value, Settled: true, State: state})
 			}
 		case *wire10.Flow:
 			if p.Handle != wire10.Some(handle) || p.DeliveryCount.Value != j.counts[handle] {
