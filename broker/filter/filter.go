@@ -33,7 +33,7 @@ const StreamValueHeader = "x-stream-filter-value"
 // Stream is a stream filter: it selects messages by their StreamValueHeader.
 type Stream struct {
 	Values     []string
-	Unfiltered bool // also select messages whose StreamValueHeader is missing or not a string
+	Unfiltered bool // also select messages whose StreamValueHeader is missing, empty or not a string
 }
 
 // Filter is a compiled filter. It is not safe for concurrent use.
@@ -171,8 +171,6 @@ func (f *Filter) matchesStream() bool {
 	if f.streamValues == nil {
 		return true
 	}
-	if value, ok := stringHeader(f.encoded[0]); ok {
-		return f.streamValues[value]
-	}
-	return f.unfiltered
+	value, ok := stringHeader(f.encoded[0])
+	return (ok && f.streamValues[value]) || (value == "" && f.unfiltered)
 }

@@ -87,6 +87,8 @@ func TestStreamFilters(t *testing.T) {
 	}{
 		{"", Stream{Values: []string{"a", "c"}}, "+-+---"},
 		{"", Stream{Values: []string{"b", ""}, Unfiltered: true}, "-+-+++"},
+		{"", Stream{Values: []string{"b"}, Unfiltered: true}, "-+-+++"},
+		{"", Stream{Values: []string{""}}, "---+--"},
 		{"", Stream{}, "------"},
 		{"n > 0", Stream{Values: []string{"a", "c"}}, "--+---"},
 	} {
