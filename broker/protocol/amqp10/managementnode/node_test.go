@@ -236,3 +236,15 @@ func FuzzHandle(f *testing.F) {
 		}
 	})
 }
+
+func TestQueueFlagsUseTheTwoByteBooleanEncoding(t *testing.T) {
+	c := newClient(t)
+	for _, request := range [][]byte{encodeRequest("PUT /queues/q", fields()), encodeRequest("GET /queues/q", nil)} {
+		result, err := Handle(c.ctx, c.session, request)
+		for _, want := range []string{"durable\x56\x01", "auto_delete\x56\x00", "exclusive\x56\x00"} {
+			if err != nil || !strings.Contains(string(result.Response), want) {
+				t.Errorf("response %q, error %v; want %q in it", result.Response, err, want)
+			}
+		}
+	}
+}

@@ -65,7 +65,7 @@ func (r *request) describeQueue(info core.QueueInfo) wire10.Map {
 	}
 	m := wire10.Map{
 		{Key: "name", Value: q.Name}, {Key: "vhost", Value: q.VHost}, {Key: "type", Value: kind},
-		{Key: "durable", Value: q.Durable}, {Key: "auto_delete", Value: q.AutoDelete}, {Key: "exclusive", Value: q.Exclusive},
+		{Key: "durable", Value: wideBool(q.Durable)}, {Key: "auto_delete", Value: wideBool(q.AutoDelete)}, {Key: "exclusive", Value: wideBool(q.Exclusive)},
 		{Key: "arguments", Value: fromTable(q.Arguments)}, {Key: "replicas", Value: replicas},
 		{Key: "message_count", Value: info.Ready}, {Key: "consumer_count", Value: uint32(info.Consumers)},
 	}

@@ -112,6 +112,16 @@ func toField(key string, value any, depth int) (_ any, err error) {
 	return nil, refuse(statusBadRequest, "unsupported argument '%s': AMQP 0-9-1 cannot represent its value", key)
 }
 
+// wideBool returns the two-byte encoding of a boolean, which RabbitMQ uses in management responses. RabbitMQ's JavaScript client reads the
+// one-byte encoding of true as false.
+func wideBool(b bool) wire10.Raw {
+	const constructor = 0x56
+	if b {
+		return wire10.Raw{constructor, 1}
+	}
+	return wire10.Raw{constructor, 0}
+}
+
 func fromTable(table map[string]any) wire10.Map {
 	m := make(wire10.Map, 0, len(table))
 	for _, key := range slices.Sorted(maps.Keys(table)) {
@@ -122,7 +132,9 @@ func fromTable(table map[string]any) wire10.Map {
 
 func fromField(value any) any {
 	switch v := value.(type) {
-	case bool, []byte, int, int8, int16, int32, int64, uint8, uint16, uint32, float32, float64:
+	case bool:
+		return wideBool(v)
+	case []byte, int, int8, int16, int32, int64, uint8, uint16, uint32, float32, float64:
 		return v
 	case string:
 		if !utf8.ValidString(v) {
