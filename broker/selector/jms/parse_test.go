@@ -85,6 +85,7 @@ var invalid = map[string]string{
 	`größe = 1 b`:             "at position 11: expected an operator, found b",
 	`a = 1 = 2`:               "at position 7: expected an operator, found =",
 	`a && b`:                  "at position 3: unexpected character '&'",
+	`a % 2 = 0`:               "at position 3: JMS selectors have no operator %; for integers, write a - a / b * b",
 	`(a = 1`:                  "at position 7: expected ), found the end",
 	`a = 'it''s`:              "at position 5: missing closing '",
 	`"a = 1`:                  `at position 1: missing closing "`,

@@ -28,6 +28,8 @@ func (p *parser) Scan(text string) (t syntax.Token, size int, problem string) {
 	switch digits := number.FindString(text); {
 	case c == '\'' || c == '"':
 		return quoted(text)
+	case c == '%':
+		return t, 0, "JMS selectors have no operator %; for integers, write a - a / b * b"
 	case digits != "":
 		if leadingName(text[len(digits):]) != "" {
 			problem = "invalid number"
