@@ -52,6 +52,15 @@ func AppendCorrelationID(dst []byte, m *queue.Message) []byte {
 	return appendID(dst, s.fields().CorrelationID)
 }
 
+// AbsoluteExpiry returns the absolute-expiry-time of a 1.0 message in Unix milliseconds. Some clients send 0 for a message that never
+// expires, so ok is true only for a positive time.
+func AbsoluteExpiry(m *queue.Message) (at int64, ok bool) {
+	var s stored
+	s.load(m.Extensions)
+	t, ok := s.fields().AbsoluteExpiryTime.Timestamp()
+	return int64(t), ok && t > 0
+}
+
 // Lookup decodes the named annotation from a 1.0 message's extensions. If the annotation is missing, it tries the application property of
 // that name. A failed lookup is cheap.
 func Lookup(e queue.Extensions, name string) (value any, ok bool) {

@@ -7,9 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/wire10"
 )
 
 // identified returns m with the message ID set to the body.
@@ -96,6 +98,40 @@ func TestScheduledMessageTTLStartsWhenReleased(t *testing.T) {
 		want(t, "9 s after the release", r.listed(), "a")
 		time.Sleep(2 * time.Second)
 		want(t, "11 s after the release", r.listed())
+	})
+}
+
+// expiringIn returns an AMQP 1.0 message with a TTL and the matching absolute expiry time, as a JMS client sends it.
+func expiringIn(t *testing.T, body string, ttl time.Duration) queue.Message {
+	properties := wire10.Properties{AbsoluteExpiryTime: wire10.AppendTimestamp(nil, wire10.Timestamp(time.Now().Add(ttl).UnixMilli()))}
+	m := queue.Message{TTL: ttl}
+	must(t, new(format10.Incoming).Read(wire10.AppendBinary(wire10.AppendDescriptor(properties.Append(nil), wire10.CodeData), body), &m))
+	return m
+}
+
+func TestScheduledMessageExpiresAtItsAbsoluteExpiryTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueue(t, queue.Settings{})
+		shorter := expiringIn(t, "shorter TTL", time.Hour)
+		shorter.TTL = 5 * time.Second
+		r.send(dueIn(time.Minute, expiringIn(t, "a", 70*time.Second)), dueIn(time.Minute, shorter))
+		time.Sleep(69 * time.Second)
+		want(t, "before the expiry time", r.listed(), "a")
+		time.Sleep(2 * time.Second)
+		want(t, "after the expiry time", r.listed())
+	})
+}
+
+func TestMessageThatExpiredWhileScheduledReachesNoWaitingConsumer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueue(t, queue.Settings{})
+		at, o := r.connect("a")
+		request(t, at, subscription(1, consumer(5)))
+		want(t, "subscribe", o.take(), "1:subscribed <nil>")
+		r.send(dueIn(time.Minute, expiringIn(t, "expired", time.Second)), dueIn(time.Minute, expiringIn(t, "live", time.Hour)))
+		time.Sleep(61 * time.Second)
+		want(t, "after the release", o.take(), "1:live")
+		r.wantMessages(1)
 	})
 }
 

@@ -73,6 +73,10 @@ const MaxHops = 4
 // NoTTL means that a message has no per-message TTL.
 const NoTTL time.Duration = -1
 
+// ElapsedTTL is the TTL of a message that has expired before it is appended. Unlike a TTL of zero, it keeps the leader from delivering the
+// message to a waiting consumer. The state machine treats it like any other TTL. Clients cannot set it, because they use milliseconds.
+const ElapsedTTL = time.Nanosecond
+
 // SettleKind is the reason why a message is settled.
 type SettleKind uint8
 

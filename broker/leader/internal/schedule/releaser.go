@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/leader/internal/store"
 	"github.com/warrenmq/warren/broker/queue"
@@ -176,7 +177,7 @@ func (b *releaseBatch) add(id queue.ID) error {
 			continue
 		}
 		if !keepDue {
-			m.Extensions = m.Extensions.WithoutDue()
+			m.Extensions, m.TTL = m.Extensions.WithoutDue(), ttlAtRelease(&m, b.now())
 		}
 		b.messages.Add([]queue.ID{id}, &m)
 		copies.Numbers, dues = append(copies.Numbers, it.Number), append(dues, it.Due)
@@ -189,4 +190,18 @@ func (b *releaseBatch) add(id queue.ID) error {
 		b.commands, b.dues = append(b.commands, queue.Release{Copies: copies}), append(b.dues, dues)
 	}
 	return nil
+}
+
+// ttlAtRelease returns the TTL for the released copy of m. A TTL starts at the release, so it is shortened if the message would outlive
+// its AMQP 1.0 absolute expiry time, which JMS calls JMSExpiration.
+func ttlAtRelease(m *queue.Message, now time.Time) time.Duration {
+	expiry, ok := format10.AbsoluteExpiry(m)
+	if !ok || expiry > queue.MaxDue {
+		return m.TTL
+	}
+	left := max(time.UnixMilli(expiry).Sub(now), queue.ElapsedTTL)
+	if m.TTL < 0 || left == queue.ElapsedTTL {
+		return left
+	}
+	return min(m.TTL, left)
 }

@@ -48,8 +48,10 @@ func (l *expiryState) restart() { l.scanned, l.aged, l.own = 0, 0, nil }
 
 // over reports whether a message must expire now: it is overdue, and expiry is not paused. wanted is true if a consumer is waiting.
 func (l *expiryState) over(seq uint64, deadline, now int64, wanted bool) bool {
-	return !l.suspended && l.revising == 0 && l.overdue(seq, deadline, now, wanted)
+	return !l.paused() && l.overdue(seq, deadline, now, wanted)
 }
+
+func (l *expiryState) paused() bool { return l.suspended || l.revising != 0 }
 
 // overdue reports whether a message has passed its deadline. ExpiryGrace extends the deadline if a consumer is waiting (wanted) and the
 // message has had no chance to be delivered yet.
@@ -214,7 +216,15 @@ func (m ttlEntry) Before(o ttlEntry) bool { return m.deadline < o.deadline }
 
 // expiresNow reports whether a message must expire even though a consumer is ready for it.
 func (q *Queue) expiresNow(it *queue.Item) bool {
-	return !it.Deadline.IsZero() && q.hasTTL() && q.expiry.over(it.Seq, it.Deadline.UnixNano(), q.env.Now().UnixNano(), true)
+	return !q.expiry.paused() && q.tooLate(it)
+}
+
+// tooLate reports whether a message is overdue even for a consumer that is ready for it.
+func (q *Queue) tooLate(it *queue.Item) bool {
+	if it.Deadline.IsZero() || !q.hasTTL() {
+		return false
+	}
+	return it.Deadline.Sub(it.At) == queue.ElapsedTTL || q.expiry.overdue(it.Seq, it.Deadline.UnixNano(), q.env.Now().UnixNano(), true)
 }
 
 // ExpireIfDue expires a ready message whose TTL has passed, and reports whether it did.

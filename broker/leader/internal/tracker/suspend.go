@@ -17,7 +17,7 @@ const untilVerified = math.MaxInt64
 // holdOverdue sets a message aside if it is past its TTL while the queue's settings may be outdated, and reports whether it did. The
 // message must not be delivered, because the TTL may still apply, and must not expire, because a policy change may have removed the TTL.
 func (q *Queue) holdOverdue(it *queue.Item) bool {
-	if it.Deadline.IsZero() || !q.hasTTL() || !q.expiry.overdue(it.Seq, it.Deadline.UnixNano(), q.env.Now().UnixNano(), true) {
+	if !q.tooLate(it) {
 		return false
 	}
 	if q.retries.until == nil {
