@@ -101,7 +101,10 @@ func (s *session) attach(ctx context.Context, a *wire10.Attach, frameBytes int) 
 }
 
 func (s *session) newLink(a *wire10.Attach) *link {
-	reply := &wire10.Attach{Name: a.Name, Handle: a.Handle, Role: !a.Role, SenderSettleMode: a.SenderSettleMode, Coordinator: a.Coordinator}
+	reply := &wire10.Attach{
+		Name: a.Name, Handle: a.Handle, Role: !a.Role, Coordinator: a.Coordinator,
+		SenderSettleMode: a.SenderSettleMode, ReceiverSettleMode: a.ReceiverSettleMode, // some clients give up if a mode differs from their request
+	}
 	if a.Source != nil {
 		source := *a.Source
 		source.Filter, reply.Source = nil, &source

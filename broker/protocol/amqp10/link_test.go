@@ -146,3 +146,26 @@ func TestAttachErrorsUseAMQP10FieldNames(t *testing.T) {
 		}
 	})
 }
+
+// The RabbitMQ client for Go asks for these modes for a presettled consumer, and gives up unless the server repeats them.
+func TestAttachRepeatsTheSettleModesAndTheReceiverSizeLimit(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.declare("q")
+		for _, a := range []*wire10.Attach{
+			{Name: "consumer", Role: wire10.Receiver, Source: sourceAt("/queues/q"), MaxMessageSize: 1000},
+			amqp10test.SenderAttach(0, "/queues/q"),
+			amqp10test.ManagementAttach(0, wire10.Receiver),
+		} {
+			c := r.connect()
+			a.SenderSettleMode, a.ReceiverSettleMode = wire10.SenderSettled, wire10.ReceiverSecond
+			c.Send(0, a)
+			got := amqp10test.Expect[*wire10.Attach](c)
+			if got.SenderSettleMode != a.SenderSettleMode || got.ReceiverSettleMode != a.ReceiverSettleMode {
+				t.Errorf("%s: settle modes %d and %d", a.Name, got.SenderSettleMode, got.ReceiverSettleMode)
+			}
+			if a.Role == wire10.Receiver && got.MaxMessageSize != a.MaxMessageSize {
+				t.Errorf("%s: max-message-size %d", a.Name, got.MaxMessageSize)
+			}
+		}
+	})
+}
