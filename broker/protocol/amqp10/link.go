@@ -118,13 +118,16 @@ func (s *session) newLink(a *wire10.Attach) *link {
 		reply.MaxMessageSize = s.c.limits.MaxMessageBytes
 		l.creditWindow, l.deliveryCount = s.c.server.cfg.LinkCredit, a.InitialDeliveryCount.Or(0)
 	} else {
-		reply.InitialDeliveryCount = wire10.Some[uint32](0)
+		reply.InitialDeliveryCount, reply.MaxMessageSize = wire10.Some[uint32](0), a.MaxMessageSize
 	}
 	return l
 }
 
 // open creates the link's receiver or sender, using the first opener (see openers.go) that accepts the attach frame.
 func (l *link) open(ctx context.Context) error {
+	if err := l.s.checkLinkCount(); err != nil {
+		return err
+	}
 	switch a := l.attach; {
 	case len(a.Unsettled) > 0 || a.IncompleteUnsettled:
 		return linkErrorf(wire10.NotImplemented, "link recovery is not supported")

@@ -62,7 +62,7 @@ func (c *conn) begin(ctx context.Context, channel uint16, b *wire10.Begin) error
 	}
 	c.awaitEnd(channel)
 	s := &session{
-		c: c, channel: channel, handleMax: min(b.HandleMax, uint32(c.server.cfg.MaxLinks-1)), links: make(map[uint32]*link),
+		c: c, channel: channel, handleMax: c.handleMax(b), links: make(map[uint32]*link),
 		nextIncomingID: b.NextOutgoingID, incomingWindow: incomingWindow,
 		remoteIncomingWindow: b.IncomingWindow, remoteOutgoingWindow: b.OutgoingWindow,
 	}
@@ -77,6 +77,9 @@ func (c *conn) begin(ctx context.Context, channel uint16, b *wire10.Begin) error
 	s.sendFrame(&wire10.Begin{
 		RemoteChannel: wire10.Some(channel), IncomingWindow: incomingWindow, OutgoingWindow: outgoingWindow, HandleMax: s.handleMax,
 	})
+	if err := c.checkSessionCount(); err != nil {
+		s.fail(ctx, err)
+	}
 	return nil
 }
 
