@@ -21,6 +21,8 @@ const maxKeptBytes = 16 << 10
 // for concurrent use.
 type Incoming struct {
 	To, Subject []byte // slices of the last message's payload; nil if absent
+	// JMS is set by the caller if the next message comes from a JMS client. Such a message may have no body, and its default priority is 4.
+	JMS bool
 
 	properties []byte
 	extensions queue.Extensions
@@ -44,7 +46,11 @@ func (in *Incoming) Read(encoded []byte, m *queue.Message) error {
 	body := sections.Body
 	switch {
 	case sections.BodyKind == wire10.BodyNone:
-		return wire10.Errorf(wire10.DecodeError, "the message has no body section")
+		_, fromJMS := s.annotations.Lookup(annotationJMSType) // also set if a shovel forwards the message
+		if !in.JMS && !fromJMS {
+			return wire10.Errorf(wire10.DecodeError, "the message has no body section")
+		}
+		s.form = payload
 	case sections.BodyKind == wire10.BodyData && sections.BodyCount > 1:
 		s.form = dataSections
 	case sections.BodyKind == wire10.BodyData:
@@ -76,21 +82,22 @@ func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, field
 	} else {
 		b = b[:2]
 	}
+	var h wire10.Header
 	if header != nil {
-		h, err := wire10.ParseHeader(header)
+		h, err = wire10.ParseHeader(header)
 		if err != nil {
 			return err
 		}
-		if h.Durable { // as in RabbitMQ, a non-durable message has no delivery mode
-			flags, b = flags|wire.HasDeliveryMode, append(b, persistent)
-		}
-		if h.Priority.Set {
-			flags, b = flags|wire.HasPriority, append(b, h.Priority.Value)
-		}
-		if h.TTL.Set {
-			var digits [10]byte
-			flags, b = flags|wire.HasExpiration, appendShortString(b, strconv.AppendUint(digits[:0], uint64(h.TTL.Value), 10))
-		}
+	}
+	if h.Durable { // as in RabbitMQ, a non-durable message has no delivery mode
+		flags, b = flags|wire.HasDeliveryMode, append(b, persistent)
+	}
+	if h.Priority.Set || in.JMS {
+		flags, b = flags|wire.HasPriority, append(b, h.Priority.Or(jmsDefaultPriority))
+	}
+	if h.TTL.Set {
+		var digits [10]byte
+		flags, b = flags|wire.HasExpiration, appendShortString(b, strconv.AppendUint(digits[:0], uint64(h.TTL.Value), 10))
 	}
 	if t, ok := fields.CreationTime.Timestamp(); ok && t >= 0 {
 		flags, b = flags|wire.HasTimestamp, binary.BigEndian.AppendUint64(b, uint64(t/1000))
@@ -107,6 +114,10 @@ func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, field
 
 // persistent is the 0-9-1 delivery mode of a durable message.
 const persistent = 2
+
+// jmsDefaultPriority is the priority that JMS clients leave out of the header. For other clients, a missing priority stays missing, as in
+// RabbitMQ. A classic queue then sorts the message last.
+const jmsDefaultPriority = 4
 
 // appendBrokerHeaders appends a table entry for each annotation that routing or an interceptor reads. If an
 // annotation is repeated, the first value wins.

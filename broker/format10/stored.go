@@ -26,7 +26,7 @@ import (
 type bodyForm uint8
 
 const (
-	payload      bodyForm = 1 // the content of the only data section
+	payload      bodyForm = 1 // the content of the only data section; a message without a body has no dataPrefix
 	dataSections bodyForm = 2 // several encoded data sections
 	typedBody    bodyForm = 3 // an encoded amqp-value section, or amqp-sequence sections
 )
@@ -91,6 +91,7 @@ const (
 	annotationCC           = "x-cc"
 	annotationDeaths       = "x-opt-deaths"
 	annotationExchange     = "x-exchange"
+	annotationJMSType      = "x-opt-jms-msg-type"
 	annotationReceivedTime = "x-opt-rabbitmq-received-time"
 	annotationRoutingKey   = "x-routing-key"
 	annotationType         = "x-basic-type"

@@ -306,6 +306,43 @@ func TestConversionOmitsHeadersThatExceedAMQP091Limits(t *testing.T) {
 	}
 }
 
+func TestJMSMessageNeedsNoBody(t *testing.T) {
+	bare := slices.Concat(properties("id"), application("event", "tick"))
+	for name, c := range map[string]struct {
+		jms         bool
+		annotations []byte
+	}{"JMS link": {true, nil}, "forwarded": {false, annotations("x-opt-jms-msg-type", int8(0))}} {
+		in, m := format10.Incoming{JMS: c.jms}, new(queue.Message)
+		if err := in.Read(slices.Concat(c.annotations, bare), m); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got := deliver(t, m, format10.Delivery{}); !slices.Equal(got.Bare, bare) {
+			t.Errorf("%s: delivered %q, want %q", name, got.Bare, bare)
+		}
+		format10.To091(m, format10.DefaultPropertyBytes)
+		if p, err := wire.ParseProperties(m.Properties); err != nil || len(m.Body) > 0 || p.Type != "" || p.Headers["event"] != "tick" {
+			t.Errorf("%s: converted to %+v with body %q, error %v", name, p, m.Body, err)
+		}
+	}
+}
+
+func TestOnlyAJMSMessageHasADefaultPriority(t *testing.T) {
+	for _, c := range []struct {
+		jms    bool
+		header []byte
+		want   w.Optional[uint8]
+	}{
+		{true, nil, w.Some[uint8](4)}, {true, header(true), w.Some[uint8](4)}, {true, header(true, uint8(0)), w.Some[uint8](0)},
+		{false, header(true), w.Optional[uint8]{}},
+	} {
+		in, m := format10.Incoming{JMS: c.jms}, new(queue.Message)
+		err := in.Read(slices.Concat(c.header, data("")), m)
+		if v := message.Of(m); err != nil || v.HasPriority() != c.want.Set || v.Priority != c.want.Value {
+			t.Errorf("JMS %v, header %x: priority %d (set: %v), error %v; want %v", c.jms, c.header, v.Priority, v.HasPriority(), err, c.want)
+		}
+	}
+}
+
 func TestInvalidMessagesAreRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		encoded      []byte
