@@ -8,10 +8,11 @@ import (
 
 // The standard closes the connection of a client that exceeds the announced channel-max or handle-max. Qpid JMS does not check those
 // numbers, so one session or producer too many would end all the others. A JMS connection is therefore offered more channels and handles
-// than it may use, and only the session or link beyond the limit is refused.
+// than it may use, and only the links beyond the limits are refused. A surplus session stays open but gets no links. If the server ended
+// it, Qpid JMS would wait forever for the response to an attach frame that it has already sent.
 
-// jmsSpareNumbers is the number of extra channels per connection and extra handles per session. It bounds the refused sessions and links,
-// which stay in memory until the client responds.
+// jmsSpareNumbers is the number of extra channels per connection and extra handles per session. It bounds the surplus sessions and the
+// refused links, which stay in memory until the client closes them.
 const jmsSpareNumbers = 64
 
 // spareNumbers returns the number of channels and handles to announce beyond the configured limits.
@@ -28,25 +29,31 @@ func (c *conn) channelMax() uint16 {
 	return uint16(min(int64(c.server.cfg.MaxSessions)-1+c.spareNumbers(), int64(c.open.ChannelMax)))
 }
 
-// handleMax returns the handle-max for the server's begin frame.
-func (c *conn) handleMax(b *wire10.Begin) uint32 {
-	return uint32(min(int64(c.server.cfg.MaxLinks)-1+c.spareNumbers(), int64(b.HandleMax)))
-}
-
-// checkSessionCount fails if the connection has too many sessions, including the one that is beginning.
-func (c *conn) checkSessionCount() error {
-	if limit := c.server.cfg.MaxSessions; len(c.sessions) > limit {
-		return sessionErrorf(wire10.ResourceLimitExceeded,
-			"the connection has %d sessions, which is the limit; close a session, use another connection, or raise session_max_per_connection", limit)
+// applyLimits sets the limits of a session that is beginning.
+func (s *session) applyLimits(b *wire10.Begin) {
+	cfg, usable := &s.c.server.cfg, 0
+	for _, other := range s.c.sessions {
+		if !other.surplus {
+			usable++
+		}
 	}
-	return nil
+	s.surplus = usable >= cfg.MaxSessions
+	handles := s.c.spareNumbers()
+	if !s.surplus {
+		handles += int64(cfg.MaxLinks)
+	}
+	s.handleMax = uint32(min(handles-1, int64(b.HandleMax)))
 }
 
-// checkLinkCount fails if the session has no room for another link.
-func (s *session) checkLinkCount() error {
-	if limit := s.c.server.cfg.MaxLinks; len(s.links) >= limit {
+// checkLimits fails if the session may not have another link.
+func (s *session) checkLimits() error {
+	switch cfg := &s.c.server.cfg; {
+	case s.surplus:
+		return linkErrorf(wire10.ResourceLimitExceeded, "this session exceeds the connection's limit of %d sessions and cannot be used; "+
+			"close it, and use fewer sessions or more connections, or raise session_max_per_connection", cfg.MaxSessions)
+	case len(s.links) >= cfg.MaxLinks:
 		return linkErrorf(wire10.ResourceLimitExceeded,
-			"the session has %d links, which is the limit; close a producer or consumer, use another session, or raise link_max_per_session", limit)
+			"the session has %d links, which is the limit; close a producer or consumer, use another session, or raise link_max_per_session", cfg.MaxLinks)
 	}
 	return nil
 }

@@ -7,17 +7,16 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-func TestOnlyTheJMSSessionBeyondTheLimitIsRefused(t *testing.T) {
+func TestJMSSessionBeyondTheLimitGetsNoLinks(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.cfg.MaxSessions = 2
 		j := r.jms("a")
 		j.Begin(1)
 		j.Begin(2)
-		expectCondition(t, amqp10test.Expect[*wire10.End](j.Client).Error, wire10.ResourceLimitExceeded)
-		j.Send(2, &wire10.End{})
+		wantCondition(t, j.Consume(0, "k", amqp10test.JMSSource("q", "", "queue")), wire10.ResourceLimitExceeded)
 		j.Send(1, &wire10.End{})
 		amqp10test.Expect[*wire10.End](j.Client)
-		j.Begin(2)
+		j.Begin(3)
 		j.Produce(0, "q", "queue")
 		putTexts(j, 0, nil, "a")
 

@@ -125,7 +125,7 @@ func (s *session) newLink(a *wire10.Attach) *link {
 
 // open creates the link's receiver or sender, using the first opener (see openers.go) that accepts the attach frame.
 func (l *link) open(ctx context.Context) error {
-	if err := l.s.checkLinkCount(); err != nil {
+	if err := l.s.checkLimits(); err != nil {
 		return err
 	}
 	switch a := l.attach; {

@@ -25,6 +25,7 @@ type session struct {
 	core      *core.Session
 	channel   uint16
 	handleMax uint32
+	surplus   bool // the session began beyond the connection's limit; see limits.go
 
 	// Used only by the reader.
 	stopped      bool                // set once the links have ended; all frames except "end" are then discarded
@@ -62,11 +63,12 @@ func (c *conn) begin(ctx context.Context, channel uint16, b *wire10.Begin) error
 	}
 	c.awaitEnd(channel)
 	s := &session{
-		c: c, channel: channel, handleMax: c.handleMax(b), links: make(map[uint32]*link),
+		c: c, channel: channel, links: make(map[uint32]*link),
 		nextIncomingID: b.NextOutgoingID, incomingWindow: incomingWindow,
 		remoteIncomingWindow: b.IncomingWindow, remoteOutgoingWindow: b.OutgoingWindow,
 	}
 	s.transactions.s = s
+	s.applyLimits(b)
 	var err error
 	if s.core, err = c.client.NewSession(ctx, core.SessionOptions{Confirms: s}); err != nil {
 		return atLeast(connectionScope, err)
@@ -77,9 +79,6 @@ func (c *conn) begin(ctx context.Context, channel uint16, b *wire10.Begin) error
 	s.sendFrame(&wire10.Begin{
 		RemoteChannel: wire10.Some(channel), IncomingWindow: incomingWindow, OutgoingWindow: outgoingWindow, HandleMax: s.handleMax,
 	})
-	if err := c.checkSessionCount(); err != nil {
-		s.fail(ctx, err)
-	}
 	return nil
 }
 
