@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -102,19 +101,19 @@ func TestScheduledMessageTTLStartsWhenReleased(t *testing.T) {
 }
 
 // expiringIn returns an AMQP 1.0 message with a TTL and the matching absolute expiry time, as a JMS client sends it.
-func expiringIn(t *testing.T, body string, ttl time.Duration) queue.Message {
+func expiringIn(body string, ttl time.Duration) queue.Message {
 	properties := wire10.Properties{AbsoluteExpiryTime: wire10.AppendTimestamp(nil, wire10.Timestamp(time.Now().Add(ttl).UnixMilli()))}
-	m := queue.Message{TTL: ttl}
-	must(t, new(format10.Incoming).Read(wire10.AppendBinary(wire10.AppendDescriptor(properties.Append(nil), wire10.CodeData), body), &m))
+	section, m := properties.Append(nil), withTTL(body, ttl)
+	m.Extensions = m.Extensions.Append(queue.ExtensionAMQP10, append([]byte{1, 0, byte(len(section)), 0, 0}, section...)) // only a properties section
 	return m
 }
 
 func TestScheduledMessageExpiresAtItsAbsoluteExpiryTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{})
-		shorter := expiringIn(t, "shorter TTL", time.Hour)
+		shorter := expiringIn("shorter TTL", time.Hour)
 		shorter.TTL = 5 * time.Second
-		r.send(dueIn(time.Minute, expiringIn(t, "a", 70*time.Second)), dueIn(time.Minute, shorter))
+		r.send(dueIn(time.Minute, expiringIn("a", 70*time.Second)), dueIn(time.Minute, shorter))
 		time.Sleep(69 * time.Second)
 		want(t, "before the expiry time", r.listed(), "a")
 		time.Sleep(2 * time.Second)
@@ -128,7 +127,7 @@ func TestMessageThatExpiredWhileScheduledReachesNoWaitingConsumer(t *testing.T) 
 		at, o := r.connect("a")
 		request(t, at, subscription(1, consumer(5)))
 		want(t, "subscribe", o.take(), "1:subscribed <nil>")
-		r.send(dueIn(time.Minute, expiringIn(t, "expired", time.Second)), dueIn(time.Minute, expiringIn(t, "live", time.Hour)))
+		r.send(dueIn(time.Minute, expiringIn("expired", time.Second)), dueIn(time.Minute, expiringIn("live", time.Hour)))
 		time.Sleep(61 * time.Second)
 		want(t, "after the release", o.take(), "1:live")
 		r.wantMessages(1)

@@ -4,9 +4,9 @@ import (
 	"math"
 	"time"
 
-	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/leader/internal/store"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -195,7 +195,7 @@ func (b *releaseBatch) add(id queue.ID) error {
 // ttlAtRelease returns the TTL for the released copy of m. A TTL starts at the release, so it is shortened if the message would outlive
 // its AMQP 1.0 absolute expiry time, which JMS calls JMSExpiration.
 func ttlAtRelease(m *queue.Message, now time.Time) time.Duration {
-	expiry, ok := format10.AbsoluteExpiry(m)
+	expiry, ok := message.AbsoluteExpiry(m)
 	if !ok || expiry > queue.MaxDue {
 		return m.TTL
 	}
