@@ -1,17 +1,22 @@
 package core
 
 import (
+	"cmp"
 	"context"
 
+	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// InspectQueue returns a queue and its counts. Unlike a passive declare it checks no permission, and it also finds
+// InspectQueue returns a queue and its counts. Like a passive declare, it needs any permission for the queue, but it also finds
 // the exclusive queues of other connections.
 func (s *Session) InspectQueue(ctx context.Context, name string) (QueueInfo, error) {
 	c, info := s.c, QueueInfo{Name: name}
 	if err := c.RequireLease(ctx); err != nil {
 		return info, aboutQueue(s.vhost(), name, err)
+	}
+	if err := c.identity.CheckAnyAccess(auth.Resource{VHost: s.vhost(), Name: name}); err != nil {
+		return info, err
 	}
 	if err := c.awaitCleanup(ctx, Cleanup.AwaitQueueCleanup, name); err != nil {
 		return info, err
@@ -40,10 +45,14 @@ func (s *Session) Replicas(q *topology.Queue) (leader string, replicas []string)
 	return s.c.cfg.Replicas(q)
 }
 
-// Bindings returns all bindings equal to the given binding, ignoring arguments. It checks no permissions. The caller must not change the
-// arguments of the returned bindings.
+// Bindings returns all bindings equal to the given binding, ignoring arguments. It needs the same queue and exchange permissions as
+// binding does. The caller must not change the arguments of the returned bindings.
 func (s *Session) Bindings(ctx context.Context, like topology.Binding) (list []topology.Binding, err error) {
 	if err := s.c.RequireLease(ctx); err != nil {
+		return nil, err
+	}
+	destination := auth.Resource{VHost: s.vhost(), Name: like.Destination, Exchange: like.ToExchange}
+	if err := cmp.Or(s.c.identity.CheckAccess(auth.Write, destination), s.c.CheckExchangeAccess(auth.Read, like.Source)); err != nil {
 		return nil, err
 	}
 	if !like.ToExchange {

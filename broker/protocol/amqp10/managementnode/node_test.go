@@ -207,18 +207,20 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	}
 }
 
-func TestChangesNeedPermissions(t *testing.T) {
+func TestRequestsNeedPermissions(t *testing.T) {
 	c := newClient(t)
 	c.expect("PUT /queues/q", fields(), 201)
 	c.fake.Allow("", "", "")
 	for line, body := range map[string]any{
 		"PUT /queues/q": fields(), "DELETE /queues/q": nil, "DELETE /queues/q/messages": nil, "PUT /exchanges/x": fields(), "DELETE /exchanges/x": nil,
 		"POST /bindings": fields("source", "amq.direct", "destination_queue", "q"), "DELETE /bindings/src=amq.direct;dstq=q;key=;args=": nil,
+		"GET /queues/q": nil, "GET /queues/missing": nil, "GET /bindings?src=amq.direct&dstq=q&key=": nil,
 	} {
 		if _, err := Handle(c.ctx, c.session, encodeRequest(line, body)); !errors.Is(err, auth.ErrRefused) {
 			t.Errorf("%s: got %v", line, err)
 		}
 	}
+	c.fake.Allow("", "", "^q$")
 	c.expect("GET /queues/q", nil, 200)
 }
 
