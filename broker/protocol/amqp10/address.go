@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
@@ -27,6 +28,7 @@ type address struct {
 	v1                   bool
 	hasKey               bool // if false, each message's subject supplies the routing key or queue name
 	declare              bool // whether to declare the queue if it does not exist
+	jms                  bool // a JMS client has named the address
 	topic                bool // set for a JMS topic; topics accept messages even without subscribers
 }
 
@@ -48,6 +50,19 @@ func (c *conn) parseAddress(text string) (address, error) {
 			"with percent-encoded parts of at most %d bytes", text, maxNameBytes)
 	}
 	return a, nil
+}
+
+// addressPrefixes are the first parts of the addresses that start with a slash, in both versions.
+var addressPrefixes = []string{"/queues/", "/exchanges/", "/queue/", "/amq/queue/", "/exchange/", "/topic/"}
+
+// parseClientAddress is like parseAddress. For a JMS client, any text without an address prefix is a queue name, even if it has slashes.
+func (c *conn) parseClientAddress(text string, jms bool) (address, error) {
+	if jms && !slices.ContainsFunc(addressPrefixes, func(prefix string) bool { return strings.HasPrefix(text+"/", prefix) }) {
+		text = strings.ReplaceAll(text, "/", "%2F")
+	}
+	a, err := c.parseAddress(text)
+	a.jms = jms
+	return a, err
 }
 
 func parseAddressV2(text string) (a address, ok bool) {
@@ -107,20 +122,33 @@ func queueAddress(name string) string {
 	return "/queues/" + strings.ReplaceAll(url.QueryEscape(name), "+", "%20")
 }
 
-// declareV1Queue declares a classic queue for a v1 address. If the queue already exists, it is used unchanged, regardless of its type.
-func (s *session) declareV1Queue(ctx context.Context, name string, terminusDurable uint32) error {
-	client := s.c.client
+// declareV1Queue declares the queue of a v1 address. If the queue already exists, it is used unchanged, regardless of its type.
+func (s *session) declareV1Queue(ctx context.Context, a address, terminusDurable uint32) error {
+	client, name := s.c.client, a.queue
 	if err := client.CheckQueueAccess(auth.Configure, name); err != nil {
 		return err
 	}
 	if err := client.CheckQueueExists(ctx, name); !errors.Is(err, topology.ErrNotFound) {
 		return err
 	}
-	_, err := s.core.DeclareQueue(ctx, core.QueueSpec{
-		Name: name, Durable: terminusDurable != 0, Arguments: map[string]any{"x-queue-type": "classic"}, SkipCounts: true,
-	})
+	spec := core.QueueSpec{Name: name, Durable: terminusDurable != 0, Arguments: map[string]any{"x-queue-type": "classic"}, SkipCounts: true}
+	if a.jms { // a JMS queue must keep persistent messages, even though Qpid JMS does not request durability
+		spec.Durable, spec.Arguments["x-queue-type"] = true, s.c.jmsQueueType()
+	}
+	_, err := s.core.DeclareQueue(ctx, spec)
 	if err != nil && client.CheckQueueExists(ctx, name) == nil {
 		return nil // another client has just declared the queue with other settings, so use that queue
 	}
 	return err
+}
+
+// jmsQueueType returns the type of a new JMS queue. It follows the virtual host's default type, unless that is a stream. A stream's
+// consumers would skip the messages that were sent before they attached, and would each get every later message.
+func (c *conn) jmsQueueType() string {
+	q := topology.Queue{VHost: c.client.Info.VHost, Durable: true}
+	c.limits.Definitions.View(func(t *topology.Topology) { t.Complete(&q) })
+	if q.Stream() {
+		return "classic"
+	}
+	return q.Type()
 }

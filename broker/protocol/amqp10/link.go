@@ -12,6 +12,7 @@ type link struct {
 	s      *session
 	name   string
 	handle uint32
+	jms    bool           // the link belongs to a JMS client
 	attach *wire10.Attach // the client's attach frame
 	reply  *wire10.Attach // the server's attach frame; the link's opener fills it in
 	// excessBytes is the memory used by the client's attach frame in excess of smallAttachBytes.
@@ -113,7 +114,7 @@ func (s *session) newLink(a *wire10.Attach) *link {
 		target := *a.Target
 		reply.Target = &target
 	}
-	l := &link{s: s, name: a.Name, handle: a.Handle, attach: a, reply: reply}
+	l := &link{s: s, name: a.Name, handle: a.Handle, jms: isJMSAttach(a), attach: a, reply: reply}
 	if a.Role == wire10.Sender {
 		reply.MaxMessageSize = s.c.limits.MaxMessageBytes
 		l.creditWindow, l.deliveryCount = s.c.server.cfg.LinkCredit, a.InitialDeliveryCount.Or(0)

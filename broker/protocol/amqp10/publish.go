@@ -59,11 +59,11 @@ func openPublisher(ctx context.Context, l *link) (receiver, error) {
 	case !target.Address.Set:
 		return newPublisher(l, address{}), nil
 	}
-	to, err := s.c.parseAddress(target.Address.Value)
+	to, err := s.c.parseClientAddress(target.Address.Value, l.jms)
 	switch {
 	case err != nil:
 	case to.declare:
-		err = s.declareV1Queue(ctx, to.queue, queueDurability(target.Durable, target.Capabilities))
+		err = s.declareV1Queue(ctx, to, target.Durable)
 	case to.queue != "":
 		err = s.c.client.CheckQueueExists(ctx, to.queue)
 	}
@@ -149,6 +149,7 @@ func (p *publisher) prepare(ctx context.Context, d *incoming, scratch *publishSc
 	pub, in := &scratch.publication, &scratch.message
 	*pub = core.Publication{Reliable: !d.settled || d.state != nil, Mandatory: !d.settled, Origin: p.link.s.c}
 	m := &pub.Message
+	in.JMS = p.link.jms
 	if err := in.Read(d.payload, m); errors.Is(err, format10.ErrInvalidField) {
 		return linkErrorf(wire10.InvalidField, "%v", err)
 	} else if e, ok := errors.AsType[*wire10.Error](err); ok {

@@ -138,7 +138,7 @@ func resolveAddress(ctx context.Context, p *sourcePlan) (bool, error) {
 	if source == nil || !source.Address.Set {
 		return false, nil
 	}
-	from, err := s.c.parseAddress(source.Address.Value)
+	from, err := s.c.parseClientAddress(source.Address.Value, p.link.jms)
 	switch {
 	case err != nil:
 		return false, err
@@ -147,7 +147,7 @@ func resolveAddress(ctx context.Context, p *sourcePlan) (bool, error) {
 	case from.kind == addressQueue && from.queue != "":
 		p.queue = from.queue
 		if from.declare {
-			err = s.declareV1Queue(ctx, from.queue, queueDurability(source.Durable, source.Capabilities))
+			err = s.declareV1Queue(ctx, from, source.Durable)
 		}
 		return true, err
 	case from.kind == addressExchange && from.v1 && from.hasKey:

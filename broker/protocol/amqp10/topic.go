@@ -55,15 +55,6 @@ func isJMSAttach(a *wire10.Attach) bool {
 	return isTopic(capabilities) || slices.Contains(capabilities, capabilityQueue)
 }
 
-// queueDurability returns the terminus durability to use when declaring a queue for a v1 address. A JMS queue must keep persistent
-// messages, even though Qpid JMS does not request durability.
-func queueDurability(requested uint32, capabilities []wire10.Symbol) uint32 {
-	if slices.Contains(capabilities, capabilityQueue) {
-		return 1
-	}
-	return requested
-}
-
 // topicAddress parses a topic's address, which is either a topic name or an exchange address.
 func (c *conn) topicAddress(text string) (a address, err error) {
 	a = address{kind: addressExchange, exchange: jmstopic.Exchange, key: text, hasKey: true}
@@ -196,10 +187,10 @@ func (s *session) jmsDestination(ctx context.Context, kind jmsKind, to string) (
 	if kind == jmsTopic {
 		return s.c.topicAddress(to)
 	}
-	a, err := s.c.parseAddress(to)
+	a, err := s.c.parseClientAddress(to, true)
 	a.declare = a.declare && kind == jmsQueue
 	if err == nil && a.declare {
-		err = s.declareV1Queue(ctx, a.queue, 1)
+		err = s.declareV1Queue(ctx, a, 0)
 	}
 	return a, err
 }
