@@ -123,9 +123,12 @@ func (c *conn) consumeOptions(f *frame.Frame, s *subscription) (core.ConsumeOpti
 
 func (c *conn) consumeNamedQueue(ctx context.Context, f *frame.Frame, s *subscription, o core.ConsumeOptions) error {
 	d := s.destination
-	if _, declared := c.declared[d.key]; declared || d.kind != kindQueue {
+	if d.kind != kindQueue || d.key == topology.ReplyTo { // direct reply-to has no queue to declare
+		return c.consume(ctx, s, d.key, o)
+	}
+	if _, declared := c.declared[d.key]; declared {
 		err := c.consume(ctx, s, d.key, o)
-		if err == nil || d.kind != kindQueue || core.Classify(err).Kind != core.NotFound {
+		if err == nil || core.Classify(err).Kind != core.NotFound {
 			return err
 		}
 	}
