@@ -16,6 +16,10 @@ type topic struct {
 	free  []int // unused slots
 }
 
+// maxSharedKey is the longest binding key whose words are stored as substrings. A node can outlive the binding that added it, and a
+// substring keeps the whole key in memory.
+const maxSharedKey = 255
+
 func newTopic() *topic { return &topic{} }
 
 // normalize splits a pattern into words. It rewrites consecutive wildcards so that the stars come first, followed by at most one #. For
@@ -52,6 +56,9 @@ func (t *topic) add(b *topology.Binding, to target) {
 	for _, word := range normalize(b.RoutingKey) {
 		next := n.child(word)
 		if next == nil {
+			if len(b.RoutingKey) > maxSharedKey {
+				word = strings.Clone(word)
+			}
 			next = t.grow(n, word, belowHash)
 		}
 		n, belowHash = next, belowHash || word == "#"

@@ -39,6 +39,9 @@ func (t *Filters[V]) Set(filter string, v V) {
 			if n.children == nil {
 				n.children = make(map[string]*filterNode[V])
 			}
+			if len(filter) > MaxLength { // the node can outlive the filter, and a substring would keep all of it in memory
+				level = strings.Clone(level)
+			}
 			child = new(filterNode[V])
 			n.children[level] = child
 		}
