@@ -27,6 +27,14 @@ type Decoder struct {
 
 // Decode returns the MQTT form of s. The result shares the slices of s.
 func (d *Decoder) Decode(s *queue.Message) Message {
+	m := d.decode(s)
+	if len(d.key) > maxShortString { // every consumer has a Decoder, and the memory budget does not count its cache
+		d.key, d.topic, d.original = "", "", false
+	}
+	return m
+}
+
+func (d *Decoder) decode(s *queue.Message) Message {
 	m := Message{Payload: s.Body}
 	value, _ := s.Extensions.Get(queue.ExtensionMQTT)
 	topic, clientID, ok := parseOriginal(value, &m)
