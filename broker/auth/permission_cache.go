@@ -2,12 +2,16 @@ package auth
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"time"
 )
 
 // maxCachedChecks limits the cached permission checks of one client.
 const maxCachedChecks = 256
+
+// maxCachedKey is the longest routing key that the cache stores as it is. An MQTT topic can have 64 KiB, and the cache's memory is not counted.
+const maxCachedKey = 255
 
 // cachedPermissions caches the results of permission checks.
 type cachedPermissions struct {
@@ -21,6 +25,7 @@ type checkKey struct {
 	access     Access // "" for vhost access
 	resource   Resource
 	topic      bool
+	digest     bool // routingKey is the SHA-256 digest of a long key
 	routingKey string
 }
 
@@ -47,7 +52,12 @@ func (r *cachedPermissions) May(a Access, on Resource) (bool, error) {
 }
 
 func (r *cachedPermissions) MayRoute(a Access, exchange Resource, routingKey string) (bool, error) {
-	return r.check(checkKey{a, exchange, true, routingKey}, func() (bool, error) { return r.Rights.MayRoute(a, exchange, routingKey) })
+	q := checkKey{access: a, resource: exchange, topic: true, routingKey: routingKey}
+	if len(routingKey) > maxCachedKey {
+		sum := sha256.Sum256([]byte(routingKey))
+		q.digest, q.routingKey = true, string(sum[:])
+	}
+	return r.check(q, func() (bool, error) { return r.Rights.MayRoute(a, exchange, routingKey) })
 }
 
 func (r *cachedPermissions) check(q checkKey, ask func() (bool, error)) (bool, error) {
