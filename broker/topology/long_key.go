@@ -21,7 +21,10 @@ func (t *Topology) checkBindingOfAnyLength(v *vhost, x *Exchange, b Binding) err
 	if err := v.checkBinding(x, &b); err != nil {
 		return err
 	}
-	return checkTopicBinding(key)
+	if strings.HasPrefix(key, "#.") || strings.Contains(key, ".#.") { // a match would take time quadratic in the number of words
+		return refuse(ErrPreconditionFailed, "Topic binding key of %d bytes has '#' before its last word, which only a key of up to %d bytes may", len(key), maxName)
+	}
+	return nil
 }
 
 // CoveringKey returns a binding key of at most 255 bytes that matches every routing key that the given topic binding key matches.

@@ -39,3 +39,18 @@ func TestCoveringKey(t *testing.T) {
 		}
 	}
 }
+
+func TestALongBindingKeyCanHaveAHashOnlyAtItsEnd(t *testing.T) {
+	top := New()
+	top.SetLevel(level.Fourth)
+	if _, err := top.Apply(DeclareVHost{VHost: VHost{Name: "v"}}); err != nil {
+		t.Fatal(err)
+	}
+	words := strings.Repeat("a.", 200)
+	for key, ok := range map[string]bool{words + "#": true, words + "a#.#b": true, "#." + words: false, words + "#.a": false, words + "#.#": false} {
+		b := Binding{VHost: "v", Source: "amq.topic", Destination: "amq.fanout", ToExchange: true, RoutingKey: key}
+		if _, err := top.Apply(Bind{Binding: b}); (err == nil) != ok {
+			t.Errorf("%s: got error %v, want success: %t", strings.Replace(key, words, "<words>.", 1), err, ok)
+		}
+	}
+}
