@@ -30,7 +30,7 @@ func (s *subscription) isSys() bool { return s.share == "" && isSys(s.filter) }
 // memory estimates the bytes of a subscription, with its nodes in the filter trees of the connection and the feed.
 func (s *subscription) memory() int {
 	const baseBytes, levelBytes = 768, 512
-	return baseBytes + len(s.share) + 2*len(s.filter) + levelBytes*strings.Count(s.filter, "/")
+	return baseBytes + len(s.share) + 3*len(s.filter) + levelBytes*strings.Count(s.filter, "/")
 }
 
 // subscriptionIDs is a list of MQTT 5.0 Subscription Identifiers. A list with one element needs no allocation.
