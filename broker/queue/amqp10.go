@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/warrenmq/warren/broker/internal/typed"
+	"github.com/warrenmq/warren/broker/level"
 )
 
 // ExtensionAMQP10 marks a message published over AMQP 1.0. It requires level 3. Package format10 encodes the value as:
@@ -58,9 +61,9 @@ func readMessageID10(parts *[5][]byte, header string, at uint64) (id messageID) 
 			switch name, v := entries.value10(), entries.value10(); {
 			case entries.bad:
 			case !id.found && string(name.data) == header && (i > 0 || strings.HasPrefix(header, "x-")):
-				id.setID(v.field(), at)
+				id.setID(v.fieldAt(at), at)
 			case id.ttl == 0 && string(name.data) == ttlHeader:
-				id.ttl = v.field().ttl(at)
+				id.ttl = v.fieldAt(at).ttl(at)
 			}
 		}
 	}
@@ -116,6 +119,18 @@ func elements10(encoded []byte) reader {
 		return reader{}
 	}
 	return r
+}
+
+// fieldAt is like field. From level 4, it also converts a decimal, and keeps a ulong of 2^63 or more apart from the negative numbers.
+func (v value10) fieldAt(at uint64) headerField {
+	switch {
+	case at < level.Fourth:
+	case v.code == 0x74 || v.code == 0x84 || v.code == 0x94:
+		return headerField{typed.IEEEDecimal, v.data}
+	case v.code == 0x80 && len(v.data) == 8 && v.data[0] >= 0x80:
+		return headerField{'S', strconv.AppendUint(nil, binary.BigEndian.Uint64(v.data), 10)}
+	}
+	return v.field()
 }
 
 // field converts a scalar value to its AMQP 0-9-1 equivalent. Other values yield an empty field, which is not a valid ID.

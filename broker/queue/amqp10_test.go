@@ -67,6 +67,32 @@ func TestDeduplicationIDsAreEqualAcrossProtocols(t *testing.T) {
 	}
 }
 
+func TestDecimalAndLargeUnsignedIDsFromLevel4(t *testing.T) {
+	read := func(at uint64, v any) messageID {
+		parts := parts10(nil, wire10.Map{{Key: DeduplicationHeader, Value: v}, {Key: ttlHeader, Value: v}}, "fallback")
+		return readMessageID10(&parts, "", at)
+	}
+	half := wire10.Decimal32{0x32, 0, 0, 175} // 17.5
+	for _, c := range []struct{ value, before, now any }{
+		{wire10.Decimal32{0x32, 0, 0, 170}, nil, "17"},
+		{wire10.Decimal64{0x31, 0xc0, 7: 17}, nil, "17"},
+		{wire10.Decimal128{0x30, 0x40, 15: 17}, nil, "17"},
+		{uint64(1<<64 - 1), int64(-1), "18446744073709551615"},
+	} {
+		if got, want := read(level.Third, c.value), read(level.Third, c.before); got != want {
+			t.Errorf("%v at level 3: got %+v, want %+v", c.value, got, want)
+		}
+		if got, want := read(level.Fourth, c.value), read(level.Fourth, c.now); got.digest != want.digest || got.ttl != want.ttl {
+			t.Errorf("%v at level 4: got %+v, want %+v", c.value, got, want)
+		}
+	}
+	for _, other := range []any{nil, "17", "18", wire10.Decimal32{0x32, 0, 0, 176}} {
+		if read(level.Fourth, half).digest == read(level.Fourth, other).digest {
+			t.Errorf("17.5 is the same ID as %v", other)
+		}
+	}
+}
+
 func FuzzMessageID10(f *testing.F) {
 	p := parts10(wire10.Map{{Key: wire10.Symbol(ttlHeader), Value: 1.5}}, nil, wire10.UUID{})
 	f.Add(slices.Concat([]byte{1, byte(len(p[0])), byte(len(p[1])), byte(len(p[2])), 0}, p[0], p[1], p[2]))

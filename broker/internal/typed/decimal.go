@@ -16,14 +16,13 @@ type decimal091 struct {
 }
 
 func readDecimal(v any) number {
-	be := binary.BigEndian
 	switch v := v.(type) {
 	case wire10.Decimal32:
-		return fromIEEE(uint64(be.Uint32(v[:])), 32, 8, 101)
+		return readIEEE(v[:])
 	case wire10.Decimal64:
-		return fromIEEE(be.Uint64(v[:]), 64, 10, 398)
+		return readIEEE(v[:])
 	case wire10.Decimal128:
-		return fromIEEE128(be.Uint64(v[:8]), be.Uint64(v[8:]))
+		return readIEEE(v[:])
 	}
 	value := reflect.ValueOf(v)
 	if value.Kind() != reflect.Struct || !value.Type().ConvertibleTo(reflect.TypeFor[decimal091]()) {
@@ -34,6 +33,20 @@ func readDecimal(v any) number {
 
 func (d decimal091) number() number {
 	return scaled(d.Value < 0, 0, uint64(max(int64(d.Value), -int64(d.Value))), -int(d.Scale))
+}
+
+// readIEEE reads an encoded AMQP 1.0 decimal of any width.
+func readIEEE(encoded []byte) number {
+	be := binary.BigEndian
+	switch len(encoded) {
+	case 4:
+		return fromIEEE(uint64(be.Uint32(encoded)), 32, 8, 101)
+	case 8:
+		return fromIEEE(be.Uint64(encoded), 64, 10, 398)
+	case 16:
+		return fromIEEE128(be.Uint64(encoded), be.Uint64(encoded[8:]))
+	}
+	return number{err: ErrNotNumber}
 }
 
 // fromIEEE reads an IEEE 754 decimal32 or decimal64 in the binary integer encoding, which AMQP 1.0 uses.

@@ -12,6 +12,9 @@ type Field struct {
 	Value []byte // the content, without the length prefix of a string
 }
 
+// IEEEDecimal is the Kind of an AMQP 1.0 decimal of 4, 8 or 16 bytes, for which AMQP 0-9-1 has no type tag.
+const IEEEDecimal = 'e'
+
 // Milliseconds is like the function Milliseconds.
 func (f Field) Milliseconds() (int64, error) { return f.number().rounded() }
 
@@ -33,6 +36,9 @@ func (f Field) AppendID(dst []byte) ([]byte, bool) {
 func (f Field) number() number {
 	if f.Kind == 'S' || f.Kind == 'x' {
 		return fromText(string(f.Value))
+	}
+	if f.Kind == IEEEDecimal {
+		return readIEEE(f.Value)
 	}
 	size := len(f.Value)
 	if size == 0 || size > 8 {
