@@ -15,12 +15,12 @@ import (
 )
 
 // checkDurationHeaders refuses a routed message whose x-delay or x-cache-ttl header cannot be read, but only if the header would have an
-// effect. Elsewhere, these are ordinary headers that may have any value.
-func (s *Session) checkDurationHeaders(p *Publication) error {
-	return cmp.Or(s.checkDelay(p), s.checkCacheTTL(p))
+// effect. Elsewhere, these are ordinary headers that may have any value. p.Route does not yet include the CC and BCC keys in copies.
+func (s *Session) checkDurationHeaders(p *Publication, copies []string) error {
+	return cmp.Or(s.checkDelay(p, copies), s.checkCacheTTL(p, copies))
 }
 
-func (s *Session) checkDelay(p *Publication) error {
+func (s *Session) checkDelay(p *Publication, copies []string) error {
 	if len(p.Route.Delayed) > 0 || !p.View.HasInvalidDuration(routing.DelayHeader, routing.MaxDelay) {
 		return nil
 	}
@@ -30,8 +30,9 @@ func (s *Session) checkDelay(p *Publication) error {
 		return nil
 	}
 	// A delayed exchange can be anywhere on the route, so ask whether the message would wait if its delay were valid.
-	wouldWait := len(s.routes.Route(p.Message.Exchange, p.Message.RoutingKey, p.AliasKeys, withValidDelay{&p.View}).Delayed) > 0
-	s.findQueues(p, p.AliasKeys) // routing again has invalidated p.Route
+	moreKeys := slices.Concat(copies, p.AliasKeys)
+	wouldWait := len(s.routes.Route(p.Message.Exchange, p.Message.RoutingKey, moreKeys, withValidDelay{&p.View}).Delayed) > 0
+	s.findQueues(p, moreKeys) // routing again has invalidated p.Route
 	if !wouldWait {
 		return nil
 	}
@@ -48,7 +49,7 @@ func (m withValidDelay) Headers() topology.Arguments {
 	return headers
 }
 
-func (s *Session) checkCacheTTL(p *Publication) error {
+func (s *Session) checkCacheTTL(p *Publication, copies []string) error {
 	if !p.View.HasInvalidDuration(policy.CacheTTL, math.MaxInt64) {
 		return nil
 	}
@@ -56,6 +57,9 @@ func (s *Session) checkCacheTTL(p *Publication) error {
 	_, invalid := typed.Milliseconds(value)
 	if invalid == nil || invalid == typed.ErrRange || value == nil || value == "" { // the queue caps a time that is too long
 		return nil
+	}
+	if len(copies) > 0 {
+		s.findQueues(p, slices.Concat(copies, p.AliasKeys))
 	}
 	return s.c.view(func(t *topology.Topology) error {
 		deduplicates := func(id queue.ID) bool {

@@ -183,7 +183,7 @@ func (s *Session) checkProperties(p *Publication, x *topology.Exchange) (keys []
 			return nil, err
 		}
 	}
-	if err := s.setDueTime(p); err != nil {
+	if err := s.setDueTime(p, keys); err != nil {
 		return nil, err
 	}
 	if err := c.checkTopicWrite(x, m.RoutingKey, keys); err != nil {

@@ -2,17 +2,18 @@ package core
 
 import (
 	"cmp"
+
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// setDueTime validates the headers that hold a time, and schedules the message if it has x-deliver-at.
-func (s *Session) setDueTime(p *Publication) error {
+// setDueTime validates the headers that hold a time, and schedules the message if it has x-deliver-at. copies holds the CC and BCC keys.
+func (s *Session) setDueTime(p *Publication, copies []string) error {
 	if s.c.mover { // the message has already been delayed in its source queue, and a refusal would leave it stuck there
 		return nil
 	}
-	err := cmp.Or(s.checkDurationHeaders(p), s.applyDeliverAt(p))
+	err := cmp.Or(s.checkDurationHeaders(p, copies), s.applyDeliverAt(p))
 	if err != nil && s.c.Info.Internal { // the broker accepted the message earlier, as an MQTT will, so a refusal would lose it
 		s.c.b.ignoredDueTimes.Log(s.Logger(), "invalid header ignored", "reason", err)
 		return nil

@@ -136,3 +136,19 @@ func TestUnreadableTimeHeadersAreRefusedWhereTheyHaveAnEffect(t *testing.T) {
 		}
 	})
 }
+
+func TestUnreadableTimeHeadersAreRefusedOnTheRouteOfACCKey(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		f.succeed(f.session.DeclareExchange(f.ctx, topology.Exchange{Name: "later", Type: topology.Delayed, Arguments: wire.Table{"x-delayed-type": "fanout"}}))
+		f.succeed(nil, f.session.Bind(f.ctx, topology.Binding{Source: "amq.direct", Destination: "later", ToExchange: true, RoutingKey: "copy"}))
+		f.succeed(nil, f.declareWith("copy", wire.Table{"x-message-deduplication": true}))
+		for header, exchange := range map[string]string{"x-delay": "amq.direct", "x-cache-ttl": ""} {
+			properties, err := wire.Properties{Headers: wire.Table{header: "5s", "CC": []any{"copy"}}}.Append(nil)
+			f.succeed(nil, err)
+			p := &core.Publication{Message: queue.Message{Exchange: exchange, RoutingKey: "q", Properties: properties}, View: *message.Stored(properties)}
+			if err := f.session.Route(f.ctx, p); err == nil || !strings.Contains(err.Error(), "is not a number") {
+				f.Errorf("%s: %v", header, err)
+			}
+		}
+	})
+}
