@@ -3,6 +3,7 @@ package stomp
 import (
 	"bytes"
 	"math"
+	"strconv"
 	"strings"
 	"time"
 
@@ -120,6 +121,11 @@ func argumentValue(name string, value []byte) any {
 	switch name {
 	case "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-member-placement-tag", queue.DeduplicationHeader:
 		return string(value) // keep a name as a string even if it looks like a number
+	case "x-delivery-limit", "x-delayed-retry-min", "x-delayed-retry-max":
+		// Earlier releases stored any other form, such as "5.0", as text. Package core converts the text unless the queue has it already.
+		if _, err := strconv.ParseInt(string(value), 10, 64); err != nil {
+			return string(value)
+		}
 	}
 	if n, err := typed.Integer(value); err == nil {
 		return n
