@@ -14,7 +14,7 @@ const (
 	refusalsMax  = 100              // refusals logged per window
 )
 
-// Refusals logs rate-limited warnings about the clients that a listener refuses. The zero value is ready to use.
+// Refusals logs rate-limited warnings that clients can cause, such as refused logins. The zero value is ready to use.
 type Refusals struct {
 	mu     sync.Mutex
 	began  time.Time // start of the current window
@@ -33,7 +33,7 @@ func (r *Refusals) Log(to *slog.Logger, text string, args ...any) {
 	}
 	to.Warn(text, args...)
 	if last {
-		to.Warn("too many access refusals; temporarily not logging them", "at_most", refusalsTime)
+		to.Warn("too many similar warnings; temporarily not logging them", "last", text, "at_most", refusalsTime)
 	}
 }
 

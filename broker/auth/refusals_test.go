@@ -18,7 +18,7 @@ func TestRefusalLoggingIsRateLimited(t *testing.T) {
 			r.Log(to, "refused", "user", "a")
 		}
 		if got := log.String(); strings.Count(got, "level=WARN msg=refused user=a\n") != refusalsMax || strings.Count(got, "\n") != refusalsMax+1 ||
-			!strings.HasSuffix(got, "at_most=10s\n") {
+			!strings.HasSuffix(got, `msg="too many similar warnings; temporarily not logging them" last=refused at_most=10s`+"\n") {
 			t.Errorf("%d lines, the last of them\n%s", strings.Count(got, "\n"), got[max(len(got)-200, 0):])
 		}
 		log.Reset()
