@@ -74,6 +74,7 @@ func (c *conn) send(ctx context.Context, f *frame.Frame) error {
 	if err := c.route(ctx, f, d); err != nil {
 		return err
 	}
+	c.warnOfForeignHeaders(f)
 	if tx != nil {
 		return tx.addSend(p, receiptID, hasReceipt)
 	}

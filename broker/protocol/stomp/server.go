@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
@@ -19,6 +20,8 @@ type Server struct {
 	queues socket.Pool[output]
 
 	open, openWeb atomic.Int64 // numbers of logged-in clients
+
+	ignoredHeaders auth.Refusals
 }
 
 // New returns a Server. It starts nothing.
