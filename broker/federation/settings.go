@@ -87,6 +87,9 @@ func (r *Review) set(u *Upstream, key string, value any) (err error) {
 		u.TrustUserID, err = r.boolean(value)
 	case "bind-nowait": // both values behave the same: the link always pipelines its binds and checks their outcome
 		_, err = r.boolean(value)
+	case "ha-policy": // RabbitMQ 3 accepts this key, so its exported definitions may have it
+		_, err = shortString(value)
+		r.warn("ha-policy has no effect; for a replicated upstream queue, set queue-type to quorum")
 	case "ack-mode":
 		word, err = r.keyword(value, "on-confirm", "on-publish", "no-ack")
 		u.AckMode, _ = forward.ParseAckMode(word)

@@ -36,6 +36,7 @@ func TestEveryRabbitMQKeyIsAccepted(t *testing.T) {
 		{`"trust-user-id":"true","bind-nowait":false`, func(u *Upstream) { u.TrustUserID = true }, "", true},
 		{`"ack-mode":"on-publish "`, func(u *Upstream) { u.AckMode = forward.OnPublish }, "", true},
 		{`"queue-type":" quorum"`, func(u *Upstream) { u.QueueType = "quorum" }, "", true},
+		{`"ha-policy":"all"`, func(*Upstream) {}, "ha-policy has no effect", true},
 		{`"resource-cleanup-mode":"default","channel-use-mode":"multiple"`, func(*Upstream) {}, "", false},
 	} {
 		want, _ := ParseUpstream("u", fromJSON(t, `{"uri":"amqp://"}`))

@@ -30,7 +30,7 @@ func parseEnd10(f *fields, prefix string) end {
 	if predeclared := f.boolean(prefix + "-predeclared"); predeclared != nil {
 		f.newSyntax = true
 		if !*predeclared {
-			f.fault("%s-predeclared cannot be false, because an amqp10 end declares no queue; declare the queue, and remove the key", prefix)
+			f.warn("%s-predeclared is false, but an amqp10 end declares no queue; make sure that the queue exists", prefix)
 		}
 	}
 	return e

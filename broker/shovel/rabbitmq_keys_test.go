@@ -38,6 +38,7 @@ func TestEveryRabbitMQKeyIsAccepted(t *testing.T) {
 	}
 	only10 := []keys{
 		{propertiesKey: keys{"subject": "s"}, applicationPropertiesKey: keys{"k": "v"}, annotationsKey: keys{"x-k": "v"}},
+		{"src-predeclared": false, "dest-predeclared": false},
 		{"src-uri": "amqps://u:p@h?versions=tlsv1.2&transfer_limit_margin=0&container_id=c&max_frame_size=512&idle_time_out=0"},
 	}
 	check := func(parse func(keys) (*Definition, error), list []keys) {
