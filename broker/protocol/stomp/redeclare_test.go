@@ -3,14 +3,12 @@ package stomp
 import (
 	"testing"
 
-	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
 // Earlier releases stored a header that is not a plain integer as text.
 func TestQueueWithLimitStoredAsTextCanBeDeclaredAgain(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
-		r.SetLevel(level.Fourth)
 		old := topology.Queue{VHost: "/", Name: "old", Durable: true, Arguments: topology.Arguments{"x-queue-type": "quorum", "x-delivery-limit": "5.0"}}
 		must(r.Apply(t.Context(), topology.DeclareQueue{Queue: old}))
 		a := r.connect()
