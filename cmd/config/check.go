@@ -23,9 +23,9 @@ func (s *Settings) Check() error {
 	syslog := s.log.Syslog
 	s.warnOfTransientLimit()
 	errs := []error{s.Node.Check(), s.completeSyslog(&syslog), s.checkDefinitions()}
-	// Check the data directory only if it was set explicitly. The default is a relative path, and the server may have a different working
-	// directory.
-	if s.isSet("data") || s.dataParent != "" {
+	// Check the data directory only if a setting names it. The built-in default is a relative path, and the server may have a different
+	// working directory.
+	if s.data.setting != "" || s.data.fallback != "" {
 		if err := writableDir(s.Node.DataDir); err != nil {
 			errs = append(errs, fmt.Errorf("data directory %s cannot be created or written: %w", s.Node.DataDir, err))
 		}

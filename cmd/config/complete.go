@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +15,7 @@ import (
 )
 
 // locate fills in the node's name and its data directory.
-func (s *Settings) locate() error {
+func (s *Settings) locate(from conf.Sources) error {
 	c := &s.Node
 	if c.Name == "" {
 		host, err := HostName()
@@ -25,17 +24,20 @@ func (s *Settings) locate() error {
 		}
 		s.deriveDefault("name", host)
 	}
-	s.deriveDefault("data", filepath.Join(cmp.Or(s.dataParent, "data"), c.Name))
+	err := s.locateData(from)
 	if slices.ContainsFunc(s.table, func(row *Setting) bool { return row.Flag == "name" && row.encrypted }) {
 		s.conceal("data")
 	}
-	return nil
+	return err
 }
 
 // complete fills in the values that are derived from other settings.
 func (s *Settings) complete(from conf.Sources) error {
 	c := &s.Node
-	s.warnOfVolume(from)
+	s.warnOfVolume()
+	if err := s.completeSecret(from); err != nil {
+		return err
+	}
 	host := "127.0.0.1"
 	if c.Secret != "" {
 		host = ""

@@ -66,7 +66,7 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 	if service, _ := from.Environment("K8S_SERVICE_NAME"); service != "" && s.findsPods() && len(s.Node.Seeds) == 0 {
 		add("cluster_formation.k8s.service_name", service, "K8S_SERVICE_NAME") // set by RabbitMQ's Kubernetes operator
 	}
-	s.dataParent, _ = from.Environment("RABBITMQ_MNESIA_BASE")
+	s.data.parent, _ = from.Environment("RABBITMQ_MNESIA_BASE")
 	ip, _ := from.Environment("RABBITMQ_NODE_IP_ADDRESS")
 	if ip == "auto" { // in RabbitMQ, "auto" means all interfaces
 		ip = ""

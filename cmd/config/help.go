@@ -41,7 +41,7 @@ func Topics() []Topic {
 		{"mqtt", "MQTT listeners, logins, sessions and limits", "To accept MQTT connections:\n\n  warren server --mqtt-listen :1883"},
 		{"websocket", "STOMP, MQTT and AMQP over WebSocket",
 			"The management port serves /ws/stomp while STOMP is on, /ws/mqtt while MQTT is on, and /ws/amqp while rabbitmq_web_amqp is enabled. " +
-				"Web STOMP and Web MQTT add ports of their own, as in RabbitMQ."},
+				"Web STOMP and Web MQTT add ports of their own, as in RabbitMQ. Web AMQP has a port of its own if you set an address."},
 		{"xmpp", "The gateway to an XMPP server",
 			"To connect to an XMPP server as an external component:\n\n" +
 				"  warren server --xmpp-server localhost:5347 --xmpp-domain amqp.example.org \\\n" +

@@ -67,7 +67,7 @@ func weakensSecurity(line conf.Setting) bool {
 }
 
 // overTLS lists the key prefixes of the listeners' TLS options.
-var overTLS = []string{"ssl_options", "management.ssl", "management.listener.ssl_opts", "prometheus.ssl", "web_stomp.ssl", "web_mqtt.ssl"}
+var overTLS = []string{"ssl_options", "management.ssl", "management.listener.ssl_opts", "prometheus.ssl", "web_stomp.ssl", "web_mqtt.ssl", "web_amqp.tls"}
 
 // isListenerTLSKey reports whether key is the named TLS option of any listener.
 func isListenerTLSKey(key, name string) bool {

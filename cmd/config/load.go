@@ -26,11 +26,12 @@ func (s *Settings) Load(from conf.Sources) error {
 		}
 	}
 	lines, err := s.readFiles(from)
+	lines, errTLS := withTLSVariables(lines, from)
 	decoder, rest := s.rows()
-	err = errors.Join(err, decoder.apply(lines), decoder.fromVariables(from), decoder.fromFlags(given, from))
+	err = errors.Join(err, errTLS, decoder.apply(lines), decoder.fromVariables(from), decoder.fromFlags(given, from))
 	err = errors.Join(err, s.fromFiles(rest, lines), s.fromRabbitMQsVariables(from),
 		s.fromRabbitMQsPlugins(from), rest.fromVariables(from), rest.fromFlags(given, from))
-	if err := errors.Join(err, s.completePlugins(), s.locate()); err != nil {
+	if err := errors.Join(err, s.completePlugins(), s.locate(from)); err != nil {
 		return err
 	}
 	s.joins()
@@ -56,6 +57,7 @@ func (s *Settings) readFiles(from conf.Sources) (lines []conf.Setting, err error
 		return nil, err
 	}
 	brought, errBrought := from.Glob(imageDefaults)
+	s.data.inImage = len(brought) > 0
 	lines, err = conf.Merge(append(brought, s.Files...), from)
 	return lines, errors.Join(err, errBrought)
 }

@@ -140,7 +140,7 @@ func (s *Settings) webSocket() []Setting {
 			Meaning: "Origins of the web pages that can open a WebSocket, comma separated, such as https://app.example.org. " +
 				"Use http://host:* for any port, and * to allow all. " +
 				"The management port also allows its own origin and localhost. " +
-				"The Web STOMP and Web MQTT ports allow all origins if there is no list, as in RabbitMQ. Clients that are not browsers are not affected."},
+				"The Web STOMP, Web MQTT and Web AMQP ports allow all origins if there is no list, as in RabbitMQ. Clients that are not browsers are not affected."},
 		{Keys: "websocket.on_management_port", Flag: "websocket-on-management-port", Default: "true", Value: negated(&p.NoManagementWebSockets),
 			Meaning: "Serve /ws/stomp, /ws/mqtt and /ws/amqp on the management port, each while its protocol is on."},
 	}
@@ -148,7 +148,8 @@ func (s *Settings) webSocket() []Setting {
 
 func (s *Settings) webSTOMP() []Setting {
 	p := &s.Node.Protocols
-	return append(webListeners("STOMP", "15674", "15673", &p.WebSTOMP, &p.STOMPSettings.MaxWebConnections, " web_stomp.port"), keyed(
+	return append(webListeners(webProtocol{name: "STOMP", port: "15674", tlsPort: "15673", tlsKey: "ssl", oldKeys: " web_stomp.port"}, &p.WebSTOMP), keyed(
+		maxConnections("web_stomp", "STOMP over WebSocket", &p.STOMPSettings.MaxWebConnections),
 		Setting{Keys: "web_stomp.ws_frame", Flag: "web-stomp-frame", Default: "text",
 			Value:   oneOf(&p.WebSTOMP.Binary, choice[bool]{"text", false}, choice[bool]{"binary", true}),
 			Meaning: "Type of the WebSocket messages sent to STOMP clients."},
@@ -160,32 +161,47 @@ func (s *Settings) webSTOMP() []Setting {
 
 func (s *Settings) webMQTT() []Setting {
 	p := &s.Node.Protocols
-	return webListeners("MQTT", "15675", "15676", &p.WebMQTT, &p.MQTTSettings.MaxWebConnections, "")
+	return append(webListeners(webProtocol{name: "MQTT", port: "15675", tlsPort: "15676", tlsKey: "ssl"}, &p.WebMQTT),
+		keyed(maxConnections("web_mqtt", "MQTT over WebSocket", &p.MQTTSettings.MaxWebConnections))...)
 }
 
-// webListeners returns a protocol's WebSocket listener settings. oldKeys lists legacy keys for the port.
-func webListeners(protocol, port, tlsPort string, w *node.WebListeners, limit *int, oldKeys string) []Setting {
+// webAMQP has the keys that RabbitMQ's cluster operator writes.
+func (s *Settings) webAMQP() []Setting {
+	const ifUnset = " and the node has Kubernetes peer discovery and no Web AMQP listener with TLS"
+	return webListeners(webProtocol{name: "AMQP", port: "15678", tlsPort: "15677", tlsKey: "tls", portCondition: ifUnset}, &s.Node.Protocols.WebAMQP)
+}
+
+// webProtocol describes the settings of one protocol over WebSocket.
+type webProtocol struct {
+	name, port, tlsPort string
+	tlsKey              string // the second word of the TLS listener's keys
+	oldKeys             string // legacy keys for the port
+	portCondition       string // for the description: what else the default port depends on
+}
+
+// webListeners returns a protocol's WebSocket listener settings.
+func webListeners(of webProtocol, w *node.WebListeners) []Setting {
+	protocol, port, tlsPort := of.name, of.port, of.tlsPort
 	p, name := "web_"+strings.ToLower(protocol), "Web "+protocol
 	flag := flagOf(p)
 	address := func(kind string) string {
 		return p + "." + kind + ".port " + p + "." + kind + ".ip " + p + "." + kind + ".listener"
 	}
 	return slices.Concat(keyed(
-		Setting{Keys: address("tcp") + oldKeys, Flag: flag + "-listen", Value: addresses(&w.Listen, node.Nowhere), Read: listenerAddress(port),
+		Setting{Keys: address("tcp") + of.oldKeys, Flag: flag + "-listen", Value: addresses(&w.Listen, node.Nowhere), Read: listenerAddress(port),
 			Meaning: "Addresses of the " + name + " listeners without TLS, comma separated, or none. An address turns " +
-				name + " on (default: :" + port + " if rabbitmq_" + p + " is enabled)."},
-		Setting{Keys: address("ssl"), Flag: flag + "-tls-listen", Value: addresses(&w.TLSListen, ""), Read: listenerAddress(tlsPort),
+				name + " on (default: :" + port + " if rabbitmq_" + p + " is enabled" + of.portCondition + ")."},
+		Setting{Keys: address(of.tlsKey), Flag: flag + "-tls-listen", Value: addresses(&w.TLSListen, ""), Read: listenerAddress(tlsPort),
 			Meaning: "Addresses of the " + name + " listeners with TLS, comma separated, such as :" + tlsPort + ". An address turns " + name + " on (default: none)."},
 		Setting{Keys: p + ".ws_path", Flag: flag + "-path", Default: "/ws", Value: text(&w.Path), Meaning: "URL path on the " + name + " listeners."},
 		proxyProtocol(p, name, &w.Listeners),
 		Setting{Keys: p + ".tcp.backlog", Default: "0", Value: number(&w.Sockets.Backlog, 0),
 			Meaning: "Maximum number of " + name + " connections without TLS waiting to be accepted. 0 uses the kernel's maximum."},
-		Setting{Keys: p + ".ssl.backlog", Flag: flag + "-tls-backlog", Default: "0", Value: number(&w.TLSBacklog, 0),
+		Setting{Keys: p + "." + of.tlsKey + ".backlog", Flag: flag + "-tls-backlog", Default: "0", Value: number(&w.TLSBacklog, 0),
 			Meaning: "Maximum number of " + name + " connections with TLS waiting to be accepted. 0 uses the kernel's maximum."},
 		Setting{Keys: p + ".hsts.policy", Flag: flag + "-hsts", Value: text(&w.HSTS),
 			Meaning: "Value of the Strict-Transport-Security response header on the " + name + " listeners."},
-	), overHTTPS(flag+"-tls", name+" TLS listener", &w.TLS, p+".ssl"), keyed(
-		maxConnections(p, protocol+" over WebSocket", limit),
+	), overHTTPS(flag+"-tls", name+" TLS listener", &w.TLS, p+"."+of.tlsKey), keyed(
 		Setting{Keys: p + ".allow_origins.$ " + p + ".allow_origins", Flag: flag + "-origins", Value: origins(&w.Origins), Read: items,
 			Meaning: "Origins of the web pages that can use " + protocol + " over WebSocket, comma separated (default: websocket.allow_origins)."},
 		Setting{Keys: p + ".ws_opts.idle_timeout", Flag: flag + "-idle-timeout", Default: "0", Value: duration(&w.IdleTimeout, time.Millisecond),
@@ -224,6 +240,8 @@ func origins(to *[]string) *value[[]string] {
 
 // completeProtocols fills in the protocol settings that depend on several keys.
 func (s *Settings) completeProtocols() {
+	// RabbitMQ's cluster operator expects the default port without setting it. With TLS, it sets every port that it wants.
+	s.Node.Protocols.WebAMQPDefaultPort = s.findsPods() && s.Node.Protocols.WebAMQP.TLSListen == ""
 	c := &s.Node.Protocols.MQTTSettings
 	if s.row("mqtt-ssl-cert-client-id-from").Value.String() != "" {
 		c.CertClientID = &s.clientID

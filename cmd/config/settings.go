@@ -57,7 +57,7 @@ type Settings struct {
 	clientID     auth.CertLogin // the certificate field that an MQTT client ID must match
 
 	logDir, logFile string
-	dataParent      string // parent of the data directory, if only the parent is configured; default "data"
+	data            dataLocator
 
 	key encrypted.Key // decrypts values in configuration files
 
@@ -70,6 +70,7 @@ type Settings struct {
 // New returns the settings with their defaults.
 func New() *Settings {
 	s := &Settings{log: logs.Config{Categories: make(map[string]slog.Level)}}
+	s.data = dataLocator{warrenHome: "/var/lib/warren", rabbitmqHome: "/var/lib/rabbitmq"}
 	s.Node.Protocols.STOMPSettings, s.Node.Protocols.MQTTSettings = stomp.DefaultConfig(), mqtt.DefaultConfig()
 	for _, part := range s.parts() {
 		for i := range part.rows {
@@ -103,6 +104,7 @@ func (s *Settings) parts() []part {
 		{"websocket", "WebSocket", s.webSocket()},
 		{"websocket", "Web STOMP", s.webSTOMP()},
 		{"websocket", "Web MQTT", s.webMQTT()},
+		{"websocket", "Web AMQP", s.webAMQP()},
 		{"xmpp", "XMPP gateway", s.xmpp()},
 		{"events", "Event exchange and message interceptors", s.events()},
 		{"management", "Management UI and HTTP API", s.management()},
@@ -154,7 +156,10 @@ func (s *Settings) node() []Setting {
 	c := &s.Node
 	return []Setting{
 		{Flag: "name", Value: text(&c.Name), Meaning: "Node name. It must be unique in the cluster and must not change between restarts (default: the host name)."},
-		{Flag: "data", Value: text(&c.DataDir), Meaning: "Data directory (default: data/<name>)."},
+		{Flag: "data", Value: text(&c.DataDir), Meaning: "Data directory (default: default_data, or else data/<name>)."},
+		{Flag: "default-data", Value: text(&s.data.fallback),
+			Meaning: "Default data directory, as the container images and the systemd unit set it. " +
+				"If it already has a node's data, only --data and WARREN_DATA override it."},
 		{Flag: "pid-file", Value: text(&c.PIDFile), Meaning: "File that holds the process ID while the node runs, as `rabbitmqctl wait` expects."},
 		{Keys: "listeners.tcp.$ listeners.tcp", Flag: "listen", Default: ":5672", Value: addresses(&c.Listen, node.Nowhere), Read: items,
 			Meaning: "Addresses of the AMQP listeners without TLS, comma separated. Use none to accept only TLS connections."},
@@ -208,7 +213,8 @@ func (s *Settings) cluster() []Setting {
 			Meaning: "Number of nodes to wait for before forming a new cluster. " +
 				"With 0, the node never forms a cluster and waits to join an existing one. Setting seeds changes the default to 0."},
 		{Flag: "secret", Secret: true, Value: text(&c.Secret),
-			Meaning: "Shared secret of the cluster, at least 16 bytes long. Without a secret, nodes communicate only over the loopback interface."},
+			Meaning: "Shared secret of the cluster, at least 16 bytes long. Without a secret, nodes communicate only over the loopback interface. " +
+				"With peer discovery, the default is the content of /var/lib/rabbitmq/.erlang.cookie."},
 		{Flag: "cluster-cert", Value: text(&c.PeerFiles.Cert),
 			Meaning: "PEM file with this node's certificate for connections between nodes, issued for the node name. " +
 				"You can replace the file while the node runs (default: a certificate derived from the cluster secret)."},

@@ -91,6 +91,9 @@ func variables() string {
 	for _, v := range rabbitmqVariables {
 		rows += "| `" + v.name + "` | `" + v.key + "` |\n"
 	}
+	for _, option := range tlsOptions {
+		rows += "| `" + tlsVariable(option) + "` | `ssl_options." + option + "` |\n"
+	}
 	return rows
 }
 

@@ -94,19 +94,6 @@ var unread = []struct{ name, instead string }{
 	{"rabbitmq-env.conf", "set its variables in the environment instead, with the prefix RABBITMQ_"},
 }
 
-// warnOfVolume warns if a volume is mounted at /var/lib/rabbitmq but Warren stores its data elsewhere, where it may not persist.
-func (s *Settings) warnOfVolume(from conf.Sources) {
-	const usual = "/var/lib/rabbitmq"
-	mounts, err := from.Read("/proc/self/mountinfo")
-	if err != nil { // the file exists only on Linux
-		return
-	}
-	if strings.Contains(string(mounts), " "+usual+" ") && !strings.HasPrefix(filepath.Clean(s.Node.DataDir)+"/", usual+"/") {
-		s.warn("the volume at %s is not used, because the data directory is %s; "+
-			"mount a volume there, or the data will be lost when the container is removed", usual, s.Node.DataDir)
-	}
-}
-
 // configDirs returns the directories of the configuration files. For a file in conf.d, it returns conf.d's parent.
 func (s *Settings) configDirs() (dirs []string) {
 	for _, file := range s.Files {

@@ -43,10 +43,8 @@ func ignoredVariables() []string {
 	names := strings.Fields(`ADVANCED_CONFIG_FILE CONF_ENV_FILE DIST_PORT FEATURE_FLAGS FEATURE_FLAGS_FILE
 		KEEP_PID_FILE_ON_EXIT LOAD_DEFINITIONS MOTD_FILE PLUGINS_DIR PLUGINS_EXPAND_DIR QUORUM_DIR SERVER_ADDITIONAL_ERL_ARGS SERVER_ERL_ARGS
 		USE_LONGNAME VM_MEMORY_HIGH_WATERMARK`)
-	for _, listener := range []string{"SSL_", "MANAGEMENT_SSL_"} {
-		for _, name := range strings.Fields("CACERTFILE CERTFILE DEPTH FAIL_IF_NO_PEER_CERT KEYFILE VERIFY") {
-			names = append(names, listener+name)
-		}
+	for _, option := range tlsOptions {
+		names = append(names, "MANAGEMENT_SSL_"+strings.ToUpper(option))
 	}
 	for i := range names {
 		names[i] = "RABBITMQ_" + names[i]

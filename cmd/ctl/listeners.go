@@ -122,6 +122,7 @@ func (l listener) purpose() string {
 		"http/prometheus": "Prometheus exporter API over HTTP", "https/prometheus": "Prometheus exporter API over TLS (HTTPS)",
 		"clustering": "inter-node communication", "mqtt": "MQTT", "stomp": "STOMP",
 		"http/web-mqtt": "MQTT over WebSocket", "https/web-mqtt": "MQTT over WebSocket and TLS (HTTPS)",
+		"http/web-amqp": "AMQP over WebSocket", "https/web-amqp": "AMQP over WebSocket and TLS (HTTPS)",
 		"http/web-stomp": "STOMP over WebSocket", "https/web-stomp": "STOMP over WebSocket and TLS (HTTPS)",
 	}[base]
 	switch {

@@ -12,17 +12,11 @@ import (
 )
 
 // configuredDataDir returns the data directory that `warren server` would use on this machine, or "" if it is unknown.
-func configuredDataDir() string {
-	settings := config.New()
-	_ = settings.Load(config.Machine()) // Load sets the directory even if other settings are invalid or unreadable
-	return settings.Node.DataDir
-}
+func configuredDataDir() string { return config.OfLocalServer(config.Machine()).Node.DataDir }
 
 // configuredPlugins returns the plugins enabled by the local configuration files and environment variables.
 func configuredPlugins() []string {
-	settings := config.New()
-	_ = settings.Load(config.Machine()) // Load sets the plugins even if other settings are invalid or unreadable
-	return settings.Node.Protocols.Configured()
+	return config.OfLocalServer(config.Machine()).Node.Protocols.Configured()
 }
 
 // terminalSize returns the size of f if it is a terminal.

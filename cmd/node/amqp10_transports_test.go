@@ -21,13 +21,17 @@ func TestAMQP10IsServedOnEveryTransport(t *testing.T) {
 	dir, ca := t.TempDir(), tlstest.NewCA(t)
 	files := tlsfiles.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem")}
 	ca.Write(t, files, "n1", time.Now())
-	n := live.Start(t, node.Config{TLS: files, TLSListen: "127.0.0.1:0", Protocols: node.Protocols{Plugins: []string{plugins.WebAMQP}}}, "n1")[0]
+	protocols := node.Protocols{Plugins: []string{plugins.WebAMQP}}
+	protocols.WebAMQP.Listen, protocols.WebAMQP.TLSListen = "127.0.0.1:0", "127.0.0.1:0"
+	n := live.Start(t, node.Config{TLS: files, TLSListen: "127.0.0.1:0", Protocols: protocols}, "n1")[0]
 	listed := listeners(t, n)
 	body := make([]byte, 300<<10)
 	for i := range body {
 		body[i] = byte(i % 251)
 	}
-	for name, address := range map[string]string{"TCP": listed["amqp"], "TLS": listed["amqp/ssl"], "WebSocket": n.HTTP} {
+	for name, address := range map[string]string{
+		"TCP": listed["amqp"], "TLS": listed["amqp/ssl"], "WebSocket": n.HTTP, "WS": listed["http/web-amqp"], "WSS": listed["https/web-amqp"],
+	} {
 		t.Run(name, func(t *testing.T) {
 			check := func(err error) {
 				t.Helper()
@@ -38,11 +42,11 @@ func TestAMQP10IsServedOnEveryTransport(t *testing.T) {
 			socket, err := net.Dial("tcp", address)
 			check(err)
 			defer socket.Close()
-			switch name {
-			case "TLS":
+			if name == "TLS" || name == "WSS" {
 				socket = tls.Client(socket, &tls.Config{RootCAs: ca.Roots(), ServerName: "localhost"})
-			case "WebSocket":
-				socket, err = upgrade(socket, "ws://"+address+"/ws/amqp", "amqp")
+			}
+			if path := map[string]string{"WebSocket": "/ws/amqp", "WS": "/ws", "WSS": "/ws"}[name]; path != "" {
+				socket, err = upgrade(socket, "ws://"+address+path, "amqp")
 				check(err)
 			}
 			ctx := t.Context()

@@ -30,6 +30,12 @@ type Protocols struct {
 	MQTTSettings      mqtt.Config      // zero: mqtt.DefaultConfig
 	MQTTLimits        mqttstate.Limits // limits the replicated state; must be the same on all nodes
 
+	// WebAMQP holds the optional ports of AMQP over WebSocket, which is also served on the management port.
+	WebAMQP WebListeners
+	// WebAMQPDefaultPort makes the plugin open port 15678 if it has no address. It is off by default, because nodes that share a machine
+	// can enable the plugin without setting a port.
+	WebAMQPDefaultPort bool
+
 	// Origins lists the web origins allowed to open a WebSocket. A protocol's own list takes precedence.
 	Origins []string
 	// NoManagementWebSockets removes the /ws paths from the management port.
@@ -67,17 +73,22 @@ type transport struct {
 	protocol    string // the plugin that provides the front end
 	flag        string // prefix of the flag names
 	title       string
-	defaultPort string
+	defaultPort string // "": none
 	*Listeners
 	web *WebListeners // nil for listeners without WebSocket
 }
 
 func (p *Protocols) transports() []transport {
+	webAMQPPort := ""
+	if p.WebAMQPDefaultPort {
+		webAMQPPort = ":15678"
+	}
 	return []transport{
 		{plugins.STOMP, plugins.STOMP, "stomp", "STOMP", ":61613", &p.STOMP, nil},
 		{plugins.MQTT, plugins.MQTT, "mqtt", "MQTT", ":1883", &p.MQTT, nil},
 		{plugins.WebSTOMP, plugins.STOMP, "web-stomp", "Web STOMP", ":15674", &p.WebSTOMP.Listeners, &p.WebSTOMP},
 		{plugins.WebMQTT, plugins.MQTT, "web-mqtt", "Web MQTT", ":15675", &p.WebMQTT.Listeners, &p.WebMQTT},
+		{plugins.WebAMQP, plugins.WebAMQP, "web-amqp", "Web AMQP", webAMQPPort, &p.WebAMQP.Listeners, &p.WebAMQP},
 	}
 }
 
@@ -152,7 +163,7 @@ func (c *Config) protocolPorts() (ports []protocolPort) {
 		case t.Listen == "":
 			plain.When = runner.IfNamedInConfiguration
 		}
-		if t.Listen != Nowhere {
+		if plain.Addresses != "" && plain.Addresses != Nowhere {
 			ports = append(ports, protocolPort{plain, t.flag + "-listen", t})
 		}
 		if t.TLSListen != "" {
@@ -175,7 +186,7 @@ func (c *Config) markClashes(ports []protocolPort) {
 	}
 }
 
-// webSocketOptions returns the options of a protocol over WebSocket.
+// webSocketOptions returns the options of a protocol over WebSocket. For "", it returns the options that all protocols share.
 func (p *Protocols) webSocketOptions(protocol string) listener.WebSocketOptions {
 	var o listener.WebSocketOptions
 	web, key := &WebListeners{}, ""
@@ -189,6 +200,7 @@ func (p *Protocols) webSocketOptions(protocol string) listener.WebSocketOptions 
 		web, key = &p.WebMQTT, "web_mqtt.allow_origins"
 		o = listener.WebSocketOptions{Subprotocols: []string{"mqtt", "mqttv3.1"}, RequireSubprotocol: true, RejectText: true}
 	case plugins.WebAMQP:
+		web, key = &p.WebAMQP, "web_amqp.allow_origins"
 		o = listener.WebSocketOptions{Subprotocols: []string{"amqp"}, RejectText: true}
 	}
 	o.Path, o.IdleTimeout, o.MaxFrameSize, o.Origins, o.OriginsSetting = web.Path, web.IdleTimeout, web.MaxFrameBytes, web.Origins, key
@@ -206,6 +218,7 @@ func (p *Protocols) invalidPlugins() map[string]error {
 	invalid := map[string]error{
 		plugins.STOMP: p.STOMPSettings.Validate(), plugins.WebSTOMP: p.webSocketOptions(plugins.STOMP).Validate(),
 		plugins.MQTT: p.MQTTSettings.Validate(), plugins.WebMQTT: p.webSocketOptions(plugins.MQTT).Validate(),
+		plugins.WebAMQP: p.webSocketOptions(plugins.WebAMQP).Validate(),
 	}
 	for plugin, err := range p.Invalid {
 		invalid[plugin] = errors.Join(err, invalid[plugin])
@@ -215,7 +228,7 @@ func (p *Protocols) invalidPlugins() map[string]error {
 
 // checkRequiredPlugins reports the plugin errors that prevent the node from starting.
 func (c *Config) checkRequiredPlugins() error {
-	return cmp.Or(c.Protocols.webSocketOptions(plugins.WebAMQP).Validate(), c.pluginErrors(c.requiredPlugins()))
+	return cmp.Or(c.Protocols.webSocketOptions("").Validate(), c.pluginErrors(c.requiredPlugins()))
 }
 
 // pluginErrors returns the errors that would prevent the named plugins from starting. It does not check whether their ports are in use.

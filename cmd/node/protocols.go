@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -47,8 +48,9 @@ func (b *builder) openPlugins() (err error) {
 				return ws, errors.Join(p.Invalid[m.options], err) // fail if a WebSocket setting is invalid, because that setting may be meant to restrict access
 			}})
 		}
-	} else {
-		cfg.Invalid[plugins.WebAMQP] = errors.New("it needs the management port; configure that listener, and leave websocket.on_management_port on")
+	} else if !slices.ContainsFunc(ports, func(port protocolPort) bool { return port.Plugin == plugins.WebAMQP }) {
+		cfg.Invalid[plugins.WebAMQP] = errors.New("it needs the management port or a port of its own; " +
+			"set web_amqp.tcp.port, or configure the management listener and leave websocket.on_management_port on")
 	}
 	if b.endpoints.Plugins, err = runner.Open(cfg); err == nil {
 		b.closers = append(b.closers, b.endpoints.Plugins)

@@ -1,4 +1,5 @@
 # The image contains the static binary, links with the names of RabbitMQ's tools, and the public CA certificates.
+# Dockerfile.shell describes the variant with a shell.
 #
 #   docker build -t warren -f deploy/docker/Dockerfile .    compiles in a container
 #   make image                                              compiles on the host and pulls no base image
@@ -10,11 +11,11 @@ ARG VERSION=source
 RUN make rootfs VERSION=${VERSION}
 
 FROM scratch
-ENV PATH=/usr/local/bin WARREN_DATA=/var/lib/warren
+ENV PATH=/usr/local/bin
 # AMQP, AMQPS, management HTTP and HTTPS, metrics, gossip, and RPC between nodes
 EXPOSE 5672 5671 15672 15671 15692 7946/tcp 7946/udp 7947
-# STOMP, MQTT, Web STOMP and Web MQTT, each without and with TLS. They are off until you enable them.
-EXPOSE 61613 61614 1883 8883 15674 15673 15675 15676
+# STOMP, MQTT, Web STOMP, Web MQTT and Web AMQP, each without and with TLS. They are off until you enable them.
+EXPOSE 61613 61614 1883 8883 15674 15673 15675 15676 15678 15677
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["rabbitmq-diagnostics", "-q", "ping"]
 ENTRYPOINT ["/usr/local/bin/warren"]
 CMD ["server"]
