@@ -8,6 +8,7 @@ FUZZTIME ?= 10s
 SCHEDULES ?= 200
 CHECKS  ?= 100000
 IMAGE   ?= warren
+SHELL_IMAGE ?= warren:shell
 OFFSET  ?= 0
 SUITES  ?= fast slow
 CHAOS_FLAGS ?=
@@ -16,20 +17,28 @@ BENCH_FLAGS ?=
 export CGO_ENABLED ?= 0
 export PATH := $(TOOLS):$(PATH)
 
-.PHONY: all build run test test-full chaos compat-record stomp-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools rootfs image release release-tools charts manifests deps clean
+.PHONY: all build run test test-full chaos compat-record stomp-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes nodejs check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools linux-binary rootfs rootfs-shell image image-shell release release-tools charts manifests deps clean
 
 all: build
 
 build: ## build the static binaries bin/warren and bin/warrenctl, and link RabbitMQ's tool names to warrenctl
 	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o '$(BIN)/' ./cmd/warren ./cmd/warrenctl
-	@for tool in ctl -diagnostics -plugins -queues -streams -upgrade; do ln -sf warrenctl '$(BIN)'/rabbitmq$$tool || exit; done
+	@for tool in ctl admin -diagnostics -plugins -queues -streams -upgrade; do ln -sf warrenctl '$(BIN)'/rabbitmq$$tool || exit; done
 
-rootfs: ## lay out the container image's files in bin/rootfs
+linux-binary:
 	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o '$(BIN)/linux/warren' ./cmd/warren
+
+rootfs: linux-binary ## lay out the container image's files in bin/rootfs
 	@./deploy/docker/rootfs '$(BIN)/linux/warren' '$(BIN)/rootfs'
+
+rootfs-shell: linux-binary ## lay out the files of the image with a shell in bin/rootfs-shell; needs Debian's busybox-static and bash-static
+	@./deploy/docker/rootfs-shell '$(BIN)/linux/warren' '$(BIN)/rootfs-shell'
 
 image: rootfs ## build the container image $(IMAGE) without pulling a base image
 	sed -f deploy/docker/prebuilt.sed deploy/docker/Dockerfile | docker build -t $(IMAGE) -f - .
+
+image-shell: rootfs-shell ## build the image with a shell, $(SHELL_IMAGE), which RabbitMQ's cluster operator can run
+	sed -f deploy/docker/prebuilt.sed deploy/docker/Dockerfile.shell | docker build -t $(SHELL_IMAGE) -f - .
 
 release: $(TOOLS)/cyclonedx-gomod ## build archives, Debian packages, bills of materials and checksums in bin/release
 	./deploy/release '$(VERSION)' $(PLATFORMS)
@@ -48,11 +57,11 @@ chaos: ## run a 30-minute fault campaign on real processes; uses sudo when not r
 	$(GO) build -trimpath -tags clockfault -ldflags '$(LDFLAGS)' -o '$(BIN)/warren-clockfault' ./cmd/warren
 	WARREN_BIN="$${WARREN_BIN:-$(BIN)/warren-clockfault}" $(GO) run -exec $(CURDIR)/test/as-root ./test/chaos/cmd -duration 30m $(CHAOS_FLAGS)
 
-test-compose: deps ## test the Compose file on a Docker engine, killing and partitioning nodes
-	$(GO) test ./test/compose -count=1 -v -engine
+test-compose: deps nodejs ## test the images, the Compose file and Testcontainers on a Docker engine
+	$(GO) test ./test/compose -count=1 -v -timeout 30m -engine
 
-test-kubernetes: deps kubernetes ## run the Kubernetes commands of docs/operate/deploying.md on a real cluster; needs root
-	$(GO) test ./test/kubernetes -count=1 -v -cluster
+test-kubernetes: deps kubernetes ## run the Kubernetes commands of docs/operate/deploying.md and the cluster operator's requirements on a real cluster; needs root
+	$(GO) test ./test/kubernetes -count=1 -v -timeout 60m -cluster
 
 kubernetes: $(BIN)/kubernetes/.made ## install the Kubernetes programs that test-kubernetes needs
 
@@ -63,6 +72,11 @@ micromamba create --quiet --yes --prefix $(@D) --file $<
 endef
 
 $(BIN)/kubernetes/.made: test/kubernetes/programs.yaml
+	$(from-conda-forge)
+
+nodejs: $(BIN)/nodejs/.made ## install the Node.js release that Testcontainers needs in test-compose
+
+$(BIN)/nodejs/.made: test/compose/testcontainers/node/nodejs.yaml
 	$(from-conda-forge)
 
 check: lint generated race fuzz ## run the linters, the check of generated files, the race detector and the fuzz targets

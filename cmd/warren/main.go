@@ -29,7 +29,11 @@ func main() {
 		tool := ctl.Tool{Program: program, Version: buildinfo.Version(version), In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
 		os.Exit(tool.Run(ctx, args))
 	}
-	if err := command().ExecuteContext(ctx); err != nil {
+	root := command()
+	if filepath.Base(os.Args[0]) == "rabbitmq-server" {
+		root.SetArgs(append([]string{"server"}, os.Args[1:]...))
+	}
+	if err := root.ExecuteContext(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "warren:", strings.ReplaceAll(err.Error(), "\n", "; ")) // print joined errors on one line
 		if errors.Is(err, bench.ErrInterrupted) {
 			os.Exit(130) // the shell's exit code for SIGINT
@@ -39,12 +43,15 @@ func main() {
 }
 
 // asTool reports whether the binary should act as warrenctl. It should if it was invoked under the name of a RabbitMQ tool, as `warren
-// ctl`, or directly with a warrenctl command, as in `warren drain`.
+// ctl`, or directly with a warrenctl command, as in `warren drain`. A tool's name can also be the first argument, because the
+// container image's entry point is this binary.
 func asTool(args []string) (program string, rest []string, ok bool) {
 	name := filepath.Base(args[0])
 	switch {
 	case ctl.IsProgram(name) || name == "warrenctl":
 		return name, args[1:], true
+	case len(args) > 1 && (ctl.IsProgram(args[1]) || args[1] == "warrenctl"):
+		return args[1], args[2:], true
 	case len(args) > 1 && args[1] == "ctl":
 		return "warren ctl", args[2:], true
 	case len(args) > 1 && ctl.Knows(args[1]):

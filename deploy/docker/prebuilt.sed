@@ -1,4 +1,4 @@
-# Rewrites the Dockerfile to copy a prebuilt bin/rootfs, so that the golang image is not needed.
+# Rewrites a Dockerfile to copy prebuilt files from bin, so that the golang image is not needed.
 /^FROM golang/,/^RUN/d
 s, --from=source,,
 s, /warren/bin/, bin/,
