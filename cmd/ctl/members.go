@@ -52,10 +52,7 @@ func memberCommands() []*command {
 					}
 					return c.result("Target node seems to be the only one in a single node cluster, the command does not apply")
 				}
-				return c.succeeded(c.until(func() (bool, error) {
-					names, err := c.critical()
-					return err == nil && len(names) == 0, err
-				}))
+				return c.succeeded(c.until(c.canStop))
 			},
 		},
 	}

@@ -38,6 +38,7 @@ type Config struct {
 	Health       *health.Checker
 	Resetter     *reset.Resetter
 	StandAlone   func(context.Context) error
+	WaitToStop   func() (clusterStops bool)
 	Halt         func() // starts a graceful shutdown
 	Logger       *slog.Logger
 }
@@ -117,6 +118,11 @@ func (s *Server) addCommands(mux *http.ServeMux) {
 		s.cfg.Logger.Info("audit", "who", "local", "what", "node.stop")
 		s.stopped.Store(true)
 		s.end(w)
+	})
+	mux.HandleFunc("POST /stopwait", func(w http.ResponseWriter, _ *http.Request) {
+		if err := json.NewEncoder(w).Encode(s.cfg.WaitToStop()); err != nil {
+			s.cfg.Logger.Debug("cannot send the response to an admin command", "error", err)
+		}
 	})
 	mux.HandleFunc("POST /standalone", func(w http.ResponseWriter, _ *http.Request) {
 		s.cfg.Logger.Info("audit", "who", "local", "what", "node.standalone")

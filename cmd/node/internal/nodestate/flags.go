@@ -15,11 +15,12 @@ const (
 	FlagDiskRecovering uint32 = 1 << 29
 	FlagXMPPConnected  uint32 = 1 << 28 // the node holds the connection to the XMPP server
 	FlagSlow           uint32 = 1 << 27 // the node is much slower than its peers
+	FlagWaitsToStop    uint32 = 1 << 26 // a preStop hook waits until the node can stop safely
 )
 
 // Flags announces this node's state flags and records the flags announced by peers.
 type Flags struct {
-	XMPPConnected, Slow atomic.Bool // call Announce after changing this field
+	XMPPConnected, Slow, WaitsToStop atomic.Bool // call Announce after changing this field
 
 	send  func(uint32)
 	disk  func() stall.State
@@ -62,6 +63,9 @@ func (f *Flags) Announce(alarms *uint32) {
 	}
 	if f.Slow.Load() {
 		flags |= FlagSlow
+	}
+	if f.WaitsToStop.Load() {
+		flags |= FlagWaitsToStop
 	}
 	f.send(flags)
 }
