@@ -9,6 +9,7 @@
 
 x-node: &node
   image: &image "${WARREN_IMAGE:-warren}"
+  pull_policy: never # the project publishes no image
   environment:
     WARREN_EXPECT: "3"
     WARREN_SEEDS: node1:7946,node2:7946,node3:7946
@@ -27,7 +28,7 @@ x-node: &node
 
 services:
   # Only node1 builds the image, because concurrent builds of one image conflict. The other
-  # services never pull it. They depend on node1, so the image is built before they start.
+  # services depend on node1, so the image is built before they start.
   node1:
     <<: *node
     build:
@@ -37,13 +38,11 @@ services:
     volumes: ["node1:/var/lib/warren"]
   node2:
     <<: *node
-    pull_policy: never
     depends_on: [node1]
     hostname: node2
     volumes: ["node2:/var/lib/warren"]
   node3:
     <<: *node
-    pull_policy: never
     depends_on: [node1]
     hostname: node3
     volumes: ["node3:/var/lib/warren"]

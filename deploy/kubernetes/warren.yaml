@@ -174,7 +174,7 @@ spec:
               app.kubernetes.io/instance: warren
       containers:
         - name: warren
-          image: warrenmq/warren:0.1.0
+          image: build-it-first.invalid/warren:0.1.0
           imagePullPolicy: IfNotPresent
           args: [server, --config, /etc/warren/warren.conf]
           env:

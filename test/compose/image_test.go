@@ -34,13 +34,16 @@ func TestOnlyOneServiceBuildsTheSharedImage(t *testing.T) {
 	}
 	builder, users := builders[0], 0
 	for name, s := range all {
-		if name == builder || s.Image != all[builder].Image {
+		if s.Image != all[builder].Image {
 			continue
 		}
-		users++
 		if s.PullPolicy != "never" {
 			t.Errorf("%s would look for the image in a registry: pull policy %q", name, s.PullPolicy)
 		}
+		if name == builder {
+			continue
+		}
+		users++
 		if !dependsOn(s, builder) {
 			t.Errorf("%s does not depend on %s: started by itself it would have no image", name, builder)
 		}

@@ -2,8 +2,9 @@
 replicas: 3
 
 # Set these first. The project publishes no image: build one with `make image IMAGE=...` and push it to your registry.
+# The default cannot be pulled, because the domain .invalid is reserved and never resolves.
 image:
-  repository: warrenmq/warren
+  repository: build-it-first.invalid/warren
   tag: "" # defaults to the chart's appVersion
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -16,6 +17,11 @@ auth:
   username: admin
   password: "" # if empty, a password is generated and stored in the Secret <name>-auth
   existingSecret: "" # a Secret with the keys username and password
+
+# A Secret <name>-topology with the HTTP API's address and the administrator's credentials, for the connectionSecret of
+# RabbitMQ's messaging topology operator. It cannot be combined with auth.existingSecret. See docs/operate/operators.md.
+topologyOperator:
+  secret: {enabled: false}
 
 cluster:
   # Number of new nodes that form the cluster together. It must be more than half of replicas, so that two clusters cannot form.
