@@ -17,8 +17,8 @@ const (
 // clients is a set of publishers and consumers that run until stopped.
 type clients struct{ *traffic.Clients }
 
-func work(ctx context.Context, t *testing.T) clients {
-	c := clients{traffic.Work(ctx, host+":5672", queue)}
+func workAt(ctx context.Context, t *testing.T, address string) clients {
+	c := clients{traffic.Work(ctx, address, queue)}
 	t.Cleanup(c.Stop)
 	c.Watch()
 	c.goOn(ctx, t, "an installation")

@@ -40,7 +40,7 @@ func TestDeploymentGuideCommands(t *testing.T) {
 		kubectl exec warren-0 -- warrenctl add_user guest guest
 		kubectl exec warren-0 -- warrenctl set_permissions guest '.*' '.*' '.*'
 		kubectl exec warren-0 -- warrenctl declare_queue `+queue)
-	clients := work(ctx, t)
+	clients := workAt(ctx, t, host+":5672")
 
 	withoutHelm(ctx, t, kustomization, plain)
 	clients.goOn(ctx, t, "a second cluster, without Helm")

@@ -1,4 +1,5 @@
-// Package kubernetes runs the Kubernetes instructions in docs/operate/deploying.md on a real cluster.
+// Package kubernetes runs the Kubernetes instructions in docs/operate/deploying.md on a real cluster. It also checks what RabbitMQ's cluster
+// operator requires of the image with a shell.
 //
 // The script named "cluster" starts three Kubernetes nodes in Linux namespaces and runs the tests there.
 package kubernetes
