@@ -73,7 +73,7 @@ func (v *images) dataDirectory(ctx context.Context, t *testing.T) {
 		t.Helper()
 		v.must(ctx, t, slices.Concat(container, []string{"--detach"}, args)...)
 		defer v.must(ctx, t, "docker", "rm", "--force", "--volumes", v.name)
-		tool := []string{"docker", "exec", v.name, "rabbitmqctl", "-s"}
+		tool := []string{"docker", "exec", v.name, "warrenctl", "-s"}
 		v.must(ctx, t, append(tool, "await_startup", "-t", "60")...)
 		v.must(ctx, t, append(tool, "declare_queue", strings.Fields(queues)[0])...)
 		got := strings.Fields(v.must(ctx, t, append(tool, "list_queues", "name")...))

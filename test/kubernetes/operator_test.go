@@ -52,7 +52,7 @@ func allPodsAreKilled(ctx context.Context, t *testing.T, s *statefulSet) {
 func podsRollUnderLoad(ctx context.Context, t *testing.T, s *statefulSet) {
 	s.scale(ctx, t, 3)
 	s.addGuest(ctx, t)
-	s.run(ctx, t, "kubectl exec mq-server-0 -- rabbitmqctl declare_queue "+queue)
+	s.run(ctx, t, "kubectl exec mq-server-0 -- warrenctl declare_queue "+queue)
 	traffic := workAt(ctx, t, s.address())
 	stopWatching := s.watchMajority(ctx, t)
 
