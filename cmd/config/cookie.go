@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"io/fs"
+	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -43,10 +44,21 @@ func (s *Settings) readCookie(file string, from conf.Sources) string {
 		s.warn("cannot use the cookie file as the cluster secret: %v", err)
 	case len(cookie) < security.MinSecretBytes:
 		s.warn("%s is too short to be the cluster secret and is ignored; use at least %d bytes", file, security.MinSecretBytes)
+	case s.Node.Expect == 1 && !s.isSet("gossip") && !s.isSet("advertise") && !s.hasNetwork(): // with a secret, the node would fail to start
+		s.warn("%s is not used, because this machine has only loopback addresses", file)
 	default:
 		return cookie
 	}
 	return ""
+}
+
+// hasNetwork reports whether this machine has an address that other nodes can reach.
+func hasNetwork() bool {
+	addresses, err := net.InterfaceAddrs()
+	return err == nil && slices.ContainsFunc(addresses, func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && network.IP.IsGlobalUnicast()
+	})
 }
 
 // cookieApplies reports whether the cookie file may become the secret. Earlier releases ignored the file, and their nodes can form a

@@ -27,6 +27,7 @@ func TestCookieFileAsTheClusterSecret(t *testing.T) {
 		"cluster on loopback":         {host: host{flags: "--seeds localhost:7950 --expect 3", cookie: cookie}},
 		"cluster with a seed file":    {host: host{flags: "--seeds file:/seeds --expect 3", cookie: cookie}},
 		"gossip on loopback":          {host: host{flags: "--seeds me:7950 --gossip 127.0.0.1:7951", cookie: cookie}},
+		"no network":                  {host: host{conf: onePod, cookie: cookie, offline: true}, warning: "only loopback"},
 		"short cookie":                {host: host{conf: onePod, cookie: "short"}, warning: "too short"},
 		"listed nodes without secret": {host: host{conf: listed}, warning: missing},
 		"pods without secret":         {host: host{conf: onePod, variables: "K8S_SERVICE_NAME=nodes"}, warning: missing},

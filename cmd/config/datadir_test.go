@@ -21,6 +21,7 @@ type host struct {
 	files, mounts          string // space-separated paths below ROOT
 	conf, variables, flags string
 	cookie                 string
+	offline                bool
 }
 
 func (h host) load(t *testing.T) (s *Settings, root string, err error) {
@@ -52,6 +53,7 @@ func (h host) load(t *testing.T) (s *Settings, root string, err error) {
 		m.files[root+"/rabbitmq/.erlang.cookie"] = h.cookie
 	}
 	s = New()
+	s.hasNetwork = func() bool { return !h.offline }
 	s.data.warrenHome, s.data.rabbitmqHome = root+"/warren", root+"/rabbitmq"
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	s.Flags(flags)

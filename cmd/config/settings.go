@@ -38,7 +38,8 @@ type Settings struct {
 	syslogTransport string
 	syslogTLS       tlsfiles.Client
 
-	discovery conf.Setting // the line that selects a discovery backend, if any
+	discovery  conf.Setting // the line that selects a discovery backend, if any
+	hasNetwork func() bool  // replaced in tests
 
 	definitions     string
 	definitionsTLS  tlsfiles.Client
@@ -69,7 +70,7 @@ type Settings struct {
 
 // New returns the settings with their defaults.
 func New() *Settings {
-	s := &Settings{log: logs.Config{Categories: make(map[string]slog.Level)}}
+	s := &Settings{log: logs.Config{Categories: make(map[string]slog.Level)}, hasNetwork: hasNetwork}
 	s.data = dataLocator{warrenHome: "/var/lib/warren", rabbitmqHome: "/var/lib/rabbitmq"}
 	s.Node.Protocols.STOMPSettings, s.Node.Protocols.MQTTSettings = stomp.DefaultConfig(), mqtt.DefaultConfig()
 	for _, part := range s.parts() {
