@@ -2,6 +2,7 @@ package shovel
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -71,11 +72,16 @@ func isASCII(text string) bool {
 	return !strings.ContainsFunc(text, func(r rune) bool { return r > unicode.MaxASCII })
 }
 
-// parseOverrides reads the three keys. An entry that AMQP 1.0 cannot carry is a fault, and is left out.
+// parseOverrides reads the three keys. An entry that AMQP 1.0 cannot carry is left out. An invalid value is a fault. A name that the
+// protocol lacks causes only a warning, because RabbitMQ accepts any name and the tests of its API clients depend on that.
 func parseOverrides(f *fields) (o overrides) {
 	properties := f.object(propertiesKey)
 	for _, name := range slices.Sorted(maps.Keys(properties)) {
-		if err := o.setProperty(name, properties[name]); err != nil {
+		err := o.setProperty(name, properties[name])
+		switch {
+		case errors.Is(err, errUnknownProperty):
+			f.warn("%s cannot set %s: %v", propertiesKey, show(name), err)
+		case err != nil:
 			f.fault("%s cannot set %s: %v", propertiesKey, show(name), err)
 		}
 	}
@@ -106,24 +112,26 @@ func (o *overrides) setProperty(name string, value any) error {
 		o.properties[i] = wire10.AppendValue(nil, converted)
 		return nil
 	}
-	return errors.New("the properties of AMQP 1.0 are " + strings.Join(names, ", "))
+	return fmt.Errorf("%w; the properties of AMQP 1.0 are %s", errUnknownProperty, strings.Join(names, ", "))
 }
+
+var errUnknownProperty = errors.New("there is no such property")
 
 // entries reads an object of simple values as an AMQP 1.0 map, whose keys come from toKey.
 func (f *fields) entries(key string, toKey func(name string) (any, error)) (entries wire10.Map) {
 	object := f.object(key)
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		entryKey, err := toKey(name)
-		switch object[name].(type) {
-		case nil, string, bool, int64, float64:
-		default:
-			err = errors.New("the value must be a string, a number, a boolean or null")
-		}
 		if err != nil {
-			f.fault("%s cannot set %s: %v", key, show(name), err)
+			f.warn("%s cannot set %s: %v", key, show(name), err)
 			continue
 		}
-		entries = append(entries, wire10.Entry{Key: entryKey, Value: object[name]})
+		switch object[name].(type) {
+		case nil, string, bool, int64, float64:
+			entries = append(entries, wire10.Entry{Key: entryKey, Value: object[name]})
+		default:
+			f.fault("%s cannot set %s: the value must be a string, a number, a boolean or null", key, show(name))
+		}
 	}
 	return entries
 }

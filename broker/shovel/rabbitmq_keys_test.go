@@ -92,14 +92,21 @@ func TestDefinitionsWithFaultsStillParse(t *testing.T) {
 		"dest-queue-args has no effect":   {"dest-queue-args": keys{"x-max-length": int64(1)}},
 		"dest-exchange-key has no effect": {"dest-queue": "q", "dest-exchange-key": "k"},
 		"prefetch-count has no effect":    {"prefetch-count": int64(1), "src-prefetch-count": int64(2)},
-		"the properties of AMQP 1.0 are":  to10(propertiesKey, keys{"color": "red"}),
 		"the value is not a time":         to10(propertiesKey, keys{"creation_time": "now"}),
 		"must be a string, a number":      to10(applicationPropertiesKey, keys{"k": []any{}}),
-		"must be ASCII and start with x-": to10(annotationsKey, keys{"k": "v"}),
 	} {
 		d, err := parse(changes)
 		if err != nil || len(d.Faults) != 1 || !strings.Contains(d.Faults[0], want) || d.Warnings[0] != d.Faults[0] || d.NewSyntax {
 			t.Errorf("%v: got %+v, %v; want the fault %q", changes, d, err, want)
+		}
+	}
+	for want, changes := range map[string]keys{
+		"the properties of AMQP 1.0 are":  to10(propertiesKey, keys{"color": "red"}),
+		"must be ASCII and start with x-": to10(annotationsKey, keys{"k": "v"}),
+	} {
+		d, err := parse(changes)
+		if err != nil || len(d.Faults) != 0 || len(d.Warnings) != 1 || !strings.Contains(d.Warnings[0], want) {
+			t.Errorf("%v: got %+v, %v; want only the warning %q", changes, d, err, want)
 		}
 	}
 }
