@@ -35,7 +35,6 @@ const (
 	storedSession   = "a session without subscriptions exists too (3.2.2-3)"
 	expiresByRecord = "the session's record holds the expiry"
 	oneBindingForm  = "a binding has the same arguments in all versions, and its key is not repeated in them"
-	longTopic       = "topics and filters have at most 255 bytes"
 	defaultOptions  = `{"x-mqtt-subscription-opts":{"no-local":false,"qos":1,"retain-as-published":false,"retain-handling":0}}`
 )
 
@@ -92,12 +91,8 @@ var differences = map[string][]difference{
 	},
 	"No Local skips a client's own messages": {{"", "No Local applies after routing, and 0x10 is optional (3.4.2.1)", "PUBACK #1 0x10", "PUBACK #1"}},
 	"a full queue refuses a message":         {{"", "Quota exceeded is more specific", "0x83", "0x97"}},
-	"a topic longer than a routing key": {
-		{"3", longTopic, "{300} m q1\na < PUBACK #1", "{300} m q1\na is closed"},
-		{"3", longTopic, "b < SUBACK #1 0x01", "b < SUBACK #1 0x80"},
-		{"5.0", longTopic, "{300} m q1\na < PUBACK #1", "{300} m q1\na < DISCONNECT 0x90\na is closed"},
-		{"5.0", longTopic, "b < SUBACK #1 0x01", "b < SUBACK #1 0x8F"},
-	},
+	"CONNECT is limited to 64 KiB":           {{"5.0", "CONNACK gives the reason (4.13)", "b is closed\n", "b < CONNACK 0x95\nb is closed\n"}},
+	"packets are limited":                    {{"5.0", "CONNACK gives the reason (4.13)", "{500}\n", "{500}\na < CONNACK 0x95\n"}},
 	"AMQP to MQTT": {
 		{"", "a slash in a routing key stands for a dot in the topic", "~/a/b=slash", "~/a.b=slash"},
 		{"5.0", "a float is written in its shortest form", "1.50000000000000000000e+00", "1.5"},
