@@ -55,7 +55,8 @@ func TestCitedTestsAndPathsExist(t *testing.T) {
 		for _, m := range citedTest.FindAllStringSubmatch(text, -1) {
 			isPrefix, cited := m[1] != "", m[2]
 			matches := func(name string) bool { return name == cited || (isPrefix && strings.HasPrefix(name, cited)) }
-			if !slices.ContainsFunc(tests, matches) {
+			isExample := strings.Contains(text, "\nfunc "+cited+"(")
+			if !isExample && !slices.ContainsFunc(tests, matches) {
 				t.Errorf("%s cites the test %s, which does not exist", page, cited)
 			}
 		}

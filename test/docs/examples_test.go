@@ -37,6 +37,6 @@ func TestDisposableBrokerExample(t *testing.T) {
 	defer cancel()
 	offset, err := ports.Offset(usual...)
 	check(t, err)
-	script := Blocks(read(t, root+"/docs/use/testing-with-warren.md"))[0].Text
+	script := Blocks(read(t, root+"/docs/use/testing-with-warren.md"))[1].Text
 	run(ctx, t, t.TempDir(), bin, strings.Replace(script, "--offset 100", "--offset "+strconv.Itoa(offset), 1))
 }
