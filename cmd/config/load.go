@@ -26,7 +26,7 @@ func (s *Settings) Load(from conf.Sources) error {
 		}
 	}
 	lines, err := s.readFiles(from)
-	lines, errTLS := withTLSVariables(lines, from)
+	lines, errTLS := s.withTLSVariables(lines, from)
 	decoder, rest := s.rows()
 	err = errors.Join(err, errTLS, decoder.apply(lines), decoder.fromVariables(from), decoder.fromFlags(given, from))
 	err = errors.Join(err, s.fromFiles(rest, lines), s.fromRabbitMQsVariables(from),
@@ -34,6 +34,7 @@ func (s *Settings) Load(from conf.Sources) error {
 	if err := errors.Join(err, s.completePlugins(), s.locate(from)); err != nil {
 		return err
 	}
+	s.warnOfOptionalClientCerts(lines)
 	s.joins()
 	s.Node.Origins = s.origins()
 	return errors.Join(s.checkDiscovery(), s.complete(from))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
@@ -15,8 +16,9 @@ var tlsOptions = []string{"cacertfile", "certfile", "depth", "fail_if_no_peer_ce
 func tlsVariable(option string) string { return "RABBITMQ_SSL_" + strings.ToUpper(option) }
 
 // withTLSVariables merges the RABBITMQ_SSL_* variables into the lines of the configuration files. They are merged key by key, because
-// verify and fail_if_no_peer_cert form one setting, and a variable for one must not reset the other.
-func withTLSVariables(lines []conf.Setting, from conf.Sources) (_ []conf.Setting, errs error) {
+// verify and fail_if_no_peer_cert form one setting, and a variable for one must not reset the other. A variable never relaxes
+// the verification that a file asks for, because earlier releases ignored the variables.
+func (s *Settings) withTLSVariables(lines []conf.Setting, from conf.Sources) (_ []conf.Setting, errs error) {
 	for _, option := range tlsOptions {
 		name := tlsVariable(option)
 		value, _ := from.Environment(name)
@@ -34,6 +36,10 @@ func withTLSVariables(lines []conf.Setting, from conf.Sources) (_ []conf.Setting
 			}
 		}
 		line := conf.Setting{Key: "ssl_options." + option, Value: value, File: name}
+		if old := tlsLine(lines, option); relaxes(old.Value, value) {
+			s.warn("%s is ignored, because it would weaken %s = %s in %s; remove one of them", name, old.Key, old.Value, old.Place())
+			continue
+		}
 		lines = append(slices.DeleteFunc(lines, func(old conf.Setting) bool { return old.Key == line.Key }), line)
 		hasListener := slices.ContainsFunc(lines, func(l conf.Setting) bool { return strings.HasPrefix(l.Key, "listeners.ssl") })
 		if option == "certfile" && !hasListener {
@@ -41,4 +47,33 @@ func withTLSVariables(lines []conf.Setting, from conf.Sources) (_ []conf.Setting
 		}
 	}
 	return lines, errs
+}
+
+// tlsLine returns the line that sets an option of ssl_options, or the zero value.
+func tlsLine(lines []conf.Setting, option string) conf.Setting {
+	i := slices.IndexFunc(lines, func(l conf.Setting) bool { return l.Key == "ssl_options."+option })
+	if i < 0 {
+		return conf.Setting{}
+	}
+	return lines[i]
+}
+
+// relaxes reports whether a new value of verify or fail_if_no_peer_cert admits clients that the old value rejects.
+func relaxes(old, value string) bool {
+	return (old == "verify_peer" && value == "verify_none") || (old == "true" && value == "false")
+}
+
+// warnOfOptionalClientCerts warns if the variables suggest mutual TLS, but leave client certificates optional by omission. With the same
+// variables, RabbitMQ's image required client certificates by default.
+func (s *Settings) warnOfOptionalClientCerts(lines []conf.Setting) {
+	suggested := slices.ContainsFunc([]string{"cacertfile", "verify", "fail_if_no_peer_cert"}, func(option string) bool {
+		return tlsLine(lines, option).File == tlsVariable(option)
+	})
+	setAs := s.row("tls-verify").setAs
+	chosen := setAs == "--tls-verify" || setAs == variableOf("tls-verify") ||
+		tlsLine(lines, "verify").Value == "verify_none" || tlsLine(lines, "fail_if_no_peer_cert").Value == "false"
+	if suggested && !chosen && s.Node.TLS.ClientCerts != tlsfiles.RequireClientCerts {
+		s.warn("the TLS listeners accept clients without a certificate; to require one, set RABBITMQ_SSL_VERIFY=verify_peer and " +
+			"RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=true; to accept such clients without this warning, set RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=false")
+	}
 }

@@ -17,7 +17,7 @@ func TestTLSVariables(t *testing.T) {
 		variables, conf, listen string
 		certs                   tlsfiles.ClientCerts
 	}{
-		{"", "", ":5671", tlsfiles.NoClientCerts},
+		{"RABBITMQ_SSL_VERIFY=verify_none", "", ":5671", tlsfiles.NoClientCerts},
 		{peer + require + "false", "listeners.ssl.1 = 5000", ":5000", tlsfiles.VerifyClientCerts},
 		{peer + require + "true", "ssl_options.certfile = /other", ":5671", tlsfiles.RequireClientCerts},
 		{peer, "ssl_options.fail_if_no_peer_cert = true", ":5671", tlsfiles.RequireClientCerts},
@@ -33,6 +33,32 @@ func TestTLSVariables(t *testing.T) {
 		name, _, _ := strings.Cut(variable, "=")
 		if _, _, err := (host{variables: files + variable}).load(t); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", variable, err)
+		}
+	}
+}
+
+func TestTLSVariablesDoNotWeakenVerificationSilently(t *testing.T) {
+	const (
+		files    = "RABBITMQ_SSL_CERTFILE=/cert RABBITMQ_SSL_KEYFILE=/key "
+		ca       = "RABBITMQ_SSL_CACERTFILE=/ca "
+		mutual   = "ssl_options.cacertfile = /ca\nssl_options.verify = verify_peer\nssl_options.fail_if_no_peer_cert = true"
+		optional = "accept clients without a certificate"
+	)
+	for _, c := range []struct {
+		variables, conf, warning string
+		certs                    tlsfiles.ClientCerts
+	}{
+		{"RABBITMQ_SSL_VERIFY=verify_none", mutual, "RABBITMQ_SSL_VERIFY is ignored", tlsfiles.RequireClientCerts},
+		{"RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=no", mutual, "RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT is ignored", tlsfiles.RequireClientCerts},
+		{ca, "", optional, tlsfiles.NoClientCerts},
+		{ca + "RABBITMQ_SSL_VERIFY=verify_peer", "", optional, tlsfiles.VerifyClientCerts},
+		{"RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=true", "ssl_options.cacertfile = /ca", optional, tlsfiles.NoClientCerts},
+		{ca + "WARREN_TLS_VERIFY=peer", "", "", tlsfiles.VerifyClientCerts},
+		{"", "", "", tlsfiles.NoClientCerts},
+	} {
+		s, _, err := host{variables: files + c.variables, conf: c.conf}.load(t)
+		if err != nil || s.Node.TLS.ClientCerts != c.certs || !mentions(strings.Join(s.Warnings, "\n"), c.warning) {
+			t.Errorf("%s with %q: got %v, %q, %v; want %v and the warning %q", c.variables, c.conf, s.Node.TLS.ClientCerts, s.Warnings, err, c.certs, c.warning)
 		}
 	}
 }
