@@ -26,6 +26,7 @@ type dataLocator struct {
 
 	setting string // the variable, key or flag that set the data directory, or ""
 	pinned  bool   // set by --data or WARREN_DATA, which every release has obeyed
+	earlier string // data/<name> if --data or WARREN_DATA is empty, because earlier releases then used that directory
 }
 
 // locateData sets the data directory. On error, it is the directory that the settings ask for.
@@ -42,6 +43,9 @@ func (s *Settings) locateData(from conf.Sources) error {
 		wanted = l.warrenHome
 	default:
 		wanted = cmp.Or(l.fallback, filepath.Join("data", s.Node.Name))
+	}
+	if l.setting == "" && (row.setAs == "--data" || row.setAs == variableOf("data")) {
+		l.earlier = filepath.Join("data", s.Node.Name)
 	}
 	dir, err := l.choose(wanted)
 	if dir != wanted && l.setting != "" {
@@ -85,13 +89,17 @@ func (l *dataLocator) choose(wanted string) (string, error) {
 // candidates lists the directories that can have this node's data. The images and the systemd unit of earlier releases used their default
 // directory regardless of the key data and of RabbitMQ's variables.
 func (l *dataLocator) candidates(wanted string) []string {
-	switch {
-	case l.pinned || l.fallback == "":
+	if l.pinned || l.fallback == "" {
 		return []string{wanted}
-	case l.inImage:
-		return []string{wanted, l.fallback, l.warrenHome, filepath.Join(l.rabbitmqHome, "mnesia", "warren")}
 	}
-	return []string{wanted, l.fallback}
+	dirs := []string{wanted, l.fallback}
+	if l.inImage {
+		dirs = append(dirs, l.warrenHome, filepath.Join(l.rabbitmqHome, "mnesia", "warren"))
+	}
+	if l.earlier != "" {
+		dirs = append(dirs, l.earlier)
+	}
+	return dirs
 }
 
 // hasWarrenData reports whether a node has used dir. Data without node.json counts too, so that the node reports the missing file.

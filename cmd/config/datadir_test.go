@@ -126,6 +126,18 @@ func TestChoiceOfTheDataDirectory(t *testing.T) {
 	}
 }
 
+// In earlier releases, an empty WARREN_DATA removed the default of the image or the systemd unit, which left data/<name>.
+func TestUpgradeWithAnEmptyDataVariable(t *testing.T) {
+	_, workDir, _ := host{files: "data/rabbit@n/node.json"}.load(t)
+	t.Chdir(workDir)
+	for variables, found := range map[string]bool{"WARREN_DATA=": true, "": false} {
+		s, _, err := host{image: bareImage, variables: variables}.load(t)
+		if err != nil || (s.Node.DataDir == "data/rabbit@n") != found {
+			t.Errorf("with %q: got %s, %v", variables, s.Node.DataDir, err)
+		}
+	}
+}
+
 func TestOneVolumeAtTwoPathsIsNotAmbiguous(t *testing.T) {
 	_, root, _ := host{files: "warren/node.json"}.load(t)
 	if err := os.Symlink("warren", root+"/own"); err != nil {
@@ -139,8 +151,10 @@ func TestOneVolumeAtTwoPathsIsNotAmbiguous(t *testing.T) {
 
 func TestToolsFollowTheFlagsOfTheContainersServer(t *testing.T) {
 	for command, want := range map[string]string{
-		"/usr/local/bin/warren server --data /flag":                 "/flag",
-		"/sbin/docker-init -- rabbitmq-server --config /other.conf": "/file",
+		"/usr/local/bin/warren server --data /flag":                     "/flag",
+		"/sbin/docker-init -- rabbitmq-server --config /other.conf":     "/file",
+		"/sbin/docker-init -- docker-entrypoint.sh --data /flag":        "/flag",
+		"/sbin/docker-init -- docker-entrypoint.sh server --data /flag": "/flag",
 		"sleep --data /flag": "/default",
 	} {
 		m := machine{files: map[string]string{

@@ -3,7 +3,6 @@ package config
 import (
 	"io"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -34,9 +33,12 @@ func containerFlags(from conf.Sources) []string {
 		return nil
 	}
 	args := strings.Split(strings.TrimSuffix(string(command), "\x00"), "\x00")
-	i := slices.IndexFunc(args, func(arg string) bool { return arg == "server" || filepath.Base(arg) == "rabbitmq-server" })
-	if i < 0 {
-		return nil
+	for i, arg := range args {
+		rest := args[i+1:]
+		flagsOnly := filepath.Base(arg) == "docker-entrypoint.sh" && len(rest) > 0 && strings.HasPrefix(rest[0], "-") // the script then runs the server
+		if flagsOnly || arg == "server" || filepath.Base(arg) == "rabbitmq-server" {
+			return rest
+		}
 	}
-	return args[i+1:]
+	return nil
 }
