@@ -32,7 +32,7 @@ func Optional() []Plugin {
 		{EventExchange, "Publishes events to the exchange amq.rabbitmq.event", nil},
 		{MQTT, "MQTT 3.1, 3.1.1 and 5.0", nil},
 		{STOMP, "STOMP 1.0 to 1.2", nil},
-		{WebAMQP, "AMQP 0-9-1 over WebSocket, at /ws/amqp on the management port", nil},
+		{WebAMQP, "AMQP 0-9-1 over WebSocket, at /ws/amqp on the management port, and on the ports of web_amqp.*", nil},
 		{WebMQTT, "MQTT over WebSocket on a port of its own", []string{MQTT}},
 		{WebSTOMP, "STOMP over WebSocket on a port of its own", []string{STOMP}},
 	}
