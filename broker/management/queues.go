@@ -355,9 +355,29 @@ func (s *queueAPI) putQueue(w http.ResponseWriter, r *http.Request, p api.Params
 		info, err := session.DeclareQueue(r.Context(), core.QueueSpec{Name: q.Name, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments})
 		if err == nil {
 			s.operations.WarnOfArguments(w, arguments.Queue, q.VHost, q.Name, q.Arguments)
+			s.warnOfIgnoredType(w, p, f)
 		}
 		return info.Created, err
 	})
+}
+
+// warnOfIgnoredType warns if a declaration names a queue type outside its arguments, and the queue has another type. The field alone is no
+// mistake: clients send it along with x-queue-type, and the response to a GET has it.
+func (s *queueAPI) warnOfIgnoredType(w http.ResponseWriter, p api.Params, f spec.Object) {
+	for _, field := range []string{"type", "queue_type", "queue-type"} {
+		wanted, actual := topology.QueueTypeName(f.String(field)), ""
+		if wanted == "" {
+			continue
+		}
+		s.defs.View(func(t *topology.Topology) {
+			if q := t.Queue(p["vhost"], p["queue"]); q != nil {
+				actual = describeQueue(t, q, "").Type
+			}
+		})
+		if actual != "" && actual != wanted {
+			api.AddWarning(w, fmt.Sprintf(`the field %q is ignored, and the queue's type is %s; set "x-queue-type" in "arguments"`, field, actual))
+		}
+	}
 }
 
 // pauseQueue pauses or resumes a queue. It requires the configure permission because, like deletion, it affects all

@@ -50,10 +50,11 @@ func PolicyWarnings(definition map[string]any) (warnings []string) {
 	return warnings
 }
 
-// ParameterWarnings returns the warnings for a runtime parameter that has no effect.
+// ParameterWarnings returns the warnings for the parts of a runtime parameter that are mistyped or have no effect.
 func ParameterWarnings(x topology.Parameter) []string {
 	if x.Component == OperatorPolicyComponent {
-		return PolicyWarnings(ObjectOf(ObjectOf(x.Value)["definition"]))
+		f := ObjectOf(x.Value)
+		return append(f.Typos("", []string{"pattern", "definition", "priority", "apply-to"}), PolicyWarnings(ObjectOf(f["definition"]))...)
 	}
 	return append(reviewLink(x).warnings, storedOnly(inactiveComponents[x.Component])...)
 }

@@ -120,7 +120,7 @@ func (s *Gate) serveAdmitted(e *Endpoint, w http.ResponseWriter, r *http.Request
 	if node, named := p["node"]; named {
 		p["node"] = s.ResolveNode(node)
 	}
-	return e.Handler(w, r, p)
+	return e.Handler(w, withTypoCheck(&e.Route, w, r), p)
 }
 
 func (s *Gate) checkRestrictions(e *Endpoint, r *http.Request) error {

@@ -177,7 +177,7 @@ func checkUniqueFields(d *json.Decoder) error {
 // DefaultMaxBodyBytes is RabbitMQ's default size limit of a request body.
 const DefaultMaxBodyBytes = 20_000_000
 
-// Body parses a request body as a JSON object that must have the given keys.
+// Body parses a request body as a JSON object that must have the given keys. It adds a warning to the response for each mistyped field.
 func Body(r *http.Request, keys ...string) (f spec.Object, err error) {
 	raw, err := io.ReadAll(r.Body) // ServeHTTP limits the body size
 	if err != nil {
@@ -190,6 +190,7 @@ func Body(r *http.Request, keys ...string) (f spec.Object, err error) {
 	if reason != "" {
 		return nil, BadRequest(reason)
 	}
+	warnOfTypos(r, f)
 	var missing []string
 	for _, key := range keys {
 		if _, there := f[key]; !there {

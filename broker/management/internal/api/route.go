@@ -27,6 +27,8 @@ type Route struct {
 	Response any    // an example value whose Go type describes the 200 response body; nil if there is no body
 	Media    string // media type of the response, if it is not JSON
 	Async    bool   // the operation continues after the response
+
+	Nested map[string]string // for an object in Body, the names of its fields, separated by spaces
 }
 
 // Groups of query parameters, for Route.Query.

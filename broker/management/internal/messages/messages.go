@@ -45,7 +45,7 @@ func (s *Client) Routes() []api.Route {
 			Match: "POST /api/exchanges/{vhost}/{exchange}/publish /api/exchanges/{vhost}//publish",
 			Tag:   api.Management, VHost: api.VHostAccess,
 			Handler: s.publishWithMemory, Body: "routing_key:string! properties:object! payload:string! payload_encoding:string!",
-			Response: map[string]bool{},
+			Nested: map[string]string{"properties": propertyNames}, Response: map[string]bool{},
 		},
 	}
 }
@@ -296,6 +296,10 @@ func payloadOf(f spec.Object) (payload []byte, err error) {
 	}
 	return nil, api.BadField("unsupported_encoding", fmt.Sprint(f["payload_encoding"]))
 }
+
+// propertyNames lists the fields that readProperties reads.
+const propertyNames = "content_type content_encoding correlation_id reply_to expiration message_id type user_id app_id cluster_id " +
+	"delivery_mode priority timestamp headers"
 
 // readProperties converts a JSON object to encoded message properties.
 func readProperties(v any) (raw []byte, err error) {
