@@ -35,6 +35,7 @@ func (i *importer) user(ctx context.Context, e entry) error {
 	if err != nil || i.keeps(known) {
 		return err
 	}
+	i.warn(e, spec.TagWarnings(u.Tags)...)
 	algorithm := cmp.Or(u.HashingAlgorithm, auth.SHA256)
 	if size, salted := saltedHashBytes[algorithm]; salted && len(u.PasswordHash) > 0 && len(u.PasswordHash) != size {
 		i.warn(e, fmt.Sprintf("no password matches this hash: it has %d bytes, but %s needs %d; set a password with change_password",

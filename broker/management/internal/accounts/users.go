@@ -125,6 +125,7 @@ func (s *Users) putUser(w http.ResponseWriter, r *http.Request, p api.Params) er
 		return err
 	}
 	s.Audit.Record(r, audit.PutEvent("user", known), audit.UserAttrs(&u)...)
+	s.Audit.WarnCaller(w, fmt.Sprintf("user %q", u.Name), spec.TagWarnings(u.Tags))
 	if err := s.grant(r, u.Name, g); err != nil {
 		return err
 	}
