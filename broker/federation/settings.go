@@ -44,6 +44,8 @@ func (r *Review) apply(u *Upstream, keys map[string]any, except string) error {
 	if isZero(keys["message-ttl"]) && (isZero(keys["expires"]) || isZero(keys["max-hops"])) {
 		u.MessageTTLMs = notSet
 		r.warn("message-ttl 0 is treated as not set, because expires or max-hops is 0 too")
+	} else if isZero(keys["message-ttl"]) { // not r.warn, because every release accepts this value
+		r.Warnings = append(r.Warnings, "message-ttl 0 discards the messages that cannot be delivered at once; omit it to keep them")
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func TestEveryRabbitMQKeyIsAccepted(t *testing.T) {
 		{`"max-hops":0`, func(*Upstream) {}, "max-hops 0 is treated as not set", true},
 		{`"max-hops":100000`, func(u *Upstream) { u.MaxHops = 32767 }, "using 32767", true},
 		{`"expires":0`, func(*Upstream) {}, "expires 0 is treated as not set", true},
-		{`"message-ttl":0`, func(u *Upstream) { u.MessageTTLMs = 0 }, "", false},
+		{`"message-ttl":0`, func(u *Upstream) { u.MessageTTLMs = 0 }, "message-ttl 0 discards", false},
 		{`"message-ttl":0,"expires":0`, func(*Upstream) {}, "message-ttl 0 is treated as not set", true},
 		{`"trust-user-id":"true","bind-nowait":false`, func(u *Upstream) { u.TrustUserID = true }, "", true},
 		{`"ack-mode":"on-publish "`, func(u *Upstream) { u.AckMode = forward.OnPublish }, "", true},

@@ -28,6 +28,11 @@ func Check(p *Policy, operator bool) error {
 	return fault("Validation failed\n\n" + strings.Join(faults, ""))
 }
 
+// Keys returns the sorted keys that a policy or an operator policy may have.
+func Keys(operator bool) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(keys)), func(name string) bool { return operator && !keys[name].operator })
+}
+
 // CheckLevel rejects a policy if its keys or pattern syntax require a higher cluster level. The policy must already have passed Check.
 func CheckLevel(p *Policy, cluster uint64) error {
 	for _, name := range slices.Sorted(maps.Keys(p.Definition)) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/wire"
@@ -52,8 +53,11 @@ var consumerArgumentRules = map[string]argumentRule{
 }
 
 // arguments reads a table of queue or consumer arguments. An invalid argument is a fault, and stays in the table as it is.
-func (f *fields) arguments(key string, rules map[string]argumentRule) wire.Table {
+func (f *fields) arguments(key string, kind arguments.Kind, rules map[string]argumentRule) wire.Table {
 	table := f.table(key)
+	for _, warning := range kind.Warnings(table) {
+		f.warn("%s: %s", key, warning)
+	}
 	for _, name := range slices.Sorted(maps.Keys(table)) {
 		rule, known := rules[name]
 		if !known {
@@ -69,8 +73,12 @@ func (f *fields) arguments(key string, rules map[string]argumentRule) wire.Table
 	return table
 }
 
+func (f *fields) consumerArguments(key string) wire.Table {
+	return f.arguments(key, arguments.Consumer, consumerArgumentRules)
+}
+
 func (f *fields) queueArguments(key string) wire.Table {
-	table := f.arguments(key, queueArgumentRules)
+	table := f.arguments(key, arguments.Queue, queueArgumentRules)
 	if table["x-dead-letter-routing-key"] != nil && table["x-dead-letter-exchange"] == nil {
 		f.fault("invalid arg 'x-dead-letter-routing-key' in %s: it needs x-dead-letter-exchange", key)
 	}

@@ -170,7 +170,7 @@ func (d *Definition) parseSource(f *fields) {
 	if d.source.exchange != nil && d.source.key == nil {
 		d.source.key = new("")
 	}
-	d.consumerArguments = f.arguments("src-consumer-args", consumerArgumentRules)
+	d.consumerArguments = f.consumerArguments("src-consumer-args")
 	if d.source.protocol == amqp10 {
 		checkConsumerArguments10(f, d.consumerArguments)
 	}

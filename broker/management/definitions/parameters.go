@@ -3,6 +3,7 @@ package definitions
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 
@@ -130,7 +131,7 @@ func (i *importer) setPolicy(ctx context.Context, e entry, value any) error {
 		p.Definition = spec.ObjectOf(f["definition"])
 	}
 	if err := i.change(ctx, topology.SetPolicy{VHost: vhost, Policy: p}); err != nil {
-		return err
+		return fmt.Errorf("%w%s", err, spec.PolicyKeyHint(p.Definition, false))
 	}
 	i.warn(e, spec.PolicyWarnings(p.Definition)...)
 	i.mu.Lock()

@@ -1,9 +1,11 @@
 package spec
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/federation"
 	"github.com/warrenmq/warren/broker/internal/arguments"
@@ -32,9 +34,7 @@ func ParameterCommand(x topology.Parameter) (topology.Command, string) {
 	case x.Component == OperatorPolicyComponent && isObject:
 		rule, reason := Policy(x.Name, value)
 		if reason == "" {
-			if err := policy.Check(&rule, true); err != nil {
-				reason = err.Error()
-			}
+			reason = CheckPolicy(&rule, true)
 		}
 		return topology.SetPolicy{VHost: x.VHost, Operator: true, Policy: rule}, reason
 	case x.Component == VHostLimitsComponent && isObject:
@@ -48,7 +48,7 @@ func ParameterCommand(x topology.Parameter) (topology.Command, string) {
 	return topology.SetParameter{Parameter: x}, ""
 }
 
-// Policy parses a policy and checks the types of its fields. policy.Check validates the definition.
+// Policy parses a policy and checks the types of its fields. CheckPolicy validates the definition.
 func Policy(name string, f Object) (x policy.Policy, reason string) {
 	x.Name = name
 	var ok bool
@@ -79,6 +79,29 @@ func Policy(name string, f Object) (x policy.Policy, reason string) {
 		x.ApplyTo = policy.ApplyTo(text)
 	}
 	return x, ""
+}
+
+// CheckPolicy returns the reason to refuse a parsed policy, or "".
+func CheckPolicy(p *policy.Policy, operator bool) (reason string) {
+	if err := policy.Check(p, operator); err != nil {
+		return err.Error() + PolicyKeyHint(p.Definition, operator)
+	}
+	return ""
+}
+
+// PolicyKeyHint returns a line that suggests a correction for the first mistyped key of a policy definition, or "".
+func PolicyKeyHint(definition map[string]any, operator bool) string {
+	known, all := policy.Keys(operator), policy.Keys(false)
+	for _, key := range slices.Sorted(maps.Keys(definition)) {
+		meant := strings.TrimPrefix(key, "x-") // the prefix belongs to arguments
+		if !slices.Contains(known, meant) {
+			meant = cmp.Or(typed.Nearest(key, known), typed.Nearest(meant, known))
+		}
+		if meant != "" && !slices.Contains(all, key) {
+			return fmt.Sprintf("unknown key %.64q; did you mean %q?\n", key, meant)
+		}
+	}
+	return ""
 }
 
 // VHostLimits parses the limits of a virtual host.

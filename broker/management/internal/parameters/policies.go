@@ -102,9 +102,7 @@ func (s *Policies) put(w http.ResponseWriter, r *http.Request, p api.Params) err
 	}
 	x, reason := spec.Policy(p["name"], f)
 	if reason == "" {
-		if err := policy.Check(&x, s.Operator); err != nil {
-			reason = err.Error()
-		}
+		reason = spec.CheckPolicy(&x, s.Operator)
 	}
 	if reason != "" {
 		return api.BadRequest(reason)
