@@ -80,6 +80,7 @@ func pluginCommands() []*command {
 					return err
 				}
 				c.banner("Disabling plugins:\n%s", strings.Join(args, "\n"))
+				c.warnOfBuiltIn(args, all)
 				return c.changePlugins(plugins.Change{Disable: args, Replace: all}, false)
 			},
 		},
@@ -115,6 +116,21 @@ func (c *call) warnOfUnsupported(asked func(name string) bool) {
 	for _, p := range management.UnsupportedPlugins() {
 		if asked(p.Name) && !c.machineReadable() {
 			c.warn("plugin " + p.Name + " is not available: " + p.Description)
+		}
+	}
+}
+
+// warnOfBuiltIn warns that disabling a built-in plugin has no effect.
+func (c *call) warnOfBuiltIn(disabled []string, all bool) {
+	if all {
+		c.warn("built-in plugins, such as rabbitmq_management, stay enabled")
+	}
+	for _, name := range disabled {
+		switch {
+		case name == "rabbitmq_management", name == "rabbitmq_prometheus":
+			c.warn("plugin " + name + " is built in and stays enabled; to close its port, disable its listener in the configuration")
+		case slices.Contains(management.PluginNames(), name):
+			c.warn("plugin " + name + " is built in and stays enabled")
 		}
 	}
 }
