@@ -7,6 +7,7 @@ import (
 	"math"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -32,6 +33,16 @@ func ParseURI(s string) (URI, error) { return new(uriParser).parse(s) }
 // auth_mechanism are ignored with a warning.
 func ParseClientURI(s, defaultHost string, basicOnly bool) (URI, error) {
 	return (&uriParser{client: true, defaultHost: defaultHost, basicOnly: basicOnly}).parse(s)
+}
+
+var secondURI = regexp.MustCompile(`(?i)://.*[,;\s]["']?amqps?://`)
+
+// ExplainURIList takes the error from parsing s, a URI in a JSON definition. It returns a clearer error if s holds several URIs.
+func ExplainURIList(s string, err error) error {
+	if len(s) <= uriBytesMax && secondURI.MatchString(s) {
+		return errors.New(`one string holds several URIs; use a JSON list, such as ["amqp://host1", "amqp://host2"]`)
+	}
+	return err
 }
 
 func (p *uriParser) parse(s string) (URI, error) {

@@ -99,7 +99,7 @@ func (r *Review) parseURIs(value any) (uris []amqpclient.URI, err error) {
 		}
 		uri, err := amqpclient.ParseURI(text)
 		if err != nil {
-			return nil, err
+			return nil, amqpclient.ExplainURIList(text, err)
 		}
 		for _, warning := range uri.Warnings() {
 			r.warn("uri: %s", warning)

@@ -266,7 +266,7 @@ func (f *fields) uris(key string, parse func(string) (amqpclient.URI, error)) (u
 		text, _ := element.(string)
 		u, err := parse(text)
 		if err != nil {
-			f.fail("%s: %v", key, err)
+			f.fail("%s: %v", key, amqpclient.ExplainURIList(text, err))
 			continue
 		}
 		for _, warning := range u.Warnings() {

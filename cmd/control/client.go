@@ -228,8 +228,21 @@ func refusalText(code int, body []byte) string {
 	if json.Unmarshal(body, &problem) == nil && problem.Reason != "" {
 		return cmp.Or(problem.Detail, problem.Reason)
 	}
+	var field struct{ Reason [2]string } // a problem and the name or value that has it
+	if json.Unmarshal(body, &field) == nil && fieldProblems[field.Reason[0]] != "" {
+		return fmt.Sprintf(fieldProblems[field.Reason[0]], field.Reason[1])
+	}
 	if text := strings.TrimSpace(string(body)); text != "" {
 		return text
 	}
 	return http.StatusText(code)
+}
+
+// fieldProblems holds a sentence for each error that the HTTP API reports as a pair, as RabbitMQ does.
+var fieldProblems = map[string]string{
+	"not_string":           "%s must be a string",
+	"not_int":              "%s must be a whole number in the property's range",
+	"not_integer":          "%q is not a valid whole number",
+	"not_base64":           "the payload %.64q is not valid base64",
+	"unsupported_encoding": "the payload encoding must be string or base64, not %q",
 }

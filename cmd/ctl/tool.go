@@ -68,9 +68,11 @@ func (t *Tool) root() *cobra.Command {
 	t.options.flags(root.PersistentFlags())
 	cmdline.Watch(root.PersistentFlags())
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-
-		return t.misused(cmd, "Invalid options for this command:\n"+strings.TrimPrefix(err.Error(), "unknown flag: ")+" : ")
-
+		text := err.Error()
+		if name, unknown := strings.CutPrefix(text, "unknown flag: "); unknown {
+			text = name + " : " // as in rabbitmqctl
+		}
+		return t.misused(cmd, "Invalid options for this command:\n"+text)
 	})
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { fmt.Fprint(t.Out, t.helpOn(cmd)) })
 	for _, c := range t.commands() {

@@ -3,8 +3,11 @@
 package cmdline
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/pflag"
 )
@@ -17,12 +20,34 @@ type watched struct {
 
 func (w *watched) Set(text string) error {
 	before := w.String()
-	if err := w.Value.Set(text); err != nil {
+	if err := set(w.Value, text); err != nil {
 		return err
 	}
 	w.overridden = w.overridden || (w.given && w.String() != before)
 	w.given = true
 	return nil
+}
+
+// set sets a flag's value. It ignores spaces around a number or a boolean, and replaces the errors of package strconv with plain ones.
+func set(v pflag.Value, text string) error {
+	err := v.Set(text)
+	if errors.Is(err, strconv.ErrSyntax) && text != strings.TrimSpace(text) {
+		err = v.Set(strings.TrimSpace(text))
+	}
+	number, _ := err.(*strconv.NumError) // a wrapped error already has an explanation
+	switch {
+	case number == nil:
+		return err
+	case errors.Is(number, strconv.ErrRange):
+		return errors.New("the number is out of range")
+	case number.Func == "ParseBool":
+		return errors.New("it must be true or false")
+	case number.Func == "ParseFloat":
+		return errors.New("it must be a number")
+	case number.Func == "ParseUint":
+		return errors.New("it must be a whole number, 0 or more")
+	}
+	return errors.New("it must be a whole number")
 }
 
 // Watch makes flags record conflicting repeated values, which Overridden and Check report later. Call it before parsing. It skips

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"strconv"
 	"time"
 	"unicode/utf8"
 
@@ -306,6 +307,13 @@ func readProperties(v any) (raw []byte, err error) {
 	object, ok := v.(map[string]any)
 	if list, empty := v.([]any); !ok && v != nil && !(empty && len(list) == 0) {
 		return nil, api.BadRequest("properties must be an object")
+	}
+	if _, isText := object["expiration"].(string); !isText && object["expiration"] != nil {
+		ms, err := typed.IntegerIn(object["expiration"], 0, math.MaxInt64)
+		if err != nil {
+			return nil, api.BadRequest("expiration must be a whole number of milliseconds, 0 or more")
+		}
+		object["expiration"] = strconv.FormatInt(ms, 10)
 	}
 	var p wire.Properties
 	for _, text := range []struct {
