@@ -56,6 +56,7 @@ const (
 	configuration section = "Configuration"
 	featureFlags  section = "Feature flags and deprecated features"
 	pluginSection section = "Plugins"
+	partial       section = "RabbitMQ commands that are partly supported"
 	noEffect      section = "RabbitMQ commands that succeed but do nothing"
 	notSupported  section = "RabbitMQ commands that are not supported"
 )
@@ -64,12 +65,12 @@ const (
 func sections() []section {
 	return []section{
 		help, nodes, clustering, replication, users, access, vhosts, queues, messages, connections, policies, parameters,
-		definitions, healthChecks, observability, configuration, featureFlags, pluginSection, noEffect, notSupported,
+		definitions, healthChecks, observability, configuration, featureFlags, pluginSection, partial, noEffect, notSupported,
 	}
 }
 
-// hasStubs reports whether the section lists RabbitMQ commands that only explain why they do nothing in Warren.
-func (s section) hasStubs() bool { return s == noEffect || s == notSupported }
+// hasStubs reports whether the section lists RabbitMQ commands that, for all or most input, only explain why they do nothing in Warren.
+func (s section) hasStubs() bool { return s == partial || s == noEffect || s == notSupported }
 
 // commands returns the commands offered under the name that the tool was run as, such as rabbitmqctl. Each call creates new flag variables.
 func (t *Tool) commands() []*command {

@@ -18,7 +18,8 @@ const referenceIntro = `# Command-line reference
 names, and adds a few of its own. ´warren ctl´ is equivalent.
 
 If you run the binary through a link named after a RabbitMQ tool, it acts as that tool and offers only that tool's commands. The supported
-names are ´rabbitmqctl´, ´rabbitmq-diagnostics´, ´rabbitmq-queues´, ´rabbitmq-streams´, ´rabbitmq-plugins´ and ´rabbitmq-upgrade´.
+names are ´rabbitmqctl´, ´rabbitmq-diagnostics´, ´rabbitmq-queues´, ´rabbitmq-streams´, ´rabbitmq-plugins´, ´rabbitmq-upgrade´
+and ´rabbitmqadmin´. The commands of ´rabbitmqadmin´ have their own syntax, which ´rabbitmqadmin help´ shows.
 
 By default, ´warrenctl´ connects to the local node through the control socket in the node's data directory, which requires no password.
 To reach a remote node through its HTTP API, use ´--url´.

@@ -17,8 +17,8 @@ import (
 // evalCommand returns the eval command. It is no interpreter: it recognizes the complete expressions that provisioning tools send.
 func evalCommand() *command {
 	return &command{
-		use: "eval <expression>", maxArgs: -1, section: notSupported, tools: inCtl, short: "Not supported: Warren has no Erlang runtime",
-		long: "The only exceptions are the fixed expressions of provisioning tools: `rabbit_nodes:reached_target_cluster_size().` " +
+		use: "eval <expression>", maxArgs: -1, section: partial, tools: inCtl, short: "Answers a few fixed expressions that provisioning tools send",
+		long: "Warren has no Erlang runtime, so only these expressions work: `rabbit_nodes:reached_target_cluster_size().` " +
 			"(RabbitMQ's Kubernetes operator), `node().` (Chef), and `application:get_env(rabbit, plugins_dir).` " +
 			"and the password check with `rabbit_access_control:check_user_pass_login` (Puppet).",
 		run: func(c *call, args []string) error {

@@ -62,7 +62,7 @@ func TestNoOpAndUnsupportedCommandsExitAsDocumentedInHelp(t *testing.T) {
 		if !c.section.hasStubs() {
 			continue
 		}
-		want := map[section]int{noEffect: 0, notSupported: exitUsage}[c.section]
+		want := map[section]int{partial: exitUsage, noEffect: 0, notSupported: exitUsage}[c.section]
 		if got := run(t, t.TempDir(), c.name()); got.code != want {
 			t.Errorf("%s is listed under %q, but exits with %d", c.name(), c.section, got.code)
 		}
