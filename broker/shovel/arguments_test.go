@@ -7,7 +7,8 @@ import (
 
 func TestMistypedArgumentsCauseWarnings(t *testing.T) {
 	for key, name := range map[string]string{"src-queue-args": "x-mesage-ttl", "dest-queue-args": "x-max-lenght", "src-consumer-args": "x-priorty"} {
-		d, err := Parse("s", map[string]any{"src-uri": "amqp://", "src-queue": "a", "dest-uri": "amqp://", "dest-queue": "b", key: map[string]any{name: int64(1)}})
+		value := map[string]any{"src-uri": "amqp://", "src-queue": "a", "dest-uri": "amqp://", "dest-queue": "b", key: map[string]any{name: int64(1)}}
+		d, err := Parse("s", value)
 		if err != nil {
 			t.Fatal(err)
 		}
