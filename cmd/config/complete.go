@@ -34,6 +34,7 @@ func (s *Settings) locate(from conf.Sources) error {
 // complete fills in the values that are derived from other settings.
 func (s *Settings) complete(from conf.Sources) error {
 	c := &s.Node
+	s.warnOfChangedName()
 	s.warnOfVolume()
 	if err := s.completeSecret(from); err != nil {
 		return err

@@ -26,6 +26,7 @@ type dataLocator struct {
 
 	setting string // the variable, key or flag that set the data directory, or ""
 	pinned  bool   // set by --data or WARREN_DATA, which every release has obeyed
+	named   bool   // the directory is named after the node
 	earlier string // data/<name> if --data or WARREN_DATA is empty, because earlier releases then used that directory
 }
 
@@ -38,11 +39,11 @@ func (s *Settings) locateData(from conf.Sources) error {
 	case wanted != "":
 		l.setting, l.pinned = row.setAs, row.setAs == "--data" || row.setAs == variableOf("data")
 	case l.parent != "":
-		l.setting, wanted = "RABBITMQ_MNESIA_BASE", filepath.Join(l.parent, s.Node.Name)
+		l.setting, l.named, wanted = "RABBITMQ_MNESIA_BASE", true, filepath.Join(l.parent, s.Node.Name)
 	case l.inImage && slices.Contains(l.mounts, l.warrenHome): // also in the image with a shell, so that the chart and the Compose file can use it
 		wanted = l.warrenHome
 	default:
-		wanted = cmp.Or(l.fallback, filepath.Join("data", s.Node.Name))
+		l.named, wanted = l.fallback == "", cmp.Or(l.fallback, filepath.Join("data", s.Node.Name))
 	}
 	if l.setting == "" && (row.setAs == "--data" || row.setAs == variableOf("data")) {
 		l.earlier = filepath.Join("data", s.Node.Name)
@@ -52,7 +53,11 @@ func (s *Settings) locateData(from conf.Sources) error {
 		s.warn("%s is not applied, because this node's data is in %s; to use the configured directory, stop the node and move the data there", l.setting, dir)
 	}
 	if dir != s.Node.DataDir {
-		err = errors.Join(err, row.set(dir, "default", ""))
+		setAs := ""
+		if dir == wanted {
+			setAs = l.setting
+		}
+		err = errors.Join(err, row.set(dir, cmp.Or(setAs, "default"), setAs))
 	}
 	return err
 }
@@ -162,6 +167,25 @@ func mountPoints(from conf.Sources) (points []string) {
 		}
 	}
 	return points
+}
+
+// warnOfChangedName warns if the node would start empty beside data that it may have stored under another name. It is not an error, because
+// several nodes on one machine can share the parent directory.
+func (s *Settings) warnOfChangedName() {
+	has, err := hasWarrenData(s.Node.DataDir)
+	if !s.data.named || has || err != nil { // Check reports an unusable directory
+		return
+	}
+	siblings, _ := filepath.Glob(filepath.Join(conf.Literal(filepath.Dir(s.Node.DataDir)), "*")) // fails only for a malformed pattern
+	others := slices.DeleteFunc(siblings, func(dir string) bool {
+		has, _ := hasWarrenData(dir) // this node cannot have written to a directory that it may not read
+		return !has
+	})
+	if len(others) > 0 {
+		s.warn("this node starts empty, but found Warren's data under another node name in %s; if the node's name or host name has changed, "+
+			"stop the node and set WARREN_NAME to the name of its old directory, such as %s. Ignore this warning for an additional node",
+			strings.Join(others, " and "), filepath.Base(others[0]))
+	}
 }
 
 // warnOfVolume warns if the data directory may not outlive the container.

@@ -165,3 +165,36 @@ func TestToolsFollowTheFlagsOfTheContainersServer(t *testing.T) {
 		}
 	}
 }
+
+func TestWarningOfDataUnderAnotherNodeName(t *testing.T) {
+	const base, other = "RABBITMQ_MNESIA_BASE=ROOT/base", "base/rabbit@h1/node.json"
+	for name, c := range map[string]struct {
+		host
+		warning string
+	}{
+		"changed name":           {host{variables: base, files: other}, "/base/rabbit@h1"},
+		"changed name, in image": {host{image: shellImage, variables: base, files: other}, "WARREN_NAME"},
+		"own data too":           {host{variables: base, files: other + " base/rabbit@n/node.json"}, ""},
+		"no data":                {host{variables: base, files: "base/rabbit@h1/lock base/notes"}, ""},
+		"explicit directory":     {host{variables: base, flags: "--data ROOT/base/rabbit@n", files: other}, ""},
+	} {
+		s, _, err := c.load(t)
+		if err != nil || !mentions(strings.Join(s.Warnings, "\n"), c.warning) {
+			t.Errorf("%s: got %q, %v; want the warning %q", name, s.Warnings, err, c.warning)
+		}
+	}
+	_, workDir, _ := host{files: "data/h1/node.json"}.load(t)
+	t.Chdir(workDir)
+	if s, _, err := (host{}).load(t); err != nil || !mentions(strings.Join(s.Warnings, "\n"), "data/h1") {
+		t.Errorf("default directory: got %q, %v", s.Warnings, err)
+	}
+}
+
+func TestSourceOfTheDataDirectory(t *testing.T) {
+	for files, want := range map[string]string{"": "RABBITMQ_MNESIA_BASE", "warren/node.json": "default"} {
+		s, _, err := host{image: bareImage, variables: "RABBITMQ_MNESIA_BASE=ROOT/base", files: files}.load(t)
+		if got := s.row("data").source; err != nil || got != want {
+			t.Errorf("with the files %q: got %s, %v; want %s", files, got, err, want)
+		}
+	}
+}
