@@ -44,7 +44,8 @@ type conn struct {
 	subscriptions     map[subscriptionName][]*subscription // subscriptions by name; only the last in each list can be active
 	subscriptionCount int
 	transactions      map[string]*transaction
-	warnedOfHeaders   bool
+
+	warnedOfHeaders, warnedOfPersistent bool
 
 	// Used by any goroutine.
 	writer   socket.Writer[output]

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 	"github.com/warrenmq/warren/broker/wire"
@@ -76,6 +77,8 @@ func appendProperties(dst []byte, f *frame.Frame, replyTo string) (_ []byte, err
 			dst = append(append(dst, byte(len(replyTo))), replyTo...)
 		case len(value) > maxNameSize:
 			err = errorf("Invalid header", "The value of '%s' has %d bytes; the limit is %d.\n", p.name, len(value), maxNameSize)
+		case p.flag == wire.HasExpiration:
+			dst = appendExpiration(dst, value)
 		default:
 			dst = append(append(dst, byte(len(value))), value...)
 		}
@@ -84,6 +87,19 @@ func appendProperties(dst []byte, f *frame.Frame, replyTo string) (_ []byte, err
 		}
 	}
 	return dst, nil
+}
+
+// appendExpiration encodes the expiration property, which must be digits, from a duration in any form. It copies a plain integer as it is.
+// It also copies a value that it cannot read, so that the error of package message quotes what the client sent.
+func appendExpiration(dst, value []byte) []byte {
+	var digits [20]byte
+	if len(bytes.Trim(value, "+-0123456789")) > 0 {
+		if ms, err := typed.Milliseconds(value); err == nil {
+			text := strconv.AppendInt(digits[:0], ms, 10)
+			return append(append(dst, byte(len(text))), text...)
+		}
+	}
+	return append(append(dst, byte(len(value))), value...)
 }
 
 // appendHeaderTable encodes STOMP headers as an AMQP table of long strings. It skips headers that map to AMQP properties.

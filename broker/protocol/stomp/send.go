@@ -75,6 +75,7 @@ func (c *conn) send(ctx context.Context, f *frame.Frame) error {
 		return err
 	}
 	c.warnOfForeignHeaders(f)
+	c.warnOfInvalidPersistent(f)
 	if tx != nil {
 		return tx.addSend(p, receiptID, hasReceipt)
 	}

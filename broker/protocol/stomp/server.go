@@ -21,7 +21,7 @@ type Server struct {
 
 	open, openWeb atomic.Int64 // numbers of logged-in clients
 
-	ignoredHeaders auth.Refusals
+	ignoredHeaders, ineffectiveDurables auth.Refusals // limit the rate of warnings
 }
 
 // New returns a Server. It starts nothing.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -67,6 +68,8 @@ func (c *conn) checkSubscriptionCount() error {
 }
 
 func (c *conn) subscribe(ctx context.Context, f *frame.Frame) error {
+	c.warnOfMistypedHeaders(f)
+	c.warnOfInvalidPersistent(f)
 	name, err := parseSubscriptionName(f)
 	if err != nil {
 		return err
@@ -87,6 +90,7 @@ func (c *conn) subscribe(ctx context.Context, f *frame.Frame) error {
 		return err
 	}
 	if d.ownsQueue() {
+		c.warnOfIneffectiveDurable(f, d)
 		err = c.consumeOwnQueue(ctx, f, s, options)
 	} else {
 		err = c.consumeNamedQueue(ctx, f, s, options)
@@ -102,13 +106,14 @@ func (c *conn) subscribe(ctx context.Context, f *frame.Frame) error {
 // consumeOptions applies the consumer headers of a SUBSCRIBE.
 func (c *conn) consumeOptions(f *frame.Frame, s *subscription) (core.ConsumeOptions, error) {
 	o := core.ConsumeOptions{Arguments: consumerArguments(f)}
-	switch mode, ok := f.Header("ack"); {
-	case !ok || string(mode) == "auto":
+	ack, ok := f.Header("ack")
+	switch mode, _ := typed.Name(ack); { // cannot fail for bytes
+	case !ok || mode == "auto":
 		o.NoAck = true
-	case string(mode) == "client":
+	case mode == "client":
 		s.cumulative = true
-	case string(mode) != "client-individual":
-		return o, errorf("Invalid header", "'ack' must be auto, client or client-individual, not '%.64s'.\n", mode)
+	case mode != "client-individual":
+		return o, errorf("Invalid header", "'ack' must be auto, client or client-individual, not '%.64s'.\n", ack)
 	}
 	if value, ok := f.Header("prefetch-count"); ok {
 		n, err := parseUint("prefetch-count", value, 16)
