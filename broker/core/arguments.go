@@ -57,6 +57,7 @@ func (k *Subscriber) integerArgument(name string) (n int64, ok bool, err error) 
 	}
 	n, err = typed.Integer(value)
 	if err != nil {
+		k.session.logArguments(arguments.Consumer, k.Queue.Name, "argument refused", fmt.Sprintf("%s %s %v", name, typed.Quote(value), err))
 		return 0, false, k.wrongType(name, "integer", value)
 	}
 	return n, true, nil

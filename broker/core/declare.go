@@ -181,7 +181,7 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 		// Another client may have created or deleted the queue since the lookup. With ReviseQueues, retry once in that case.
 		raced := (errors.Is(err, topology.ErrNotFound) && existing != nil) || (errors.Is(err, topology.ErrPreconditionFailed) && existing == nil)
 		if !raced || !c.cfg.ReviseQueues || retried {
-			return result.Queue, result.Created, aboutQueue(q.VHost, q.Name, err)
+			return result.Queue, result.Created, aboutQueue(q.VHost, q.Name, s.explainRefusal(q, err))
 		}
 	}
 }

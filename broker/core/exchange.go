@@ -18,7 +18,7 @@ func (s *Session) DeclareExchange(ctx context.Context, x topology.Exchange) (cre
 	if err := c.RequireLease(ctx); err != nil {
 		return false, err
 	}
-	x.VHost = s.vhost()
+	x.VHost, x.Type = s.vhost(), strings.TrimSpace(x.Type)
 	if !c.redeclares(x.Name, true) {
 		x.Name = topology.CleanName(x.Name)
 	}

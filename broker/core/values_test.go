@@ -152,3 +152,39 @@ func TestUnreadableTimeHeadersAreRefusedOnTheRouteOfACCKey(t *testing.T) {
 		}
 	})
 }
+
+func TestExchangeTypeIsTrimmed(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		for i, kind := range []string{"topic ", "topic", " topic"} {
+			if created, err := f.session.DeclareExchange(f.ctx, topology.Exchange{Name: "x", Type: kind}); err != nil || created != (i == 0) {
+				f.Errorf("type %q: created %v, %v", kind, created, err)
+			}
+		}
+	})
+}
+
+func TestRefusedArgumentsAreExplained(t *testing.T) {
+	var log bytes.Buffer
+	withQueue(t, func(c *core.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }, func(f *fixture) {
+		caller := core.Request{VHost: "/", Identity: auth.Trusted("u", func(string) bool { return true })}
+		request, err := caller.Session(*f.broker.Config())
+		f.succeed(nil, err)
+		for want, args := range map[string]wire.Table{
+			"is not a number; use a whole number of milliseconds":     {"x-expires": "1h", "x-max-length": int32(1)},
+			"5.5 is not a whole number; use a whole number from 0 to": {"x-max-priority": 5.5},
+			"must be sent as an integer":                              {"x-message-ttl": "60000"},
+			"such as 7D":                                              {"x-queue-type": "stream", "x-max-age": "7d"},
+			"use drop-head, reject-publish or reject-publish-dlx":     {"x-overflow": "reject_publish"},
+		} {
+			spec := core.QueueSpec{Name: "a", Durable: true, Arguments: args}
+			_, plain := f.session.DeclareQueue(f.ctx, spec)
+			if plain == nil || strings.Contains(plain.Error(), want) || !strings.Contains(log.String(), want) {
+				f.Fatalf("%v: got %v, want RabbitMQ's text, and %q in the log:\n%s", args, plain, want, &log)
+			}
+			_, err := request.DeclareQueue(f.ctx, spec)
+			if err == nil || !strings.HasPrefix(core.Classify(err).Text, core.Classify(plain).Text+"; ") || !strings.Contains(err.Error(), want) {
+				f.Errorf("%v in a request: got %v, want %q", args, err, want)
+			}
+		}
+	})
+}

@@ -2,6 +2,7 @@ package managementnode
 
 import (
 	"context"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/topology"
@@ -17,6 +18,7 @@ func (r *request) declareExchange(ctx context.Context, segment string) (_ int, _
 	}); err != nil {
 		return 0, nil, err
 	}
+	x.Type = strings.TrimSpace(x.Type)
 	if err := topology.CheckDeclared(&x); err != nil { // validate first, so that an unknown type is not reported as a conflict below
 		return 0, nil, err
 	}
