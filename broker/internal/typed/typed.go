@@ -26,7 +26,7 @@ var (
 	ErrNotBool   = errors.New("is not true or false")
 	ErrNotText   = errors.New("is not a string")
 	ErrNotTime   = errors.New("is not a time; use milliseconds since 1970, a timestamp, or RFC 3339 text such as 2030-01-31T09:00:00Z")
-	ErrTimeUnit  = errors.New("is before 1974, so it is probably in seconds or relative to now; use milliseconds since 1970")
+	ErrTimeUnit  = errors.New("is before March 1973, so it is probably in seconds or relative to now; use milliseconds since 1970")
 )
 
 // Text returns the content of a string, an AMQP 1.0 symbol or a byte array, unchanged. Some clients send all text as byte arrays.
