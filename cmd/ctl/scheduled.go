@@ -145,7 +145,7 @@ func reschedule() *command {
 				return misuse("--at must be " + dueTimeForms)
 			}
 			if due > 0 && due < minDueMillis {
-				return misuse("--at " + at + " is before 1974; give the time in milliseconds, not seconds, or use --at now")
+				return misuse("--at " + at + " is before March 1973; give the time in milliseconds, not seconds, or use --at now")
 			}
 			return c.changeScheduled(&t, args[0], http.MethodPut, map[string]int64{"deliver_at": due}, "reschedule", "Rescheduling", "Rescheduled")
 		},

@@ -32,7 +32,10 @@ func TestShellBlocksRun(t *testing.T) {
 		}
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			commands = strings.ReplaceAll(commands, "localhost:15672", w.Nodes[0].HTTP)
-			run(ctx, t, t.TempDir(), programs(t, t.TempDir()), commands, "WARREN_DATA="+w.Nodes[0].Dir, "WARREN_BENCH_URL=amqp://"+w.Nodes[0].AMQP)
+			home := t.TempDir()
+			adminConfig := "[default]\nbase_uri = http://" + w.Nodes[0].HTTP + "\n"
+			check(t, os.WriteFile(filepath.Join(home, ".rabbitmqadmin.conf"), []byte(adminConfig), 0o600))
+			run(ctx, t, home, programs(t, t.TempDir()), commands, "HOME="+home, "WARREN_DATA="+w.Nodes[0].Dir, "WARREN_BENCH_URL=amqp://"+w.Nodes[0].AMQP)
 		})
 	}
 }

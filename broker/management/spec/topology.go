@@ -81,6 +81,7 @@ func Exchange(vhost, name string, f Object) (x topology.Exchange, reason string)
 		if x.Type, ok = kind.(string); !ok {
 			return x, f.NotString("type")
 		}
+		x.Type = strings.TrimSpace(x.Type)
 	}
 	if reason = f.bools(map[string]*bool{"durable": &x.Durable, "auto_delete": &x.AutoDelete, "internal": &x.Internal}); reason == "" {
 		x.Arguments, reason = f.arguments()
