@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/direct"
+	"github.com/warrenmq/warren/broker/internal/removal"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/messages"
 	"github.com/warrenmq/warren/broker/mqttstate"
@@ -137,6 +138,7 @@ type Config struct {
 	Cut         CutFunc          // used instead of Capture to back up several queues at the same instant; optional
 	Restore     *restore.Service // optional
 	Firehose    Firehose         // optional
+	Removals    *removal.Record  // this node's record of recent removals; optional
 	// AwaitDeletions runs before each request. It waits until the definitions omit the temporary queues that clients have deleted. It is
 	// optional.
 	AwaitDeletions func(context.Context)

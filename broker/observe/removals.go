@@ -1,0 +1,18 @@
+package observe
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/removal"
+)
+
+// RemovalRecord exposes a node's record of recent removals to code outside the broker directory. See package removal for details.
+type RemovalRecord = removal.Record
+
+// removalShare is the fraction of a node's memory that its RemovalRecord may use.
+const removalShare = 64
+
+// NewRemovalRecord returns an empty record for a node that may use the given amount of memory. The clock must return the cluster time.
+func NewRemovalRecord(nodeBytes uint64, now func() time.Time) *RemovalRecord {
+	return removal.New(int64(nodeBytes/removalShare), now)
+}
