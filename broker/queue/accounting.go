@@ -14,6 +14,8 @@ type accounting struct {
 	observer LedgerObserver
 	term     uint64
 	settings Settings // passed to the observer; a local variable would be allocated for every call
+
+	removals removalReports
 }
 
 // KeepsLedgers reports whether the group's level is high enough for ledgers, which count each queue's messages by outcome.

@@ -186,6 +186,7 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 		if duplicate {
 			out.duplicates++
 			q.account(m, CountDuplicate, 1)
+			q.reportArrival(m, l, i, Removal{Counter: CountDuplicate})
 		} else if !q.refuse(m, l, i) {
 			out.refused = append(out.refused, l.section.First+i)
 		}
@@ -202,8 +203,12 @@ func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 	s, w, size := q.settings, q.waiting(m), l.sizes.get(i)
 	full := w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size)))
 	if s.Overflow != RejectPublishDLX || !s.DeadLetters || full {
+		if l.passed.get(i) == 0 { // a forwarding queue keeps its message and sends it again
+			q.reportArrival(m, l, i, Removal{NotStored: NotStoredFull})
+		}
 		return false
 	}
+	q.reportArrival(m, l, i, Removal{Counter: DeadLetteredMaxLen})
 	q.deadLetterRefused(m, l.section.First+i, size, l.readOwners().get(i))
 	return l.passed.get(i) != 0
 }

@@ -8,6 +8,9 @@ import "math"
 // SetEntrySize records the size of the log entry that m points into.
 func (m *Message) SetEntrySize(bytes int) { m.entryKiB = uint16(min(bytes>>10, math.MaxUint16)) }
 
+// EntrySize returns the size that was passed to SetEntrySize, rounded down to whole KiB and capped at 64 MiB.
+func (m *Message) EntrySize() int { return int(m.entryKiB) << 10 }
+
 // Pins reports whether m points into a log entry that is more than twice as large as the given number of bytes.
 func (m *Message) Pins(bytes int) bool { return int(m.entryKiB)<<9 > bytes }
 

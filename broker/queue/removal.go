@@ -8,6 +8,7 @@ import "github.com/warrenmq/warren/broker/level"
 // remove deletes the messages in r from the list, and adds their count and size to total.
 func (q *Queue) remove(m moment, r Range, as Counter, total *removed) {
 	before := total.messages
+	q.reportListed(m, &q.list, r, as)
 	q.modified.settle(r, as.Class() == ClassDeadLettered)
 	q.list.settle(r, total)
 	q.account(m, as, total.messages-before)
@@ -16,6 +17,7 @@ func (q *Queue) remove(m moment, r Range, as Counter, total *removed) {
 // removeScheduled removes messages from the schedule and returns the number removed.
 func (q *Queue) removeScheduled(m moment, ranges []Range, as Counter) (n uint64) {
 	for _, r := range ranges {
+		q.reportScheduled(m, r, as)
 		n += q.schedule.remove(r)
 	}
 	q.account(m, as, n)
@@ -26,6 +28,7 @@ func (q *Queue) removeScheduled(m moment, ranges []Range, as Counter) (n uint64)
 func (q *Queue) removeDeadLetters(m moment, ranges []Range, as Counter) uint64 {
 	var total removed
 	for _, r := range ranges {
+		q.reportListed(m, &q.dead, r, as)
 		q.removeDeadModifications(r)
 		q.dead.settle(r, &total)
 	}
@@ -37,13 +40,17 @@ func (q *Queue) removeDeadLetters(m moment, ranges []Range, as Counter) uint64 {
 	return total.messages
 }
 
-// forget removes a queue and its contents. The queue's ledger is deleted too, so only the LedgerObserver sees these removals.
+// forget removes a queue and its contents. The queue's ledger is deleted too, so only the observers see these removals.
 func (s *State) forget(m moment, q *Queue) uint64 {
 	s.touch(q)
 	delete(s.queues, q.id)
 	delete(s.claims, q.id)
 	s.holding.remove(q)
 	s.setUnfinished(q.id, false)
+	all := Range{0, highest}
+	q.reportListed(m, &q.list, all, DiscardedWithQueue)
+	q.reportScheduled(m, all, DiscardedWithQueue)
+	q.reportListed(m, &q.dead, all, DeadLetterWithQueue)
 	held := q.messages + q.Scheduled()
 	q.account(m, DiscardedWithQueue, held)
 	q.account(m, DeadLetterWithQueue, q.dead.messages)

@@ -218,6 +218,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 	var out outcome
 	var sealed []ID
 	if c.Refuse {
+		s.reportRefused(m, &c)
 		out.refused, c.Sections = c.ordinals(), nil
 	}
 	for i := range c.Sections {
@@ -227,6 +228,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 			q, _ := s.getOrCreate(id)
 			if q.sealed {
 				sealed = append(sealed, id)
+				q.reportSection(m, c.batch, &c.Sections[i], NotStoredSealed)
 				continue
 			}
 			next, died := q.next, q.died

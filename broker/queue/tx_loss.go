@@ -31,6 +31,7 @@ func (s *State) countLostPart(m moment, c Tx) {
 			s.on(id, func(q *Queue) uint64 {
 				q.account(m, CountStored, uint64(section.Count))
 				q.account(m, as, uint64(section.Count))
+				q.report(m, Removal{Counter: as, Count: uint64(section.Count)})
 				return 0
 			})
 		}
