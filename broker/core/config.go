@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/removal"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/quota"
@@ -32,17 +33,18 @@ type Config struct {
 
 	InDoubt func() topology.Doubt // nil: no queue is ever in doubt
 
-	Committer Committer      // nil: transactions are not atomic
-	Lease     Lease          // nil: Definitions are always current
-	Alarms    Alarms         // nil: there are no alarms
-	Quotas    *quota.Limiter // nil: there are no quotas
-	Memory    *quota.Memory  // nil: memory is unlimited
-	Admission Admission      // nil: virtual hosts and users have no limits
-	Cleanup   Cleanup        // nil: declares do not wait for pending removals
-	Events    Events         // nil: there are no events
-	Firehose  Firehose       // nil: nothing is traced
-	Stats     *stats.Node    // if nil, the counts are discarded
-	Logger    *slog.Logger   // default slog.Default()
+	Committer Committer       // nil: transactions are not atomic
+	Lease     Lease           // nil: Definitions are always current
+	Alarms    Alarms          // nil: there are no alarms
+	Quotas    *quota.Limiter  // nil: there are no quotas
+	Memory    *quota.Memory   // nil: memory is unlimited
+	Admission Admission       // nil: virtual hosts and users have no limits
+	Cleanup   Cleanup         // nil: declares do not wait for pending removals
+	Events    Events          // nil: there are no events
+	Firehose  Firehose        // nil: nothing is traced
+	Removals  *removal.Record // nil: unroutable messages are not recorded
+	Stats     *stats.Node     // if nil, the counts are discarded
+	Logger    *slog.Logger    // default slog.Default()
 	// ChannelsElsewhere counts a user's channels on other nodes. It must enforce its own timeout. It is called only for users with a
 	// channel limit.
 	ChannelsElsewhere func(ctx context.Context, user string) int

@@ -44,6 +44,9 @@ func (s *Session) countPublish(p *Publication, confirmed bool) {
 	default:
 		n.published[stats.Drop]++
 	}
+	if p.Route.Unroutable() {
+		s.c.cfg.Removals.Unroutable(s.vhost(), &p.Message, p.Returned())
+	}
 	n.sizes.Note(uint64(len(p.Message.Body)))
 	if x := p.Route.Exchange; n.exchange != x {
 		n.flushExchange()

@@ -6,8 +6,13 @@ import (
 	"github.com/warrenmq/warren/broker/internal/removal"
 )
 
-// RemovalRecord exposes a node's record of recent removals to code outside the broker directory. See package removal for details.
-type RemovalRecord = removal.Record
+// These aliases expose a node's record of recent removals to code outside the broker directory. See package removal for details.
+type (
+	// RemovalRecord is a node's record of recent removals.
+	RemovalRecord = removal.Record
+	// RemovalQuery selects entries of a RemovalRecord.
+	RemovalQuery = removal.Query
+)
 
 // removalShare is the fraction of a node's memory that its RemovalRecord may use.
 const removalShare = 64

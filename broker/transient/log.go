@@ -302,6 +302,10 @@ func (l *Log) Encoded(ref queue.Ref) ([]byte, error) {
 	return nil, fmt.Errorf("transient queues: no entry %d", ref.Index)
 }
 
+// Resident returns the immutable batch of an entry, or nil if the batch is not in memory. Only an observer of the state may call it, because
+// the log must already be locked.
+func (l *Log) Resident(index uint64) []byte { return l.batches[index] }
+
 // HasRoom reports whether a transaction may add a batch now. A transaction may exceed the memory limit by limit/stepParts. Without this
 // headroom it could starve: it only retries, while publishes wait in line and take memory as soon as it is freed.
 func (l *Log) HasRoom(bytes int) bool { return l.fits(1, bytes) }

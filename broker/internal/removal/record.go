@@ -2,6 +2,7 @@ package removal
 
 import (
 	"hash/fnv"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -33,7 +34,7 @@ const (
 	vhostOverhead = int64(unsafe.Sizeof(vhostRecord{})) + 1024
 )
 
-// Record is a node's record of recent removals. It is safe for concurrent use. A nil Record records nothing.
+// Record is a node's record of recent removals. It is safe for concurrent use.
 //
 // When the record is full, it drops the oldest entries of the largest shard of the largest virtual host. A flood of removals therefore
 // replaces its own entries, and leaves every other virtual host and shard an equal share.
@@ -42,10 +43,11 @@ type Record struct {
 	now     func() time.Time
 	started time.Time
 
-	mu     sync.Mutex
-	vhosts map[string]*vhostRecord
-	bytes  int64
-	since  time.Time // the initial value of vhostRecord.since; it advances when a whole virtual host is evicted
+	mu      sync.Mutex
+	vhosts  map[string]*vhostRecord
+	backlog backlog
+	bytes   int64     // excluding the backlog
+	since   time.Time // the initial value of vhostRecord.since; it advances when a whole virtual host is evicted
 }
 
 type vhostRecord struct {
@@ -59,6 +61,8 @@ type shard struct {
 	bytes  int64
 	chunks []chunk // oldest first
 	gaps   []Gap   // oldest first
+
+	allowance allowance
 }
 
 // chunk holds encoded entries. Written bytes never change, so a search reads them without the lock.
@@ -70,14 +74,45 @@ type chunk struct {
 // New returns an empty record that uses at most limit bytes, and never more than MaxBytes. The clock must return the cluster time.
 func New(limit int64, now func() time.Time) *Record {
 	started := now().UTC()
-	return &Record{limit: min(limit, MaxBytes), now: now, started: started, since: started, vhosts: make(map[string]*vhostRecord)}
+	limit = min(limit, MaxBytes)
+	return &Record{
+		limit: limit - limit/backlogShare, now: now, started: started, since: started, vhosts: make(map[string]*vhostRecord),
+		backlog: backlog{limit: limit / backlogShare, wake: make(chan struct{}, 1)},
+	}
 }
 
 // Bytes returns the memory in use.
 func (r *Record) Bytes() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.bytes
+	return r.bytes + r.backlog.bytes + r.backlog.batchBytes
+}
+
+// Forget drops everything about a virtual host. Call it when a virtual host is created, so that its users cannot see the messages of an
+// earlier one with the same name.
+func (r *Record) Forget(vhost string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if v := r.vhosts[vhost]; v != nil {
+		r.dropVHost(v)
+	}
+	for _, j := range r.backlog.jobs {
+		if j.vhost == vhost {
+			j.forgotten.Store(true)
+		}
+	}
+}
+
+// forgetDeleted frees the memory of deleted virtual hosts. The deletion itself is too early, because their queues are deleted afterward.
+func (r *Record) forgetDeleted(exists func(vhost string) bool) {
+	r.mu.Lock()
+	names := slices.Collect(maps.Keys(r.vhosts))
+	r.mu.Unlock()
+	for _, name := range names {
+		if !exists(name) {
+			r.Forget(name)
+		}
+	}
 }
 
 // Add records the removal of one message, regardless of the rate limits. It keeps no reference to m.

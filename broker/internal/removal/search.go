@@ -5,18 +5,31 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/wait"
+)
+
+const (
+	searchWait = time.Second
+	searchPoll = 5 * time.Millisecond
 )
 
 // Search returns the newest entries that match q, up to limit, and the gaps of q's virtual host. If visible is not nil, the result covers
 // only the causes for which it returns true. Its argument has only Queue, UnroutedBy and Action set. Search fails only if ctx ends.
 //
-// Search locks the record only to copy its list of chunks, so it does not delay recording.
+// Search first waits up to a second for earlier removals to be identified. It reads the entries without the lock, so it does not delay recording.
 func (r *Record) Search(ctx context.Context, q Query, limit int, visible func(Cause) bool) (Result, error) {
 	if visible == nil {
 		visible = func(Cause) bool { return true }
 	}
+	pending, err := r.awaitBacklog(ctx, q.VHost, visible)
+	if err != nil {
+		return Result{}, err
+	}
 	result, chunks := r.snapshot(q.VHost)
-	result.Gaps = slices.DeleteFunc(result.Gaps, func(g Gap) bool { return !visible(Cause{Queue: g.Queue, UnroutedBy: g.UnroutedBy, Action: g.Action}) })
+	result.Pending = pending
+	result.Gaps = slices.DeleteFunc(result.Gaps, func(g Gap) bool { return !visible(g.place()) })
 	slices.SortStableFunc(result.Gaps, func(a, b Gap) int { return a.First.Compare(b.First) })
 
 	matcher, found := q.storedMatcher(), matches{limit: max(limit, 0)}
@@ -46,6 +59,29 @@ func (r *Record) Search(ctx context.Context, q Query, limit int, visible func(Ca
 		result.Entries[i] = found.entries[i].decode(q.VHost)
 	}
 	return result, nil
+}
+
+// place returns the part of a cause that decides who may see it.
+func (c *Cause) place() Cause {
+	return Cause{Queue: c.Queue, UnroutedBy: c.UnroutedBy, Action: c.Action}
+}
+
+// awaitBacklog waits for the jobs that are now in the backlog, and returns the number of their visible messages that still wait afterward.
+func (r *Record) awaitBacklog(ctx context.Context, vhost string, visible func(Cause) bool) (pending uint64, err error) {
+	r.mu.Lock()
+	jobs := slices.Clone(r.backlog.jobs)
+	r.mu.Unlock()
+	jobs = slices.DeleteFunc(jobs, func(j *job) bool { return j.vhost != vhost || !visible(j.cause.place()) })
+	for waited := time.Duration(0); len(jobs) > 0 && jobs[len(jobs)-1].left.Load() > 0 && waited < searchWait; waited += searchPoll {
+		wait.Sleep(ctx, searchPoll)
+		if err := ctx.Err(); err != nil {
+			return 0, err
+		}
+	}
+	for _, j := range jobs {
+		pending += j.left.Load()
+	}
+	return pending, nil
 }
 
 // snapshot returns a result without entries, and the chunks of a virtual host.
