@@ -89,6 +89,7 @@ type builder struct {
 func (b *builder) assemble(keys *security.Keys, incarnation string) error {
 	peerAddr := b.endpoints.Peers.Addr().String()
 	b.clock = cluster.NewClock(b.cfg.World.WallClock, b.cfg.Logger)
+	b.removed = observe.NewRemovalRecord(b.cfg.usableMemory(), b.clock.Now)
 	b.memory = b.newMemory()
 	b.outboxes = outboxes.New(b.cfg.Name, b.cfg.eventVHost(), b.cfg.amqp091().MaxPropertyBytes())
 	b.outboxes.Events.AMQP10 = b.cfg.Events.AMQP10
@@ -128,6 +129,7 @@ func (b *builder) assemble(keys *security.Keys, incarnation string) error {
 		b.cluster.Engines.Changed(changes)
 		b.memory.Definitions.Changed(changes)
 		collect.ForgetCounters(&b.stats, changes)
+		removals.ForgetEarlierVHosts(b.removed, changes)
 	})
 	b.cluster.Meta.WatchGroups(func([]meta.GroupInfo) { b.cluster.Engines.Raised() })
 	return b.assembleFeatures(apiLogins)

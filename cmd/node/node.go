@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cmd/node/internal/abort"
 	"github.com/warrenmq/warren/cmd/node/internal/admin"
@@ -51,6 +52,7 @@ type Node struct {
 	management  *management.Server
 	admin       *admin.Server
 	log         *log.Log
+	removed     *observe.RemovalRecord
 }
 
 // Run runs a node until ctx ends or a component fails. It restarts the node after a reset or join command.

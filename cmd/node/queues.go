@@ -69,6 +69,7 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 	}
 	b.transient = transient.NewLog(b.cfg.transientBytes(), func(touched []queue.ID) { b.cluster.Engines.Applied(cluster.TransientGroup, touched) })
 	b.transient.Clock = b.clock.Now
+	b.transient.Locked(func(s *queue.State) { s.ObserveRemovals(0, b.removed.Observer(b.transient, b.transient.Resident)) })
 	spillConfig := transient.SpillConfig{CheckSpace: b.cluster.Alarms.CheckDisk, Logger: queueLogger}
 	if b.spiller, err = spilling.New(b.transient, b.cfg.World.FS, b.cfg.path(spillDirectory), spillConfig); err != nil {
 		return err
@@ -150,6 +151,7 @@ func (b *builder) lead(ctx context.Context, g *group.Group, term uint64) {
 		return
 	}
 	if g.Lives() {
+		g.Locked(func(s *queue.State) { s.ObserveRemovals(term, b.removed.Observer(g, nil)) })
 		b.leading.Lead(ctx, g.ID(), term, g)
 	}
 }

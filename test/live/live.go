@@ -69,7 +69,13 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 			}
 		}
 		first := sync.OnceFunc(func() { ready <- struct{}{} }) // signal only once, because a node calls Ready again after a reset
-		cfg.World.Ready = func(*node.Node) { first() }
+		notify := cfg.World.Ready
+		cfg.World.Ready = func(n *node.Node) {
+			if notify != nil {
+				notify(n)
+			}
+			first()
+		}
 		nodes = append(nodes, n)
 		go func() { ended <- node.Run(ctx, cfg) }()
 	}
