@@ -134,7 +134,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		},
 		Definitions: b.importer.VHosts, Access: b.cluster.Meta, Clients: b.roster, Dialer: b.clients, Messages: b.edge, Health: b.health.Health,
 		Authenticator: logins, Penalty: httpserver.Penalize, Login: login, Restrictions: m.Restrictions, Attempts: &b.attempts,
-		Observer: b.recorder, Local: local, MQTT: b.mqttManagement(), Workers: b.links.Supervisor, Firehose: b.outboxes.Firehose,
+		Observer: b.recorder, Local: local, MQTT: b.mqttManagement(), Workers: b.links.Supervisor, Firehose: b.outboxes.Firehose, Removals: b.removed,
 		Capture: capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
 		Passwords: c.Auth.Passwords, Settings: managementSettings(c.Settings), DefaultQueueType: c.First.QueueType, ReviseQueues: c.ReviseQueues,
 		ClusterTags: m.ClusterTags, NodeTags: m.NodeTags, MaxBodyBytes: m.MaxBodyBytes, SessionTimeout: m.SessionTimeout,

@@ -83,6 +83,7 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 func (b *builder) startQueues(p *parts) {
 	p.start("spilling of transient messages", b.spiller.Run)
 	p.start("discard warnings", b.removals.Run)
+	p.start("record of removals", func(ctx context.Context) error { return b.removed.Run(ctx, b.view.HasVHost) })
 	p.start("dead-lettering", b.deadLetters.Run)
 	p.start("slow node detection", b.slowNodes.Run)
 	p.start("queue groups", b.cluster.Host.Run)
