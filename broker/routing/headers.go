@@ -69,22 +69,7 @@ type condition struct {
 // argumentFilter builds the filter for a headers exchange binding. If the binding has no conditions, x-match=all always matches and
 // x-match=any never matches.
 func argumentFilter(b *topology.Binding) filter {
-	var matchAny, withX bool
-	switch b.Arguments[topology.HeadersMatch] {
-	case "any":
-		matchAny = true
-	case "any-with-x":
-		matchAny, withX = true, true
-	case "all-with-x":
-		withX = true
-	}
-	var conditions []condition
-	for name, value := range b.Arguments {
-		if name == topology.HeadersMatch || (!withX && strings.HasPrefix(name, "x-")) {
-			continue
-		}
-		conditions = append(conditions, condition{name, value})
-	}
+	conditions, matchAny := conditionsOf(b)
 	return func(message topology.Arguments) bool {
 		for i := range conditions {
 			if conditions[i].met(message) == matchAny {
@@ -93,6 +78,26 @@ func argumentFilter(b *topology.Binding) filter {
 		}
 		return !matchAny
 	}
+}
+
+// conditionsOf returns the conditions of a binding, and whether one of them is enough.
+func conditionsOf(b *topology.Binding) (conditions []condition, matchAny bool) {
+	var withX bool
+	switch b.Arguments[topology.HeadersMatch] {
+	case "any":
+		matchAny = true
+	case "any-with-x":
+		matchAny, withX = true, true
+	case "all-with-x":
+		withX = true
+	}
+	for name, value := range b.Arguments {
+		if name == topology.HeadersMatch || (!withX && strings.HasPrefix(name, "x-")) {
+			continue
+		}
+		conditions = append(conditions, condition{name, value})
+	}
+	return conditions, matchAny
 }
 
 func (c *condition) met(message topology.Arguments) bool {

@@ -244,16 +244,21 @@ func (v *vhost) bind(c *topology.Change, add bool) {
 	} else {
 		to.queue = c.Queue.ID
 	}
-	index := x.matcher
-	if jmstopic.SubscribesToTemporary(b) {
-		index = x.temporary
-	}
+	index := x.indexFor(b)
 	if add {
 		index.add(b, to)
 	} else {
 		index.remove(b, to)
 	}
 	v.changed(x)
+}
+
+// indexFor returns the matcher that holds a binding of x.
+func (x *exchange) indexFor(b *topology.Binding) matcher {
+	if jmstopic.SubscribesToTemporary(b) {
+		return x.temporary
+	}
+	return x.matcher
 }
 
 // changed invalidates the cached routes of x and of every exchange upstream of it.
