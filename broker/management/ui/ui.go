@@ -62,8 +62,12 @@ func load() (*Handler, error) {
 		}
 		fmt.Fprintf(contents, "%s %d\n", name, len(b))
 		contents.Write(b)
-		if path.Ext(name) == ".js" { // strip only Warren's own scripts; vendored libraries end in .mjs and keep their license comments
-			b = blankComments(b)
+		switch {
+		case strings.Contains(name, "/vendor/"): // vendored libraries keep their license comments
+		case path.Ext(name) == ".js":
+			b = indentation.ReplaceAll(blankComments(b), nil)
+		case path.Ext(name) == ".css":
+			b = indentation.ReplaceAll(styleCommentLines.ReplaceAll(b, nil), nil)
 		}
 		h.files[strings.TrimPrefix(name, "static/")], err = pack(name, b)
 		return err
@@ -89,6 +93,12 @@ func load() (*Handler, error) {
 
 // commentLines matches // comments and JSDoc blocks that do not share a line with code.
 var commentLines = regexp.MustCompile(`(?m)^[ \t]*(?://.*|/\*\*(?:[^*]|\*+[^*/])*\*+/)$`)
+
+// styleCommentLines matches the CSS comments that fill exactly one line.
+var styleCommentLines = regexp.MustCompile(`(?m)^[ \t]*/\*[^*\n]*\*/$`)
+
+// indentation is removed to shrink the download. A template literal must therefore not depend on its indentation; HTML templates do not.
+var indentation = regexp.MustCompile(`(?m)^[ \t]+`)
 
 // blankComments replaces comment lines with empty lines, which shrinks the download and preserves line numbers. It does not parse
 // JavaScript, so template literals must not contain lines that look like comments.
