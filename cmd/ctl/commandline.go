@@ -29,7 +29,7 @@ func (c *command) mayBeEmpty(i int) bool {
 	switch c.name() {
 	case "add_user", "delete_queue", "encrypt_conf_value", "decrypt_conf_value", "hash_password":
 		return true // these commands validate their own arguments, with RabbitMQ's error messages
-	case "publish", "close_all_connections", "list_policies_that_match", "autocomplete":
+	case "publish", "explain_route", "close_all_connections", "list_policies_that_match", "autocomplete":
 		return true // a routing key, payload, explanation, exchange name or prefix may be empty
 	case "authenticate_user", "change_password", "close_connection", "close_all_user_connections", "set_user_tags", "set_vhost_tags",
 		"set_permissions", "set_permissions_globally", "set_topic_permissions":
