@@ -8,6 +8,7 @@ import { bind, unbind } from "../parts/binding.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Arguments, Badge, Facts, Section, Trouble } from "../parts/small.js";
 import { deduplicationFacts } from "../parts/deduplication.js";
+import { ExplainRoute } from "../parts/explain.js";
 import { Listing, Paged, usePage } from "../parts/table.js";
 import { Messages } from "../parts/messages.js";
 import { publish } from "../parts/publish.js";
@@ -85,6 +86,7 @@ export function OneExchange({ name: [vhost, name] }) {
         { name: "", show: (b) => html`<button type="button" class="danger" onClick=${() => unbind(b, b.destination, out.reload)}>Unbind</button>` },
       ]}><${Picture} exchange=${x} into=${into} out=${out.data} /><//>` : html`<p>Every queue is implicitly bound to the default exchange, with the queue name as the routing key.</p>`}
     <//>
+    <${ExplainRoute} key=${vhost + "\n" + name} vhost=${vhost} exchange=${name} />
     ${x.messages_delayed !== undefined && html`<${Messages} q=${x} vhost=${vhost} name=${name} reload=${again} /><${Scheduled} q=${x} vhost=${vhost} name=${name} reload=${again} />`}`;
 }
 
