@@ -97,6 +97,7 @@ func (s *Server) wire() error {
 		(&bindings.API{Defs: defs, Operations: operations}).Routes(),
 		(&messages.Client{Defs: defs, Dial: cfg.Dialer.Open, MaxBodyBytes: cfg.MaxBodyBytes, Memory: cfg.Core.Memory}).Routes(),
 		(&messages.Browser{Defs: defs, Audit: s.audit, Store: cfg.Messages, Now: cfg.Core.Clock.Now, Memory: cfg.Core.Memory}).Routes(),
+		messages.NewRouteExplainer(defs).Routes(),
 		(&mqtt.API{
 			Defs: defs, Audit: s.audit, Store: cfg.MQTT.Store, Exchange: cfg.MQTT.Exchange,
 			RoutingKey: cfg.MQTT.RoutingKey, Flows: cfg.MQTT.Flows, Now: cfg.Core.Clock.Now, Memory: cfg.Core.Memory,

@@ -87,5 +87,6 @@ func allCommands() []*command {
 		machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), scheduleCommands(), declareCommands(), stubCommands(),
 		checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(), mqttStateCommands(), protocolConnectionCommands(),
 		migrateCommands(),
+		explainRouteCommands(),
 	)
 }
