@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -161,7 +162,7 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 			return existing, false, err
 		}
 		if existing != nil && wanted == existing {
-			s.warnOfArguments(arguments.Queue, q.Name, append(arguments.Queue.Warnings(q.Arguments), arguments.Queue.Ineffective(existing.Arguments)...))
+			s.warnOfArguments(arguments.Queue, q.Name, queueWarnings(q.Arguments, existing))
 			return existing, false, nil
 		}
 		if err := c.checkDeadLetterAccess(wanted); err != nil {
@@ -176,7 +177,7 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 		}
 		result, err := c.apply(ctx, command)
 		if err == nil {
-			s.warnOfArguments(arguments.Queue, q.Name, append(arguments.Queue.Warnings(q.Arguments), arguments.Queue.Ineffective(q.Arguments)...))
+			s.warnOfArguments(arguments.Queue, q.Name, queueWarnings(q.Arguments, result.Queue))
 		}
 		// Another client may have created or deleted the queue since the lookup. With ReviseQueues, retry once in that case.
 		raced := (errors.Is(err, topology.ErrNotFound) && existing != nil) || (errors.Is(err, topology.ErrPreconditionFailed) && existing == nil)
@@ -184,6 +185,11 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 			return result.Queue, result.Created, aboutQueue(q.VHost, q.Name, s.explainRefusal(q, err))
 		}
 	}
+}
+
+// queueWarnings describes the probable mistakes in an accepted declaration of the queue stored.
+func queueWarnings(declared topology.Arguments, stored *topology.Queue) []string {
+	return slices.Concat(arguments.Queue.Warnings(declared), arguments.Queue.Ineffective(stored.Arguments), arguments.IgnoredControls(stored, declared))
 }
 
 // compareQueue returns the queue's definition before and after the declaration. The first result is nil if the queue does not exist. Both

@@ -46,7 +46,10 @@ func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
 	user, operator := t.QueuePolicies(q)
 	j := explainJSON{Name: q.Name, VHost: q.VHost, Type: q.Type(), Policy: policyName(user), OperatorPolicy: policyName(operator), Settings: []effectJSON{}}
 	known := make(map[string]bool)
-	for _, e := range policy.Explain(q.Arguments, user, operator) {
+	for _, name := range topology.ControlArguments() { // policy.Explain lists a control if it has an effect
+		known[name] = true
+	}
+	for _, e := range policy.Explain(q.EffectiveArguments(), user, operator) {
 		known["x-"+e.Key] = true
 		if "x-"+e.Key == policy.MessageDeduplication && t.AwaitsOptIn(q) {
 			e.Value, e.Source = false, policy.Default

@@ -90,7 +90,8 @@ type queueJSON struct {
 	Policy          *string        `json:"policy"`
 	OperatorPolicy  *string        `json:"operator_policy"`
 	EffectivePolicy map[string]any `json:"effective_policy_definition"`
-	DeliveryLimit   any            `json:"delivery_limit,omitempty"` // a number, or "unlimited"
+	DeliveryLimit   any            `json:"delivery_limit,omitempty"`    // a number, or "unlimited"
+	MaxDeliveryRate float64        `json:"max_delivery_rate,omitempty"` // the effective limit in messages per second
 
 	Deduplication *deduplicationJSON `json:"deduplication,omitempty"`
 
@@ -227,6 +228,9 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 		if j.EffectivePolicy == nil {
 			j.EffectivePolicy = map[string]any{}
 		}
+	}
+	if wanted("max_delivery_rate") {
+		j.MaxDeliveryRate = t.Settings(q).Controls.DeliveryRate
 	}
 	if wanted("deduplication") {
 		j.Deduplication = showDeduplication(t.Deduplication(q), t.AwaitsOptIn(q))

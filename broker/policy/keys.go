@@ -68,6 +68,8 @@ var keys = map[string]key{
 	// a restricted key to a policy could change which queues the policy applies to.
 	deliveryCountSemantics: {operator: true, level: level.Second, check: countSemantics},
 
+	deliveryRate.Key: deliveryRate.key(),
+
 	groupKey:         groupKeyKey,
 	GroupKeyArgument: groupKeyKey,
 

@@ -70,6 +70,7 @@ var merges = map[string]rule{
 	"delivery-limit":       stricterLimit,
 	"target-group-size":    higher,
 	"delayed-retry-min":    higher,
+	deliveryRate.Key:       lowerFractional,
 }
 
 // origin holds the sources of a queue's or exchange's settings: its arguments, its policy and its operator policy.
@@ -151,7 +152,7 @@ type Effect struct {
 func Explain(args map[string]any, user, operator *Policy) []Effect {
 	o := origin{args, user, operator}
 	resolves := resolvesFor(KindOf(args))
-	effects := explainDeduplication(o)
+	effects := append(explainDeduplication(o), o.explainControls()...)
 	if v := o.groupKey(); v.source != "" {
 		effects = append(effects, Effect{groupKey, v.value, v.source})
 	}

@@ -73,6 +73,7 @@ func Settings(base queue.Settings, args map[string]any, user, operator *Policy) 
 	s, kind, o := base, KindOf(args), origin{args, user, operator}
 	value := func(key string) sourced { return o.value(key, "x-"+key, resolves[key]) }
 
+	s.Controls = o.controls()
 	if kind == Stream {
 		return streamSettings(s, o)
 	}

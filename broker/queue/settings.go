@@ -66,12 +66,16 @@ type Settings struct {
 
 	GroupKey      GroupKey      // requires cluster level 3
 	Deduplication Deduplication // the queue's own deduplication window; requires cluster level 3
+	Controls      Controls      // requires cluster level 4
 
 	unknown string // fields from newer versions, kept in encoded form so that snapshots preserve them
 }
 
 // level returns the lowest level that supports the settings.
 func (s *Settings) level() uint64 {
+	if s.Controls != (Controls{}) {
+		return level.Fourth
+	}
 	if s.Deduplication.Enabled() || s.GroupKey != "" {
 		return level.Third
 	}
@@ -164,8 +168,8 @@ func (s *Settings) deadLetters(why Reason) bool {
 
 // Encoded settings start with the vhost and the name, each with a u32 length prefix. The total size of the fields follows as a u32, and
 // then the fields in ascending tag order. Each field has a tag u8, a length u32 and a value. A flag has an empty value, a Limit is (Set u8,
-// N i64), and a string is raw bytes. Zero values are omitted, so equal settings have equal encodings. Newer versions may add fields with
-// higher tags. These unknown fields are preserved, so that every replica's snapshot includes them.
+// N i64), a number is an f64, and a string is raw bytes. Zero values are omitted, so equal settings have equal encodings. Newer versions may
+// add fields with higher tags. These unknown fields are preserved, so that every replica's snapshot includes them.
 const (
 	fieldQuorum = iota + 1
 	fieldMessageTTL
@@ -195,6 +199,7 @@ const (
 	fieldPaused
 	fieldGroupKey
 	fieldDeduplication
+	fieldDeliveryRate
 	fieldsKnown
 )
 
@@ -232,6 +237,7 @@ func (s *Settings) append(dst []byte) []byte {
 	if s.Deduplication.Enabled() {
 		dst = appendName(dst, fieldDeduplication, string(s.Deduplication.append(nil)))
 	}
+	dst = s.Controls.append(dst)
 	dst = append(dst, s.unknown...)
 	binary.LittleEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
 	return dst
@@ -366,6 +372,8 @@ func (s *Settings) field(tag byte, v *reader) {
 		s.Ageless = true
 	case fieldDeduplication:
 		s.Deduplication = v.deduplication()
+	case fieldDeliveryRate:
+		s.Controls.DeliveryRate = v.positive()
 	case fieldCounting:
 		s.Counting = Counting(v.nonzero())
 		if s.Counting > CountReturns {

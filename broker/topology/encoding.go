@@ -329,6 +329,7 @@ const (
 	flagAutoDelete = 1 << iota
 	flagPaused
 	flagSinceLevel3
+	flagSinceLevel4
 	flagsKnown
 )
 
@@ -339,6 +340,9 @@ func (w *writer) queueFlags(q *Queue) {
 	}
 	if q.Paused {
 		flags |= flagPaused
+	}
+	if q.sinceLevel4 {
+		flags |= flagSinceLevel4
 	}
 	if q.sinceLevel3 {
 		flags |= flagSinceLevel3
@@ -352,7 +356,7 @@ func (r *reader) queueFlags(q *Queue) {
 		r.fail("unknown flag of a queue")
 	}
 	q.AutoDelete, q.Paused = flags&flagAutoDelete != 0, flags&flagPaused != 0
-	q.sinceLevel3 = flags&flagSinceLevel3 != 0
+	q.sinceLevel3, q.sinceLevel4 = flags&flagSinceLevel3 != 0, flags&flagSinceLevel4 != 0
 }
 
 func (w *writer) binding(b *Binding) {

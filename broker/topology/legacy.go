@@ -7,9 +7,14 @@ import (
 
 // HasLegacyArguments reports whether the queue was declared below level 3 with an argument that only level 3 validates and interprets. To
 // re-create such a queue unchanged, set DeclareQueue.Legacy. A normal declaration would enable deduplication or fail validation.
+//
+// It also reports ignored control arguments, unless setting Legacy would turn off the queue's deduplication.
 func (q *Queue) HasLegacyArguments() bool {
 	_, deduplicates := q.Arguments[policy.MessageDeduplication]
 	_, groups := q.Arguments[policy.GroupKeyArgument]
+	if len(q.IgnoredControls(q.Arguments)) > 0 && !deduplicates {
+		return true
+	}
 	return !q.sinceLevel3 && (deduplicates || groups)
 }
 

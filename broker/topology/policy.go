@@ -189,7 +189,7 @@ func (t *Topology) Settings(q *Queue) queue.Settings {
 	}
 	user, operator := t.QueuePolicies(q)
 	base.Deduplication = t.Deduplication(q)
-	s := policy.Settings(base, q.Arguments, user, operator)
+	s := policy.Settings(base, q.EffectiveArguments(), user, operator)
 	if t.level < level.Third {
 		s.GroupKey = ""
 	}

@@ -19,6 +19,7 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 	}
 	q.Delays, q.Keeps = "", "" // only exchanges create hidden queues
 	q.Paused, q.sinceLevel3 = false, t.declarationLevel(c.Legacy) >= level.Third
+	q.sinceLevel4 = t.declarationLevel(c.Legacy) >= level.Fourth
 	t.Complete(&q)
 	if old := v.queues[q.Name]; old != nil {
 		if err := checkQueueEquivalent(old, &q, t.level); err != nil {
@@ -112,7 +113,7 @@ func checkQueueEquivalent(old, declared *Queue, at uint64) error {
 		}
 		return err
 	}
-	return cmp.Or(checkDeduplicationEquivalent(old, declared), checkGroupKeyEquivalent(old, declared))
+	return cmp.Or(checkDeduplicationEquivalent(old, declared), checkGroupKeyEquivalent(old, declared), checkControlsEquivalent(old, declared))
 }
 
 // CheckRelaxed is like CheckQueueEquivalent, but lets a client redeclare a quorum queue as classic. In that case, only the properties
@@ -131,7 +132,7 @@ func CheckRelaxed(old, declared *Queue) error {
 			return err
 		}
 	}
-	return cmp.Or(checkDeduplicationEquivalent(old, declared), checkGroupKeyEquivalent(old, declared))
+	return cmp.Or(checkDeduplicationEquivalent(old, declared), checkGroupKeyEquivalent(old, declared), checkControlsEquivalent(old, declared))
 }
 
 // CheckExclusive refuses a queue that belongs to another connection.

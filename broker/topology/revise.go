@@ -22,7 +22,7 @@ func revise(old, declared *Queue, at uint64) (*Queue, error) {
 	now.Arguments, same.Arguments = make(Arguments), make(Arguments)
 	maps.Copy(now.Arguments, old.Arguments)
 	maps.Copy(same.Arguments, declared.Arguments)
-	for _, name := range slices.Concat(knownArguments[:], revisableDeduplication(old), revisableGroupKey(declared, at)) {
+	for _, name := range slices.Concat(knownArguments[:], revisableDeduplication(old), revisableGroupKey(declared, at), revisableControls(at)) {
 		if slices.Contains(fixedArguments, name) {
 			continue
 		}
@@ -43,6 +43,7 @@ func revise(old, declared *Queue, at uint64) (*Queue, error) {
 	if sameJSON(old.Arguments, now.Arguments) {
 		return old, nil
 	}
+	now.sinceLevel4 = old.sinceLevel4 || setsControl(old.Arguments, now.Arguments)
 	if old.sinceLevel3 {
 		if err := checkDeduplication(now.Arguments, false, queueNamed(now.VHost, now.Name), at); err != nil {
 			return nil, err

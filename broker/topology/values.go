@@ -76,6 +76,7 @@ type Queue struct {
 	Keeps  string // name of the x-recent-history exchange that owns this queue
 
 	sinceLevel3 bool // declared at level 3 or later; if not, the arguments alone cannot enable deduplication
+	sinceLevel4 bool // declared, or given a control argument, at level 4 or later; if not, its control arguments are ignored
 }
 
 // Hidden reports whether q is the internal queue of an exchange.

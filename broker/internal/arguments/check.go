@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/warrenmq/warren/broker/internal/typed"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -44,11 +45,21 @@ func CheckQueue(q *topology.Queue, stored topology.Arguments) error {
 			continue
 		}
 		if err := a.check(v); err != nil {
-			text := fmt.Sprintf("invalid arg '%s' for queue '%s' in vhost '%s': %s %v", a.name, q.Name, q.VHost, typed.Quote(v), err)
-			return &topology.Error{Kind: topology.ErrPreconditionFailed, Text: text}
+			return invalid(q, a.name, err)
+		}
+	}
+	for _, c := range policy.Controls() {
+		name := c.Argument()
+		if err := checkControl(c, q.Arguments); err != nil && !topology.SameValue(stored[name], q.Arguments[name]) {
+			return invalid(q, name, err)
 		}
 	}
 	return nil
+}
+
+func invalid(q *topology.Queue, name string, cause error) error {
+	text := fmt.Sprintf("invalid arg '%s' for queue '%s' in vhost '%s': %s %v", name, q.Name, q.VHost, typed.Quote(q.Arguments[name]), cause)
+	return &topology.Error{Kind: topology.ErrPreconditionFailed, Text: text}
 }
 
 // Ineffective returns a warning for each stored value that does not have the effect that it seems to have. Such a value comes from an
@@ -67,6 +78,11 @@ func (k Kind) Ineffective(stored topology.Arguments) (warnings []string) {
 	for _, a := range unchecked {
 		if v := stored[a.name]; k == Queue && v != nil && a.check(v) != nil {
 			warnings = append(warnings, fmt.Sprintf("argument %s has no effect: %s %v", a.name, typed.Quote(v), a.check(v)))
+		}
+	}
+	for _, c := range policy.Controls() {
+		if err := checkControl(c, stored); k == Queue && err != nil {
+			warnings = append(warnings, fmt.Sprintf("argument %s has no effect: %s %v", c.Argument(), typed.Quote(stored[c.Argument()]), err))
 		}
 	}
 	return warnings

@@ -23,7 +23,7 @@ const (
 
 // known lists the arguments that Warren reads, by kind of object.
 var known = map[Kind][]string{
-	Queue: slices.Concat(topology.QueueArguments(), policy.DeduplicationArguments(), []string{policy.GroupKeyArgument, "x-name-prefix"}),
+	Queue: slices.Concat(topology.QueueArguments(), topology.ControlArguments(), policy.DeduplicationArguments(), []string{policy.GroupKeyArgument, "x-name-prefix"}),
 	Exchange: append(policy.DeduplicationArguments(),
 		"alternate-exchange", topology.HashHeader, topology.HashProperty, "x-delayed-type", "x-recent-history-length", topology.MaxHops),
 	Binding:  {topology.HeadersMatch, topology.JMSSelector},

@@ -35,6 +35,8 @@ var converters = map[string]converter{
 
 	"single-active-consumer": boolean, "group-key": groupKey,
 
+	"max-delivery-rate": fractional,
+
 	"message-deduplication": unlessValid(policy.MessageDeduplication, boolean),
 	"cache-size":            unlessValid(policy.CacheSize, integer),
 	"cache-ttl":             unlessValid(policy.CacheTTL, integer),

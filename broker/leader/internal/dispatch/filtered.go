@@ -106,6 +106,9 @@ func (f filtered) serve() {
 		for _, i := range turns {
 			c := q.consumers[i]
 			if c.Priority == priority {
+				if !q.limit.allowsDelivery() {
+					return
+				}
 				d, ok := f.next(c)
 				if q.awaitsEdge {
 					return

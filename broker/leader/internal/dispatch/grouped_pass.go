@@ -34,7 +34,7 @@ func (g *grouped) serve() {
 	}
 	g.findTakers()
 	var d Delivery
-	for len(g.takers) > 0 {
+	for len(g.takers) > 0 && q.limit.allowsDelivery() {
 		o := g.next(g.takers, &d)
 		if o == nil {
 			break

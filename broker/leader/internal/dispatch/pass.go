@@ -14,7 +14,9 @@ func (q *Queue) Serve() {
 		return
 	}
 	q.scanLag.beginPass()
+	q.limit.beginPass()
 	q.dispatcher.serve()
+	q.awaitToken()
 	for _, c := range q.env.round {
 		c.inRound, c.unsent, c.space = false, 0, nil
 		c.Sink.Send()
@@ -61,6 +63,7 @@ func (q *Queue) enlist(c *Consumer, d *Delivery) bool {
 		c.inRound = true
 		q.env.round = append(q.env.round, c)
 	}
+	q.limit.take(false)
 	size, more := c.charge(&d.Message), 0
 	if c.unsent == 0 {
 		more = q.expectedAfter(c, size)
@@ -79,6 +82,9 @@ func (q *Queue) enlist(c *Consumer, d *Delivery) bool {
 func (q *Queue) expectedAfter(c *Consumer, size int) int {
 	ready := q.dispatcher.backlog(c)
 	n := int(min(ready/uint64(len(q.consumers)), uint64(min(max(c.Bytes, 0), chunkBytes))/uint64(size)+1))
+	if q.limit != nil {
+		n = min(n, int(q.limit.tokens))
+	}
 	if c.Counted {
 		n = min(n, c.Messages)
 	}
@@ -110,11 +116,16 @@ func (q *Queue) serveGets() bool {
 			short = append(short, g)
 			continue
 		}
+		if !q.limit.allowsGet() {
+			g.c.Sink.SendEmpty()
+			continue
+		}
 		d, result := q.dispatcher.get(g.c)
 		switch {
 		case result == tryAgain:
 			return false
 		case result == found:
+			q.limit.take(true)
 			if !g.c.Sink.SendGot(d, g.noAck) {
 				return false
 			}
@@ -139,7 +150,7 @@ func (q *Queue) Exhausted(c *Consumer) bool {
 	if c.Memory != MemoryReady || q.awaitsEdge {
 		return q.settings.Paused
 	}
-	return q.settings.Paused || q.dispatcher.caughtUp(c)
+	return q.settings.Paused || q.limit.wasReached() || q.dispatcher.caughtUp(c)
 }
 
 // Available returns an upper bound on the number of ready messages that c can still receive.

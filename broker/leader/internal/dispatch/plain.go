@@ -14,7 +14,7 @@ func (p plain) serve() {
 		return
 	}
 	q := p.q
-	for i := p.pick(); i >= 0; i = p.pick() {
+	for i := p.pick(); i >= 0 && q.limit.allowsDelivery(); i = p.pick() {
 		c := q.consumers[i]
 		d, result := p.get(c)
 		if result != found {

@@ -32,6 +32,8 @@ type Host interface {
 	Reserve(seq uint64)
 	// Schedule requests another pass.
 	Schedule()
+	// ScheduleIn requests another pass within d.
+	ScheduleIn(d time.Duration)
 	// Unreadable reports that the next message for a consumer cannot be read.
 	Unreadable(seq uint64, err error)
 	// CountRead counts a message that was read from disk.
@@ -51,7 +53,8 @@ type Queue struct {
 	filters    int  // number of consumers that have a filter
 	scanLag    scanLag
 	run        runEstimate
-	awaitsEdge bool // see AwaitsEdge
+	limit      *rateLimit // nil if the delivery rate is not limited
+	awaitsEdge bool       // see AwaitsEdge
 
 	consumers []*Consumer // oldest first
 	turn      int         // the index in consumers at which the round robin continues
@@ -66,12 +69,15 @@ type Queue struct {
 // New returns a Queue without consumers. The caller keeps settings up to date, and must not hold the state's lock.
 func New(env *Env, host Host, id queue.ID, settings *queue.Settings, msgs *tracker.Queue) *Queue {
 	q := &Queue{env: env, host: host, id: id, settings: settings, msgs: msgs}
-	q.choose()
+	q.Reconfigure()
 	return q
 }
 
 // Reconfigure applies changed settings.
-func (q *Queue) Reconfigure() { q.choose() }
+func (q *Queue) Reconfigure() {
+	q.limit = q.limit.withRate(q.settings.Controls.DeliveryRate)
+	q.choose()
+}
 
 // Traits describes the current dispatcher.
 func (q *Queue) Traits() Traits { return q.dispatcher.traits() }
