@@ -143,3 +143,39 @@ func TestDelayedRetriesCountTowardLimits(t *testing.T) {
 		})
 	}
 }
+
+func TestExponentialRetryDelaysSurviveALeaderChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		settings := retrying(queue.RetryAll)
+		settings.RetryMin, settings.Controls.RetryMultiplier = limit(100), 3
+		r := newQueue(t, settings)
+		r.publish("1")
+		at, o := r.connect("a", subscription(1, consumer(9)))
+		o.take()
+		for i, wait := range []time.Duration{100 * time.Millisecond, 300 * time.Millisecond, 900 * time.Millisecond} {
+			request(t, at, settleAgain(1, uint64(i)+1, leader.Requeue, 1, uint32(i)))
+			o.take()
+			if i == 2 {
+				r.changeLeader(resumes)
+				at, o = r.connect("b", subscription(1, consumer(9)))
+				o.take()
+			}
+			time.Sleep(wait - time.Millisecond)
+			want(t, "during the delay", o.take())
+			time.Sleep(time.Millisecond)
+			want(t, "after the delay", o.take(), "1:1*")
+		}
+	})
+}
+
+func TestTheLongestRetryDelayDoesNotOverflow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueue(t, queue.Settings{Retry: queue.RetryAll, RetryMin: limit(1 << 62), RetryMax: limit(1 << 62)})
+		r.publish("1")
+		at, o := r.connect("a", subscription(1, consumer(9)))
+		o.take()
+		request(t, at, settle(1, 1, leader.Fail, 1, 1))
+		time.Sleep(time.Second)
+		want(t, "during the delay", o.take(), "settled 1")
+	})
+}

@@ -12,15 +12,22 @@ type Control struct {
 	Streams bool   // the control also applies to streams
 
 	least, most float64
-	limit       bool // operator policies may set it, and the lowest value wins; otherwise, a policy overrides the argument
+	limit       bool // the lowest value wins; otherwise, an operator policy overrides a policy, which overrides the argument
 }
 
-var deliveryRate = Control{
-	Key: "max-delivery-rate", Values: "a number of messages per second from 0.0001 to 1000000000", least: 0.0001, most: 1e9, limit: true,
-}
+var (
+	deliveryRate = Control{
+		Key: "max-delivery-rate", Values: "a number of messages per second from 0.0001 to 1000000000", least: 0.0001, most: 1e9, limit: true,
+	}
+	retryMultiplier = Control{Key: "delayed-retry-multiplier", Values: "a number from 1 to 1000", least: 1, most: 1000}
+	retryJitter     = Control{Key: "delayed-retry-jitter", Values: "a number from 0 to 1", most: 1}
+)
+
+// defaultBackoffMax is the maximum retry delay in milliseconds if a multiplier is set and delayed-retry-max is not.
+const defaultBackoffMax = 60 * 60 * 1000
 
 // Controls lists all controls.
-func Controls() []Control { return []Control{deliveryRate} }
+func Controls() []Control { return []Control{deliveryRate, retryMultiplier, retryJitter} }
 
 // Argument returns the name of the control's queue argument.
 func (c Control) Argument() string { return "x-" + c.Key }
@@ -42,7 +49,7 @@ func fractional(v any) (float64, bool) {
 // key describes the control's policy key. It is allowed for all queue types, because a queue ignores a whole policy that has a key for
 // another type. Adding a control to a policy must not remove the retention of the streams that match it.
 func (c Control) key() key {
-	return key{operator: c.limit, level: level.Fourth, check: func(v any) string {
+	return key{operator: true, level: level.Fourth, check: func(v any) string {
 		if c.Valid(v) {
 			return ""
 		}
@@ -83,7 +90,9 @@ func (o origin) controls() queue.Controls {
 		return n
 	}
 	return queue.Controls{
-		DeliveryRate: value(deliveryRate),
+		DeliveryRate:    value(deliveryRate),
+		RetryMultiplier: value(retryMultiplier),
+		RetryJitter:     value(retryJitter),
 	}
 }
 

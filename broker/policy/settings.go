@@ -94,6 +94,9 @@ func Settings(base queue.Settings, args map[string]any, user, operator *Policy) 
 		s.DeadLettersWait = value("dead-letter-strategy").value == "at-least-once" && s.Overflow != queue.DropHead
 	}
 	s.Retry, s.RetryMin, s.RetryMax = retry(value("delayed-retry-type"), value("delayed-retry-min"), value("delayed-retry-max"))
+	if s.Retry != queue.RetryAtOnce && s.Controls.RetryMultiplier != 0 && limit(value("delayed-retry-max")).N == 0 {
+		s.RetryMax.N = max(s.RetryMin.N, defaultBackoffMax)
+	}
 	if n, ok := whole(args["x-max-priority"]); ok {
 		s.MaxPriority = uint8(min(max(n, 0), math.MaxUint8))
 	} else if s.Quorum {

@@ -7,11 +7,15 @@ import (
 
 // Controls are the settings that pace a queue's consumers. Apply does not read them. A zero value means unset.
 type Controls struct {
-	DeliveryRate float64 // maximum deliveries per second, over all consumers
+	DeliveryRate    float64 // maximum deliveries per second, over all consumers
+	RetryMultiplier float64 // factor by which each retry delay exceeds the previous one; if unset, delays grow linearly
+	RetryJitter     float64 // largest fraction by which a retry delay is shortened
 }
 
 func (c *Controls) append(dst []byte) []byte {
 	dst = appendNumber(dst, fieldDeliveryRate, c.DeliveryRate)
+	dst = appendNumber(dst, fieldRetryMultiplier, c.RetryMultiplier)
+	dst = appendNumber(dst, fieldRetryJitter, c.RetryJitter)
 	return dst
 }
 

@@ -152,7 +152,7 @@ func (s *Settings) priority(named uint16) uint8 {
 	}
 }
 
-// RetryAfter returns the retry delay after the given number of failed deliveries.
+// RetryAfter returns the linear retry delay after the given number of failed deliveries. RetryDelay also applies the Controls.
 func (s *Settings) RetryAfter(failed uint32) time.Duration {
 	most := min(max(s.RetryMax.N, 0), math.MaxInt64/int64(time.Millisecond))
 	if n := int64(max(failed, 1)); s.RetryMin.N <= most/n {
@@ -200,6 +200,8 @@ const (
 	fieldGroupKey
 	fieldDeduplication
 	fieldDeliveryRate
+	fieldRetryMultiplier
+	fieldRetryJitter
 	fieldsKnown
 )
 
@@ -374,6 +376,10 @@ func (s *Settings) field(tag byte, v *reader) {
 		s.Deduplication = v.deduplication()
 	case fieldDeliveryRate:
 		s.Controls.DeliveryRate = v.positive()
+	case fieldRetryMultiplier:
+		s.Controls.RetryMultiplier = v.positive()
+	case fieldRetryJitter:
+		s.Controls.RetryJitter = v.positive()
 	case fieldCounting:
 		s.Counting = Counting(v.nonzero())
 		if s.Counting > CountReturns {

@@ -45,3 +45,11 @@ func TestTheLowestDeliveryRateWins(t *testing.T) {
 		}
 	}
 }
+
+func TestBackoffWithoutAMaximumGrowsToAnHour(t *testing.T) {
+	args := map[string]any{"x-delayed-retry-type": "all", "x-delayed-retry-min": 100, "x-delayed-retry-multiplier": 2, "x-delayed-retry-jitter": 0.5}
+	s := policy.Settings(queue.Settings{}, args, &policy.Policy{Definition: map[string]any{"delayed-retry-jitter": 0}}, nil)
+	if s.RetryMax.N != 3_600_000 || s.Controls != (queue.Controls{RetryMultiplier: 2}) {
+		t.Errorf("maximum %d, %+v", s.RetryMax.N, s.Controls)
+	}
+}

@@ -28,9 +28,10 @@ func (r *retries) add(seq uint64, at time.Time) {
 	if r.until == nil {
 		r.until = make(map[uint64]int64)
 	}
-	r.until[seq] = at.UnixNano()
-	r.last = max(r.last, at.UnixNano())
-	r.due.Push(retry{at.UnixNano(), seq})
+	due := int64(at.Sub(time.Unix(0, 0))) // unlike UnixNano, Sub does not overflow for a time after the year 2262
+	r.until[seq] = due
+	r.last = max(r.last, due)
+	r.due.Push(retry{due, seq})
 }
 
 // waits reports whether a message is delayed.
@@ -67,7 +68,7 @@ func (q *Queue) postpones(f control.Fate) bool {
 func (q *Queue) postpone(ranges []queue.Range) {
 	now := q.env.Now()
 	for it := range q.env.Store.Live(q.id, ranges) {
-		q.retries.add(it.Seq, now.Add(q.settings.RetryAfter(it.Failed)))
+		q.retries.add(it.Seq, now.Add(q.settings.RetryDelay(q.id, &it)))
 	}
 }
 
@@ -88,7 +89,7 @@ func (q *Queue) Postponed(it *queue.Item) bool {
 	if it.Returned == 0 || !delayed {
 		return false
 	}
-	until := q.env.Since.Add(q.settings.RetryAfter(it.Failed))
+	until := q.env.Since.Add(q.settings.RetryDelay(q.id, it))
 	if !until.After(q.env.Now()) {
 		return false
 	}
