@@ -44,13 +44,14 @@ type Consumer struct {
 	cancelErr error             // why the broker ended the consumer
 	scratch   []Delivery
 
-	mu      sync.Mutex
-	ended   bool
-	granted int // outstanding message credit granted to the queue's leader
-	unacked unacked.List[Consumer]
-	written int64       // bytes sent to the client but not yet returned to the leader as credit
-	timer   *time.Timer // ack timeout of the oldest unacknowledged delivery
-	timing  bool
+	mu        sync.Mutex
+	ended     bool
+	granted   int // outstanding message credit granted to the queue's leader
+	unacked   unacked.List[Consumer]
+	written   int64       // bytes sent to the client but not yet returned to the leader as credit
+	timer     *time.Timer // ack timeout of the oldest unacknowledged delivery
+	timing    bool
+	extension Extension
 
 	credit      int                          // with ExplicitCredit: how many more deliveries the sink may get
 	annotations map[uint64]queue.Annotations // annotations of unacknowledged deliveries, by tag

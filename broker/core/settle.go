@@ -157,7 +157,7 @@ func (k *Consumer) checkTimeout() {
 	k.mu.Lock()
 	k.timing = false
 	for oldest := range k.unacked.All() {
-		if left := k.session.c.ackClock.Until(time.Duration(oldest.At) + k.Timeout); left > 0 {
+		if left := k.session.c.ackClock.Until(k.extension.Deadline(time.Duration(oldest.At), k.Timeout)); left > 0 {
 			k.timing = true
 			k.timer.Reset(left)
 		} else {

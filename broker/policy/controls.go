@@ -1,6 +1,8 @@
 package policy
 
 import (
+	"math"
+
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -12,6 +14,7 @@ type Control struct {
 	Streams bool   // the control also applies to streams
 
 	least, most float64
+	integral    bool // the value must be a whole number
 	limit       bool // the lowest value wins; otherwise, an operator policy overrides a policy, which overrides the argument
 }
 
@@ -19,15 +22,21 @@ var (
 	deliveryRate = Control{
 		Key: "max-delivery-rate", Values: "a number of messages per second from 0.0001 to 1000000000", least: 0.0001, most: 1e9, limit: true,
 	}
-	retryMultiplier = Control{Key: "delayed-retry-multiplier", Values: "a number from 1 to 1000", least: 1, most: 1000}
-	retryJitter     = Control{Key: "delayed-retry-jitter", Values: "a number from 0 to 1", most: 1}
+	retryMultiplier    = Control{Key: "delayed-retry-multiplier", Values: "a number from 1 to 1000", least: 1, most: 1000}
+	retryJitter        = Control{Key: "delayed-retry-jitter", Values: "a number from 0 to 1", most: 1}
+	consumerTimeoutMax = Control{
+		Key: "consumer-timeout-max", Values: "a whole number of milliseconds from 1 to 315360000000 (10 years)", Streams: true,
+		least: 1, most: 315_360_000_000, integral: true, limit: true,
+	}
 )
 
 // defaultBackoffMax is the maximum retry delay in milliseconds if a multiplier is set and delayed-retry-max is not.
 const defaultBackoffMax = 60 * 60 * 1000
 
 // Controls lists all controls.
-func Controls() []Control { return []Control{deliveryRate, retryMultiplier, retryJitter} }
+func Controls() []Control {
+	return []Control{deliveryRate, retryMultiplier, retryJitter, consumerTimeoutMax}
+}
 
 // Argument returns the name of the control's queue argument.
 func (c Control) Argument() string { return "x-" + c.Key }
@@ -35,7 +44,7 @@ func (c Control) Argument() string { return "x-" + c.Key }
 // Valid reports whether v, a value in its stored form, is valid for the control.
 func (c Control) Valid(v any) bool {
 	n, ok := fractional(v)
-	return ok && n >= c.least && n <= c.most
+	return ok && n >= c.least && n <= c.most && (!c.integral || n == math.Trunc(n))
 }
 
 func fractional(v any) (float64, bool) {
@@ -90,9 +99,10 @@ func (o origin) controls() queue.Controls {
 		return n
 	}
 	return queue.Controls{
-		DeliveryRate:    value(deliveryRate),
-		RetryMultiplier: value(retryMultiplier),
-		RetryJitter:     value(retryJitter),
+		DeliveryRate:       value(deliveryRate),
+		RetryMultiplier:    value(retryMultiplier),
+		RetryJitter:        value(retryJitter),
+		ConsumerTimeoutMax: limit(o.control(consumerTimeoutMax)),
 	}
 }
 

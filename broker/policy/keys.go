@@ -68,9 +68,10 @@ var keys = map[string]key{
 	// a restricted key to a policy could change which queues the policy applies to.
 	deliveryCountSemantics: {operator: true, level: level.Second, check: countSemantics},
 
-	deliveryRate.Key:    deliveryRate.key(),
-	retryMultiplier.Key: retryMultiplier.key(),
-	retryJitter.Key:     retryJitter.key(),
+	deliveryRate.Key:       deliveryRate.key(),
+	retryMultiplier.Key:    retryMultiplier.key(),
+	retryJitter.Key:        retryJitter.key(),
+	consumerTimeoutMax.Key: consumerTimeoutMax.key(),
 
 	groupKey:         groupKeyKey,
 	GroupKeyArgument: groupKeyKey,

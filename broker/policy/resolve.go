@@ -71,6 +71,7 @@ var merges = map[string]rule{
 	"target-group-size":    higher,
 	"delayed-retry-min":    higher,
 	deliveryRate.Key:       lowerFractional,
+	consumerTimeoutMax.Key: lower,
 }
 
 // origin holds the sources of a queue's or exchange's settings: its arguments, its policy and its operator policy.

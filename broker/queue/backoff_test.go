@@ -48,7 +48,7 @@ func TestJitterSpreadsRetriesEvenlyBelowTheDelay(t *testing.T) {
 }
 
 func TestControlsAreEncodedAndNeedLevel4(t *testing.T) {
-	s := Settings{Controls: Controls{DeliveryRate: 0.5, RetryMultiplier: 2, RetryJitter: 0.25}}
+	s := Settings{Controls: Controls{DeliveryRate: 0.5, RetryMultiplier: 2, RetryJitter: 0.25, ConsumerTimeoutMax: Limit{true, 9}}}
 	r := reader{b: s.append(nil)}
 	if got := r.settings(); got != s || s.level() != 4 {
 		t.Errorf("decoded %+v, level %d", got, s.level())

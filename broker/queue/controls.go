@@ -10,13 +10,15 @@ type Controls struct {
 	DeliveryRate    float64 // maximum deliveries per second, over all consumers
 	RetryMultiplier float64 // factor by which each retry delay exceeds the previous one; if unset, delays grow linearly
 	RetryJitter     float64 // largest fraction by which a retry delay is shortened
+
+	ConsumerTimeoutMax Limit // milliseconds after a delivery up to which its consumer may extend the consumer timeout
 }
 
 func (c *Controls) append(dst []byte) []byte {
 	dst = appendNumber(dst, fieldDeliveryRate, c.DeliveryRate)
 	dst = appendNumber(dst, fieldRetryMultiplier, c.RetryMultiplier)
 	dst = appendNumber(dst, fieldRetryJitter, c.RetryJitter)
-	return dst
+	return appendLimit(dst, fieldConsumerTimeoutMax, c.ConsumerTimeoutMax)
 }
 
 func appendNumber(dst []byte, tag byte, v float64) []byte {

@@ -202,6 +202,7 @@ const (
 	fieldDeliveryRate
 	fieldRetryMultiplier
 	fieldRetryJitter
+	fieldConsumerTimeoutMax
 	fieldsKnown
 )
 
@@ -380,6 +381,8 @@ func (s *Settings) field(tag byte, v *reader) {
 		s.Controls.RetryMultiplier = v.positive()
 	case fieldRetryJitter:
 		s.Controls.RetryJitter = v.positive()
+	case fieldConsumerTimeoutMax:
+		s.Controls.ConsumerTimeoutMax = v.limit()
 	case fieldCounting:
 		s.Counting = Counting(v.nonzero())
 		if s.Counting > CountReturns {

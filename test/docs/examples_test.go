@@ -21,7 +21,7 @@ func TestGuideExamples(t *testing.T) {
 		check(t, err)
 		replacements = append(replacements, strconv.Itoa(5672+i), port)
 	}
-	for _, guide := range []string{"clients", "retries", "streams"} {
+	for _, guide := range []string{"clients", "retries", "streams", "workers"} {
 		blocks := Blocks(read(t, root+"/docs/use/"+guide+".md"))
 		program := strings.NewReplacer(replacements...).Replace(blocks[0].Text)
 		out, err := exec.CommandContext(ctx, "/usr/bin/python3", "-c", program).CombinedOutput()

@@ -62,6 +62,15 @@ func (l *List[O]) Has(tag uint64) bool {
 	return ok
 }
 
+// Owner returns the owner of the entry with this tag, or nil if there is no such entry.
+func (l *List[O]) Owner(tag uint64) *O {
+	i, ok := l.find(tag)
+	if !ok {
+		return nil
+	}
+	return l.entries[i].Owner
+}
+
 // Take removes the entry with this tag.
 func (l *List[O]) Take(tag uint64) (Entry[O], bool) {
 	i, ok := l.find(tag)

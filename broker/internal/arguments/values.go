@@ -35,7 +35,7 @@ var converters = map[string]converter{
 
 	"single-active-consumer": boolean, "group-key": groupKey,
 
-	"max-delivery-rate": fractional, "delayed-retry-multiplier": fractional, "delayed-retry-jitter": fractional,
+	"max-delivery-rate": fractional, "delayed-retry-multiplier": fractional, "delayed-retry-jitter": fractional, "consumer-timeout-max": integer,
 
 	"message-deduplication": unlessValid(policy.MessageDeduplication, boolean),
 	"cache-size":            unlessValid(policy.CacheSize, integer),

@@ -12,6 +12,9 @@ import (
 
 // publish routes and publishes the message in ch.content.
 func (ch *channel) publish(ctx context.Context, body []byte) error {
+	if m := &ch.content.publish; m.RoutingKey == core.ExtendTimeout && m.Exchange == "" {
+		return ch.respondToExtension(body, ch.extend(body))
+	}
 	if ch.c.publication == nil {
 		ch.c.publication = new(core.Publication)
 	}

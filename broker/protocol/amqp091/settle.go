@@ -19,8 +19,9 @@ type subscription struct {
 	timeout   int64     // acknowledgement timeout in milliseconds; 0: none
 
 	// Guarded by the outbox.
-	unacked int
-	ended   bool // whether deliveries have stopped; if so, the last acknowledgement releases the subscription
+	extension core.Extension
+	unacked   int
+	ended     bool // whether deliveries have stopped; if so, the last acknowledgement releases the subscription
 
 	// Settlements buffered until conn.Flush. Used only by the reader.
 	outcome leader.Answer

@@ -17,6 +17,12 @@ import (
 // clock returns core.Client.AckTime in milliseconds, starting at 1.
 func (c *conn) clock() int64 { return c.client.AckTime().Milliseconds() + 1 }
 
+// deadline returns when a delivery times out, on the same clock as conn.clock. The caller must hold the outbox lock.
+func deadline(d *delivery) int64 {
+	delivered, timeout := time.Duration(d.At-1)*time.Millisecond, time.Duration(d.Owner.timeout)*time.Millisecond
+	return d.Owner.extension.Deadline(delivered, timeout).Milliseconds() + 1
+}
+
 // minAckTimer is the minimum interval between checks for overdue deliveries, in milliseconds.
 const minAckTimer = 100
 
@@ -128,7 +134,7 @@ func (ch *channel) takeOverdue(now int64) (overdue []delivery, slow []*consumer,
 		if timeout == 0 {
 			continue
 		}
-		if due := d.At + timeout; due > now {
+		if due := deadline(d); due > now {
 			next = min(next, due)
 			continue
 		}

@@ -54,7 +54,7 @@ func (ch *channel) restore(settlements []txSettlement) {
 		d := s.delivery
 		deliveries[i] = d
 		if d.Owner.timeout > 0 {
-			ch.c.setAckTimer(now, d.At+d.Owner.timeout)
+			ch.c.setAckTimer(now, deadline(&d))
 		}
 	}
 	ch.unacked.Restore(deliveries)

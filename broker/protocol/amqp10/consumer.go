@@ -27,7 +27,8 @@ type consumer struct {
 	// address.
 	replies *core.Session
 
-	progress progress
+	progress          progress
+	warnedOfExtension bool // a refused extension was logged; used only by the connection's goroutine
 
 	// Guarded by the session's mutex.
 	creditState

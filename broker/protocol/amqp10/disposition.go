@@ -25,6 +25,9 @@ func (s *session) disposition(ctx context.Context, d *wire10.Disposition) error 
 	if int32(last-first) < 0 {
 		return sessionErrorf(wire10.InvalidField, "disposition has last (%d) before first (%d)", last, first)
 	}
+	if _, received := state.(wire10.Received); received && d.Role == wire10.Receiver && !d.Settled {
+		s.extendTimeouts(first, last)
+	}
 	if !isTerminal(state) {
 		if _, transactional := state.(wire10.TransactionalState); !d.Settled {
 			return nil
@@ -121,6 +124,9 @@ func isTerminal(state wire10.DeliveryState) bool {
 	return true
 }
 
+// unwrap converts a 32-bit delivery ID to the latest full ID that matches it. The caller holds s.mu.
+func (s *session) unwrap(id uint32) uint64 { return s.deliveries - uint64(uint32(s.deliveries)-id) }
+
 // takeUnsettled moves a range of deliveries to s.settling. Its cost is bounded by the number of unsettled deliveries, even for a huge
 // range. It reports whether the range may include a delivery already requeued by a detach or a consumer timeout.
 func (s *session) takeUnsettled(first, last uint32) (revoked bool) {
@@ -133,11 +139,10 @@ func (s *session) takeUnsettled(first, last uint32) (revoked bool) {
 			out.links, out.tags, out.ids = append(out.links, e.Owner), append(out.tags, e.Seq), append(out.ids, id)
 		}
 	}
-	unwrap := func(id uint32) uint64 { return s.deliveries - uint64(uint32(s.deliveries)-id) }
 	width := last - first
 	if int64(width) < int64(s.unsettled.Len()) {
 		for i := range width + 1 {
-			take(unwrap(first + i))
+			take(s.unwrap(first + i))
 		}
 	} else {
 		var ids []uint64
@@ -150,7 +155,7 @@ func (s *session) takeUnsettled(first, last uint32) (revoked bool) {
 			take(id)
 		}
 	}
-	return int64(len(out.tags)) <= int64(width) && unwrap(first) < s.revokedEnd
+	return int64(len(out.tags)) <= int64(width) && s.unwrap(first) < s.revokedEnd
 }
 
 // takeUnsettledLocked removes the link's unsettled deliveries, and returns their delivery IDs and tags.

@@ -2,6 +2,7 @@ package stomp
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -73,9 +74,21 @@ func (c *conn) parseAcknowledgement(f *frame.Frame) (a acknowledgement, err erro
 	if !ok {
 		return a, errorf("Missing header", "%q must include the %q header\n", f.Command, header)
 	}
+	found, err := c.findDelivery(id)
+	if errors.Is(err, errMessageID) {
+		return a, errorf("Invalid header", "%q must include a valid %q header\n", f.Command, header)
+	}
+	found.outcome = a.outcome
+	return found, err
+}
+
+var errMessageID = errors.New("invalid message ID")
+
+// findDelivery finds the unacknowledged message with this ID. The result has no outcome.
+func (c *conn) findDelivery(id []byte) (a acknowledgement, err error) {
 	name, session, tag, ok := parseMessageID(id)
 	if !ok {
-		return a, errorf("Invalid header", "%q must include a valid %q header\n", f.Command, header)
+		return a, errMessageID
 	}
 	candidates := c.subscriptions[subscriptionName(name)]
 	if len(candidates) == 0 {

@@ -65,6 +65,9 @@ func (c *conn) send(ctx context.Context, f *frame.Frame) error {
 	if err != nil {
 		return err
 	}
+	if d.key == core.ExtendTimeout && d.exchange == "" {
+		return c.extend(f)
+	}
 	receiptID, hasReceipt := f.Header("receipt")
 	p := &c.publication
 	defer func() { p.Message.Body = nil }() // Body points into the read buffer; clear it so that the buffer can be freed once the reader replaces it

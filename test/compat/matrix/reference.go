@@ -128,6 +128,7 @@ Most arguments can also be set by a policy, without the ` + "`x-`" + ` prefix (K
 | x-delayed-retry-type | Which requeued messages are delayed before redelivery: all, failed or returned (E32) |
 | x-delayed-retry-min, x-delayed-retry-max | The minimum and maximum delay, in milliseconds. The delay is the minimum multiplied by the number of failed deliveries (E32) |
 | x-consumer-timeout | Milliseconds within which a consumer must acknowledge a delivery (E31) |
+| x-consumer-timeout-max, x-max-delivery-rate, x-delayed-retry-multiplier, x-delayed-retry-jitter | See [Controls for workers](../use/workers.md) |
 | x-quorum-initial-group-size | Number of replicas (E27) |
 | x-queue-leader-locator | Placement of the leader: client-local or balanced (E26) |
 | x-max-age, x-stream-max-segment-size-bytes | Stream retention (E34) |
