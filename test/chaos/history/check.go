@@ -37,6 +37,7 @@ const (
 	QuotaExceeded     Kind = "quota-exceeded"
 	QueueDropped      Kind = "transient-queue-dropped"
 	NotLinearizable   Kind = "not-linearizable"
+	WrongPace         Kind = "wrong-pace"
 	WrongLedger       Kind = "wrong-ledger"
 	Diverged          Kind = "digests-differ"
 	Crashed           Kind = "unexplained-exit"

@@ -58,6 +58,7 @@ func (r *round) check() (found []Violation) {
 		}
 	}
 	for _, q := range r.queues {
+		found = slices.Concat(found, q.checkRate(), r.checkBackoff(q), q.checkExtensions())
 		for _, audit := range q.events[SeamAudit] {
 			found = append(found, q.checkAudit(audit, allowed)...)
 		}

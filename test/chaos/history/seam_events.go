@@ -9,10 +9,14 @@ const (
 	SeamConfigure Type = "seam-configure"
 	// SeamPublish is one attempt to publish message Seq to Queue. TTL is the per-message TTL.
 	SeamPublish Type = "seam-publish"
-	// SeamDeliver is the delivery of message Seq from Queue. It is recorded before the consumer performs the Action.
+	// SeamDeliver is the delivery of message Seq from Queue. It is recorded before the consumer performs the Action. Since is when
+	// the consumer began to connect.
 	SeamDeliver Type = "seam-deliver"
 	// SeamDisconnect records that a consumer of Queue closed its connection. Unrecorded deliveries may have been in flight.
 	SeamDisconnect Type = "seam-disconnect"
+	// SeamExtensionRefused records that the broker refused to extend the consumer timeout of message Seq. Since is when the consumer sent the
+	// previous extension, which succeeded.
+	SeamExtensionRefused Type = "seam-extension-refused"
 	// SeamPurge removes Count messages from Queue.
 	SeamPurge Type = "seam-purge"
 	// SeamRemove deletes Count copies of message Seq from Queue.
@@ -49,6 +53,10 @@ type Settings struct {
 	Grouped       bool          `json:"grouped,omitempty"`
 	Stream        bool          `json:"stream,omitempty"`
 	AtMostOnce    bool          `json:"at_most_once,omitempty"` // the queue belongs to an MQTT session with a QoS 0 subscription
+
+	DeliveryRate float64 `json:"delivery_rate,omitempty"` // messages per second
+	Backoff      bool    `json:"backoff,omitempty"`       // every requeue is delayed; see BackoffMin
+	Extendable   bool    `json:"extendable,omitempty"`    // the consumer timeout is JobTimeout, and consumers may extend it
 }
 
 // Counts holds a queue's counters of stored and removed messages, which the HTTP API calls the queue's ledger.

@@ -27,6 +27,7 @@ type seamConsumer struct {
 	draining bool // if set, every message is accepted
 
 	// The current connection.
+	since     time.Duration // when the consumer began to connect
 	protocol  string
 	node      int
 	forwardTo string // if set, an AMQP 0-9-1 consumer uses transactions and may republish to the named queue
@@ -72,7 +73,7 @@ func (c *seamConsumer) recordEnd(cause error) {
 
 // connect opens a connection and consumes until an error occurs. It returns that error.
 func (c *seamConsumer) connect(ctx context.Context) error {
-	c.node = c.anyNode(c.rng)
+	c.since, c.node = c.c.rec.Now(), c.anyNode(c.rng)
 	switch {
 	case c.q.kind == MQTT:
 		c.protocol = MQTT
@@ -101,7 +102,7 @@ func (c *seamConsumer) decide(payload []byte) history.Action {
 	if !ok {
 		return history.Accept
 	}
-	e := history.Event{Type: history.SeamDeliver, Queue: c.q.name, Seq: seq, Node: c.node, Name: c.protocol, Action: history.Accept}
+	e := history.Event{Type: history.SeamDeliver, Queue: c.q.name, Seq: seq, Node: c.node, Name: c.protocol, Action: history.Accept, Since: c.since}
 	switch {
 	case c.draining || c.protocol == MQTT:
 	case seq%5 == 0 && !oneIn(c.rng, 4): // requeue every fifth message most of the time, so that some messages reach the delivery limit
@@ -137,6 +138,9 @@ func (c *seamConsumer) overAMQP(ctx context.Context) error {
 	sub, err := c.c.subscribe(s, c.node, c.q.name, c.q.name, credit, args)
 	if err != nil {
 		return err
+	}
+	if c.q.initial.Extendable && !c.draining {
+		return c.consumeJobs(ctx, s, sub.deliveries)
 	}
 	for d := range sub.deliveries {
 		if err := c.settleAMQP(s, d); err != nil {

@@ -49,7 +49,7 @@ func (o *seamOperator) change(ctx context.Context) {
 	}
 	switch n := o.rng.IntN(20); {
 	case n < 4 && q.byPolicy:
-		s := q.drawSettings(o.rng)
+		s := withControls(q.drawSettings(o.rng), o.rng)
 		o.request(&history.Event{Type: history.SeamConfigure, Queue: q.name, Node: o.node, Settings: &s}, func() error { return o.putPolicy(ctx, o.node, q, s) })
 	case n < 6 && q.byPolicy:
 		o.removePolicy(ctx, q)

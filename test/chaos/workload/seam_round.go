@@ -46,6 +46,7 @@ type SeamRound struct {
 func (c *Clients) StartSeamRound(ctx context.Context, number int) (*SeamRound, error) {
 	r := &SeamRound{c: c, number: number, prefix: fmt.Sprintf("seam%d-", number)}
 	r.seamTopology = drawTopology(r.random("topology"), r.prefix, len(c.hosts))
+	r.addControls(r.random("controls"), r.prefix, len(c.hosts))
 	for _, q := range r.all {
 		if err := retry(ctx, func() error { return r.create(ctx, q) }); err != nil {
 			return nil, fmt.Errorf("create %s: %w", q.name, err)
