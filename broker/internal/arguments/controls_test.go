@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/internal/arguments"
-	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -19,7 +18,7 @@ func TestControlsAcceptTheSameValuesAsArgumentsAndPolicyKeys(t *testing.T) {
 				t.Errorf("%s = %v: %v", c.Argument(), v, err)
 			}
 			p := &policy.Policy{Definition: arguments.Policy(map[string]any{c.Key: v})}
-			if err := policy.Check(p, false); (err == nil) != valid || policy.CheckLevel(p, level.Third) == nil {
+			if err := policy.Check(p, false); (err == nil) != valid || policy.CheckLevel(p, 3) == nil {
 				t.Errorf("%s = %v: %v, or accepted at level 3", c.Key, v, err)
 			}
 		}
