@@ -2,7 +2,7 @@
 //
 // A Source is a component that performs disk operations. It is stalled if an operation is pending and no operation completes within the
 // threshold. A slow disk is not stalled as long as it makes progress. The monitor counts its own polls instead of reading the clock, so a
-// process pause is not mistaken for a stall.
+// process pause is not mistaken for a stall. Late polls do not count toward the threshold, so CPU throttling is not mistaken for one either.
 package stall
 
 import (
@@ -73,14 +73,19 @@ type watch struct {
 	completed uint64
 	pending   bool
 	blocked   time.Duration // time without progress, measured by counting polls
+	blamed    time.Duration // the part of blocked during which the process had CPU time
 }
 
-func (w *watch) poll() {
+// poll checks the source's progress. After a late poll, the operation may be waiting for the CPU instead of the disk.
+func (w *watch) poll(late bool) {
 	completed, pending := w.Progress()
 	if pending && w.pending && completed == w.completed {
 		w.blocked += pollInterval
+		if !late {
+			w.blamed += pollInterval
+		}
 	} else {
-		w.blocked = 0
+		w.blocked, w.blamed = 0, 0
 	}
 	w.completed, w.pending = completed, pending
 }
@@ -100,19 +105,21 @@ func (m *Monitor) Run(ctx context.Context, cfg Config) error {
 	}
 	var began, ended time.Time
 	for {
+		due := time.Now().Add(tick.Until(pollInterval))
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.Next(pollInterval):
 		}
+		late := time.Since(due) > pollInterval/2
 		var stalled *watch
 		for i := range watches {
 			w := &watches[i]
-			w.poll()
+			w.poll(late)
 			if limit := max(timeout, w.Threshold); w.blocked > limit { // never exit before the operation counts as a stall, even if the timeout is shorter
 				return fmt.Errorf("disk stalled for more than %v (%s); check the volume, or raise stall_timeout", limit, w.Name)
 			}
-			if w.blocked >= w.Threshold {
+			if w.blamed >= w.Threshold {
 				stalled = w
 			}
 		}

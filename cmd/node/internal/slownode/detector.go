@@ -49,7 +49,7 @@ func (d *detector) observe(now time.Time, sample peer.Delays, peers []peer.Delay
 		d.cause, d.delay = cause, delay
 		d.backoff.recordFailure(now, minBackoff)
 	case confirmed:
-		d.backoff.since = now
+		d.cause, d.delay, d.backoff.since = cause, delay, now
 	case d.backoff.remaining(now) == 0:
 		d.cause = ""
 	}
@@ -65,10 +65,20 @@ func (d *detector) compare(peers []peer.Delays, nodes int) (cause string, delay 
 			}
 		}
 		if median >= r.tolerated && faster > nodes/2 {
-			return r.name, median
+			return d.blame(r, median)
 		}
 	}
 	return "", 0
+}
+
+// blame returns the cause of a resource's delay. A node that waits for the CPU about as long has only a CPU shortage, even if its peers
+// are short of CPU too.
+func (d *detector) blame(r resource, delay time.Duration) (cause string, _ time.Duration) {
+	cpu := resources[0]
+	if late := d.sorted(cpu)[windowSamples/2]; late >= cpu.tolerated && 2*late >= delay {
+		return cpu.name, late
+	}
+	return r.name, delay
 }
 
 // report returns the delays to send to the peers. For each resource, it picks the second highest sample. Peers compare their own medians

@@ -125,6 +125,13 @@ func (w *Watcher) checkSelf(now time.Time, nodes int, links map[string]peer.Link
 	}
 }
 
+// Slowness returns the resource that makes this node slow, and its delay. The cause is "" if the node is not slow.
+func (w *Watcher) Slowness() (cause string, delay time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.detector.cause, w.detector.delay
+}
+
 // Flapping reports whether a peer is in its backoff period after repeated failures. Leadership does not move back to such a peer.
 func (w *Watcher) Flapping(serverID string) bool {
 	w.mu.Lock()

@@ -21,6 +21,7 @@ func TestNodeIsSlowOnlyIfAMajorityIsMuchFaster(t *testing.T) {
 		want    string
 	}{
 		{"a lack of CPU time explains the other delays", starved, 5, []peer.Delays{fast, fast}, "cpu"},
+		{"also if the peers lack CPU time", starved, 5, []peer.Delays{fast, {CPU: 60 * time.Millisecond, Disk: time.Millisecond}}, "cpu"},
 		{"only the disk is slow", peer.Delays{Disk: time.Second}, 5, []peer.Delays{fast, fast}, "disk"},
 		{"the delay is brief", starved, 3, []peer.Delays{fast, fast}, ""},
 		{"the delay is small", peer.Delays{Disk: 20 * time.Millisecond}, 20, []peer.Delays{fast, fast}, ""},
