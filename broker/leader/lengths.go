@@ -131,9 +131,11 @@ func (t *statistics) update(s *queue.State) (list []Figures) {
 	}
 	if !l.known {
 		l.known, l.of, l.vhosts = true, make(map[queue.ID]counted), make(map[string]Length)
+		t.losses = make(losses)
 		s.Each(func(sq *queue.Queue) {
 			f := t.of(sq)
 			l.note(sq, &f)
+			t.losses.update(sq)
 		})
 		return nil
 	}
@@ -142,11 +144,12 @@ func (t *statistics) update(s *queue.State) (list []Figures) {
 		before := l.of[id]
 		if sq == nil {
 			l.set(id, counted{vhost: before.vhost})
+			delete(t.losses, id)
 			list = append(list, Figures{Queue: id, Gone: true})
 			continue
 		}
 		f := t.of(sq)
-		f.Before = before.Length
+		f.Before, f.NewLosses = before.Length, t.losses.update(sq)
 		l.note(sq, &f)
 		list = append(list, f)
 	}

@@ -41,6 +41,8 @@ type Figures struct {
 
 	Ledger *queue.Ledger // set only by Engine.All and Engine.These; nil below cluster level 4
 
+	NewLosses map[queue.Counter]uint64 `json:",omitempty"` // set only by Engine.Changed: the messages lost since its previous call
+
 	GroupStats
 
 	Details // set only if a single queue is requested
@@ -102,6 +104,7 @@ type statistics struct {
 	log     Log
 	queues  map[queue.ID]*queueRuntime // Engine.queues
 	lengths lengths
+	losses  losses
 }
 
 // of returns the statistics of one queue. The caller holds the state's lock.

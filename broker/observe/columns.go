@@ -37,6 +37,7 @@ const (
 	Average                         // the mean of the samples
 	AverageRate                     // growth per second over the samples
 	HeadTimestamp                   // timestamp of the first message; 0 means none, so a real 0 becomes the smallest positive float
+	RecentLosses                    // the sum of Queue.RecentLosses
 )
 
 // Averages reports whether the column is an average over the time range in Samples.
@@ -75,6 +76,10 @@ func (r *Recorder) Column(ctx context.Context, c Column) map[uint64]leader.Colum
 // applySamples combines the engines' values with the recorded samples. A queue without samples has not changed since this
 // node became its leader, so its average equals its current value.
 func (r *Recorder) applySamples(c *Column, groups map[uint64]leader.Column) {
+	if c.Kind == RecentLosses {
+		r.losses.addTo(groups)
+		return
+	}
 	if c.Kind == Capacity {
 		for group, g := range groups {
 			for i, v := range g.Values {

@@ -56,6 +56,7 @@ type Recorder struct {
 	queues  map[queue.ID]*record
 	lengths lengths // message counts per virtual host, summed over the queues that this node leads
 	leads   leadership
+	losses  recentLosses
 	churn   *stats.History
 	machine *stats.History
 }
@@ -86,7 +87,7 @@ func New(cfg Config) *Recorder {
 	return &Recorder{
 		cfg: cfg, global: cfg.Global.WithRates(), detailed: cfg.Detailed.WithRates(),
 		queries: make(chan query), queues: make(map[queue.ID]*record), lengths: make(lengths),
-		churn: new(stats.History), machine: new(stats.History),
+		churn: new(stats.History), machine: new(stats.History), losses: make(recentLosses),
 	}
 }
 
@@ -138,6 +139,7 @@ const machineEvery = 5
 func (r *Recorder) sample(ctx context.Context, second int64) {
 	r.second = second
 	r.pollQueues(ctx, second)
+	r.losses.expire(second)
 	if l := r.cfg.Clients(); l != nil {
 		l.Sample(second, r.detailed)
 	}
@@ -207,6 +209,7 @@ func (r *Recorder) note(group uint64, f *leader.Figures, second int64, keep stat
 		r.queues[f.Queue] = q
 	}
 	q.group = group
+	r.losses.note(group, f, second)
 	q.Add(second, f.Row(), keep)
 }
 
@@ -223,6 +226,7 @@ func baselineRow(f *leader.Figures) []uint64 {
 func (r *Recorder) Forget(ctx context.Context) {
 	r.with(ctx, func() {
 		clear(r.queues)
+		clear(r.losses)
 		r.churn, r.machine = new(stats.History), new(stats.History)
 		n := r.cfg.Stats
 		n.Exchanges.All(func(_ stats.ExchangeName, x *stats.Exchange) { x.History.Forget() })

@@ -15,6 +15,8 @@ type Queue struct {
 	Sampled stats.Figures // uses stats.QueueSchema
 	Served  float64       // fraction of recent time in which no message waited for a consumer
 	Changed int64         // Unix time of the last known activity
+
+	RecentLosses map[queue.Counter]uint64 // the messages lost within the LossWindow, while this node was the leader
 }
 
 // Queues returns statistics for the given queues, in no particular order. It omits queues that this node does not lead.
@@ -79,6 +81,7 @@ func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *s
 	r.with(ctx, func() {
 		for i := range list {
 			q := r.queues[list[i].Queue]
+			queues[i].RecentLosses = r.losses.of(list[i].Queue)
 			queues[i].Served = r.served(q, list[i].Consumers > 0, list[i].Ready > 0)
 			if q == nil && !ranges.Any() {
 				continue
