@@ -103,6 +103,8 @@ type ConsumerInfo struct {
 	Browse     bool
 
 	WaitingForMemory bool // the next delivery does not fit in the node's memory budget
+
+	History *stats.History // of the consumer's channel; nil in a protocol without channels
 }
 
 // Connections returns the named open connection. If name is "", it returns all open connections, sorted by name.
@@ -116,8 +118,19 @@ func (b *Broker) Connections(name string) []Info {
 	return infos
 }
 
+// infoWithProperties returns the client's Info with its client properties, which some protocols build only on request.
+func (c *Client) infoWithProperties() *Info {
+	p, ok := c.conn.(PropertyLister)
+	if !ok {
+		return &c.Info
+	}
+	i := c.Info
+	i.ClientProperties = p.ClientProperties()
+	return &i
+}
+
 func (c *Client) describe() Info {
-	i, status := c.Info, c.conn.Status()
+	i, status := *c.infoWithProperties(), c.conn.Status()
 	i.State, i.Pending = "running", status.Pending
 	i.Traffic, i.Reads, i.Writes, i.History = c.traffic.Row(), c.traffic.Reads.Load(), c.traffic.Writes.Load(), &c.history
 	for _, s := range c.listSessions() {
@@ -127,9 +140,6 @@ func (c *Client) describe() Info {
 	}
 	if d, ok := c.conn.(Detailer); ok {
 		i.Details = d.Details()
-	}
-	if p, ok := c.conn.(PropertyLister); ok {
-		i.ClientProperties = p.ClientProperties()
 	}
 	if status.Closing {
 		i.State = "closing"
@@ -196,6 +206,14 @@ func (s *Session) describe() ChannelInfo {
 	return i
 }
 
+// channelHistory returns the session's samples. Only channels are sampled, so it returns nil for any other session.
+func (s *Session) channelHistory() *stats.History {
+	if s.options.Channel == 0 {
+		return nil
+	}
+	return &s.history
+}
+
 // Consumers lists the consumers of all open connections, in no particular order.
 func (b *Broker) Consumers() (list []ConsumerInfo) {
 	for _, c := range b.named("") {
@@ -208,9 +226,9 @@ func (b *Broker) Consumers() (list []ConsumerInfo) {
 				filter = k.Filters.Text()
 			}
 			list = append(list, ConsumerInfo{
-				Connection: &c.Info, Channel: k.session.options.Channel, Queue: k.Queue.ID, Tag: k.Tag, NoAck: k.NoAck || k.Presettled,
+				Connection: c.infoWithProperties(), Channel: k.session.options.Channel, Queue: k.Queue.ID, Tag: k.Tag, NoAck: k.NoAck || k.Presettled,
 				Exclusive: k.Exclusive, Prefetch: k.Prefetch, Timeout: k.Timeout, Arguments: k.Arguments, Active: k.sub.Active(),
-				Filter: filter, Browse: k.Browse, WaitingForMemory: k.Memory.Waiting(),
+				Filter: filter, Browse: k.Browse, WaitingForMemory: k.Memory.Waiting(), History: k.session.channelHistory(),
 			})
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
 )
 
 // targets is the set of queues that a session has published to. Only the client's goroutine changes the set, so that goroutine may read it
@@ -53,4 +54,44 @@ func (b *Broker) Publishers(to queue.ID) (n int) {
 		}
 	}
 	return n
+}
+
+// PublisherInfo describes an open session that has published to a queue.
+type PublisherInfo struct {
+	Connection *Info
+	Channel    uint16
+	Queue      queue.ID
+	History    *stats.History // of the channel; nil in a protocol without channels
+}
+
+// PublishersTo lists the open sessions that have published to the queues, once for each queue.
+func (b *Broker) PublishersTo(queues []queue.ID) (list []PublisherInfo) {
+	wanted := make(map[queue.ID]struct{}, len(queues))
+	for _, id := range queues {
+		wanted[id] = struct{}{}
+	}
+	for _, c := range b.named("") {
+		for _, s := range c.listSessions() {
+			for _, id := range s.targets.among(wanted) {
+				list = append(list, PublisherInfo{c.infoWithProperties(), s.options.Channel, id, s.channelHistory()})
+			}
+		}
+	}
+	return list
+}
+
+// among returns the targets that are also in wanted. It iterates over the smaller set.
+func (t *targets) among(wanted map[queue.ID]struct{}) (ids []queue.ID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	smaller, larger := t.queues, wanted
+	if len(smaller) > len(larger) {
+		smaller, larger = larger, smaller
+	}
+	for id := range smaller {
+		if _, both := larger[id]; both {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }

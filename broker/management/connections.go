@@ -33,6 +33,10 @@ func (s *clientAPI) routes() []api.Route {
 			Match: "GET /api/warren/queues/{vhost}/{queue}/consumers", Tag: api.Management, VHost: api.VHostAccess,
 			Handler: s.queueConsumers, Query: api.Listing, Response: []Consumer{},
 		},
+		{
+			Match: "GET /api/warren/queues/{vhost}/{queue}/publishers", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.queuePublishers, Query: api.Listing, Response: []Publisher{},
+		},
 		{Match: "GET /api/connections", Tag: api.Management, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{}},
 		{Match: "GET /api/connections/{name}", Tag: api.Management, Handler: s.getConnection, Query: api.Sampling, Response: Connection{}},
 		{Match: "DELETE /api/connections/{name}", Tag: api.Management, Handler: s.deleteConnection, Query: "X-Reason"},
@@ -110,15 +114,13 @@ type Connection struct {
 	erlangProcess
 }
 
-// names returns the values that the "name" query parameter can match. They include any MQTT client ID or AMQP 1.0 container ID.
+// names returns the values that the "name" query parameter can match. They include every name that the client chose.
 func (c *Connection) names() []string {
-	if c.ContainerID != "" {
-		return []string{c.Name, c.ContainerID}
-	}
+	names := []string{c.Name, c.UserProvidedName, c.ContainerID}
 	if id, ok := c.ClientProperties["client_id"].(string); ok && strings.Contains(c.Protocol, "MQTT") {
-		return []string{c.Name, id}
+		names = append(names, id)
 	}
-	return []string{c.Name}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
 // erlangProcess holds the Erlang process statistics that RabbitMQ reports for a connection or channel. In Warren they are always zero.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/internal/api"
@@ -30,11 +31,14 @@ type Consumer struct {
 	Browse         bool           `json:"browse"` // the consumer reads without removing messages
 
 	WaitingForMemory bool `json:"waiting_for_memory,omitempty"` // the next delivery does not fit in the node's memory budget
+
+	UserProvidedName string   `json:"user_provided_name,omitempty"`   // the name that the client chose
+	ChannelRate      *float64 `json:"channel_deliver_rate,omitempty"` // messages per second to all consumers of the channel; nil without a channel
 }
 
 // names returns the fields matched by the "name" query parameter.
 func (c *Consumer) names() []string {
-	return []string{c.Queue.Name, c.Tag, c.ChannelDetails.ConnectionName}
+	return []string{c.Queue.Name, c.Tag, c.ChannelDetails.ConnectionName, c.UserProvidedName}
 }
 
 // QueueName identifies a queue.
@@ -59,7 +63,8 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 	c := Consumer{
 		Queue: QueueName{q.Name, q.VHost}, Tag: i.Tag, Timeout: i.Timeout.Milliseconds(), Exclusive: i.Exclusive, AckRequired: !i.NoAck,
 		Prefetch: i.Prefetch, Active: true, ActivityStatus: "up", Arguments: message.JSONTable(i.Arguments), Filter: i.Filter, Browse: i.Browse,
-		WaitingForMemory: i.WaitingForMemory,
+		WaitingForMemory: i.WaitingForMemory, UserProvidedName: displayedName(i.Connection),
+		ChannelRate: channelRate(i.History, "deliver_get", time.Now().Unix()-1),
 		ChannelDetails: ChannelDetails{
 			Number: i.Channel, User: i.Connection.User, ConnectionName: i.Connection.Name, Node: node,
 		},

@@ -76,6 +76,16 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 		list = api.Objects(s.cfg.Logger, []logJSON{s.nodeAPI.localLog(req.After, req.Lines)})
 	case nodequery.Stuck:
 		list = api.Objects(s.cfg.Logger, []stuckJSON{s.stuck.localStuck(ctx, req)})
+	case nodequery.Diagnosis:
+		list = api.Objects(s.cfg.Logger, []nodeFacts{s.stuck.localFacts(ctx, req)})
+	case nodequery.QueueConsumers:
+		list = api.Objects(s.cfg.Logger, s.stuck.localConsumers(req.Queues))
+	case nodequery.QueuePublishers:
+		lister, ok := local.(PublisherLister)
+		if !ok {
+			return nil, false
+		}
+		list = api.Objects(s.cfg.Logger, lister.PublishersTo(req.Queues, s.cfg.Observer.Second(ctx)))
 	case nodequery.Tracing:
 		return nil, s.vhosts.applyTracing(req)
 	case nodequery.AdminCommand:

@@ -11,12 +11,17 @@ type toleranceJSON struct {
 	Metadata          int      `json:"metadata"`           // failures that the meta group tolerates; -1 if it has no majority
 	LimitingGroups    []uint64 `json:"limiting_groups"`    // queue groups that tolerate at most NodeFailures node failures
 	UnavailableGroups []uint64 `json:"unavailable_groups"` // queue groups that have no majority now
+
+	UnknownGroups []uint64 `json:"unknown_groups,omitempty"` // queue groups that have enough running replicas for a majority, but some are slow to respond
 }
 
 // tolerance computes how many more nodes can fail before the meta group or a queue group loses its majority.
 func tolerance(h Health, views []Sight, groups []groupJSON) toleranceJSON {
 	t := toleranceJSON{Metadata: max(spareVoters(len(liveMetadataVoters(h, views)), h.MetadataVoters), -1),
 		LimitingGroups: []uint64{}, UnavailableGroups: []uint64{}}
+	if t.Metadata < 0 && metadataMayHaveMajority(h, views) {
+		t.Metadata = 0
+	}
 	least := t.Metadata
 	for i := range groups {
 		least = min(least, groups[i].spareVoters())
@@ -24,6 +29,8 @@ func tolerance(h Health, views []Sight, groups []groupJSON) toleranceJSON {
 	t.NodeFailures = max(least, 0)
 	for i := range groups {
 		switch spare := groups[i].spareVoters(); {
+		case spare < 0 && groups[i].mayHaveMajority():
+			t.UnknownGroups = append(t.UnknownGroups, groups[i].ID)
 		case spare < 0:
 			t.UnavailableGroups = append(t.UnavailableGroups, groups[i].ID)
 		case spare == t.NodeFailures:
@@ -41,6 +48,28 @@ func liveMetadataVoters(h Health, views []Sight) (live []string) {
 		}
 	}
 	return live
+}
+
+// metadataMayHaveMajority reports whether the meta group has a majority if the voters that are slow to respond are counted.
+func metadataMayHaveMajority(h Health, views []Sight) bool {
+	voters := len(liveMetadataVoters(h, views))
+	for _, name := range h.MetadataNodes {
+		if unresponsive(name, views) {
+			voters++
+		}
+	}
+	return spareVoters(voters, h.MetadataVoters) >= 0
+}
+
+// mayHaveMajority reports whether the group has a majority if the replicas that are slow to respond are counted.
+func (g *groupJSON) mayHaveMajority() bool {
+	voters := 0
+	for i := range g.Replicas {
+		if r := &g.Replicas[i]; r.present() && !r.Damaged {
+			voters++
+		}
+	}
+	return spareVoters(voters, len(g.Replicas)) >= 0
 }
 
 // metadataNeeds reports whether the meta group would have no majority without the node.

@@ -76,12 +76,12 @@ func TestFailureTolerance(t *testing.T) {
 		sights []Sight
 		want   toleranceJSON
 	}{
-		{"five replicas", GroupPlan{Replicas: five}, whole, toleranceJSON{2, 2, group, none}},
-		{"five replicas, one down", GroupPlan{Replicas: five}, whole[:4], toleranceJSON{1, 1, group, none}},
-		{"three replicas on five nodes", GroupPlan{Replicas: five[:3]}, three, toleranceJSON{1, 2, group, none}},
-		{"one of three was wiped", GroupPlan{Replicas: five[:3], Replaced: five[1:2]}, three, toleranceJSON{0, 2, group, none}},
-		{"two of three are down", GroupPlan{Replicas: five[:3]}, three[2:], toleranceJSON{0, 0, none, group}},
-		{"no majority at all", GroupPlan{Replicas: five[:3]}, three[4:], toleranceJSON{0, -1, none, group}},
+		{"five replicas", GroupPlan{Replicas: five}, whole, toleranceJSON{2, 2, group, none, nil}},
+		{"five replicas, one down", GroupPlan{Replicas: five}, whole[:4], toleranceJSON{1, 1, group, none, nil}},
+		{"three replicas on five nodes", GroupPlan{Replicas: five[:3]}, three, toleranceJSON{1, 2, group, none, nil}},
+		{"one of three was wiped", GroupPlan{Replicas: five[:3], Replaced: five[1:2]}, three, toleranceJSON{0, 2, group, none, nil}},
+		{"two of three are down", GroupPlan{Replicas: five[:3]}, three[2:], toleranceJSON{0, 0, none, group, nil}},
+		{"no majority at all", GroupPlan{Replicas: five[:3]}, three[4:], toleranceJSON{0, -1, none, group, nil}},
 	} {
 		tc.plan.ID = 7
 		if got := tolerance(health, tc.sights, []groupJSON{groupOf(tc.plan, tc.sights)}); !reflect.DeepEqual(got, tc.want) {

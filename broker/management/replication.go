@@ -49,6 +49,10 @@ type Sight struct {
 
 	Transactions *TransactionStats `json:"transactions,omitempty"` // nil if the node runs an older version
 	Clock        *ClockSkew        `json:"clock,omitempty"`        // nil if the node has not measured any other node's clock
+
+	Slow      *Slowness `json:"slow,omitempty"`       // nil unless the node is slow
+	Connected []string  `json:"connected,omitempty"`  // the peers to which the node has a working link
+	SlowPeers []string  `json:"slow_peers,omitempty"` // the peers that have announced that they are slow
 }
 
 // ClockSkew is one node's measurement of the wall clock differences in the cluster, in milliseconds.
@@ -138,17 +142,22 @@ type groupReplicaJSON struct {
 	Since   int64  `json:"behind_since"`              // when the first missing entry was written, in Unix ms; 0 if unknown
 	Heard   int64  `json:"last_contact"`              // time of the last contact, in Unix ms; 0 means just now
 
+	Unresponsive bool `json:"unresponsive,omitempty"` // the node is not down, but did not respond, so the replica's state is unknown
+
 	catchingUp bool // the replica knows no leader yet, or has been missing an entry for several seconds
 }
 
 // live reports whether the replica counts toward a majority.
 func (r *groupReplicaJSON) live() bool { return r.Alive && r.Voter && !r.Damaged && r.Heard == 0 }
 
+// present reports whether the replica is a voter on a node that is not down, even if that node is too slow to respond.
+func (r *groupReplicaJSON) present() bool { return (r.Alive || r.Unresponsive) && r.Voter }
+
 // follows reports whether the replica is live and caught up. Such a replica does not delay commits.
 func (r *groupReplicaJSON) follows() bool { return r.live() && !r.catchingUp && r.Behind <= maxLag }
 
 // groupStates lists the states of a group, worst first.
-var groupStates = []string{"no leader", "damaged", "under-replicated", "lagging", "ok"}
+var groupStates = []string{"no leader", "unknown", "damaged", "under-replicated", "lagging", "ok"}
 
 // maxLag is the maximum lag, in entries, of a caught-up replica. It is nonzero because some entries are always in flight under load.
 const maxLag = 1000
@@ -164,6 +173,7 @@ type clusterJSON struct {
 	Sight      map[string]map[string]bool    `json:"sight" renamed:"reachability"` // reachability, keyed by source node and then destination node
 	RoundTrips map[string]map[string]float64 `json:"round_trips"`                  // in ms, keyed by source node and then destination node
 	Tolerance  toleranceJSON                 `json:"failure_tolerance"`
+	Health     clusterHealthJSON             `json:"health"`
 }
 
 type clusterNodeJSON struct {
@@ -180,7 +190,9 @@ type clusterNodeJSON struct {
 func (s *groupAPI) getCluster(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	all := clusterJSON{Nodes: []clusterNodeJSON{}, Sight: make(map[string]map[string]bool), RoundTrips: make(map[string]map[string]float64)}
 	views := s.clusterViews(r.Context())
-	all.Tolerance = tolerance(s.health(), views, s.groupStatuses(views))
+	groups := s.groupStatuses(views)
+	all.Tolerance = tolerance(s.health(), views, groups)
+	all.Health = clusterHealth(clusterFacts(s.nodes.Names(), views, groups, &all.Tolerance))
 	for _, n := range views {
 		leads := 0
 		for _, g := range n.Groups {
@@ -240,6 +252,15 @@ func (g *groupJSON) needs(node string) bool {
 	return here && len(g.Replicas) > 1 && (g.Leader == "" || others <= len(g.Replicas)/2)
 }
 
+func (g *groupJSON) hasUnresponsiveReplica() bool {
+	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Unresponsive })
+}
+
+// mayHaveHiddenLeader reports whether a node that did not respond could be leading the group.
+func (g *groupJSON) mayHaveHiddenLeader() bool {
+	return g.hasUnresponsiveReplica() && g.mayHaveMajority()
+}
+
 // electors returns the nodes whose replicas can take part in an election.
 func (g *groupJSON) electors() []string {
 	nodes := []string{}
@@ -279,22 +300,26 @@ func groupOf(plan GroupPlan, views []Sight) groupJSON {
 			continue
 		}
 		m, alive := members[node]
-		replica := groupReplicaJSON{Node: node, Alive: alive, Voter: g.Leader == "" || g.Leader == node, Damaged: m.Damaged}
+		replica := groupReplicaJSON{Node: node, Alive: alive, Voter: g.Leader == "" || g.Leader == node, Damaged: m.Damaged, Unresponsive: unresponsive(node, views)}
 		if i := slices.IndexFunc(leader.Followers, func(f Follower) bool { return f.Node == node }); i >= 0 {
 			f := leader.Followers[i]
 			replica.Voter, replica.Behind, replica.Bytes, replica.Since, replica.Heard = f.Voter, leader.Last-min(f.Last, leader.Last), f.Bytes, f.Since, f.Heard
 			replica.catchingUp = m.NoLeader || f.Overdue
 		}
-		damaged, missing, behind = damaged || replica.Damaged, missing || !alive || !replica.Voter, behind || replica.Behind > maxLag
+		damaged, missing, behind = damaged || replica.Damaged, missing || !replica.present(), behind || replica.Behind > maxLag
 		g.Replicas = append(g.Replicas, replica)
 	}
 	switch {
+	case g.Leader == "" && g.mayHaveHiddenLeader():
+		g.State = "unknown"
 	case g.Leader == "":
 		g.State = "no leader"
 	case damaged:
 		g.State = "damaged"
 	case missing:
 		g.State = "under-replicated"
+	case g.hasUnresponsiveReplica():
+		g.State = "unknown"
 	case behind:
 		g.State = "lagging"
 	default:

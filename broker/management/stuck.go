@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"reflect"
 	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/doctor"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
@@ -19,7 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// stuckAPI reports the queues and clients that are stalling message flow.
+// stuckAPI serves the doctor's report, and lists the queues and clients that are stalling message flow.
 type stuckAPI struct {
 	defs        api.Catalog
 	peers       nodequery.Client
@@ -27,6 +27,8 @@ type stuckAPI struct {
 	observer    Observer
 	local       Local
 	queueGroups *groupAPI
+	now         func() time.Time // the cluster time
+	targets     targetScanner
 }
 
 func (s *stuckAPI) routes() []api.Route {
@@ -44,6 +46,12 @@ const (
 // stuckJSON lists common causes of stalled messages, worst first in each category. Each node reports its own clients and the queues that it
 // leads. No node reports a leaderless queue, so the node that serves the HTTP request adds those.
 type stuckJSON struct {
+	// The fields of doctor.Report. They are empty in a single node's part.
+	Verdict  string           `json:"verdict"`
+	Summary  string           `json:"summary"`
+	Findings []doctor.Finding `json:"findings"`
+	Unknown  []string         `json:"unknown"`
+
 	Blocked        []stuckClient       `json:"blocked"` // blocked publishers
 	Leaderless     []leaderlessQueue   `json:"leaderless"`
 	Unacknowledged []stuckQueue        `json:"unacknowledged"` // queues whose consumers hold messages without acknowledging any
@@ -112,14 +120,18 @@ func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, _ api.Params) e
 		request.Name = cmp.Or(caller.User(), noUser)
 	}
 	var sum stuckJSON
-	for _, part := range nodequery.Collect[stuckJSON](r.Context(), s.peers, request) {
+	reports := queryNodes(r.Context(), s.peers, request)
+	for _, part := range reports.stuck {
 		sum.add(&part)
 	}
 	if sum.ChurnRate < minChurnRate {
 		sum.ChurnRate, sum.Recent = 0, nil
 	}
-	sum.Leaderless = s.leaderlessQueues(r.Context(), request.VHosts)
+	groups := s.queueGroups.groupStatuses(reports.views)
+	sum.Leaderless = s.leaderlessQueues(groups, request.VHosts)
 	sum.cut()
+	report := doctor.Diagnose(s.gatherFacts(r.Context(), &request, &reports, groups, &sum))
+	sum.Verdict, sum.Summary, sum.Findings, sum.Unknown = report.Verdict, report.Summary, report.Findings, report.Unknown
 	return api.Reply(w, &sum)
 }
 
@@ -191,11 +203,12 @@ func (c stuckChannel) rank() (float64, string) {
 }
 
 // leaderlessQueues returns the queues in vhosts whose groups have no leader.
-func (s *stuckAPI) leaderlessQueues(ctx context.Context, vhosts []string) (list []leaderlessQueue) {
-	views, byGroup := s.queueGroups.clusterViews(ctx), make(map[uint64]leaderlessQueue) // fields shared by each group's queues
+func (s *stuckAPI) leaderlessQueues(groups []groupJSON, vhosts []string) (list []leaderlessQueue) {
+	byGroup := make(map[uint64]leaderlessQueue) // fields shared by each group's queues
 	for _, plan := range s.nodes.Groups() {
-		if g := groupOf(plan, views); g.Leader == "" {
-			byGroup[plan.ID] = leaderlessQueue{Members: plan.Replicas, Online: g.electors()}
+		i := slices.IndexFunc(groups, func(g groupJSON) bool { return g.ID == plan.ID })
+		if i >= 0 && groups[i].State == "no leader" {
+			byGroup[plan.ID] = leaderlessQueue{Members: plan.Replicas, Online: groups[i].electors()}
 		}
 	}
 	if len(byGroup) == 0 {
@@ -236,11 +249,7 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 		if !known { // skip a channel whose connection opened after the connections were listed, or belongs to another user
 			continue
 		}
-		rate := func(what string) float64 {
-			v, _ := api.FieldAt(reflect.ValueOf(c.MessageStats), what+"_details.rate").(float64)
-			return v
-		}
-		channel := stuckChannel{client, c.Number, rate("return_unroutable"), rate("drop_unroutable"), c.Uncommitted, c.UncommittedAcks}
+		channel := stuckChannel{client, c.Number, c.rate("return_unroutable"), c.rate("drop_unroutable"), c.Uncommitted, c.UncommittedAcks}
 		if channel.Returned+channel.Dropped > 0 {
 			j.Unroutable = append(j.Unroutable, channel)
 		}

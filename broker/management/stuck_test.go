@@ -50,6 +50,12 @@ func stalled(t *testing.T) *world {
 	return w
 }
 
+// listsOf removes the doctor's report from a response, and leaves the lists that follow it.
+func listsOf(body string) string {
+	_, lists, _ := strings.Cut(body, `,"blocked":`)
+	return `{"blocked":` + lists
+}
+
 func TestStuckEndpointListsEveryKindOfStuckQueueAndClient(t *testing.T) {
 	w := stalled(t)
 	queue := func(name string, ready, unacked, consumers int) string {
@@ -65,14 +71,14 @@ func TestStuckEndpointListsEveryKindOfStuckQueueAndClient(t *testing.T) {
 		`"undelivered":[` + queue("q2", 4, 0, 1) + `,` + queue("q7", 1, 2, 10) + `],"paused":[],` + unroutable + `,` +
 		`"transactional":[{"connection":` + boss + `,"number":1,"returned":0,"dropped":0,"messages_uncommitted":3,"acks_uncommitted":1}],` +
 		`"turnover":1,"newcomers":[{"user":"boss","peer_host":"h","user_provided_name":"mine","connections":2},{"user":"clerk","peer_host":"h","connections":1}],` +
-		`"connection_churn_rate":1,"recent_connections":[{"user":"boss","peer_host":"h","user_provided_name":"mine","connections":2},{"user":"clerk","peer_host":"h","connections":1}]}`; answer.Code != http.StatusOK || answer.Body.String() != want {
+		`"connection_churn_rate":1,"recent_connections":[{"user":"boss","peer_host":"h","user_provided_name":"mine","connections":2},{"user":"clerk","peer_host":"h","connections":1}]}`; answer.Code != http.StatusOK || listsOf(answer.Body.String()) != want {
 		t.Errorf("%d %s\nwant %s", answer.Code, answer.Body, want)
 	}
 	// A user with no monitoring tag and no virtual host access sees only their own clients.
 	answer = w.as("clerk", "GET /api/warren/stuck")
 	if want := `{"blocked":[],"leaderless":[],"unacknowledged":[],"unconsumed":[],"undelivered":[],"paused":[],` + unroutable + `,"transactional":[],` +
 		`"turnover":1,"newcomers":[{"user":"clerk","peer_host":"h","connections":1}],` +
-		`"connection_churn_rate":1,"recent_connections":[{"user":"clerk","peer_host":"h","connections":1}]}`; answer.Code != http.StatusOK || answer.Body.String() != want {
+		`"connection_churn_rate":1,"recent_connections":[{"user":"clerk","peer_host":"h","connections":1}]}`; answer.Code != http.StatusOK || listsOf(answer.Body.String()) != want {
 		t.Errorf("%d %s\nwant %s", answer.Code, answer.Body, want)
 	}
 }
@@ -107,7 +113,7 @@ func TestReportOfStuckClientsIsLimitedInSize(t *testing.T) {
 		w.clients = append(w.clients, Connection{Name: fmt.Sprintf("c%03d", i), State: "blocked"})
 	}
 	code, got := w.do("GET /api/warren/stuck")
-	if n := strings.Count(got, `"state":"blocked"`); code != http.StatusOK || n != maxStuck || !strings.HasPrefix(got, `{"blocked":[{"name":"c000"`) {
+	if n := strings.Count(got, `"state":"blocked"`); code != http.StatusOK || n != maxStuck || !strings.HasPrefix(listsOf(got), `{"blocked":[{"name":"c000"`) {
 		t.Errorf("%d with %d: %.200s", code, n, got)
 	}
 	if perClient := w.told / (3 * maxStuck); perClient > 60 {

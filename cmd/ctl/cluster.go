@@ -20,6 +20,7 @@ type clusterStatus struct {
 
 	tolerance *failureTolerance // nil if the node did not report its failure tolerance
 	clocks    nodeClocks
+	health    *diagnosis // of the nodes and queue groups; nil if the node did not report it
 }
 
 func clusterCommand() *command {
@@ -42,7 +43,7 @@ func clusterCommand() *command {
 			if s.control, err = c.ownStatus(); err != nil {
 				return err
 			}
-			if s.tolerance, s.clocks, err = c.clusterHealth(); err != nil {
+			if err := c.clusterHealth(&s); err != nil {
 				return err
 			}
 			s.reconcileLiveness()
@@ -66,6 +67,27 @@ func (s *clusterStatus) reconcileLiveness() {
 	for i, n := range s.control.Nodes {
 		s.control.Nodes[i].Alive = n.Alive && runs[n.Name]
 	}
+}
+
+// verdict returns one line that sums up the state of the nodes and queue groups, or "" if the node did not report it.
+func (s *clusterStatus) verdict() string {
+	if s.health == nil {
+		return ""
+	}
+	var problems []string
+	for _, f := range s.health.Findings {
+		problems = append(problems, f.Summary+".")
+	}
+	for _, alarm := range texts(alarms(s.nodes)) {
+		problems = append(problems, alarm+".")
+	}
+	switch {
+	case len(problems) > 0:
+		return "Verdict: " + strings.Join(append(problems, s.health.Unknown...), " ") + " For remedies, run warrenctl doctor.\n\n"
+	case len(s.health.Unknown) > 0:
+		return "Verdict: unknown. " + strings.Join(s.health.Unknown, " ") + "\n\n"
+	}
+	return "Verdict: all nodes are running, and every queue group has a leader\n\n"
 }
 
 // text renders the cluster status as the sections that rabbitmqctl prints, followed by Warren's own sections.
@@ -95,6 +117,7 @@ func (s *clusterStatus) text() string {
 	}
 	basics := []string{"Cluster name: " + s.ClusterName, fmt.Sprintf("Total CPU cores available cluster-wide: %d", total)}
 	var b strings.Builder
+	b.WriteString(s.verdict())
 	for _, section := range []struct {
 		head  string
 		lines []string

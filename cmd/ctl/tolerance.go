@@ -15,12 +15,14 @@ type failureTolerance struct {
 	Metadata          int      `json:"metadata"`
 	LimitingGroups    []uint64 `json:"limiting_groups"`
 	UnavailableGroups []uint64 `json:"unavailable_groups"`
+	UnknownGroups     []uint64 `json:"unknown_groups,omitempty"`
 }
 
-// clusterHealth fetches the failure tolerance and the node clocks. Both are nil if the node's version does not report
-// them or the user lacks monitoring permission.
-func (c *call) clusterHealth() (*failureTolerance, nodeClocks, error) {
+// clusterHealth fetches the failure tolerance, the node clocks and the diagnosis of the nodes. They stay nil if the node's version does not
+// report them or the user lacks monitoring permission.
+func (c *call) clusterHealth(s *clusterStatus) error {
 	var cluster struct {
+		Health    *diagnosis        `json:"health"`
 		Tolerance *failureTolerance `json:"failure_tolerance"`
 		Nodes     []struct {
 			Name  string     `json:"name"`
@@ -29,7 +31,7 @@ func (c *call) clusterHealth() (*failureTolerance, nodeClocks, error) {
 	}
 	err := c.node.Get(c.ctx, control.Path("warren", "cluster"), &cluster)
 	if r, refused := errors.AsType[*control.Refusal](err); (refused && r.Code == http.StatusUnauthorized) || isMissing(err) {
-		return nil, nil, nil
+		return nil
 	}
 	clocks := make(nodeClocks)
 	for _, n := range cluster.Nodes {
@@ -37,7 +39,8 @@ func (c *call) clusterHealth() (*failureTolerance, nodeClocks, error) {
 			clocks[n.Name] = *n.Clock
 		}
 	}
-	return cluster.Tolerance, clocks, err
+	s.tolerance, s.clocks, s.health = cluster.Tolerance, clocks, cluster.Health
+	return err
 }
 
 // text returns the failure tolerance section of cluster_status, or "" if t is nil.
@@ -57,6 +60,9 @@ func (t *failureTolerance) text() string {
 	}
 	if len(t.UnavailableGroups) > 0 {
 		lines = append(lines, "Queue groups without a majority: "+groupList(t.UnavailableGroups))
+	}
+	if len(t.UnknownGroups) > 0 {
+		lines = append(lines, "Queue groups whose state is unknown, because nodes are slow to respond: "+groupList(t.UnknownGroups))
 	}
 	return strings.Join(lines, "\n") + "\n\n"
 }

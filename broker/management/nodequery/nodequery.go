@@ -41,6 +41,10 @@ const (
 	ResetStats  Kind = "figures, sampled anew" // Request.Name optionally selects a node
 	Tracing     Kind = "tracing"               // turns tracing of VHosts[0] on or off according to Value; Name optionally selects a node
 
+	Diagnosis       Kind = "diagnosis"        // facts for the doctor's report; the parameters are those of Stuck
+	QueuePublishers Kind = "queue publishers" // the publishers to Request.Queues
+	QueueConsumers  Kind = "queue consumers"  // the consumers of Request.Queues
+
 	// Only the node given in Request.Name responds to the following kinds.
 	Log            Kind = "log" // the newest log lines after line Request.After, limited to Request.Lines
 	AdminCommand   Kind = "order"

@@ -119,6 +119,18 @@ func (c *Clients) Publishers(to queue.ID) int {
 	return 0
 }
 
+// PublishersTo describes the channels that have published to the queues.
+func (c *Clients) PublishersTo(queues []queue.ID, second int64) (list []management.Publisher) {
+	if clients := c.Broker.Load(); clients != nil {
+		for _, i := range clients.PublishersTo(queues) {
+			list = append(list, management.DescribePublisher(c.node, &i, second))
+		}
+	}
+	return list
+}
+
+var _ management.PublisherLister = (*Clients)(nil)
+
 // Consumers describes the consumers of a virtual host, or all consumers if vhost is empty. It omits direct reply-to consumers, because
 // their queues are hidden from operators.
 func (c *Clients) Consumers(vhost string) (list []management.Consumer) {

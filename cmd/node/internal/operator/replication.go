@@ -7,9 +7,12 @@ import (
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 )
 
@@ -25,6 +28,9 @@ type Replication struct {
 	Members             *membership.Membership
 	Storage             *log.Log
 	Clock               *cluster.Clock
+	Conns               *peer.Conns
+	Slowness            func() (cause string, delay time.Duration) // of this node
+	Disk                func() stall.State
 }
 
 // Sight returns this node's own view of connectivity and replication.
@@ -36,6 +42,7 @@ func (r *Replication) Sight() management.Sight {
 	if skew, known := r.Clock.Skew(); known {
 		s.Clock = &management.ClockSkew{Offset: skew.Offset.Milliseconds(), Skew: skew.Spread.Milliseconds()}
 	}
+	r.addSlowness(&s)
 	s.MetadataLost = r.Meta.Status().Lost
 	for _, m := range r.Members.Members() {
 		if m.Alive {
@@ -70,6 +77,26 @@ func (r *Replication) Sight() management.Sight {
 		s.Groups = append(s.Groups, management.GroupMember{Group: id, Damaged: true, Followers: []management.Follower{}})
 	}
 	return s
+}
+
+// addSlowness adds the facts that tell a slow node from one that is down.
+func (r *Replication) addSlowness(s *management.Sight) {
+	if cause, delay := r.Slowness(); cause != "" {
+		s.Slow = &management.Slowness{Cause: cause, Delay: delay.Milliseconds()}
+	} else if r.Disk() != stall.Healthy {
+		s.Slow = &management.Slowness{Cause: "disk"}
+	}
+	for _, n := range r.Meta.Nodes() {
+		if n.Name == r.Name {
+			continue
+		}
+		if r.Conns.LinkStatus(n.ID).Healthy {
+			s.Connected = append(s.Connected, n.Name)
+		}
+		if r.View.Announced(n.ID, nodestate.FlagSlow|nodestate.FlagDiskStalled) {
+			s.SlowPeers = append(s.SlowPeers, n.Name)
+		}
+	}
 }
 
 // silence is the time without a response after which an idle follower is reported as silent.

@@ -1,0 +1,148 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/management/internal/doctor"
+	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// nodeReports holds the nodes' responses to the queries of one report.
+type nodeReports struct {
+	stuck []stuckJSON
+	facts []nodeFacts
+	views []Sight
+	nodes []Node
+}
+
+// queryNodes sends the queries concurrently, so that an unresponsive node costs only one timeout.
+func queryNodes(ctx context.Context, peers nodequery.Client, stuck nodequery.Request) (r nodeReports) {
+	facts := stuck
+	facts.Kind = nodequery.Diagnosis
+	var queries sync.WaitGroup
+	queries.Go(func() { r.stuck = nodequery.Collect[stuckJSON](ctx, peers, stuck) })
+	queries.Go(func() { r.facts = nodequery.Collect[nodeFacts](ctx, peers, facts) })
+	queries.Go(func() { r.views = nodequery.Collect[Sight](ctx, peers, nodequery.Request{Kind: nodequery.ClusterView}) })
+	queries.Go(func() { r.nodes = nodequery.Collect[Node](ctx, peers, nodequery.Request{Kind: nodequery.Node}) })
+	queries.Wait()
+	return r
+}
+
+// gatherFacts combines the nodes' reports into the input of the doctor's rules. sum holds the merged lists of the stuck report.
+func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *nodeReports, groups []groupJSON, sum *stuckJSON) *doctor.Facts {
+	t := tolerance(s.queueGroups.health(), r.views, groups)
+	f := &doctor.Facts{
+		Cluster: clusterFacts(s.nodes.Names(), r.views, groups, &t), Targets: s.targets.missing(s.defs, req.VHosts),
+		Queues: s.troubledQueues(ctx, r.facts), Unroutable: mergeUnroutable(r.facts),
+	}
+	for i := range f.Cluster.Nodes {
+		r.describe(&f.Cluster.Nodes[i])
+	}
+	for _, q := range sum.Leaderless {
+		f.Cluster.LeaderlessQueues = append(f.Cluster.LeaderlessQueues, q.Name)
+	}
+	for _, part := range r.stuck {
+		for _, c := range part.Blocked {
+			if c.State != "flow" { // flow control is normal under load
+				f.Blocked = append(f.Blocked, doctor.Client{
+					Connection: c.Name, Name: c.UserProvidedName, User: c.User, Node: c.Node, Reason: cmp.Or(c.BlockedReason, c.State),
+				})
+			}
+		}
+	}
+	for i := range sum.WaitingForMemory {
+		f.Starved = append(f.Starved, sum.WaitingForMemory[i].client())
+	}
+	return f
+}
+
+// describe adds a node's alarms, and whether any of its reports is missing.
+func (r *nodeReports) describe(n *doctor.Node) {
+	i := slices.IndexFunc(r.nodes, func(x Node) bool { return x.Name == n.Name })
+	n.Unchecked = i < 0 || !slices.ContainsFunc(r.facts, func(x nodeFacts) bool { return x.Node == n.Name })
+	if i >= 0 && r.nodes[i].MemAlarm {
+		n.Alarms = append(n.Alarms, "memory")
+	}
+	if i >= 0 && r.nodes[i].DiskFreeAlarm {
+		n.Alarms = append(n.Alarms, "disk")
+	}
+}
+
+// troubledQueues returns the queues that the nodes reported, longest first, with their publishers and consumers.
+func (s *stuckAPI) troubledQueues(ctx context.Context, parts []nodeFacts) (list []doctor.Queue) {
+	var all []queueFacts
+	for _, part := range parts {
+		all = append(all, part.Queues...)
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	slices.SortFunc(all, func(a, b queueFacts) int { return cmp.Or(cmp.Compare(b.Length, a.Length), cmp.Compare(a.ID, b.ID)) })
+	all = slices.CompactFunc(all, func(a, b queueFacts) bool { return a.ID == b.ID }) // an old and a new leader may both report a queue
+	ids := make([]queue.ID, len(all))
+	for i := range all {
+		ids[i] = all[i].ID
+	}
+	publishers, consumers := make(map[queue.ID][]doctor.Client), make(map[QueueName][]doctor.Client)
+	var queries sync.WaitGroup
+	queries.Go(func() {
+		for _, p := range publishersTo(ctx, s.peers, ids) {
+			c := doctor.Client{Connection: p.ConnectionName, Name: p.UserProvidedName, User: p.User, Node: p.Node, Rate: p.ChannelRate}
+			publishers[p.Queue] = append(publishers[p.Queue], c)
+		}
+	})
+	for _, c := range nodequery.Collect[Consumer](ctx, s.peers, nodequery.Request{Kind: nodequery.QueueConsumers, Queues: ids}) {
+		consumers[c.Queue] = append(consumers[c.Queue], c.client())
+	}
+	queries.Wait()
+	for _, q := range all {
+		q.Facts.PublishedBy, q.Facts.ConsumedBy = publishers[q.ID], consumers[QueueName{q.Facts.Name, q.Facts.VHost}]
+		list = append(list, q.Facts)
+	}
+	return list
+}
+
+// localConsumers returns this node's consumers of the queues.
+func (s *stuckAPI) localConsumers(ids []queue.ID) []Consumer {
+	wanted := make(map[QueueName]bool, len(ids))
+	s.defs.View(func(t *topology.Topology) {
+		for _, id := range ids {
+			if q := t.QueueByID(id); q != nil {
+				wanted[QueueName{q.Name, q.VHost}] = true
+			}
+		}
+	})
+	var list []Consumer
+	for _, c := range s.local.Consumers("") {
+		if wanted[c.Queue] {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+func (c *Consumer) client() doctor.Client {
+	d := &c.ChannelDetails
+	return doctor.Client{Connection: d.ConnectionName, Name: c.UserProvidedName, User: d.User, Node: d.Node, Rate: c.ChannelRate, Prefetch: c.Prefetch}
+}
+
+// mergeUnroutable sums the nodes' counts by virtual host.
+func mergeUnroutable(parts []nodeFacts) (list []doctor.Unroutable) {
+	for _, part := range parts {
+		for _, u := range part.Unroutable {
+			i, found := slices.BinarySearchFunc(list, u.VHost, func(x doctor.Unroutable, vhost string) int { return cmp.Compare(x.VHost, vhost) })
+			if !found {
+				list = slices.Insert(list, i, u)
+				continue
+			}
+			list[i].Dropped, list[i].Returned = list[i].Dropped+u.Dropped, list[i].Returned+u.Returned
+			list[i].Publishers = append(list[i].Publishers, u.Publishers...)
+		}
+	}
+	return list
+}

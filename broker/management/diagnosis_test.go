@@ -1,0 +1,69 @@
+package management
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/management/internal/doctor"
+)
+
+func TestReportNamesMissingDeadLetterTargetsOfTheUsersVHosts(t *testing.T) {
+	w := newWorld(t)
+	w.addUser("boss", "monitoring", "/")
+	w.addUser("clerk", "monitoring")
+	w.steps([]step{
+		{`PUT /api/queues/%2F/no-exchange {"durable":true,"arguments":{"x-dead-letter-exchange":"dlx"}}`, 201, ""},
+		{`PUT /api/queues/%2F/no-queue {"durable":true,"arguments":{"x-dead-letter-exchange":"","x-dead-letter-routing-key":"dlq"}}`, 201, ""},
+		{`PUT /api/queues/%2F/fine {"durable":true,"arguments":{"x-dead-letter-exchange":"amq.fanout"}}`, 201, ""},
+	})
+	for user, want := range map[string][]string{"boss": {"no-exchange", "no-queue"}, "clerk": nil} {
+		body := w.as(user, "GET /api/warren/stuck").Body.String()
+		var report doctor.Report
+		if err := json.Unmarshal([]byte(body), &report); err != nil || !strings.HasPrefix(body, `{"verdict":`) {
+			t.Fatal(err, body)
+		}
+		var queues []string
+		for _, f := range report.Findings {
+			if f.Kind == "dead_letter_target_missing" {
+				queues = append(queues, f.Queue)
+			}
+		}
+		if !slices.Equal(queues, want) {
+			t.Errorf("%s sees %v, want %v", user, queues, want)
+		}
+	}
+}
+
+func TestSlowNodesDoNotCostTheirGroupsTheMajority(t *testing.T) {
+	all := []string{"n1", "n2", "n3"}
+	follower := []GroupMember{{Group: 7}}
+	for name, tc := range map[string]struct {
+		views                []Sight
+		n3, group            string
+		unknown, unavailable int
+	}{
+		"the leader is too slow to hear its followers": {
+			ledByN1(Follower{Node: "n2", Voter: true, Heard: 1}, Follower{Node: "n3", Voter: true, Heard: 1}), "running", "ok", 1, 0,
+		},
+		"two nodes do not respond": {[]Sight{{Node: "n1", Sees: all, Connected: all, Groups: follower}}, "unknown", "unknown", 1, 0},
+		"two nodes are slow":       {[]Sight{{Node: "n1", Sees: all, SlowPeers: all[1:], Groups: follower}}, "slow", "unknown", 1, 0},
+		"two nodes are down":       {[]Sight{{Node: "n1", Sees: all[:1], SlowPeers: all[1:], Groups: follower}}, "down", "no leader", 0, 1},
+	} {
+		g := groupOf(GroupPlan{ID: 7, Replicas: all}, tc.views)
+		got := tolerance(Health{MetadataVoters: 3, MetadataNodes: all}, tc.views, []groupJSON{g})
+		if len(got.UnknownGroups) != tc.unknown || len(got.UnavailableGroups) != tc.unavailable || got.Metadata < 0 != (tc.unavailable > 0) {
+			t.Errorf("%s: %+v", name, got)
+		}
+		if n3 := stateOfNode("n3", tc.views); n3 != tc.n3 || g.State != tc.group {
+			t.Errorf("%s: n3 is %s and the group is %s, want %s and %s", name, n3, g.State, tc.n3, tc.group)
+		}
+	}
+}
+
+func TestConnectionsAreFoundByTheirDisplayedName(t *testing.T) {
+	w := newWorld(t)
+	w.clients = []Connection{{Name: "c1", UserProvidedName: "billing"}, {Name: "c2"}}
+	w.steps([]step{{"GET /api/connections?page=1&name=bill&columns=name", 200, `"items":[{"name":"c1"}]`}})
+}

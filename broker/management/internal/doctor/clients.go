@@ -1,0 +1,74 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// maxClients limits the publishers and the consumers that one finding names.
+const maxClients = 10
+
+// Client is a connection that takes part in a finding.
+type Client struct {
+	Connection string   `json:"connection"`
+	Name       string   `json:"name,omitempty"` // the name that the client chose
+	User       string   `json:"user"`
+	Node       string   `json:"node"`
+	Rate       *float64 `json:"rate,omitempty"` // messages per second on the client's channel, over all queues; nil if unknown
+	Prefetch   int      `json:"prefetch,omitempty"`
+	Reason     string   `json:"reason,omitempty"` // why the client is blocked
+}
+
+func (c *Client) rate() float64 { return *cmp.Or(c.Rate, new(0.0)) }
+
+// busiest returns the clients with the highest rates.
+func busiest(clients []Client) []Client {
+	sorted := slices.SortedFunc(slices.Values(clients), func(a, b Client) int {
+		return cmp.Or(cmp.Compare(b.rate(), a.rate()), cmp.Compare(a.Connection, b.Connection))
+	})
+	return sorted[:min(maxClients, len(sorted))]
+}
+
+func blockedPublishers(blocked []Client) (found []Finding) {
+	byReason := make(map[string][]Client)
+	for _, c := range blocked {
+		byReason[c.Reason] = append(byReason[c.Reason], c)
+	}
+	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
+		found = append(found, Finding{
+			Kind: "publishers_blocked", Severity: Critical, Summary: "Publishers are blocked: " + reason,
+			Evidence: []string{"The broker has stopped reading from " + count(len(byReason[reason]), "connection") + "."}, Publishers: busiest(byReason[reason]),
+			Remedy: "Consume or purge messages, or add memory or disk space. If the reason names a quota, raise that limit of the virtual host or user.",
+		})
+	}
+	return found
+}
+
+func starvedConsumers(starved []Client) []Finding {
+	if len(starved) == 0 {
+		return nil
+	}
+	return []Finding{{
+		Kind: "consumers_wait_for_memory", Severity: Warning, Summary: "Consumers are waiting for memory",
+		Evidence: []string{"The next message for " + count(len(starved), "consumer") + " does not fit in the node's memory budget."}, Consumers: busiest(starved),
+		Remedy: "Disconnect the clients that have stopped reading or hold too many unacknowledged messages, set a prefetch limit, or add memory.",
+	}}
+}
+
+// Unroutable counts a virtual host's messages that reached no queue during the last Window seconds.
+type Unroutable struct {
+	VHost             string
+	Dropped, Returned uint64
+	Publishers        []Client // those that publish such messages now
+}
+
+func (u *Unroutable) finding() Finding {
+	return Finding{
+		Kind: "unroutable_messages", Severity: Warning, VHost: u.VHost, Summary: fmt.Sprintf("Messages in virtual host %q match no binding", u.VHost),
+		Evidence:   []string{fmt.Sprintf("In the last %d s, %d were dropped and %d were returned to their publishers.", Window, u.Dropped, u.Returned)},
+		Publishers: busiest(u.Publishers),
+		Remedy:     "Check the exchange and routing key with warrenctl explain_route. Add the missing binding, or an alternate exchange.",
+	}
+}

@@ -1,0 +1,111 @@
+// Package doctor turns facts about a cluster into findings, each with its evidence and a remedy. It is pure: the caller gathers the facts.
+// docs/operate/doctor.md lists the findings and their thresholds.
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// The verdicts of a Report.
+const (
+	Healthy     = "healthy"
+	HasFindings = "findings"
+	Unknown     = "unknown" // nothing was found, but some facts are missing
+)
+
+// The severities of a Finding.
+const (
+	Critical = "critical" // messages cannot flow
+	Warning  = "warning"
+)
+
+// maxPerKind limits the findings of one kind, because a longer list would not help an operator.
+const maxPerKind = 100
+
+// Facts is the input of Diagnose.
+type Facts struct {
+	Cluster    Cluster
+	Queues     []Queue // the queues that may be in trouble, worst first
+	Targets    []MissingTarget
+	Unroutable []Unroutable
+	Blocked    []Client // publishers that an alarm or a quota blocks
+	Starved    []Client // consumers that wait for memory
+}
+
+// Report is the result of Diagnose.
+type Report struct {
+	Verdict  string    `json:"verdict"`
+	Summary  string    `json:"summary"`
+	Findings []Finding `json:"findings"` // critical ones first
+	Unknown  []string  `json:"unknown"`  // what could not be checked
+}
+
+// Finding is one problem. Programs may rely on Kind, Severity and Cause. The texts are for people.
+type Finding struct {
+	Kind       string   `json:"kind"`
+	Severity   string   `json:"severity"`
+	Summary    string   `json:"summary"`
+	Node       string   `json:"node,omitempty"`
+	VHost      string   `json:"vhost,omitempty"`
+	Queue      string   `json:"queue,omitempty"`
+	Cause      string   `json:"cause,omitempty"`
+	Evidence   []string `json:"evidence"`
+	Publishers []Client `json:"publishers,omitempty"`
+	Consumers  []Client `json:"consumers,omitempty"`
+	Remedy     string   `json:"remedy"`
+}
+
+// Diagnose applies all rules to the facts.
+func Diagnose(f *Facts) Report {
+	found := slices.Concat(f.Cluster.findings(), blockedPublishers(f.Blocked), starvedConsumers(f.Starved), missingTargets(f.Targets, f.Queues))
+	for i := range f.Queues {
+		found = append(found, f.Queues[i].flowFindings()...)
+		found = append(found, f.Queues[i].discards()...)
+	}
+	for _, u := range f.Unroutable {
+		found = append(found, u.finding())
+	}
+	slices.SortStableFunc(found, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) }) // "critical" sorts before "warning"
+	r := Report{Verdict: Healthy, Summary: "No problems found", Findings: []Finding{}, Unknown: f.Cluster.unknowns()}
+	listed := make(map[string]int)
+	for _, finding := range found {
+		listed[finding.Kind]++
+		if listed[finding.Kind] <= maxPerKind {
+			r.Findings = append(r.Findings, finding)
+		}
+	}
+	switch {
+	case len(found) > 0:
+		r.Verdict, r.Summary = HasFindings, count(len(r.Findings), "problem")+" found"
+		if len(found) > len(r.Findings) {
+			r.Summary = "More than " + r.Summary
+		}
+	case len(r.Unknown) > 0:
+		r.Verdict, r.Summary = Unknown, "No problems found, but some checks could not be made"
+	}
+	return r
+}
+
+// count formats a number with a noun that has a regular plural.
+func count[N int | uint64](n N, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// list joins values with commas, and abbreviates a long list.
+func list[T any](values []T) string {
+	const shown = 12
+	var texts []string
+	for _, v := range values[:min(shown, len(values))] {
+		texts = append(texts, fmt.Sprint(v))
+	}
+	if len(values) > shown {
+		texts = append(texts, fmt.Sprintf("and %d more", len(values)-shown))
+	}
+	return strings.Join(texts, ", ")
+}

@@ -1,0 +1,124 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// The exit codes of doctor, in addition to 0 for a healthy cluster.
+const (
+	exitFindings = 1
+	exitUnknown  = 2
+)
+
+// diagnosis is the doctor's report in /api/warren/stuck.
+type diagnosis struct {
+	Verdict  string    `json:"verdict"`
+	Summary  string    `json:"summary"`
+	Findings []finding `json:"findings"`
+	Unknown  []string  `json:"unknown"`
+}
+
+type finding struct {
+	Kind       string          `json:"kind"`
+	Severity   string          `json:"severity"`
+	Summary    string          `json:"summary"`
+	Node       string          `json:"node,omitempty"`
+	VHost      string          `json:"vhost,omitempty"`
+	Queue      string          `json:"queue,omitempty"`
+	Cause      string          `json:"cause,omitempty"`
+	Evidence   []string        `json:"evidence"`
+	Publishers []findingClient `json:"publishers,omitempty"`
+	Consumers  []findingClient `json:"consumers,omitempty"`
+	Remedy     string          `json:"remedy"`
+}
+
+type findingClient struct {
+	Connection string   `json:"connection"`
+	Name       string   `json:"name,omitempty"`
+	User       string   `json:"user"`
+	Node       string   `json:"node"`
+	Rate       *float64 `json:"rate,omitempty"`
+	Prefetch   int      `json:"prefetch,omitempty"`
+	Reason     string   `json:"reason,omitempty"`
+}
+
+func doctorCommands() []*command {
+	return []*command{{
+		use: "doctor", section: healthChecks, format: "string",
+		short: "Finds problems with queues, clients and nodes, and suggests a remedy for each",
+		long: "Prints the same report as the management UI's page \"Why is it stuck?\", for the virtual hosts that the user may access.\n\n" +
+			"Exits with 0 if the cluster is healthy, with 1 if there are findings, and with 2 if nothing was found but some checks could not be made.",
+		run: runDoctor,
+	}}
+}
+
+func runDoctor(c *call, _ []string) error {
+	var d diagnosis
+	err := c.node.Get(c.ctx, control.Path("warren", "stuck"), &d)
+	refusal, refused := errors.AsType[*control.Refusal](err)
+	switch {
+	case errors.Is(err, control.ErrUnreachable), errors.Is(err, context.DeadlineExceeded), refused && refusal.Code >= http.StatusInternalServerError:
+		d = noDiagnosis(err.Error() + ". Check that the node is running and can reach a majority of the cluster, or try another node.")
+	case err != nil:
+		return err
+	case d.Verdict == "":
+		d = noDiagnosis("The node runs an older release. Use a node that has been upgraded.")
+	}
+	if err := c.printResult(d.text(), d); err != nil {
+		return err
+	}
+	switch d.Verdict {
+	case "healthy":
+		return nil
+	case "findings":
+		return &failure{code: exitFindings, text: d.Summary, bare: true}
+	}
+	return &failure{code: exitUnknown, text: d.Summary, bare: true}
+}
+
+func noDiagnosis(reason string) diagnosis {
+	return diagnosis{Verdict: "unknown", Summary: "The node did not provide a report", Findings: []finding{}, Unknown: []string{reason}}
+}
+
+func (d *diagnosis) text() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "Verdict: %s. %s.\n", d.Verdict, d.Summary)
+	for _, f := range d.Findings {
+		fmt.Fprintf(&b, "\n%s: %s [%s]\n", strings.ToUpper(f.Severity), f.Summary, f.Kind)
+		for _, line := range f.Evidence {
+			fmt.Fprintf(&b, "  %s\n", line)
+		}
+		for _, client := range f.Publishers {
+			fmt.Fprintf(&b, "  Publisher: %s\n", client.text())
+		}
+		for _, client := range f.Consumers {
+			fmt.Fprintf(&b, "  Consumer: %s\n", client.text())
+		}
+		fmt.Fprintf(&b, "  Remedy: %s\n", f.Remedy)
+	}
+	for _, line := range d.Unknown {
+		fmt.Fprintf(&b, "\nUNKNOWN: %s\n", line)
+	}
+	return b.String()
+}
+
+func (c *findingClient) text() string {
+	text := c.Connection
+	if c.Name != "" {
+		text = fmt.Sprintf("%q (%s)", c.Name, c.Connection)
+	}
+	text += fmt.Sprintf(", user %s, on %s", c.User, c.Node)
+	if c.Rate != nil {
+		text += fmt.Sprintf(", %.1f/s", *c.Rate)
+	}
+	if c.Prefetch > 0 {
+		text += fmt.Sprintf(", prefetch %d", c.Prefetch)
+	}
+	return text
+}
