@@ -1437,6 +1437,69 @@ await test("how_many_messages_are_meant_is_said_before", async () => {
   await reader.close();
 });
 
+await test("the_header_is_green_only_if_the_cluster_is_known_to_be_healthy", async () => {
+  const nodes = [{ name: "n1", running: true }, { name: "n2", running: true }];
+  for (const [verdict, kind, n2, text] of [
+    ["findings", "no_leader", "running", "Queues without a leader"], ["findings", "slow_node", "slow", "n2 slow"],
+    ["unknown", "", "running", "Cluster state unknown"], ["healthy", "", "running", "All nodes running"],
+  ]) {
+    const reader = await open("light");
+    const health = { verdict, findings: kind ? [{ kind }] : [], node_states: { n1: "running", n2 } };
+    const told = { "/api/nodes": nodes, "/api/warren/cluster": { health } };
+    await reader.addInitScript((told) => { // unlike pretend, this keeps the stream open, so the header does not show "Reconnecting…"
+      const events = Object.entries(told).map(([watch, body]) => `data: ${JSON.stringify({ watch, status: 200, body })}\n\n`).join("");
+      const stream = () => new Response(new ReadableStream({ start: (c) => c.enqueue(new TextEncoder().encode(events)) }));
+      const real = fetch;
+      window.fetch = async (path, options) => (String(path).includes("warren/events") ? stream() : real(path, options));
+    }, told);
+    await reader.goto(`${url}/#/audit`);
+    await reader.reload();
+    await reader.locator(`.top .badge${verdict === "healthy" ? ".ok" : ":not(.ok)"}`, { hasText: text }).waitFor();
+    await reader.close();
+  }
+});
+
+await test("a_finding_and_its_queue_name_the_clients", async () => {
+  const worker = await client("picky worker");
+  try {
+    const channel = await worker.createChannel();
+    await channel.assertQueue("poisoned", { exclusive: true });
+    const { consumerTag } = await channel.consume("poisoned", (m) => m && channel.nack(m));
+    channel.sendToQueue("poisoned", Buffer.from("m"));
+    await goto("stuck");
+    const found = page.locator(".finding", { hasText: "redelivery_loop" });
+    await found.getByRole("link", { name: "picky worker" }).nth(1).waitFor(); // as publisher and as consumer
+    await found.getByRole("link", { name: "poisoned" }).click();
+    for (const title of ["Consumers", "Publishers"]) await finding(title, /picky worker.* [\d.]+\/s/).waitFor();
+    await goto("connections?name=picky");
+    await see("picky worker");
+    await see("Administration", page.getByRole("group", { name: "Administration" }));
+    await channel.cancel(consumerTag);
+  } finally {
+    await worker.close();
+  }
+});
+
+await test("the_queue_list_shows_its_rates_on_a_laptop", async () => {
+  const reader = await open("light");
+  const members = ["n1", "n2", "n3"];
+  const message_stats = { publish_details: { rate: 12345 }, deliver_get_details: { rate: 12345 } };
+  const queue = {
+    name: "orders.europe.priority", vhost: "production-shop", type: "quorum", durable: true, state: "running", node: "rabbit@warren-0.warren", policy: "limits-for-orders",
+    members, online: members, arguments: { "x-message-ttl": 1, "x-max-length": 1 }, consumers: 12, messages_ready: 1234567, messages_unacknowledged: 1234,
+    oldest_ready_at: Date.now() - 12_300_000, message_stats,
+  };
+  const list = { items: [queue], page: 1, page_count: 1, total_count: 1, filtered_count: 1 };
+  const answer = (watch) => (watch.startsWith("/api/queues") ? list : watch.startsWith("/api/vhosts") ? [{ name: "/" }, { name: queue.vhost }] : watch === "/api/nodes" ? [] : {});
+  await pretend(reader, (watch) => ({ status: 200, body: answer(watch) }));
+  await reader.goto(`${url}/#/queues`);
+  await reader.reload();
+  await see(queue.vhost, reader.getByRole("table"));
+  const hidden = await reader.locator(".listing .scroll").evaluate((e) => e.scrollWidth - e.clientWidth);
+  if (hidden > 0) throw new Error(`${hidden} px are cut off`);
+  await reader.close();
+});
+
 await test("queues_without_a_leader_and_who_waits_for_it_are_found", async () => {
   const reader = await open("light");
   const none = Object.fromEntries(["unacknowledged", "unconsumed", "undelivered", "paused", "unroutable", "transactional", "newcomers"].map((kind) => [kind, []]));
@@ -1642,7 +1705,7 @@ await test("twenty_thousand_queues_are_no_burden", async () => {
     await reader.locator("main :is(td, .empty, dd, figure, input)").first().waitFor();
     if (await reader.getByRole("alert").count()) throw new Error(`${where}: ${await reader.getByRole("alert").first().textContent()}`);
   }
-  for (const [where, told] of [["", /^20(\.\d)?K$/], ["stuck", "No publishers are blocked."], ["queues?sort=messages_ready&down=1", /^20,\d{3}$/]]) {
+  for (const [where, told] of [["", /^20(\.\d)?K$/], ["stuck", "warrenctl doctor"], ["queues?sort=messages_ready&down=1", /^20,\d{3}$/]]) {
     await reader.goto(`${url}/#/${where}`);
     await settles(async () => { // what else the machine does may hold it up, but not each time
       const begun = Date.now();

@@ -6,6 +6,7 @@ import { route } from "./lib/route.js";
 import { connected } from "./lib/live.js";
 import { cluster } from "./lib/figures.js";
 import { Dialogs } from "./parts/dialog.js";
+import { ClusterState } from "./parts/health.js";
 import { Badge } from "./parts/small.js";
 import { Login } from "./pages/login.js";
 import { Overview } from "./pages/overview.js";
@@ -24,26 +25,35 @@ import { Policies } from "./pages/policies.js";
 import { Definitions } from "./pages/definitions.js";
 import { Audit } from "./pages/audit.js";
 
-// name, address, page, page of one of them, who may see it
-const places = [
-  ["Overview", "", Overview],
-  ["Cluster", "nodes", Nodes, OneNode, may.monitor],
-  ["Replication", "replication", Replication, null, may.monitor],
-  ["Queues", "queues", Queues, OneQueue],
-  ["Exchanges", "exchanges", Exchanges, OneExchange],
-  ["Connections", "connections", Connections, OneConnection],
-  ["Channels", "channels", Channels],
-  ["Consumers", "consumers", Consumers],
-  ["MQTT sessions", "mqtt-sessions", MQTTSessions],
-  ["Retained messages", "retained", RetainedMessages],
-  ["Shovels and federation", "links", Links, null, may.monitor],
-  ["Why is it stuck?", "stuck", Stuck],
-  ["Policies", "policies", Policies, null, may.policies],
-  ["Virtual hosts", "vhosts", VHosts, null, may.administer],
-  ["Users", "users", Users, OneUser, may.administer],
-  ["Definitions", "definitions", Definitions, null, may.administer],
-  ["Audit log", "audit", Audit, null, may.administer],
-];
+// The menu by group. Each entry: name, address, page, page of one of them, who may see it
+const menu = {
+  Monitor: [
+    ["Overview", "", Overview],
+    ["Why is it stuck?", "stuck", Stuck],
+    ["Cluster", "nodes", Nodes, OneNode, may.monitor],
+    ["Replication", "replication", Replication, null, may.monitor],
+  ],
+  Messaging: [
+    ["Queues", "queues", Queues, OneQueue],
+    ["Exchanges", "exchanges", Exchanges, OneExchange],
+    ["Retained messages", "retained", RetainedMessages],
+    ["Shovels and federation", "links", Links, null, may.monitor],
+  ],
+  Clients: [
+    ["Connections", "connections", Connections, OneConnection],
+    ["Channels", "channels", Channels],
+    ["Consumers", "consumers", Consumers],
+    ["MQTT sessions", "mqtt-sessions", MQTTSessions],
+  ],
+  Administration: [
+    ["Policies", "policies", Policies, null, may.policies],
+    ["Virtual hosts", "vhosts", VHosts, null, may.administer],
+    ["Users", "users", Users, OneUser, may.administer],
+    ["Definitions", "definitions", Definitions, null, may.administer],
+    ["Audit log", "audit", Audit, null, may.administer],
+  ],
+};
+const places = Object.values(menu).flat();
 
 const allowed = ([, , , , who]) => !who || who.value;
 
@@ -70,7 +80,10 @@ function App() {
       <button type="button" class="quiet" onClick=${logout}>Log out</button>
     </header>
     <nav class="side" aria-label="Pages">
-      ${places.filter(allowed).map(([name, where]) => html`<a href=${"#/" + where} aria-current=${where === at ? "page" : undefined}>${name}</a>`)}
+      ${Object.entries(menu).filter(([, entries]) => entries.some(allowed)).map(([group, entries]) => html`<div role="group" aria-label=${group}>
+        <small aria-hidden="true">${group}</small>
+        ${entries.filter(allowed).map(([name, where]) => html`<a href=${"#/" + where} aria-current=${where === at ? "page" : undefined}>${name}</a>`)}
+      </div>`)}
     </nav>
     <main id="main" tabindex="-1"><${Warnings} />${Page ? html`<${Page} key=${segments.join("/")} name=${rest} />` : html`<h1>Page not found</h1>`}</main>
     <${Dialogs} />`;
@@ -85,16 +98,10 @@ const Mark = () => html`<svg viewBox="0 0 32 32" width="22" height="22" aria-hid
 function State() {
   const { nodes, alarms, errors = {} } = cluster.value;
   if (!connected.value) return html`<${Badge} is="warn">Reconnecting…<//>`;
-  if (!may.monitor.value) return html`<span role="status" class="state">${errors.alarms && html`<${Badge} is="bad">${errors.alarms.message}<//>`}${alarms && !errors.alarms && html`<${Badge} is="ok">No alarms<//>`}</span>`;
+  if (!may.monitor.value) return html`<span role="status" class="state">${errors.alarms && html`<${Badge} is="bad">${errors.alarms.message}<//>`}${alarms && !errors.alarms && html`<${Badge}>No alarms<//>`}</span>`;
   if (errors.nodes) return html`<${Badge} is="warn">Node status unavailable<//>`;
   if (!nodes) return null;
-  const down = nodes.filter((n) => !n.running);
-  const short = nodes.filter((n) => n.mem_alarm || n.disk_free_alarm);
-  return html`<a href="#/nodes" role="status" class="state">
-    ${down.length > 0 && html`<${Badge} is="bad">${down.map((n) => n.name).join(", ")} down<//>`}
-    ${short.length > 0 && html`<${Badge} is="bad">${[short.some((n) => n.mem_alarm) && "Memory", short.some((n) => n.disk_free_alarm) && "Disk"].filter(Boolean).join(" / ")} alarm on ${short.map((n) => n.name).join(", ")}<//>`}
-    ${!down.length && !short.length && html`<${Badge} is="ok">All nodes running<//>`}
-  </a>`;
+  return html`<${ClusterState} nodes=${nodes} />`;
 }
 
 /** Light, dark, or as the system has it. */

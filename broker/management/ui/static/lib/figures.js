@@ -5,7 +5,7 @@ import { follow } from "./live.js";
 import { may, session } from "./session.js";
 import { Past } from "./past.js";
 
-/** {overview, nodes, at, errors: {overview, nodes}}. Who may not know of nodes has alarms instead, or what they are in errors. */
+/** {overview, nodes, replication, at, errors: {overview, nodes, replication}}. Who may not know of nodes has alarms instead, or what they are in errors. */
 export const cluster = signal({});
 
 export const past = new Past("overview", {
@@ -32,6 +32,7 @@ effect(() => {
   if (!session.value) return;
   const ends = [past.keep(), follow("overview", keep("overview"))];
   ends.push(may.monitor.value ? follow("nodes", keep("nodes")) : follow("health/checks/alarms", keep("alarms")));
+  if (may.monitor.value) ends.push(follow("warren/cluster", keep("replication")));
   const timer = setInterval(sample, 1000); // also when nothing changes: the past goes on
   return () => (clearInterval(timer), ends.forEach((end) => end()), (cluster.value = {}));
 });

@@ -124,17 +124,29 @@ export const Channels = () => html`
 const tagAndFilters = (c) => {
   const values = c.arguments?.["x-stream-filter"];
   const list = [c.filter, values !== undefined && `x-stream-filter: ${[values].flat().join(", ")}`].filter(Boolean);
-  return html`${c.consumer_tag}${c.browse && html` <${Badge} title="Reads messages without consuming them">browsing<//>`}${list.map((text) => html`<small>Filter: <code>${text}</code></small>`)}`;
+  return html`<span class="wrap">${c.consumer_tag}</span>${c.browse && html` <${Badge} title="Reads messages without consuming them">browsing<//>`}${list.map((text) => html`<small>Filter: <code>${text}</code></small>`)}`;
 };
+
+/** @param {string} name @param {{user_provided_name?: string}} of */
+const clientOf = (name, of) => client({ name, user_provided_name: of.user_provided_name });
+
+export const publisherColumns = [
+  { name: "Connection", show: (p) => clientOf(p.connection_name, p) },
+  { name: "User", show: (p) => p.user },
+  { name: "Node", minor: true, show: (p) => html`<${Node} name=${p.node} />` },
+  { name: "Channel", number: true, show: (p) => p.channel || "–" },
+  { name: "Channel rate", number: true, show: (p) => rate(p.channel_publish_rate) },
+];
 
 export const consumerColumns = [
   { name: "Queue", key: "queue.name", show: (c) => queue(c.queue) },
   { name: "Consumer tag", key: "consumer_tag", show: tagAndFilters },
-  { name: "Connection", key: "channel_details.connection_name", show: (c) => connection(c.channel_details.connection_name) },
+  { name: "Connection", key: "channel_details.connection_name", show: (c) => clientOf(c.channel_details.connection_name, c) },
   { name: "Active", key: "active", show: (c) => yes(c.active) },
   { name: "Ack required", key: "ack_required", show: (c) => yes(c.ack_required) },
   { name: "Exclusive", key: "exclusive", minor: true, show: (c) => yes(c.exclusive) },
   { name: "Prefetch", key: "prefetch_count", number: true, show: (c) => c.prefetch_count || "unlimited" },
+  { name: "Channel rate", key: "channel_deliver_rate", number: true, show: (c) => rate(c.channel_deliver_rate) },
   { name: "Consumer timeout", key: "consumer_timeout", number: true, show: (c) => (c.consumer_timeout ? duration(c.consumer_timeout) : "–") },
 ];
 

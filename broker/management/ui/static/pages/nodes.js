@@ -13,6 +13,7 @@ import { ask, destroy } from "../parts/dialog.js";
 import { Badge, Facts, Meter, Section, Trouble } from "../parts/small.js";
 import { Log } from "../parts/log.js";
 import { Table } from "../parts/table.js";
+import { NodeState } from "../parts/health.js";
 import { Tolerance } from "../parts/tolerance.js";
 
 export function Nodes() {
@@ -27,8 +28,7 @@ export function Nodes() {
     ${cluster?.sight && html`<${Section} title="Node connectivity"><p>Each row shows which other nodes a node can reach, and the round-trip time.</p><${Sight} sight=${cluster.sight} trips=${cluster.round_trips} /><//>`}`;
 }
 
-const state = (n) =>
-  !n.running ? html`<${Badge} is="bad">down<//>` : n.being_drained ? html`<${Badge} is="warn">maintenance mode<//>` : html`<${Badge} is="ok">running<//>`;
+const state = (n) => html`<${NodeState} of=${n} />`;
 
 /** Whether a node needs somebody: such ones come first. */
 const unwell = (n) => !n.running || n.mem_alarm || n.disk_free_alarm;

@@ -6,7 +6,8 @@ import { may } from "../lib/session.js";
 import { ctl } from "../lib/shell.js";
 import { Chart, TimeRange } from "../parts/chart.js";
 import { ask } from "../parts/dialog.js";
-import { Figure, Section, Badge, Node, Trouble } from "../parts/small.js";
+import { Figure, Section, Node, Trouble } from "../parts/small.js";
+import { NodeState } from "../parts/health.js";
 import { Table } from "../parts/table.js";
 
 const rename = (was) =>
@@ -70,7 +71,7 @@ const ListenerTable = ({ listeners }) => html`<${Table} caption="Listeners" rows
 
 const NodeTable = ({ nodes }) => html`<${Table} caption="Nodes" rows=${nodes} columns=${[
         { name: "Node", show: (n) => html`<${Node} name=${n.name} />` },
-        { name: "State", show: (n) => (n.running ? (n.being_drained ? html`<${Badge} is="warn">maintenance mode<//>` : html`<${Badge} is="ok">running<//>`) : html`<${Badge} is="bad">down<//>`) },
+        { name: "State", show: (n) => html`<${NodeState} of=${n} />` },
         { name: "Uptime", number: true, show: (n) => (n.running ? duration(n.uptime) : "–") },
         { name: "Memory", number: true, show: (n) => (n.running ? bytes(n.mem_used) : "–") },
         { name: "Disk free", number: true, show: (n) => (n.running ? bytes(n.disk_free) : "–") },

@@ -20,7 +20,7 @@ import { Messages } from "../parts/messages.js";
 import { publish } from "../parts/publish.js";
 import { PauseButton } from "../parts/pause.js";
 import { Scheduled } from "../parts/scheduled.js";
-import { consumerColumns } from "./clients.js";
+import { consumerColumns, publisherColumns } from "./clients.js";
 import { purgeQueues, removeQueues, queueState, queueType, oldestAt } from "./queues.js";
 
 const tabs = { "": "Overview", messages: "Messages", scheduled: "Scheduled", settings: "Settings", replicas: "Replicas", bindings: "Bindings" };
@@ -54,6 +54,7 @@ export function OneQueue({ name: [vhost, name] }) {
 
 function Overview({ q, vhost, name, past, at }) {
   const consumers = usePage(path("warren", "queues", vhost, name, "consumers"));
+  const publishers = usePage(path("warren", "queues", vhost, name, "publishers"), {}, "publishers_");
   const delayed = q.messages_delayed !== undefined;
   const messages = (state) => link(["queues", vhost, name], { tab: "messages", state });
   return html`
@@ -74,6 +75,10 @@ function Overview({ q, vhost, name, past, at }) {
     <${Chart} title="Message rates" past=${past} now=${at} format=${rate} lines=${[["in", "Publish", "--blue"], ["out", "Deliver / get", "--orange"], ["ack", "Ack", "--violet"], ["again", "Redelivered", "--red"]]} />
   </div>
   <${Section} title="Consumers"><${Paged} list=${consumers} by="tag or connection" caption="Consumers" columns=${consumerColumns.slice(1)} empty="This queue has no consumers." /><//>
+  <${Section} title="Publishers">
+    <${Paged} list=${publishers} at="publishers_" by="publisher" caption="Publishers" columns=${publisherColumns}
+      empty=${q.publishers ? "The publishers belong to other users, or their node does not list them." : "No open connection has published to this queue."} />
+  <//>
   <${Ledger} of=${q.ledger} missingExchange=${q.missing_dead_letter_exchange} />
   <${Section} title="Details">
     <${Facts} of=${[

@@ -76,6 +76,9 @@ export const queueType = (q) => html`${q.type}${q.members?.length > 1 && html` <
 export const queueState = (q) =>
   q.state === "running" ? (q.members && q.online && q.online.length < q.members.length ? html`<${Badge} is="warn" title=${`${q.online.length} of ${q.members.length} replicas are online`}>under-replicated<//>` : html`<${Badge} is="ok">running<//>`) : html`<${Badge} is=${q.state === "paused" ? "warn" : "bad"}>${q.state}<//>`;
 
+/** A queue without message counts has no leader that responded, so its rates are unknown. */
+const rateOf = (q, name) => rate(q.message_stats?.[name + "_details"]?.rate ?? (q.messages_ready === undefined ? undefined : 0));
+
 export function Queues() {
   const [vhosts, unknown] = useVHosts();
   const vhost = route.value.query.vhost;
@@ -97,7 +100,7 @@ export function Queues() {
         { name: "Ready", key: "messages_ready", number: true, show: (q) => html`${count(q.messages_ready)}${q.messages_scheduled > 0 && html`<small>+${count(q.messages_scheduled)} scheduled</small>`}` },
         { name: "Unacked", key: "messages_unacknowledged", number: true, show: (q) => count(q.messages_unacknowledged) },
         { name: "Oldest", number: true, show: (q) => html`<${Age} of=${oldestAt(q)} />` },
-        { name: "Incoming", key: "message_stats.publish_details.rate", number: true, show: (q) => rate(q.message_stats?.publish_details?.rate || 0) },
-        { name: "Deliver", key: "message_stats.deliver_get_details.rate", number: true, show: (q) => rate(q.message_stats?.deliver_get_details?.rate || 0) },
+        { name: "Incoming", key: "message_stats.publish_details.rate", number: true, show: (q) => rateOf(q, "publish") },
+        { name: "Deliver", key: "message_stats.deliver_get_details.rate", number: true, show: (q) => rateOf(q, "deliver_get") },
       ]} />`;
 }

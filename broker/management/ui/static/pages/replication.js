@@ -11,7 +11,7 @@ import { Transactions } from "../parts/transactions.js";
 import { Age, Badge, Figure, Node, Section, Trouble } from "../parts/small.js";
 import { Table } from "../parts/table.js";
 
-const looks = { ok: "ok", lagging: "warn", "under-replicated": "warn", damaged: "bad", "no leader": "bad" };
+const looks = { ok: "ok", lagging: "warn", "under-replicated": "warn", damaged: "bad", "no leader": "bad", unknown: "warn" };
 
 const heirs = (g) => g.replicas.filter((r) => r.voter && r.node !== g.leader).map((r) => r.node);
 
@@ -74,11 +74,14 @@ const rebalance = (groups, reload) => {
 };
 
 /** How far a follower is behind its leader: in one line, so that nothing moves while it changes. */
-const Lag = ({ of: r }) =>
-  html`${!r.alive ? html`<${Badge} is="bad">down<//> ` : r.damaged ? html`<${Badge} is="warn">resynchronizing<//> ` : !r.voter && html`<${Badge} is="warn">catching up<//> `}${r.behind ? html`${count(r.behind)} ${r.behind === 1 ? "entry" : "entries"}, ${r.behind_bytes > 0 && `${bytes(r.behind_bytes)}, `}<${Age} of=${r.behind_since} />` : html`<span class="empty">none</span>`}`;
+const Lag = ({ of: r, known }) =>
+  html`${r.unresponsive ? html`<${Badge} is="warn">not responding<//> ` : !r.alive ? html`<${Badge} is="bad">down<//> ` : r.damaged ? html`<${Badge} is="warn">resynchronizing<//> ` : !r.voter && html`<${Badge} is="warn">catching up<//> `}${r.behind ? html`${count(r.behind)} ${r.behind === 1 ? "entry" : "entries"}, ${r.behind_bytes > 0 && `${bytes(r.behind_bytes)}, `}<${Age} of=${r.behind_since} />` : html`<span class="empty">${known ? "none" : "unknown"}</span>`}`;
 
 /** When a follower answered its leader last. */
-const Contact = ({ of: r }) => html`<span class="empty">${r.last_contact ? html`<${Age} of=${r.last_contact} /> ago` : r.alive ? "now" : "–"}</span>`;
+const Contact = ({ of: r, known }) => html`<span class="empty">${r.last_contact ? html`<${Age} of=${r.last_contact} /> ago` : known && r.alive ? "now" : "unknown"}</span>`;
+
+/** Wraps a cell whose value only the group's leader knows. */
+const fromLeader = (show) => (g) => (g.leader ? show(g) : html`<span class="empty">unknown</span>`);
 
 const followers = (g) => g.replicas.filter((r) => r.node !== g.leader);
 
@@ -99,13 +102,13 @@ export function Replication() {
       <${Table} rows=${groups} caption="Queue groups" columns=${[
         { name: "Group", number: true, show: (g) => g.id },
         { name: "State", show: (g) => html`<${Badge} is=${looks[g.state]}>${g.state === "damaged" ? "corrupt" : g.state}<//>` },
-        { name: "Leader", show: (g) => html`<${Node} name=${g.leader} />${g.leader !== g.preferred && g.preferred && html`<small>preferred: ${g.preferred}</small>`}${g.chosen && html`<small>set manually</small>`}${g.leader_since > 0 && html`<small class="line">for <${Age} of=${g.leader_since} /></small>`}` },
-        { name: html`Followers<br />(last contact)`, show: (g) => followers(g).map((r) => html`<div class="line"><${Node} name=${r.node} /> <${Contact} of=${r} /></div>`) },
-        { name: "Replication lag", show: (g) => html`<div class="lag">${followers(g).map((r) => html`<div class="line"><${Lag} of=${r} /></div>`)}</div>` },
+        { name: "Leader", show: (g) => html`${!g.leader && g.state === "unknown" ? "unknown" : html`<${Node} name=${g.leader} />`}${g.leader !== g.preferred && g.preferred && html`<small>preferred: ${g.preferred}</small>`}${g.chosen && html`<small>set manually</small>`}${g.leader_since > 0 && html`<small class="line">for <${Age} of=${g.leader_since} /></small>`}` },
+        { name: html`Followers<br />(last contact)`, show: (g) => followers(g).map((r) => html`<div class="line"><${Node} name=${r.node} /> <${Contact} of=${r} known=${!!g.leader} /></div>`) },
+        { name: "Replication lag", show: (g) => html`<div class="lag">${followers(g).map((r) => html`<div class="line"><${Lag} of=${r} known=${!!g.leader} /></div>`)}</div>` },
         { name: "Queues", number: true, show: (g) => count(g.queues) },
-        { name: "Term", number: true, show: (g) => count(g.term) },
+        { name: "Term", number: true, show: fromLeader((g) => count(g.term)) },
         { name: html`Elections<br />(last hour)`, number: true, show: (g) => count(g.elections_last_hour) },
-        { name: html`Last index<br />(log size)`, number: true, show: (g) => html`${count(g.last)}<small>${bytes(g.log_bytes)}</small>` },
+        { name: html`Last index<br />(log size)`, number: true, show: fromLeader((g) => html`${count(g.last)}<small>${bytes(g.log_bytes)}</small>`) },
         { name: "Snapshot", number: true, show: (g) => (g.snapshot ? html`${bytes(g.snapshot_bytes)}<small>${g.snapshot_at ? html`<${Age} of=${g.snapshot_at} /> old` : "before restart"}</small>` : "–") },
         ...(may.administer.value ? [{ name: "", show: (g) => g.leader && heirs(g).length > 0 && html`<button type="button" title="Transfer leadership to another node" onClick=${() => transfer(g, reload)}>Transfer</button>` }] : []),
       ]} />
