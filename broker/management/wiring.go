@@ -76,7 +76,7 @@ func (s *Server) wire() error {
 		defs: defs, audit: s.audit, peers: peers, access: cfg.Access, nodes: cfg.Nodes,
 		firehose: cfg.Firehose, clients: clients,
 	}
-	s.stuck = &stuckAPI{defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups}
+	s.stuck = &stuckAPI{defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups, now: cfg.Core.Clock.Now}
 	s.login = &loginAPI{
 		loginPassword: cfg.Authenticator.LoginPassword, methods: cfg.Login,
 		tokensOnly: cfg.Restrictions.Passwords, sessionTimeout: cfg.SessionTimeout, gate: s.gate,

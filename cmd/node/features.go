@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/listener/httpserver"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/observe"
+	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/roster"
 	"github.com/warrenmq/warren/cluster/usage"
 	"github.com/warrenmq/warren/cmd/node/internal/adapt"
@@ -54,6 +55,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		Name: b.cfg.Name, Zone: b.cfg.Zone, Version: b.cfg.Version, AMQPAddr: b.endpoints.AMQPAddr, Serving: b.health.Serving,
 		View: b.view, Meta: b.cluster.Meta, Host: b.cluster.Host, Members: b.cluster.Members, Storage: b.log, Clock: b.clock,
 		Transactions: collect.Transactions{Edge: b.edge, Engines: b.cluster.Engines}.Stats,
+		Conns:        b.conns, Slowness: b.slowNodes.Slowness, Disk: func() stall.State { return b.disk.State() },
 	}
 	if err := b.assembleManagement(apiLogins); err != nil {
 		return err
