@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"maps"
 	"math"
@@ -18,12 +19,14 @@ import (
 
 const maxRoutingKeyBytes = 255
 
-// Firehose implements core.Firehose for a node. The set of traced virtual hosts is kept only in memory.
+// Firehose implements core.Firehose for a node. The set of traced virtual hosts is kept only in memory. A Firehose also feeds
+// the tail queues, whether or not tracing is on.
 type Firehose struct {
 	buffer
 	node             string
 	maxPropertyBytes int
 	wanted           atomic.Pointer[map[string]bool] // the traced virtual hosts whose trace exchange has bindings; nil if there are none
+	tails            tails
 
 	state    sync.Mutex
 	traced   map[string]bool
@@ -32,10 +35,20 @@ type Firehose struct {
 
 // NewFirehose returns a Firehose that traces nothing yet.
 func NewFirehose(node string, maxPropertyBytes int) *Firehose {
-	return &Firehose{
+	f := &Firehose{
 		buffer: buffer{wake: make(chan struct{}, 1)}, node: node, maxPropertyBytes: maxPropertyBytes,
 		traced: make(map[string]bool), bindings: make(map[string]int),
 	}
+	f.tails.to, f.tails.added, f.tails.byQueue = &f.buffer, make(chan struct{}, 1), make(map[queue.ID]*tail)
+	return f
+}
+
+// Run publishes the buffered messages in order until ctx ends.
+func (f *Firehose) Run(ctx context.Context, to Target) error {
+	var reporting sync.WaitGroup
+	defer reporting.Wait()
+	reporting.Go(func() { f.tails.reportProgress(ctx) })
+	return f.buffer.Run(ctx, to)
 }
 
 // SetTracing enables or disables tracing for a virtual host. Deleting the virtual host also disables tracing.
@@ -56,10 +69,12 @@ func (f *Firehose) Tracing(vhost string) bool {
 	return f.traced[vhost]
 }
 
-// Changed updates the count of each trace exchange's bindings. It must be called with every change to the definitions, in order.
+// Changed updates the count of each trace exchange's bindings, and the set of tail queues. It must be called with every change to
+// the definitions, in order.
 func (f *Firehose) Changed(changes []topology.Change) {
 	f.state.Lock()
 	defer f.state.Unlock()
+	f.tails.changed(changes)
 	for i := range changes {
 		switch c := &changes[i]; c.Kind {
 		case topology.Reset:
@@ -98,13 +113,16 @@ func (f *Firehose) update() {
 }
 
 // Wants implements core.Firehose.
-func (f *Firehose) Wants(vhost string) bool {
+func (f *Firehose) Wants(vhost string) bool { return f.traces(vhost) || len(f.tails.in(vhost)) > 0 }
+
+func (f *Firehose) traces(vhost string) bool {
 	wanted := f.wanted.Load()
 	return wanted != nil && (*wanted)[vhost]
 }
 
 // Published implements core.Firehose.
 func (f *Firehose) Published(by *core.Info, channel uint16, m *queue.Message, queues []string) {
+	f.tails.published(by.VHost, m)
 	f.trace("publish."+m.Exchange, by, channel, m, wire.Entry{Key: "routed_queues", Value: stringArray(queues)})
 }
 
@@ -118,7 +136,7 @@ func (f *Firehose) Delivered(to *core.Info, channel uint16, m *queue.Message, qu
 }
 
 func (f *Firehose) trace(key string, c *core.Info, channel uint16, m *queue.Message, detail wire.Entry) {
-	if m.Exchange == topology.TraceExchange {
+	if m.Exchange == topology.TraceExchange || !f.traces(c.VHost) {
 		return
 	}
 	f.add(c.VHost, m.PayloadSize()+len(detail.Value), func() (queue.Message, bool) {

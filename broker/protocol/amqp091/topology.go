@@ -37,7 +37,11 @@ func (ch *channel) queueMethod(ctx context.Context, m wire.Method) error {
 	s := ch.session
 	switch m := m.(type) {
 	case *wire.QueueDeclare:
-		q, err := s.DeclareQueue(ctx, core.QueueSpec{
+		declare := s.DeclareQueue
+		if _, tail := m.Arguments[topology.TailArgument]; tail {
+			declare = s.DeclareTail
+		}
+		q, err := declare(ctx, core.QueueSpec{
 			Name: m.Queue, Passive: m.Passive, Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete, Arguments: m.Arguments, SkipCounts: m.NoWait,
 		})
 		if err == nil && q.Queue != nil {
