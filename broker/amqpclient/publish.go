@@ -31,6 +31,13 @@ func (ch *Channel) EnableConfirms(ctx context.Context) (*Inbox[Confirm], error) 
 	return ch.confirms.inbox, ch.err
 }
 
+// Returns counts the messages that the server has returned in confirm mode. Unlike Confirm.Returned, it is exact for identical messages.
+func (ch *Channel) Returns() uint64 {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	return ch.confirms.returns
+}
+
 // Publish copies a message to the connection's buffer, blocking only while the buffer is full. seq starts at 1, or is
 // 0 without confirms. On error, the message was not sent. The caller must limit the number of unconfirmed messages.
 func (ch *Channel) Publish(ctx context.Context, m Message, mandatory bool) (seq uint64, err error) {
@@ -72,6 +79,7 @@ type confirms struct {
 	seed    maphash.Seed
 	first   uint64 // sequence number of pending[0], the oldest unsettled publish
 	pending []publish
+	returns uint64 // basic.return methods received
 }
 
 type publish struct {
@@ -129,6 +137,7 @@ func (c *confirms) returned(m *Message) {
 	if c.inbox == nil {
 		return
 	}
+	c.returns++
 	r := c.fingerprint(m)
 	sameContent := func(p *publish) bool { return p.content == r.content }
 	switch {

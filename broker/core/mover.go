@@ -19,7 +19,8 @@ func (i *Info) isMover() bool {
 	name := i.ClientName()
 	link := name == "Shovel" || strings.HasPrefix(name, "Shovel ") || strings.HasPrefix(name, "Federation link")
 	if i.ClientProperties["product"] == "Warren" {
-		return link || name == "warrenctl migrate"
+		// warrenctl consume only writes messages out, so the messages that it has prefetched must not count as failed when it exits.
+		return link || name == "warrenctl migrate" || name == "warrenctl consume"
 	}
 	// RabbitMQ's AMQP 1.0 shovel does not name its connections. Recognize it by "ignore-maintenance", a property meant only for shovels.
 	platform, _ := i.ClientProperties["platform"].(string)

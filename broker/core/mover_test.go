@@ -9,6 +9,7 @@ func TestForwardingClientsAreRecognizedByTheirClientProperties(t *testing.T) {
 			{"product": "Warren", "connection_name": "Shovel retry"},
 			{"product": "Warren", "connection_name": "Federation link (upstream: u, policy: p)"},
 			{"product": "Warren", "connection_name": "warrenctl migrate"},
+			{"product": "Warren", "connection_name": "warrenctl consume"},
 			{"product": "RabbitMQ", "platform": "Erlang", "connection_name": "Shovel retry"},
 			{"product": "AMQP 1.0 client", "platform": "Erlang/OTP 27", "ignore-maintenance": true},
 		},

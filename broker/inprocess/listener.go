@@ -2,7 +2,7 @@
 // usual permissions, limits, quotas, alarms and flow control therefore apply.
 //
 // An in-process connection can log in without a password. It is recognized by the Go type of its peer address. A network client cannot have
-// an address of that type.
+// an address of that type. A connection that the HTTP API has authenticated is recognized in the same way (see Listener.Attach).
 package inprocess
 
 import (
@@ -35,13 +35,21 @@ func NewListener(node string) *Listener {
 // DialLocal opens an in-memory connection to this node, and waits until the front end accepts it.
 func (l *Listener) DialLocal(ctx context.Context, r amqpclient.LocalRequest) (net.Conn, error) {
 	client, server := net.Pipe()
+	if err := l.offer(ctx, &conn{server, l.Addr(), &peer{r, l.count.Add(1)}}); err != nil {
+		return nil, err
+	}
+	return client, nil
+}
+
+// offer waits until the front end accepts c.
+func (l *Listener) offer(ctx context.Context, c *conn) error {
 	select {
-	case l.accepted <- &conn{server, l.Addr(), &peer{r, l.count.Add(1)}}:
-		return client, nil
+	case l.accepted <- c:
+		return nil
 	case <-l.closed:
-		return nil, errors.New("the node is stopping")
+		return errors.New("the node is stopping")
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return context.Cause(ctx)
 	}
 }
 

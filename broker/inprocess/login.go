@@ -15,7 +15,8 @@ type Authenticator struct{ Checker *auth.Checker }
 
 // Offer always offers PLAIN to an in-process connection, even if PLAIN is disabled for network clients.
 func (a Authenticator) Offer(attempt auth.Attempt) []string {
-	if _, ok := attempt.Peer.(*peer); ok {
+	switch attempt.Peer.(type) {
+	case *peer, *attachedPeer:
 		return []string{auth.Plain}
 	}
 	return a.Checker.Offer(attempt)
@@ -24,6 +25,9 @@ func (a Authenticator) Offer(attempt auth.Attempt) []string {
 // Login gives an in-process connection the identity named in its URI. As in RabbitMQ, a URI that has a user but no password logs in without
 // a password check. This is no privilege escalation, because a URI without any user already has full permissions in the vhost.
 func (a Authenticator) Login(ctx context.Context, attempt auth.Attempt) (*auth.Identity, error) {
+	if attached, ok := attempt.Peer.(*attachedPeer); ok {
+		return attached.identity, nil
+	}
 	p, ok := attempt.Peer.(*peer)
 	switch {
 	case !ok:

@@ -20,7 +20,7 @@ func (c *command) checkUTF8(flags *pflag.FlagSet, args []string) (err error) {
 		return nil
 	}
 	if c.name() == "publish" {
-		args = args[:1] // do not check the message payload, which may be binary
+		args = args[:min(len(args), 1)] // do not check the message payload, which may be binary
 	}
 	const remedy = "is not valid UTF-8; check the encoding of your terminal or script"
 	for i, arg := range args {

@@ -299,10 +299,12 @@ func TestFlagsInUsageLinesExist(t *testing.T) {
 	checked := 0
 	for _, c := range allCommands() {
 		known := pflag.NewFlagSet("", pflag.ContinueOnError)
-		new(options).flags(known)
 		if c.flags != nil {
 			c.flags(known)
 		}
+		global := pflag.NewFlagSet("", pflag.ContinueOnError)
+		new(options).flags(global)
+		known.AddFlagSet(global) // as in cobra, a command's own flag hides a global one
 		for _, name := range flag.FindAllStringSubmatch(c.use, -1) {
 			if checked++; known.Lookup(name[1]) == nil && !c.section.hasStubs() { // stubs accept any flag
 				t.Errorf("%s: no flag %s", c.use, name[0])

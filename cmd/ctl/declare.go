@@ -1,13 +1,11 @@
 package ctl
 
 import (
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"net/http"
 	"net/url"
 	"reflect"
-	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -200,39 +198,6 @@ func deleteBinding() *command {
 				}
 			}
 			return noObject()
-		},
-	}
-}
-
-func publishCommand() *command {
-	var exchange, properties string
-	return &command{
-		use: "publish [--vhost <vhost>] [--exchange <exchange>] [--properties <json>] <routing key> <payload>", minArgs: 2, maxArgs: 2, section: messages, tools: 0,
-		short: "Publishes a message and reports whether it was routed to a queue",
-		flags: func(f *pflag.FlagSet) {
-			f.StringVar(&exchange, "exchange", "amq.default", "exchange to publish to; the default exchange routes to the queue named by the routing key")
-			f.StringVar(&properties, "properties", `{"delivery_mode":2}`, "message properties, as a JSON object")
-		},
-		run: func(c *call, args []string) error {
-			c.banner("Publishing to exchange '%s' in vhost '%s' ...", exchange, c.vhost)
-			given, err := parseObject(properties)
-			if err != nil {
-				return err
-			}
-			payload, encoding := args[1], "string"
-			if !utf8.ValidString(payload) { // a JSON string cannot carry invalid UTF-8
-				payload, encoding = base64.StdEncoding.EncodeToString([]byte(payload)), "base64"
-			}
-			var response struct{ Routed bool }
-			err = c.node.Post(c.ctx, control.Path("exchanges", c.vhost, exchange, "publish"),
-				map[string]any{"routing_key": args[0], "payload": payload, "payload_encoding": encoding, "properties": given}, &response)
-			if err != nil || c.dryRun {
-				return c.declareError(err)
-			}
-			if !response.Routed {
-				return &failure{code: exitUnavailable, text: "Message published but NOT routed"}
-			}
-			return c.message("Message published")
 		},
 	}
 }

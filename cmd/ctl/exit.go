@@ -16,6 +16,7 @@ const (
 	exitNoUser      = 67 // a named user does not exist
 	exitUnavailable = 69 // the node is unreachable or refuses the request, or a check failed
 	exitSoftware    = 70 // the object already exists, or the tool itself failed
+	exitIO          = 74 // the output cannot be written
 	exitTempFail    = 75 // timeout
 	exitNoPerm      = 77 // authentication or authorization failed
 

@@ -137,7 +137,7 @@ func (t *Tool) helpCommand() *cobra.Command {
 			}
 			found, rest, err := root.Find(args)
 			if err != nil || found == root || len(rest) > 0 {
-				return t.unknown(root, args[0])
+				return t.unknown(args)
 			}
 			fmt.Fprint(t.Out, t.helpOn(found))
 			return nil

@@ -38,13 +38,16 @@ func (t *Tool) Run(ctx context.Context, args []string) int {
 	t.rawArgs, t.typedArgs = hidePasswords(args), args
 	root := t.root()
 	root.SetArgs(t.ordered(root.PersistentFlags(), args))
-	err := root.ExecuteContext(ctx)
+	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return 0
 	}
 	f := t.failureOf(err)
 	if text := f.output(t.formatter); text != "" {
 		fmt.Fprintln(t.Err, printable(text))
+	}
+	if hint := f.hint(cmd.Name()); hint != "" && t.formatter != "json" {
+		fmt.Fprintln(t.Err, "Hint:", printable(hint))
 	}
 	return f.code
 }
@@ -53,13 +56,13 @@ func (t *Tool) Run(ctx context.Context, args []string) int {
 func (t *Tool) root() *cobra.Command {
 	root := &cobra.Command{
 		Use: t.Program, Short: "Inspects and manages a running Warren node and its cluster",
-		SilenceUsage: true, SilenceErrors: true, SuggestionsMinimumDistance: 2,
+		SilenceUsage: true, SilenceErrors: true,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return &failure{code: exitUsage, text: t.overview(), bare: true}
 			}
-			return t.unknown(cmd, args[0])
+			return t.unknown(args)
 		},
 	}
 	root.SetIn(t.In)
@@ -68,6 +71,9 @@ func (t *Tool) root() *cobra.Command {
 	t.options.flags(root.PersistentFlags())
 	cmdline.Watch(root.PersistentFlags())
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if words := cmd.Flags().Args(); !cmd.HasParent() && len(words) > 0 { // the flag may belong to the command that the user meant
+			return t.unknown(words)
+		}
 		text := err.Error()
 		if name, unknown := strings.CutPrefix(text, "unknown flag: "); unknown {
 			text = name + " : " // as in rabbitmqctl
@@ -168,17 +174,6 @@ func parentPrefix(cmd *cobra.Command) string {
 		return cmd.Parent().Name() + " "
 	}
 	return ""
-}
-
-// unknown returns the error for an unknown command.
-func (t *Tool) unknown(root *cobra.Command, name string) error {
-	text := fmt.Sprintf("\nCommand '%s' not found. \n", name)
-	if like := root.SuggestionsFor(name); len(like) > 0 {
-		text += fmt.Sprintf("Did you mean '%s'? \n", like[0])
-	} else {
-		text += t.overview()
-	}
-	return &failure{code: exitUsage, text: text, bare: true}
 }
 
 // ordered moves the command name to the front of args, so that users can put a command's flags before its name.

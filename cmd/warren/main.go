@@ -34,6 +34,7 @@ func main() {
 		root.SetArgs(append([]string{"server"}, os.Args[1:]...))
 	}
 	if err := root.ExecuteContext(ctx); err != nil {
+		err = withSuggestion(err, root, os.Args[1:])
 		fmt.Fprintln(os.Stderr, "warren:", strings.ReplaceAll(err.Error(), "\n", "; ")) // print joined errors on one line
 		if errors.Is(err, bench.ErrInterrupted) {
 			os.Exit(130) // the shell's exit code for SIGINT
@@ -75,7 +76,7 @@ You can omit "ctl", as in "warren status" or "warren drain".`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 
-		DisableSuggestions: true, // suggestions would make the error span several lines
+		DisableSuggestions: true, // cobra's suggestions would make the error span several lines; see withSuggestion
 	}
 	root.AddCommand(serverCommand(), devCommand(), logCommand(), configCommand(), balanceCommand(), benchCommand())
 	addHelpTopics(root)

@@ -1,0 +1,240 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/ctl/internal/jsonl"
+	"github.com/warrenmq/warren/cmd/ctl/internal/relay"
+)
+
+// publishFlags holds the flags of the publish command.
+type publishFlags struct {
+	exchange, properties, file string
+	count                      int
+	jsonl, literal, dropUserID bool
+}
+
+func publishCommand() *command {
+	var p publishFlags
+	return &command{
+		use: "publish [--vhost <vhost>] [--exchange <exchange>] [--properties <json>] [--count <count>] " +
+			"[--file <path>] [--jsonl] [<routing key>] [<payload>]",
+		maxArgs: 2, section: messages, tools: 0, defaultTimeout: year,
+		short: "Publishes messages and reports whether they were routed to a queue",
+		long: "The payload is the last argument, the content of --file, or standard input if the argument is -. " +
+			"The command succeeds only if every message is confirmed and routed.\n\n" +
+			"With --jsonl, each input line is a message in the format of consume --jsonl, and goes to its own exchange and routing key. " +
+			"--exchange replaces the exchange. A <routing key> replaces both, so that it names a queue unless you pass --exchange.\n\n" +
+			"For a single message whose payload is an argument, the default timeout is 60 seconds.",
+		flags: func(f *pflag.FlagSet) {
+			f.StringVar(&p.exchange, "exchange", "amq.default", "exchange to publish to; the default exchange routes to the queue named by the routing key")
+			f.StringVar(&p.properties, "properties", `{"delivery_mode":2}`, "message properties, as a JSON object; with --jsonl, for lines that have none")
+			f.StringVar(&p.file, "file", "", "read the payload or the JSON Lines from this file; - means standard input")
+			f.IntVar(&p.count, "count", 1, "publish each message this many times")
+			f.BoolVar(&p.jsonl, "jsonl", false, "read one message per line, as JSON, from --file or standard input")
+			f.BoolVar(&p.literal, "literal", false, "publish the payload - as a dash instead of reading standard input")
+			f.BoolVar(&p.dropUserID, "drop-user-id", false, "remove the user_id property, which the broker accepts only from that user or an impersonator")
+		},
+		run: p.run,
+	}
+}
+
+func (p *publishFlags) run(c *call, args []string) error {
+	args, err := p.resolve(c, args)
+	if err != nil {
+		return err
+	}
+	if p.file == "" && p.count == 1 && !p.dropUserID {
+		return p.publishOverHTTP(c, args[0], args[1])
+	}
+	properties, err := jsonl.DecodeProperties([]byte(p.properties))
+	if err != nil {
+		return misuse("--properties: " + err.Error())
+	}
+	in := c.In
+	switch p.file {
+	case "-":
+	case "":
+		in = strings.NewReader(args[1])
+	default:
+		f, err := os.Open(p.file)
+		if err != nil {
+			return &failure{code: exitData, text: "Cannot read --file: " + err.Error()}
+		}
+		defer f.Close()
+		in = f
+	}
+	source := publishSource{publishFlags: p, properties: properties, exchangeGiven: c.changed("exchange") || len(args) > 0}
+	if len(args) > 0 {
+		source.key = &args[0]
+	}
+	if p.jsonl {
+		c.banner("Publishing JSON Lines in vhost '%s' ...", c.vhost)
+		return p.publishAll(c, source.lines(in))
+	}
+	c.banner("Publishing to exchange '%s' in vhost '%s' ...", p.exchange, c.vhost)
+	return p.publishAll(c, source.whole(in))
+}
+
+// resolve checks the command line. It sets p.file if the input is standard input, and removes the argument that says so.
+func (p *publishFlags) resolve(c *call, args []string) ([]string, error) {
+	readsInput := c.changed("file") || p.jsonl
+	dash := len(args) > 0 && args[len(args)-1] == "-" && !p.literal && !c.changed("file")
+	switch {
+	case p.count < 1:
+		return nil, misuse("--count must be at least 1")
+	case c.changed("file") && p.file == "":
+		return nil, misuse("--file must not be empty")
+	case p.literal && readsInput:
+		return nil, misuse("--literal cannot be combined with --file or --jsonl")
+	case dash && (p.jsonl || len(args) == 2):
+		p.file = "-"
+		return args[:len(args)-1], nil
+	case readsInput && len(args) == 2:
+		return nil, misuse("a payload argument cannot be combined with --file or --jsonl; to read JSON Lines from a file, use --jsonl --file <path>")
+	case p.jsonl:
+		p.file = cmp.Or(p.file, "-")
+	case len(args) == 0, len(args) == 1 && !readsInput:
+		return nil, misuse("not enough arguments.")
+	}
+	return args, nil
+}
+
+// publishOverHTTP publishes one message through the route that nodes of every release have.
+func (p *publishFlags) publishOverHTTP(c *call, key, payload string) error {
+	ctx := c.ctx
+	if !c.changed("timeout") {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		c.timeout = time.Minute.Seconds()
+	}
+	c.banner("Publishing to exchange '%s' in vhost '%s' ...", p.exchange, c.vhost)
+	given, err := parseObject(p.properties)
+	if err != nil {
+		return err
+	}
+	encoding := "string"
+	if !utf8.ValidString(payload) { // a JSON string cannot carry invalid UTF-8
+		payload, encoding = base64.StdEncoding.EncodeToString([]byte(payload)), "base64"
+	}
+	var response struct{ Routed bool }
+	err = c.node.Post(ctx, control.Path("exchanges", c.vhost, p.exchange, "publish"),
+		map[string]any{"routing_key": key, "payload": payload, "payload_encoding": encoding, "properties": given}, &response)
+	if err != nil || c.dryRun {
+		return c.declareError(err)
+	}
+	if !response.Routed {
+		return &failure{code: exitUnavailable, text: notRouted}
+	}
+	return c.message("Message published")
+}
+
+const notRouted = "Message published but NOT routed"
+
+// publishAll publishes the messages from next over AMQP.
+func (p *publishFlags) publishAll(c *call, next func() (relay.Input, error)) error {
+	if c.dryRun {
+		return p.preview(c, next)
+	}
+	ch, err := c.openChannel()
+	if err != nil {
+		return err
+	}
+	var watching sync.WaitGroup
+	watching.Go(func() { c.warnWhileBlocked(ch.Conn()) })
+	tally, err := relay.Publish(c.ctx, ch, next, p.count)
+	_ = ch.Conn().Close() // the confirms have already decided the result
+	watching.Wait()
+	single := !p.jsonl && p.count == 1
+	switch {
+	case err == nil && single:
+		return c.message("Message published")
+	case err == nil:
+		text := "Published " + messageCount(uint64(tally.Published))
+		return c.printResult(text, publishResult{"ok", text, tally})
+	}
+	f := c.relayFailure(err)
+	if errors.Is(err, relay.ErrNotStored) {
+		f.text = notRouted
+		if tally.Rejected > 0 {
+			f.text = "A queue rejected a message. Check the queue's length limit and whether it has a leader."
+		}
+	}
+	if strings.Contains(f.text, "user_id property") {
+		f.text += "\nTo publish without that property, pass --drop-user-id."
+	}
+	f.text += "\n" + describeTally(tally)
+	f.json = publishResult{"error", f.text, tally}
+	return f
+}
+
+// publishResult is the JSON output of publish for several messages.
+type publishResult struct {
+	Result  string `json:"result"`
+	Message string `json:"message"`
+	relay.Tally
+}
+
+func describeTally(t relay.Tally) string {
+	text := "Published " + messageCount(uint64(t.Published))
+	for _, part := range []struct {
+		count int
+		what  string
+	}{{t.Unroutable, "not routed"}, {t.Rejected, "rejected"}, {t.Unconfirmed, "unconfirmed, which may be in a queue"}} {
+		if part.count > 0 {
+			text += fmt.Sprintf("; %d %s", part.count, part.what)
+		}
+	}
+	if t.FirstFailedLine > 0 {
+		text += fmt.Sprintf(". The first failure is on line %d", t.FirstFailedLine)
+	}
+	if t.LastSentLine > 0 {
+		text += fmt.Sprintf(". Nothing after line %d was sent", t.LastSentLine)
+	}
+	return text + "."
+}
+
+// preview checks the input without publishing it.
+func (p *publishFlags) preview(c *call, next func() (relay.Input, error)) error {
+	for total := uint64(0); c.ctx.Err() == nil; total += uint64(p.count) {
+		_, err := next()
+		if err == io.EOF {
+			_, err = fmt.Fprintf(c.Err, "Dry run: would publish %s\n", messageCount(total))
+			return err
+		}
+		if err != nil {
+			return &failure{code: exitData, text: "Invalid input: " + err.Error()}
+		}
+	}
+	return c.ctx.Err()
+}
+
+// warnWhileBlocked prints a warning whenever the broker blocks the connection. It returns when the connection ends.
+func (c *call) warnWhileBlocked(conn *amqpclient.Conn) {
+	for {
+		blocked, changed := conn.Blocked()
+		if blocked {
+			c.warn("waiting because the broker has blocked publishing: " + conn.BlockedReason())
+		}
+		select {
+		case <-changed:
+		case <-conn.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,177 @@
+package ctl
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"reflect"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/test/live"
+)
+
+// piped runs warrenctl with the given standard input. If out is nil, the result has the output.
+func piped(t *testing.T, in string, out io.Writer, args ...string) result {
+	var text, errs strings.Builder
+	if out == nil {
+		out = &text
+	}
+	tool := Tool{Program: "warrenctl", In: strings.NewReader(in), Out: out, Err: &errs}
+	code := tool.Run(t.Context(), args)
+	return result{text.String(), errs.String(), code}
+}
+
+// lineWriter passes each write to a channel.
+type lineWriter chan string
+
+func (w lineWriter) Write(b []byte) (int, error) {
+	w <- string(b)
+	return len(b), nil
+}
+
+func TestPublishConsumeAndTail(t *testing.T) {
+	started := live.Start(t, node.Config{}, "n1")[0]
+	n := realNode{started.Dir, started.AMQP}
+	conn, err := n.dial("guest", "guest", "/")
+	must(t, err)
+	defer conn.Close()
+	ch, err := conn.Channel()
+	must(t, err)
+	expect := func(t *testing.T, in string, code int, want string, args ...string) result {
+		t.Helper()
+		r := piped(t, in, nil, append([]string{"--data", n.dir, "-q"}, args...)...)
+		if r.code != code || !strings.Contains(r.out+r.err, want) {
+			t.Fatalf("%q: %+v, want code %d and %q", args, r, code, want)
+		}
+		return r
+	}
+	// startTail returns once the tail receives copies.
+	startTail := func(t *testing.T, args ...string) (out, errs lineWriter, code chan int) {
+		out, errs, code = make(lineWriter), make(lineWriter, 1000), make(chan int, 1)
+		tool := Tool{Program: "warrenctl", Out: out, Err: errs}
+		go func() { code <- tool.Run(t.Context(), append([]string{"--data", n.dir, "tail"}, args...)) }()
+		if line := <-errs; !strings.HasPrefix(line, "Showing") {
+			t.Fatal(line)
+		}
+		return out, errs, code
+	}
+
+	t.Run("standard input and counts", func(t *testing.T) {
+		n.do(t, "declare_queue", "plain")
+		expect(t, "typed", 0, "Published 3 messages", "publish", "plain", "-", "--count", "3")
+		expect(t, "", 0, "Message published", "publish", "plain", "-", "--literal")
+		expect(t, "", 0, "typed\ntyped\n", "consume", "plain", "--count", "2")
+		if r := expect(t, "", 0, `"payload":"-"`, "consume", "plain", "--count", "2", "--jsonl"); strings.Contains(r.out, "redelivered") {
+			t.Errorf("the first consume fetched more than its count: %s", r.out)
+		}
+		const good = `{"routing_key":"plain","payload":"a"}` + "\r\n"
+		expect(t, good+"\n{", exitData, "line 3", "publish", "--jsonl")
+		expect(t, good+`{"routing_key":"none","payload":""}`, exitUnavailable,
+			"Published 1 message; 1 not routed. The first failure is on line 2", "publish", "--jsonl")
+		expect(t, good+`{"exchange":"none","routing_key":"","payload":""}`, exitData, "Published 1 message; 1 rejected", "publish", "--jsonl")
+	})
+
+	t.Run("JSON Lines keep the message", func(t *testing.T) {
+		n.do(t, "declare_queue", "from")
+		n.do(t, "declare_queue", "to")
+		sent := amqp.Publishing{Body: []byte{0, 255}, CorrelationId: "\xff%", UserId: "guest", Headers: amqp.Table{
+			"short": int16(1), "bytes": []byte{200}, "decimal": amqp.Decimal{Scale: 2, Value: 7}, "list": []any{float32(0.1), nil},
+		}}
+		must(t, ch.Publish("", "from", false, false, sent))
+		lines := expect(t, "", 0, "typed_headers", "consume", "from", "--count", "1", "--jsonl").out
+		expect(t, lines, 0, "Published 1 message", "publish", "--jsonl", "to")
+		got, _, err := ch.Get("to", true)
+		must(t, err)
+		if !reflect.DeepEqual(sent, amqp.Publishing{Body: got.Body, CorrelationId: got.CorrelationId, UserId: got.UserId, Headers: got.Headers}) {
+			t.Errorf("%+v came back as %+v", sent, got)
+		}
+	})
+
+	t.Run("a closed pipe loses nothing, even at a delivery limit of 0", func(t *testing.T) {
+		if runtime.GOOS != "linux" {
+			t.Skip("only Linux reports the unread bytes of a pipe to its writer")
+		}
+		n.do(t, "declare_queue", "strict", "--type", "quorum", "--arguments", `{"x-delivery-limit":0}`)
+		expect(t, "", 0, "Published 5", "publish", "strict", "m", "--count", "5")
+		r, w, err := os.Pipe()
+		must(t, err)
+		defer w.Close()
+		go func() {
+			defer r.Close()
+			if _, err := bufio.NewReader(r).ReadString('\n'); err != nil {
+				t.Error(err)
+			}
+		}()
+		if got := piped(t, "", w, "--data", n.dir, "consume", "strict"); got.code != exitIO || !strings.Contains(got.err, "Consumed 1 message.") {
+			t.Fatalf("%+v", got)
+		}
+		expect(t, "", 0, "m\nm\nm\nm\n", "consume", "strict", "--count", "4", "--timeout", "30")
+	})
+
+	t.Run("a tail does not hide unroutable messages", func(t *testing.T) {
+		out, _, code := startTail(t, "amq.direct", "--routing-key", "a.*", "--arguments", `{"h":1}`, "--count", "1")
+		for i, key := range []string{"b.b", "a.b", "a.b"} {
+			properties := fmt.Sprintf(`{"headers":{"h":%d}}`, 1-i%2)
+			expect(t, "", exitUnavailable, notRouted, "publish", "--exchange", "amq.direct", "--properties", properties, key, fmt.Sprint(i))
+		}
+		if line := <-out; line != "2\n" || <-code != 0 {
+			t.Errorf("the tail printed %q", line)
+		}
+	})
+
+	t.Run("a slow tail reports what it dropped", func(t *testing.T) {
+		const total = 40
+		n.do(t, "declare_queue", "big", "--transient", "--arguments", `{"x-max-length":1}`)
+		out, errs, _ := startTail(t, "amq.default", "--routing-key", "big")
+		expect(t, strings.Repeat("x", 1<<20), 0, "Published 40", "publish", "big", "-", "--count", fmt.Sprint(total))
+		for shown, dropped := 0, 0; shown+dropped != total; {
+			select {
+			case <-out:
+				shown++
+			case line := <-errs:
+				var count int
+				_, err := fmt.Sscanf(line, "Warning: the tail dropped %d", &count)
+				must(t, err)
+				dropped += count
+			case <-time.After(time.Minute):
+				t.Fatalf("%d shown and %d dropped of %d", shown, dropped, total)
+			}
+		}
+	})
+
+	t.Run("a remote user has only its own permissions", func(t *testing.T) {
+		n.do(t, "declare_queue", "own")
+		n.do(t, "add_user", "u", "p")
+		n.do(t, "set_user_tags", "u", "management")
+		n.do(t, "set_permissions", "u", `^amq\.tail`, `^amq\.default$`, `^(own|amq\.tail.*|amq\.default|amq\.topic)$`)
+		url := "--url=http://u:p@" + strings.TrimPrefix(started.HTTP, "http://")
+		expect(t, "remote", 0, "Message published", url, "publish", "own", "-")
+		expect(t, "", 0, "remote\n", url, "consume", "own", "--count", "1")
+		expect(t, "", 0, "", url, "tail", "amq.topic", "--idle-timeout", "1ms")
+		expect(t, "", exitNoPerm, "set_permissions", url, "consume", "plain")
+		expect(t, "", exitNoPerm, "amq.direct", url, "tail", "amq.direct")
+		expect(t, "", exitNoPerm, "administrator", url, "tail", "amq.default")
+		expect(t, "", exitNoPerm, "Hint: the node needs credentials", strings.Replace(url, "u:p@", "", 1), "list_queues")
+		expect(t, "", exitUnavailable, "Did you mean 'max-length'?", "set_policy", "p", "^x", `{"x-max-lenght":1}`)
+	})
+}
+
+func TestMistypedCommandsGetShortSuggestions(t *testing.T) {
+	for typed, want := range map[string]string{
+		"list queues": "'list_queues'?", "list queues --online": "'list_queues'?", "list-queues": "'list_queues'?", "lsit_queues": "'list_queues'?",
+		"get q": "'consume' or 'list_messages'?", "subscribe": "'consume'", "create queue q": "'declare_queue'?", "queue purge": "'purge_queue'?",
+		"frobnicate": "'warrenctl help'",
+	} {
+		got := runAs(t, "warrenctl", strings.Fields(typed)...)
+		if got.code != exitUsage || !strings.Contains(got.err, want) || strings.Count(got.err, "\n") > 10 {
+			t.Errorf("%s: %+v, want %s", typed, got, want)
+		}
+	}
+}

@@ -1,0 +1,86 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/ctl/internal/relay"
+)
+
+// openChannel connects to the node over AMQP, through the control socket or the HTTP API. The caller must close the channel's connection.
+func (c *call) openChannel() (*amqpclient.Channel, error) {
+	socket, err := c.node.Tunnel(c.ctx, c.vhost)
+	if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusNotFound {
+		if r.Reason == "vhost_not_found" {
+			return nil, noVHost(c.vhost)
+		}
+		return nil, &failure{code: exitUnavailable, text: "The node does not support this command. Upgrade the node, or check the path in --url."}
+	}
+	if err != nil {
+		return nil, err
+	}
+	uri, err := amqpclient.ParseURI("amqp://node") // only a placeholder, because the socket is already connected
+	if err != nil {
+		return nil, errors.Join(err, socket.Close())
+	}
+	conn, err := amqpclient.Dial(c.ctx, uri.WithVHost(c.vhost), amqpclient.Config{
+		Name:   "warrenctl " + c.command.name(), // the broker recognizes consume by this name; see core.Info.isMover
+		Dialer: amqpclient.DialFunc(func(context.Context, string, string) (net.Conn, error) { return socket, nil }),
+	})
+	if err != nil {
+		return nil, c.relayFailure(err)
+	}
+	ch, err := conn.Channel(c.ctx)
+	if err != nil {
+		conn.Abort()
+		return nil, c.relayFailure(err)
+	}
+	return ch, nil
+}
+
+// relayFailure maps an error of an AMQP command to an exit code and a message.
+func (c *call) relayFailure(err error) *failure {
+	if closed, ok := errors.AsType[*amqpclient.Error](err); ok {
+		switch closed.Code {
+		case wire.AccessRefused, wire.NotAllowed:
+			return &failure{code: exitNoPerm, text: closed.Text}
+		case wire.NotFound:
+			return &failure{code: exitData, text: closed.Text}
+		}
+		return &failure{code: exitUnavailable, text: closed.Text}
+	}
+	_, badInput := errors.AsType[relay.InputError](err)
+	_, badOutput := errors.AsType[relay.OutputError](err)
+	switch {
+	case badInput:
+		return &failure{code: exitData, text: "Invalid input: " + err.Error()}
+	case badOutput:
+		return &failure{code: exitIO, text: "Cannot write the output: " + err.Error()}
+	case errors.Is(c.ctx.Err(), context.Canceled):
+		return &failure{code: exitInterrupted, text: "Interrupted.", bare: true}
+	case c.ctx.Err() != nil:
+		return c.failureOf(c.ctx.Err())
+	}
+	return &failure{code: exitUnavailable, text: err.Error()}
+}
+
+// note prints an informational line to standard error. It is for commands whose standard output carries messages.
+func (c *call) note(format string, args ...any) {
+	if !c.terse() {
+		fmt.Fprintln(c.Err, printable(fmt.Sprintf(format, args...)))
+	}
+}
+
+// amqpExchange returns the name of an exchange in AMQP, where the default exchange has an empty name.
+func amqpExchange(name string) string {
+	if name == "amq.default" {
+		return ""
+	}
+	return name
+}
