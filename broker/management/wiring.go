@@ -81,6 +81,7 @@ func (s *Server) wire() error {
 		loginPassword: cfg.Authenticator.LoginPassword, methods: cfg.Login,
 		tokensOnly: cfg.Restrictions.Passwords, sessionTimeout: cfg.SessionTimeout, gate: s.gate,
 	}
+	attacher, _ := cfg.Dialer.(messages.Attacher) // optional
 
 	return s.gate.Register(slices.Concat(
 		s.audit.Routes(),
@@ -96,6 +97,7 @@ func (s *Server) wire() error {
 		s.links.Routes(),
 		(&bindings.API{Defs: defs, Operations: operations}).Routes(),
 		(&messages.Client{Defs: defs, Dial: cfg.Dialer.Open, MaxBodyBytes: cfg.MaxBodyBytes, Memory: cfg.Core.Memory}).Routes(),
+		(&messages.Tunnel{Defs: defs, Attacher: attacher}).Routes(),
 		(&messages.Browser{Defs: defs, Audit: s.audit, Store: cfg.Messages, Now: cfg.Core.Clock.Now, Memory: cfg.Core.Memory}).Routes(),
 		messages.NewRouteExplainer(defs).Routes(),
 		(&mqtt.API{

@@ -67,7 +67,7 @@ func (b *builder) serveClients(p *parts) error {
 	}
 	b.cluster.Meta.Watch(version10.DefinitionsChanged)
 	amqp.AMQP10 = version10.Serve
-	ports := b.endpoints.AMQP(listener.ProxyProtocol(b.cfg.Auth.Proxy))
+	ports := append(b.endpoints.AMQP(listener.ProxyProtocol(b.cfg.Auth.Proxy)), listener.Endpoint{Listener: b.tunnels})
 	p.start("AMQP", func(ctx context.Context) error { return sockets.Serve(ctx, amqp.Serve, ports...) })
 	// Give in-process shovel and federation connections their own limit on pending handshakes, so network clients cannot delay them.
 	pipes, err := listener.NewServer(b.cfg.listenerConfig(&b.stats))

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/inprocess"
 	"github.com/warrenmq/warren/broker/listener/httpserver"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/observe"
@@ -125,6 +126,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 	}
 	login.Certified = b.endpoints.Management.HasCertificateFor
 	capture, cut := b.assembleCapture()
+	b.tunnels = inprocess.NewListener(c.Name)
 	b.management, err = management.New(management.Config{
 		Nodes:    operator.Nodes{View: b.view, Name: c.Name, Meta: b.cluster.Meta, Roster: b.roster, MaintainSelf: b.Maintain},
 		Queues:   operator.NewQueues(b.queues(), b.view),
@@ -134,7 +136,8 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 			Clock: b.clock.Now, Queues: b.queues(), Cleanup: b.definitions, Lease: b.cluster.Meta.Lease(), InDoubt: b.cluster.Meta.InDoubt,
 			Stats: &b.stats, Quotas: b.quotas.Limiter, Memory: b.memory.Budget, RelaxedRedeclare: c.RelaxedRedeclare,
 		},
-		Definitions: b.importer.VHosts, Access: b.cluster.Meta, Clients: b.roster, Dialer: b.clients, Messages: b.edge, Health: b.health.Health,
+		Definitions: b.importer.VHosts, Access: b.cluster.Meta, Clients: b.roster, Messages: b.edge, Health: b.health.Health,
+		Dialer:        clients.Dialer{Clients: b.clients, Listener: b.tunnels},
 		Authenticator: logins, Penalty: httpserver.Penalize, Login: login, Restrictions: m.Restrictions, Attempts: &b.attempts,
 		Observer: b.recorder, Local: local, MQTT: b.mqttManagement(), Workers: b.links.Supervisor, Firehose: b.outboxes.Firehose, Removals: b.removed,
 		Capture: capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
