@@ -138,3 +138,11 @@ func (r *ReadySet) Has(it *queue.Item) bool {
 	})
 	return !leaving
 }
+
+// RetryAt returns when a message's retry delay ends, or the zero time if the message is not waiting for a retry.
+func (q *Queue) RetryAt(seq uint64) time.Time {
+	if !q.retries.waits(seq) {
+		return time.Time{}
+	}
+	return time.Unix(0, q.retries.until[seq])
+}
