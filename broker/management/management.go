@@ -27,6 +27,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/accounts"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/find"
 	"github.com/warrenmq/warren/broker/management/internal/links"
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/management/internal/watch"
@@ -41,6 +42,7 @@ type Server struct {
 	audit       *auditlog.Log
 	gate        *api.Gate
 	attempts    *accounts.Attempts
+	finder      *find.API
 	links       *links.API
 	importer    *transfer.Import
 	nodeAPI     *nodeAPI

@@ -95,6 +95,8 @@ func examplePath(r api.Endpoint) string {
 	switch {
 	case r.Pattern == "/api/warren/audit":
 		return r.Pattern + "?text=exchange.created" // select one event type, because each type has different fields
+	case r.Pattern == "/api/warren/messages/{vhost}":
+		return "/api/warren/messages/%2F?message_id=m&queue=deleted"
 	case strings.HasPrefix(r.Pattern, "/api/connections/"):
 		values["name"] = "c1"
 	case strings.HasPrefix(r.Pattern, "/api/channels/"):

@@ -29,6 +29,7 @@ func exampleArguments() map[string][]string {
 		"delete_retained_message":      {"sensors/17/status"},
 		"encrypt_conf_value":           {"'s3cret' 'my passphrase'"},
 		"export_definitions":           {"definitions.json", "--only-vhost shop shop.json"},
+		"find_message":                 {"--message-id order-17", "-p shop --header customer=42 --queue orders"},
 		"forget_cluster_node":          {"n3"},
 		"grow":                         {`n4 all --queue-pattern '^orders\.'`},
 		"grow_to_count":                {"5 all"},

@@ -33,7 +33,7 @@ var QueryParameters = map[string]parameter{
 	"topic_filter": {"string", "Returns only the topics that match this MQTT topic filter."},
 
 	"vhost":        {"string", "Backs up only the messages of this virtual host."},
-	"queue":        {"string", "Backs up only the messages of this queue. Requires vhost."},
+	"queue":        {"string", "Limits a search or a backup to the messages of this queue. A backup also requires vhost."},
 	"overwrite":    {"boolean", "Replaces existing MQTT state."},
 	"links":        {"string", "The value paused stores new and changed shovels and federation upstreams as paused."},
 	"server_named": {"string", "The value true imports server-named queues instead of ignoring them."},
@@ -56,8 +56,11 @@ var QueryParameters = map[string]parameter{
 		"dead_lettered returns the dead-lettered messages that their target queues have not accepted yet."},
 	"encoding":    {"string", "Payload encoding: auto or base64."},
 	"routing_key": {"string", "Returns only messages with this routing key, which may be empty."},
-	"header":      {"string", "Returns only messages that have this header. Use name=value to match its value too."},
+	"header":      {"string", "Returns only messages that have this header. Use name=value to match its value too, which a search of a virtual host requires."},
 	"text":        {"string", "Returns only messages whose payload contains this text, or audit events that contain it."},
+
+	"message_id":     {"string", "Finds only messages with this message ID."},
+	"correlation_id": {"string", "Finds only messages with this correlation ID."},
 }
 
 // QueryNumber parses an integer parameter in the range [0, most], or returns fallback if the parameter is absent. If the

@@ -1,0 +1,102 @@
+package find
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/removal"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// delayQueuePrefix begins the name of a delayed message exchange's hidden queue. Clients cannot declare a queue with this prefix.
+const delayQueuePrefix = "amq.delayed."
+
+// subject is the queue or exchange whose read permission decides who may see a result.
+type subject struct {
+	Name     string
+	Exchange bool `json:",omitempty"`
+}
+
+func subjectOf(c *removal.Cause) subject {
+	if c.Action == removal.NotRouted {
+		return subject{Name: c.UnroutedBy, Exchange: true}
+	}
+	name, delayed := strings.CutPrefix(c.Queue, delayQueuePrefix)
+	return subject{Name: name, Exchange: delayed}
+}
+
+func subjectOfQueue(q *topology.Queue) subject {
+	if q.Delays != "" {
+		return subject{Name: q.Delays, Exchange: true}
+	}
+	return subject{Name: q.Name}
+}
+
+func (s subject) String() string {
+	switch {
+	case !s.Exchange:
+		return s.Name
+	case s.Name == "":
+		return "the default exchange"
+	}
+	return "exchange " + s.Name
+}
+
+// scope decides what a search covers. The rules are those of browsing: the caller needs the read permission, and only an administrator
+// may look into an exclusive queue.
+type scope struct {
+	defs   api.Catalog
+	caller *api.Caller
+	vhost  string
+	queue  string // "" for all queues
+}
+
+// check refuses a search of a named queue that the caller may not read. The queue need not exist, because a record can outlast it.
+func (s *scope) check() error {
+	if s.queue == "" || s.allows(subject{Name: s.queue}) {
+		return nil
+	}
+	return api.NotAuthorized(fmt.Sprintf("user '%s' may not read the messages of queue '%s' in vhost '%s'", s.caller.Name(), s.queue, s.vhost))
+}
+
+func (s *scope) allows(x subject) bool {
+	if s.caller.Operator {
+		return true
+	}
+	if s.caller.Identity.CheckAccess(auth.Read, auth.Resource{VHost: s.vhost, Name: x.Name, Exchange: x.Exchange}) != nil {
+		return false
+	}
+	exclusive := false
+	s.defs.View(func(t *topology.Topology) {
+		q := t.Queue(s.vhost, x.Name)
+		exclusive = !x.Exchange && q != nil && q.Exclusive
+	})
+	return !exclusive || s.caller.IsAdministrator()
+}
+
+// queues lists the queues to search, including the hidden queues of delayed message exchanges.
+func (s *scope) queues() (list []*searchedQueue) {
+	add := func(q *topology.Queue) {
+		if q != nil && !topology.IsReplyQueue(q.Name) {
+			list = append(list, &searchedQueue{Queue: new(*q)})
+		}
+	}
+	s.defs.View(func(t *topology.Topology) {
+		if s.queue != "" {
+			add(t.Queue(s.vhost, s.queue))
+			return
+		}
+		for _, q := range t.Queues(s.vhost) {
+			add(q)
+		}
+		for _, x := range t.Exchanges(s.vhost) {
+			if x.DelayQueue != 0 {
+				add(t.QueueByID(x.DelayQueue))
+			}
+		}
+	})
+	return slices.DeleteFunc(list, func(q *searchedQueue) bool { return !s.allows(subjectOfQueue(q.Queue)) }) // outside View, because allows takes locks
+}
