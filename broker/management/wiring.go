@@ -77,6 +77,8 @@ func (s *Server) wire() error {
 		firehose: cfg.Firehose, clients: clients,
 	}
 	s.stuck = &stuckAPI{defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups, now: cfg.Core.Clock.Now}
+	s.stuck = &stuckAPI{defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups}
+	s.finder = newFinder(cfg, defs, peers)
 	s.login = &loginAPI{
 		loginPassword: cfg.Authenticator.LoginPassword, methods: cfg.Login,
 		tokensOnly: cfg.Restrictions.Passwords, sessionTimeout: cfg.SessionTimeout, gate: s.gate,
@@ -100,6 +102,7 @@ func (s *Server) wire() error {
 		(&messages.Tunnel{Defs: defs, Attacher: attacher}).Routes(),
 		(&messages.Browser{Defs: defs, Audit: s.audit, Store: cfg.Messages, Now: cfg.Core.Clock.Now, Memory: cfg.Core.Memory}).Routes(),
 		messages.NewRouteExplainer(defs).Routes(),
+		s.finder.Routes(),
 		(&mqtt.API{
 			Defs: defs, Audit: s.audit, Store: cfg.MQTT.Store, Exchange: cfg.MQTT.Exchange,
 			RoutingKey: cfg.MQTT.RoutingKey, Flows: cfg.MQTT.Flows, Now: cfg.Core.Clock.Now, Memory: cfg.Core.Memory,
