@@ -39,6 +39,7 @@ func TestFindingAMessageInABrowser(t *testing.T) {
 	}
 	for name, arguments := range map[string]amqp.Table{
 		"orders":   nil,
+		"brief":    {"x-message-ttl": 1},
 		"audit":    {"x-queue-type": "stream"},
 		"retrying": {"x-queue-type": "quorum", "x-delayed-retry-type": "all", "x-delayed-retry-min": 3_600_000},
 		"blocked": {
@@ -52,6 +53,7 @@ func TestFindingAMessageInABrowser(t *testing.T) {
 	}
 	publish("orders", amqp.Table{"region": "eu"})
 	publish("orders", amqp.Table{"x-deliver-at": time.Now().Add(time.Hour).UnixMilli()})
+	publish("nowhere", nil)
 	deliveries, err := ch.Consume("orders", "worker", false, false, false, false, nil)
 	must(err)
 	<-deliveries

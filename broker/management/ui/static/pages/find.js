@@ -43,7 +43,7 @@ function Result({ report }) {
   const { vhost, found, complete, summary, locations, removals, gaps } = report;
   const id = { name: "Message ID", show: (/** @type {Line} */ l) => l.message_id || "–" };
   const place = { name: "Where", show: (/** @type {Line} */ l) => html`<${Place} vhost=${vhost} line=${l} />` };
-  const connections = (/** @type {Line} */ l) => (l.connections ?? []).map((c) => html` <a href=${link(["connections", c.name])}>Open the connection</a>`);
+  const connections = (/** @type {Line} */ l) => (l.connections ?? []).map((c) => html`<small><a href=${link(["connections", c.name])}>Open the connection</a></small>`);
   return html`
     <p role="status">
       ${found && html`<${Badge} is="ok">Found<//> `}${!found && complete && html`<${Badge}>Not found<//> `}
