@@ -181,7 +181,7 @@ func (s *Search) locate(ctx context.Context, listed *queue.DeadLetter) (*Located
 	}
 	return callQueue(ctx, s.Engine, s.Queue, func(q *queueRuntime, done func(*Located, error)) {
 		q.upToDate()
-		_, stored := q.e.store.Lookup(q.id, at.Number)
+		it, stored := q.e.store.Lookup(q.id, at.Number)
 		if !stored { // a message whose removal is not committed yet is still reported, because the record of removals does not have it
 			done(nil, nil)
 			return
@@ -189,7 +189,7 @@ func (s *Search) locate(ctx context.Context, listed *queue.DeadLetter) (*Located
 		if h := q.msgs.HolderOf(at.Number); h != nil {
 			at.Unacked, at.Consumer, at.Edge = true, h.Tag, h.Edge.Node
 		}
-		at.RetryAt, at.Leaving = q.msgs.RetryAt(at.Number), !at.Unacked && q.msgs.Ending(at.Number)
+		at.RetryAt, at.Leaving = q.msgs.RetryAt(&it), !at.Unacked && q.msgs.Ending(at.Number)
 		done(at, nil)
 	})
 }

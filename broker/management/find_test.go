@@ -103,6 +103,20 @@ func TestFindLocatesStoredMessages(t *testing.T) {
 		synctest.Wait()
 		w.finds("message_id=m0", "unacknowledged in orders; consumer worker on node")
 	})
+	inFindWorld(t, "a retry delay outlasts its leader", func(_ *testing.T, w *findWorld) {
+		q := w.declare(topology.Queue{VHost: "/", Name: "retrying", Group: 2, Arguments: topology.Arguments{
+			"x-delayed-retry-type": "all", "x-delayed-retry-min": int64(60_000),
+		}})
+		w.store(q, 1)
+		sub := w.consume(q, 1)
+		time.Sleep(time.Second)
+		w.request(q, leader.Cancel{Sub: sub})
+		w.request(q, leader.Release{Sub: sub})
+		time.Sleep(time.Second)
+		w.finds("message_id=m0", `"state":"waiting_for_retry"`)
+		w.lead(2, "n2")
+		w.finds("message_id=m0", `"state":"waiting_for_retry"`)
+	})
 	inFindWorld(t, "a slow search continues over several rounds and a leader change", func(t *testing.T, w *findWorld) {
 		w.store(w.orders, 90)
 		w.disk.takes.Store(int64(40 * time.Millisecond))

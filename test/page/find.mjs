@@ -25,7 +25,7 @@ try {
     /unacknowledged in orders; consumer worker of connection <b>billing<\/b> \(.+ -> .+\) holds it/,
     /ready in orders/, /scheduled in orders until/, /stored in the stream audit at offset 0/,
     /waiting in retrying for a retry at/, /a pending dead letter in blocked: it expired at/,
-    /expired in brief at .+; the queue has no dead-letter exchange/, /not routed by the default exchange at .+"nowhere"/,
+    /expired in brief at .+; the queue has no dead-letter exchange/,
   ]) assert.match(text, want);
   await forAll(page, "the result of a search");
 

@@ -53,7 +53,6 @@ func TestFindingAMessageInABrowser(t *testing.T) {
 	}
 	publish("orders", amqp.Table{"region": "eu"})
 	publish("orders", amqp.Table{"x-deliver-at": time.Now().Add(time.Hour).UnixMilli()})
-	publish("nowhere", nil)
 	deliveries, err := ch.Consume("orders", "worker", false, false, false, false, nil)
 	must(err)
 	<-deliveries

@@ -139,10 +139,22 @@ func (r *ReadySet) Has(it *queue.Item) bool {
 	return !leaving
 }
 
-// RetryAt returns when a message's retry delay ends, or the zero time if the message is not waiting for a retry.
-func (q *Queue) RetryAt(seq uint64) time.Time {
-	if !q.retries.waits(seq) {
+// RetryAt returns when a message's retry delay ends, or the zero time if the message is not waiting for a retry. It includes a delay
+// from an earlier leader, which Postponed starts only when a consumer reaches the message.
+func (q *Queue) RetryAt(it *queue.Item) time.Time {
+	var at time.Time
+	until, waits := q.retries.until[it.Seq]
+	switch m := it.Modification; {
+	case waits && until != untilVerified:
+		return time.Unix(0, until)
+	case q.Taken(it.Seq):
+	case m != nil && m.NotBefore > q.env.Since.UnixMilli():
+		at = time.UnixMilli(m.NotBefore)
+	case (it.Failed > 0 && q.postpones(control.Failed)) || (it.Failed != it.Returned && q.postpones(control.Requeued)):
+		at = q.env.Since.Add(q.settings.RetryAfter(it.Failed))
+	}
+	if !at.After(q.env.Now()) {
 		return time.Time{}
 	}
-	return time.Unix(0, q.retries.until[seq])
+	return at
 }
