@@ -139,6 +139,10 @@ type Config struct {
 	Restore     *restore.Service // optional
 	Firehose    Firehose         // optional
 	Removals    *removal.Record  // this node's record of recent removals; optional
+	// Engines returns this node's running engines by group, for message searches. It is optional.
+	Engines func() map[uint64]*leader.Engine
+	// Restarted is set if this node has run before. Searches then report that it has lost its earlier record of removals.
+	Restarted bool
 	// AwaitDeletions runs before each request. It waits until the definitions omit the temporary queues that clients have deleted. It is
 	// optional.
 	AwaitDeletions func(context.Context)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/find"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -86,6 +87,8 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 			return nil, false
 		}
 		list = api.Objects(s.cfg.Logger, lister.PublishersTo(req.Queues, s.cfg.Observer.Second(ctx)))
+	case find.ScanQueues, find.ReadRecord:
+		list = s.finder.Local(ctx, req)
 	case nodequery.Tracing:
 		return nil, s.vhosts.applyTracing(req)
 	case nodequery.AdminCommand:

@@ -77,7 +77,6 @@ func (s *Server) wire() error {
 		firehose: cfg.Firehose, clients: clients,
 	}
 	s.stuck = &stuckAPI{defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups, now: cfg.Core.Clock.Now}
-	s.stuck = &stuckAPI{defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups}
 	s.finder = newFinder(cfg, defs, peers)
 	s.login = &loginAPI{
 		loginPassword: cfg.Authenticator.LoginPassword, methods: cfg.Login,

@@ -86,6 +86,6 @@ func allCommands() []*command {
 		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(),
 		machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), scheduleCommands(), declareCommands(), stubCommands(),
 		checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(), mqttStateCommands(), protocolConnectionCommands(),
-		migrateCommands(), doctorCommands(), explainRouteCommands(), streamingCommands(), findCommands(),
+		migrateCommands(), doctorCommands(), findCommands(), explainRouteCommands(), streamingCommands(),
 	)
 }

@@ -29,6 +29,7 @@ func (b *builder) startCore(p *parts) (*core.Broker, error) {
 	cfg.Quotas, cfg.Memory, cfg.Clock = b.quotas.Limiter, b.memory.Budget, b.clock.Now
 	cfg.Replicas = operator.NewQueues(b.queues(), b.view).Replicas
 	cfg.ClusterID = b.view.ClusterID
+	cfg.Removals = b.removed
 	cfg.Events = outbox.ClientEvents{Publisher: b.outboxes.Events, Node: b.cfg.Name}
 	cfg.Firehose, cfg.Interceptors = b.outboxes.Firehose, b.cfg.Events.Interceptors
 	if err := b.trace(p, &cfg); err != nil {

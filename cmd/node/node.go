@@ -12,6 +12,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/warrenmq/warren/broker/inprocess"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/cluster/log"
@@ -44,6 +45,7 @@ type Node struct {
 	endpoints   *endpoints.Set
 	outboxes    *outboxes.Outboxes
 	clients     *clients.Clients
+	tunnels     *inprocess.Listener // AMQP connections that arrive through the HTTP API
 	health      *health.Checker
 	drainer     *maintenance.Drainer
 	resetter    *reset.Resetter

@@ -825,7 +825,7 @@ await test("one_goes_anywhere_by_typing", async () => {
   await page.getByRole("heading", { name: /orders.eu/ }).waitFor();
   await page.keyboard.press("/");
   await page.keyboard.type("amq.");
-  const options = page.getByRole("option", { name: /^amq\./ });
+  const options = page.getByRole("option", { name: /^(amq\.|Find the message)/ });
   await options.nth(2).waitFor();
   const names = await options.locator("span").allTextContents();
   for (const [key, at] of [["ArrowDown", 1], ["ArrowDown", 2], ["ArrowUp", 1], ["ArrowUp", 0], ["ArrowUp", names.length - 1], ["ArrowDown", 0], ["ArrowDown", 1]]) {

@@ -55,7 +55,8 @@ var QueryParameters = map[string]parameter{
 	"state": {"string", "unacknowledged returns only delivered messages that are not yet acknowledged. " +
 		"dead_lettered returns the dead-lettered messages that their target queues have not accepted yet."},
 	"encoding":    {"string", "Payload encoding: auto or base64."},
-	"routing_key": {"string", "Returns only messages with this routing key, which may be empty."},
+	"routing_key": {"string", "A routing key, which may be empty. A list of messages returns only those with this key."},
+	"properties":  {"string", "The properties of a message, including its headers, as a JSON object."},
 	"header":      {"string", "Returns only messages that have this header. Use name=value to match its value too, which a search of a virtual host requires."},
 	"text":        {"string", "Returns only messages whose payload contains this text, or audit events that contain it."},
 

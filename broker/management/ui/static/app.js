@@ -2,7 +2,7 @@
 import { html, render, useEffect, useState, useRef } from "./lib/html.js";
 import { warnings } from "./lib/api.js";
 import { session, logout, may } from "./lib/session.js";
-import { route } from "./lib/route.js";
+import { link, route } from "./lib/route.js";
 import { connected } from "./lib/live.js";
 import { cluster } from "./lib/figures.js";
 import { Dialogs } from "./parts/dialog.js";
@@ -18,6 +18,7 @@ import { Links } from "./pages/links.js";
 import { Exchanges, OneExchange } from "./pages/exchanges.js";
 import { Queues } from "./pages/queues.js";
 import { OneQueue } from "./pages/queue.js";
+import { FindMessage } from "./pages/find.js";
 import { Stuck } from "./pages/stuck.js";
 import { Users, OneUser } from "./pages/users.js";
 import { VHosts } from "./pages/vhosts.js";
@@ -30,6 +31,7 @@ const menu = {
   Monitor: [
     ["Overview", "", Overview],
     ["Why is it stuck?", "stuck", Stuck],
+    ["Find a message", "find", FindMessage],
     ["Cluster", "nodes", Nodes, OneNode, may.monitor],
     ["Replication", "replication", Replication, null, may.monitor],
   ],
@@ -142,7 +144,8 @@ function Finder() {
       const { find } = await import("./lib/find.js");
       const pages = places.filter(allowed).filter(([name]) => name.toLowerCase().includes(text.toLowerCase()));
       const list = [...pages.map(([name, where]) => ({ kind: "page", name, href: "#/" + where })), ...(await find(text))];
-      if (!over) show(list.slice(0, 12)), move(0);
+      const message = { kind: "message", name: "Find the message with this ID", href: link(["find"], { message_id: text.trim() }) };
+      if (!over) show([...list.slice(0, 11), message]), move(0);
     }, 150);
     return () => ((over = true), clearTimeout(timer));
   }, [text]);
