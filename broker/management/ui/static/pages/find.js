@@ -40,21 +40,20 @@ function Place({ vhost, line }) {
 
 /** @param {{ report: Report }} props */
 function Result({ report }) {
-  const { vhost, found, complete, summary, locations, removals, gaps } = report;
-  const id = { name: "Message ID", show: (/** @type {Line} */ l) => l.message_id || "–" };
-  const place = { name: "Where", show: (/** @type {Line} */ l) => html`<${Place} vhost=${vhost} line=${l} />` };
-  const connections = (/** @type {Line} */ l) => (l.connections ?? []).map((c) => html`<small><a href=${link(["connections", c.name])}>Open the connection</a></small>`);
+  const { vhost, complete, summary, locations, removals, gaps } = report;
+  const id = { name: "Message ID", show: (l) => l.message_id || "–" };
+  const place = { name: "Where", show: (l) => html`<${Place} vhost=${vhost} line=${l} />` };
+  const connections = (l) => (l.connections ?? []).map((c) => html`<small><a href=${link(["connections", c.name])}>Open the connection</a></small>`);
   return html`
     <p role="status">
-      ${found && html`<${Badge} is="ok">Found<//> `}${!found && complete && html`<${Badge}>Not found<//> `}
       ${!complete && html`<${Badge} is="warn">Incomplete<//> `}${" "}${summary}
     </p>
     ${gaps.map((g) => html`<p class="trouble warn">Incomplete: ${g.text}.</p>`)}
-    ${locations.length > 0 && html`<${Section} title="Now"><${Table} rows=${locations} caption="Current locations" columns=${[
-      id, place, { name: "State", show: (/** @type {Line} */ l) => html`${l.text}${connections(l)}` },
+    ${locations.length > 0 && html`<${Section} title="Now"><${Table} rows=${locations} caption="Now" columns=${[
+      id, place, { name: "State", show: (l) => html`${l.text}${connections(l)}` },
     ]} /><//>`}
-    ${removals.length > 0 && html`<${Section} title="Earlier"><${Table} rows=${removals} caption="Recent removals" columns=${[
-      id, place, { name: "What happened", show: (/** @type {Line} */ l) => l.text },
+    ${removals.length > 0 && html`<${Section} title="Earlier"><${Table} rows=${removals} caption="Earlier" columns=${[
+      id, place, { name: "What happened", show: (l) => l.text },
     ]} /><//>`}`;
 }
 
@@ -70,7 +69,7 @@ export function FindMessage() {
   const [by, value] = conditions.map(([name]) => [name, asked[name]]).find(([, given]) => given) ?? ["message_id", ""];
   const target = vhost && value ? path("warren", "messages", vhost) + query({ [by]: value, queue: asked.queue }) : "";
   const { report, error } = useSearch(target, attempt);
-  const submit = (/** @type {SubmitEvent} */ e) => {
+  const submit = (e) => {
     e.preventDefault();
     const form = Object.fromEntries(new FormData(e.target));
     adjust({ message_id: "", correlation_id: "", header: "", [form.by]: form.value, vhost: form.vhost, queue: form.queue });
@@ -78,7 +77,7 @@ export function FindMessage() {
   };
   return html`
     <h1>Find a message</h1>
-    <p>Searches the queues of a virtual host and the record of recent removals. Nothing is consumed. Acknowledged messages leave no record.</p>
+    <p>Nothing is consumed. Acknowledged messages leave no record.</p>
     <form class="tools" key=${target} onSubmit=${submit}>
       <select name="by" aria-label="Search by">${conditions.map(([name, label]) => html`<option value=${name} selected=${name === by}>${label}</option>`)}</select>
       <input name="value" class="search" aria-label="Value to find" placeholder="Value to find" required defaultValue=${value} />
