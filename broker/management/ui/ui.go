@@ -1,5 +1,5 @@
 // Package ui serves the management UI: plain ES modules that are embedded without a
-// build step and served without their comment lines.
+// build step, and minified when the first node of a process starts.
 //
 // It holds no state and does not depend on the broker. The UI gets all of its data from
 // the HTTP API, with the credentials of the logged-in user.
@@ -13,6 +13,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"io"
 	"io/fs"
 	"mime"
 	"net/http"
@@ -20,6 +21,10 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+
+	"github.com/tdewolff/minify/v2"
+	"github.com/tdewolff/minify/v2/css"
+	"github.com/tdewolff/minify/v2/js"
 )
 
 //go:embed static
@@ -62,12 +67,8 @@ func load() (*Handler, error) {
 		}
 		fmt.Fprintf(contents, "%s %d\n", name, len(b))
 		contents.Write(b)
-		switch {
-		case strings.Contains(name, "/vendor/"): // vendored libraries keep their license comments
-		case path.Ext(name) == ".js":
-			b = indentation.ReplaceAll(blankComments(b), nil)
-		case path.Ext(name) == ".css":
-			b = indentation.ReplaceAll(styleCommentLines.ReplaceAll(b, nil), nil)
+		if b, err = minified(name, b); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
 		}
 		h.files[strings.TrimPrefix(name, "static/")], err = pack(name, b)
 		return err
@@ -91,21 +92,22 @@ func load() (*Handler, error) {
 	return h, nil
 }
 
-// commentLines matches // comments and JSDoc blocks that do not share a line with code.
-var commentLines = regexp.MustCompile(`(?m)^[ \t]*(?://.*|/\*\*(?:[^*]|\*+[^*/])*\*+/)$`)
-
-// styleCommentLines matches the CSS comments that fill exactly one line.
-var styleCommentLines = regexp.MustCompile(`(?m)^[ \t]*/\*[^*\n]*\*/$`)
-
-// indentation is removed to shrink the download. A template literal must therefore not depend on its indentation; HTML templates do not.
-var indentation = regexp.MustCompile(`(?m)^[ \t]+`)
-
-// blankComments replaces comment lines with empty lines, which shrinks the download and preserves line numbers. It does not parse
-// JavaScript, so template literals must not contain lines that look like comments.
-func blankComments(script []byte) []byte {
-	return commentLines.ReplaceAllFunc(script, func(comment []byte) []byte {
-		return bytes.Repeat([]byte("\n"), bytes.Count(comment, []byte("\n")))
-	})
+// minified shrinks the UI's own scripts and style sheets. Vendored libraries are served unchanged, with their license comments.
+func minified(name string, content []byte) ([]byte, error) {
+	var minifier func(*minify.M, io.Writer, io.Reader, map[string]string) error
+	switch {
+	case strings.Contains(name, "/vendor/"):
+		return content, nil
+	case path.Ext(name) == ".js":
+		minifier = js.Minify
+	case path.Ext(name) == ".css":
+		minifier = css.Minify
+	default:
+		return content, nil
+	}
+	var out bytes.Buffer
+	err := minifier(minify.New(), &out, bytes.NewReader(content), nil)
+	return out.Bytes(), err
 }
 
 func pack(name string, b []byte) (file, error) {

@@ -79,13 +79,6 @@ func TestUIStaysWithinItsSizeLimit(t *testing.T) {
 	}
 }
 
-func TestCommentStrippingRemovesOnlyWholeLineComments(t *testing.T) {
-	const code = "get(\"http://a\"); // why\n/** @type {A} */ (a).b(); /* c */\n"
-	if got := string(blankComments([]byte("// one\n  /** two\n   * three **/\n" + code))); got != "\n\n\n"+code {
-		t.Errorf("got %q", got)
-	}
-}
-
 func TestOnlySameOriginScriptsAreAllowed(t *testing.T) {
 	policy := get(t, newHandler(t), "/").Header.Get("Content-Security-Policy")
 	for _, always := range []string{"default-src 'none'", "script-src 'self' 'sha256-", "base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'"} {
