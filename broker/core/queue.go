@@ -20,7 +20,11 @@ func (c *Client) readableQueue(ctx context.Context, name string) (*topology.Queu
 	if err := c.CheckQueueAccess(auth.Read, name); err != nil {
 		return nil, err
 	}
-	return c.findQueue(ctx, name)
+	q, err := c.findQueue(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return q, c.checkTailReader(q)
 }
 
 // Purge removes the ready messages of a queue and returns the number removed.

@@ -240,12 +240,15 @@ func (k *Subscriber) Cancel(ctx context.Context) {
 	}
 }
 
-// CheckAccess checks the read permissions for the queue and for ConsumeOptions.Bindings again, after permissions have changed.
+// CheckAccess checks the read permissions for the queue, a tail's exchange and ConsumeOptions.Bindings again, after permissions have changed.
 func (k *Subscriber) CheckAccess() error {
 	if k.Replies {
 		return nil
 	}
 	if err := k.session.c.CheckQueueAccess(auth.Read, k.Queue.Name); err != nil {
+		return err
+	}
+	if err := k.session.c.checkTailReader(k.Queue); err != nil {
 		return err
 	}
 	return k.checkBindings()

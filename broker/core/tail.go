@@ -53,10 +53,7 @@ func (s *Session) checkTail(ctx context.Context, queue, exchange string) error {
 	if err := c.CheckQueueAccess(auth.Configure, queue); err != nil {
 		return err
 	}
-	if exchange == "" && !slices.Contains(c.identity.Tags(), "administrator") {
-		return errorf(AccessRefused, "a tail of the default exchange needs the administrator tag, because it shows messages for every queue")
-	}
-	if err := checkBindingSource(c.identity, c.cfg.Definitions.View, &topology.Binding{VHost: s.vhost(), Source: exchange, RoutingKey: "#"}); err != nil {
+	if err := c.checkTailSource(exchange); err != nil {
 		return err
 	}
 	return c.lookup(ctx, func(t *topology.Topology) error {
@@ -70,4 +67,21 @@ func (s *Session) checkTail(ctx context.Context, queue, exchange string) error {
 		}
 		return t.RequireLevel(level.Fourth, "a tail of an exchange")
 	})
+}
+
+// checkTailSource checks the permissions to read every message of an exchange.
+func (c *Client) checkTailSource(exchange string) error {
+	if exchange == "" && !slices.Contains(c.identity.Tags(), "administrator") {
+		return errorf(AccessRefused, "a tail of the default exchange needs the administrator tag, because it shows messages for every queue")
+	}
+	return checkBindingSource(c.identity, c.cfg.Definitions.View, &topology.Binding{VHost: c.Info.VHost, Source: exchange, RoutingKey: "#"})
+}
+
+// checkTailReader checks that the client may still read the exchange that q tails. It returns nil if q is not a tail queue.
+func (c *Client) checkTailReader(q *topology.Queue) error {
+	exchange, ok := q.Tails()
+	if !ok {
+		return nil
+	}
+	return c.checkTailSource(exchange)
 }

@@ -24,6 +24,7 @@ const (
 func (s *state) access(index uint64, c *pb.MetaCommand, eff *effects) error {
 	switch body := c.GetBody().(type) {
 	case *pb.MetaCommand_PutUser:
+		eff.permitted = append(eff.permitted, body.PutUser.GetName()) // the user may have lost a tag
 		s.users[body.PutUser.GetName()] = userFromProto(body.PutUser)
 		return nil
 	case *pb.MetaCommand_DeleteUser:
@@ -232,7 +233,7 @@ func (m *Meta) UserLimits(user string) (limits map[string]int64) {
 	return limits
 }
 
-// WatchPermissions calls w whenever a user may have lost a permission or a topic permission. The argument is the user's name, or "" if all
+// WatchPermissions calls w whenever a user may have lost a permission, a topic permission or a tag. The argument is the user's name, or "" if all
 // users may be affected. w must not block and must not call WatchPermissions.
 func (m *Meta) WatchPermissions(w func(user string)) { m.fsm.watchPermissions(w) }
 

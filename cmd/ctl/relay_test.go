@@ -161,6 +161,41 @@ func TestPublishConsumeAndTail(t *testing.T) {
 		expect(t, "", exitNoPerm, "Hint: the node needs credentials", strings.Replace(url, "u:p@", "", 1), "list_queues")
 		expect(t, "", exitUnavailable, "Did you mean 'max-length'?", "set_policy", "p", "^x", `{"x-max-lenght":1}`)
 	})
+
+	for name, c := range map[string]struct {
+		exchange string
+		revoke   []string
+	}{
+		"exchange": {"amq.direct", []string{"set_permissions", "exchange", ".*", ".*", `^amq\.tail`}},
+		"topic":    {"amq.topic", []string{"set_topic_permissions", "topic", "amq.topic", "^own$", "^own$"}},
+		"tag":      {"", []string{"set_user_tags", "tag"}},
+	} {
+		t.Run("a revoked "+name+" ends a tail", func(t *testing.T) {
+			n.do(t, "add_user", name, "p")
+			n.do(t, "set_user_tags", name, "administrator")
+			n.do(t, "set_permissions", name, ".*", ".*", ".*")
+			conn, err := n.dial(name, "p", "/")
+			must(t, err)
+			defer conn.Close()
+			ch, err := conn.Channel()
+			must(t, err)
+			q, err := ch.QueueDeclare("", false, false, true, false, amqp.Table{"x-tail-exchange": c.exchange})
+			must(t, err)
+			copies, err := ch.Consume(q.Name, "", true, false, false, false, nil)
+			must(t, err)
+			n.do(t, c.revoke...)
+			select {
+			case <-copies: // nothing is published, so the consumer was canceled
+			case <-time.After(time.Minute):
+				t.Error("the consumer was not canceled")
+			}
+			ch, err = conn.Channel()
+			must(t, err)
+			if _, _, err := ch.Get(q.Name, true); err == nil || !strings.Contains(err.Error(), "ACCESS_REFUSED") {
+				t.Errorf("basic.get after the revocation: %v", err)
+			}
+		})
+	}
 }
 
 func TestMistypedCommandsGetShortSuggestions(t *testing.T) {
