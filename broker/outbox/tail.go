@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/jmstopic"
 	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
@@ -149,6 +150,9 @@ func (s *tails) in(vhost string) []*tail {
 }
 
 func (s *tails) published(vhost string, m *queue.Message) {
+	if m.Exchange == jmstopic.Exchange && jmstopic.IsTemporary(m.RoutingKey) {
+		return // a temporary topic is private to its connection
+	}
 	for _, t := range s.in(vhost) {
 		if t.exchange == m.Exchange {
 			converted := message.Converted(m)

@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/jmstopic"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -33,6 +36,22 @@ func TestOnlyQueuesNamedByTheBrokerAreTails(t *testing.T) {
 		f.Changed([]topology.Change{{Kind: topology.QueueRemoved, VHost: "/", Queue: q}})
 		if f.Wants("/") {
 			t.Errorf("queue %s is still a tail after its deletion", name)
+		}
+	}
+}
+
+func TestATailOmitsTemporaryTopics(t *testing.T) {
+	const private = jmstopic.TemporaryPrefix + "a"
+	for _, c := range []struct {
+		exchange, key string
+		copies        int
+	}{{jmstopic.Exchange, private, 0}, {jmstopic.Exchange, "public", 1}, {"other", private, 1}} {
+		f := NewFirehose("n", 4096)
+		q := &topology.Queue{ID: 1, VHost: "/", Name: topology.TailPrefix + "A", Exclusive: true, Arguments: topology.Arguments{topology.TailArgument: c.exchange}}
+		f.Changed([]topology.Change{{Kind: topology.QueueAdded, VHost: "/", Queue: q}})
+		f.Published(&core.Info{VHost: "/"}, 1, &queue.Message{Exchange: c.exchange, RoutingKey: c.key, Properties: []byte{0, 0}}, nil)
+		if len(f.waiting) != c.copies {
+			t.Errorf("key %s on %s: %d copies, want %d", c.key, c.exchange, len(f.waiting), c.copies)
 		}
 	}
 }
