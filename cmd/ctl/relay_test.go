@@ -196,6 +196,13 @@ func TestPublishConsumeAndTail(t *testing.T) {
 			}
 		})
 	}
+
+	t.Run("suspended listeners refuse a tunnel", func(t *testing.T) {
+		n.do(t, "suspend_listeners")
+		expect(t, "", exitUnavailable, "resume_listeners", "tail", "amq.topic", "--idle-timeout", "1ms")
+		n.do(t, "resume_listeners")
+		expect(t, "", 0, "", "tail", "amq.topic", "--idle-timeout", "1ms")
+	})
 }
 
 func TestMistypedCommandsGetShortSuggestions(t *testing.T) {

@@ -137,7 +137,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 			Stats: &b.stats, Quotas: b.quotas.Limiter, Memory: b.memory.Budget, RelaxedRedeclare: c.RelaxedRedeclare,
 		},
 		Definitions: b.importer.VHosts, Access: b.cluster.Meta, Clients: b.roster, Messages: b.edge, Health: b.health.Health,
-		Dialer:        clients.Dialer{Clients: b.clients, Listener: b.tunnels},
+		Dialer:        clients.Dialer{Clients: b.clients, Listener: b.tunnels, Suspended: b.endpoints.Suspended},
 		Authenticator: logins, Penalty: httpserver.Penalize, Login: login, Restrictions: m.Restrictions, Attempts: &b.attempts,
 		Observer: b.recorder, Local: local, MQTT: b.mqttManagement(), Workers: b.links.Supervisor, Firehose: b.outboxes.Firehose, Removals: b.removed,
 		Engines: b.cluster.Engines.All, Restarted: b.cluster.Self.Epoch > 1,

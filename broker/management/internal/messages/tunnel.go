@@ -16,8 +16,8 @@ import (
 
 // Attacher passes a connection to the AMQP front end, which treats it as logged in.
 type Attacher interface {
-	// Serving reports whether the node has started to serve clients.
-	Serving() bool
+	// CheckAccepting returns an error unless the node accepts new clients.
+	CheckAccepting() error
 	// Attach takes ownership of socket if it succeeds.
 	Attach(ctx context.Context, socket net.Conn, from string, id *auth.Identity) error
 }
@@ -43,8 +43,11 @@ func (s *Tunnel) upgrade(w http.ResponseWriter, r *http.Request, p api.Params) e
 		return api.NotFound("vhost_not_found")
 	case r.Method != http.MethodGet || r.ProtoMajor != 1 || !strings.EqualFold(r.Header.Get("Upgrade"), "amqp"):
 		return api.BadRequest("this request needs HTTP/1.1 and the header 'Upgrade: amqp'; check that any proxy in front of the node forwards that header")
-	case s.Attacher == nil || !s.Attacher.Serving():
-		return api.Unavailable(errors.New("this node does not serve clients yet; try again shortly"))
+	case s.Attacher == nil:
+		return api.Unavailable(errors.New("this server has no AMQP front end"))
+	}
+	if err := s.Attacher.CheckAccepting(); err != nil {
+		return api.Unavailable(err)
 	}
 	caller := api.CallerOf(r.Context())
 	id := caller.Identity

@@ -1,12 +1,25 @@
 package clients
 
-import "github.com/warrenmq/warren/broker/inprocess"
+import (
+	"errors"
+
+	"github.com/warrenmq/warren/broker/inprocess"
+)
 
 // Dialer is a management.Dialer that also accepts AMQP connections tunneled through the HTTP API.
 type Dialer struct {
 	*Clients
 	*inprocess.Listener
+	Suspended func() bool // reports whether the node's client listeners are suspended
 }
 
-// Serving reports whether the node has started to serve clients.
-func (d Dialer) Serving() bool { return d.Broker.Load() != nil }
+// CheckAccepting returns an error unless the node accepts new clients.
+func (d Dialer) CheckAccepting() error {
+	switch {
+	case d.Broker.Load() == nil:
+		return errors.New("this node does not serve clients yet; try again shortly")
+	case d.Suspended():
+		return errors.New("this node is drained or its listeners are suspended; use another node, or run warrenctl revive or resume_listeners")
+	}
+	return nil
+}

@@ -10,6 +10,7 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/listener/httpserver"
@@ -38,6 +39,8 @@ type Set struct {
 	amqp    *listener.Suspendable
 	amqpTLS *listener.Suspendable // nil without TLS
 	tls     *tls.Config
+
+	suspended atomic.Bool
 }
 
 // New returns a Set.
@@ -96,6 +99,7 @@ func (e *Set) LogStarted() {
 
 // Suspend stops accepting clients of all protocols.
 func (e *Set) Suspend() error {
+	e.suspended.Store(true)
 	err := errors.Join(e.amqp.Suspend(), e.Plugins.Suspend())
 	if e.amqpTLS != nil {
 		err = errors.Join(err, e.amqpTLS.Suspend())
@@ -103,8 +107,12 @@ func (e *Set) Suspend() error {
 	return err
 }
 
+// Suspended reports whether Suspend is in effect.
+func (e *Set) Suspended() bool { return e.suspended.Load() }
+
 // Resume undoes Suspend.
 func (e *Set) Resume() error {
+	e.suspended.Store(false)
 	err := errors.Join(e.amqp.Resume(), e.Plugins.Resume())
 	if e.amqpTLS != nil {
 		err = errors.Join(err, e.amqpTLS.Resume())
