@@ -11,8 +11,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -148,6 +150,41 @@ func unmarshal(text []byte, into any) error {
 		return fmt.Errorf("invalid JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
 	case len(bytes.TrimSpace(text[d.InputOffset():])) > 0:
 		return errors.New("unexpected text after the JSON value; write one object per line")
+	case hasUnpairedSurrogate(text):
+		return errors.New(`a \u escape is an unpaired surrogate, which UTF-8 cannot represent; use base64 for a binary payload`)
 	}
 	return nil
+}
+
+// hasUnpairedSurrogate reports whether valid JSON has an escape that encoding/json would replace with U+FFFD.
+func hasUnpairedSurrogate(text []byte) bool {
+	for {
+		at := bytes.IndexByte(text, '\\')
+		if at < 0 {
+			return false
+		}
+		first, rest := cutUnicodeEscape(text[at:])
+		if !utf16.IsSurrogate(first) {
+			text = text[at+2:]
+			continue
+		}
+		second, rest := cutUnicodeEscape(rest)
+		if utf16.DecodeRune(first, second) == unicode.ReplacementChar {
+			return true
+		}
+		text = rest
+	}
+}
+
+// cutUnicodeEscape returns the value of the \u escape at the start of text, and the text after it. The value is 0 if there is no such escape.
+func cutUnicodeEscape(text []byte) (rune, []byte) {
+	const size = len(`\u0000`)
+	if len(text) < size || !bytes.HasPrefix(text, []byte(`\u`)) {
+		return 0, text
+	}
+	n, err := strconv.ParseUint(string(text[2:size]), 16, 16)
+	if err != nil {
+		return 0, text
+	}
+	return rune(n), text[size:]
 }

@@ -28,9 +28,18 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
+func TestValidEscapesAreDecoded(t *testing.T) {
+	m, err := Decode([]byte(`{"payload":"\ud83d\uDE00 \\udcff \ufffd"}`))
+	if want := "\U0001f600 \\udcff \ufffd"; err != nil || string(m.Body) != want {
+		t.Errorf("%q, %v, want %q", m.Body, err, want)
+	}
+}
+
 func TestBadLinesAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"payload":{}}`:                               `"payload" cannot be`,
+		`{"payload":"\udcff"}`:                         "surrogate",
+		`{"payload":"\ud83d\u0041"}`:                   "surrogate",
 		`{"body":"a"}`:                                 "unknown field",
 		`{"payload":"a"}{"payload":""}`:                "one object per line",
 		"{\"payload\":\"\xff\"}":                       "UTF-8",
