@@ -225,6 +225,34 @@ func TestFindShowsOnlyWhatTheCallerMayRead(t *testing.T) {
 		}
 		w.finds("message_id=m0", "ready in secret", "secret-x", "more than 100 removals match")
 	})
+	for name, c := range map[string]struct {
+		cause   removal.Cause
+		key     string
+		visible bool
+	}{
+		"a permitted topic":                 {removal.Cause{UnroutedBy: "amq.topic", Action: removal.NotRouted}, "mine.a", true},
+		"a forbidden topic":                 {removal.Cause{UnroutedBy: "amq.topic", Action: removal.NotRouted}, "theirs.a", false},
+		"a direct exchange":                 {removal.Cause{UnroutedBy: "amq.direct", Action: removal.NotRouted}, "theirs.a", true},
+		"sent to a readable queue":          {removal.Cause{Action: removal.NotRouted}, "mine", true},
+		"sent to an unreadable queue":       {removal.Cause{Action: removal.NotRouted}, "theirs", false},
+		"a late reply to another client":    {removal.Cause{Action: removal.NotRouted}, "amq.gen-1", false},
+		"a deleted queue":                   {removal.Cause{Queue: "mine", Action: removal.Discarded}, "key", true},
+		"a deleted queue of another client": {removal.Cause{Queue: "amq.gen-1", Action: removal.Discarded}, "key", false},
+	} {
+		inFindWorld(t, name, func(t *testing.T, w *findWorld) {
+			w.addCaller("reader", "management", "/")
+			w.permissions[len(w.permissions)-1] = auth.Permission{User: "reader", VHost: "/", Read: `^(amq\.|mine)`}
+			w.topics = []auth.TopicPermission{{User: "reader", VHost: "/", Exchange: "amq.topic", Read: "^mine"}}
+			m := w.message("m0")
+			m.RoutingKey = c.key
+			w.record.Add("/", time.Now(), c.cause, m)
+			_, body := w.call("reader", http.MethodGet, findPath+"message_id=m0", "")
+			if !strings.Contains(body, fmt.Sprintf(`"found":%t`, c.visible)) {
+				t.Errorf("the reader got %s", body)
+			}
+			w.finds("message_id=m0", `"found":true`)
+		})
+	}
 }
 
 func TestFindLimitsItsWork(t *testing.T) {

@@ -109,7 +109,7 @@ func (r *records) removeHidden(s *scope) (hidden []subject, affected bool) {
 				affected = affected || result.More || result.Truncated > 0
 			}
 		}
-		result.Entries = slices.DeleteFunc(result.Entries, func(e removal.Entry) bool { return !allowed[subjectOf(&e.Cause)] })
+		result.Entries = slices.DeleteFunc(result.Entries, func(e removal.Entry) bool { return !allowed[subjectOf(&e.Cause)] || !s.allowsKey(&e) })
 		result.Gaps = slices.DeleteFunc(result.Gaps, func(g removal.Gap) bool { return !allowed[subjectOf(&g.Cause)] })
 	}
 	return hidden, affected

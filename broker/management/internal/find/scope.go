@@ -72,9 +72,33 @@ func (s *scope) allows(x subject) bool {
 	exclusive := false
 	s.defs.View(func(t *topology.Topology) {
 		q := t.Queue(s.vhost, x.Name)
-		exclusive = !x.Exchange && q != nil && q.Exclusive
+		switch {
+		case x.Exchange:
+		case q != nil:
+			exclusive = q.Exclusive
+		default: // the record does not say whether a deleted queue was exclusive, but most server-named queues are
+			exclusive = strings.HasPrefix(x.Name, "amq.")
+		}
 	})
 	return !exclusive || s.caller.IsAdministrator()
+}
+
+// allowsKey reports whether the caller could have received an unroutable message. The read permission on the exchange is not enough:
+// topic permissions restrict the routing keys, and on the default exchange the routing key names a queue.
+func (s *scope) allowsKey(e *removal.Entry) bool {
+	switch {
+	case s.caller.Operator || e.Action != removal.NotRouted:
+		return true
+	case e.UnroutedBy == "":
+		return s.allows(subject{Name: e.RoutingKey})
+	}
+	topic := false
+	s.defs.View(func(t *topology.Topology) {
+		x := t.Exchange(s.vhost, e.UnroutedBy)
+		topic = x == nil || x.Type == topology.Topic // a deleted exchange may have been a topic exchange
+	})
+	exchange := auth.Resource{VHost: s.vhost, Name: e.UnroutedBy, Exchange: true}
+	return !topic || s.caller.Identity.CheckTopicAccess(auth.Read, exchange, e.RoutingKey) == nil
 }
 
 // queues lists the queues to search, including the hidden queues of delayed message exchanges.
