@@ -1,6 +1,11 @@
 package removal
 
-import "github.com/warrenmq/warren/broker/queue"
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
 
 // maxIdentifiedInApply limits the messages that one removal identifies while the state machine waits. That happens only for messages
 // whose batch is about to be freed, and is too large to keep.
@@ -39,6 +44,8 @@ func causeOf(r *queue.Removal) (c Cause, recorded bool) {
 	case r.Name == "": // a late publish re-created a deleted queue, whose virtual host is unknown
 		return c, false
 	case s.Ageless: // the queue behind an x-recent-history exchange holds only copies
+		return c, false
+	case strings.HasPrefix(r.Name, topology.TailPrefix) && !strings.Contains(r.Name, "-"): // so does a tail queue
 		return c, false
 	case r.NotStored == queue.NotStoredFull:
 		return Cause{Queue: r.Name, Action: NotStored, Reason: ReasonRefused}, true

@@ -122,6 +122,18 @@ func TestOnlyRemovedMessagesAreRecorded(t *testing.T) {
 	})
 }
 
+func TestCopiesInATailQueueAreNotRecorded(t *testing.T) {
+	recording(t, MaxBytes, func(t *testing.T, r *Record, l *recordedLog, run func()) {
+		l.apply(queue.Configure{Queue: orders, Settings: queue.Settings{VHost: "/", Name: "amq.tail.ABC"}})
+		l.publish(2, 1, nil)
+		l.purge()
+		run()
+		if identified, missed := tally(t, r); identified != 0 || missed != 0 {
+			t.Errorf("%d copies were recorded, and %d counted as a gap", identified, missed)
+		}
+	})
+}
+
 func TestScheduledMessagesAreRecorded(t *testing.T) {
 	recording(t, MaxBytes, func(t *testing.T, r *Record, l *recordedLog, run func()) {
 		l.publish(600, 1, queue.Extensions(nil).WithDue(time.Now().Add(time.Hour).UnixMilli(), ""))
