@@ -91,3 +91,13 @@ func TestFailedExtensionsAreReported(t *testing.T) {
 		amqptest.Expect[*wire.BasicAck](c, 1)
 	})
 }
+
+// A worker's connection usually publishes nothing but extensions.
+func TestExtensionCanBeTheFirstPublishOfAConnection(t *testing.T) {
+	for _, body := range []string{"1", strings.Repeat("x", 1<<20)} {
+		bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
+			expectRefusedExtension(t, c, 1, body, "cannot extend the consumer timeout")
+			c.Declare(1, &wire.QueueDeclare{Queue: "q"})
+		})
+	}
+}

@@ -10,13 +10,13 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// publish routes and publishes the message in ch.content.
+// publish routes and publishes the message in ch.content. It always leaves ch.c.publication set, because the caller reads it.
 func (ch *channel) publish(ctx context.Context, body []byte) error {
-	if m := &ch.content.publish; m.RoutingKey == core.ExtendTimeout && m.Exchange == "" {
-		return ch.respondToExtension(body, ch.extend(body))
-	}
 	if ch.c.publication == nil {
 		ch.c.publication = new(core.Publication)
+	}
+	if m := &ch.content.publish; m.RoutingKey == core.ExtendTimeout && m.Exchange == "" {
+		return ch.respondToExtension(body, ch.extend(body))
 	}
 	in, p := &ch.content, ch.c.publication
 	p.Message = queue.Message{Exchange: in.publish.Exchange, RoutingKey: in.publish.RoutingKey, Properties: in.header.Properties, Body: body}
