@@ -179,3 +179,29 @@ func TestTheLongestRetryDelayDoesNotOverflow(t *testing.T) {
 		want(t, "during the delay", o.take(), "settled 1")
 	})
 }
+
+func TestSearchReportsAnExponentialRetryDelayAfterALeaderChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		settings := retrying(queue.RetryAll)
+		settings.RetryMin, settings.Controls.RetryMultiplier = limit(100), 10
+		r := newQueue(t, settings)
+		r.publish("1")
+		at, o := r.connect("a", subscription(1, consumer(9)))
+		for i := range 2 {
+			time.Sleep(100 * time.Millisecond)
+			o.take()
+			request(t, at, settleAgain(1, uint64(i)+1, leader.Requeue, 1, uint32(i)))
+			o.take()
+		}
+		r.changeLeader(resumes)
+		var left time.Duration
+		search := leader.Search{
+			Engine: r.engine, Queue: q1,
+			Match: func(*queue.Message) bool { return true },
+			Found: func(found *leader.Located, _ *queue.Message) bool { left = time.Until(found.RetryAt); return true },
+		}
+		if err := search.Step(t.Context()); err != nil || left != time.Second {
+			t.Errorf("the retry is due in %v, want 1s (%v)", left, err)
+		}
+	})
+}

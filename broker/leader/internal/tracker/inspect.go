@@ -151,7 +151,7 @@ func (q *Queue) RetryAt(it *queue.Item) time.Time {
 	case m != nil && m.NotBefore > q.env.Since.UnixMilli():
 		at = time.UnixMilli(m.NotBefore)
 	case (it.Failed > 0 && q.postpones(control.Failed)) || (it.Failed != it.Returned && q.postpones(control.Requeued)):
-		at = q.env.Since.Add(q.settings.RetryAfter(it.Failed))
+		at = q.env.Since.Add(q.settings.RetryDelay(q.id, it))
 	}
 	if !at.After(q.env.Now()) {
 		return time.Time{}
