@@ -4,8 +4,11 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/restore"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 // export is a parsed definitions file.
@@ -62,9 +65,37 @@ func (e export) adapt(live export, queues []restore.Queue) error {
 		if name, _ := d.name(); d.list == "queues" {
 			d = d.with("paused", paused[name])
 		}
+		if controls, deduplicates := d.controls(); len(controls) > 0 && !deduplicates {
+			d = d.with("legacy_arguments", true) // the release that wrote the backup ignored these arguments
+		}
 		e.definitions[i] = d
 	}
 	return nil
+}
+
+// controls lists the control arguments of a queue. It also reports whether the queue has the deduplication argument, which
+// legacy_arguments would turn off too.
+func (d definition) controls() (names []string, deduplicates bool) {
+	if d.list != "queues" {
+		return nil, false
+	}
+	arguments, _ := d.fields["arguments"].(map[string]any)
+	_, deduplicates = arguments[policy.MessageDeduplication]
+	return slices.DeleteFunc(topology.ControlArguments(), func(name string) bool { return arguments[name] == nil }), deduplicates
+}
+
+// warnOfEnabledControls warns about new queues whose control arguments were ignored when the backup was taken, but cannot stay ignored.
+func (p *planner) warnOfEnabledControls() {
+	if p.backup.exact {
+		return
+	}
+	for _, d := range p.definitions {
+		controls, deduplicates := d.controls()
+		if len(controls) > 0 && deduplicates && p.changes(d) {
+			p.warnings = append(p.warnings, d.String()+" is from a release that ignored "+strings.Join(controls, ", ")+
+				"; if the cluster is at level 4, these arguments take effect")
+		}
+	}
 }
 
 // warnOfUntypedBindings warns about new bindings with an ambiguous numeric argument. In a backup without

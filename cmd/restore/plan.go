@@ -72,6 +72,7 @@ func makePlan(opts Options, saved export, queues []restore.Queue, c cluster) pla
 	p.checkEffects()
 	p.planRings()
 	p.warnOfUntypedBindings()
+	p.warnOfEnabledControls()
 	p.risks = findRisks(&p.plan, saved, c.export)
 	p.passes = loadPasses(newModel(c.definitions, p.definitions, p.bindings), p.queues)
 	return p.plan
