@@ -159,7 +159,7 @@ func tailCommand() *command {
 		short: "Prints the messages that clients publish to an exchange, without affecting its queues",
 		long: "The command adds no binding, so it is safe for every exchange type. Use amq.default for the default exchange. " +
 			"It does not show messages that reach the exchange by dead-lettering or from another exchange.\n\n" +
-			"If the output is too slow, the command drops messages and prints a warning. It never slows down publishers.",
+			"If the output is too slow, the command drops messages and prints a warning. Publishers do not wait for the output.",
 		flags: func(f *pflag.FlagSet) {
 			r.flags(f)
 			f.StringVar(&key, "routing-key", "#", "show messages that match this binding key; * matches one word, and # any number of words")
