@@ -148,6 +148,7 @@ func (e *Engine) committed(settles []control.Settlement, answers []queue.Answer)
 		if q == nil {
 			continue
 		}
+		q.StatsChanged() // the ledger has changed only now, and Apply does not report a removal as touching its queue
 		if s.Fate == control.DeadLettered {
 			if !e.control.withReasons && e.cfg.Ledger != nil { // without a reason in the command, the state machine could not count this removal, so count it here
 				e.cfg.Ledger(&q.settings, s.Outcome, answers[i].Count)
