@@ -1,0 +1,3 @@
+// Package incidents stages incidents on a real three-node cluster, and checks that warrenctl doctor and find_message name the true cause
+// of each. docs/operate/troubleshooting.md describes the same incidents for operators.
+package incidents
