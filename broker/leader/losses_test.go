@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -15,7 +14,7 @@ func TestALossThatCommitsAfterASampleIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
-		r.log.Propose(queue.EncodeCommands(queue.Level{Level: level.Fourth}), func(_ []queue.Answer, err error) { must(t, err) })
+		r.log.Propose(queue.EncodeCommands(queue.Level{Level: 4}), func(_ []queue.Answer, err error) { must(t, err) }) // ledgers need level 4
 		sample := func() (expired uint64) {
 			synctest.Wait()
 			list, _, err := r.engine.Changed(t.Context())
