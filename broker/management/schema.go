@@ -2,6 +2,7 @@ package management
 
 import (
 	"maps"
+	"path"
 	"reflect"
 	"strings"
 	"unicode"
@@ -91,8 +92,11 @@ func (s schemas) keep(name string, schema object) object {
 	return object{"$ref": "#/components/schemas/" + name}
 }
 
+// schemaPrefixes maps a package to the prefix of its schema names. These packages have type names that others use too, such as Report.
+var schemaPrefixes = map[string]string{"doctor": "Doctor", "explain": "Explain", "find": "Find", "removal": "Removal"}
+
 // schemaName returns the schema name of a type, such as Queue for queueJSON.
 func schemaName(t reflect.Type) string {
 	first, size := utf8.DecodeRuneInString(t.Name())
-	return string(unicode.ToUpper(first)) + strings.TrimSuffix(t.Name()[size:], "JSON")
+	return schemaPrefixes[path.Base(t.PkgPath())] + string(unicode.ToUpper(first)) + strings.TrimSuffix(t.Name()[size:], "JSON")
 }
