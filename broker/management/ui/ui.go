@@ -1,5 +1,5 @@
 // Package ui serves the management UI: plain ES modules that are embedded without a
-// build step, and minified when the first node of a process starts.
+// build step, and served without comments and needless white space.
 //
 // It holds no state and does not depend on the broker. The UI gets all of its data from
 // the HTTP API, with the credentials of the logged-in user.
@@ -13,7 +13,6 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
-	"io"
 	"io/fs"
 	"mime"
 	"net/http"
@@ -21,10 +20,6 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-
-	"github.com/tdewolff/minify/v2"
-	"github.com/tdewolff/minify/v2/css"
-	"github.com/tdewolff/minify/v2/js"
 )
 
 //go:embed static
@@ -90,24 +85,6 @@ func load() (*Handler, error) {
 	}
 	delete(h.files, "index.html")
 	return h, nil
-}
-
-// minified shrinks the UI's own scripts and style sheets. Vendored libraries are served unchanged, with their license comments.
-func minified(name string, content []byte) ([]byte, error) {
-	var minifier func(*minify.M, io.Writer, io.Reader, map[string]string) error
-	switch {
-	case strings.Contains(name, "/vendor/"):
-		return content, nil
-	case path.Ext(name) == ".js":
-		minifier = js.Minify
-	case path.Ext(name) == ".css":
-		minifier = css.Minify
-	default:
-		return content, nil
-	}
-	var out bytes.Buffer
-	err := minifier(minify.New(), &out, bytes.NewReader(content), nil)
-	return out.Bytes(), err
 }
 
 func pack(name string, b []byte) (file, error) {
