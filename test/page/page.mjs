@@ -1728,6 +1728,15 @@ await test("a_node_that_is_lost_is_forgotten", async () => {
   await page.locator(".card", { hasText: "n3" }).waitFor({ state: "detached" });
 });
 
+await test("an_explained_route_shows_its_command", async () => {
+  const reader = await open("light", { at: `${url}/#/exchanges/%2F/amq.direct` });
+  const form = reader.locator(".explain");
+  await form.getByLabel("Routing key").fill("nowhere");
+  await form.getByRole("button", { name: "Explain" }).click();
+  await form.getByText("warrenctl explain_route amq.direct nowhere").waitFor();
+  await reader.close();
+});
+
 await test("each_action_has_a_command_that_does_the_same", async () => {
   const known = new Set(execFileSync("warrenctl", ["help", "--list-commands"], { encoding: "utf8" }).match(/\w+/g));
   const seen = new Set([...shown].flatMap((text) => [...text.matchAll(/^warrenctl (\w+)/gm)].map(([, name]) => name)));
