@@ -41,19 +41,20 @@ function Place({ vhost, line }) {
 /** @param {{ report: Report }} props */
 function Result({ report }) {
   const { vhost, complete, summary, locations, removals, gaps } = report;
-  const id = { name: "Message ID", show: (l) => l.message_id || "–" };
-  const place = { name: "Where", show: (l) => html`<${Place} vhost=${vhost} line=${l} />` };
-  const connections = (l) => (l.connections ?? []).map((c) => html`<small><a href=${link(["connections", c.name])}>Open the connection</a></small>`);
+  const id = { name: "Message ID", show: (/** @type {Line} */ l) => l.message_id || "–" };
+  const place = { name: "Where", show: (/** @type {Line} */ l) => html`<${Place} vhost=${vhost} line=${l} />` };
+  const connections = (/** @type {Line} */ l) =>
+    (l.connections ?? []).map((c) => html`<small><a href=${link(["connections", c.name])}>Open the connection</a></small>`);
   return html`
     <p role="status">
       ${!complete && html`<${Badge} is="warn">Incomplete<//> `}${" "}${summary}
     </p>
     ${gaps.map((g) => html`<p class="trouble warn">Incomplete: ${g.text}.</p>`)}
     ${locations.length > 0 && html`<${Section} title="Now"><${Table} rows=${locations} caption="Now" columns=${[
-      id, place, { name: "State", show: (l) => html`${l.text}${connections(l)}` },
+      id, place, { name: "State", show: (/** @type {Line} */ l) => html`${l.text}${connections(l)}` },
     ]} /><//>`}
     ${removals.length > 0 && html`<${Section} title="Earlier"><${Table} rows=${removals} caption="Earlier" columns=${[
-      id, place, { name: "What happened", show: (l) => l.text },
+      id, place, { name: "What happened", show: (/** @type {Line} */ l) => l.text },
     ]} /><//>`}`;
 }
 
@@ -63,16 +64,19 @@ export function FindMessage() {
   const [vhosts, setVHosts] = useState({});
   const [attempt, setAttempt] = useState(0);
   useEffect(() => {
-    get("vhosts?columns=name").then((list) => setVHosts({ names: list.map((v) => v.name) }), (error) => setVHosts({ error }));
+    get("vhosts?columns=name").then(
+      (/** @type {{name: string}[]} */ list) => setVHosts({ names: list.map((v) => v.name) }),
+      (error) => setVHosts({ error }),
+    );
   }, []);
   const vhost = asked.vhost || (vhosts.names?.includes("/") ? "/" : vhosts.names?.[0]);
   const [by, value] = conditions.map(([name]) => [name, asked[name]]).find(([, given]) => given) ?? ["message_id", ""];
   const target = vhost && value ? path("warren", "messages", vhost) + query({ [by]: value, queue: asked.queue }) : "";
   const { report, error } = useSearch(target, attempt);
-  const submit = (e) => {
+  const submit = (/** @type {SubmitEvent & {target: HTMLFormElement}} */ e) => {
     e.preventDefault();
     const form = Object.fromEntries(new FormData(e.target));
-    adjust({ message_id: "", correlation_id: "", header: "", [form.by]: form.value, vhost: form.vhost, queue: form.queue });
+    adjust({ message_id: "", correlation_id: "", header: "", [String(form.by)]: form.value, vhost: form.vhost, queue: form.queue });
     setAttempt(attempt + 1);
   };
   return html`
@@ -82,7 +86,8 @@ export function FindMessage() {
       <select name="by" aria-label="Search by">${conditions.map(([name, label]) => html`<option value=${name} selected=${name === by}>${label}</option>`)}</select>
       <input name="value" class="search" aria-label="Value to find" placeholder="Value to find" required defaultValue=${value} />
       <label class="inline">Virtual host
-        <select name="vhost">${(vhosts.names ?? []).map((name) => html`<option value=${name} selected=${name === vhost}>${name}</option>`)}</select>
+        <select name="vhost">${(vhosts.names ?? []).map((/** @type {string} */ name) =>
+          html`<option value=${name} selected=${name === vhost}>${name}</option>`)}</select>
       </label>
       <input name="queue" aria-label="Queue" placeholder="Queue (optional)" defaultValue=${asked.queue ?? ""} />
       <button type="submit">Find</button>
