@@ -74,6 +74,9 @@ func missingTarget(t *topology.Topology, q *topology.Queue) string {
 	if q == nil || q.Hidden() {
 		return ""
 	}
+	if _, isTail := q.Tails(); isTail { // its target is missing on purpose, so that copies reach no other queue
+		return ""
+	}
 	switch s := t.Settings(q); {
 	case !s.DeadLetters:
 	case s.DeadLetterExchange != "" && t.Exchange(q.VHost, s.DeadLetterExchange) == nil:

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/management/internal/doctor"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 func TestReportNamesMissingDeadLetterTargetsOfTheUsersVHosts(t *testing.T) {
@@ -32,6 +33,22 @@ func TestReportNamesMissingDeadLetterTargetsOfTheUsersVHosts(t *testing.T) {
 		}
 		if !slices.Equal(queues, want) {
 			t.Errorf("%s sees %v, want %v", user, queues, want)
+		}
+	}
+}
+
+func TestATailQueueNeedsNoDeadLetterTarget(t *testing.T) {
+	definitions := topology.New()
+	for name, missing := range map[string]bool{topology.TailPrefix + "A": false, "ordinary": true} {
+		result, err := definitions.Apply(topology.DeclareQueue{ServerNamed: true, Queue: topology.Queue{
+			VHost: "/", Name: name, Exclusive: true, Owner: "c1",
+			Arguments: topology.Arguments{topology.TailArgument: "amq.topic", "x-dead-letter-exchange": "", "x-dead-letter-routing-key": topology.TailPrefix},
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if target := missingTarget(definitions, result.Queue); (target != "") != missing {
+			t.Errorf("queue %s lacks the target %q, want a missing target: %v", name, target, missing)
 		}
 	}
 }

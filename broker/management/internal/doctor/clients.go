@@ -67,7 +67,7 @@ type Unroutable struct {
 func (u *Unroutable) finding() Finding {
 	return Finding{
 		Kind: "unroutable_messages", Severity: Warning, VHost: u.VHost, Summary: fmt.Sprintf("Messages in virtual host %q match no binding", u.VHost),
-		Evidence:   []string{fmt.Sprintf("In the last %d s, %d were dropped and %d were returned to their publishers.", Window, u.Dropped, u.Returned)},
+		Evidence:   []string{fmt.Sprintf("In the last %d s, the broker dropped %s and returned %d.", Window, count(u.Dropped, "message"), u.Returned)},
 		Publishers: busiest(u.Publishers),
 		Remedy:     "Check the exchange and routing key with warrenctl explain_route. Add the missing binding, or an alternate exchange.",
 	}
