@@ -19,6 +19,9 @@ func (s *Settings) completeSecret(from conf.Sources) error {
 	}
 	file := filepath.Join(s.data.rabbitmqHome, ".erlang.cookie")
 	if cookie := s.readCookie(file, from); cookie != "" {
+		if !s.data.inImage { // RabbitMQ's packages create a different cookie on each machine
+			s.warn("no cluster secret is set, so %s is used as the secret; the file must be the same on all nodes", file)
+		}
 		return s.row("secret").set(cookie, file, "secret")
 	}
 	if s.seeksOtherHosts() {

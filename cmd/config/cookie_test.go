@@ -19,7 +19,7 @@ func TestCookieFileAsTheClusterSecret(t *testing.T) {
 		want, warning string
 	}{
 		"one pod":                     {host: host{image: shellImage, conf: onePod, cookie: cookie + "\n"}, want: cookie},
-		"listed nodes":                {host: host{conf: listed, cookie: cookie}, want: cookie},
+		"listed nodes":                {host: host{conf: listed, cookie: cookie}, want: cookie, warning: "must be the same on all nodes"},
 		"node that joins by command":  {host: host{image: shellImage, cookie: cookie}, want: cookie},
 		"another secret":              {host: host{image: shellImage, conf: onePod + "secret = " + own, cookie: cookie}, want: own},
 		"RabbitMQ on the same host":   {host: host{cookie: cookie}},
