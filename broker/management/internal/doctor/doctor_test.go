@@ -104,14 +104,16 @@ func TestClusterFindingsAndVerdicts(t *testing.T) {
 		facts         Facts
 		verdict, want string
 	}{
-		"healthy":     {Facts{Cluster: Cluster{Nodes: three(Node{Skew: time.Second}), Tolerated: 1, MetaLimits: true}}, Healthy, ""},
-		"single node": {Facts{Cluster: Cluster{Nodes: []Node{{}}, MetaLimits: true}}, Healthy, ""},
-		"down":        {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeDown}), MetaLimits: true}}, HasFindings, "node_down no_failure_tolerance"},
-		"no response": {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeUnknown}), MetaLimits: true}}, Unknown, ""},
-		"old release": {Facts{Cluster: Cluster{Nodes: three(Node{Unchecked: true}), Tolerated: 1}}, Unknown, ""},
-		"slow":        {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeSlow, Cause: "cpu", Delay: time.Second}), Tolerated: 1}}, HasFindings, "slow_node:cpu"},
-		"skew":        {Facts{Cluster: Cluster{Nodes: three(Node{Skew: time.Minute}), Tolerated: 1}}, HasFindings, "clock_skew"},
-		"no majority": {Facts{Cluster: Cluster{NoMetaMajority: true, Leaderless: []uint64{1}}}, HasFindings, "no_metadata_majority no_leader"},
+		"healthy":      {Facts{Cluster: Cluster{Nodes: three(Node{Skew: time.Second}), Tolerated: 1, MetaLimits: true}}, Healthy, ""},
+		"single node":  {Facts{Cluster: Cluster{Nodes: []Node{{}}, MetaLimits: true}}, Healthy, ""},
+		"down":         {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeDown}), MetaLimits: true}}, HasFindings, "node_down no_failure_tolerance"},
+		"no response":  {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeUnknown}), MetaLimits: true}}, Unknown, ""},
+		"old release":  {Facts{Cluster: Cluster{Nodes: three(Node{Unchecked: true}), Tolerated: 1}}, Unknown, ""},
+		"slow":         {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeSlow, Cause: "cpu", Delay: time.Second}), Tolerated: 1}}, HasFindings, "slow_node:cpu"},
+		"slow disk":    {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeSlow, Cause: "disk", Delay: time.Second}), Tolerated: 1}}, HasFindings, "slow_node:disk"},
+		"slow network": {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeSlow, Cause: "network", Delay: time.Second}), Tolerated: 1}}, HasFindings, "slow_node:network"},
+		"skew":         {Facts{Cluster: Cluster{Nodes: three(Node{Skew: time.Minute}), Tolerated: 1}}, HasFindings, "clock_skew"},
+		"no majority":  {Facts{Cluster: Cluster{NoMetaMajority: true, Leaderless: []uint64{1}}}, HasFindings, "no_metadata_majority no_leader"},
 		"alarm": {
 			Facts{Cluster: Cluster{Nodes: []Node{{Alarms: []string{"disk"}}}}, Blocked: []Client{{Reason: "low on disk"}}, Starved: []Client{{}}},
 			HasFindings, "resource_alarm:disk publishers_blocked consumers_wait_for_memory",
