@@ -33,7 +33,7 @@ func TestIncidentsAreDiagnosed(t *testing.T) {
 		checkBacklogs(t, o)
 	})
 	t.Run("clock skew", func(t *testing.T) { clockSkew(t, o, clocks) })
-	t.Run("node short of CPU", func(t *testing.T) { shortOfCPU(t, o) })
+	t.Run("CPU-starved node", func(t *testing.T) { cpuStarved(t, o) })
 	t.Run("killed node", func(t *testing.T) { killedNode(t, o) })
 }
 
@@ -174,7 +174,7 @@ func clockSkew(t *testing.T, o operator, clocks cluster.ClockOffsets) {
 }
 
 // The node runs for only a fifth of the time, as under a low CPU limit. The traffic makes it write to its disk meanwhile.
-func shortOfCPU(t *testing.T, o operator) {
+func cpuStarved(t *testing.T, o operator) {
 	throttled := o.Nodes[2]
 	keepBusy(t, o.Nodes[0], o.Nodes[1], "busy-during-throttling")
 	ctx, stop := context.WithCancel(t.Context())
@@ -196,7 +196,7 @@ func shortOfCPU(t *testing.T, o operator) {
 	for start := time.Now(); time.Since(start) < 15*time.Second; time.Sleep(2 * time.Second) { // the diagnosis must not change later
 		o.awaitFinding(t, o.Nodes[0], finding{Kind: "slow_node", Cause: "cpu", Node: throttled.Name}, func(f finding) {
 			if f.Node == throttled.Name && (f.Kind == "node_down" || f.Cause == "disk" || f.Cause == "network") {
-				t.Errorf("wrong diagnosis of a node that is short of CPU: %+v", f)
+				t.Errorf("wrong diagnosis of a CPU-starved node: %+v", f)
 			}
 		})
 	}

@@ -26,7 +26,7 @@ type process struct {
 	gossip  *memnet.Transport
 	cancel  func()          // starts a graceful shutdown
 	abort   func()          // starts a shutdown that waits for no other node
-	ending  <-chan struct{} // closed once the process was told to stop, or has exited
+	ending  <-chan struct{} // closed once a shutdown has started, or the process has exited
 
 	serving chan struct{} // closed once the node accepts clients
 	node    *node.Node    // set before serving is closed

@@ -72,7 +72,7 @@ func (d *detector) compare(peers []peer.Delays, nodes int) (cause string, delay 
 }
 
 // blame returns the cause of a resource's delay. A node that waits for the CPU about as long has only a CPU shortage, even if its peers
-// are short of CPU too.
+// are CPU-starved too.
 func (d *detector) blame(r resource, delay time.Duration) (cause string, _ time.Duration) {
 	cpu := resources[0]
 	if late := d.sorted(cpu)[windowSamples/2]; late >= cpu.tolerated && 2*late >= delay {
