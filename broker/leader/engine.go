@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
@@ -20,6 +21,8 @@ type Engine struct {
 	loop *loop.Loop
 
 	browsing chan struct{} // semaphore: only one Browse at a time may have a whole message in memory
+
+	deliveryEvents atomic.Uint64
 
 	// Only Run's goroutine may use the remaining fields, except for any atomic values in them.
 	queues     map[queue.ID]*queueRuntime

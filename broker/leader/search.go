@@ -58,7 +58,8 @@ type Search struct {
 	Match func(*queue.Message) bool
 	Found func(*Located, *queue.Message) bool
 
-	current queue.Message // the message being examined; a local variable would be allocated for each message
+	page    []queue.DeadLetter // reused for each step
+	current queue.Message      // the message being examined; a local variable would be allocated for each message
 }
 
 // Step examines one page of messages and advances the cursor. The search is complete when Cursor.Part is SearchDone. After an error, the
@@ -94,7 +95,8 @@ func (s *Search) list() (page []queue.DeadLetter, err error) {
 			return
 		}
 		for c := &s.Cursor; c.Part < SearchDone; *c = (SearchCursor{Part: c.Part + 1}) {
-			page = c.page(sq)
+			page = c.page(sq, s.page[:0])
+			s.page = page
 			if len(page) > 0 {
 				return
 			}
@@ -103,8 +105,8 @@ func (s *Search) list() (page []queue.DeadLetter, err error) {
 	return page, err
 }
 
-// page lists the messages after c in its part. It uses queue.DeadLetter for all parts, as an Item with a number.
-func (c *SearchCursor) page(sq *queue.Queue) (page []queue.DeadLetter) {
+// page appends the messages after c in its part to an empty list. It uses queue.DeadLetter for all parts, as an Item with a number.
+func (c *SearchCursor) page(sq *queue.Queue, page []queue.DeadLetter) []queue.DeadLetter {
 	var last uint64
 	switch c.Part {
 	case SearchScheduled:
@@ -113,7 +115,7 @@ func (c *SearchCursor) page(sq *queue.Queue) (page []queue.DeadLetter) {
 			page = append(page, queue.DeadLetter{Number: it.Number, Item: queue.Item{Ref: it.Ref, Deadline: time.UnixMilli(it.Due)}})
 		}
 	case SearchQueued:
-		last, page = sq.NextSeq()-1, make([]queue.DeadLetter, 0, min(sq.Messages(), browsePage))
+		last = sq.NextSeq() - 1
 		for it, ok := sq.After(c.After); ok && len(page) < browsePage; it, ok = sq.After(it.Seq) {
 			page = append(page, queue.DeadLetter{Number: it.Seq, Item: it})
 		}

@@ -77,6 +77,7 @@ func (s *sub) Send() bool {
 		return false
 	}
 	s.count(list, stats.Deliver, stats.DeliverNoAck, s.NoAck)
+	s.q.e.deliveryEvents.Add(1)
 	s.deliver(Deliveries{Sub: s.id, List: list})
 	return true
 }
@@ -86,6 +87,7 @@ func (s *sub) SendRead(position uint64) {
 		if !s.Browse {
 			s.count(s.list, stats.Deliver, stats.DeliverNoAck, s.NoAck)
 		}
+		s.q.e.deliveryEvents.Add(1)
 		s.at.out.Send(Deliveries{Sub: s.id, List: s.list})
 		s.list = nil
 	}
@@ -99,6 +101,7 @@ func (s *sub) SendGot(d dispatch.Delivery, noAck bool) bool {
 		s.takeBack(d.Seq)
 		return false
 	}
+	s.q.e.deliveryEvents.Add(1)
 	got := Got{Sub: s.id, OK: true, Delivery: deliveryOf(&d), Remaining: s.q.msgs.ReadyCount()}
 	s.count([]Delivery{got.Delivery}, stats.Get, stats.GetNoAck, noAck)
 	s.spend(got.Delivery.Cost())

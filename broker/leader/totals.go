@@ -33,3 +33,6 @@ func (e *Engine) Usage() (u queue.Usage) {
 	e.cfg.Log.Locked(func(s *queue.State) { u = s.Usage() })
 	return u
 }
+
+// DeliveryEvents returns a counter that grows whenever the engine sends messages to a consumer. It does not wait for the engine.
+func (e *Engine) DeliveryEvents() uint64 { return e.deliveryEvents.Load() }

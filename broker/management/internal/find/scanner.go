@@ -85,6 +85,7 @@ func (s *scanner) scan(ctx context.Context, req *scanRequest) (resp scanResponse
 	case s.turn <- struct{}{}:
 		resp.NoMemory = account.Acquire(ctx, scanBytes) != nil
 		if !resp.NoMemory {
+			round.pacer = newPacer(func() uint64 { return deliveries(engines) })
 			round.run(ctx, open)
 		}
 		<-s.turn
@@ -99,10 +100,18 @@ func (s *scanner) scan(ctx context.Context, req *scanRequest) (resp scanResponse
 	return resp
 }
 
+func deliveries(engines map[uint64]*leader.Engine) (sum uint64) {
+	for _, engine := range engines {
+		sum += engine.DeliveryEvents()
+	}
+	return sum
+}
+
 // scanRound is the state that the queues of one request share.
 type scanRound struct {
 	matches func(*queue.Message) bool
 	account *budget.Account
+	pacer   *pacer
 	left    int // the number of matches that are still wanted
 }
 
@@ -161,6 +170,7 @@ func (r *scanRound) takeTurn(ctx context.Context, q *queueScan) (finished bool) 
 		case err != nil:
 			q.result.Failure = err.Error()
 		}
+		r.pacer.rest(ctx)
 		if err != nil || q.search.Cursor.Part == leader.SearchDone || r.left <= 0 {
 			return true
 		}
