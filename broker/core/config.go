@@ -33,6 +33,8 @@ type Config struct {
 
 	InDoubt func() topology.Doubt // nil: no queue is ever in doubt
 
+	Streams Streams // zero: streams have only the features of cluster level 3
+
 	Committer Committer       // nil: transactions are not atomic
 	Lease     Lease           // nil: Definitions are always current
 	Alarms    Alarms          // nil: there are no alarms

@@ -1,0 +1,106 @@
+package queue
+
+// StreamChunk holds consecutive messages of one stream that were appended at the same time. It starts and ends with a whole entry, so a
+// sub-batch is never split.
+type StreamChunk struct {
+	First uint64 // sequence number of the first message
+	Count uint32 // number of sequence numbers; a sub-batch has one per record
+	At    int64  // append time, in Unix nanoseconds
+	Data  []byte // the messages in the form of EncodedMessage, one after the other; a sub-batch appears once
+}
+
+// Next returns the sequence number that follows the chunk.
+func (c *StreamChunk) Next() uint64 { return c.First + uint64(c.Count) }
+
+// StreamCursor iterates over the entries of a chunk. Its slices point into the chunk. It allocates only for messages with BCC keys.
+type StreamCursor struct {
+	Seq     uint64      // sequence number of the current entry, or of a sub-batch's first record
+	Entry   StreamEntry // zero unless IsEntry is set
+	IsEntry bool        // the message was published with the stream protocol
+
+	raw  rawMessage
+	rest []byte
+	next uint64
+	end  uint64
+	err  error
+}
+
+// Reset positions the cursor before the first entry of a chunk.
+func (c *StreamCursor) Reset(chunk *StreamChunk) {
+	c.rest, c.next, c.end, c.err = chunk.Data, chunk.First, chunk.Next(), nil
+}
+
+// Advance moves to the next entry. It returns false at the end of the chunk or after an error.
+func (c *StreamCursor) Advance() bool {
+	if c.err != nil || (len(c.rest) == 0 && c.next == c.end) {
+		return false
+	}
+	c.raw = rawMessage{}
+	if !c.raw.parse(c.rest) {
+		c.err = malformed("message of a stream chunk")
+		return false
+	}
+	c.IsEntry = c.raw.Extensions.StreamEntry(&c.Entry)
+	c.Seq, c.rest = c.next, c.rest[c.raw.end:]
+	c.next += uint64(max(c.Entry.Records, 1))
+	if c.next > c.end {
+		c.err = malformed("count of a stream chunk")
+	}
+	return c.err == nil
+}
+
+// Err returns the error that ended the iteration, if any.
+func (c *StreamCursor) Err() error { return c.err }
+
+// Body returns the body of the current message.
+func (c *StreamCursor) Body() []byte { return c.raw.Body }
+
+// Message returns the current message. It reuses the exchange and routing key strings of previous, if they match.
+func (c *StreamCursor) Message(previous *Message) Message {
+	m := c.raw.Message
+	m.Exchange, m.RoutingKey = previous.Exchange, previous.RoutingKey
+	if m.Exchange != string(c.raw.exchange) {
+		m.Exchange = string(c.raw.exchange)
+	}
+	if m.RoutingKey != string(c.raw.key) {
+		m.RoutingKey = string(c.raw.key)
+	}
+	return m
+}
+
+// StreamBuffer receives the result of one read from a stream.
+type StreamBuffer struct {
+	Chunks []StreamChunk // ascending; their data is in memory from Alloc, or in immutable memory of the log's cache
+	// Reserve, if set, is called before each allocation and before the chunks refer to cached memory, with the number of bytes. It may
+	// block. If it fails, the read fails.
+	Reserve func(bytes int) error
+
+	space []byte // the current allocation; its length is the part in use
+}
+
+// Alloc returns n bytes for chunk data. Their content is undefined.
+func (b *StreamBuffer) Alloc(n int) ([]byte, error) {
+	if err := b.Retain(n); err != nil {
+		return nil, err
+	}
+	if cap(b.space)-len(b.space) < n {
+		b.space = make([]byte, 0, n)
+	}
+	used := len(b.space)
+	b.space = b.space[:used+n]
+	return b.space[used : used+n : used+n], nil
+}
+
+// Retain accounts for n bytes of cached memory that the chunks will refer to.
+func (b *StreamBuffer) Retain(n int) error {
+	if b.Reserve == nil {
+		return nil
+	}
+	return b.Reserve(n)
+}
+
+// Reuse empties the buffer, and lets later reads overwrite the data of its chunks. They use space first, which may be nil.
+func (b *StreamBuffer) Reuse(space []byte) {
+	clear(b.Chunks)
+	b.Chunks, b.space = b.Chunks[:0], space[:0]
+}

@@ -1,0 +1,120 @@
+package queue
+
+import "encoding/binary"
+
+// ExtensionStreamEntry marks a message that was published with the stream protocol, and requires level 4. The message's Body holds the
+// entry's bytes exactly as they were published. The value is:
+//
+//	flags u8 (1: filter value, 2: publisher, 4: previous ID, 8: sub-batch, 16: position)
+//	[filter value: uv length and bytes]
+//	[publisher: uv length and bytes, publishing ID uv]
+//	[previous ID uv]
+//	[records uv, codec u8, uncompressed size uv]
+//	[position uv]
+const ExtensionStreamEntry ExtensionTag = 10
+
+const (
+	entryHasFilter = 1 << iota
+	entryHasPublisher
+	entryHasPrevious
+	entryIsBatch
+	entryHasPosition
+	entryFlags = entryHasPosition<<1 - 1
+)
+
+// MaxStreamName is the maximum length, in bytes, of a publisher's reference and of a consumer's name.
+const MaxStreamName = 255
+
+// StreamEntry describes one entry of the stream protocol: a single message, or a sub-batch of messages.
+type StreamEntry struct {
+	Filter    []byte // the filter value, which may be empty
+	HasFilter bool
+
+	// Publisher is the reference of a named publisher, or empty. A stream drops and confirms an entry whose ID is not above the highest ID
+	// that it has stored for that reference.
+	Publisher []byte
+	ID        uint64
+	// Previous is the highest ID that the publisher sent before this one. A stream refuses the entry unless it has stored an ID at least that
+	// high. Otherwise a resend of the refused earlier entry would be confirmed as a duplicate, and lost.
+	Previous    uint64
+	HasPrevious bool
+
+	// Records is the number of messages in a sub-batch, or 0 for a single message. Each record has its own sequence number.
+	Records      uint16
+	Codec        uint8
+	Uncompressed uint32
+	// Position identifies one record of a sub-batch. It is never stored. It is set when a message is read by its sequence number.
+	Position uint16
+}
+
+// AppendTo adds the entry to a message's extensions.
+func (e *StreamEntry) AppendTo(dst Extensions) Extensions {
+	var buf [128]byte
+	value, flags := buf[:1], byte(0)
+	if e.HasFilter {
+		flags |= entryHasFilter
+		value = append(binary.AppendUvarint(value, uint64(len(e.Filter))), e.Filter...)
+	}
+	if len(e.Publisher) > 0 {
+		flags |= entryHasPublisher
+		value = append(binary.AppendUvarint(value, uint64(len(e.Publisher))), e.Publisher...)
+		value = binary.AppendUvarint(value, e.ID)
+		if e.HasPrevious {
+			flags |= entryHasPrevious
+			value = binary.AppendUvarint(value, e.Previous)
+		}
+	}
+	if e.Records > 0 {
+		flags |= entryIsBatch
+		value = append(binary.AppendUvarint(value, uint64(e.Records)), e.Codec)
+		value = binary.AppendUvarint(value, uint64(e.Uncompressed))
+		if e.Position > 0 {
+			flags |= entryHasPosition
+			value = binary.AppendUvarint(value, uint64(e.Position))
+		}
+	}
+	value[0] = flags
+	return dst.Append(ExtensionStreamEntry, value)
+}
+
+// StreamEntry decodes the value of ExtensionStreamEntry into entry, whose slices then point into e. It returns false, and leaves entry
+// zero, if there is no valid value.
+func (e Extensions) StreamEntry(entry *StreamEntry) bool {
+	*entry = StreamEntry{}
+	value, ok := e.Get(ExtensionStreamEntry)
+	if ok && !entry.parse(value) {
+		*entry, ok = StreamEntry{}, false
+	}
+	return ok
+}
+
+func (e *StreamEntry) parse(value []byte) bool {
+	if len(value) == 1 && value[0] == 0 {
+		return true
+	}
+	r := reader{b: value}
+	flags := r.u8()
+	valid := flags&^entryFlags == 0
+	if flags&entryHasFilter != 0 {
+		e.Filter, e.HasFilter = r.take(r.uvarint()), true
+	}
+	if flags&entryHasPublisher != 0 {
+		e.Publisher, e.ID = r.take(r.uvarint()), r.uvarint()
+		valid = valid && len(e.Publisher) > 0 && len(e.Publisher) <= MaxStreamName
+	}
+	if flags&entryHasPrevious != 0 {
+		e.Previous, e.HasPrevious = r.uvarint(), true
+		valid = valid && flags&entryHasPublisher != 0
+	}
+	if flags&entryIsBatch != 0 {
+		records := r.uvarint()
+		e.Records, e.Codec, e.Uncompressed = uint16(records), r.u8(), r.uvarint32()
+		valid = valid && records > 0 && records == uint64(e.Records)
+	}
+	if flags&entryHasPosition != 0 {
+		position := r.uvarint()
+		e.Position = uint16(position)
+		valid = valid && position > 0 && position < uint64(e.Records)
+	}
+	return valid && !r.bad && len(r.b) == 0
+}
