@@ -863,8 +863,10 @@ type RaftSnapshotHead struct {
 	Configuration      []byte                 `protobuf:"bytes,6,opt,name=configuration,proto3" json:"configuration,omitempty"`
 	ConfigurationIndex uint64                 `protobuf:"varint,7,opt,name=configuration_index,json=configurationIndex,proto3" json:"configuration_index,omitempty"`
 	Size               int64                  `protobuf:"varint,8,opt,name=size,proto3" json:"size,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The sender's RaftSnapshotSettled also covers the messages that earlier leaders omitted, so the receiver may resume their transfers.
+	Resumes       bool `protobuf:"varint,9,opt,name=resumes,proto3" json:"resumes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RaftSnapshotHead) Reset() {
@@ -951,6 +953,13 @@ func (x *RaftSnapshotHead) GetSize() int64 {
 		return x.Size
 	}
 	return 0
+}
+
+func (x *RaftSnapshotHead) GetResumes() bool {
+	if x != nil {
+		return x.Resumes
+	}
+	return false
 }
 
 // RaftSnapshotBody is all or part of the payload of an entry that has unsettled messages. Payloads are sent in
@@ -1507,7 +1516,7 @@ const file_raft_proto_rawDesc = "" +
 	"\x0elease_released\x18\x03 \x01(\bR\rleaseReleased\"-\n" +
 	"\x15RaftTimeoutNowRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\"\x16\n" +
-	"\x14RaftTimeoutNowAnswer\"\x9c\x02\n" +
+	"\x14RaftTimeoutNowAnswer\"\xb6\x02\n" +
 	"\x10RaftSnapshotHead\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12)\n" +
 	"\x10snapshot_version\x18\x02 \x01(\x05R\x0fsnapshotVersion\x12\x12\n" +
@@ -1516,7 +1525,8 @@ const file_raft_proto_rawDesc = "" +
 	"\rlast_log_term\x18\x05 \x01(\x04R\vlastLogTerm\x12$\n" +
 	"\rconfiguration\x18\x06 \x01(\fR\rconfiguration\x12/\n" +
 	"\x13configuration_index\x18\a \x01(\x04R\x12configurationIndex\x12\x12\n" +
-	"\x04size\x18\b \x01(\x03R\x04size\"d\n" +
+	"\x04size\x18\b \x01(\x03R\x04size\x12\x18\n" +
+	"\aresumes\x18\t \x01(\bR\aresumes\"d\n" +
 	"\x10RaftSnapshotBody\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x12\n" +

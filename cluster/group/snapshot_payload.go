@@ -23,9 +23,10 @@ type snapshotPayload struct {
 	group *Group
 
 	mu       sync.Mutex
-	number   int    // identifies the incoming transfer
-	term     uint64 // term of the sending leader
-	received uint64 // index up to which all bodies have been received; a transfer in another term cannot resume from it
+	number   int             // identifies the incoming transfer
+	progress payloadProgress // of the incoming transfer
+
+	storing sync.Mutex // orders the writes of progress to the stable store; taken before mu
 }
 
 // liveEntry identifies a log entry and lists the ordinals of its unsettled messages.
@@ -51,7 +52,18 @@ func (b *snapshotPayload) Send(serverID string, have, through uint64, to func(in
 			}
 		}
 	}
-	return g.fsm.settledBy(), nil
+	return b.settledBy(), nil
+}
+
+// settledBy returns a log index by which all messages are settled that this leader or an earlier one omitted. The receiver can therefore
+// keep the bodies that earlier leaders sent. A leader omits only messages whose settlement is committed, and the log of every later leader
+// contains those settlements. A leader that serves the group has also applied them.
+func (b *snapshotPayload) settledBy() uint64 {
+	g := b.group
+	if l := g.leadership.Load(); l != nil && l.term == g.raft.CurrentTerm() && g.ledSince.Load() != 0 {
+		return g.fsm.settledBy()
+	}
+	return max(g.fsm.settledBy(), g.raft.LastIndex())
 }
 
 func (b *snapshotPayload) send(serverID string, e liveEntry, to func(index, term uint64, payload []byte) error) error {
@@ -101,16 +113,51 @@ func (b *snapshotPayload) awaitTurn(serverID string) (endTurn func(), err error)
 	return func() {}, nil
 }
 
-// Receive starts to store the message bodies that accompany a snapshot. An interrupted transfer resumes only within the same term. The old
-// leader skipped the messages that it had settled, and a new leader's snapshot may still need their bodies.
+// Receive starts to store the message bodies that accompany a snapshot from an older release. Such a leader does not account for the
+// messages that earlier leaders omitted, so an interrupted transfer resumes only within the same term.
 func (b *snapshotPayload) Receive(term uint64) peer.BodySink {
+	return b.begin(term, func(earlier uint64) bool { return earlier == term })
+}
+
+// Resume starts to store the message bodies that accompany a snapshot. It continues an interrupted transfer from this term or an earlier
+// one, even after a restart. settledBy explains why that is safe. A forced recovery rewrites the log, so the recovery epoch must be the same.
+func (b *snapshotPayload) Resume(term uint64) peer.BodySink {
+	return b.begin(term, func(earlier uint64) bool { return peer.FirstTerm(b.group.epoch) <= earlier && earlier <= term })
+}
+
+// begin starts a transfer. It keeps the progress of the previous transfer if "continues" accepts the term of that transfer.
+func (b *snapshotPayload) begin(term uint64, continues func(earlier uint64) bool) *payloadSink {
+	g := b.group
+	b.storing.Lock()
+	defer b.storing.Unlock()
+	progress, err := loadPayloadProgress(g.stable)
+	wiped := !g.entries.Adopted() || !g.entries.Has(progress.received)
+	if err == nil && progress.received > 0 && (wiped || !continues(progress.term)) {
+		progress = payloadProgress{}
+		err = progress.store(g.stable)
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.number++
-	if term != b.term {
-		b.term, b.received = term, 0
+	b.progress = payloadProgress{term: term, received: progress.received}
+	return &payloadSink{payload: b, number: b.number, err: err}
+}
+
+// advance durably records that the transfer with the given number has received all bodies up to index.
+func (b *snapshotPayload) advance(number int, index uint64) error {
+	b.storing.Lock()
+	defer b.storing.Unlock()
+	b.mu.Lock()
+	current := number == b.number
+	if current {
+		b.progress.received = max(b.progress.received, index)
 	}
-	return &payloadSink{payload: b, number: b.number}
+	progress := b.progress
+	b.mu.Unlock()
+	if !current {
+		return nil
+	}
+	return progress.store(b.group.stable)
 }
 
 // payloadSink ingests a snapshot payload into the group's log.
@@ -118,14 +165,15 @@ type payloadSink struct {
 	payload *snapshotPayload
 	number  int
 	last    uint64
-	pending int // bytes
+	pending int   // bytes
+	err     error // why the transfer could not start
 }
 
 // Have returns the index up to which this replica has all bodies. The bodies come from applied entries or an earlier transfer.
 func (s *payloadSink) Have() uint64 {
 	s.payload.mu.Lock()
 	defer s.payload.mu.Unlock()
-	return max(s.payload.received, s.payload.group.fsm.position())
+	return max(s.payload.progress.received, s.payload.group.fsm.position())
 }
 
 func (s *payloadSink) Adopt(index, term uint64, payload []byte) error {
@@ -146,14 +194,14 @@ func (s *payloadSink) Adopt(index, term uint64, payload []byte) error {
 	return s.sync()
 }
 
-// checkCurrent fails if a newer transfer has started.
+// checkCurrent fails if the transfer could not start, or if a newer transfer has started.
 func (s *payloadSink) checkCurrent() error {
 	s.payload.mu.Lock()
 	defer s.payload.mu.Unlock()
 	if s.number != s.payload.number {
 		return errSuperseded
 	}
-	return nil
+	return s.err
 }
 
 func (s *payloadSink) sync() error {
@@ -164,12 +212,7 @@ func (s *payloadSink) sync() error {
 		return err
 	}
 	s.pending = 0
-	s.payload.mu.Lock()
-	defer s.payload.mu.Unlock()
-	if s.number == s.payload.number {
-		s.payload.received = max(s.payload.received, s.last)
-	}
-	return nil
+	return s.payload.advance(s.number, s.last)
 }
 
 // Finish syncs the received bodies. It also stores settledBy, the log index by which every message that the sender omitted is settled.

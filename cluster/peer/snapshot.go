@@ -26,6 +26,20 @@ type Bodies interface {
 	Receive(term uint64) BodySink
 }
 
+// resumingBodies is a Bodies that can continue the transfer of an earlier leader. The index that its Send returns also covers the messages
+// that earlier leaders omitted.
+type resumingBodies interface {
+	// Resume is like Receive, for a sender that is a resumingBodies too.
+	Resume(term uint64) BodySink
+}
+
+func (t *Transport) resumingBodies() (resuming resumingBodies, ok bool) {
+	if b := t.bodies.Load(); b != nil {
+		resuming, ok = (*b).(resumingBodies)
+	}
+	return resuming, ok
+}
+
 // BodySink receives the bodies of one snapshot.
 type BodySink interface {
 	// Have returns the index up to which all bodies are already present.
@@ -129,10 +143,11 @@ type snapshotSender struct {
 }
 
 func (s *snapshotSender) send(r *raft.InstallSnapshotRequest, data io.Reader) error {
+	_, resumes := s.t.resumingBodies()
 	err := s.stream.Send(&pb.RaftSnapshotChunk{Head: &pb.RaftSnapshotHead{
 		Group: s.t.group, SnapshotVersion: int32(r.SnapshotVersion), Term: r.Term,
 		LastLogIndex: r.LastLogIndex, LastLogTerm: r.LastLogTerm,
-		Configuration: r.Configuration, ConfigurationIndex: r.ConfigurationIndex, Size: r.Size,
+		Configuration: r.Configuration, ConfigurationIndex: r.ConfigurationIndex, Size: r.Size, Resumes: resumes,
 	}})
 	if err != nil {
 		return err
@@ -304,8 +319,12 @@ func (s countedSnapshot) Recv() (*pb.RaftSnapshotChunk, error) {
 func (t *Transport) receiveBodies(stream pb.Raft_InstallSnapshotServer, head *pb.RaftSnapshotHead) error {
 	var sink BodySink
 	answer := &pb.RaftSnapshotAnswer{}
-	if b := t.bodies.Load(); b != nil {
+	if resuming, ok := t.resumingBodies(); ok && head.Resumes {
+		sink = resuming.Resume(head.Term)
+	} else if b := t.bodies.Load(); b != nil {
 		sink = (*b).Receive(head.Term)
+	}
+	if sink != nil {
 		answer.Have = sink.Have()
 	}
 	if err := stream.Send(answer); err != nil {
