@@ -220,7 +220,7 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 		return d.apply(ctx, c)
 	}
 	var err error
-	if c.Group, err = d.placeReplicated(ctx, "", d.cfg.GroupSize); err != nil {
+	if c.Group, err = d.placeReplicated(ctx, "", d.cfg.GroupSize, nil); err != nil {
 		return topology.Result{}, err
 	}
 	r, err := d.apply(ctx, c)
@@ -246,32 +246,37 @@ func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 		return nil
 	}
 	var err error
-	locator, size := d.placementOptions(q)
-	q.Group, err = d.placeReplicated(ctx, locator, size)
+	locator, size, partitions := d.placementOptions(q)
+	q.Group, err = d.placeReplicated(ctx, locator, size, partitions)
 	return err
 }
 
 // placementOptions returns the leader locator and replica count requested by a queue's arguments and policies. It does not validate them,
-// because a declaration with invalid values is rejected after placement.
-func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size int) {
+// because a declaration with invalid values is rejected after placement. A partition of a super stream ignores the node's default locator,
+// because one node would otherwise lead all partitions.
+func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size int, partitions partitionCounts) {
 	d.View(func(t *topology.Topology) {
 		kind := policy.KindOf(q.Arguments)
 		user, operator := policy.Match(t.Policies(q.VHost, false), kind, q.Name), policy.Match(t.Policies(q.VHost, true), kind, q.Name)
 		locator, size = policy.Locator(q.Arguments, user, nil), policy.InitialSize(q.Arguments, user, operator)
+		partitions = countPartitions(t, q)
 	})
-	return cmp.Or(locator, d.cfg.Locator), min(cmp.Or(size, d.cfg.GroupSize), meta.MaxReplicas)
+	if partitions != nil {
+		locator = cmp.Or(locator, "balanced")
+	}
+	return cmp.Or(locator, d.cfg.Locator), min(cmp.Or(size, d.cfg.GroupSize), meta.MaxReplicas), partitions
 }
 
 // placeReplicated picks a group of the given size for a new queue. The locator decides whether the group's leader should be this node or
 // any node. Default-size groups are created when nodes join. Groups of other sizes are created on demand, one per requesting node.
 // Leaderless groups are skipped, because they may have permanently lost their majority.
-func (d *Definitions) placeReplicated(ctx context.Context, locator string, size int) (group uint64, err error) {
+func (d *Definitions) placeReplicated(ctx context.Context, locator string, size int, partitions partitionCounts) (group uint64, err error) {
 	anywhere := locator != "" && locator != "client-local"
 	for tries := 0; ; tries++ {
 		var all, served, led []uint64
 		own := false
-		here := d.cfg.Engines.Led()
-		for _, g := range d.cfg.Meta.Groups() {
+		here, groups := d.cfg.Engines.Led(), d.cfg.Meta.Groups()
+		for _, g := range groups {
 			if g.Size != size {
 				continue
 			}
@@ -293,7 +298,7 @@ func (d *Definitions) placeReplicated(ctx context.Context, locator string, size 
 		if anywhere || len(led) == 0 {
 			led = served
 		}
-		if group = d.emptiest(led); group != 0 {
+		if group = d.emptiest(partitions.leastUsed(led, groups)); group != 0 {
 			return group, nil
 		}
 		// Retry, because a new cluster has no groups yet and elections take time.

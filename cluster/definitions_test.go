@@ -38,7 +38,7 @@ func TestQueuesAreNotPlacedInLeaderlessGroups(t *testing.T) {
 		place := func() (uint64, error) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
-			return d.placeReplicated(ctx, "", 3)
+			return d.placeReplicated(ctx, "", 3, nil)
 		}
 		d.queues[2] = 100
 		if id, err := place(); id != 2 || err != nil {
