@@ -26,40 +26,27 @@ type Incoming struct {
 
 	properties []byte
 	extensions queue.Extensions
+	dataPrefix [8]byte // the start of a data section that ReadStreamEntry makes up
 }
 
 // Read validates a message and sets m.Properties, m.Body and m.Extensions. These fields point into the input and into internal buffers, so
 // they are valid only until the next Read. An error either wraps ErrInvalidField or is a decoding error.
 func (in *Incoming) Read(encoded []byte, m *queue.Message) error {
-	if cap(in.properties)+cap(in.extensions) > maxKeptBytes {
-		in.properties, in.extensions = nil, nil
-	}
 	in.To, in.Subject = nil, nil
 	sections, err := wire10.ScanMessage(encoded)
 	if err != nil {
 		return err
 	}
-	s := stored{
-		form: typedBody, annotations: wire10.SectionValue(sections.MessageAnnotations), properties: sections.Properties,
-		applicationProperties: sections.ApplicationProperties, footer: sections.Footer,
-	}
-	body := sections.Body
-	switch {
-	case sections.BodyKind == wire10.BodyNone:
+	s, body := storedForm(&sections)
+	if sections.BodyKind == wire10.BodyNone {
 		_, fromJMS := s.annotations.Lookup(annotationJMSType) // also set if a shovel forwards the message
 		if !in.JMS && !fromJMS {
 			return wire10.Errorf(wire10.DecodeError, "the message has no body section")
 		}
-		s.form = payload
-	case sections.BodyKind == wire10.BodyData && sections.BodyCount > 1:
-		s.form = dataSections
-	case sections.BodyKind == wire10.BodyData:
-		content, _ := wire10.SectionValue(body).Bytes()
-		at := len(body) - len(content)
-		s.form, s.dataPrefix, body = payload, body[:at], body[at:]
 	}
+	in.dropLargeBuffers()
 	fields := s.fields()
-	if err := in.writeProperties(sections.Header, s.annotations, &fields); err != nil {
+	if err := in.writeProperties(sections.Header, s.annotations, &fields, nil); err != nil {
 		return err
 	}
 	in.extensions = s.appendTo(in.extensions[:0])
@@ -69,12 +56,42 @@ func (in *Incoming) Read(encoded []byte, m *queue.Message) error {
 	return nil
 }
 
-// writeProperties fills in.properties with the encoded values that the broker uses.
-func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, fields *wire10.Properties) error {
+func (in *Incoming) dropLargeBuffers() {
+	if cap(in.properties)+cap(in.extensions) > maxKeptBytes {
+		in.properties, in.extensions = nil, nil
+	}
+}
+
+// storedForm divides a message's sections between the extension and the body.
+func storedForm(sections *wire10.Sections) (s stored, body []byte) {
+	s = stored{
+		form: typedBody, annotations: wire10.SectionValue(sections.MessageAnnotations), properties: sections.Properties,
+		applicationProperties: sections.ApplicationProperties, footer: sections.Footer,
+	}
+	body = sections.Body
+	switch {
+	case sections.BodyKind == wire10.BodyNone:
+		s.form = payload
+	case sections.BodyKind == wire10.BodyData && sections.BodyCount > 1:
+		s.form = dataSections
+	case sections.BodyKind == wire10.BodyData:
+		content, _ := wire10.SectionValue(body).Bytes()
+		at := len(body) - len(content)
+		s.form, s.dataPrefix, body = payload, body[:at], body[at:]
+	}
+	return s, body
+}
+
+// writeProperties fills in.properties with the encoded values that the broker uses. A stream filter value that is not empty becomes a
+// header.
+func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, fields *wire10.Properties, filter []byte) error {
 	var flags wire.PropertyFlags
 	b, err := appendBrokerHeaders(append(in.properties[:0], 0, 0, 0, 0, 0, 0), annotations)
 	if err != nil {
 		return err
+	}
+	if len(filter) > 0 {
+		b = appendLongString(appendShortString(b, streamFilterValue), 'S', filter)
 	}
 	if size := len(b) - 6; size > 0 {
 		flags |= wire.HasHeaders

@@ -1,0 +1,140 @@
+package streamentry
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/s2"
+	"github.com/klauspost/compress/zstd"
+	"github.com/pierrec/lz4/v4"
+)
+
+// The codecs of a sub-batch, with their numbers in the protocol.
+const (
+	None   = 0
+	Gzip   = 1
+	Snappy = 2 // the framing format, or a single raw block
+	LZ4    = 3 // the frame format
+	Zstd   = 4
+)
+
+const (
+	snappyHeader = "\xff\x06\x00\x00sNaPpY"
+	// snappyMaxBlock is the largest block that the framing format allows.
+	snappyMaxBlock = 64 << 10
+	// zstdMaxWindow is the default limit of the reference decoder. No memory is allocated for the window, because the output serves as one.
+	zstdMaxWindow = 128 << 20
+)
+
+var errOutputSize = errors.New("the data does not decompress to the declared size")
+
+// decoders holds one decoder of each codec, created on first use. Each keeps at most a few hundred KiB between calls. The LZ4 decoder also
+// borrows two blocks of at most 8 MiB during a call.
+type decoders struct {
+	source bytes.Reader
+	gzip   *gzip.Reader
+	snappy *s2.Reader
+	lz4    *lz4.Reader
+	zstd   *zstd.Decoder
+	probe  [1]byte
+}
+
+// idleDecoders holds no more decoders than were in use at one time, and the garbage collector empties it.
+var idleDecoders = sync.Pool{New: func() any { return new(decoders) }}
+
+// decompress fills dst. It fails unless the data decompresses to exactly len(dst) bytes.
+func decompress(dst, data []byte, codec uint8) error {
+	d := idleDecoders.Get().(*decoders)
+	d.source.Reset(data)
+	err := d.decompress(dst, data, codec)
+	d.source.Reset(nil)
+	if err == nil { // a failed decoder may hold buffers that the input made it allocate
+		idleDecoders.Put(d)
+	}
+	return err
+}
+
+func (d *decoders) decompress(dst, data []byte, codec uint8) error {
+	switch codec {
+	case Gzip:
+		if d.gzip == nil {
+			d.gzip = new(gzip.Reader)
+		}
+		if err := d.gzip.Reset(&d.source); err != nil {
+			return err
+		}
+		return d.readExactly(dst, d.gzip)
+	case Snappy:
+		if !bytes.HasPrefix(data, []byte(snappyHeader)) {
+			return decodeSnappyBlock(dst, data)
+		}
+		if d.snappy == nil {
+			d.snappy = s2.NewReader(nil, s2.ReaderMaxBlockSize(snappyMaxBlock))
+		}
+		d.snappy.Reset(&d.source)
+		return d.readExactly(dst, d.snappy)
+	case LZ4:
+		if d.lz4 == nil {
+			d.lz4 = lz4.NewReader(nil)
+		}
+		d.lz4.Reset(&d.source)
+		defer d.lz4.Reset(nil) // returns its blocks
+		return d.readExactly(dst, d.lz4)
+	case Zstd:
+		return d.decodeZstd(dst, data)
+	}
+	return fmt.Errorf("unknown codec %d", codec)
+}
+
+// readExactly fills dst, and then reads to the end so that the decoder verifies its checksum.
+func (d *decoders) readExactly(dst []byte, r io.Reader) error {
+	_, err := io.ReadFull(r, dst)
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return errOutputSize
+	} else if err != nil {
+		return err
+	}
+	_, err = io.ReadFull(r, d.probe[:])
+	switch {
+	case err == nil:
+		return errOutputSize
+	case errors.Is(err, io.EOF):
+		return nil
+	}
+	return err
+}
+
+// decodeSnappyBlock reads the format that a custom codec of the .NET or Python client gets from the simplest call of a Snappy library.
+func decodeSnappyBlock(dst, data []byte) error {
+	size, err := s2.DecodedLen(data)
+	if err != nil {
+		return err
+	}
+	if size != len(dst) {
+		return errOutputSize
+	}
+	_, err = s2.Decode(dst, data)
+	return err
+}
+
+func (d *decoders) decodeZstd(dst, data []byte) (err error) {
+	if d.zstd == nil {
+		d.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecodeAllCapLimit(true),
+			zstd.WithDecoderMaxWindow(zstdMaxWindow), zstd.WithDecoderMaxMemory(MaxUncompressed))
+		if err != nil {
+			return err
+		}
+	}
+	out, err := d.zstd.DecodeAll(data, dst[:0:len(dst)])
+	switch {
+	case errors.Is(err, zstd.ErrDecoderSizeExceeded) || (err == nil && len(out) != len(dst)):
+		return errOutputSize
+	case err == nil && len(out) > 0 && &out[0] != &dst[0]: // the decoder may move its output to get room for its last block
+		copy(dst, out)
+	}
+	return err
+}
