@@ -17,6 +17,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/peer"
 )
@@ -105,6 +106,7 @@ type Config struct {
 	// Slow and flapping nodes are the last choice for a leadership transfer. A nil function counts as always false.
 	Slow, Flapping func(serverID string) bool
 
+	Streams          StreamConfig
 	SnapshotLimits   SnapshotLimits
 	HeartbeatTimeout time.Duration // default 1 s; failover from a silent leader takes up to two timeouts plus an election
 	Logger           *slog.Logger  // default slog.Default()
@@ -135,6 +137,7 @@ const errNotFound = "not found"
 type Host struct {
 	cfg    Config
 	logger *slog.Logger
+	files  *streamfile.Store // the segment files of all groups; nil if Config.Streams has no file system
 
 	mu         sync.Mutex
 	groups     map[uint64]*Group
@@ -201,6 +204,9 @@ func NewHost(cfg Config) (*Host, error) {
 		failed: make(chan error, 1),
 	}
 	h.opened.L = &h.mu
+	if err := h.openSegmentFiles(); err != nil {
+		return nil, err
+	}
 	return h, nil
 }
 

@@ -1,0 +1,55 @@
+package group
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/log"
+)
+
+// StreamConfig configures the segment files of streams.
+type StreamConfig struct {
+	FS     log.FS // if nil, streams stay in the log
+	Dir    string
+	Limits SegmentLimits
+	// CheckSpace fails if writing the given number of bytes would raise the disk alarm. Nil means that there is always space.
+	CheckSpace func(bytes int64) error
+}
+
+// SegmentLimits control when a stream's messages move from the log to a segment file. Zero fields select the defaults.
+type SegmentLimits struct {
+	Bytes    uint64        // size at which a segment is closed, unless the stream's own segment size is smaller; default 64 MiB
+	MinBytes uint64        // lower limit for a stream's own segment size, and for closing a segment by age; default 1 MiB
+	Runs     int           // number of runs at which a segment is closed; default 65,536
+	Age      time.Duration // age of the oldest message at which a segment is closed; default 1 hour
+	Rate     int64         // bytes per second that a node copies in addition to keeping up with publishers; default 64 MiB
+}
+
+func (l SegmentLimits) withDefaults() SegmentLimits {
+	l.Bytes = cmp.Or(l.Bytes, 64<<20)
+	l.MinBytes = min(cmp.Or(l.MinBytes, 1<<20), l.Bytes)
+	l.Runs = cmp.Or(l.Runs, 64<<10)
+	l.Age = cmp.Or(l.Age, time.Hour)
+	l.Rate = cmp.Or(l.Rate, 64<<20)
+	return l
+}
+
+// openSegmentFiles opens the node's store of segment files, if one is configured.
+func (h *Host) openSegmentFiles() (err error) {
+	c := &h.cfg.Streams
+	c.Limits = c.Limits.withDefaults()
+	if c.CheckSpace == nil {
+		c.CheckSpace = func(int64) error { return nil }
+	}
+	if c.FS == nil {
+		return nil
+	}
+	h.files, err = streamfile.Open(c.FS, c.Dir, streamfile.Config{OnDamage: h.segmentDamaged})
+	return err
+}
+
+// segmentDamaged is called when a read finds that a segment file is missing or corrupt.
+func (h *Host) segmentDamaged(id streamfile.ID, cause error) {
+	h.logger.Error("cannot read stream segment file", "group", id.Group, "error", cause)
+}

@@ -1,0 +1,193 @@
+package streamfile
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"hash/crc64"
+	"io"
+	"math"
+	"sort"
+	"syscall"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+const (
+	magic       = "WSF\x01"
+	headerBytes = 80
+	checksumAt  = headerBytes - 8
+	indexEntry  = 24
+
+	// blockTarget is the size at which a block ends. It is part of the format, because all replicas must write the same bytes.
+	blockTarget = 32 << 10
+	// chunkHeadMax is the largest encoding of a chunk's count, time and length.
+	chunkHeadMax = 2*binary.MaxVarintLen32 + binary.MaxVarintLen64
+	// maxBlocks and maxBlockBytes limit what a reader allocates for an index and for a block.
+	maxBlocks     = 1 << 20
+	maxBlockBytes = 1<<30 + chunkHeadMax
+)
+
+var (
+	// ErrMissing means that this node does not have the file.
+	ErrMissing = errors.New("stream segment file is missing")
+	// ErrCorrupt means that a part of the file is unreadable or does not match its checksum.
+	ErrCorrupt = errors.New("stream segment file is corrupt")
+
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+	le         = binary.LittleEndian
+)
+
+func corrupt(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))
+}
+
+// ID identifies a file by its content.
+type ID struct {
+	Group       uint64
+	Queue       queue.ID
+	First, Last uint64
+	Size        uint64
+	Checksum    uint64
+}
+
+// IDOf returns the ID of a segment's file.
+func IDOf(group uint64, s *queue.Segment) ID {
+	return ID{Group: group, Queue: s.Queue, First: s.First, Last: s.Last, Size: s.Size, Checksum: s.Checksum}
+}
+
+const nameFormat = "%d-%d-%d-%d-%d-%016x"
+
+// String returns the file's name without its extension.
+func (id ID) String() string {
+	return fmt.Sprintf(nameFormat, id.Group, uint64(id.Queue), id.First, id.Last, id.Size, id.Checksum)
+}
+
+func parseID(name string) (id ID, ok bool) {
+	_, err := fmt.Sscanf(name, nameFormat, &id.Group, (*uint64)(&id.Queue), &id.First, &id.Last, &id.Size, &id.Checksum)
+	return id, err == nil && id.String() == name
+}
+
+// encodeHeader returns the header of a file, and sets the segment's checksum.
+func encodeHeader(group uint64, s *queue.Segment, entries []byte) []byte {
+	b := le.AppendUint32(append(make([]byte, 0, headerBytes), magic...), uint32(len(entries)/indexEntry))
+	for _, n := range []uint64{group, uint64(s.Queue), s.First, s.Last, s.Size, s.Bytes, uint64(s.Oldest), uint64(s.Newest)} {
+		b = le.AppendUint64(b, n)
+	}
+	s.Checksum = checksum(b, entries)
+	return le.AppendUint64(b, s.Checksum)
+}
+
+func checksum(header, entries []byte) uint64 {
+	table := crc64.MakeTable(crc64.ECMA)
+	return crc64.Update(crc64.Checksum(header[:checksumAt], table), table, entries)
+}
+
+// Block describes one block of a file.
+type Block struct {
+	Offset, Size int64
+	First, Next  uint64 // the block holds the sequence numbers from First to Next-1
+	Newest       int64  // latest append time, in Unix nanoseconds
+	CRC          uint32 // CRC-32C of the block's bytes
+}
+
+// index is the verified list of a file's blocks.
+type index struct {
+	id      ID
+	entries []byte
+}
+
+func (x *index) blocks() int { return len(x.entries) / indexEntry }
+
+func (x *index) block(i int) Block {
+	e := x.entries[i*indexEntry:]
+	b := Block{Offset: int64(le.Uint64(e)), First: x.id.First + uint64(le.Uint32(e[8:])), CRC: le.Uint32(e[12:]), Newest: int64(le.Uint64(e[16:]))}
+	b.Size, b.Next = int64(x.id.Size)-int64(len(x.entries))-b.Offset, x.id.Last+1
+	if next := e[indexEntry:]; len(next) > 0 {
+		b.Size, b.Next = int64(le.Uint64(next))-b.Offset, x.id.First+uint64(le.Uint32(next[8:]))
+	}
+	return b
+}
+
+// find returns the first block that ends after seq, or the number of blocks if there is none.
+func (x *index) find(seq uint64) int {
+	return sort.Search(x.blocks(), func(i int) bool { return x.block(i).Next > seq })
+}
+
+// readFunc fills p with a file's bytes at an offset.
+type readFunc func(p []byte, offset int64) error
+
+// readFull reads from a file. It reports a short file and an unreadable sector as corruption.
+func readFull(f io.ReaderAt, p []byte, offset int64) error {
+	n, err := f.ReadAt(p, offset)
+	switch {
+	case n == len(p):
+		return nil
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.EIO):
+		return fmt.Errorf("%w: read %d bytes at offset %d: %w", ErrCorrupt, len(p), offset, err)
+	}
+	return err
+}
+
+// readIndex reads the header and the index, and checks that they belong to id.
+func readIndex(id ID, read readFunc) (*index, error) {
+	header := make([]byte, headerBytes)
+	if err := read(header, 0); err != nil {
+		return nil, err
+	}
+	stored := ID{
+		Group: le.Uint64(header[8:]), Queue: queue.ID(le.Uint64(header[16:])), First: le.Uint64(header[24:]), Last: le.Uint64(header[32:]),
+		Size: le.Uint64(header[40:]), Checksum: le.Uint64(header[checksumAt:]),
+	}
+	blocks := uint64(le.Uint32(header[4:]))
+	switch {
+	case string(header[:len(magic)]) != magic || stored != id:
+		return nil, corrupt("the header does not match the name")
+	case blocks == 0 || blocks > maxBlocks || id.Size > math.MaxInt64 || headerBytes+blocks*indexEntry > id.Size:
+		return nil, corrupt("invalid number of blocks: %d", blocks)
+	}
+	x := &index{id: id, entries: make([]byte, blocks*indexEntry)}
+	if err := read(x.entries, int64(id.Size)-int64(len(x.entries))); err != nil {
+		return nil, err
+	}
+	if checksum(header, x.entries) != id.Checksum {
+		return nil, corrupt("the index does not match its checksum")
+	}
+	end := Block{Offset: headerBytes, First: id.First}
+	for i := range x.blocks() {
+		b := x.block(i)
+		if b.Offset != end.Offset || b.First != end.First || b.Size <= 0 || b.Size > maxBlockBytes || b.Next <= b.First {
+			return nil, corrupt("invalid index entry %d", i)
+		}
+		end = Block{Offset: b.Offset + b.Size, First: b.Next}
+	}
+	return x, nil
+}
+
+// AppendChunks verifies the block's bytes, and appends its chunks to dst. The chunks point into data.
+func (b *Block) AppendChunks(dst []queue.StreamChunk, data []byte) ([]queue.StreamChunk, error) {
+	if crc32.Checksum(data, castagnoli) != b.CRC {
+		return dst, b.mismatch()
+	}
+	chunks, next, at := dst, b.First, int64(0)
+	for len(data) > 0 {
+		count, i := binary.Uvarint(data)
+		delta, j := binary.Varint(data[max(i, 0):])
+		length, k := binary.Uvarint(data[max(i, 0)+max(j, 0):])
+		if i <= 0 || j <= 0 || k <= 0 || count == 0 || count > min(b.Next-next, math.MaxUint32) || length > uint64(len(data)-i-j-k) {
+			return dst, corrupt("invalid chunk in the block at offset %d", b.Offset)
+		}
+		data, at = data[i+j+k:], at+delta
+		chunks = append(chunks, queue.StreamChunk{First: next, Count: uint32(count), At: at, Data: data[:length:length]})
+		data, next = data[length:], next+count
+	}
+	if next != b.Next {
+		return dst, corrupt("the block at offset %d has too few messages", b.Offset)
+	}
+	return chunks, nil
+}
+
+func (b *Block) mismatch() error {
+	return corrupt("the block at offset %d does not match its checksum", b.Offset)
+}

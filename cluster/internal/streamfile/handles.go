@@ -1,0 +1,96 @@
+package streamfile
+
+import (
+	"errors"
+	"io/fs"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/cluster/log"
+)
+
+// handle is an open file. The cache and each read in progress count as one user.
+type handle struct {
+	log.File
+	users atomic.Int32
+}
+
+func (h *handle) release() {
+	if h.users.Add(-1) == 0 {
+		h.Close() // the file was only read, so an error loses nothing
+	}
+}
+
+// withDescriptor opens or creates a file. If the process is out of descriptors, it closes the idle files and tries once more.
+func (s *Store) withDescriptor(open func(string) (log.File, error), name string) (log.File, error) {
+	f, err := open(name)
+	if log.NoDescriptor(err) {
+		s.Close()
+		return open(name)
+	}
+	return f, err
+}
+
+func (s *Store) acquire(f *file) (*handle, error) {
+	s.mu.Lock()
+	h, ok := s.handles.get(f)
+	if ok {
+		h.users.Add(1)
+	}
+	s.mu.Unlock()
+	if ok {
+		return h, nil
+	}
+	opened, err := s.withDescriptor(s.fs.Open, s.path(f.id, completeExtension))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, ErrMissing
+	} else if err != nil {
+		return nil, err
+	}
+	h = &handle{File: opened}
+	h.users.Store(1)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.catalog[f.id.Group][f.id] == f { // an open descriptor would keep the disk space of a removed file
+		h.users.Add(1)
+		s.handles.put(f, h, 1)
+	}
+	return h, nil
+}
+
+// readAt fills p from a file. It holds a descriptor only during the call, so at most twice Config.OpenFiles are open for reading.
+func (s *Store) readAt(f *file, p []byte, offset int64) error {
+	s.reading <- struct{}{}
+	defer func() { <-s.reading }()
+	h, err := s.acquire(f)
+	if err != nil {
+		return err
+	}
+	defer h.release()
+	s.read.Add(uint64(len(p)))
+	return readFull(h, p, offset)
+}
+
+// open finds a file and its index.
+func (s *Store) open(id ID) (*file, *index, error) {
+	f, err := s.lookup(id)
+	if err != nil {
+		return nil, nil, err
+	}
+	s.mu.Lock()
+	x, ok := s.indexes.get(f)
+	s.mu.Unlock()
+	if ok {
+		return f, x, nil
+	}
+	x, err = readIndex(id, func(p []byte, offset int64) error { return s.readAt(f, p, offset) })
+	if err != nil {
+		return nil, nil, s.failed(f, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.indexes.put(f, x, len(x.entries)+cacheOverhead)
+	return f, x, nil
+}
+
+// cacheOverhead approximates the memory that a cache needs for one value, apart from the value's data.
+const cacheOverhead = 256

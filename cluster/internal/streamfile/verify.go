@@ -1,0 +1,92 @@
+package streamfile
+
+import (
+	"hash/crc32"
+)
+
+// verifyBytes is the size of the reads that verify a file.
+const verifyBytes = 256 << 10
+
+// Pace is called before each read of a verification, with the number of bytes. It may block. If it fails, the verification ends with its
+// error. A nil Pace does not limit the rate.
+type Pace func(bytes int) error
+
+// Verify reads a whole file, without using the caches, and checks it against its ID.
+func (s *Store) Verify(id ID, pace Pace) error {
+	f, err := s.lookup(id)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	s.handles.remove(f) // an open descriptor would hide that the file was deleted or replaced
+	s.mu.Unlock()
+	_, err = verify(id, func(p []byte, offset int64) error { return s.readAt(f, p, offset) }, pace)
+	if err != nil {
+		return s.failed(f, err)
+	}
+	return nil
+}
+
+// verify checks a whole file. After an error, intact is the offset of the first block that is not known to be intact.
+func verify(id ID, read readFunc, pace Pace) (intact int64, err error) {
+	x, err := readIndex(id, read)
+	if err != nil {
+		return 0, err
+	}
+	end := int64(id.Size) - int64(len(x.entries))
+	space := make([]byte, min(verifyBytes, end))
+	var window []byte
+	for i := range x.blocks() {
+		b := x.block(i)
+		crc := uint32(0)
+		for done := int64(0); done < b.Size; {
+			if len(window) == 0 {
+				window = space[:min(int64(len(space)), end-b.Offset-done)]
+				if pace != nil {
+					err = pace(len(window))
+				}
+				if err == nil {
+					err = read(window, b.Offset+done)
+				}
+				if err != nil {
+					return b.Offset, err
+				}
+			}
+			n := min(int64(len(window)), b.Size-done)
+			crc, window, done = crc32.Update(crc, castagnoli, window[:n]), window[n:], done+n
+		}
+		if crc != b.CRC {
+			return b.Offset, b.mismatch()
+		}
+	}
+	return int64(id.Size), nil
+}
+
+// ReadRaw fills p with a file's bytes at an offset, for a transfer to another node. The bytes are not verified, and the file may be known
+// to be corrupt.
+func (s *Store) ReadRaw(id ID, p []byte, offset int64) error {
+	f, err := s.lookup(id)
+	if err != nil {
+		return err
+	}
+	if err := id.checkRange(offset, len(p)); err != nil {
+		return err
+	}
+	if err := s.readAt(f, p, offset); err != nil {
+		return s.failed(f, err)
+	}
+	return nil
+}
+
+// Blocks reads a file's header and index with the given function, verifies them, and lists the blocks. The function must fill p or fail.
+func Blocks(id ID, read func(p []byte, offset int64) error) ([]Block, error) {
+	x, err := readIndex(id, read)
+	if err != nil {
+		return nil, err
+	}
+	blocks := make([]Block, x.blocks())
+	for i := range blocks {
+		blocks[i] = x.block(i)
+	}
+	return blocks, nil
+}
