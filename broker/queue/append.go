@@ -13,6 +13,7 @@ type moment struct {
 	totals *Totals // the state's totals, excluding the queue being changed
 
 	accounting *accounting // nil if the entry's effects are not counted
+	segments   *segmentIndex
 
 	admitted     bool // skip the queue's length limits, because capacity for the messages is already reserved
 	refusesMoved bool // see State.refusesMoved

@@ -16,6 +16,11 @@ type Capture struct {
 	QueuedCount, ScheduledCount, DeadLetterCount uint64
 	Bytes                                        uint64 // total body size; may be an estimate, see Queue.Bytes
 
+	// Segments hold a stream's oldest messages. Queued yields those too, but without their exact append times.
+	Segments []Segment
+	// A stream's stored offsets, sorted by name, and its named publishers, least recently used first.
+	Offsets, Publishers []NamedValue
+
 	settings     Settings
 	restored     RestoreProgress
 	queued, dead []encodedChunk
@@ -36,11 +41,14 @@ type encodedChunk struct {
 // backup was starting. The copy records them as still pending, because a target queue may have been captured before they arrived.
 func (q *Queue) Capture(completed []DeadLetter) *Capture {
 	c := &Capture{
-		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),
-		QueuedCount: q.messages, ScheduledCount: q.Scheduled(), DeadLetterCount: q.dead.messages + uint64(len(completed)),
+		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.Bytes() + q.deadBytes + q.ScheduledBytes(),
+		QueuedCount: q.Messages(), ScheduledCount: q.Scheduled(), DeadLetterCount: q.dead.messages + uint64(len(completed)),
 		settings: q.Settings(), queued: q.list.encodeChunks(false), dead: q.dead.encodeChunks(true), completed: completed,
 		restored: q.RestoreProgress(), modified: modifications{bySeq: maps.Clone(q.modified.bySeq)},
 		deduplication: q.captureDeduplication(),
+	}
+	if q.stream != nil {
+		c.Segments, c.Offsets, c.Publishers = slices.Collect(q.Segments(0)), q.Offsets(), q.stream.publishers.byUse()
 	}
 	slices.SortFunc(completed, func(a, b DeadLetter) int { return cmp.Compare(a.Number, b.Number) })
 	if q.schedule != nil {
@@ -92,6 +100,21 @@ func eachEncoded(chunks []encodedChunk, dead bool, visit func(c *chunk, number u
 
 // Queued yields the ready and unacknowledged messages in order.
 func (c *Capture) Queued() iter.Seq[Item] {
+	return func(yield func(Item) bool) {
+		for i := range c.Segments {
+			s := &c.Segments[i]
+			for seq := s.First; seq <= s.Last; seq++ {
+				if !yield(s.item(seq)) {
+					return
+				}
+			}
+		}
+		c.QueuedInLog()(yield)
+	}
+}
+
+// QueuedInLog is like Queued, but omits the messages in Segments.
+func (c *Capture) QueuedInLog() iter.Seq[Item] {
 	return func(yield func(Item) bool) {
 		q := Queue{settings: &c.settings, restored: &c.restored, modified: c.modified}
 		eachEncoded(c.queued, false, func(runs *chunk, seq uint64) bool {

@@ -33,6 +33,7 @@ import (
 //	restore deduplication 21, queue u64, see restore_deduplication.go
 //	change flows 24, see flow_encoding.go
 //	change retained 30 and lose retained 31, see retained_encoding.go
+//	stream commands 40 to 45, queue u64, see stream_encoding.go
 //
 // Ranges are a count u32, then gap u16 and extent u16 for each range. The gap is First minus the previous Last, and the
 // extent is Last minus First. A range that does not fit is written as a gap of 0xffff, First u64, Last u64.
@@ -63,6 +64,13 @@ const (
 
 	tagChangeRetained = 30
 	tagLoseRetained   = 31
+
+	tagCloseSegment    = 40
+	tagCommitSegment   = 41
+	tagLoseSegment     = 42
+	tagStoreOffsets    = 43
+	tagDeleteOffset    = 44
+	tagRestoreTracking = 45
 
 	commandBytes = 1 + 8 // minimum encoded size
 	rangeBytes   = 4
@@ -130,6 +138,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return c.append(dst)
 	case LoseRetained:
 		return c.append(dst)
+	case streamCommand:
+		return c.appendTo(dst)
 	case Tx:
 		return c.append(dst)
 	case Restore:
@@ -296,6 +306,8 @@ func (r *reader) command() (Command, error) {
 		c = r.changeRetained(q)
 	case tagLoseRetained:
 		c = r.loseRetained(q)
+	case tagCloseSegment, tagCommitSegment, tagLoseSegment, tagStoreOffsets, tagDeleteOffset, tagRestoreTracking:
+		c = r.streamCommand(tag, q)
 	case tagTx:
 		c = r.tx(uint64(q))
 	case tagRestore:

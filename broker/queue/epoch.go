@@ -3,6 +3,8 @@ package queue
 import (
 	"maps"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 const (
@@ -21,6 +23,10 @@ func (s *State) enterEpoch(c Renew) Answer {
 		epoch = max(epoch, min(q.next>>epochShift+1, maxEpoch))
 	}
 	q.next = max(q.next, epoch<<epochShift|withoutEpoch(q.next))
+	q.abandonSegment(&s.segments, Range{0, highest})
+	if s.level >= level.Fourth { // the lost entries may have closed segments, whose numbers must not name different files now
+		s.segments.last = max(s.segments.last, c.Life<<epochShift)
+	}
 	s.touch(q)
 	return Answer{Status: Applied}
 }
@@ -32,7 +38,8 @@ func withoutEpoch(seq uint64) uint64 { return seq & (1<<epochShift - 1) }
 func (q *Queue) Published() uint64 { return withoutEpoch(q.next) - 1 }
 
 // Settling returns the commands that remove the messages lost in a forced recovery from their queues. The argument maps each log entry's
-// index to the ordinals of its lost messages, in ascending order. A nil slice means that the whole entry is lost.
+// index to the ordinals of its lost messages, in ascending order. A nil slice means that the whole entry is lost. The Ref.Index of a message in a
+// segment stands for that whole segment.
 func (s *State) Settling(lost map[uint64][]uint32) (cs []Command) {
 	return s.removing(lost, lostInRecovery, DeadLetterInRecovery, txAbortInRecovery)
 }
@@ -66,6 +73,7 @@ func (s *State) removing(lost map[uint64][]uint32, kind SettleKind, outcome Coun
 		return ranges
 	}
 	cs = s.retained.appendLoss(s.txs.abortLost(lost, abort), lost)
+	cs = append(cs, s.losingSegments(lost, kind == lostInRecovery)...)
 	for _, id := range slices.Sorted(maps.Keys(s.queues)) {
 		q := s.queues[id]
 		if live := of(&q.list); len(live) > 0 {

@@ -157,7 +157,7 @@ func (l *Ledger) Balanced() bool {
 
 // Ledger returns a copy of the queue's ledger. The result is meaningful only if State.KeepsLedgers is true.
 func (q *Queue) Ledger() Ledger {
-	l := Ledger{Held: q.messages + q.Scheduled(), Pending: q.dead.messages}
+	l := Ledger{Held: q.Messages() + q.Scheduled(), Pending: q.dead.messages}
 	if q.counts != nil {
 		l.Counts = slices.Clone(q.counts[:])
 	}

@@ -2,32 +2,41 @@ package queue
 
 import "encoding/binary"
 
-// hasLedger is the snapshot flag for a queue that has ledger counts or a settings revision (from level 4). The encoding is:
-// revision uv, bitmask of nonzero counters uv, then each nonzero counter uv.
+// hasLedger is the snapshot flag for a queue that has ledger counts, a settings revision or stream state (from level 4). The encoding is:
+// revision uv, bitmask of nonzero counters and hasStream uv, each nonzero counter uv, [stream state: see stream_encoding.go].
 const hasLedger = 128
 
-func (q *Queue) hasLedger() bool { return q.counts != nil || q.revision != 0 }
+func (q *Queue) hasLedger() bool { return q.counts != nil || q.revision != 0 || !q.stream.empty() }
 
 func (q *Queue) appendLedger(dst []byte) []byte {
 	if !q.hasLedger() {
 		return dst
 	}
-	return q.counts.append(binary.AppendUvarint(dst, q.revision))
+	dst = binary.AppendUvarint(dst, q.revision)
+	if q.stream.empty() {
+		return q.counts.append(dst, 0)
+	}
+	return q.appendStream(q.counts.append(dst, hasStream))
 }
 
 func (q *Queue) restoreLedger(r *reader) {
-	q.revision, q.counts = r.uvarint(), r.counts()
+	q.revision = r.uvarint()
+	present := r.uvarint()
+	q.counts = r.counts(present &^ hasStream)
+	if present&hasStream != 0 {
+		q.restoreStream(r)
+	}
 	if !q.hasLedger() {
 		r.fail()
 	}
 }
 
-// append encodes the counters for a snapshot. The receiver may be nil.
-func (c *counts) append(dst []byte) []byte {
+// append encodes the counters for a snapshot, adding flags to their bitmask. The receiver may be nil.
+func (c *counts) append(dst []byte, flags uint64) []byte {
 	if c == nil {
-		return append(dst, 0)
+		return binary.AppendUvarint(dst, flags)
 	}
-	var present uint64
+	present := flags
 	for i, n := range c {
 		if n != 0 {
 			present |= 1 << i
@@ -42,9 +51,8 @@ func (c *counts) append(dst []byte) []byte {
 	return dst
 }
 
-// counts decodes the ledger counters. It returns nil if all of them are zero.
-func (r *reader) counts() *counts {
-	present := r.uvarint()
+// counts decodes the ledger counters in the bitmask. It returns nil if all of them are zero.
+func (r *reader) counts(present uint64) *counts {
 	if present>>counterCount != 0 {
 		r.fail()
 	}

@@ -38,7 +38,11 @@ func (s *State) appendHead(dst []byte) []byte {
 }
 
 func (s *State) appendLevel(dst []byte) []byte {
-	dst = binary.AppendUvarint(dst, s.level)
+	if s.segments.last == 0 {
+		dst = binary.AppendUvarint(dst, s.level)
+	} else {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.level|hasSegments), s.segments.last)
+	}
 	if s.level >= level.Third {
 		dst = s.txs.append(dst)
 	}
@@ -54,6 +58,12 @@ func (s *State) appendLevel(dst []byte) []byte {
 // restoreLevel decodes the output of appendLevel. It rejects levels that this version does not support.
 func (s *State) restoreLevel(r *reader) error {
 	s.level = r.uvarint()
+	if s.level&hasSegments != 0 && s.level&^hasSegments >= level.Fourth {
+		s.level, s.segments.last = s.level&^hasSegments, r.uvarint()
+		if s.segments.last == 0 || s.segments.last >= inSegment>>1 {
+			return malformed("last segment number")
+		}
+	}
 	if r.bad || s.level < level.First {
 		return malformed("level of a snapshot")
 	}

@@ -15,7 +15,7 @@ type Queue struct {
 	sealed   bool
 	next     uint64 // sequence number of the next message, starting at 1
 	mark     uint64
-	bytes    uint64
+	bytes    uint64 // total body size of the messages in list, which excludes a stream's segments
 
 	heldMessages, heldBytes uint64 // count and size of the unacknowledged messages, as last logged by the leader (see Held)
 
@@ -28,6 +28,8 @@ type Queue struct {
 	windows   *windows   // deduplication windows; nil unless the queue has deduplicated by message ID
 	tx        *txHold    // nil unless a prepared transaction concerns the queue
 	schedule  *schedule  // nil if no message was ever scheduled
+
+	stream *streamState // nil unless the queue has had segments, stored offsets or named publishers
 
 	restored *RestoreProgress // nil if the queue was never restored from a backup
 
@@ -72,12 +74,12 @@ func (q *Queue) markTo(m moment, c Mark) {
 func (q *Queue) Mark() uint64 { return q.mark }
 
 // Messages returns the number of unsettled messages.
-func (q *Queue) Messages() uint64 { return q.messages }
+func (q *Queue) Messages() uint64 { return q.messages + q.streamOrEmpty().archive.messages }
 
 // Bytes returns the total body size of the unsettled messages. The result is always exact if the queue has a byte limit. Otherwise it
 // becomes an estimate after a partial purge or after a message exceeds the delivery limit. It is exact again once the queue has been
 // emptied.
-func (q *Queue) Bytes() uint64 { return q.bytes }
+func (q *Queue) Bytes() uint64 { return q.bytes + q.streamOrEmpty().archive.bytes }
 
 // Timed reports whether any message in the queue has its own TTL. It may stay true for a while after the last such
 // message is removed.
@@ -91,9 +93,15 @@ func (q *Queue) Ranked() bool {
 }
 
 // After returns the first unsettled message with a sequence number above seq. Sequential access costs O(1), and random access costs O(log
-// runs).
+// runs). For a message in a segment, Item.At is the segment's earliest append time.
 func (q *Queue) After(seq uint64) (it Item, ok bool) {
-	if seq == math.MaxUint64 || !q.seek(seq+1, &q.read) {
+	if seq == math.MaxUint64 {
+		return it, false
+	}
+	if files := q.streamOrEmpty().archive.from(seq + 1); len(files) > 0 {
+		return files[0].item(max(seq+1, files[0].First)), true
+	}
+	if !q.seek(seq+1, &q.read) {
 		return it, false
 	}
 	c, i := q.at(q.read.chunk), q.read.run
@@ -103,6 +111,9 @@ func (q *Queue) After(seq uint64) (it Item, ok bool) {
 
 // Lookup returns the unsettled message with the given sequence number.
 func (q *Queue) Lookup(seq uint64) (it Item, ok bool) {
+	if files := q.streamOrEmpty().archive.from(seq); len(files) > 0 && files[0].First <= seq {
+		return files[0].item(seq), true
+	}
 	if !q.seek(seq, &q.read) {
 		return it, false
 	}

@@ -2,8 +2,9 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// A queue keeps messages in three places: its list, its schedule and its pending dead letters. Every removal goes through this file and
-// names a reason for the ledger. Only Release and Redelay bypass it: they replace a message with a copy, so nothing leaves the queue.
+// A queue keeps messages in four places: its list, its schedule, its pending dead letters and a stream's segments. Every removal goes
+// through this file and names a reason for the ledger. Only Release, Redelay and CommitSegment bypass it: they replace messages with
+// copies, so nothing leaves the queue.
 
 // remove deletes the messages in r from the list, and adds their count and size to total.
 func (q *Queue) remove(m moment, r Range, as Counter, total *removed) {
@@ -11,7 +12,30 @@ func (q *Queue) remove(m moment, r Range, as Counter, total *removed) {
 	q.reportListed(m, &q.list, r, as)
 	q.modified.settle(r, as.Class() == ClassDeadLettered)
 	q.list.settle(r, total)
+	q.abandonSegment(m.segments, r)
 	q.account(m, as, total.messages-before)
+}
+
+// removeSegments removes the segments that lie entirely in r, and returns the number of their messages. A RemovalObserver gets only that
+// number, because replicas delete the files at once.
+func (q *Queue) removeSegments(m moment, r Range, as Counter) (n uint64) {
+	a := &q.streamOrEmpty().archive
+	i := len(a.files) - len(a.from(r.First))
+	if i < len(a.files) && a.files[i].First < r.First {
+		i++
+	}
+	j := i
+	for ; j < len(a.files) && a.files[j].Last <= r.Last; j++ {
+		n += a.files[j].Messages()
+		m.segments.remove(a.files[j].Number)
+	}
+	if n == 0 {
+		return 0
+	}
+	q.report(m, Removal{Counter: as, Count: n})
+	a.delete(i, j)
+	q.account(m, as, n)
+	return n
 }
 
 // removeScheduled removes messages from the schedule and returns the number removed.
@@ -48,13 +72,15 @@ func (s *State) forget(m moment, q *Queue) uint64 {
 	s.holding.remove(q)
 	s.setUnfinished(q.id, false)
 	all := Range{0, highest}
+	q.abandonSegment(m.segments, all)
+	archived := q.removeSegments(m, all, DiscardedWithQueue)
 	q.reportListed(m, &q.list, all, DiscardedWithQueue)
 	q.reportScheduled(m, all, DiscardedWithQueue)
 	q.reportListed(m, &q.dead, all, DeadLetterWithQueue)
 	held := q.messages + q.Scheduled()
 	q.account(m, DiscardedWithQueue, held)
 	q.account(m, DeadLetterWithQueue, q.dead.messages)
-	return held
+	return held + archived
 }
 
 // DropScheduled removes scheduled messages and records the reason in the ledger. The reason must be a ClassDiscarded counter.

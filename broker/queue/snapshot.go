@@ -14,13 +14,13 @@ import (
 // A snapshot holds the whole state except message bodies. Equal states have equal snapshots. uv is a minimal unsigned
 // varint, and fixed-width numbers are little-endian:
 //
-//	version u8 = 1, level uv, then the state added by later levels (tx_encoding.go, trial_nextlevel.go)
+//	version u8 = 1, level uv, [last segment number uv: see hasSegments], then the state added by later levels (tx_encoding.go, trial_nextlevel.go)
 //	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, batches with refusals uv
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
 //	queues uv, by id: id uv as a delta, settings,
 //	    flags u8 (1: sealed, 2: producers, 4: windows, 8: schedule, 16: restore, 64: modifications, 128: ledger),
 //	    [producers, from level 2: see producers.append], [restore, from level 3: see restore_encoding.go],
-//	    [ledger, from level 4: see ledger_encoding.go],
+//	    [ledger and stream state, from level 4: see ledger_encoding.go],
 //	    next uv, mark uv, bytes uv, held messages uv, held bytes uv, runs uv, last dead letter uv,
 //	    bytes of dead letters uv, runs of dead letters uv, [modifications, from level 3: see modify.go],
 //	    [flag 32: runs of schedule.owners uv], [schedule, from level 3: see schedule_snapshot.go],
@@ -319,6 +319,9 @@ func RestoreState(snapshot []byte) (*State, error) {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}
 		if err := q.windows.restore(&r); err != nil {
+			return nil, fmt.Errorf("queue %d: %w", id, err)
+		}
+		if err := s.segments.restoreSegments(q); err != nil {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}
 		s.queues[id] = q

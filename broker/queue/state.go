@@ -31,6 +31,7 @@ type State struct {
 	claims claims
 
 	retained RetainedStore
+	segments segmentIndex
 
 	snapshot *Frozen // the snapshot that is being encoded, or nil
 
@@ -100,6 +101,7 @@ func (s *State) Apply(e Entry) (answers []Answer, touched []ID) {
 	s.applies++
 	s.touched = s.touched[:0]
 	m := moment{index: e.Index, term: e.Term, at: e.AppendedAt.UnixNano(), apply: s.applies, level: s.level, totals: &s.totals, accounting: &s.accounting}
+	m.segments = &s.segments
 	answers = make([]Answer, len(e.Commands))
 	for i, c := range e.Commands {
 		answers[i] = s.apply(m, c)
@@ -147,6 +149,8 @@ func (s *State) apply(m moment, c Command) Answer {
 		return s.raise(c)
 	case scheduleCommand:
 		return s.applyScheduleCommand(m, c)
+	case streamCommand:
+		return s.applyStreamCommand(m, c)
 	case Tx:
 		return s.transact(m, c)
 	case Restore:
@@ -335,7 +339,7 @@ func (s *State) requeue(m moment, q *Queue, c Requeue) (n uint64) {
 func (s *State) seal(q *Queue, c Seal) (n uint64) {
 	n = q.Scheduled()
 	for r := range between(c.Held, q.next-1) {
-		n += q.live(r)
+		n += q.live(r) + q.streamOrEmpty().archive.live(r)
 	}
 	if prepared, _ := q.tx.reserved(); c.IfEmpty { // count prepared messages too, because their transaction may already have committed in another log
 		n += prepared
@@ -355,7 +359,7 @@ func (s *State) unseal(q *Queue) uint64 {
 		q.sealed = false
 		s.touch(q)
 	}
-	return q.messages
+	return q.Messages()
 }
 
 func (s *State) purge(m moment, q *Queue, c Purge) uint64 {
@@ -364,14 +368,16 @@ func (s *State) purge(m moment, q *Queue, c Purge) uint64 {
 		as = DiscardedRetention
 	}
 	var total removed
+	archived := uint64(0)
 	for r := range between(q.tx.withLocked(c.Keep), min(c.Through, q.next-1)) {
+		archived += q.removeSegments(m, r, as)
 		q.remove(m, r, as, &total)
 	}
-	if total.messages > 0 {
+	if total.messages+archived > 0 {
 		q.subtractBytes(total.bytes)
 		s.touch(q)
 	}
-	return total.messages
+	return total.messages + archived
 }
 
 // between yields the subranges of [0, through] not covered by rs. The input may be unsorted.

@@ -1,5 +1,7 @@
 package queue
 
+import "cmp"
+
 // Segment describes a stream's segment file: an immutable copy of a range of messages, which replaces their runs. Every replica has the
 // same bytes. Segments require level 4.
 type Segment struct {
@@ -26,3 +28,8 @@ func (s *Segment) Ref(seq uint64) Ref {
 func (r Ref) Segment() (number uint64, ok bool) {
 	return r.Index &^ inSegment, r.Index&inSegment != 0
 }
+
+// Messages returns the number of messages in the segment. A sub-batch counts once per record.
+func (s *Segment) Messages() uint64 { return s.Last - s.First + 1 }
+
+func bySegmentNumber(a, b Segment) int { return cmp.Compare(a.Number, b.Number) }

@@ -18,8 +18,8 @@ type Totals struct {
 }
 
 func (t *Totals) add(q *Queue) {
-	t.Messages += q.messages
-	t.Bytes += q.bytes
+	t.Messages += q.Messages()
+	t.Bytes += q.Bytes()
 	t.DeduplicationIDs += q.DeduplicationIDs()
 	t.Scheduled += q.Scheduled()
 	t.ScheduledBytes += q.ScheduledBytes()
@@ -30,8 +30,8 @@ func (t *Totals) add(q *Queue) {
 }
 
 func (t *Totals) remove(q *Queue) {
-	t.Messages -= q.messages
-	t.Bytes -= q.bytes
+	t.Messages -= q.Messages()
+	t.Bytes -= q.Bytes()
 	t.DeduplicationIDs -= q.DeduplicationIDs()
 	t.Scheduled -= q.Scheduled()
 	t.ScheduledBytes -= q.ScheduledBytes()
@@ -45,7 +45,7 @@ func (t *Totals) remove(q *Queue) {
 func (s *State) count(q *Queue) {
 	s.totals.add(q)
 	s.setUnfinished(q.id, q.unfinished())
-	if q.messages+q.dead.messages+q.Scheduled() > 0 {
+	if q.Messages()+q.dead.messages+q.Scheduled() > 0 {
 		s.holding.add(q)
 	} else {
 		s.holding.remove(q)

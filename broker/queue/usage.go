@@ -10,9 +10,10 @@ type Usage struct {
 func (s *State) Usage() Usage {
 	u := Usage{VHosts: make(map[string]uint64), Owners: make(map[Owner]uint64)}
 	for _, q := range s.holding {
-		u.VHosts[q.settings.VHost] += q.bytes + q.deadBytes + q.ScheduledBytes()
+		u.VHosts[q.settings.VHost] += q.Bytes() + q.deadBytes + q.ScheduledBytes()
 		u.addOwned(q.list.owned)
 		u.addOwned(q.dead.owned)
+		u.addOwned(q.streamOrEmpty().archive.owned)
 		if q.schedule.hasOwners() {
 			u.addOwned(q.schedule.owners.owned)
 		}

@@ -1,0 +1,177 @@
+package queue
+
+import (
+	"encoding/binary"
+	"iter"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// CloseSegment starts a pending segment, which reaches from the stream's oldest message in the log to Last. A stream has at most one. The
+// state abandons it if one of its messages is removed, and in a forced recovery.
+//
+// Answer.Status is Applied, or Repeated if the same segment is already pending. In both cases, Answer.Seq is the segment's number. The
+// status is Stale if another segment is pending, if the range has a gap, or if Last is not the end of a run.
+type CloseSegment struct {
+	Queue ID
+	Last  uint64
+}
+
+// CommitSegment replaces the runs of a pending segment with a Segment, after a majority of the replicas has synced the file. Answer.Status
+// is Applied, Repeated if the segment is already committed, or Stale if it was abandoned or removed.
+type CommitSegment struct {
+	Queue          ID
+	Number         uint64
+	Size, Checksum uint64
+}
+
+func (CloseSegment) command()  {}
+func (CommitSegment) command() {}
+
+// Level returns the lowest level that supports the command.
+func (CloseSegment) Level() uint64 { return level.Fourth }
+
+// Level returns the lowest level that supports the command.
+func (CommitSegment) Level() uint64 { return level.Fourth }
+
+func (c CloseSegment) stream() ID  { return c.Queue }
+func (c CommitSegment) stream() ID { return c.Queue }
+
+func (c CloseSegment) appendTo(dst []byte) []byte {
+	return binary.LittleEndian.AppendUint64(appendTag(dst, tagCloseSegment, c.Queue), c.Last)
+}
+
+func (c CommitSegment) appendTo(dst []byte) []byte {
+	le := binary.LittleEndian
+	return le.AppendUint64(le.AppendUint64(le.AppendUint64(appendTag(dst, tagCommitSegment, c.Queue), c.Number), c.Size), c.Checksum)
+}
+
+// maxSegmentMessages is the most sequence numbers in one segment, so that Ref.Ordinal can address each of them.
+const maxSegmentMessages = math.MaxUint32
+
+// SegmentLimits determine when a stream's oldest runs are copied to a segment file. Sizes count message bodies.
+type SegmentLimits struct {
+	Bytes    uint64        // a segment ends with the run that reaches this size, or the stream's own segment size if that is lower
+	MinBytes uint64        // lower limit for the stream's own segment size, and for a segment that is closed because of its age
+	Runs     int           // the most runs in a segment
+	Age      time.Duration // age of the oldest run at which a segment is closed
+}
+
+// DefaultSegmentLimits returns the limits that a broker uses.
+func DefaultSegmentLimits() SegmentLimits {
+	return SegmentLimits{Bytes: 64 << 20, MinBytes: 1 << 20, Runs: 65_536, Age: time.Hour}
+}
+
+// DueSegments yields the next boundary of each stream that has one, in no particular order. It visits only queues that hold messages.
+func (s *State) DueSegments(limits SegmentLimits, now time.Time) iter.Seq[CloseSegment] {
+	return func(yield func(CloseSegment) bool) {
+		for _, q := range s.holding {
+			c, due := q.NextBoundary(limits, now)
+			if due && !yield(c) {
+				return
+			}
+		}
+	}
+}
+
+// NextBoundary returns the command that closes the stream's next segment, if one is due. A gap ends a segment early. The cost is O(1) if no
+// segment is due, and O(runs in the segment) otherwise. The caller must check that the cluster is at level 4.
+func (q *Queue) NextBoundary(limits SegmentLimits, now time.Time) (c CloseSegment, due bool) {
+	if !q.settings.Stream || q.sealed || len(q.chunks) == 0 || q.streamOrEmpty().archive.pending != nil {
+		return c, false
+	}
+	if own, set := q.settings.SegmentBytes.get(); set {
+		limits.Bytes = min(limits.Bytes, max(own, limits.MinBytes))
+	}
+	restoring := q.restored != nil && !q.restored.Complete // restored messages are old, so each batch would become a file
+	old := !restoring && q.bytes >= limits.MinBytes && now.Sub(time.Unix(0, q.at(0).runs[0].at)) >= limits.Age
+	if !old && q.bytes < limits.Bytes && q.runCount() < limits.Runs {
+		return c, false
+	}
+	f := q.measure(func(f *file) bool { return f.Bytes >= limits.Bytes || f.runs >= uint64(limits.Runs) })
+	return CloseSegment{Queue: q.id, Last: f.Last}, true
+}
+
+// measure describes the oldest runs, up to the first gap or until enough returns true. The result has no runs if the list is empty.
+func (q *Queue) measure(enough func(*file) bool) file {
+	f := file{Segment: Segment{Queue: q.id}}
+	for r := range q.Runs(0) {
+		if f.runs == 0 {
+			f.First, f.Oldest, f.Newest = r.First, r.At, r.At
+		} else if r.First != f.Last+1 || r.Next()-f.First > maxSegmentMessages {
+			break
+		}
+		f.Last, f.lastChunk = r.Next()-1, r.First
+		f.Oldest, f.Newest = min(f.Oldest, r.At), max(f.Newest, r.At)
+		f.Bytes += uint64(r.Bytes)
+		f.runs++
+		if enough(&f) {
+			break
+		}
+	}
+	return f
+}
+
+func (c CloseSegment) applyToStream(q *Queue, m moment) Answer {
+	switch pending := q.streamOrEmpty().archive.pending; {
+	case pending != nil && pending.Last == c.Last:
+		return Answer{Status: Repeated, Seq: pending.Number}
+	case pending != nil, !q.settings.Stream:
+		return Answer{Status: Stale}
+	}
+	f := q.measure(func(f *file) bool { return f.Last >= c.Last })
+	if f.runs == 0 || f.Last != c.Last {
+		return Answer{Status: Stale}
+	}
+	m.segments.last++
+	f.Number = m.segments.last
+	q.needStream().archive.pending = &f
+	m.segments.add(f.Number, q)
+	return Answer{Status: Applied, Seq: f.Number, Count: f.Messages()}
+}
+
+func (c CommitSegment) applyToStream(q *Queue, m moment) Answer {
+	a := &q.streamOrEmpty().archive
+	if _, committed := a.find(c.Number); committed {
+		return Answer{Status: Repeated, Seq: c.Number}
+	}
+	if a.pending == nil || a.pending.Number != c.Number {
+		return Answer{Status: Stale}
+	}
+	f, owned := *a.pending, maps.Clone(q.owned)
+	var moved removed
+	q.modified.settle(Range{f.First, f.Last}, false)
+	q.list.settle(Range{f.First, f.Last}, &moved) // not q.remove, because the messages stay in the stream
+	q.subtractBytes(moved.bytes)
+	f.Bytes, f.Size, f.Checksum = moved.bytes, c.Size, c.Checksum
+	for _, owner := range slices.Sorted(maps.Keys(owned)) {
+		if bytes := owned[owner] - q.owned[owner]; bytes > 0 {
+			f.owners = append(f.owners, ownerShare{owner, bytes})
+		}
+	}
+	a.pending = nil
+	a.add(f)
+	m.segments.changes++
+	return Answer{Status: Applied, Seq: f.Number, Count: f.Messages()}
+}
+
+// abandonSegment drops the pending segment if it overlaps r. Its number is never used again.
+func (q *Queue) abandonSegment(index *segmentIndex, r Range) {
+	a := &q.streamOrEmpty().archive
+	if a.pending != nil && a.pending.overlap(r) > 0 {
+		index.remove(a.pending.Number)
+		a.pending = nil
+	}
+}
+
+// PendingSegment returns the segment that is closed but not committed. Its Size and Checksum are 0, and its messages still have runs.
+func (q *Queue) PendingSegment() (s Segment, ok bool) {
+	if pending := q.streamOrEmpty().archive.pending; pending != nil {
+		return pending.Segment, true
+	}
+	return s, false
+}

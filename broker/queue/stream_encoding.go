@@ -1,0 +1,162 @@
+package queue
+
+import "encoding/binary"
+
+// In a control batch, these fields follow the queue ID:
+//
+//	close segment    last u64
+//	commit segment   number u64, size u64, checksum u64
+//	lose segment     number u64, in recovery u8
+//	store offsets    named values
+//	delete offset    name
+//	restore tracking backup u64, from u64, offsets and publishers as named values
+//	named values: count u32, each: name, value u64
+//	name: length u32 and bytes
+//
+// In a snapshot, a queue's stream state follows its ledger:
+//
+//	segments uv, each: number uv, first uv, last - first uv, bytes uv, oldest zigzag uv, newest zigzag uv, size uv, checksum u64,
+//	    runs uv, last - last chunk uv, owners uv, each by owner: owner u64, bytes uv
+//	pending segment: number uv (0: none), [last uv]
+//	offsets as named values, by name; publishers as named values, least recently used first
+const (
+	leastNamedValue = 4 + 8
+	leastSegment    = 9 + 8
+	leastOwnerShare = 8 + 1
+
+	// hasStream is set in the bitmask of a queue's ledger counters if the stream state follows.
+	hasStream = 1 << 62
+	// hasSegments is set in a snapshot's level if the last segment number follows.
+	hasSegments = 1 << 32
+)
+
+func appendNamedValues(dst []byte, list []NamedValue) []byte {
+	le := binary.LittleEndian
+	dst = le.AppendUint32(dst, uint32(len(list)))
+	for _, v := range list {
+		dst = le.AppendUint64(append(le.AppendUint32(dst, uint32(len(v.Name))), v.Name...), v.Value)
+	}
+	return dst
+}
+
+func (r *reader) namedValues() []NamedValue {
+	n := r.count32(leastNamedValue)
+	if n == 0 {
+		return nil
+	}
+	list := make([]NamedValue, n)
+	for i := range list {
+		list[i] = NamedValue{Name: string(r.take(uint64(r.u32()))), Value: r.u64()}
+	}
+	return list
+}
+
+func (q *Queue) appendStream(dst []byte) []byte {
+	a := &q.stream.archive
+	dst = binary.AppendUvarint(dst, uint64(len(a.files)))
+	for i := range a.files {
+		dst = a.files[i].append(dst)
+	}
+	if a.pending == nil {
+		dst = append(dst, 0)
+	} else {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, a.pending.Number), a.pending.Last)
+	}
+	return appendNamedValues(appendNamedValues(dst, q.Offsets()), q.stream.publishers.byUse())
+}
+
+func (f *file) append(dst []byte) []byte {
+	for _, v := range [...]uint64{f.Number, f.First, f.Last - f.First, f.Bytes} {
+		dst = binary.AppendUvarint(dst, v)
+	}
+	dst = binary.AppendVarint(binary.AppendVarint(dst, f.Oldest), f.Newest)
+	dst = binary.LittleEndian.AppendUint64(binary.AppendUvarint(dst, f.Size), f.Checksum)
+	for _, v := range [...]uint64{f.runs, f.Last - f.lastChunk, uint64(len(f.owners))} {
+		dst = binary.AppendUvarint(dst, v)
+	}
+	for _, share := range f.owners {
+		dst = binary.AppendUvarint(binary.LittleEndian.AppendUint64(dst, uint64(share.owner)), share.bytes)
+	}
+	return dst
+}
+
+// restoreStream decodes the output of appendStream. Once the queue has its runs, restoreSegments must complete the result.
+func (q *Queue) restoreStream(r *reader) {
+	s := q.needStream()
+	var before file
+	for range r.countUvarint(leastSegment) {
+		f := r.file(q.id)
+		if r.bad || f.Number <= before.Number || f.First <= before.Last {
+			r.fail()
+			return
+		}
+		s.archive.add(f)
+		before = f
+	}
+	valid := true
+	if number := r.uvarint(); number != 0 {
+		s.archive.pending = &file{Segment: Segment{Number: number, Last: r.uvarint()}}
+		valid = number > before.Number
+	}
+	name := ""
+	for _, offset := range r.namedValues() {
+		stored := q.storeOffset(offset)
+		valid, name = valid && stored && offset.Name > name, offset.Name
+	}
+	for i, publisher := range r.namedValues() {
+		valid = valid && i < MaxStreamPublishers && validStreamName(publisher.Name) && s.publishers.byName[publisher.Name] == nil
+		if valid {
+			s.publishers.add(publisher)
+		}
+	}
+	if !valid || s.empty() {
+		r.fail()
+	}
+}
+
+func (r *reader) file(q ID) file {
+	f := file{Segment: Segment{Queue: q, Number: r.uvarint(), First: r.uvarint()}}
+	extent := r.uvarint()
+	f.Last, f.Bytes, f.Oldest, f.Newest = f.First+extent, r.uvarint(), r.varint(), r.varint()
+	f.Size, f.Checksum, f.runs = r.uvarint(), r.u64(), r.uvarint()
+	lastRun := r.uvarint()
+	f.lastChunk = f.Last - lastRun
+	valid := extent < maxSegmentMessages && f.First < highest-extent && f.Oldest <= f.Newest && f.runs > 0 && f.runs <= extent+1 && lastRun <= extent
+	before, unowned := Owner(0), f.Bytes
+	for range r.countUvarint(leastOwnerShare) {
+		share := ownerShare{Owner(r.u64()), r.uvarint()}
+		valid = valid && share.owner > before && share.bytes > 0 && share.bytes <= unowned
+		f.owners, before, unowned = append(f.owners, share), share.owner, unowned-share.bytes
+	}
+	if !valid {
+		r.fail()
+	}
+	return f
+}
+
+// restoreSegments checks a restored queue's segments against its runs, and adds them to the index.
+func (x *segmentIndex) restoreSegments(q *Queue) error {
+	a := &q.streamOrEmpty().archive
+	var numbers []uint64
+	for i := range a.files {
+		numbers = append(numbers, a.files[i].Number)
+	}
+	if n := len(a.files); n > 0 && a.files[n-1].Last >= q.firstInLog() {
+		return malformed("segment that overlaps later messages")
+	}
+	if p := a.pending; p != nil {
+		f := q.measure(func(f *file) bool { return f.Last >= p.Last })
+		if f.runs == 0 || f.Last != p.Last {
+			return malformed("pending segment")
+		}
+		f.Number = p.Number
+		a.pending, numbers = &f, append(numbers, f.Number)
+	}
+	for _, number := range numbers {
+		if number > x.last || x.streams[number] != nil {
+			return malformed("number of a segment")
+		}
+		x.add(number, q)
+	}
+	return nil
+}
