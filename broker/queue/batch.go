@@ -11,8 +11,7 @@ import (
 //
 //	version u8 = 1 | kind u8
 //
-// A publish batch (kind 1) keeps messages in arrival order, so that it can be built in one growing buffer. It ends
-// with a trailer for Apply:
+// A publish batch (kind 1) holds messages and ends with a trailer for Apply:
 //
 //	head      version, kind, incarnation u64, epoch u64, seq u64
 //	message   flags u8 (1: ttl, 2: priority, 4: died, 8: blind, 16: moves, 32: passed, 64: hops, 128: extensions),
@@ -21,8 +20,11 @@ import (
 //	          then exchange, routing key, properties, body: each uv length and bytes
 //	trailer   count u32, offset u32 of each message by ordinal,
 //	          sections u32, each: queues u32, ids u64 ascending, count u32, bytes u64,
-//	          flags u8 (1: timed, 2: ranked, 4: stamped, 8: scheduled, 16: moves, 32: checked, 128: extended)
+//	          flags u8 (1: timed, 2: ranked, 4: stamped, 8: scheduled, 16: moves, 32: checked, 64: sequenced, 128: extended)
 //	last      offset of the trailer u32
+//
+// Builder stores the messages in the order of their ordinals, so that each section is contiguous. Readers must not depend on that: very
+// large batches, and those of earlier releases, are in arrival order. A sub-batch (sub_batch.go) is stored once and has several ordinals.
 //
 // Extensions exist from level 2. All message flags are in use, so further fields are extensions.
 //
@@ -50,7 +52,8 @@ const (
 	hasStamps      = 4                                               // section flag only
 	hasDueTimes    = 8                                               // section flag only; requires level 3
 	hasChecks      = 32                                              // section flag only; requires level 3
-	sectionFlags   = inheritedFlags | hasStamps | hasDueTimes | hasChecks
+	hasSequences   = 64                                              // section flag only; requires level 4
+	sectionFlags   = inheritedFlags | hasStamps | hasDueTimes | hasChecks | hasSequences
 )
 
 // sectionFlagsOf returns the flags that a section inherits from a message.
@@ -62,8 +65,14 @@ func sectionFlagsOf(messageFlags byte, stamped, checked bool, e Extensions) byte
 	if checked {
 		flags |= hasChecks
 	}
-	if len(e) > 0 && e.dueTag() != 0 {
+	if len(e) == 0 {
+		return flags
+	}
+	if e.dueTag() != 0 {
 		flags |= hasDueTimes
+	}
+	if e.entryFlags()&entryHasPublisher != 0 {
+		flags |= hasSequences
 	}
 	return flags
 }

@@ -32,7 +32,8 @@ func drawMessage(t *rapid.T) Message {
 		m.Blind = rapid.SliceOfN(text, 1, 3).Draw(t, "blind keys")
 	}
 	for range rapid.IntRange(0, 2).Draw(t, "extensions") {
-		m.Extensions = m.Extensions.Append(ExtensionTag(rapid.Uint8Min(uint8(ExtensionMQTT)).Filter(func(tag uint8) bool { return tag != uint8(extensionCheck) }).Draw(t, "tag")), []byte(text.Draw(t, "value")))
+		opaque := func(tag uint8) bool { return tag != uint8(extensionCheck) && tag != uint8(ExtensionStreamEntry) }
+		m.Extensions = m.Extensions.Append(ExtensionTag(rapid.Uint8Min(uint8(ExtensionMQTT)).Filter(opaque).Draw(t, "tag")), []byte(text.Draw(t, "value")))
 	}
 	if rapid.Bool().Draw(t, "stamped") {
 		number := rapid.Uint64().Draw(t, "number")

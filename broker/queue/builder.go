@@ -8,17 +8,19 @@ import (
 
 // Builder collects one session's messages into a publish batch. The zero value is ready to use.
 //
-// Messages are written once, in arrival order. Each message belongs to a Section, whose messages all have the same target queues. Seal
-// writes the sections and assigns ordinals section by section. To preserve the order within each queue, a message joins an existing section
-// only if no later section targets any of the same queues.
+// Messages are written in arrival order. Each message belongs to a Section, whose messages all have the same target queues. Seal assigns
+// ordinals section by section, and makes each section contiguous. To preserve the order within each queue, a message joins an existing
+// section only if no later section targets any of the same queues.
 type Builder struct {
-	buf      []byte // head and messages
-	ids      []ID   // the queue IDs of all sections, concatenated
-	sections []draft
-	placed   []place       // in arrival order
-	latest   map[ID]uint32 // each queue's most recent section; empty until the batch has two sections
-	arrivals []uint32      // arrival position of each message in the last sealed batch, by ordinal
-	expect   int           // initial capacity of the next buffer
+	buf         []byte // head and messages
+	ids         []ID   // the queue IDs of all sections, concatenated
+	sections    []draft
+	placed      []place       // in arrival order
+	latest      map[ID]uint32 // each queue's most recent section; empty until the batch has two sections
+	arrivals    []uint32      // arrival position of each message in the last sealed batch, by ordinal
+	ordinals    int           // one per message, or one per record of a sub-batch
+	interleaved bool          // a message has joined a section other than the last one
+	expect      int           // initial capacity of the next buffer
 }
 
 // draft is a Section under construction. Its target queues are Builder.ids[from:to], in the order passed to Add.
@@ -26,29 +28,34 @@ type draft struct {
 	from, to int
 	count    uint32
 	next     uint32 // the next ordinal that Seal assigns
+	size     uint32 // encoded size of the messages
+	at       uint32 // where Seal puts the next message, if it reorders them
 	bytes    uint64
 	flags    byte
 }
 
-// place records a message's offset and section.
-type place struct{ offset, section uint32 }
+// place records a message's offset, section and number of ordinals.
+type place struct{ offset, section, ordinals uint32 }
 
 const (
 	firstBufferBytes = 4 << 10
 	keptBufferBytes  = 512 << 10 // largest buffer kept for the next batch
 	keptQueues       = 4 << 10   // maximum size of the Builder.latest map that is reused for the next batch
-	messageOverhead  = 1 + 10 + 1 + 1 + 4*5
+	// maxReorderedBytes is the size of the largest batch whose sections are made contiguous. That takes a second buffer, for which the
+	// callers reserve no memory.
+	maxReorderedBytes = 4 << 20
+	messageOverhead   = 1 + 10 + 1 + 1 + 4*5
 )
 
 // Add copies m into the batch, addressed to the given queues. The queue list may be in any order, but must be nonempty and free of
-// duplicates. Add does not retain its arguments. It panics if the batch would exceed MaxBatchBytes or if m fails Validate.
+// duplicates. Add does not retain its arguments. It panics if the batch would exceed MaxBatchBytes or if m fails ValidateFor.
 func (b *Builder) Add(to []ID, m *Message) {
 	if len(to) == 0 {
 		panic("queue: message for no queue") // continuing would confirm a message that is stored nowhere
 	}
 	flags := messageFlags(m)
 	if flags&hasExtensions != 0 {
-		if err := m.Validate(); err != nil {
+		if err := m.ValidateFor(to); err != nil {
 			panic("queue: " + err.Error()) // continuing would confirm a message that cannot be read back
 		}
 	}
@@ -63,12 +70,16 @@ func (b *Builder) Add(to []ID, m *Message) {
 		b.buf = slices.Grow(b.buf, end-len(b.buf))
 	}
 	section := b.section(to)
-	b.placed = append(b.placed, place{uint32(len(b.buf)), section})
+	p := place{uint32(len(b.buf)), section, uint32(m.Ordinals())}
+	b.placed = append(b.placed, p)
+	b.ordinals += int(p.ordinals)
+	b.interleaved = b.interleaved || int(section) < len(b.sections)-1
 	s := &b.sections[section]
-	s.count++
+	s.count += p.ordinals
 	s.bytes += uint64(len(m.Body))
 	s.flags |= sectionFlagsOf(flags, m.Stamp != nil, m.DuplicateCheck.isExtension(), m.Extensions)
 	b.buf = appendMessage(b.buf, flags, m)
+	s.size += uint32(len(b.buf)) - p.offset
 }
 
 // MaxAddedBytes returns an upper bound for the bytes by which Builder.Add enlarges a batch.
@@ -82,7 +93,7 @@ func maxAddedBytes(to []ID, m *Message, flags byte) int {
 	for _, key := range m.Blind {
 		size += 5 + len(key)
 	}
-	return size + 4 + sectionBytes + 8*len(to)
+	return size + 4*m.Ordinals() + sectionBytes + 8*len(to)
 }
 
 // Expect tells a new Builder how many bytes will be added, so that a large batch is not copied while it grows.
@@ -204,7 +215,7 @@ func (b *Builder) index(section uint32) {
 }
 
 // AddFrom copies messages from a sealed batch. It skips a message if keep returns false. The copies preserve the per-queue order, the
-// stamps and the duplicate checks.
+// stamps and the duplicate checks. For a sub-batch, keep is called once, with the first ordinal.
 func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bool) error {
 	p, err := openPublish(batch)
 	if err != nil {
@@ -215,7 +226,7 @@ func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bo
 		return err
 	}
 	for _, s := range c.Sections {
-		for ordinal := s.First; ordinal < s.First+s.Count; ordinal++ {
+		for ordinal := s.First; ordinal < s.First+s.Count; {
 			raw, err := p.message(ordinal)
 			if err != nil {
 				return err
@@ -224,16 +235,21 @@ func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bo
 			if keep(ordinal, &m) {
 				b.Add(s.Queues, &m)
 			}
+			ordinal += uint32(raw.Ordinals())
 		}
 	}
 	return nil
 }
 
-// AddEncoded adds a message in the form returned by EncodedMessage. It preserves the deduplication stamp and the duplicate check.
+// AddEncoded adds a message in the form returned by EncodedMessage. It preserves the deduplication stamp and the duplicate check. It
+// rejects a sub-batch, which a caller that copies each ordinal would add once per record.
 func (b *Builder) AddEncoded(to []ID, encoded []byte) error {
 	var raw rawMessage
 	if !raw.parse(encoded) || raw.end != len(encoded) {
 		return malformed("encoded message")
+	}
+	if raw.Extensions.entryFlags()&entryIsBatch != 0 {
+		return errSubBatchCopy
 	}
 	m := raw.asPublished()
 	b.Add(to, &m)
@@ -251,12 +267,15 @@ func (raw *rawMessage) asPublished() Message {
 	return m
 }
 
-// Len returns the number of messages in the batch.
+// Len returns the number of messages in the batch. A sub-batch counts once.
 func (b *Builder) Len() int { return len(b.placed) }
+
+// Ordinals returns the number of ordinals in the batch. A sub-batch has one per record.
+func (b *Builder) Ordinals() int { return b.ordinals }
 
 // Bytes returns the size that the batch would have if it were sealed now.
 func (b *Builder) Bytes() int {
-	return max(len(b.buf), publishHead) + 4*len(b.placed) + sectionBytes*len(b.sections) + 8*len(b.ids) + 12
+	return max(len(b.buf), publishHead) + 4*b.ordinals + sectionBytes*len(b.sections) + 8*len(b.ids) + 12
 }
 
 // Seal finishes the batch and labels it with the given session and sequence number. It returns the batch and resets the Builder. The caller
@@ -266,12 +285,43 @@ func (b *Builder) Seal(s Session, seq uint64) []byte {
 		b.begin(0)
 	}
 	buf := b.buf
+	reorder := b.interleaved && len(buf) <= maxReorderedBytes
+	if reorder {
+		buf = b.reorder()
+	}
 	writeHead(buf, s, seq)
 	trailer := uint32(len(buf))
 	buf = b.appendOffsets(buf)
 	buf = b.appendSections(buf)
 	buf = binary.LittleEndian.AppendUint32(buf, trailer)
-	return b.detach(buf)
+	if !reorder {
+		buf = b.detach(buf)
+	}
+	b.reset()
+	return buf
+}
+
+// reorder copies the messages to a new buffer, section by section, and updates their offsets. The buffer has room for the trailer.
+func (b *Builder) reorder() []byte {
+	at := uint32(publishHead)
+	for i := range b.sections {
+		b.sections[i].at = at
+		at += b.sections[i].size
+	}
+	out := make([]byte, len(b.buf), b.Bytes())
+	for i := range b.placed {
+		p := &b.placed[i]
+		end := uint32(len(b.buf))
+		if i+1 < len(b.placed) {
+			end = b.placed[i+1].offset
+		}
+		s := &b.sections[p.section]
+		n := copy(out[s.at:], b.buf[p.offset:end])
+		p.offset = s.at
+		s.at += uint32(n)
+	}
+	b.expect = min(cap(b.buf), keptBufferBytes)
+	return out
 }
 
 // writeHead overwrites the header of a publish batch.
@@ -297,16 +347,18 @@ func (b *Builder) appendOffsets(dst []byte) []byte {
 		s.next = ordinal
 		ordinal += s.count
 	}
-	n := len(b.placed)
+	n := b.ordinals
 	b.arrivals = slices.Grow(b.arrivals[:0], n)[:n]
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(n))
 	at := len(dst)
 	dst = slices.Grow(dst, 4*n)[:at+4*n]
 	for arrival, p := range b.placed {
 		s := &b.sections[p.section]
-		b.arrivals[s.next] = uint32(arrival)
-		binary.LittleEndian.PutUint32(dst[at+4*int(s.next):], p.offset)
-		s.next++
+		for range p.ordinals {
+			b.arrivals[s.next] = uint32(arrival)
+			binary.LittleEndian.PutUint32(dst[at+4*int(s.next):], p.offset)
+			s.next++
+		}
 	}
 	return dst
 }
@@ -328,7 +380,7 @@ func (b *Builder) appendSections(dst []byte) []byte {
 	return dst
 }
 
-// detach returns the finished batch and resets the Builder. If the batch nearly fills the buffer, detach returns the buffer itself.
+// detach returns the finished batch. If the batch nearly fills the buffer, detach returns the buffer itself.
 // Otherwise it returns a copy, so that a small batch does not pin a large buffer in the log's cache.
 func (b *Builder) detach(buf []byte) []byte {
 	out := buf
@@ -339,6 +391,12 @@ func (b *Builder) detach(buf []byte) []byte {
 		b.buf = nil
 	}
 	b.expect = min(cap(buf), keptBufferBytes)
+	return out
+}
+
+// reset prepares the Builder for the next batch.
+func (b *Builder) reset() {
+	b.buf = b.buf[:0]
 	if cap(b.buf) > keptBufferBytes {
 		b.buf = nil
 	}
@@ -348,9 +406,9 @@ func (b *Builder) detach(buf []byte) []byte {
 		clear(b.latest)
 	}
 	b.ids, b.sections, b.placed = b.ids[:0], b.sections[:0], b.placed[:0]
-	return out
+	b.ordinals, b.interleaved = 0, false
 }
 
-// Arrival maps an ordinal in the last sealed batch to the zero-based position at which that message was added. The
-// mapping is valid until the next Seal.
+// Arrival maps an ordinal in the last sealed batch to the zero-based position at which that message was added. All ordinals of a
+// sub-batch have the same position. The mapping is valid until the next Seal.
 func (b *Builder) Arrival(ordinal uint32) int { return int(b.arrivals[ordinal]) }

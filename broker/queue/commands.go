@@ -43,6 +43,11 @@ type Section struct {
 	Stamped   bool // at least one message has a deduplication stamp
 	Scheduled bool // at least one message has a due time
 	Checked   bool // at least one message has a DuplicateCheck
+
+	Sequenced bool // at least one message is a stream entry with a named publisher
+	// SubBatches is set if at least one message is a sub-batch with several ordinals. Count includes all of them, but Bytes includes the
+	// body once. Such a section has exactly one queue.
+	SubBatches bool
 }
 
 // Level returns the lowest level that supports the batch. Applying the batch raises the state to that level.
@@ -50,10 +55,12 @@ func (c Publish) Level() uint64 {
 	needed := uint64(level.First)
 	for i := range c.Sections {
 		switch s := &c.Sections[i]; {
+		case s.Sequenced, s.SubBatches:
+			return level.Fourth
 		case s.Scheduled, s.Checked:
-			return level.Third
+			needed = level.Third
 		case s.Extended:
-			needed = level.Second
+			needed = max(needed, level.Second)
 		}
 	}
 	return needed

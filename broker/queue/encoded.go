@@ -1,7 +1,7 @@
 package queue
 
 // EncodedMessage extracts one encoded message from a publish batch, so that the message can be stored separately. The result points into
-// batch.
+// batch. Every ordinal of a sub-batch yields the whole sub-batch, as it is stored, without a position.
 func EncodedMessage(batch []byte, ordinal uint32) ([]byte, error) {
 	p, err := openPublish(batch)
 	if err != nil {

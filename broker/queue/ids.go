@@ -64,7 +64,7 @@ func (m *Message) Validate() error {
 	if !m.Extensions.valid() {
 		return errors.New("invalid message extensions: the list is truncated or uses a reserved tag")
 	}
-	return nil
+	return m.validateStreamEntry()
 }
 
 // MaxHops is the maximum value of Message.Hops.

@@ -78,10 +78,14 @@ func (p *publishBatch) command() (Publish, error) {
 		flags := r.u8()
 		s.setFlags(flags)
 		first += uint64(s.Count)
-		needsExtended := s.Stamped || s.Scheduled || s.Checked
+		needsExtended := s.Stamped || s.Scheduled || s.Checked || s.Sequenced
 		badFlags := flags&^sectionFlags != 0 || (needsExtended && !s.Extended)
 		if r.bad || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || badFlags {
 			return Publish{}, malformed("section")
+		}
+		s.SubBatches = s.Extended && p.repeatsOffset(s)
+		if s.SubBatches && len(s.Queues) > 1 {
+			return Publish{}, malformed("sub-batch for several queues")
 		}
 	}
 	if len(r.b) != 0 || first != uint64(p.count()) {
@@ -93,7 +97,7 @@ func (p *publishBatch) command() (Publish, error) {
 func (s *Section) setFlags(flags byte) {
 	s.Timed, s.Ranked, s.Moves = flags&hasTTL != 0, flags&hasPriority != 0, flags&hasMoves != 0
 	s.Extended, s.Stamped, s.Scheduled = flags&hasExtensions != 0, flags&hasStamps != 0, flags&hasDueTimes != 0
-	s.Checked = flags&hasChecks != 0
+	s.Checked, s.Sequenced = flags&hasChecks != 0, flags&hasSequences != 0
 }
 
 // queueIDs appends one section's queue IDs to ids. A valid section has at least one ID, and its IDs are nonzero and strictly ascending. The
@@ -126,7 +130,7 @@ func (c *Publish) ordinals() []uint32 {
 	return list
 }
 
-// MessageCount returns the number of messages in a publish batch.
+// MessageCount returns the number of messages in a publish batch. A sub-batch counts once per record.
 func MessageCount(batch []byte) (int, error) {
 	p, err := openPublish(batch)
 	return p.count(), err
@@ -144,7 +148,8 @@ type MessageReader struct {
 	exchange, key string
 }
 
-// Read reads one message of a publish batch. The message's slices point into batch.
+// Read reads one message of a publish batch. The message's slices point into batch. For a record of a sub-batch, the result is the
+// whole sub-batch with StreamEntry.Position set.
 func (r *MessageReader) Read(batch []byte, ordinal uint32) (Message, error) {
 	p, err := openPublish(batch)
 	if err != nil {
@@ -154,6 +159,14 @@ func (r *MessageReader) Read(batch []byte, ordinal uint32) (Message, error) {
 	if err != nil {
 		return Message{}, err
 	}
+	if records := raw.Extensions.records(); records > 0 {
+		raw.SetPosition(uint16(ordinal - p.firstRecord(ordinal, records)))
+	}
+	return r.withStrings(&raw), nil
+}
+
+// withStrings returns the message with its exchange and routing key.
+func (r *MessageReader) withStrings(raw *rawMessage) Message {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.exchange != string(raw.exchange) {
@@ -163,7 +176,7 @@ func (r *MessageReader) Read(batch []byte, ordinal uint32) (Message, error) {
 		r.key = string(raw.key)
 	}
 	raw.Exchange, raw.RoutingKey = r.exchange, r.key
-	return raw.Message, nil
+	return raw.Message
 }
 
 // rawMessage is a message whose strings are still slices of the batch.
@@ -296,12 +309,17 @@ func (p *publishBatch) verifySection(s Section) (int, error) {
 		check  *DuplicateCheck
 		before = 0 // end of the previous message; offsets within a section must ascend
 	)
-	for i := range s.Count {
+	for i := uint32(0); i < s.Count; {
 		m, err := p.message(s.First + i)
 		if err != nil {
 			return 0, err
 		}
 		offset := p.offset(s.First + i)
+		ordinals, err := p.verifyOrdinals(&s, s.First+i, &m)
+		if err != nil {
+			return 0, err
+		}
+		i += ordinals
 		if offset < before {
 			return 0, malformed("order of messages")
 		}
@@ -316,7 +334,7 @@ func (p *publishBatch) verifySection(s Section) (int, error) {
 	var want Section
 	want.setFlags(flags)
 	if body != s.Bytes || s.Timed != want.Timed || s.Ranked != want.Ranked || s.Moves != want.Moves || s.Extended != want.Extended ||
-		s.Stamped != want.Stamped || s.Scheduled != want.Scheduled || s.Checked != want.Checked {
+		s.Stamped != want.Stamped || s.Scheduled != want.Scheduled || s.Checked != want.Checked || s.Sequenced != want.Sequenced {
 		return 0, malformed("totals of a section")
 	}
 	return total, nil

@@ -43,8 +43,10 @@ type StreamEntry struct {
 	Records      uint16
 	Codec        uint8
 	Uncompressed uint32
-	// Position identifies one record of a sub-batch. It is never stored. It is set when a message is read by its sequence number.
-	Position uint16
+	// Position identifies one record of a sub-batch. It is never stored. It is set, with HasPosition, when a message is read by its
+	// sequence number. Message.Validate rejects such a message, because publishing it would store all the records again.
+	Position    uint16
+	HasPosition bool
 }
 
 // AppendTo adds the entry to a message's extensions.
@@ -68,7 +70,7 @@ func (e *StreamEntry) AppendTo(dst Extensions) Extensions {
 		flags |= entryIsBatch
 		value = append(binary.AppendUvarint(value, uint64(e.Records)), e.Codec)
 		value = binary.AppendUvarint(value, uint64(e.Uncompressed))
-		if e.Position > 0 {
+		if e.HasPosition || e.Position > 0 {
 			flags |= entryHasPosition
 			value = binary.AppendUvarint(value, uint64(e.Position))
 		}
@@ -86,6 +88,15 @@ func (e Extensions) StreamEntry(entry *StreamEntry) bool {
 		*entry, ok = StreamEntry{}, false
 	}
 	return ok
+}
+
+// entryFlags returns the flags of the stream entry in e, or 0 if there is none.
+func (e Extensions) entryFlags() byte {
+	value, _ := e.Get(ExtensionStreamEntry)
+	if len(value) == 0 {
+		return 0
+	}
+	return value[0]
 }
 
 func (e *StreamEntry) parse(value []byte) bool {
@@ -113,8 +124,8 @@ func (e *StreamEntry) parse(value []byte) bool {
 	}
 	if flags&entryHasPosition != 0 {
 		position := r.uvarint()
-		e.Position = uint16(position)
-		valid = valid && position > 0 && position < uint64(e.Records)
+		e.Position, e.HasPosition = uint16(position), true
+		valid = valid && position < uint64(e.Records)
 	}
 	return valid && !r.bad && len(r.b) == 0
 }

@@ -151,6 +151,9 @@ func (e *Edge) awaitDeletion(f *flight, sealed []queue.ID, refused []int) {
 		b := &deferredConfirms{}
 		for ordinal := s.First; ordinal < s.First+s.Count; ordinal++ {
 			arrival := f.arrived(ordinal)
+			if ordinal > s.First && f.arrived(ordinal-1) == arrival {
+				continue // a further record of a sub-batch
+			}
 			if _, refused := slices.BinarySearch(refused, arrival); refused {
 				continue
 			}

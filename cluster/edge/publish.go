@@ -17,12 +17,14 @@ var (
 	ErrLost = confirm.ErrLost
 	// ErrUnanswered means that no leader responded in time. A message that was already sent may still be enqueued.
 	ErrUnanswered = errors.New("timed out waiting for the queue's leader")
+
+	errTransientSubBatch = errors.New("a transient queue cannot store a sub-batch")
 )
 
 // Publish sends m to the given queues by copying it into each affected group's open batch. The receipt r is notified once, after all those
 // groups have committed and applied the message. If too much data is unconfirmed, Publish blocks until there is room or ctx is canceled.
 func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
-	if err := m.Validate(); err != nil {
+	if err := m.ValidateFor(to); err != nil {
 		return err
 	}
 	// A moved or dead-lettered message must be confirmed only if it was stored, because a confirm makes the source queue drop its copy.
@@ -87,6 +89,9 @@ func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Mes
 }
 
 func (e *Edge) publish(ctx context.Context, t Target, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
+	if t.Group == 0 && m.IsSubBatch() {
+		return errTransientSubBatch
+	}
 	if m.Hops > 0 && t.Group == 0 {
 		m = e.onward(&t, m)
 	}

@@ -124,8 +124,9 @@ func (f *flight) removeFailable(failed []confirm.Receipt) (_ []confirm.Receipt, 
 	}
 	f.receipts, f.bytes = receipts, f.bytes-bytes
 	if len(receipts) > 0 {
+		ordinals := rest.Ordinals()
 		f.batch = rest.Seal(queue.Session{}, 0) // the caller assigns the sequence number
-		f.arrival = arrivals(&rest, len(receipts))
+		f.arrival = arrivals(&rest, ordinals)
 	}
 	return failed, bytes
 }

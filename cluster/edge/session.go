@@ -31,7 +31,7 @@ type flight struct {
 	receipts []confirm.Receipt
 	bytes    int         // taken from the budget
 	memory   reservation // the batch's share of the node's memory budget
-	arrival  []int       // maps a message's position in the batch to its index in receipts; nil means the same order
+	arrival  []int       // maps a message's ordinal in the batch to its index in receipts; nil means the same order
 	begun    time.Time   // arrival time of the first message
 	sent     time.Time   // time of the first send
 }
@@ -91,7 +91,7 @@ type publishLink struct {
 func (l *publishLink) fail() { l.once.Do(func() { close(l.broken) }) }
 
 func messageBytes(m *queue.Message) int {
-	return m.PayloadSize() + len(m.RoutingKey) + len(m.Exchange) + 64
+	return m.PayloadSize() + len(m.RoutingKey) + len(m.Exchange) + 60 + 4*m.Ordinals()
 }
 
 // add appends m to the batch that is being built.
@@ -144,7 +144,7 @@ func (s *session) signal() { wait.Signal(s.wake) }
 
 // seal closes the open batch. The caller holds mu.
 func (s *session) seal() {
-	n := s.builder.Len()
+	n, ordinals := s.builder.Len(), s.builder.Ordinals()
 	if n == 0 {
 		return
 	}
@@ -155,7 +155,7 @@ func (s *session) seal() {
 	s.budget.scarce.Store(!fits || s.memory.endTurn != nil)
 	f.memory, s.memory = reservation{s.bytes, s.memory.endTurn}, reservation{}
 	f.batch = s.builder.Seal(s.id, s.seq)
-	f.arrival = arrivals(&s.builder, n)
+	f.arrival = arrivals(&s.builder, ordinals)
 	s.receipts = make([]confirm.Receipt, 0, min(n+n/4, 1024))
 	s.bytes = 0
 	s.sealed = append(s.sealed, f)
@@ -379,7 +379,7 @@ func (f *flight) refused(ordinals []uint32) []int {
 		list[i] = f.arrived(o)
 	}
 	slices.Sort(list)
-	return list
+	return slices.Compact(list) // the ordinals of a sub-batch share one receipt
 }
 
 // arrived converts a message's position in the batch to its index in f.receipts.
@@ -390,6 +390,7 @@ func (f *flight) arrived(ordinal uint32) int {
 	return int(ordinal)
 }
 
+// arrivals returns flight.arrival for the batch that b has just sealed, which has n ordinals.
 func arrivals(b *queue.Builder, n int) []int {
 	list := make([]int, n)
 	same := true

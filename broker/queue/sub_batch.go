@@ -1,0 +1,152 @@
+package queue
+
+import (
+	"errors"
+	"fmt"
+	"sort"
+)
+
+// A sub-batch is a stream entry with StreamEntry.Records set. A publish batch stores it once, and gives it one ordinal per record. These
+// ordinals are consecutive, belong to one section and have the same offset, so each record gets its own sequence number.
+
+var errSubBatchCopy = errors.New("a sub-batch cannot be copied record by record")
+
+// records returns the number of records of the sub-batch that e describes, or 0 for any other message.
+func (e Extensions) records() int {
+	if len(e) == 0 || e.entryFlags()&entryIsBatch == 0 {
+		return 0
+	}
+	var entry StreamEntry
+	e.StreamEntry(&entry)
+	return int(entry.Records)
+}
+
+// IsSubBatch reports whether m is a sub-batch of the stream protocol.
+func (m *Message) IsSubBatch() bool { return m.Extensions.records() > 0 }
+
+// Ordinals returns the number of ordinals and sequence numbers that m takes: 1, or the number of records of a sub-batch.
+func (m *Message) Ordinals() int {
+	if len(m.Extensions) == 0 {
+		return 1
+	}
+	return max(m.Extensions.records(), 1)
+}
+
+// SetPosition makes a sub-batch stand for one of its records. It replaces m.Extensions with a copy, and does nothing to other messages.
+func (m *Message) SetPosition(position uint16) {
+	m.Extensions = m.Extensions.withPosition(position, true)
+}
+
+// ClearPosition undoes SetPosition, so that the whole sub-batch can be stored again.
+func (m *Message) ClearPosition() { m.Extensions = m.Extensions.withPosition(0, false) }
+
+func (e Extensions) withPosition(position uint16, set bool) Extensions {
+	var entry StreamEntry
+	if !e.StreamEntry(&entry) || entry.Records == 0 {
+		return e
+	}
+	entry.Position, entry.HasPosition = position, set
+	out := make(Extensions, 0, len(e)+4)
+	for r := (reader{b: e}); len(r.b) > 0; {
+		tag, value := r.extension()
+		if tag == ExtensionStreamEntry {
+			out = entry.AppendTo(out)
+		} else {
+			out = out.Append(tag, value)
+		}
+	}
+	return out
+}
+
+// ValidateFor is like Validate, and also checks that m can be stored in the given queues.
+func (m *Message) ValidateFor(to []ID) error {
+	if len(to) > 1 && m.IsSubBatch() {
+		return fmt.Errorf("a sub-batch must be published to one stream, not to %d queues", len(to))
+	}
+	return m.Validate()
+}
+
+func (m *Message) validateStreamEntry() error {
+	return m.Extensions.validateStreamEntry(m.Stamp != nil || m.DuplicateCheck.isExtension())
+}
+
+// validateStreamEntry checks the stream entry in e, if there is one. The argument says whether the message has a stamp or duplicate check.
+func (e Extensions) validateStreamEntry(deduplicated bool) error {
+	value, ok := e.Get(ExtensionStreamEntry)
+	if !ok {
+		return nil
+	}
+	var entry StreamEntry
+	switch {
+	case !entry.parse(value):
+		return errors.New("invalid stream entry: the extension is malformed")
+	case entry.HasPosition:
+		return errors.New("invalid stream entry: a record must be extracted from its sub-batch before it is published")
+	case entry.Records > 0 && (deduplicated || e.dueTag() != 0): // these are applied per ordinal, which would split the sub-batch
+		return errors.New("invalid stream entry: a sub-batch cannot have a deduplication stamp, a duplicate check or a delivery time")
+	}
+	return nil
+}
+
+// repeatsOffset reports whether two consecutive ordinals of a section refer to the same message.
+func (p *publishBatch) repeatsOffset(s *Section) bool {
+	for ordinal := s.First + 1; ordinal < s.First+s.Count; ordinal++ {
+		if p.offset(ordinal) == p.offset(ordinal-1) {
+			return true
+		}
+	}
+	return false
+}
+
+// firstRecord returns the first ordinal of the message that has the given ordinal and number of records.
+func (p *publishBatch) firstRecord(ordinal uint32, records int) uint32 {
+	lowest := ordinal - min(ordinal, uint32(records-1))
+	return lowest + uint32(sort.Search(int(ordinal-lowest), func(i int) bool { return p.offset(lowest+uint32(i)) == p.offset(ordinal) }))
+}
+
+// verifyOrdinals checks the ordinals of m, which start at first, and returns their number.
+func (p *publishBatch) verifyOrdinals(s *Section, first uint32, m *rawMessage) (uint32, error) {
+	if len(m.Extensions) == 0 {
+		return 1, nil
+	}
+	if err := m.Extensions.validateStreamEntry(m.stamp != nil || m.check != nil); err != nil {
+		return 0, fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
+	records := uint32(m.Extensions.records())
+	if records > s.First+s.Count-first || (records > 0 && len(s.Queues) > 1) {
+		return 0, malformed("section of a sub-batch")
+	}
+	for i := uint32(1); i < records; i++ {
+		if p.offset(first+i) != p.offset(first) {
+			return 0, malformed("ordinals of a sub-batch")
+		}
+	}
+	return max(records, 1), nil
+}
+
+// ReadChunk returns a prefix of the count messages that start at the given ordinal, as a chunk whose first message has the sequence number
+// seq. The chunk starts earlier if the ordinal is inside a sub-batch. It has at least one entry, and more only up to maxBytes. Its data
+// points into batch, and its time is not set.
+func ReadChunk(batch []byte, ordinal uint32, seq uint64, count uint32, maxBytes int) (StreamChunk, error) {
+	p, err := openPublish(batch)
+	if err != nil {
+		return StreamChunk{}, err
+	}
+	m, err := p.message(ordinal)
+	if err != nil {
+		return StreamChunk{}, err
+	}
+	first := p.firstRecord(ordinal, m.Ordinals())
+	start, end, next := p.offset(ordinal), m.end, first+uint32(m.Ordinals())
+	for next-ordinal < count && int(next) < p.count() && p.offset(next) == end {
+		m, err = p.message(next)
+		if err != nil {
+			return StreamChunk{}, err
+		}
+		if m.end-start > maxBytes {
+			break
+		}
+		end, next = m.end, next+uint32(m.Ordinals())
+	}
+	return StreamChunk{First: seq - uint64(ordinal-first), Count: next - first, Data: p.batch[start:end:end]}, nil
+}
