@@ -1,0 +1,86 @@
+package frame
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"math"
+)
+
+// MaxChunkEntries is the most entries that a chunk can have.
+const MaxChunkEntries = math.MaxUint16
+
+// MaxDeliverHeader is the length of a Deliver frame of version 2 without its entries.
+const MaxDeliverHeader = SizeBytes + 4 + 1 + 8 + chunkHeaderBytes
+
+const (
+	chunkHeaderBytes = 48
+	chunkMagic       = 0x50
+	// chunkEpoch stands for the epoch of RabbitMQ's stream writer, which clients ignore.
+	chunkEpoch = 1
+)
+
+// Deliver carries one chunk: entries with consecutive offsets. A sub-batch has one offset per record.
+type Deliver struct {
+	Version      uint16
+	Subscription uint8
+	Committed    uint64 // version 2 only: an offset in the stream's last committed chunk
+
+	Type      uint8 // 0 for messages; RabbitMQ's other chunks hold tracking data
+	Entries   uint16
+	Records   uint32
+	Timestamp int64 // Unix milliseconds
+	First     uint64
+	Data      []byte // the entries; see Entry.Cut
+}
+
+func (*Deliver) Key() Key { return KeyDeliver }
+
+// fields verifies the checksum when it decodes.
+func (m *Deliver) fields(c *coder) {
+	if !c.decoding {
+		c.b = append(m.appendHeader(c.b, m.Data), m.Data...)
+		return
+	}
+	number(c, &m.Subscription)
+	if m.Version == 2 {
+		number(c, &m.Committed)
+	}
+	h := c.take(chunkHeaderBytes)
+	if c.bad {
+		return
+	}
+	be := binary.BigEndian
+	m.Type, m.Entries, m.Records, m.Timestamp, m.First = h[1], be.Uint16(h[2:]), be.Uint32(h[4:]), int64(be.Uint64(h[8:])), be.Uint64(h[24:])
+	m.Data = c.take(uint64(be.Uint32(h[36:])))
+	c.bad = c.bad || h[0]>>4 != chunkMagic>>4 || crc32.ChecksumIEEE(m.Data) != be.Uint32(h[32:])
+	c.b = nil // RabbitMQ can append a trailer, which has no meaning for clients
+}
+
+// appendHeader appends the fields between the frame's version and the entries.
+func (m *Deliver) appendHeader(b, data []byte) []byte {
+	be := binary.BigEndian
+	b = append(b, m.Subscription)
+	if m.Version == 2 {
+		b = be.AppendUint64(b, m.Committed)
+	}
+	b = be.AppendUint32(be.AppendUint16(append(b, chunkMagic, m.Type), m.Entries), m.Records)
+	b = be.AppendUint64(be.AppendUint64(be.AppendUint64(b, uint64(m.Timestamp)), chunkEpoch), m.First)
+	b = be.AppendUint32(be.AppendUint32(b, crc32.ChecksumIEEE(data)), uint32(len(data)))
+	return be.AppendUint64(b, 0) // no trailer, no Bloom filter, and three reserved bytes
+}
+
+func (m *Deliver) headerBytes() int {
+	if m.Version == 2 {
+		return MaxDeliverHeader
+	}
+	return MaxDeliverHeader - 8
+}
+
+// Begin appends space for the frame's header. The caller appends the entries and calls Finish, so that the entries are copied only once.
+func (m *Deliver) Begin(dst []byte) []byte { return append(dst, make([]byte, m.headerBytes())...) }
+
+// Finish fills in the header of a frame that was started with Begin. It ignores m.Data.
+func (m *Deliver) Finish(frame []byte) {
+	m.appendHeader(begin(frame[:0], KeyDeliver, m.Version), frame[m.headerBytes():])
+	finish(frame, 0)
+}
