@@ -16,11 +16,10 @@ func (q *Queue) remove(m moment, r Range, as Counter, total *removed) {
 	q.account(m, as, total.messages-before)
 }
 
-// removeSegments removes the segments that lie entirely in r, and returns the number of their messages. A RemovalObserver gets only that
-// number, because replicas delete the files at once.
+// removeSegments removes the segments that lie entirely in r, and returns the number of their messages.
 func (q *Queue) removeSegments(m moment, r Range, as Counter) (n uint64) {
 	a := &q.streamOrEmpty().archive
-	i := len(a.files) - len(a.from(r.First))
+	i := a.search(r.First)
 	if i < len(a.files) && a.files[i].First < r.First {
 		i++
 	}
@@ -32,10 +31,16 @@ func (q *Queue) removeSegments(m moment, r Range, as Counter) (n uint64) {
 	if n == 0 {
 		return 0
 	}
-	q.report(m, Removal{Counter: as, Count: n})
 	a.delete(i, j)
-	q.account(m, as, n)
+	q.countArchivedRemoval(m, as, n)
 	return n
+}
+
+// countArchivedRemoval records the removal of n messages in segments. A RemovalObserver gets only their number, because replicas delete the
+// files at once.
+func (q *Queue) countArchivedRemoval(m moment, as Counter, n uint64) {
+	q.report(m, Removal{Counter: as, Count: n})
+	q.account(m, as, n)
 }
 
 // removeScheduled removes messages from the schedule and returns the number removed.

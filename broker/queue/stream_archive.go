@@ -1,20 +1,16 @@
 package queue
 
 import (
-	"cmp"
-	"encoding/binary"
 	"iter"
 	"slices"
 	"sort"
 	"time"
-
-	"github.com/warrenmq/warren/broker/level"
 )
 
-// archive holds the segments of one stream. They are always taken from the oldest runs, so every segment precedes every run. A segment is
-// only ever removed as a whole: by Purge, LoseSegment or Forget.
+// archive holds the segments of one stream. They are always taken from the oldest runs, so every segment precedes every run. A segment never
+// changes. Purge, LoseSegment and Forget remove it as a whole.
 type archive struct {
-	files   []file // ascending by number and by sequence number
+	files   []file // ascending by sequence number
 	pending *file  // nil unless a segment is closed but not committed
 
 	messages, bytes, runs uint64 // sums over files
@@ -35,8 +31,9 @@ type ownerShare struct {
 	bytes uint64
 }
 
-func (a *archive) add(f file) {
-	a.files = append(a.files, f)
+// insert adds a file at index i.
+func (a *archive) insert(i int, f file) {
+	a.files = slices.Insert(a.files, i, f)
 	a.messages, a.bytes, a.runs = a.messages+f.Messages(), a.bytes+f.Bytes, a.runs+f.runs
 	for _, share := range f.owners {
 		if a.owned == nil {
@@ -63,10 +60,8 @@ func (a *archive) delete(i, j int) {
 	}
 }
 
-// find returns the index of the file with the given number.
-func (a *archive) find(number uint64) (i int, ok bool) {
-	return slices.BinarySearchFunc(a.files, number, func(f file, number uint64) int { return cmp.Compare(f.Number, number) })
-}
+// search returns the index of the first file that ends at or after seq.
+func (a *archive) search(seq uint64) int { return len(a.files) - len(a.from(seq)) }
 
 // from returns the files that end at or after seq.
 func (a *archive) from(seq uint64) []file {
@@ -122,36 +117,4 @@ func (q *Queue) SegmentFrom(seq uint64) (s Segment, ok bool) {
 func (q *Queue) Archived() (segments int, messages, bytes uint64) {
 	a := &q.streamOrEmpty().archive
 	return len(a.files), a.messages, a.bytes
-}
-
-// LoseSegment removes a committed segment of which no replica has an intact copy. The ledger counts its messages as corrupt, or as lost in
-// a forced recovery. Answer.Count is their number. Answer.Status is Stale if the stream has no such segment.
-type LoseSegment struct {
-	Queue      ID
-	Number     uint64
-	InRecovery bool
-}
-
-func (LoseSegment) command() {}
-
-// Level returns the lowest level that supports the command.
-func (LoseSegment) Level() uint64 { return level.Fourth }
-
-func (c LoseSegment) stream() ID { return c.Queue }
-
-func (c LoseSegment) appendTo(dst []byte) []byte {
-	return appendBool(binary.LittleEndian.AppendUint64(appendTag(dst, tagLoseSegment, c.Queue), c.Number), c.InRecovery)
-}
-
-func (c LoseSegment) applyToStream(q *Queue, m moment) Answer {
-	a := &q.streamOrEmpty().archive
-	i, ok := a.find(c.Number)
-	if !ok {
-		return Answer{Status: Stale}
-	}
-	as := DiscardedCorrupt
-	if c.InRecovery {
-		as = DiscardedInRecovery
-	}
-	return Answer{Status: Applied, Count: q.removeSegments(m, Range{a.files[i].First, a.files[i].Last}, as)}
 }

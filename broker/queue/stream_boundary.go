@@ -127,16 +127,15 @@ func (c CloseSegment) applyToStream(q *Queue, m moment) Answer {
 	if f.runs == 0 || f.Last != c.Last {
 		return Answer{Status: Stale}
 	}
-	m.segments.last++
-	f.Number = m.segments.last
+	f.Number = m.segments.nextNumber()
 	q.needStream().archive.pending = &f
-	m.segments.add(f.Number, q)
+	m.segments.add(q, &f.Segment)
 	return Answer{Status: Applied, Seq: f.Number, Count: f.Messages()}
 }
 
 func (c CommitSegment) applyToStream(q *Queue, m moment) Answer {
 	a := &q.streamOrEmpty().archive
-	if _, committed := a.find(c.Number); committed {
+	if f := m.segments.committed(c.Number); f != nil && f.Queue == q.id {
 		return Answer{Status: Repeated, Seq: c.Number}
 	}
 	if a.pending == nil || a.pending.Number != c.Number {
@@ -154,7 +153,7 @@ func (c CommitSegment) applyToStream(q *Queue, m moment) Answer {
 		}
 	}
 	a.pending = nil
-	a.add(f)
+	a.insert(len(a.files), f)
 	m.segments.changes++
 	return Answer{Status: Applied, Seq: f.Number, Count: f.Messages()}
 }

@@ -1,12 +1,15 @@
 package queue
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+)
 
 // In a control batch, these fields follow the queue ID:
 //
 //	close segment    last u64
 //	commit segment   number u64, size u64, checksum u64
-//	lose segment     number u64, in recovery u8
+//	lose segment     number u64, in recovery u8, kept segments u32, each: first, last, bytes, oldest, newest, size, checksum as u64
 //	store offsets    named values
 //	delete offset    name
 //	restore tracking backup u64, from u64, offsets and publishers as named values
@@ -86,19 +89,17 @@ func (q *Queue) restoreStream(r *reader) {
 	var before file
 	for range r.countUvarint(leastSegment) {
 		f := r.file(q.id)
-		if r.bad || f.Number <= before.Number || f.First <= before.Last {
+		if r.bad || f.Number == 0 || f.First <= before.Last {
 			r.fail()
 			return
 		}
-		s.archive.add(f)
+		s.archive.insert(len(s.archive.files), f)
 		before = f
 	}
-	valid := true
 	if number := r.uvarint(); number != 0 {
 		s.archive.pending = &file{Segment: Segment{Number: number, Last: r.uvarint()}}
-		valid = number > before.Number
 	}
-	name := ""
+	valid, name := true, ""
 	for _, offset := range r.namedValues() {
 		stored := q.storeOffset(offset)
 		valid, name = valid && stored && offset.Name > name, offset.Name
@@ -137,10 +138,7 @@ func (r *reader) file(q ID) file {
 // restoreSegments checks a restored queue's segments against its runs, and adds them to the index.
 func (x *segmentIndex) restoreSegments(q *Queue) error {
 	a := &q.streamOrEmpty().archive
-	var numbers []uint64
-	for i := range a.files {
-		numbers = append(numbers, a.files[i].Number)
-	}
+	segments := slices.Collect(q.Segments(0))
 	if n := len(a.files); n > 0 && a.files[n-1].Last >= q.firstInLog() {
 		return malformed("segment that overlaps later messages")
 	}
@@ -150,13 +148,13 @@ func (x *segmentIndex) restoreSegments(q *Queue) error {
 			return malformed("pending segment")
 		}
 		f.Number = p.Number
-		a.pending, numbers = &f, append(numbers, f.Number)
+		a.pending, segments = &f, append(segments, f.Segment)
 	}
-	for _, number := range numbers {
-		if number > x.last || x.streams[number] != nil {
+	for _, s := range segments {
+		if s.Number > x.last || x.places[s.Number].queue != nil {
 			return malformed("number of a segment")
 		}
-		x.add(number, q)
+		x.add(q, &s)
 	}
 	return nil
 }

@@ -7,41 +7,59 @@ import (
 
 // segmentIndex finds the segments of a group without visiting its queues.
 type segmentIndex struct {
-	last    uint64            // the highest number ever assigned; the only replicated field
-	streams map[uint64]*Queue // by the numbers of committed and pending segments
+	last    uint64                  // the highest number ever assigned; the only replicated field
+	places  map[uint64]segmentPlace // by the numbers of committed and pending segments
 	changes uint64
 }
 
-func (x *segmentIndex) add(number uint64, q *Queue) {
-	if x.streams == nil {
-		x.streams = make(map[uint64]*Queue)
+// segmentPlace is a segment's stream and first sequence number.
+type segmentPlace struct {
+	queue *Queue
+	first uint64
+}
+
+func (x *segmentIndex) nextNumber() uint64 {
+	x.last++
+	return x.last
+}
+
+func (x *segmentIndex) add(q *Queue, s *Segment) {
+	if x.places == nil {
+		x.places = make(map[uint64]segmentPlace)
 	}
-	x.streams[number] = q
+	x.places[s.Number] = segmentPlace{q, s.First}
 	x.changes++
 }
 
 func (x *segmentIndex) remove(number uint64) {
-	delete(x.streams, number)
+	delete(x.places, number)
 	x.changes++
+}
+
+// committed returns the committed segment with the given number, or nil.
+func (x *segmentIndex) committed(number uint64) *file {
+	place, ok := x.places[number]
+	if !ok {
+		return nil
+	}
+	if files := place.queue.stream.archive.from(place.first); len(files) > 0 {
+		return &files[0]
+	}
+	return nil
 }
 
 // Segment returns the committed segment with the given number.
 func (s *State) Segment(number uint64) (segment Segment, ok bool) {
-	q := s.segments.streams[number]
-	if q == nil {
-		return segment, false
+	if f := s.segments.committed(number); f != nil {
+		return f.Segment, true
 	}
-	i, ok := q.stream.archive.find(number)
-	if !ok {
-		return segment, false
-	}
-	return q.stream.archive.files[i].Segment, true
+	return segment, false
 }
 
 // Segments lists the group's committed segments by number. The cost does not depend on the number of queues.
 func (s *State) Segments() []Segment {
-	list := make([]Segment, 0, len(s.segments.streams))
-	for _, number := range slices.Sorted(maps.Keys(s.segments.streams)) {
+	list := make([]Segment, 0, len(s.segments.places))
+	for _, number := range slices.Sorted(maps.Keys(s.segments.places)) {
 		if segment, ok := s.Segment(number); ok {
 			list = append(list, segment)
 		}
@@ -51,8 +69,8 @@ func (s *State) Segments() []Segment {
 
 // PendingSegments lists the group's pending segments by number. See Queue.PendingSegment. The cost is O(segments).
 func (s *State) PendingSegments() (list []Segment) {
-	for number, q := range s.segments.streams {
-		if pending := q.stream.archive.pending; pending != nil && pending.Number == number {
+	for number, place := range s.segments.places {
+		if pending := place.queue.stream.archive.pending; pending != nil && pending.Number == number {
 			list = append(list, pending.Segment)
 		}
 	}

@@ -80,7 +80,7 @@ func (r *reader) streamCommand(tag byte, q ID) Command {
 	case tagCommitSegment:
 		return CommitSegment{Queue: q, Number: r.u64(), Size: r.u64(), Checksum: r.u64()}
 	case tagLoseSegment:
-		return LoseSegment{Queue: q, Number: r.u64(), InRecovery: r.boolean()}
+		return LoseSegment{Queue: q, Number: r.u64(), InRecovery: r.boolean(), Keep: r.keptSegments(q)}
 	case tagStoreOffsets:
 		return StoreOffsets{Queue: q, Offsets: r.namedValues()}
 	case tagDeleteOffset:
