@@ -1,0 +1,196 @@
+package streamgroup
+
+import (
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Coordinator runs the consumer groups of one queue group, for one period of leadership. It may be used only under the Raft lease, and is
+// not safe for concurrent use.
+type Coordinator struct {
+	takeoverEnd time.Time
+	inherited   queue.ID
+	exited      func(leader.EdgeID) bool
+
+	nodes  map[string]*node // by ServerID; an entry outlives its members, so that a delayed report is recognized
+	groups map[queue.ID]map[string]*group
+
+	lastUsed   time.Time
+	evictsFrom time.Time
+}
+
+type node struct {
+	id      leader.EdgeID
+	number  uint64
+	seen    time.Time
+	members map[uint64]*member
+}
+
+// NewCoordinator returns a coordinator for a leader that first held the Raft lease at start. Streams with an ID above inherited reached the
+// queue group after that, so no earlier leader has granted a lease for them. exited reports whether a process is known to have exited.
+func NewCoordinator(start time.Time, inherited queue.ID, exited func(leader.EdgeID) bool) *Coordinator {
+	return &Coordinator{
+		takeoverEnd: start.Add(takeoverWait), inherited: inherited, exited: exited,
+		nodes: make(map[string]*node), groups: make(map[queue.ID]map[string]*group),
+	}
+}
+
+// TakingOver reports whether the stream may have members that the coordinator does not know yet.
+func (c *Coordinator) TakingOver(now time.Time, q queue.ID) bool {
+	return q <= c.inherited && now.Before(c.takeoverEnd)
+}
+
+// Handle returns one decision for each member of a report, or false if a later report has overtaken it. The report must have been built
+// after the coordinator's start.
+func (c *Coordinator) Handle(now time.Time, from leader.EdgeID, r Report) ([]Decision, bool) {
+	n := c.sender(from)
+	if n.id != from || r.Number <= n.number {
+		return nil, false
+	}
+	n.number, n.seen = r.Number, now
+	c.evict(now)
+	for i := range r.Members {
+		if m := n.members[r.Members[i].ID]; m != nil {
+			m.reported = r.Number
+		}
+	}
+	for _, m := range n.members { // before the admissions, which depend on the remaining members
+		if m.reported != r.Number {
+			c.remove(n, m)
+		}
+	}
+	decisions := make([]Decision, len(r.Members))
+	for i := range r.Members {
+		decisions[i].Verdict = c.update(now, n, &r.Members[i])
+	}
+	for i := range r.Members {
+		m := n.members[r.Members[i].ID]
+		switch {
+		case m == nil:
+		case c.TakingOver(now, m.Group.Queue):
+			decisions[i] = Decision{m.group.decideInTakeover(m), m.Since}
+		default:
+			decisions[i] = Decision{m.group.decide(m), m.Since}
+		}
+	}
+	return decisions, true
+}
+
+// sender returns the record of a node's latest process. The members of an earlier process have ended with it.
+func (c *Coordinator) sender(from leader.EdgeID) *node {
+	n := c.nodes[from.Node]
+	if n != nil && n.id.Epoch >= from.Epoch {
+		return n
+	}
+	if n != nil {
+		c.removeAll(n)
+	}
+	n = &node{id: from, members: make(map[uint64]*member)}
+	c.nodes[from.Node] = n
+	return n
+}
+
+// update records the state of a member. It returns Conflict or Full if the member is not admitted.
+func (c *Coordinator) update(now time.Time, n *node, reported *Member) Verdict {
+	m := n.members[reported.ID]
+	if m == nil {
+		m = &member{Member: *reported, node: n.id.Node}
+		g := c.group(m.Group)
+		if m.State == Joining {
+			if verdict := g.admit(m); verdict != Wait {
+				return verdict
+			}
+		}
+		g.add(m)
+		n.members[m.ID] = m
+	}
+	m.State, m.LeaseLeft, m.leaseEnd = reported.State, reported.LeaseLeft, now.Add(reported.LeaseLeft)
+	if m.State != Active && m.group.active == m {
+		m.group.active = nil
+	}
+	return Wait
+}
+
+// group returns a consumer group, and creates it if necessary.
+func (c *Coordinator) group(key Key) *group {
+	if c.groups[key.Queue] == nil {
+		c.groups[key.Queue] = make(map[string]*group)
+	}
+	named := c.groups[key.Queue]
+	if named[key.Name] == nil {
+		named[key.Name] = new(group)
+	}
+	return named[key.Name]
+}
+
+// evict removes the members of nodes that have exited or are silent. If the coordinator has heard from no node for a while, the fault may
+// be the leader's own, so the nodes get time for one more report.
+func (c *Coordinator) evict(now time.Time) {
+	if now.Sub(c.lastUsed) > leader.LeaseDuration {
+		c.evictsFrom = now.Add(ReportInterval * 3 / 2)
+	}
+	c.lastUsed = now
+	for _, n := range c.nodes {
+		silent := now.Sub(n.seen) >= evictAfter && !now.Before(c.evictsFrom)
+		if len(n.members) > 0 && (silent || c.exited(n.id)) {
+			c.removeAll(n)
+		}
+	}
+}
+
+func (c *Coordinator) removeAll(n *node) {
+	for _, m := range n.members {
+		c.remove(n, m)
+	}
+}
+
+func (c *Coordinator) remove(n *node, m *member) {
+	delete(n.members, m.ID)
+	m.group.remove(m)
+	named := c.groups[m.Group.Queue]
+	if len(m.group.members) == 0 {
+		delete(named, m.Group.Name)
+	}
+	if len(named) == 0 {
+		delete(c.groups, m.Group.Queue)
+	}
+}
+
+// Activate repeats the election in a consumer group, and reports whether the group exists.
+func (c *Coordinator) Activate(now time.Time, key Key) bool {
+	c.evict(now)
+	g := c.groups[key.Queue][key.Name]
+	if g != nil && g.active != g.elected() {
+		g.active = nil
+	}
+	return g != nil
+}
+
+// Listed is a member in a listing. Its State is either Active or Waiting.
+type Listed struct {
+	Member
+	Node string // ServerID
+}
+
+// List returns the members of a stream's consumer groups, oldest first. It omits the members of silent nodes.
+func (c *Coordinator) List(now time.Time, q queue.ID) []Listed {
+	c.evict(now)
+	var members []*member
+	for _, g := range c.groups[q] {
+		members = append(members, g.members...)
+	}
+	members = slices.DeleteFunc(members, func(m *member) bool { return now.Sub(c.nodes[m.node].seen) >= evictAfter })
+	slices.SortFunc(members, compareAge)
+	list := make([]Listed, len(members))
+	for i, m := range members {
+		list[i] = Listed{m.Member, m.node}
+		list[i].State = Waiting
+		if m.group.active == m {
+			list[i].State = Active
+		}
+	}
+	return list
+}

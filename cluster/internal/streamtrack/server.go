@@ -1,0 +1,135 @@
+package streamtrack
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamgroup"
+	"github.com/warrenmq/warren/cluster/internal/wait"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// leasePoll is how often a new leader checks whether it has the Raft lease.
+const leasePoll = 20 * time.Millisecond
+
+var errOvertaken = errors.New("a later request of the same node has overtaken this one")
+
+// server serves the queue groups that this node leads.
+type server struct {
+	pb.UnimplementedStreamTrackingServer
+	cfg *Config
+
+	mu      sync.Mutex
+	leading map[uint64]*leadership
+}
+
+// leadership is one period in which this node leads a queue group.
+type leadership struct {
+	id    uint64 // random, and not 0
+	log   leader.Log
+	ended <-chan struct{}
+
+	offsets   *offsetTable
+	elections *elections
+}
+
+func (s *server) lead(ctx context.Context, group uint64, log leader.Log) {
+	for !log.Leased() { // after a forced election, the previous leader may still be granting leases to members
+		if !wait.Sleep(ctx, leasePoll) {
+			return
+		}
+	}
+	var inherited queue.ID
+	log.Locked(func(state *queue.State) { state.Each(func(q *queue.Queue) { inherited = max(inherited, q.ID()) }) })
+	l := &leadership{
+		id: rand.Uint64() | 1, log: log, ended: ctx.Done(),
+		offsets:   &offsetTable{log: log, ended: ctx.Done(), latest: make(map[string]attemptID)},
+		elections: &elections{coordinator: streamgroup.NewCoordinator(time.Now(), inherited, s.cfg.Exited)},
+	}
+	s.mu.Lock()
+	s.leading[group] = l
+	s.mu.Unlock()
+	<-ctx.Done()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.leading[group] == l {
+		delete(s.leading, group)
+	}
+}
+
+// leased reports whether no later leader can exist. The lease is checked first, because a lease of a later term does not count.
+func (l *leadership) leased() bool { return l.log.Leased() && !closed(l.ended) }
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// Call serves another node's request.
+func (s *server) Call(ctx context.Context, r *pb.TrackingRequest) (*pb.TrackingReply, error) {
+	from, ok := s.cfg.Caller(ctx)
+	if !ok {
+		return nil, status.Error(codes.Unauthenticated, "the calling node is not authenticated")
+	}
+	reply, err := s.serve(ctx, from, r)
+	if err != nil {
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	return reply, nil
+}
+
+func (s *server) serve(ctx context.Context, from leader.EdgeID, r *pb.TrackingRequest) (*pb.TrackingReply, error) {
+	s.mu.Lock()
+	l := s.leading[r.Group]
+	s.mu.Unlock()
+	if l == nil || !l.leased() {
+		return nil, leader.ErrNotLeading
+	}
+	reply := &pb.TrackingReply{Leadership: l.id}
+	if r.Leadership != l.id {
+		return reply, nil
+	}
+	var err error
+	switch request := r.Request.(type) {
+	case *pb.TrackingRequest_Store:
+		reply.Outcomes, err = l.offsets.commit(ctx, from, request.Store)
+	case *pb.TrackingRequest_Offset, *pb.TrackingRequest_Sequence, *pb.TrackingRequest_Bounds, *pb.TrackingRequest_List:
+		l.offsets.read(r, reply)
+	case *pb.TrackingRequest_Report:
+		reply.Decisions, err = l.elections.report(from, request.Report)
+	case *pb.TrackingRequest_Members:
+		reply.Members, err = l.elections.list(queue.ID(r.Queue))
+	case *pb.TrackingRequest_Activate:
+		reply.Found, err = l.elections.activate(streamgroup.Key{Queue: queue.ID(r.Queue), Name: string(request.Activate)})
+	default:
+		err = fmt.Errorf("unknown request type %T", request)
+	}
+	return reply, err
+}
+
+func (s *server) lags() (lags []leader.ConsumerLag) {
+	s.mu.Lock()
+	led := slices.Collect(maps.Values(s.leading))
+	s.mu.Unlock()
+	for _, l := range led {
+		lags = l.offsets.appendLags(lags)
+	}
+	slices.SortStableFunc(lags, func(a, b leader.ConsumerLag) int { return cmp.Compare(a.Queue, b.Queue) })
+	return lags
+}

@@ -1,0 +1,121 @@
+// Package streamtrack implements core.StreamTracking and core.StreamGroups. Both work on any node, by sending requests to the leader of the
+// stream's queue group. Offsets and publishing IDs are in that group's state machine. Consumer groups exist only in memory: see streamgroup.
+package streamtrack
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/metrics"
+	"github.com/warrenmq/warren/broker/queue"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// Leaders finds the leaders of queue groups. edge.Leaders implements it.
+type Leaders interface {
+	GroupOf(id queue.ID) (group uint64, ok bool)
+	Retry(ctx context.Context, group uint64, request func(ctx context.Context, node string) error) error
+}
+
+// Config holds the dependencies of a Service. All are required.
+type Config struct {
+	Self    leader.EdgeID
+	Leaders Leaders
+	Conn    func(serverID string) (*grpc.ClientConn, error)
+	// Caller returns the sender of an RPC.
+	Caller func(context.Context) (leader.EdgeID, bool)
+	// Create adds a declared stream to its queue group, unless it is there already. It fails with leader.ErrNoQueue for a deleted stream.
+	Create func(context.Context, queue.ID) error
+	// Exited reports whether a process is known to have exited.
+	Exited   func(leader.EdgeID) bool
+	Level    func() uint64 // the cluster level
+	NodeName func(serverID string) string
+	Clock    leader.TimeSource
+	Logger   *slog.Logger
+}
+
+// flushTimeout limits the wait for unfinished stores when the node stops.
+const flushTimeout = 3 * time.Second
+
+var errStopping = fmt.Errorf("%w: the node is stopping", leader.ErrUnavailable)
+
+// Service is one node's part in stream tracking.
+type Service struct {
+	Tracking *Tracking
+	Groups   *Groups
+
+	server  *server
+	workers *workers
+}
+
+// New returns a Service.
+func New(cfg Config) *Service {
+	w := new(workers)
+	w.ctx, w.cancel = context.WithCancel(context.Background())
+	srv := &server{cfg: &cfg, leading: make(map[uint64]*leadership)}
+	c := &client{cfg: &cfg, local: srv}
+	st := newStores(c, w)
+	return &Service{
+		Tracking: &Tracking{client: c, stores: st},
+		Groups:   &Groups{client: c, stores: st, workers: w, reporters: make(map[uint64]*reporter)},
+		server:   srv,
+		workers:  w,
+	}
+}
+
+// Register adds the service to a gRPC server.
+func (s *Service) Register(r grpc.ServiceRegistrar) { pb.RegisterStreamTrackingServer(r, s.server) }
+
+// Run waits until ctx ends, and then finishes this node's stores. It must stop after the front ends, and before the queue groups.
+func (s *Service) Run(ctx context.Context) error {
+	<-ctx.Done()
+	flush, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
+	defer cancel()
+	s.Tracking.stores.flush(flush)
+	s.workers.stop()
+	return nil
+}
+
+// Lead serves a queue group's requests until ctx ends. The group must have applied all entries of earlier terms.
+func (s *Service) Lead(ctx context.Context, group uint64, log leader.Log) { s.server.lead(ctx, group, log) }
+
+// Lags lists the named consumers of the streams that this node leads, sorted by queue ID and name. It makes no request to another node, and
+// reads no message. If this node has just lost a queue group, the result for that group may be stale.
+func (s *Service) Lags() []leader.ConsumerLag { return s.server.lags() }
+
+// Collect adds the service's metrics to a scrape.
+func (s *Service) Collect(f *metrics.Families) {
+	f.Counter("warren_stream_offset_store_failures_total", "Offsets of named stream consumers that could not be stored.", s.Tracking.stores.failures.Load())
+}
+
+// workers runs the goroutines that exist only while a queue group has stores or members.
+type workers struct {
+	ctx     context.Context
+	cancel  context.CancelFunc
+	mu      sync.Mutex // orders start and stop
+	running sync.WaitGroup
+}
+
+// start returns false after stop.
+func (w *workers) start(run func(context.Context)) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.ctx.Err() != nil {
+		return false
+	}
+	w.running.Go(func() { run(w.ctx) })
+	return true
+}
+
+func (w *workers) stop() {
+	w.mu.Lock()
+	w.cancel()
+	w.mu.Unlock()
+	w.running.Wait()
+}
