@@ -23,7 +23,8 @@ type StreamReaders interface {
 // StreamTracking stores the offsets of named consumers, and reads those of consumers and publishers. A read sees every publish that was
 // confirmed before it, and every earlier StoreOffset on this node.
 type StreamTracking interface {
-	// StoreOffset does not block. The stores of one node take effect in order. done may be nil, and must not block.
+	// StoreOffset does not block. The stores of one node take effect in order. done may be nil, must not block, and may run before
+	// StoreOffset returns. If a later store of the same name replaces this one, done gets nil at once. Failures are logged and counted.
 	StoreOffset(q queue.ID, name string, offset uint64, done func(error))
 	// DeleteOffset reports whether the name had an offset.
 	DeleteOffset(ctx context.Context, q queue.ID, name string) (bool, error)

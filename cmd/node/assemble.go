@@ -65,6 +65,7 @@ type builder struct {
 
 	edge        *edge.Edge
 	mqttFlows   *mqttflows.Store
+	tracker     *cluster.StreamTracker
 	definitions *cluster.Definitions
 	leading     *cluster.Leading
 	routes      *routing.Table

@@ -28,6 +28,7 @@ func (b *builder) startMetrics(p *parts) error {
 		collect.Transactions{Edge: b.edge, Engines: b.cluster.Engines}.Collect,
 		collect.MQTT{Meta: b.cluster.Meta, Retained: b.retained.Ledger}.Collect,
 		b.xmppCluster().Collect,
+		b.tracker.Collect,
 		b.quotas.Collect,
 		b.links.Collect,
 		b.outboxes.Collect,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -54,6 +55,7 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 		},
 		Stats: &b.stats,
 	})
+	b.assembleStreamTracker()
 	b.routes = routing.NewTable(routing.Config{Local: b.definitions.Led, Random: rand.IntN})
 	queueLogger := b.cfg.Logger.With("category", "queue")
 	b.deadLetters = deadletter.New(deadletter.Config{
@@ -152,6 +154,11 @@ func (b *builder) lead(ctx context.Context, g *group.Group, term uint64) {
 	}
 	if g.Lives() {
 		g.Locked(func(s *queue.State) { s.ObserveRemovals(term, b.removed.Observer(g, nil)) })
+		var tracking sync.WaitGroup
+		defer tracking.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		tracking.Go(func() { b.tracker.Lead(ctx, g.ID(), g) })
 		b.leading.Lead(ctx, g.ID(), term, g)
 	}
 }

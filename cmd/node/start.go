@@ -100,6 +100,7 @@ func (b *builder) startQueues(p *parts) {
 		b.cluster.Meta.AwaitDeletions(context.WithoutCancel(ctx)) // only this process publishes their events
 		return nil
 	})
+	p.start("stream tracking", b.tracker.Run)
 	p.start("MQTT flow cleanup", b.mqttFlows.Run)
 	p.start("retained MQTT messages", b.retained.Run)
 	p.start("quotas", b.quotas.Run)
