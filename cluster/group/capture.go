@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
@@ -100,6 +101,8 @@ type Capture struct {
 	group *Group
 	hold  *log.Hold
 
+	releaseFiles func() // lets the replica delete segment files again
+
 	// The remaining fields are guarded by the state's lock.
 	state     *queue.State                    // state at StartCapture; used to detect a later snapshot restore
 	waiting   map[queue.ID][]queue.DeadLetter // queues not yet copied, with their recorded dead letters
@@ -107,9 +110,10 @@ type Capture struct {
 	changedAt uint64 // index of the first entry applied after Mark, or 0
 }
 
-// StartCapture protects the log from compaction for a backup, and starts recording the dead letters that leave the given queues.
+// StartCapture protects the log and the segment files for a backup, and starts recording the dead letters that leave the given queues.
 func (g *Group) StartCapture(queues []queue.ID) *Capture {
 	c := &Capture{group: g, hold: g.entries.Hold(), waiting: make(map[queue.ID][]queue.DeadLetter, len(queues))}
+	c.releaseFiles = g.streams.keepFiles()
 	for _, id := range queues {
 		c.waiting[id] = nil
 	}
@@ -226,8 +230,14 @@ func (c *Capture) Payload(index uint64) ([]byte, error) {
 	}
 }
 
-// Release lets compaction continue. It may be called more than once, and from any goroutine.
+// ReadSegment appends about maxBytes of a captured segment to into, starting at a sequence number. Retention does not affect it.
+func (c *Capture) ReadSegment(s queue.Segment, from uint64, into *queue.StreamBuffer, maxBytes int) error {
+	return c.group.streams.reader.Read(streamfile.IDOf(c.group.id, &s), from, into, maxBytes)
+}
+
+// Release lets compaction and the deletion of segment files continue. It may be called more than once, and from any goroutine.
 func (c *Capture) Release() {
 	c.stopObserving()
 	c.hold.Release()
+	c.releaseFiles()
 }

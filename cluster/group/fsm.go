@@ -35,6 +35,7 @@ type fsm struct {
 	halted  error // error that stopped the state machine, such as level.ErrUnknown or errCorruptReplica
 
 	captures []*Capture // captures that have not copied their queues yet; guarded by mu
+	streams  streamEvents
 }
 
 // awaited tracks the message bodies that a restored snapshot refers to but that the log lacks. Bodies can be missing legitimately if the
@@ -87,6 +88,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		answers[i] = list
 		touched = append(touched, changed...)
 	}
+	f.streams.applied(f.state, touched)
 	err := f.checkAwaited()
 	totals, retained := f.state.Totals(), f.state.Retained().Ledger()
 	f.mu.Unlock()
@@ -119,6 +121,7 @@ func (f *fsm) decode(l *raft.Log) ([]queue.Command, error) {
 func (f *fsm) halt(err error) {
 	if f.halted == nil {
 		f.halted = fmt.Errorf("group %d: %w", f.group, err)
+		f.streams.wakeReaders()
 		f.onTooNew(f.halted)
 	}
 }
@@ -129,6 +132,7 @@ func (f *fsm) stop(cause error) {
 	defer f.mu.Unlock()
 	if f.halted == nil {
 		f.halted = fmt.Errorf("group %d: %w", f.group, cause)
+		f.streams.wakeReaders()
 	}
 }
 
@@ -295,6 +299,7 @@ func (f *fsm) restore(r io.Reader) error {
 	}
 	f.state, f.last, f.awaited.entries = state, last, missing
 	f.growth.restored(last, size)
+	f.streams.restored(state)
 	return f.checkAwaited()
 }
 

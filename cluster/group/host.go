@@ -139,6 +139,8 @@ type Host struct {
 	logger *slog.Logger
 	files  *streamfile.Store // the segment files of all groups; nil if Config.Streams has no file system
 
+	copying chan struct{} // holds one element for each segment file that is being written
+
 	mu         sync.Mutex
 	groups     map[uint64]*Group
 	opening    map[uint64]*Group        // groups being opened or reopened; the value is nil until the replica exists
@@ -241,6 +243,9 @@ func (h *Host) Run(ctx context.Context) error {
 	go func() {
 		stopping.Wait()
 		h.running.Wait()
+		if h.files != nil {
+			h.files.Close()
+		}
 		stopped <- errors.Join(errs...)
 	}()
 	if failure == nil {
@@ -460,6 +465,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	h.mu.Unlock()
 	g.growth = newGrowth(h.cfg.SnapshotLimits, g.trail)
 	g.fsm = newFSM(id, entries, g.growth, &h.applied, h.cfg.Applied, func(err error) { go h.reportCorrupt(g, err) }, func(err error) { go h.close(id, err) })
+	g.streams = newStreams(g)
 	g.repairer = newRepairer(g)
 	if g.repairer != nil {
 		if err := g.repairer.prepareReplay(ctx, snapshots, begins); err != nil {

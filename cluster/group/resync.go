@@ -23,6 +23,9 @@ import (
 //
 // The replica is then reopened without a Raft configuration. The leader adds and resynchronizes it like any new member.
 // The same three steps discard a replica that is no longer assigned to this node.
+//
+// A replica that is reopened keeps its segment files. Their names identify their content, so a stale file is never served, and they may
+// be among the few copies that a majority has.
 const (
 	stepMarked  = 1 // the replica must not be opened
 	stepRemoved = 2 // the replica is no longer a voter, and its data must be wiped
@@ -122,6 +125,9 @@ func (h *Host) Discard(id uint64) error {
 			return err
 		}
 		if empty {
+			if err := h.removeSegmentFiles(id); err != nil { // an earlier discard may have ended before it deleted them
+				return err
+			}
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			h.gone[id] = true
@@ -233,11 +239,12 @@ func (h *Host) runDiscard(id uint64, l *discardState) {
 		if err != nil {
 			return // the next start resumes the discard
 		}
+		removed := h.discardSegmentFiles(id, l)
 		h.mu.Lock()
 		reopen := l.reopen
 		delete(h.discarding, id)
 		delete(h.tooNew, id)
-		h.gone[id] = !reopen
+		h.gone[id] = !reopen && removed
 		h.mu.Unlock()
 		if !reopen {
 			h.logger.Info("replica removed from this node", "group", id)
@@ -249,6 +256,21 @@ func (h *Host) runDiscard(id uint64, l *discardState) {
 			h.logger.Error("cannot reopen replica after recovery or reset", "group", id, "error", err)
 		}
 	})
+}
+
+// discardSegmentFiles deletes the segment files of a discarded replica, unless it will be reopened. It reports whether they are gone.
+func (h *Host) discardSegmentFiles(id uint64, l *discardState) bool {
+	h.mu.Lock()
+	reopen := l.reopen
+	h.mu.Unlock()
+	if reopen {
+		return false
+	}
+	err := h.removeSegmentFiles(id)
+	if err != nil {
+		h.logger.Warn("cannot delete the stream segment files of a removed replica", "group", id, "error", err)
+	}
+	return err == nil
 }
 
 func (h *Host) discardSteps(ctx context.Context, id uint64) error {

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
@@ -15,6 +18,7 @@ type StreamConfig struct {
 	Limits SegmentLimits
 	// CheckSpace fails if writing the given number of bytes would raise the disk alarm. Nil means that there is always space.
 	CheckSpace func(bytes int64) error
+	Memory     *quota.Memory // the budget for large messages that are being copied; nil means unlimited
 }
 
 // SegmentLimits control when a stream's messages move from the log to a segment file. Zero fields select the defaults.
@@ -27,10 +31,11 @@ type SegmentLimits struct {
 }
 
 func (l SegmentLimits) withDefaults() SegmentLimits {
-	l.Bytes = cmp.Or(l.Bytes, 64<<20)
-	l.MinBytes = min(cmp.Or(l.MinBytes, 1<<20), l.Bytes)
-	l.Runs = cmp.Or(l.Runs, 64<<10)
-	l.Age = cmp.Or(l.Age, time.Hour)
+	defaults := queue.DefaultSegmentLimits()
+	l.Bytes = cmp.Or(l.Bytes, defaults.Bytes)
+	l.MinBytes = min(cmp.Or(l.MinBytes, defaults.MinBytes), l.Bytes)
+	l.Runs = cmp.Or(l.Runs, defaults.Runs)
+	l.Age = cmp.Or(l.Age, defaults.Age)
 	l.Rate = cmp.Or(l.Rate, 64<<20)
 	return l
 }
@@ -45,6 +50,7 @@ func (h *Host) openSegmentFiles() (err error) {
 	if c.FS == nil {
 		return nil
 	}
+	h.copying = make(chan struct{}, maxCopies)
 	h.files, err = streamfile.Open(c.FS, c.Dir, streamfile.Config{OnDamage: h.segmentDamaged})
 	return err
 }
@@ -52,4 +58,26 @@ func (h *Host) openSegmentFiles() (err error) {
 // segmentDamaged is called when a read finds that a segment file is missing or corrupt.
 func (h *Host) segmentDamaged(id streamfile.ID, cause error) {
 	h.logger.Error("cannot read stream segment file", "group", id.Group, "error", cause)
+	if g, open := h.Group(id.Group); open {
+		wait.Signal(g.streams.wanted)
+	}
+}
+
+// removeSegmentFiles deletes the files of a group that has no replica on this node.
+func (h *Host) removeSegmentFiles(group uint64) error {
+	if h.files == nil {
+		return nil
+	}
+	return h.files.RemoveGroup(group)
+}
+
+// SegmentUsage describes the segment files on a node.
+type SegmentUsage = streamfile.Usage
+
+// SegmentUsage returns the totals of this node's segment files.
+func (h *Host) SegmentUsage() SegmentUsage {
+	if h.files == nil {
+		return SegmentUsage{}
+	}
+	return h.files.Usage()
 }

@@ -1,0 +1,311 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/internal/wait"
+)
+
+const (
+	// maxCopies is the number of segment files that a node writes at the same time.
+	maxCopies = 2
+	// copyBytes is the amount of messages that a copy reads at a time.
+	copyBytes = 256 << 10
+	// spaceCheckBytes is the amount that a copy writes between two checks of the free disk space.
+	spaceCheckBytes = 4 << 20
+	// archiveRetry is the first delay after a failed step of archiving. The delay doubles up to archiveRetryMax.
+	archiveRetry    = time.Second
+	archiveRetryMax = 16 * time.Second
+)
+
+var errNotPending = errors.New("the segment is no longer pending")
+
+// segmentWriter copies each pending segment of a replica from the log to a file.
+//
+// It remembers its files only in memory, and writes them again after a restart. A failed read is never a reason to distrust the replica:
+// while it replays its log, it can apply the closing of a segment whose messages were archived and compacted long ago.
+type segmentWriter struct {
+	group   *Group
+	wake    chan struct{}
+	current atomic.Pointer[queue.Segment] // the segment that is being copied, or nil
+	pacer   copyPacer
+
+	mu      sync.Mutex
+	results map[uint64]copyResult // of the last attempt for each pending segment, by number
+	changed chan struct{}         // closed when a result is added; nil if nobody waits
+}
+
+type copyResult struct {
+	file streamfile.ID
+	err  error
+}
+
+func (w *segmentWriter) run(ctx context.Context) {
+	retryUntilDone(ctx, w.wake, func() bool { return w.writePending(ctx) })
+}
+
+// retryUntilDone calls step at once, and then whenever wake is signaled. It repeats a step that returns false, with a growing delay.
+func retryUntilDone(ctx context.Context, wake <-chan struct{}, step func() (done bool)) {
+	for pause := archiveRetry; ctx.Err() == nil; {
+		var retry <-chan time.Time
+		if step() {
+			pause = archiveRetry
+		} else {
+			retry, pause = time.After(pause), min(2*pause, archiveRetryMax)
+		}
+		select {
+		case <-ctx.Done():
+		case <-wake:
+		case <-retry:
+		}
+	}
+}
+
+// writePending makes one attempt for each pending segment without a file, oldest first. It reports whether all attempts succeeded.
+func (w *segmentWriter) writePending(ctx context.Context) (done bool) {
+	g := w.group
+	var pending []queue.Segment
+	g.Locked(func(s *queue.State) { pending = s.PendingSegments() })
+	w.mu.Lock()
+	maps.DeleteFunc(w.results, func(number uint64, _ copyResult) bool {
+		return !slices.ContainsFunc(pending, func(s queue.Segment) bool { return s.Number == number })
+	})
+	earlier := maps.Clone(w.results)
+	w.mu.Unlock()
+	done = true
+	for _, segment := range pending {
+		last := earlier[segment.Number]
+		if g.host.files.Has(last.file) {
+			continue
+		}
+		file, err := w.write(ctx, &segment)
+		if ctx.Err() != nil {
+			return true
+		}
+		w.record(segment.Number, copyResult{file, err})
+		wait.Signal(g.streams.wanted)       // the segment may be committed by now, and a failed copy must then be fetched
+		wait.Signal(g.streams.sweeper.wake) // or it may be abandoned
+		if err == nil || errors.Is(err, errNotPending) {
+			continue
+		}
+		done = false
+		if last.err == nil && !g.fsm.awaitsBodies() {
+			g.logger.Warn("cannot write stream segment file; retrying", "queue", segment.Queue, "segment", segment.Number, "error", err)
+		}
+	}
+	return done
+}
+
+// awaitsBodies reports whether the log may lack messages that the state lists, because a later entry removes or archives them.
+func (f *fsm) awaitsBodies() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.last < f.awaited.settledBy && (len(f.awaited.entries) > 0 || f.entries.Adopted())
+}
+
+func (w *segmentWriter) record(number uint64, r copyResult) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.results == nil {
+		w.results = make(map[uint64]copyResult)
+	}
+	w.results[number] = r
+	if w.changed != nil {
+		close(w.changed)
+		w.changed = nil
+	}
+}
+
+// await returns the synced file of a pending segment, or the error of the last attempt to write it.
+func (w *segmentWriter) await(ctx context.Context, number uint64) (streamfile.ID, error) {
+	for {
+		w.mu.Lock()
+		r, attempted := w.results[number]
+		if w.changed == nil {
+			w.changed = make(chan struct{})
+		}
+		changed := w.changed
+		w.mu.Unlock()
+		if attempted && (r.err != nil || w.group.host.files.Has(r.file)) {
+			return r.file, r.err
+		}
+		if attempted { // the file has turned out to be corrupt
+			wait.Signal(w.wake)
+		}
+		select {
+		case <-changed:
+		case <-w.group.closed:
+			return r.file, errReplicaStopped
+		case <-ctx.Done():
+			return r.file, context.Cause(ctx)
+		}
+	}
+}
+
+// write copies one segment. It continues if the segment is committed meanwhile, because the log usually still has the messages.
+func (w *segmentWriter) write(ctx context.Context, segment *queue.Segment) (id streamfile.ID, err error) {
+	g := w.group
+	runs := w.listRuns(segment)
+	if len(runs) == 0 {
+		return id, errNotPending
+	}
+	w.current.Store(segment)
+	defer w.current.Store(nil)
+	select {
+	case g.host.copying <- struct{}{}:
+		defer func() { <-g.host.copying }()
+	case <-ctx.Done():
+		return id, context.Cause(ctx)
+	}
+	if err := w.check(segment, 0); err != nil {
+		return id, err
+	}
+	file, err := g.host.files.Create(g.id, segment.Queue, segment.First)
+	if err != nil {
+		return id, err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	if err := w.copyRuns(ctx, segment, runs, file); err != nil {
+		if _, pending := w.status(segment); !pending {
+			return id, errNotPending
+		}
+		return id, err
+	}
+	var written queue.Segment
+	err = g.streams.change(func() (err error) {
+		written, err = file.Finish()
+		return err
+	})
+	if err != nil {
+		return id, err
+	}
+	if written.Last != segment.Last {
+		return id, errors.New("the segment ends inside a sub-batch")
+	}
+	return streamfile.IDOf(g.id, &written), nil
+}
+
+// listRuns returns the runs of a segment, or nil if it is no longer pending.
+func (w *segmentWriter) listRuns(segment *queue.Segment) (runs []queue.StreamRun) {
+	const perLock = 4096
+	for next, pending := segment.First, true; next <= segment.Last; {
+		w.group.Locked(func(s *queue.State) {
+			pending = isPending(s, segment)
+			if !pending {
+				return
+			}
+			for run := range s.Queue(segment.Queue).Runs(next) {
+				runs, next = append(runs, run), run.Next()
+				if next > segment.Last || len(runs)%perLock == 0 {
+					return
+				}
+			}
+		})
+		if !pending {
+			return nil
+		}
+	}
+	return runs
+}
+
+func isPending(s *queue.State, segment *queue.Segment) bool {
+	q := s.Queue(segment.Queue)
+	if q == nil {
+		return false
+	}
+	pending, _ := q.PendingSegment()
+	return pending.Number == segment.Number
+}
+
+// status reports whether the replica still needs a segment's file, and whether the segment is still pending.
+func (w *segmentWriter) status(segment *queue.Segment) (needed, pending bool) {
+	var committed queue.Segment
+	w.group.Locked(func(s *queue.State) {
+		committed, needed = s.Segment(segment.Number)
+		pending = isPending(s, segment)
+	})
+	return pending || (needed && !w.group.host.files.Has(streamfile.IDOf(w.group.id, &committed))), pending
+}
+
+// check fails if the copy is no longer needed, or if the rest of it would leave too little disk space. The copy frees no space until the
+// log is compacted, so it leaves room for one more segment.
+func (w *segmentWriter) check(segment *queue.Segment, copied int64) error {
+	if needed, _ := w.status(segment); !needed {
+		return errNotPending
+	}
+	cfg := &w.group.host.cfg.Streams
+	return cfg.CheckSpace(max(int64(segment.Bytes)-copied, 0) + int64(cfg.Limits.Bytes))
+}
+
+func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, runs []queue.StreamRun, file *streamfile.Writer) error {
+	g := w.group
+	memory := g.host.cfg.Streams.Memory.Account(quota.MemoryReading, "")
+	defer memory.Close()
+	buffer := queue.StreamBuffer{Reserve: func(bytes int) error {
+		if bytes <= 4*copyBytes { // small reads do not wait, because archiving is what frees the memory of runs
+			return nil
+		}
+		return memory.Acquire(ctx, int64(bytes))
+	}}
+	space := make([]byte, 0, 2*copyBytes)
+	var copied, paced, checked int64
+	for _, run := range runs {
+		for run.Count > 0 {
+			buffer.Reuse(space)
+			n, err := g.readRun(run.Ref, run.First, run.Count, run.At, &buffer, copyBytes)
+			if err != nil {
+				return err
+			}
+			for i := range buffer.Chunks {
+				if err := file.Append(&buffer.Chunks[i]); err != nil {
+					return err
+				}
+				copied += int64(len(buffer.Chunks[i].Data))
+			}
+			run = run.From(run.First + uint64(n))
+			if copied-paced >= copyBytes {
+				memory.Set(0)
+				if !w.pacer.wait(ctx, g, copied-paced) {
+					return context.Cause(ctx)
+				}
+				paced = copied
+			}
+			if copied-checked >= spaceCheckBytes {
+				if err := w.check(segment, copied); err != nil {
+					return err
+				}
+				checked = copied
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// copyPacer limits the rate of a replica's copies. Each byte that the group applies earns two bytes of copying, so the copies keep up with
+// publishers at any rate. Only a backlog is limited to SegmentLimits.Rate.
+type copyPacer struct {
+	applied int64 // the group's applied bytes at the last call
+	credit  int64
+}
+
+// wait accounts for copied bytes, and sleeps if they exceed the credit. It returns false if ctx has ended.
+func (p *copyPacer) wait(ctx context.Context, g *Group, bytes int64) bool {
+	limits, applied := &g.host.cfg.Streams.Limits, g.growth.now().bytes
+	p.credit = min(p.credit+2*(applied-p.applied), int64(limits.Bytes)) - bytes
+	p.applied = applied
+	if p.credit >= 0 {
+		return ctx.Err() == nil
+	}
+	seconds := float64(-p.credit) * maxCopies / float64(limits.Rate)
+	p.credit = 0
+	return wait.Sleep(ctx, time.Duration(seconds*float64(time.Second)))
+}
