@@ -42,6 +42,7 @@ type Group struct {
 	growth           *growth
 	holds            holds
 	repairer         *repairer // nil if repair of corrupt records is disabled
+	streams          *streams
 	entries          Entries
 	stable           raft.StableStore
 	transport        Transport
@@ -197,8 +198,8 @@ func (p *proposal) settle() {
 	}
 }
 
-// Message reads a message from its log entry.
-func (g *Group) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error) {
+// logMessage reads a message from its log entry.
+func (g *Group) logMessage(ref queue.Ref) (m queue.Message, fromDisk bool, err error) {
 	batch, fromDisk, err := g.payload(ref.Index)
 	if err != nil {
 		return m, false, fmt.Errorf("group %d: %w", g.id, err)
@@ -208,8 +209,8 @@ func (g *Group) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err erro
 	return m, fromDisk, err
 }
 
-// Encoded reads an encoded message from its log entry.
-func (g *Group) Encoded(ref queue.Ref) ([]byte, error) {
+// logEncoded reads an encoded message from its log entry.
+func (g *Group) logEncoded(ref queue.Ref) ([]byte, error) {
 	batch, _, err := g.payload(ref.Index)
 	if err != nil {
 		return nil, fmt.Errorf("group %d: %w", g.id, err)
@@ -266,6 +267,7 @@ func (g *Group) run(ctx context.Context) {
 		g.logger.Warn("cannot start the first election early", "error", err)
 	}
 	parts.Go(g.deliverResults)
+	parts.Go(func() { g.streams.run(ctx) })
 	parts.Go(func() { g.takeSnapshots(ctx) })
 	if g.repairer != nil {
 		parts.Go(func() { g.repairer.run(ctx) })
@@ -339,6 +341,7 @@ func (g *Group) lead(ctx context.Context) {
 	var rebalancing sync.WaitGroup
 	defer rebalancing.Wait()
 	rebalancing.Go(func() { g.rebalance(ctx) })
+	rebalancing.Go(func() { g.streams.lead(ctx) })
 	g.serve(ctx, term)
 }
 
@@ -362,6 +365,7 @@ func (g *Group) stop() error {
 	if retire != nil {
 		retire()
 	}
+	g.streams.close()
 	// A leader with a corrupt log may be unable to replicate, yet its heartbeats prevent an election, so its pending calls would never
 	// complete. Disconnect it, so that it steps down and the calls fail.
 	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) || (g.repairer != nil && len(g.repairer.records.CorruptRecords()) > 0) {

@@ -57,7 +57,8 @@ type world struct {
 	recoveryEpochs map[string]Life // each node's view of the group's recovery epoch
 
 	limits   SnapshotLimits
-	rate     int64 // snapshot transfer rate
+	streams  StreamConfig // start sets FS and Dir
+	rate     int64        // snapshot transfer rate
 	segments int64
 	cache    int64                              // log cache size in bytes; 0 for the default
 	files    int                                // limit on the log's open files; 0 for the default
@@ -301,6 +302,8 @@ func (w *world) start(id string, initial ...string) *process {
 	})
 	w.check(err)
 	p.log = shared
+	streams := w.streams
+	streams.FS, streams.Dir = d.fs, "streams"
 	p.host, err = NewHost(Config{
 		Self: id,
 		Entries: func(g uint64) (Entries, error) {
@@ -322,6 +325,7 @@ func (w *world) start(id string, initial ...string) *process {
 		Snapshots:      func(uint64) (raft.SnapshotStore, error) { return d.snapshots, nil },
 		Transport:      func(g uint64) Transport { return transport{transports.Transport(g)} },
 		SnapshotLimits: w.limits,
+		Streams:        streams,
 		Forgot:         func(uint64) bool { return w.forgets == id },
 		Replicas:       func(uint64) []string { return w.replicas },
 		Expel:          transports.Expel,

@@ -23,8 +23,11 @@ const (
 	copyTimeout    = 5 * time.Second // for each chunk
 )
 
-// Register adds the Repair gRPC service. Other nodes use it to fetch intact copies of their corrupt log entries.
-func (h *Host) Register(r grpc.ServiceRegistrar) { pb.RegisterRepairServer(r, repairServer{host: h}) }
+// Register adds the gRPC services with which replicas repair their data and agree on segment files.
+func (h *Host) Register(r grpc.ServiceRegistrar) {
+	pb.RegisterRepairServer(r, repairServer{host: h})
+	pb.RegisterSegmentsServer(r, segmentsServer{host: h})
+}
 
 type repairServer struct {
 	pb.UnimplementedRepairServer
