@@ -29,8 +29,9 @@ type outcome struct {
 func (q *Queue) publish(m moment, l *load, out *outcome) {
 	s := l.section
 	q.expireDeduplication(m)
-	if m.refusesMoved || q.deduplicates(m, s) || (!m.admitted && !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes)) {
-		q.publishEach(m, l, out)
+	checked := m.refusesMoved || q.deduplicates(m, s) || (!m.admitted && !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes))
+	if checked || s.Sequenced || (s.SubBatches && !q.mayBeStream()) {
+		q.publishEach(m, l, out, checked)
 		return
 	}
 	q.take(m, l, 0, s.Count, s.Bytes)
@@ -169,31 +170,68 @@ func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool
 }
 
 // publishEach decides for each message, in order, whether to store it, refuse it or drop it as a duplicate. It continues after a refusal,
-// because a smaller message may still fit.
-func (q *Queue) publishEach(m moment, l *load, out *outcome) {
-	l.read()
+// because a smaller message may still fit. If checked is false, only the rules for stream entries apply, and nothing is allocated.
+func (q *Queue) publishEach(m moment, l *load, out *outcome, checked bool) {
+	if checked {
+		l.read()
+	}
+	var in incoming
+	in.open(l)
 	from, bytes := uint32(0), uint64(0) // start index and total size of the accepted messages not yet appended
-	for i := range l.section.Count {
-		duplicate := q.isDuplicate(m, l, i)
-		if !duplicate && q.fits(m, l, i, uint64(i-from), bytes) {
-			q.recordStored(m, l, i)
-			bytes += uint64(l.sizes.get(i))
+	for i := uint32(0); i < l.section.Count; i += in.ordinals {
+		in.read(i)
+		v, publisher := q.checkEntry(&in)
+		if v == store {
+			if checked {
+				v = q.admit(m, l, i, uint64(i-from), bytes)
+			}
+			if v != refuseFull {
+				q.recordEntry(&in.entry, publisher)
+			}
+		}
+		if v == store {
+			bytes += uint64(in.size)
 			continue
 		}
 		if i > from {
 			q.take(m, l, from, i, bytes)
 		}
-		from, bytes = i+1, 0
-		if duplicate {
-			out.duplicates++
-			q.account(m, CountDuplicate, 1)
-			q.reportArrival(m, l, i, Removal{Counter: CountDuplicate})
-		} else if !q.refuse(m, l, i) {
-			out.refused = append(out.refused, l.section.First+i)
-		}
+		from, bytes = i+in.ordinals, 0
+		q.leaveOut(m, l, i, from, v, out)
 	}
 	if from < l.section.Count {
 		q.take(m, l, from, l.section.Count, bytes)
+	}
+}
+
+// admit checks message i of a section against the queue's stamps, deduplication windows and limits. It records an accepted message.
+func (q *Queue) admit(m moment, l *load, i uint32, taken, takenBytes uint64) verdict {
+	switch {
+	case q.isDuplicate(m, l, i):
+		return dropDuplicate
+	case !q.fits(m, l, i, taken, takenBytes):
+		return refuseFull
+	}
+	q.recordStored(m, l, i)
+	return store
+}
+
+// leaveOut records that the message with the indexes [i, j) of a section is not stored.
+func (q *Queue) leaveOut(m moment, l *load, i, j uint32, v verdict, out *outcome) {
+	n := uint64(j - i)
+	switch {
+	case v == dropDuplicate:
+		out.duplicates += n
+		q.account(m, CountDuplicate, n)
+		q.reportArrival(m, l, i, Removal{Counter: CountDuplicate, Count: n})
+		return
+	case v == refuseEntry, n > 1:
+		q.reportArrival(m, l, i, Removal{NotStored: NotStoredFull, Count: n})
+	case q.refuse(m, l, i):
+		return
+	}
+	for ; i < j; i++ {
+		out.refused = append(out.refused, l.section.First+i)
 	}
 }
 
@@ -226,7 +264,7 @@ type load struct {
 
 	ttls       column[uint64]
 	priorities column[uint16]
-	sizes      column[uint32]
+	sizes      column[uint32] // a sub-batch's size belongs to its first record
 	dues       column[uint64] // dueTag values
 	passed     column[uint8]  // hop count (at least 1) of each message that another queue forwarded; 0 for other messages
 	stamps     []*Stamp       // deduplication stamps; nil if no message in the section has one
@@ -256,10 +294,7 @@ func (l *load) read() *load {
 		dues = make([]uint64, n)
 	}
 	p, err := openPublish(l.batch)
-	for i := range n {
-		if err != nil {
-			break
-		}
+	for i := uint32(0); err == nil && i < n; i += p.sameMessage(l.section, i) {
 		m, err := p.message(l.section.First + i)
 		if err != nil { // skip an unreadable message; Verify normally keeps malformed batches out of the log
 			continue

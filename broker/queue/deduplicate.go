@@ -2,8 +2,8 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// These methods are the publish path's only interface to deduplication. A duplicate is detected either by its stamp (producers.go) or by
-// finding its ID in a deduplication window (windows.go).
+// These methods detect a duplicate either by its stamp (producers.go) or by finding its ID in a deduplication window (windows.go). For the
+// named publishers of streams, see stream_sequence.go.
 
 // deduplicates reports whether a section may contain duplicates. If not, the per-message duplicate checks are skipped.
 func (q *Queue) deduplicates(m moment, s *Section) bool {
@@ -133,8 +133,8 @@ func (l *load) readArrivals() []arrival {
 		return l.arrivals
 	}
 	var check *DuplicateCheck
-	for i := range l.arrivals {
-		m, err := p.message(l.section.First + uint32(i))
+	for i := uint32(0); i < l.section.Count; i += p.sameMessage(l.section, i) {
+		m, err := p.message(l.section.First + i)
 		check = decodeDuplicateCheck(m.check, check)
 		if err == nil && (check != nil || m.flags&(hasPassed|hasDied|hasHops) == 0) {
 			l.arrivals[i] = arrival{properties: m.Properties, extensions: m.Extensions, check: check}

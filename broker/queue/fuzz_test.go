@@ -92,6 +92,9 @@ func fuzzSettings(id ID) Settings {
 // FuzzDecode checks that any accepted batch re-encodes to the same bytes and can be applied.
 func FuzzDecode(f *testing.F) {
 	f.Add(ledgerSeed())
+	for _, b := range streamSeeds() {
+		f.Add(b)
+	}
 	for _, b := range deduplicatingBatches() {
 		f.Add(b)
 	}
@@ -124,6 +127,9 @@ func FuzzDecode(f *testing.F) {
 		b.Add([]ID{1, 2, 3}, &Message{TTL: 5, Priority: 3, Body: []byte("body")})
 		s.Apply(decoded(t, 1, time.Time{}, b.Seal(Session{1, 1}, 1)))
 		s.Apply(Entry{Index: 2, Commands: cs})
+		restored(t, s)
+		s = archivedStream(t).state
+		s.Apply(Entry{Index: 100, Commands: cs})
 		restored(t, s)
 	})
 }
@@ -186,6 +192,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(ledgerState(f).AppendSnapshot(nil))
 	f.Add(NewState().AppendSnapshot(nil))
 	f.Add(seedState(f).AppendSnapshot(nil))
+	f.Add(archivedStream(f).state.AppendSnapshot(nil))
 	f.Add(extendedState(f).AppendSnapshot(nil))
 	f.Add(deduplicatingState(f).AppendSnapshot(nil))
 	f.Add(restoredState(f).AppendSnapshot(nil))

@@ -43,14 +43,12 @@ func (l *load) readOwners() column[uint64] {
 	if err != nil {
 		return nil // not expected: leaders check batches with Verify before proposing them
 	}
-	var owners []uint64
-	for i := range l.section.Count {
+	var owners column[uint64]
+	for i, n := uint32(0), uint32(0); i < l.section.Count; i += n {
+		n = p.sameMessage(l.section, i)
 		m, err := p.message(l.section.First + i)
 		if owner := m.Extensions.Owner(); err == nil && owner != 0 {
-			if owners == nil {
-				owners = make([]uint64, l.section.Count)
-			}
-			owners[i] = uint64(owner)
+			owners = owners.fill(l.section.Count, i, i+n, uint64(owner))
 		}
 	}
 	l.owners = newColumn(owners)

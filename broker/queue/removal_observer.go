@@ -125,9 +125,9 @@ func (q *Queue) reportScheduled(m moment, numbers Range, as Counter) {
 	}
 }
 
-// reportArrival reports message i of a section. Only r.Counter or r.NotStored must be set.
+// reportArrival reports message i of a section. Only r.Counter or r.NotStored must be set, and r.Count for a sub-batch.
 func (q *Queue) reportArrival(m moment, l *load, i uint32, r Removal) {
-	r.Count, r.Batch, r.first = 1, l.batch, Ref{Index: m.index, Ordinal: l.section.First + i}
+	r.Count, r.Batch, r.first = max(r.Count, 1), l.batch, Ref{Index: m.index, Ordinal: l.section.First + i}
 	q.report(m, r)
 }
 

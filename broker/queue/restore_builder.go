@@ -19,33 +19,36 @@ func NewRestoreBuilder(first Restore) (*RestoreBuilder, error) {
 }
 
 // Add copies m into the batch, with the timestamps and delivery counts in history. It ignores history.Count, and uses history.Seq only if
-// sequence numbers are preserved.
+// sequence numbers are preserved. A sub-batch is added once, with the sequence number of its first record.
 func (b *RestoreBuilder) Add(m *Message, history RestoreSpan) error {
 	if err := m.Validate(); err != nil {
 		return err
 	}
-	history.Count = 1
+	history.Count = uint32(m.Ordinals())
 	if b.command.Next == 0 || history.Due != 0 || history.Reason != 0 {
 		history.Seq = 0
 	}
-	if !history.valid() || (history.Seq != 0 && history.Seq >= b.command.Next) || m.PayloadSize() > MaxBatchBytes/2 {
+	if history.Seq == 0 && m.IsSubBatch() {
+		return fmt.Errorf("%w: a sub-batch can be restored only into a stream, at its offset", ErrMalformed)
+	}
+	if !history.valid() || (history.Seq != 0 && history.Seq+uint64(history.Count) > b.command.Next) || m.PayloadSize() > MaxBatchBytes/2 {
 		return fmt.Errorf("%w: restored message of %d bytes with the history %+v", ErrMalformed, m.PayloadSize(), history)
 	}
 	b.messages.Add(b.to, m)
 	if n := len(b.command.Spans); n > 0 && b.command.Spans[n-1].continuesWith(history) {
-		b.command.Spans[n-1].Count++
+		b.command.Spans[n-1].Count += history.Count
 	} else {
 		b.command.Spans = append(b.command.Spans, history)
 	}
 	return nil
 }
 
-// continuesWith reports whether the given single-message span can be merged into s.
+// continuesWith reports whether the given span can be merged into s.
 func (s RestoreSpan) continuesWith(next RestoreSpan) bool {
 	if s.Seq != 0 {
 		s.Seq += uint64(s.Count)
 	}
-	s.Count = 1
+	s.Count = next.Count
 	return s == next
 }
 
@@ -57,7 +60,7 @@ func (b *RestoreBuilder) Bytes() int {
 // Seal returns the batch, which may be empty, and starts a new one. If last is true, the batch completes the restore.
 func (b *RestoreBuilder) Seal(last bool) []byte {
 	var messages []byte
-	n := b.messages.Len()
+	n := b.messages.Ordinals()
 	if n > 0 {
 		messages = b.messages.SealCarried()
 	}

@@ -8,15 +8,16 @@ import (
 // defaultSegment is RabbitMQ's stream-max-segment-size-bytes.
 const defaultSegment = 500_000_000
 
-// head caches the oldest segment of a stream.
+// head caches the oldest part of a stream, so that a check costs O(1). A segment file that is committed later may reach beyond the cached
+// part. A Purge then keeps that file, and the next head includes it.
 type head struct {
 	queue.Head
 	known    bool
 	trimming bool // a Purge of the head is in flight
 }
 
-// EnforceRetention removes a stream's oldest segment in two cases: the remaining segments alone reach the size limit, or every message in
-// the segment exceeds the maximum age. At least one log entry always remains.
+// EnforceRetention removes a stream's oldest part (see queue.Head) in two cases: the remaining parts alone reach the size limit, or every
+// message in the part exceeds the maximum age. At least one log entry always remains.
 func (q *Queue) EnforceRetention() {
 	s := q.settings
 	if q.head.trimming || (!s.MaxLengthBytes.Set && !s.MaxAge.Set) {
