@@ -213,6 +213,10 @@ func (m *Message) code(c *coder) {
 	c.bytes(&m.Properties)
 	c.remainder(&m.Body)
 	c.require(m.TTL >= queue.NoTTL && m.Validate() == nil)
+	if c.version < Version2 {
+		_, isEntry := m.Extensions.Get(queue.ExtensionStreamEntry)
+		c.require(!isEntry)
+	}
 }
 
 func (r *Retained) code(c *coder) {

@@ -120,6 +120,8 @@ func (r *Reader) newRecord(t recordType) Record {
 		return new(Window)
 	case typeStamps:
 		return new(Stamps)
+	case typeTracking:
+		return new(Tracking)
 	case typeCheckpoint:
 		return new(Checkpoint)
 	case typeTrailer:

@@ -20,7 +20,8 @@ import (
 const (
 	// Version is the first format, which NewWriter writes.
 	Version = 1
-	// Version2 adds deduplication state, in-flight MQTT packet exchanges, and shovel and federation checkpoints.
+	// Version2 adds deduplication state, in-flight MQTT packet exchanges, shovel and federation checkpoints, and the state of the
+	// stream protocol.
 	Version2 = 2
 )
 
@@ -50,7 +51,7 @@ type Header struct {
 	Definitions []byte
 }
 
-// Record is a *Queue, *Message, *Retained, *Session, *Omitted, *Window, *Stamps or *Checkpoint.
+// Record is a *Queue, *Message, *Retained, *Session, *Omitted, *Window, *Stamps, *Tracking or *Checkpoint.
 type Record interface {
 	recordType() recordType
 	code(*coder)
@@ -87,9 +88,9 @@ type Queue struct {
 	Captured time.Time
 	// NextSeq is the sequence number of the next message, at least 1. A stream's next offset is NextSeq - 1.
 	NextSeq uint64
-	// The exact numbers of messages that follow, by State.
+	// The exact numbers of messages that follow, by State. A sub-batch is one record, and counts once for each message in it.
 	Queued, Scheduled, DeadLettered uint64
-	// DeduplicationRecords is the number of Window and Stamps records that follow the messages. It needs Version2.
+	// DeduplicationRecords is the number of Window, Stamps and Tracking records that follow the messages. It needs Version2.
 	DeduplicationRecords uint64
 }
 
@@ -120,7 +121,7 @@ type Message struct {
 
 	State State
 	// Seq is the sequence number of a Queued message, and 0 in other states. It ascends within a queue and may have
-	// gaps. A stream's offset is Seq - 1.
+	// gaps. A stream's offset is Seq - 1. A sub-batch also takes the numbers that follow; see queue.Message.Ordinals.
 	Seq uint64
 	// Enqueued is the start of the message's TTL. In a stream, it is the message's timestamp. It is zero for a Scheduled message.
 	Enqueued  time.Time
@@ -186,6 +187,7 @@ const (
 	typeWindow
 	typeStamps
 	typeCheckpoint
+	typeTracking
 )
 
 func (*Header) recordType() recordType   { return typeHeader }

@@ -26,7 +26,7 @@ func (s *sequence) add(r Record) error {
 	if s.seen < s.queue.Messages() {
 		return fmt.Errorf("%v has only %d of its %d messages", &s.queue, s.seen, s.queue.Messages())
 	}
-	if t := r.recordType(); t == typeWindow || t == typeStamps {
+	if t := r.recordType(); t == typeWindow || t == typeStamps || t == typeTracking {
 		if s.awaited == 0 {
 			return errors.New("a deduplication record is outside a queue's section")
 		}
@@ -67,14 +67,18 @@ func (s *sequence) addMessage(m *Message) error {
 	if m.State != want {
 		return fmt.Errorf("message %d of %v has state %d instead of %d", s.seen+1, q, m.State, want)
 	}
-	if m.State == Queued {
-		if m.Seq <= s.lastSeq || m.Seq >= q.NextSeq {
-			return fmt.Errorf("sequence number %d in %v is not between %d and %d", m.Seq, q, s.lastSeq+1, q.NextSeq-1)
-		}
-		s.lastSeq = m.Seq
+	n := uint64(m.Ordinals())
+	if m.IsSubBatch() && s.seen+n > q.Queued {
+		return fmt.Errorf("a sub-batch of %d messages exceeds the %d queued messages of %v", n, q.Queued, q)
 	}
-	s.seen++
-	s.totals.Messages++
+	if m.State == Queued {
+		if m.Seq <= s.lastSeq || m.Seq >= q.NextSeq || n > q.NextSeq-m.Seq {
+			return fmt.Errorf("sequence number %d in %v is not between %d and %d", m.Seq, q, s.lastSeq+1, q.NextSeq-min(n, q.NextSeq))
+		}
+		s.lastSeq = m.Seq + n - 1
+	}
+	s.seen += n
+	s.totals.Messages += n
 	s.totals.BodyBytes += uint64(len(m.Body))
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
-// MaxRecordIDs is the maximum number of entries in a Window or Stamps record.
+// MaxRecordIDs is the maximum number of entries in a Window or Stamps record, and in each list of a Tracking record.
 const MaxRecordIDs = 4096
 
 // Window holds some of the message IDs in a deduplication window of the preceding Queue. A large window spans several records, with the
@@ -21,6 +21,12 @@ type Window struct {
 // Stamps lists inbound MQTT QoS 2 messages that the preceding Queue has stored. It needs Version2.
 type Stamps struct{ Stored []queue.StoredStamp }
 
+// Tracking holds some of the stored offsets and named publishers of the preceding stream. It needs Version2.
+type Tracking struct {
+	Offsets    []queue.NamedValue
+	Publishers []queue.NamedValue // the highest publishing IDs, least recently used first
+}
+
 // Checkpoint is the progress of a shovel or a federation link. It needs Version2.
 type Checkpoint struct {
 	workerstate.Key
@@ -31,6 +37,7 @@ type Checkpoint struct {
 
 func (*Window) recordType() recordType     { return typeWindow }
 func (*Stamps) recordType() recordType     { return typeStamps }
+func (*Tracking) recordType() recordType   { return typeTracking }
 func (*Checkpoint) recordType() recordType { return typeCheckpoint }
 
 func (w *Window) code(c *coder) {
@@ -47,6 +54,17 @@ func (s *Stamps) code(c *coder) {
 		number(c, &stamp.Number)
 	})
 	c.require(c.version >= Version2 && len(s.Stored) <= MaxRecordIDs)
+}
+
+func (t *Tracking) code(c *coder) {
+	for _, values := range []*[]queue.NamedValue{&t.Offsets, &t.Publishers} {
+		list(c, values, func(c *coder, v *queue.NamedValue) {
+			c.text(&v.Name)
+			number(c, &v.Value)
+			c.require(v.Name != "" && len(v.Name) <= queue.MaxStreamName)
+		})
+		c.require(c.version >= Version2 && len(*values) <= MaxRecordIDs)
+	}
 }
 
 func (p *Checkpoint) code(c *coder) {
@@ -118,7 +136,7 @@ func (w *Writer) WriteSupported(r Record) error {
 		return w.Write(r)
 	}
 	switch r := r.(type) {
-	case *Window, *Stamps:
+	case *Window, *Stamps, *Tracking:
 		return w.err
 	case *Queue:
 		section := *r

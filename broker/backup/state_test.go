@@ -63,6 +63,44 @@ func TestSessionKeepsItsReplayNotes(t *testing.T) {
 	checkDecodes(t, bytes.NewReader(written), records)
 }
 
+// streamRecords has a stream with a sub-batch at the sequence numbers 5 to 7, a message after it, an offset and a publisher.
+func streamRecords() []Record {
+	subBatch := queue.StreamEntry{Publisher: []byte("p"), ID: 4, Records: 3, Codec: 1, Uncompressed: 30}
+	return []Record{
+		&Queue{VHost: "/", Name: "s", Kind: KindStream, NextSeq: 9, Queued: 4, DeduplicationRecords: 1},
+		&Message{State: Queued, Seq: 5, Message: queue.Message{Body: []byte("gzip"), TTL: queue.NoTTL, Extensions: subBatch.AppendTo(nil)}},
+		&Message{State: Queued, Seq: 8, Message: queue.Message{Body: []byte("plain"), TTL: queue.NoTTL}},
+		&Tracking{Offsets: []queue.NamedValue{{Name: "c", Value: 6}}, Publishers: []queue.NamedValue{{Name: "p", Value: 4}}},
+	}
+}
+
+func TestSubBatchCountsOncePerRecord(t *testing.T) {
+	written, err := encodeVersion(Version2, sampleHeader(), streamRecords()...)
+	must(t, err)
+	checkDecodes(t, bytes.NewReader(written), streamRecords())
+	for want, damage := range map[string]func(section *Queue, subBatch, next *Message, tracking *Tracking){
+		"exceeds the 2 queued":      func(q *Queue, _, _ *Message, _ *Tracking) { q.Queued = 2 },
+		"7 in stream":               func(_ *Queue, _, next *Message, _ *Tracking) { next.Seq = 7 },
+		"is not between 1 and 6":    func(_ *Queue, subBatch, _ *Message, _ *Tracking) { subBatch.Seq = 7 },
+		"12 has an invalid field":   func(_ *Queue, _, _ *Message, tracking *Tracking) { tracking.Offsets[0].Name = "" },
+		"outside a queue's section": func(q *Queue, _, _ *Message, _ *Tracking) { q.DeduplicationRecords = 0 },
+	} {
+		r := streamRecords()
+		damage(r[0].(*Queue), r[1].(*Message), r[2].(*Message), r[3].(*Tracking))
+		if _, err := encodeVersion(Version2, sampleHeader(), r...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestVersion1RejectsStreamEntries(t *testing.T) {
+	r := streamRecords()[:3]
+	r[0].(*Queue).DeduplicationRecords = 0
+	if _, err := encodeVersion(Version, sampleHeader(), r...); err == nil {
+		t.Error("wrote a sub-batch")
+	}
+}
+
 func TestVersion1RejectsVersion2Records(t *testing.T) {
 	for _, r := range stateRecords() {
 		w, err := NewWriter(io.Discard, sampleHeader())
@@ -88,9 +126,11 @@ func TestWriterRejectsMissingOrMisplacedOrInvalidDeduplicationRecords(t *testing
 }
 
 func FuzzVersion2(f *testing.F) {
-	seed, err := encodeVersion(Version2, sampleHeader(), stateRecords()...)
-	must(f, err)
-	f.Add(seed[preambleBytes+blockHeaderBytes:])
+	for _, records := range [][]Record{stateRecords(), streamRecords()} {
+		seed, err := encodeVersion(Version2, sampleHeader(), records...)
+		must(f, err)
+		f.Add(seed[preambleBytes+blockHeaderBytes:])
+	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var file bytes.Buffer
 		b := newBlockWriter(&file, Version2)

@@ -174,22 +174,29 @@ func (b *batcher) next() ([]byte, error) {
 	if b.left == 0 {
 		return b.nextDeduplication()
 	}
-	for ; b.left > 0 && b.builder.Bytes() < batchBytes; b.left-- {
+	for b.left > 0 && b.builder.Bytes() < batchBytes {
 		record, err := b.reader.Next()
 		m, ok := record.(*backup.Message)
 		if !ok { // err is not nil or io.EOF here, because the Reader fails if a queue has fewer messages than announced
 			return nil, fmt.Errorf("read the queue's messages: %w", err)
 		}
+		n := uint64(m.Ordinals())
+		b.left -= n // the Reader has checked that a sub-batch fits in its section
 		if m.State == backup.Queued {
 			b.queuedBytes += uint64(len(m.Body))
 		}
 		if b.converter != nil && !m.Died { // an MQTT message may name its session's queue, whose ID has changed; dead letters name another session, so skip them
 			m.Extensions = b.converter.Readdress(m.Extensions, b.session)
 		}
-		if b.skip > 0 {
-			b.skip--
-		} else if err := b.builder.Add(&m.Message, historyOf(m)); err != nil {
-			return nil, err
+		switch {
+		case b.skip >= n:
+			b.skip -= n
+		case b.skip > 0: // the queue's progress ends inside a sub-batch, so it comes from a different file
+			return nil, leader.ErrRestoreGap
+		default:
+			if err := b.builder.Add(&m.Message, historyOf(m)); err != nil {
+				return nil, err
+			}
 		}
 	}
 	b.done = b.left == 0 && b.records == 0
@@ -201,19 +208,21 @@ func (b *batcher) next() ([]byte, error) {
 func (b *batcher) nextDeduplication() ([]byte, error) {
 	for b.records > 0 {
 		b.records--
-		var window queue.WindowPart
-		var stamps []queue.StoredStamp
+		var seal func() []byte
 		record, err := b.reader.Next()
 		switch record := record.(type) {
 		case *backup.Window:
-			window = b.windows.partOf(record)
+			window := b.windows.partOf(record)
+			seal = func() []byte { return b.builder.SealDeduplication(window, nil) }
 		case *backup.Stamps:
-			stamps = record.Stored
+			seal = func() []byte { return b.builder.SealDeduplication(queue.WindowPart{}, record.Stored) }
+		case *backup.Tracking:
+			seal = func() []byte { return b.builder.SealTracking(record.Offsets, record.Publishers) }
 		default:
 			return nil, fmt.Errorf("read the queue's deduplication state: %w", err)
 		}
 		if b.skip == 0 {
-			return b.builder.SealDeduplication(window, stamps), nil
+			return seal(), nil
 		}
 		b.skip--
 	}

@@ -160,7 +160,15 @@ func (src *localSource) read(queues []queue.ID, emit func(backup.Record) error) 
 			copies[i] = &queue.Capture{NextSeq: 1}
 		}
 	}
-	return writeSections(copies, src.cutAt, src.payload, emit)
+	return writeSections(copies, src.cutAt, storage{payload: src.payload, segment: src.segment}, emit)
+}
+
+func (src *localSource) segment(s queue.Segment, from uint64, into *queue.StreamBuffer, maxBytes int) error {
+	err := src.capture.ReadSegment(s, from, into, maxBytes)
+	if src.ctx.Err() != nil {
+		return context.Cause(src.ctx)
+	}
+	return err
 }
 
 func (src *localSource) payload(index uint64) ([]byte, error) {

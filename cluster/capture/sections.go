@@ -18,13 +18,20 @@ const (
 	messageOverhead = 256
 )
 
-// writeSections emits a backup section for each queue, leaving the queue name unset. The payload callback reads a log entry, and its result
-// is valid until the next call.
+// storage reads the messages of captured queues.
+type storage struct {
+	// payload reads a log entry. Its result is valid until the next call.
+	payload func(index uint64) ([]byte, error)
+	// segment appends about maxBytes of a segment file's chunks to the buffer, starting at a sequence number.
+	segment func(s queue.Segment, from uint64, into *queue.StreamBuffer, maxBytes int) error
+}
+
+// writeSections emits a backup section for each queue, leaving the queue name unset.
 //
 // Queues share log entries, so reading the queues separately would fetch the same entry repeatedly. Consecutive small queues are therefore
 // read in one pass over the log.
-func writeSections(queues []*queue.Capture, at time.Time, payload func(index uint64) ([]byte, error), emit func(backup.Record) error) error {
-	r := entryReader{payload: payload}
+func writeSections(queues []*queue.Capture, at time.Time, from storage, emit func(backup.Record) error) error {
+	r := entryReader{payload: from.payload, segments: segmentReader{read: from.segment}}
 	for len(queues) > 0 {
 		n := smallQueues(queues)
 		if err := r.prefetch(queues[:n]); err != nil {
@@ -58,12 +65,12 @@ type location struct {
 	modification *queue.Modification
 }
 
-// messagesOf yields each message's location and backup record. The record is reused between iterations. The caller must read the record's
-// remaining fields from the log.
+// messagesOf yields the location and backup record of each message in the log. The record is reused between iterations. The caller must read
+// the record's remaining fields from the log.
 func messagesOf(q *queue.Capture) iter.Seq2[location, *backup.Message] {
 	return func(yield func(location, *backup.Message) bool) {
 		var m backup.Message
-		for it := range q.Queued() {
+		for it := range q.QueuedInLog() {
 			m = backup.Message{
 				State: backup.Queued, Seq: it.Seq, Enqueued: it.At,
 				Returned: it.Returned, Failed: it.Failed, Delivered: it.Delivered || it.Seq <= q.Mark || it.Returned > 0,
@@ -92,6 +99,7 @@ func messagesOf(q *queue.Capture) iter.Seq2[location, *backup.Message] {
 // entryReader reads messages from log entries.
 type entryReader struct {
 	payload    func(index uint64) ([]byte, error)
+	segments   segmentReader
 	messages   queue.MessageReader
 	prefetched map[uint64][]byte // log entries by index, reduced to the messages of the prefetched queues
 	index      uint64            // log index of the current batch, or 0 if no batch is loaded
@@ -141,9 +149,22 @@ func (r *entryReader) writeSection(q *queue.Capture, at time.Time, emit func(bac
 	if err != nil {
 		return err
 	}
+	for _, s := range q.Segments {
+		if err := r.segments.write(s, q.Mark, emit); err != nil {
+			return err
+		}
+	}
+	written := uint64(0) // sequence number of the last record of the latest sub-batch
 	for ref, m := range messagesOf(q) {
+		if m.State == backup.Queued && m.Seq <= written {
+			continue
+		}
 		if m.Message, err = r.message(ref.Ref); err != nil {
 			return fmt.Errorf("log entry %d: %w", ref.Index, err)
+		}
+		if m.IsSubBatch() {
+			m.ClearPosition()
+			written = m.Seq + uint64(m.Ordinals()) - 1
 		}
 		ref.modification.ApplyTo(&m.Message)
 		if err := emit(m); err != nil {

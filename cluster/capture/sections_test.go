@@ -39,10 +39,10 @@ func TestSmallQueuesShareOnePassOverTheLog(t *testing.T) {
 	var bodies []string
 	buf := make([]byte, 1<<10)
 	err := writeSections(captures, time.Time{},
-		func(index uint64) ([]byte, error) {
+		storage{payload: func(index uint64) ([]byte, error) {
 			read = append(read, index)
 			return buf[:copy(buf, log[index-1])], nil
-		},
+		}},
 		func(r backup.Record) error {
 			if m, ok := r.(*backup.Message); ok {
 				bodies = append(bodies, string(m.Body))
@@ -61,7 +61,7 @@ func TestAMissingMessageFailsTheBackup(t *testing.T) {
 	for _, queues := range []int{1, 2} {
 		captures, log := interleaved(t, queues, 1)
 		compacted := func(uint64) ([]byte, error) { return queue.Thin(log[0], nil), nil }
-		if err := writeSections(captures, time.Time{}, compacted, func(backup.Record) error { return nil }); !errors.Is(err, queue.ErrMalformed) {
+		if err := writeSections(captures, time.Time{}, storage{payload: compacted}, func(backup.Record) error { return nil }); !errors.Is(err, queue.ErrMalformed) {
 			t.Errorf("with %d queues: %v", queues, err)
 		}
 	}
@@ -81,7 +81,7 @@ func TestBackupIncludesAnnotationsAddedByConsumers(t *testing.T) {
 	)})
 	var got []string
 	err = writeSections([]*queue.Capture{s.Queue(1).Capture(nil), s.Queue(2).Capture(nil)}, time.Time{},
-		func(uint64) ([]byte, error) { return log[0], nil },
+		storage{payload: func(uint64) ([]byte, error) { return log[0], nil }},
 		func(r backup.Record) error {
 			if m, ok := r.(*backup.Message); ok {
 				got = append(got, string(m.Extensions.Annotations()))

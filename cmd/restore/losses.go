@@ -153,7 +153,7 @@ func (r *risk) add(m *backup.Message, now time.Time) {
 			return
 		}
 	}
-	r.messages++
+	r.messages += int64(m.Ordinals())
 	r.bytes += int64(len(m.Body))
 	r.oldest, r.expiring = max(r.oldest, age), r.expiring || (m.TTL >= 0 && m.TTL < age)
 }

@@ -40,15 +40,18 @@ func (r *run) loadPass(ctx context.Context, queues []restore.Queue) error {
 	}
 	sending := false
 	report, err := r.upload(ctx, "restoring", func(record backup.Record) (send, last bool) {
+		n := uint64(1)
 		switch record := record.(type) {
 		case *backup.Queue:
 			sending = wanted[restore.NameOf(record)]
-		case *backup.Message, *backup.Window, *backup.Stamps:
+		case *backup.Message:
+			n = uint64(record.Ordinals())
+		case *backup.Window, *backup.Stamps, *backup.Tracking:
 		default:
 			return false, false
 		}
 		if sending {
-			records--
+			records -= n
 		}
 		return sending, records == 0
 	})
