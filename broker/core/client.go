@@ -94,6 +94,8 @@ type Client struct {
 	mu          sync.Mutex // never held while a front end is called
 	sessions    []*Session
 	subscribers map[*Subscriber]struct{}
+
+	streamSubscriptions []*StreamSubscription // guarded by mu
 }
 
 // NewClient returns a client that is not logged in yet. info must include the protocol and addresses. The ID is

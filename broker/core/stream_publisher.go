@@ -1,0 +1,188 @@
+package core
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/internal/streamentry"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// noProperties is an empty AMQP 0-9-1 property list. It is never changed.
+var noProperties [2]byte
+
+// StreamPublisherOptions describe a StreamPublisher.
+type StreamPublisherOptions struct {
+	Reference       string // turns on deduplication, unless it is empty
+	MaxUncompressed int    // bytes of a sub-batch
+	// Confirms receives the outcome of each entry, with its publishing ID as the tag. An entry that is not stored because the stream has been
+	// deleted is never confirmed.
+	Confirms confirm.Hearer
+}
+
+// StreamPublisher publishes entries of the stream protocol directly to one stream. As in RabbitMQ, it needs the write permission for that
+// stream, and bypasses exchanges, interceptors and the firehose. Only the client's goroutine may use it.
+//
+// A named publisher is unusable after any failure, because the stream refuses all later IDs. Otherwise a resend of the failed entry would
+// be dropped as a duplicate, and confirmed.
+type StreamPublisher struct {
+	Queue *topology.Queue // must not be changed
+
+	s          *Session // has the publisher's statistics and flow control state
+	reference  []byte
+	limits     streamentry.Limits
+	checkedAt  time.Time // the arrival time of the input for which the permission was last checked
+	p          Publication
+	extensions queue.Extensions
+	outcomes   streamOutcomes
+	highest    uint64 // the highest ID that was sent
+}
+
+// streamOutcomes counts a StreamPublisher's confirmed entries.
+type streamOutcomes struct {
+	next      confirm.Hearer
+	confirmed atomic.Uint64
+}
+
+func (o *streamOutcomes) Confirmed(ids []uint64, err error) {
+	if err == nil {
+		o.confirmed.Add(uint64(len(ids)))
+	}
+	o.next.Confirmed(ids, err)
+}
+
+// NewStreamPublisher returns a publisher, which the caller must close. It fails while a resource alarm blocks the stream.
+func (c *Client) NewStreamPublisher(ctx context.Context, stream string, o StreamPublisherOptions) (*StreamPublisher, error) {
+	q, err := c.usableStream(ctx, stream, auth.Write)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkReference("publisher reference", o.Reference); err != nil {
+		return nil, err
+	}
+	sp := &StreamPublisher{Queue: q, reference: []byte(o.Reference), outcomes: streamOutcomes{next: o.Confirms}}
+	sp.limits = streamentry.Limits{Uncompressed: o.MaxUncompressed, Message: int(c.cfg.MaxMessageBytes)}
+	sp.p.Message = queue.Message{Properties: noProperties[:], TTL: queue.NoTTL}
+	sp.p.Route.Queues = []queue.ID{q.ID}
+	sp.s, err = c.NewSession(ctx, SessionOptions{Confirms: &sp.outcomes})
+	if err != nil {
+		return nil, err
+	}
+	if err := sp.s.awaitAlarms(ctx, sp.p.Route.Queues, true); err != nil {
+		sp.s.Close()
+		return nil, err
+	}
+	sp.s.targets.add(sp.p.Route.Queues)
+	return sp, nil
+}
+
+// CheckAccess checks the write permission again.
+func (sp *StreamPublisher) CheckAccess() error {
+	return sp.s.c.CheckQueueAccess(auth.Write, sp.Queue.Name)
+}
+
+// Admit must precede the entries of each frame. It checks the metadata lease and the permission, and waits while an alarm blocks the stream.
+//
+// Admit, Publish and PublishBatch may call Conn.Attend. They return ErrSessionStopped if the publisher was closed meanwhile.
+func (sp *StreamPublisher) Admit(ctx context.Context) error {
+	c := sp.s.c
+	c.watchFlow()
+	received := c.requestTime()
+	if !c.cfg.Lease.Covers(received) {
+		sp.checkedAt = time.Time{}
+		if err := c.awaitPublishLease(ctx, received, true); err != nil {
+			return fmt.Errorf("%w: %w", ErrNoLease, err)
+		}
+	}
+	if sp.checkedAt != received {
+		if err := sp.CheckAccess(); err != nil {
+			return err
+		}
+		sp.checkedAt = received
+	}
+	return sp.s.awaitAlarms(ctx, sp.p.Route.Queues, false)
+}
+
+// Publish publishes one message. The caller sets e's ID and filter value. Publish blocks while a quota applies or too many bytes are in
+// flight. If it returns an error, the entry gets no outcome.
+func (sp *StreamPublisher) Publish(ctx context.Context, e *queue.StreamEntry, data []byte) error {
+	s, m := sp.s, &sp.p.Message
+	if err := s.c.CheckBodySize(uint64(len(data))); err != nil {
+		return err
+	}
+	if len(sp.reference) > 0 {
+		// Once every earlier entry is confirmed, there is nothing to wait for, and the stream may have forgotten an idle publisher.
+		e.Publisher, e.Previous, e.HasPrevious = sp.reference, sp.highest, sp.outcomes.confirmed.Load() < s.publishes.sent
+	}
+	sp.extensions = e.AppendTo(sp.extensions[:0])
+	m.Body, m.Extensions = data, sp.extensions
+	err := s.awaitQuotas(ctx, &sp.p)
+	if err == nil {
+		sp.highest = max(sp.highest, e.ID)
+		sp.count(len(data))
+		err = s.sendTo(ctx, sp.p.Route.Queues, m, confirm.Receipt{Confirms: confirmedOutcomes{s}, Tag: e.ID, MayFail: true, MustStore: true})
+	}
+	m.Body = nil // do not keep the front end's read buffer in memory
+	return err
+}
+
+func (sp *StreamPublisher) count(bytes int) {
+	sp.s.publishes.sent++
+	n := sp.s.pendingTally()
+	n.published[stats.Publish]++
+	n.published[stats.PublishConfirm]++
+	n.published[stats.Routed]++
+	n.sizes.Note(uint64(bytes))
+}
+
+// PublishBatch is like Publish, for a sub-batch. The caller also sets e's records, codec and uncompressed size.
+func (sp *StreamPublisher) PublishBatch(ctx context.Context, e *queue.StreamEntry, data []byte) error {
+	if err := sp.validate(ctx, e, data); err != nil {
+		return err
+	}
+	if sp.s.c.quotas.Limited() {
+		var empty Publication
+		for range e.Records - 1 { // a rate quota counts every record
+			if err := sp.s.awaitQuotas(ctx, &empty); err != nil {
+				return err
+			}
+			empty.Message.Extensions = nil
+		}
+	}
+	return sp.Publish(ctx, e, data)
+}
+
+// validate decompresses a sub-batch within the memory budget, so that no consumer can meet a sub-batch that it cannot read.
+func (sp *StreamPublisher) validate(ctx context.Context, e *queue.StreamEntry, data []byte) error {
+	if err := sp.limits.Check(e, data); err != nil {
+		return errorf(PreconditionFailed, "%v", err)
+	}
+	c := sp.s.c
+	var memory Partial
+	defer c.ReleasePartial(&memory)
+	if err := c.ReservePartial(&memory, 0, streamentry.DecompressedSize(e)); err != nil {
+		return err
+	}
+	if err := c.AwaitMemory(ctx); err != nil {
+		return err
+	}
+	if sp.s.stopped.Load() {
+		return ErrSessionStopped
+	}
+	if err := sp.limits.Validate(e, data); err != nil {
+		return errorf(PreconditionFailed, "%v", err)
+	}
+	return nil
+}
+
+// AwaitOutcomes waits until the published entries have their outcomes, or until ctx ends.
+func (sp *StreamPublisher) AwaitOutcomes(ctx context.Context) error { return sp.s.publishes.await(ctx) }
+
+// Close removes the publisher. Entries in flight still get their outcomes.
+func (sp *StreamPublisher) Close() { sp.s.Close() }

@@ -1,0 +1,200 @@
+package core
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/arguments"
+	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// StreamSubscriptionOptions describe a StreamSubscription.
+type StreamSubscriptionOptions struct {
+	Tag string
+	// Start has the stream protocol's meaning: FromLast is the last chunk, and a sequence number past the end is the end.
+	Start     leader.Start
+	Arguments map[string]any // for listings; must not be changed
+}
+
+// StreamSubscription reads a stream in chunks for a client of the stream protocol. The client's goroutine calls Join, CheckAccess and Close.
+// One other goroutine may call the remaining methods, and ends with Finish.
+type StreamSubscription struct {
+	Queue *topology.Queue // must not be changed
+
+	listed *Subscriber // describes the subscription in listings and events
+	reader leader.StreamReader
+	memory readMemory
+	active atomic.Bool
+}
+
+// NewStreamSubscription checks the read permission and starts reading.
+func (s *Session) NewStreamSubscription(ctx context.Context, stream string, o StreamSubscriptionOptions) (*StreamSubscription, error) {
+	c := s.c
+	q, err := c.usableStream(ctx, stream, auth.Read)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.footprint.CheckFit(streamSubscriptionBytes(o.Arguments)); err != nil {
+		return nil, &Error{Kind: PreconditionFailed, Text: "cannot add the consumer: " + err.Error(), Cause: budget.ErrFull}
+	}
+	ctx, cancel := c.CallContext(ctx)
+	defer cancel()
+	reader, err := c.openStreamReader(ctx, q.ID, o.Tag, o.Start)
+	if err != nil {
+		return nil, aboutQueue(q.VHost, q.Name, err)
+	}
+	listed := &Subscriber{
+		ConsumeOptions: ConsumeOptions{Tag: o.Tag, NoAck: true, Arguments: o.Arguments}, Source: Source{Queue: q, Type: stats.Stream},
+		Memory: c.deliveries.Holder(1), session: s,
+	}
+	k := &StreamSubscription{Queue: q, listed: listed, reader: reader, memory: readMemory{holder: listed.Memory}}
+	k.active.Store(true)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.streamSubscriptions = append(c.streamSubscriptions, k)
+	c.footprint.Charge(streamSubscriptionBytes(o.Arguments))
+	c.protocolStats.Consumers.Add(1)
+	if c.reportsEvents() {
+		c.cfg.Events.ConsumerAdded(&c.Info, 0, listed)
+	}
+	return k, nil
+}
+
+// streamSubscriptionBytes estimates the memory of an idle subscription, with its goroutine and the front end's copies of its arguments.
+func streamSubscriptionBytes(args map[string]any) int64 {
+	return 4*consumerBytes + 3*budget.SizeOf(args)
+}
+
+func (c *Client) openStreamReader(ctx context.Context, q queue.ID, tag string, start leader.Start) (leader.StreamReader, error) {
+	start, err := c.resolveChunkStart(ctx, q, start)
+	if err != nil {
+		return nil, err
+	}
+	return c.cfg.Streams.Readers.OpenReader(ctx, q, leader.Consumer{Tag: tag, Since: c.cfg.Clock.Now(), Start: start})
+}
+
+// resolveChunkStart converts StreamSubscriptionOptions.Start to a reader's start. It gets the bounds from the stream's leader, because a
+// lagging replica would mistake a valid offset for one past the end.
+func (c *Client) resolveChunkStart(ctx context.Context, q queue.ID, start leader.Start) (leader.Start, error) {
+	switch start.From {
+	case leader.FromTime:
+		return startAt(start.At), nil
+	case leader.FromFirst, leader.FromNext:
+		return start, nil
+	}
+	b, err := c.cfg.Streams.Tracking.Bounds(ctx, q)
+	seq := start.Seq
+	if start.From == leader.FromLast {
+		seq = b.LastChunk
+	}
+	return leader.Start{From: leader.FromSeq, Seq: min(max(seq, b.First), b.Next)}, err
+}
+
+// Join adds the subscription to a group of single active consumers. It sets m's partition and connection.
+func (k *StreamSubscription) Join(ctx context.Context, m leader.GroupMember) (_ leader.GroupMembership, err error) {
+	s := k.listed.session
+	if m.Group == "" {
+		return nil, errorf(PreconditionFailed, "a single active consumer of stream '%s' needs the property 'name'", k.Queue.Name)
+	}
+	if m.SuperStream != "" {
+		m.Partition, err = SuperStreams{Session: s}.index(ctx, m.SuperStream, k.Queue.Name)
+		if err != nil {
+			return nil, err
+		}
+		if m.Partition < 0 {
+			s.warnOfArguments(arguments.Consumer, k.Queue.Name, []string{"property super-stream has no effect: the stream is not a numbered partition of it"})
+			m.SuperStream, m.Partition = "", 0
+		}
+	}
+	m.Connection = s.c.Info.Name
+	ctx, cancel := s.c.CallContext(ctx)
+	defer cancel()
+	k.SetActive(false)
+	membership, err := s.c.cfg.Streams.Groups.Join(ctx, k.Queue.ID, m)
+	return membership, aboutQueue(k.Queue.VHost, k.Queue.Name, err)
+}
+
+// SetActive records whether the client has been activated as a single active consumer. Any goroutine may call it.
+func (k *StreamSubscription) SetActive(active bool) { k.active.Store(active) }
+
+// Active is false while a single active consumer waits for its turn. Any goroutine may call it.
+func (k *StreamSubscription) Active() bool { return k.active.Load() }
+
+// CheckAccess checks the read permission again.
+func (k *StreamSubscription) CheckAccess() error {
+	return k.listed.session.c.CheckQueueAccess(auth.Read, k.Queue.Name)
+}
+
+// Seek moves to another start.
+func (k *StreamSubscription) Seek(ctx context.Context, start leader.Start) error {
+	c := k.listed.session.c
+	ctx, cancel := c.CallContext(ctx)
+	defer cancel()
+	start, err := c.resolveChunkStart(ctx, k.Queue.ID, start)
+	if err != nil {
+		return err
+	}
+	return k.reader.Seek(ctx, start)
+}
+
+// Rewind returns to a message that was read but not sent.
+func (k *StreamSubscription) Rewind(ctx context.Context, seq uint64) error {
+	return k.reader.Seek(ctx, leader.Start{From: leader.FromSeq, Seq: seq})
+}
+
+// Position returns the sequence number that is read next.
+func (k *StreamSubscription) Position() uint64 { return k.reader.Position() }
+
+// End returns the sequence number after the last committed message that the subscription knows of.
+func (k *StreamSubscription) End() uint64 { return k.reader.End() }
+
+// Read waits for messages and for memory, and passes the next chunks to encode, which must not keep them. The bytes that encode returns
+// count against the memory budget until Release.
+func (k *StreamSubscription) Read(ctx context.Context, encode func([]queue.StreamChunk) (bytes int, err error)) error {
+	if err := k.reader.Await(ctx); err != nil {
+		return err
+	}
+	return k.memory.read(ctx, k.reader, encode)
+}
+
+// Release frees the memory of the encoded chunks.
+func (k *StreamSubscription) Release() { k.memory.holder.ReleaseAll() }
+
+// Delivered counts messages that were sent to the client.
+func (k *StreamSubscription) Delivered(messages int) {
+	k.reader.Delivered(messages)
+	k.listed.CountDeliveries(messages, 0)
+}
+
+// Finish frees all memory for deliveries.
+func (k *StreamSubscription) Finish() {
+	k.Release()
+	k.memory.holder.End()
+}
+
+// Close removes the subscription. It must be called once.
+func (k *StreamSubscription) Close() {
+	k.reader.Close()
+	c := k.listed.session.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.streamSubscriptions = without(c.streamSubscriptions, k)
+	c.footprint.Release(streamSubscriptionBytes(k.listed.Arguments))
+	c.protocolStats.Consumers.Add(-1)
+	if c.reportsEvents() {
+		c.cfg.Events.ConsumerRemoved(&c.Info, 0, k.listed)
+	}
+}
+
+func (k *StreamSubscription) describe() ConsumerInfo {
+	l := k.listed
+	return ConsumerInfo{
+		Connection: &l.session.c.Info, Queue: k.Queue.ID, Tag: l.Tag, NoAck: true, Arguments: l.Arguments,
+		Active: k.Active(), WaitingForMemory: l.Memory.Waiting(),
+	}
+}

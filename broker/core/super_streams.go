@@ -1,0 +1,287 @@
+package core
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/typed"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+const partitionOrder = "x-stream-partition-order"
+
+// SuperStreams manages super streams. A super stream is an exchange, and its partitions are the streams that are bound to that exchange.
+// SuperStreams also works with the session of a Request, except for Route.
+type SuperStreams struct {
+	Session       *Session
+	MaxPartitions int // for Create
+}
+
+// SuperStreamSpec describes a new super stream.
+type SuperStreamSpec struct {
+	Name        string
+	Partitions  []string
+	BindingKeys []string          // one per partition
+	Arguments   map[string]string // of each partition; see StreamAdmin.Create
+}
+
+// Create creates the exchange, the partitions and their bindings. After a failure, it deletes what it has created.
+func (ss SuperStreams) Create(ctx context.Context, spec SuperStreamSpec) error {
+	s := ss.Session
+	spec, err := ss.validate(spec)
+	if err != nil {
+		return err
+	}
+	if err := s.c.RequireLease(ctx); err != nil {
+		return err
+	}
+	if err := ss.checkManagement(spec.Name, spec.Partitions); err != nil {
+		return err
+	}
+	args, err := StreamAdmin{s}.queueArguments(spec.Name, spec.Arguments)
+	if err != nil {
+		return err
+	}
+	args["x-queue-leader-locator"] = cmp.Or(spec.Arguments["queue-leader-locator"], "balanced")
+	if err := ss.checkNamesAreFree(&spec); err != nil {
+		return err
+	}
+	return s.c.PaceChanges(ctx, 1+2*len(spec.Partitions), func(ctx context.Context) error { return ss.create(ctx, &spec, args) })
+}
+
+// validate returns the spec with clean names.
+func (ss SuperStreams) validate(spec SuperStreamSpec) (_ SuperStreamSpec, err error) {
+	spec.Name, err = newStreamName(spec.Name)
+	switch n := len(spec.Partitions); {
+	case err != nil:
+		return spec, err
+	case n != len(spec.BindingKeys):
+		return spec, errorf(PreconditionFailed, "super stream '%s' has %d partitions, but %d binding keys", spec.Name, n, len(spec.BindingKeys))
+	case n > ss.MaxPartitions:
+		return spec, errorf(PreconditionFailed, "super stream '%s' has %d partitions, but stream.max_super_stream_partitions is %d", spec.Name, n, ss.MaxPartitions)
+	}
+	spec.Partitions = slices.Clone(spec.Partitions)
+	seen := make(map[string]bool)
+	for i, name := range spec.Partitions {
+		name, err = newStreamName(name)
+		switch {
+		case err != nil:
+			return spec, err
+		case seen[name]:
+			return spec, errorf(PreconditionFailed, "super stream '%s' lists partition '%s' twice", spec.Name, name)
+		case len(spec.BindingKeys[i]) > maxNameBytes:
+			return spec, errorf(PreconditionFailed, "the binding key of partition '%s' is longer than %d bytes", name, maxNameBytes)
+		}
+		spec.Partitions[i], seen[name] = name, true
+	}
+	return spec, nil
+}
+
+// checkManagement checks the permissions to declare the exchange and the partitions, and to bind them.
+func (ss SuperStreams) checkManagement(name string, partitions []string) error {
+	c := ss.Session.c
+	err := cmp.Or(c.CheckExchangeAccess(auth.Configure, name), c.CheckExchangeAccess(auth.Read, name))
+	for i := 0; i < len(partitions) && err == nil; i++ {
+		err = cmp.Or(c.CheckQueueAccess(auth.Configure, partitions[i]), c.CheckQueueAccess(auth.Write, partitions[i]))
+	}
+	return err
+}
+
+func (ss SuperStreams) checkNamesAreFree(spec *SuperStreamSpec) error {
+	s := ss.Session
+	return s.c.view(func(t *topology.Topology) error {
+		if t.Exchange(s.vhost(), spec.Name) != nil {
+			return StreamAdmin{s}.exists("super stream", spec.Name)
+		}
+		for _, name := range spec.Partitions {
+			if t.LiveQueue(s.vhost(), name) != nil {
+				return StreamAdmin{s}.exists("partition", name)
+			}
+		}
+		return nil
+	})
+}
+
+func (ss SuperStreams) create(ctx context.Context, spec *SuperStreamSpec, args map[string]any) error {
+	s := ss.Session
+	exchange := topology.Exchange{Name: spec.Name, Type: topology.Direct, Durable: true, Arguments: topology.Arguments{"x-super-stream": true}}
+	isNew, err := s.DeclareExchange(ctx, exchange)
+	if err != nil {
+		return err
+	}
+	if !isNew {
+		return StreamAdmin{s}.exists("super stream", spec.Name)
+	}
+	var created []string
+	for i := 0; i < len(spec.Partitions) && err == nil; i++ {
+		err = StreamAdmin{s}.create(ctx, spec.Partitions[i], maps.Clone(args))
+		if err == nil {
+			created = spec.Partitions[:i+1]
+		}
+	}
+	for i := 0; i < len(created) && err == nil; i++ {
+		order := topology.Arguments{partitionOrder: int64(i)}
+		err = s.Bind(ctx, topology.Binding{Source: spec.Name, Destination: created[i], RoutingKey: spec.BindingKeys[i], Arguments: order})
+	}
+	if err == nil {
+		return nil
+	}
+	if undoErr := ss.remove(context.WithoutCancel(ctx), spec.Name, created); undoErr != nil {
+		s.Logger().Error("cannot remove an incomplete super stream; delete its exchange and partitions", "super_stream", spec.Name, "error", undoErr)
+	}
+	return err
+}
+
+// remove deletes the exchange last, so that a deletion that fails halfway can be repeated.
+func (ss SuperStreams) remove(ctx context.Context, name string, partitions []string) error {
+	for _, partition := range partitions {
+		if _, err := ss.Session.DeleteQueue(ctx, partition, false, false); err != nil {
+			return err
+		}
+	}
+	return ss.Session.DeleteExchange(ctx, name, false)
+}
+
+// Delete deletes the exchange and its partitions.
+func (ss SuperStreams) Delete(ctx context.Context, name string) error {
+	c := ss.Session.c
+	name = c.existingName(name)
+	if err := c.RequireLease(ctx); err != nil {
+		return err
+	}
+	if err := cmp.Or(c.CheckExchangeAccess(auth.Configure, name), topology.CheckExchangeDeletion(c.Info.VHost, name)); err != nil {
+		return err
+	}
+	partitions, err := ss.partitions(ctx, name)
+	if err != nil {
+		return err
+	}
+	if err := ss.checkManagement(name, partitions); err != nil {
+		return err
+	}
+	return ss.remove(ctx, name, partitions)
+}
+
+// Partitions returns the partitions in order. It needs the read or the write permission for the exchange and for each partition.
+func (ss SuperStreams) Partitions(ctx context.Context, name string) ([]string, error) {
+	c := ss.Session.c
+	name = c.existingName(name)
+	if err := c.preferLease(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.checkAnyOf(c.exchangeResource(name), auth.Read, auth.Write); err != nil {
+		return nil, err
+	}
+	partitions, err := ss.partitions(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return ss.permitted(partitions, auth.Read, auth.Write)
+}
+
+// permitted returns the partitions if the client has any of the permissions for each.
+func (ss SuperStreams) permitted(partitions []string, anyOf ...auth.Access) ([]string, error) {
+	for _, name := range partitions {
+		if err := ss.Session.c.checkAnyOf(auth.Resource{VHost: ss.Session.vhost(), Name: name}, anyOf...); err != nil {
+			return nil, err
+		}
+	}
+	return partitions, nil
+}
+
+// partitionBinding is the binding of one partition.
+type partitionBinding struct {
+	stream  string
+	order   int64 // math.MaxInt64 if the binding has no valid order
+	created uint64
+}
+
+// bindings returns the exchange's bindings to streams. Clients hash over this list, so every node must return the same order.
+func (ss SuperStreams) bindings(ctx context.Context, name string) (list []partitionBinding, err error) {
+	vhost := ss.Session.vhost()
+	err = ss.Session.c.lookup(ctx, func(t *topology.Topology) error {
+		if t.Exchange(vhost, name) == nil {
+			return topology.ExchangeNotFound(vhost, name)
+		}
+		for b := range t.EachBindingFrom(vhost, name) {
+			if q := t.LiveQueue(vhost, b.Destination); b.ToExchange || q == nil || !q.Stream() {
+				continue
+			}
+			order, invalid := typed.Integer(b.Arguments[partitionOrder])
+			if invalid != nil {
+				order = math.MaxInt64
+			}
+			list = append(list, partitionBinding{b.Destination, order, b.Serial})
+		}
+		return nil
+	})
+	slices.SortFunc(list, func(a, b partitionBinding) int {
+		return cmp.Or(cmp.Compare(a.order, b.order), cmp.Compare(a.created, b.created), strings.Compare(a.stream, b.stream))
+	})
+	return list, err
+}
+
+func (ss SuperStreams) partitions(ctx context.Context, name string) (streams []string, err error) {
+	bindings, err := ss.bindings(ctx, name)
+	for _, b := range bindings {
+		streams = append(streams, b.stream)
+	}
+	return streams, err
+}
+
+// index returns a partition's number for the election of single active consumers. As in RabbitMQ, that is the order of its binding or else
+// the number that ends its name. The result is negative if the stream is not a partition or has no number.
+func (ss SuperStreams) index(ctx context.Context, name, stream string) (int, error) {
+	bindings, err := ss.bindings(ctx, name)
+	if err != nil && !errors.Is(err, topology.ErrNotFound) {
+		return 0, err
+	}
+	i := slices.IndexFunc(bindings, func(b partitionBinding) bool { return b.stream == stream })
+	if i < 0 {
+		return -1, nil
+	}
+	var number any = bindings[i].order
+	if hyphen := strings.LastIndexByte(stream, '-'); bindings[i].order == math.MaxInt64 && hyphen >= 0 {
+		number = stream[hyphen+1:]
+	}
+	index, invalid := typed.IntegerIn(number, 0, math.MaxInt32)
+	if invalid != nil {
+		return -1, nil
+	}
+	return int(index), nil
+}
+
+// Route returns the streams to which the exchange routes a key. It needs the write permission for the exchange and for those streams.
+func (ss SuperStreams) Route(ctx context.Context, name, key string) (streams []string, err error) {
+	c := ss.Session.c
+	name = c.existingName(name)
+	if err := c.preferLease(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.CheckExchangeAccess(auth.Write, name); err != nil {
+		return nil, err
+	}
+	view, err := message.Parse(noProperties[:])
+	if err != nil {
+		return nil, err
+	}
+	route := c.cfg.Routes.Route(c.Info.VHost, name, key, nil, &view)
+	if route.Exchange == nil {
+		return nil, topology.ExchangeNotFound(c.Info.VHost, name)
+	}
+	c.cfg.Definitions.View(func(t *topology.Topology) {
+		for _, id := range route.Queues {
+			if q := t.QueueByID(id); q != nil && q.Stream() {
+				streams = append(streams, q.Name)
+			}
+		}
+	})
+	return ss.permitted(streams, auth.Write)
+}
