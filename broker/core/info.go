@@ -218,8 +218,11 @@ func (s *Session) channelHistory() *stats.History {
 func (b *Broker) Consumers() (list []ConsumerInfo) {
 	for _, c := range b.named("") {
 		c.mu.Lock()
-		subscribers := slices.Collect(maps.Keys(c.subscribers))
+		subscribers, streams := slices.Collect(maps.Keys(c.subscribers)), slices.Clone(c.streamSubscriptions)
 		c.mu.Unlock()
+		for _, k := range streams {
+			list = append(list, k.describe())
+		}
 		for _, k := range subscribers {
 			filter, err := typed.Text(k.Arguments[FilterArgument])
 			if err != nil {

@@ -171,7 +171,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "broker/internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
+	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "broker/internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))
