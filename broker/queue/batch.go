@@ -106,16 +106,25 @@ func kindOf(batch []byte) (byte, error) {
 // reader decodes values from the front of b. After a truncated value, r.bad is true and all reads return zero. Callers must check r.bad
 // when they finish, and before allocating memory based on a decoded count.
 type reader struct {
-	b     []byte
-	bad   bool
-	vhost string // the last virtual host name read, reused to save allocations
+	b       []byte
+	bad     bool
+	missing uint64 // if the input ended too early, a lower bound for the number of missing bytes
+	vhost   string // the last virtual host name read, reused to save allocations
 }
 
 func (r *reader) fail() { r.b, r.bad = nil, true }
 
+// truncated fails because the input lacks at least n bytes.
+func (r *reader) truncated(n uint64) {
+	if !r.bad {
+		r.missing = n
+	}
+	r.fail()
+}
+
 func (r *reader) take(n uint64) []byte {
 	if n > uint64(len(r.b)) {
-		r.fail()
+		r.truncated(n - uint64(len(r.b)))
 		return nil
 	}
 	v := r.b[:n:n]
@@ -125,7 +134,7 @@ func (r *reader) take(n uint64) []byte {
 
 func (r *reader) u8() uint8 {
 	if len(r.b) < 1 {
-		r.fail()
+		r.truncated(1)
 		return 0
 	}
 	v := r.b[0]
@@ -166,7 +175,11 @@ func (r *reader) u64() uint64 {
 // uvarint reads an unsigned varint. It rejects non-minimal forms, so that each value has one encoding.
 func (r *reader) uvarint() uint64 {
 	v, n := binary.Uvarint(r.b)
-	if n <= 0 || (n > 1 && r.b[n-1] == 0) {
+	if n == 0 {
+		r.truncated(1)
+		return 0
+	}
+	if n < 0 || (n > 1 && r.b[n-1] == 0) {
 		r.fail()
 		return 0
 	}

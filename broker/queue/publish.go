@@ -187,6 +187,7 @@ type rawMessage struct {
 	check         []byte // the encoded DuplicateCheck; nil if there is none
 	flags         byte
 	end           int // offset of the next message in the batch
+	missing       int // after a failed parse, a lower bound for the missing bytes; 0 if more input would not help
 }
 
 // toMessage returns the Message, with its strings copied out of the batch.
@@ -248,14 +249,18 @@ func (m *rawMessage) parse(b []byte) (ok bool) {
 	m.key = r.take(r.uvarint())
 	m.Properties = r.take(r.uvarint())
 	m.Body = r.take(r.uvarint())
-	m.end = len(b) - len(r.b)
+	m.end, m.missing = len(b)-len(r.b), int(min(r.missing, math.MaxInt32))
 	return !r.bad
 }
 
 // keys reads a count and that many routing keys. Each key takes at least one byte, so a count above the remaining length is malformed.
 func (r *reader) keys() []string {
 	n := r.uvarint()
-	if n == 0 || n > uint64(len(r.b)) {
+	if n > uint64(len(r.b)) {
+		r.truncated(n - uint64(len(r.b)))
+		return nil
+	}
+	if n == 0 {
 		r.fail()
 		return nil
 	}

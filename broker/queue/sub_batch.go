@@ -99,9 +99,13 @@ func (p *publishBatch) repeatsOffset(s *Section) bool {
 }
 
 // firstRecord returns the first ordinal of the message that has the given ordinal and number of records.
-func (p *publishBatch) firstRecord(ordinal uint32, records int) uint32 {
+func firstRecord(ordinal uint32, records int, offset func(ordinal uint32) int) uint32 {
 	lowest := ordinal - min(ordinal, uint32(records-1))
-	return lowest + uint32(sort.Search(int(ordinal-lowest), func(i int) bool { return p.offset(lowest+uint32(i)) == p.offset(ordinal) }))
+	return lowest + uint32(sort.Search(int(ordinal-lowest), func(i int) bool { return offset(lowest+uint32(i)) == offset(ordinal) }))
+}
+
+func (p *publishBatch) firstRecord(ordinal uint32, records int) uint32 {
+	return firstRecord(ordinal, records, p.offset)
 }
 
 // verifyOrdinals checks the ordinals of m, which start at first, and returns their number.

@@ -198,26 +198,6 @@ func (p *proposal) settle() {
 	}
 }
 
-// logMessage reads a message from its log entry.
-func (g *Group) logMessage(ref queue.Ref) (m queue.Message, fromDisk bool, err error) {
-	batch, fromDisk, err := g.payload(ref.Index)
-	if err != nil {
-		return m, false, fmt.Errorf("group %d: %w", g.id, err)
-	}
-	m, err = g.reader.Read(batch, ref.Ordinal)
-	m.SetEntrySize(len(batch))
-	return m, fromDisk, err
-}
-
-// logEncoded reads an encoded message from its log entry.
-func (g *Group) logEncoded(ref queue.Ref) ([]byte, error) {
-	batch, _, err := g.payload(ref.Index)
-	if err != nil {
-		return nil, fmt.Errorf("group %d: %w", g.id, err)
-	}
-	return queue.EncodedMessage(batch, ref.Ordinal)
-}
-
 // Locked calls f with the state locked, so that no entry is applied meanwhile.
 func (g *Group) Locked(f func(*queue.State)) { g.fsm.locked(f) }
 

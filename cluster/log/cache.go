@@ -8,7 +8,7 @@ import (
 
 const (
 	// entryCost is the per-entry memory overhead of one slot and one map element. For small entries, the overhead dominates.
-	entryCost = 208
+	entryCost = 216
 	// blockSlots is the number of slots that are allocated together.
 	blockSlots = 256
 )
@@ -33,25 +33,36 @@ type cacheKey struct {
 	ingested     bool
 }
 
-// slot holds a cached entry. Removing the entry only empties the slot. Slots are freed in FIFO order.
+// slot holds a cached entry, or the parts of one. Removing the entry only empties the slot. Slots are freed in FIFO order.
 type slot struct {
-	key  cacheKey
-	log  raft.Log
-	cost int64
+	key   cacheKey
+	log   raft.Log // without data if parts is set
+	parts *Parts
+	cost  int64
 }
 
 func newCache(budget int64) *cache {
 	return &cache{budget: budget, shared: sharedEntries{}, slots: map[cacheKey]uint64{}}
 }
 
+// get returns a whole entry.
 func (c *cache) get(key cacheKey) (raft.Log, bool) {
+	e, parts, ok := c.getOrParts(key)
+	return e, ok && parts == nil
+}
+
+// getOrParts returns a whole entry if possible, or else an entry without data and its parts.
+func (c *cache) getOrParts(key cacheKey) (raft.Log, *Parts, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n, ok := c.slots[key]
-	if !ok {
-		return c.shared.get(key)
+	if ok && c.at(n).parts == nil {
+		return c.at(n).log, nil, true
 	}
-	return c.at(n).log, true
+	if e, shared := c.shared.get(key); shared || !ok {
+		return e, nil, shared
+	}
+	return c.at(n).log, c.at(n).parts, true
 }
 
 // add caches entries without copying their bytes.
@@ -66,17 +77,44 @@ func (c *cache) add(group uint64, ingested bool, logs ...*raft.Log) {
 			continue
 		}
 		c.dropLocked(key)
-		for c.used+cost > c.budget {
-			c.evictLocked()
-		}
-		if c.tail-c.first == uint64(len(c.blocks)*blockSlots) {
-			c.blocks = append(c.blocks, new([blockSlots]slot))
-		}
-		*c.at(c.tail) = slot{key: key, log: *e, cost: cost}
-		c.slots[key] = c.tail
-		c.used += cost
-		c.tail++
+		*c.pushLocked(key, cost) = slot{key: key, log: *e, cost: cost}
 	}
+}
+
+// addParts caches the parts of an entry, or updates their size and makes them the newest. It does not replace a whole entry.
+func (c *cache) addParts(parts *Parts, bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	key, cost := parts.at.key(), entryCost+bytes
+	if n, ok := c.slots[key]; ok && c.at(n).parts == nil {
+		return
+	}
+	c.dropLocked(key)
+	if cost <= c.budget {
+		*c.pushLocked(key, cost) = slot{key: key, log: raft.Log{Index: key.index, Term: parts.term}, parts: parts, cost: cost}
+	}
+}
+
+func (c *cache) removeParts(parts *Parts) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if n, ok := c.slots[parts.at.key()]; ok && c.at(n).parts == parts {
+		c.dropLocked(parts.at.key())
+	}
+}
+
+// pushLocked makes room for an entry, and returns its slot for the caller to fill.
+func (c *cache) pushLocked(key cacheKey, cost int64) *slot {
+	for c.used+cost > c.budget {
+		c.evictLocked()
+	}
+	if c.tail-c.first == uint64(len(c.blocks)*blockSlots) {
+		c.blocks = append(c.blocks, new([blockSlots]slot))
+	}
+	c.slots[key] = c.tail
+	c.used += cost
+	c.tail++
+	return c.at(c.tail - 1)
 }
 
 // remove removes a group's entries in [first, last].

@@ -228,7 +228,7 @@ func (w *compaction) entry(ctx context.Context, g *Group, c *survivor) error {
 	if !c.keepAll && w.r.l.cfg.Thin != nil {
 		e.Data = w.r.l.cfg.Thin(e.Data, c.ordinals)
 	}
-	h := entryHead(g.id, &e)
+	h, checksums := encodeEntry(nil, g.id, &e)
 	if c.ingested {
 		h.kind = kindIngested
 	}
@@ -247,6 +247,10 @@ func (w *compaction) entry(ctx context.Context, g *Group, c *survivor) error {
 	}
 	w.add(e.Data)
 	w.add(padding[:h.size()-headBytes-int64(h.bodyBytes)])
+	if len(checksums) > 0 {
+		stamp(checksums, w.out.seed, blockBytes)
+		w.add(checksums)
+	}
 	if x := w.out.index.group(g.id); c.ingested {
 		x.ingest(c.index, uint32(at), h.size())
 	} else {

@@ -68,7 +68,8 @@
 //	3 release   Raft no longer needs the entries up to index, because a snapshot covers them.
 //	            Their bodies stay readable. The Raft log continues at index + 1 or higher.
 //	4 drop      All of the group's earlier records are void.
-//	5 mark      Carries only its synced field. Written without a sync, at most 20 ms after the last sync.
+//	5 mark      Without a body, carries only its synced field. Written without a sync, at most 20 ms after the
+//	            last sync. With a body, holds the block checksums of the previous record; see Partial reads.
 //	6 begin     The first record of a segment. index is the number of the previous segment. term is
 //	            the offset up to which that segment was synced; records beyond it do not count.
 //	7 footer    The body holds the entry offsets and the directory; see below.
@@ -103,6 +104,16 @@
 //	28  4  checksum of the directory
 //	32  4  checksum of the segment's number and nonce
 //	36  4  checksum of bytes 0 to 36
+//
+// # Partial reads
+//
+// An entry or ingested body of at least 8 KiB is followed by a mark with block checksums. The mark has the entry's group and index.
+// Its term field holds the checksum of the entry's body in the low half, and the block size in the high half. A block has 1 KiB in
+// an entry of up to 512 KiB, and up to 16 KiB in a larger one. The mark's body has 4 bytes per block: the checksum of the entry's
+// body from its start to the end of that block. Any range of blocks can thus be verified alone (Group.OpenPayload).
+//
+// The checksums are optional and local to the node. Earlier releases skip them, and compaction writes new ones. If they are missing,
+// corrupt or outdated by a repair, or if a block does not match, the entry is read whole. Only that read reports corruption.
 //
 // # Recovery
 //

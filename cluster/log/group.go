@@ -46,6 +46,8 @@ type Group struct {
 	readMu sync.Mutex
 	reads  [readersMax]uint64 // the next index of each sequential reader
 	reader int
+
+	consumers consumers // the callers of OpenPayload
 }
 
 // readersMax is the number of sequential readers that are tracked per group.
@@ -181,6 +183,10 @@ type location struct {
 	last     uint64 // the group's following entries, up to this index, can also be read from seg
 	changed  uint64
 	ingested bool
+}
+
+func (p *location) key() cacheKey {
+	return cacheKey{group: p.group.id, index: p.index, ingested: p.ingested}
 }
 
 // hasLocked reports whether the group still has data at p. An index of 0 matches any entry in the segment. If p.seg is nil, the result is

@@ -83,7 +83,7 @@ func (h *Hold) Payload(index uint64) ([]byte, error) {
 
 func (h *Hold) fetch(p location) (e raft.Log, fromDisk bool, err error) {
 	l := h.group.log
-	if e, ok := l.recent.get(cacheKey{p.group.id, p.index, p.ingested}); ok {
+	if e, ok := l.recent.get(p.key()); ok {
 		return e, false, nil
 	}
 	if offset, ok := h.find(p); ok && h.covers(offset) {

@@ -194,8 +194,11 @@ func (e *event) runPlaces(f File, index, next uint64, n int) ([]pair, error) {
 	return places, nil
 }
 
-// pairBlock is how many pairs are read at once.
-const pairBlock = 256
+// pairBlock is how many pairs are read at once, and singlePairBlock how many if only one is needed.
+const (
+	pairBlock       = 256
+	singlePairBlock = 32
+)
 
 func (e *event) pairPlaces(f File, seed uint32, index, next uint64, n int) ([]pair, error) {
 	if e.count == 0 {
@@ -215,14 +218,18 @@ func (e *event) pairPlaces(f File, seed uint32, index, next uint64, n int) ([]pa
 		}
 		return pairs
 	}
-	blocks := (int(e.count) + pairBlock - 1) / pairBlock
+	step := pairBlock
+	if n == 1 {
+		step = singlePairBlock
+	}
+	blocks := (int(e.count) + step - 1) / step
 	first := sort.Search(blocks, func(i int) bool { // the first block that starts after index
-		p := block(i*pairBlock, 1)
+		p := block(i*step, 1)
 		return failed != nil || p[0].index > index
 	})
 	var places []pair
-	for at := max(0, first-1) * pairBlock; at < int(e.count) && len(places) < n && failed == nil; at += pairBlock {
-		for _, p := range block(at, pairBlock) {
+	for at := max(0, first-1) * step; at < int(e.count) && len(places) < n && failed == nil; at += step {
+		for _, p := range block(at, step) {
 			if p.index >= next {
 				return places, failed
 			}

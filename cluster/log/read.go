@@ -30,7 +30,7 @@ var (
 
 // fetch returns an entry from the cache of recent entries, the read-ahead cache or the disk.
 func (l *Log) fetch(p location) (e raft.Log, fromDisk bool, err error) {
-	key := cacheKey{p.group.id, p.index, p.ingested}
+	key := p.key()
 	if e, ok := l.recent.get(key); ok {
 		l.stats.hits.Add(1)
 		return e, false, nil
@@ -40,47 +40,60 @@ func (l *Log) fetch(p location) (e raft.Log, fromDisk bool, err error) {
 		l.stats.hits.Add(1)
 		return e, true, nil
 	}
+	plan := readPlan{window: firstRead, wholeBytes: maxBodyBytes}
+	if inOrder {
+		plan.window = l.cfg.ReadAheadBytes
+	}
+	e, _, err = l.miss(p, plan)
+	return e, err == nil, err
+}
+
+// miss reads an entry that is not cached.
+func (l *Log) miss(p location, plan readPlan) (raft.Log, *Parts, error) {
 	l.stats.misses.Add(1)
 	l.activity.reads.Begin()
-	e, err = l.read(p, inOrder)
+	e, parts, err := l.read(p, plan)
 	l.activity.reads.End()
 	switch {
 	case err == raft.ErrLogNotFound, err == errCompacted, err == errGone: // not wrapped: Raft compares ErrLogNotFound with ==
-		return raft.Log{}, false, err
+		return raft.Log{}, nil, err
 	case err != nil:
-		return raft.Log{}, false, fmt.Errorf("group %d entry %d: %w", p.group.id, p.index, err)
+		return raft.Log{}, nil, fmt.Errorf("group %d entry %d: %w", p.group.id, p.index, err)
 	}
-	return e, true, nil
+	return e, parts, nil
 }
 
-// read reads an entry from disk. For a sequential reader it also reads ahead.
-func (l *Log) read(p location, inOrder bool) (raft.Log, error) {
-	n, window := 1, firstRead
-	if inOrder && p.index < p.last {
-		n, window = int(min(aheadEntries, p.last-p.index+1)), l.cfg.ReadAheadBytes
+// read reads an entry from disk, and the following entries if the plan allows. If it returns Parts, the entry has no data.
+func (l *Log) read(p location, plan readPlan) (raft.Log, *Parts, error) {
+	n := 1
+	if plan.window > firstRead {
+		n = int(min(aheadEntries, p.last-p.index+1))
 	}
 	f, err := l.files.acquire(p.seg)
 	if err != nil {
-		return raft.Log{}, err
+		return raft.Log{}, nil, err
 	}
 	defer l.files.release(p.seg)
 	places, limit, err := p.seg.places(f, p, n)
 	if err != nil {
-		return raft.Log{}, l.reportCorruption(p, err)
+		return raft.Log{}, nil, l.reportCorruption(p, err)
 	}
 	if err := checkOffset(places[0].offset, limit); err != nil {
-		return raft.Log{}, l.reportCorruption(p, err)
+		return raft.Log{}, nil, l.reportCorruption(p, err)
 	}
-	buf := l.buffer(window)
+	buf := l.buffer(usefulWindow(places, plan.window))
 	defer l.putBuffer(buf)
 	base := int64(places[0].offset)
 	buf, err = readStart(f, buf[:min(int64(len(buf)), limit-base)], base)
 	if err != nil {
-		return raft.Log{}, l.reportCorruption(p, fmt.Errorf("read segment %d: %w", p.seg.number, err))
+		return raft.Log{}, nil, l.reportCorruption(p, fmt.Errorf("read segment %d: %w", p.seg.number, err))
+	}
+	if parts := p.seg.openParts(f, buf, base, p, limit, plan.wholeBytes); parts != nil {
+		return raft.Log{Index: p.index, Term: parts.term}, parts, nil
 	}
 	first, err := p.seg.entry(f, buf, base, p, limit)
 	if err != nil {
-		return raft.Log{}, l.reportCorruption(p, err)
+		return raft.Log{}, nil, l.reportCorruption(p, err)
 	}
 	logs := make([]*raft.Log, 1, len(places))
 	logs[0] = &first
@@ -98,7 +111,18 @@ func (l *Log) read(p location, inOrder bool) (raft.Log, error) {
 		logs = append(logs, &e)
 	}
 	p.group.keep(p, logs)
-	return first, nil
+	return first, nil, nil
+}
+
+// usefulWindow shortens a read from places[0], so that it ends soon after the start of the last entry that it reaches.
+func usefulWindow(places []pair, window int) int {
+	last := 0
+	for _, p := range places {
+		if at := int(p.offset) - int(places[0].offset); at < window {
+			last = max(last, at)
+		}
+	}
+	return min(window, last+firstRead)
 }
 
 // readWritten fills b from the given offset. The range must have been written, so missing or unreadable data counts as corruption.
@@ -178,15 +202,20 @@ func (s *segment) entry(f File, b []byte, offset int64, p location, limit int64)
 	return s.entryInto(nil, f, b, offset, p, limit)
 }
 
-// entryInto is like entry, but uses buf for the body if buf is large enough.
-func (s *segment) entryInto(buf []byte, f File, b []byte, offset int64, p location, limit int64) (raft.Log, error) {
+// entryHead decodes the head in b, and reports whether it is a valid head for the entry at p.
+func (s *segment) entryHead(b []byte, offset int64, p location, limit int64) (head, bool) {
 	h, ok := parseHead(b, s.seed)
 	want := kindEntry
 	if p.ingested {
 		want = kindIngested
 	}
-	if !ok || h.kind != want || h.group != p.group.id || h.index != p.index ||
-		offset+headBytes+int64(h.bodyBytes) > limit {
+	return h, ok && h.kind == want && h.group == p.group.id && h.index == p.index && offset+headBytes+int64(h.bodyBytes) <= limit
+}
+
+// entryInto is like entry, but uses buf for the body if buf is large enough.
+func (s *segment) entryInto(buf []byte, f File, b []byte, offset int64, p location, limit int64) (raft.Log, error) {
+	h, ok := s.entryHead(b, offset, p, limit)
+	if !ok {
 		return raft.Log{}, fmt.Errorf("invalid record in segment %d at offset %d: %w", s.number, offset, ErrCorrupt)
 	}
 	have := b[headBytes:min(int64(len(b)), headBytes+int64(h.bodyBytes))]
@@ -258,14 +287,17 @@ func (l *Log) reportBackgroundCorruption(p location, err error) error {
 
 // buffer returns a read buffer of n bytes.
 func (l *Log) buffer(n int) []byte {
+	if n <= firstRead {
+		return make([]byte, n)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if last := len(l.buffers) - 1; last >= 0 && n > firstRead {
+	if last := len(l.buffers) - 1; last >= 0 {
 		b := l.buffers[last]
 		l.buffers = l.buffers[:last]
 		return b[:n]
 	}
-	return make([]byte, n)
+	return make([]byte, n, l.cfg.ReadAheadBytes)
 }
 
 func (l *Log) putBuffer(b []byte) {

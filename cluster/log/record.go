@@ -129,9 +129,15 @@ func (h *head) entry(body []byte) raft.Log {
 
 // entryHead returns the record header for a group's Raft entry.
 func entryHead(group uint64, e *raft.Log) head {
+	h := uncheckedHead(group, e)
+	h.bodyCRC = seeded(checksum(e.Extensions), e.Data)
+	return h
+}
+
+// uncheckedHead is like entryHead, but leaves out the checksum of the body.
+func uncheckedHead(group uint64, e *raft.Log) head {
 	h := head{
 		bodyBytes: uint32(len(e.Extensions) + len(e.Data)),
-		bodyCRC:   crc32.Update(checksum(e.Extensions), castagnoli, e.Data),
 		kind:      kindEntry,
 		logType:   uint8(e.Type),
 		extBytes:  uint32(len(e.Extensions)),

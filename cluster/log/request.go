@@ -31,20 +31,23 @@ type request struct {
 	group    *Group
 	min, max uint64 // the range to delete
 
-	logs   []*raft.Log
-	frames []frame // one per entry
-	buf    []byte  // heads, extensions, small bodies and padding
-	bytes  int64   // total size of the records
-	done   chan error
+	logs      []*raft.Log
+	frames    []frame // one per entry
+	buf       []byte  // heads, extensions, small bodies and padding
+	bytes     int64   // total size of the records
+	checksums []byte  // scratch space for one entry's record of block checksums
+	done      chan error
 }
 
 // frame locates one record in request.buf. A large body is not copied into buf, so the record is written in three pieces: buf[head:cut],
-// the body in frame.direct, and the padding that starts at buf[cut].
+// the body in frame.direct, and the padding that starts at buf[cut]. A record with block checksums may follow at buf[checksums].
 type frame struct {
-	head, cut int
-	direct    []byte
-	bytes     int64
-	offset    uint32 // offset in the segment, set by the writer
+	head, cut  int
+	checksums  int // 0 if the entry has none
+	direct     []byte
+	bytes      int64  // including the block checksums
+	entryBytes int64  // excluding them; the footer counts this size, so that any release can rebuild it from the records
+	offset     uint32 // offset in the segment, set by the writer
 }
 
 // request returns an empty request.
@@ -65,9 +68,9 @@ func (l *Log) request(g *Group) *request {
 func (l *Log) recycle(r *request) {
 	clear(r.frames)
 	if cap(r.buf) > keptBytes {
-		r.buf = nil
+		r.buf, r.checksums = nil, nil
 	}
-	*r = request{frames: r.frames[:0], buf: r.buf[:0], done: r.done}
+	*r = request{frames: r.frames[:0], buf: r.buf[:0], checksums: r.checksums, done: r.done}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.free) < keptMax {
@@ -87,11 +90,12 @@ func (r *request) encode(kind requestKind, logs []*raft.Log) error {
 		if len(e.Data) > maxBodyBytes || len(e.Extensions) > maxBodyBytes-len(e.Data) {
 			return fmt.Errorf("entry %d has %d bytes, which exceeds the limit of %d", e.Index, len(e.Data)+len(e.Extensions), maxBodyBytes)
 		}
-		h := entryHead(r.group.id, e)
+		var h head
+		h, r.checksums = encodeEntry(r.checksums[:0], r.group.id, e)
 		if kind == requestIngest {
 			h.kind = kindIngested
 		}
-		f := frame{head: len(r.buf), bytes: h.size()}
+		f := frame{head: len(r.buf), bytes: h.size() + int64(len(r.checksums)), entryBytes: h.size()}
 		r.bytes += f.bytes
 		if r.bytes > maxRequestBytes {
 			return fmt.Errorf("entries up to index %d exceed the limit of %d bytes per append", e.Index, maxRequestBytes)
@@ -105,7 +109,11 @@ func (r *request) encode(kind requestKind, logs []*raft.Log) error {
 			r.buf = append(r.buf, e.Data...)
 		}
 		f.cut = len(r.buf)
-		r.buf = append(r.buf, padding[:f.bytes-headBytes-int64(h.bodyBytes)]...)
+		r.buf = append(r.buf, padding[:h.size()-headBytes-int64(h.bodyBytes)]...)
+		if len(r.checksums) > 0 {
+			f.checksums = len(r.buf)
+			r.buf = append(r.buf, r.checksums...)
+		}
 		r.frames = append(r.frames, f)
 	}
 	return nil

@@ -52,7 +52,8 @@ func TestUnreadableSectorInTheTailAffectsOnlyItsGroup(t *testing.T) {
 			body := placeOf(t, disk, entry(2, 1, 1, 0), 2, 16<<10)
 			spoil(t, disk, body+6<<10)
 			if strings.Contains(name, "without a mark") {
-				must(t, disk.Poke(tailName, make([]byte, 56), body+16<<10)) // erase the record that marks the last write as synced
+				const blockChecksums = 56 + 16*4
+				must(t, disk.Poke(tailName, make([]byte, 56), body+16<<10+blockChecksums)) // erase the record that marks the last write as synced
 			}
 			for boot := range 3 {
 				l = start(t, disk, dir, small)

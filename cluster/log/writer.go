@@ -300,6 +300,9 @@ func (w *writer) append(r *request) {
 		f.offset = uint32(w.pos)
 		w.pos += f.bytes
 		stamp(r.buf[f.head:f.head+headBytes], w.seg.seed, w.synced)
+		if f.checksums > 0 {
+			stamp(r.buf[f.checksums:], w.seg.seed, w.synced)
+		}
 		if f.direct != nil {
 			w.gather = append(w.gather, r.buf[from:f.cut], f.direct)
 			from = f.cut
@@ -402,12 +405,12 @@ func (e *effect) show(seg *segment) {
 	switch e.kind {
 	case kindEntry:
 		for i, f := range e.req.frames {
-			x.entry(e.req.logs[i].Index, f.offset, f.bytes)
-			g.appended.Add(uint64(f.bytes))
+			x.entry(e.req.logs[i].Index, f.offset, f.entryBytes)
+			g.appended.Add(uint64(f.entryBytes))
 		}
 	case kindIngested:
 		for i, f := range e.req.frames {
-			x.ingest(e.req.logs[i].Index, f.offset, f.bytes)
+			x.ingest(e.req.logs[i].Index, f.offset, f.entryBytes)
 		}
 	default:
 		x.control(e.kind, e.index)

@@ -68,6 +68,13 @@ func (d *FS) Syncs() uint64 {
 	return d.syncs
 }
 
+// Reads returns the number of reads so far, and the number of bytes that they requested.
+func (d *FS) Reads() (calls, bytes uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.reads, d.readBytes
+}
+
 // Peek returns a file's bytes.
 func (d *FS) Peek(name string) ([]byte, error) {
 	d.mu.Lock()

@@ -164,6 +164,8 @@ func (f *file) ReadAt(b []byte, off int64) (int, error) {
 	if err := f.check(); err != nil {
 		return 0, err
 	}
+	f.disk.reads++
+	f.disk.readBytes += uint64(len(b))
 	if f.node.spoiled(off, off+int64(len(b))) {
 		return 0, fmt.Errorf("memfs: %w", syscall.EIO)
 	}

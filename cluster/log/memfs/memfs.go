@@ -39,13 +39,14 @@ type FS struct {
 
 // faults holds the currently injected faults.
 type faults struct {
-	delay    time.Duration
-	hung     chan struct{} // if non-nil, writes and syncs block until this channel is closed
-	syncErr  error
-	writeErr error
-	openErr  error
-	space    int64 // capacity in bytes; negative means unlimited
-	syncs    uint64
+	delay            time.Duration
+	hung             chan struct{} // if non-nil, writes and syncs block until this channel is closed
+	syncErr          error
+	writeErr         error
+	openErr          error
+	space            int64 // capacity in bytes; negative means unlimited
+	syncs            uint64
+	reads, readBytes uint64
 }
 
 // change is the creation or removal of a directory entry. A nil node means removal.
