@@ -72,6 +72,9 @@ func (a StreamAdmin) queueArguments(name string, given map[string]string) (map[s
 			a.Session.warnOfArguments(arguments.Queue, name, []string{fmt.Sprintf("argument %s is not supported and has no effect", typed.Quote(key))})
 		}
 	}
+	if _, ok := given["stream-filter-size-bytes"]; ok {
+		a.Session.warnOfArguments(arguments.Queue, name, []string{"argument stream-filter-size-bytes has no effect, because filters are exact"})
+	}
 	return args, nil
 }
 

@@ -10,7 +10,7 @@ type valueFilter struct {
 
 // newValueFilter returns nil if the subscription's properties have no filter.
 func newValueFilter(properties map[string]string) *valueFilter {
-	f := &valueFilter{values: make(map[string]bool), unfiltered: properties["match-unfiltered"] == "true"}
+	f := &valueFilter{values: make(map[string]bool), unfiltered: properties[matchUnfilteredProperty] == "true"}
 	for key, value := range properties {
 		if strings.HasPrefix(key, "filter.") {
 			f.values[value] = true

@@ -10,8 +10,15 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/internal/stream/frame"
+	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+)
+
+// The boolean properties of a subscription.
+const (
+	singleActiveProperty    = "single-active-consumer"
+	matchUnfilteredProperty = "match-unfiltered"
 )
 
 // subscriptions handles a connection's subscriptions, on the connection's goroutine.
@@ -54,8 +61,9 @@ func (ss *subscriptions) open(ctx context.Context, m *frame.Subscribe) (*subscri
 	if err != nil {
 		return nil, err
 	}
+	ss.warnOfInvalidFlags(m)
 	s := newSubscription(ss.c, stream, m)
-	if m.Properties["single-active-consumer"] == "true" {
+	if m.Properties[singleActiveProperty] == "true" {
 		s.member, err = join(ctx, s)
 	}
 	if err != nil {
@@ -63,6 +71,16 @@ func (ss *subscriptions) open(ctx context.Context, m *frame.Subscribe) (*subscri
 		return nil, err
 	}
 	return s, nil
+}
+
+// warnOfInvalidFlags logs a value such as "True", which RabbitMQ reads as false.
+func (ss *subscriptions) warnOfInvalidFlags(m *frame.Subscribe) {
+	for _, key := range [...]string{singleActiveProperty, matchUnfilteredProperty} {
+		if value, ok := m.Properties[key]; ok && value != "true" && value != "false" {
+			ss.c.server.refusals.Log(ss.c.client.Logger(), "subscription property has no effect; use true or false, in lowercase",
+				"stream", m.Stream, "property", key, "value", typed.Quote(value))
+		}
+	}
 }
 
 // startOf converts an offset specification. Offset n is sequence number n+1.
