@@ -51,7 +51,7 @@ type StreamEntry struct {
 
 // AppendTo adds the entry to a message's extensions.
 func (e *StreamEntry) AppendTo(dst Extensions) Extensions {
-	var buf [128]byte
+	var buf [MaxStreamName + 129]byte // so that the longest reference causes no allocation
 	value, flags := buf[:1], byte(0)
 	if e.HasFilter {
 		flags |= entryHasFilter
