@@ -35,14 +35,18 @@ type Config struct {
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Most   int          // maximum number of concurrent connections; defaults to 50,000
 	Logger *slog.Logger // defaults to slog.Default()
+	// RoundRobin makes the nodes take turns, however many connections they have. The stream protocol needs that: its clients reconnect until
+	// they reach the node that they want, which may be the one with the most connections.
+	RoundRobin bool
 }
 
-// Balancer forwards each connection to the node with the fewest connections.
+// Balancer forwards each connection to the node with the fewest connections, or to the nodes in turn.
 type Balancer struct {
 	cfg   Config
 	slots chan struct{} // holds one token per open connection
 	mu    sync.Mutex
 	nodes []node
+	next  int // the node whose turn it is
 }
 
 type node struct {
@@ -124,7 +128,7 @@ func (b *Balancer) serve(ctx context.Context, client net.Conn) {
 	both.Wait()
 }
 
-// dial connects to a node. It tries the nodes with the fewest connections first.
+// dial connects to a node. It tries each node once, in the order of choose.
 func (b *Balancer) dial(ctx context.Context) (net.Conn, int, error) {
 	var errs []error
 	tried := make([]bool, len(b.nodes))
@@ -149,6 +153,9 @@ func (b *Balancer) choose(tried []bool) int {
 	now := time.Now()
 	for i, n := range b.nodes {
 		load := n.open
+		if b.cfg.RoundRobin {
+			load = (i - b.next + len(b.nodes)) % len(b.nodes)
+		}
 		if now.Before(n.retryAt) {
 			load += math.MaxInt32
 		}
@@ -157,6 +164,7 @@ func (b *Balancer) choose(tried []bool) int {
 		}
 	}
 	b.nodes[best].open++
+	b.next = (best + 1) % len(b.nodes)
 	return best
 }
 

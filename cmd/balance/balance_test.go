@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 )
@@ -120,5 +121,27 @@ func TestHalfCloseKeepsTheOtherDirectionOpen(t *testing.T) {
 func TestBalancerRequiresNodes(t *testing.T) {
 	if _, err := New(Config{}); err == nil {
 		t.Error("New accepted an empty node list")
+	}
+}
+
+// A stream client closes its connection and redials until it reaches one particular node.
+func TestRoundRobinReachesTheBusiestNodeAndSkipsFailedNodes(t *testing.T) {
+	b, err := New(Config{Nodes: []string{"a:1", "b:1", "c:1"}, RoundRobin: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.nodes[1].open = 100
+	var got []int
+	for turn := range 7 {
+		i := b.choose(make([]bool, 3))
+		got = append(got, i)
+		if turn == 3 {
+			b.failed(i)
+		} else {
+			b.ended(i)
+		}
+	}
+	if want := []int{0, 1, 2, 0, 1, 2, 1}; !slices.Equal(got, want) {
+		t.Errorf("chose the nodes %v, want %v", got, want)
 	}
 }
