@@ -37,6 +37,7 @@ func read(n *memberlist.Node) (Member, error) {
 	m.GossipAddr = n.Address()
 	m.PeerAddr = complete(m.PeerAddr, n.Addr)
 	m.AMQPAddr = complete(m.AMQPAddr, n.Addr)
+	m.StreamAddr, m.StreamTLSAddr = complete(m.StreamAddr, n.Addr), complete(m.StreamTLSAddr, n.Addr)
 	return m, nil
 }
 

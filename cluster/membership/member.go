@@ -23,6 +23,9 @@ type Member struct {
 	Version    string
 	ClusterID  string // empty until the node joins a cluster
 	Alive      bool   // false for a previously seen node that is gone
+
+	// StreamAddr and StreamTLSAddr are the advertised addresses of the stream protocol. They are empty if the node accepts no such clients.
+	StreamAddr, StreamTLSAddr string
 }
 
 // Limits on node names. Names appear in addresses, certificates, logs and listings, so they are restricted to the

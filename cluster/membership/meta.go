@@ -23,6 +23,8 @@ const (
 	tagAMQPAddr  = 3
 	tagZone      = 4
 	tagVersion   = 5
+	tagStream    = 6
+	tagStreamTLS = 7
 )
 
 var errMeta = errors.New("unreadable node metadata")
@@ -40,6 +42,10 @@ func metaField(m *Member, tag byte) *string {
 		return &m.Zone
 	case tagVersion:
 		return &m.Version
+	case tagStream:
+		return &m.StreamAddr
+	case tagStreamTLS:
+		return &m.StreamTLSAddr
 	}
 	return nil
 }
@@ -47,7 +53,7 @@ func metaField(m *Member, tag byte) *string {
 // encodeMeta encodes a member's metadata for gossip. Equal members give equal bytes.
 func encodeMeta(m Member) ([]byte, error) {
 	b := []byte{metaVersion}
-	for tag := byte(tagClusterID); tag <= tagVersion; tag++ {
+	for tag := byte(tagClusterID); tag <= tagStreamTLS; tag++ {
 		field := *metaField(&m, tag)
 		if field == "" {
 			continue
