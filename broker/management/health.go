@@ -373,10 +373,10 @@ type status map[string]any
 var (
 	versionedProtocol = regexp.MustCompile(`^(mqtt|stomp)[0-9][0-9._]*$`)
 	webProtocol       = regexp.MustCompile(`^web[-_]?(mqtt|stomp)([/+](?:tls|ssl))?$`)
-	secureProtocol    = regexp.MustCompile(`^(mqtt|stomp)(?:s|\+tls|\+ssl)$`)
+	secureProtocol    = regexp.MustCompile(`^(mqtt|stomp|stream)(?:s|\+tls|\+ssl)$`)
 )
 
-// ListenerProtocol maps a lowercase MQTT or STOMP alias to the protocol name used by listeners. It accepts the same aliases as RabbitMQ's
+// ListenerProtocol maps a lowercase MQTT, STOMP or stream alias to the protocol name used by listeners. It accepts the same aliases as RabbitMQ's
 // health checks, and returns other names unchanged.
 func ListenerProtocol(name string) string {
 	if m := webProtocol.FindStringSubmatch(name); m != nil {

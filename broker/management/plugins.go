@@ -57,7 +57,6 @@ func UnsupportedPlugins() []Plugin {
 			"rabbitmq_peer_discovery_aws rabbitmq_peer_discovery_consul rabbitmq_peer_discovery_etcd autocluster rabbitmq_clusterer"),
 		pluginGroup("set message_interceptors.incoming.set_header_timestamp.overwrite instead", "rabbitmq_message_timestamp"),
 		pluginGroup("set message_interceptors.incoming.set_header_routing_node.overwrite instead", "rabbitmq_routing_node_stamp"),
-		pluginGroup("the stream protocol is not supported; use streams over AMQP 0-9-1", "rabbitmq_stream rabbitmq_stream_management"),
 		pluginGroup("the exchange type x-lvc is not supported", "rabbitmq_lvc rabbitmq_lvc_exchange"),
 		pluginGroup("the exchange type x-rtopic is not supported", "rabbitmq_rtopic_exchange"),
 		pluginGroup("the exchange type x-management is not supported; use the HTTP API", "rabbitmq_management_exchange"),

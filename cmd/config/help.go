@@ -32,13 +32,16 @@ func Topics() []Topic {
 		{"tls", "TLS for AMQP clients",
 			"To accept AMQP connections over TLS:\n\n" +
 				"  warren server --tls-listen :5671 --tls-cert server.pem --tls-key server.key\n\n" +
-				"STOMP and MQTT use the same certificate. For HTTPS, see the management and metrics topics. For TLS between nodes, see the cluster topic."},
-		{"protocols", "Turning on STOMP, MQTT and WebSocket",
+				"STOMP, MQTT and the stream protocol use the same certificate. For HTTPS, see the management and metrics topics. " +
+				"For TLS between nodes, see the cluster topic."},
+		{"protocols", "Turning on STOMP, MQTT, WebSocket and the stream protocol",
 			"These protocols are off until a listener address, the list below or the command rabbitmq-plugins enable turns them on:\n\n" +
 				"  warren server --enabled-plugins rabbitmq_stomp,rabbitmq_mqtt\n\n" +
-				"For their settings, see the topics stomp, mqtt and websocket."},
+				"For their settings, see the topics stomp, mqtt, stream and websocket."},
 		{"stomp", "STOMP listeners, logins and limits", "To accept STOMP connections:\n\n  warren server --stomp-listen :61613"},
 		{"mqtt", "MQTT listeners, logins, sessions and limits", "To accept MQTT connections:\n\n  warren server --mqtt-listen :1883"},
+		{"stream", "Stream protocol listeners, advertised addresses and limits",
+			"To accept clients of the stream protocol:\n\n  warren server --stream-listen :5552"},
 		{"websocket", "STOMP, MQTT and AMQP over WebSocket",
 			"The management port serves /ws/stomp while STOMP is on, /ws/mqtt while MQTT is on, and /ws/amqp while rabbitmq_web_amqp is enabled. " +
 				"Web STOMP and Web MQTT add ports of their own, as in RabbitMQ. Web AMQP has a port of its own if you set an address."},

@@ -25,6 +25,8 @@ var implied = map[string]string{
 	"stomp.tcp_listen_options.keepalive":       "true",
 	"mqtt.tcp_listen_options.nodelay":          "true",
 	"mqtt.tcp_listen_options.keepalive":        "true",
+	"stream.tcp_listen_options.nodelay":        "true",
+	"stream.tcp_listen_options.keepalive":      "true",
 	"web_stomp.ws_opts.compress":               "false",
 	"web_mqtt.ws_opts.compress":                "false",
 	"log.console.use_colors":                   "false off",
@@ -32,16 +34,20 @@ var implied = map[string]string{
 
 // noEffectReasons explains why Warren ignores certain RabbitMQ keys. It covers only keys whose effect operators may be relying on.
 var noEffectReasons = map[string]string{
-	"ranch_connection_max":         "use max_connections, which refuses connections above the limit instead of making them wait",
-	"tcp_listen_options.nodelay":   "TCP_NODELAY is always enabled",
-	"tcp_listen_options.keepalive": "TCP keepalive is always enabled",
-	"web_stomp.ws_opts.compress":   "WebSocket messages are never compressed",
-	"web_mqtt.ws_opts.compress":    "WebSocket messages are never compressed",
-	"mqtt.subscription_ttl":        "use mqtt.max_session_expiry_interval_seconds",
-	"mqtt.retained_message_store":  "retained messages are always replicated and stored on disk",
-	"amqp1_0.default_user":         "to admit clients without credentials, add ANONYMOUS to auth_mechanisms and set anonymous_login_user",
-	"amqp1_0.default_vhost":        "AMQP 1.0 clients use default_vhost, unless the hostname in their open frame is vhost:NAME",
-	"amqp1_0.protocol_strict_mode": "protocol violations are never ignored",
+	"ranch_connection_max":                   "use max_connections, which refuses connections above the limit instead of making them wait",
+	"tcp_listen_options.nodelay":             "TCP_NODELAY is always enabled",
+	"tcp_listen_options.keepalive":           "TCP keepalive is always enabled",
+	"web_stomp.ws_opts.compress":             "WebSocket messages are never compressed",
+	"web_mqtt.ws_opts.compress":              "WebSocket messages are never compressed",
+	"mqtt.subscription_ttl":                  "use mqtt.max_session_expiry_interval_seconds",
+	"mqtt.retained_message_store":            "retained messages are always replicated and stored on disk",
+	"stream.initial_credits":                 "stream publishers have the same flow control as all other publishers",
+	"stream.credits_required_for_unblocking": "stream publishers have the same flow control as all other publishers",
+	"stream.ssl_cert_login":                  "to log in with a certificate, a stream client chooses the mechanism EXTERNAL",
+	"stream.data_dir":                        "streams are stored in the node's data directory",
+	"amqp1_0.default_user":                   "to admit clients without credentials, add ANONYMOUS to auth_mechanisms and set anonymous_login_user",
+	"amqp1_0.default_vhost":                  "AMQP 1.0 clients use default_vhost, unless the hostname in their open frame is vhost:NAME",
+	"amqp1_0.protocol_strict_mode":           "protocol violations are never ignored",
 }
 
 // securityKeys lists unsupported RabbitMQ keys that restrict access, with the values that disable the restriction and are safe to ignore.

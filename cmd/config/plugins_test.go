@@ -10,12 +10,13 @@ func TestPluginFileIsUnderstoodOrRefused(t *testing.T) {
 	for _, c := range []struct{ file, enabled, warning, checkError string }{
 		{file: "[rabbitmq_mqtt\n# ,rabbitmq_stomp\n].\n", enabled: "rabbitmq_mqtt"},
 		{file: "\ufeff[rabbitmq_mqtt,\r\n'rabbitmq_web_amqp']\r\n", enabled: "rabbitmq_mqtt rabbitmq_web_amqp"},
+		{file: "[rabbitmq_stream, rabbitmq_stream_management].", enabled: "rabbitmq_stream rabbitmq_stream_management"},
 		{file: "[rabbitmq_message_deduplication]."},
 		{file: "[rabbitmq_top, rabbitmq_mqtt].", enabled: "rabbitmq_mqtt", warning: "rabbitmq_top is not available"},
 		{file: "[rabbitmq_web_stomp_examples].", enabled: "rabbitmq_web_stomp", warning: "no example pages"},
 		{file: "[rabbitmq-stomp].", warning: "did you mean rabbitmq_stomp?"},
 		// These do not stop a node, because earlier releases started with them.
-		{file: "[rabbitmq_stream, rabbitmq_mqtt].", enabled: "rabbitmq_mqtt", warning: "rabbitmq_stream", checkError: "rabbitmq_stream is not available"},
+		{file: "[rabbitmq_email, rabbitmq_mqtt].", enabled: "rabbitmq_mqtt", warning: "rabbitmq_email", checkError: "rabbitmq_email is not available"},
 		{file: "[rabbitmq_mqtt\n// ,rabbitmq_stomp\n].", warning: "line 2", checkError: "/etc/rabbitmq/enabled_plugins: line 2"},
 	} {
 		s, err := machine{files: map[string]string{"/etc/rabbitmq/enabled_plugins": c.file}}.load("--name", "n")

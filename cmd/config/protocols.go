@@ -27,14 +27,17 @@ func flagOf(key string) string { return strings.NewReplacer(".", "-", "_", "-").
 
 // tcpListeners returns the listener settings of a protocol that runs directly over TCP.
 func tcpListeners(name, port, tlsPort string, l *node.Listeners) []Setting {
-	p := strings.ToLower(name)
+	p, protocol := strings.ToLower(name), name
+	if name == "stream" {
+		protocol = "the stream protocol"
+	}
 	return keyed(
 		Setting{Keys: p + ".listeners.tcp.$ " + p + ".listeners.tcp", Flag: p + "-listen", Value: addresses(&l.Listen, node.Nowhere), Read: items,
 			Meaning: "Addresses of the " + name + " listeners without TLS, comma separated, or none. An address turns " +
-				name + " on (default: :" + port + " if rabbitmq_" + p + " is enabled)."},
+				protocol + " on (default: :" + port + " if rabbitmq_" + p + " is enabled)."},
 		Setting{Keys: p + ".listeners.ssl.$ " + p + ".listeners.ssl", Flag: p + "-tls-listen", Value: addresses(&l.TLSListen, ""), Read: items,
 			Meaning: "Addresses of the " + name + " listeners with TLS, comma separated, such as :" + tlsPort +
-				". An address turns " + name + " on. The listeners use the ssl_options settings (default: none)."},
+				". An address turns " + protocol + " on. The listeners use the ssl_options settings (default: none)."},
 		proxyProtocol(p, name, l),
 		Setting{Keys: p + ".tcp_listen_options.backlog", Flag: p + "-tcp-backlog", Default: "0", Value: number(&l.Sockets.Backlog, 0),
 			Meaning: "Maximum number of " + name + " connections waiting to be accepted. 0 uses the kernel's maximum."},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 	"github.com/warrenmq/warren/broker/protocol/mqtt"
@@ -73,6 +74,7 @@ func New() *Settings {
 	s := &Settings{log: logs.Config{Categories: make(map[string]slog.Level)}, hasNetwork: hasNetwork}
 	s.data = dataLocator{warrenHome: "/var/lib/warren", rabbitmqHome: "/var/lib/rabbitmq"}
 	s.Node.Protocols.STOMPSettings, s.Node.Protocols.MQTTSettings = stomp.DefaultConfig(), mqtt.DefaultConfig()
+	s.Node.Protocols.Stream.Settings = broker.DefaultStreamConfig()
 	for _, part := range s.parts() {
 		for i := range part.rows {
 			s.table = append(s.table, &part.rows[i])
@@ -102,6 +104,7 @@ func (s *Settings) parts() []part {
 		{"protocols", "Optional protocols", s.plugins()},
 		{"stomp", "STOMP", s.stomp()},
 		{"mqtt", "MQTT", s.mqtt()},
+		{"stream", "Stream protocol", s.stream()},
 		{"websocket", "WebSocket", s.webSocket()},
 		{"websocket", "Web STOMP", s.webSTOMP()},
 		{"websocket", "Web MQTT", s.webMQTT()},
@@ -176,7 +179,7 @@ func (s *Settings) amqpTLS() []Setting {
 		{Keys: "listeners.ssl.$ listeners.ssl", Flag: "tls-listen", Value: addresses(&c.TLSListen, ""), Read: items,
 			Meaning: "Addresses of the AMQP listeners with TLS, comma separated, such as :5671 (default: none)."},
 		{Keys: "ssl_options.certfile", Flag: "tls-cert", Value: text(&c.TLS.Cert),
-			Meaning: "PEM file with the server certificate for AMQP, STOMP and MQTT over TLS. You can replace the file while the node runs."},
+			Meaning: "PEM file with the server certificate for AMQP, STOMP, MQTT and the stream protocol over TLS. You can replace the file while the node runs."},
 		{Keys: "ssl_options.keyfile", Flag: "tls-key", Value: text(&c.TLS.Key), Meaning: "PEM file with the private key of the AMQP server certificate."},
 		{Keys: "ssl_options.password", Flag: "tls-key-password", Secret: true, Value: text(&c.TLS.Password),
 			Meaning: "Password of the private key in ssl_options.keyfile, if the key is encrypted."},

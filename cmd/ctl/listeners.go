@@ -120,7 +120,7 @@ func (l listener) purpose() string {
 	text, known := map[string]string{
 		"amqp": "AMQP 0-9-1", "http": "HTTP API", "https": "HTTP API over TLS (HTTPS)",
 		"http/prometheus": "Prometheus exporter API over HTTP", "https/prometheus": "Prometheus exporter API over TLS (HTTPS)",
-		"clustering": "inter-node communication", "mqtt": "MQTT", "stomp": "STOMP",
+		"clustering": "inter-node communication", "mqtt": "MQTT", "stomp": "STOMP", "stream": "stream protocol",
 		"http/web-mqtt": "MQTT over WebSocket", "https/web-mqtt": "MQTT over WebSocket and TLS (HTTPS)",
 		"http/web-amqp": "AMQP over WebSocket", "https/web-amqp": "AMQP over WebSocket and TLS (HTTPS)",
 		"http/web-stomp": "STOMP over WebSocket", "https/web-stomp": "STOMP over WebSocket and TLS (HTTPS)",

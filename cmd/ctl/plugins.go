@@ -24,7 +24,7 @@ func (t *Tool) pluginCommand() *cobra.Command {
 	return cmd
 }
 
-const pluginHelp = "The plugins for STOMP, MQTT and WebSocket start and stop their listeners at once, on this node only. " +
+const pluginHelp = "The plugins for STOMP, MQTT, WebSocket and the stream protocol start and stop their listeners at once, on this node only. " +
 	"The choice is kept in the data directory and overrides the configuration. All other plugins are built in and always active. " +
 	"Enabling a plugin that Warren lacks fails, unless clients do not depend on it, as with rabbitmq_top. Then it only prints a warning."
 

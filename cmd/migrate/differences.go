@@ -161,7 +161,7 @@ func (m *Migration) describePlugins(ctx context.Context) error {
 	return nil
 }
 
-// describeClients reports the protocols that Warren does not serve, and the plugins that need attention.
+// describeClients reports the listeners that the Warren cluster lacks, and the plugins that need attention.
 func (m *Migration) describeClients(ctx context.Context) error {
 	seen := make(map[string]bool)
 	for _, l := range m.source.overview.Listeners {
@@ -172,10 +172,7 @@ func (m *Migration) describeClients(ctx context.Context) error {
 		object := l.Protocol + " listener"
 		served := slices.ContainsFunc(m.target.overview.Listeners, func(t listener) bool { return t.Protocol == l.Protocol })
 		isMQTT := strings.Contains(l.Protocol, "mqtt")
-		switch {
-		case strings.HasPrefix(l.Protocol, "stream"):
-			m.Plan.add(Differs, object, "Warren does not support the stream protocol; read streams over AMQP 0-9-1")
-		case !served && (isMQTT || strings.Contains(l.Protocol, "stomp") || l.Protocol == "amqp/ssl"):
+		if !served && (isMQTT || strings.Contains(l.Protocol, "stomp") || strings.HasPrefix(l.Protocol, "stream") || l.Protocol == "amqp/ssl") {
 			m.Plan.add(Differs, object, "Warren has no such listener; configure it before you move its clients")
 		}
 		if isMQTT {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt"
@@ -29,6 +30,8 @@ type Protocols struct {
 	STOMPSettings     stomp.Config     // zero: stomp.DefaultConfig
 	MQTTSettings      mqtt.Config      // zero: mqtt.DefaultConfig
 	MQTTLimits        mqttstate.Limits // limits the replicated state; must be the same on all nodes
+
+	Stream StreamProtocol
 
 	// WebAMQP holds the optional ports of AMQP over WebSocket, which is also served on the management port.
 	WebAMQP WebListeners
@@ -89,6 +92,7 @@ func (p *Protocols) transports() []transport {
 		{plugins.WebSTOMP, plugins.STOMP, "web-stomp", "Web STOMP", ":15674", &p.WebSTOMP.Listeners, &p.WebSTOMP},
 		{plugins.WebMQTT, plugins.MQTT, "web-mqtt", "Web MQTT", ":15675", &p.WebMQTT.Listeners, &p.WebMQTT},
 		{plugins.WebAMQP, plugins.WebAMQP, "web-amqp", "Web AMQP", webAMQPPort, &p.WebAMQP.Listeners, &p.WebAMQP},
+		{plugins.Stream, plugins.Stream, "stream", "stream", ":5552", &p.Stream.Listeners, nil},
 	}
 }
 
@@ -120,15 +124,17 @@ func (p *Protocols) UsesTLS() bool {
 func (p Protocols) withDefaults() Protocols {
 	p.STOMPSettings = cmp.Or(p.STOMPSettings, stomp.DefaultConfig())
 	p.MQTTSettings = cmp.Or(p.MQTTSettings, mqtt.DefaultConfig())
+	p.Stream.Settings = cmp.Or(p.Stream.Settings, broker.DefaultStreamConfig())
 	return p
 }
 
 // requiredPlugins returns the plugins whose failure keeps the node from starting: those enabled by a flag or a WARREN_* variable. Plugins
 // enabled in a file are not required. Earlier releases ignored plugin settings in files, so an old mistake there must not stop a node after
-// an upgrade.
+// an upgrade. They also started with the stream plugins in any list of plugins, so only a listener flag makes the stream protocol required.
 func (c *Config) requiredPlugins() (names []string) {
 	for name, flag := range c.Protocols.enablingFlags() {
-		if c.origin(flag).Place == "" {
+		onlyListed := flag == "enabled-plugins" && (name == plugins.Stream || name == plugins.StreamManagement)
+		if c.origin(flag).Place == "" && !onlyListed {
 			names = append(names, name)
 		}
 	}
@@ -218,7 +224,7 @@ func (p *Protocols) invalidPlugins() map[string]error {
 	invalid := map[string]error{
 		plugins.STOMP: p.STOMPSettings.Validate(), plugins.WebSTOMP: p.webSocketOptions(plugins.STOMP).Validate(),
 		plugins.MQTT: p.MQTTSettings.Validate(), plugins.WebMQTT: p.webSocketOptions(plugins.MQTT).Validate(),
-		plugins.WebAMQP: p.webSocketOptions(plugins.WebAMQP).Validate(),
+		plugins.WebAMQP: p.webSocketOptions(plugins.WebAMQP).Validate(), plugins.Stream: p.Stream.validate(),
 	}
 	for plugin, err := range p.Invalid {
 		invalid[plugin] = errors.Join(err, invalid[plugin])

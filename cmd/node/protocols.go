@@ -26,7 +26,11 @@ func (b *builder) openPlugins() (err error) {
 	c, p := &b.cfg, &b.cfg.Protocols
 	cfg := runner.Config{
 		Dir: c.DataDir, Named: p.Plugins, Configured: make(map[string]string), Required: c.requiredPlugins(), Invalid: p.invalidPlugins(),
-		Changed: func(running []string) { b.eventExchange.PluginsChanged(running) }, Listen: c.World.Listen, Logger: b.cfg.Logger,
+		Listen: c.World.Listen, Logger: b.cfg.Logger,
+		Changed: func(running []string) {
+			b.eventExchange.PluginsChanged(running)
+			b.endpoints.AnnounceStreams()
+		},
 	}
 	for name, flag := range p.enablingFlags() {
 		cfg.Configured[name] = c.origin(flag).String()
@@ -71,8 +75,14 @@ func (b *builder) startPlugins(p *parts, broker *core.Broker, sockets *listener.
 	if err != nil {
 		return err
 	}
+	serveStream, err := b.startStreamProtocol(broker)
+	if err != nil {
+		return err
+	}
 	b.frontEnds.server = sockets
-	b.frontEnds.handlers = map[string]listener.Handler{plugins.WebAMQP: amqp, plugins.STOMP: stompServer.Serve, plugins.MQTT: serveMQTT}
+	b.frontEnds.handlers = map[string]listener.Handler{
+		plugins.WebAMQP: amqp, plugins.STOMP: stompServer.Serve, plugins.MQTT: serveMQTT, plugins.Stream: serveStream,
+	}
 	if err := b.endpoints.Plugins.Start(); err != nil {
 		return err
 	}

@@ -12,12 +12,14 @@ import (
 
 // The names of the optional plugins.
 const (
-	EventExchange = "rabbitmq_event_exchange"
-	MQTT          = "rabbitmq_mqtt"
-	STOMP         = "rabbitmq_stomp"
-	WebAMQP       = "rabbitmq_web_amqp"
-	WebMQTT       = "rabbitmq_web_mqtt"
-	WebSTOMP      = "rabbitmq_web_stomp"
+	EventExchange    = "rabbitmq_event_exchange"
+	MQTT             = "rabbitmq_mqtt"
+	STOMP            = "rabbitmq_stomp"
+	Stream           = "rabbitmq_stream"
+	StreamManagement = "rabbitmq_stream_management"
+	WebAMQP          = "rabbitmq_web_amqp"
+	WebMQTT          = "rabbitmq_web_mqtt"
+	WebSTOMP         = "rabbitmq_web_stomp"
 )
 
 // Plugin is a protocol or a feature that is off until an operator turns it on.
@@ -32,6 +34,8 @@ func Optional() []Plugin {
 		{EventExchange, "Publishes events to the exchange amq.rabbitmq.event", nil},
 		{MQTT, "MQTT 3.1, 3.1.1 and 5.0", nil},
 		{STOMP, "STOMP 1.0 to 1.2", nil},
+		{Stream, "The stream protocol", nil},
+		{StreamManagement, "Turns on rabbitmq_stream; its HTTP routes are built in", []string{Stream}},
 		{WebAMQP, "AMQP 0-9-1 over WebSocket, at /ws/amqp on the management port, and on the ports of web_amqp.*", nil},
 		{WebMQTT, "MQTT over WebSocket on a port of its own", []string{MQTT}},
 		{WebSTOMP, "STOMP over WebSocket on a port of its own", []string{STOMP}},

@@ -68,8 +68,8 @@ func devCommand() *cobra.Command {
 		Long: `Run a development cluster on this machine. Each node is a separate process that listens on
 localhost. A node that exits is restarted, so you can kill one to try failover.
 
-The first node serves AMQP on port 5672, STOMP on 61613, MQTT on 1883, and the management UI and
-WebSocket on 15672. Each further node uses the next ports.
+The first node serves AMQP on port 5672, STOMP on 61613, MQTT on 1883, the stream protocol on 5552,
+and the management UI and WebSocket on 15672. Each further node uses the next ports.
 
 The nodes read no configuration file. Use WARREN_* variables, which apply to every node.`,
 		Example: `  warren dev

@@ -63,7 +63,7 @@ func TestDevCommandSkipsBusyOrInvalidProtocolPorts(t *testing.T) {
 	var out strings.Builder
 	d := dev{out: &out, offset: busy.Addr().(*net.TCPAddr).Port - 1884} // with this offset, node2's MQTT port is the busy port, and its STOMP port is out of range
 	flags := strings.Join(d.protocolFlags(&devNode{index: 1, name: "node2"}), " ")
-	if want := "--enabled-plugins rabbitmq_stomp,rabbitmq_mqtt,rabbitmq_web_amqp --stomp-listen none --mqtt-listen none"; flags != want {
+	if want := "--enabled-plugins rabbitmq_stomp,rabbitmq_mqtt,rabbitmq_web_amqp --stomp-listen none --mqtt-listen none --stream-listen "; !strings.HasPrefix(flags, want) {
 		t.Errorf("flags %s, want %s", flags, want)
 	}
 	if !regexp.MustCompile(`^warning: node2 has no STOMP port.*out of range.*\nwarning: node2 has no MQTT port.*not available`).MatchString(out.String()) {

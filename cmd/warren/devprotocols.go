@@ -15,10 +15,10 @@ import (
 var devProtocols = []struct {
 	name string
 	port int
-}{{"STOMP", 61613}, {"MQTT", 1883}}
+}{{"STOMP", 61613}, {"MQTT", 1883}, {"stream", 5552}}
 
-// protocolFlags chooses a node's STOMP and MQTT addresses and returns the corresponding flags. If a port is unavailable, protocolFlags
-// prints a warning, and the node serves that protocol only over WebSocket.
+// protocolFlags chooses the addresses of a node's optional protocols and returns the corresponding flags. If a port is unavailable,
+// protocolFlags prints a warning, and the node serves that protocol only over WebSocket, or not at all.
 func (d *dev) protocolFlags(n *devNode) []string {
 	flags := []string{"--enabled-plugins", strings.Join([]string{plugins.STOMP, plugins.MQTT, plugins.WebAMQP}, ",")}
 	for _, p := range devProtocols {
@@ -50,7 +50,7 @@ func (d *dev) unusable(port int) string {
 
 // protocolTable prints the addresses of the optional protocols.
 func (d *dev) protocolTable(w io.Writer) {
-	fmt.Fprintln(w, "\nPROTOCOLS\tSTOMP\tMQTT\tWEBSOCKET")
+	fmt.Fprintln(w, "\nPROTOCOLS\tSTOMP\tMQTT\tSTREAM\tWEBSOCKET")
 	for _, n := range d.procs {
 		fmt.Fprintf(w, "on %s\t%s\tws://%s/ws/{stomp,mqtt,amqp}\n", n.name, strings.Join(n.protocols, "\t"), d.address(devManagement+n.index))
 	}

@@ -2,7 +2,8 @@
 #
 #   docker compose up
 #
-# AMQP is on port 5672, STOMP on 61613, MQTT on 1883 and the management UI on 15672 (user guest, password guest).
+# AMQP is on port 5672, STOMP on 61613, MQTT on 1883, the stream protocol on 5552 and the management UI on 15672
+# (user guest, password guest).
 # The management port also serves WebSocket at /ws/stomp, /ws/mqtt and /ws/amqp.
 # The image is built from source unless `make image` has already built it.
 # --profile monitoring adds Prometheus on port 9090 and Grafana on port 3000.
@@ -13,7 +14,11 @@ x-node: &node
   environment:
     WARREN_EXPECT: "3"
     WARREN_SEEDS: node1:7946,node2:7946,node3:7946
-    WARREN_ENABLED_PLUGINS: rabbitmq_stomp,rabbitmq_mqtt,rabbitmq_web_amqp
+    WARREN_ENABLED_PLUGINS: rabbitmq_stomp,rabbitmq_mqtt,rabbitmq_stream,rabbitmq_web_amqp
+    # Stream clients connect to the address that the nodes advertise, so all nodes advertise the balancer.
+    # For clients on other machines, set WARREN_STREAM_HOST to this machine's name. For containers of this project, set it to balancer.
+    WARREN_STREAM_ADVERTISED_HOST: "${WARREN_STREAM_HOST:-localhost}"
+    WARREN_STREAM_ADVERTISED_PORT: "${WARREN_STREAM_PORT:-5552}"
     WARREN_WEBSOCKET_ORIGINS: "${WARREN_WEBSOCKET_ORIGINS:-}"
     # The default secret is public. If other users can start containers on this network, set
     # WARREN_SECRET in a .env file in this directory. Generate a value with: openssl rand -hex 32
@@ -50,7 +55,8 @@ services:
   balancer:
     image: *image
     pull_policy: never
-    command: ["balance", "--nodes", "node1,node2,node3", "--port", "5672", "--port", "15672", "--port", "61613", "--port", "1883"]
+    command: ["balance", "--nodes", "node1,node2,node3", "--port", "5672", "--port", "15672", "--port", "61613", "--port", "1883",
+      "--port", "${WARREN_STREAM_PORT:-5552}=5552"]
     healthcheck:
       disable: true
     ports:
@@ -58,6 +64,8 @@ services:
       - "${WARREN_MANAGEMENT_PORT:-15672}:15672"
       - "${WARREN_STOMP_PORT:-61613}:61613"
       - "${WARREN_MQTT_PORT:-1883}:1883"
+      # To publish this port on one address only, set WARREN_STREAM_BIND to that address and a colon.
+      - "${WARREN_STREAM_BIND:-}${WARREN_STREAM_PORT:-5552}:${WARREN_STREAM_PORT:-5552}"
     depends_on:
       node1: {condition: service_healthy}
       node2: {condition: service_healthy}

@@ -14,8 +14,8 @@ FROM scratch
 ENV PATH=/usr/local/bin
 # AMQP, AMQPS, management HTTP and HTTPS, metrics, gossip, and RPC between nodes
 EXPOSE 5672 5671 15672 15671 15692 7946/tcp 7946/udp 7947
-# STOMP, MQTT, Web STOMP, Web MQTT and Web AMQP, each without and with TLS. They are off until you enable them.
-EXPOSE 61613 61614 1883 8883 15674 15673 15675 15676 15678 15677
+# STOMP, MQTT, Web STOMP, Web MQTT, Web AMQP and the stream protocol, each without and with TLS. They are off until you enable them.
+EXPOSE 61613 61614 1883 8883 15674 15673 15675 15676 15678 15677 5552 5551
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["rabbitmq-diagnostics", "-q", "ping"]
 ENTRYPOINT ["/usr/local/bin/warren"]
 CMD ["server"]

@@ -21,6 +21,13 @@ func TestProtocolsOpenTheirPortsOnlyWhenEnabled(t *testing.T) {
 			"with TLS", both + "tls: {existingSecret: c}", "stomp:61613 stomps:61614 web-mqtt:15675 web-mqtt-tls:15676",
 			"WARREN_STOMP_LISTEN=:61613 WARREN_STOMP_TLS_LISTEN=:61614 WARREN_WEB_MQTT_LISTEN=:15675 WARREN_WEB_MQTT_TLS_LISTEN=:15676",
 		},
+		{"the stream protocol", "protocols: {stream: {enabled: true}}", "stream:5552", "WARREN_STREAM_LISTEN=:5552"},
+		{
+			"the stream protocol at an advertised address",
+			"protocols: {stream: {enabled: true, advertisedHost: $(NODE).example.org, advertisedPort: 80, advertisedTlsPort: 443}}\ntls: {existingSecret: c}",
+			"stream:5552 streams:5551", "WARREN_STREAM_LISTEN=:5552 WARREN_STREAM_TLS_LISTEN=:5551 WARREN_STREAM_ADVERTISED_HOST=$(WARREN_NAME).example.org " +
+				"WARREN_STREAM_ADVERTISED_PORT=80 WARREN_STREAM_ADVERTISED_TLS_PORT=443",
+		},
 		{
 			"AMQP over WebSocket", "protocols: {webAmqp: {enabled: true}, webSocketOrigins: [https://a, https://b]}", "",
 			"WARREN_ENABLED_PLUGINS=rabbitmq_web_amqp WARREN_WEBSOCKET_ORIGINS=https://a,https://b",
@@ -29,7 +36,8 @@ func TestProtocolsOpenTheirPortsOnlyWhenEnabled(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var container, service, policy, env []string
 			add := func(list *[]string, name string, value any, separator string) {
-				if slices.ContainsFunc([]string{"stomp", "mqtt", "plugins", "websocket"}, func(w string) bool { return strings.Contains(strings.ToLower(name), w) }) {
+				words := []string{"stomp", "mqtt", "stream", "plugins", "websocket"}
+				if slices.ContainsFunc(words, func(w string) bool { return strings.Contains(strings.ToLower(name), w) }) {
 					*list = append(*list, fmt.Sprint(name, separator, value))
 				}
 			}

@@ -38,7 +38,7 @@ type project struct {
 	env     []string
 	ids     map[string]string // container IDs by node
 
-	amqp, management, stomp, mqtt string // where the balancer listens
+	amqp, management, stomp, mqtt, stream string // where the balancer listens
 }
 
 // up builds the image and runs `docker compose up` in a clean copy of the source tree. The project gets a unique name and unique ports. up
@@ -46,16 +46,17 @@ type project struct {
 func up(ctx context.Context, t *testing.T) *project {
 	t.Helper()
 	p := &project{name: fmt.Sprintf("warren-test-%d", os.Getpid()), command: []string{"docker-compose"}, ids: make(map[string]string)}
-	free, err := ports.Addresses(4)
+	free, err := ports.Addresses(5)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.amqp, p.management, p.stomp, p.mqtt = free[0], free[1], free[2], free[3]
+	p.amqp, p.management, p.stomp, p.mqtt, p.stream = free[0], free[1], free[2], free[3], free[4]
+	streamHost, streamPort, _ := strings.Cut(p.stream, ":")
 	if exec.CommandContext(ctx, "docker", "compose", "version").Run() == nil {
 		p.command = []string{"docker", "compose"}
 	}
 	p.env = append(os.Environ(), "WARREN_IMAGE="+p.name, "WARREN_AMQP_PORT="+p.amqp, "WARREN_MANAGEMENT_PORT="+p.management,
-		"WARREN_STOMP_PORT="+p.stomp, "WARREN_MQTT_PORT="+p.mqtt)
+		"WARREN_STOMP_PORT="+p.stomp, "WARREN_MQTT_PORT="+p.mqtt, "WARREN_STREAM_BIND="+streamHost+":", "WARREN_STREAM_HOST="+streamHost, "WARREN_STREAM_PORT="+streamPort)
 	p.clone(ctx, t)
 	t.Cleanup(func() { p.down(t) })
 	p.must(ctx, t, p.compose("up", "-d")...)

@@ -19,7 +19,7 @@ import (
 )
 
 // usual lists the ports used by `make run`. The STOMP ports are omitted, because `make run` skips them if the port offset is too large.
-var usual = []int{1883, 1884, 1885, 5672, 5673, 5674, 7946, 7947, 7948, 7956, 7957, 7958, 15672, 15673, 15674, 15692, 15693, 15694}
+var usual = []int{1883, 1884, 1885, 5552, 5553, 5554, 5672, 5673, 5674, 7946, 7947, 7948, 7956, 7957, 7958, 15672, 15673, 15674, 15692, 15693, 15694}
 
 // TestReadme follows a new user's steps. It starts `make run` in an empty directory, runs the examples from the README and the "Getting
 // started" guide, and sends Ctrl-C.

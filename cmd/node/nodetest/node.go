@@ -24,6 +24,8 @@ type Node struct {
 	AMQPAddr string
 	// MQTTAddr and STOMPAddr are the host and port for each protocol. They are empty without WithMQTT and WithSTOMP.
 	MQTTAddr, STOMPAddr string
+	// StreamAddr is the host and port for the stream protocol. It is empty without WithStreamProtocol.
+	StreamAddr string
 
 	cluster                              *Cluster
 	managementAddr, peerAddr, gossipAddr string
@@ -46,6 +48,9 @@ func (n *Node) reservePorts() (err error) {
 	}
 	if n.cluster.options.stomp {
 		addresses = append(addresses, &n.STOMPAddr)
+	}
+	if n.cluster.options.stream {
+		addresses = append(addresses, &n.StreamAddr)
 	}
 	for _, address := range addresses {
 		*address, err = n.ports.reserve()
@@ -148,7 +153,7 @@ func (n *Node) config() node.Config {
 			cfg.Seeds = append(cfg.Seeds, other.gossipAddr)
 		}
 	}
-	cfg.Protocols.MQTT.Listen, cfg.Protocols.STOMP.Listen = n.MQTTAddr, n.STOMPAddr
+	cfg.Protocols.MQTT.Listen, cfg.Protocols.STOMP.Listen, cfg.Protocols.Stream.Listen = n.MQTTAddr, n.STOMPAddr, n.StreamAddr
 	for _, change := range o.configure {
 		change(&cfg)
 	}

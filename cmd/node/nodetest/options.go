@@ -16,6 +16,7 @@ type Option func(*options)
 type options struct {
 	nodes       int
 	mqtt, stomp bool
+	stream      bool
 	definitions [][]byte
 	configure   []func(*node.Config)
 	logger      *slog.Logger
@@ -29,6 +30,9 @@ func WithMQTT() Option { return func(o *options) { o.mqtt = true } }
 
 // WithSTOMP enables STOMP at Node.STOMPAddr, and over WebSocket at the path /ws/stomp of Node.ManagementURL.
 func WithSTOMP() Option { return func(o *options) { o.stomp = true } }
+
+// WithStreamProtocol enables the stream protocol at Node.StreamAddr.
+func WithStreamProtocol() Option { return func(o *options) { o.stream = true } }
 
 // WithDefinitions imports a JSON document in the format of export_definitions once the cluster has started. The default user and virtual host
 // exist before the import. The option can be repeated, and the documents are imported in order.

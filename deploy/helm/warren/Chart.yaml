@@ -1,6 +1,6 @@
 apiVersion: v2
 name: warren
-description: Warren, a clustered message broker for RabbitMQ's AMQP 0-9-1, AMQP 1.0, MQTT and STOMP clients
+description: Warren, a clustered message broker for RabbitMQ's AMQP 0-9-1, AMQP 1.0, MQTT, STOMP and stream clients
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

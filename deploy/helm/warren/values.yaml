@@ -40,6 +40,13 @@ protocols:
   webStomp: {enabled: false} # STOMP over WebSocket on RabbitMQ's port: 15674, TLS 15673
   webMqtt: {enabled: false} # MQTT over WebSocket on RabbitMQ's port: 15675, TLS 15676
   webAmqp: {enabled: false} # AMQP 0-9-1 over WebSocket at /ws/amqp on the management port
+  stream: # RabbitMQ's stream protocol: 5552, TLS 5551
+    enabled: false
+    # The host that stream clients connect to, such as the name of a load balancer. $(NODE) stands for the pod's name.
+    # Clients inside the Kubernetes cluster need none.
+    advertisedHost: ""
+    advertisedPort: 0 # set these if clients reach that host on other ports
+    advertisedTlsPort: 0
   webSocketOrigins: [] # origins of the web pages that may connect, such as https://app.example.org
 
 # Extra lines for warren.conf, in rabbitmq.conf syntax. See docs/reference/configuration.md.

@@ -41,6 +41,7 @@ type Set struct {
 	tls     *tls.Config
 
 	suspended atomic.Bool
+	streams   atomic.Pointer[StreamAddresses] // nil until the optional protocols start
 }
 
 // New returns a Set.
@@ -100,6 +101,7 @@ func (e *Set) LogStarted() {
 // Suspend stops accepting clients of all protocols.
 func (e *Set) Suspend() error {
 	e.suspended.Store(true)
+	e.AnnounceStreams()
 	err := errors.Join(e.amqp.Suspend(), e.Plugins.Suspend())
 	if e.amqpTLS != nil {
 		err = errors.Join(err, e.amqpTLS.Suspend())
@@ -113,11 +115,26 @@ func (e *Set) Suspended() bool { return e.suspended.Load() }
 // Resume undoes Suspend.
 func (e *Set) Resume() error {
 	e.suspended.Store(false)
+	defer e.AnnounceStreams()
 	err := errors.Join(e.amqp.Resume(), e.Plugins.Resume())
 	if e.amqpTLS != nil {
 		err = errors.Join(err, e.amqpTLS.Resume())
 	}
 	return err
+}
+
+// AdvertiseStreams makes s follow the state of the stream listeners.
+func (e *Set) AdvertiseStreams(s *StreamAddresses) { e.streams.Store(s) }
+
+// AnnounceStreams tells the other nodes where this node accepts stream clients. Call it when a stream listener may have opened or closed.
+func (e *Set) AnnounceStreams() {
+	s := e.streams.Load()
+	if s == nil {
+		return
+	}
+	if err := s.announce(e.Plugins.Listeners, e.Suspended); err != nil {
+		e.cfg.Logger.Warn("cannot announce the stream addresses, so other nodes send no stream clients here; shorten stream.advertised_host", "error", err)
+	}
 }
 
 // Listeners describes the node's listeners, using RabbitMQ's protocol names.

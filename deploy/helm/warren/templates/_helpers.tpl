@@ -45,7 +45,8 @@ After helm upgrade --reuse-values, the value protocols may be missing. */ -}}
   (dict "value" "stomp" "variable" "STOMP" "name" "stomp" "port" 61613 "tlsName" "stomps" "tlsPort" 61614)
   (dict "value" "mqtt" "variable" "MQTT" "name" "mqtt" "port" 1883 "tlsName" "mqtts" "tlsPort" 8883)
   (dict "value" "webStomp" "variable" "WEB_STOMP" "name" "web-stomp" "port" 15674 "tlsName" "web-stomp-tls" "tlsPort" 15673)
-  (dict "value" "webMqtt" "variable" "WEB_MQTT" "name" "web-mqtt" "port" 15675 "tlsName" "web-mqtt-tls" "tlsPort" 15676) }}
+  (dict "value" "webMqtt" "variable" "WEB_MQTT" "name" "web-mqtt" "port" 15675 "tlsName" "web-mqtt-tls" "tlsPort" 15676)
+  (dict "value" "stream" "variable" "STREAM" "name" "stream" "port" 5552 "tlsName" "streams" "tlsPort" 5551) }}
 {{- if dig .value "enabled" false $values }}
 {{- $found = append $found (dict "name" .name "port" .port "variable" (printf "WARREN_%s_LISTEN" .variable)) }}
 {{- if include "warren.tlsSecret" $ }}

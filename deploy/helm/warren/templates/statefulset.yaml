@@ -101,6 +101,17 @@ spec:
             {{- range $listeners }}
             - {name: {{ .variable }}, value: ":{{ .port }}"}
             {{- end }}
+            {{- if dig "stream" "enabled" false $protocols }}
+            {{- with $protocols.stream.advertisedHost }}
+            - {name: WARREN_STREAM_ADVERTISED_HOST, value: {{ replace "$(NODE)" "$(WARREN_NAME)" . | quote }}}
+            {{- end }}
+            {{- with $protocols.stream.advertisedPort }}
+            - {name: WARREN_STREAM_ADVERTISED_PORT, value: {{ int . | quote }}}
+            {{- end }}
+            {{- with $protocols.stream.advertisedTlsPort }}
+            - {name: WARREN_STREAM_ADVERTISED_TLS_PORT, value: {{ int . | quote }}}
+            {{- end }}
+            {{- end }}
             {{- if dig "webAmqp" "enabled" false $protocols }}
             - {name: WARREN_ENABLED_PLUGINS, value: rabbitmq_web_amqp}
             {{- end }}
