@@ -154,7 +154,9 @@ func (l *Local) leaseLeft(now time.Time) time.Duration {
 }
 
 // MayDeliver reports whether the member is certain to be the only one of its group that delivers.
-func (l *Local) MayDeliver(now time.Time) bool { return l.member.State == Active && l.leaseLeft(now) > 0 }
+func (l *Local) MayDeliver(now time.Time) bool {
+	return l.member.State == Active && l.leaseLeft(now) > 0
+}
 
 // Release completes a deactivation, so that another member can become active.
 func (l *Local) Release() {

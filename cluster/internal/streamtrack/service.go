@@ -83,7 +83,9 @@ func (s *Service) Run(ctx context.Context) error {
 }
 
 // Lead serves a queue group's requests until ctx ends. The group must have applied all entries of earlier terms.
-func (s *Service) Lead(ctx context.Context, group uint64, log leader.Log) { s.server.lead(ctx, group, log) }
+func (s *Service) Lead(ctx context.Context, group uint64, log leader.Log) {
+	s.server.lead(ctx, group, log)
+}
 
 // Lags lists the named consumers of the streams that this node leads, sorted by queue ID and name. It makes no request to another node, and
 // reads no message. If this node has just lost a queue group, the result for that group may be stale.
