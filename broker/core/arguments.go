@@ -26,7 +26,7 @@ func (k *Subscriber) applyArguments() error {
 	if k.Queue.Stream() {
 		return k.applyStreamArguments()
 	}
-	if err := k.rejectArguments(streamOffset, streamFilter, matchUnfiltered); err != nil {
+	if err := k.rejectArguments(streamOffset, streamFilter, matchUnfiltered, StreamConsumerName); err != nil {
 		return err
 	}
 	priority, _, err := k.integerArgument(priorityArgument)

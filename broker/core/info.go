@@ -101,6 +101,7 @@ type ConsumerInfo struct {
 	Active     bool           // false while another consumer is the queue's single active consumer
 	Filter     string         // x-filter
 	Browse     bool
+	StreamName string // x-stream-consumer-name
 
 	WaitingForMemory bool // the next delivery does not fit in the node's memory budget
 
@@ -231,7 +232,7 @@ func (b *Broker) Consumers() (list []ConsumerInfo) {
 			list = append(list, ConsumerInfo{
 				Connection: c.infoWithProperties(), Channel: k.session.options.Channel, Queue: k.Queue.ID, Tag: k.Tag, NoAck: k.NoAck || k.Presettled,
 				Exclusive: k.Exclusive, Prefetch: k.Prefetch, Timeout: k.Timeout, Arguments: k.Arguments, Active: k.sub.Active(),
-				Filter: filter, Browse: k.Browse, WaitingForMemory: k.Memory.Waiting(), History: k.session.channelHistory(),
+				Filter: filter, Browse: k.Browse, StreamName: k.StreamName, WaitingForMemory: k.Memory.Waiting(), History: k.session.channelHistory(),
 			})
 		}
 	}

@@ -27,6 +27,12 @@ func (i *Info) isMover() bool {
 	return strings.HasPrefix(platform, "Erlang") && (link || i.ClientProperties["ignore-maintenance"] == true)
 }
 
+// keepsOwnOffset reports whether the client is one of Warren's movers that remember their position in a stream. A stored offset would
+// override that position.
+func (i *Info) keepsOwnOffset() bool {
+	return i.ClientProperties["product"] == "Warren" && i.isMover() && i.ClientName() != "warrenctl consume"
+}
+
 // exemptFromDeduplication marks a routed message from a shovel, federation link or migration so that it is never dropped as a duplicate.
 func (p *Publication) exemptFromDeduplication() {
 	p.Message.DuplicateCheck, p.Message.Hops = queue.NeverDuplicate(), 0

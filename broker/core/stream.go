@@ -25,6 +25,9 @@ func (k *Subscriber) applyStreamArguments() (err error) {
 	if err := k.applyStreamFilter(); err != nil {
 		return err
 	}
+	if err := k.applyConsumerName(); err != nil {
+		return err
+	}
 	switch q := k.Queue; {
 	case k.Prefetch == 0 && !k.ExplicitCredit:
 		return errorf(PreconditionFailed, "consumer prefetch count is not set for stream queue '%s' in vhost '%s'", q.Name, q.VHost)

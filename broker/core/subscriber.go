@@ -103,6 +103,9 @@ type Subscriber struct {
 	// Browse means that the subscriber reads the queue without consuming. Its acknowledgements only return credit. A message settled as
 	// leader.Unseen is not redelivered to the subscriber.
 	Browse bool
+	// StreamName is the name under which the broker stores a stream consumer's offset, or "". The front end must settle each delivery of
+	// such a consumer with the client's outcome, because the offset never passes a delivery that was requeued or not settled.
+	StreamName string
 	// Origin tells a shovel the consumer's start position. It is appended to a generated consumer tag, and is empty for ordinary clients.
 	Origin string
 	// Memory is charged for the deliveries that have arrived. A front end that calls Subscribe must release the cost of each delivery after
@@ -168,6 +171,9 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 	if k.Exclusive && k.SingleActive {
 		return nil, aboutQueue(q.VHost, q.Name, leader.ErrExclusive)
 	}
+	if err := k.resume(ctx); err != nil {
+		return nil, err
+	}
 	if err := k.resolveOrigin(ctx); err != nil {
 		return nil, err
 	}
@@ -186,6 +192,11 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	c := k.session.c
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
+	var named *namedSubscription
+	if k.StreamName != "" {
+		named = newNamedSubscription(k, sink)
+		sink = named
+	}
 	sub, err := c.cfg.Queues.Subscribe(k.Memory.Context(ctx), k.Queue.ID, leader.Consumer{
 		Tag: k.Tag, NoAck: k.NoAck && k.localFilter == nil, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
 		Messages: messages, Bytes: bytes, Since: c.cfg.Clock.Now(), Start: k.start,
@@ -194,6 +205,9 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	if err != nil {
 		k.Memory.ReleaseAll() // the front end drops any deliveries that arrived before the error
 		return nil, aboutQueue(k.Queue.VHost, k.Queue.Name, err)
+	}
+	if named != nil {
+		named.Subscription, sub = sub, named
 	}
 	if k.Replies {
 		k.session.replyQueue = k.Queue.Name
@@ -227,7 +241,7 @@ func (k *Subscriber) Unlist() {
 	}
 }
 
-// Cancel stops deliveries, and waits until all in-flight deliveries have reached the sink.
+// Cancel stops deliveries, and waits until all in-flight deliveries have reached the sink and a named consumer's offset is stored.
 func (k *Subscriber) Cancel(ctx context.Context) {
 	s := k.session
 	ctx, cancel := s.c.CallContext(ctx)
@@ -235,6 +249,7 @@ func (k *Subscriber) Cancel(ctx context.Context) {
 	if err := k.sub.Cancel(ctx); err != nil {
 		s.Logger().Warn("consumer cancelled, but the queue leader has not confirmed it", "consumer", k.Tag, "error", err)
 	}
+	k.awaitOffset(ctx)
 	if s.replyQueue == k.Queue.Name {
 		s.replyQueue = "" // stop using the reply queue, even if it is not deleted yet
 	}

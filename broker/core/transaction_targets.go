@@ -43,7 +43,7 @@ func (o optionalTargets) commit(ctx context.Context, c *Client, messages []queue
 	}
 	var dropped uint64
 	for {
-		err := c.cfg.Committer.Commit(ctx, messages, settlements)
+		err := c.commit(ctx, messages, settlements)
 		if err == nil && dropped > 0 {
 			c.cfg.Stats.Unsent[stats.UnsentSubscriberGone].Add(dropped)
 		}

@@ -30,6 +30,8 @@ type Consumer struct {
 	Filter         string         `json:"filter"` // x-filter; empty: none
 	Browse         bool           `json:"browse"` // the consumer reads without removing messages
 
+	StreamName string `json:"stream_consumer_name,omitempty"` // the name under which the consumer's offset is stored
+
 	WaitingForMemory bool `json:"waiting_for_memory,omitempty"` // the next delivery does not fit in the node's memory budget
 
 	UserProvidedName string   `json:"user_provided_name,omitempty"`   // the name that the client chose
@@ -38,7 +40,7 @@ type Consumer struct {
 
 // names returns the fields matched by the "name" query parameter.
 func (c *Consumer) names() []string {
-	return []string{c.Queue.Name, c.Tag, c.ChannelDetails.ConnectionName, c.UserProvidedName}
+	return []string{c.Queue.Name, c.Tag, c.ChannelDetails.ConnectionName, c.UserProvidedName, c.StreamName}
 }
 
 // QueueName identifies a queue.
@@ -63,7 +65,7 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 	c := Consumer{
 		Queue: QueueName{q.Name, q.VHost}, Tag: i.Tag, Timeout: i.Timeout.Milliseconds(), Exclusive: i.Exclusive, AckRequired: !i.NoAck,
 		Prefetch: i.Prefetch, Active: true, ActivityStatus: "up", Arguments: message.JSONTable(i.Arguments), Filter: i.Filter, Browse: i.Browse,
-		WaitingForMemory: i.WaitingForMemory, UserProvidedName: displayedName(i.Connection),
+		StreamName: i.StreamName, WaitingForMemory: i.WaitingForMemory, UserProvidedName: displayedName(i.Connection),
 		ChannelRate: channelRate(i.History, "deliver_get", time.Now().Unix()-1),
 		ChannelDetails: ChannelDetails{
 			Number: i.Channel, User: i.Connection.User, ConnectionName: i.Connection.Name, Node: node,

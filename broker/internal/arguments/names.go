@@ -26,8 +26,11 @@ var known = map[Kind][]string{
 	Queue: slices.Concat(topology.QueueArguments(), topology.ControlArguments(), policy.DeduplicationArguments(), []string{policy.GroupKeyArgument, "x-name-prefix"}),
 	Exchange: append(policy.DeduplicationArguments(),
 		"alternate-exchange", topology.HashHeader, topology.HashProperty, "x-delayed-type", "x-recent-history-length", topology.MaxHops),
-	Binding:  {topology.HeadersMatch, topology.JMSSelector},
-	Consumer: {"x-browse", "x-consumer-timeout", "x-filter", "x-priority", "x-stream-filter", "x-stream-match-unfiltered", "x-stream-offset"},
+	Binding: {topology.HeadersMatch, topology.JMSSelector},
+	Consumer: {
+		"x-browse", "x-consumer-timeout", "x-filter", "x-priority",
+		"x-stream-consumer-name", "x-stream-filter", "x-stream-match-unfiltered", "x-stream-offset",
+	},
 }
 
 // maxWarnings limits the warnings for one declaration, which an HTTP response carries in its headers.

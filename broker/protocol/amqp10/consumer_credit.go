@@ -228,7 +228,7 @@ func (k *consumer) holdLocked(d *core.Delivery) {
 		return
 	}
 	k.held = append(k.held, *d)
-	if k.readsOnly() {
+	if k.readsOnly() && k.core.StreamName == "" { // a named consumer's offset needs the client's own outcome
 		k.core.SettleNow(leader.Unseen, d.Tag) // settle the delivery in the core, so that it cannot trigger the consumer timeout while held
 	}
 }

@@ -89,6 +89,7 @@ var argumentOrigins = map[string]string{
 	"x-stream-match-unfiltered": "filter '" + filterMatchUnfiltered + "'",
 	"x-priority":                "link property 'rabbitmq:priority'",
 	"x-consumer-timeout":        "link property 'rabbitmq:consumer-timeout'",
+	core.StreamConsumerName:     "filter '" + filterConsumerName + "'",
 	core.BrowseArgument:         "distribution mode 'copy'",
 	core.FilterArgument:         "filter",
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/wire10"
@@ -23,12 +24,14 @@ const (
 	filterStreamOffset    = "rabbitmq:stream-offset-spec"
 	filterStreamValues    = "rabbitmq:stream-filter"
 	filterMatchUnfiltered = "rabbitmq:stream-match-unfiltered"
+	filterConsumerName    = "warren:stream-consumer-name"
 )
 
 var sourceFilters = []sourceFilter{
 	{name: filterStreamOffset, byKey: true, apply: applyStreamOffset},
 	{name: filterStreamValues, byKey: true, apply: applyStreamValues},
 	{name: filterMatchUnfiltered, byKey: true, apply: applyMatchUnfiltered},
+	{name: filterConsumerName, byKey: true, apply: applyConsumerName},
 	{name: "amqp:properties-filter", code: 0x173, apply: applyPropertiesFilter},
 	{name: "amqp:application-properties-filter", code: 0x174, apply: applyApplicationPropertiesFilter},
 	{name: "amqp:sql-filter", code: 0x120, apply: applySQLFilter},
@@ -125,6 +128,15 @@ func applyMatchUnfiltered(p *sourcePlan, value any) error {
 		return linkErrorf(wire10.InvalidField, "filter '%s' must be a boolean", filterMatchUnfiltered)
 	}
 	p.options.Arguments["x-stream-match-unfiltered"] = match
+	return nil
+}
+
+func applyConsumerName(p *sourcePlan, value any) error {
+	name, ok := textValue(value)
+	if !ok {
+		return linkErrorf(wire10.InvalidField, "filter '%s' must be a string", filterConsumerName)
+	}
+	p.options.Arguments[core.StreamConsumerName] = name
 	return nil
 }
 

@@ -143,7 +143,7 @@ func consumerArguments(f *frame.Frame) topology.Arguments {
 		switch name := string(h.Name); name {
 		case "x-priority", "x-stream-match-unfiltered", core.BrowseArgument:
 			args[name] = argumentValue(name, h.Value)
-		case core.FilterArgument:
+		case core.FilterArgument, core.StreamConsumerName:
 			args[name] = string(h.Value)
 		case "selector": // the name that ActiveMQ uses
 			if _, ok := f.Header(core.FilterArgument); !ok {

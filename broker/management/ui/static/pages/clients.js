@@ -120,11 +120,12 @@ export const Channels = () => html`
   <h1>Channels</h1>
   <${Listing} source="channels" id=${(c) => c.name} columns=${channelColumns} empty="No channels." />`;
 
-/** @param {{consumer_tag: string, browse?: boolean, filter?: string, arguments?: Record<string, unknown>}} c */
+/** @param {{consumer_tag: string, browse?: boolean, filter?: string, stream_consumer_name?: string, arguments?: Record<string, unknown>}} c */
 const tagAndFilters = (c) => {
   const values = c.arguments?.["x-stream-filter"];
   const list = [c.filter, values !== undefined && `x-stream-filter: ${[values].flat().join(", ")}`].filter(Boolean);
-  return html`<span class="wrap">${c.consumer_tag}</span>${c.browse && html` <${Badge} title="Reads messages without consuming them">browsing<//>`}${list.map((text) => html`<small>Filter: <code>${text}</code></small>`)}`;
+  const name = c.stream_consumer_name && html`<small>Name: <code>${c.stream_consumer_name}</code></small>`;
+  return html`<span class="wrap">${c.consumer_tag}</span>${c.browse && html` <${Badge} title="Reads messages without consuming them">browsing<//>`}${name}${list.map((text) => html`<small>Filter: <code>${text}</code></small>`)}`;
 };
 
 /** @param {string} name @param {{user_provided_name?: string}} of */

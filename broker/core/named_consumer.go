@@ -1,0 +1,223 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/internal/typed"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// StreamConsumerName is the consumer argument under whose value the broker stores a stream consumer's offset.
+const StreamConsumerName = "x-stream-consumer-name"
+
+// applyConsumerName validates x-stream-consumer-name.
+func (k *Subscriber) applyConsumerName() error {
+	value, ok := k.Arguments[StreamConsumerName]
+	if !ok {
+		return nil
+	}
+	c := k.session.c
+	name, err := typed.Text(value)
+	switch {
+	case err != nil:
+		return k.wrongType(StreamConsumerName, "string", value)
+	case name == "" || len(name) > queue.MaxStreamName:
+		return k.invalidArgument(StreamConsumerName, fmt.Sprintf("it has %d bytes, but must have 1 to %d", len(name), queue.MaxStreamName))
+	case c.Info.keepsOwnOffset():
+		return k.invalidArgument(StreamConsumerName, "shovels, federation links and migrations keep their own offset")
+	}
+	err = c.view(func(t *topology.Topology) error {
+		return t.RequireLevel(level.Fourth, fmt.Sprintf("consumer argument '%s'", StreamConsumerName))
+	})
+	if err == nil && c.cfg.Streams.Tracking == nil {
+		return k.invalidArgument(StreamConsumerName, "this broker does not store offsets")
+	}
+	k.StreamName = name
+	return err
+}
+
+// resume moves a named consumer's start to the message after its stored offset. For a new name, it stores the start itself. Otherwise, a
+// consumer that starts at "next" and fails before its first acknowledgement would skip the messages that it had received.
+func (k *Subscriber) resume(ctx context.Context) error {
+	if k.StreamName == "" {
+		return nil
+	}
+	c := k.session.c
+	ctx, cancel := c.CallContext(ctx)
+	defer cancel()
+	offset, ok, err := c.cfg.Streams.Tracking.Offset(ctx, k.Queue.ID, k.StreamName)
+	if err == nil && !ok {
+		offset, err = k.storeStart(ctx)
+	}
+	if errors.Is(err, leader.ErrStreamLimit) {
+		return k.invalidArgument(StreamConsumerName, err.Error())
+	}
+	k.start = leader.Start{From: leader.FromSeq, Seq: leader.ResumeSeq(offset)}
+	return aboutQueue(k.Queue.VHost, k.Queue.Name, err)
+}
+
+// storeStart stores and returns the offset before the consumer's first message.
+func (k *Subscriber) storeStart(ctx context.Context) (uint64, error) {
+	seq, err := k.firstSeq(ctx)
+	if err != nil {
+		return 0, err
+	}
+	offset, done := offsetOf(seq-1), make(chan error, 1)
+	k.session.c.cfg.Streams.Tracking.StoreOffset(k.Queue.ID, k.StreamName, offset, func(err error) { done <- err })
+	select {
+	case err := <-done:
+		return offset, err
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+}
+
+// offsetOf converts a sequence number to a stream offset. Sequence number 0, which precedes all messages, becomes offset -1.
+func offsetOf(seq uint64) uint64 { return seq - 1 }
+
+// namedSubscription stores the offset of a named stream consumer. It sits between the subscription and the front end in both directions, so
+// it sees the deliveries and settlements of every protocol. Consumer.Modify settles a stream's deliveries through Settle too.
+type namedSubscription struct {
+	Subscription
+	sink     Deliveries
+	tracking StreamTracking
+	queue    queue.ID
+	name     string
+	logger   *slog.Logger
+
+	onStored func(error) // n.stored, bound once so that a store does not allocate
+	failure  atomic.Pointer[error]
+
+	mu        sync.Mutex // also keeps the stores in order
+	progress  streamProgress
+	submitted uint64 // the sequence number of the latest store
+	confirmed uint64 // the highest sequence number that Settled has seen stored
+}
+
+func newNamedSubscription(k *Subscriber, sink Deliveries) *namedSubscription {
+	before := k.start.Seq - 1
+	n := &namedSubscription{
+		sink: sink, tracking: k.session.c.cfg.Streams.Tracking, queue: k.Queue.ID, name: k.StreamName,
+		logger:   k.session.Logger().With("queue", k.Queue.Name, "name", k.StreamName),
+		progress: streamProgress{last: before}, submitted: before, confirmed: before,
+	}
+	n.onStored = n.stored
+	return n
+}
+
+func (n *namedSubscription) Deliver(ds []leader.Delivery) {
+	n.mu.Lock()
+	for i := range ds {
+		n.progress.deliver(ds[i].Seq)
+	}
+	n.mu.Unlock()
+	n.sink.Deliver(ds)
+}
+
+func (n *namedSubscription) Cancelled(err error) { n.sink.Cancelled(err) }
+
+func (n *namedSubscription) Settle(outcome leader.Answer, ranges []queue.Range) {
+	n.record(outcome, ranges)
+	n.Subscription.Settle(outcome, ranges)
+}
+
+// record stores the offset if a settlement has advanced it. A rejection is as final as an acknowledgement. Any other outcome asks for the
+// message again, and only the next subscription can deliver it.
+func (n *namedSubscription) record(outcome leader.Answer, ranges []queue.Range) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	final, stalled := outcome == leader.Ack || outcome == leader.Reject, n.progress.stalled
+	for _, r := range ranges {
+		if final {
+			n.progress.process(r)
+		} else {
+			n.progress.requeue(r)
+		}
+	}
+	if n.progress.stalled && !stalled && outcome != leader.Unseen {
+		n.logger.Info("named stream consumer requeued a message; its stored offset stays before that message until it subscribes again",
+			"offset", offsetOf(n.progress.last+1))
+	}
+	if through := n.progress.through(); final && through > n.submitted {
+		n.submitted = through
+		n.tracking.StoreOffset(n.queue, n.name, offsetOf(through), n.onStored)
+	}
+}
+
+// stored notes a failure for Settled. StreamTracking has logged and counted it.
+func (n *namedSubscription) stored(err error) {
+	if err != nil {
+		failure := err // copy err: taking its address would move it to the heap on every call
+		n.failure.Store(&failure)
+	}
+}
+
+// Settled also waits until the offset is stored. It repeats a store that has failed.
+func (n *namedSubscription) Settled(ctx context.Context) error {
+	if err := n.Subscription.Settled(ctx); err != nil {
+		return err
+	}
+	n.mu.Lock()
+	submitted, pending := n.submitted, n.submitted > n.confirmed
+	if pending && n.failure.Swap(nil) != nil {
+		n.tracking.StoreOffset(n.queue, n.name, offsetOf(submitted), n.onStored)
+	}
+	n.mu.Unlock()
+	if !pending {
+		return nil
+	}
+	offset, _, err := n.tracking.Offset(ctx, n.queue, n.name) // the read waits for the stores
+	if failure := n.failure.Load(); err == nil && failure != nil && offset != offsetOf(submitted) {
+		err = *failure
+	}
+	if err != nil && !errors.Is(err, leader.ErrNoQueue) {
+		return fmt.Errorf("store the offset of consumer '%s': %w", n.name, err)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.confirmed = max(n.confirmed, submitted)
+	return nil
+}
+
+// awaitOffset waits until a canceled consumer's acknowledgements are stored, so that its successor resumes after them on any node.
+func (k *Subscriber) awaitOffset(ctx context.Context) {
+	if k.StreamName == "" {
+		return
+	}
+	k.session.c.flushSettlements()
+	if err := k.sub.Settled(ctx); err != nil {
+		k.session.Logger().Warn("consumer cancelled, but its offset is not stored yet", "consumer", k.Tag, "error", err)
+	}
+}
+
+// commit runs Committer.Commit, which needs the subscriptions that Queues returned. It advances the offsets of named consumers afterward.
+func (c *Client) commit(ctx context.Context, messages []queue.Routed, settlements []Settlement) error {
+	isNamed := func(s Settlement) bool { _, ok := s.Subscription.(*namedSubscription); return ok }
+	if !slices.ContainsFunc(settlements, isNamed) {
+		return c.cfg.Committer.Commit(ctx, messages, settlements)
+	}
+	unwrapped := slices.Clone(settlements)
+	for i, s := range settlements {
+		if n, ok := s.Subscription.(*namedSubscription); ok {
+			unwrapped[i].Subscription, unwrapped[i].Ranges = n.Subscription, slices.Clone(s.Ranges)
+		}
+	}
+	if err := c.cfg.Committer.Commit(ctx, messages, unwrapped); err != nil {
+		return err
+	}
+	for _, s := range settlements {
+		if n, ok := s.Subscription.(*namedSubscription); ok {
+			n.record(s.Outcome, s.Ranges)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,83 @@
+package core_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// oneOffset stores the offset of one consumer. Stores fail while err is set.
+type oneOffset struct {
+	core.StreamTracking
+	offset uint64
+	found  bool
+	err    error
+}
+
+func (o *oneOffset) StoreOffset(_ queue.ID, _ string, offset uint64, done func(error)) {
+	if o.err == nil {
+		o.offset, o.found = offset, true
+	}
+	done(o.err)
+}
+
+func (o *oneOffset) Offset(context.Context, queue.ID, string) (uint64, bool, error) {
+	return o.offset, o.found, nil
+}
+
+func withNamedConsumer(t *testing.T, run func(f *fixture, o *oneOffset, consume func() (*core.Consumer, error))) {
+	o := new(oneOffset)
+	withQueue(t, func(cfg *core.Config) { cfg.Streams.Tracking = o }, func(f *fixture) {
+		if _, err := f.session.DeclareQueue(f.ctx, core.QueueSpec{Name: "s", Durable: true, Arguments: map[string]any{"x-queue-type": "stream"}}); err != nil {
+			t.Fatal(err)
+		}
+		arguments := map[string]any{core.StreamConsumerName: "app", "x-stream-offset": int64(0)}
+		run(f, o, func() (*core.Consumer, error) {
+			return f.session.Consume(f.ctx, "s", core.ConsumeOptions{Prefetch: 10, Arguments: arguments}, f)
+		})
+	})
+}
+
+func TestNamedConsumerIsRefused(t *testing.T) {
+	withNamedConsumer(t, func(f *fixture, o *oneOffset, consume func() (*core.Consumer, error)) {
+		expect := func(text string) {
+			t.Helper()
+			_, err := consume()
+			if err == nil || core.Classify(err).Kind != core.PreconditionFailed || !strings.Contains(err.Error(), text) {
+				t.Errorf("got %v, want a failed precondition with %q", err, text)
+			}
+		}
+		o.err = leader.ErrStreamLimit
+		expect("limit reached")
+		f.backend.SetLevel(level.Third)
+		expect("level 4")
+		f.client.Info.ClientProperties = map[string]any{"product": "Warren", "connection_name": "Shovel s"}
+		expect("keep their own offset")
+	})
+}
+
+func TestFailedStoreIsReportedAndRepeated(t *testing.T) {
+	withNamedConsumer(t, func(f *fixture, o *oneOffset, consume func() (*core.Consumer, error)) {
+		k, err := consume()
+		if err != nil {
+			t.Fatal(err)
+		}
+		k.Start()
+		f.backend.Put("/", "s", "m")
+		o.err = leader.ErrUnavailable
+		k.SettleNow(leader.Ack, f.expect("m")[0].Tag)
+		if err := k.Settled(f.ctx); !errors.Is(err, leader.ErrUnavailable) {
+			t.Errorf("got %v, want the error of the store", err)
+		}
+		o.err = nil
+		if err := k.Settled(f.ctx); err != nil || o.offset != 0 {
+			t.Errorf("got offset %d and %v, want offset 0", o.offset, err)
+		}
+	})
+}
