@@ -31,7 +31,7 @@ const (
 
 var (
 	errBacklog   = fmt.Errorf("%w: too many offsets are waiting to be stored", leader.ErrUnavailable)
-	errTableFull = fmt.Errorf("%w: a stream stores offsets for at most %d names; delete the offsets of unused names", leader.ErrStreamLimit, queue.MaxStoredOffsets)
+	errTableFull = fmt.Errorf("%w: a stream stores at most %d offsets; delete those of unused names", leader.ErrStreamLimit, queue.MaxStoredOffsets)
 	errName      = fmt.Errorf("%w: a name must have 1 to %d bytes", leader.ErrStreamLimit, queue.MaxStreamName)
 )
 
