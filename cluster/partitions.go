@@ -55,7 +55,9 @@ func (c partitionCounts) leastUsed(candidates []uint64, groups []meta.GroupInfo)
 		leaders[g.ID] = g.Preferred
 		led[g.Preferred] += c[g.ID]
 	}
-	compare := func(a, b uint64) int { return cmp.Or(cmp.Compare(led[leaders[a]], led[leaders[b]]), cmp.Compare(c[a], c[b])) }
+	compare := func(a, b uint64) int {
+		return cmp.Or(cmp.Compare(led[leaders[a]], led[leaders[b]]), cmp.Compare(c[a], c[b]))
+	}
 	best := slices.MinFunc(candidates, compare)
 	return slices.DeleteFunc(slices.Clone(candidates), func(id uint64) bool { return compare(id, best) > 0 })
 }
