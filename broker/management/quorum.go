@@ -92,12 +92,15 @@ func (g *groupJSON) liveVoters() (n int) {
 	return n
 }
 
-// awaits reports whether the group keeps node from counting as caught up: it has no leader, or its replica on node is behind.
+// awaits reports whether the group keeps node from counting as caught up: it has no leader, or its replica on node is behind. Missing
+// segment files do not count for the only replica, which cannot fetch them.
 func (g *groupJSON) awaits(node string) bool {
 	if g.Leader == "" {
 		return true
 	}
-	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == node && !r.follows() })
+	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool {
+		return r.Node == node && (!r.hasLog() || (!r.follows() && len(g.Replicas) > 1))
+	})
 }
 
 // awaitsNewReplica reports whether node must not count as caught up yet, because g is under-replicated and may need a new replica on node.

@@ -21,6 +21,9 @@ type Remains struct {
 	UnreadableEntries uint64   `json:"unreadable_entries,omitempty"` // number of unreadable entries erased from the end of the recovery source's log
 	EmptiedQueues     []string `json:"emptied_queues,omitempty"`     // queues that lose all their messages in the recovery; at most emptiedQueuesMax are listed
 
+	LostSegments uint64 `json:"lost_segments,omitempty"`         // stream segment files of which no running node has an intact copy
+	LostMessages uint64 `json:"lost_segment_messages,omitempty"` // messages in those files
+
 	StoresRetained bool `json:"stores_retained_messages,omitempty"` // the group stores all retained MQTT messages of the cluster
 }
 

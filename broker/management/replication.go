@@ -87,6 +87,8 @@ type GroupMember struct {
 	SnapshotBytes int        `json:"snapshot_bytes"`
 	SnapshotAt    int64      `json:"snapshot_at"` // time of the latest snapshot, in Unix ms; 0 if taken before the replica was opened
 	Followers     []Follower `json:"followers"`   // the leader's view of its followers
+
+	MissingSegments uint64 `json:"missing_segments,omitempty"` // stream segment files that the replica has yet to fetch
 }
 
 // Follower is a follower's replication progress.
@@ -144,6 +146,8 @@ type groupReplicaJSON struct {
 
 	Unresponsive bool `json:"unresponsive,omitempty"` // the node is not down, but did not respond, so the replica's state is unknown
 
+	MissingSegments uint64 `json:"missing_segments,omitempty"` // stream segment files that the replica has yet to fetch
+
 	catchingUp bool // the replica knows no leader yet, or has been missing an entry for several seconds
 }
 
@@ -153,8 +157,11 @@ func (r *groupReplicaJSON) live() bool { return r.Alive && r.Voter && !r.Damaged
 // present reports whether the replica is a voter on a node that is not down, even if that node is too slow to respond.
 func (r *groupReplicaJSON) present() bool { return (r.Alive || r.Unresponsive) && r.Voter }
 
-// follows reports whether the replica is live and caught up. Such a replica does not delay commits.
-func (r *groupReplicaJSON) follows() bool { return r.live() && !r.catchingUp && r.Behind <= maxLag }
+// hasLog reports whether the replica is live and its log is caught up. Such a replica does not delay commits.
+func (r *groupReplicaJSON) hasLog() bool { return r.live() && !r.catchingUp && r.Behind <= maxLag }
+
+// follows reports whether the replica is live, is caught up and has all segment files.
+func (r *groupReplicaJSON) follows() bool { return r.hasLog() && r.MissingSegments == 0 }
 
 // groupStates lists the states of a group, worst first.
 var groupStates = []string{"no leader", "unknown", "damaged", "under-replicated", "lagging", "ok"}
@@ -301,12 +308,14 @@ func groupOf(plan GroupPlan, views []Sight) groupJSON {
 		}
 		m, alive := members[node]
 		replica := groupReplicaJSON{Node: node, Alive: alive, Voter: g.Leader == "" || g.Leader == node, Damaged: m.Damaged, Unresponsive: unresponsive(node, views)}
+		replica.MissingSegments = m.MissingSegments
 		if i := slices.IndexFunc(leader.Followers, func(f Follower) bool { return f.Node == node }); i >= 0 {
 			f := leader.Followers[i]
 			replica.Voter, replica.Behind, replica.Bytes, replica.Since, replica.Heard = f.Voter, leader.Last-min(f.Last, leader.Last), f.Bytes, f.Since, f.Heard
 			replica.catchingUp = m.NoLeader || f.Overdue
 		}
-		damaged, missing, behind = damaged || replica.Damaged, missing || !replica.present(), behind || replica.Behind > maxLag
+		damaged, missing = damaged || replica.Damaged, missing || !replica.present()
+		behind = behind || replica.Behind > maxLag || replica.MissingSegments > 0
 		g.Replicas = append(g.Replicas, replica)
 	}
 	switch {

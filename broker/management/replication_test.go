@@ -63,9 +63,11 @@ func TestQuorumCriticalAndLaggingNodes(t *testing.T) {
 		{"one lags", three, []Sight{leading(well("n2"), slow("n3")), n2, n3}, "n1 n2", "n3"},
 		{"one has no vote yet", three, []Sight{leading(well("n2"), Follower{Node: "n3", Last: 5000}), n2, n3}, "n1 n2", "n3"},
 		{"one is being rebuilt", three, []Sight{leading(well("n2"), well("n3")), n2, member("n3", GroupMember{Damaged: true})}, "n1 n2", "n3"},
+		{"one lacks segment files", three, []Sight{leading(well("n2"), well("n3")), n2, member("n3", GroupMember{MissingSegments: 1})}, "n1 n2", "n3"},
 		{"no leader yet", three, []Sight{n2, n3}, "n1 n2 n3", "n1 n2 n3"},
 		{"no majority", three, []Sight{n3}, "n1 n2 n3", "n1 n2 n3"},
 		{"it has one replica", three[:1], []Sight{leading()}, "", ""},
+		{"the only replica lacks files", three[:1], []Sight{member("n1", GroupMember{Leading: true, MissingSegments: 1})}, "", ""},
 		{"there are none here", []string{"n4"}, []Sight{n2}, "", "n1 n2 n3"},
 	} {
 		g := groupOf(GroupPlan{ID: 7, Replicas: tc.replicas}, tc.sights)

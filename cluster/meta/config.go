@@ -70,6 +70,8 @@ type Config struct {
 	// ClosedReplica asks a node how much of its corrupt replica is still readable. If ClosedReplica is nil, corrupt replicas
 	// are never used as a recovery source.
 	ClosedReplica func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error)
+	// SegmentGaps asks a node which segment files its replica lacks. If SegmentGaps is nil, every replica counts as complete.
+	SegmentGaps func(ctx context.Context, serverID string, group uint64) (peer.SegmentGaps, error)
 
 	// Definitions, Users and Permissions are the initial contents of a new cluster. If Users is nil, the user "guest" is created with full
 	// permissions in the virtual host "/".

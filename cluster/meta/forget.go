@@ -109,6 +109,11 @@ func (m *Meta) Forget(ctx context.Context, name string, force bool) error {
 		if groups := needed(m.Groups(), n.ID, alive); len(groups) > 0 && !force {
 			return fmt.Errorf("%s: %w: groups %v", name, ErrNeeded, groups)
 		}
+		if !force {
+			if groups := m.neededForSegments(ctx, m.Groups(), n.ID, alive); len(groups) > 0 {
+				return fmt.Errorf("%s: %w: groups %v lack stream segment files that only this node may have", name, ErrNeeded, groups)
+			}
+		}
 		if err := m.forget(ctx, n.ID); err != nil {
 			return fmt.Errorf("remove node %s: %w", name, err)
 		}

@@ -157,6 +157,9 @@ func (t *leaderState) forget(ctx context.Context, v view) error {
 		if v.alive[n.ID] || (!lost && !late) {
 			continue
 		}
+		if !lost && len(t.m.neededForSegments(ctx, v.groups, n.ID, v.alive)) > 0 {
+			continue
+		}
 		t.m.log.Warn("removing a node that was replaced or has been down for too long", "node", n.ID, "replaced", lost)
 		errs = errors.Join(errs, t.m.forget(ctx, n.ID))
 	}

@@ -38,6 +38,8 @@ type Remains struct {
 	Corrupt []string // the nodes in Missing whose replica is closed because of corruption
 	// UnreadableEntries is the number of trailing log entries to erase if the recovery source is corrupt.
 	UnreadableEntries uint64
+	// Segments describes the segment files that the recovery source lacks. The unavailable ones are lost.
+	Segments peer.SegmentGaps
 
 	epoch uint64
 }
@@ -94,7 +96,7 @@ func (m *Meta) forceRecovery(ctx context.Context, r Remains) error {
 func (m *Meta) planRecovery(ctx context.Context, g GroupInfo) (Remains, error) {
 	r := Remains{Group: g.ID, epoch: g.Life}
 	var most peer.Replica
-	var closed []string
+	var closed, longest []string
 	for id, e := range m.replicaStatuses(ctx, g) {
 		gone := errors.Is(e.err, ErrNotRunning) || status.Code(e.err) == codes.NotFound
 		switch {
@@ -108,13 +110,22 @@ func (m *Meta) planRecovery(ctx context.Context, g GroupInfo) (Remains, error) {
 		case e.State == "leader":
 			return r, ErrNotLost
 		case longer(e.Replica, most):
-			most, r.Heir = e.Replica, id
+			most, r.Heir, longest = e.Replica, id, []string{id}
+		case r.Heir != "" && !longer(most, e.Replica):
+			longest = append(longest, id)
 		}
 	}
 	if len(r.Missing) < (len(g.Replicas)+1)/2 {
 		return r, ErrNotLost
 	}
-	return m.considerClosed(ctx, r, most, closed)
+	r, err := m.considerClosed(ctx, r, most, closed)
+	if err != nil || r.Heir == "" {
+		return r, err
+	}
+	if !slices.Contains(longest, r.Heir) { // a corrupt replica has the longest log
+		longest = []string{r.Heir}
+	}
+	return m.considerSegments(ctx, r, longest)
 }
 
 // considerClosed adds the corrupt replicas on the given nodes to a recovery plan. A corrupt replica becomes the recovery

@@ -24,6 +24,8 @@ type recoveryPlan struct {
 	UnreadableEntries uint64   `json:"unreadable_entries"`
 	EmptiedQueues     []string `json:"emptied_queues"`
 	StoresRetained    bool     `json:"stores_retained_messages"`
+	LostSegments      uint64   `json:"lost_segments"`
+	LostMessages      uint64   `json:"lost_segment_messages"`
 }
 
 // erases describes the data that a forced recovery destroys.
@@ -43,6 +45,9 @@ func (p recoveryPlan) erases() string {
 	}
 	if p.UnreadableEntries > 0 {
 		parts = append(parts, fmt.Sprintf("the publishes and acknowledgements in the last %d log entries on %s", p.UnreadableEntries, p.Source))
+	}
+	if p.LostSegments > 0 {
+		parts = append(parts, fmt.Sprintf("up to %d stream messages in %d segment files of which no running node has an intact copy", p.LostMessages, p.LostSegments))
 	}
 	text += cmp.Or(strings.Join(parts, ", and "), "only the messages that cannot be read") + "."
 	if p.StoresRetained && p.Source != "" {

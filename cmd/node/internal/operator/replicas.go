@@ -99,6 +99,7 @@ func recoveryPlan(r meta.Remains) management.Remains {
 		missing[i] = security.NodeName(id)
 	}
 	plan := management.Remains{Group: r.Group, Missing: missing, Heir: security.NodeName(r.Heir), UnreadableEntries: r.UnreadableEntries}
+	plan.LostSegments, plan.LostMessages = r.Segments.Unavailable, r.Segments.Messages
 	for _, id := range r.Corrupt {
 		plan.Corrupt = append(plan.Corrupt, security.NodeName(id))
 	}
