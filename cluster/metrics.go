@@ -104,10 +104,12 @@ func (c *Figures) addMeta(f *metrics.Families) {
 
 func (c *Figures) addGroups(f *metrics.Families) {
 	led, leaderless, degraded := 0, 0, 0
+	var missingFiles uint64
 	groups := c.Host.Groups()
 	for _, g := range groups {
 		r := g.Figures()
 		c.addGroup(f, &r)
+		missingFiles += g.MissingSegments()
 		switch {
 		case r.Leading:
 			led++
@@ -127,6 +129,16 @@ func (c *Figures) addGroups(f *metrics.Families) {
 	f.Counter("warren_replicas_rebuilt_total", "Corrupt replicas on this node that were discarded to be resynchronized from other nodes.", h.Rebuilt)
 	times(f, "warren_batch_commit_seconds", "Time from proposing a batch on this node until it is committed by a majority and applied.", h.Answers)
 	times(f, "warren_batch_apply_seconds", "Time that a replica on this node takes to apply newly committed Raft log entries.", h.Applied)
+	addSegmentRepairs(f, missingFiles, h.Segments)
+}
+
+func addSegmentRepairs(f *metrics.Families, missing uint64, s group.SegmentRepairStats) {
+	f.Gauge("warren_stream_segments_missing", "Stream segment files that the replicas on this node lack or have found corrupt.", float64(missing))
+	f.Counter("warren_stream_segments_repaired_total", "Missing or corrupt stream segment files that this node has fetched or rebuilt.", s.Repaired)
+	f.Counter("warren_stream_segments_lost_total", "Stream segment files that were wholly or partly lost, because no replica had an intact copy. "+
+		"Reported by the leader.", s.Lost)
+	f.Counter("warren_stream_segment_fetched_bytes_total", "Bytes of stream segment files that this node has fetched from other nodes.", s.FetchedBytes)
+	f.Counter("warren_stream_segment_scrubbed_bytes_total", "Bytes of stream segment files that the scrub has verified.", s.ScrubbedBytes)
 }
 
 func (c *Figures) lacksVoters(r *group.Figures) bool {

@@ -65,6 +65,7 @@ type world struct {
 	unwiped  atomic.Int64                       // number of upcoming attempts to delete a replica's data that will fail
 	marks    func()                             // called before the stable store is accessed
 	replicas []string                           // the nodes that a corrupt replica contacts
+	nodes    []string                           // running nodes that may have segment files without being replicas
 	forgets  string                             // node that has lost its Raft hard state and part of its log
 	wrap     func(id string, e Entries) Entries // optional wrapper for a node's log
 
@@ -326,6 +327,7 @@ func (w *world) start(id string, initial ...string) *process {
 		Transport:      func(g uint64) Transport { return transport{transports.Transport(g)} },
 		SnapshotLimits: w.limits,
 		Streams:        streams,
+		SegmentRepair:  SegmentRepairConfig{Nodes: func() []string { return w.nodes }, Throttle: transports.Throttle},
 		Forgot:         func(uint64) bool { return w.forgets == id },
 		Replicas:       func(uint64) []string { return w.replicas },
 		Expel:          transports.Expel,

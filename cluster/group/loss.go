@@ -10,20 +10,37 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/wait"
-	"github.com/warrenmq/warren/cluster/log"
 )
 
-// loss asks the leader to remove a log entry's messages, because the entry is corrupt on every replica.
+// loss asks the leader to remove messages of which no replica has an intact copy.
 type loss struct {
-	index uint64
-	done  chan error
+	describe func(*queue.State) lossReport
+	done     chan error
 }
 
-func (r *repairer) requestLoss(ctx context.Context, record *log.CorruptRecord) error {
-	l := loss{record.Index(), make(chan error, 1)}
+// lossReport has the commands that remove lost messages, and the log lines that name the messages.
+type lossReport struct {
+	commands []queue.Command
+	text     string
+	lines    [][]any // slog attributes
+}
+
+// entryLoss describes the loss of a log entry's messages.
+func entryLoss(s *queue.State, index uint64) lossReport {
+	report := lossReport{commands: s.SettlingCorrupt(map[uint64][]uint32{index: nil}), text: "messages lost: their log entry is corrupt on every replica"}
+	for _, c := range report.commands {
+		for _, attrs := range describeLoss(s, c) {
+			report.lines = append(report.lines, append(attrs, "index", index))
+		}
+	}
+	return report
+}
+
+func (r *repairer) requestLoss(ctx context.Context, describe func(*queue.State) lossReport) error {
+	l := loss{describe, make(chan error, 1)}
 	select {
 	case r.losses <- l:
-		return <-l.done // on success, the record's messages are gone, so the next repair attempt has nothing left to repair
+		return <-l.done // on success, the messages are gone, so the next repair attempt has nothing left to repair
 	case <-time.After(repairRetry): // the request was not picked up, because only a serving leader reads r.losses
 		return errNoCopy
 	case <-ctx.Done():
@@ -53,35 +70,29 @@ func (g *Group) serve(ctx context.Context, term uint64) {
 			g.host.cfg.Resign(ctx, g.id) // commit the delivery positions, or the next engine would flag undelivered messages as redelivered
 			stop()
 			<-stopped
-			l.done <- g.lose(ctx, l.index)
+			l.done <- g.lose(ctx, l.describe)
 		}
 	}
 }
 
-// lose removes an entry's messages from all queues and logs which messages were lost.
-func (g *Group) lose(ctx context.Context, index uint64) error {
+// lose removes lost messages from their queues and logs which messages they were.
+func (g *Group) lose(ctx context.Context, describe func(*queue.State) lossReport) error {
 	for g.barrier(ctx) != nil { // the stopped engine's proposals must be applied before the next engine starts
 		if !wait.Sleep(ctx, barrierPause) {
 			return ctx.Err()
 		}
 	}
-	var commands []queue.Command
-	var reports [][]any
-	g.Locked(func(s *queue.State) {
-		commands = s.SettlingCorrupt(map[uint64][]uint32{index: nil})
-		for _, c := range commands {
-			reports = append(reports, describeLoss(s, c)...)
-		}
-	})
-	if len(commands) == 0 {
+	var report lossReport
+	g.Locked(func(s *queue.State) { report = describe(s) })
+	if len(report.commands) == 0 {
 		return nil
 	}
 	// Log the loss before proposing the removal. This node may never learn that the removal committed, and would then log nothing.
-	for _, attrs := range reports {
-		g.logger.Error("messages lost: their log entry is corrupt on every replica", append(attrs, "index", index)...)
+	for _, attrs := range report.lines {
+		g.logger.Error(report.text, attrs...)
 	}
 	return g.callRaft(func() raft.Future {
-		return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(commands...)}, proposeTimeout)
+		return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(report.commands...)}, proposeTimeout)
 	})
 }
 

@@ -34,6 +34,7 @@ const (
 func (g *Group) rebalance(ctx context.Context) {
 	timer := time.NewTimer(settleTime)
 	defer timer.Stop()
+	var lacked bool    // whether this replica lacked segment files at the previous check
 	var blocked string // target of a postponed transfer; only one group transfers at a time
 	for {
 		var target string
@@ -46,9 +47,12 @@ func (g *Group) rebalance(ctx context.Context) {
 			if preferred := g.host.cfg.Preferred(g.id); !g.host.avoids(preferred) {
 				target = preferred
 			}
+			target, lacked = g.copies().leader(ctx, target, lacked)
 			target = cmp.Or(blocked, target)
-		case requested := <-g.transferRequests: // an operator may request a transfer even to a flapping node
-			target = cmp.Or(requested, g.host.cfg.Preferred(g.id))
+		case target = <-g.transferRequests: // an operator may request a transfer even to a flapping node
+			if target == "" {
+				target, _ = g.copies().leader(ctx, g.host.cfg.Preferred(g.id), false)
+			}
 		}
 		timer.Reset(tick.Until(rebalanceInterval))
 		blocked = ""
@@ -147,7 +151,8 @@ func (g *Group) learned(id string) bool {
 // steps remain. It must not be called concurrently.
 //
 // First, Move removes the members listed in "gone". Next, it adds missing members as non-voters, and promotes them once they have caught
-// up. Finally, it removes members outside the target set, but only while a majority of the remaining voters is responsive.
+// up and have fetched the segment files. Finally, it removes members outside the target set, but only while a majority of the remaining
+// voters is responsive and has the member's files.
 func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	if len(target) == 0 || g.raft.State() != raft.Leader {
 		return nil
@@ -167,7 +172,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 			return g.change("add", id, func(id raft.ServerID) raft.Future {
 				return g.raft.AddNonvoter(id, raft.ServerAddress(id), 0, changeTimeout)
 			})
-		case g.learned(id):
+		case g.learned(id) && g.copies().mayPromote(ctx, id):
 			return g.change("promote", id, func(id raft.ServerID) raft.Future { return peer.AddVoter(g.raft, id, changeTimeout) })
 		default:
 			waits = true
@@ -183,7 +188,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 		case id == g.host.cfg.Self: // transfer leadership instead of removing this node; the next leader will remove it
 			to := slices.DeleteFunc(slices.Clone(s.Replicas), func(id string) bool { return !slices.Contains(target, id) })
 			return errors.Join(ErrMoving, g.transfer(ctx, to...))
-		case slices.Contains(s.Replicas, id) && !g.hasMajorityWithout(id, &s):
+		case slices.Contains(s.Replicas, id) && !(g.hasMajorityWithout(id, &s) && g.copies().mayRemove(ctx, id)):
 			return ErrMoving
 		default:
 			return g.remove(id)

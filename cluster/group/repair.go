@@ -190,7 +190,7 @@ func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error 
 	if g.raft.State() != raft.Leader { // leave removing the messages to the leader, which found its own copy corrupt when this node requested it
 		return nil
 	}
-	return r.requestLoss(ctx, record)
+	return r.requestLoss(ctx, func(s *queue.State) lossReport { return entryLoss(s, index) })
 }
 
 // search is the result of asking the other replicas for an entry.

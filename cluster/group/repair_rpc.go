@@ -27,6 +27,7 @@ const (
 func (h *Host) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterRepairServer(r, repairServer{host: h})
 	pb.RegisterSegmentsServer(r, segmentsServer{host: h})
+	pb.RegisterSegmentRepairServer(r, segmentRepairServer{host: h})
 }
 
 type repairServer struct {

@@ -95,9 +95,14 @@ type HostFigures struct {
 	Rebuilt uint64        // number of replicas rebuilt since the process started
 	Answers log.Histogram // time from proposal to apply, for batches proposed on this node
 	Applied log.Histogram // time that local replicas took to apply each batch of committed entries
+
+	Segments SegmentRepairStats
 }
 
 // Figures returns the combined statistics of all replicas.
 func (h *Host) Figures() HostFigures {
-	return HostFigures{Damaged: len(h.Damaged()), Rebuilt: h.rebuilt.Load(), Answers: h.answers.Histogram(), Applied: h.applied.Histogram()}
+	return HostFigures{
+		Damaged: len(h.Damaged()), Rebuilt: h.rebuilt.Load(), Answers: h.answers.Histogram(), Applied: h.applied.Histogram(),
+		Segments: h.segmentRepairs.stats(),
+	}
 }

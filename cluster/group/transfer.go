@@ -81,8 +81,8 @@ func (t *transfers) progressed(term uint64, to string, index uint64) {
 
 var errNoTransferTarget = errors.New("no replica is eligible for leadership transfer")
 
-// transfer hands leadership to the first healthy, eligible candidate. It skips candidates with a recent failed transfer. It takes at most
-// one election timeout.
+// transfer hands leadership to the first healthy, eligible candidate. It skips candidates with a recent failed transfer. It prefers
+// candidates that have all segment files. It takes little more than one election timeout.
 func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	if g.isCutOff.Load() {
 		return errNoTransferTarget // the replica is isolated; if its log is unreadable, Raft would busy-loop trying to update the target
@@ -90,6 +90,7 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	if g.steppedDown() {
 		return errNoTransferTarget // the transport has given up leadership, and Raft may be blocked
 	}
+	candidates = g.copies().completeFirst(ctx, candidates)
 	term := g.raft.CurrentTerm()
 	for _, onlyCaughtUp := range []bool{true, false} { // prefer a follower that is caught up
 		for _, to := range candidates {

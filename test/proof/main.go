@@ -43,6 +43,7 @@ func proofs() []proof {
 		{"backup", "5 GB backed up and restored under load, equal message for message: speed against the disk's, extra memory (-n: GB)", time.Hour, backupAndRestore},
 		{"churn", "100 GiB through a queue behind one message that is never acknowledged: disk (-n: GiB)", 2 * time.Hour, churn},
 		{"returning", "a node is away for hundreds of MiB: it returns by a snapshot with its bodies, and serves them", 10 * time.Minute, returning},
+		{"rebuild", "a node with a 2 GiB stream is rebuilt while leaders change: at most 1.2 times the data is sent (-n: 128 MiB)", 20 * time.Minute, rebuild},
 		{"slowfollower", "a follower is stopped for five minutes under load: the throughput stays, and it catches up (-n: minutes)", 20 * time.Minute, slowFollower},
 		{"corruption", "a flipped bit in an old, a middle and the open segment of a leader and of a follower, a leader's disk that hangs: nothing wrong is delivered, others take over, the record is repaired", 20 * time.Minute, corruption},
 		{"diskfull", "a node's disk runs short, then full, then all run short: leaders move, nothing is lost, publishers wait, all recovers", 10 * time.Minute, diskfull},

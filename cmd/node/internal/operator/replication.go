@@ -59,6 +59,7 @@ func (r *Replication) Sight() management.Sight {
 			Group: f.Group, Leading: f.Leading, Term: f.Term, LedSince: sinceEpoch(f.LedSince), Elections: f.Elections, Lately: f.Lately,
 			Last: f.Last, Bytes: sizes[f.Group], NoLeader: f.Leader == "",
 			Snapshot: f.Snapshot, SnapshotBytes: f.SnapshotBytes, SnapshotAt: sinceEpoch(f.SnapshotAt), Followers: []management.Follower{},
+			MissingSegments: g.MissingSegments(),
 		}
 		for _, other := range f.Followers {
 			if r.Meta.Replaced(other.ServerID) { // skip a replaced server, because its node name now belongs to the new server
