@@ -230,9 +230,15 @@ func (c *Capture) Payload(index uint64) ([]byte, error) {
 	}
 }
 
-// ReadSegment appends about maxBytes of a captured segment to into, starting at a sequence number. Retention does not affect it.
+// ReadSegment appends about maxBytes of a captured segment to into, starting at a sequence number. Retention does not affect it. If the
+// file is missing or corrupt, it waits briefly for a repair.
 func (c *Capture) ReadSegment(s queue.Segment, from uint64, into *queue.StreamBuffer, maxBytes int) error {
-	return c.group.streams.reader.Read(streamfile.IDOf(c.group.id, &s), from, into, maxBytes)
+	streams, id := c.group.streams, streamfile.IDOf(c.group.id, &s)
+	err := streams.reader.Read(id, from, into, maxBytes)
+	if streams.repairer.await(&s, err) {
+		err = streams.reader.Read(id, from, into, maxBytes)
+	}
+	return err
 }
 
 // Release lets compaction and the deletion of segment files continue. It may be called more than once, and from any goroutine.

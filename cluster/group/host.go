@@ -111,6 +111,8 @@ type Config struct {
 	HeartbeatTimeout time.Duration // default 1 s; failover from a silent leader takes up to two timeouts plus an election
 	Logger           *slog.Logger  // default slog.Default()
 
+	SegmentRepair SegmentRepairConfig
+
 	Clock leader.TimeSource // nil: the system clock
 }
 
@@ -139,7 +141,8 @@ type Host struct {
 	logger *slog.Logger
 	files  *streamfile.Store // the segment files of all groups; nil if Config.Streams has no file system
 
-	copying chan struct{} // holds one element for each segment file that is being written
+	copying        chan struct{} // holds one element for each segment file that is being written
+	segmentRepairs segmentRepairs
 
 	mu         sync.Mutex
 	groups     map[uint64]*Group
@@ -467,6 +470,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	g.fsm = newFSM(id, entries, g.growth, &h.applied, h.cfg.Applied, func(err error) { go h.reportCorrupt(g, err) }, func(err error) { go h.close(id, err) })
 	g.streams = newStreams(g)
 	g.repairer = newRepairer(g)
+	g.streams.repairer = newSegmentRepairer(g)
 	if g.repairer != nil {
 		if err := g.repairer.prepareReplay(ctx, snapshots, begins); err != nil {
 			return nil, err

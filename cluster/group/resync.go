@@ -363,8 +363,19 @@ func (h *Host) Damaged() map[uint64]error {
 	return list
 }
 
-// removeReplica removes a replica from the group and waits for the new configuration to commit. This node must be the leader.
+// removeReplica removes a replica from the group and waits for the new configuration to commit. This node must be the leader. The
+// replica then deletes its data, so removeReplica fails while the other voters need the replica's segment files.
 func (g *Group) removeReplica(serverID string) error {
+	if err := g.copies().checkSpare(context.Background(), serverID); err != nil {
+		return err
+	}
+	if err := g.commitRemoval(serverID); err != nil {
+		return err
+	}
+	return g.copies().checkSpare(context.Background(), serverID) // covers the segments that were committed before the removal
+}
+
+func (g *Group) commitRemoval(serverID string) error {
 	s := g.Status()
 	switch {
 	case serverID == g.host.cfg.Self:

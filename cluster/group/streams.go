@@ -13,12 +13,13 @@ import (
 // streams connects a replica to the node's segment files. The leader's archiver closes a segment, the segmentWriter of each replica copies
 // it to a file, and the archiver commits it. The sweeper deletes files that the state no longer lists.
 type streams struct {
-	group   *Group
-	reader  streamfile.Reader
-	writer  segmentWriter
-	sweeper sweeper
-	wanted  chan struct{} // signaled when the replica may lack a file that its state lists
-	keepers atomic.Int64  // number of keepFiles calls that are not released
+	group    *Group
+	reader   streamfile.Reader
+	writer   segmentWriter
+	sweeper  sweeper
+	repairer *segmentRepairer // nil if repairs are disabled
+	wanted   chan struct{}    // signaled when the replica may lack a file that its state lists
+	keepers  atomic.Int64     // number of keepFiles calls that are not released
 
 	// changing is held while the writer adds a file, and while the sweeper checks and deletes one. It is taken before the state lock.
 	changing sync.Mutex
@@ -36,14 +37,17 @@ func newStreams(g *Group) *streams {
 	return s
 }
 
-// run writes and deletes the replica's files until ctx ends.
+// run writes, repairs and deletes the replica's files until ctx ends.
 func (s *streams) run(ctx context.Context) {
 	if s.group.host.files == nil {
 		return
 	}
-	var sweeping sync.WaitGroup
-	defer sweeping.Wait()
-	sweeping.Go(func() { s.sweeper.run(ctx) })
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	parts.Go(func() { s.sweeper.run(ctx) })
+	if s.repairer != nil {
+		parts.Go(func() { s.repairer.run(ctx) })
+	}
 	s.writer.run(ctx)
 }
 

@@ -220,6 +220,9 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		ClosedReplica: func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {
 			return b.cluster.Host.ClosedReplica(ctx, serverID, group) // wrapped in a closure, because b.cluster.Host does not exist yet
 		},
+		SegmentGaps: func(ctx context.Context, serverID string, group uint64) (peer.SegmentGaps, error) {
+			return b.cluster.Host.SegmentGaps(ctx, serverID, group)
+		},
 		MQTTLimits: b.cfg.Protocols.MQTTLimits, Events: b.outboxes.Events,
 
 		GroupsPerNode: b.cfg.GroupsPerNode, Replicas: b.cfg.Replicas,

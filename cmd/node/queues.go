@@ -108,6 +108,7 @@ func (b *builder) assembleHost() (err error) {
 		Flapping:       b.slowNodes.Flapping,
 		Clock:          b.clock.Now,
 		SnapshotLimits: b.cfg.World.SnapshotLimits,
+		SegmentRepair:  group.SegmentRepairConfig{Nodes: b.view.Others, Throttle: b.cluster.Transports.Throttle, ScrubRate: b.cfg.ScrubRate},
 		Logger:         b.cfg.Logger,
 	})
 	if err != nil {
