@@ -230,6 +230,7 @@ type Consumer struct {
 	Filter        string        `protobuf:"bytes,11,opt,name=filter,proto3" json:"filter,omitempty"` // a JMS selector
 	StreamFilter  *StreamFilter `protobuf:"bytes,12,opt,name=stream_filter,json=streamFilter,proto3" json:"stream_filter,omitempty"`
 	Browse        bool          `protobuf:"varint,13,opt,name=browse,proto3" json:"browse,omitempty"`
+	Direct        bool          `protobuf:"varint,14,opt,name=direct,proto3" json:"direct,omitempty"` // from level 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -355,6 +356,13 @@ func (x *Consumer) GetBrowse() bool {
 	return false
 }
 
+func (x *Consumer) GetDirect() bool {
+	if x != nil {
+		return x.Direct
+	}
+	return false
+}
+
 // broker/filter's Stream.
 type StreamFilter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -422,6 +430,7 @@ type ConsumeRequest struct {
 	//	*ConsumeRequest_Cancel
 	//	*ConsumeRequest_Release
 	//	*ConsumeRequest_Drain
+	//	*ConsumeRequest_Progress
 	//	*ConsumeRequest_Window
 	//	*ConsumeRequest_MemoryReserved
 	Request isConsumeRequest_Request `protobuf_oneof:"request"`
@@ -558,6 +567,15 @@ func (x *ConsumeRequest) GetDrain() *Drain {
 	return nil
 }
 
+func (x *ConsumeRequest) GetProgress() *ReadProgress {
+	if x != nil {
+		if x, ok := x.Request.(*ConsumeRequest_Progress); ok {
+			return x.Progress
+		}
+	}
+	return nil
+}
+
 func (x *ConsumeRequest) GetWindow() *DeliveryWindow {
 	if x != nil {
 		if x, ok := x.Request.(*ConsumeRequest_Window); ok {
@@ -627,6 +645,10 @@ type ConsumeRequest_Drain struct {
 	Drain *Drain `protobuf:"bytes,10,opt,name=drain,proto3,oneof"` // from level 3
 }
 
+type ConsumeRequest_Progress struct {
+	Progress *ReadProgress `protobuf:"bytes,11,opt,name=progress,proto3,oneof"` // only for a direct consumer
+}
+
 type ConsumeRequest_Window struct {
 	Window *DeliveryWindow `protobuf:"bytes,20,opt,name=window,proto3,oneof"` // only if the leader has set accepts_window
 }
@@ -654,6 +676,8 @@ func (*ConsumeRequest_Cancel) isConsumeRequest_Request() {}
 func (*ConsumeRequest_Release) isConsumeRequest_Request() {}
 
 func (*ConsumeRequest_Drain) isConsumeRequest_Request() {}
+
+func (*ConsumeRequest_Progress) isConsumeRequest_Request() {}
 
 func (*ConsumeRequest_Window) isConsumeRequest_Request() {}
 
@@ -1210,6 +1234,136 @@ func (x *Drained) GetReady() uint64 {
 	return 0
 }
 
+// broker/leader's Progress.
+type ReadProgress struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sub           uint64                 `protobuf:"varint,1,opt,name=sub,proto3" json:"sub,omitempty"`
+	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	Delivered     uint64                 `protobuf:"varint,3,opt,name=delivered,proto3" json:"delivered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadProgress) Reset() {
+	*x = ReadProgress{}
+	mi := &file_edge_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadProgress) ProtoMessage() {}
+
+func (x *ReadProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_edge_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadProgress.ProtoReflect.Descriptor instead.
+func (*ReadProgress) Descriptor() ([]byte, []int) {
+	return file_edge_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ReadProgress) GetSub() uint64 {
+	if x != nil {
+		return x.Sub
+	}
+	return 0
+}
+
+func (x *ReadProgress) GetNext() uint64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *ReadProgress) GetDelivered() uint64 {
+	if x != nil {
+		return x.Delivered
+	}
+	return 0
+}
+
+// broker/leader's StreamStatus.
+type StreamStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Queue         uint64                 `protobuf:"varint,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	Paused        bool                   `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
+	CommitIndex   uint64                 `protobuf:"varint,4,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamStatus) Reset() {
+	*x = StreamStatus{}
+	mi := &file_edge_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamStatus) ProtoMessage() {}
+
+func (x *StreamStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_edge_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamStatus.ProtoReflect.Descriptor instead.
+func (*StreamStatus) Descriptor() ([]byte, []int) {
+	return file_edge_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *StreamStatus) GetQueue() uint64 {
+	if x != nil {
+		return x.Queue
+	}
+	return 0
+}
+
+func (x *StreamStatus) GetNext() uint64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *StreamStatus) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *StreamStatus) GetCommitIndex() uint64 {
+	if x != nil {
+		return x.CommitIndex
+	}
+	return 0
+}
+
 type Credit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sub           uint64                 `protobuf:"varint,1,opt,name=sub,proto3" json:"sub,omitempty"`
@@ -1221,7 +1375,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_edge_proto_msgTypes[15]
+	mi := &file_edge_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1233,7 +1387,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[15]
+	mi := &file_edge_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1246,7 +1400,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{15}
+	return file_edge_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Credit) GetSub() uint64 {
@@ -1281,7 +1435,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_edge_proto_msgTypes[16]
+	mi := &file_edge_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1447,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[16]
+	mi := &file_edge_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1460,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{16}
+	return file_edge_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Cancel) GetSub() uint64 {
@@ -1325,7 +1479,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_edge_proto_msgTypes[17]
+	mi := &file_edge_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1491,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[17]
+	mi := &file_edge_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1504,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{17}
+	return file_edge_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Release) GetSub() uint64 {
@@ -1376,6 +1530,7 @@ type ConsumeEvent struct {
 	//	*ConsumeEvent_Active
 	//	*ConsumeEvent_Position
 	//	*ConsumeEvent_Drained
+	//	*ConsumeEvent_StreamStatus
 	//	*ConsumeEvent_ReserveMemory
 	Event         isConsumeEvent_Event `protobuf_oneof:"event"`
 	AcceptsWindow bool                 `protobuf:"varint,21,opt,name=accepts_window,json=acceptsWindow,proto3" json:"accepts_window,omitempty"` // with attached: the leader understands DeliveryWindow
@@ -1385,7 +1540,7 @@ type ConsumeEvent struct {
 
 func (x *ConsumeEvent) Reset() {
 	*x = ConsumeEvent{}
-	mi := &file_edge_proto_msgTypes[18]
+	mi := &file_edge_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1397,7 +1552,7 @@ func (x *ConsumeEvent) String() string {
 func (*ConsumeEvent) ProtoMessage() {}
 
 func (x *ConsumeEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[18]
+	mi := &file_edge_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1410,7 +1565,7 @@ func (x *ConsumeEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeEvent.ProtoReflect.Descriptor instead.
 func (*ConsumeEvent) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{18}
+	return file_edge_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ConsumeEvent) GetTerm() uint64 {
@@ -1522,6 +1677,15 @@ func (x *ConsumeEvent) GetDrained() *Drained {
 	return nil
 }
 
+func (x *ConsumeEvent) GetStreamStatus() *StreamStatus {
+	if x != nil {
+		if x, ok := x.Event.(*ConsumeEvent_StreamStatus); ok {
+			return x.StreamStatus
+		}
+	}
+	return nil
+}
+
 func (x *ConsumeEvent) GetReserveMemory() *ReserveMemory {
 	if x != nil {
 		if x, ok := x.Event.(*ConsumeEvent_ReserveMemory); ok {
@@ -1578,6 +1742,10 @@ type ConsumeEvent_Drained struct {
 	Drained *Drained `protobuf:"bytes,11,opt,name=drained,proto3,oneof"`
 }
 
+type ConsumeEvent_StreamStatus struct {
+	StreamStatus *StreamStatus `protobuf:"bytes,12,opt,name=stream_status,json=streamStatus,proto3,oneof"` // only if the edge has a direct consumer
+}
+
 type ConsumeEvent_ReserveMemory struct {
 	ReserveMemory *ReserveMemory `protobuf:"bytes,20,opt,name=reserve_memory,json=reserveMemory,proto3,oneof"` // only if the edge has sent a window
 }
@@ -1600,6 +1768,8 @@ func (*ConsumeEvent_Position) isConsumeEvent_Event() {}
 
 func (*ConsumeEvent_Drained) isConsumeEvent_Event() {}
 
+func (*ConsumeEvent_StreamStatus) isConsumeEvent_Event() {}
+
 func (*ConsumeEvent_ReserveMemory) isConsumeEvent_Event() {}
 
 // broker/leader's Window.
@@ -1613,7 +1783,7 @@ type DeliveryWindow struct {
 
 func (x *DeliveryWindow) Reset() {
 	*x = DeliveryWindow{}
-	mi := &file_edge_proto_msgTypes[19]
+	mi := &file_edge_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1795,7 @@ func (x *DeliveryWindow) String() string {
 func (*DeliveryWindow) ProtoMessage() {}
 
 func (x *DeliveryWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[19]
+	mi := &file_edge_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1808,7 @@ func (x *DeliveryWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryWindow.ProtoReflect.Descriptor instead.
 func (*DeliveryWindow) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{19}
+	return file_edge_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeliveryWindow) GetReceived() int64 {
@@ -1667,7 +1837,7 @@ type ReserveMemory struct {
 
 func (x *ReserveMemory) Reset() {
 	*x = ReserveMemory{}
-	mi := &file_edge_proto_msgTypes[20]
+	mi := &file_edge_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1679,7 +1849,7 @@ func (x *ReserveMemory) String() string {
 func (*ReserveMemory) ProtoMessage() {}
 
 func (x *ReserveMemory) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[20]
+	mi := &file_edge_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1692,7 +1862,7 @@ func (x *ReserveMemory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveMemory.ProtoReflect.Descriptor instead.
 func (*ReserveMemory) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{20}
+	return file_edge_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReserveMemory) GetId() uint64 {
@@ -1727,7 +1897,7 @@ type MemoryReserved struct {
 
 func (x *MemoryReserved) Reset() {
 	*x = MemoryReserved{}
-	mi := &file_edge_proto_msgTypes[21]
+	mi := &file_edge_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1909,7 @@ func (x *MemoryReserved) String() string {
 func (*MemoryReserved) ProtoMessage() {}
 
 func (x *MemoryReserved) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[21]
+	mi := &file_edge_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1922,7 @@ func (x *MemoryReserved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryReserved.ProtoReflect.Descriptor instead.
 func (*MemoryReserved) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{21}
+	return file_edge_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MemoryReserved) GetId() uint64 {
@@ -1780,7 +1950,7 @@ type Subscribed struct {
 
 func (x *Subscribed) Reset() {
 	*x = Subscribed{}
-	mi := &file_edge_proto_msgTypes[22]
+	mi := &file_edge_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1792,7 +1962,7 @@ func (x *Subscribed) String() string {
 func (*Subscribed) ProtoMessage() {}
 
 func (x *Subscribed) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[22]
+	mi := &file_edge_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1805,7 +1975,7 @@ func (x *Subscribed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribed.ProtoReflect.Descriptor instead.
 func (*Subscribed) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{22}
+	return file_edge_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Subscribed) GetOutcome() *Outcome {
@@ -1840,7 +2010,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_edge_proto_msgTypes[23]
+	mi := &file_edge_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1852,7 +2022,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[23]
+	mi := &file_edge_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1865,7 +2035,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{23}
+	return file_edge_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Outcome) GetCode() uint32 {
@@ -1893,7 +2063,7 @@ type GotMessage struct {
 
 func (x *GotMessage) Reset() {
 	*x = GotMessage{}
-	mi := &file_edge_proto_msgTypes[24]
+	mi := &file_edge_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1905,7 +2075,7 @@ func (x *GotMessage) String() string {
 func (*GotMessage) ProtoMessage() {}
 
 func (x *GotMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[24]
+	mi := &file_edge_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1918,7 +2088,7 @@ func (x *GotMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GotMessage.ProtoReflect.Descriptor instead.
 func (*GotMessage) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{24}
+	return file_edge_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GotMessage) GetOutcome() *Outcome {
@@ -1970,7 +2140,7 @@ type CallRequest struct {
 
 func (x *CallRequest) Reset() {
 	*x = CallRequest{}
-	mi := &file_edge_proto_msgTypes[25]
+	mi := &file_edge_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2152,7 @@ func (x *CallRequest) String() string {
 func (*CallRequest) ProtoMessage() {}
 
 func (x *CallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[25]
+	mi := &file_edge_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2165,7 @@ func (x *CallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallRequest.ProtoReflect.Descriptor instead.
 func (*CallRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{25}
+	return file_edge_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CallRequest) GetGroup() uint64 {
@@ -2231,7 +2401,7 @@ type BrowseCall struct {
 
 func (x *BrowseCall) Reset() {
 	*x = BrowseCall{}
-	mi := &file_edge_proto_msgTypes[26]
+	mi := &file_edge_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2413,7 @@ func (x *BrowseCall) String() string {
 func (*BrowseCall) ProtoMessage() {}
 
 func (x *BrowseCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[26]
+	mi := &file_edge_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2426,7 @@ func (x *BrowseCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseCall.ProtoReflect.Descriptor instead.
 func (*BrowseCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{26}
+	return file_edge_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *BrowseCall) GetAfter() uint64 {
@@ -2319,7 +2489,7 @@ type Browsed struct {
 
 func (x *Browsed) Reset() {
 	*x = Browsed{}
-	mi := &file_edge_proto_msgTypes[27]
+	mi := &file_edge_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2331,7 +2501,7 @@ func (x *Browsed) String() string {
 func (*Browsed) ProtoMessage() {}
 
 func (x *Browsed) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[27]
+	mi := &file_edge_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2344,7 +2514,7 @@ func (x *Browsed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Browsed.ProtoReflect.Descriptor instead.
 func (*Browsed) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{27}
+	return file_edge_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Browsed) GetNumber() uint64 {
@@ -2428,7 +2598,7 @@ type OperateCall struct {
 
 func (x *OperateCall) Reset() {
 	*x = OperateCall{}
-	mi := &file_edge_proto_msgTypes[28]
+	mi := &file_edge_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2440,7 +2610,7 @@ func (x *OperateCall) String() string {
 func (*OperateCall) ProtoMessage() {}
 
 func (x *OperateCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[28]
+	mi := &file_edge_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2453,7 +2623,7 @@ func (x *OperateCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperateCall.ProtoReflect.Descriptor instead.
 func (*OperateCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{28}
+	return file_edge_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *OperateCall) GetNumbers() []uint64 {
@@ -2490,7 +2660,7 @@ type ListScheduledCall struct {
 
 func (x *ListScheduledCall) Reset() {
 	*x = ListScheduledCall{}
-	mi := &file_edge_proto_msgTypes[29]
+	mi := &file_edge_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2502,7 +2672,7 @@ func (x *ListScheduledCall) String() string {
 func (*ListScheduledCall) ProtoMessage() {}
 
 func (x *ListScheduledCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[29]
+	mi := &file_edge_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2515,7 +2685,7 @@ func (x *ListScheduledCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListScheduledCall.ProtoReflect.Descriptor instead.
 func (*ListScheduledCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{29}
+	return file_edge_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListScheduledCall) GetAfterDue() int64 {
@@ -2560,7 +2730,7 @@ type ChangeScheduledCall struct {
 
 func (x *ChangeScheduledCall) Reset() {
 	*x = ChangeScheduledCall{}
-	mi := &file_edge_proto_msgTypes[30]
+	mi := &file_edge_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2572,7 +2742,7 @@ func (x *ChangeScheduledCall) String() string {
 func (*ChangeScheduledCall) ProtoMessage() {}
 
 func (x *ChangeScheduledCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[30]
+	mi := &file_edge_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2585,7 +2755,7 @@ func (x *ChangeScheduledCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduledCall.ProtoReflect.Descriptor instead.
 func (*ChangeScheduledCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{30}
+	return file_edge_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ChangeScheduledCall) GetMessageId() []byte {
@@ -2636,7 +2806,7 @@ type Destination struct {
 
 func (x *Destination) Reset() {
 	*x = Destination{}
-	mi := &file_edge_proto_msgTypes[31]
+	mi := &file_edge_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2818,7 @@ func (x *Destination) String() string {
 func (*Destination) ProtoMessage() {}
 
 func (x *Destination) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[31]
+	mi := &file_edge_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2661,7 +2831,7 @@ func (x *Destination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Destination.ProtoReflect.Descriptor instead.
 func (*Destination) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{31}
+	return file_edge_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Destination) GetQueue() string {
@@ -2710,7 +2880,7 @@ type SealCall struct {
 
 func (x *SealCall) Reset() {
 	*x = SealCall{}
-	mi := &file_edge_proto_msgTypes[32]
+	mi := &file_edge_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +2892,7 @@ func (x *SealCall) String() string {
 func (*SealCall) ProtoMessage() {}
 
 func (x *SealCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[32]
+	mi := &file_edge_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +2905,7 @@ func (x *SealCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealCall.ProtoReflect.Descriptor instead.
 func (*SealCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{32}
+	return file_edge_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SealCall) GetIfUnused() bool {
@@ -2783,7 +2953,7 @@ type CallReply struct {
 
 func (x *CallReply) Reset() {
 	*x = CallReply{}
-	mi := &file_edge_proto_msgTypes[33]
+	mi := &file_edge_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2795,7 +2965,7 @@ func (x *CallReply) String() string {
 func (*CallReply) ProtoMessage() {}
 
 func (x *CallReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[33]
+	mi := &file_edge_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2808,7 +2978,7 @@ func (x *CallReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallReply.ProtoReflect.Descriptor instead.
 func (*CallReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{33}
+	return file_edge_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CallReply) GetOutcome() *Outcome {
@@ -2938,7 +3108,7 @@ type RestoreStatus struct {
 
 func (x *RestoreStatus) Reset() {
 	*x = RestoreStatus{}
-	mi := &file_edge_proto_msgTypes[34]
+	mi := &file_edge_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2950,7 +3120,7 @@ func (x *RestoreStatus) String() string {
 func (*RestoreStatus) ProtoMessage() {}
 
 func (x *RestoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[34]
+	mi := &file_edge_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2963,7 +3133,7 @@ func (x *RestoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreStatus.ProtoReflect.Descriptor instead.
 func (*RestoreStatus) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{34}
+	return file_edge_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RestoreStatus) GetBackup() uint64 {
@@ -3018,7 +3188,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_edge_proto_msgTypes[35]
+	mi := &file_edge_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3200,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[35]
+	mi := &file_edge_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3213,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{35}
+	return file_edge_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AnnounceRequest) GetGroup() uint64 {
@@ -3069,7 +3239,7 @@ type AnnounceReply struct {
 
 func (x *AnnounceReply) Reset() {
 	*x = AnnounceReply{}
-	mi := &file_edge_proto_msgTypes[36]
+	mi := &file_edge_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3081,7 +3251,7 @@ func (x *AnnounceReply) String() string {
 func (*AnnounceReply) ProtoMessage() {}
 
 func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[36]
+	mi := &file_edge_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3094,7 +3264,7 @@ func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceReply.ProtoReflect.Descriptor instead.
 func (*AnnounceReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{36}
+	return file_edge_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AnnounceReply) GetAttached() bool {
@@ -3113,7 +3283,7 @@ type LeaderRequest struct {
 
 func (x *LeaderRequest) Reset() {
 	*x = LeaderRequest{}
-	mi := &file_edge_proto_msgTypes[37]
+	mi := &file_edge_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3125,7 +3295,7 @@ func (x *LeaderRequest) String() string {
 func (*LeaderRequest) ProtoMessage() {}
 
 func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[37]
+	mi := &file_edge_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3138,7 +3308,7 @@ func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderRequest.ProtoReflect.Descriptor instead.
 func (*LeaderRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{37}
+	return file_edge_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LeaderRequest) GetGroup() uint64 {
@@ -3157,7 +3327,7 @@ type LeaderReply struct {
 
 func (x *LeaderReply) Reset() {
 	*x = LeaderReply{}
-	mi := &file_edge_proto_msgTypes[38]
+	mi := &file_edge_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3169,7 +3339,7 @@ func (x *LeaderReply) String() string {
 func (*LeaderReply) ProtoMessage() {}
 
 func (x *LeaderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[38]
+	mi := &file_edge_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3182,7 +3352,7 @@ func (x *LeaderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderReply.ProtoReflect.Descriptor instead.
 func (*LeaderReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{38}
+	return file_edge_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LeaderReply) GetLeader() string {
@@ -3210,7 +3380,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x04Span\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x1a\n" +
-	"\breturned\x18\x03 \x01(\rR\breturned\"\xef\x02\n" +
+	"\breturned\x18\x03 \x01(\rR\breturned\"\x87\x03\n" +
 	"\bConsumer\x12\x10\n" +
 	"\x03tag\x18\x01 \x01(\tR\x03tag\x12\x15\n" +
 	"\x06no_ack\x18\x02 \x01(\bR\x05noAck\x12\x1c\n" +
@@ -3225,12 +3395,13 @@ const file_edge_proto_rawDesc = "" +
 	" \x01(\x12R\bfromTime\x12\x16\n" +
 	"\x06filter\x18\v \x01(\tR\x06filter\x12<\n" +
 	"\rstream_filter\x18\f \x01(\v2\x17.warren.v1.StreamFilterR\fstreamFilter\x12\x16\n" +
-	"\x06browse\x18\r \x01(\bR\x06browse\"F\n" +
+	"\x06browse\x18\r \x01(\bR\x06browse\x12\x16\n" +
+	"\x06direct\x18\x0e \x01(\bR\x06direct\"F\n" +
 	"\fStreamFilter\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\fR\x06values\x12\x1e\n" +
 	"\n" +
 	"unfiltered\x18\x02 \x01(\bR\n" +
-	"unfiltered\"\x91\x05\n" +
+	"unfiltered\"\xc8\x05\n" +
 	"\x0eConsumeRequest\x12+\n" +
 	"\x06attach\x18\x01 \x01(\v2\x11.warren.v1.AttachH\x00R\x06attach\x124\n" +
 	"\tsubscribe\x18\x02 \x01(\v2\x14.warren.v1.SubscribeH\x00R\tsubscribe\x12+\n" +
@@ -3242,7 +3413,8 @@ const file_edge_proto_rawDesc = "" +
 	"\x06cancel\x18\b \x01(\v2\x11.warren.v1.CancelH\x00R\x06cancel\x12.\n" +
 	"\arelease\x18\t \x01(\v2\x12.warren.v1.ReleaseH\x00R\arelease\x12(\n" +
 	"\x05drain\x18\n" +
-	" \x01(\v2\x10.warren.v1.DrainH\x00R\x05drain\x123\n" +
+	" \x01(\v2\x10.warren.v1.DrainH\x00R\x05drain\x125\n" +
+	"\bprogress\x18\v \x01(\v2\x17.warren.v1.ReadProgressH\x00R\bprogress\x123\n" +
 	"\x06window\x18\x14 \x01(\v2\x19.warren.v1.DeliveryWindowH\x00R\x06window\x12D\n" +
 	"\x0fmemory_reserved\x18\x15 \x01(\v2\x19.warren.v1.MemoryReservedH\x00R\x0ememoryReserved\x124\n" +
 	"\rleading_spans\x18( \x03(\v2\x0f.warren.v1.SpanR\fleadingSpansB\t\n" +
@@ -3285,7 +3457,16 @@ const file_edge_proto_rawDesc = "" +
 	"keepCredit\"7\n" +
 	"\aDrained\x12\x16\n" +
 	"\x06unused\x18\x01 \x01(\x12R\x06unused\x12\x14\n" +
-	"\x05ready\x18\x02 \x01(\x04R\x05ready\"L\n" +
+	"\x05ready\x18\x02 \x01(\x04R\x05ready\"R\n" +
+	"\fReadProgress\x12\x10\n" +
+	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x1c\n" +
+	"\tdelivered\x18\x03 \x01(\x04R\tdelivered\"s\n" +
+	"\fStreamStatus\x12\x14\n" +
+	"\x05queue\x18\x01 \x01(\x04R\x05queue\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x16\n" +
+	"\x06paused\x18\x03 \x01(\bR\x06paused\x12!\n" +
+	"\fcommit_index\x18\x04 \x01(\x04R\vcommitIndex\"L\n" +
 	"\x06Credit\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x12R\bmessages\x12\x14\n" +
@@ -3293,7 +3474,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x06Cancel\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\x1b\n" +
 	"\aRelease\x12\x10\n" +
-	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\xa4\x04\n" +
+	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\xe4\x04\n" +
 	"\fConsumeEvent\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03sub\x18\x02 \x01(\x04R\x03sub\x12\x1f\n" +
@@ -3312,7 +3493,8 @@ const file_edge_proto_rawDesc = "" +
 	"\x06active\x18\t \x01(\bH\x00R\x06active\x12\x1c\n" +
 	"\bposition\x18\n" +
 	" \x01(\x04H\x00R\bposition\x12.\n" +
-	"\adrained\x18\v \x01(\v2\x12.warren.v1.DrainedH\x00R\adrained\x12A\n" +
+	"\adrained\x18\v \x01(\v2\x12.warren.v1.DrainedH\x00R\adrained\x12>\n" +
+	"\rstream_status\x18\f \x01(\v2\x17.warren.v1.StreamStatusH\x00R\fstreamStatus\x12A\n" +
 	"\x0ereserve_memory\x18\x14 \x01(\v2\x18.warren.v1.ReserveMemoryH\x00R\rreserveMemory\x12%\n" +
 	"\x0eaccepts_window\x18\x15 \x01(\bR\racceptsWindowB\a\n" +
 	"\x05event\"B\n" +
@@ -3461,7 +3643,7 @@ func file_edge_proto_rawDescGZIP() []byte {
 	return file_edge_proto_rawDescData
 }
 
-var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_edge_proto_goTypes = []any{
 	(*PublishRequest)(nil),      // 0: warren.v1.PublishRequest
 	(*PublishReply)(nil),        // 1: warren.v1.PublishReply
@@ -3478,30 +3660,32 @@ var file_edge_proto_goTypes = []any{
 	(*Modification)(nil),        // 12: warren.v1.Modification
 	(*Drain)(nil),               // 13: warren.v1.Drain
 	(*Drained)(nil),             // 14: warren.v1.Drained
-	(*Credit)(nil),              // 15: warren.v1.Credit
-	(*Cancel)(nil),              // 16: warren.v1.Cancel
-	(*Release)(nil),             // 17: warren.v1.Release
-	(*ConsumeEvent)(nil),        // 18: warren.v1.ConsumeEvent
-	(*DeliveryWindow)(nil),      // 19: warren.v1.DeliveryWindow
-	(*ReserveMemory)(nil),       // 20: warren.v1.ReserveMemory
-	(*MemoryReserved)(nil),      // 21: warren.v1.MemoryReserved
-	(*Subscribed)(nil),          // 22: warren.v1.Subscribed
-	(*Outcome)(nil),             // 23: warren.v1.Outcome
-	(*GotMessage)(nil),          // 24: warren.v1.GotMessage
-	(*CallRequest)(nil),         // 25: warren.v1.CallRequest
-	(*BrowseCall)(nil),          // 26: warren.v1.BrowseCall
-	(*Browsed)(nil),             // 27: warren.v1.Browsed
-	(*OperateCall)(nil),         // 28: warren.v1.OperateCall
-	(*ListScheduledCall)(nil),   // 29: warren.v1.ListScheduledCall
-	(*ChangeScheduledCall)(nil), // 30: warren.v1.ChangeScheduledCall
-	(*Destination)(nil),         // 31: warren.v1.Destination
-	(*SealCall)(nil),            // 32: warren.v1.SealCall
-	(*CallReply)(nil),           // 33: warren.v1.CallReply
-	(*RestoreStatus)(nil),       // 34: warren.v1.RestoreStatus
-	(*AnnounceRequest)(nil),     // 35: warren.v1.AnnounceRequest
-	(*AnnounceReply)(nil),       // 36: warren.v1.AnnounceReply
-	(*LeaderRequest)(nil),       // 37: warren.v1.LeaderRequest
-	(*LeaderReply)(nil),         // 38: warren.v1.LeaderReply
+	(*ReadProgress)(nil),        // 15: warren.v1.ReadProgress
+	(*StreamStatus)(nil),        // 16: warren.v1.StreamStatus
+	(*Credit)(nil),              // 17: warren.v1.Credit
+	(*Cancel)(nil),              // 18: warren.v1.Cancel
+	(*Release)(nil),             // 19: warren.v1.Release
+	(*ConsumeEvent)(nil),        // 20: warren.v1.ConsumeEvent
+	(*DeliveryWindow)(nil),      // 21: warren.v1.DeliveryWindow
+	(*ReserveMemory)(nil),       // 22: warren.v1.ReserveMemory
+	(*MemoryReserved)(nil),      // 23: warren.v1.MemoryReserved
+	(*Subscribed)(nil),          // 24: warren.v1.Subscribed
+	(*Outcome)(nil),             // 25: warren.v1.Outcome
+	(*GotMessage)(nil),          // 26: warren.v1.GotMessage
+	(*CallRequest)(nil),         // 27: warren.v1.CallRequest
+	(*BrowseCall)(nil),          // 28: warren.v1.BrowseCall
+	(*Browsed)(nil),             // 29: warren.v1.Browsed
+	(*OperateCall)(nil),         // 30: warren.v1.OperateCall
+	(*ListScheduledCall)(nil),   // 31: warren.v1.ListScheduledCall
+	(*ChangeScheduledCall)(nil), // 32: warren.v1.ChangeScheduledCall
+	(*Destination)(nil),         // 33: warren.v1.Destination
+	(*SealCall)(nil),            // 34: warren.v1.SealCall
+	(*CallReply)(nil),           // 35: warren.v1.CallReply
+	(*RestoreStatus)(nil),       // 36: warren.v1.RestoreStatus
+	(*AnnounceRequest)(nil),     // 37: warren.v1.AnnounceRequest
+	(*AnnounceReply)(nil),       // 38: warren.v1.AnnounceReply
+	(*LeaderRequest)(nil),       // 39: warren.v1.LeaderRequest
+	(*LeaderReply)(nil),         // 40: warren.v1.LeaderReply
 }
 var file_edge_proto_depIdxs = []int32{
 	4,  // 0: warren.v1.Consumer.stream_filter:type_name -> warren.v1.StreamFilter
@@ -3511,49 +3695,51 @@ var file_edge_proto_depIdxs = []int32{
 	9,  // 4: warren.v1.ConsumeRequest.resumed:type_name -> warren.v1.Resumed
 	10, // 5: warren.v1.ConsumeRequest.get:type_name -> warren.v1.Get
 	11, // 6: warren.v1.ConsumeRequest.settle:type_name -> warren.v1.Settle
-	15, // 7: warren.v1.ConsumeRequest.credit:type_name -> warren.v1.Credit
-	16, // 8: warren.v1.ConsumeRequest.cancel:type_name -> warren.v1.Cancel
-	17, // 9: warren.v1.ConsumeRequest.release:type_name -> warren.v1.Release
+	17, // 7: warren.v1.ConsumeRequest.credit:type_name -> warren.v1.Credit
+	18, // 8: warren.v1.ConsumeRequest.cancel:type_name -> warren.v1.Cancel
+	19, // 9: warren.v1.ConsumeRequest.release:type_name -> warren.v1.Release
 	13, // 10: warren.v1.ConsumeRequest.drain:type_name -> warren.v1.Drain
-	19, // 11: warren.v1.ConsumeRequest.window:type_name -> warren.v1.DeliveryWindow
-	21, // 12: warren.v1.ConsumeRequest.memory_reserved:type_name -> warren.v1.MemoryReserved
-	2,  // 13: warren.v1.ConsumeRequest.leading_spans:type_name -> warren.v1.Span
-	3,  // 14: warren.v1.Subscribe.consumer:type_name -> warren.v1.Consumer
-	3,  // 15: warren.v1.Resume.consumer:type_name -> warren.v1.Consumer
-	2,  // 16: warren.v1.Resume.held:type_name -> warren.v1.Span
-	2,  // 17: warren.v1.Settle.spans:type_name -> warren.v1.Span
-	12, // 18: warren.v1.Settle.modification:type_name -> warren.v1.Modification
-	22, // 19: warren.v1.ConsumeEvent.subscribed:type_name -> warren.v1.Subscribed
-	24, // 20: warren.v1.ConsumeEvent.got:type_name -> warren.v1.GotMessage
-	23, // 21: warren.v1.ConsumeEvent.cancelled:type_name -> warren.v1.Outcome
-	14, // 22: warren.v1.ConsumeEvent.drained:type_name -> warren.v1.Drained
-	20, // 23: warren.v1.ConsumeEvent.reserve_memory:type_name -> warren.v1.ReserveMemory
-	23, // 24: warren.v1.Subscribed.outcome:type_name -> warren.v1.Outcome
-	23, // 25: warren.v1.GotMessage.outcome:type_name -> warren.v1.Outcome
-	32, // 26: warren.v1.CallRequest.seal:type_name -> warren.v1.SealCall
-	26, // 27: warren.v1.CallRequest.browse:type_name -> warren.v1.BrowseCall
-	28, // 28: warren.v1.CallRequest.operate:type_name -> warren.v1.OperateCall
-	29, // 29: warren.v1.CallRequest.list_scheduled:type_name -> warren.v1.ListScheduledCall
-	30, // 30: warren.v1.CallRequest.change_scheduled:type_name -> warren.v1.ChangeScheduledCall
-	31, // 31: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
-	23, // 32: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
-	27, // 33: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
-	34, // 34: warren.v1.CallReply.restore_status:type_name -> warren.v1.RestoreStatus
-	0,  // 35: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
-	5,  // 36: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
-	25, // 37: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
-	35, // 38: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
-	37, // 39: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
-	1,  // 40: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
-	18, // 41: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
-	33, // 42: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
-	36, // 43: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
-	38, // 44: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
-	40, // [40:45] is the sub-list for method output_type
-	35, // [35:40] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	15, // 11: warren.v1.ConsumeRequest.progress:type_name -> warren.v1.ReadProgress
+	21, // 12: warren.v1.ConsumeRequest.window:type_name -> warren.v1.DeliveryWindow
+	23, // 13: warren.v1.ConsumeRequest.memory_reserved:type_name -> warren.v1.MemoryReserved
+	2,  // 14: warren.v1.ConsumeRequest.leading_spans:type_name -> warren.v1.Span
+	3,  // 15: warren.v1.Subscribe.consumer:type_name -> warren.v1.Consumer
+	3,  // 16: warren.v1.Resume.consumer:type_name -> warren.v1.Consumer
+	2,  // 17: warren.v1.Resume.held:type_name -> warren.v1.Span
+	2,  // 18: warren.v1.Settle.spans:type_name -> warren.v1.Span
+	12, // 19: warren.v1.Settle.modification:type_name -> warren.v1.Modification
+	24, // 20: warren.v1.ConsumeEvent.subscribed:type_name -> warren.v1.Subscribed
+	26, // 21: warren.v1.ConsumeEvent.got:type_name -> warren.v1.GotMessage
+	25, // 22: warren.v1.ConsumeEvent.cancelled:type_name -> warren.v1.Outcome
+	14, // 23: warren.v1.ConsumeEvent.drained:type_name -> warren.v1.Drained
+	16, // 24: warren.v1.ConsumeEvent.stream_status:type_name -> warren.v1.StreamStatus
+	22, // 25: warren.v1.ConsumeEvent.reserve_memory:type_name -> warren.v1.ReserveMemory
+	25, // 26: warren.v1.Subscribed.outcome:type_name -> warren.v1.Outcome
+	25, // 27: warren.v1.GotMessage.outcome:type_name -> warren.v1.Outcome
+	34, // 28: warren.v1.CallRequest.seal:type_name -> warren.v1.SealCall
+	28, // 29: warren.v1.CallRequest.browse:type_name -> warren.v1.BrowseCall
+	30, // 30: warren.v1.CallRequest.operate:type_name -> warren.v1.OperateCall
+	31, // 31: warren.v1.CallRequest.list_scheduled:type_name -> warren.v1.ListScheduledCall
+	32, // 32: warren.v1.CallRequest.change_scheduled:type_name -> warren.v1.ChangeScheduledCall
+	33, // 33: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
+	25, // 34: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
+	29, // 35: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
+	36, // 36: warren.v1.CallReply.restore_status:type_name -> warren.v1.RestoreStatus
+	0,  // 37: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
+	5,  // 38: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
+	27, // 39: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
+	37, // 40: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
+	39, // 41: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
+	1,  // 42: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
+	20, // 43: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
+	35, // 44: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
+	38, // 45: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
+	40, // 46: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
+	42, // [42:47] is the sub-list for method output_type
+	37, // [37:42] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_edge_proto_init() }
@@ -3572,10 +3758,11 @@ func file_edge_proto_init() {
 		(*ConsumeRequest_Cancel)(nil),
 		(*ConsumeRequest_Release)(nil),
 		(*ConsumeRequest_Drain)(nil),
+		(*ConsumeRequest_Progress)(nil),
 		(*ConsumeRequest_Window)(nil),
 		(*ConsumeRequest_MemoryReserved)(nil),
 	}
-	file_edge_proto_msgTypes[18].OneofWrappers = []any{
+	file_edge_proto_msgTypes[20].OneofWrappers = []any{
 		(*ConsumeEvent_Deliveries)(nil),
 		(*ConsumeEvent_Subscribed)(nil),
 		(*ConsumeEvent_Got)(nil),
@@ -3585,9 +3772,10 @@ func file_edge_proto_init() {
 		(*ConsumeEvent_Active)(nil),
 		(*ConsumeEvent_Position)(nil),
 		(*ConsumeEvent_Drained)(nil),
+		(*ConsumeEvent_StreamStatus)(nil),
 		(*ConsumeEvent_ReserveMemory)(nil),
 	}
-	file_edge_proto_msgTypes[25].OneofWrappers = []any{
+	file_edge_proto_msgTypes[27].OneofWrappers = []any{
 		(*CallRequest_Counts)(nil),
 		(*CallRequest_Purge)(nil),
 		(*CallRequest_Seal)(nil),
@@ -3607,7 +3795,7 @@ func file_edge_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_edge_proto_rawDesc), len(file_edge_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

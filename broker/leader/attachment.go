@@ -118,6 +118,8 @@ func (e *Engine) do(at *attachment, r Request) {
 		}
 	case Drain:
 		at.requestDrain(r)
+	case Progress:
+		at.progress(r)
 	case Cancel:
 		if s := at.subs[r.Sub]; s != nil {
 			s.deactivate()
@@ -190,6 +192,8 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 		return nil, ErrExclusive
 	case r.Consumer.Filter != "" && q.dispatch.Traits().RefusesFilters:
 		return nil, ErrFilterWithGroups
+	case r.Consumer.Direct && r.Consumer.Start.dependsOnEnd() && !e.cfg.Log.Leased(): // a newer leader may have confirmed more messages
+		return nil, ErrUnavailable
 	}
 	s := newSub(at, r.Sub, q, r.Consumer, true)
 	s.fresh = !e.serving
@@ -201,6 +205,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	}
 	at.subs[r.Sub] = s
 	q.dispatch.Subscribe(&s.Consumer)
+	q.direct.add(s)
 	q.hadConsumer = true
 	q.Schedule()
 	return s, nil

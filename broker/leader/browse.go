@@ -51,6 +51,7 @@ type Sight struct {
 // Browse returns one page of messages, ordered by number. The work per call is bounded, so a short or empty page is not necessarily the
 // last page.
 func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, err error) {
+	defer e.releaseBrowsed()
 	end := time.Now().Add(browseTime)
 	for scanned, bytes := 0, 0; ; {
 		page, err := e.browsePage(ctx, id, &b)
@@ -65,7 +66,7 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 			scanned++
 			m := &page[i]
 			b.After = m.Number
-			matches, err := e.readBrowsed(m, &b)
+			matches, err := e.readBrowsed(id, m, &b)
 			if err != nil {
 				if e.settledMeanwhile(id, m, b.Letters) {
 					continue
@@ -82,18 +83,29 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 }
 
 // readBrowsed reads a message. If the message matches, a truncated copy is stored in m.
-func (e *Engine) readBrowsed(m *Browsed, b *Browse) (matches bool, err error) {
+func (e *Engine) readBrowsed(id queue.ID, m *Browsed, b *Browse) (matches bool, err error) {
 	e.browsing <- struct{}{}
 	defer func() { <-e.browsing }()
 	whole, _, err := e.store.Message(&m.Item)
-	if err != nil || (b.Match != nil && !b.Match(&whole)) {
+	if err != nil {
 		return false, err
+	}
+	e.store.Open(id, &whole, &e.browsed)
+	if b.Match != nil && !b.Match(&whole) {
+		return false, nil
 	}
 	m.Message = message.Converted(&whole) // convert before truncating the body
 	m.BodyBytes = len(m.Message.Body)
 	m.Message.Body = m.Message.Body[:min(b.Bytes, m.BodyBytes)]
 	m.Message.Detach(nil)
 	return true, nil
+}
+
+// releaseBrowsed frees the sub-batch that was last decompressed for Browse.
+func (e *Engine) releaseBrowsed() {
+	e.browsing <- struct{}{}
+	defer func() { <-e.browsing }()
+	e.browsed.Release()
 }
 
 // settledMeanwhile reports whether a message has left the queue since it was listed. If so, a failure to read it is not an error.

@@ -21,6 +21,7 @@ type Engine struct {
 	loop *loop.Loop
 
 	browsing chan struct{} // semaphore: only one Browse at a time may have a whole message in memory
+	browsed  StreamOpener  // guarded by browsing
 
 	deliveryEvents atomic.Uint64
 

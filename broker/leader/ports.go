@@ -53,6 +53,9 @@ type Consumer struct {
 	Filter       string         // a valid expression for filter.Load, or ""
 	StreamFilter *filter.Stream // x-stream-filter; nil: none
 	Browse       bool           // read ready messages, beginning at Start, without consuming them
+
+	// Direct is set by an edge that reads the stream from a replica itself. The leader sends StreamStatus instead of deliveries.
+	Direct bool
 }
 
 // Start is a position in a stream or a browsed queue. It is zero for a consumer that removes messages.

@@ -24,6 +24,7 @@ type queueRuntime struct {
 	deadLetters *dlx.Forwarder
 
 	lifecycle
+	direct       directConsumers
 	drains       []pendingDrain
 	reservations []*reservation
 	timer        loop.Timer   // schedules the queue when its next deadline is due
@@ -81,6 +82,9 @@ func (q *queueRuntime) refresh() (exists bool) {
 		if before.Expires != q.settings.Expires {
 			q.used = time.Now()
 		}
+	}
+	if exists {
+		q.direct.notify(q)
 	}
 	return exists
 }

@@ -51,6 +51,7 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	at.subs[r.Sub] = s
 	q.hadConsumer = q.hadConsumer || !r.Get
 	q.dispatch.Add(&s.Consumer)
+	q.direct.add(s)
 	if old != nil {
 		s.replace(old, r.Held)
 	}
@@ -110,6 +111,7 @@ func (at *attachment) resumeBrowser(q *queueRuntime, r Resume, old *sub) {
 func (s *sub) replace(old *sub, arrived []Span) {
 	msgs := s.q.msgs
 	s.q.dispatch.Remove(&old.Consumer, &s.Consumer)
+	s.q.direct.remove(old)
 	for _, span := range arrived {
 		msgs.EachUnacked(&old.Holder, tracker.Span(span), func(seq uint64) { msgs.Transfer(&old.Holder, &s.Holder, seq) })
 	}

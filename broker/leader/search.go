@@ -60,6 +60,7 @@ type Search struct {
 
 	page    []queue.DeadLetter // reused for each step
 	current queue.Message      // the message being examined; a local variable would be allocated for each message
+	opener  StreamOpener
 }
 
 // Step examines one page of messages and advances the cursor. The search is complete when Cursor.Part is SearchDone. After an error, the
@@ -145,6 +146,7 @@ func (s *Search) examine(ctx context.Context, listed *queue.DeadLetter) (more bo
 	}
 	s.current = m
 	defer func() { s.current = queue.Message{} }()
+	s.Engine.store.Open(s.Queue, &s.current, &s.opener)
 	if !s.Match(&s.current) {
 		return true, nil
 	}

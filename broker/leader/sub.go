@@ -18,6 +18,7 @@ type sub struct {
 	list     []Delivery // deliveries collected for the next Deliveries event
 	deferred int        // the number of delivery events that are waiting for a commit
 	fresh    bool       // subscribed before this new leader knew all consumers; canceled if an exclusive consumer resumes later
+	notified bool       // s is counted in q.direct
 
 	reservation *reservation // nil unless s has reserved memory or waits for it
 }
@@ -26,7 +27,7 @@ func newSub(at *attachment, id uint64, q *queueRuntime, c Consumer, active bool)
 	s := &sub{id: id, at: at, q: q}
 	s.Consumer = dispatch.Consumer{
 		Holder: tracker.Holder{Tag: c.Tag, Edge: tracker.Edge(at.edge)}, Sink: s, Connected: &at.attached,
-		NoAck: c.NoAck, Exclusive: c.Exclusive, Browse: c.Browse, Priority: c.Priority, Since: c.Since,
+		NoAck: c.NoAck, Exclusive: c.Exclusive, Browse: c.Browse, Direct: c.Direct, Priority: c.Priority, Since: c.Since,
 		Filter: c.Filter, StreamFilter: c.StreamFilter,
 		Counted: c.Messages >= 0, Messages: c.Messages, Bytes: c.Bytes, Active: active,
 	}
@@ -214,6 +215,7 @@ func (s *sub) withhold(list []Delivery) {
 // deactivate ends the deliveries to s.
 func (s *sub) deactivate() {
 	s.endReservation()
+	s.q.direct.remove(s)
 	if !s.Active {
 		return
 	}

@@ -32,6 +32,7 @@ type attachment struct {
 	over           bool // set once the node that hosted the target's transient queues is gone; new subscriptions then fail
 	subs           map[uint64]*subscription
 	work           []*subscription // subscriptions with requests to send
+	advanced       []*subscription // direct consumers with unreported progress
 	urgent         bool            // whether to send pending requests without waiting for earlier settlements to commit
 	number         uint64          // sequence number of the last settlement
 	unsettled      []leader.Settle // uncommitted settlements, sent or unsent, in sequence order
@@ -153,6 +154,9 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 		if first != nil {
 			requests = append(first, requests...)
 		}
+		if periodic {
+			requests = a.appendProgress(requests)
+		}
 		periodic = false
 		for _, r := range requests {
 			if link.send(r) != nil {
@@ -206,6 +210,9 @@ func (a *attachment) resumption() []leader.Request {
 		s.resumed = s.resumed || s.unacked.Len() > 0
 		s.drainSent = false   // the next flush resends the drain request
 		s.releaseSent = false // the Resume request creates the subscription again
+		if s.direct != nil {
+			s.direct.drain = nil
+		}
 		firstNew := len(a.unsettled)
 		s.numberModified(nil)
 		for kind, spans := range s.outcomes {
@@ -346,6 +353,8 @@ func (a *attachment) event(link *consumeLink, event leader.Event) {
 		if s := a.subs[ev.Sub]; s != nil {
 			s.next = ev.Next
 		}
+	case leader.StreamStatus:
+		a.e.streams.Announce(link.node, link.term, ev)
 	case leader.Settled:
 		a.settled(ev.Number)
 	case leader.Reserve:

@@ -253,7 +253,7 @@ func fromModification(m *pb.Modification) *leader.Modification {
 func toConsumer(c leader.Consumer) *pb.Consumer {
 	p := &pb.Consumer{
 		Tag: c.Tag, NoAck: c.NoAck, Exclusive: c.Exclusive, Priority: c.Priority,
-		Messages: int64(c.Messages), Bytes: c.Bytes, Filter: c.Filter, Browse: c.Browse,
+		Messages: int64(c.Messages), Bytes: c.Bytes, Filter: c.Filter, Browse: c.Browse, Direct: c.Direct,
 	}
 	if f := c.StreamFilter; f != nil {
 		p.StreamFilter = &pb.StreamFilter{Unfiltered: f.Unfiltered}
@@ -274,7 +274,7 @@ func toConsumer(c leader.Consumer) *pb.Consumer {
 func fromConsumer(c *pb.Consumer) leader.Consumer {
 	l := leader.Consumer{
 		Tag: c.GetTag(), NoAck: c.GetNoAck(), Exclusive: c.GetExclusive(), Priority: c.GetPriority(),
-		Messages: int(c.GetMessages()), Bytes: c.GetBytes(), Filter: c.GetFilter(), Browse: c.GetBrowse(),
+		Messages: int(c.GetMessages()), Bytes: c.GetBytes(), Filter: c.GetFilter(), Browse: c.GetBrowse(), Direct: c.GetDirect(),
 	}
 	if f := c.GetStreamFilter(); f != nil {
 		l.StreamFilter = &filter.Stream{Unfiltered: f.Unfiltered}
@@ -315,6 +315,8 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 			Spans: toSpans(r.Spans), Modification: toModification(r.Modification), MaxDelay: int64(r.MaxDelay)}}}
 	case leader.Drain:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Drain{Drain: &pb.Drain{Sub: r.Sub, KeepCredit: r.KeepCredit}}}
+	case leader.Progress:
+		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Progress{Progress: &pb.ReadProgress{Sub: r.Sub, Next: r.Next, Delivered: uint64(r.Delivered)}}}
 	case leader.Credit:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Credit{Credit: &pb.Credit{Sub: r.Sub, Messages: int64(r.Messages), Bytes: r.Bytes}}}
 	case leader.Cancel:
@@ -348,6 +350,8 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 			Modification: fromModification(r.Settle.Modification), MaxDelay: time.Duration(r.Settle.MaxDelay)}, true
 	case *pb.ConsumeRequest_Drain:
 		return leader.Drain{Sub: r.Drain.Sub, KeepCredit: r.Drain.KeepCredit}, true
+	case *pb.ConsumeRequest_Progress:
+		return leader.Progress{Sub: r.Progress.GetSub(), Next: r.Progress.GetNext(), Delivered: int(r.Progress.GetDelivered())}, true
 	case *pb.ConsumeRequest_Credit:
 		return leader.Credit{Sub: r.Credit.Sub, Messages: int(r.Credit.Messages), Bytes: r.Credit.Bytes}, true
 	case *pb.ConsumeRequest_Cancel:
@@ -393,6 +397,9 @@ func toEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
 		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Position{Position: ev.Next}}
 	case leader.Drained:
 		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Drained{Drained: &pb.Drained{Unused: int64(ev.Unused), Ready: ev.Ready}}}
+	case leader.StreamStatus:
+		return &pb.ConsumeEvent{Term: term, Event: &pb.ConsumeEvent_StreamStatus{
+			StreamStatus: &pb.StreamStatus{Queue: uint64(ev.Queue), Next: ev.Next, Paused: ev.Paused, CommitIndex: ev.CommitIndex}}}
 	case leader.Settled:
 		return &pb.ConsumeEvent{Term: term, Event: &pb.ConsumeEvent_Settled{Settled: ev.Number}}
 	}
@@ -431,6 +438,9 @@ func fromEvent(e *pb.ConsumeEvent) (leader.Event, error) {
 		return leader.Position{Sub: e.Sub, Next: ev.Position}, nil
 	case *pb.ConsumeEvent_Drained:
 		return leader.Drained{Sub: e.Sub, Unused: int(ev.Drained.GetUnused()), Ready: ev.Drained.GetReady()}, nil
+	case *pb.ConsumeEvent_StreamStatus:
+		s := ev.StreamStatus
+		return leader.StreamStatus{Queue: queue.ID(s.GetQueue()), Next: s.GetNext(), Paused: s.GetPaused(), CommitIndex: s.GetCommitIndex()}, nil
 	case *pb.ConsumeEvent_Settled:
 		return leader.Settled{Number: ev.Settled}, nil
 	}

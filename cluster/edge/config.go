@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/cluster/internal/streamread"
 	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/tick"
 )
@@ -66,6 +67,8 @@ type Config struct {
 	Caller func(context.Context) (leader.EdgeID, bool)
 	// Match compiles a filter for Browse. If Match is nil, filters are not supported.
 	Match func(filter string) (func(*queue.Message) bool, error)
+	// Streams lets consumers read streams from their replicas. If it is zero, the leader sends all messages.
+	Streams StreamConfig
 	// UnconfirmedBytes limits the unconfirmed data in one group's session. Publish blocks at this limit. The default is 16 MiB.
 	UnconfirmedBytes int
 	// PublishTimeout limits the wait for the leader's response to a publish. The timeout applies only if the publisher can be notified of
@@ -92,6 +95,7 @@ type Edge struct {
 	stats      publishStats
 	txs        coordinator
 	publishing publishMemory
+	streams    *streamread.Streams
 	// silentNodes maps a node to the time.Time at which it last failed to respond to a reservation.
 	silentNodes sync.Map
 
@@ -112,7 +116,7 @@ type Edge struct {
 // New makes an edge.
 func New(cfg Config) *Edge {
 	cfg = cfg.withDefaults()
-	return &Edge{
+	e := &Edge{
 		publishing:  newPublishMemory(cfg.Memory),
 		cfg:         cfg,
 		logger:      cfg.Logger,
@@ -121,6 +125,8 @@ func New(cfg Config) *Edge {
 		attachments: make(map[Target]*attachment),
 		ctx:         nil,
 	}
+	e.streams = e.newStreams()
+	return e
 }
 
 // Run runs the sessions and attachments until ctx is canceled.

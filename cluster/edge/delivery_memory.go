@@ -102,7 +102,9 @@ func (a *attachment) reserve(link *consumeLink, ev leader.Reserve) {
 // endReservations frees the memory that was reserved for a link that has broken. The caller holds a.mu.
 func (a *attachment) endReservations() {
 	for _, s := range a.subs {
-		s.memory.Unreserve()
+		if s.direct == nil {
+			s.memory.Unreserve()
+		}
 	}
 }
 

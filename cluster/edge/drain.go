@@ -50,6 +50,16 @@ func (s *subscription) drained(ev leader.Drained) func() {
 	if !s.drainSent || s.state != consuming {
 		return nil
 	}
+	if d := s.direct; d != nil { // the stream's status precedes the response, so it covers all messages that were confirmed before the drain
+		d.drain = &drainTarget{end: d.cursor.Committed(), ready: ev.Ready}
+		d.signal()
+		return nil
+	}
+	return s.finishDrain(ev)
+}
+
+// finishDrain completes the oldest drain request. The caller holds a.mu, and must run the returned callback after unlocking.
+func (s *subscription) finishDrain(ev leader.Drained) func() {
 	done := s.drains[0].done
 	if !s.drains[0].keepCredit {
 		ev.Unused += s.revokeWithheld()

@@ -40,9 +40,8 @@ func (s *subscription) limitRecords() {
 	}
 	s.memory.SetRecordsFull(withheld > 0 && held >= r.allowance.Limit())
 	if withheld != r.withheld && s.state == consuming {
-		s.credit.Messages += r.withheld - withheld
+		s.passCredit(r.withheld-withheld, 0, true)
 		r.withheld = withheld
-		s.a.queue(s, true)
 	}
 }
 

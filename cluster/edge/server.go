@@ -27,6 +27,7 @@ func (e *Edge) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterReservationsServer(r, &reservationServer{memory: &e.publishing})
 	pb.RegisterTransactionsServer(r, &txServer{edge: e})
 	pb.RegisterFlowsServer(r, &flowServer{edge: e})
+	e.streams.Register(r)
 }
 
 func notLeading(group uint64) error {

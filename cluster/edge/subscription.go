@@ -24,6 +24,7 @@ type subscription struct {
 	queue    queue.ID
 	consumer leader.Consumer // the initial settings
 	sink     Deliveries
+	direct   *directRead // nil unless this node reads the stream from a replica
 
 	// guarded by a.mu
 	state     subState
@@ -73,7 +74,15 @@ const (
 
 // Subscribe starts deliveries of a queue to sink.
 func (e *Edge) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries) (*Subscription, error) {
-	s, err := e.begin(ctx, id, c, sink, subscribing)
+	if c.Start.From != 0 && !c.Browse && e.readsReplicas() {
+		return e.subscribeStream(ctx, id, c, sink)
+	}
+	return e.subscribe(ctx, id, c, sink, nil)
+}
+
+// subscribe registers a consumer at the queue's leader.
+func (e *Edge) subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries, direct *directRead) (*Subscription, error) {
+	s, err := e.begin(ctx, id, c, sink, direct, subscribing)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +101,7 @@ func (e *Edge) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, si
 // Get fetches one message from a queue. If no message is ready, got.OK is false. Unless noAck is set, the caller must settle the message
 // through the returned Subscription.
 func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got, held *Subscription, err error) {
-	s, err := e.begin(ctx, id, leader.Consumer{NoAck: noAck}, nil, getting)
+	s, err := e.begin(ctx, id, leader.Consumer{NoAck: noAck}, nil, nil, getting)
 	if err != nil {
 		return got, nil, err
 	}
@@ -117,7 +126,7 @@ func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got
 }
 
 // begin creates a subscription and registers it with the attachment for the queue's Target.
-func (e *Edge) begin(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries, state subState) (*subscription, error) {
+func (e *Edge) begin(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries, direct *directRead, state subState) (*subscription, error) {
 	t, ok := e.target(id)
 	if !ok {
 		return nil, leader.ErrNoQueue
@@ -134,7 +143,7 @@ func (e *Edge) begin(ctx context.Context, id queue.ID, c leader.Consumer, sink D
 		c.Since = time.Now()
 	}
 	s := &subscription{
-		a: a, id: n, queue: id, consumer: c, sink: sink, state: state,
+		a: a, id: n, queue: id, consumer: c, sink: sink, direct: direct, state: state,
 		messages: c.Messages, bytes: c.Bytes,
 		outcome: make(chan error, 1), ended: make(chan struct{}), got: make(chan leader.Got, 1),
 	}
@@ -178,10 +187,19 @@ func (h *Subscription) Credit(messages int, bytes int64) {
 	}
 	s.messages += messages
 	s.bytes += bytes
+	s.passCredit(messages, bytes, low)
+	s.limitRecords()
+}
+
+// passCredit gives credit to the sender of the deliveries, which is the leader or this node's stream pump. The caller holds a.mu.
+func (s *subscription) passCredit(messages int, bytes int64, urgent bool) {
+	if s.direct != nil {
+		s.direct.signal()
+		return
+	}
 	s.credit.Messages += messages
 	s.credit.Bytes += bytes
-	s.limitRecords()
-	s.a.queue(s, low)
+	s.a.queue(s, urgent)
 }
 
 // Cancel stops deliveries. Delivered messages stay unacknowledged. Even if Cancel fails, Deliver is not called after Cancel returns.
@@ -193,6 +211,7 @@ func (h *Subscription) Cancel(ctx context.Context) error {
 		return nil
 	}
 	s.state, s.cancel = cancelling, true
+	s.direct.stop(errReaderClosed)
 	s.hurry()
 	s.a.queue(s, true)
 	s.a.mu.Unlock()
@@ -254,6 +273,7 @@ func (s *subscription) release(held leader.Answer) {
 		return
 	}
 	s.endMemory()
+	s.direct.stop(errReaderClosed)
 	if s.state == consuming || s.state == subscribing {
 		s.cancel = true
 	}
@@ -320,7 +340,7 @@ func (s *subscription) flush(requests []leader.Request, maxDelay time.Duration) 
 			requests = append(requests, s.newSettle(leader.Answer(kind), maxDelay))
 		}
 	}
-	requests = s.flushCancel(requests)
+	requests = s.flushCancel(s.appendProgress(requests))
 	if len(s.outcomes[leader.Unseen]) > 0 { // requeue undelivered messages only after the Cancel, or the leader could send them straight back to s
 		requests = append(requests, s.newSettle(leader.Unseen, maxDelay))
 	}
@@ -408,6 +428,10 @@ func (s *subscription) takeCredit() leader.Consumer {
 		c.Messages, s.credit.Messages = max(usable, 0), min(usable, 0)
 	}
 	c.Bytes = s.bytes
+	if s.direct != nil { // the credit and the filters stay on this node
+		c.Direct, c.Messages, c.Bytes, c.Filter, c.StreamFilter = true, 0, 0, "", nil
+		s.clearPendingCredit()
+	}
 	if s.next > 0 {
 		c.Start = leader.Start{From: leader.FromSeq, Seq: s.next}
 	}
@@ -470,6 +494,7 @@ func (s *subscription) cancelled(err error) (Deliveries, error) {
 	if err != nil {
 		s.heldUntilDeleted = errors.Is(err, leader.ErrNoQueue) && !s.resumed && s.state < releasing
 		delete(s.a.subs, s.id)
+		s.direct.stop(err)
 		defer s.a.progressed()
 		return s.abandoned(), err
 	}
@@ -483,6 +508,7 @@ func (s *subscription) cancelled(err error) (Deliveries, error) {
 // abandoned ends s without contacting the leader. It returns the consumer to notify, or nil. The caller holds a.mu.
 func (s *subscription) abandoned() Deliveries {
 	s.endMemory()
+	s.direct.stop(leader.ErrNoQueue)
 	state := s.state
 	if state == releasing {
 		s.a.releasing--

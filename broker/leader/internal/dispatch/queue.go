@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/streamentry"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/leader/internal/store"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
@@ -19,6 +20,9 @@ type Env struct {
 	Filters *stats.Filters   // may be nil
 
 	round []*Consumer // the consumers that have received deliveries in the current pass
+
+	opener      streamentry.Opener
+	openerTimer loop.Timer // releases the opener's memory
 }
 
 // Host is the engine's side of one Queue.
@@ -51,6 +55,7 @@ type Queue struct {
 	dispatcher dispatcher
 	isStream   bool // once true, stays true
 	filters    int  // number of consumers that have a filter
+	direct     int  // number of consumers that read from a replica
 	scanLag    scanLag
 	run        runEstimate
 	limit      *rateLimit // nil if the delivery rate is not limited
@@ -111,6 +116,9 @@ func (q *Queue) Add(c *Consumer) {
 		at--
 	}
 	q.consumers = slices.Insert(q.consumers, at, c)
+	if c.Direct {
+		q.direct++
+	}
 	if c.view != nil {
 		q.filters++
 		q.choose()
@@ -138,6 +146,9 @@ func (q *Queue) Remove(c, successor *Consumer) {
 	q.gets = slices.DeleteFunc(q.gets, func(g pendingGet) bool { return g.c == c })
 	if i := slices.Index(q.consumers, c); i >= 0 {
 		q.consumers = slices.Delete(q.consumers, i, i+1)
+		if c.Direct {
+			q.direct--
+		}
 		if c.view != nil {
 			q.filters--
 			q.choose()

@@ -1,7 +1,10 @@
 package dispatch
 
 import (
+	"time"
+
 	"github.com/warrenmq/warren/broker/filter"
+	"github.com/warrenmq/warren/broker/internal/streamentry"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/queue"
@@ -9,7 +12,8 @@ import (
 
 // A reader is a stream consumer or a queue browser. Its only state is a position. It holds no messages, so it needs no marks, settlements
 // or requeues. After a failover, the edge reports the position to the new leader. Reading needs no Raft lease, because even a deposed
-// leader reads only committed messages.
+// leader reads only committed messages. From level 4, new stream consumers are direct: their edge reads the messages, and the engine only
+// records their position.
 
 const (
 	// feedWork limits the work for one queue's readers in a pass, so that a lagging reader does not delay the group's other queues. A
@@ -19,6 +23,7 @@ const (
 	feedAtOnce = 64
 	// skippedBytesPerStep is how many body bytes of a skipped message count as one step of work. Even a skipped body may be read from disk.
 	skippedBytesPerStep = 4
+	openerTime          = time.Second
 )
 
 // reader is the state of a stream consumer or queue browser.
@@ -30,6 +35,9 @@ type reader struct {
 
 // Position returns the next sequence number of a stream consumer or browser, or 0 for other consumers.
 func (r *reader) Position() uint64 { return r.next }
+
+// SetPosition records the position that the edge of a direct consumer has reported.
+func (r *reader) SetPosition(next uint64) { r.next = next }
 
 // unread counts the sequence numbers from the position of c to the end of the queue.
 func (q *Queue) unread(c *Consumer) uint64 { return seqs.Minus(q.msgs.Next(), c.next) }
@@ -181,6 +189,17 @@ func (q *Queue) itemsAt(c *Consumer, items []queue.Item) []queue.Item {
 	return items
 }
 
+// open converts an entry of the stream protocol. The engine keeps one decompressed sub-batch, for up to openerTime after its last use.
+func (q *Queue) open(m queue.Message) queue.Message {
+	env := q.env
+	env.opener.Open(&m, q.settings.Name)
+	if env.openerTimer.Do == nil {
+		env.openerTimer.Do = env.opener.Release
+	}
+	env.Loop.At(&env.openerTimer, time.Now().Add(openerTime))
+	return m
+}
+
 // readItem reads one message. ok is false if the message was removed after the lookup.
 func (q *Queue) readItem(it *queue.Item) (d Delivery, ok bool, err error) {
 	m, fromDisk, err := q.env.Store.Message(it)
@@ -188,6 +207,9 @@ func (q *Queue) readItem(it *queue.Item) (d Delivery, ok bool, err error) {
 		q.host.CountRead()
 	}
 	if err == nil {
+		if streamentry.Is(&m) {
+			m = q.open(m)
+		}
 		return Delivery{Seq: it.Seq, Redelivered: it.Returned > 0, Returned: it.Returned, Failed: it.Failed, Message: m}, true, nil
 	}
 	if _, live := q.env.Store.Lookup(q.id, it.Seq); !live {

@@ -10,8 +10,13 @@ type stream struct{ plain }
 
 func (s stream) traits() Traits            { return Traits{KeepsMessages: true} }
 func (s stream) open(c, _ *Consumer) error { return s.q.openReader(c) }
-func (s stream) serve()                    { s.q.feed(s.q.consumers, &s.q.turn) }
 func (s stream) caughtUp(c *Consumer) bool { return s.q.unread(c) == 0 }
+
+func (s stream) serve() {
+	if len(s.q.consumers) > s.q.direct { // direct consumers have no credit here, and there may be thousands
+		s.q.feed(s.q.consumers, &s.q.turn)
+	}
+}
 
 func (s stream) stats(sq *queue.Queue, _ uint64) (st Stats) {
 	for _, c := range s.q.consumers {

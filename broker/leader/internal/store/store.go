@@ -4,6 +4,7 @@ package store
 import (
 	"iter"
 
+	"github.com/warrenmq/warren/broker/internal/streamentry"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -17,7 +18,7 @@ type Log interface {
 }
 
 // Reader reads from a Log. To avoid allocating a closure per lookup, it keeps the lookup's arguments in its own fields. Concurrent lookups
-// would overwrite these fields, so all methods except Message must be called on the engine's goroutine.
+// would overwrite these fields, so all methods except Message and Open must be called on the engine's goroutine.
 type Reader struct {
 	log    Log
 	loop   *loop.Loop
@@ -106,6 +107,21 @@ func (r *Reader) Message(it *queue.Item) (m queue.Message, fromDisk bool, err er
 	m, fromDisk, err = r.log.Message(it.Ref)
 	it.Modification.ApplyTo(&m)
 	return m, fromDisk, err
+}
+
+// Open converts a message that was published with the stream protocol, and leaves any other message unchanged. It may be called on any
+// goroutine that does not hold the state's lock.
+func (r *Reader) Open(id queue.ID, m *queue.Message, opener *streamentry.Opener) {
+	if !streamentry.Is(m) {
+		return
+	}
+	var name string
+	r.log.Locked(func(s *queue.State) {
+		if sq := s.Queue(id); sq != nil {
+			name = sq.Settings().Name
+		}
+	})
+	opener.Open(m, name)
 }
 
 // BodySize returns the length of a message's body. A read error stops the engine.

@@ -23,25 +23,36 @@ type Queues struct {
 }
 
 func (q Queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
-	s, err := q.Edge.Subscribe(ctx, id, c, sink)
-	for tries := 0; errors.Is(err, leader.ErrDying) && tries < 100; tries++ { // a deletion of the queue is pending; retry for up to 3 s, which is enough for it to be resolved
-		select {
-		case <-ctx.Done():
-			return nil, err
-		case <-time.After(30 * time.Millisecond):
-			s, err = q.Edge.Subscribe(ctx, id, c, sink)
-		}
-	}
-	if errors.Is(err, leader.ErrNoQueue) {
-		if _, cerr := q.Definitions.Counts(ctx, id); cerr != nil { // Counts is called for its side effect: it creates the queue in its group if only the definition exists
-			return nil, cerr
-		}
-		s, err = q.Edge.Subscribe(ctx, id, c, sink)
-	}
+	s, err := addConsumer(ctx, q.Definitions, id, func() (*edge.Subscription, error) { return q.Edge.Subscribe(ctx, id, c, sink) })
 	if err != nil {
 		return nil, err
 	}
 	return s, nil
+}
+
+// OpenReader implements core.StreamReaders.
+func (q Queues) OpenReader(ctx context.Context, id queue.ID, c leader.Consumer) (leader.StreamReader, error) {
+	return addConsumer(ctx, q.Definitions, id, func() (leader.StreamReader, error) { return q.Edge.OpenReader(ctx, id, c) })
+}
+
+// addConsumer calls add, and calls it again if the queue's creation or deletion is in progress.
+func addConsumer[T any](ctx context.Context, definitions *cluster.Definitions, id queue.ID, add func() (T, error)) (T, error) {
+	s, err := add()
+	for tries := 0; errors.Is(err, leader.ErrDying) && tries < 100; tries++ { // a deletion of the queue is pending; retry for up to 3 s, which is enough for it to be resolved
+		select {
+		case <-ctx.Done():
+			return s, err
+		case <-time.After(30 * time.Millisecond):
+			s, err = add()
+		}
+	}
+	if errors.Is(err, leader.ErrNoQueue) {
+		if _, cerr := definitions.Counts(ctx, id); cerr != nil { // Counts is called for its side effect: it creates the queue in its group if only the definition exists
+			return s, cerr
+		}
+		s, err = add()
+	}
+	return s, err
 }
 
 func (q Queues) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delivery, uint64, core.Subscription, bool, error) {

@@ -1,0 +1,171 @@
+package edge
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/grpc"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/cluster/internal/streamread"
+	"github.com/warrenmq/warren/cluster/internal/wait"
+)
+
+// This file is the edge's side of the direct consumers that leader/direct.go describes.
+
+// StreamReplica is this node's replica of a queue group.
+type StreamReplica = streamread.Replica
+
+// StreamConfig configures how an Edge reads streams. If Level is set, Replica and Name are required.
+type StreamConfig struct {
+	// Level returns the cluster level. From level 4, all nodes support direct consumers.
+	Level func() uint64
+	// Replica returns this node's replica of a group.
+	Replica func(group uint64) (StreamReplica, bool)
+	// Name returns a stream's name.
+	Name func(queue.ID) (string, bool)
+	// Clock is the cluster time, for filters.
+	Clock leader.TimeSource
+	// Filters counts the work of consumer filters. It may be nil.
+	Filters *stats.Filtered
+}
+
+var (
+	errReaderClosed = errors.New("the stream reader is closed")
+	errNoDirectRead = errors.New("reading a stream from its replicas requires cluster level 4; upgrade all nodes")
+)
+
+func (e *Edge) newStreams() *streamread.Streams {
+	cfg := streamread.Config{
+		Self: e.cfg.Self.Node, Replica: e.cfg.Streams.Replica, Replicas: e.cfg.Replicas, Memory: e.cfg.Memory, VHostOf: e.cfg.VHostOf,
+		Conn: func(node string) (*grpc.ClientConn, error) { return e.cfg.Conns.Conn(node) }, Go: e.spawn, Logger: e.logger,
+	}
+	if cfg.Replica == nil {
+		cfg.Replica = func(uint64) (StreamReplica, bool) { return nil, false }
+	}
+	if cfg.VHostOf == nil {
+		cfg.VHostOf = func(queue.ID) string { return "" }
+	}
+	return streamread.New(cfg)
+}
+
+// spawn is like start, for a caller that does not hold mu. It fails unless Run is active.
+func (e *Edge) spawn(run func(context.Context)) (context.CancelFunc, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.ctx == nil || e.ended {
+		return nil, errors.Join(leader.ErrUnavailable, errEnded)
+	}
+	return e.start(run), nil
+}
+
+func (e *Edge) readsReplicas() bool {
+	return e.cfg.Streams.Level != nil && e.cfg.Streams.Level() >= level.Fourth
+}
+
+// directRead is the state of a subscription that reads a stream from its replicas.
+type directRead struct {
+	cursor *streamread.Cursor
+	wake   chan struct{} // signals a change of the credit, the drains or the memory
+
+	// guarded by attachment.mu
+	stopPump   context.CancelFunc // nil without a streamPump
+	drain      *drainTarget       // set when the leader has responded to the oldest drain request
+	delivered  int                // deliveries since the last report
+	unreported bool               // the position or the deliveries have changed since the last report
+	listed     bool               // the subscription is in attachment.advanced
+}
+
+func (d *directRead) signal() { wait.Signal(d.wake) }
+
+// stop ends the reading. It does nothing if d is nil. The caller holds attachment.mu.
+func (d *directRead) stop(cause error) {
+	if d == nil {
+		return
+	}
+	d.cursor.Close(cause)
+	if d.stopPump != nil {
+		d.stopPump()
+	}
+}
+
+// subscribeDirect registers a direct consumer at the stream's leader, and positions its cursor.
+func (e *Edge) subscribeDirect(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries) (*Subscription, error) {
+	t, ok := e.target(id)
+	if !ok {
+		return nil, leader.ErrNoQueue
+	}
+	start := c.Start
+	if start.From == leader.FromTime { // the search may read a file, so it must not run on the engine's goroutine
+		c.Start = leader.Start{From: leader.FromNext}
+	}
+	for tries := 0; ; tries++ {
+		cursor, err := e.streams.Open(t.Group, id)
+		if err != nil {
+			return nil, err
+		}
+		h, err := e.subscribe(ctx, id, c, sink, &directRead{cursor: cursor, wake: make(chan struct{}, 1)})
+		if err == nil {
+			return h.positioned(ctx, start)
+		}
+		cursor.Close(err)
+		if !errors.Is(err, leader.ErrUnavailable) || !pause(ctx, tries) { // a leader without its Raft lease cannot tell where the stream ends
+			return nil, err
+		}
+	}
+}
+
+// positioned moves a new direct consumer to its start. It releases the consumer if that fails.
+func (h *Subscription) positioned(ctx context.Context, start leader.Start) (*Subscription, error) {
+	cursor, next := h.s.direct.cursor, h.NextSeq()
+	cursor.SetPosition(next)
+	if start.From != leader.FromTime {
+		return h, nil
+	}
+	if err := cursor.SeekTime(ctx, start.At, next); err != nil {
+		h.Release(leader.Interrupt)
+		return nil, err
+	}
+	h.s.a.mu.Lock()
+	defer h.s.a.mu.Unlock()
+	h.s.advance(cursor.Position(), 0)
+	return h, nil
+}
+
+// advance records a direct consumer's position and deliveries for the next report to the leader. The caller holds a.mu.
+func (s *subscription) advance(next uint64, delivered int) {
+	d := s.direct
+	s.next = next
+	d.delivered += delivered
+	d.unreported = true
+	if !d.listed {
+		d.listed = true
+		s.a.advanced = append(s.a.advanced, s)
+	}
+}
+
+// appendProgress appends the report of a direct consumer that has advanced. The caller holds a.mu.
+func (s *subscription) appendProgress(requests []leader.Request) []leader.Request {
+	d := s.direct
+	if d == nil || !d.unreported {
+		return requests
+	}
+	report := leader.Progress{Sub: s.id, Next: s.next, Delivered: d.delivered}
+	d.delivered, d.unreported = 0, false
+	return append(requests, report)
+}
+
+// appendProgress appends the reports of all direct consumers that have advanced. They are sent with the periodic ping.
+func (a *attachment) appendProgress(requests []leader.Request) []leader.Request {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, s := range a.advanced {
+		s.direct.listed = false
+		requests = s.appendProgress(requests)
+	}
+	a.advanced = nil
+	return requests
+}

@@ -1,0 +1,459 @@
+package edge
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/filter"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/transient"
+)
+
+// logReplica serves a stream from an in-memory log.
+type logReplica struct {
+	*transient.Log
+	absent, broken, stale atomic.Bool
+	reads, bytes, delay   atomic.Int64
+}
+
+func (r *logReplica) ReadStream(id queue.ID, from uint64, into *queue.StreamBuffer, maxBytes int) (err error) {
+	if r.broken.Load() {
+		return errors.New("the file is missing")
+	}
+	r.reads.Add(1)
+	time.Sleep(time.Duration(r.delay.Load()))
+	var chunks []queue.StreamChunk
+	r.Locked(func(s *queue.State) {
+		q := s.Queue(id)
+		if q == nil {
+			err = leader.ErrNoQueue
+			return
+		}
+		for run := range q.Runs(from) {
+			run = run.From(from)
+			var c queue.StreamChunk
+			if c, err = queue.ReadChunk(r.Resident(run.Ref.Index), run.Ref.Ordinal, run.First, run.Count, maxBytes); err != nil {
+				return
+			}
+			chunks, maxBytes = append(chunks, c), maxBytes-len(c.Data)
+			if maxBytes <= 0 || c.Next() < run.Next() {
+				return
+			}
+		}
+	})
+	for _, c := range chunks {
+		if err := into.Retain(len(c.Data)); err != nil {
+			return err
+		}
+		r.bytes.Add(int64(len(c.Data)))
+		into.Chunks = append(into.Chunks, c)
+	}
+	return err
+}
+
+func (r *logReplica) SeekStream(id queue.ID, t time.Time) (seq uint64, err error) {
+	r.Locked(func(s *queue.State) { seq = s.Queue(id).Since(t) })
+	return seq, nil
+}
+
+func (r *logReplica) AwaitStream(context.Context, queue.ID, uint64) error {
+	return errors.New("the replica does not catch up")
+}
+func (r *logReplica) LearnCommit(context.Context, uint64, uint64) error { return nil }
+func (r *logReplica) Lives() bool                                       { return !r.stale.Load() }
+
+// streamRig has a stream that is led by one node and consumed on another. Both have a replica and a memory budget.
+type streamRig struct {
+	*consumerRig
+	far           *Edge
+	leaders, own  *logReplica
+	serving, used *quota.Memory
+	level         atomic.Uint64
+	filters       stats.Filtered
+}
+
+func newStreamRig(t *testing.T) *streamRig {
+	r := &streamRig{consumerRig: newConsumerRig(t), serving: quota.NewMemory(2 << 20), used: quota.NewMemory(2 << 20)}
+	r.leaders, r.own = &logReplica{Log: r.log}, &logReplica{Log: r.log}
+	r.level.Store(level.Fourth)
+	r.configure(false)
+	r.enable(r.edge, r.leaders, r.serving)
+	r.far = remoteEdge(t, r.edge)
+	r.enable(r.far, r.own, r.used)
+	return r
+}
+
+func (r *streamRig) enable(e *Edge, replica *logReplica, memory *quota.Memory) {
+	synctest.Wait()
+	e.cfg.Memory, e.cfg.Replicas = memory, func(uint64) []string { return []string{"self"} }
+	e.cfg.Streams = StreamConfig{
+		Level: r.level.Load, Filters: &r.filters, Name: func(queue.ID) (string, bool) { return "s", true },
+		Replica: func(uint64) (StreamReplica, bool) { return replica, !replica.absent.Load() },
+	}
+	e.streams = e.newStreams()
+}
+
+func (r *streamRig) configure(paused bool) {
+	must(r.t, r.edge.Configure(r.t.Context(), rigQueue, queue.Settings{Name: "s", Stream: true, Paused: paused}))
+	synctest.Wait()
+}
+
+func (r *streamRig) publishMessage(m queue.Message) {
+	m.TTL, m.Properties = queue.NoTTL, []byte{0, 0}
+	must(r.t, r.edge.Publish(r.t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{}))
+	synctest.Wait()
+}
+
+// publishNumbered publishes a body of the given size that begins with n.
+func (r *streamRig) publishNumbered(n uint64, size int) {
+	body := make([]byte, 8+size)
+	binary.BigEndian.PutUint64(body, n)
+	r.publishMessage(queue.Message{Body: body})
+}
+
+// publishSubBatch publishes a compressed sub-batch. Its records are not AMQP 1.0 messages, so each is delivered as a body.
+func (r *streamRig) publishSubBatch(filterValue string, records ...string) {
+	var plain []byte
+	for _, record := range records {
+		plain = append(binary.BigEndian.AppendUint32(plain, uint32(len(record))), record...)
+	}
+	var compressed bytes.Buffer
+	w := gzip.NewWriter(&compressed)
+	_, err := w.Write(plain)
+	must(r.t, errors.Join(err, w.Close()))
+	entry := queue.StreamEntry{Records: uint16(len(records)), Codec: 1, Uncompressed: uint32(len(plain)), Filter: []byte(filterValue), HasFilter: true}
+	r.publishMessage(queue.Message{Body: compressed.Bytes(), Extensions: entry.AppendTo(nil)})
+}
+
+func (r *streamRig) consume(c leader.Consumer) *stalledConsumer {
+	k := &stalledConsumer{memory: quota.NewDeliveryMemory(r.used, "")}
+	c.Bytes = 1 << 30
+	var err error
+	k.sub, err = r.far.Subscribe(k.memory.Context(r.t.Context()), rigQueue, c, k)
+	must(r.t, err)
+	return k
+}
+
+func (r *streamRig) open(start leader.Start) leader.StreamReader {
+	reader, err := r.far.OpenReader(r.t.Context(), rigQueue, leader.Consumer{Start: start})
+	must(r.t, err)
+	return reader
+}
+
+func (r *streamRig) figures() leader.Figures {
+	time.Sleep(time.Second)
+	engine, _, _ := r.l.Engine(1)
+	list, err := engine.These(r.t.Context(), []queue.ID{rigQueue})
+	must(r.t, err)
+	return list[0]
+}
+
+func (r *streamRig) wantNoMemoryHeld() {
+	r.t.Helper()
+	time.Sleep(2 * bufferTime)
+	for _, memory := range []*quota.Memory{r.serving, r.used} {
+		for _, use := range []quota.MemoryUse{quota.MemoryReading, quota.MemoryDelivering} {
+			if u := memory.Status().Uses[use]; u.Bytes != 0 || u.Waiting != 0 {
+				r.t.Errorf("memory is still in use: %+v", u)
+			}
+		}
+	}
+}
+
+var fromFirst = leader.Start{From: leader.FromFirst}
+
+// Replicas fail and leaders change at random, and some messages exceed the memory budget.
+func TestDirectConsumersHaveNoGapsOrRepeatsAcrossReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, rng := newStreamRig(t), rand.New(rand.NewPCG(1, 2))
+		consumers := []*stalledConsumer{r.consume(leader.Consumer{Start: fromFirst, Messages: -1}), r.consume(leader.Consumer{Start: fromFirst, Messages: 3})}
+		seen := make([]uint64, len(consumers))
+		read := func(i int) {
+			list := consumers[i].read()
+			for _, d := range list {
+				seen[i]++
+				if d.Seq != seen[i] || binary.BigEndian.Uint64(d.Message.Body) != seen[i] {
+					t.Fatalf("consumer %d got sequence number %d with body %x, want %d", i, d.Seq, d.Message.Body[:8], seen[i])
+				}
+			}
+			consumers[i].sub.Credit(len(list), leader.TotalCost(list))
+		}
+		const n = 150
+		for seq := uint64(1); seq <= n; seq++ {
+			size := []int{0, 100, 100, 3000, 3000, 90 << 10}[rng.IntN(6)]
+			if seq%50 == 0 {
+				size = 3 << 20
+			}
+			r.publishNumbered(seq, size)
+			switch flags := []*atomic.Bool{&r.own.absent, &r.own.broken, &r.own.stale, &r.leaders.broken}; rng.IntN(12) {
+			case 0:
+				r.change()
+			case 1, 2, 3:
+				flags[rng.IntN(len(flags))].Store(rng.IntN(3) == 0)
+			case 4:
+				time.Sleep(2 * bufferTime)
+			case 5, 6, 7:
+				read(rng.IntN(len(consumers)))
+			}
+		}
+		r.leaders.broken.Store(false)
+		for round := 0; seen[0] < n || seen[1] < n; round++ {
+			if round == 500 {
+				t.Fatalf("the consumers stopped after %v of %d messages", seen, n)
+			}
+			time.Sleep(100 * time.Millisecond)
+			read(0)
+			read(1)
+		}
+		if r.own.reads.Load() == 0 || r.leaders.reads.Load() == 0 {
+			t.Errorf("%d local and %d remote reads, want both", r.own.reads.Load(), r.leaders.reads.Load())
+		}
+		r.wantNoMemoryHeld()
+	})
+}
+
+func TestDirectConsumersStartWhereTheyAsk(t *testing.T) {
+	for _, remote := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newStreamRig(t)
+			r.own.absent.Store(remote)
+			r.publish("1")
+			time.Sleep(time.Second)
+			between := time.Now().Add(-time.Millisecond)
+			r.publish("2", "3")
+			synctest.Wait()
+			starts := map[string]leader.Start{
+				"[1 2 3 4]": fromFirst, "[2 3 4]": {From: leader.FromTime, At: between}, "[3 4]": {From: leader.FromLast},
+				"[4]": {From: leader.FromNext}, "[]": {From: leader.FromSeq, Seq: 5},
+			}
+			consumers := map[string]*stalledConsumer{}
+			for want, start := range starts {
+				consumers[want] = r.consume(leader.Consumer{Start: start, Messages: 10})
+			}
+			r.publish("4")
+			for want, k := range consumers {
+				if got := fmt.Sprint(bodies(k.read())); got != want {
+					t.Errorf("remote %v, start %+v: got %s, want %s", remote, starts[want], got, want)
+				}
+			}
+		})
+	}
+}
+
+func TestALeaderWithoutALeaseDoesNotResolveNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newStreamRig(t)
+		log := &deposable{Log: r.log}
+		log.deposed.Store(true)
+		r.stop()
+		r.leadOver(log)
+		go func() {
+			time.Sleep(time.Second)
+			r.publish("confirmed by a newer leader")
+			time.Sleep(time.Second)
+			log.deposed.Store(false)
+		}()
+		reader := r.open(leader.Start{From: leader.FromNext})
+		if reader.Position() != 2 {
+			t.Errorf("the reader starts at %d, want 2", reader.Position())
+		}
+	})
+}
+
+func TestStreamReaderIsAConsumerOfItsStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newStreamRig(t)
+		for seq := range uint64(3) {
+			r.publishNumbered(seq, 100)
+		}
+		reader := r.open(fromFirst)
+		var buffer queue.StreamBuffer
+		must(t, reader.Await(t.Context()))
+		must(t, reader.Read(t.Context(), &buffer, 1))
+		reader.Delivered(1)
+		if f := r.figures(); f.Consumers != 1 || f.Unread != 2 || f.Events[stats.Deliver] != 1 || reader.Position() != 2 || reader.End() != 4 {
+			t.Errorf("position %d, end %d, statistics %+v; want 1 consumer, 1 delivery and 2 unread messages", reader.Position(), reader.End(), f)
+		}
+		refused := errors.New("no memory")
+		if err := reader.Read(t.Context(), &queue.StreamBuffer{Reserve: func(int) error { return refused }}, 1); !errors.Is(err, refused) {
+			t.Errorf("Read without memory: %v", err)
+		}
+		must(t, reader.Seek(t.Context(), leader.Start{From: leader.FromNext}))
+		r.change()
+		if f := r.figures(); f.Consumers != 1 || f.Unread != 0 {
+			t.Errorf("after a seek and a leader change: %d consumers, %d unread messages", f.Consumers, f.Unread)
+		}
+		awaited := make(chan error, 1)
+		go func() { awaited <- reader.Await(t.Context()) }()
+		must(t, r.edge.ForgetQueue(t.Context(), rigQueue, Target{Group: 1}))
+		if err := <-awaited; !errors.Is(err, leader.ErrNoQueue) {
+			t.Errorf("Await of a deleted stream: %v", err)
+		}
+		reader.Close()
+	})
+}
+
+func TestDirectConsumersArePausedDrainedAndCanceled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newStreamRig(t)
+		r.publish("1", "2", "3")
+		r.configure(true)
+		k := r.consume(leader.Consumer{Start: fromFirst, Messages: 2})
+		wantBodies(t, "paused", k.read())
+		r.configure(false)
+		wantBodies(t, "within the credit", k.read(), "1", "2")
+		drain := func(keepCredit bool, unused int, ready uint64) {
+			t.Helper()
+			done := make(chan leader.Drained, 1)
+			k.sub.Drain(keepCredit, func(d leader.Drained) { done <- d })
+			if d := <-done; d.Unused != unused || d.Ready != ready {
+				t.Errorf("drained %+v, want %d unused and %d ready", d, unused, ready)
+			}
+		}
+		drain(true, 0, 1)
+		r.own.broken.Store(true)
+		r.leaders.broken.Store(true)
+		time.AfterFunc(time.Second, func() { r.own.broken.Store(false) })
+		k.sub.Credit(5, 0)
+		drain(false, 4, 0)
+		wantBodies(t, "before the drain ended", k.read(), "3")
+		r.publish("4")
+		wantBodies(t, "after the credit was revoked", k.read())
+		must(t, k.sub.Cancel(t.Context()))
+		k.sub.Credit(5, 0)
+		wantBodies(t, "after the cancellation", k.read())
+		if f := r.figures(); f.Consumers != 0 || f.Events[stats.Deliver] != 3 {
+			t.Errorf("%d consumers and %d deliveries, want 0 and 3", f.Consumers, f.Events[stats.Deliver])
+		}
+		r.wantNoMemoryHeld()
+	})
+}
+
+// The consumer that subscribes below level 4 is fed by the leader, and continues after the level is raised.
+func TestSubBatchesAreDeliveredRecordByRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newStreamRig(t)
+		r.level.Store(level.Third)
+		fed := r.consume(leader.Consumer{Start: fromFirst, Messages: 10})
+		r.level.Store(level.Fourth)
+		r.publishSubBatch("red", "a", "b", "c")
+		r.publishSubBatch("blue", "d", "e")
+		r.change()
+		wantBodies(t, "fed by the leader", fed.read(), "a", "b", "c", "d", "e")
+		if r.own.reads.Load() != 0 {
+			t.Error("a consumer from below level 4 has read from the replica")
+		}
+		k := r.consume(leader.Consumer{Start: leader.Start{From: leader.FromSeq, Seq: 2}, Messages: 1})
+		got := k.read()
+		wantBodies(t, "inside a sub-batch", got, "b")
+		if got[0].Seq != 2 || got[0].Message.RoutingKey != "s" {
+			t.Errorf("sequence number %d, routing key %q", got[0].Seq, got[0].Message.RoutingKey)
+		}
+		r.wantNoMemoryHeld()
+		k.sub.Credit(10, 0)
+		wantBodies(t, "after the buffer was dropped", k.read(), "c", "d", "e")
+		blue := r.consume(leader.Consumer{Start: fromFirst, Messages: 10, StreamFilter: &filter.Stream{Values: []string{"blue"}}})
+		wantBodies(t, "filtered", blue.read(), "d", "e")
+		if evaluated, skipped := r.filters.Evaluated.Load(), r.filters.Skipped.Load(); evaluated != 5 || skipped != 3 {
+			t.Errorf("%d messages evaluated and %d skipped, want 5 and 3", evaluated, skipped)
+		}
+		engine, _, _ := r.l.Engine(1)
+		page, err := engine.Browse(t.Context(), rigQueue, leader.Browse{After: 1, Limit: 1, Bytes: 10})
+		if err != nil || string(page.Messages[0].Message.Body) != "b" {
+			t.Errorf("Browse = %+v, %v", page, err)
+		}
+		var found []uint64
+		search := leader.Search{
+			Engine: engine, Queue: rigQueue, Cursor: leader.SearchCursor{Part: leader.SearchQueued},
+			Match: func(m *queue.Message) bool { return string(m.Body) == "e" },
+			Found: func(at *leader.Located, _ *queue.Message) bool { found = append(found, at.Number); return true },
+		}
+		if err := search.Step(t.Context()); err != nil || fmt.Sprint(found) != "[5]" {
+			t.Errorf("Search found %v, %v; want message 5", found, err)
+		}
+	})
+}
+
+func TestASubBatchWaitsForMemoryToDecompress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newStreamRig(t)
+		large := string(bytes.Repeat([]byte("x"), 600<<10))
+		r.publish("1")
+		r.publishSubBatch("", "2", large, "4")
+		r.publish("5")
+		other := r.used.Account(quota.MemoryReading, "")
+		other.Charge(900 << 10)
+		k := r.consume(leader.Consumer{Start: fromFirst, Messages: 10})
+		wantBodies(t, "without memory", k.read(), "1")
+		other.Close()
+		var sizes []int
+		for _, d := range append(k.read(), k.read()...) {
+			sizes = append(sizes, len(d.Message.Body))
+		}
+		if fmt.Sprint(sizes) != fmt.Sprint([]int{1, len(large), 1, 1}) {
+			t.Errorf("body sizes %v", sizes)
+		}
+		r.wantNoMemoryHeld()
+	})
+}
+
+func TestAConsumerWithLittleCreditReadsEachByteOnce(t *testing.T) {
+	for _, remote := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			const n, size = 200, 4000
+			r := newStreamRig(t)
+			r.own.absent.Store(remote)
+			for seq := range uint64(n) {
+				r.publishNumbered(seq, size)
+			}
+			k := r.consume(leader.Consumer{Start: fromFirst, Messages: 1})
+			for range n {
+				if got := len(k.read()); got != 1 {
+					t.Fatalf("%d deliveries for 1 credit", got)
+				}
+				k.sub.Credit(1, 0)
+			}
+			if read := r.own.bytes.Load() + r.leaders.bytes.Load(); read > n*size*11/10 {
+				t.Errorf("remote %v: read %d bytes to deliver %d", remote, read, n*size)
+			}
+		})
+	}
+}
+
+func TestConsumersAtTheEndShareRemoteReadsAndIdleOnesReadNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newStreamRig(t)
+		r.own.absent.Store(true)
+		var waiting []*stalledConsumer
+		for i := range 200 {
+			waiting = append(waiting, r.consume(leader.Consumer{Tag: strconv.Itoa(i), Start: fromFirst, Messages: 5}))
+			r.consume(leader.Consumer{Start: fromFirst})
+		}
+		time.Sleep(10 * time.Second)
+		r.leaders.delay.Store(int64(time.Millisecond))
+		r.publish("1")
+		time.Sleep(time.Second)
+		for _, k := range waiting {
+			wantBodies(t, "at the end", k.read(), "1")
+		}
+		if reads := r.leaders.reads.Load(); reads != 1 {
+			t.Errorf("%d remote reads, want 1", reads)
+		}
+		r.wantNoMemoryHeld()
+	})
+}

@@ -1,0 +1,75 @@
+package edge
+
+import (
+	"context"
+	"errors"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamread"
+)
+
+// streamReader implements leader.StreamReader: a cursor that is registered as a direct consumer.
+type streamReader struct {
+	*streamread.Cursor
+	s *subscription
+}
+
+// noDeliveries is the sink of a streamReader, which learns of its stream's deletion through its cursor.
+type noDeliveries struct{}
+
+func (noDeliveries) Deliver([]leader.Delivery) {}
+func (noDeliveries) Cancelled(error)           {}
+
+// OpenReader adds a consumer that reads a stream's chunks, beginning at c.Start. It uses only the Tag and Start of c.
+func (e *Edge) OpenReader(ctx context.Context, id queue.ID, c leader.Consumer) (leader.StreamReader, error) {
+	if !e.readsReplicas() {
+		return nil, errors.Join(leader.ErrUnavailable, errNoDirectRead)
+	}
+	if c.Start.From == 0 {
+		c.Start.From = leader.FromNext
+	}
+	h, err := e.subscribeDirect(ctx, id, leader.Consumer{Tag: c.Tag, Start: c.Start}, noDeliveries{})
+	if err != nil {
+		return nil, err
+	}
+	return &streamReader{h.s.direct.cursor, h.s}, nil
+}
+
+// Seek resolves a start other than a sequence number with a temporary consumer, so that it has the same guarantees as OpenReader.
+func (r *streamReader) Seek(ctx context.Context, start leader.Start) error {
+	if err := r.Err(); err != nil {
+		return err
+	}
+	seq := start.Seq
+	if start.From != leader.FromSeq {
+		probe, err := r.s.a.e.OpenReader(ctx, r.s.queue, leader.Consumer{Tag: r.s.consumer.Tag, Start: start})
+		if err != nil {
+			return err
+		}
+		seq = probe.Position()
+		probe.Close()
+	}
+	r.SetPosition(seq)
+	r.Delivered(0)
+	return nil
+}
+
+func (r *streamReader) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes int) error {
+	before := r.Position()
+	err := r.Cursor.Read(ctx, into, maxBytes)
+	if r.Position() != before {
+		r.Delivered(0)
+	}
+	return err
+}
+
+func (r *streamReader) Delivered(messages int) {
+	r.s.a.mu.Lock()
+	defer r.s.a.mu.Unlock()
+	if r.s.state == consuming {
+		r.s.advance(r.Position(), messages)
+	}
+}
+
+func (r *streamReader) Close() { (&Subscription{r.s}).Release(leader.Interrupt) }

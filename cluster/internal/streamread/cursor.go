@@ -1,0 +1,192 @@
+package streamread
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+const (
+	// The pause after a read has failed on all replicas doubles from minRetryPause to maxRetryPause.
+	minRetryPause = 10 * time.Millisecond
+	maxRetryPause = 500 * time.Millisecond
+	// warnAtAttempt is the number of failures, which take about 5 s, after which a read logs a warning.
+	warnAtAttempt = 15
+)
+
+// Cursor is one reader's position in a stream. Only Position, Committed and Close may be called concurrently with other methods.
+type Cursor struct {
+	w        *watch
+	position atomic.Uint64
+	end      uint64 // the sequence number after the last read; it may be above the announced end
+	sizes    remoteSizes
+
+	closing sync.Once
+	closed  chan struct{}
+	cause   error // set before closed is closed
+
+	memory readMemory
+
+	// Stalled, if set, is called before Read waits for a reachable replica. It must free all memory that this Read has reserved.
+	Stalled func()
+}
+
+// readMemory replaces the buffer's Reserve during a read. It distinguishes the caller's errors from those of a replica, and lets the next
+// attempt use the memory that a failed attempt has reserved.
+type readMemory struct {
+	bound, caller func(int) error // the method reserve, bound once to avoid allocations, and the function that it replaces
+	reserved      int             // bytes that the caller has granted
+	used          int             // the part of reserved that the current attempt uses
+	err           error
+}
+
+func (m *readMemory) reserve(bytes int) error {
+	m.used += bytes
+	if m.used > m.reserved && m.caller != nil {
+		m.err = m.caller(m.used - m.reserved)
+		m.reserved = m.used
+	}
+	return m.err
+}
+
+func newCursor(w *watch) *Cursor {
+	c := &Cursor{w: w, closed: make(chan struct{})}
+	c.memory.bound = c.memory.reserve
+	return c
+}
+
+// Position returns the sequence number that is wanted next.
+func (c *Cursor) Position() uint64 { return c.position.Load() }
+
+// SetPosition moves the cursor.
+func (c *Cursor) SetPosition(seq uint64) { c.position.Store(max(seq, 1)) }
+
+// Committed returns the end of the stream according to the leader's latest announcement.
+func (c *Cursor) Committed() uint64 { return c.w.committed.Load() }
+
+// End returns the sequence number after the last committed message that the cursor knows of.
+func (c *Cursor) End() uint64 { return max(c.end, c.Committed()) }
+
+// Close ends the cursor. Current and later calls fail with cause. Close does not block, and only the first call has an effect.
+func (c *Cursor) Close(cause error) {
+	c.closing.Do(func() {
+		c.cause = cause
+		close(c.closed)
+		c.w.streams.release(c.w)
+	})
+}
+
+// Err returns the cause that was passed to Close, or nil.
+func (c *Cursor) Err() error {
+	select {
+	case <-c.closed:
+		return c.cause
+	default:
+		return nil
+	}
+}
+
+// Poll reports whether the stream continues at the cursor's position, and whether it is paused. The channel is closed when either may have
+// changed.
+func (c *Cursor) Poll() (more, paused bool, changed <-chan struct{}) {
+	t := c.w.tail.Load()
+	return c.Position() < t.end, t.paused, t.changed
+}
+
+// Await returns when the stream continues at the cursor's position and is not paused.
+func (c *Cursor) Await(ctx context.Context) error {
+	for c.Err() == nil {
+		more, paused, changed := c.Poll()
+		if more && !paused {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-c.closed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return c.cause
+}
+
+// Read is leader.StreamReader.Read. If into.Reserve fails after the first chunk, Read returns the chunks that it has.
+func (c *Cursor) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes int) error {
+	w, from, memory := c.w, c.Position(), &c.memory
+	*memory = readMemory{bound: memory.bound, caller: into.Reserve}
+	into.Reserve = memory.bound
+	defer func() { into.Reserve = memory.caller }()
+	for attempt := 0; c.Err() == nil; attempt++ {
+		if from >= c.Committed() || w.tail.Load().paused {
+			return nil
+		}
+		memory.used = 0
+		next, err := w.streams.readLocal(w.group, w.id, from, into, maxBytes)
+		if err != nil && memory.err == nil {
+			local := err
+			memory.used = 0
+			next, err = w.remote.read(ctx, from, into, maxBytes, &c.sizes)
+			if err != nil {
+				err = errors.Join(local, err)
+			}
+		}
+		switch {
+		case err == nil:
+			c.end, c.sizes.replaying = next, next < c.Committed()
+			c.position.Store(next)
+			return nil
+		case memory.err != nil:
+			return memory.err
+		case c.Stalled != nil:
+			c.Stalled()
+			memory.reserved, c.sizes = 0, remoteSizes{}
+		}
+		if err := c.backOff(ctx, attempt, err); err != nil {
+			return err
+		}
+	}
+	return c.cause
+}
+
+// SeekTime moves the cursor to the first message that was appended at or after t, or to end if that is earlier. The caller must have
+// learned end from the leader.
+func (c *Cursor) SeekTime(ctx context.Context, t time.Time, end uint64) error {
+	for attempt := 0; c.Err() == nil; attempt++ {
+		seq, err := c.w.streams.seekLocal(c.w.group, c.w.id, t, end)
+		if err != nil {
+			local := err
+			seq, err = c.w.remote.seek(ctx, t, end)
+			if err != nil {
+				err = errors.Join(local, err)
+			}
+		}
+		if err == nil {
+			c.SetPosition(min(seq, end))
+			return nil
+		}
+		if err := c.backOff(ctx, attempt, err); err != nil {
+			return err
+		}
+	}
+	return c.cause
+}
+
+// backOff waits after all replicas have failed. It returns an error if ctx ends.
+func (c *Cursor) backOff(ctx context.Context, attempt int, cause error) error {
+	if attempt == warnAtAttempt {
+		c.w.streams.cfg.Logger.Warn("no replica can serve a stream read; retrying",
+			"group", c.w.group, "queue", c.w.id, "seq", c.Position(), "error", cause)
+	}
+	select {
+	case <-time.After(min(minRetryPause<<min(attempt, 8), maxRetryPause)):
+	case <-c.closed:
+	case <-ctx.Done():
+		return errors.Join(leader.ErrUnavailable, ctx.Err(), cause)
+	}
+	return nil
+}

@@ -1,0 +1,72 @@
+package streamread
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Replica is this node's replica of a queue group. See group.Group for the meaning of its methods.
+type Replica interface {
+	ReadStream(id queue.ID, from uint64, into *queue.StreamBuffer, maxBytes int) error
+	SeekStream(id queue.ID, t time.Time) (uint64, error)
+	AwaitStream(ctx context.Context, id queue.ID, seq uint64) error
+	LearnCommit(ctx context.Context, term, index uint64) error
+	Locked(func(*queue.State))
+	Lives() bool
+}
+
+var (
+	errNoReplica = errors.New("the node has no replica of the stream")
+	errBehind    = errors.New("the replica does not have the messages yet")
+)
+
+// endOf returns the sequence number after the replica's last message, or 0 if the replica does not have the stream.
+func endOf(r Replica, id queue.ID) (next uint64) {
+	r.Locked(func(s *queue.State) {
+		if q := s.Queue(id); q != nil {
+			next = q.NextSeq()
+		}
+	})
+	return next
+}
+
+// readLocal reads from this node's replica, and returns the position of the next read, which is above from. It appends no chunk if
+// retention has removed the remaining messages, or a forced recovery has skipped their sequence numbers.
+func (s *Streams) readLocal(group uint64, id queue.ID, from uint64, into *queue.StreamBuffer, maxBytes int) (next uint64, err error) {
+	r, err := s.replica(group)
+	if err != nil {
+		return 0, err
+	}
+	before := len(into.Chunks)
+	for {
+		err := r.ReadStream(id, from, into, maxBytes)
+		switch n := len(into.Chunks); {
+		case n > before: // if a later chunk has failed, the next read reports that
+			return into.Chunks[n-1].Next(), nil
+		case err != nil:
+			return 0, err
+		case next > from:
+			return next, nil
+		}
+		// Only a read that starts after this lookup proves that there is no message below next.
+		next = endOf(r, id)
+		if next <= from {
+			return 0, errBehind
+		}
+	}
+}
+
+// seekLocal returns the first sequence number that was appended at or after t. The replica must have all messages below end.
+func (s *Streams) seekLocal(group uint64, id queue.ID, t time.Time, end uint64) (uint64, error) {
+	r, err := s.replica(group)
+	if err != nil {
+		return 0, err
+	}
+	if endOf(r, id) < end {
+		return 0, errBehind
+	}
+	return r.SeekStream(id, t)
+}
