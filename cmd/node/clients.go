@@ -30,7 +30,7 @@ func (b *builder) startCore(p *parts) (*core.Broker, error) {
 	cfg.Replicas = operator.NewQueues(b.queues(), b.view).Replicas
 	cfg.ClusterID = b.view.ClusterID
 	cfg.Removals = b.removed
-	cfg.Streams.Tracking, cfg.Streams.Groups = b.tracker.Tracking, b.tracker.Groups
+	cfg.Streams = core.Streams{Readers: b.queues(), Tracking: b.tracker.Tracking, Groups: b.tracker.Groups}
 	cfg.Events = outbox.ClientEvents{Publisher: b.outboxes.Events, Node: b.cfg.Name}
 	cfg.Firehose, cfg.Interceptors = b.outboxes.Firehose, b.cfg.Events.Interceptors
 	if err := b.trace(p, &cfg); err != nil {

@@ -136,7 +136,10 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 		AnyGroup:  b.view.AnyLedGroup,
 		Caller:    adapt.Caller,
 		Match:     management.MatchMessages,
-		Logger:    b.cfg.Logger,
+		Streams: edge.StreamConfig{
+			Level: b.cluster.Meta.Level, Replica: b.streamReplica, Name: b.view.QueueName, Clock: b.clock.Now, Filters: &b.stats.Filters.Streams,
+		},
+		Logger: b.cfg.Logger,
 
 		UnconfirmedBytes: b.cfg.UnconfirmedBytes, PublishTimeout: b.cfg.PublishTimeout,
 	})
@@ -144,6 +147,10 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 	b.retained = b.newRetainedStore()
 	b.edge.Register(b.server)
 	return nil
+}
+
+func (b *builder) streamReplica(id uint64) (edge.StreamReplica, bool) {
+	return b.cluster.Host.Group(id)
 }
 
 // lead serves a group as its leader, unless a forced recovery of the group has made the local replica stale.
