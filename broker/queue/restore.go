@@ -44,7 +44,9 @@ const MaxRestoredSeq = (maxEpoch+1)<<epochShift - 1<<32
 func (Restore) command() {}
 
 // Level returns the lowest level that supports the command.
-func (c Restore) Level() uint64 { return max(level.Third, Publish{Sections: c.messages.Sections}.Level()) }
+func (c Restore) Level() uint64 {
+	return max(level.Third, Publish{Sections: c.messages.Sections}.Level())
+}
 
 func (c Restore) carry(m Carried) Command { c.messages = m; return c }
 func (c Restore) carried() Carried        { return c.messages }

@@ -61,7 +61,8 @@ func TestAMissingMessageFailsTheBackup(t *testing.T) {
 	for _, queues := range []int{1, 2} {
 		captures, log := interleaved(t, queues, 1)
 		compacted := func(uint64) ([]byte, error) { return queue.Thin(log[0], nil), nil }
-		if err := writeSections(captures, time.Time{}, storage{payload: compacted}, func(backup.Record) error { return nil }); !errors.Is(err, queue.ErrMalformed) {
+		err := writeSections(captures, time.Time{}, storage{payload: compacted}, func(backup.Record) error { return nil })
+		if !errors.Is(err, queue.ErrMalformed) {
 			t.Errorf("with %d queues: %v", queues, err)
 		}
 	}
