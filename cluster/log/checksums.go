@@ -34,7 +34,8 @@ func (h *head) hasChecksums() bool { return h.extBytes == 0 && h.bodyBytes >= pa
 func (h *head) checksumsHead() head {
 	size := int(h.bodyBytes)
 	block := checkedBlock(size)
-	return head{kind: kindMark, bodyBytes: uint32(4 * ((size + block - 1) / block)), group: h.group, index: h.index, term: uint64(block)<<32 | uint64(h.bodyCRC)}
+	blocks := (size + block - 1) / block
+	return head{kind: kindMark, bodyBytes: uint32(4 * blocks), group: h.group, index: h.index, term: uint64(block)<<32 | uint64(h.bodyCRC)}
 }
 
 // encodeEntry returns the head of an entry's record. For a large entry, it also appends the record with the block checksums to dst. The
