@@ -22,12 +22,13 @@ type streams struct {
 	keepers  atomic.Int64     // number of keepFiles calls that are not released
 
 	// changing is held while the writer adds a file, and while the sweeper checks and deletes one. It is taken before the state lock.
-	changing sync.Mutex
+	// It is a channel, because virtual time stops while a goroutine waits for a mutex.
+	changing chan struct{}
 	closed   bool // whether the files may belong to a later replica; guarded by changing
 }
 
 func newStreams(g *Group) *streams {
-	s := &streams{group: g, reader: noFiles{}, wanted: make(chan struct{}, 1)}
+	s := &streams{group: g, reader: noFiles{}, wanted: make(chan struct{}, 1), changing: make(chan struct{}, 1)}
 	if g.host.files != nil {
 		s.reader = g.host.files
 	}
@@ -60,15 +61,15 @@ func (s *streams) lead(ctx context.Context) {
 
 // close stops this replica from adding and deleting files.
 func (s *streams) close() {
-	s.changing.Lock()
-	defer s.changing.Unlock()
+	s.changing <- struct{}{}
+	defer func() { <-s.changing }()
 	s.closed = true
 }
 
 // change calls f with s.changing held, unless the replica is closed.
 func (s *streams) change(f func() error) error {
-	s.changing.Lock()
-	defer s.changing.Unlock()
+	s.changing <- struct{}{}
+	defer func() { <-s.changing }()
 	if s.closed {
 		return errReplicaStopped
 	}

@@ -20,12 +20,12 @@ type Download struct {
 
 // Download starts or resumes the download of a file. A file can have only one open Download.
 func (s *Store) Download(id ID) (*Download, error) {
-	s.naming.Lock()
+	s.naming <- struct{}{}
 	s.mu.Lock()
 	busy := s.partials[id]
 	s.partials[id] = true
 	s.mu.Unlock()
-	s.naming.Unlock()
+	<-s.naming
 	if busy {
 		return nil, fmt.Errorf("%s is already being downloaded", id)
 	}

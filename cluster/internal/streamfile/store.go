@@ -41,7 +41,8 @@ type Store struct {
 	reading  chan struct{} // holds one element for each read in progress
 
 	// naming is held while a complete file is added or removed, so that the catalog agrees with the directory. It is taken before mu.
-	naming sync.Mutex
+	// It is a channel, because virtual time stops while a goroutine waits for a mutex.
+	naming chan struct{}
 
 	mu       sync.Mutex
 	catalog  map[uint64]map[ID]*file // by group
@@ -70,7 +71,7 @@ func Open(disk log.FS, dir string, cfg Config) (*Store, error) {
 	s := &Store{fs: disk, dir: dir, onDamage: cfg.OnDamage, catalog: make(map[uint64]map[ID]*file), partials: make(map[ID]bool)}
 	s.handles.limit, s.handles.dropped = cmp.Or(cfg.OpenFiles, 16), (*handle).release
 	s.indexes.limit, s.blocks.limit = cmp.Or(cfg.IndexBytes, 8<<20), cmp.Or(cfg.BlockBytes, 4<<20)
-	s.reading = make(chan struct{}, s.handles.limit)
+	s.reading, s.naming = make(chan struct{}, s.handles.limit), make(chan struct{}, 1)
 	if err := s.load(); err != nil {
 		return nil, fmt.Errorf("open the directory of stream segment files: %w", err)
 	}
@@ -140,8 +141,8 @@ func (s *Store) Usage() Usage {
 // Remove deletes a file and its unfinished download, unless the download is open. A read in progress either completes or fails with
 // ErrMissing. The removal is not synced, so the file may be back after a crash.
 func (s *Store) Remove(id ID) error {
-	s.naming.Lock()
-	defer s.naming.Unlock()
+	s.naming <- struct{}{}
+	defer func() { <-s.naming }()
 	s.mu.Lock()
 	had := s.catalog[id.Group][id] != nil
 	s.forgetLocked(id)
@@ -187,8 +188,8 @@ func (s *Store) unlink(name string) error {
 
 // install gives a synced file its final name. It replaces any earlier copy.
 func (s *Store) install(name string, id ID) error {
-	s.naming.Lock()
-	defer s.naming.Unlock()
+	s.naming <- struct{}{}
+	defer func() { <-s.naming }()
 	if err := s.fs.Rename(name, s.path(id, completeExtension)); err != nil {
 		return err
 	}

@@ -1,7 +1,14 @@
 package streamfile
 
 import (
+	"errors"
+	"fmt"
 	"hash/crc32"
+	"io/fs"
+	"path"
+	"strings"
+
+	"github.com/warrenmq/warren/cluster/log"
 )
 
 // verifyBytes is the size of the reads that verify a file.
@@ -25,6 +32,36 @@ func (s *Store) Verify(id ID, pace Pace) error {
 		return s.failed(f, err)
 	}
 	return nil
+}
+
+// VerifyDir verifies every complete file in a directory, which need not exist. It changes nothing. The error names each corrupt file.
+func VerifyDir(disk log.FS, dir string) (intact int, err error) {
+	names, err := disk.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	}
+	for _, name := range names {
+		base, complete := strings.CutSuffix(name, completeExtension)
+		id, named := parseID(base)
+		if !complete || !named {
+			continue
+		}
+		if failure := verifyFile(disk, path.Join(dir, name), id); failure != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", name, failure))
+		} else {
+			intact++
+		}
+	}
+	return intact, err
+}
+
+func verifyFile(disk log.FS, name string, id ID) error {
+	f, err := disk.Open(name)
+	if err != nil {
+		return err
+	}
+	_, err = verify(id, func(p []byte, offset int64) error { return readFull(f, p, offset) }, nil)
+	return errors.Join(err, f.Close())
 }
 
 // verify checks a whole file. After an error, intact is the offset of the first block that is not known to be intact.
