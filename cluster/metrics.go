@@ -35,6 +35,7 @@ type Gossip interface {
 // Add adds the metrics to a scrape.
 func (c *Figures) Add(f *metrics.Families) {
 	c.addLog(f)
+	c.addStreamFiles(f)
 	c.addMeta(f)
 	c.addGroups(f)
 	c.addPublishing(f)
@@ -66,6 +67,14 @@ func (c *Figures) addLog(f *metrics.Families) {
 	f.Counter("warren_log_cache_hits_total", "Raft log reads served from the cache.", s.CacheHits)
 	f.Counter("warren_log_cache_misses_total", "Raft log reads served from disk.", s.CacheMisses)
 	f.Gauge("warren_log_full", "1 if there is no disk space for the next Raft log segment, otherwise 0.", one(s.Full))
+}
+
+func (c *Figures) addStreamFiles(f *metrics.Families) {
+	u := c.Host.SegmentUsage()
+	f.Gauge("warren_stream_segment_files", "Segment files of streams on this node.", float64(u.Files))
+	f.Gauge("warren_stream_segment_bytes", "Size of the segment files of streams on this node's disk.", float64(u.Bytes))
+	f.Gauge("warren_stream_segment_corrupt_files", "Segment files of streams on this node that are known to be corrupt.", float64(u.Corrupt))
+	f.Counter("warren_stream_segment_read_bytes_total", "Bytes read from the segment files of streams, including verification and transfers.", u.ReadBytes)
 }
 
 func one(b bool) float64 {

@@ -81,3 +81,8 @@ func (h *Host) SegmentUsage() SegmentUsage {
 	}
 	return h.files.Usage()
 }
+
+// VerifySegmentFiles verifies the segment files of a stopped node. The error names each corrupt file.
+func VerifySegmentFiles(disk log.FS, dir string) (intact int, err error) {
+	return streamfile.VerifyDir(disk, dir)
+}

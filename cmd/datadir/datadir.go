@@ -91,6 +91,10 @@ func (d *Dir) writeOwner() error {
 	return d.notWritable(err)
 }
 
+// StreamsDir is the path of the streams' segment files in the data directory. It is inside the log's directory, because operators mount a
+// large disk there for messages. A reset, the disk alarm and the check for an unmounted disk therefore cover it.
+const StreamsDir = "log/streams"
+
 // start reads or creates the node's identity (node.json) and increments the process epoch.
 func (d *Dir) start(name string) error {
 	file := filepath.Join(d.path, "node.json")

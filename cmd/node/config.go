@@ -237,6 +237,7 @@ type World struct {
 	// DropSnapshots deletes the snapshots of a group.
 	DropSnapshots  func(dir string, group uint64) error
 	SnapshotLimits group.SnapshotLimits // the zero value selects the defaults of cluster/group
+	SegmentLimits  group.SegmentLimits  // when streams move to segment files; the zero value selects the defaults
 	// Resources measures the node's memory and the free disk space in the given directories.
 	Resources func(folders ...string) alarm.Resources
 	// WallClock reads the machine's wall clock.

@@ -11,10 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/log/snapshots"
 	"github.com/warrenmq/warren/cluster/log/stable"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/datadir"
 )
 
 // logCommand inspects the message log of a stopped node.
@@ -99,7 +101,11 @@ func verifyRest(out io.Writer, folder string) error {
 		}
 	}
 	fmt.Fprintf(out, "groups: %d snapshots of %d groups\n", taken, len(groups))
-	return err
+	intact, damaged := group.VerifySegmentFiles(log.ReadOnlyFS(), filepath.ToSlash(filepath.Join(folder, datadir.StreamsDir)))
+	if intact > 0 {
+		fmt.Fprintf(out, "%s: %d intact segment files\n", datadir.StreamsDir, intact)
+	}
+	return errors.Join(err, damaged)
 }
 
 func isDirectory(name string) bool {

@@ -113,6 +113,16 @@ func TestVerifyCommandFindsCorruptDatabasesAndSnapshots(t *testing.T) {
 	}
 }
 
+func TestVerifyCommandFindsACorruptSegmentFile(t *testing.T) {
+	const name = "3-7-1-2-200-00000000000000ff.stream"
+	folder := writeLog(t)
+	must(t, os.Mkdir(filepath.Join(folder, "log", "streams"), 0o700))
+	must(t, os.WriteFile(filepath.Join(folder, "log", "streams", name), make([]byte, 200), 0o600))
+	if out, err := run("log", "verify", folder); err == nil || !strings.HasPrefix(err.Error(), name+": stream segment file is corrupt") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 // A corrupt meta store stays on disk next to its replacement. Once resynchronization has begun, verification checks the replacement
 // instead.
 func TestMetaStoreIsReportedAsCorruptUntilResyncBegins(t *testing.T) {
