@@ -59,6 +59,13 @@ func (r *compactingLog) Payload(index uint64) ([]byte, bool, error) {
 	return r.Group.Payload(index)
 }
 
+func (r *compactingLog) OpenPayload(index uint64) ([]byte, *log.Parts, bool, error) {
+	if r.isGone(index) {
+		return nil, nil, false, raft.ErrLogNotFound
+	}
+	return r.Group.OpenPayload(index)
+}
+
 func (r *compactingLog) Body(index uint64) (uint64, []byte, error) {
 	if r.isGone(index) {
 		return 0, nil, raft.ErrLogNotFound
