@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/membership"
+	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node/internal/adapt"
 	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
@@ -110,6 +111,10 @@ func (b *builder) assembleHost() (err error) {
 		SnapshotLimits: b.cfg.World.SnapshotLimits,
 		SegmentRepair:  group.SegmentRepairConfig{Nodes: b.view.Others, Throttle: b.cluster.Transports.Throttle, ScrubRate: b.cfg.ScrubRate},
 		Logger:         b.cfg.Logger,
+		Streams: group.StreamConfig{
+			FS: b.cfg.World.FS, Dir: b.cfg.path(datadir.StreamsDir), Limits: b.cfg.World.SegmentLimits,
+			CheckSpace: b.cluster.Alarms.CheckHeadroom, Memory: b.memory.Budget,
+		},
 	})
 	if err != nil {
 		return err
