@@ -23,7 +23,9 @@ func balanceCommand() *cobra.Command {
 Each new connection goes to the reachable node with the fewest connections.
 
 On a port of the stream protocol, the nodes take turns instead, because its clients reconnect until
-they reach the node that they want. The nodes' ports 5552 and 5551 always count as such ports.`,
+they reach the node that they want. The nodes' ports 5552 and 5551 always count as such ports.
+
+If only one port is forwarded, each node can be given as host:port.`,
 		Example: `  warren balance --nodes node1,node2,node3 --port 5672 --port 15672
   warren balance --nodes 10.0.0.1,10.0.0.2 --port 80=15672
   warren balance --nodes 127.0.0.1:5552,127.0.0.1:5553 --stream-port 6000`,
@@ -39,9 +41,9 @@ they reach the node that they want. The nodes' ports 5552 and 5551 always count 
 			return runBalancers(cmd.Context(), list)
 		},
 	}
-	cmd.Flags().StringSliceVar(&nodes, "nodes", nil, "Host names or IP addresses of the nodes, comma separated; host:port if only one port is forwarded")
-	cmd.Flags().StringSliceVar(&ports, "port", []string{"5672"}, "Port to forward: PORT or LISTEN_PORT=NODE_PORT; repeatable")
-	cmd.Flags().StringSliceVar(&streamPorts, "stream-port", nil, "Port of the stream protocol to forward, in the form of --port; repeatable")
+	cmd.Flags().StringSliceVar(&nodes, "nodes", nil, "Host names or IP addresses of the nodes, comma separated")
+	cmd.Flags().StringSliceVar(&ports, "port", []string{"5672"}, "Port to forward: PORT or LISTEN=NODE_PORT; repeatable")
+	cmd.Flags().StringSliceVar(&streamPorts, "stream-port", nil, "Like --port, for the stream protocol")
 	return cmd
 }
 

@@ -78,7 +78,6 @@ Listeners:
   --listen addresses     AMQP (default: :5672)
   --stomp-listen list    STOMP, such as :61613 (default: off)
   --mqtt-listen list     MQTT, such as :1883 (default: off)
-  --stream-listen list   Stream protocol, such as :5552 (default: off)
   --management address   Management UI and HTTP API (default: :15672)
   --metrics address      Prometheus metrics and health probes (default: :15692)
 
