@@ -151,6 +151,10 @@ func ReadChunkPart(src RangeReader, ordinal uint32, seq uint64, count uint32, ma
 	first := p.firstRecord(ordinal, m.Ordinals())
 	size, next := m.end, first+uint32(m.Ordinals())
 	for p.err == nil && next-ordinal < count && next < p.count && p.offset(next) == start+size {
+		if e, ok := findPlainEntry(b[size:]); ok && size+e.end <= maxBytes {
+			size, next = size+e.end, next+1
+			continue
+		}
 		m = rawMessage{}
 		if !m.parse(b[size:]) || size+m.end > maxBytes {
 			break // the next call reads this message, or reports that it is malformed

@@ -35,12 +35,18 @@ func (c *StreamCursor) Advance() bool {
 	if c.err != nil || (len(c.rest) == 0 && c.next == c.end) {
 		return false
 	}
-	c.raw = rawMessage{}
-	if !c.raw.parse(c.rest) {
+	c.raw, c.Entry = rawMessage{}, StreamEntry{}
+	e, plain := findPlainEntry(c.rest)
+	switch {
+	case plain && c.Entry.parse(e.value(c.rest)):
+		e.decode(c.rest, &c.raw)
+		c.IsEntry = true
+	case c.raw.parse(c.rest):
+		c.IsEntry = c.raw.Extensions.StreamEntry(&c.Entry)
+	default:
 		c.err = malformed("message of a stream chunk")
 		return false
 	}
-	c.IsEntry = c.raw.Extensions.StreamEntry(&c.Entry)
 	c.Seq, c.rest = c.next, c.rest[c.raw.end:]
 	c.next += uint64(max(c.Entry.Records, 1))
 	if c.next > c.end {

@@ -143,6 +143,10 @@ func ReadChunk(batch []byte, ordinal uint32, seq uint64, count uint32, maxBytes 
 	first := p.firstRecord(ordinal, m.Ordinals())
 	start, end, next := p.offset(ordinal), m.end, first+uint32(m.Ordinals())
 	for next-ordinal < count && int(next) < p.count() && p.offset(next) == end {
+		if e, ok := findPlainEntry(p.batch[end:p.trailer]); ok && end+e.end-start <= maxBytes {
+			end, next = end+e.end, next+1
+			continue
+		}
 		m, err = p.message(next)
 		if err != nil {
 			return StreamChunk{}, err
