@@ -90,6 +90,7 @@ func (g *Group) checkSynced(ctx context.Context, node string, number uint64, fil
 	if err != nil || theirs == file {
 		return err
 	}
-	g.logger.Error("replicas wrote different stream segment files; the other copy is not counted", "node", node, "file", file.String(), "other", theirs.String())
+	g.logger.Error("replicas wrote different stream segment files; the other copy is not counted",
+		"node", node, "file", file.String(), "other", theirs.String())
 	return errors.New("the file differs from the leader's")
 }
