@@ -308,6 +308,59 @@ func TestStreamReaderIsAConsumerOfItsStream(t *testing.T) {
 	})
 }
 
+func TestDirectConsumersSkipRemovedMessagesAndTheGapOfAForcedRecovery(t *testing.T) {
+	for _, remote := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newStreamRig(t)
+			r.own.absent.Store(remote)
+			apply := func(c queue.Command) {
+				r.log.Propose(queue.EncodeCommands(c), func(_ []queue.Answer, err error) { must(t, err) })
+				r.change()
+			}
+			k := r.consume(leader.Consumer{Start: fromFirst})
+			r.publish("removed")
+			synctest.Wait()
+			apply(queue.Purge{Queue: rigQueue, Through: 1})
+			k.sub.Credit(10, 0)
+			wantBodies(t, "in the empty stream", k.read())
+			r.publish("before")
+			wantBodies(t, "after retention", k.read(), "before")
+			apply(queue.Renew{Queue: rigQueue, Life: 1})
+			if f := r.figures(); f.Unread != 0 {
+				t.Errorf("remote %v: %d unread messages after the recovery", remote, f.Unread)
+			}
+			r.publish("after")
+			got := k.read()
+			wantBodies(t, "after the recovery", got, "after")
+			if got[0].Seq <= 3 {
+				t.Errorf("the recovery left no gap: sequence number %d", got[0].Seq)
+			}
+		})
+	}
+}
+
+func TestALargeMessageIsReadOnceAndOnlyWhenThereIsMemory(t *testing.T) {
+	for _, remote := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newStreamRig(t)
+			r.own.absent.Store(remote)
+			r.publishNumbered(1, 3<<20)
+			other := r.used.Account(quota.MemoryReading, "")
+			other.Charge(1 << 20)
+			k := r.consume(leader.Consumer{Start: fromFirst, Messages: 1})
+			time.Sleep(10 * time.Second)
+			if reads := r.own.reads.Load() + r.leaders.reads.Load(); reads != 0 {
+				t.Errorf("remote %v: %d reads without memory", remote, reads)
+			}
+			other.Close()
+			if got, reads := len(k.read()), r.own.reads.Load()+r.leaders.reads.Load(); got != 1 || reads != 1 {
+				t.Errorf("remote %v: %d deliveries from %d reads, want 1 from 1", remote, got, reads)
+			}
+			r.wantNoMemoryHeld()
+		})
+	}
+}
+
 func TestDirectConsumersArePausedDrainedAndCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStreamRig(t)

@@ -36,30 +36,6 @@ type Cursor struct {
 	Stalled func()
 }
 
-// readMemory replaces the buffer's Reserve during a read. It distinguishes the caller's errors from those of a replica, and lets the next
-// attempt use the memory that a failed attempt has reserved.
-type readMemory struct {
-	bound, caller func(int) error // the method reserve, bound once to avoid allocations, and the function that it replaces
-	reserved      int             // bytes that the caller has granted
-	used          int             // the part of reserved that the current attempt uses
-	err           error
-}
-
-func (m *readMemory) reserve(bytes int) error {
-	m.used += bytes
-	if m.used > m.reserved && m.caller != nil {
-		m.err = m.caller(m.used - m.reserved)
-		m.reserved = m.used
-	}
-	return m.err
-}
-
-func newCursor(w *watch) *Cursor {
-	c := &Cursor{w: w, closed: make(chan struct{})}
-	c.memory.bound = c.memory.reserve
-	return c
-}
-
 // Position returns the sequence number that is wanted next.
 func (c *Cursor) Position() uint64 { return c.position.Load() }
 
@@ -118,15 +94,14 @@ func (c *Cursor) Await(ctx context.Context) error {
 // Read is leader.StreamReader.Read. If into.Reserve fails after the first chunk, Read returns the chunks that it has.
 func (c *Cursor) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes int) error {
 	w, from, memory := c.w, c.Position(), &c.memory
-	*memory = readMemory{bound: memory.bound, caller: into.Reserve}
-	into.Reserve = memory.bound
-	defer func() { into.Reserve = memory.caller }()
+	memory.begin(into)
+	defer memory.end(into)
 	for attempt := 0; c.Err() == nil; attempt++ {
 		if from >= c.Committed() || w.tail.Load().paused {
 			return nil
 		}
 		memory.used = 0
-		next, err := w.streams.readLocal(w.group, w.id, from, into, maxBytes)
+		next, err := w.streams.readLocal(w.group, w.id, from, into, maxBytes, memory)
 		if err != nil && memory.err == nil {
 			local := err
 			memory.used = 0

@@ -33,12 +33,30 @@ func endOf(r Replica, id queue.ID) (next uint64) {
 	return next
 }
 
+// largeBytes is the message size above which memory is reserved before the read. The log reserves memory only after it has read a message.
+const largeBytes = 256 << 10
+
+// estimateSize returns the average body size in the run that holds seq, or in the first run if seq was removed. It returns 0 in a gap.
+func estimateSize(r Replica, id queue.ID, seq uint64) (bytes int) {
+	r.Locked(func(s *queue.State) {
+		if q := s.Queue(id); q != nil {
+			_, bytes = q.RunAt(max(seq, q.First()))
+		}
+	})
+	return bytes
+}
+
 // readLocal reads from this node's replica, and returns the position of the next read, which is above from. It appends no chunk if
 // retention has removed the remaining messages, or a forced recovery has skipped their sequence numbers.
-func (s *Streams) readLocal(group uint64, id queue.ID, from uint64, into *queue.StreamBuffer, maxBytes int) (next uint64, err error) {
+func (s *Streams) readLocal(group uint64, id queue.ID, from uint64, into *queue.StreamBuffer, maxBytes int, memory *readMemory) (next uint64, err error) {
 	r, err := s.replica(group)
 	if err != nil {
 		return 0, err
+	}
+	if size := estimateSize(r, id, from); size > largeBytes {
+		if err := memory.reserveTotal(size); err != nil {
+			return 0, err
+		}
 	}
 	before := len(into.Chunks)
 	for {

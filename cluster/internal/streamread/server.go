@@ -41,7 +41,9 @@ func (s *server) Read(r *pb.StreamReadRequest, stream grpc.ServerStreamingServer
 		}
 		return reserve(bytes)
 	}
-	next, err := s.streams.readLocal(r.Group, id, r.From, &buffer.StreamBuffer, int(min(r.MaxBytes, maxReadBytes)))
+	var memory readMemory
+	memory.begin(&buffer.StreamBuffer)
+	next, err := s.streams.readLocal(r.Group, id, r.From, &buffer.StreamBuffer, int(min(r.MaxBytes, maxReadBytes)), &memory)
 	switch {
 	case errors.Is(err, errOverLimit):
 		return stream.Send(&pb.StreamReadReply{Needed: uint32(needed)})

@@ -57,7 +57,7 @@ func (s *Streams) Open(group uint64, id queue.ID) (*Cursor, error) {
 	}
 	w.cursors++
 	s.mu.Unlock()
-	c := newCursor(w)
+	c := &Cursor{w: w, closed: make(chan struct{})}
 	if shared {
 		return c, nil
 	}
