@@ -32,7 +32,7 @@ type attachment struct {
 	over           bool // set once the node that hosted the target's transient queues is gone; new subscriptions then fail
 	subs           map[uint64]*subscription
 	work           []*subscription // subscriptions with requests to send
-	advanced       []*subscription // direct consumers with unreported progress
+	advanced       []*subscription // direct consumers that have advanced recently
 	urgent         bool            // whether to send pending requests without waiting for earlier settlements to commit
 	number         uint64          // sequence number of the last settlement
 	unsettled      []leader.Settle // uncommitted settlements, sent or unsent, in sequence order

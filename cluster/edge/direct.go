@@ -3,6 +3,7 @@ package edge
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -135,7 +136,8 @@ func (h *Subscription) positioned(ctx context.Context, start leader.Start) (*Sub
 	return h, nil
 }
 
-// advance records a direct consumer's position and deliveries for the next report to the leader. The caller holds a.mu.
+// advance records a direct consumer's position and deliveries. The first change after a quiet interval is reported to the leader at once,
+// and later ones with each ping. The caller holds a.mu.
 func (s *subscription) advance(next uint64, delivered int) {
 	d := s.direct
 	s.next = next
@@ -144,6 +146,7 @@ func (s *subscription) advance(next uint64, delivered int) {
 	if !d.listed {
 		d.listed = true
 		s.a.advanced = append(s.a.advanced, s)
+		s.a.queue(s, true)
 	}
 }
 
@@ -162,10 +165,10 @@ func (s *subscription) appendProgress(requests []leader.Request) []leader.Reques
 func (a *attachment) appendProgress(requests []leader.Request) []leader.Request {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, s := range a.advanced {
-		s.direct.listed = false
+	a.advanced = slices.DeleteFunc(a.advanced, func(s *subscription) bool {
+		s.direct.listed = s.direct.unreported
 		requests = s.appendProgress(requests)
-	}
-	a.advanced = nil
+		return !s.direct.listed
+	})
 	return requests
 }

@@ -285,6 +285,11 @@ func TestStreamReaderIsAConsumerOfItsStream(t *testing.T) {
 		var buffer queue.StreamBuffer
 		must(t, reader.Await(t.Context()))
 		must(t, reader.Read(t.Context(), &buffer, 1))
+		synctest.Wait()
+		engine, _, _ := r.l.Engine(1)
+		if list, err := engine.These(t.Context(), []queue.ID{rigQueue}); err != nil || list[0].Unread != 2 {
+			t.Errorf("the first read was not reported at once: %+v, %v", list, err)
+		}
 		reader.Delivered(1)
 		if f := r.figures(); f.Consumers != 1 || f.Unread != 2 || f.Events[stats.Deliver] != 1 || reader.Position() != 2 || reader.End() != 4 {
 			t.Errorf("position %d, end %d, statistics %+v; want 1 consumer, 1 delivery and 2 unread messages", reader.Position(), reader.End(), f)
