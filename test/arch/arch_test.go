@@ -35,7 +35,7 @@ var mayImport = map[string][]string{
 	"broker/listener": {"broker/listener", "broker/auth", "broker/stats", "broker/tlsfiles"},
 	"broker/format10": {"broker/queue", "broker/wire", "broker/wire10"},
 	"broker/filter":   {"broker/format10", "broker/queue", "broker/selector", "broker/wire", "broker/wire10"},
-	"broker/leader":   {"broker/internal/seqmap", "broker/filter", "broker/message", "broker/queue", "broker/stats"},
+	"broker/leader":   {"broker/internal/seqmap", "broker/internal/streamentry", "broker/filter", "broker/message", "broker/queue", "broker/stats"},
 	"broker/mqttstate": {
 		"broker/level", "broker/mqttstate", "broker/queue", "broker/topicfilter",
 	},
