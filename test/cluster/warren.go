@@ -26,7 +26,7 @@ type Options struct {
 	Args   []string // extra arguments for every node
 	Env    []string // extra environment variables
 	Binary string   // the warren executable; defaults to the result of Binary()
-	// Protocols turns on STOMP, MQTT and WebSocket, on free ports.
+	// Protocols turns on STOMP, MQTT, WebSocket and the stream protocol, on free ports.
 	Protocols bool
 }
 
