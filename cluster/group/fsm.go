@@ -39,11 +39,15 @@ type fsm struct {
 }
 
 // awaited tracks the message bodies that a restored snapshot refers to but that the log lacks. Bodies can be missing legitimately if the
-// messages were settled after the snapshot and then compacted, on the sender or on this node before a restart. The replica applies those
-// settlements before it could need the bodies, because only a leader reads bodies, and a leader first applies its whole log.
+// messages were settled after the snapshot and then compacted, on the sender or on this node before a restart. A leader applies those
+// settlements before it reads a body. A follower that fails to read a stream's message leaves the read to another replica.
 type awaited struct {
 	settledBy uint64   // log index by which all messages with missing bodies must be settled
 	entries   []uint64 // ascending
+
+	// omittedUntil is the log index by which the messages that a snapshot payload omitted are settled. Until then, the log must not be read
+	// for consumers: in place of an omitted body, it can have an entry from an earlier term that was never committed.
+	omittedUntil uint64
 }
 
 func newFSM(group uint64, entries Entries, g *growth, took *log.Times, applied func(uint64, []queue.ID), onCorrupt, onTooNew func(error)) *fsm {
@@ -310,6 +314,14 @@ func (f *fsm) awaitSettlement(settledBy uint64) {
 	if settledBy > f.last {
 		f.awaited.settledBy = max(f.awaited.settledBy, settledBy)
 	}
+}
+
+// awaitOmitted is like awaitSettlement, for the messages that a snapshot payload omitted.
+func (f *fsm) awaitOmitted(settledBy uint64) {
+	f.awaitSettlement(settledBy)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.awaited.omittedUntil = max(f.awaited.omittedUntil, settledBy)
 }
 
 func readSnapshot(r io.Reader) (state *queue.State, last uint64, bytes int, err error) {

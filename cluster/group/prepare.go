@@ -33,7 +33,8 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	if err != nil {
 		return wrapCorruption(err)
 	}
-	g.fsm.awaitSettlement(max(settledBy, last)) // tolerate missing bodies during replay: the snapshot may list messages that were settled and compacted later
+	g.fsm.awaitOmitted(settledBy)
+	g.fsm.awaitSettlement(last) // tolerate missing bodies during replay: the snapshot may list messages that were settled and compacted later
 	taken, err := snapshots.List()
 	switch {
 	case err != nil:

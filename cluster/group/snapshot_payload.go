@@ -241,7 +241,7 @@ func (g *Group) awaitSettlement(settledBy uint64) error {
 			return err
 		}
 	}
-	g.fsm.awaitSettlement(max(settledBy, known))
+	g.fsm.awaitOmitted(max(settledBy, known))
 	return nil
 }
 

@@ -114,6 +114,9 @@ func (r *streamRead) locate(runs []queue.StreamRun) (queue.Segment, []queue.Stre
 	if segment, archived := q.SegmentFrom(r.next); archived {
 		return segment, nil, nil
 	}
+	if f.last < f.awaited.omittedUntil {
+		return queue.Segment{}, nil, r.group.cannotServe(errBehind)
+	}
 	left := r.left
 	for run := range q.Runs(r.next) {
 		run = run.From(r.next)
