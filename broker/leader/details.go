@@ -17,6 +17,14 @@ type Details struct {
 	Priorities map[uint8]uint64
 	// NextRetry and LastRetry are the due times of the earliest and latest delayed retries. Both are zero if no retry is pending.
 	NextRetry, LastRetry time.Time
+
+	Stream *StreamDetails `json:",omitempty"` // nil unless the queue is a stream
+}
+
+// StreamDetails describes the storage of a stream.
+type StreamDetails struct {
+	First, Next uint64 // sequence numbers, as in StreamBounds
+	Segments    int
 }
 
 // Returns is a histogram of messages by their number of requeues.
@@ -31,6 +39,11 @@ const detailScanLimit = 1 << 14
 // details scans the front of a queue, where the requeued messages are. The caller holds the state's lock.
 func (t *statistics) details(sq *queue.Queue) Details {
 	d := Details{Latency: t.log.Latency()}
+	if sq.Settings().Stream {
+		d.Stream = new(StreamDetails)
+		d.Stream.First, _, d.Stream.Next = sq.Bounds()
+		d.Stream.Segments, _, _ = sq.Archived()
+	}
 	if sq.Settings().MaxPriority > 0 {
 		d.Priorities = make(map[uint8]uint64)
 	}
