@@ -47,6 +47,10 @@ type Config struct {
 	AutoAck       bool
 	AckEvery      int // maximum number of deliveries per acknowledgement
 
+	// These fields apply only to the stream protocol, which uses neither QueueType nor Prefetch.
+	BatchSize int  // maximum number of messages per Publish frame; 0 selects DefaultBatchSize
+	Replay    bool // consume from the first offset, instead of only new messages
+
 	Warmup   time.Duration
 	Duration time.Duration // length of the run, excluding the warm-up; 0 is unlimited
 	Count    int64         // messages per publisher, or total messages to consume in a consumer-only run; 0 is unlimited
@@ -65,7 +69,7 @@ func DefaultConfig() Config {
 
 // Validate returns an error for the first out-of-range or conflicting setting.
 func (c *Config) Validate() error {
-	for _, check := range []func() error{c.checkRanges, c.checkQueues, c.checkClients} {
+	for _, check := range []func() error{c.checkRanges, c.checkQueues, c.checkClients, c.checkProtocol} {
 		if err := check(); err != nil {
 			return err
 		}
@@ -163,7 +167,7 @@ func (c *Config) endpoints() ([]endpoint, error) {
 		}
 	}
 	if c.TLS != nil && !slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.uri.Secure() }) {
-		return nil, errors.New("TLS files are set, but no URL uses TLS; start the URL with amqps://")
+		return nil, errors.New("TLS files are set, but no URL uses TLS; start the URL with amqps:// or rabbitmq-stream+tls://")
 	}
 	return endpoints, nil
 }

@@ -31,17 +31,24 @@ func (e *closeError) Error() string {
 	return fmt.Sprintf("the broker closed the %s: %d %q", e.scope, e.code, e.text)
 }
 
-// conn is an AMQP connection with one channel. Only one goroutine reads from it, but any goroutine may write.
-type conn struct {
+// link is the part of a client's connection that does not depend on the protocol.
+type link struct {
 	run      *run
 	endpoint endpoint
+	closing  atomic.Bool   // set just before the client asks the broker to close the connection
+	ended    chan struct{} // closed when reading has stopped
+	// disconnect closes the connection while its read loop is running. It returns nil if the broker confirms that within the given time.
+	disconnect func(wait time.Duration) error
+}
+
+// conn is an AMQP connection with one channel. Only one goroutine reads from it, but any goroutine may write.
+type conn struct {
+	*link
 	socket   net.Conn // the raw connection; unlike a TLS connection, it never blocks in Close
 	stream   net.Conn // the TLS connection, or the raw socket if TLS is off
 	frameMax uint32
 
 	writeLock chan struct{} // semaphore held during a write
-	closing   atomic.Bool   // set just before connection.close is sent
-	ended     chan struct{} // closed when reading has stopped
 
 	// The fields below belong to the goroutine that reads.
 	frames       *wire.Reader

@@ -8,7 +8,13 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// consumer reads deliveries on one goroutine. After each socket read, it acknowledges the new deliveries in a single write. Only then does
+// subscriber is a connected consumer of either protocol.
+type subscriber struct {
+	*link
+	start func() // subscribes without waiting; run.subscriptions counts the subscriptions until the broker confirms them
+}
+
+// consumer reads AMQP deliveries on one goroutine. After each socket read, it acknowledges the new deliveries in a single write. Only then does
 // it count them, so every counted delivery has been acknowledged.
 type consumer struct {
 	*conn
@@ -32,6 +38,11 @@ func newConsumer(c *conn, queues []string) (*consumer, error) {
 	k := &consumer{conn: c, queues: queues}
 	c.idle = k.flush
 	return k, nil
+}
+
+func (k *consumer) start() {
+	k.run.subscriptions.Add(int64(len(k.queues)))
+	_ = k.subscribe() // ignore the error, because the read loop reports a broken connection
 }
 
 // subscribe sends basic.consume for the next queue. It leaves the consume-ok to the read loop, because deliveries from earlier

@@ -6,15 +6,25 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqpclient"
 )
 
-// endpoint is a parsed AMQP URL.
-type endpoint struct{ uri amqpclient.URI }
+// endpoint is a parsed URL.
+type endpoint struct {
+	uri    amqpclient.URI
+	stream bool // the URL selects the stream protocol
+}
 
-// parseEndpoint parses amqp[s]://user:password@host:port/vhost?parameters. Its errors never quote the password.
+// parseEndpoint parses amqp[s]://user:password@host:port/vhost?parameters, or the same with a scheme of the stream protocol. Its errors
+// never quote the password.
 func parseEndpoint(raw string) (endpoint, error) {
-	uri, err := amqpclient.ParseClientURI(raw, "", false)
+	stream := broker.IsStreamURI(raw)
+	parse := func(s string) (amqpclient.URI, error) { return amqpclient.ParseClientURI(s, "", false) }
+	if stream {
+		parse = broker.ParseStreamURI
+	}
+	uri, err := parse(raw)
 	switch {
 	case err != nil:
 		return endpoint{}, err
@@ -25,17 +35,19 @@ func parseEndpoint(raw string) (endpoint, error) {
 	case uri.User() == "" && !uri.HasPassword():
 		uri = uri.WithCredentials("guest", "guest")
 	}
-	return endpoint{uri}, nil
+	return endpoint{uri, stream}, nil
 }
 
 // String returns the URL without the password.
 func (e endpoint) String() string {
+	scheme := "amqp://"
+	if e.stream {
+		scheme = broker.StreamScheme(e.uri)
+	} else if e.uri.Secure() {
+		scheme = "amqps://"
+	}
 	if e.uri.Ambiguous() {
-		return e.uri.String()
+		return scheme + e.uri.Address()
 	}
-	scheme := "amqp"
-	if e.uri.Secure() {
-		scheme = "amqps"
-	}
-	return fmt.Sprintf("%s://%s@%s/%s", scheme, url.User(e.uri.User()), e.uri.Address(), url.PathEscape(e.uri.VHost()))
+	return fmt.Sprintf("%s%s@%s/%s", scheme, url.User(e.uri.User()), e.uri.Address(), url.PathEscape(e.uri.VHost()))
 }

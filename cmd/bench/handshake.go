@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -36,7 +37,8 @@ func (r *run) open(ctx context.Context, e endpoint, name string) (*conn, error) 
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{run: r, endpoint: e, socket: socket, stream: stream, writeLock: make(chan struct{}, 1), ended: make(chan struct{})}
+	c := &conn{link: &link{run: r, endpoint: e, ended: make(chan struct{})}, socket: socket, stream: stream, writeLock: make(chan struct{}, 1)}
+	c.disconnect = c.shutdown
 	c.frames = wire.NewReader(c, frameMaxWanted)
 	defer context.AfterFunc(ctx, c.abort)()
 	heartbeat, err := c.handshake(name)
@@ -54,14 +56,14 @@ func remedy(err error) string {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
-	case amqpclient.HasCode(err, wire.AccessRefused):
+	case amqpclient.HasCode(err, wire.AccessRefused), broker.HasStreamCode(err, broker.StreamLoginFailed):
 		return "; check the user and password in the URL"
-	case amqpclient.HasCode(err, wire.NotAllowed):
+	case amqpclient.HasCode(err, wire.NotAllowed), broker.HasStreamCode(err, broker.StreamNoVHost):
 		return "; check the virtual host in the URL, and the user's permissions and limits"
 	case untrusted:
 		return "; check the host name, or pass the broker's certificate authority with --cacert"
 	case notTLS:
-		return "; check the port, or use amqp://"
+		return "; check the port, or use a URL without TLS"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "; start the broker, or set --url"
 	case errors.Is(err, syscall.EMFILE):

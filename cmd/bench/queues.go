@@ -39,6 +39,21 @@ type createdQueue struct {
 	endpoint int
 }
 
+// admin is a connection that creates and deletes queues.
+type admin interface {
+	// declare adds the queue to run.created, unless it already exists.
+	declare(q createdQueue) error
+	delete(name string) error
+	close()
+}
+
+func (r *run) connectAdmin(ctx context.Context, e endpoint, name string) (admin, error) {
+	if e.stream {
+		return r.connectStreamAdmin(ctx, e, name)
+	}
+	return r.connect(ctx, e, name)
+}
+
 // declareQueues spreads the declarations over the endpoints, because RabbitMQ places a queue's leader on the declaring client's node. It
 // logs in to every endpoint once, which also verifies the endpoint.
 func (r *run) declareQueues(ctx context.Context) error {
@@ -51,21 +66,27 @@ func (r *run) declareQueues(ctx context.Context) error {
 }
 
 func (r *run) declareThrough(ctx context.Context, endpoint int) error {
-	c, err := r.connect(ctx, r.endpoints[endpoint], "setup")
+	c, err := r.connectAdmin(ctx, r.endpoints[endpoint], "setup")
 	if err != nil {
 		return err
 	}
 	defer c.close()
 	// Do not interrupt a declaration in progress. If abandoned, it could create its queue after the cleanup has run.
 	for i := endpoint; i < len(r.queues) && ctx.Err() == nil; i += len(r.endpoints) {
-		if err := r.declare(c, createdQueue{r.queues[i], endpoint}); err != nil {
-			return fmt.Errorf("cannot declare queue %q on %v: %w", r.queues[i], c.endpoint, err)
+		if err := c.declare(createdQueue{r.queues[i], endpoint}); err != nil {
+			return fmt.Errorf("cannot declare queue %q on %v: %w", r.queues[i], r.endpoints[endpoint], err)
 		}
 	}
 	return ctx.Err()
 }
 
-func (r *run) declare(c *conn, q createdQueue) error {
+func (c *conn) delete(name string) error {
+	_, err := call[*wire.QueueDeleteOk](c, channelID, &wire.QueueDelete{Queue: name})
+	return err
+}
+
+func (c *conn) declare(q createdQueue) error {
+	r := c.run
 	if len(r.cfg.QueueNames) > 0 {
 		existing, err := call[*wire.QueueDeclareOk](c, channelID, &wire.QueueDeclare{Queue: q.name, Passive: true})
 		if err == nil {
@@ -124,7 +145,7 @@ func (r *run) deleteQueues(ctx context.Context) error {
 }
 
 func (r *run) deleteThrough(ctx context.Context, endpoint int, selected func(createdQueue) bool) error {
-	c, err := r.connect(ctx, r.endpoints[endpoint], "cleanup")
+	c, err := r.connectAdmin(ctx, r.endpoints[endpoint], "cleanup")
 	if err != nil {
 		return err
 	}
@@ -133,7 +154,7 @@ func (r *run) deleteThrough(ctx context.Context, endpoint int, selected func(cre
 		if err != nil || !selected(q) {
 			return false
 		}
-		_, err = call[*wire.QueueDeleteOk](c, channelID, &wire.QueueDelete{Queue: q.name})
+		err = c.delete(q.name)
 		return err == nil
 	})
 	return err

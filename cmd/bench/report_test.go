@@ -94,9 +94,10 @@ func TestMessagesDoNotAllocate(t *testing.T) {
 		t.Fatal(err)
 	}
 	stream := new(loopback)
-	c := &conn{run: r, stream: stream, frameMax: frameMaxWanted, writeLock: make(chan struct{}, 1)}
+	c := &conn{link: &link{run: r}, stream: stream, frameMax: frameMaxWanted, writeLock: make(chan struct{}, 1)}
 	c.frames = wire.NewReader(c, frameMaxWanted)
-	p := &publisher{conn: c, methods: [][]byte{nil}, properties: []byte(persistentProperties), pending: map[uint64]time.Duration{}}
+	p := &amqpPublisher{conn: c, methods: [][]byte{nil}, properties: []byte(persistentProperties)}
+	p.publisher = &publisher{link: c.link, pending: map[uint64]time.Duration{}}
 	k := &consumer{conn: c}
 	c.idle = k.flush
 	next := func(handle func(wire.Frame) error) {

@@ -48,6 +48,8 @@ type Settings struct {
 	Count           int64    `json:"count"`
 	WarmupSeconds   float64  `json:"warmup_seconds"`
 	DurationSeconds float64  `json:"duration_seconds"`
+	BatchSize       int      `json:"batch_size,omitempty"`
+	Replay          bool     `json:"replay,omitempty"`
 }
 
 // Messages holds the message counts of the entire run, including the warm-up.
@@ -104,6 +106,9 @@ func (r *run) settings() Settings {
 		Publishers: c.Publishers, Consumers: c.Consumers, Queues: len(r.queues), QueueType: c.QueueType, SizeBytes: c.SizeBytes,
 		Rate: c.Rate, Confirm: c.ConfirmWindow, Prefetch: c.Prefetch, AutoAck: c.AutoAck, MultiAckEvery: c.AckEvery,
 		Count: c.Count, WarmupSeconds: c.Warmup.Seconds(), DurationSeconds: c.Duration.Seconds(),
+	}
+	if c.UsesStreamProtocol() {
+		settings.QueueType, settings.Prefetch, settings.MultiAckEvery, settings.BatchSize, settings.Replay = "stream", 0, 0, c.batchSize(), c.Replay
 	}
 	for _, e := range r.endpoints {
 		settings.URLs = append(settings.URLs, e.String())

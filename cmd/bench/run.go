@@ -43,12 +43,12 @@ type run struct {
 	backlog    int64 // number of messages already in the queues when the run started
 	existing   bool  // whether any queue in Config.QueueNames existed before the run
 	publishers []*publisher
-	consumers  []*consumer
+	consumers  []*subscriber
 	start, end time.Duration // when the load started and ended; start has the value "never" until the clients are ready
 	cpu        time.Duration // CPU time used by this process between start and end
 
 	stats         stats
-	subscriptions atomic.Int64 // number of basic.consume requests that the broker has not confirmed yet
+	subscriptions atomic.Int64 // number of subscriptions that the broker has not confirmed yet
 	publishing    atomic.Int64 // number of publishers still sending
 	failed        chan error   // receives the first error from any client
 	goroutines    sync.WaitGroup
@@ -150,7 +150,7 @@ func (r *run) load(ctx context.Context) error {
 func (r *run) connectClients(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	r.publishers, r.consumers = make([]*publisher, r.cfg.Publishers), make([]*consumer, r.cfg.Consumers)
+	r.publishers, r.consumers = make([]*publisher, r.cfg.Publishers), make([]*subscriber, r.cfg.Consumers)
 	clients := r.cfg.Publishers + r.cfg.Consumers
 	var next atomic.Int64
 	var workers sync.WaitGroup
@@ -174,17 +174,24 @@ func (r *run) connectClient(ctx context.Context, i int) error {
 	if consumerIndex >= 0 {
 		name = fmt.Sprintf("consumer %d", consumerIndex+1)
 	}
+	if e.stream {
+		return r.connectStreamClient(ctx, e, name, i)
+	}
 	c, err := r.connect(ctx, e, name)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	var handle func(wire.Frame) error
 	if consumerIndex < 0 {
-		r.publishers[i], err = newPublisher(c, share(r.queues, i, r.cfg.Publishers))
-		handle = r.publishers[i].handle
+		var p *amqpPublisher
+		if p, err = newAMQPPublisher(c, share(r.queues, i, r.cfg.Publishers)); err == nil {
+			r.publishers[i], handle = p.publisher, p.handle
+		}
 	} else {
-		r.consumers[consumerIndex], err = newConsumer(c, share(r.queues, consumerIndex, r.cfg.Consumers))
-		handle = r.consumers[consumerIndex].handle
+		var k *consumer
+		if k, err = newConsumer(c, share(r.queues, consumerIndex, r.cfg.Consumers)); err == nil {
+			r.consumers[consumerIndex], handle = &subscriber{c.link, k.start}, k.handle
+		}
 	}
 	if err != nil {
 		c.close()
@@ -232,10 +239,10 @@ func (r *run) begin() {
 func (r *run) closeClients(complete bool) error {
 	var closing sync.WaitGroup
 	var firstErr atomic.Pointer[error]
-	closeOne := func(c *conn, mustBeClean bool, unanswered string) {
+	closeOne := func(c *link, mustBeClean bool, unanswered string) {
 		if !complete || !mustBeClean {
-			_ = c.shutdown(abortWait)
-		} else if err := c.shutdown(r.cfg.Timeout); err != nil {
+			_ = c.disconnect(abortWait)
+		} else if err := c.disconnect(r.cfg.Timeout); err != nil {
 			err = fmt.Errorf("the last %s may not have reached %v: %w", unanswered, c.endpoint, err)
 			firstErr.CompareAndSwap(nil, &err)
 		}
@@ -243,7 +250,7 @@ func (r *run) closeClients(complete bool) error {
 	for _, p := range r.publishers {
 		if p != nil {
 			closing.Go(func() {
-				closeOne(p.conn, r.cfg.ConfirmWindow == 0, "messages")
+				closeOne(p.link, r.cfg.ConfirmWindow == 0, "messages")
 				if p.sleeper != nil {
 					_ = p.sleeper.Close() // Close is called only to wake the publisher, so ignore the error
 				}
@@ -252,7 +259,7 @@ func (r *run) closeClients(complete bool) error {
 	}
 	for _, k := range r.consumers {
 		if k != nil {
-			closing.Go(func() { closeOne(k.conn, !r.cfg.AutoAck, "acknowledgements") })
+			closing.Go(func() { closeOne(k.link, !r.cfg.AutoAck && !k.endpoint.stream, "acknowledgements") })
 		}
 	}
 	closing.Wait()

@@ -45,13 +45,12 @@ func (w *watchdog) idle(value int64, now time.Duration) time.Duration {
 // subscribe starts all consumers and waits until the broker has confirmed their subscriptions.
 func (r *run) subscribe(ctx context.Context) error {
 	for _, k := range r.consumers {
-		r.subscriptions.Add(int64(len(k.queues)))
-		_ = k.subscribe() // ignore the error, because the read loop reports a broken connection
+		k.start()
 	}
 	var progress watchdog
 	return r.poll(ctx, func(now time.Duration) (bool, error) {
 		missing := r.subscriptions.Load()
-		if missing > 0 && progress.idle(missing, now) >= r.cfg.Timeout {
+		if missing > 0 && !r.endpoints[0].stream && progress.idle(missing, now) >= r.cfg.Timeout { // a stream client has its own timeout
 			return false, fmt.Errorf("no reply to basic.consume within %v; check the broker, or raise --timeout", r.cfg.Timeout)
 		}
 		return missing == 0, nil
@@ -116,6 +115,14 @@ func (r *run) accepted() int64 {
 	return r.stats.sent.total.Load() - rejected
 }
 
+// expected returns the number of deliveries that the accepted messages cause. Every stream protocol consumer receives all of its stream.
+func (r *run) expected() int64 {
+	if r.endpoints[0].stream {
+		return r.accepted() * int64(r.cfg.Consumers/len(r.queues))
+	}
+	return r.accepted()
+}
+
 // undelivered returns the number of messages accepted but not yet consumed. It only compares totals, so a duplicate can hide a missing
 // message.
 func (r *run) undelivered() int64 {
@@ -126,13 +133,13 @@ func (r *run) undelivered() int64 {
 	if !r.cfg.timestamped() {
 		received = max(r.stats.consumed.total.Load()-r.backlog, 0)
 	}
-	return max(r.accepted()-received, 0)
+	return max(r.expected()-received, 0)
 }
 
 // awaitingDeliveries reports whether the consumers should keep waiting for this run's messages. They stop once their total reaches the
 // initial backlog plus this run's messages, so that other applications' traffic cannot prolong the wait forever.
 func (r *run) awaitingDeliveries() bool {
-	return r.undelivered() > 0 && r.stats.consumed.total.Load() < r.backlog+r.accepted()
+	return r.undelivered() > 0 && r.stats.consumed.total.Load() < r.backlog+r.expected()
 }
 
 // stalled returns the error for a broker that has made no progress within the timeout.

@@ -34,7 +34,7 @@ func benchCommand() *cobra.Command {
 	o := benchOptions{Config: bench.DefaultConfig()}
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure the throughput and latency of an AMQP 0-9-1 broker",
+		Short: "Measure the throughput and latency of a broker",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 { // do not print the argument: it is probably a URL with a password
 				return errors.New("bench takes no arguments; pass the broker's address with --url")
@@ -70,6 +70,8 @@ func (o *benchOptions) register(f *pflag.FlagSet) {
 	f.IntVarP(&o.SizeBytes, "size", "s", o.SizeBytes, "Message size in bytes")
 	f.Float64VarP(&o.Rate, "rate", "r", o.Rate, "Messages per second for each publisher")
 	f.IntVarP(&o.ConfirmWindow, "confirm", "c", o.ConfirmWindow, "Unconfirmed messages for each publisher")
+	f.IntVar(&o.BatchSize, "batch-size", 0, "Most messages in one frame of the stream protocol")
+	f.BoolVar(&o.Replay, "replay", false, "Consume a stream from its first offset")
 	f.IntVarP(&o.Consumers, "consumers", "y", o.Consumers, "Number of consumers")
 	f.IntVarP(&o.Prefetch, "prefetch", "q", o.Prefetch, "Unacknowledged messages for each consumer")
 	f.BoolVarP(&o.AutoAck, "autoack", "a", false, "Consume without acknowledgements")
@@ -100,10 +102,30 @@ func (o *benchOptions) resolve(flags *pflag.FlagSet) (err error) {
 	if o.AutoAck && flags.Changed("prefetch") {
 		return errors.New("--prefetch has no effect with --autoack; remove one of the two flags")
 	}
+	if err := o.resolveProtocol(flags); err != nil {
+		return err
+	}
 	if o.caFile != "" || o.certFile != "" || o.keyFile != "" {
 		o.TLS, err = o.loadTLS()
 	}
 	return err
+}
+
+// resolveProtocol applies the stream protocol's defaults, and refuses the flags that it does not use.
+func (o *benchOptions) resolveProtocol(flags *pflag.FlagSet) error {
+	if flags.Changed("batch-size") && o.BatchSize == 0 {
+		return errors.New("--batch-size 0 is out of range; use 1 or more")
+	}
+	if !o.UsesStreamProtocol() {
+		return nil
+	}
+	if flags.Changed("prefetch") || (flags.Changed("queue-type") && o.QueueType != "stream") {
+		return errors.New("the stream protocol has no prefetch limit and only one queue type; remove --prefetch and --queue-type")
+	}
+	if !flags.Changed("confirm") {
+		o.ConfirmWindow = bench.DefaultStreamWindow
+	}
+	return nil
 }
 
 // splitURLs splits comma-separated lists of URLs. A comma is a separator only before a URL scheme, because passwords and names may contain
@@ -215,6 +237,10 @@ Consumers:
                              (default: 1000)
   -A, --multi-ack-every n    Acknowledge up to this many messages at once (default: 1)
   -a, --autoack              Consume without acknowledgements
+
+Stream protocol (with a rabbitmq-stream:// or rabbitmq-stream+tls:// URL; -c defaults to 10000):
+      --batch-size number    Most messages in one Publish frame (default: 100)
+      --replay               With -x 0, consume the streams named by -u from their first offset
 
 Queues:
       --queues number        Temporary queues to create (default: 1)
