@@ -27,7 +27,17 @@ func RabbitMQ(id, prefix, version string, protocols bool) Broker {
 	if id == IDClassic {
 		queueType = classicQueue
 	}
-	return Broker{ID: id, Title: "RabbitMQ " + queueType, Version: version, Start: func(ctx context.Context, nodes int) (Cluster, error) {
+	return rabbitMQ(id, "RabbitMQ "+queueType, version, queueType, o)
+}
+
+// RabbitMQStreams is like RabbitMQ, but the broker serves the stream protocol.
+func RabbitMQStreams(prefix, version string) Broker {
+	o := cluster.RabbitMQOptions{Prefix: prefix, Plugins: []string{"rabbitmq_management", "rabbitmq_stream"}, Config: rabbitMQConfig}
+	return rabbitMQ(IDRabbitMQ, "RabbitMQ", version, "stream", o)
+}
+
+func rabbitMQ(id, title, version, queueType string, o cluster.RabbitMQOptions) Broker {
+	return Broker{ID: id, Title: title, Version: version, Start: func(ctx context.Context, nodes int) (Cluster, error) {
 		o.Size, o.Discover = nodes, nodes > 1
 		set, err := cluster.RunRabbitMQWith(ctx, o)
 		if err != nil {

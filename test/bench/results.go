@@ -64,6 +64,7 @@ const (
 	ModeCurves    = "curves"
 	ModeProtocols = "protocols"
 	ModeFeatures  = "features"
+	ModeStreams   = "streams"
 )
 
 // Report is everything that one run measured.
@@ -115,7 +116,7 @@ func Load(path string) (*Report, error) {
 	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, fmt.Errorf("read results from %s: %w", path, err)
 	}
-	if !slices.Contains([]string{ModeTable, ModeCurves, ModeProtocols, ModeFeatures}, r.Mode) {
+	if !slices.Contains([]string{ModeTable, ModeCurves, ModeProtocols, ModeFeatures, ModeStreams}, r.Mode) {
 		return nil, fmt.Errorf("%s has the unknown mode %q; use a file that make bench saved", path, r.Mode)
 	}
 	return &r, nil

@@ -133,6 +133,8 @@ func printSample(out io.Writer, label string, r Result, took time.Duration) {
 	case r.KBPerConnection != 0:
 		fmt.Fprintf(out, "%d connections in %.1f s, each with %.0f µs of CPU time, %.1f KB at first and %.1f KB when idle\n",
 			r.Count, r.Seconds, r.CPU, r.KBPerNewConnection, r.KBPerConnection)
+	case slices.ContainsFunc(StreamWorkloads(), func(w Workload) bool { return w.Name == r.Workload }):
+		fmt.Fprintf(out, "%9.0f/s  CPU %7.3f µs (clients %6.3f) %5.0f MB\n", r.PerSec, r.CPU, r.ClientCPU, r.megabytes())
 	case r.Clients > 0:
 		fmt.Fprintf(out, "%7.0f/s  CPU %7.1f µs (clients %6.1f)%s\n", r.PerSec, r.CPU, r.ClientCPU, delayed)
 	case r.Count == 0:

@@ -31,13 +31,14 @@ type session struct {
 	Cluster
 	broker  string
 	meter   cluster.Meter
-	profile *cloud.Profile // nil except in the Cloud setup
+	profile *cloud.Profile       // nil except in the Cloud setup
+	streams map[int]filledStream // by message size
 }
 
 func startSession(ctx context.Context, b Broker, setup Setup) (*session, error) {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
-	s := &session{broker: b.ID}
+	s := &session{broker: b.ID, streams: map[int]filledStream{}}
 	if err := s.start(ctx, b, setup); err != nil {
 		return nil, errors.Join(fmt.Errorf("start %s: %w", b.Title, err), s.close())
 	}

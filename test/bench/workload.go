@@ -39,6 +39,7 @@ const (
 	Declare                 // declare queues, and leave them in the cluster
 	IdleClients             // connect idle MQTT clients
 	Pattern                 // repeat an everyday operation
+	Stream                  // publish to or replay a stream over the stream protocol
 )
 
 const (
@@ -113,6 +114,9 @@ func (w Workload) runsOn(broker string) bool { return w.QoS < 2 || broker != IDR
 
 // runsIn reports whether the workload is measured in a setup. NATS has no equivalent of the patterns, and skips "mixed" to save time.
 func (w Workload) runsIn(setup Setup, broker string) bool {
+	if w.Kind == Stream {
+		return setup != Cloud
+	}
 	if isNATS(broker) {
 		return setup == Local && w.Kind != Pattern && w.Name != "mixed"
 	}

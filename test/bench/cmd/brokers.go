@@ -21,15 +21,15 @@ const secret = "the secret of the benchmark cluster"
 func prepare(ctx context.Context, id string, o options) (bench.Broker, error) {
 	switch id {
 	case bench.IDClassic, bench.IDRabbitMQ:
-		return prepareRabbitMQ(ctx, id, o.protocols)
+		return prepareRabbitMQ(ctx, id, o)
 	case bench.IDNATSSync:
 		return prepareNATS(ctx, id, "NATS, fsync always", true)
 	case bench.IDNATS:
 		return prepareNATS(ctx, id, "NATS, no fsync", false)
 	case bench.IDBefore:
-		return prepareWarren(ctx, id, "Warren before", o.before, o.protocols)
+		return prepareWarren(ctx, id, "Warren before", o.before, o.protocols || o.streams)
 	}
-	return prepareWarren(ctx, id, "Warren", o.warren, o.protocols)
+	return prepareWarren(ctx, id, "Warren", o.warren, o.protocols || o.streams)
 }
 
 // install runs a Makefile target and returns the absolute path of the installation.
@@ -42,7 +42,7 @@ func install(ctx context.Context, target, path string) (string, error) {
 	return filepath.Abs(path)
 }
 
-func prepareRabbitMQ(ctx context.Context, id string, protocols bool) (bench.Broker, error) {
+func prepareRabbitMQ(ctx context.Context, id string, o options) (bench.Broker, error) {
 	prefix, err := install(ctx, "rabbitmq", "bin/rabbitmq")
 	if err != nil {
 		return bench.Broker{}, err
@@ -60,7 +60,11 @@ func prepareRabbitMQ(ctx context.Context, id string, protocols bool) (bench.Brok
 	if len(versions) != 2 {
 		return bench.Broker{}, fmt.Errorf("%s lacks RabbitMQ or Erlang; remove the directory to reinstall them", prefix)
 	}
-	return bench.RabbitMQ(id, prefix, versions["rabbitmq-server"]+" on Erlang "+versions["erlang"], protocols), nil
+	version := versions["rabbitmq-server"] + " on Erlang " + versions["erlang"]
+	if o.streams {
+		return bench.RabbitMQStreams(prefix, version), nil
+	}
+	return bench.RabbitMQ(id, prefix, version, o.protocols), nil
 }
 
 func prepareNATS(ctx context.Context, id, title string, syncAlways bool) (bench.Broker, error) {

@@ -35,6 +35,7 @@ type options struct {
 	duration, stepLimit      time.Duration
 	curves, publish          bool
 	protocols, features      bool
+	streams                  bool
 	results                  string
 }
 
@@ -42,15 +43,16 @@ func main() {
 	var o options
 	flag.StringVar(&o.brokers, "brokers", "", "comma-separated brokers to measure: "+strings.Join(bench.BrokerIDs(), ", ")+
 		"\nclassic and rabbitmq are RabbitMQ with classic and quorum queues, nats-sync syncs every message, and before is the build given by -before"+
-		"\n(default: all; with -curves, all but classic and nats; with -protocols, rabbitmq and warren; with -features, only warren)")
+		"\n(default: all; with -curves, all but classic and nats; with -protocols or -streams, rabbitmq and warren; with -features, only warren)")
 	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads or groups of workloads to run (default: all)"+
 		"\nthe group steady: "+strings.Join(names(bench.Workloads(0)), ", ")+
 		"\nthe group patterns: "+strings.Join(patternNames(), ", ")+
 		"\nwith -protocols: "+strings.Join(names(bench.ProtocolWorkloads(0)), ", ")+
 		"\nwith -features: "+strings.Join(names(bench.FeatureWorkloads(0)), ", ")+
+		"\nwith -streams: "+strings.Join(names(bench.StreamWorkloads()), ", ")+
 		"\nwith -curves: "+strings.Join(bench.Curves(), ", "))
 	flag.StringVar(&o.profiles, "profiles", "", "comma-separated latency profiles: local or cloud; cloud delays the packets and syncs of 3 nodes (default: both)")
-	flag.StringVar(&o.nodes, "nodes", "", "comma-separated cluster sizes: 3 or 1; a single node runs only the patterns (default: both)")
+	flag.StringVar(&o.nodes, "nodes", "", "comma-separated cluster sizes: 3 or 1; a single node runs only the patterns and -streams (default: both)")
 	flag.StringVar(&o.clients, "clients", "", "comma-separated numbers of clients that run each pattern: 1 or 32 (default: both)")
 	flag.BoolVar(&o.resume, "resume", false, "continue the newest saved run, if there is one, and take only the selected samples that it lacks")
 	flag.StringVar(&o.warren, "warren", "bin/warren", "executable or git revision of the Warren build to measure")
@@ -61,6 +63,7 @@ func main() {
 	flag.BoolVar(&o.curves, "curves", false, "measure latency against load, and cost against size, queues, connections and backlog; with -publish, write only these results")
 	flag.BoolVar(&o.protocols, "protocols", false, "measure AMQP 1.0, MQTT and STOMP; with -publish, write only their results")
 	flag.BoolVar(&o.features, "features", false, "measure Warren's deduplication, message groups, selectors, transactions, quotas and scheduling; with -publish, write only their results")
+	flag.BoolVar(&o.streams, "streams", false, "measure publishing and replay over the stream protocol; with -publish, write only these results")
 	flag.DurationVar(&o.stepLimit, "step-limit", 20*time.Second, "with -curves, the time allowed to add the queues, connections or backlog for the next point; a slower broker's curve ends there")
 	flag.BoolVar(&o.publish, "publish", false, "measure nothing, and write the newest saved run or FILE into the benchmark pages in docs/start")
 	flag.Usage = func() {
@@ -93,6 +96,8 @@ func (o options) mode() string {
 		return bench.ModeProtocols
 	case o.features:
 		return bench.ModeFeatures
+	case o.streams:
+		return bench.ModeStreams
 	}
 	return bench.ModeTable
 }
@@ -123,7 +128,7 @@ func run(ctx context.Context, o options) error {
 func (o options) validate() (err error) {
 	flag.Visit(func(f *flag.Flag) {
 		switch {
-		case o.publish && !slices.Contains([]string{"publish", "results", "curves", "protocols", "features"}, f.Name):
+		case o.publish && !slices.Contains([]string{"publish", "results", "curves", "protocols", "features", "streams"}, f.Name):
 			err = fmt.Errorf("-publish measures nothing; remove -%s", f.Name)
 		case o.features && (f.Name == "brokers" || f.Name == "before"):
 			err = fmt.Errorf("-features measures one build of Warren; remove -%s", f.Name)
@@ -131,6 +136,9 @@ func (o options) validate() (err error) {
 			err = errors.New("-curves measures each point once; remove -rounds")
 		case o.curves && f.Name == "resume":
 			err = errors.New("-curves cannot be resumed; remove -resume")
+		case o.streams && f.Name == "nodes":
+		case o.streams && f.Name == "duration":
+			err = errors.New("-streams uses a fixed number of messages; remove -duration")
 		case o.mode() != bench.ModeTable && slices.Contains([]string{"profiles", "nodes", "clients"}, f.Name):
 			err = fmt.Errorf("-%s does not apply to -%s; remove it", f.Name, o.mode())
 		case !o.curves && f.Name == "step-limit":
@@ -142,11 +150,11 @@ func (o options) validate() (err error) {
 		return fmt.Errorf("unexpected argument %q; see -help", flag.Arg(0))
 	case flag.NArg() > 1:
 		return errors.New("-publish writes one run; give at most one file")
-	case o.curves && o.protocols, o.features && (o.curves || o.protocols):
-		return errors.New("-curves, -protocols and -features are separate runs; use only one of them")
+	case o.curves && o.protocols, o.features && (o.curves || o.protocols), o.streams && (o.curves || o.protocols || o.features):
+		return errors.New("-curves, -protocols, -features and -streams are separate runs; use only one of them")
 	case o.rounds < 1:
 		return fmt.Errorf("-rounds is %d; use 1 or more", o.rounds)
-	case o.duration < 100*time.Millisecond:
+	case o.duration < 100*time.Millisecond && !o.streams:
 		return fmt.Errorf("-duration is %v; use 100ms or more", o.duration)
 	case o.stepLimit < time.Second:
 		return fmt.Errorf("-step-limit is %v; use 1s or more", o.stepLimit)
@@ -161,6 +169,8 @@ func runTable(ctx context.Context, o options) error {
 		workloads, table = bench.ProtocolWorkloads(o.duration), (*bench.Report).Table
 	case o.features:
 		workloads, table = bench.FeatureWorkloads(o.duration), (*bench.Report).FeatureTable
+	case o.streams:
+		workloads, table = bench.StreamWorkloads(), (*bench.Report).StreamTables
 	}
 	workloads, err := selectWorkloads(o, workloads)
 	if err != nil {

@@ -12,6 +12,7 @@ var publishers = map[string]func(docs string, r *bench.Report) error{
 	bench.ModeCurves:    bench.PublishCurves,
 	bench.ModeProtocols: bench.PublishProtocols,
 	bench.ModeFeatures:  bench.PublishFeatures,
+	bench.ModeStreams:   bench.PublishStreams,
 }
 
 // publish writes one saved run to the documentation. An empty path selects the mode's newest run in dir.
@@ -28,7 +29,7 @@ func publish(dir, path, mode string) (err error) {
 		return err
 	}
 	if r.Mode != mode {
-		return fmt.Errorf("%s is a %s run; give a %s run, or add or remove -curves, -protocols or -features", path, r.Mode, mode)
+		return fmt.Errorf("%s is a %s run; give a %s run, or add or remove -curves, -protocols, -features or -streams", path, r.Mode, mode)
 	}
 	if err := publishers[mode]("docs/start", r); err != nil {
 		return fmt.Errorf("%s: %w", path, err)

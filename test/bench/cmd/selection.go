@@ -44,12 +44,15 @@ func selectWorkloads(o options, all []bench.Workload) ([]bench.Workload, error) 
 }
 
 func selectSetups(o options) ([]bench.Setup, error) {
-	if o.mode() != bench.ModeTable {
+	if o.mode() != bench.ModeTable && !o.streams {
 		return []bench.Setup{bench.Local}, nil
 	}
 	profiles, err := selection("-profiles", o.profiles, []string{bench.Local.Profile(), bench.Cloud.Profile()})
 	if err != nil {
 		return nil, err
+	}
+	if o.streams {
+		profiles = []string{bench.Local.Profile()}
 	}
 	sizes, err := selection("-nodes", o.nodes, []string{strconv.Itoa(bench.Nodes), "1"})
 	if err != nil {
@@ -65,7 +68,7 @@ func selectBrokers(o options) ([]string, error) {
 		return []string{bench.IDWarren}, nil
 	}
 	known := slices.DeleteFunc(bench.BrokerIDs(), func(id string) bool { return o.curves && id == bench.IDClassic })
-	if o.protocols {
+	if o.protocols || o.streams {
 		known = []string{bench.IDRabbitMQ, bench.IDBefore, bench.IDWarren}
 	}
 	ids, err := selection("-brokers", o.brokers, known)
