@@ -9,6 +9,7 @@ import (
 type segmentIndex struct {
 	last    uint64                  // the highest number ever assigned; the only replicated field
 	places  map[uint64]segmentPlace // by the numbers of committed and pending segments
+	recent  []uint64                // numbers of all pending segments, and of some that no longer are
 	changes uint64
 }
 
@@ -28,12 +29,25 @@ func (x *segmentIndex) add(q *Queue, s *Segment) {
 		x.places = make(map[uint64]segmentPlace)
 	}
 	x.places[s.Number] = segmentPlace{q, s.First}
+	x.recent = slices.DeleteFunc(append(x.recent, s.Number), func(number uint64) bool { return x.pending(number) == nil })
 	x.changes++
 }
 
 func (x *segmentIndex) remove(number uint64) {
 	delete(x.places, number)
 	x.changes++
+}
+
+// pending returns the pending segment with the given number, or nil.
+func (x *segmentIndex) pending(number uint64) *file {
+	place, ok := x.places[number]
+	if !ok {
+		return nil
+	}
+	if f := place.queue.stream.archive.pending; f != nil && f.Number == number {
+		return f
+	}
+	return nil
 }
 
 // committed returns the committed segment with the given number, or nil.
@@ -67,10 +81,10 @@ func (s *State) Segments() []Segment {
 	return list
 }
 
-// PendingSegments lists the group's pending segments by number. See Queue.PendingSegment. The cost is O(segments).
+// PendingSegments lists the group's pending segments by number. See Queue.PendingSegment. The cost does not depend on the committed ones.
 func (s *State) PendingSegments() (list []Segment) {
-	for number, place := range s.segments.places {
-		if pending := place.queue.stream.archive.pending; pending != nil && pending.Number == number {
+	for _, number := range s.segments.recent {
+		if pending := s.segments.pending(number); pending != nil {
 			list = append(list, pending.Segment)
 		}
 	}

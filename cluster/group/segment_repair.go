@@ -22,6 +22,10 @@ const segmentGrace = 10 * time.Second
 const (
 	segmentRepairWait = 10 * time.Second // how long a backup waits for the repair of a file
 	segmentPoll       = 100 * time.Millisecond
+	// A change of the segments makes a scan check all files after fullScanEvery, or if the numbers have advanced by more than maxNewSegments.
+	// A forced recovery skips many numbers.
+	fullScanEvery  = time.Minute
+	maxNewSegments = 1024
 )
 
 // SegmentRepairConfig configures the repair of segment files. All fields are optional.
@@ -63,16 +67,23 @@ type segmentRepairer struct {
 	files  *streamfile.Store
 	checks moveChecks
 
-	mu      sync.Mutex // taken before fsm.mu
-	version scanVersion
-	listed  []uint64          // numbers of the segments at the last scan, ascending
-	missing []*missingSegment // ascending by number
+	mu         sync.Mutex // taken before fsm.mu
+	version    scanVersion
+	scannedAll time.Time
+	missing    []*missingSegment // ascending by number
 }
 
-// scanVersion changes whenever a scan could find other files missing.
+// scanVersion describes the state and the store at a scan. It changes whenever a scan could find other files missing.
 type scanVersion struct {
 	state            *queue.State // a restored snapshot replaces it
-	changes, corrupt uint64
+	changes, damaged uint64
+	last             uint64 // the highest segment number
+	pending          []queue.Segment
+}
+
+// precedesCommit reports whether a segment was not committed yet at the scan.
+func (v *scanVersion) precedesCommit(number uint64) bool {
+	return number > v.last || slices.ContainsFunc(v.pending, func(s queue.Segment) bool { return s.Number == number })
 }
 
 // missingSegment is a committed segment without an intact local file.
@@ -119,34 +130,62 @@ func (g *Group) isNewest(segment *queue.Segment) bool {
 	return !later
 }
 
-// scan returns the missing segments. Unless "all" is set, it checks every file only if the state or the number of corrupt files has changed.
+// scan returns the missing segments. Listing all segments holds the state lock for long, so a change of the state usually checks only the
+// new and the missing ones, unless "all" is set.
 func (r *segmentRepairer) scan(all bool) []*missingSegment {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now := scanVersion{corrupt: r.files.Usage().Corrupt}
+	before, now := &r.version, scanVersion{damaged: r.files.Usage().Damaged}
 	var segments []queue.Segment
 	var applied uint64
+	changed := false
 	r.group.Locked(func(s *queue.State) {
-		now.state, now.changes, applied = s, s.SegmentChanges(), r.group.fsm.last
-		all = all || now != r.version
-		if all {
-			segments = s.Segments()
+		now.state, now.changes, now.last, applied = s, s.SegmentChanges(), s.LastSegment(), r.group.fsm.last
+		all = all || now.state != before.state || now.damaged != before.damaged
+		changed = all || now.changes != before.changes
+		if !changed {
+			return
+		}
+		now.pending = s.PendingSegments()
+		if all || now.last-before.last > maxNewSegments || time.Since(r.scannedAll) > fullScanEvery {
+			segments, r.scannedAll = s.Segments(), time.Now()
+		} else {
+			segments = r.newAndMissingLocked(s)
 		}
 	})
-	if all {
-		r.compareLocked(segments, applied, now.state == r.version.state)
+	if changed {
+		r.compareLocked(segments, applied, now.state == before.state)
 		r.version = now
 	}
 	r.missing = slices.DeleteFunc(r.missing, func(m *missingSegment) bool { return r.files.Has(m.id) })
 	return slices.Clone(r.missing)
 }
 
+// newAndMissingLocked lists, by number, the segments that were missing at the last scan or have been committed since.
+func (r *segmentRepairer) newAndMissingLocked(s *queue.State) (segments []queue.Segment) {
+	var numbers []uint64
+	for _, m := range r.missing {
+		numbers = append(numbers, m.Number)
+	}
+	for _, pending := range r.version.pending {
+		numbers = append(numbers, pending.Number)
+	}
+	for number := r.version.last + 1; number <= s.LastSegment(); number++ {
+		numbers = append(numbers, number)
+	}
+	slices.Sort(numbers)
+	for _, number := range numbers {
+		if segment, committed := s.Segment(number); committed {
+			segments = append(segments, segment)
+		}
+	}
+	return segments
+}
+
 // compareLocked finds the segments without a file. sameState is false after a restart or a snapshot, when no segment gets segmentGrace.
 func (r *segmentRepairer) compareLocked(segments []queue.Segment, applied uint64, sameState bool) {
 	var missing []*missingSegment
-	listed := make([]uint64, len(segments))
-	for i, s := range segments {
-		listed[i] = s.Number
+	for _, s := range segments {
 		id := streamfile.IDOf(r.group.id, &s)
 		if r.files.Has(id) {
 			continue
@@ -157,12 +196,12 @@ func (r *segmentRepairer) compareLocked(segments []queue.Segment, applied uint64
 			continue
 		}
 		m := &missingSegment{Segment: s, id: id, applied: applied}
-		if _, old := slices.BinarySearch(r.listed, s.Number); sameState && !old {
+		if sameState && r.version.precedesCommit(s.Number) {
 			m.countsFrom = time.Now().Add(segmentGrace)
 		}
 		missing = append(missing, m)
 	}
-	r.listed, r.missing = listed, missing
+	r.missing = missing
 }
 
 // run repairs and scrubs files until ctx ends.
@@ -170,10 +209,10 @@ func (r *segmentRepairer) run(ctx context.Context) {
 	var scrubbing sync.WaitGroup
 	defer scrubbing.Wait()
 	scrubbing.Go(func() { r.scrub(ctx) })
-	logged, signaled := "", true
+	logged := ""
 	for {
 		var retry <-chan time.Time
-		missing := r.scan(signaled)
+		missing := r.scan(false)
 		err := r.repairAll(ctx, missing)
 		switch {
 		case ctx.Err() != nil:
@@ -191,9 +230,7 @@ func (r *segmentRepairer) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-retry:
-			signaled = false
 		case <-r.group.streams.wanted:
-			signaled = true
 		}
 	}
 }

@@ -63,6 +63,7 @@ type file struct {
 type Usage struct {
 	Files, Bytes uint64
 	Corrupt      uint64 // files that are known to be corrupt
+	Damaged      uint64 // files that were found missing or corrupt since Open
 	ReadBytes    uint64 // total since Open
 }
 
@@ -249,6 +250,9 @@ func (s *Store) failed(f *file, err error) error {
 	case current && errors.Is(err, ErrCorrupt) && !f.corrupt:
 		s.usage.Corrupt++
 		f.corrupt, found = true, true
+	}
+	if found {
+		s.usage.Damaged++
 	}
 	s.mu.Unlock()
 	err = fmt.Errorf("%s: %w", f.id, err)
