@@ -3,8 +3,7 @@
 //
 // # Front ends and codecs
 //
-//   - protocol: the front ends for AMQP 0-9-1, AMQP 1.0, MQTT, STOMP and XMPP
-//   - internal/stream, internal/streamentry: the front end for the stream protocol, and the conversion of its entries
+//   - protocol: the front ends for AMQP 0-9-1, AMQP 1.0, MQTT, STOMP and XMPP; the stream protocol is in internal/stream
 //   - wire, wire10: the codecs of AMQP 0-9-1 and AMQP 1.0
 //   - message, format10: stored messages and their conversion between protocols
 //   - listener, tlsfiles: client listeners and their TLS configuration
