@@ -75,6 +75,9 @@ func nodeFlags(cfg Config) (flags []string) {
 	if cfg.uses(workload.MQTT) || cfg.uses(workload.Seams) {
 		flags = append(flags, "--mqtt-listen", ":"+workload.MQTTPort)
 	}
+	if cfg.uses(workload.Streams) {
+		flags = append(flags, "--stream-listen", ":"+workload.StreamPort)
+	}
 	return flags
 }
 
@@ -211,6 +214,8 @@ func (c *campaign) checkpoint(ctx context.Context, limit time.Duration, e histor
 func (c *campaign) drain(ctx context.Context) error {
 	c.clients.Drain()
 	c.abortOn(c.checkpoint(ctx, drainLimit, history.Event{Final: true}))
+	c.abortOn(c.clients.AuditStreams(ctx))
+	c.abortOn(c.clients.AuditStreamFiles(ctx, func(node int) ([]string, error) { return c.bed.Nodes[node-1].Disk.StreamFiles() }))
 
 	// The polls below wait for the cluster to settle, but a timeout is not an error here. The last sample goes into the history either way,
 	// and the history checks decide whether it is a violation.

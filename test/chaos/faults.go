@@ -51,6 +51,8 @@ func faultKinds() []faultKind {
 		{"bit-flip", 2, 0, s, 1, killed, bitFlip("log/*.seg")},
 		{"bit-flip-metadata", 1, 0, s, 1, killed, bitFlip("meta/*.db")},
 		{"bit-flip-old", 2, s, 2 * s, 1, none, bitFlipOld},
+		{"bit-flip-stream", 2, 0, s, 1, killed, damageStreamFile(flipStreamFile)},
+		{"stream-file-loss", 1, 0, s, 1, killed, damageStreamFile(deleteStreamFile)},
 		{clockStepName, 3, 3 * s, 6 * s, 0, none, clockStep},
 		{"metadata-lag", 2, 6 * s, 9 * s, all, none, metadataLag},
 		{"wipe", 1, 0, 2 * s, 1, killed, wipe},

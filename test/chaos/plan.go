@@ -56,7 +56,7 @@ func plan(seed uint64, nodes int, kinds []faultKind) iter.Seq[plannedFault] {
 	}
 }
 
-// corruptNode is the ID of the node whose log may hold undetected corruption, or 0. A flipped bit in a sealed segment is found only by a
+// corruptNode is the ID of the node whose log or segment files may hold undetected corruption, or 0. A flipped bit in a sealed segment is found only by a
 // later read or scrub, not at startup. Until then, faults that destroy data must hit only this node. Damaging a second replica would leave
 // a group without an intact majority, and the group would need a forced recovery.
 type corruptNode int
@@ -73,7 +73,7 @@ func (n *corruptNode) aim(k faultKind, order []int) {
 	switch {
 	case wipes:
 		*n = 0
-	case k.name == "bit-flip", k.name == "bit-flip-old":
+	case k.name == "bit-flip", k.name == "bit-flip-old", k.name == "bit-flip-stream":
 		*n = corruptNode(order[0] + 1)
 	}
 }

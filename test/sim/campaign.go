@@ -87,6 +87,8 @@ type campaign struct {
 	running sync.WaitGroup // the clients
 	// replayLogs makes the campaign replay the first machine's Raft logs and compare them with the history. Log truncation must be off.
 	replayLogs bool
+	// afterClients, if set, runs when the clients have stopped. It can add events to the history.
+	afterClients func()
 }
 
 // Campaign generates fault episodes from seed and injects them while the named test/chaos workloads run. It must be called in a synctest
@@ -148,7 +150,7 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 		hosts = append(hosts, m.host)
 	}
 	k.clients = workload.New(k.rec, hosts, c.protocols, seed)
-	k.clients.Lateness = time.Second
+	k.clients.Lateness, k.clients.StreamSizes = time.Second, streamSizes
 	k.clients.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return c.network.Dialer("clients")(ctx, addr)
 	}
@@ -168,6 +170,9 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	k.drain(ctx)
 	stop()
 	k.running.Wait()
+	if k.afterClients != nil {
+		k.afterClients()
+	}
 	if k.raw != nil {
 		k.checkRawHistory()
 	}
@@ -182,6 +187,9 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	summary := fmt.Sprintf("%d events in %v", len(events), k.rec.Now())
 	if seams := history.MeasureSeams(events); seams.Rounds > 0 {
 		summary += fmt.Sprintf(" on %d nodes, %s", len(c.Machines), seams)
+	}
+	if streams := history.MeasureStreams(events); streams.Reads > 0 {
+		summary += fmt.Sprintf(", streams: %s", streams)
 	}
 	if len(c.Failed()) == 0 {
 		return summary
@@ -261,6 +269,7 @@ func (k *campaign) drain(ctx context.Context) {
 	}
 	k.clients.Drain()
 	k.checkpoint(true)
+	k.auditStreams(ctx)
 	var depths map[string]int
 	var err error
 	empty := k.c.Await(catchUpTime, "the queues are empty", func() bool {

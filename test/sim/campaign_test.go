@@ -19,6 +19,7 @@ var (
 	protocolCampaigns = flag.Int("protocol-campaigns", defaultProtocolCampaigns, "how many campaigns with the AMQP 1.0, STOMP and MQTT workloads to run")
 	featureCampaigns  = flag.Int("feature-campaigns", defaultFeatureCampaigns, "how many campaigns with the feature workloads to run")
 	seamCampaigns     = flag.Int("seam-campaigns", 8, "how many campaigns with the seam workload to run")
+	streamsEvery      = flag.Uint64("streams-every", 3, "add the streams workload to the seam campaigns whose seed is divisible by this number; 0 for none")
 	onlyFeatures      = flag.String("features", strings.Join(workload.Features(), ","), "the comma-separated workloads of TestFeatureCampaigns")
 	onlyFault         = flag.String("fault", "", "begin every episode of a campaign with this kind of fault")
 )
@@ -42,7 +43,9 @@ func TestFeatureCampaigns(t *testing.T) {
 }
 
 func TestSeamCampaigns(t *testing.T) {
-	runSeeds(t, *seamCampaigns, func(t testing.TB, seed uint64, trace bool) { SeamCampaign(t, seed, *onlyFault, trace) })
+	runSeeds(t, *seamCampaigns, func(t testing.TB, seed uint64, trace bool) {
+		SeamCampaign(t, seed, *onlyFault, *streamsEvery > 0 && seed%*streamsEvery == 0, trace)
+	})
 }
 
 func runCampaigns(t *testing.T, count int, workloads ...string) {

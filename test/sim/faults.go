@@ -160,6 +160,8 @@ func (c *Cluster) Inject(f Fault) {
 		time.Sleep(clockSettleTime)
 	case "oldflip":
 		m.flipSealed(f)
+	case "fileflip", "fileloss":
+		m.damageStreamFile(f)
 	case "metalag":
 		c.returnWithOldMetadata(f)
 	case "pause":

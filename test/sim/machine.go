@@ -302,6 +302,9 @@ func (m *Machine) config(p *process) node.Config {
 	if slices.Contains(m.c.protocols, workload.MQTT) {
 		cfg.Protocols.MQTT.Listen = m.host + mqttPort
 	}
+	if slices.Contains(m.c.protocols, workload.Streams) {
+		cfg.Protocols.Stream.Listen, cfg.World.SegmentLimits = m.host+":"+workload.StreamPort, streamSegmentLimits
+	}
 	if m.c.serveHTTP {
 		cfg.Management.Listen = m.host + ":" + workload.HTTPPort
 	}

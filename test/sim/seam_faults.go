@@ -10,6 +10,9 @@ import (
 // seamKinds lists the faults that only the feature interaction ("seam") campaigns inject.
 var seamKinds = []string{"clockstep", "oldflip", "metalag"}
 
+// streamKinds lists the faults that damage or remove segment files. Campaigns with the streams workload inject them more often.
+var streamKinds = []string{"fileflip", "fileloss", "wipe"}
+
 // clockSettleTime is the pause between two clock faults, which lets the nodes measure each other's clocks again. Without it, a node could
 // still count the first clock as skewed when the second one jumps, and conclude that a majority of clocks are skewed.
 const clockSettleTime = 4 * time.Second
@@ -19,13 +22,16 @@ const seamEpisodes = 2
 
 // drawSeamEpisodes is like drawEpisodes, but replaces 1 in 3 episodes with a fault from seamKinds. If kind is not empty, every episode
 // begins with a fault of that kind.
-func drawSeamEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode, err error) {
+func drawSeamEpisodes(rng *rand.Rand, machines int, kind string, streams bool) (episodes []episode, err error) {
 	for range seamEpisodes {
 		first := kind
+		if first == "" && streams && rng.IntN(4) == 0 {
+			first = streamKinds[rng.IntN(len(streamKinds))]
+		}
 		if first == "" && rng.IntN(3) == 0 {
 			first = seamKinds[rng.IntN(len(seamKinds))]
 		}
-		if slices.Contains(seamKinds, first) {
+		if slices.Contains(seamKinds, first) || slices.Contains(streamKinds, first) {
 			episodes = append(episodes, drawSeamEpisode(rng, machines, first))
 			continue
 		}

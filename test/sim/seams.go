@@ -20,7 +20,8 @@ const (
 
 // SeamCampaign runs one round of the feature interaction ("seam") workload, with faults generated from seed. It must be called in a
 // synctest bubble. Every eighth seed uses five nodes. If kind is not empty, every fault episode begins with a fault of that kind.
-func SeamCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
+// If streams is true, the streams workload runs too.
+func SeamCampaign(tb testing.TB, seed uint64, kind string, streams, trace bool) {
 	machines := 3
 	if seed%8 == 0 {
 		machines = 5
@@ -29,6 +30,9 @@ func SeamCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
 	defer c.Close()
 	rng := rand.New(rand.NewPCG(seed, 3))
 	c.protocols, c.serveHTTP, c.stallTimeout = []string{workload.Seams}, true, scheduleStallTimeout
+	if streams {
+		c.protocols = append(c.protocols, workload.Streams)
+	}
 	c.groupsPerNode = 1 // makes queues share groups, and avoids simulating idle groups
 	c.pollPeriod = 500 * time.Millisecond
 	c.configure = func(cfg *node.Config) {
@@ -44,7 +48,7 @@ func SeamCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
 			m.SlowDisk(time.Duration(5+rng.IntN(30)) * time.Millisecond)
 		}
 	}
-	episodes, err := drawSeamEpisodes(rng, machines, kind)
+	episodes, err := drawSeamEpisodes(rng, machines, kind, streams)
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -39,6 +39,8 @@ const (
 	NotLinearizable   Kind = "not-linearizable"
 	WrongPace         Kind = "wrong-pace"
 	WrongLedger       Kind = "wrong-ledger"
+	WrongTracking     Kind = "wrong-tracking"
+	WrongFiles        Kind = "wrong-segment-files"
 	Diverged          Kind = "digests-differ"
 	Crashed           Kind = "unexplained-exit"
 	Incomplete        Kind = "incomplete"
@@ -69,6 +71,7 @@ func Check(events []Event) []Violation {
 		checkExactlyOnce(events, final), checkSessionOrder(events, final), checkSessions(events), checkRetained(events, final),
 		checkStoredOnce(events), checkTransactions(events, final), checkKeyOrder(events, final), checkKeyOwners(events, final),
 		checkSchedules(events, final), checkBrowsers(events, final), checkPauses(events, final), checkRates(events, final), checkCapacities(events, final),
+		checkStreamWorkload(events, final),
 		checkSeams(events), checkSeamCoverage(events), checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events),
 	)
 	slices.SortFunc(found, func(a, b Violation) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Detail, b.Detail)) })

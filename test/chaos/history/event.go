@@ -131,6 +131,12 @@ type Event struct {
 	Settings *Settings     `json:"settings,omitempty"`
 	Counts   *Counts       `json:"counts,omitempty"`
 
+	// Fields for the streams workload, which also uses Target and Counts.
+	From      Position     `json:"from,omitempty"`
+	Timestamp int64        `json:"timestamp,omitempty"` // Unix milliseconds on the broker's clock
+	Stream    *StreamRules `json:"stream,omitempty"`
+	Files     [][]string   `json:"files,omitempty"` // indexed by node number minus 1
+
 	Rules     *Rules     `json:"rules,omitempty"`
 	Operation *Operation `json:"operation,omitempty"`
 	Replicas  []Replica  `json:"replicas,omitempty"`

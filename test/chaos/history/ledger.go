@@ -25,12 +25,13 @@ type copyID struct {
 func (e Event) copy() copyID { return copyID{e.message(), e.Queue} }
 
 type message struct {
-	node      int
-	sent      time.Duration
-	queues    []string
-	confirmed bool
-	key       string
-	due       time.Duration // latest due time requested for the message
+	node        int
+	sent        time.Duration
+	queues      []string
+	confirmed   bool
+	confirmedAt time.Duration
+	key         string
+	due         time.Duration // latest due time requested for the message
 }
 
 // progress tracks one publisher. It holds the send times of the newest confirmed message and the newest delivered message.
@@ -56,6 +57,7 @@ type Ledger struct {
 	delivered  map[copyID]bool
 	owed       map[copyID]bool // confirmed and not delivered
 	lostQueues map[string]bool
+	trimmed    map[string]bool                  // streams with retention
 	open       map[copyID]time.Duration         // start times of open QoS 2 handshakes; copyID.queue is "" on the publisher's side
 	lastRead   map[retainedReader]time.Duration // start time of each reader's newest successful subscription
 }
@@ -65,7 +67,7 @@ func NewLedger() *Ledger {
 	return &Ledger{
 		rules: map[string]Rules{}, publishers: map[string]*progress{}, messages: map[messageID]*message{},
 		unanswered: map[messageID]bool{}, delivered: map[copyID]bool{}, owed: map[copyID]bool{}, lostQueues: map[string]bool{},
-		open: map[copyID]time.Duration{}, lastRead: map[retainedReader]time.Duration{},
+		open: map[copyID]time.Duration{}, lastRead: map[retainedReader]time.Duration{}, trimmed: map[string]bool{},
 	}
 }
 
@@ -99,7 +101,7 @@ func (l *Ledger) Apply(e Event) {
 			return
 		}
 		delete(l.unanswered, e.message())
-		m.confirmed = true
+		m.confirmed, m.confirmedAt = true, e.At
 		for _, q := range m.queues {
 			if c := (copyID{e.message(), q}); !l.delivered[c] {
 				l.owed[c] = true
@@ -108,7 +110,17 @@ func (l *Ledger) Apply(e Event) {
 		if p != nil {
 			p.confirmed = max(p.confirmed, m.sent)
 		}
-	case Deliver:
+	case StreamDeclare:
+		l.trimmed[e.Target] = e.Stream.Keeps > 0
+	case Deliver, StreamRead:
+		if e.Type == StreamRead && e.Queue != e.Target && (m == nil || !slices.Contains(m.queues, e.Queue)) {
+			return // a replay, which is owed nothing
+		}
+		// Retention may have removed the earlier messages. stream.checkStep checks that it was allowed to.
+		for c := e.copy(); l.trimmed[e.Queue] && c.seq > 0 && !l.delivered[c]; c.seq-- {
+			l.delivered[c] = true
+			delete(l.owed, c)
+		}
 		l.delivered[e.copy()] = true
 		delete(l.owed, e.copy())
 		if p != nil && m != nil {

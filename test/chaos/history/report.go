@@ -22,13 +22,14 @@ type Report struct {
 	Flagged    int          `json:"redelivered"`
 	Operations int          `json:"metadata_operations"`
 	Seams      SeamStats    `json:"seams"`
+	Streams    StreamStats  `json:"streams"`
 	Kinds      []FaultStats `json:"fault_kinds"`
 	Violations []Violation  `json:"violations"`
 }
 
 // Judge checks and measures a history.
 func Judge(events []Event) *Report {
-	r := &Report{Seams: MeasureSeams(events), Kinds: measureFaults(events), Violations: Check(events)}
+	r := &Report{Seams: MeasureSeams(events), Streams: MeasureStreams(events), Kinds: measureFaults(events), Violations: Check(events)}
 	r.Passed = len(r.Violations) == 0
 	counts := map[Type]int{}
 	for _, e := range events {
@@ -52,6 +53,9 @@ func (r *Report) String() string {
 		r.Faults, r.Seconds, r.Published, r.Confirmed, r.Delivered, r.Flagged, r.Operations)
 	if r.Seams.Rounds > 0 {
 		fmt.Fprintf(&b, "Seam workload: %s\n\n", r.Seams)
+	}
+	if r.Streams.Reads > 0 {
+		fmt.Fprintf(&b, "Streams workload: %s\n\n", r.Streams)
 	}
 	b.WriteString("Longest gaps in seconds. Targets are in parentheses and do not affect the result.\n")
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)

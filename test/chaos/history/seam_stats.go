@@ -20,7 +20,7 @@ func MeasureSeams(events []Event) SeamStats {
 	for _, e := range events {
 		s.Rounds = max(s.Rounds, e.Round)
 		switch {
-		case e.Counts != nil:
+		case e.Type == SeamAudit && e.Counts != nil:
 			s.add(e.Counts)
 		case e.Round == 0 || e.Outcome != OK:
 		case e.Type == SeamPublish:

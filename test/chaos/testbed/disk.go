@@ -165,6 +165,21 @@ func (d *Disk) OldestSegment() (string, error) {
 	return names[0], nil
 }
 
+// StreamsDir is the directory of the streams' segment files, relative to the data directory.
+const StreamsDir = "log/streams"
+
+// StreamFiles returns the names in StreamsDir.
+func (d *Disk) StreamFiles() (names []string, err error) {
+	entries, err := os.ReadDir(filepath.Join(d.DataDir(), StreamsDir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names, err
+}
+
 // FlipBit flips one random bit in the files matching pattern, and returns the bit's location. The pattern is relative to the data
 // directory. FlipBit skips zero bytes, because most of them are preallocated space.
 func (d *Disk) FlipBit(rng *rand.Rand, pattern string) (string, error) {

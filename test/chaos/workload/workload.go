@@ -1,6 +1,6 @@
-// Package workload runs the AMQP 0-9-1, AMQP 1.0, STOMP and MQTT clients of a chaos campaign. It records their observations but does not
-// check them. Each long-lived AMQP client stays on one node, so that its connection is used before, during and after a fault. MQTT clients,
-// STOMP consumers and AMQP 1.0 consumers move between nodes.
+// Package workload runs the AMQP 0-9-1, AMQP 1.0, STOMP, MQTT and stream clients of a chaos campaign. It records their observations but does
+// not check them. Each long-lived AMQP client stays on one node, so that its connection is used before, during and after a fault. MQTT
+// clients, STOMP consumers, AMQP 1.0 consumers and some stream clients move between nodes.
 package workload
 
 import (
@@ -20,10 +20,11 @@ import (
 
 // The workloads that test a protocol.
 const (
-	AMQP   = "amqp"
-	AMQP10 = "amqp10"
-	STOMP  = "stomp"
-	MQTT   = "mqtt"
+	AMQP    = "amqp"
+	AMQP10  = "amqp10"
+	STOMP   = "stomp"
+	MQTT    = "mqtt"
+	Streams = "streams"
 )
 
 // Seams is the workload that combines features and protocols. See SeamRound.
@@ -33,15 +34,21 @@ const Seams = "seams"
 const Metadata = "metadata"
 
 // Names lists all workloads.
-func Names() []string { return append([]string{AMQP, AMQP10, STOMP, MQTT, Seams}, Features()...) }
+func Names() []string {
+	return append([]string{AMQP, AMQP10, STOMP, MQTT, Streams, Seams}, Features()...)
+}
 
 // The ports that the nodes must listen on.
 const (
-	amqpPort  = "5672"
-	STOMPPort = "61613"
-	MQTTPort  = "1883"
-	HTTPPort  = "15672"
+	amqpPort   = "5672"
+	STOMPPort  = "61613"
+	MQTTPort   = "1883"
+	StreamPort = "5552"
+	HTTPPort   = "15672"
 )
+
+// StreamFileSuffix ends the name of a complete segment file.
+const StreamFileSuffix = ".stream"
 
 // Clients is the set of all workloads.
 type Clients struct {
@@ -52,6 +59,8 @@ type Clients struct {
 	Lateness time.Duration
 	// Volume is set by test/proof before it calls Declare.
 	Volume Volume
+	// StreamSizes default to the smallest segment files that a real node writes. The simulator lowers them before calling Declare.
+	StreamSizes StreamSizes
 
 	rec       *history.Recorder
 	hosts     []string
@@ -60,13 +69,17 @@ type Clients struct {
 
 	queues        []queue
 	features      []feature
+	streams       *streamWorkload // nil unless the streams workload is in use
 	subscriptions atomic.Int64
 	stopping      chan struct{} // closed when the final drain starts; clients then begin no new work
 }
 
 // New returns the clients for the named workloads. hosts lists the nodes' addresses, starting with node 1.
 func New(rec *history.Recorder, hosts, workloads []string, seed uint64) *Clients {
-	return &Clients{Dial: new(net.Dialer).DialContext, Lateness: defaultLateness, rec: rec, hosts: hosts, workloads: workloads, seed: seed, stopping: make(chan struct{})}
+	return &Clients{
+		Dial: new(net.Dialer).DialContext, Lateness: defaultLateness, StreamSizes: StreamSizes{File: 1 << 20, Large: 32 << 10},
+		rec: rec, hosts: hosts, workloads: workloads, seed: seed, stopping: make(chan struct{}),
+	}
 }
 
 func (c *Clients) uses(workload string) bool { return slices.Contains(c.workloads, workload) }
@@ -84,6 +97,10 @@ func (c *Clients) Declare(ctx context.Context) error {
 			selected := f.build(c)
 			c.features, c.queues = append(c.features, selected), append(c.queues, selected.queues...)
 		}
+	}
+	if c.uses(Streams) {
+		streams := c.streamFeature()
+		c.features, c.queues = append(c.features, streams), append(c.queues, streams.queues...)
 	}
 	for _, q := range c.queues {
 		if err := c.createVHost(ctx, q.vhost); err != nil {
