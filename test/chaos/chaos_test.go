@@ -16,7 +16,7 @@ import (
 
 var (
 	duration = flag.Duration("campaign", 0, "run TestCampaign for this long")
-	seed     = flag.Uint64("seed", 5495, "seed of TestCampaign; the default starts with a wide range of faults")
+	seed     = flag.Uint64("seed", 138061, "seed of TestCampaign; the default starts with a wide range of faults")
 	released = flag.String("released", "", "run TestCatchesKnownBugs against the program at this absolute `path`, built from commit 820c1b9")
 )
 
