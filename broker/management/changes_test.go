@@ -42,6 +42,8 @@ var exampleBodies = map[string]string{
 	"PUT /api/topic-permissions/":                                 `{"exchange":"x","write":"^a","read":"^b"}`,
 	"PUT /api/vhost-limits/":                                      `{"value":9}`,
 	"PUT /api/user-limits/":                                       `{"value":9}`,
+	"PUT /api/stream/super-streams/":                              `{"partitions":2}`,
+	"PUT /api/warren/streams/":                                    `{"offset":0}`,
 	"PUT /api/exchanges/":                                         `{"type":"topic","durable":true}`,
 	"PUT /api/queues/{vhost}/{queue}":                             `{"durable":true,"arguments":{"x-max-length":7}}`,
 	"PUT /api/queues/{vhost}/{queue}/scheduled":                   `{"deliver_at":1700000000000}`,
@@ -125,7 +127,7 @@ func changesOf(t *testing.T, r api.Endpoint) (all []change) {
 		w.federate()
 	}
 	path, body := examplePath(r), exampleBody(r)
-	if r.Method == http.MethodPut { // delete the existing object, so that the PUT creates it
+	if r.Method == http.MethodPut && !strings.Contains(path, "/offsets/") { // delete the existing object, so that the PUT creates it
 		w.ask(http.MethodDelete, path, "")
 	}
 	if queue, ok := strings.CutSuffix(path, "/resume"); ok {

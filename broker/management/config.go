@@ -134,6 +134,7 @@ type Config struct {
 	Observer    Observer
 	Local       Local
 	MQTT        MQTT             // optional
+	Streams     Streams          // optional
 	Capture     CaptureFunc      // for backups; optional
 	Cut         CutFunc          // used instead of Capture to back up several queues at the same instant; optional
 	Restore     *restore.Service // optional

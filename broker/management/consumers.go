@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/streams"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
@@ -71,12 +72,15 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 			Number: i.Channel, User: i.Connection.User, ConnectionName: i.Connection.Name, Node: node,
 		},
 	}
-	if i.Channel != 0 { // MQTT and AMQP 1.0 have no channels
+	if i.Channel != 0 { // MQTT, AMQP 1.0 and the stream protocol have no channels
 		c.ChannelDetails.Name = (&core.ChannelInfo{Connection: i.Connection, Number: i.Channel}).Name()
 	}
 	c.ChannelDetails.PeerHost, c.ChannelDetails.PeerPort = hostPort(i.Connection.Peer)
 	switch {
 	case i.Browse:
+	case i.Connection.Protocol == streamProtocol:
+		c.StreamName, _ = i.Arguments["name"].(string)
+		c.Active, c.ActivityStatus = i.Active, streams.ActivityStatus(i.Arguments["single-active-consumer"] == "true", i.Active)
 	case s.SingleActive && i.Active:
 		c.ActivityStatus = "single_active"
 	case s.SingleActive:

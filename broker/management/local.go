@@ -63,6 +63,10 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 		list = api.Objects(s.cfg.Logger, local.Sessions(req.Name))
 	case nodequery.Consumers:
 		list = api.Objects(s.cfg.Logger, local.Consumers(req.Name))
+	case nodequery.StreamClients:
+		list = api.Objects(s.cfg.Logger, s.cfg.Streams.localClients(s.cfg.Nodes.Self(), req))
+	case nodequery.StreamLags:
+		list = api.Objects(s.cfg.Logger, s.cfg.Streams.localLags(req))
 	case nodequery.Memory:
 		list = api.Objects(s.cfg.Logger, []Memory{local.Memory()})
 	case nodequery.Node:

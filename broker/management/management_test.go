@@ -39,6 +39,7 @@ type world struct {
 	topics       []auth.TopicPermission
 	clients      []Connection
 	consumers    []Consumer
+	streams      fakeStreams
 	channels     []Channel
 	amqpSessions []Session
 	all          []observe.Queue // the result of AllQueues, if set
@@ -95,7 +96,7 @@ func newWorld(t testing.TB) *world {
 	var err error
 	w.server, err = New(Config{
 		Definitions: w, Access: w, Queues: w, Clients: w, Nodes: w, Door: w, Messages: w, Replicas: &w.replicas, Balancer: &w.balancer, Authenticator: checker, Local: local{w}, Observer: w,
-		MQTT: testMQTT(), Firehose: new(tracedVHosts),
+		MQTT: testMQTT(), Streams: w.streams.config(), Firehose: new(tracedVHosts),
 		Health: func() Health { return w.health }, Logger: slog.New(slog.NewTextHandler(&w.log, nil)),
 	})
 	if err != nil {

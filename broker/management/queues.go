@@ -160,6 +160,8 @@ type queueDetails struct {
 	NextRetry    int64            `json:"next_delayed_at,omitempty"` // when the next delayed retry is due, in Unix ms
 	LastRetry    int64            `json:"last_delayed_at,omitempty"`
 	*delayedJSON                  // messages in a retry delay, plus all messages held by the delayed message exchanges that route to this queue
+
+	*streamJSON
 }
 
 // delayedJSON counts delayed messages.
@@ -281,7 +283,7 @@ func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params
 	details := queueDetails{ConsumerDetails: s.clients.consumersOf(r.Context(), &q), Incoming: []any{}, Deliveries: []any{}, OpenFiles: make(map[string]int),
 		delayedJSON: s.delayed(r.Context(), s.delaysFor(&q), sampling)}
 	for _, c := range details.ConsumerDetails {
-		if c.ActivityStatus == "single_active" {
+		if c.ActivityStatus == "single_active" && !q.Stream() { // a stream has one active consumer per group
 			details.SingleActive = &c.Tag
 		}
 		if c.Exclusive {
@@ -292,6 +294,7 @@ func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params
 		details.Returns, details.Latency = classesOf(f.from.Returns[:], leader.ReturnBounds[:]), float64(f.from.Latency)/float64(time.Millisecond)
 		details.Publishers, details.ReadyAgain, details.ByPriority = f.publishers, f.from.Returned, f.from.Priorities
 		details.NextRetry, details.LastRetry = api.Milliseconds(f.from.NextRetry), api.Milliseconds(f.from.LastRetry)
+		details.streamJSON = describeStream(f.from.Stream, details.ConsumerDetails)
 		if s.retries(&q) {
 			if details.delayedJSON == nil {
 				details.delayedJSON = new(delayedJSON)

@@ -79,6 +79,7 @@ func populatedWorld(t *testing.T) *world {
 		{`PUT /api/vhost-limits/%2F/max-queues {"value":9}`, 204, ""},
 		{`PUT /api/user-limits/u/max-channels {"value":9}`, 204, ""},
 	})
+	w.addStream("/", "s", "u", "c2", "p")
 	return w
 }
 
@@ -97,6 +98,12 @@ func examplePath(r api.Endpoint) string {
 		return r.Pattern + "?text=exchange.created" // select one event type, because each type has different fields
 	case r.Pattern == "/api/warren/messages/{vhost}":
 		return "/api/warren/messages/%2F?message_id=m&queue=deleted"
+	case strings.HasPrefix(r.Pattern, "/api/stream/connections/"):
+		values["name"] = "c2"
+	case strings.HasPrefix(r.Pattern, "/api/warren/super-streams/"):
+		values["name"] = "x"
+	case strings.HasPrefix(r.Pattern, "/api/stream/"), strings.HasPrefix(r.Pattern, "/api/warren/streams/"):
+		values["queue"] = "s"
 	case strings.HasPrefix(r.Pattern, "/api/connections/"):
 		values["name"] = "c1"
 	case strings.HasPrefix(r.Pattern, "/api/channels/"):

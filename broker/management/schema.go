@@ -93,7 +93,7 @@ func (s schemas) keep(name string, schema object) object {
 }
 
 // schemaPrefixes maps a package to the prefix of its schema names. These packages have type names that others use too, such as Report.
-var schemaPrefixes = map[string]string{"doctor": "Doctor", "explain": "Explain", "find": "Find", "removal": "Removal"}
+var schemaPrefixes = map[string]string{"doctor": "Doctor", "explain": "Explain", "find": "Find", "removal": "Removal", "streams": "Stream"}
 
 // schemaName returns the schema name of a type, such as Queue for queueJSON.
 func schemaName(t reflect.Type) string {

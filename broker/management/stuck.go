@@ -293,8 +293,11 @@ func (s *stuckAPI) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequ
 		}
 		return ids
 	}
-	find := func(moving map[queue.ID]bool, of func(uint64, *leader.Figures) float64) []stuckQueue {
-		values := slices.DeleteFunc(s.observer.Values(ctx, false, of), func(v leader.Value) bool { return moving[v.Queue] })
+	all := func(of func(uint64, *leader.Figures) float64) []leader.Value {
+		return s.observer.Values(ctx, false, of)
+	}
+	find := func(moving map[queue.ID]bool, values []leader.Value) []stuckQueue {
+		values = slices.DeleteFunc(values, func(v leader.Value) bool { return moving[v.Queue] })
 		return s.stuckQueues(ctx, s.largest(values, req.VHosts, req.Limit))
 	}
 	when := func(matches bool, messages uint64) float64 {
@@ -303,11 +306,14 @@ func (s *stuckAPI) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequ
 		}
 		return float64(messages)
 	}
-	j.Unacknowledged = find(moving("ack"), func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers > 0, f.Unacked) })
-	j.Unconsumed = find(nil, func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers == 0, f.Ready) })
+	j.Unacknowledged = find(moving("ack"), all(func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers > 0, f.Unacked) }))
 	paused := s.pausedQueues()
-	j.Undelivered = find(moving("deliver_get"), func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers > 0 && !paused[f.Queue], f.Ready) })
-	j.Paused = find(nil, func(_ uint64, f *leader.Figures) float64 { return when(paused[f.Queue], f.Ready) })
+	j.Paused = find(nil, all(func(_ uint64, f *leader.Figures) float64 { return when(paused[f.Queue], f.Ready) }))
+
+	// A stream's messages stay ready after they are read, so they are no backlog.
+	unconsumed := all(func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers == 0, f.Ready) })
+	consumed := all(func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers > 0 && !paused[f.Queue], f.Ready) })
+	j.Unconsumed, j.Undelivered = find(nil, s.withoutStreams(unconsumed)), find(moving("deliver_get"), s.withoutStreams(consumed))
 }
 
 // largest returns the queues with the highest values, up to limit. It considers only the given vhosts, and skips hidden queues and reply

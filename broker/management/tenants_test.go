@@ -30,18 +30,23 @@ var marker = regexp.MustCompile(`secret-[a-z]+`)
 const foreign = "secret-vhost"
 
 // clientMarkers describe a client: its connection, channels and consumers.
-const clientMarkers = "secret-vhost secret-user secret-connection secret-consumer secret-queue"
+const clientMarkers = "secret-vhost secret-user secret-connection secret-consumer secret-queue secret-streaming"
+
+const streamClientMarkers = "secret-vhost secret-user secret-streaming secret-stream secret-reference"
 
 // shownToMonitoring lists, by the beginning of the route's pattern, what the monitoring tag shows of every virtual host.
 // docs/operate/security.md has the same list.
 var shownToMonitoring = map[string]string{
 	// As in RabbitMQ:
-	"/api/vhosts":       foreign,
-	"/api/vhost-limits": foreign,
-	"/api/user-limits/": "secret-user",
-	"/api/connections":  clientMarkers,
-	"/api/channels":     clientMarkers,
-	"/api/consumers":    clientMarkers,
+	"/api/vhosts":             foreign,
+	"/api/vhost-limits":       foreign,
+	"/api/user-limits/":       "secret-user",
+	"/api/connections":        clientMarkers,
+	"/api/channels":           clientMarkers,
+	"/api/consumers":          clientMarkers,
+	"/api/stream/connections": streamClientMarkers,
+	"/api/stream/consumers":   streamClientMarkers,
+	"/api/stream/publishers":  streamClientMarkers,
 	// A selection of the same clients. The report must not list secret-idle, a queue without clients.
 	"/api/warren/stuck": clientMarkers,
 }
@@ -105,6 +110,7 @@ func tenantWorld(t *testing.T) *world {
 		Queue: QueueName{"secret-queue", foreign}, Tag: "secret-consumer", WaitingForMemory: true,
 		ChannelDetails: ChannelDetails{User: "secret-user", ConnectionName: "secret-connection"},
 	}}
+	w.addStream(foreign, "secret-stream", "secret-user", "secret-streaming", "secret-reference")
 	return w
 }
 
@@ -124,6 +130,12 @@ func (w *world) foreignPath(e api.Endpoint, vhost string) string {
 		if strings.Contains(e.Pattern, part) {
 			values[value[0]] = value[1]
 		}
+	}
+	switch {
+	case strings.HasPrefix(e.Pattern, "/api/stream/connections/"):
+		values["name"] = "secret-streaming"
+	case strings.HasPrefix(e.Pattern, "/api/stream/"), strings.HasPrefix(e.Pattern, "/api/warren/streams/"):
+		values["queue"], values["name"] = "secret-stream", "secret-reference"
 	}
 	if strings.Contains(e.Pattern, "{id}") {
 		_, link := w.do("GET /api/federation-links?columns=id")
@@ -171,7 +183,8 @@ func readings(path string) []string {
 
 // foreignState describes everything that a request could change for the foreign tenant.
 func (w *world) foreignState() string {
-	state := fmt.Sprint(w.closed, w.operated, w.replicas.told, w.maintained, w.obeyed, w.rebalanced, w.Users(), w.Permissions(), w.TopicPermissions())
+	state := fmt.Sprint(w.closed, w.operated, w.replicas.told, w.maintained, w.obeyed, w.rebalanced, w.Users(), w.Permissions(), w.TopicPermissions(),
+		w.streams.offsets)
 	for _, path := range []string{
 		"definitions/V?exact=true", "warren/mqtt/retained/V", "warren/mqtt/sessions/V", "warren/links/V?columns=name,state", "vhosts/V",
 		"user-limits", "warren/audit?text=V",
@@ -223,7 +236,7 @@ func TestNoRouteShowsAnotherTenantsObjects(t *testing.T) {
 func TestRoutesOfAForeignVHostRefuseOrListNothing(t *testing.T) {
 	w := tenantWorld(t)
 	const healthCheck = "/api/health/checks/quorum-queues-without-elected-leaders/" // as in RabbitMQ, every user gets its status
-	openToMonitoring := regexp.MustCompile(`^GET /api/(consumers|vhost-limits)/`)
+	openToMonitoring := regexp.MustCompile(`^GET /api/((consumers|vhost-limits|stream/connections|stream/consumers)/|stream/publishers/{vhost}$)`)
 	for user, tags := range outsiders {
 		w.addCaller(user, tags, "own")
 		for _, e := range w.server.gate.Endpoints() {
@@ -297,6 +310,8 @@ func TestTenantSeesItsOwnObjects(t *testing.T) {
 		"/api/connections": "connection", "/api/channels": "connection", "/api/consumers": "consumer", "/api/vhost-limits": "vhost",
 		"/api/shovels/{vhost}": "shovel", "/api/federation-links/{vhost}": "upstream", "/api/federation-links/{vhost}/state/down": "upstream",
 		"/api/warren/links/{vhost}": "shovel", "/api/warren/stuck": "idle connection consumer", "/api/warren/recovery": "idle",
+		"/api/stream/connections": "streaming", "/api/stream/consumers": "reference", "/api/stream/publishers/{vhost}/{queue}": "reference",
+		"/api/stream/{vhost}/{queue}/tracking": "reference", "/api/warren/streams/{vhost}/groups": "streaming",
 		"/api/health/checks/node-is-quorum-critical":                          "idle",
 		"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts": "idle", watch.Path + " of /api/queues": "idle",
 	} {

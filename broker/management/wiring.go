@@ -87,6 +87,7 @@ func (s *Server) wire() error {
 	return s.gate.Register(slices.Concat(
 		s.audit.Routes(),
 		clients.routes(),
+		cfg.Streams.routes(clients, operations),
 		users.Routes(),
 		permissions.Routes(),
 		(&accounts.Limits{Defs: defs, Audit: s.audit, Access: cfg.Access, Quotas: cfg.Core.Quotas}).Routes(),

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/management/ui"
@@ -63,6 +64,13 @@ func (b *builder) serveManagement(ctx context.Context) error {
 		ErrorLog: slog.NewLogLogger(b.cfg.Logger.Handler(), slog.LevelDebug), // log at debug level, because these errors are mostly noise from non-HTTP clients
 	}
 	return b.endpoints.Management.Serve(ctx, server, managementConns, managementStopTime)
+}
+
+func (b *builder) streamManagement() management.Streams {
+	return management.Streams{
+		Tracking: b.tracker.Tracking, Groups: b.tracker.Groups, Connections: b.clients.StreamConnections, Lags: b.tracker.Lags,
+		MaxPartitions: validOr(b.cfg.Protocols.Stream.Settings, broker.DefaultStreamConfig()).MaxPartitions,
+	}
 }
 
 // login returns the login methods of the management UI.

@@ -92,6 +92,10 @@ var requests = map[string][]request{
 	"POST /api/warren/exchanges/{vhost}/{exchange}/messages/move":    {{path: "/api/warren/exchanges/v/later/messages/move", body: `{"filter":{},"to":{"queue":"q"}}`, before: delayed}},
 	"POST /api/warren/exchanges/{vhost}/{exchange}/messages/requeue": {{path: "/api/warren/exchanges/v/later/messages/requeue", body: `{"filter":{}}`, before: delayed}},
 
+	"PUT /api/stream/super-streams/{vhost}/{name}":           {{body: `{"partitions":1}`, before: "DELETE /api/warren/super-streams/v/super"}},
+	"DELETE /api/warren/super-streams/{vhost}/{name}":        {{path: "/api/warren/super-streams/v/empty", before: `PUT /api/exchanges/v/empty {"type":"direct"}`}},
+	"PUT /api/warren/streams/{vhost}/{queue}/offsets/{name}": {{body: `{"offset":0}`}},
+
 	"PUT /api/queues/{vhost}/{queue}/scheduled/{message_id}":             {{body: `{"deliver_at":1}`}},
 	"PUT /api/queues/{vhost}/{queue}/scheduled/number/{number}":          {{body: `{"deliver_at":1}`}},
 	"GET /api/exchanges/{vhost}/{exchange}/scheduled":                    {{path: "/api/exchanges/v/later/scheduled"}},
@@ -120,6 +124,7 @@ var usual = map[string]string{
 	"component": "vhost-limits", "parameters name": "limits", "global-parameters name": "g", "policies name": "p", "operator-policies name": "p",
 	"vhost-limits name": "max-queues", "user-limits name": "max-channels", "feature-flags name": "quorum_queue", "topic-permissions exchange": "amq.topic",
 	"within": "1", "unit": "weeks", "protocols": "amqp", "pattern": "q", "password": "secret", "filter": "rabbit", "group": "1",
+	"super-streams name": "super", "offsets name": "none", "groups name": "none", "streams queue": "s", "stream queue": "s",
 	"kind": "shovel", "id": "none", "links name": "none", "vhost name": "none", "federation-upstreams name": "none",
 }
 
@@ -128,6 +133,7 @@ var there = []string{
 	"PUT /api/vhosts/v {}", "PUT /api/permissions/v/guest " + all, "PUT /api/users/target " + target, "PUT /api/permissions/v/target " + all,
 	"PUT /api/topic-permissions/v/target " + aTopic, `PUT /api/user-limits/target/max-channels {"value":100}`, `PUT /api/vhost-limits/v/max-queues {"value":100}`,
 	`PUT /api/global-parameters/g {"value":1}`, "PUT /api/policies/v/p " + aPolicy, "PUT /api/operator-policies/v/p " + aPolicy,
+	`PUT /api/queues/v/s {"durable":true,"arguments":{"x-queue-type":"stream"}}`,
 	`PUT /api/queues/v/q {"durable":true}`, `PUT /api/exchanges/v/x {"type":"direct","durable":true}`, `PUT /api/exchanges/v/y {"type":"direct","durable":true}`,
 	`POST /api/bindings/v/e/x/q/q {"routing_key":"k"}`, `POST /api/bindings/v/e/x/e/y {"routing_key":"k"}`, "POST /api/exchanges/v/x/publish " + messageFor("k"),
 }

@@ -44,6 +44,8 @@ const (
 	Diagnosis       Kind = "diagnosis"        // facts for the doctor's report; the parameters are those of Stuck
 	QueuePublishers Kind = "queue publishers" // the publishers to Request.Queues
 	QueueConsumers  Kind = "queue consumers"  // the consumers of Request.Queues
+	StreamClients   Kind = "stream clients"   // stream protocol clients; Request.Name optionally selects a connection, and VHosts their vhosts
+	StreamLags      Kind = "stream lags"      // the named consumers of Request.Queues[0]
 
 	// Only the node given in Request.Name responds to the following kinds.
 	Log            Kind = "log" // the newest log lines after line Request.After, limited to Request.Lines

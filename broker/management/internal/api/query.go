@@ -30,6 +30,7 @@ var QueryParameters = map[string]parameter{
 	"node_stats_age":      {"integer", "Period to return samples of node statistics for, in seconds."},
 	"node_stats_incr":     {"integer", "Interval between samples of node statistics, in seconds."},
 
+	"type":         {"string", "The value offset returns only stored offsets, and writer only publishing IDs."},
 	"topic_filter": {"string", "Returns only the topics that match this MQTT topic filter."},
 
 	"vhost":        {"string", "Backs up only the messages of this virtual host."},

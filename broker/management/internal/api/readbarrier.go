@@ -19,7 +19,7 @@ func changesDefinitions(method, pattern string) bool {
 	return method != get &&
 		!slices.ContainsFunc([]string{
 			"/api/warren/nodes/{node}/", "/api/warren/queues/", "/api/warren/exchanges/", "/api/warren/authenticate",
-			"/api/connections/", "/api/reset", "/api/auth/", "/api/login",
+			"/api/connections/", "/api/stream/connections/", "/api/warren/streams/", "/api/reset", "/api/auth/", "/api/login",
 		}, begins) &&
 		!slices.ContainsFunc([]string{"/publish", "/get", "/contents", "/actions", "/leader", "/start/{node}"}, ends)
 }

@@ -36,6 +36,14 @@ func (c *Clients) List(name string) []core.Info {
 	return nil
 }
 
+// StreamConnections is like List, for the connections of the stream protocol.
+func (c *Clients) StreamConnections(name string) []core.StreamConnectionInfo {
+	if l := c.Broker.Load(); l != nil {
+		return l.StreamConnections(name)
+	}
+	return nil
+}
+
 // Count counts the open connections.
 func (c *Clients) Count() int {
 	if l := c.Broker.Load(); l != nil {

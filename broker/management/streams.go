@@ -1,0 +1,141 @@
+package management
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/streams"
+	"github.com/warrenmq/warren/broker/management/nodequery"
+)
+
+// streamProtocol is the Protocol of a stream connection.
+const streamProtocol = "stream"
+
+// Streams gives the API access to streams. If Tracking is nil, the routes of streams are not served. Otherwise all fields are required.
+type Streams struct {
+	Tracking core.StreamTracking
+	Groups   core.StreamGroups
+	// Connections returns this node's stream connections with the given name. An empty name selects all.
+	Connections func(name string) []core.StreamConnectionInfo
+	// Lags lists the named consumers of the streams that this node leads.
+	Lags          func() []leader.ConsumerLag
+	MaxPartitions int // of a new super stream
+}
+
+func (s *Streams) routes(clients *clientAPI, operations *auditlog.Operations) []api.Route {
+	if s.Tracking == nil {
+		return nil
+	}
+	defs, audit, peers, connections := clients.defs, clients.audit, clients.peers, streamConnectionAPI{clients}
+	return slices.Concat(
+		connections.routes(),
+		(&streams.Clients{Defs: defs, Peers: peers, Tracking: s.Tracking, CheckConnection: connections.check}).Routes(),
+		(&streams.SuperStreams{Defs: defs, Operations: operations, MaxPartitions: s.MaxPartitions}).Routes(),
+		(&streams.Groups{Defs: defs, Audit: audit, Peers: peers, Groups: s.Groups}).Routes(),
+		(&streams.Offsets{Defs: defs, Audit: audit, Peers: peers, Tracking: s.Tracking}).Routes(),
+	)
+}
+
+// localClients responds to nodequery.StreamClients.
+func (s *Streams) localClients(node string, req *nodequery.Request) (list []streams.Report) {
+	if s.Tracking == nil {
+		return nil
+	}
+	for _, i := range s.Connections(req.Name) {
+		if len(req.VHosts) == 0 || slices.Contains(req.VHosts, i.VHost) {
+			c := streams.Connection{Name: i.Name, UserProvidedName: i.ClientName(), User: i.User, Node: node}
+			c.PeerHost, c.PeerPort = hostPort(i.Peer)
+			list = append(list, streams.Describe(c, &i))
+		}
+	}
+	return list
+}
+
+// localLags responds to nodequery.StreamLags.
+func (s *Streams) localLags(req *nodequery.Request) []streams.NamedConsumer {
+	if s.Tracking == nil || len(req.Queues) != 1 {
+		return nil
+	}
+	return streams.NamedConsumers(s.Lags(), req.Queues[0])
+}
+
+// streamConnectionAPI serves the connections of the stream protocol.
+type streamConnectionAPI struct{ clients *clientAPI }
+
+func (s streamConnectionAPI) routes() []api.Route {
+	const one = "/api/stream/connections/{vhost}/{name}"
+	return []api.Route{
+		{
+			Match: "GET /api/stream/connections /api/stream/connections/{vhost}", Tag: api.Management, VHost: api.VHostOrMonitor, MustExist: true,
+			Handler: s.list, Query: api.Listing + api.Sampling, Response: []Connection{},
+		},
+		{Match: "GET " + one, Tag: api.Management, VHost: api.AnyVHost, Handler: s.get, Query: api.Sampling, Response: Connection{}},
+		{Match: "DELETE " + one, Tag: api.Management, VHost: api.AnyVHost, Handler: s.delete, Query: "X-Reason"},
+	}
+}
+
+func (s streamConnectionAPI) list(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	sampling, err := ranges(r)
+	if err != nil {
+		return err
+	}
+	caller := api.CallerOf(r.Context())
+	list := slices.DeleteFunc(s.clients.sampledConnections(r.Context(), p, sampling), func(c Connection) bool {
+		return c.Protocol != streamProtocol || !caller.CanSeeUser(c.User)
+	})
+	return api.ReplyListBy(w, r, (*Connection).names, list)
+}
+
+func (s streamConnectionAPI) find(r *http.Request, p api.Params) (Connection, error) {
+	c, err := s.clients.findConnection(r, p)
+	if err == nil && (c.Protocol != streamProtocol || c.VHost != p["vhost"]) {
+		return c, api.ErrMissing
+	}
+	return c, err
+}
+
+func (s streamConnectionAPI) check(r *http.Request, p api.Params) error {
+	r = r.Clone(r.Context())
+	r.URL.RawQuery = "" // the check needs no samples
+	_, err := s.find(r, p)
+	return err
+}
+
+func (s streamConnectionAPI) get(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	c, err := s.find(r, p)
+	if err != nil {
+		return err
+	}
+	return api.Reply(w, c)
+}
+
+func (s streamConnectionAPI) delete(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if err := s.check(r, p); err != nil {
+		return err
+	}
+	return s.clients.deleteConnection(w, r, p)
+}
+
+// streamJSON holds the extra fields of a stream.
+type streamJSON struct {
+	FirstOffset     int64          `json:"first_offset"`
+	CommittedOffset int64          `json:"committed_offset"` // -1 if nothing was ever published
+	Segments        int            `json:"segments"`         // segment files; the newest messages are still in the shared log
+	Readers         map[string]int `json:"readers"`          // consumers, by the node that they are connected to
+}
+
+// describeStream returns nil if d is nil.
+func describeStream(d *leader.StreamDetails, consumers []Consumer) *streamJSON {
+	if d == nil {
+		return nil
+	}
+	j := &streamJSON{FirstOffset: int64(d.First) - 1, CommittedOffset: int64(d.Next) - 2, Segments: d.Segments, Readers: make(map[string]int)}
+	for _, c := range consumers {
+		j.Readers[c.ChannelDetails.Node]++
+	}
+	return j
+}
