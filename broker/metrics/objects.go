@@ -279,14 +279,6 @@ func (s *scrape) stored(how, help string, is func(*Queue) bool) {
 	s.perQueue("rabbitmq_queue_messages_"+how+"_bytes", "Size of the "+help+".", only(func(q *Queue) uint64 { return q.Bytes - q.SpilledBytes }))
 }
 
-func (s *scrape) streamConsumers() {
-	read := sync.OnceValue(func() []Queue {
-		return slices.DeleteFunc(slices.Clone(s.queues()), func(q Queue) bool { return q.Type != stats.Stream || q.Consumers == 0 })
-	})
-	addColumn(s, read, queueLabels, "rabbitmq_stream_consumer_max_offset_lag", "Offset lag of the stream's slowest consumer, in messages.",
-		func(q *Queue) float64 { return float64(q.Unread) })
-}
-
 func (s *scrape) queueDeliveries() {
 	for _, e := range outgoing {
 		s.perQueue("rabbitmq_"+e.aggregated[1]+"_total", e.help, func(q *Queue) float64 { return float64(q.Events[e.event]) })

@@ -1,8 +1,8 @@
 // Package metrics serves RabbitMQ's Prometheus endpoints, with the same metric names, labels and types. It also serves the Kubernetes
 // probes.
 //
-// A RabbitMQ metric that has no meaning in Warren is omitted, not reported as zero. The cost of scraping /metrics does not depend on the
-// number of queues.
+// A RabbitMQ metric that has no meaning in Warren is omitted, not reported as zero. The size of /metrics does not depend on the number of
+// queues. Its cost does only if there are streams, whose lag takes a pass over the queues that the node leads.
 package metrics
 
 import (
@@ -21,6 +21,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -55,6 +56,10 @@ type Config struct {
 	Queues func(context.Context) []Queue
 	// Heads is optional. It returns the timestamp property of each given queue's first message, in Unix seconds.
 	Heads func(context.Context, []queue.ID) map[queue.ID]int64
+	// Streams is optional. It returns totals over the streams that this node leads.
+	Streams func() Streams
+	// ConsumerLags is optional. It lists the named consumers of the streams that this node leads.
+	ConsumerLags func() []leader.ConsumerLag
 	// Connections and Channels list this node's client connections and channels.
 	Connections func() []Connection
 	Channels    func() []Channel
@@ -165,6 +170,9 @@ func (s *Server) aggregated(f *Families) {
 	f.messages(s.cfg.Stats)
 	f.sums(&n, s.cfg.Stats)
 	f.attempts(s.cfg.Attempts)
+	if s.cfg.Streams != nil {
+		f.streams(s.cfg.Streams())
+	}
 	s.cfg.Replication(f)
 }
 

@@ -125,7 +125,7 @@ func clusterWithAllMetrics(ctx context.Context, t *testing.T) *cluster.Warren {
 	ch, err := conn.Channel()
 	check(t, err)
 	check(t, ch.Qos(1, 0, false))
-	_, err = ch.Consume("stream", "", false, false, false, false, nil)
+	_, err = ch.Consume("stream", "", false, false, false, false, amqp.Table{"x-stream-consumer-name": "reader"})
 	check(t, err)
 	for range 40 { // write enough data to trigger a Raft snapshot
 		check(t, ch.PublishWithContext(ctx, "", "grouped", false, false, amqp.Publishing{Timestamp: time.Now(), Body: make([]byte, 1<<20)}))
