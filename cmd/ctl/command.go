@@ -47,6 +47,7 @@ const (
 	vhosts        section = "Virtual hosts"
 	queues        section = "Queues, exchanges and bindings"
 	messages      section = "Messages"
+	streams       section = "Streams"
 	connections   section = "Connections, channels and consumers"
 	policies      section = "Policies"
 	parameters    section = "Runtime parameters"
@@ -64,7 +65,7 @@ const (
 // sections returns the help sections in display order.
 func sections() []section {
 	return []section{
-		help, nodes, clustering, replication, users, access, vhosts, queues, messages, connections, policies, parameters,
+		help, nodes, clustering, replication, users, access, vhosts, queues, messages, streams, connections, policies, parameters,
 		definitions, healthChecks, observability, configuration, featureFlags, pluginSection, partial, noEffect, notSupported,
 	}
 }
@@ -86,6 +87,6 @@ func allCommands() []*command {
 		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(),
 		machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), scheduleCommands(), declareCommands(), stubCommands(),
 		checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(), mqttStateCommands(), protocolConnectionCommands(),
-		migrateCommands(), doctorCommands(), findCommands(), explainRouteCommands(), streamingCommands(),
+		migrateCommands(), doctorCommands(), findCommands(), explainRouteCommands(), streamingCommands(), streamCommands(),
 	)
 }

@@ -6,6 +6,8 @@ func (c *command) examples() []string { return exampleArguments()[c.name()] }
 func exampleArguments() map[string][]string {
 	return map[string][]string{
 		"add_member":                   {"orders n4"},
+		"add_super_stream":             {"invoices --partitions 3 --max-age P7D", "invoices --binding-keys amer,emea,apac"},
+		"reset_offset":                 {"--stream events --reference billing --offset=-1"},
 		"add_user":                     {"alice 's3cret'"},
 		"add_vhost":                    {"shop --description 'Online shop' --default-queue-type quorum"},
 		"await_online_nodes":           {"3 --timeout 120"},

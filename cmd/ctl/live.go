@@ -37,7 +37,7 @@ func liveCommands() []*command {
 			shape: func(r row) { r["pid"] = pid(r["node"], r["name"]) },
 		}.lists(command{
 			use: "list_connections [--no-table-headers] [<column> ...]", short: "Lists the connections on all nodes", section: connections, tools: inBoth,
-			long: "Unlike in RabbitMQ, STOMP, MQTT and XMPP connections are included. The `protocol` column tells them apart.",
+			long: "Unlike in RabbitMQ, STOMP, MQTT, XMPP and stream connections are included. The `protocol` column tells them apart.",
 			columns: columns(`pid name port host peer_port peer_host ssl ssl_protocol ssl_key_exchange ssl_cipher ssl_hash
 				peer_cert_subject peer_cert_issuer peer_cert_serial_number peer_cert_validity state blocked_reason channels protocol auth_mechanism
 				user vhost container_id timeout frame_max channel_max client_properties recv_oct recv_cnt send_oct send_cnt

@@ -62,6 +62,7 @@ func replicaCommands() []*command {
 }
 
 func quorumStatus(use string, of programs, short string) *command {
+	var tracking bool
 	cmd := &command{
 		use: use, minArgs: 1, maxArgs: 1, section: replication, tools: of, format: "pretty_table", short: short,
 		run: func(c *call, args []string) error {
@@ -70,6 +71,9 @@ func quorumStatus(use string, of programs, short string) *command {
 				return err
 			}
 			c.banner("Status of queue %s on node %s ...", args[0], name)
+			if tracking {
+				return c.printTrackingStatus(args[0])
+			}
 			var rows []row
 			if err := c.node.Get(c.ctx, control.Path("queues", "quorum", c.vhost, args[0], "status"), &rows); err != nil {
 				return c.replicaFailure(err, args[0])
@@ -78,7 +82,9 @@ func quorumStatus(use string, of programs, short string) *command {
 		},
 	}
 	if of == inStreams {
-		cmd.flags = func(f *pflag.FlagSet) { f.Bool("tracking", false, "ignored; Warren does not track consumer offsets") }
+		cmd.flags = func(f *pflag.FlagSet) {
+			f.BoolVar(&tracking, "tracking", false, "show the stored offsets and publishing IDs instead")
+		}
 	}
 	return cmd
 }
