@@ -84,6 +84,7 @@ func load() (*Handler, error) {
 		return nil, fmt.Errorf("ui: %w", err)
 	}
 	delete(h.files, "index.html")
+	delete(h.files, "vendor/checksums.txt") // only a test reads it
 	return h, nil
 }
 

@@ -61,7 +61,7 @@ func TestNoAssetIsMissingOrUnreferenced(t *testing.T) {
 	}
 	follow("")
 	for name := range h.files {
-		if !seen[h.folder+"/"+name] && name != "vendor/checksums.txt" {
+		if !seen[h.folder+"/"+name] {
 			t.Errorf("%s is served but never referenced", name)
 		}
 	}

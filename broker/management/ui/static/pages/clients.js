@@ -39,11 +39,11 @@ export const Connections = () => html`
       { name: "Name", key: "name", show: client },
       { name: "State", key: "state", show: (c) => html`${state(c.state)}${c.blocked_reason && html`<small>${c.blocked_reason}</small>`}` },
       { name: "Protocol", key: "protocol", minor: true, show: (c) => html`<span class="line">${c.protocol}</span>` },
-      { name: "User", key: "user", minor: true, show: (c) => c.user },
-      { name: "Virtual host", key: "vhost", minor: true, show: (c) => c.vhost },
+      { name: "User", key: "user", minor: true },
+      { name: "Virtual host", key: "vhost", minor: true },
       { name: "Node", key: "node", minor: true, show: (c) => html`<${Node} name=${c.node} />` },
       { name: "TLS", key: "ssl", minor: true, show: (c) => (c.ssl ? c.ssl_protocol : "–") },
-      { name: "Channels", key: "channels", number: true, show: (c) => (isMQTT(c) || isAMQP10(c) ? "–" : count(c.channels)) },
+      { name: "Channels", key: "channels", number: true, show: (c) => (isMQTT(c) || isAMQP10(c) || c.protocol === "stream" ? "–" : count(c.channels)) },
       { name: "From client", key: "recv_oct_details.rate", number: true, show: (c) => bytes(c.recv_oct_details?.rate) + "/s" },
       { name: "To client", key: "send_oct_details.rate", number: true, show: (c) => bytes(c.send_oct_details?.rate) + "/s" },
     ]} />`;
@@ -73,11 +73,11 @@ export function OneConnection({ name: [name] }) {
       ]} />
     <//>
     <${Section} title="Client properties"><${Arguments} of=${c.client_properties} /><//>
-    ${isAMQP10(c) ? html`<${Sessions} name=${name} vhost=${c.vhost} />` : !isMQTT(c) && html`<${Section} title="Channels"><${Paged} list=${channels} by="channel name" caption="Channels" columns=${[{ name: "Number", number: true, show: (c) => c.number }, ...channelColumns.slice(1)]} empty="No channels." /><//>`}`;
+    ${isAMQP10(c) ? html`<${Sessions} name=${name} vhost=${c.vhost} />` : c.protocol === "stream" ? html`<${Streams} name=${name} vhost=${c.vhost} />` : !isMQTT(c) && html`<${Section} title="Channels"><${Paged} list=${channels} by="channel name" caption="Channels" columns=${[{ name: "Number", number: true, show: (c) => c.number }, ...channelColumns.slice(1)]} empty="No channels." /><//>`}`;
 }
 
 /** @param {string} name @param {string} key */
-const numberColumn = (name, key) => ({ name, number: true, show: (row) => count(row[key]) });
+const numberColumn = (name, key) => ({ name, key, number: true });
 
 /**
  * The sessions and links of an AMQP 1.0 connection.
@@ -88,7 +88,7 @@ function Sessions({ name, vhost }) {
   const session = { name: "Session", number: true, show: (s) => s.channel_number };
   const links = (title, key, columns) => html`<${Section} title=${title}><${Table} caption=${title} empty="No links."
     rows=${data?.flatMap((s) => s[key].map((l) => ({ ...s, ...l })))}
-    columns=${[session, { name: "Link", show: (l) => l.link_name }, ...columns, numberColumn("Delivery count", "delivery_count"), numberColumn("Credit", "credit")]} /><//>`;
+    columns=${[session, { name: "Link", key: "link_name" }, ...columns, numberColumn("Delivery count", "delivery_count"), numberColumn("Credit", "credit")]} /><//>`;
   return html`
     <${Section} title="Sessions"><${Table} caption="Sessions" rows=${data} error=${error} empty="No sessions." columns=${[
       session, numberColumn("Incoming window", "incoming_window"), numberColumn("Client's incoming window", "remote_incoming_window"),
@@ -104,14 +104,48 @@ function Sessions({ name, vhost }) {
     ])}`;
 }
 
+/**
+ * A section with one page of a list. The list's parameters in the address begin with its title.
+ * @param {{title: string, source: string, columns: object[]}} props
+ */
+const List = ({ title, source, columns }) => html`<${Section} title=${title}><${Paged} list=${usePage(source, {}, title)} at=${title} by="name" caption=${title} columns=${columns} /><//>`;
+
+const streamPublisherColumns = [
+  { name: "Name", key: "reference" }, numberColumn("Published", "published"), numberColumn("Confirmed", "confirmed"), numberColumn("Errors", "errored"),
+];
+
+/**
+ * The publishers and consumers of a stream protocol connection.
+ * @param {{name: string, vhost: string}} props
+ */
+function Streams({ name, vhost }) {
+  const stream = { name: "Stream", show: (c) => queue(c.queue) };
+  return html`<${List} title="Stream publishers" source=${path("stream", "connections", vhost, name, "publishers")} columns=${[stream, ...streamPublisherColumns]} />
+    <${List} title="Stream consumers" source=${path("stream", "connections", vhost, name, "consumers")} columns=${[
+      stream, { name: "Name", show: (c) => c.properties.name }, { name: "State", key: "activity_status" },
+      numberColumn("Offset", "offset"), numberColumn("Lag", "offset_lag"), numberColumn("Credit", "credits"),
+    ]} />`;
+}
+
+/**
+ * The named consumers and the stream protocol publishers of a stream.
+ * @param {{name: string, vhost: string}} props
+ */
+export const StreamClients = ({ name, vhost }) => html`<${List} title="Named consumers" source=${path("warren", "streams", vhost, name, "offsets")} columns=${[
+    { name: "Name", key: "name" }, numberColumn("Stored offset", "offset"), numberColumn("Lag", "lag"),
+  ]} />
+  <${List} title="Stream publishers" source=${path("stream", "publishers", vhost, name)} columns=${[
+    { name: "Connection", show: (p) => client(p.connection_details) }, ...streamPublisherColumns,
+  ]} />`;
+
 const channelColumns = [
   { name: "Channel", key: "name", show: (c) => html`<a class="line" href=${link(["connections", c.connection_details?.name])}>${c.name}</a>` },
   { name: "State", key: "state", minor: true, show: (c) => state(c.state) },
   { name: "Mode", minor: true, show: (c) => (c.confirm ? "confirm" : c.transactional ? "transactional" : "–") },
   { name: "Prefetch", key: "prefetch_count", number: true, show: (c) => c.global_prefetch_count || c.prefetch_count || "unlimited" },
-  { name: "Consumers", key: "consumer_count", number: true, show: (c) => count(c.consumer_count) },
-  { name: "Unacked", key: "messages_unacknowledged", number: true, show: (c) => count(c.messages_unacknowledged) },
-  { name: "Unconfirmed", key: "messages_unconfirmed", number: true, show: (c) => count(c.messages_unconfirmed) },
+  { name: "Consumers", key: "consumer_count", number: true },
+  { name: "Unacked", key: "messages_unacknowledged", number: true },
+  { name: "Unconfirmed", key: "messages_unconfirmed", number: true },
   { name: "Publish", key: "message_stats.publish_details.rate", number: true, show: (c) => rate(c.message_stats?.publish_details?.rate || 0) },
   { name: "Deliver / get", key: "message_stats.deliver_get_details.rate", number: true, show: (c) => rate(c.message_stats?.deliver_get_details?.rate || 0) },
 ];
@@ -133,7 +167,7 @@ const clientOf = (name, of) => client({ name, user_provided_name: of.user_provid
 
 export const publisherColumns = [
   { name: "Connection", show: (p) => clientOf(p.connection_name, p) },
-  { name: "User", show: (p) => p.user },
+  { name: "User", key: "user" },
   { name: "Node", minor: true, show: (p) => html`<${Node} name=${p.node} />` },
   { name: "Channel", number: true, show: (p) => p.channel || "–" },
   { name: "Channel rate", number: true, show: (p) => rate(p.channel_publish_rate) },

@@ -45,8 +45,8 @@ export function Exchanges() {
       aside=${(reload) => html`<${VHostChoice} vhosts=${vhosts} /><button type="button" class="main" disabled=${!vhosts.length} onClick=${() => add(vhosts, reload)}>Add an exchange</button>`}
       columns=${[
         { name: "Name", key: "name", show: (x) => html`<a href=${link(["exchanges", x.vhost, x.name || "amq.default"])}>${shown(x.name)}</a>` },
-        ...(vhosts.length > 1 ? [{ name: "Virtual host", key: "vhost", minor: true, show: (x) => x.vhost }] : []),
-        { name: "Type", key: "type", show: (x) => x.type },
+        ...(vhosts.length > 1 ? [{ name: "Virtual host", key: "vhost", minor: true }] : []),
+        { name: "Type", key: "type" },
         { name: "Features", minor: true, show: features },
         { name: "Policy", key: "policy", minor: true, show: (x) => x.policy || "–" },
         { name: "Message rate in", key: "message_stats.publish_in_details.rate", number: true, show: (x) => rate(x.message_stats?.publish_in_details?.rate || 0) },

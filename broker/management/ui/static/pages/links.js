@@ -1,7 +1,7 @@
 // Shovels and federation links: their state, and the actions on them.
 import { html } from "../lib/html.js";
 import { path, put, del } from "../lib/api.js";
-import { count, when } from "../lib/format.js";
+import { when } from "../lib/format.js";
 import { may } from "../lib/session.js";
 import { ctl, inVHost } from "../lib/shell.js";
 import { ask, destroy } from "../parts/dialog.js";
@@ -90,11 +90,11 @@ const route = ({ info = {} }) =>
 const columns = [
   { name: "Name", key: "name", show: (l) => html`${l.name}<small>${route(l)}</small>` },
   { name: "Type", key: "kind", minor: true, show: (l) => kinds[l.kind] },
-  { name: "Virtual host", key: "vhost", minor: true, show: (l) => l.vhost },
+  { name: "Virtual host", key: "vhost", minor: true },
   { name: "State", key: "state", show: (l) => html`<${Badge} is=${l.blocked ? "warn" : colors[l.state]} title=${l.since ? "Since " + when(l.since) : undefined}>${l.blocked || l.state}<//><small class="wrap">${l.reason}</small>` },
   { name: "Node", key: "node", minor: true, show: (l) => (l.node ? html`<${Node} name=${l.node} />` : "–") },
-  { name: "Forwarded", key: "forwarded", number: true, show: (l) => count(l.forwarded) },
-  { name: "Pending", key: "pending", number: true, minor: true, show: (l) => count(l.pending) },
+  { name: "Forwarded", key: "forwarded", number: true },
+  { name: "Pending", key: "pending", number: true, minor: true },
   { name: "", show: (l, reload) => may.policies.value && html`<${Actions} link=${l} done=${reload} />` },
 ];
 

@@ -24,7 +24,7 @@ const neverExpires = 0xffffffff;
 
 /** @type {Column<Retained>[]} */
 const retainedColumns = [
-  { name: "Topic", key: "topic", show: (m) => m.topic },
+  { name: "Topic", key: "topic" },
   { name: "Payload (first 256 bytes)", key: "payload", show: (m) => html`<code class="wrap">${m.payload}</code>${m.payload_encoding === "base64" && html`<small>Base64</small>`}` },
   { name: "Size", key: "payload_bytes", number: true, show: (m) => bytes(m.payload_bytes) },
   { name: "QoS", key: "qos", number: true, minor: true, show: (m) => m.qos },

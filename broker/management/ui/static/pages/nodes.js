@@ -127,7 +127,7 @@ const Standing = ({ node: n, memory, past, at }) => html`
       ]} />
     <//>
     <${Section} title="Listeners">
-      <${Table} rows=${n.listeners} caption="Listeners" columns=${[{ name: "Protocol", show: (l) => l.protocol }, { name: "Address", show: (l) => l.ip_address }, { name: "Port", number: true, show: (l) => l.port }]} />
+      <${Table} rows=${n.listeners} caption="Listeners" columns=${[{ name: "Protocol", key: "protocol" }, { name: "Address", key: "ip_address" }, { name: "Port", number: true, show: (l) => l.port }]} />
     <//>
     ${n.memory_budget && html`<${MemoryBudget} of=${n.memory_budget} />`}
     ${memory?.memory && html`<${Section} title="Memory breakdown"><${Breakdown} memory=${memory.memory} /><//>`}`;

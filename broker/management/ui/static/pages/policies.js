@@ -46,7 +46,7 @@ export function Policies() {
     <${Trouble} error=${unknown} />
     <${Listing} key=${kind} source=${kind} id=${(p) => p.vhost + "\n" + p.name} empty=${`No ${title.toLowerCase()}.`}
       aside=${(reload) => html`<button type="button" class="main" disabled=${!vhosts.length} onClick=${() => change(kind, vhosts, null, reload)}>Add</button>`} columns=${[
-      { name: "Name", key: "name", show: (p) => p.name }, { name: "Virtual host", key: "vhost", show: (p) => p.vhost },
+      { name: "Name", key: "name" }, { name: "Virtual host", key: "vhost" },
       { name: "Pattern", key: "pattern", show: (p) => html`<code>${p.pattern}</code>` }, { name: "Apply to", key: "apply-to", show: (p) => p["apply-to"] },
       { name: "Priority", key: "priority", number: true, show: (p) => p.priority }, { name: "Definition", show: (p) => html`<${Arguments} of=${p.definition} />` },
       { name: "", show: (p, reload) => html`<button type="button" onClick=${() => change(kind, vhosts, p, reload)}>Edit</button> <button type="button" class="danger" onClick=${() =>

@@ -20,7 +20,7 @@ import { Messages } from "../parts/messages.js";
 import { publish } from "../parts/publish.js";
 import { PauseButton } from "../parts/pause.js";
 import { Scheduled } from "../parts/scheduled.js";
-import { consumerColumns, publisherColumns } from "./clients.js";
+import { StreamClients, consumerColumns, publisherColumns } from "./clients.js";
 import { purgeQueues, removeQueues, queueState, queueType, oldestAt } from "./queues.js";
 
 const tabs = { "": "Overview", messages: "Messages", scheduled: "Scheduled", settings: "Settings", replicas: "Replicas", bindings: "Bindings" };
@@ -74,6 +74,7 @@ function Overview({ q, vhost, name, past, at }) {
       lines=${[["ready", "Ready", "--orange"], ["unacked", "Unacked", "--blue"], ...(delayed ? [["delayed", "Delayed", "--violet"]] : []), ["letters", "Dead letters pending", "--red"]]} />
     <${Chart} title="Message rates" past=${past} now=${at} format=${rate} lines=${[["in", "Publish", "--blue"], ["out", "Deliver / get", "--orange"], ["ack", "Ack", "--violet"], ["again", "Redelivered", "--red"]]} />
   </div>
+  ${q.type === "stream" && html`<${StreamClients} name=${name} vhost=${vhost} />`}
   <${Section} title="Consumers"><${Paged} list=${consumers} by="tag or connection" caption="Consumers" columns=${consumerColumns.slice(1)} empty="This queue has no consumers." /><//>
   <${Section} title="Publishers">
     <${Paged} list=${publishers} at="publishers_" by="publisher" caption="Publishers" columns=${publisherColumns}
@@ -146,12 +147,12 @@ function Replicas({ q, vhost, name }) {
     <${Table} rows=${data} caption="Replicas" columns=${[
       { name: "Node", show: (r) => html`<${Node} name=${r["Node Name"]} />` },
       { name: "State", show: (r) => html`<${Badge} is=${/leader|follower/.test(r["Raft State"]) ? "ok" : "bad"}>${r["Raft State"]}<//>` },
-      { name: "Membership", show: (r) => r.Membership },
+      { name: "Membership", key: "Membership" },
       { name: "Last written", number: true, show: (r) => known(r["Last Written"]) },
       { name: "Lag (entries)", number: true, show: (r) => known(r["Last Log Index"], (last) => count(Math.max(0, end - last))) },
       { name: "Last applied", number: true, show: (r) => count(r["Last Applied"]) },
       { name: "Snapshot index", number: true, show: (r) => count(r["Snapshot Index"]) },
-      { name: "Term", number: true, show: (r) => count(r.Term) },
+      { name: "Term", key: "Term", number: true },
       ...(may.administer.value ? [{ name: "", show: (r) => html`<button type="button" class="danger" onClick=${() => remove(r["Node Name"])}>Remove</button>` }] : []),
     ]} />
   <//>`;

@@ -90,15 +90,15 @@ export function Queues() {
       actions=${[{ name: "Purge", danger: true, run: purgeQueues }, { name: "Delete", danger: true, run: removeQueues }]}
       columns=${[
         { name: "Name", key: "name", show: (q) => html`<a href=${link(["queues", q.vhost, q.name])}>${q.name}</a>` },
-        ...(vhosts.length > 1 ? [{ name: "Virtual host", key: "vhost", show: (q) => q.vhost }] : []),
+        ...(vhosts.length > 1 ? [{ name: "Virtual host", key: "vhost" }] : []),
         { name: "Type", key: "type", minor: true, show: (q) => html`<span class="line">${queueType(q)}</span>` },
         { name: "Features", show: (q) => html`<span class="features">${featuresOf(q).map(({ label, title }) => html`<abbr class="badge" title=${title}>${label}</abbr> `)}</span>` },
         { name: "State", key: "state", show: queueState },
         { name: "Leader", key: "node", minor: true, show: (q) => html`<${Node} name=${q.node} />` },
         { name: "Policy", key: "policy", minor: true, show: (q) => q.policy || "–" },
-        { name: "Consumers", key: "consumers", number: true, show: (q) => count(q.consumers) },
+        { name: "Consumers", key: "consumers", number: true },
         { name: "Ready", key: "messages_ready", number: true, show: (q) => html`${count(q.messages_ready)}${q.messages_scheduled > 0 && html`<small>+${count(q.messages_scheduled)} scheduled</small>`}` },
-        { name: "Unacked", key: "messages_unacknowledged", number: true, show: (q) => count(q.messages_unacknowledged) },
+        { name: "Unacked", key: "messages_unacknowledged", number: true },
         { name: "Oldest", number: true, show: (q) => html`<${Age} of=${oldestAt(q)} />` },
         { name: "Incoming", key: "message_stats.publish_details.rate", number: true, show: (q) => rateOf(q, "publish") },
         { name: "Deliver", key: "message_stats.deliver_get_details.rate", number: true, show: (q) => rateOf(q, "deliver_get") },

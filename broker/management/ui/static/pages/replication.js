@@ -57,8 +57,8 @@ const rebalance = (groups, reload) => {
       + (astray.length ? " The following groups also move back to their preferred node." : ""),
     body: html`
       ${astray.length > 0 && html`<${Table} caption="Planned transfers" rows=${astray} columns=${[
-        { name: "Group", number: true, show: (g) => g.id }, { name: "Queues", number: true, show: (g) => count(g.queues) },
-        { name: "From", show: (g) => g.leader || "no leader" }, { name: "To", show: (g) => g.preferred },
+        { name: "Group", number: true, show: (g) => g.id }, { name: "Queues", key: "queues", number: true },
+        { name: "From", show: (g) => g.leader || "no leader" }, { name: "To", key: "preferred" },
         { name: "", show: (g) => obstacle(g) && html`<${Badge} is="warn">waiting: ${g.preferred} ${obstacle(g)}<//>` },
       ]} />`}
       ${chosen.length > 0 && html`<p>${chosen.length === 1 ? `The leader of group ${chosen[0].id} was set manually` : `The leaders of ${chosen.length} groups were set manually`}. Rebalancing clears manual choices, so leadership may move.</p>`}
@@ -105,7 +105,7 @@ export function Replication() {
         { name: "Leader", show: (g) => html`${!g.leader && g.state === "unknown" ? "unknown" : html`<${Node} name=${g.leader} />`}${g.leader !== g.preferred && g.preferred && html`<small>preferred: ${g.preferred}</small>`}${g.chosen && html`<small>set manually</small>`}${g.leader_since > 0 && html`<small class="line">for <${Age} of=${g.leader_since} /></small>`}` },
         { name: html`Followers<br />(last contact)`, show: (g) => followers(g).map((r) => html`<div class="line"><${Node} name=${r.node} /> <${Contact} of=${r} known=${!!g.leader} /></div>`) },
         { name: "Replication lag", show: (g) => html`<div class="lag">${followers(g).map((r) => html`<div class="line"><${Lag} of=${r} known=${!!g.leader} /></div>`)}</div>` },
-        { name: "Queues", number: true, show: (g) => count(g.queues) },
+        { name: "Queues", key: "queues", number: true },
         { name: "Term", number: true, show: fromLeader((g) => count(g.term)) },
         { name: html`Elections<br />(last hour)`, number: true, show: (g) => count(g.elections_last_hour) },
         { name: html`Last index<br />(log size)`, number: true, show: fromLeader((g) => html`${count(g.last)}<small>${bytes(g.log_bytes)}</small>`) },

@@ -15,9 +15,9 @@ const most = 100; // of each kind that the node tells, the worst first
 const lists = ["blocked", "leaderless", "unacknowledged", "unconsumed", "paused", "undelivered", "waiting_for_memory", "unroutable", "transactional"];
 
 const queue = { name: "Queue", show: (q) => html`<a href=${link(["queues", q.vhost, q.name])}>${q.name}</a>` };
-const ready = { name: "Ready", number: true, show: (q) => count(q.messages_ready) };
-const unacked = { name: "Unacked", number: true, show: (q) => count(q.messages_unacknowledged) };
-const consumers = { name: "Consumers", number: true, show: (q) => count(q.consumers) };
+const ready = { name: "Ready", key: "messages_ready", number: true };
+const unacked = { name: "Unacked", key: "messages_unacknowledged", number: true };
+const consumers = { name: "Consumers", key: "consumers", number: true };
 const callers = [{ name: "Connection", show: (c) => client(c.connection) }, { name: "User", show: (c) => c.connection.user }];
 const oldest = { name: "Oldest", number: true, show: (q) => html`<${Age} of=${oldestAt(q)} />` };
 
@@ -36,7 +36,7 @@ export function Stuck() {
       <${Observation} title="Blocked publishers" count=${data.blocked.length}
         why=${html`${short.map((n) => html`<${Node} name=${n.name} /> has a ${n.mem_alarm ? "memory" : "disk"} alarm. `)} A publisher is blocked while its queue's leader is on a node with a memory or disk alarm. To clear an alarm, consume or purge messages, or add memory or disk space. Flow control also slows publishers when a queue has no leader or its leader is overloaded. If the reason names a quota, raise that limit of the virtual host or user, or consume messages to free stored bytes.`}>
         <${Table} rows=${data.blocked} columns=${[
-          { name: "Connection", show: client }, { name: "User", show: (c) => c.user },
+          { name: "Connection", show: client }, { name: "User", key: "user" },
           { name: "Node", show: (c) => html`<${Node} name=${c.node} />` }, { name: "Reason", show: (c) => html`<${Badge} is="bad">${c.blocked_reason || (c.state === "flow" ? "flow control" : c.state)}<//>` },
         ]} />
       <//>
@@ -80,15 +80,15 @@ export function Stuck() {
         why="On these channels, publishes and acknowledgements take effect only on commit, and the client waits for every commit. Publisher confirms are faster if you do not need atomicity.">
         <${Table} rows=${data.transactional} columns=${[
           ...callers,
-          { name: "Uncommitted messages", number: true, show: (c) => count(c.messages_uncommitted) },
-          { name: "Uncommitted acks", number: true, show: (c) => count(c.acks_uncommitted) },
+          { name: "Uncommitted messages", key: "messages_uncommitted", number: true },
+          { name: "Uncommitted acks", key: "acks_uncommitted", number: true },
         ]} />
       <//>
       <${Observation} title="Connection churn" count=${data.turnover && (data.newcomers.length || 1)}
         why=${`Clients are opening and closing connections at a rate of ${rate(data.turnover)}. Each new connection must authenticate, so use long-lived connections instead.`}>
         <${Table} rows=${data.newcomers} empty="None of these connections is open right now. See the node logs to identify the clients." columns=${[
-          { name: "User", show: (c) => c.user }, { name: "Client address", show: (c) => c.peer_host }, { name: "Client-provided name", show: (c) => c.user_provided_name || "–" },
-          { name: "Open connections under 1 minute old", number: true, show: (c) => count(c.connections) },
+          { name: "User", key: "user" }, { name: "Client address", key: "peer_host" }, { name: "Client-provided name", show: (c) => c.user_provided_name || "–" },
+          { name: "Open connections under 1 minute old", key: "connections", number: true },
         ]} />
       <//>`}`;
 }

@@ -2,7 +2,6 @@ import { html } from "../lib/html.js";
 import { path, put, del } from "../lib/api.js";
 import { link } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
-import { count } from "../lib/format.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Limits, quotas } from "../parts/limits.js";
@@ -48,7 +47,7 @@ export function VHosts() {
     <${Trouble} error=${unknown} />
     <${Listing} source="vhosts" id=${(v) => v.name} aside=${(reload) => html`<button type="button" class="main" onClick=${() => change(null, reload)}>Add a virtual host</button>`} columns=${[
       { name: "Name", key: "name", show: (v) => html`<a href=${link(["queues"], { vhost: v.name })}>${v.name}</a>${v.description && html`<small>${v.description}</small>`}` },
-      { name: "Messages", key: "messages", number: true, show: (v) => count(v.messages) },
+      { name: "Messages", key: "messages", number: true },
       { name: "Default queue type", key: "default_queue_type", show: (v) => (v.default_queue_type && v.default_queue_type !== "undefined" ? v.default_queue_type : "not set") },
       { name: "Limits", show: (v) => html`<${Limits} of=${limits?.find((l) => l.vhost === v.name)} />` },
       { name: "", show: (v, reload) => html`<button type="button" onClick=${() => change(v, reload)}>Edit</button> <button type="button" onClick=${() => limit(v.name)}>Limits</button> <button type="button" class="danger" onClick=${() =>

@@ -29,11 +29,11 @@ const meanings = {
 
 /** @type {{name: string, number?: boolean, show: (use: MemoryUse) => unknown}[]} */
 const columns = [
-  { name: "Use", show: (u) => u.name },
+  { name: "Use", key: "name" },
   { name: "Holds", show: (u) => meanings[u.name] },
   { name: "Size", number: true, show: (u) => bytes(u.bytes) },
   { name: "Waiting", number: true, show: (u) => (u.waiting ? html`<${Badge} is="warn">${count(u.waiting)}<//>` : "0") },
-  { name: "Refused since start", number: true, show: (u) => count(u.refusals) },
+  { name: "Refused since start", key: "refusals", number: true },
 ];
 
 /**

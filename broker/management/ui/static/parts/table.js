@@ -14,6 +14,9 @@ const sizes = [25, 50, 100, 500];
 /** What a column is: of numbers, or of minor interest, so that it is not shown where there is little room. */
 const kind = (c) => [c.number && "number", c.minor && "minor"].filter(Boolean).join(" ");
 
+/** Without show, a column displays the row's field named key. */
+const cell = (c, row, reload) => (c.show ? c.show(row, reload) : c.number ? count(row[c.key]) : row[c.key]);
+
 /**
  * columns: [{name, key: "what the broker sorts by", show: (row) => cell, number: true, minor: true}]
  * actions: [{name, run: (rows) => ...}] on the rows that are ticked, which need id(row).
@@ -47,7 +50,7 @@ export function Listing({ source, columns, id, actions = [], empty = "No items."
         <tbody>
           ${rows.map((r) => html`<tr key=${id ? id(r) : undefined}>
             ${actions.length > 0 && html`<td class="tick"><input type="checkbox" aria-label="Select ${id(r)}" checked=${ticked.has(id(r))} onChange=${(e) => tick((was) => { const s = new Set(was); e.target.checked ? s.add(id(r)) : s.delete(id(r)); return s; })} /></td>`}
-            ${columns.map((c) => html`<td class=${kind(c)} data-label=${c.name}>${c.show(r, reload)}</td>`)}
+            ${columns.map((c) => html`<td class=${kind(c)} data-label=${c.name}>${cell(c, r, reload)}</td>`)}
           </tr>`)}
         </tbody>
       </table>
@@ -120,6 +123,6 @@ export function Table({ rows, error, columns, empty = "None.", caption }) {
   if (!rows?.length) return html`<${Trouble} error=${error} />${rows && html`<${Empty}>${empty}<//>`}`;
   return html`<${Trouble} error=${error} /><div class="scroll" tabindex="0" role="region" aria-label=${caption || "Table"}><table>
     <thead><tr>${columns.map((c) => html`<th class=${kind(c)}>${c.name}</th>`)}</tr></thead>
-    <tbody>${rows.map((r) => html`<tr>${columns.map((c) => html`<td class=${kind(c)}>${c.show(r)}</td>`)}</tr>`)}</tbody>
+    <tbody>${rows.map((r) => html`<tr>${columns.map((c) => html`<td class=${kind(c)}>${cell(c, r)}</td>`)}</tr>`)}</tbody>
   </table></div>`;
 }

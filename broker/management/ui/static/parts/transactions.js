@@ -26,10 +26,10 @@ function aborts(node) {
 /** @type {{name: string, number?: boolean, show: (node: NodeTransactions) => unknown}[]} */
 const columns = [
   { name: "Node", show: (n) => html`<${Node} name=${n.name} />` },
-  { name: "Committed", number: true, show: (n) => count(n.committed) },
+  { name: "Committed", key: "committed", number: true },
   { name: "Aborted", number: true, show: aborts },
-  { name: "Unknown outcome", number: true, show: (n) => count(n.unknown) },
-  { name: "Prepared parts", number: true, show: (n) => count(n.prepared_parts) },
+  { name: "Unknown outcome", key: "unknown", number: true },
+  { name: "Prepared parts", key: "prepared_parts", number: true },
   { name: "Resolved without coordinator", number: true, show: (n) => count(n.resolved_commits + n.resolved_aborts) },
 ];
 
