@@ -140,7 +140,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Dialer:        clients.Dialer{Clients: b.clients, Listener: b.tunnels, Suspended: b.endpoints.Suspended},
 		Authenticator: logins, Penalty: httpserver.Penalize, Login: login, Restrictions: m.Restrictions, Attempts: &b.attempts,
 		Observer: b.recorder, Local: local, MQTT: b.mqttManagement(), Workers: b.links.Supervisor, Firehose: b.outboxes.Firehose, Removals: b.removed,
-		Engines: b.cluster.Engines.All, Restarted: b.cluster.Self.Epoch > 1,
+		Engines: b.cluster.Engines.All, Restarted: b.cluster.Self.Epoch > 1, Streams: b.streamManagement(),
 		Capture: capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
 		Passwords: c.Auth.Passwords, Settings: managementSettings(c.Settings), DefaultQueueType: c.First.QueueType, ReviseQueues: c.ReviseQueues,
 		ClusterTags: m.ClusterTags, NodeTags: m.NodeTags, MaxBodyBytes: m.MaxBodyBytes, SessionTimeout: m.SessionTimeout,

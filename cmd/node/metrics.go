@@ -38,6 +38,8 @@ func (b *builder) startMetrics(p *parts) error {
 		Name: b.cfg.Name, Started: b.started, View: b.view, Meta: b.cluster.Meta, Log: b.log,
 		Alarms: b.cluster.Alarms, Engines: b.cluster.Engines, Recorder: b.recorder, Clients: b.clients,
 	}
+	streams := &collect.Streams{Meta: b.cluster.Meta, Recorder: b.recorder, Lags: b.tracker.Lags}
+	b.cluster.Meta.Watch(streams.Changed)
 	var guard func(http.Handler) http.Handler
 	if b.cfg.MetricsForUsers {
 		guard = b.management.Monitors
@@ -54,6 +56,7 @@ func (b *builder) startMetrics(p *parts) error {
 		Stats:  &b.stats,
 		Health: metrics.Health{Live: p.failure, Ready: b.health.Readiness, Started: b.health.Started},
 		Queues: node.Queues, Heads: b.recorder.Heads, View: b.cluster.Meta.View,
+		Streams: streams.Totals, ConsumerLags: b.tracker.Lags,
 		Connections: b.clients.ConnectionMetrics, Channels: b.clients.ChannelMetrics, Attempts: &b.attempts,
 		Replication: func(f *metrics.Families) {
 			for _, add := range collectors {
