@@ -33,6 +33,7 @@ type Broker struct {
 	refusedPublishes, quotaBlocks, slowCloses, ignoredDueTimes auth.Refusals
 
 	argumentWarnings argumentWarnings
+	namedPublishers  namedPublishers
 
 	mu      sync.Mutex
 	clients map[string]*Client // by name

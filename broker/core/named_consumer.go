@@ -81,8 +81,13 @@ func (k *Subscriber) storeStart(ctx context.Context) (uint64, error) {
 	}
 }
 
-// offsetOf converts a sequence number to a stream offset. Sequence number 0, which precedes all messages, becomes offset -1.
-func offsetOf(seq uint64) uint64 { return seq - 1 }
+// offsetOf converts a sequence number to a stream offset. Sequence number 0 precedes all messages.
+func offsetOf(seq uint64) uint64 {
+	if seq == 0 {
+		return leader.BeforeFirstOffset
+	}
+	return seq - 1
+}
 
 // namedSubscription stores the offset of a named stream consumer. It sits between the subscription and the front end in both directions, so
 // it sees the deliveries and settlements of every protocol. Consumer.Modify settles a stream's deliveries through Settle too.

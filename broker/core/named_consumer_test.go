@@ -3,6 +3,7 @@ package core_test
 import (
 	"context"
 	"errors"
+	"math"
 	"strings"
 	"testing"
 
@@ -15,6 +16,8 @@ import (
 // oneOffset stores the offset of one consumer. Stores fail while err is set.
 type oneOffset struct {
 	core.StreamTracking
+	core.StreamReaders
+	core.StreamGroups
 	offset uint64
 	found  bool
 	err    error
@@ -24,7 +27,9 @@ func (o *oneOffset) StoreOffset(_ queue.ID, _ string, offset uint64, done func(e
 	if o.err == nil {
 		o.offset, o.found = offset, true
 	}
-	done(o.err)
+	if done != nil {
+		done(o.err)
+	}
 }
 
 func (o *oneOffset) Offset(context.Context, queue.ID, string) (uint64, bool, error) {
@@ -33,7 +38,7 @@ func (o *oneOffset) Offset(context.Context, queue.ID, string) (uint64, bool, err
 
 func withNamedConsumer(t *testing.T, run func(f *fixture, o *oneOffset, consume func() (*core.Consumer, error))) {
 	o := new(oneOffset)
-	withQueue(t, func(cfg *core.Config) { cfg.Streams.Tracking = o }, func(f *fixture) {
+	withQueue(t, func(cfg *core.Config) { cfg.Streams = core.Streams{Readers: o, Tracking: o, Groups: o} }, func(f *fixture) {
 		if _, err := f.session.DeclareQueue(f.ctx, core.QueueSpec{Name: "s", Durable: true, Arguments: map[string]any{"x-queue-type": "stream"}}); err != nil {
 			t.Fatal(err)
 		}
@@ -78,6 +83,25 @@ func TestFailedStoreIsReportedAndRepeated(t *testing.T) {
 		o.err = nil
 		if err := k.Settled(f.ctx); err != nil || o.offset != 0 {
 			t.Errorf("got offset %d and %v, want offset 0", o.offset, err)
+		}
+	})
+}
+
+// Clients that read offsets as unsigned numbers would take -1 for an offset past the end, and then discard every message.
+func TestStreamClientsSeeNoOffsetBeforeANamedConsumerHasProcessedAMessage(t *testing.T) {
+	withNamedConsumer(t, func(f *fixture, o *oneOffset, consume func() (*core.Consumer, error)) {
+		if _, err := consume(); err != nil || !o.found || leader.ResumeSeq(o.offset) != 1 {
+			t.Fatalf("stored %+v, %v; want the start of the stream", o, err)
+		}
+		queries := core.StreamQueries{Session: f.session}
+		if offset, ok, err := queries.Offset(f.ctx, "s", "app"); offset != 0 || ok || err != nil {
+			t.Errorf("Offset = %d, %v, %v; want no offset", offset, ok, err)
+		}
+		if err := queries.StoreOffset(f.ctx, "s", "app", math.MaxUint64); err != nil {
+			t.Fatal(err)
+		}
+		if offset, ok, err := queries.Offset(f.ctx, "s", "app"); offset != math.MaxUint64 || !ok || err != nil {
+			t.Errorf("Offset = %d, %v, %v; want the -1 that the stream client has stored", offset, ok, err)
 		}
 	})
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
+// maxKeptExtensions limits the buffer that a publisher reuses for each entry's filter value and reference.
+const maxKeptExtensions = 1 << 10
+
 // noProperties is an empty AMQP 0-9-1 property list. It is never changed.
 var noProperties [2]byte
 
@@ -48,6 +51,7 @@ type StreamPublisher struct {
 type streamOutcomes struct {
 	next      confirm.Hearer
 	confirmed atomic.Uint64
+	inFlight  *entriesInFlight // nil unless the publisher is named
 }
 
 func (o *streamOutcomes) Confirmed(ids []uint64, err error) {
@@ -55,6 +59,7 @@ func (o *streamOutcomes) Confirmed(ids []uint64, err error) {
 		o.confirmed.Add(uint64(len(ids)))
 	}
 	o.next.Confirmed(ids, err)
+	o.inFlight.finish(len(ids))
 }
 
 // NewStreamPublisher returns a publisher, which the caller must close. It fails while a resource alarm blocks the stream.
@@ -79,6 +84,9 @@ func (c *Client) NewStreamPublisher(ctx context.Context, stream string, o Stream
 		return nil, err
 	}
 	sp.s.targets.add(sp.p.Route.Queues)
+	if o.Reference != "" {
+		sp.outcomes.inFlight = c.b.namedPublishers.add(publisherName{q.ID, o.Reference})
+	}
 	return sp, nil
 }
 
@@ -126,9 +134,22 @@ func (sp *StreamPublisher) Publish(ctx context.Context, e *queue.StreamEntry, da
 	if err == nil {
 		sp.highest = max(sp.highest, e.ID)
 		sp.count(len(data))
-		err = s.sendTo(ctx, sp.p.Route.Queues, m, confirm.Receipt{Confirms: confirmedOutcomes{s}, Tag: e.ID, MayFail: true, MustStore: true})
+		err = sp.send(ctx, e.ID)
 	}
-	m.Body = nil // do not keep the front end's read buffer in memory
+	m.Body, m.Extensions = nil, nil // do not keep the front end's read buffer in memory
+	if cap(sp.extensions) > maxKeptExtensions {
+		sp.extensions = nil
+	}
+	return err
+}
+
+func (sp *StreamPublisher) send(ctx context.Context, id uint64) error {
+	sp.outcomes.inFlight.send()
+	receipt := confirm.Receipt{Confirms: confirmedOutcomes{sp.s}, Tag: id, MayFail: true, MustStore: true}
+	err := sp.s.sendTo(ctx, sp.p.Route.Queues, &sp.p.Message, receipt)
+	if err != nil {
+		sp.outcomes.inFlight.finish(1)
+	}
 	return err
 }
 
@@ -185,4 +206,7 @@ func (sp *StreamPublisher) validate(ctx context.Context, e *queue.StreamEntry, d
 func (sp *StreamPublisher) AwaitOutcomes(ctx context.Context) error { return sp.s.publishes.await(ctx) }
 
 // Close removes the publisher. Entries in flight still get their outcomes.
-func (sp *StreamPublisher) Close() { sp.s.Close() }
+func (sp *StreamPublisher) Close() {
+	sp.s.Close()
+	sp.outcomes.inFlight.close()
+}

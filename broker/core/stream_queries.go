@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/leader"
@@ -49,21 +50,29 @@ func (sq *StreamQueries) Bounds(ctx context.Context, stream string) (b leader.St
 	return b, err
 }
 
-// Sequence returns the highest publishing ID that is stored for a reference, or 0.
+// Sequence returns the highest publishing ID that is stored for a reference, or 0. It first waits for the entries that this node has
+// in flight under that reference, also from closed connections. Otherwise, the client could reuse their IDs for new messages, which the
+// stream would then drop as duplicates.
 func (sq *StreamQueries) Sequence(ctx context.Context, stream, reference string) (id uint64, err error) {
 	err = sq.query(ctx, stream, func(ctx context.Context, q *topology.Queue) (err error) {
+		if err := sq.Session.c.b.namedPublishers.await(ctx, publisherName{q.ID, reference}); err != nil {
+			return fmt.Errorf("%w: publisher '%s' has unconfirmed entries: %w", leader.ErrUnavailable, reference, err)
+		}
 		id, _, err = sq.tracking().Sequence(ctx, q.ID, reference)
 		return err
 	})
 	return id, err
 }
 
-// Offset returns a consumer's stored offset.
+// Offset returns a consumer's stored offset. A named consumer of another protocol has none while it is before offset 0.
 func (sq *StreamQueries) Offset(ctx context.Context, stream, name string) (offset uint64, ok bool, err error) {
 	err = sq.query(ctx, stream, func(ctx context.Context, q *topology.Queue) (err error) {
 		offset, ok, err = sq.tracking().Offset(ctx, q.ID, name)
 		return err
 	})
+	if offset == leader.BeforeFirstOffset {
+		return 0, false, err
+	}
 	return offset, ok, err
 }
 

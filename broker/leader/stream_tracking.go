@@ -14,6 +14,18 @@ var (
 	ErrNoConsumerGroup = errors.New("no such consumer group")
 )
 
+// BeforeFirstOffset is stored for a named AMQP or STOMP consumer that starts at offset 0 and has processed nothing. Stream clients are told
+// that it has no offset. The value is not -1, because they may store -1 themselves. It is persisted, and must not change.
+const BeforeFirstOffset uint64 = 1 << 63
+
+// ListedOffset returns the value that listings show for a stored offset, in which BeforeFirstOffset is -1.
+func ListedOffset(offset uint64) uint64 {
+	if offset == BeforeFirstOffset {
+		return math.MaxUint64
+	}
+	return offset
+}
+
 // ConsumerLag describes a named consumer of a stream, whether or not it is connected.
 type ConsumerLag struct {
 	Queue queue.ID
@@ -26,7 +38,7 @@ type ConsumerLag struct {
 
 // ResumeSeq returns the sequence number of the first message after a stored offset. Offset n is sequence number n+1.
 func ResumeSeq(offset uint64) uint64 {
-	if offset == math.MaxUint64 {
+	if ListedOffset(offset) == math.MaxUint64 {
 		return 1
 	}
 	return min(offset, math.MaxUint64-2) + 2

@@ -105,6 +105,9 @@ func (t *offsetTable) read(r *pb.TrackingRequest, reply *pb.TrackingReply) {
 		}
 	})
 	reply.Offsets, reply.Publishers = toPositions(offsets), toPositions(publishers)
+	for _, o := range reply.Offsets {
+		o.Value = leader.ListedOffset(o.Value)
+	}
 }
 
 func toPositions(values []queue.NamedValue) (positions []*pb.TrackingPosition) {
@@ -131,7 +134,8 @@ func (t *offsetTable) appendLags(lags []leader.ConsumerLag) []leader.ConsumerLag
 				return
 			}
 			for _, o := range q.Offsets() {
-				lags = append(lags, leader.ConsumerLag{Queue: id, Name: o.Name, Offset: o.Value, Lag: q.MessagesFrom(leader.ResumeSeq(o.Value))})
+				lag := q.MessagesFrom(leader.ResumeSeq(o.Value))
+				lags = append(lags, leader.ConsumerLag{Queue: id, Name: o.Name, Offset: leader.ListedOffset(o.Value), Lag: lag})
 			}
 		})
 	}

@@ -242,7 +242,7 @@ func TestLagSkipsGapsAndRemovedMessages(t *testing.T) {
 			}
 			apply(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, number))
 		}
-		f.check(f.store(stream, "new", math.MaxUint64))
+		f.check(f.store(stream, "new", leader.BeforeFirstOffset))
 		f.check(f.store(stream, "past the end", math.MaxUint64-1))
 		f.check(f.store(stream, "reading", 3))
 		publish(1)
@@ -254,6 +254,11 @@ func TestLagSkipsGapsAndRemovedMessages(t *testing.T) {
 		}
 		if want := []uint64{8, 0, 6}; !slices.Equal(got, want) {
 			t.Errorf("lags %v, want %v", got, want)
+		}
+		list, err := f.Tracking.Tracking(f.t.Context(), stream)
+		f.check(err)
+		if listed, lagging := int64(list.Offsets[0].Value), int64(f.Lags()[0].Offset); listed != -1 || lagging != -1 {
+			t.Errorf("a new consumer is listed at the offsets %d and %d, want -1", listed, lagging)
 		}
 	})
 }

@@ -26,7 +26,6 @@ func (q queries) handle(ctx context.Context, id uint32, command frame.Command) b
 		}
 		c.out.send(id, &frame.QueryOffsetResponse{Code: code, Offset: offset})
 	case *frame.QueryPublisherSequence:
-		c.publishers.awaitOutcomes(ctx, func(p *publisher) bool { return p.reference == m.Reference && p.stream.Queue.Name == m.Stream })
 		sequence, err := c.queries.Sequence(ctx, m.Stream, m.Reference)
 		c.out.send(id, &frame.QueryPublisherSequenceResponse{Code: c.result(m.Key(), err), Sequence: sequence})
 	case *frame.StreamStats:

@@ -1,0 +1,119 @@
+package core
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// namedPublishers lists the node's named stream publishers. A closed publisher stays until its entries have their outcomes, because the
+// stream may still store them. The zero value is empty.
+type namedPublishers struct {
+	mu     sync.Mutex
+	byName map[publisherName][]*entriesInFlight
+}
+
+type publisherName struct {
+	stream    queue.ID
+	reference string
+}
+
+// entriesInFlight counts the entries of one named publisher. Its methods do nothing for nil, which stands for an unnamed publisher.
+type entriesInFlight struct {
+	owner *namedPublishers
+	name  publisherName
+	sent  atomic.Uint64
+
+	// Guarded by owner.mu.
+	done    uint64
+	closed  bool
+	changed chan struct{} // closed when done changes; nil if nothing waits
+}
+
+func (ps *namedPublishers) add(name publisherName) *entriesInFlight {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.byName == nil {
+		ps.byName = make(map[publisherName][]*entriesInFlight)
+	}
+	e := &entriesInFlight{owner: ps, name: name}
+	ps.byName[name] = append(ps.byName[name], e)
+	return e
+}
+
+// await waits until the entries that were sent under a name have their outcomes.
+func (ps *namedPublishers) await(ctx context.Context, name publisherName) error {
+	ps.mu.Lock()
+	publishers := slices.Clone(ps.byName[name])
+	ps.mu.Unlock()
+	for _, e := range publishers {
+		sent := e.sent.Load()
+		for changed := e.pending(sent); changed != nil; changed = e.pending(sent) {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+	}
+	return nil
+}
+
+// pending returns nil if the given number of entries have their outcomes. Otherwise, the channel is closed at the next outcome.
+func (e *entriesInFlight) pending(sent uint64) <-chan struct{} {
+	e.owner.mu.Lock()
+	defer e.owner.mu.Unlock()
+	if e.done >= sent {
+		return nil
+	}
+	if e.changed == nil {
+		e.changed = make(chan struct{})
+	}
+	return e.changed
+}
+
+func (e *entriesInFlight) send() {
+	if e != nil {
+		e.sent.Add(1)
+	}
+}
+
+// finish counts entries that have their outcome, or will get none.
+func (e *entriesInFlight) finish(entries int) {
+	if e == nil {
+		return
+	}
+	e.owner.mu.Lock()
+	defer e.owner.mu.Unlock()
+	e.done += uint64(entries)
+	if e.changed != nil {
+		close(e.changed)
+		e.changed = nil
+	}
+	e.removeIfFinished()
+}
+
+func (e *entriesInFlight) close() {
+	if e == nil {
+		return
+	}
+	e.owner.mu.Lock()
+	defer e.owner.mu.Unlock()
+	e.closed = true
+	e.removeIfFinished()
+}
+
+// removeIfFinished is called with owner.mu held.
+func (e *entriesInFlight) removeIfFinished() {
+	if !e.closed || e.done < e.sent.Load() {
+		return
+	}
+	byName := e.owner.byName
+	byName[e.name] = without(byName[e.name], e)
+	if len(byName[e.name]) == 0 {
+		delete(byName, e.name)
+	}
+}
