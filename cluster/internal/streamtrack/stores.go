@@ -112,8 +112,8 @@ func (s *stores) replace(key offsetKey, offset uint64, done func(error)) (replac
 }
 
 func (s *stores) submit(c *change) {
-	c.err = s.enqueue(c)
-	if c.err != nil {
+	if err := s.enqueue(c); err != nil { // once c is queued, only the sender may use its result
+		c.err = err
 		s.complete(c)
 	}
 }
