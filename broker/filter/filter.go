@@ -105,10 +105,14 @@ func (f *Filter) needHeader(name string) int {
 }
 
 // Match reports whether the filter selects m, and the cost of the evaluation in steps (see PassWork). It keeps no reference to m.
-func (f *Filter) Match(m *queue.Message) (ok bool, work int) {
+func (f *Filter) Match(m *queue.Message) (ok bool, work int) { return f.MatchEntry(m, nil) }
+
+// MatchEntry is like Match, for a message that a stream client may have published with a filter value. A value that is not empty takes
+// the place of the StreamValueHeader.
+func (f *Filter) MatchEntry(m *queue.Message, value []byte) (ok bool, work int) {
 	ok, work = true, MessageWork
 	if f.set == nil || f.streamValues != nil {
-		ok, work = f.matchProperties(m)
+		ok, work = f.matchProperties(m, value)
 	}
 	if !ok || f.set == nil {
 		return ok, work
@@ -118,13 +122,13 @@ func (f *Filter) Match(m *queue.Message) (ok bool, work int) {
 }
 
 // matchProperties evaluates x-filter and the stream filter.
-func (f *Filter) matchProperties(m *queue.Message) (ok bool, work int) {
+func (f *Filter) matchProperties(m *queue.Message, value []byte) (ok bool, work int) {
 	work = MessageWork
 	if len(m.Extensions) > 0 && format10.Is(m) {
 		work += conversionWork * len(m.Extensions)
 	}
 	work += f.locate(format10.Properties091(m))
-	if f.matchesStream() {
+	if f.matchesStream(value) {
 		for i, s := range f.names {
 			if s.header != noHeader && f.encoded[s.header] != nil {
 				setHeader(f.fields, i, f.encoded[s.header])
@@ -167,9 +171,12 @@ func (f *Filter) locate(properties []byte) (work int) {
 	return work
 }
 
-func (f *Filter) matchesStream() bool {
+func (f *Filter) matchesStream(entryValue []byte) bool {
 	if f.streamValues == nil {
 		return true
+	}
+	if len(entryValue) > 0 {
+		return f.streamValues[string(entryValue)]
 	}
 	value, ok := stringHeader(f.encoded[0])
 	return (ok && f.streamValues[value]) || (value == "" && f.unfiltered)

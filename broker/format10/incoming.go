@@ -46,7 +46,7 @@ func (in *Incoming) Read(encoded []byte, m *queue.Message) error {
 	}
 	in.dropLargeBuffers()
 	fields := s.fields()
-	if err := in.writeProperties(sections.Header, s.annotations, &fields, nil); err != nil {
+	if err := in.writeProperties(sections.Header, s.annotations, &fields); err != nil {
 		return err
 	}
 	in.extensions = s.appendTo(in.extensions[:0])
@@ -82,16 +82,12 @@ func storedForm(sections *wire10.Sections) (s stored, body []byte) {
 	return s, body
 }
 
-// writeProperties fills in.properties with the encoded values that the broker uses. A stream filter value that is not empty becomes a
-// header.
-func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, fields *wire10.Properties, filter []byte) error {
+// writeProperties fills in.properties with the encoded values that the broker uses.
+func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, fields *wire10.Properties) error {
 	var flags wire.PropertyFlags
 	b, err := appendBrokerHeaders(append(in.properties[:0], 0, 0, 0, 0, 0, 0), annotations)
 	if err != nil {
 		return err
-	}
-	if len(filter) > 0 {
-		b = appendLongString(appendShortString(b, streamFilterValue), 'S', filter)
 	}
 	if size := len(b) - 6; size > 0 {
 		flags |= wire.HasHeaders

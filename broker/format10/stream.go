@@ -17,9 +17,9 @@ const (
 )
 
 // ReadStreamEntry is like Read for bytes that were published with the stream protocol, which stores them unchecked. It therefore never
-// fails: bytes that are not an AMQP 1.0 message become the payload. A filter value that is not empty becomes the header
-// x-stream-filter-value. The annotations x-exchange and x-routing-key, if present, replace m.Exchange and m.RoutingKey.
-func (in *Incoming) ReadStreamEntry(encoded, filter []byte, m *queue.Message) {
+// fails: bytes that are not an AMQP 1.0 message become the payload. The annotations x-exchange and x-routing-key, if present,
+// replace m.Exchange and m.RoutingKey.
+func (in *Incoming) ReadStreamEntry(encoded []byte, m *queue.Message) {
 	in.dropLargeBuffers()
 	in.To, in.Subject = nil, nil
 	sections, err := wire10.ScanMessage(encoded)
@@ -35,10 +35,10 @@ func (in *Incoming) ReadStreamEntry(encoded, filter []byte, m *queue.Message) {
 	if len(s.properties) > 0 {
 		fields = s.fields()
 	}
-	if in.writeProperties(sections.Header, s.annotations, &fields, filter) != nil {
+	if in.writeProperties(sections.Header, s.annotations, &fields) != nil {
 		// An invalid x-cc or an overlong user ID cannot be a 0-9-1 property. Without them the call cannot fail, because the header was scanned.
 		fields.UserID = nil
-		_ = in.writeProperties(sections.Header, nil, &fields, filter)
+		_ = in.writeProperties(sections.Header, nil, &fields)
 	}
 	in.extensions = s.appendTo(in.extensions[:0])
 	m.Properties, m.Body, m.Extensions = in.properties, body, in.extensions

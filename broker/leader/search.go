@@ -87,6 +87,12 @@ func (s *Search) Step(ctx context.Context) error {
 	return nil
 }
 
+// HeldBytes returns the size of the sub-batch that the search has decompressed.
+func (s *Search) HeldBytes() int { return s.opener.Size() }
+
+// Release frees that sub-batch. The search can continue afterward.
+func (s *Search) Release() { s.opener.Release() }
+
 // list returns the next messages, without their bodies. It moves the cursor past each part that has no more messages.
 func (s *Search) list() (page []queue.DeadLetter, err error) {
 	s.Engine.cfg.Log.Locked(func(state *queue.State) {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -444,6 +445,11 @@ func TestSubBatchesAreDeliveredRecordByRecord(t *testing.T) {
 		if err := search.Step(t.Context()); err != nil || fmt.Sprint(found) != "[5]" {
 			t.Errorf("Search found %v, %v; want message 5", found, err)
 		}
+		held := search.HeldBytes()
+		search.Release()
+		if held == 0 || search.HeldBytes() != 0 {
+			t.Errorf("the search holds %d bytes, and %d after Release", held, search.HeldBytes())
+		}
 	})
 }
 
@@ -513,5 +519,77 @@ func TestConsumersAtTheEndShareRemoteReadsAndIdleOnesReadNothing(t *testing.T) {
 			t.Errorf("%d remote reads, want 1", reads)
 		}
 		r.wantNoMemoryHeld()
+	})
+}
+
+// A shovel or an application would republish the header, and so give the copy a filter value.
+func TestDeliveriesDoNotCarryTheFilterValueOrPublisherOfAnEntry(t *testing.T) {
+	for _, subscribedAt := range []uint64{level.Third, level.Fourth} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newStreamRig(t)
+			r.level.Store(subscribedAt)
+			k := r.consume(leader.Consumer{Start: fromFirst, Messages: 10, StreamFilter: &filter.Stream{Values: []string{"blue"}}})
+			for id, color := range []string{"red", "blue"} {
+				entry := queue.StreamEntry{Filter: []byte(color), HasFilter: true, Publisher: []byte("reference"), ID: uint64(id)}
+				r.publishMessage(queue.Message{Body: []byte(strconv.Itoa(id)), Extensions: entry.AppendTo(nil)})
+			}
+			r.publish("unfiltered")
+			got := k.read()
+			wantBodies(t, "filtered", got, "1")
+			metadata := slices.Concat(got[0].Message.Properties, got[0].Message.Extensions)
+			if bytes.Contains(metadata, []byte("blue")) || bytes.Contains(metadata, []byte("reference")) {
+				t.Errorf("level %d: the delivery carries %q", subscribedAt, metadata)
+			}
+		})
+	}
+}
+
+func TestALargeSubBatchIsReadOnlyWhenThereIsMemory(t *testing.T) {
+	for _, remote := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			const records, size = 48, 64 << 10
+			r := newStreamRig(t)
+			r.own.absent.Store(remote)
+			body := bytes.Repeat(append(binary.BigEndian.AppendUint32(nil, size), make([]byte, size)...), records)
+			entry := queue.StreamEntry{Records: records, Uncompressed: uint32(len(body))}
+			r.publishMessage(queue.Message{Body: body, Extensions: entry.AppendTo(nil)})
+			other := r.used.Account(quota.MemoryReading, "")
+			other.Charge(1 << 20)
+			k := r.consume(leader.Consumer{Start: leader.Start{From: leader.FromSeq, Seq: records}, Messages: 1})
+			time.Sleep(10 * time.Second)
+			if reads := r.own.reads.Load() + r.leaders.reads.Load(); reads != 0 {
+				t.Errorf("remote %v: %d reads without memory", remote, reads)
+			}
+			other.Close()
+			if got := len(k.read()); got != 1 {
+				t.Errorf("remote %v: %d deliveries, want 1", remote, got)
+			}
+			r.wantNoMemoryHeld()
+		})
+	}
+}
+
+func TestASlowConsumerDoesNotKeepTheMemoryForReadingFromOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newStreamRig(t)
+		r.publishSubBatch("", slices.Repeat([]string{string(make([]byte, 4<<10))}, 600)...)
+		slow := r.consume(leader.Consumer{Start: fromFirst, Messages: 1})
+		synctest.Wait()
+		other := r.consume(leader.Consumer{Start: fromFirst, Messages: 1})
+		for seq := uint64(1); seq <= 60; seq++ {
+			got := slow.read()
+			for len(got) == 0 {
+				time.Sleep(bufferTime)
+				got = slow.read()
+			}
+			if len(got) != 1 || got[0].Seq != seq {
+				t.Fatalf("the slow consumer got %d messages from %d on, want only %d", len(got), got[0].Seq, seq)
+			}
+			time.Sleep(bufferTime / 2)
+			slow.sub.Credit(1, 0)
+		}
+		if len(other.read()) == 0 {
+			t.Error("the other consumer got nothing in 30 s")
+		}
 	})
 }

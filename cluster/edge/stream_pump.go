@@ -23,6 +23,8 @@ const (
 	batchCost     = 128 << 10
 	// bufferTime is how long a consumer that accepts no delivery keeps the messages that were read for it.
 	bufferTime = time.Second
+	// maxBufferTime is how long a slow consumer keeps them. One sub-batch can take all the memory for reading, which others may wait for.
+	maxBufferTime = 10 * time.Second
 	// deliveryOverhead covers the memory that DeliveryMemory charges for each delivery, in addition to its cost.
 	deliveryOverhead = 256
 	// unreadablePause is the delay after a chunk could not be decoded.
@@ -42,6 +44,7 @@ type streamPump struct {
 	minRead int
 
 	expiry   *time.Timer
+	readAt   time.Time // when the buffer was filled
 	keepTill time.Time // when the buffer is dropped
 
 	reserved     bool        // memory was requested from the consumer's DeliveryMemory, and is not used yet
@@ -131,7 +134,8 @@ func (p *streamPump) run(ctx context.Context) {
 			p.check(ctx, p.selectBatch(c))
 		case more:
 			p.check(ctx, r.read(ctx, p.readSize(c)))
-			p.keepTill = time.Now().Add(bufferTime)
+			p.readAt = time.Now()
+			p.keepTill = p.readAt.Add(bufferTime)
 		default:
 			p.unreserve()
 			p.wait(ctx, changed)
@@ -222,7 +226,7 @@ func (p *streamPump) selectBatch(c credit) error {
 		last := &p.batch[len(p.batch)-1]
 		if p.filter != nil {
 			evaluated++
-			if selected, _ := p.filter.Match(&last.Message); !selected {
+			if selected, _ := p.filter.MatchEntry(&last.Message, r.entries.Entry.Filter); !selected {
 				*last, p.batch = leader.Delivery{}, p.batch[:len(p.batch)-1]
 				continue
 			}
@@ -272,7 +276,8 @@ func (p *streamPump) deliver() {
 	}
 	rest := copy(p.batch, p.batch[n:])
 	clear(p.batch[rest:])
-	p.batch, p.keepTill = p.batch[:rest], time.Now().Add(bufferTime)
+	p.batch = p.batch[:rest]
+	p.keepTill = p.readAt.Add(min(time.Since(p.readAt)+bufferTime, maxBufferTime))
 	if rest == 0 && p.records.next >= p.records.cursor.Position() {
 		p.nextBuffer()
 	}

@@ -25,7 +25,7 @@ func Open(m *queue.Message, stream string) {
 
 // Opener converts entries to the stored form of AMQP 1.0 messages (see format10), which every protocol can read. The exchange is "" and the
 // routing key is the stream's name, unless the annotations x-exchange and x-routing-key say otherwise. Opening never fails: bytes that
-// cannot be decoded become the body.
+// cannot be decoded become the body. The entry's filter value and publisher are dropped, so that republishing cannot pass them on.
 //
 // An opened message does not refer to the Opener's buffers. Its body may point into the entry's body. An Opener remembers one decompressed
 // sub-batch. The zero value is ready to use, and it is not safe for concurrent use.
@@ -100,7 +100,7 @@ func (o *Opener) Record(position int, stream string) queue.Message {
 		encoded, borrowed = record, o.entry.Codec != None
 	}
 	m.Exchange, m.RoutingKey = "", stream
-	o.incoming.ReadStreamEntry(encoded, o.entry.Filter, &m)
+	o.incoming.ReadStreamEntry(encoded, &m)
 
 	// A decompressed record is copied, so that a small message does not keep a large sub-batch in memory.
 	size := len(m.Properties) + len(m.Extensions)

@@ -150,10 +150,15 @@ func TestFilterValue(t *testing.T) {
 		if n := testing.AllocsPerRun(5, func() { FilterValue(&c.m) }); n > 0 || string(FilterValue(&c.m)) != c.want {
 			t.Errorf("%s: value %q with %v allocations, want %q", c.name, FilterValue(&c.m), n, c.want)
 		}
+		var entry queue.StreamEntry
+		c.m.Extensions.StreamEntry(&entry)
 		Open(&c.m, "s")
-		selected, _ := must(filter.CompileWithStream("", &filter.Stream{Values: []string{"red"}})).Match(&c.m)
-		if selected != (c.want == "red") || string(FilterValue(&c.m)) != c.want {
-			t.Errorf("%s: after Open, the value is %q and x-stream-filter selects it: %v", c.name, FilterValue(&c.m), selected)
+		selected, _ := must(filter.CompileWithStream("", &filter.Stream{Values: []string{"red"}})).MatchEntry(&c.m, entry.Filter)
+		if selected != (c.want == "red") {
+			t.Errorf("%s: x-stream-filter selects it: %v", c.name, selected)
+		}
+		if entry.HasFilter && string(FilterValue(&c.m)) == "red" {
+			t.Errorf("%s: the opened message has the entry's filter value", c.name)
 		}
 	}
 }

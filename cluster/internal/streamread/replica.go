@@ -33,14 +33,28 @@ func endOf(r Replica, id queue.ID) (next uint64) {
 	return next
 }
 
-// largeBytes is the message size above which memory is reserved before the read. The log reserves memory only after it has read a message.
-const largeBytes = 256 << 10
+const (
+	// largeBytes is the message size above which memory is reserved before the read. The log reserves memory only after it has read a message.
+	largeBytes = 256 << 10
+	// largeRunBytes is the size from which a run may hide a large message or sub-batch behind a small average. Edges close a
+	// batch at largeBytes, so small messages alone do not reach it.
+	largeRunBytes = 2 * largeBytes
+)
 
-// estimateSize returns the average body size in the run that holds seq, or in the first run if seq was removed. It returns 0 in a gap.
+// estimateSize returns the size of the entry that holds seq, or of the first entry if seq was removed. That is the average body size in
+// its run, or the size of a large run in the log. It returns 0 in a gap.
 func estimateSize(r Replica, id queue.ID, seq uint64) (bytes int) {
 	r.Locked(func(s *queue.State) {
-		if q := s.Queue(id); q != nil {
-			_, bytes = q.RunAt(max(seq, q.First()))
+		q := s.Queue(id)
+		if q == nil {
+			return
+		}
+		seq = max(seq, q.First())
+		messages, average := q.RunAt(seq)
+		_, archived := q.SegmentFrom(seq)
+		bytes = average
+		if total := messages * average; !archived && average <= largeBytes && total >= largeRunBytes {
+			bytes = total
 		}
 	})
 	return bytes

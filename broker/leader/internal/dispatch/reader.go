@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/filter"
-	"github.com/warrenmq/warren/broker/internal/streamentry"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/queue"
@@ -118,8 +117,12 @@ func (q *Queue) read(c *Consumer) (work int) {
 		if !ok {
 			continue
 		}
+		var entry queue.StreamEntry
+		if d.Message.Extensions.StreamEntry(&entry) {
+			d.Message = q.open(d.Message)
+		}
 		if c.filter != nil {
-			selected, steps := c.filter.Match(&d.Message)
+			selected, steps := c.filter.MatchEntry(&d.Message, entry.Filter)
 			evaluated++
 			if !selected {
 				skipped++
@@ -207,9 +210,6 @@ func (q *Queue) readItem(it *queue.Item) (d Delivery, ok bool, err error) {
 		q.host.CountRead()
 	}
 	if err == nil {
-		if streamentry.Is(&m) {
-			m = q.open(m)
-		}
 		return Delivery{Seq: it.Seq, Redelivered: it.Returned > 0, Returned: it.Returned, Failed: it.Failed, Message: m}, true, nil
 	}
 	if _, live := q.env.Store.Lookup(q.id, it.Seq); !live {

@@ -124,7 +124,8 @@ type queueScan struct {
 
 func (r *scanRound) open(engine *leader.Engine, t target) *queueScan {
 	q := &queueScan{result: progress{ID: t.ID}, led: true}
-	q.search = leader.Search{Engine: engine, Queue: t.ID, Cursor: t.Cursor, Match: r.match}
+	q.search = leader.Search{Engine: engine, Queue: t.ID, Cursor: t.Cursor}
+	q.search.Match = func(m *queue.Message) bool { return r.match(m, q.search.HeldBytes()) }
 	q.search.Found = func(at *leader.Located, m *queue.Message) bool {
 		id := removal.Identify(m)
 		q.result.Matches = append(q.result.Matches, match{*at, id.MessageID, id.CorrelationID, id.Exchange, id.RoutingKey})
@@ -134,8 +135,8 @@ func (r *scanRound) open(engine *leader.Engine, t target) *queueScan {
 	return q
 }
 
-func (r *scanRound) match(m *queue.Message) bool {
-	if extra := int64(m.PayloadSize()) - scanBytes; extra > 0 {
+func (r *scanRound) match(m *queue.Message, heldBytes int) bool {
+	if extra := int64(m.PayloadSize()+heldBytes) - scanBytes; extra > 0 {
 		r.account.Charge(extra)
 		defer r.account.Release(extra)
 	}
@@ -159,6 +160,7 @@ func (r *scanRound) run(ctx context.Context, open []*queueScan) {
 }
 
 func (r *scanRound) takeTurn(ctx context.Context, q *queueScan) (finished bool) {
+	defer q.search.Release() // otherwise each stream of the request would keep a decompressed sub-batch
 	for range turnPages {
 		err := q.search.Step(ctx)
 		switch {
