@@ -29,6 +29,8 @@ func (c *encodedChunk) next() uint64 { return c.first + uint64(c.records) }
 // chunkEncoder turns stored chunks into Deliver frames.
 type chunkEncoder struct {
 	filter *valueFilter // nil: all chunks
+	// isolateBatches gives each sub-batch a frame of its own.
+	isolateBatches bool
 
 	buffer *buffer
 	frames []encodedChunk
@@ -93,6 +95,10 @@ func (e *chunkEncoder) add(chunk *queue.StreamChunk) error {
 	}
 	c.Reset(chunk)
 	for c.Advance() {
+		isolated := e.isolateBatches && c.Entry.Records > 0
+		if isolated {
+			e.finishFrame()
+		}
 		if h.Entries == 0 {
 			e.start, e.at = len(e.buffer.bytes), chunk.At
 			h.First, h.Timestamp = c.Seq-1, chunk.At/int64(time.Millisecond)
@@ -101,7 +107,7 @@ func (e *chunkEncoder) add(chunk *queue.StreamChunk) error {
 		e.buffer.bytes = e.appendEntry(e.buffer.bytes)
 		h.Entries++
 		h.Records += uint32(max(c.Entry.Records, 1))
-		if h.Entries == frame.MaxChunkEntries {
+		if isolated || h.Entries == frame.MaxChunkEntries {
 			e.finishFrame()
 		}
 	}
@@ -140,5 +146,6 @@ func (e *chunkEncoder) reset() {
 	if cap(frames) > maxKeptFrames {
 		frames = nil
 	}
-	*e = chunkEncoder{filter: e.filter, frames: frames, message: queue.Message{Exchange: e.message.Exchange, RoutingKey: e.message.RoutingKey}}
+	message := queue.Message{Exchange: e.message.Exchange, RoutingKey: e.message.RoutingKey}
+	*e = chunkEncoder{filter: e.filter, isolateBatches: e.isolateBatches, frames: frames, message: message}
 }

@@ -299,3 +299,24 @@ func TestListingsAndStatistics(t *testing.T) {
 		equal(t, gauges(), []int64{0, 0, 0})
 	})
 }
+
+func TestTheJavaScriptClientGetsEachSubBatchInItsOwnChunk(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		p, batch := r.publisher(""), gzipBatch(0, "x", "y")
+		p.publish(entry(0, "a"), entry(0, "b"), batch, batch, entry(0, "c"))
+		p.expectConfirms(0, 0, 0, 0, 0)
+		c := r.dial()
+		c.expectCode(&frame.PeerProperties{Properties: map[string]string{"platform": "javascript"}}, frame.OK)
+		c.expectCode(new(frame.SaslHandshake), frame.OK)
+		c.expectCode(plain("guest", "guest"), frame.OK)
+		c.send(c.next())
+		c.expectCode(&frame.Open{VHost: "/"}, frame.OK)
+		c.subscribe(first, 2)
+		c.expectChunk(0, "a", "b")
+		c.expectChunk(2, string(batch.Data))
+		time.Sleep(2 * holdTime) // the subscription releases its chunks, and reads them again
+		c.send(&frame.Credit{Credit: 2})
+		c.expectChunk(4, string(batch.Data))
+		c.expectChunk(6, "c")
+	})
+}
