@@ -45,7 +45,8 @@ type StreamAddresses struct {
 	Gossip     Gossip
 
 	mu                 sync.Mutex
-	plainPort, tlsPort int // the announced ports
+	plainPort, tlsPort int               // the announced ports
+	tlsNames           map[string]string // by local IP address; see certificateNames
 }
 
 // announce tells the other nodes about the open listeners. A suspended node announces none. The arguments are functions, so that concurrent
@@ -58,6 +59,12 @@ func (s *StreamAddresses) announce(open func() []runner.Listening, suspended fun
 	s.plainPort, s.tlsPort = plain.Port, secure.Port
 	if suspended() {
 		return s.Gossip.SetStreamAddrs("", "")
+	}
+	for _, l := range list {
+		if l.Plugin == plugins.Stream && l.TLS != nil && s.configured(true).Host == "" {
+			s.tlsNames = certificateNames(l.TLS)
+			break // all stream listeners use one certificate
+		}
 	}
 	return s.Gossip.SetStreamAddrs(plain.String(), secure.String())
 }
@@ -90,9 +97,10 @@ func (s *StreamAddresses) configured(secure bool) Address {
 
 // Advertise returns the address of a node for the client of conn. The name "" means this node.
 //
-// Without a configured host, this node's address is the one that the client connected to: the TLS server name, or else the local IP
-// address. Other nodes get their own addresses only if that is this node's address in the cluster's network. A client that came by another
-// route, such as a tunnel or a balancer with the PROXY protocol, may be unable to reach them.
+// Without a configured host, this node's address is the one that the client connected to: the TLS server name, the certificate's
+// name for the local IP address, or else that address. Other nodes get their own addresses only if that is this node's address in the
+// cluster's network. A client that came by another route, such as a tunnel or a balancer with the PROXY protocol, may be
+// unable to reach them.
 func (s *StreamAddresses) Advertise(conn *listener.Conn, node string) (host string, port int) {
 	secure := conn.TLS != nil
 	configured, local := s.configured(secure), parseAddress(conn.LocalAddr().String())
@@ -100,8 +108,11 @@ func (s *StreamAddresses) Advertise(conn *listener.Conn, node string) (host stri
 	switch {
 	case configured.Host != "":
 		own = Address{configured.Host, cmp.Or(s.announcedPort(secure), own.Port)}
-	case secure && conn.TLS.ServerName != "": // the certificate is valid for this name, and seldom for an IP address
-		return conn.TLS.ServerName, own.Port
+	case secure:
+		name := cmp.Or(conn.TLS.ServerName, s.tlsName(local.Host))
+		if name != "" { // the certificate is valid for this name, and seldom for an IP address
+			return name, own.Port
+		}
 	}
 	if node == "" || node == s.Name {
 		return own.Host, own.Port
@@ -112,6 +123,12 @@ func (s *StreamAddresses) Advertise(conn *listener.Conn, node string) (host stri
 		return own.Host, own.Port
 	}
 	return other.Host, other.Port
+}
+
+func (s *StreamAddresses) tlsName(ip string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tlsNames[ip]
 }
 
 func (s *StreamAddresses) announcedPort(secure bool) int {

@@ -4,11 +4,14 @@ import (
 	"crypto/tls"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/broker/tlsfiles/tlstest"
 	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cmd/plugins"
 	"github.com/warrenmq/warren/cmd/plugins/runner"
@@ -96,6 +99,25 @@ func TestAdvertisedStreamAddresses(t *testing.T) {
 		err = s.announce(listening, func() bool { return true })
 		if err != nil || strings.TrimSpace(gossip.announced) != "" {
 			t.Errorf("%s: a suspended node announced %q, %v", c.name, gossip.announced, err)
+		}
+	}
+}
+
+// The JavaScript client sends no server name, but verifies the certificate against the advertised host.
+func TestATLSClientWithoutAServerNameGetsTheNameInTheCertificate(t *testing.T) {
+	dir := t.TempDir()
+	files := tlsfiles.Files{Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key"), CA: filepath.Join(dir, "ca")}
+	tlstest.NewCA(t).Write(t, files, "server", time.Now()) // for localhost
+	open := listening()
+	open[2].TLS = &files
+	s := StreamAddresses{Name: "self", Gossip: new(fakeGossip)}
+	if err := s.announce(func() []runner.Listening { return open }, func() bool { return false }); err != nil {
+		t.Fatal(err)
+	}
+	for local, want := range map[string]string{"127.0.0.1:5551": "localhost", "10.0.0.1:5551": "10.0.0.2"} {
+		got, _ := s.Advertise(&listener.Conn{Conn: connAt{local: local}, TLS: new(tls.ConnectionState)}, "other")
+		if got != want {
+			t.Errorf("a client of %s is sent to %s, want %s", local, got, want)
 		}
 	}
 }
