@@ -17,7 +17,7 @@ BENCH_FLAGS ?=
 export CGO_ENABLED ?= 0
 export PATH := $(TOOLS):$(PATH)
 
-.PHONY: all build run test test-full chaos compat-record stomp-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes nodejs check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools linux-binary rootfs rootfs-shell image image-shell release release-tools charts manifests deps clean
+.PHONY: all build run test test-full chaos compat-record stomp-record stream-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes nodejs check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools linux-binary rootfs rootfs-shell image image-shell release release-tools charts manifests deps clean
 
 all: build
 
@@ -109,6 +109,9 @@ compat-record: ## record RabbitMQ's transcripts of the compatibility scenarios, 
 
 stomp-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the STOMP scenarios, which make test compares against
 	$(GO) test ./test/compat/stomp -count=1 -record '$(BIN)/rabbitmq'
+
+stream-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the stream protocol scenarios, which make test compares against
+	$(GO) test ./test/compat/stream -count=1 -record '$(BIN)/rabbitmq'
 
 mqtt-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's and Mosquitto's transcripts of the MQTT scenarios, which make test compares against
 	@./test/deps mosquitto
