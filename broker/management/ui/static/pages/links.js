@@ -86,7 +86,7 @@ const end = (uri, name) => (name ? `${name} (${uri})` : uri);
 const route = ({ info = {} }) =>
   info.src_uri ? `${end(info.src_uri, info.src_queue ?? info.src_exchange ?? info.src_address)} → ${end(info.dest_uri, info.dest_queue ?? info.dest_exchange ?? info.dest_address)}` : info.uri;
 
-/** @type {{name: string, key?: string, number?: boolean, minor?: boolean, show: (link: Link, reload: () => void) => unknown}[]} */
+/** @type {{name: string, key?: string, number?: boolean, minor?: boolean, show?: (link: Link, reload: () => void) => unknown}[]} */
 const columns = [
   { name: "Name", key: "name", show: (l) => html`${l.name}<small>${route(l)}</small>` },
   { name: "Type", key: "kind", minor: true, show: (l) => kinds[l.kind] },

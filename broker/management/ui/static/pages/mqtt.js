@@ -17,7 +17,7 @@ import { useVHosts } from "./queues.js";
  */
 /**
  * @template Row
- * @typedef {{name: string, key?: string, number?: boolean, minor?: boolean, show: (row: Row) => unknown}} Column
+ * @typedef {{name: string, key?: string, number?: boolean, minor?: boolean, show?: (row: Row) => unknown}} Column
  */
 
 const neverExpires = 0xffffffff;

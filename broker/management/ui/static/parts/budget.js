@@ -27,7 +27,7 @@ const meanings = {
   connections: "Connections, channels and consumers",
 };
 
-/** @type {{name: string, number?: boolean, show: (use: MemoryUse) => unknown}[]} */
+/** @type {{name: string, key?: string, number?: boolean, show?: (use: MemoryUse) => unknown}[]} */
 const columns = [
   { name: "Use", key: "name" },
   { name: "Holds", show: (u) => meanings[u.name] },

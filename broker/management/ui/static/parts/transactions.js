@@ -23,7 +23,7 @@ function aborts(node) {
   return html`${count(total)}${reasons.map(([reason, n]) => html`<small>${reason.replaceAll("_", " ")}: ${count(n)}</small>`)}`;
 }
 
-/** @type {{name: string, number?: boolean, show: (node: NodeTransactions) => unknown}[]} */
+/** @type {{name: string, key?: string, number?: boolean, show?: (node: NodeTransactions) => unknown}[]} */
 const columns = [
   { name: "Node", show: (n) => html`<${Node} name=${n.name} />` },
   { name: "Committed", key: "committed", number: true },
