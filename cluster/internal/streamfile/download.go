@@ -14,6 +14,7 @@ type Download struct {
 	store    *Store
 	id       ID
 	file     log.File // nil after Close
+	replaces *file    // the catalog's entry at the start, or nil
 	offset   int64
 	unsynced int
 }
@@ -22,14 +23,14 @@ type Download struct {
 func (s *Store) Download(id ID) (*Download, error) {
 	s.naming <- struct{}{}
 	s.mu.Lock()
-	busy := s.partials[id]
+	busy, replaces := s.partials[id], s.catalog[id.Group][id]
 	s.partials[id] = true
 	s.mu.Unlock()
 	<-s.naming
 	if busy {
 		return nil, fmt.Errorf("%s is already being downloaded", id)
 	}
-	d := &Download{store: s, id: id}
+	d := &Download{store: s, id: id, replaces: replaces}
 	name := s.path(id, partialExtension)
 	f, err := s.withDescriptor(s.fs.Open, name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -107,11 +108,18 @@ func (d *Download) Install(pace Pace) error {
 	return err
 }
 
-// Close keeps the bytes for a later Download.
+// Close keeps the bytes for a later Download, unless a Writer has created the file meanwhile.
 func (d *Download) Close() (err error) {
-	if d.file != nil {
-		err, d.file = d.file.Close(), nil
-		d.release()
+	if d.file == nil {
+		return nil
+	}
+	err, d.file = d.file.Close(), nil
+	s := d.store
+	s.naming <- struct{}{}
+	defer func() { <-s.naming }()
+	d.release()
+	if current, missing := s.lookup(d.id); missing == nil && current != d.replaces {
+		err = errors.Join(err, s.removePartial(d.id))
 	}
 	return err
 }

@@ -19,6 +19,7 @@ const (
 	completeExtension  = ".stream"
 	partialExtension   = ".part"
 	temporaryExtension = ".tmp"
+	orphanExtension    = ".orphan"
 )
 
 // Config configures a Store. Zero fields select the defaults.
@@ -147,7 +148,6 @@ func (s *Store) Remove(id ID) error {
 	s.mu.Lock()
 	had := s.catalog[id.Group][id] != nil
 	s.forgetLocked(id)
-	downloading, partial := s.partials[id]
 	s.mu.Unlock()
 	err := s.unlink(s.path(id, completeExtension))
 	if err != nil && had {
@@ -155,8 +155,19 @@ func (s *Store) Remove(id ID) error {
 		s.addLocked(id) // so that the caller finds the file again and retries
 		s.mu.Unlock()
 	}
-	if err != nil || !partial || downloading {
+	if err != nil {
 		return err
+	}
+	return s.removePartial(id)
+}
+
+// removePartial deletes a file's download, unless it is open. The caller holds naming.
+func (s *Store) removePartial(id ID) error {
+	s.mu.Lock()
+	downloading, partial := s.partials[id]
+	s.mu.Unlock()
+	if !partial || downloading {
+		return nil
 	}
 	if err := s.unlink(s.path(id, partialExtension)); err != nil {
 		return err
@@ -165,6 +176,26 @@ func (s *Store) Remove(id ID) error {
 	defer s.mu.Unlock()
 	delete(s.partials, id)
 	return nil
+}
+
+// SetAside renames a file so that the store neither lists nor deletes it. It returns the new path, or "" if the store has no such file.
+func (s *Store) SetAside(id ID) (name string, err error) {
+	s.naming <- struct{}{}
+	defer func() { <-s.naming }()
+	if intact, corrupt := s.Condition(id); !intact && !corrupt {
+		return "", nil
+	}
+	name = s.path(id, orphanExtension)
+	err = s.fs.Rename(s.path(id, completeExtension), name)
+	if errors.Is(err, fs.ErrNotExist) {
+		name = ""
+	} else if err != nil {
+		return "", err
+	}
+	s.mu.Lock()
+	s.forgetLocked(id)
+	s.mu.Unlock()
+	return name, s.fs.SyncDir(s.dir)
 }
 
 // RemoveGroup deletes all files of a group.
@@ -187,11 +218,14 @@ func (s *Store) unlink(name string) error {
 	return err
 }
 
-// install gives a synced file its final name. It replaces any earlier copy.
+// install gives a synced file its final name. It replaces any earlier copy, and any download that is not open.
 func (s *Store) install(name string, id ID) error {
 	s.naming <- struct{}{}
 	defer func() { <-s.naming }()
 	if err := s.fs.Rename(name, s.path(id, completeExtension)); err != nil {
+		return err
+	}
+	if err := s.removePartial(id); err != nil {
 		return err
 	}
 	if err := s.fs.SyncDir(s.dir); err != nil {
