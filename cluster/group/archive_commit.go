@@ -18,7 +18,8 @@ import (
 const stragglerWait = time.Second
 
 // commitSegment commits a pending segment once the leader and a majority of the voters have synced the same file. It retries until ctx ends.
-func (g *Group) commitSegment(ctx context.Context, segment queue.Segment) {
+// It calls stalled once if it keeps failing.
+func (g *Group) commitSegment(ctx context.Context, segment queue.Segment, stalled func()) {
 	for pause, warned := archiveRetry, false; ; pause = min(2*pause, archiveRetryMax) {
 		file, err := g.streams.writer.await(ctx, segment.Number)
 		if err == nil {
@@ -32,6 +33,7 @@ func (g *Group) commitSegment(ctx context.Context, segment queue.Segment) {
 		}
 		if pause == archiveRetryMax && !warned {
 			warned = true
+			stalled()
 			g.logger.Warn("cannot commit stream segment; its messages stay in the log", "queue", segment.Queue, "segment", segment.Number, "error", err)
 		}
 	}

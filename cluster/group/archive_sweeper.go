@@ -42,6 +42,10 @@ func (s *sweeper) run(ctx context.Context) {
 // sweep returns false if it has to be repeated.
 func (s *sweeper) sweep(ctx context.Context) (done bool) {
 	g := s.group
+	if err := s.keepOrphans(ctx); err != nil {
+		g.logger.Debug("deletion of stream segment files postponed", "error", err)
+		return false
+	}
 	var unused []streamfile.ID
 	for part := range slices.Chunk(g.host.files.List(g.id), filesPerLock) {
 		unused = append(unused, s.unused(part)...)
@@ -80,7 +84,9 @@ func (s *sweeper) unused(files []streamfile.ID) []streamfile.ID {
 	if f.halted != nil || s.group.streams.keepers.Load() > 0 {
 		return nil
 	}
-	return slices.DeleteFunc(files, func(id streamfile.ID) bool { return listsFile(f.state, id) })
+	return slices.DeleteFunc(files, func(id streamfile.ID) bool {
+		return listsFile(f.state, id) || holdsMissingPart(f.state, s.group.host.files, id)
+	})
 }
 
 // listsFile reports whether a file belongs to a committed or pending segment. A pending segment keeps every file of its range, because the

@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -11,7 +12,7 @@ import (
 )
 
 const (
-	// maxPending is the number of segments that a group archives at the same time.
+	// maxPending is the number of segments that a group archives at the same time. A segment whose commit keeps failing does not count.
 	maxPending = 8
 	// archivePause is the least time between two passes, so that a busy stream does not wake the archiver for every entry.
 	archivePause = 50 * time.Millisecond
@@ -34,6 +35,7 @@ type archiver struct {
 	commits  map[queue.ID]pendingCommit
 	aging    map[queue.ID]time.Time // when an unchanged stream becomes due because of its age, in cluster time
 	earliest time.Time              // no time in aging is before it; zero if aging is empty
+	headers  headerMeter
 	running  sync.WaitGroup
 }
 
@@ -41,11 +43,12 @@ type archiver struct {
 type pendingCommit struct {
 	segment queue.Segment
 	cancel  context.CancelFunc
+	stalled *atomic.Bool
 }
 
 func newArchiver(g *Group) *archiver {
 	return &archiver{
-		group: g, wake: make(chan struct{}, 1),
+		group: g, wake: make(chan struct{}, 1), headers: headerMeter{g, make(map[queue.ID]headerTally)},
 		dirty: make(map[queue.ID]struct{}), commits: make(map[queue.ID]pendingCommit), aging: make(map[queue.ID]time.Time),
 	}
 }
@@ -101,7 +104,8 @@ func (a *archiver) run(ctx context.Context) {
 
 // pass starts and stops the commits of pending segments, and returns the commands that close the segments that are due.
 func (a *archiver) pass(ctx context.Context) (closes []queue.Command) {
-	now := a.group.host.cfg.Clock.Now()
+	now, free := a.group.host.cfg.Clock.Now(), maxPending
+	var boundaries []boundary
 	a.group.Locked(func(s *queue.State) {
 		a.noteAged(now)
 		for id, c := range a.commits {
@@ -109,19 +113,45 @@ func (a *archiver) pass(ctx context.Context) (closes []queue.Command) {
 				c.cancel()
 				delete(a.commits, id)
 				a.dirty[id] = struct{}{}
+			} else if !c.stalled.Load() {
+				free--
 			}
 		}
 		for id := range a.dirty {
-			if len(a.commits)+len(closes) >= maxPending {
-				return // the end of a commit wakes the archiver
+			if free <= 0 {
+				return // a commit wakes the archiver when it ends or stalls
 			}
 			delete(a.dirty, id)
 			delete(a.aging, id)
-			if c, due := a.inspect(ctx, s.Queue(id), now); due {
-				closes = append(closes, c)
+			q, b := s.Queue(id), boundary{CloseSegment: queue.CloseSegment{Queue: id}}
+			commits := len(a.commits)
+			if c, due := a.inspect(ctx, q, now); due {
+				b.CloseSegment, b.due = c, true
 			}
+			if b.due || len(a.commits) > commits {
+				free--
+			}
+			if _, pending := a.commits[id]; pending {
+				continue
+			}
+			if q != nil && q.Settings().Stream {
+				b.first = firstInLog(q)
+			}
+			boundaries = append(boundaries, b)
 		}
 	})
+	for _, b := range boundaries {
+		adjusted := a.headers.adjust(ctx, b, now)
+		switch {
+		case !adjusted.due:
+		case b.due:
+			closes = append(closes, adjusted.CloseSegment)
+		case free > 0:
+			closes, free = append(closes, adjusted.CloseSegment), free-1
+		default:
+			a.group.Locked(func(*queue.State) { a.dirty[b.Queue] = struct{}{} })
+		}
+	}
 	return closes
 }
 
@@ -155,8 +185,14 @@ func (a *archiver) inspect(ctx context.Context, q *queue.Queue, now time.Time) (
 	if segment, pending := q.PendingSegment(); pending {
 		if _, started := a.commits[q.ID()]; !started {
 			ctx, cancel := context.WithCancel(ctx)
-			a.commits[q.ID()] = pendingCommit{segment, cancel}
-			a.running.Go(func() { a.group.commitSegment(ctx, segment) })
+			stalled := new(atomic.Bool)
+			a.commits[q.ID()] = pendingCommit{segment, cancel, stalled}
+			a.running.Go(func() {
+				a.group.commitSegment(ctx, segment, func() {
+					stalled.Store(true)
+					wait.Signal(a.wake)
+				})
+			})
 		}
 		return c, false
 	}

@@ -126,6 +126,9 @@ func (g *Group) settleLost(ctx context.Context) error {
 	if err != nil || by != lostSettled {
 		return err
 	}
+	if err := g.recommitSegments(ctx); err != nil {
+		return err
+	}
 	commands, err := g.fsm.settleBodiless(ctx)
 	if err != nil {
 		return err

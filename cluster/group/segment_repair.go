@@ -58,7 +58,7 @@ func (s *segmentRepairs) stats() SegmentRepairStats {
 // Raft, and tries these remedies in order:
 //
 //  1. Fetch the file from any node that has an intact copy (segment_fetch.go).
-//  2. Combine the intact blocks of the corrupt copies (segment_salvage.go).
+//  2. Combine the intact blocks of the corrupt copies (segment_salvage.go), or of the file that it was cut from (segment_parts.go).
 //  3. If every replica confirms that it has no intact copy, the leader keeps the intact blocks and commits the loss of the others.
 //
 // If no remedy applies, it tries again later.
@@ -251,6 +251,9 @@ func (r *segmentRepairer) repairAll(ctx context.Context, missing []*missingSegme
 				continue
 			}
 			err := r.repair(ctx, m, c, i)
+			if err == nil {
+				wait.Signal(r.group.streams.sweeper.wake) // the sweeper may have kept the file's corrupt original
+			}
 			if !r.isListed(&m.Segment) {
 				wait.Signal(r.group.streams.sweeper.wake) // the sweeper could not delete the download while it was open
 				continue
@@ -279,10 +282,16 @@ func (r *segmentRepairer) repair(ctx context.Context, m *missingSegment, c censu
 		if err != nil || s.repaired {
 			return err
 		}
+		if done, err := r.extractPart(ctx, m.id); err != nil || done {
+			return err
+		}
 		m.combined = append([]string{}, corrupt...)
 	}
 	if unknown := r.undecided(c, m); len(unknown) > 0 {
 		return search{unreachable: unknown}.waiting()
+	}
+	if done, err := r.extractPart(ctx, m.id); err != nil || done { // more copies of the original may be reachable by now
+		return err
 	}
 	if g := r.group; g.epoch == 0 && len(g.Status().Replicas) == 1 && len(corrupt) == 0 && copyOf(r.files, m.id) == copyAbsent {
 		// The directory may merely be unmounted or incompletely copied. After a committed loss, the file would be deleted when it returns.

@@ -27,20 +27,25 @@ type salvaged struct {
 	intact   []streamfile.Block // otherwise, the blocks that are now in the file's download
 }
 
-// salvage combines the intact blocks of all copies of a file. It fails if a copy could not be examined.
-func (r *segmentRepairer) salvage(ctx context.Context, d damagedSegment) (s salvaged, err error) {
-	var copies []streamfile.ReadFunc
-	if copyOf(r.files, d.id) != copyAbsent {
-		copies = append(copies, func(p []byte, offset int64) error { return errors.Join(ctx.Err(), r.files.ReadRaw(d.id, p, offset)) })
+// readers returns functions that read the local copy of a file, if there is one, and the copies on the given nodes.
+func (r *segmentRepairer) readers(ctx context.Context, id streamfile.ID, nodes []string) (copies []streamfile.ReadFunc) {
+	if copyOf(r.files, id) != copyAbsent {
+		copies = append(copies, func(p []byte, offset int64) error { return errors.Join(ctx.Err(), r.files.ReadRaw(id, p, offset)) })
 	}
-	for _, node := range d.corruptOn {
+	for _, node := range nodes {
 		copies = append(copies, func(p []byte, offset int64) error {
-			return r.receive(ctx, node, d.id, offset, int64(len(p)), func(data []byte) error {
+			return r.receive(ctx, node, id, offset, int64(len(p)), func(data []byte) error {
 				p = p[copy(p, data):]
 				return nil
 			})
 		})
 	}
+	return copies
+}
+
+// salvage combines the intact blocks of all copies of a file. It fails if a copy could not be examined.
+func (r *segmentRepairer) salvage(ctx context.Context, d damagedSegment) (s salvaged, err error) {
+	copies := r.readers(ctx, d.id, d.corruptOn)
 	if len(copies) == 0 {
 		return s, nil
 	}
@@ -48,6 +53,9 @@ func (r *segmentRepairer) salvage(ctx context.Context, d damagedSegment) (s salv
 		return s, err
 	}
 	s.intact, s.repaired, err = r.files.Combine(r.group.id, &d.Segment, copies)
+	if err == nil && !s.repaired && len(s.intact) == 0 { // the index may be corrupt too
+		s.intact, err = r.files.IntactBlocks(d.id, copies)
+	}
 	if ctx.Err() != nil {
 		return salvaged{}, ctx.Err()
 	}
@@ -99,11 +107,16 @@ func (r *segmentRepairer) lose(ctx context.Context, hopeless []damagedSegment) e
 	return failed
 }
 
-// awaitOutcome waits until a failed proposal has been applied after all, or has been removed from the log.
+// awaitOutcome waits until a failed proposal has been applied after all, or can no longer be committed. A read index follows the proposal
+// in the log, if the proposal is still there.
 func (r *segmentRepairer) awaitOutcome(ctx context.Context) {
 	g := r.group
-	for last := g.raft.LastIndex(); g.raft.AppliedIndex() < min(last, g.raft.LastIndex()); {
-		if !wait.Sleep(ctx, segmentPoll) {
+	for {
+		index, err := g.leaderReadIndex(ctx)
+		if err == nil {
+			err = g.AwaitApplied(ctx, index)
+		}
+		if err == nil || !wait.Sleep(ctx, repairRetry) {
 			return
 		}
 	}

@@ -27,6 +27,7 @@ type SegmentLimits struct {
 	MinBytes uint64        // lower limit for a stream's own segment size, and for closing a segment by age; default 1 MiB
 	Runs     int           // number of runs at which a segment is closed; default 65,536
 	Age      time.Duration // age of the oldest message at which a segment is closed; default 1 hour
+	Headers  uint64        // size of everything but the bodies at which a segment is closed; default 64 MiB
 	Rate     int64         // bytes per second that a node copies in addition to keeping up with publishers; default 64 MiB
 }
 
@@ -36,6 +37,7 @@ func (l SegmentLimits) withDefaults() SegmentLimits {
 	l.MinBytes = min(cmp.Or(l.MinBytes, defaults.MinBytes), l.Bytes)
 	l.Runs = cmp.Or(l.Runs, defaults.Runs)
 	l.Age = cmp.Or(l.Age, defaults.Age)
+	l.Headers = cmp.Or(l.Headers, defaults.Bytes)
 	l.Rate = cmp.Or(l.Rate, 64<<20)
 	return l
 }
@@ -67,6 +69,9 @@ func (h *Host) segmentDamaged(id streamfile.ID, cause error) {
 func (h *Host) removeSegmentFiles(group uint64) error {
 	if h.files == nil {
 		return nil
+	}
+	if err := h.keepStaleFiles(group); err != nil {
+		return err
 	}
 	return h.files.RemoveGroup(group)
 }

@@ -1,0 +1,145 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamfile"
+)
+
+// A forced recovery can lose the commit of a segment although its file exists, and is the only copy of its messages. The recovery source
+// commits such files again if it can. Every replica renames the other unlisted files instead of deleting them.
+
+// keyOrphansKept is the stable store key for the last recovery epoch in which the replica has set its unlisted files aside.
+var keyOrphansKept = []byte("OrphansKept")
+
+// recommitSegments commits each intact file that holds the oldest runs of a stream. The replica must be the only voter, so that its file is
+// on a majority.
+func (g *Group) recommitSegments(ctx context.Context) error {
+	if g.host.files == nil {
+		return nil
+	}
+	files := g.host.files.List(g.id)
+	slices.SortFunc(files, func(a, b streamfile.ID) int {
+		return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last))
+	})
+	for _, id := range files {
+		next := false
+		g.Locked(func(s *queue.State) {
+			q := s.Queue(id.Queue)
+			next = q != nil && s.Level() >= level.Fourth && firstInLog(q) == id.First
+		})
+		if !next {
+			continue
+		}
+		err := g.host.files.Verify(id, func(int) error { return ctx.Err() })
+		if err == nil {
+			err = g.recommit(ctx, id)
+		}
+		if err != nil && !isDamage(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// recommit closes and commits the segment of a file. It does nothing if the state lacks the file's last messages.
+func (g *Group) recommit(ctx context.Context, id streamfile.ID) error {
+	if err := g.proposeAndWait(ctx, queue.CloseSegment{Queue: id.Queue, Last: id.Last}); err != nil {
+		return err
+	}
+	var pending queue.Segment
+	g.Locked(func(s *queue.State) {
+		if q := s.Queue(id.Queue); q != nil {
+			pending, _ = q.PendingSegment()
+		}
+	})
+	if pending.First != id.First || pending.Last != id.Last {
+		return nil
+	}
+	g.logger.Info("completing recovery: using a stream segment file whose commit was lost", "file", id.String())
+	return g.proposeAndWait(ctx, queue.CommitSegment{Queue: id.Queue, Number: pending.Number, Size: id.Size, Checksum: id.Checksum})
+}
+
+// firstInLog returns the sequence number of a stream's oldest message that is not in a segment, or 0.
+func firstInLog(q *queue.Queue) uint64 {
+	for run := range q.Runs(0) {
+		return run.First
+	}
+	return 0
+}
+
+// keepOrphans sets the unlisted files aside, once per recovery epoch. The sweeper deletes nothing until it has succeeded.
+func (s *sweeper) keepOrphans(ctx context.Context) error {
+	g := s.group
+	if g.epoch == 0 {
+		return nil
+	}
+	kept, err := storedNumber(g.stable, keyOrphansKept)
+	if err != nil || kept >= g.epoch {
+		return err
+	}
+	files := g.host.files.List(g.id)
+	if len(files) > 0 {
+		if err := s.checkRecovered(ctx); err != nil {
+			return err
+		}
+	}
+	for _, id := range files {
+		err := g.streams.change(func() error {
+			listed := false
+			g.Locked(func(state *queue.State) { listed = listsFile(state, id) })
+			if listed {
+				return nil
+			}
+			return g.host.setAside(id)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return g.streams.change(func() error { return g.stable.SetUint64(keyOrphansKept, g.epoch) })
+}
+
+// checkRecovered fails until the replica has caught up and, if it is the recovery source, has committed the files that it can use.
+func (s *sweeper) checkRecovered(ctx context.Context) error {
+	g := s.group
+	by, err := storedNumber(g.stable, keySettledBy)
+	if err != nil {
+		return err
+	}
+	if by == lostSettled && g.host.cfg.Life(g.id).Heir == g.host.cfg.Self {
+		return errBehind
+	}
+	return s.checkCaughtUp(ctx)
+}
+
+// keepStaleFiles sets the files of a removed replica aside if it never caught up with the last forced recovery. It cannot tell which of
+// their messages the recovery lost.
+func (h *Host) keepStaleFiles(group uint64) error {
+	epoch, files := h.cfg.Life(group).Number, h.files.List(group)
+	if epoch == 0 || len(files) == 0 {
+		return nil
+	}
+	stable, err := h.cfg.Stable(group)
+	if err != nil {
+		return err
+	}
+	kept, err := storedNumber(stable, keyOrphansKept)
+	for i := 0; err == nil && kept < epoch && i < len(files); i++ {
+		err = h.setAside(files[i])
+	}
+	return err
+}
+
+func (h *Host) setAside(id streamfile.ID) error {
+	name, err := h.files.SetAside(id)
+	if name != "" {
+		h.logger.Warn("stream segment file set aside after a forced recovery; it may hold lost messages, so delete it only if you do not need them",
+			"group", id.Group, "file", name, "first_offset", id.First-1, "last_offset", id.Last-1)
+	}
+	return err
+}

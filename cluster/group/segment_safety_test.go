@@ -1,0 +1,212 @@
+package group
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// The source's snapshot lists runs whose bodies are compacted, and its log has lost the commits of their segments. It has also lost the
+// second half of the third file's messages, so the state cannot list that file.
+func TestForcedRecoveryUsesOrKeepsTheFilesOfLostCommits(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newStreamCluster(t, func(w *world) { w.limits.Trailing = 1 })
+		c.full.Store(true)
+		c.propose(raiseLevel)
+		c.publish(25)
+		awaitEqual(t, c.ps)
+		p := c.follower()
+		must(t, p.group.snapshot())
+		cutAfter := p.group.raft.LastIndex()
+		c.w.disks[p.id].snapshots.mu.Lock()
+		c.w.disks[p.id].snapshots.broken = errNoRoom
+		c.w.disks[p.id].snapshots.mu.Unlock()
+		c.full.Store(false)
+		c.publish(10)
+		c.awaitFiles(3, c.ps...)
+		third := fileOf(p, 2)
+		if p.group.entries.(*compactingLog).compact() == 0 {
+			t.Fatal("no archived entry could be compacted")
+		}
+		for _, other := range without(c.ps, p) {
+			c.kill(other)
+		}
+		must(t, p.group.entries.DeleteRange(cutAfter+1, p.group.raft.LastIndex()))
+		c.kill(p)
+
+		c.w.replicas = []string{p.id}
+		c.w.live(Life{Number: 1, Heir: p.id}, p)
+		p = awaitLeading(t, []*process{c.w.start(p.id)})
+		time.Sleep(time.Minute)
+		if got := bodies(t, p); len(got) < 2*messagesPerSegment || got[2*messagesPerSegment-1] != 2*messagesPerSegment {
+			t.Errorf("the stream has the messages %v, want those of the first two files", got)
+		}
+		mustPropose(t, p, queue.EncodeCommands(queue.Purge{Queue: theQueue, Through: 2 * messagesPerSegment}))
+		time.Sleep(time.Minute)
+		if got, want := c.filesOn(p), []string{third.String() + ".orphan"}; !slices.Equal(got, want) {
+			t.Errorf("after retention, the node has %v, want %v", got, want)
+		}
+	})
+}
+
+func TestAStaleReplicaKeepsItsFilesWhenItIsRemoved(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newStreamCluster(t)
+		c.propose(raiseLevel)
+		c.publish(10)
+		c.awaitFiles(1, c.ps...)
+		p := c.follower()
+		want := []string{fileOf(p, 0).String() + ".orphan"}
+		c.w.live(Life{Number: 1, Heir: c.leader().id, Empty: true}, p)
+		must(t, p.host.removeSegmentFiles(theGroup))
+		if got := c.filesOn(p); !slices.Equal(got, want) {
+			t.Errorf("the node has %v, want %v", got, want)
+		}
+	})
+}
+
+func TestTheKeptPartsOfALostSegmentSurviveTheLeader(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w, ps, l := archived(t, 0, 1, three...)
+		id, followers := fileOf(l, 0), without(ps, l)
+		for _, p := range ps {
+			flipBit(t, p, id, inMessage(4))
+		}
+		for _, p := range followers {
+			p.host.cfg.Streams.CheckSpace = func(int64) error {
+				if l.leads.Load() > 0 || len(p.group.segments()) == 1 {
+					return errNoRoom
+				}
+				return nil
+			}
+			notice(t, p, id)
+		}
+		notice(t, l, id)
+		await(t, "the loss", time.Minute, func() bool { return len(followers[0].group.segments()) == 2 })
+		for _, part := range fileIDs(theGroup, l.group.segments()) {
+			must(t, w.disks[l.id].fs.Remove(fileName(part)))
+		}
+		time.Sleep(10 * time.Second)
+		l.stop()
+		awaitFiles(t, 2, followers...)
+		expectMessages(t, followers, messagesPerFile, 5)
+		for _, p := range followers {
+			await(t, "the deletion of the corrupt file", time.Minute, func() bool { return len(p.host.files.List(theGroup)) == 2 })
+		}
+	})
+}
+
+// Raft counts an entry as applied when it has queued the entry for the state machine.
+func TestAwaitOutcomeWaitsForTheStateMachine(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newStreamCluster(t)
+		awaitEqual(t, c.ps)
+		g, resume, returned := c.follower().group, make(chan struct{}), make(chan struct{})
+		synctest.Wait()
+		g.fsm.applied = func(uint64, []queue.ID) { <-resume }
+		for range 2 {
+			c.publish(1)
+			time.Sleep(10 * time.Second)
+		}
+		go func() {
+			g.streams.repairer.awaitOutcome(t.Context())
+			close(returned)
+		}()
+		select {
+		case <-returned:
+			t.Error("awaitOutcome returned before the last entry was applied")
+		case <-time.After(5 * time.Second):
+		}
+		close(resume)
+		<-returned
+	})
+}
+
+func TestHeadersLimitTheSizeOfASegment(t *testing.T) {
+	const limit, batches = 20 << 10, 100
+	for name, backlog := range map[string]bool{"while publishing": false, "in a backlog": true} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				c := newStreamCluster(t, func(w *world) { w.streams.Limits.Headers = limit })
+				var body []byte
+				if backlog {
+					body = make([]byte, 200)
+				} else {
+					c.propose(raiseLevel)
+				}
+				for n := range uint64(batches) {
+					var b queue.Builder
+					for range 8 {
+						b.Add([]queue.ID{theQueue}, &queue.Message{RoutingKey: strings.Repeat("k", 250), Exchange: strings.Repeat("e", 250), Body: body, TTL: queue.NoTTL})
+					}
+					c.propose(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, n+1))
+					time.Sleep(20 * time.Millisecond)
+				}
+				c.propose(raiseLevel)
+				time.Sleep(time.Minute)
+				segments := committedSegments(c.leader())
+				if len(segments) < 14 {
+					t.Errorf("400 KiB of headers are in %d segments", len(segments))
+				}
+				for _, s := range segments {
+					if s.Size-s.Bytes > limit+5<<10 {
+						t.Errorf("segment %d has %d bytes, of which %d are bodies", s.Number, s.Size, s.Bytes)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestStalledSegmentsDoNotStopOtherStreams(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newStreamCluster(t, func(w *world) {
+			w.streams.CheckSpace = func(bytes int64) error {
+				if bytes > 3*messagesPerSegment<<10 {
+					return errNoRoom
+				}
+				return nil
+			}
+		})
+		c.propose(raiseLevel)
+		var b queue.Builder
+		for i := range queue.ID(maxPending) {
+			id := theQueue + 1 + i
+			c.propose(queue.EncodeCommands(queue.Configure{Queue: id, Settings: queue.Settings{VHost: "/", Name: string(rune('a' + i)), Stream: true}}))
+			b.Add([]queue.ID{id}, &queue.Message{Body: make([]byte, 3*messagesPerSegment<<10), TTL: queue.NoTTL})
+		}
+		c.propose(b.Seal(queue.Session{Incarnation: 2, Epoch: 1}, 1))
+		time.Sleep(time.Second)
+		c.publish(25)
+		c.awaitFiles(2, c.ps...)
+	})
+}
+
+func TestIntactBlocksAreKeptAlthoughTheIndexIsCorrupt(t *testing.T) {
+	const indexEntry = 24
+	for name, c := range map[string]struct {
+		fromEnd int64
+		lost    []uint64
+	}{
+		"a time":            {5, []uint64{5}},
+		"a checksum":        {10, []uint64{5, 16}},
+		"a sequence number": {indexEntry + 16, []uint64{5, 14, 15}},
+		"an offset":         {indexEntry + 17, []uint64{5, 14, 15}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				_, ps, l := archived(t, 0, 1, "a@1")
+				id := fileOf(l, 0)
+				flipBit(t, l, id, inMessage(4))
+				flipBit(t, l, id, int64(id.Size)-c.fromEnd)
+				notice(t, l, id)
+				time.Sleep(time.Minute)
+				expectMessages(t, ps, messagesPerFile, c.lost...)
+			})
+		})
+	}
+}
