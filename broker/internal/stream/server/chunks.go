@@ -29,8 +29,6 @@ func (c *encodedChunk) next() uint64 { return c.first + uint64(c.records) }
 // chunkEncoder turns stored chunks into Deliver frames.
 type chunkEncoder struct {
 	filter *valueFilter // nil: all chunks
-	// isolateBatches gives each sub-batch a frame of its own.
-	isolateBatches bool
 
 	buffer *buffer
 	frames []encodedChunk
@@ -95,7 +93,9 @@ func (e *chunkEncoder) add(chunk *queue.StreamChunk) error {
 	}
 	c.Reset(chunk)
 	for c.Advance() {
-		isolated := e.isolateBatches && c.Entry.Records > 0
+		// A sub-batch gets a frame of its own. The official JavaScript client decodes a chunk by its first entry, and silently drops
+		// the entries after a sub-batch.
+		isolated := c.Entry.Records > 0
 		if isolated {
 			e.finishFrame()
 		}
@@ -146,6 +146,5 @@ func (e *chunkEncoder) reset() {
 	if cap(frames) > maxKeptFrames {
 		frames = nil
 	}
-	message := queue.Message{Exchange: e.message.Exchange, RoutingKey: e.message.RoutingKey}
-	*e = chunkEncoder{filter: e.filter, isolateBatches: e.isolateBatches, frames: frames, message: message}
+	*e = chunkEncoder{filter: e.filter, frames: frames, message: queue.Message{Exchange: e.message.Exchange, RoutingKey: e.message.RoutingKey}}
 }

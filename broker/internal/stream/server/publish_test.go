@@ -149,8 +149,10 @@ func TestB9SubBatches(t *testing.T) {
 		}
 		equal(t, r.stored("s"), 4)
 		c.subscribe(offset(1), 1)
-		d := c.expectChunk(0, string(batch.Data), "d")
+		d := c.expectChunk(0, string(batch.Data))
 		equal(t, bytes.HasPrefix(d.Data, batch.AppendTo(nil)), true)
+		c.send(&frame.Credit{Credit: 1})
+		c.expectChunk(3, "d")
 	})
 }
 

@@ -300,17 +300,12 @@ func TestListingsAndStatistics(t *testing.T) {
 	})
 }
 
-func TestTheJavaScriptClientGetsEachSubBatchInItsOwnChunk(t *testing.T) {
+func TestEachSubBatchHasItsOwnChunk(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		p, batch := r.publisher(""), gzipBatch(0, "x", "y")
 		p.publish(entry(0, "a"), entry(0, "b"), batch, batch, entry(0, "c"))
 		p.expectConfirms(0, 0, 0, 0, 0)
-		c := r.dial()
-		c.expectCode(&frame.PeerProperties{Properties: map[string]string{"platform": "javascript"}}, frame.OK)
-		c.expectCode(new(frame.SaslHandshake), frame.OK)
-		c.expectCode(plain("guest", "guest"), frame.OK)
-		c.send(c.next())
-		c.expectCode(&frame.Open{VHost: "/"}, frame.OK)
+		c := r.connect()
 		c.subscribe(first, 2)
 		c.expectChunk(0, "a", "b")
 		c.expectChunk(2, string(batch.Data))

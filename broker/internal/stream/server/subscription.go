@@ -54,9 +54,6 @@ func newSubscription(c *conn, stream *core.StreamSubscription, m *frame.Subscrib
 		wanted: m.Start.Offset, written: make(chan struct{}, 1),
 	}
 	s.chunks.filter = newValueFilter(m.Properties)
-	// The official JavaScript client decodes a chunk by its first entry, and silently drops the entries after a sub-batch. Other clients
-	// keep the larger chunks, which need fewer credits.
-	s.chunks.isolateBatches = c.client.Info.ClientProperties["platform"] == "javascript"
 	s.credit.init(int(m.Credit))
 	s.notePosition()
 	return s
