@@ -141,7 +141,8 @@ func TestHeadersLimitTheSizeOfASegment(t *testing.T) {
 				for n := range uint64(batches) {
 					var b queue.Builder
 					for range 8 {
-						b.Add([]queue.ID{theQueue}, &queue.Message{RoutingKey: strings.Repeat("k", 250), Exchange: strings.Repeat("e", 250), Body: body, TTL: queue.NoTTL})
+						long := strings.Repeat("k", 250)
+						b.Add([]queue.ID{theQueue}, &queue.Message{RoutingKey: long, Exchange: long, Body: body, TTL: queue.NoTTL})
 					}
 					c.propose(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, n+1))
 					time.Sleep(20 * time.Millisecond)
