@@ -39,7 +39,7 @@ func StreamFileViolations(e Event) (found []Violation) {
 		complete, trimmed = complete || first == 1, trimmed || first > 1
 	}
 	if !complete || !trimmed {
-		found = append(found, violation(Incomplete, e, "no stream has all its segment files, or retention has deleted none; the first sequence numbers are %v", oldest))
+		found = append(found, violation(Incomplete, e, "no stream has all its segment files, or retention deleted none; the files start at %v", oldest))
 	}
 	return found
 }

@@ -145,7 +145,8 @@ func (s *stream) checkStoredOffsets() (found []Violation) {
 		case e.Offset != -1 && !stored[store{e.Queue, e.Offset}]:
 			found = append(found, violation(WrongTracking, e, "n%d reports offset %d for %s, which never stored it", e.Node, e.Offset, e.Queue))
 		case e.Queue == s.Pinned && e.Offset < observed.before(e.Since):
-			found = append(found, violation(WrongTracking, e, "n%d reports offset %d for %s, after %d was reported", e.Node, e.Offset, e.Queue, observed.before(e.Since)))
+			found = append(found, violation(WrongTracking, e, "n%d reports offset %d for %s, after %d was reported",
+				e.Node, e.Offset, e.Queue, observed.before(e.Since)))
 		case e.Final && e.Offset < last:
 			found = append(found, violation(Stuck, e, "the stored offset of %s stays at %d, and the stream ends at %d", e.Queue, e.Offset, last))
 		case e.Queue == s.Pinned:

@@ -117,7 +117,8 @@ func TestStreamChecks(t *testing.T) {
 		{"a start after the time", replay("other", 3, FromTime, 20, 2), StreamOffset},
 		{"next gets a new message", slices.Concat(events{next}, sendTo("s", "u", 1, Unconfirmed), events{readBy(next, 3, "u", 1)}), ""},
 		{"next gets an old message", replay("other", 3, FromNext, 0, 2), StreamOffset},
-		{"next skips a new message", slices.Concat(events{next}, two("u", Confirm), events{readBy(tail, 3, "u", 1), readBy(tail, 4, "u", 2), readBy(next, 4, "u", 2)}), StreamOffset},
+		{"next skips a new message", slices.Concat(events{next}, two("u", Confirm),
+			events{readBy(tail, 3, "u", 1), readBy(tail, 4, "u", 2), readBy(next, 4, "u", 2)}), StreamOffset},
 		{"a named consumer repeats", with(replay("named", 3, FromStored, 0, 0, 1), replay("named", 4, FromStored, 0, 1)...), ""},
 		{"a named consumer skips", with(replay("named", 3, FromStored, 0, 0), replay("named", 4, FromStored, 0, 2)...), StreamOffset},
 
