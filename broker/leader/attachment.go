@@ -23,6 +23,8 @@ type attachment struct {
 	memory   linkMemory
 
 	later map[uint64][]Request // requests of new exclusive consumers, by subscription; deferred until this new leader knows all consumers
+
+	starting map[uint64]bool // the subscriptions that wait in subscribeAfterCommit
 }
 
 // Attachment is an edge's handle on an engine.
@@ -90,12 +92,11 @@ func (e *Engine) do(at *attachment, r Request) {
 	}
 	switch r := r.(type) {
 	case Subscribe:
-		s, err := e.subscribe(at, r)
-		if err != nil {
-			at.out.Send(Subscribed{Sub: r.Sub, Err: err})
-			return
+		if r.Consumer.Direct && r.Consumer.Start.dependsOnEnd() {
+			e.subscribeAfterCommit(at, r)
+		} else {
+			e.respondToSubscribe(at, r)
 		}
-		at.out.Send(Subscribed{Sub: r.Sub, Active: !s.Standby(), Next: s.Position()})
 	case Ping:
 		e.ping(at)
 	case Window:
@@ -128,6 +129,7 @@ func (e *Engine) do(at *attachment, r Request) {
 			at.out.Send(Cancelled{Sub: r.Sub})
 		}
 	case Release:
+		delete(at.starting, r.Sub)
 		if s := at.subs[r.Sub]; s != nil {
 			s.release()
 			delete(at.subs, r.Sub)
