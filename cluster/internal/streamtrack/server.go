@@ -120,6 +120,9 @@ func (s *server) serve(ctx context.Context, from leader.EdgeID, r *pb.TrackingRe
 	default:
 		err = fmt.Errorf("unknown request type %T", request)
 	}
+	if _, ok := r.Request.(*pb.TrackingRequest_Sequence); ok && err == nil {
+		err = l.confirm(ctx) // a client that got an old ID would reuse the later IDs, and its new messages would be dropped
+	}
 	return reply, err
 }
 
