@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/internal/arguments"
@@ -90,6 +91,21 @@ func (a StreamAdmin) Delete(ctx context.Context, name string) error {
 	}
 	_, err = a.Session.DeleteQueue(ctx, q.Name, false, false)
 	return err
+}
+
+// catchUpTimeout limits the delay that CatchUp adds while the meta group is unavailable.
+const catchUpTimeout = time.Second
+
+// CatchUp waits briefly until this node has every change of the definitions that another node has seen. A lease covers only completed
+// changes, but a node notifies its clients of a deletion before the deletion completes. Without a majority, lookups use this node's copy.
+func (a StreamAdmin) CatchUp(ctx context.Context) {
+	c := a.Session.c
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	err := c.cfg.Definitions.Current(ctx)
+	if err != nil {
+		c.Logger().Debug("stream metadata may be stale", "error", err)
+	}
 }
 
 // Locate returns the node names of a stream's leader and replicas. An unknown leader is "". It needs the read or the write permission.

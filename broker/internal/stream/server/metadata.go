@@ -23,6 +23,8 @@ func (m metadata) locate(ctx context.Context, streams []string) *frame.MetadataR
 	c, r := m.c, new(frame.MetadataResponse)
 	brokers := brokerList{c: c, byNode: make(map[string]uint16)}
 	brokers.reference("")
+	// After MetadataUpdate from one node, the JavaScript client asks another whether the stream exists, and crashes on a stale response.
+	core.StreamAdmin{Session: c.session}.CatchUp(ctx)
 	var outage error
 	for _, name := range streams {
 		s := frame.StreamMetadata{Stream: name, Code: frame.Unavailable, Leader: frame.NoLeader}
