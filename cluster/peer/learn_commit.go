@@ -17,8 +17,13 @@ func (t *Transport) LearnCommit(ctx context.Context, term, index uint64) error {
 	if r == nil || r.State() != raft.Follower || index <= r.CommitIndex() || index > r.LastIndex() {
 		return nil
 	}
-	leader := t.Leader()
-	if leader == "" || r.CurrentTerm() != term {
+	// Raft records the request's sender as its leader. Raft clears its leader before it enters a term, so the term is checked first.
+	if r.CurrentTerm() != term {
+		return nil
+	}
+	_, id := r.LeaderWithID()
+	leader := string(id)
+	if leader == "" || leader != t.Leader() { // Leader may know of a later term, or that this leader has stepped down
 		return nil
 	}
 	request := &raft.AppendEntriesRequest{RPCHeader: header(leader), Term: term, PrevLogEntry: index, PrevLogTerm: term, LeaderCommitIndex: index}

@@ -26,3 +26,16 @@ func TestLearnCommitAppliesOnlyEntriesThatMatchTheLeadersLog(t *testing.T) {
 		f.wantApplied(2, 3, 3)
 	})
 }
+
+func TestLearnCommitDoesNotRecordTheLeaderOfAnotherTerm(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := startLed(t)
+		f.take(2, 1, 1, 1, 2, 2, 2)
+		_, before := f.transport.raft.Load().LeaderWithID()
+		f.transport.stepDown.latest.Store(&termLeader{term: 3, id: "successor"})
+		must(t, f.transport.LearnCommit(t.Context(), 2, 2))
+		if _, after := f.transport.raft.Load().LeaderWithID(); after != before {
+			t.Errorf("the leader of term 2 changed from %q to %q", before, after)
+		}
+	})
+}
