@@ -43,6 +43,9 @@ type decoders struct {
 	probe  [1]byte
 }
 
+// lz4Turns limits the concurrent LZ4 decoders. A tiny frame can demand the largest blocks, and those are outside the memory budget.
+var lz4Turns = make(chan struct{}, 4)
+
 // idleDecoders holds no more decoders than were in use at one time, and the garbage collector empties it.
 var idleDecoders = sync.Pool{New: func() any { return new(decoders) }}
 
@@ -78,6 +81,8 @@ func (d *decoders) decompress(dst, data []byte, codec uint8) error {
 		d.snappy.Reset(&d.source)
 		return d.readExactly(dst, d.snappy)
 	case LZ4:
+		lz4Turns <- struct{}{}
+		defer func() { <-lz4Turns }()
 		if d.lz4 == nil {
 			d.lz4 = lz4.NewReader(nil)
 		}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"runtime"
 	"testing"
+	"testing/synctest"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
@@ -134,6 +135,24 @@ func TestUnderstatedSizeDoesNotAllocateTheRealSize(t *testing.T) {
 			t.Errorf("%s: allocated %d bytes, error %v", f.name, allocated, err)
 		}
 	}
+}
+
+func TestLZ4DecodersTakeTurns(t *testing.T) {
+	defer func(turns chan struct{}) { lz4Turns = turns }(lz4Turns)
+	synctest.Test(t, func(t *testing.T) {
+		lz4Turns = make(chan struct{}, 1)
+		lz4Turns <- struct{}{}
+		done := make(chan error, 1)
+		go func() { done <- decompress(make([]byte, 1), []byte("not LZ4"), LZ4) }()
+		synctest.Wait()
+		if len(done) > 0 {
+			t.Error("a decoder ran without a turn")
+		}
+		<-lz4Turns
+		if err := <-done; err == nil || len(lz4Turns) > 0 {
+			t.Errorf("invalid data: error %v, and %d turns in use", err, len(lz4Turns))
+		}
+	})
 }
 
 func FuzzSubBatch(f *testing.F) {
