@@ -92,6 +92,7 @@ type TrackingRequest struct {
 	//	*TrackingRequest_Report
 	//	*TrackingRequest_Members
 	//	*TrackingRequest_Activate
+	//	*TrackingRequest_Admit
 	Request       isTrackingRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -227,6 +228,15 @@ func (x *TrackingRequest) GetActivate() []byte {
 	return nil
 }
 
+func (x *TrackingRequest) GetAdmit() *TrackingAdmission {
+	if x != nil {
+		if x, ok := x.Request.(*TrackingRequest_Admit); ok {
+			return x.Admit
+		}
+	}
+	return nil
+}
+
 type isTrackingRequest_Request interface {
 	isTrackingRequest_Request()
 }
@@ -263,6 +273,10 @@ type TrackingRequest_Activate struct {
 	Activate []byte `protobuf:"bytes,11,opt,name=activate,proto3,oneof"` // a consumer group's name
 }
 
+type TrackingRequest_Admit struct {
+	Admit *TrackingAdmission `protobuf:"bytes,12,opt,name=admit,proto3,oneof"`
+}
+
 func (*TrackingRequest_Store) isTrackingRequest_Request() {}
 
 func (*TrackingRequest_Offset) isTrackingRequest_Request() {}
@@ -278,6 +292,166 @@ func (*TrackingRequest_Report) isTrackingRequest_Request() {}
 func (*TrackingRequest_Members) isTrackingRequest_Request() {}
 
 func (*TrackingRequest_Activate) isTrackingRequest_Request() {}
+
+func (*TrackingRequest_Admit) isTrackingRequest_Request() {}
+
+// TrackingAdmission asks a stream to accept the named publishers of the sender's session. In the reply, found says whether it does, and
+// value is the version of the sender's record.
+type TrackingAdmission struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Incarnation   uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"` // the record's next version, or 0 to change nothing
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrackingAdmission) Reset() {
+	*x = TrackingAdmission{}
+	mi := &file_stream_tracking_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrackingAdmission) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrackingAdmission) ProtoMessage() {}
+
+func (x *TrackingAdmission) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_tracking_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrackingAdmission.ProtoReflect.Descriptor instead.
+func (*TrackingAdmission) Descriptor() ([]byte, []int) {
+	return file_stream_tracking_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *TrackingAdmission) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *TrackingAdmission) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *TrackingAdmission) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+type TrackingDrain struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"` // the request fails if the receiver is another process
+	Queue         uint64                 `protobuf:"varint,2,opt,name=queue,proto3" json:"queue,omitempty"` // 0 only checks that the process responds
+	Reference     []byte                 `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrackingDrain) Reset() {
+	*x = TrackingDrain{}
+	mi := &file_stream_tracking_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrackingDrain) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrackingDrain) ProtoMessage() {}
+
+func (x *TrackingDrain) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_tracking_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrackingDrain.ProtoReflect.Descriptor instead.
+func (*TrackingDrain) Descriptor() ([]byte, []int) {
+	return file_stream_tracking_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *TrackingDrain) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *TrackingDrain) GetQueue() uint64 {
+	if x != nil {
+		return x.Queue
+	}
+	return 0
+}
+
+func (x *TrackingDrain) GetReference() []byte {
+	if x != nil {
+		return x.Reference
+	}
+	return nil
+}
+
+type TrackingDrained struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrackingDrained) Reset() {
+	*x = TrackingDrained{}
+	mi := &file_stream_tracking_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrackingDrained) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrackingDrained) ProtoMessage() {}
+
+func (x *TrackingDrained) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_tracking_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrackingDrained.ProtoReflect.Descriptor instead.
+func (*TrackingDrained) Descriptor() ([]byte, []int) {
+	return file_stream_tracking_proto_rawDescGZIP(), []int{3}
+}
 
 type TrackingReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -298,7 +472,7 @@ type TrackingReply struct {
 
 func (x *TrackingReply) Reset() {
 	*x = TrackingReply{}
-	mi := &file_stream_tracking_proto_msgTypes[1]
+	mi := &file_stream_tracking_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -310,7 +484,7 @@ func (x *TrackingReply) String() string {
 func (*TrackingReply) ProtoMessage() {}
 
 func (x *TrackingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[1]
+	mi := &file_stream_tracking_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -323,7 +497,7 @@ func (x *TrackingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingReply.ProtoReflect.Descriptor instead.
 func (*TrackingReply) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{1}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TrackingReply) GetLeadership() uint64 {
@@ -413,7 +587,7 @@ type TrackingChanges struct {
 
 func (x *TrackingChanges) Reset() {
 	*x = TrackingChanges{}
-	mi := &file_stream_tracking_proto_msgTypes[2]
+	mi := &file_stream_tracking_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -425,7 +599,7 @@ func (x *TrackingChanges) String() string {
 func (*TrackingChanges) ProtoMessage() {}
 
 func (x *TrackingChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[2]
+	mi := &file_stream_tracking_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -438,7 +612,7 @@ func (x *TrackingChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingChanges.ProtoReflect.Descriptor instead.
 func (*TrackingChanges) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{2}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TrackingChanges) GetNumber() uint64 {
@@ -467,7 +641,7 @@ type TrackingChange struct {
 
 func (x *TrackingChange) Reset() {
 	*x = TrackingChange{}
-	mi := &file_stream_tracking_proto_msgTypes[3]
+	mi := &file_stream_tracking_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -479,7 +653,7 @@ func (x *TrackingChange) String() string {
 func (*TrackingChange) ProtoMessage() {}
 
 func (x *TrackingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[3]
+	mi := &file_stream_tracking_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -492,7 +666,7 @@ func (x *TrackingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingChange.ProtoReflect.Descriptor instead.
 func (*TrackingChange) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{3}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TrackingChange) GetQueue() uint64 {
@@ -533,7 +707,7 @@ type TrackingPosition struct {
 
 func (x *TrackingPosition) Reset() {
 	*x = TrackingPosition{}
-	mi := &file_stream_tracking_proto_msgTypes[4]
+	mi := &file_stream_tracking_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -545,7 +719,7 @@ func (x *TrackingPosition) String() string {
 func (*TrackingPosition) ProtoMessage() {}
 
 func (x *TrackingPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[4]
+	mi := &file_stream_tracking_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -558,7 +732,7 @@ func (x *TrackingPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingPosition.ProtoReflect.Descriptor instead.
 func (*TrackingPosition) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{4}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TrackingPosition) GetName() []byte {
@@ -586,7 +760,7 @@ type TrackingReport struct {
 
 func (x *TrackingReport) Reset() {
 	*x = TrackingReport{}
-	mi := &file_stream_tracking_proto_msgTypes[5]
+	mi := &file_stream_tracking_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +772,7 @@ func (x *TrackingReport) String() string {
 func (*TrackingReport) ProtoMessage() {}
 
 func (x *TrackingReport) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[5]
+	mi := &file_stream_tracking_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +785,7 @@ func (x *TrackingReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingReport.ProtoReflect.Descriptor instead.
 func (*TrackingReport) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{5}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TrackingReport) GetNumber() uint64 {
@@ -647,7 +821,7 @@ type TrackingMember struct {
 
 func (x *TrackingMember) Reset() {
 	*x = TrackingMember{}
-	mi := &file_stream_tracking_proto_msgTypes[6]
+	mi := &file_stream_tracking_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -659,7 +833,7 @@ func (x *TrackingMember) String() string {
 func (*TrackingMember) ProtoMessage() {}
 
 func (x *TrackingMember) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[6]
+	mi := &file_stream_tracking_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -672,7 +846,7 @@ func (x *TrackingMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingMember.ProtoReflect.Descriptor instead.
 func (*TrackingMember) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{6}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TrackingMember) GetId() uint64 {
@@ -762,7 +936,7 @@ type TrackingDecision struct {
 
 func (x *TrackingDecision) Reset() {
 	*x = TrackingDecision{}
-	mi := &file_stream_tracking_proto_msgTypes[7]
+	mi := &file_stream_tracking_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -774,7 +948,7 @@ func (x *TrackingDecision) String() string {
 func (*TrackingDecision) ProtoMessage() {}
 
 func (x *TrackingDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[7]
+	mi := &file_stream_tracking_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -787,7 +961,7 @@ func (x *TrackingDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingDecision.ProtoReflect.Descriptor instead.
 func (*TrackingDecision) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{7}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TrackingDecision) GetVerdict() uint32 {
@@ -808,7 +982,7 @@ var File_stream_tracking_proto protoreflect.FileDescriptor
 
 const file_stream_tracking_proto_rawDesc = "" +
 	"\n" +
-	"\x15stream_tracking.proto\x12\twarren.v1\"\xf3\x02\n" +
+	"\x15stream_tracking.proto\x12\twarren.v1\"\xa9\x03\n" +
 	"\x0fTrackingRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x1e\n" +
 	"\n" +
@@ -823,8 +997,18 @@ const file_stream_tracking_proto_rawDesc = "" +
 	"\x06report\x18\t \x01(\v2\x19.warren.v1.TrackingReportH\x00R\x06report\x12\x1a\n" +
 	"\amembers\x18\n" +
 	" \x01(\bH\x00R\amembers\x12\x1c\n" +
-	"\bactivate\x18\v \x01(\fH\x00R\bactivateB\t\n" +
-	"\arequest\"\xc0\x03\n" +
+	"\bactivate\x18\v \x01(\fH\x00R\bactivate\x124\n" +
+	"\x05admit\x18\f \x01(\v2\x1c.warren.v1.TrackingAdmissionH\x00R\x05admitB\t\n" +
+	"\arequest\"e\n" +
+	"\x11TrackingAdmission\x12 \n" +
+	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\"Y\n" +
+	"\rTrackingDrain\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x1c\n" +
+	"\treference\x18\x03 \x01(\fR\treference\"\x11\n" +
+	"\x0fTrackingDrained\"\xc0\x03\n" +
 	"\rTrackingReply\x12\x1e\n" +
 	"\n" +
 	"leadership\x18\x01 \x01(\x04R\n" +
@@ -880,9 +1064,10 @@ const file_stream_tracking_proto_rawDesc = "" +
 	"\x10TRACKING_APPLIED\x10\x00\x12\x16\n" +
 	"\x12TRACKING_NO_OFFSET\x10\x01\x12\x16\n" +
 	"\x12TRACKING_NO_STREAM\x10\x02\x12\x11\n" +
-	"\rTRACKING_FULL\x10\x032N\n" +
+	"\rTRACKING_FULL\x10\x032\x8d\x01\n" +
 	"\x0eStreamTracking\x12<\n" +
-	"\x04Call\x12\x1a.warren.v1.TrackingRequest\x1a\x18.warren.v1.TrackingReplyB%Z#github.com/warrenmq/warren/proto;pbb\x06proto3"
+	"\x04Call\x12\x1a.warren.v1.TrackingRequest\x1a\x18.warren.v1.TrackingReply\x12=\n" +
+	"\x05Drain\x12\x18.warren.v1.TrackingDrain\x1a\x1a.warren.v1.TrackingDrainedB%Z#github.com/warrenmq/warren/proto;pbb\x06proto3"
 
 var (
 	file_stream_tracking_proto_rawDescOnce sync.Once
@@ -897,35 +1082,41 @@ func file_stream_tracking_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_tracking_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_stream_tracking_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_stream_tracking_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_stream_tracking_proto_goTypes = []any{
-	(TrackingOutcome)(0),     // 0: warren.v1.TrackingOutcome
-	(*TrackingRequest)(nil),  // 1: warren.v1.TrackingRequest
-	(*TrackingReply)(nil),    // 2: warren.v1.TrackingReply
-	(*TrackingChanges)(nil),  // 3: warren.v1.TrackingChanges
-	(*TrackingChange)(nil),   // 4: warren.v1.TrackingChange
-	(*TrackingPosition)(nil), // 5: warren.v1.TrackingPosition
-	(*TrackingReport)(nil),   // 6: warren.v1.TrackingReport
-	(*TrackingMember)(nil),   // 7: warren.v1.TrackingMember
-	(*TrackingDecision)(nil), // 8: warren.v1.TrackingDecision
+	(TrackingOutcome)(0),      // 0: warren.v1.TrackingOutcome
+	(*TrackingRequest)(nil),   // 1: warren.v1.TrackingRequest
+	(*TrackingAdmission)(nil), // 2: warren.v1.TrackingAdmission
+	(*TrackingDrain)(nil),     // 3: warren.v1.TrackingDrain
+	(*TrackingDrained)(nil),   // 4: warren.v1.TrackingDrained
+	(*TrackingReply)(nil),     // 5: warren.v1.TrackingReply
+	(*TrackingChanges)(nil),   // 6: warren.v1.TrackingChanges
+	(*TrackingChange)(nil),    // 7: warren.v1.TrackingChange
+	(*TrackingPosition)(nil),  // 8: warren.v1.TrackingPosition
+	(*TrackingReport)(nil),    // 9: warren.v1.TrackingReport
+	(*TrackingMember)(nil),    // 10: warren.v1.TrackingMember
+	(*TrackingDecision)(nil),  // 11: warren.v1.TrackingDecision
 }
 var file_stream_tracking_proto_depIdxs = []int32{
-	3,  // 0: warren.v1.TrackingRequest.store:type_name -> warren.v1.TrackingChanges
-	6,  // 1: warren.v1.TrackingRequest.report:type_name -> warren.v1.TrackingReport
-	0,  // 2: warren.v1.TrackingReply.outcomes:type_name -> warren.v1.TrackingOutcome
-	5,  // 3: warren.v1.TrackingReply.offsets:type_name -> warren.v1.TrackingPosition
-	5,  // 4: warren.v1.TrackingReply.publishers:type_name -> warren.v1.TrackingPosition
-	8,  // 5: warren.v1.TrackingReply.decisions:type_name -> warren.v1.TrackingDecision
-	7,  // 6: warren.v1.TrackingReply.members:type_name -> warren.v1.TrackingMember
-	4,  // 7: warren.v1.TrackingChanges.changes:type_name -> warren.v1.TrackingChange
-	7,  // 8: warren.v1.TrackingReport.members:type_name -> warren.v1.TrackingMember
-	1,  // 9: warren.v1.StreamTracking.Call:input_type -> warren.v1.TrackingRequest
-	2,  // 10: warren.v1.StreamTracking.Call:output_type -> warren.v1.TrackingReply
-	10, // [10:11] is the sub-list for method output_type
-	9,  // [9:10] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	6,  // 0: warren.v1.TrackingRequest.store:type_name -> warren.v1.TrackingChanges
+	9,  // 1: warren.v1.TrackingRequest.report:type_name -> warren.v1.TrackingReport
+	2,  // 2: warren.v1.TrackingRequest.admit:type_name -> warren.v1.TrackingAdmission
+	0,  // 3: warren.v1.TrackingReply.outcomes:type_name -> warren.v1.TrackingOutcome
+	8,  // 4: warren.v1.TrackingReply.offsets:type_name -> warren.v1.TrackingPosition
+	8,  // 5: warren.v1.TrackingReply.publishers:type_name -> warren.v1.TrackingPosition
+	11, // 6: warren.v1.TrackingReply.decisions:type_name -> warren.v1.TrackingDecision
+	10, // 7: warren.v1.TrackingReply.members:type_name -> warren.v1.TrackingMember
+	7,  // 8: warren.v1.TrackingChanges.changes:type_name -> warren.v1.TrackingChange
+	10, // 9: warren.v1.TrackingReport.members:type_name -> warren.v1.TrackingMember
+	1,  // 10: warren.v1.StreamTracking.Call:input_type -> warren.v1.TrackingRequest
+	3,  // 11: warren.v1.StreamTracking.Drain:input_type -> warren.v1.TrackingDrain
+	5,  // 12: warren.v1.StreamTracking.Call:output_type -> warren.v1.TrackingReply
+	4,  // 13: warren.v1.StreamTracking.Drain:output_type -> warren.v1.TrackingDrained
+	12, // [12:14] is the sub-list for method output_type
+	10, // [10:12] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_stream_tracking_proto_init() }
@@ -942,6 +1133,7 @@ func file_stream_tracking_proto_init() {
 		(*TrackingRequest_Report)(nil),
 		(*TrackingRequest_Members)(nil),
 		(*TrackingRequest_Activate)(nil),
+		(*TrackingRequest_Admit)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -949,7 +1141,7 @@ func file_stream_tracking_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_tracking_proto_rawDesc), len(file_stream_tracking_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   8,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,7 +21,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	StreamTracking_Call_FullMethodName = "/warren.v1.StreamTracking/Call"
+	StreamTracking_Call_FullMethodName  = "/warren.v1.StreamTracking/Call"
+	StreamTracking_Drain_FullMethodName = "/warren.v1.StreamTracking/Drain"
 )
 
 // StreamTrackingClient is the client API for StreamTracking service.
@@ -30,6 +31,8 @@ const (
 type StreamTrackingClient interface {
 	// Call serves one request while the receiver holds the group's Raft lease. Every request may be repeated.
 	Call(ctx context.Context, in *TrackingRequest, opts ...grpc.CallOption) (*TrackingReply, error)
+	// Drain is called by a leader. It returns when the entries that the receiver has accepted for a publisher reference are applied.
+	Drain(ctx context.Context, in *TrackingDrain, opts ...grpc.CallOption) (*TrackingDrained, error)
 }
 
 type streamTrackingClient struct {
@@ -50,12 +53,24 @@ func (c *streamTrackingClient) Call(ctx context.Context, in *TrackingRequest, op
 	return out, nil
 }
 
+func (c *streamTrackingClient) Drain(ctx context.Context, in *TrackingDrain, opts ...grpc.CallOption) (*TrackingDrained, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TrackingDrained)
+	err := c.cc.Invoke(ctx, StreamTracking_Drain_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StreamTrackingServer is the server API for StreamTracking service.
 // All implementations must embed UnimplementedStreamTrackingServer
 // for forward compatibility.
 type StreamTrackingServer interface {
 	// Call serves one request while the receiver holds the group's Raft lease. Every request may be repeated.
 	Call(context.Context, *TrackingRequest) (*TrackingReply, error)
+	// Drain is called by a leader. It returns when the entries that the receiver has accepted for a publisher reference are applied.
+	Drain(context.Context, *TrackingDrain) (*TrackingDrained, error)
 	mustEmbedUnimplementedStreamTrackingServer()
 }
 
@@ -68,6 +83,9 @@ type UnimplementedStreamTrackingServer struct{}
 
 func (UnimplementedStreamTrackingServer) Call(context.Context, *TrackingRequest) (*TrackingReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Call not implemented")
+}
+func (UnimplementedStreamTrackingServer) Drain(context.Context, *TrackingDrain) (*TrackingDrained, error) {
+	return nil, status.Error(codes.Unimplemented, "method Drain not implemented")
 }
 func (UnimplementedStreamTrackingServer) mustEmbedUnimplementedStreamTrackingServer() {}
 func (UnimplementedStreamTrackingServer) testEmbeddedByValue()                        {}
@@ -108,6 +126,24 @@ func _StreamTracking_Call_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _StreamTracking_Drain_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TrackingDrain)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StreamTrackingServer).Drain(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StreamTracking_Drain_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StreamTrackingServer).Drain(ctx, req.(*TrackingDrain))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // StreamTracking_ServiceDesc is the grpc.ServiceDesc for StreamTracking service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -118,6 +154,10 @@ var StreamTracking_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Call",
 			Handler:    _StreamTracking_Call_Handler,
+		},
+		{
+			MethodName: "Drain",
+			Handler:    _StreamTracking_Drain_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -20,6 +20,9 @@ const maxKeptExtensions = 1 << 10
 // noProperties is an empty AMQP 0-9-1 property list. It is never changed.
 var noProperties [2]byte
 
+// recordOverhead has the size that each record of a sub-batch adds to the log, however well it compresses.
+var recordOverhead [4]byte
+
 // StreamPublisherOptions describe a StreamPublisher.
 type StreamPublisherOptions struct {
 	Reference       string // turns on deduplication, unless it is empty
@@ -84,8 +87,15 @@ func (c *Client) NewStreamPublisher(ctx context.Context, stream string, o Stream
 		return nil, err
 	}
 	sp.s.targets.add(sp.p.Route.Queues)
-	if o.Reference != "" {
-		sp.outcomes.inFlight = c.b.namedPublishers.add(publisherName{q.ID, o.Reference})
+	if o.Reference == "" {
+		return sp, nil
+	}
+	ctx, cancel := c.CallContext(ctx)
+	defer cancel()
+	sp.outcomes.inFlight, err = c.b.namedPublishers.declare(ctx, c.cfg.Streams.Tracking, publisherName{q.ID, o.Reference})
+	if err != nil {
+		sp.s.Close()
+		return nil, aboutQueue(q.VHost, q.Name, err)
 	}
 	return sp, nil
 }
@@ -144,8 +154,11 @@ func (sp *StreamPublisher) Publish(ctx context.Context, e *queue.StreamEntry, da
 }
 
 func (sp *StreamPublisher) send(ctx context.Context, id uint64) error {
-	sp.outcomes.inFlight.send()
 	receipt := confirm.Receipt{Confirms: confirmedOutcomes{sp.s}, Tag: id, MayFail: true, MustStore: true}
+	if !sp.outcomes.inFlight.send() {
+		receipt.Tell(errPublisherRetired)
+		return nil
+	}
 	err := sp.s.sendTo(ctx, sp.p.Route.Queues, &sp.p.Message, receipt)
 	if err != nil {
 		sp.outcomes.inFlight.finish(1)
@@ -168,8 +181,8 @@ func (sp *StreamPublisher) PublishBatch(ctx context.Context, e *queue.StreamEntr
 		return err
 	}
 	if sp.s.c.quotas.Limited() {
-		var empty Publication
-		for range e.Records - 1 { // a rate quota counts every record
+		empty := Publication{Message: queue.Message{Body: recordOverhead[:]}}
+		for range e.Records - 1 { // rate quotas count every record
 			if err := sp.s.awaitQuotas(ctx, &empty); err != nil {
 				return err
 			}

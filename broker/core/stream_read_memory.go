@@ -31,22 +31,23 @@ type readMemory struct {
 	holder    *inflight.Holder
 	overdraft atomic.Int64 // encoded bytes that exceeded both the reservation and the budget
 	buffer    queue.StreamBuffer
+	space     *[maxStreamRead]byte // from streamSpaces, or nil
 
 	reserved, used int64 // of the current read
 }
 
 func (m *readMemory) read(ctx context.Context, reader leader.StreamReader, encode func([]queue.StreamChunk) (int, error)) error {
-	defer m.holder.Unreserve()
-	m.used = 0
+	if m.buffer.Stalled == nil {
+		m.buffer.Stalled = m.release
+	}
+	defer m.release()
 	if err := m.reserve(ctx, streamCopies*minStreamRead, streamCopies*maxStreamRead); err != nil {
 		return err
 	}
 	if m.reserved >= streamCopies*maxStreamRead {
-		space := streamSpaces.Get().(*[maxStreamRead]byte)
-		defer streamSpaces.Put(space)
-		m.buffer.Reuse(space[:])
+		m.space = streamSpaces.Get().(*[maxStreamRead]byte)
+		m.buffer.Reuse(m.space[:])
 	}
-	defer m.buffer.Reuse(nil)
 	m.buffer.Reserve = func(bytes int) error {
 		m.used += streamCopies * int64(bytes)
 		switch {
@@ -66,6 +67,16 @@ func (m *readMemory) read(ctx context.Context, reader leader.StreamReader, encod
 		m.holder.Arrive(1, int64(bytes), &m.overdraft)
 	}
 	return err
+}
+
+// release frees the memory of the current read.
+func (m *readMemory) release() {
+	m.buffer.Reuse(nil)
+	if m.space != nil {
+		streamSpaces.Put(m.space)
+	}
+	m.space, m.reserved, m.used = nil, 0, 0
+	m.holder.Unreserve()
 }
 
 // reserve replaces the reservation. It holds no memory while it waits, so readers of large messages cannot deadlock.

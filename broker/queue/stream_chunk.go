@@ -80,6 +80,8 @@ type StreamBuffer struct {
 	// Reserve, if set, is called before each allocation and before the chunks refer to cached memory, with the number of bytes. It may
 	// block. If it fails, the read fails.
 	Reserve func(bytes int) error
+	// Stalled, if set, is called before the read waits for a reachable replica. It must free all memory that the read has reserved.
+	Stalled func()
 
 	space []byte // the current allocation; its length is the part in use
 }

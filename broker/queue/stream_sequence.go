@@ -51,17 +51,19 @@ const (
 	store verdict = iota
 	dropDuplicate
 	refuseFull  // the queue has no room, or accepts no messages at present
-	refuseEntry // the stream lacks the publisher's previous entry, or the queue is not a stream and cannot hold a sub-batch
+	refuseEntry // the stream has fenced the session or lacks the publisher's previous entry, or a sub-batch is for another type of queue
 )
 
 // checkEntry applies the rules for stream entries. It also returns the record of the entry's publisher, if the stream has one.
-func (q *Queue) checkEntry(in *incoming) (verdict, *NamedValue) {
+func (q *Queue) checkEntry(in *incoming, fenced bool) (verdict, *NamedValue) {
 	e := &in.entry
 	switch {
 	case e.Records > 0 && !q.mayBeStream():
 		return refuseEntry, nil
 	case !q.tracksPublisher(e):
 		return store, nil
+	case fenced:
+		return refuseEntry, nil
 	}
 	var publisher *NamedValue
 	if q.stream != nil {

@@ -2,9 +2,15 @@ package edge
 
 import (
 	"context"
+	"time"
 
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
+
+// flushPoll is how often Flush checks a session. Polling keeps its cost off the message path.
+const flushPoll = 2 * time.Millisecond
 
 // Leaders lets other services send requests to the leaders of queue groups.
 type Leaders struct{ Edge *Edge }
@@ -19,4 +25,50 @@ func (l Leaders) GroupOf(id queue.ID) (group uint64, ok bool) {
 // attempt in progress.
 func (l Leaders) Retry(ctx context.Context, group uint64, request func(ctx context.Context, node string) error) error {
 	return l.Edge.retryAtLeader(ctx, Target{Group: group}, request)
+}
+
+// Session returns the current ID of the session that publishes to a queue.
+func (l Leaders) Session(id queue.ID) (queue.Session, error) {
+	s, err := l.sessionOf(id)
+	if err != nil {
+		return queue.Session{}, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.id, nil
+}
+
+// Flush waits until none of the earlier publishes to a queue's group is in flight, including those that have timed out.
+func (l Leaders) Flush(ctx context.Context, id queue.ID) error {
+	s, err := l.sessionOf(id)
+	if err != nil {
+		return err
+	}
+	for now := time.Now(); s.hasPublishesUpTo(now); {
+		if !wait.Sleep(ctx, flushPoll) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (l Leaders) sessionOf(id queue.ID) (*session, error) {
+	t, ok := l.Edge.target(id)
+	if !ok {
+		return nil, leader.ErrNoQueue
+	}
+	return l.Edge.session(t)
+}
+
+// hasPublishesUpTo reports whether the session still has a message that arrived at or before t.
+func (s *session) hasPublishesUpTo(t time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	oldest := s.begun
+	if len(s.flights) > 0 {
+		oldest = s.flights[0].begun
+	} else if len(s.sealed) > 0 {
+		oldest = s.sealed[0].begun
+	}
+	return s.busy() && !oldest.After(t)
 }

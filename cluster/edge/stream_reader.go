@@ -57,6 +57,7 @@ func (r *streamReader) Seek(ctx context.Context, start leader.Start) error {
 
 func (r *streamReader) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes int) error {
 	before := r.Position()
+	r.Stalled = into.Stalled
 	err := r.Cursor.Read(ctx, into, maxBytes)
 	if r.Position() != before {
 		r.Delivered(0)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cmd/node/internal/adapt"
@@ -16,6 +17,17 @@ func (b *builder) assembleStreamTracker() {
 		Create: func(ctx context.Context, id queue.ID) error {
 			_, err := b.definitions.Counts(ctx, id) // Counts creates a queue that has only a definition
 			return err
+		},
+		AwaitEntries: func(ctx context.Context, id queue.ID, reference string) error {
+			return b.clients.Broker.Load().AwaitStreamEntries(ctx, id, reference) // only a process with a broker is ever admitted
+		},
+		VHost: func(id queue.ID) (vhost string) {
+			b.definitions.View(func(t *topology.Topology) {
+				if q := t.QueueByID(id); q != nil {
+					vhost = q.VHost
+				}
+			})
+			return vhost
 		},
 		NodeName: func(serverID string) string {
 			for _, n := range b.cluster.Meta.Nodes() {

@@ -39,12 +39,12 @@ func (c *client) groupOf(q queue.ID) (uint64, error) {
 }
 
 // query sends a request about a stream until it succeeds or ctx ends.
-func (c *client) query(ctx context.Context, q queue.ID, r *pb.TrackingRequest) (*pb.TrackingReply, error) {
+func (c *client) query(ctx context.Context, q queue.ID, timeout time.Duration, r *pb.TrackingRequest) (*pb.TrackingReply, error) {
 	group, err := c.groupOf(q)
 	if err != nil {
 		return nil, err
 	}
-	return c.call(ctx, group, queryTimeout, func() *pb.TrackingRequest { return &pb.TrackingRequest{Queue: uint64(q), Request: r.Request} })
+	return c.call(ctx, group, timeout, func() *pb.TrackingRequest { return &pb.TrackingRequest{Queue: uint64(q), Request: r.Request} })
 }
 
 // call sends a request until it succeeds or ctx ends. Each attempt has a timeout, and gets a new request from build.

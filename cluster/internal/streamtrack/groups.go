@@ -18,7 +18,8 @@ import (
 const maxLabel = 255
 
 var (
-	errNodeFull  = fmt.Errorf("%w: a node has at most %d single active consumers per queue group", leader.ErrStreamLimit, streamgroup.MaxNodeMembers)
+	errNodeFull = fmt.Errorf("%w: the virtual host has its share of the %d single active consumers per node and queue group",
+		leader.ErrStreamLimit, streamgroup.MaxNodeMembers)
 	errGroupFull = fmt.Errorf("%w: a consumer group has at most %d members", leader.ErrStreamLimit, streamgroup.MaxGroupMembers)
 	errConflict  = fmt.Errorf("%w: the group's members name a different super stream or partition", leader.ErrExclusive)
 )
@@ -47,7 +48,7 @@ func (g *Groups) Join(ctx context.Context, q queue.ID, m leader.GroupMember) (le
 		return nil, err
 	}
 	r := g.reporter(group)
-	joined := &membership{reporter: r, queue: q, changed: m.Changed, admitted: make(chan error, 1)}
+	joined := &membership{reporter: r, queue: q, vhost: g.client.cfg.VHost(q), changed: m.Changed, admitted: make(chan error, 1)}
 	err = r.add(joined, streamgroup.Member{
 		Group: streamgroup.Key{Queue: q, Name: m.Group}, SuperStream: m.SuperStream, Partition: max(m.Partition, 0),
 		Connection: m.Connection[:min(len(m.Connection), maxLabel)], Subscription: m.Subscription, Since: g.client.cfg.Clock.Now().UnixNano(),
@@ -78,7 +79,7 @@ func (g *Groups) reporter(group uint64) *reporter {
 
 // Members lists the members of all groups of a stream, oldest first. After a leader change, it waits until all nodes could report.
 func (g *Groups) Members(ctx context.Context, q queue.ID) (list []leader.GroupMemberInfo, _ error) {
-	reply, err := g.client.query(ctx, q, &pb.TrackingRequest{Request: &pb.TrackingRequest_Members{Members: true}})
+	reply, err := g.client.query(ctx, q, queryTimeout, &pb.TrackingRequest{Request: &pb.TrackingRequest_Members{Members: true}})
 	for _, listed := range reply.GetMembers() {
 		m := fromMember(listed)
 		list = append(list, leader.GroupMemberInfo{
@@ -91,7 +92,7 @@ func (g *Groups) Members(ctx context.Context, q queue.ID) (list []leader.GroupMe
 
 // Activate repeats the election in a group. It fails with leader.ErrNoConsumerGroup if the group has no members.
 func (g *Groups) Activate(ctx context.Context, q queue.ID, group string) error {
-	reply, err := g.client.query(ctx, q, &pb.TrackingRequest{Request: &pb.TrackingRequest_Activate{Activate: []byte(group)}})
+	reply, err := g.client.query(ctx, q, queryTimeout, &pb.TrackingRequest{Request: &pb.TrackingRequest_Activate{Activate: []byte(group)}})
 	if err == nil && !reply.Found {
 		return leader.ErrNoConsumerGroup
 	}
@@ -102,6 +103,7 @@ func (g *Groups) Activate(ctx context.Context, q queue.ID, group string) error {
 type membership struct {
 	reporter *reporter
 	queue    queue.ID
+	vhost    string
 	changed  func(active bool)
 	admitted chan error
 
@@ -169,6 +171,7 @@ func (m *membership) Leave() {
 		defer r.mu.Unlock()
 		r.members.Remove(m.local)
 		delete(r.handles, m.id)
+		r.shares.release(m.vhost)
 		wait.Signal(r.wake)
 	})
 }

@@ -24,6 +24,7 @@ type reporter struct {
 	mu      sync.Mutex
 	members streamgroup.Members
 	handles map[uint64]*membership
+	shares  shares // counts the handles
 	lastID  uint64
 	running bool
 }
@@ -37,10 +38,14 @@ func (r *reporter) add(handle *membership, m streamgroup.Member) error {
 	if !r.running {
 		return errStopping
 	}
+	if !r.shares.take(handle.vhost, streamgroup.MaxNodeMembers) {
+		return errNodeFull
+	}
 	r.lastID++
 	m.ID = r.lastID
 	handle.id, handle.local = m.ID, r.members.Add(m)
 	if handle.local == nil {
+		r.shares.release(handle.vhost)
 		return errNodeFull
 	}
 	r.handles[m.ID] = handle

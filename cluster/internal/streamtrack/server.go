@@ -24,7 +24,10 @@ import (
 // leasePoll is how often a new leader checks whether it has the Raft lease.
 const leasePoll = 20 * time.Millisecond
 
-var errOvertaken = errors.New("a later request of the same node has overtaken this one")
+var (
+	errOvertaken       = errors.New("a later request of the same node has overtaken this one")
+	errUnauthenticated = status.Error(codes.Unauthenticated, "the calling node is not authenticated")
+)
 
 // server serves the queue groups that this node leads.
 type server struct {
@@ -43,6 +46,7 @@ type leadership struct {
 
 	offsets   *offsetTable
 	elections *elections
+	nodes     publishingNodes
 }
 
 func (s *server) lead(ctx context.Context, group uint64, log leader.Log) {
@@ -57,6 +61,7 @@ func (s *server) lead(ctx context.Context, group uint64, log leader.Log) {
 		id: rand.Uint64() | 1, log: log, ended: ctx.Done(),
 		offsets:   &offsetTable{log: log, ended: ctx.Done(), latest: make(map[string]attemptID)},
 		elections: &elections{coordinator: streamgroup.NewCoordinator(time.Now(), inherited, s.cfg.Exited)},
+		nodes:     publishingNodes{cfg: s.cfg, log: log, ended: ctx.Done()},
 	}
 	s.mu.Lock()
 	s.leading[group] = l
@@ -85,7 +90,7 @@ func closed(c <-chan struct{}) bool {
 func (s *server) Call(ctx context.Context, r *pb.TrackingRequest) (*pb.TrackingReply, error) {
 	from, ok := s.cfg.Caller(ctx)
 	if !ok {
-		return nil, status.Error(codes.Unauthenticated, "the calling node is not authenticated")
+		return nil, errUnauthenticated
 	}
 	reply, err := s.serve(ctx, from, r)
 	if err != nil {
@@ -109,7 +114,15 @@ func (s *server) serve(ctx context.Context, from leader.EdgeID, r *pb.TrackingRe
 	switch request := r.Request.(type) {
 	case *pb.TrackingRequest_Store:
 		reply.Outcomes, err = l.offsets.commit(ctx, from, request.Store)
-	case *pb.TrackingRequest_Offset, *pb.TrackingRequest_Sequence, *pb.TrackingRequest_Bounds, *pb.TrackingRequest_List:
+	case *pb.TrackingRequest_Admit:
+		session := queue.Session{Incarnation: request.Admit.GetIncarnation(), Epoch: request.Admit.GetEpoch()}
+		record := queue.PublishingNode{Node: from.Node, Session: session, Version: request.Admit.GetVersion()}
+		record, err = l.nodes.admit(ctx, queue.ID(r.Queue), record)
+		reply.Value, reply.Found = record.Version, record.Admits(session)
+	case *pb.TrackingRequest_Sequence:
+		err = l.nodes.drainAll(ctx, queue.ID(r.Queue), request.Sequence)
+		l.offsets.read(r, reply)
+	case *pb.TrackingRequest_Offset, *pb.TrackingRequest_Bounds, *pb.TrackingRequest_List:
 		l.offsets.read(r, reply)
 	case *pb.TrackingRequest_Report:
 		reply.Decisions, err = l.elections.report(from, request.Report)

@@ -17,10 +17,12 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Leaders finds the leaders of queue groups. edge.Leaders implements it.
+// Leaders finds the leaders of queue groups, and this node's publish sessions with them. edge.Leaders implements it.
 type Leaders interface {
 	GroupOf(id queue.ID) (group uint64, ok bool)
 	Retry(ctx context.Context, group uint64, request func(ctx context.Context, node string) error) error
+	Session(id queue.ID) (queue.Session, error)
+	Flush(ctx context.Context, id queue.ID) error
 }
 
 // Config holds the dependencies of a Service. All are required.
@@ -32,6 +34,10 @@ type Config struct {
 	Caller func(context.Context) (leader.EdgeID, bool)
 	// Create adds a declared stream to its queue group, unless it is there already. It fails with leader.ErrNoQueue for a deleted stream.
 	Create func(context.Context, queue.ID) error
+	// AwaitEntries waits until the entries that this node has accepted for a publisher reference have their outcomes.
+	AwaitEntries func(ctx context.Context, q queue.ID, reference string) error
+	// VHost returns the virtual host of a queue, or "" if the queue is unknown.
+	VHost func(queue.ID) string
 	// Exited reports whether a process is known to have exited.
 	Exited   func(leader.EdgeID) bool
 	Level    func() uint64 // the cluster level

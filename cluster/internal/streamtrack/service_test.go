@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamgroup"
 	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -44,6 +45,7 @@ func run(t *testing.T, test func(*fixture)) {
 		f.level.Store(level.Fourth)
 		f.Service = New(Config{
 			Self: leader.EdgeID{Node: "n"}, Leaders: f, Create: f.create, Exited: func(leader.EdgeID) bool { return false },
+			VHost: func(id queue.ID) string { return fmt.Sprint(id / 100) },
 			Level: f.level.Load, NodeName: strings.ToUpper, Logger: slog.New(slog.DiscardHandler),
 		})
 		f.stop = background(func(ctx context.Context) { f.check(f.Run(ctx)) })
@@ -72,6 +74,9 @@ func (f *fixture) check(err error) {
 
 func (f *fixture) GroupOf(id queue.ID) (uint64, bool) { return 1, id != deleted }
 func (f *fixture) Leased() bool                       { return !f.unleased.Load() }
+
+func (f *fixture) Session(queue.ID) (queue.Session, error) { return queue.Session{}, nil }
+func (f *fixture) Flush(context.Context, queue.ID) error   { return nil }
 
 func (f *fixture) Retry(ctx context.Context, _ uint64, request func(context.Context, string) error) error {
 	for {
@@ -326,6 +331,45 @@ func TestMemberPausesWithoutLeader(t *testing.T) {
 		<-changed
 		if ok, _ := m.MayDeliver(); !ok || len(changes) > 0 {
 			t.Errorf("MayDeliver = %v after %d changes, want true after none", ok, len(changes))
+		}
+	})
+}
+
+// Streams 100 to 199 belong to one virtual host, and stream 1 to another.
+func TestOneVirtualHostCannotFillTheBacklogOfStores(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.unleased.Store(true)
+		for i := range maxBacklog {
+			f.Tracking.StoreOffset(queue.ID(100+i%8), fmt.Sprint(i), 1, nil)
+		}
+		f.Tracking.StoreOffset(stream, "c", 7, nil)
+		f.unleased.Store(false)
+		f.expectOffset("c", 7)
+		f.check(f.store(100, "later", 1))
+	})
+}
+
+func TestOneVirtualHostCannotTakeAllMembers(t *testing.T) {
+	run(t, func(f *fixture) {
+		join := func(q queue.ID, group int) error {
+			_, err := f.Groups.Join(f.t.Context(), q, leader.GroupMember{Group: fmt.Sprint(group), Changed: func(bool) {}})
+			return err
+		}
+		var joining sync.WaitGroup
+		var joined atomic.Int64
+		f.unleased.Store(true) // so that one report admits all members
+		for i := range streamgroup.MaxNodeMembers {
+			joining.Go(func() {
+				if join(100, i) == nil {
+					joined.Add(1)
+				}
+			})
+		}
+		synctest.Wait()
+		f.unleased.Store(false)
+		joining.Wait()
+		if err := join(stream, 0); err != nil || joined.Load() != 3072 {
+			t.Errorf("one virtual host has %d members, and the other one got %v", joined.Load(), err)
 		}
 	})
 }

@@ -48,7 +48,7 @@ type stores struct {
 	queued  map[uint64][]*batch // unsent batches, by queue group; a key is present while that group's sender runs
 	unsent  map[offsetKey]*change
 	streams map[queue.ID]*streamBacklog
-	backlog int
+	backlog shares
 }
 
 type offsetKey struct {
@@ -59,6 +59,7 @@ type offsetKey struct {
 // change stores or deletes an offset.
 type change struct {
 	offsetKey
+	vhost  string
 	offset uint64
 	delete bool
 	done   func(error) // may be nil
@@ -126,10 +127,11 @@ func (s *stores) enqueue(c *change) error {
 	if err != nil {
 		return err
 	}
+	c.vhost = s.client.cfg.VHost(c.queue)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stream := s.streams[c.queue]
-	if s.backlog >= maxBacklog || (stream != nil && stream.changes >= maxStreamBacklog) {
+	if (stream != nil && stream.changes >= maxStreamBacklog) || !s.backlog.take(c.vhost, maxBacklog) {
 		return errBacklog
 	}
 	batches, sending := s.queued[group]
@@ -137,6 +139,7 @@ func (s *stores) enqueue(c *change) error {
 		sending = s.workers.start(func(ctx context.Context) { s.sendQueued(ctx, group) })
 	}
 	if !sending {
+		s.backlog.release(c.vhost)
 		return errStopping
 	}
 	if len(batches) == 0 || len(batches[len(batches)-1].changes) == maxBatch {
@@ -150,7 +153,6 @@ func (s *stores) enqueue(c *change) error {
 	c.batch, stream.last = b, b
 	s.queued[group], s.unsent[c.offsetKey], s.streams[c.queue] = batches, c, stream
 	stream.changes++
-	s.backlog++
 	return nil
 }
 
@@ -237,8 +239,8 @@ func (s *stores) finish(b *batch) {
 		s.complete(c)
 	}
 	s.mu.Lock()
-	s.backlog -= len(b.changes)
 	for _, c := range b.changes {
+		s.backlog.release(c.vhost)
 		stream := s.streams[c.queue]
 		stream.changes--
 		if stream.changes == 0 {

@@ -38,19 +38,19 @@ func (t *Tracking) Offset(ctx context.Context, q queue.ID, name string) (offset 
 	if err := t.stores.await(ctx, q); err != nil {
 		return 0, false, err
 	}
-	reply, err := t.client.query(ctx, q, &pb.TrackingRequest{Request: &pb.TrackingRequest_Offset{Offset: []byte(name)}})
+	reply, err := t.client.query(ctx, q, queryTimeout, &pb.TrackingRequest{Request: &pb.TrackingRequest_Offset{Offset: []byte(name)}})
 	return reply.GetValue(), reply.GetFound(), err
 }
 
-// Sequence returns the highest publishing ID that is stored for a named publisher.
+// Sequence returns the highest publishing ID that is stored for a named publisher. No entry that a node has accepted earlier can raise it.
 func (t *Tracking) Sequence(ctx context.Context, q queue.ID, reference string) (id uint64, ok bool, err error) {
-	reply, err := t.client.query(ctx, q, &pb.TrackingRequest{Request: &pb.TrackingRequest_Sequence{Sequence: []byte(reference)}})
+	reply, err := t.client.query(ctx, q, commitTimeout, &pb.TrackingRequest{Request: &pb.TrackingRequest_Sequence{Sequence: []byte(reference)}})
 	return reply.GetValue(), reply.GetFound(), err
 }
 
 // Bounds returns the range of a stream's messages.
 func (t *Tracking) Bounds(ctx context.Context, q queue.ID) (leader.StreamBounds, error) {
-	reply, err := t.client.query(ctx, q, &pb.TrackingRequest{Request: &pb.TrackingRequest_Bounds{Bounds: true}})
+	reply, err := t.client.query(ctx, q, queryTimeout, &pb.TrackingRequest{Request: &pb.TrackingRequest_Bounds{Bounds: true}})
 	return fromBounds(reply), err
 }
 
@@ -59,7 +59,7 @@ func (t *Tracking) Tracking(ctx context.Context, q queue.ID) (leader.StreamTrack
 	if err := t.stores.await(ctx, q); err != nil {
 		return leader.StreamTracking{}, err
 	}
-	reply, err := t.client.query(ctx, q, &pb.TrackingRequest{Request: &pb.TrackingRequest_List{List: true}})
+	reply, err := t.client.query(ctx, q, queryTimeout, &pb.TrackingRequest{Request: &pb.TrackingRequest_List{List: true}})
 	return leader.StreamTracking{Bounds: fromBounds(reply), Offsets: fromPositions(reply.GetOffsets()), Publishers: fromPositions(reply.GetPublishers())}, err
 }
 

@@ -36,6 +36,20 @@ func TestB8TheSequenceIsUnavailableWhileEntriesHaveNoOutcome(t *testing.T) {
 	})
 }
 
+// A paused node may still have frames of a lost connection to read when the stream admits it again.
+func TestAPublisherFromBeforeAFenceStoresNothing(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		old := r.publisher("ref")
+		r.streams.update(func() { r.streams.fenced = true })
+		c := r.connect()
+		c.expectCode(&frame.DeclarePublisher{Reference: "ref", Stream: "s"}, frame.OK)
+		old.publish(entry(1, "1"))
+		old.expect(&frame.MetadataUpdate{Code: frame.Unavailable, Stream: "s"})
+		c.send(&frame.QueryPublisherSequence{Reference: "ref", Stream: "s"})
+		c.expect(&frame.QueryPublisherSequenceResponse{Code: frame.OK})
+	})
+}
+
 func TestIdlePublishersDoNotKeepTheirFilterValues(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.connect("s")

@@ -24,9 +24,11 @@ type fakeStreams struct {
 	changed chan struct{}
 	alarm   bool
 	hold    bool // publishes wait in held until commit
+	fenced  bool // the next named publisher retires the earlier ones
 	held    []func(fail bool)
 	members []*fakeMember
 	readers int
+	stalled bool // reads wait for a replica
 }
 
 type fakeLog struct {
@@ -120,6 +122,15 @@ func (f *fakeStreams) Sequence(_ context.Context, q queue.ID, reference string) 
 	return id, ok, nil
 }
 
+func (f *fakeStreams) AdmitPublishers(ctx context.Context, _ queue.ID, retire func(context.Context) error) error {
+	var fenced bool
+	f.update(func() { fenced, f.fenced = f.fenced, false })
+	if fenced {
+		return retire(ctx)
+	}
+	return nil
+}
+
 func (f *fakeStreams) Bounds(_ context.Context, q queue.ID) (b leader.StreamBounds, _ error) {
 	f.update(func() {
 		l := f.log(q)
@@ -176,10 +187,18 @@ func (r *fakeReader) Await(ctx context.Context) error {
 	}
 }
 
-func (r *fakeReader) Read(_ context.Context, into *queue.StreamBuffer, maxBytes int) error {
+func (r *fakeReader) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes int) error {
 	r.f.mu.Lock()
-	chunks := r.l.chunks
+	chunks, stalled, changed := r.l.chunks, r.f.stalled, r.f.changed
 	r.f.mu.Unlock()
+	if stalled {
+		into.Stalled()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	for _, c := range chunks {
 		if c.Next() <= r.position || maxBytes <= 0 {
 			continue

@@ -80,6 +80,37 @@ func TestASubscriptionHoldsTheMemoryOfOneReadAndOnlyWhileItCanSend(t *testing.T)
 	})
 }
 
+func TestASubscriptionHoldsNoMemoryWhileItWaitsForAReplica(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.coreCfg.Memory = budget.New(64 << 20)
+		c := r.publisher("")
+		c.store("m")
+		r.streams.update(func() { r.streams.stalled = true })
+		c.subscribe(first, 1)
+		synctest.Wait()
+		equal(t, r.coreCfg.Memory.Status().Uses[budget.Delivering].Bytes, 0)
+		r.streams.update(func() { r.streams.stalled = false })
+		c.expectChunk(0, "m")
+	})
+}
+
+func TestAByteRateQuotaCountsTheRecordsOfASubBatch(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		quotas := quota.NewLimiter()
+		r.coreCfg.Quotas = quotas
+		quotas.Set(quota.Tenant{Name: "/"}, map[string]int64{topology.MaxPublishByteRate: 1000})
+		for range 10 {
+			quotas.Tick(nil, nil)
+		}
+		c, began := r.publisher(""), time.Now()
+		c.publish(gzipBatch(1, make([]string, 1000)...))
+		c.expectConfirms(1)
+		if took := time.Since(began); took < 2*time.Second {
+			t.Errorf("1,000 empty records passed a quota of 1,000 bytes per second in %v", took)
+		}
+	})
+}
+
 func TestDeliveriesWaitForMemory(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.coreCfg.Memory = budget.New(64 << 20)

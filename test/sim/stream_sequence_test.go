@@ -1,0 +1,86 @@
+package sim
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	sc "github.com/warrenmq/warren/test/streamclient"
+)
+
+// withNamedPublisher calls f when the publisher "p" has stored ID 1 through the node with index old. Neither that node nor the one of the
+// session other leads the stream.
+func withNamedPublisher(t *testing.T, f func(c *Cluster, old int, publisher, other streamSession)) {
+	synctest.Test(t, func(t *testing.T) {
+		withSmallSegments(t, func(c *Cluster) {
+			admin := openStreamSession(t, c, c.Machines[0])
+			defer admin.Close()
+			admin.do(sc.Create, "events", sc.Map{})
+			time.Sleep(time.Second)
+			old := c.other(c.Leads("events"))
+			publisher, other := openStreamSession(t, c, c.Machines[old]), openStreamSession(t, c, c.Machines[c.other(old)])
+			defer publisher.Close()
+			defer other.Close()
+			publisher.do(sc.DeclarePublisher, uint8(0), "p", "events")
+			publisher.publish(1)
+			f(c, old, publisher, other)
+		})
+	})
+}
+
+func (s streamSession) sendEntry(id uint64) {
+	s.check(s.Send(sc.Publish, uint8(0), uint32(1), id, sc.Encode([]byte{0, 0x53, 0x75, 0xa0, 0})))
+}
+
+func (s streamSession) expectSequence(want uint64) {
+	s.t.Helper()
+	began := time.Now()
+	got := s.do(sc.QueryPublisherSequence, "p", "events").Uint64()
+	if took := time.Since(began); got != want || took > 3*time.Second {
+		s.t.Errorf("the publishing ID is %d after %v, want %d within 3 s", got, took, want)
+	}
+}
+
+// An application numbers its new messages from the queried ID on. If old entries raised that ID, the new ones would be dropped as duplicates.
+func TestEntriesOnAPartitionedNodeCannotRaiseAQueriedPublishingID(t *testing.T) {
+	for _, outage := range []time.Duration{0, 2 * time.Minute} {
+		withNamedPublisher(t, func(c *Cluster, old int, publisher, other streamSession) {
+			heal := c.Isolate(old)
+			publisher.sendEntry(2)
+			publisher.sendEntry(3)
+			time.Sleep(10 * time.Millisecond)
+			publisher.Close()
+			other.expectSequence(1)
+			time.Sleep(outage)
+			heal()
+			time.Sleep(20 * time.Second)
+			other.expectSequence(1)
+
+			returned := openStreamSession(other.t, c, c.Machines[old])
+			defer returned.Close()
+			returned.do(sc.DeclarePublisher, uint8(0), "p", "events")
+			returned.expectSequence(1)
+			returned.publish(2)
+			other.expectSequence(2)
+		})
+	}
+}
+
+func TestQueryingAPublishingIDWaitsForOtherNodesAndKeepsTheirPublishers(t *testing.T) {
+	withNamedPublisher(t, func(c *Cluster, old int, publisher, other streamSession) {
+		other.do(sc.DeclarePublisher, uint8(0), "p", "events")
+		c.delay(c.Machines[old], 200*time.Millisecond)
+		for id := uint64(2); id < 5; id++ {
+			publisher.sendEntry(id)
+			time.Sleep(10 * time.Millisecond)
+			other.expectSequence(id)
+			_, err := publisher.Expect(sc.PublishConfirm)
+			publisher.check(err)
+		}
+		c.delay(c.Machines[old], 0)
+		other.publish(5)
+		c.Machines[old].Kill()
+		other.expectSequence(5)
+		other.publish(6)
+	})
+}
