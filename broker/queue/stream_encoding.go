@@ -22,6 +22,7 @@ import (
 //	    runs uv, last - last chunk uv, owners uv, each by owner: owner u64, bytes uv
 //	pending segment: number uv (0: none), [last uv]
 //	offsets as named values, by name; publishers as named values, least recently used first
+//	publishing nodes uv, each by node: see stream_nodes.go
 const (
 	leastNamedValue = 4 + 8
 	leastSegment    = 9 + 8
@@ -65,7 +66,8 @@ func (q *Queue) appendStream(dst []byte) []byte {
 	} else {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, a.pending.Number), a.pending.Last)
 	}
-	return appendNamedValues(appendNamedValues(dst, q.Offsets()), q.stream.publishers.byUse())
+	dst = appendNamedValues(appendNamedValues(dst, q.Offsets()), q.stream.publishers.byUse())
+	return appendPublishingNodes(dst, q.stream.nodes)
 }
 
 func (f *file) append(dst []byte) []byte {
@@ -110,6 +112,7 @@ func (q *Queue) restoreStream(r *reader) {
 			s.publishers.add(publisher)
 		}
 	}
+	s.nodes = r.publishingNodes()
 	if !valid || s.empty() {
 		r.fail()
 	}
