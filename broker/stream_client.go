@@ -24,6 +24,15 @@ type (
 	StreamChunk = frame.Deliver
 	// StreamEntry is a message or a sub-batch of a StreamChunk.
 	StreamEntry = frame.Entry
+	// StreamTrackingKind is the meaning of a value that a StreamChunk records.
+	StreamTrackingKind = frame.TrackingKind
+)
+
+// The type of a StreamChunk with messages, and the kinds of tracked values.
+const (
+	StreamChunkMessages   = frame.ChunkMessages
+	StreamTrackedOffset   = frame.TrackedOffset
+	StreamTrackedSequence = frame.TrackedSequence
 )
 
 // The types of a StreamStart.

@@ -3095,15 +3095,17 @@ func (x *CallReply) GetRestoreStatus() *RestoreStatus {
 
 // RestoreStatus is what a restore needs to know about a queue. See leader.RestoreStatus.
 type RestoreStatus struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Backup        uint64                 `protobuf:"varint,1,opt,name=backup,proto3" json:"backup,omitempty"`
-	Loaded        uint64                 `protobuf:"varint,2,opt,name=loaded,proto3" json:"loaded,omitempty"`
-	Complete      bool                   `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
-	Stored        uint64                 `protobuf:"varint,4,opt,name=stored,proto3" json:"stored,omitempty"`
-	NextSeq       uint64                 `protobuf:"varint,5,opt,name=next_seq,json=nextSeq,proto3" json:"next_seq,omitempty"`
-	Numbered      bool                   `protobuf:"varint,6,opt,name=numbered,proto3" json:"numbered,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Backup         uint64                 `protobuf:"varint,1,opt,name=backup,proto3" json:"backup,omitempty"`
+	Loaded         uint64                 `protobuf:"varint,2,opt,name=loaded,proto3" json:"loaded,omitempty"`
+	Complete       bool                   `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
+	Stored         uint64                 `protobuf:"varint,4,opt,name=stored,proto3" json:"stored,omitempty"`
+	NextSeq        uint64                 `protobuf:"varint,5,opt,name=next_seq,json=nextSeq,proto3" json:"next_seq,omitempty"`
+	Numbered       bool                   `protobuf:"varint,6,opt,name=numbered,proto3" json:"numbered,omitempty"`
+	Copied         uint64                 `protobuf:"varint,7,opt,name=copied,proto3" json:"copied,omitempty"`
+	DroppedOffsets uint64                 `protobuf:"varint,8,opt,name=dropped_offsets,json=droppedOffsets,proto3" json:"dropped_offsets,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RestoreStatus) Reset() {
@@ -3176,6 +3178,20 @@ func (x *RestoreStatus) GetNumbered() bool {
 		return x.Numbered
 	}
 	return false
+}
+
+func (x *RestoreStatus) GetCopied() uint64 {
+	if x != nil {
+		return x.Copied
+	}
+	return 0
+}
+
+func (x *RestoreStatus) GetDroppedOffsets() uint64 {
+	if x != nil {
+		return x.DroppedOffsets
+	}
+	return 0
 }
 
 type AnnounceRequest struct {
@@ -3607,14 +3623,16 @@ const file_edge_proto_rawDesc = "" +
 	"\vlast_number\x18\x1e \x01(\x04R\n" +
 	"lastNumber\x12\x16\n" +
 	"\x06demand\x18< \x01(\bR\x06demand\x12?\n" +
-	"\x0erestore_status\x182 \x01(\v2\x18.warren.v1.RestoreStatusR\rrestoreStatus\"\xaa\x01\n" +
+	"\x0erestore_status\x182 \x01(\v2\x18.warren.v1.RestoreStatusR\rrestoreStatus\"\xeb\x01\n" +
 	"\rRestoreStatus\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\x04R\x06backup\x12\x16\n" +
 	"\x06loaded\x18\x02 \x01(\x04R\x06loaded\x12\x1a\n" +
 	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x16\n" +
 	"\x06stored\x18\x04 \x01(\x04R\x06stored\x12\x19\n" +
 	"\bnext_seq\x18\x05 \x01(\x04R\anextSeq\x12\x1a\n" +
-	"\bnumbered\x18\x06 \x01(\bR\bnumbered\";\n" +
+	"\bnumbered\x18\x06 \x01(\bR\bnumbered\x12\x16\n" +
+	"\x06copied\x18\a \x01(\x04R\x06copied\x12'\n" +
+	"\x0fdropped_offsets\x18\b \x01(\x04R\x0edroppedOffsets\";\n" +
 	"\x0fAnnounceRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\"+\n" +

@@ -20,6 +20,8 @@ type RestoreStatus struct {
 
 	Stored  uint64 // messages, including scheduled ones and pending dead letters
 	NextSeq uint64
+
+	Copied, DroppedOffsets uint64 // see queue.RestoreProgress
 }
 
 // RestoreStatus returns the restore status of a queue without marking the queue as used.
@@ -29,7 +31,7 @@ func (e *Engine) RestoreStatus(ctx context.Context, id queue.ID) (RestoreStatus,
 		e.store.With(id, func(q *queue.Queue) {
 			p, stored := q.RestoreProgress(), q.Messages()+q.Scheduled()+q.PendingDeadLetters()
 			status = RestoreStatus{Backup: p.Backup, Loaded: p.Messages, Complete: p.Complete, Numbered: p.Numbered, Stored: stored, NextSeq: q.NextSeq()}
-			err = nil
+			status.Copied, status.DroppedOffsets, err = p.Copied, p.DroppedOffsets, nil
 		})
 		done(status, err)
 	})

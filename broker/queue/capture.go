@@ -104,6 +104,7 @@ func (c *Capture) Queued() iter.Seq[Item] {
 		for i := range c.Segments {
 			s := &c.Segments[i]
 			for seq := s.First; seq <= s.Last; seq++ {
+				seq = s.Next(seq)
 				if !yield(s.item(seq)) {
 					return
 				}

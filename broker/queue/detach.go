@@ -43,7 +43,7 @@ func (m *Message) Unpin() {
 // messages and their average body size. Both are 0 if the queue does not have the message. For a message in a segment, RunAt describes
 // that segment.
 func (q *Queue) RunAt(seq uint64) (messages, averageBytes int) {
-	if s, ok := q.SegmentFrom(seq); ok && s.First <= seq {
+	if s, ok := q.SegmentFrom(seq); ok && s.Next(seq) == seq {
 		return int(s.Messages()), int(s.Bytes / s.Messages())
 	}
 	_, ok := q.Lookup(seq) // also moves q.read to the run

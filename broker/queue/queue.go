@@ -99,7 +99,7 @@ func (q *Queue) After(seq uint64) (it Item, ok bool) {
 		return it, false
 	}
 	if files := q.streamOrEmpty().archive.from(seq + 1); len(files) > 0 {
-		return files[0].item(max(seq+1, files[0].First)), true
+		return files[0].item(files[0].Next(seq + 1)), true
 	}
 	if !q.seek(seq+1, &q.read) {
 		return it, false
@@ -111,7 +111,7 @@ func (q *Queue) After(seq uint64) (it Item, ok bool) {
 
 // Lookup returns the unsettled message with the given sequence number.
 func (q *Queue) Lookup(seq uint64) (it Item, ok bool) {
-	if files := q.streamOrEmpty().archive.from(seq); len(files) > 0 && files[0].First <= seq {
+	if files := q.streamOrEmpty().archive.from(seq); len(files) > 0 && files[0].Next(seq) == seq {
 		return files[0].item(seq), true
 	}
 	if !q.seek(seq, &q.read) {

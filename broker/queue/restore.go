@@ -20,6 +20,7 @@ type Restore struct {
 	Next  uint64
 	Last  bool          // whether this command completes the restore
 	Spans []RestoreSpan // consecutive spans covering all messages in the batch
+	Copy  *StreamCopy   // if set, the command is a step of a copy, and Last has no meaning
 
 	messages Carried
 }
@@ -45,6 +46,9 @@ func (Restore) command() {}
 
 // Level returns the lowest level that supports the command.
 func (c Restore) Level() uint64 {
+	if c.Copy != nil {
+		return level.Fourth
+	}
 	return max(level.Third, Publish{Sections: c.messages.Sections}.Level())
 }
 
@@ -54,11 +58,16 @@ func (c Restore) carried() Carried        { return c.messages }
 // RestoreProgress tracks the loading of a backup into a queue. It is zero if the queue was never restored.
 type RestoreProgress struct {
 	Backup   uint64
-	Messages uint64 // number of messages loaded; each RestoreDeduplication counts as one message
+	Messages uint64 // number of messages loaded; each RestoreDeduplication counts as one message. For a copy, the source's next offset
 	Complete bool
 	Numbered bool // sequence numbers are preserved: see Restore.Next
 
+	// These fields need level 4.
+	Copied         uint64 // number of messages that a copy has stored
+	DroppedOffsets uint64 // number of times that a consumer's offset was not stored, because the stream had MaxStoredOffsets
+
 	delivered uint64 // sequence number of the last restored message that may have been delivered before the backup
+	copiedAt  int64  // when a copy last stored messages, in Unix nanoseconds
 }
 
 // RestoreProgress returns the progress of the queue's latest restore.
@@ -95,12 +104,16 @@ func (s *State) restoreBackup(m moment, c Restore) Answer {
 	if q == nil || q.unconfigured() || q.sealed {
 		return Answer{Status: NoQueue}
 	}
+	if c.Copy != nil {
+		return s.copyStream(m, q, &c)
+	}
 	p := q.RestoreProgress()
 	if p.Backup != c.Backup {
 		if !q.acceptsRestore(&c) {
 			return Answer{Status: Stale}
 		}
 		p.Backup, p.Messages, p.Complete, p.Numbered = c.Backup, 0, false, c.Next != 0
+		p.Copied, p.DroppedOffsets, p.copiedAt = 0, 0, 0
 	}
 	n, ok := c.count()
 	switch {
@@ -111,11 +124,7 @@ func (s *State) restoreBackup(m moment, c Restore) Answer {
 	}
 	return s.on(c.Queue, func(q *Queue) uint64 {
 		q.restored = &p
-		if n > 0 {
-			s.load.open(c.messages.batch, &c.messages.Sections[0])
-			q.loadSpans(m, &c, s.load.read())
-			s.load.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
-		}
+		s.loadRestored(m, q, &c, n)
 		if c.Last {
 			q.next = max(q.next, c.Next)
 		}
@@ -123,6 +132,15 @@ func (s *State) restoreBackup(m moment, c Restore) Answer {
 		s.touch(q)
 		return n
 	})
+}
+
+// loadRestored appends the n messages of c.
+func (s *State) loadRestored(m moment, q *Queue, c *Restore, n uint64) {
+	if n > 0 {
+		s.load.open(c.messages.batch, &c.messages.Sections[0])
+		q.loadSpans(m, c, s.load.read())
+		s.load.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
+	}
 }
 
 func (q *Queue) loadSpans(m moment, c *Restore, l *load) {

@@ -4,31 +4,54 @@ import "encoding/binary"
 
 // In a control batch, these fields follow the queue ID of a Restore:
 //
-//	backup u64, from u64, next u64, last u8, spans u32
+//	backup u64, from u64, next u64, flags u8 (1: last, 2: copy), spans u32
 //	span: count u32, returned u32, failed u32, reason u8, delivered u8, seq u64, at u64, died u64, due u64
+//	[if copy: offsets and publishers as named values]
 //
 // In a snapshot, these fields follow a queue's producers if hasRestore is set:
 //
-//	backup u64, messages uv, complete u8, numbered u8, delivered uv
+//	backup u64, messages uv, complete u8, flags u8 (1: numbered, 2: counts), delivered uv, [if counts: copied uv, dropped offsets uv, copied at zigzag uv]
 const (
 	restoreSpanBytes = 3*4 + 2 + 4*8
 	hasRestore       = 16
 )
 
+// appendTwoFlags encodes two flags in one byte. The second one needs level 4.
+func appendTwoFlags(dst []byte, first, second bool) []byte {
+	dst = appendBool(dst, first)
+	if second {
+		dst[len(dst)-1] |= 2
+	}
+	return dst
+}
+
+func (r *reader) twoFlags() (first, second bool) {
+	b := r.u8()
+	if b > 3 {
+		r.fail()
+	}
+	return b&1 != 0, b&2 != 0
+}
+
 func (c Restore) append(dst []byte) []byte {
 	le := binary.LittleEndian
 	dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, c.Backup), c.From), c.Next)
-	dst = le.AppendUint32(appendBool(dst, c.Last), uint32(len(c.Spans)))
+	dst = le.AppendUint32(appendTwoFlags(dst, c.Last, c.Copy != nil), uint32(len(c.Spans)))
 	for _, s := range c.Spans {
 		dst = le.AppendUint32(le.AppendUint32(le.AppendUint32(dst, s.Count), s.Returned), s.Failed)
 		dst = le.AppendUint64(appendBool(append(dst, byte(s.Reason)), s.Delivered), s.Seq)
 		dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, uint64(s.At)), uint64(s.Died)), uint64(s.Due))
 	}
+	if c.Copy != nil {
+		dst = appendNamedValues(appendNamedValues(dst, c.Copy.Offsets), c.Copy.Publishers)
+	}
 	return dst
 }
 
 func (r *reader) restoreCommand(q ID) Restore {
-	c := Restore{Queue: q, Backup: r.u64(), From: r.u64(), Next: r.u64(), Last: r.boolean()}
+	c := Restore{Queue: q, Backup: r.u64(), From: r.u64(), Next: r.u64()}
+	last, isCopy := r.twoFlags()
+	c.Last = last
 	if n := r.count32(restoreSpanBytes); n > 0 {
 		c.Spans = make([]RestoreSpan, n)
 	}
@@ -39,6 +62,10 @@ func (r *reader) restoreCommand(q ID) Restore {
 			Seq: r.u64(), At: int64(r.u64()), Died: int64(r.u64()), Due: int64(r.u64()),
 		}
 		valid = valid && c.Spans[i].valid()
+	}
+	if isCopy {
+		c.Copy = &StreamCopy{Offsets: r.namedValues(), Publishers: r.namedValues()}
+		valid = valid && c.validCopy()
 	}
 	if !valid {
 		r.fail()
@@ -56,14 +83,22 @@ func (p *RestoreProgress) append(dst []byte) []byte {
 		return dst
 	}
 	dst = binary.AppendUvarint(binary.LittleEndian.AppendUint64(dst, p.Backup), p.Messages)
-	dst = appendBool(appendBool(dst, p.Complete), p.Numbered)
-	return binary.AppendUvarint(dst, p.delivered)
+	counts := p.Copied > 0 || p.DroppedOffsets > 0
+	dst = binary.AppendUvarint(appendTwoFlags(appendBool(dst, p.Complete), p.Numbered, counts), p.delivered)
+	if counts {
+		dst = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(dst, p.Copied), p.DroppedOffsets), p.copiedAt)
+	}
+	return dst
 }
 
 func (r *reader) restoreProgress() *RestoreProgress {
-	p := &RestoreProgress{Backup: r.u64(), Messages: r.uvarint(), Complete: r.boolean(), Numbered: r.boolean()}
-	p.delivered = r.uvarint()
-	if p.Backup == 0 {
+	p := &RestoreProgress{Backup: r.u64(), Messages: r.uvarint(), Complete: r.boolean()}
+	numbered, counts := r.twoFlags()
+	p.Numbered, p.delivered = numbered, r.uvarint()
+	if counts {
+		p.Copied, p.DroppedOffsets, p.copiedAt = r.uvarint(), r.uvarint(), r.varint()
+	}
+	if p.Backup == 0 || (counts && p.Copied == 0 && p.DroppedOffsets == 0) {
 		r.fail()
 	}
 	return p

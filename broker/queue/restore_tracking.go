@@ -8,7 +8,7 @@ import (
 
 // RestoreTracking loads stored offsets and publishing IDs from a backup. Like RestoreDeduplication, it continues a Restore, counts as one
 // message in RestoreProgress, and must be sent after the backup's messages. It changes no name that the stream already has.
-// Answer.Refused lists the indexes of the offsets that did not fit.
+// Answer.Refused lists the indexes of the offsets that did not fit, and RestoreProgress counts them.
 type RestoreTracking struct {
 	Queue        ID
 	Backup, From uint64
@@ -50,6 +50,7 @@ func (c RestoreTracking) applyToStream(q *Queue, _ moment) Answer {
 		stored := q.storeOffset(offset)
 		if !stored {
 			answer.Refused = append(answer.Refused, uint32(i))
+			p.DroppedOffsets++
 		}
 	}
 	for _, publisher := range c.Publishers {

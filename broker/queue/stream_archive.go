@@ -85,7 +85,7 @@ func (s *Segment) overlap(r Range) uint64 {
 	if first > last {
 		return 0
 	}
-	return last - first + 1
+	return s.messagesBefore(last+1) - s.messagesBefore(first)
 }
 
 // item returns one of the segment's messages. Only the file has the exact append time.

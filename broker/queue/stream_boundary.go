@@ -15,7 +15,7 @@ import (
 // state abandons it if one of its messages is removed, and in a forced recovery.
 //
 // Answer.Status is Applied, or Repeated if the same segment is already pending. In both cases, Answer.Seq is the segment's number. The
-// status is Stale if another segment is pending, if the range has a gap, or if Last is not the end of a run.
+// status is Stale if another segment is pending, if the range is too long, or if Last is not the end of a run.
 type CloseSegment struct {
 	Queue ID
 	Last  uint64
@@ -78,7 +78,7 @@ func (s *State) DueSegments(limits SegmentLimits, now time.Time) iter.Seq[CloseS
 	}
 }
 
-// NextBoundary returns the command that closes the stream's next segment, if one is due. A gap ends a segment early. The cost is O(1) if no
+// NextBoundary returns the command that closes the stream's next segment, if one is due. The cost is O(1) if no
 // segment is due, and O(runs in the segment) otherwise. The caller must check that the cluster is at level 4.
 func (q *Queue) NextBoundary(limits SegmentLimits, now time.Time) (c CloseSegment, due bool) {
 	if !q.settings.Stream || q.sealed || len(q.chunks) == 0 || q.streamOrEmpty().archive.pending != nil {
@@ -87,8 +87,9 @@ func (q *Queue) NextBoundary(limits SegmentLimits, now time.Time) (c CloseSegmen
 	if own, set := q.settings.SegmentBytes.get(); set {
 		limits.Bytes = min(limits.Bytes, max(own, limits.MinBytes))
 	}
-	restoring := q.restored != nil && !q.restored.Complete // restored messages are old, so each batch would become a file
-	old := !restoring && q.bytes >= limits.MinBytes && now.Sub(time.Unix(0, q.at(0).runs[0].at)) >= limits.Age
+	// Restored and copied messages are old when they arrive, but each batch must not become a file.
+	restoring, since := q.restored != nil && !q.restored.Complete, max(q.at(0).runs[0].at, q.RestoreProgress().copiedAt)
+	old := !restoring && q.bytes >= limits.MinBytes && now.Sub(time.Unix(0, since)) >= limits.Age
 	if !old && q.bytes < limits.Bytes && q.runCount() < limits.Runs {
 		return c, false
 	}
@@ -96,14 +97,17 @@ func (q *Queue) NextBoundary(limits SegmentLimits, now time.Time) (c CloseSegmen
 	return CloseSegment{Queue: q.id, Last: f.Last}, true
 }
 
-// measure describes the oldest runs, up to the first gap or until enough returns true. The result has no runs if the list is empty.
+// measure describes the oldest runs, until enough returns true or the range would be too long for one segment, as it is across a forced
+// recovery. The result has no runs if the list is empty.
 func (q *Queue) measure(enough func(*file) bool) file {
 	f := file{Segment: Segment{Queue: q.id}}
 	for r := range q.Runs(0) {
 		if f.runs == 0 {
 			f.First, f.Oldest, f.Newest = r.First, r.At, r.At
-		} else if r.First != f.Last+1 || r.Next()-f.First > maxSegmentMessages {
+		} else if r.Next()-f.First > maxSegmentMessages {
 			break
+		} else if r.First > f.Last+1 {
+			f.gaps = f.gaps.add(f.Last+1-f.First, r.First-f.First)
 		}
 		f.Last, f.lastChunk = r.Next()-1, r.First
 		f.Oldest, f.Newest = min(f.Oldest, r.At), max(f.Newest, r.At)

@@ -19,13 +19,13 @@ import (
 // In a snapshot, a queue's stream state follows its ledger:
 //
 //	segments uv, each: number uv, first uv, last - first uv, bytes uv, oldest zigzag uv, newest zigzag uv, size uv, checksum u64,
-//	    runs uv, last - last chunk uv, owners uv, each by owner: owner u64, bytes uv
+//	    runs uv, last - last chunk uv, owners uv, each by owner: owner u64, bytes uv; gaps: uv length and bytes
 //	pending segment: number uv (0: none), [last uv]
 //	offsets as named values, by name; publishers as named values, least recently used first
 //	publishing nodes uv, each by node: see stream_nodes.go
 const (
 	leastNamedValue = 4 + 8
-	leastSegment    = 9 + 8
+	leastSegment    = 10 + 8
 	leastOwnerShare = 8 + 1
 
 	// hasStream is set in the bitmask of a queue's ledger counters if the stream state follows.
@@ -82,7 +82,7 @@ func (f *file) append(dst []byte) []byte {
 	for _, share := range f.owners {
 		dst = binary.AppendUvarint(binary.LittleEndian.AppendUint64(dst, uint64(share.owner)), share.bytes)
 	}
-	return dst
+	return f.gaps.append(dst)
 }
 
 // restoreStream decodes the output of appendStream. Once the queue has its runs, restoreSegments must complete the result.
@@ -135,6 +135,7 @@ func (r *reader) file(q ID) file {
 	if !valid {
 		r.fail()
 	}
+	f.gaps = r.gaps(extent)
 	return f
 }
 

@@ -17,7 +17,8 @@ type LoseSegment struct {
 	Number     uint64
 	InRecovery bool
 	// Keep describes new files with the intact parts of the segment, which replace it. They must be ascending, disjoint and inside the
-	// segment, and must not split a sub-batch. Apply sets their Queue and gives them new numbers, of which Answer.Seq is the first.
+	// segment, must begin and end with a message, and must not split a sub-batch. Apply sets their Queue and gives them new numbers, of
+	// which Answer.Seq is the first.
 	Keep []Segment
 }
 
@@ -39,6 +40,7 @@ func (c LoseSegment) applyToStream(q *Queue, m moment) Answer {
 	m.segments.remove(old.Number)
 	for i, kept := range c.Keep {
 		kept.Queue, kept.Number = q.id, m.segments.nextNumber()
+		kept.gaps = old.gaps.within(kept.First-old.First, kept.Last-old.First)
 		a.insert(at+i, old.part(kept))
 		m.segments.add(q, &kept)
 		answer.Count -= kept.Messages()
@@ -58,6 +60,9 @@ func (s *Segment) canKeep(parts []Segment) bool {
 	next := s.First
 	for _, part := range parts {
 		if part.First < next || part.Last < part.First || part.Last > s.Last || part.Oldest > part.Newest {
+			return false
+		}
+		if s.Next(part.First) != part.First || s.Next(part.Last) != part.Last {
 			return false
 		}
 		next = part.Last + 1

@@ -256,11 +256,13 @@ func (m *streamModel) loseSegment() {
 	c, r := LoseSegment{Queue: 1, Number: old.Number}, m.entryAt(lost)
 	owned := slices.ContainsFunc(m.messages, func(s streamMessage) bool { return s.segment == old.Number && s.owner != 0 })
 	for _, part := range []Range{{old.First, r.First - 1}, {r.Last + 1, old.Last}} {
-		kept := Segment{First: part.First, Last: part.Last, Oldest: old.Oldest, Newest: old.Newest}
+		kept := Segment{Oldest: old.Oldest, Newest: old.Newest}
 		for _, s := range m.messages {
-			kept.Bytes += s.size * kept.overlap(Range{s.seq, s.seq})
+			if s.seq >= part.First && s.seq <= part.Last {
+				kept.First, kept.Last, kept.Bytes = cmp.Or(kept.First, s.seq), s.seq, kept.Bytes+s.size
+			}
 		}
-		if !owned && kept.First <= kept.Last {
+		if !owned && kept.First != 0 {
 			c.Keep = append(c.Keep, kept)
 		}
 	}

@@ -50,6 +50,7 @@ func streamSeeds() [][]byte {
 	b.Add(q1, entryMessage("new", named("p", 6)))
 	return [][]byte{
 		b.Seal(Session{2, 1}, 1),
+		EncodeCommands(Restore{Queue: 1, Backup: 7, Next: 3, Copy: &StreamCopy{Offsets: []NamedValue{{"a", 1}}}}),
 		EncodeCommands(CommitSegment{1, 3, 10, 11}, CloseSegment{1, 8}),
 		EncodeCommands(LoseSegment{Queue: 1, Number: 1, Keep: []Segment{{First: 1, Last: 1, Bytes: 2}, {First: 3, Last: 4, Bytes: 4}}}),
 		EncodeCommands(StoreOffsets{1, []NamedValue{{"a", 1}, {"", 2}}}, DeleteOffset{1, "c"}),
@@ -88,7 +89,7 @@ func TestNextBoundary(t *testing.T) {
 		{"no limit is reached", never, Limit{}, 0},
 		{"the run that reaches the size is the last", SegmentLimits{Bytes: 5, Runs: 100, Age: time.Hour}, Limit{}, 4},
 		{"the number of runs is limited", SegmentLimits{Bytes: 100, Runs: 1, Age: time.Hour}, Limit{}, 2},
-		{"an old segment ends at a gap", SegmentLimits{Bytes: 100, Runs: 100, Age: time.Second}, Limit{}, 6},
+		{"an old segment ends at a forced recovery", SegmentLimits{Bytes: 100, Runs: 100, Age: time.Second}, Limit{}, 6},
 		{"an old segment needs the minimum size", SegmentLimits{Bytes: 100, MinBytes: 50, Runs: 100}, Limit{}, 0},
 		{"the stream's own size is lower", SegmentLimits{Bytes: 100, Runs: 100, Age: time.Hour}, Limit{true, 1}, 2},
 		{"the stream's own size has a minimum", SegmentLimits{Bytes: 100, MinBytes: 5, Runs: 100, Age: time.Hour}, Limit{true, 1}, 4},

@@ -89,6 +89,16 @@ type Status struct {
 	Loaded uint64 `json:"loaded"` // number of messages loaded from the backup, across all attempts
 	// Reason explains why State is Occupied or Failed. If State is Complete, Reason is a warning.
 	Reason string `json:"reason,omitempty"`
+	// Copy is set for a stream that Service.Copy has loaded. State is then Complete.
+	Copy *CopyProgress `json:"copy,omitempty"`
+}
+
+// CopyProgress describes a stream that is being copied from another broker.
+type CopyProgress struct {
+	NextOffset     uint64 `json:"next_offset"` // the source's offset at which the next step must begin
+	Messages       uint64 `json:"messages"`
+	Renumbered     bool   `json:"renumbered"` // the stream has messages from elsewhere; see queue.StreamCopy
+	DroppedOffsets uint64 `json:"dropped_offsets"`
 }
 
 // Report is the result of an operation.

@@ -110,6 +110,12 @@ func (s *Service) loadQueue(ctx context.Context, id uint64, section *backup.Queu
 	if b.session != 0 && first.Next == 0 && want.Messages > 0 {
 		warnings = append(warnings, renumberedWarning)
 	}
+	if want.NextSeq != 0 && want.DeduplicationRecords > 0 {
+		if have, err = s.progress(ctx, q.ID); err != nil {
+			return status, err
+		}
+		warnings = append(warnings, droppedOffsetsWarning(have))
+	}
 	warnings = slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
 	return Status{State: Complete, Loaded: want.Messages, Reason: strings.Join(warnings, "; ")}, nil
 }

@@ -3,6 +3,7 @@ package restore
 import (
 	"bytes"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -87,5 +88,12 @@ func TestAStreamRestoreThatIsInterruptedAfterEveryBatchLoadsEachSubBatchOnce(t *
 func TestARestoreDoesNotResumeInsideASubBatch(t *testing.T) {
 	if _, err := resume(t, streamBackup(t), batchRecords+1).next(); !errors.Is(err, leader.ErrRestoreGap) {
 		t.Errorf("got %v, want %v", err, leader.ErrRestoreGap)
+	}
+}
+
+func TestDroppedOffsetsAreReported(t *testing.T) {
+	have := leader.RestoreStatus{Backup: testBackup, Complete: true, DroppedOffsets: 2}
+	if reason := statusOf(have, testBackup, Queue{NextSeq: 1, Messages: 1}).Reason; !strings.Contains(reason, "2 stored consumer offset(s) were not restored") {
+		t.Errorf("the warning is %q", reason)
 	}
 }

@@ -133,13 +133,17 @@ func (s *Service) begin(ctx context.Context, first queue.Restore) error {
 	if err != nil {
 		return err
 	}
+	return s.applyBatch(ctx, first.Queue, b.Seal(first.Last))
+}
+
+func (s *Service) applyBatch(ctx context.Context, id queue.ID, batch []byte) error {
 	sent := false
-	return s.Groups.Restore(ctx, first.Queue, func() ([]byte, error) {
+	return s.Groups.Restore(ctx, id, func() ([]byte, error) {
 		if sent {
 			return nil, io.EOF
 		}
 		sent = true
-		return b.Seal(first.Last), nil
+		return batch, nil
 	})
 }
 
@@ -228,11 +232,24 @@ func (s *Service) settings(q *topology.Queue) (settings queue.Settings) {
 	return settings
 }
 
+// droppedOffsetsWarning returns a warning if a stream had no room for some of the restored consumer offsets.
+func droppedOffsetsWarning(have leader.RestoreStatus) string {
+	if have.DroppedOffsets == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d stored consumer offset(s) were not restored, because the stream has reached its limit of %d; "+
+		"delete unused offsets, and let those consumers store theirs again", have.DroppedOffsets, queue.MaxStoredOffsets)
+}
+
 func statusOf(have leader.RestoreStatus, backup uint64, want Queue) Status {
 	loaded := min(have.Loaded, want.Messages) // have.Loaded also counts deduplication records, which follow the messages
 	switch {
 	case have.Backup == backup && have.Complete:
-		return Status{State: Complete, Loaded: loaded}
+		status := Status{State: Complete, Loaded: loaded, Reason: droppedOffsetsWarning(have)}
+		if want.NextSeq != 0 && (have.Copied > 0 || want.Messages == 0) {
+			status.Copy = &CopyProgress{NextOffset: have.Loaded, Messages: have.Copied, Renumbered: !have.Numbered, DroppedOffsets: have.DroppedOffsets}
+		}
+		return status
 	case have.Backup == backup:
 		return Status{State: Partial, Loaded: loaded}
 	case have.Backup != 0 && !have.Complete:

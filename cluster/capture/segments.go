@@ -34,6 +34,7 @@ func (r *segmentReader) write(s queue.Segment, mark uint64, emit func(backup.Rec
 		}
 		for i := range r.buffer.Chunks {
 			chunk := &r.buffer.Chunks[i]
+			next = s.Next(next)
 			if chunk.First != next {
 				return fmt.Errorf("stream segment %d continues at offset %d instead of %d", s.Number, chunk.First-1, next-1)
 			}

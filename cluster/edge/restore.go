@@ -27,6 +27,7 @@ func (e *Edge) RestoreStatus(ctx context.Context, id queue.ID) (leader.RestoreSt
 	s := r.GetRestoreStatus()
 	return leader.RestoreStatus{
 		Backup: s.GetBackup(), Loaded: s.GetLoaded(), Complete: s.GetComplete(), Numbered: s.GetNumbered(), Stored: s.GetStored(), NextSeq: s.GetNextSeq(),
+		Copied: s.GetCopied(), DroppedOffsets: s.GetDroppedOffsets(),
 	}, err
 }
 
@@ -34,6 +35,7 @@ func restoreStatus(ctx context.Context, engine *leader.Engine, id queue.ID) (*pb
 	s, err := engine.RestoreStatus(ctx, id)
 	return &pb.CallReply{RestoreStatus: &pb.RestoreStatus{
 		Backup: s.Backup, Loaded: s.Loaded, Complete: s.Complete, Numbered: s.Numbered, Stored: s.Stored, NextSeq: s.NextSeq,
+		Copied: s.Copied, DroppedOffsets: s.DroppedOffsets,
 	}}, err
 }
 

@@ -259,6 +259,7 @@ func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, ru
 	space := make([]byte, 0, 2*copyBytes)
 	var copied, paced, checked int64
 	for _, run := range runs {
+		file.SkipTo(run.First)
 		for run.Count > 0 {
 			buffer.Reuse(space)
 			n, err := g.readRun(run.Ref, run.First, run.Count, run.At, &buffer, copyBytes)

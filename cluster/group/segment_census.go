@@ -103,14 +103,19 @@ func (h *Host) localSegmentGaps(ctx context.Context, group uint64) (gaps peer.Se
 	if err != nil {
 		return gaps, err
 	}
-	missing := slices.DeleteFunc(fileIDs(group, segments), h.files.Has)
+	ids := fileIDs(group, segments)
+	messages := make(map[streamfile.ID]uint64, len(ids))
+	for i, id := range ids {
+		messages[id] = segments[i].Messages()
+	}
+	missing := slices.DeleteFunc(ids, h.files.Has)
 	gaps.Missing = uint64(len(missing))
 	for batch := range slices.Chunk(missing, inventoryMax) {
 		c := h.takeCensus(ctx, group, h.otherNodes(h.cfg.Replicas(group)), batch)
 		for i, id := range batch {
 			if len(c.holders(i, copyIntact)) == 0 {
 				gaps.Unavailable++
-				gaps.Messages += id.Last - id.First + 1
+				gaps.Messages += messages[id]
 			}
 		}
 	}

@@ -54,6 +54,8 @@ func (o *migrateOptions) flags(f *pflag.FlagSet) {
 	f.BoolVar(&o.from.insecure, "from-insecure", false, "do not verify the source's TLS certificate")
 	f.StringVar(&o.Source.AMQP, "from-amqp", "",
 		"AMQP URI of the source, such as amqps://rabbit:5671 (default: the host of --from and the port that the source reports)")
+	f.StringVar(&o.SourceStream, "from-stream", "",
+		"stream protocol URI of the source, such as rabbitmq-stream://rabbit:5552, or none to read streams over AMQP (default: the port that the source reports)")
 	f.StringVar(&o.Target.AMQP, "to-amqp", "", "AMQP URI of Warren; if it names no user, a temporary one is created (default: the node's own listener)")
 	f.StringVar(&o.queues, "queues", "", "regular expression; only the messages of matching queues are moved")
 	f.BoolVar(&o.SkipMessages, "definitions-only", false, "import the definitions and move no messages")
@@ -83,7 +85,7 @@ func (o *migrateOptions) configure(c *call) (err error) {
 	case o.Parallel < 1 || o.Parallel > maxParallel:
 		return misuse(fmt.Sprintf("--parallel must be between 1 and %d.", maxParallel))
 	}
-	for _, name := range []string{"parallel", "accept-missing", "ignore-delivery-limit", "no-amqp10", "from-amqp", "to-amqp"} {
+	for _, name := range []string{"parallel", "accept-missing", "ignore-delivery-limit", "no-amqp10", "from-amqp", "from-stream", "to-amqp"} {
 		if o.SkipMessages && c.changed(name) {
 			return misuse("--" + name + " applies only to moving messages, so it cannot be used with --definitions-only.")
 		}

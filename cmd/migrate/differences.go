@@ -30,9 +30,6 @@ func (m *Migration) describeDefinitions(imported file, after *topology.Topology)
 		if text := exchangeDifferences[e.String("type")]; text != "" {
 			m.Plan.add(Differs, objectName("exchange", e), text)
 		}
-		if spec.ObjectOf(e["arguments"])["x-super-stream"] == true {
-			m.Plan.add(Differs, objectName("exchange", e), "is a super stream, which becomes an ordinary exchange with streams; its clients must use AMQP")
-		}
 	}
 	for _, e := range imported.entries("queues") {
 		q := after.Queue(e.String("vhost"), e.String("name"))
@@ -190,6 +187,10 @@ func (m *Migration) describeQueue(j *job, existing listedQueue) {
 			m.Plan.add(kind, j.String(), text)
 		}
 	}
+	if j.overStreamProtocol {
+		m.describeCopy(j, existing)
+		return
+	}
 	q, s := j.listed, &j.atTarget
 	add(Differs, q.Consumers > 0 && !j.isStream(), "has consumers at the source; they compete with the migration, and their unacknowledged messages are not moved")
 	add(NotMoved, s.Deduplication.Enabled() && m.targetDropsDuplicates(), errDeduplicates.Error())
@@ -206,7 +207,8 @@ func (m *Migration) describeQueue(j *job, existing listedQueue) {
 	add(Differs, true, "the name of a message's exchange moves to the header "+exchangeHeader+
 		", and AMQP 1.0 consumers may find its dead-letter history in x-death instead of x-opt-deaths, and the former TTL of a dead letter only there")
 	add(Differs, j.isStream(), "is a stream, so its messages are copied and stay at the source; "+
-		"offsets and arrival times start over, and stored consumer offsets are not migrated")
+		"offsets and arrival times start over, and compressed messages, stored consumer offsets and publisher sequences are not migrated; "+
+		"it is read over AMQP instead of the stream protocol, because "+j.overAMQP)
 	add(Differs, s.MessageTTL.Set, "has a message TTL, which starts over for each moved message")
 	add(Differs, s.Expires.Set, "expires when it is unused, together with the moved messages; connect its consumers to Warren in time")
 	if q.Messages == 0 {

@@ -31,7 +31,7 @@ func (b *broker) findListeners(ctx context.Context) error {
 	}
 	for _, protocol := range active.Protocols {
 		l := listener{Node: b.overview.Node, Protocol: protocol}
-		if port := map[string]int{"amqp": 5672, "amqp/ssl": 5671}[protocol]; slices.Contains(active.Ports, port) {
+		if port := map[string]int{"amqp": 5672, "amqp/ssl": 5671, "stream": 5552, "stream/ssl": 5551}[protocol]; slices.Contains(active.Ports, port) {
 			l.Port = port
 		}
 		b.overview.Listeners = append(b.overview.Listeners, l)

@@ -2,7 +2,8 @@
 //
 // The package is a client of both brokers. Prepare inspects the brokers and reports differences in behavior. Run imports the definitions,
 // moves each queue's messages over AMQP, and compares the message counts. A message is acknowledged at the source only after Warren has
-// confirmed it. An interruption can therefore duplicate messages but cannot lose them.
+// confirmed it. An interruption can therefore duplicate messages but cannot lose them. If the source serves the stream protocol, its streams
+// are copied over that protocol instead, with their offsets and without duplicates.
 package migrate
 
 import (
@@ -53,6 +54,8 @@ type Config struct {
 	NoAMQP10 bool
 	// AcceptMissing lets a migration succeed despite undelivered stream offsets or messages missing in Warren. Both are still reported.
 	AcceptMissing bool
+	// SourceStream is the source's address for the stream protocol, or NoStreamProtocol. If empty, it is derived from the source's listeners.
+	SourceStream string
 }
 
 // Migration is a prepared migration.
@@ -64,7 +67,8 @@ type Migration struct {
 	header         header
 	file           []byte // the definitions to import
 	jobs           []*job
-	maxMessageSize uint64 // Warren's limit
+	maxMessageSize uint64        // Warren's limit
+	streams        *streamAccess // nil if no stream is selected
 
 	state        *state
 	moved, total atomic.Int64

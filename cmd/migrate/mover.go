@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cmd/control"
 )
@@ -48,6 +49,11 @@ type job struct {
 	expected           expectation
 	acceptMissing      bool
 	raise              *policy // policy for raising the source queue's delivery limit; nil if not applicable
+	overAMQP           string  // reason why a stream is not read over the stream protocol
+
+	overStreamProtocol bool                 // whether the job copies a stream with its offsets
+	copyProgress       restore.CopyProgress // as of the latest response about a copy over the stream protocol
+	trackingLeft       bool                 // whether that copy lacks stored offsets or publisher sequences, as of the latest count
 
 	problem        string // reason why the queue's messages cannot be moved
 	counted        bool   // whether the source and target message counts are up to date
@@ -185,6 +191,11 @@ func (v *mover) survey(ctx context.Context, j *job) error {
 			return err
 		}
 	}
+	if j.trackingLeft && j.source.messages == 0 { // no later step copies a stream that has no new messages
+		if err := v.copyStream(ctx, j); err != nil {
+			return err
+		}
+	}
 	if e := &j.expected; !e.surveyed {
 		e.messages, e.surveyed = max(e.messages, j.Moved+j.source.messages), true
 	}
@@ -245,6 +256,8 @@ func (v *mover) move(ctx context.Context, j *job) (err error) {
 		return err
 	}
 	switch {
+	case j.overStreamProtocol:
+		return v.copyStream(ctx, j)
 	case j.isStream():
 	case j.atSource.SingleActive && j.source.consumers > 0:
 		return errActiveConsumer

@@ -168,6 +168,11 @@ func (m *Migration) planQueues(ctx context.Context, before, after *topology.Topo
 		default:
 			j.atTarget, j.problem = after.Settings(target), accessTo[q.VHost](q.Name)
 		}
+		if j.isStream() && j.problem == "" {
+			if err := m.chooseStreamProtocol(ctx, j); err != nil {
+				return err
+			}
+		}
 		m.jobs = append(m.jobs, j)
 		if j.problem != "" {
 			m.Plan.add(NotMoved, j.String(), j.problem)

@@ -45,6 +45,9 @@ type record struct {
 	AcceptedGaps int64   // number of undelivered offsets accepted by the operator
 	CopiedLength *int64  // the source stream's length when it was last fully copied
 
+	StreamProtocol bool  `json:",omitempty"` // the stream is copied over the stream protocol; Warren then has the current Moved and NextOffset
+	SkippedUntil   int64 `json:",omitempty"` // with StreamProtocol, the end of the offsets that Skipped counts
+
 	Unchecked   bool  // whether messages were moved since the last successful comparison
 	Interrupted bool  // whether a pass was interrupted since the last successful comparison
 	Consumed    bool  // whether the Warren queue has had consumers since the last successful comparison
@@ -88,6 +91,19 @@ func readHeader(path, source, target string) (h header, err error) {
 		return h, fmt.Errorf("the state file %s belongs to a migration between other clusters; choose another file with --state", path)
 	}
 	return h, nil
+}
+
+// readRecord returns a queue's record without creating or changing the state file.
+func readRecord(path string, q queueName) (r record, err error) {
+	if info, err := os.Stat(path); errors.Is(err, os.ErrNotExist) || (err == nil && info.Size() == 0) {
+		return r, nil
+	}
+	s, err := open(path, true)
+	if err != nil {
+		return r, err
+	}
+	r, err = s.load(q)
+	return r, errors.Join(err, s.close())
 }
 
 func openState(path string, h header) (*state, error) {

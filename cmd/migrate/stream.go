@@ -17,6 +17,9 @@ var errSilentStream = errors.New("the source does not deliver its newest message
 
 // countStream sets j.source.messages to the number of stream messages not yet copied.
 func (v *mover) countStream(ctx context.Context, j *job) (err error) {
+	if j.overStreamProtocol {
+		return copier{v.Migration, j}.count(ctx)
+	}
 	if j.problem == errSilentStream.Error() {
 		return errSilentStream // an earlier count already timed out on this stream, so do not wait again
 	}
@@ -40,6 +43,14 @@ func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 	stored := cmp.Or(j.streamLength, math.MaxInt64) // upper bound for the count, because retention may have removed old offsets
 	j.source.messages = min(j.lastOffset+1-j.NextOffset, stored)
 	return nil
+}
+
+// copyStream copies a stream over the stream protocol.
+func (v *mover) copyStream(ctx context.Context, j *job) error {
+	if err := v.setBaseline(ctx, j); err != nil {
+		return err
+	}
+	return copier{v.Migration, j}.copy(ctx)
 }
 
 // streamProgress tracks the stream offsets of one pass. It never advances past an unconfirmed message.
@@ -85,4 +96,9 @@ func (r *record) advance(offset int64) {
 
 // gaps returns the number of stream offsets that the source did not deliver. j.Skipped counts only gaps between copied messages, so gaps
 // also uses the stream's length to detect offsets missing at the start or the end.
-func (j *job) gaps() int64 { return max(j.Skipped, j.streamLength-j.Moved-j.source.messages) }
+func (j *job) gaps() int64 {
+	if j.overStreamProtocol { // the source delivers every offset that it has, but its length includes tracking data
+		return j.Skipped
+	}
+	return max(j.Skipped, j.streamLength-j.Moved-j.source.messages)
+}

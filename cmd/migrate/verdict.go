@@ -43,6 +43,7 @@ func (j *job) compare() (q QueueResult, matches bool) {
 	q.add(Complete, j.Conversion)
 	if j.isStream() {
 		j.checkGaps(&q)
+		j.checkCopy(&q)
 	} else if !q.Uncounted {
 		j.reconcile(&q)
 	}
@@ -107,10 +108,13 @@ func (j *job) checkGaps(q *QueueResult) {
 	gaps := j.gaps()
 	q.Missing += gaps
 	note := fmt.Sprintf("the source did not deliver %d of its offsets", gaps)
+	cause := ", which are compressed messages that only a stream client can read, stored consumer offsets, or messages that retention removed"
+	if j.overStreamProtocol {
+		cause = ", because retention removed them before they were copied"
+	}
 	if gaps > j.AcceptedGaps && !j.acceptMissing {
 		q.Remaining += gaps
-		q.add(Incomplete, note+", which are compressed messages that only a stream client can read, "+
-			"stored consumer offsets, or messages that retention removed"+acceptRemedy)
+		q.add(Incomplete, note+cause+acceptRemedy)
 	} else if gaps > 0 {
 		q.add(Complete, note)
 	}

@@ -20,6 +20,7 @@
 //	header  magic "WSF" and version 1, blocks u32, group u64, queue u64, first u64, last u64, size u64,
 //	        body bytes u64, oldest i64, newest i64, checksum u64
 //	block   one or more chunks, each: count uv, time sv (minus the time of the block's previous chunk), length uv, messages
+//	        before a chunk that follows unused sequence numbers: a zero byte, their count uv
 //	index   for each block: offset u64, first sequence number u32 (minus the file's first), CRC-32C u32, newest time i64
 //
 // The checksum is the CRC-64 (ECMA) of the rest of the header and the index. The replicated state holds the checksum, and the index holds

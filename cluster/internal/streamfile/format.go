@@ -26,7 +26,7 @@ const (
 	chunkHeadMax = 2*binary.MaxVarintLen32 + binary.MaxVarintLen64
 	// maxBlocks and maxBlockBytes limit what a reader allocates for an index and for a block.
 	maxBlocks     = 1 << 20
-	maxBlockBytes = 1<<30 + chunkHeadMax
+	maxBlockBytes = 1<<30 + 2*chunkHeadMax
 )
 
 var (
@@ -87,7 +87,7 @@ func checksum(header, entries []byte) uint64 {
 // Block describes one block of a file.
 type Block struct {
 	Offset, Size int64
-	First, Next  uint64 // the block holds the sequence numbers from First to Next-1
+	First, Next  uint64 // the block covers the sequence numbers from First to Next-1; it may begin with a gap, but ends with a message
 	Newest       int64  // latest append time, in Unix nanoseconds
 	CRC          uint32 // CRC-32C of the block's bytes
 }
@@ -172,6 +172,11 @@ func (b *Block) AppendChunks(dst []queue.StreamChunk, data []byte) ([]queue.Stre
 	}
 	chunks, next, at := dst, b.First, int64(0)
 	for len(data) > 0 {
+		gap, n := cutGap(data)
+		if gap >= b.Next-next {
+			return dst, corrupt("invalid gap in the block at offset %d", b.Offset)
+		}
+		data, next = data[n:], next+gap
 		count, i := binary.Uvarint(data)
 		delta, j := binary.Varint(data[max(i, 0):])
 		length, k := binary.Uvarint(data[max(i, 0)+max(j, 0):])
@@ -186,6 +191,18 @@ func (b *Block) AppendChunks(dst []queue.StreamChunk, data []byte) ([]queue.Stre
 		return dst, corrupt("the block at offset %d has too few messages", b.Offset)
 	}
 	return chunks, nil
+}
+
+// cutGap returns the number of unused sequence numbers before the chunk at the start of data, and the size of their encoding.
+func cutGap(data []byte) (gap uint64, size int) {
+	if data[0] != 0 {
+		return 0, 0
+	}
+	gap, n := binary.Uvarint(data[1:])
+	if n <= 0 {
+		return 0, 0 // the caller refuses a chunk without messages
+	}
+	return gap, 1 + n
 }
 
 func (b *Block) mismatch() error {

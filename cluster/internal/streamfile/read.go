@@ -95,7 +95,7 @@ func (s *Store) Seek(id ID, from uint64, at int64) (seq uint64, found bool, err 
 		if b.Newest < at {
 			continue
 		}
-		if b.Size > 2*blockTarget { // the block is one large entry, so the index has its time
+		if b.Size > 2*blockTarget { // the block is one large entry, so the index has its time; the result may be in a gap just before it
 			return max(b.First, from), true, nil
 		}
 		chunks, err := s.readBlock(f, &b)
@@ -156,6 +156,9 @@ func (s *Store) Entry(id ID, seq uint64) (Entry, error) {
 		}
 	}
 	e := &parsed.entries[sort.Search(len(parsed.entries), func(i int) bool { return parsed.entries[i].Next() > seq })]
+	if e.First > seq {
+		return Entry{}, fmt.Errorf("%s: sequence number %d is unused", id, seq)
+	}
 	return Entry{Encoded: e.Data, First: e.First, At: e.At, BlockSize: int(b.Size), FromDisk: !cached}, nil
 }
 

@@ -121,6 +121,7 @@ func (s *Store) reindex(group uint64, segment *queue.Segment, read ReadFunc) (er
 	for c.Next() <= segment.Last {
 		offset, err = readNextChunk(&c, segment, offset, read)
 		if err == nil {
+			w.SkipTo(c.First)
 			err = w.Append(&c)
 		}
 		if err != nil {
@@ -146,6 +147,13 @@ func readNextChunk(c *queue.StreamChunk, segment *queue.Segment, offset int64, r
 	head := make([]byte, chunkHeadMax)
 	if err := read(head, offset); err != nil {
 		return 0, err
+	}
+	if gap, n := cutGap(head); n > 0 {
+		if gap == 0 || gap > segment.Last-c.Next() || c.Count == 0 {
+			return 0, corrupt("invalid gap at offset %d", offset)
+		}
+		c.First, c.Count = c.Next()+gap, 0
+		return readNextChunk(c, segment, offset+int64(n), read)
 	}
 	count, i := binary.Uvarint(head)
 	at, j := binary.Varint(head[max(i, 0):])
@@ -215,6 +223,7 @@ func (d *Download) extract(blocks []Block) (segment queue.Segment, err error) {
 		}
 		chunks, err := b.AppendChunks(nil, data)
 		for i := 0; err == nil && i < len(chunks); i++ {
+			w.SkipTo(chunks[i].First)
 			err = w.Append(&chunks[i])
 		}
 		if err != nil {

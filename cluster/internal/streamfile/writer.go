@@ -28,6 +28,7 @@ type Writer struct {
 
 	segment queue.Segment
 	next    uint64 // sequence number of the next entry
+	gap     uint64 // unused sequence numbers before next that are not written yet
 	entries []byte // the index
 
 	chunk    queue.StreamChunk // the open chunk, which is not in out yet
@@ -53,7 +54,18 @@ func (s *Store) Create(group uint64, stream queue.ID, first uint64) (*Writer, er
 	}, nil
 }
 
-// Append adds a chunk, which must directly follow the previous one. It keeps no reference to the chunk.
+// SkipTo leaves the sequence numbers before seq unused. If the file has no message yet, it starts at seq instead. A chunk must follow.
+func (w *Writer) SkipTo(seq uint64) {
+	switch {
+	case seq <= w.next:
+	case w.next == w.segment.First:
+		w.segment.First, w.block.First, w.next = seq, seq, seq
+	default:
+		w.gap, w.next = w.gap+seq-w.next, seq
+	}
+}
+
+// Append adds a chunk, which must directly follow the previous one, except after SkipTo. It keeps no reference to the chunk.
 func (w *Writer) Append(c *queue.StreamChunk) error {
 	if c.First != w.next || c.Next()-w.segment.First > math.MaxUint32 {
 		return fmt.Errorf("cannot add %d messages from number %d to a segment file that continues at %d", c.Count, c.First, w.next)
@@ -72,13 +84,18 @@ func (w *Writer) Append(c *queue.StreamChunk) error {
 }
 
 func (w *Writer) add(entry []byte, count uint32, at int64) error {
-	if at != w.chunk.At {
+	if at != w.chunk.At || w.gap > 0 {
 		w.endChunk()
 	}
 	if int(w.block.Size)+chunkHeadMax+len(w.chunk.Data)+len(entry) > blockTarget {
 		if err := w.endBlock(); err != nil {
 			return err
 		}
+	}
+	if w.gap > 0 {
+		start := len(w.out)
+		w.out, w.gap = binary.AppendUvarint(append(w.out, 0), w.gap), 0
+		w.account(w.out[start:])
 	}
 	w.segment.Oldest, w.segment.Newest, w.block.Newest = min(w.segment.Oldest, at), max(w.segment.Newest, at), max(w.block.Newest, at)
 	w.next += uint64(count)
@@ -130,7 +147,7 @@ func (w *Writer) endBlock() error {
 	}
 	w.entries = le.AppendUint32(le.AppendUint64(w.entries, uint64(b.Offset)), uint32(b.First-w.segment.First))
 	w.entries = le.AppendUint64(le.AppendUint32(w.entries, b.CRC), uint64(b.Newest))
-	w.block, w.blockAt = Block{Offset: b.Offset + b.Size, First: w.next, Newest: math.MinInt64}, 0
+	w.block, w.blockAt = Block{Offset: b.Offset + b.Size, First: w.next - w.gap, Newest: math.MinInt64}, 0
 	if len(w.out) < writeBytes {
 		return nil
 	}
@@ -160,10 +177,10 @@ func (w *Writer) write(b []byte) error {
 	return nil
 }
 
-// Finish makes the file durable and adds it to the store. The result has no Number.
+// Finish makes the file durable and adds it to the store. The result has no Number, and does not know its gaps.
 func (w *Writer) Finish() (queue.Segment, error) {
-	if w.next == w.segment.First {
-		return queue.Segment{}, errors.New("a segment file cannot be empty")
+	if w.next == w.segment.First || w.gap > 0 {
+		return queue.Segment{}, errors.New("a segment file must end with a message")
 	}
 	if err := w.endBlock(); err != nil {
 		return queue.Segment{}, err

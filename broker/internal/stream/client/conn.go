@@ -51,6 +51,7 @@ func refusal(request frame.Key, code frame.Code) error {
 type Conn struct {
 	socket, stream net.Conn // stream is the socket, or a TLS connection on it
 	timeout        time.Duration
+	clusterName    string
 	advertised     string // the address of the connected node, in the form that Metadata uses
 	frameMax       int    // limit for the frames that the broker receives; 0 if there is none
 
@@ -64,6 +65,9 @@ type Conn struct {
 	silenceMax  time.Duration
 	correlation uint32
 }
+
+// ClusterName returns the name that the broker reported.
+func (c *Conn) ClusterName() string { return c.clusterName }
 
 // deadlineReader fails if the broker stays silent. A frame may take longer, as long as its bytes keep arriving.
 type deadlineReader struct{ c *Conn }

@@ -55,13 +55,15 @@ func Dial(ctx context.Context, cfg Config) (*Conn, error) {
 
 func (c *Conn) handshake(ctx context.Context, cfg Config) error {
 	login := cfg.URI.Login()
-	peer, err := call[*frame.PeerPropertiesResponse](ctx, c, &frame.PeerProperties{Properties: map[string]string{"product": "Warren", "connection_name": cfg.Name}})
+	properties := map[string]string{"product": "Warren", "connection_name": cfg.Name}
+	peer, err := call[*frame.PeerPropertiesResponse](ctx, c, &frame.PeerProperties{Properties: properties})
 	if err != nil {
 		return fmt.Errorf("no stream protocol handshake: %w", err)
 	}
 	if err := cmp.Or(refusal(frame.KeyPeerProperties, peer.Code), c.authenticate(ctx, login)); err != nil {
 		return err
 	}
+	c.clusterName = peer.Properties["cluster_name"]
 	heartbeat, err := c.tune(login)
 	if err != nil {
 		return err

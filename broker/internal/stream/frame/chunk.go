@@ -25,12 +25,13 @@ type Deliver struct {
 	Subscription uint8
 	Committed    uint64 // version 2 only: an offset in the stream's last committed chunk
 
-	Type      uint8 // 0 for messages; RabbitMQ's other chunks hold tracking data
+	Type      uint8 // ChunkMessages, unless the chunk holds tracking data
 	Entries   uint16
 	Records   uint32
 	Timestamp int64 // Unix milliseconds
 	First     uint64
 	Data      []byte // the entries; see Entry.Cut
+	Trailer   []byte // see Tracking; it is never encoded
 }
 
 func (*Deliver) Key() Key { return KeyDeliver }
@@ -53,7 +54,9 @@ func (m *Deliver) fields(c *coder) {
 	m.Type, m.Entries, m.Records, m.Timestamp, m.First = h[1], be.Uint16(h[2:]), be.Uint32(h[4:]), int64(be.Uint64(h[8:])), be.Uint64(h[24:])
 	m.Data = c.take(uint64(be.Uint32(h[36:])))
 	c.bad = c.bad || h[0]>>4 != chunkMagic>>4 || crc32.ChecksumIEEE(m.Data) != be.Uint32(h[32:])
-	c.b = nil // RabbitMQ can append a trailer, which has no meaning for clients
+	if len(c.b) > 0 {
+		rest(c, &m.Trailer)
+	}
 }
 
 // appendHeader appends the fields between the frame's version and the entries.

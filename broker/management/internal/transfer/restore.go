@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/warrenmq/warren/broker/backup"
@@ -38,7 +39,7 @@ func (s *Restore) Routes() []api.Route {
 			Match: "POST /api/warren/restore/begin", Tag: api.Administrator,
 			Handler: s.restoreStep(s.beginRestore), Selects: true, Response: restore.Report{},
 		},
-		{Match: "POST " + RestoreMessagesPath, Tag: api.Administrator, Handler: s.restoreMessages, Query: "overwrite", Response: restore.Report{}},
+		{Match: "POST " + RestoreMessagesPath, Tag: api.Administrator, Handler: s.restoreMessages, Query: "overwrite copy_from", Response: restore.Report{}},
 	}
 }
 
@@ -109,6 +110,9 @@ func (s *Restore) restoreMessages(w http.ResponseWriter, r *http.Request, _ api.
 	if err := connection.SetWriteDeadline(time.Time{}); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
+	if r.URL.Query().Has("copy_from") {
+		return s.copyStream(w, r, idleLimitedBody{r.Body, connection})
+	}
 	overwrite := r.URL.Query().Get("overwrite") == "true"
 	report, err := s.Restore.Load(r.Context(), idleLimitedBody{r.Body, connection}, overwrite)
 	var queues, messages uint64
@@ -122,6 +126,19 @@ func (s *Restore) restoreMessages(w http.ResponseWriter, r *http.Request, _ api.
 		attrs = append(attrs, "error", err)
 	}
 	s.Audit.Record(r, "restore.load", attrs...)
+	return replyRestore(w, report, err)
+}
+
+// copyStream applies one step of copying a stream from another broker. A copy has a step for each MiB, so the audit log gets only the first.
+func (s *Restore) copyStream(w http.ResponseWriter, r *http.Request, body io.Reader) error {
+	from, err := strconv.ParseUint(r.URL.Query().Get("copy_from"), 10, 64)
+	if err != nil || r.URL.Query().Has("overwrite") {
+		return api.BadRequest("copy_from must be a stream offset, and cannot be combined with overwrite")
+	}
+	report, err := s.Restore.Copy(r.Context(), body, from)
+	if from == 0 && len(report.Queues) > 0 {
+		s.Audit.Record(r, "restore.begin", "queues", 1, "vhost", report.Queues[0].VHost, "queue", report.Queues[0].Name.Name)
+	}
 	return replyRestore(w, report, err)
 }
 

@@ -1,0 +1,98 @@
+package queue
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+)
+
+// copyStep returns a step of copy 7 into stream 1, with a message of 2 bytes at each of the given offsets.
+func copyStep(t testing.TB, from, next uint64, tracking StreamCopy, offsets ...uint64) []byte {
+	t.Helper()
+	b, err := NewCopyBuilder(1, 7, from, next+1)
+	for i := 0; err == nil && i < len(offsets); i++ {
+		err = b.Add(&Message{Body: []byte("mm"), TTL: NoTTL}, RestoreSpan{Seq: offsets[i] + 1, At: 1})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	batch, err := b.SealCopy(tracking)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return batch
+}
+
+func (g *group) streamOffsets() (offsets []uint64) {
+	for _, it := range g.state.Queue(1).List(nil, 0, 1<<20) {
+		offsets = append(offsets, it.Seq-1)
+	}
+	return offsets
+}
+
+func TestACopyStoresEachMessageOnce(t *testing.T) {
+	g := newLevel4Stream(t)
+	tracked := func(n uint64) StreamCopy { return StreamCopy{[]NamedValue{{"c", n}}, []NamedValue{{"p", n}}} }
+	first, second := copyStep(t, 0, 8, tracked(1), 3, 4, 6), copyStep(t, 8, 10, tracked(2), 9)
+	for i, step := range []struct {
+		batch []byte
+		want  Status
+	}{{second, Gap}, {first, Applied}, {first, Repeated}, {copyStep(t, 0, 9, tracked(9), 3, 8), Gap}, {second, Applied}, {first, Repeated}} {
+		if got := g.entry(step.batch)[0].Status; got != step.want {
+			t.Fatalf("step %d: %v, want %v", i, got, step.want)
+		}
+	}
+	g.publish(q1, "from a client")
+	g.entry(copyStep(t, 10, 12, tracked(3), 10, 11))
+	q := g.state.Queue(1)
+	if got, p := g.streamOffsets(), q.RestoreProgress(); !slices.Equal(got, []uint64{3, 4, 6, 9, 10, 11, 12}) || p.Numbered || p.Copied != 6 || p.Messages != 12 {
+		t.Errorf("offsets %v, progress %+v", got, p)
+	}
+	if got := fmt.Sprint(q.Offsets(), q.Publishers()); got != "[{c 2}] [{p 2}]" {
+		t.Errorf("tracking %s, want the values from before the client's message", got)
+	}
+}
+
+func TestASegmentSpansGaps(t *testing.T) {
+	g := newLevel4Stream(t)
+	var offsets []uint64
+	for offset := uint64(5); len(offsets) < 1000; offset += 1 + offset%3*(offset%200) {
+		offsets = append(offsets, offset)
+	}
+	last := offsets[len(offsets)-1]
+	g.entry(copyStep(t, 0, last+3, StreamCopy{}, offsets...))
+	limits := SegmentLimits{Bytes: 1 << 20, Runs: 1 << 20, Age: time.Hour}
+	if _, due := g.state.Queue(1).NextBoundary(limits, g.now); due {
+		t.Error("messages that were just copied are closed because of their age")
+	}
+	c, _ := g.state.Queue(1).NextBoundary(limits, g.now.Add(time.Hour))
+	g.archive(c.Last)
+	q := g.state.Queue(1)
+	if segments, messages, _ := q.Archived(); segments != 1 || messages != 1000 || !slices.Equal(g.streamOffsets(), offsets) {
+		t.Fatalf("%d segments have %d messages, or the offsets have changed", segments, messages)
+	}
+	for offset := range last + 2 {
+		before, want := slices.BinarySearch(offsets, offset)
+		if _, found := q.Lookup(offset + 1); found != want || q.MessagesFrom(offset+1) != uint64(1000-before) {
+			t.Fatalf("offset %d: found %v with %d from there on, want %v and %d", offset, found, q.MessagesFrom(offset+1), want, 1000-before)
+		}
+	}
+}
+
+func TestOffsetsThatDoNotFitAreCounted(t *testing.T) {
+	var offsets []NamedValue
+	for i := range MaxStoredOffsets + 2 {
+		offsets = append(offsets, NamedValue{Name: fmt.Sprint(i)})
+	}
+	for name, batch := range map[string][]byte{
+		"restore": EncodeCommands(Restore{Queue: 1, Backup: 5}, RestoreTracking{Queue: 1, Backup: 5, Offsets: offsets}),
+		"copy":    copyStep(t, 0, 1, StreamCopy{Offsets: offsets}),
+	} {
+		g := newLevel4Stream(t)
+		g.entry(batch)
+		if dropped := g.state.Queue(1).RestoreProgress().DroppedOffsets; dropped != 2 {
+			t.Errorf("%s: %d dropped offsets, want 2", name, dropped)
+		}
+	}
+}

@@ -1,0 +1,217 @@
+package migrate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"time"
+
+	streams "github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/restore"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// copyCredit is the number of chunks that the source may send ahead.
+const copyCredit = 200
+
+var errRedeclared = errors.New("it does not continue at the offset that was already copied, so it may have been declared again; " +
+	"copy it with --queues and a new --state file")
+
+// copier copies one stream over the stream protocol. Warren stores the position of the copy together with the messages, so an interruption
+// causes no duplicates.
+type copier struct {
+	*Migration
+	job *job
+}
+
+// backupHeader identifies the copy.
+func (c copier) backupHeader() backup.Header {
+	sum := sha256.Sum256(append([]byte(c.header.ID), c.job.key()...))
+	return backup.Header{ID: [16]byte(sum[:]), Level: level.Fourth}
+}
+
+// post calls a restore route for the stream, and updates the job from the response.
+func (c copier) post(ctx context.Context, path, contentType string, body io.Reader) error {
+	response, err := c.target.API.Exchange(ctx, http.MethodPost, path, http.Header{"Content-Type": {contentType}}, body)
+	if errors.Is(err, control.ErrUnreachable) {
+		return fatal{err}
+	} else if err != nil {
+		return fmt.Errorf("Warren did not store it; migrate again: %w", err) //lint:ignore ST1005 Warren is a name
+	}
+	var report restore.Report
+	if err := json.Unmarshal(response, &report); err != nil || len(report.Queues) != 1 {
+		return fmt.Errorf("invalid response from Warren: %.200q", response)
+	}
+	j, status := c.job, report.Queues[0]
+	progress := cmp.Or(status.Copy, new(restore.CopyProgress))
+	switch {
+	case status.State == restore.Failed:
+		return fmt.Errorf("Warren does not accept its messages: %s", status.Reason) //lint:ignore ST1005 Warren is a name
+	case int64(progress.NextOffset) < j.NextOffset:
+		return errors.New("it no longer has the copied messages in Warren, where it was deleted, restored or recovered; " +
+			"delete it in Warren, and copy it with --queues and a new --state file")
+	}
+	j.NextOffset, j.Moved, j.copyProgress = int64(progress.NextOffset), int64(progress.Messages), *progress
+	return nil
+}
+
+// count reads the position of the copy from Warren, and estimates the number of messages that follow it. The estimate is 0 only if there
+// are none.
+func (c copier) count(ctx context.Context) error {
+	j := c.job
+	request, err := json.Marshal(restore.Request{
+		Backup: restore.IDOf(new(c.backupHeader())), Level: level.Fourth,
+		Queues: []restore.Queue{{Name: restore.Name{VHost: j.vhost, Name: j.name}, NextSeq: 1}},
+	})
+	if err != nil {
+		return err
+	}
+	if err := c.post(ctx, control.Path("warren", "restore", "check"), "application/json", bytes.NewReader(request)); err != nil {
+		return err
+	}
+	j.streamLength, j.source.messages, j.trackingLeft = j.source.messages, 0, false
+	return c.read(ctx, func(chunk *streams.StreamChunk, lastChunk uint64) (more bool, err error) {
+		if chunk.Type != streams.StreamChunkMessages {
+			j.trackingLeft = true
+			return true, nil
+		}
+		j.source.messages = min(int64(max(lastChunk+1, chunk.First+uint64(chunk.Records))-chunk.First), cmp.Or(j.streamLength, math.MaxInt64))
+		return false, nil
+	})
+}
+
+// read visits the chunks that are not copied yet, including those with tracking data. It ends with the chunk that was the last committed
+// one when it began, or when visit returns false.
+func (c copier) read(ctx context.Context, visit func(chunk *streams.StreamChunk, lastChunk uint64) (more bool, err error)) error {
+	j := c.job
+	conn, err := streams.DialStreamMember(ctx, c.streamConfig(j.vhost), j.name)
+	if err != nil {
+		return fmt.Errorf("cannot read it over the stream protocol; remove the cause, or set --from-stream, and migrate again: %w", err)
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, conn.Abort)()
+	if err := c.checkStreamCluster(conn); err != nil {
+		return err
+	}
+	committed, err := conn.CommittedChunk(ctx, j.name)
+	switch {
+	case err != nil:
+		return fmt.Errorf("cannot find the end of the stream: %w", err)
+	case committed < 0 && j.NextOffset > 0:
+		return errRedeclared
+	case committed < 0 && j.streamLength > 0:
+		return errors.New("the source has not committed its messages; migrate again when its replicas are running")
+	case committed < 0:
+		return nil
+	}
+	// If everything is copied, read the last chunk anyway, to check that it ends where the copy does.
+	next, lastChunk := uint64(j.NextOffset), uint64(committed)
+	start := streams.StreamStart{Type: streams.StreamOffset, Offset: min(next, lastChunk)}
+	if err := conn.Subscribe(ctx, j.name, start, copyCredit, map[string]string{"chunk_selector": "all"}); err != nil {
+		return fmt.Errorf("cannot read it over the stream protocol: %w", err)
+	}
+	for {
+		chunk, err := nextChunk(conn)
+		if err != nil {
+			return fmt.Errorf("cannot read it at offset %d; migrate again: %w", next, cmp.Or(context.Cause(ctx), err))
+		}
+		end := chunk.First + uint64(chunk.Records)
+		switch {
+		case next > lastChunk && end == next:
+			return nil
+		case chunk.First < next:
+			return errRedeclared
+		}
+		if more, err := visit(chunk, lastChunk); err != nil || !more || chunk.First >= lastChunk {
+			return err
+		}
+		next = end
+	}
+}
+
+// nextChunk waits for a chunk that the source has already committed.
+func nextChunk(conn *streams.StreamClient) (*streams.StreamChunk, error) {
+	timeout := time.AfterFunc(stopTimeout, conn.Abort)
+	chunk, err := conn.NextChunk()
+	if !timeout.Stop() {
+		return nil, fmt.Errorf("the source sent nothing for %v", stopTimeout)
+	}
+	return chunk, err
+}
+
+// copy copies the chunks that the source has committed so far.
+func (c copier) copy(ctx context.Context) error {
+	j := c.job
+	j.StreamProtocol = true
+	if err := c.state.save(j); err != nil {
+		return err
+	}
+	step := newCopyStep(uint64(j.NextOffset))
+	err := c.read(ctx, func(chunk *streams.StreamChunk, _ uint64) (more bool, err error) {
+		if err := c.recordRemoved(step.next, chunk.First); err != nil {
+			return false, err
+		}
+		if err := step.add(chunk, c.maxMessageSize); err != nil || !step.full() {
+			return true, err
+		}
+		full := step
+		step = newCopyStep(full.next)
+		return true, c.store(ctx, full)
+	})
+	if ctx.Err() == nil {
+		err = cmp.Or(c.store(ctx, step), err) // also after an error, so that the copy gets as far as it can
+	}
+	return cmp.Or(c.state.save(j), err)
+}
+
+// recordRemoved counts the offsets that retention removed before they were copied. It saves them before the copy passes them, and counts
+// each of them once. Offsets that were gone before the copy began do not count.
+func (c copier) recordRemoved(expected, found uint64) error {
+	j := c.job
+	removed := int64(found) - max(int64(expected), j.SkippedUntil)
+	if expected == 0 || removed <= 0 {
+		return nil
+	}
+	j.Skipped, j.SkippedUntil = j.Skipped+removed, int64(found)
+	return c.state.save(j)
+}
+
+func (c copier) store(ctx context.Context, step *copyStep) error {
+	if step.next == step.from {
+		return nil
+	}
+	file, err := step.encode(c.backupHeader(), c.job.queueName)
+	if err != nil {
+		return err
+	}
+	before := c.job.Moved
+	if err := c.post(ctx, fmt.Sprintf("%s?copy_from=%d", control.Path("warren", "restore", "messages"), step.from), backup.ContentType, file); err != nil {
+		return err
+	}
+	c.moved.Add(c.job.Moved - before)
+	if uint64(c.job.NextOffset) != step.next {
+		return fmt.Errorf("its copy in Warren ends at offset %d instead of %d; migrate again", c.job.NextOffset, step.next)
+	}
+	return nil
+}
+
+// checkCopy reports what a copy over the stream protocol could not keep.
+func (j *job) checkCopy(q *QueueResult) {
+	if j.copyProgress.Renumbered {
+		q.add(Complete, "it has other messages in Warren, so the messages copied since then have later offsets than at the source, "+
+			"and the consumer offsets and publisher sequences stored since then are not migrated")
+	}
+	if j.copyProgress.DroppedOffsets > 0 {
+		q.add(Complete, fmt.Sprintf("the offsets of some consumers are not migrated, because Warren stores at most %d per stream", queue.MaxStoredOffsets))
+	}
+}
