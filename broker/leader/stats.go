@@ -24,7 +24,8 @@ type Figures struct {
 	OutBytes    uint64 // body bytes of the unacknowledged messages, where known
 	Spilled     uint64 // estimated number of messages that a transient queue has spilled to disk
 	Consumers   int
-	Starved     bool   // the queue has consumers, but messages are still waiting for delivery
+	Starved     bool // the queue has consumers, but messages are still waiting for delivery
+	IsStream    bool
 	Unread      uint64 // the lag of a stream's slowest consumer, in messages
 	Published   uint64
 	Before      Length      // the queue's message counts at the previous call of Engine.Changed
@@ -116,7 +117,7 @@ func (t *statistics) of(sq *queue.Queue) Figures {
 	}
 	f.Duplicates, f.DeduplicationIDs = sq.Duplicates(), sq.DeduplicationIDs()
 	f.RestoreIncomplete = sq.RestoreProgress().Backup != 0 && !sq.RestoreProgress().Complete
-	f.GroupKey = sq.Settings().GroupKey
+	f.GroupKey, f.IsStream = sq.Settings().GroupKey, sq.Settings().Stream
 	q := t.queues[f.Queue]
 	if q == nil {
 		return f

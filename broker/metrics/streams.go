@@ -10,6 +10,7 @@ import (
 
 // Streams holds totals over the streams led by a node.
 type Streams struct {
+	Messages       uint64
 	MaxLag         uint64 // of the connected consumers
 	NamedConsumers int
 	MaxNamedLag    uint64
@@ -18,6 +19,7 @@ type Streams struct {
 const helpMaxLag = "Offset lag of the slowest connected consumer of a stream, in messages."
 
 func (f *Families) streams(s Streams) {
+	f.Gauge("warren_stream_messages", "Messages in the streams that this node leads. They also count as ready messages.", float64(s.Messages))
 	f.Gauge("rabbitmq_stream_consumer_max_offset_lag", helpMaxLag, float64(s.MaxLag))
 	f.Gauge("warren_stream_named_consumers", "Consumer names with a stored offset in the streams that this node leads.", float64(s.NamedConsumers))
 	f.Gauge("warren_stream_named_consumer_max_lag", "Highest lag of a named stream consumer, connected or not, in messages.", float64(s.MaxNamedLag))

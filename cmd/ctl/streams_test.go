@@ -88,6 +88,7 @@ func TestStreamClientsAreVisibleThroughAnyNode(t *testing.T) {
 
 	serves("GET", api+"queues/%2F/s-0", `"first_offset":0,"committed_offset":4,"segments":0,"readers":\{"node1":1,"node2":1\}`, `"stream_consumer_name":"workers"`)
 	serves("GET", api+"warren/stuck", `"findings":\[\].*"unacknowledged":\[\],"unconsumed":\[\],"undelivered":\[\]`)
+	serves("GET", metrics, `^warren_stream_messages 5`)
 	serves("GET", metrics, `^rabbitmq_stream_consumer_max_offset_lag 5`, `^warren_stream_named_consumers 1`, `^warren_stream_named_consumer_max_lag 3`,
 		`^rabbitmq_global_messages_confirmed_total\{protocol="stream"\} 5`, `^rabbitmq_global_publishers\{protocol="stream"\} 1`)
 	serves("GET", metrics+"/detailed?family=stream_consumer_metrics", `^warren_stream_named_consumer_lag\{consumer="billing",queue="s-0",vhost="/"\} 3`,

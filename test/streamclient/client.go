@@ -109,9 +109,10 @@ func (c *Client) Do(key Key, fields ...any) (*Frame, error) {
 // Plain returns the data of the SASL mechanism PLAIN.
 func Plain(user, password string) []byte { return []byte("\x00" + user + "\x00" + password) }
 
-// Login performs the handshake for the virtual host "/", with frames of up to 1 MiB and without heartbeats.
-func (c *Client) Login(user, password string) error {
-	if _, err := c.Do(PeerProperties, Map{}); err != nil {
+// Login performs the handshake for the virtual host "/", with frames of up to 1 MiB and without heartbeats. The client's
+// properties alternate keys and values.
+func (c *Client) Login(user, password string, properties ...string) error {
+	if _, err := c.Do(PeerProperties, Map(properties)); err != nil {
 		return err
 	}
 	if _, err := c.Do(SaslHandshake); err != nil {

@@ -49,9 +49,19 @@ func (s *Streams) Totals() (sum metrics.Streams) {
 	for _, v := range s.Recorder.Values(ctx, false, func(_ uint64, f *leader.Figures) float64 { return float64(f.Unread) }) {
 		sum.MaxLag = max(sum.MaxLag, uint64(v.Value))
 	}
+	for _, v := range s.Recorder.Values(ctx, false, streamMessages) {
+		sum.Messages += uint64(v.Value)
+	}
 	for _, l := range s.Lags() {
 		sum.NamedConsumers++
 		sum.MaxNamedLag = max(sum.MaxNamedLag, l.Lag)
 	}
 	return sum
+}
+
+func streamMessages(_ uint64, f *leader.Figures) float64 {
+	if !f.IsStream {
+		return 0
+	}
+	return float64(f.Ready)
 }

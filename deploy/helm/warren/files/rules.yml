@@ -142,7 +142,9 @@ groups:
           summary: "Dead-lettered messages reached no queue, with the reason {{ $labels.reason }}"
           description: The log names the queues. Look for a missing dead-letter exchange or binding, or for a cycle.
       - alert: WarrenQueuesGrow
-        expr: sum by (job) (rabbitmq_queue_messages_ready) > 100000 and deriv(sum by (job) (rabbitmq_queue_messages_ready)[30m:1m]) > 0
+        expr: |
+          sum by (job) (rabbitmq_queue_messages_ready - warren_stream_messages or rabbitmq_queue_messages_ready) > 100000
+          and deriv(sum by (job) (rabbitmq_queue_messages_ready - warren_stream_messages or rabbitmq_queue_messages_ready)[30m:1m]) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
