@@ -112,7 +112,8 @@ type Log interface {
 	Encoded(ref queue.Ref) ([]byte, error)
 	// Locked runs f with the state locked, so that no entry is applied meanwhile. f must not block.
 	Locked(f func(*queue.State))
-	// Leased reports whether this node is certain to be the group's only leader at this instant.
+	// Leased reports whether this node holds the Raft lease, so that no other node may deliver at this instant. The winner of a forced
+	// election may already be committing publishes.
 	Leased() bool
 	// Latency returns how long the last batch took to commit and apply. It is 0 before the first batch, or if commits
 	// are immediate.

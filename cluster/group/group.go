@@ -201,7 +201,7 @@ func (p *proposal) settle() {
 // Locked calls f with the state locked, so that no entry is applied meanwhile.
 func (g *Group) Locked(f func(*queue.State)) { g.fsm.locked(f) }
 
-// Leased reports whether this node holds the Raft lease. If so, no other node can be the leader.
+// Leased reports whether this node holds the Raft lease. If so, no other node holds it.
 func (g *Group) Leased() bool { return time.Now().Before(g.transport.Lease()) }
 
 // Latency returns the propose-to-apply time of this node's last proposal, or 0 if the node has proposed nothing.
