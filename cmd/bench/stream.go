@@ -50,6 +50,9 @@ func (a streamAdmin) declare(q createdQueue) error {
 			return err
 		}
 	}
+	if r.cfg.Replay {
+		return errors.New("--replay reads existing messages, but the stream does not exist; name an existing stream with --queue")
+	}
 	err := a.client.Create(context.Background(), q.name, nil)
 	_, refused := errors.AsType[*broker.StreamRefusal](err)
 	if err == nil || (!refused && !named) { // an unanswered request counts too, but only for a name that this run generated

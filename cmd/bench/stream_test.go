@@ -4,6 +4,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/cmd/node/nodetest"
 )
@@ -24,6 +25,14 @@ func TestStreamProtocolPublishesConsumesAndReplays(t *testing.T) {
 	cfg.Publishers, cfg.Consumers, cfg.Count, cfg.Replay = 0, 1, 999, true
 	if result, err = Run(t.Context(), cfg, io.Discard); err != nil || result.Messages.Consumed != 999 {
 		t.Errorf("replay: %+v, %v", result, err)
+	}
+	cfg.QueueNames, cfg.Duration = []string{"evnets"}, time.Second
+	if _, err = Run(t.Context(), cfg, io.Discard); err == nil || !strings.Contains(err.Error(), "does not exist") {
+		t.Errorf("replay of a missing stream: %v", err)
+	}
+	cfg.URLs = []string{"rabbitmq-stream://" + cluster.Nodes[0].AMQPAddr}
+	if _, err = Run(t.Context(), cfg, io.Discard); err == nil || !strings.Contains(err.Error(), "check the port") {
+		t.Errorf("AMQP port: %v", err)
 	}
 	cfg.URLs = []string{"rabbitmq-stream://guest:secret@" + cluster.Nodes[0].StreamAddr}
 	if _, err = Run(t.Context(), cfg, io.Discard); err == nil || strings.Contains(err.Error(), "secret") || !strings.Contains(err.Error(), "check the user") {

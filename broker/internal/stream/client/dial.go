@@ -58,7 +58,7 @@ func (c *Conn) handshake(ctx context.Context, cfg Config) error {
 	properties := map[string]string{"product": "Warren", "connection_name": cfg.Name}
 	peer, err := call[*frame.PeerPropertiesResponse](ctx, c, &frame.PeerProperties{Properties: properties})
 	if err != nil {
-		return fmt.Errorf("no stream protocol handshake: %w", err)
+		return fmt.Errorf("no stream protocol handshake (%w); check the port, and whether it needs rabbitmq-stream or rabbitmq-stream+tls", err)
 	}
 	if err := cmp.Or(refusal(frame.KeyPeerProperties, peer.Code), c.authenticate(ctx, login)); err != nil {
 		return err
