@@ -72,7 +72,10 @@ func (s *stuckAPI) suspects(ctx context.Context, req *nodequery.Request, second 
 	}
 	growth := column(observe.Column{Kind: observe.AverageRate, Samples: stats.Range{Last: second, Step: doctor.Window / 3, Count: 2}})
 	letters := column(observe.Column{Kind: observe.Figure, Of: func(_ uint64, f *leader.Figures) float64 { return float64(f.DeadLetters) }})
-	for _, values := range [][]leader.Value{consumed, unconsumed, growth, letters, column(observe.Column{Kind: observe.RecentLosses})} {
+	for _, q := range s.largest(column(observe.Column{Kind: observe.RecentLosses}), req.VHosts, req.Limit) {
+		ids = append(ids, q.id)
+	}
+	for _, values := range [][]leader.Value{consumed, unconsumed, growth, letters} {
 		for _, q := range s.largest(s.withoutStreams(values), req.VHosts, req.Limit) {
 			ids = append(ids, q.id)
 		}
@@ -122,6 +125,9 @@ func (s *stuckAPI) queueFacts(q *observe.Queue) (f doctor.Queue, exists bool) {
 		if def := t.QueueByID(q.Queue); def != nil {
 			settings := t.Settings(def)
 			f.VHost, f.Name, f.Paused, f.Parks, exists = def.VHost, def.Name, def.Paused, parks(&settings, q.Ledger), true
+			if def.Arguments["x-queue-type"] == "stream" {
+				f.Samples = nil
+			}
 		}
 	})
 	return f, exists

@@ -5,8 +5,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/management/internal/doctor"
+	"github.com/warrenmq/warren/broker/observe"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -34,6 +38,38 @@ func TestReportNamesMissingDeadLetterTargetsOfTheUsersVHosts(t *testing.T) {
 		if !slices.Equal(queues, want) {
 			t.Errorf("%s sees %v, want %v", user, queues, want)
 		}
+	}
+}
+
+func TestReportNamesTheLossesOfAStreamButNotItsBacklog(t *testing.T) {
+	w := newWorld(t)
+	w.addUser("boss", "monitoring", "/")
+	w.steps([]step{
+		{`PUT /api/queues/%2F/queue {"durable":true}`, 201, ""},
+		{`PUT /api/queues/%2F/stream {"durable":true,"arguments":{"x-queue-type":"stream"}}`, 201, ""},
+	})
+	for id := range w.top.LastID() {
+		q := observe.Queue{RecentLosses: map[queue.Counter]uint64{queue.DiscardedCorrupt: 31}}
+		q.Queue, q.Ready, q.OldestReady = id+1, 3, time.Now().Add(-time.Hour)
+		for range stats.QueueSchema {
+			q.Sampled.Samples = append(q.Sampled.Samples, make([]uint64, doctor.Window+1))
+		}
+		q.Sampled.Samples[columnOf(stats.QueueSchema, "messages_ready")] = slices.Repeat([]uint64{3}, doctor.Window+1)
+		w.all = append(w.all, q)
+	}
+	var report doctor.Report
+	if err := json.Unmarshal(w.as("boss", "GET /api/warren/stuck").Body.Bytes(), &report); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, f := range report.Findings {
+		if f.Queue != "" {
+			got = append(got, f.Queue+" "+f.Kind)
+		}
+	}
+	slices.Sort(got)
+	if want := []string{"queue messages_discarded", "queue no_consumers", "stream messages_discarded"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

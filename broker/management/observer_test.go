@@ -126,6 +126,8 @@ func (w *world) Column(ctx context.Context, c observe.Column) map[uint64]leader.
 		values = w.values(ctx, func(q *observe.Queue) float64 { return q.Served })
 	case observe.Average:
 		values = w.values(ctx, func(q *observe.Queue) float64 { return q.At(c.Sampled) })
+	case observe.RecentLosses:
+		values = w.values(ctx, func(q *observe.Queue) float64 { return float64(len(q.RecentLosses)) })
 	case observe.HeadTimestamp:
 		values = []leader.Value{{Queue: 1, Value: 1700000000}}
 	}

@@ -30,7 +30,7 @@ type Sample struct {
 
 func (s Sample) length() uint64 { return s.Ready + s.Unacked }
 
-// Queue holds the facts about one queue. Streams are never diagnosed, because reading them removes nothing.
+// Queue holds the facts about one queue. A stream has no Samples, because reading it removes nothing, so only its losses are reported.
 type Queue struct {
 	VHost, Name string
 	Samples     []Sample // one per second, newest first; Window+1 of them
