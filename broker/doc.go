@@ -1,4 +1,4 @@
-// Package broker exports only the front end for the stream protocol. Its folders implement the message broker, and none imports package cluster.
+// Package broker exports only the server and the client of the stream protocol. Its folders implement the message broker, and none imports package cluster.
 // They fall into six families, and test/arch checks that every folder is listed here.
 //
 // # Front ends and codecs

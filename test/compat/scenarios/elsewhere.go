@@ -86,6 +86,7 @@ func Elsewhere() map[string][]string {
 		"P2":  {"broker/protocol/mqtt TestResumedSessionCompletesUnfinishedQoS1AndQoS2Deliveries", "test/sim TestMQTTAcrossNodes", "test/sim TestMQTTQoS2UnderFaults", "test/clients TestMQTTExample"},
 		"P3":  {"broker/protocol/stomp TestReceiptsAreSentInOrderAfterTheirMessagesAreConfirmed", "test/compat/stomp TestScenarios", "test/clients TestStompPy"},
 		"P4":  {"broker/listener TestWebSocketOnEveryKindOfPort", "cmd/node TestProtocolsAreServedOnEveryTransport", "test/page TestWebSocketClientsInABrowser"},
+		"P5":  {"test/compat/stream TestScenarios", "test/streams TestGoClient", "test/streams TestJavaScriptClient"},
 		"P6":  {"broker/protocol/amqp10 TestJMSCommitFailsIfAnyPartIsLost", "test/sim TestJMSClientSurvivesNodeFailure"},
 		"P7":  {"test/compat TestRabbitHole", "test/compat/admin TestRabbitmqadminResponsesMatchRabbitMQ", "broker/management TestResponsesIncludeFieldsRequiredByStrictClients"},
 		"Q6":  {"broker/leader TestMessagesExpireAtAnyPosition", "broker/transient TestRemovedBacklogFreesItsMemory"},
