@@ -31,6 +31,16 @@ func (e Extensions) Append(tag ExtensionTag, value []byte) Extensions {
 
 // Get returns the first value with the given tag. The value points into e.
 func (e Extensions) Get(tag ExtensionTag) (value []byte, ok bool) {
+	for len(e) >= 2 && e[1] < 0x80 && 2+int(e[1]) <= len(e) { // most lengths take one byte, and every publish calls Get several times
+		end := 2 + int(e[1])
+		if ExtensionTag(e[0]) == tag {
+			return e[2:end:end], true
+		}
+		e = e[end:]
+	}
+	if len(e) == 0 {
+		return nil, false
+	}
 	for r := (reader{b: e}); len(r.b) > 0; {
 		if t, value := r.extension(); t == tag && !r.bad {
 			return value, true

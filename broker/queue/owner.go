@@ -46,6 +46,9 @@ func (l *load) readOwners() column[uint64] {
 	var owners column[uint64]
 	for i, n := uint32(0), uint32(0); i < l.section.Count; i += n {
 		n = p.sameMessage(l.section, i)
+		if p.isPlainEntry(l.section.First + i) {
+			continue
+		}
 		m, err := p.message(l.section.First + i)
 		if owner := m.Extensions.Owner(); err == nil && owner != 0 {
 			owners = owners.fill(l.section.Count, i, i+n, uint64(owner))

@@ -28,6 +28,14 @@ func findPlainEntry(b []byte) (e plainEntry, ok bool) {
 	return plainEntry{at, start, start + size}, start+size <= len(b)
 }
 
+// isPlainEntry reports whether a message of the batch is a plainEntry.
+func (p *publishBatch) isPlainEntry(ordinal uint32) (plain bool) {
+	if offset := p.offset(ordinal); offset >= publishHead && offset <= p.trailer {
+		_, plain = findPlainEntry(p.batch[offset:p.trailer])
+	}
+	return plain
+}
+
 // decode gives m the same value as rawMessage.parse would.
 func (e plainEntry) decode(b []byte, m *rawMessage) {
 	at := e.extensionsEnd

@@ -62,7 +62,21 @@ func (g *Group) Measure(index uint64) (term uint64, size int, ok bool) {
 			return 0, 0, false
 		}
 	}
-	p, err := g.locate(index, false)
+	return g.readSize(index, false)
+}
+
+// StoredSize returns the size of an entry, even a released one, without reading its data. ok is false if the size is not known.
+func (g *Group) StoredSize(index uint64) (size int, ok bool) {
+	if e, cached := g.log.recent.get(cacheKey{group: g.id, index: index}); cached {
+		return len(e.Data), true
+	}
+	_, size, ok = g.readSize(index, true)
+	return size, ok
+}
+
+func (g *Group) readSize(index uint64, released bool) (term uint64, size int, ok bool) {
+	l := g.log
+	p, err := g.locate(index, released)
 	if err != nil {
 		return 0, 0, false
 	}
