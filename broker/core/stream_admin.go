@@ -70,7 +70,11 @@ func (a StreamAdmin) queueArguments(name string, given map[string]string) (map[s
 			}
 			args["x-"+key] = n
 		default:
-			a.Session.warnOfArguments(arguments.Queue, name, []string{fmt.Sprintf("argument %s is not supported and has no effect", typed.Quote(key))})
+			warning := fmt.Sprintf("argument %s is not supported and has no effect", typed.Quote(key))
+			if strings.HasPrefix(key, "x-") {
+				warning += "; stream clients pass arguments without x-, as in max-age"
+			}
+			a.Session.warnOfArguments(arguments.Queue, name, []string{warning})
 		}
 	}
 	if _, ok := given["stream-filter-size-bytes"]; ok {

@@ -105,8 +105,9 @@ func TestStreamOffsetsAndLag(t *testing.T) {
 		{"GET " + offsets, 200, `[{"name":"r","offset":49,"lag":50}]`},
 		{"PUT " + offsets + `/r {"offset":-1}`, 204, ""},
 		{"GET " + offsets, 200, `"offset":-1,"lag":90`}, // retention has removed the first 10
-		{"PUT " + offsets + `/r {"offset":500}`, 204, ""},
-		{"GET " + offsets, 200, `"offset":500,"lag":0`},
+		{"PUT " + offsets + `/r {"offset":100}`, 400, "after the stream's last offset, 99"},
+		{"PUT " + offsets + `/r {"offset":99}`, 204, ""},
+		{"GET " + offsets, 200, `"offset":99,"lag":0`},
 		{"PUT " + offsets + `/r {"offset":-2}`, 400, "offset"},
 		{"PUT " + offsets + `/typo {"offset":0}`, 404, "no stored offset"},
 		{"PUT " + offsets + "/" + strings.Repeat("n", 256) + ` {"offset":0}`, 400, "too long"},

@@ -3,6 +3,7 @@ package streams
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"net/http"
 
@@ -153,6 +154,13 @@ func (s *Offsets) set(w http.ResponseWriter, r *http.Request, p api.Params) erro
 	}
 	if !exists {
 		return errNoOffset
+	}
+	bounds, err := s.Tracking.Bounds(r.Context(), q.ID)
+	if err != nil {
+		return leaderError(err)
+	}
+	if last := int64(bounds.Next) - 2; offset > max(last, 0) { // 0 is always accepted, because RabbitMQ's reset_offset stores it
+		return api.BadRequest(fmt.Sprintf("offset %d is after the stream's last offset, %d, so the consumer would skip future messages", offset, last))
 	}
 	stored := make(chan error, 1)
 	s.Tracking.StoreOffset(q.ID, p["name"], uint64(offset), func(err error) { stored <- err })
