@@ -56,7 +56,7 @@ func (c copier) post(ctx context.Context, path, contentType string, body io.Read
 	progress := cmp.Or(status.Copy, new(restore.CopyProgress))
 	switch {
 	case status.State == restore.Failed:
-		return fmt.Errorf("Warren does not accept its messages: %s", status.Reason) //lint:ignore ST1005 Warren is a name
+		return fmt.Errorf("its messages were refused by Warren: %s", status.Reason)
 	case int64(progress.NextOffset) < j.NextOffset:
 		return errors.New("it no longer has the copied messages in Warren, where it was deleted, restored or recovered; " +
 			"delete it in Warren, and copy it with --queues and a new --state file")
