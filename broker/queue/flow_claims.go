@@ -23,6 +23,9 @@ func (t claims) claim(q *Queue, c *FlowChange, epoch uint64) FlowResult {
 	if q == nil {
 		return FlowResult{Status: FlowLost}
 	}
+	if q.hasRemoved(c.Seq) { // its earlier claim may be gone, and a new stamp would let a second copy through
+		return FlowResult{Status: FlowApplied}
+	}
 	if t[q.id] == nil {
 		t[q.id] = new(queueClaims)
 	}
@@ -57,13 +60,15 @@ func (qc *queueClaims) find(seq uint64) int {
 // dropSettled removes claims on messages that have left the queue, starting with the oldest claim. A claim leaks if a node fails between
 // the acknowledgement and FlowUnclaim.
 func (qc *queueClaims) dropSettled(q *Queue) {
-	for len(qc.open) > 0 {
-		seq := qc.open[0].Seq
-		if _, stored := q.Lookup(seq); stored || seq >= q.next {
-			return
-		}
+	for len(qc.open) > 0 && q.hasRemoved(qc.open[0].Seq) {
 		qc.open = qc.open[1:]
 	}
+}
+
+// hasRemoved reports whether a message has left the queue.
+func (q *Queue) hasRemoved(seq uint64) bool {
+	_, stored := q.Lookup(seq)
+	return !stored && seq < q.next
 }
 
 // nextStamp returns the deduplication stamp for a new claim. The stamp's floor is the number of the producer's oldest open claim. The

@@ -110,7 +110,7 @@ type Claim struct {
 type FlowResult struct {
 	Status FlowStatus
 	Record *FlowRecord // for FlowCreate and FlowResume
-	Claim  *Claim      // for FlowClaim
+	Claim  *Claim      // for FlowClaim; nil if the message has left its queue
 }
 
 // ChangeFlows applies changes in order. Answer.Flows has one result for each change.

@@ -172,6 +172,18 @@ func TestAbandonedClaimDoesNotStallTheDeduplicationLowWaterMark(t *testing.T) {
 	}
 }
 
+// After a partition, a member can hold a second delivery of a message that has just been moved and acknowledged. A new claim would give
+// that message a new stamp, and the session would receive it twice.
+func TestAMessageThatHasLeftItsQueueCannotBeClaimedAgain(t *testing.T) {
+	table, q := make(claims), newQueue(1)
+	first := table.claim(q, &FlowChange{Queue: 1, Seq: 1}, 0).Claim
+	q.next = 2 // message 1 has left the queue
+	table.unclaim(&FlowChange{Queue: 1, Seq: 1, Number: first.Stamp.Number})
+	if r := table.claim(q, &FlowChange{Queue: 1, Seq: 1}, 0); r.Status != FlowApplied || r.Claim != nil {
+		t.Errorf("the second claim has status %v and the stamp of %+v, want no claim", r.Status, r.Claim)
+	}
+}
+
 func FuzzFlowDecoders(f *testing.F) {
 	g, session, key := newFlowGroup(f), FlowSession{ProducerID{1}, 2, "/", "c"}, FlowKey{FlowReleased, 1, 7}
 	changes := FlowChanges{

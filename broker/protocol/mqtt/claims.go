@@ -68,7 +68,10 @@ func (s *source) claimInGroup(ctx context.Context, transfers []*transfer) (err e
 	}
 	c.server.cluster.Store.Read(func(state *mqttstate.State) {
 		for i := 0; i < len(transfers) && err == nil; i++ {
-			transfers[i].claim, err = state.HandoverFor(c.key, c.session.generation, winners[i])
+			transfers[i].removed = winners[i] == nil
+			if !transfers[i].removed {
+				transfers[i].claim, err = state.HandoverFor(c.key, c.session.generation, winners[i])
+			}
 		}
 	})
 	return err

@@ -42,6 +42,7 @@ type transfer struct {
 	keep     bool // this session wants to move the message into its own queue
 	claim    mqttstate.Handover
 	inGroup  bool          // the claim is in the shared queue's group, and not in the meta group
+	removed  bool          // the message has already left the shared queue, so it has no claim
 	outcome  leader.Answer // how to settle the message in the shared queue; 0 means send it directly to the client instead
 }
 
@@ -104,6 +105,8 @@ func (s *source) handOver(ctx context.Context, share *subscription, transfers []
 	for _, t := range transfers {
 		own := t.claim.ClientID == c.key.ClientID && !t.claim.Ended
 		switch {
+		case t.removed: // another delivery of the message was acknowledged first
+			t.outcome = leader.Ack
 		case t.delivery.Lease.Expired(time.Now()): // keep the default outcome, a requeue: another member may already have moved this message to its queue
 		case own && !t.keep && !c.session.durable:
 			s.unclaim(share, t)
@@ -219,7 +222,7 @@ func (s *source) removeClaims(ctx context.Context, share *subscription, transfer
 		return err
 	}
 	for _, t := range transfers {
-		if t.outcome == leader.Ack && !t.delivery.Lease.Expired(time.Now()) {
+		if t.outcome == leader.Ack && !t.removed && !t.delivery.Lease.Expired(time.Now()) {
 			s.unclaim(share, t)
 		}
 	}
