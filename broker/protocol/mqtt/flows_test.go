@@ -187,6 +187,26 @@ func TestLaggingNodeStoresSharedMessageClaimsInTheQueueGroup(t *testing.T) {
 	})
 }
 
+// removedFlows reports the first message of every shared queue as removed.
+type removedFlows struct{ *memoryFlows }
+
+func (f removedFlows) Submit(group uint64, c queue.FlowChange, done func(queue.FlowResult, error)) {
+	if c.Action == queue.FlowClaim && c.Seq == 1 {
+		done(queue.FlowResult{Status: queue.FlowApplied}, nil)
+		return
+	}
+	f.memoryFlows.Submit(group, c, done)
+}
+
+func TestASharedMessageThatHasLeftItsQueueIsNotMovedAgain(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.cluster.Flows = removedFlows{r.withFlows(level.Fourth)}
+		c := r.subscriber(v5, mc.Persistent("c"), "$share/g/t", 2)
+		r.publish(mc.Publish(1, "t", "removed", 2), mc.Publish(2, "t", "new", 2))
+		c.expectOnly("PUBLISH #1 t=new q2")
+	})
+}
+
 func TestSessionWithoutQoS2WritesNoHandshakeState(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		flows := r.withFlows(level.Fourth)
