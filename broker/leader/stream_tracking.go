@@ -14,8 +14,8 @@ var (
 	ErrNoConsumerGroup = errors.New("no such consumer group")
 )
 
-// BeforeFirstOffset is stored for a named AMQP or STOMP consumer that starts at offset 0 and has processed nothing. Stream clients are told
-// that it has no offset. The value is not -1, because they may store -1 themselves. It is persisted, and must not change.
+// BeforeFirstOffset is stored for a named AMQP or STOMP consumer that starts at offset 0 and has processed nothing. A query by a stream client
+// finds no offset. The value is not -1, because they may store -1 themselves. It is persisted, and must not change.
 const BeforeFirstOffset uint64 = 1 << 63
 
 // ListedOffset returns the value that listings show for a stored offset, in which BeforeFirstOffset is -1.

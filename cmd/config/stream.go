@@ -11,14 +11,14 @@ func (s *Settings) stream() []Setting {
 	c := &p.Settings
 	return append(tcpListeners("stream", "5552", "5551", &p.Listeners), keyed(
 		Setting{Keys: "stream.advertised_host", Value: text(&p.AdvertisedHost),
-			Meaning: "Host that stream clients are told to connect to in order to reach this node. Behind a load balancer, set the balancer's name on all nodes " +
+			Meaning: "Host that this node advertises to stream clients. Behind a load balancer, set the balancer's name on all nodes " +
 				"(default: the address that the client connected to)."},
 		Setting{Keys: "stream.advertised_port", Default: "0", Value: number(&p.AdvertisedPort, 0),
-			Meaning: "Port that stream clients are told to connect to in order to reach this node. 0 uses the listener's port."},
+			Meaning: "Port that this node advertises to stream clients. 0 uses the listener's port."},
 		Setting{Keys: "stream.advertised_tls_host", Value: text(&p.AdvertisedTLSHost),
-			Meaning: "Host that stream clients with TLS are told to connect to (default: stream.advertised_host, or else the server name that the client sent)."},
+			Meaning: "Host that this node advertises to stream clients with TLS (default: stream.advertised_host, or else the server name that the client sent)."},
 		Setting{Keys: "stream.advertised_tls_port", Default: "0", Value: number(&p.AdvertisedTLSPort, 0),
-			Meaning: "Port that stream clients with TLS are told to connect to. 0 uses the TLS listener's port."},
+			Meaning: "Port that this node advertises to stream clients with TLS. 0 uses the TLS listener's port."},
 		maxConnections("stream", "stream", &c.MaxConnections),
 		Setting{Keys: "stream.frame_max", Default: "1MiB", Value: binarySize(&c.FrameMax),
 			Meaning: "Maximum size of a frame from a stream client. With 0, only max_message_size limits it."},

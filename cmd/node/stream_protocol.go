@@ -17,7 +17,7 @@ type StreamProtocol struct {
 	Listeners
 	Settings broker.StreamConfig // zero: broker.DefaultStreamConfig
 
-	// The addresses that clients are told to connect to. Without a host, the node uses the address that a client connected to. Without a
+	// The addresses that the node advertises. Without a host, the node uses the address that a client connected to. Without a
 	// port, it uses the listener's. The TLS host defaults to the plain host.
 	AdvertisedHost, AdvertisedTLSHost string
 	AdvertisedPort, AdvertisedTLSPort uint16
