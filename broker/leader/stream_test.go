@@ -255,3 +255,27 @@ func TestAllStreamReadersMakeProgressInBoundedBatches(t *testing.T) {
 		}
 	})
 }
+
+// A stream that was copied from RabbitMQ often ends with unused offsets.
+func TestLastStartsAtTheNewestMessageBeforeAGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newStream(t, queue.Settings{})
+		b, err := queue.NewCopyBuilder(q1, 7, 0, 5)
+		must(t, err)
+		must(t, b.Add(new(plain("1")), queue.RestoreSpan{Seq: 1, At: 1}))
+		must(t, b.Add(new(plain("2")), queue.RestoreSpan{Seq: 2, At: 1}))
+		batch, err := b.SealCopy(queue.StreamCopy{})
+		must(t, err)
+		r.log.Propose(batch, func(answers []queue.Answer, err error) {
+			if err != nil || answers[0].Status != queue.Applied {
+				t.Errorf("copy: %+v, %v", answers, err)
+			}
+		})
+		synctest.Wait()
+		_, o := r.connect("a", subscription(1, reader(9, from(leader.FromLast))))
+		want(t, "the newest message", o.take(), "1:subscribed <nil>", "1:2")
+		if c := r.counts(); c.Ready != 2 {
+			t.Errorf("%+v, want 2 ready messages", c)
+		}
+	})
+}

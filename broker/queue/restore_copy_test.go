@@ -96,3 +96,16 @@ func TestOffsetsThatDoNotFitAreCounted(t *testing.T) {
 		}
 	}
 }
+
+// In RabbitMQ, storing a consumer's offset uses up an offset, so a copied stream often ends with a gap.
+func TestRetentionKeepsTheNewestPartBeforeAGap(t *testing.T) {
+	g := newLevel4Stream(t)
+	g.entry(copyStep(t, 0, 6, StreamCopy{}, 0, 1, 3, 4))
+	if h, ok := g.state.Queue(1).Head(6); ok {
+		t.Errorf("retention may remove the whole stream: %+v", h)
+	}
+	g.archive(5)
+	if h, ok := g.state.Queue(1).Head(6); ok {
+		t.Errorf("retention may remove the only segment: %+v", h)
+	}
+}

@@ -21,7 +21,7 @@ func (q *Queue) Head(bytes uint64) (h Head, ok bool) {
 	if q.Bytes() <= bytes && a.runs+uint64(q.runCount()) <= headRuns {
 		return h, false
 	}
-	runs, last := uint64(0), q.next-1
+	runs, last := uint64(0), q.Last()
 	for i := range a.files {
 		f := &a.files[i]
 		h.add(f.Last, f.Bytes, f.Newest)
@@ -57,6 +57,17 @@ func (q *Queue) First() uint64 {
 		return files[0].First
 	}
 	return q.firstInLog()
+}
+
+// Last returns the sequence number of the newest message, or 0 if the queue is empty. Unused sequence numbers may follow it.
+func (q *Queue) Last() uint64 {
+	if len(q.chunks) > 0 {
+		return q.lastRun().last()
+	}
+	if files := q.streamOrEmpty().archive.files; len(files) > 0 {
+		return files[len(files)-1].Last
+	}
+	return 0
 }
 
 func (q *Queue) firstInLog() uint64 {
