@@ -74,13 +74,13 @@ func (a *archive) from(seq uint64) []file {
 // live counts the messages in r.
 func (a *archive) live(r Range) (n uint64) {
 	for _, f := range a.from(r.First) {
-		n += f.overlap(r)
+		n += f.Overlap(r)
 	}
 	return n
 }
 
-// overlap returns how many of the segment's messages are in r.
-func (s *Segment) overlap(r Range) uint64 {
+// Overlap returns how many of the segment's messages are in r.
+func (s *Segment) Overlap(r Range) uint64 {
 	first, last := max(s.First, r.First), min(s.Last, r.Last)
 	if first > last {
 		return 0

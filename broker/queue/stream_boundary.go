@@ -165,7 +165,7 @@ func (c CommitSegment) applyToStream(q *Queue, m moment) Answer {
 // abandonSegment drops the pending segment if it overlaps r. Its number is never used again.
 func (q *Queue) abandonSegment(index *segmentIndex, r Range) {
 	a := &q.streamOrEmpty().archive
-	if a.pending != nil && a.pending.overlap(r) > 0 {
+	if a.pending != nil && a.pending.Overlap(r) > 0 {
 		index.remove(a.pending.Number)
 		a.pending = nil
 	}

@@ -125,10 +125,15 @@ func describeLoss(s *queue.State, command queue.Command) (reports [][]any) {
 }
 
 func describeRanges(ranges []queue.Range) []any {
+	return describeMessages(ranges, func(r queue.Range) uint64 { return r.Last - r.First + 1 })
+}
+
+// describeMessages is describeRanges for ranges that may include unused sequence numbers.
+func describeMessages(ranges []queue.Range, messagesIn func(queue.Range) uint64) []any {
 	var count uint64
 	numbers := make([]string, len(ranges))
 	for i, r := range ranges {
-		count += r.Last - r.First + 1
+		count += messagesIn(r)
 		numbers[i] = fmt.Sprint(r.First)
 		if r.Last > r.First {
 			numbers[i] += fmt.Sprint("-", r.Last)

@@ -46,8 +46,29 @@ func (g *Group) recommitSegments(ctx context.Context) error {
 	return nil
 }
 
-// recommit closes and commits the segment of a file. It does nothing if the state lacks the file's last messages.
+// recommit closes and commits the segment of a file. It does nothing if the state lacks some of the file's messages.
 func (g *Group) recommit(ctx context.Context, id streamfile.ID) error {
+	gaps, messages, err := g.readGaps(ctx, id)
+	if err != nil {
+		return err
+	}
+	var removed []queue.Range
+	var shared uint64
+	g.Locked(func(s *queue.State) {
+		if q := s.Queue(id.Queue); q != nil {
+			removed, shared = compareWithFile(q, id, gaps)
+		}
+	})
+	if shared != messages {
+		return nil
+	}
+	if len(removed) > 0 { // the recovery has lost their removal too, and the segment's record must have the same gaps as its file
+		g.logger.Warn("completing recovery: removing corrupt stream messages that the lost replicas had already removed",
+			append([]any{"file", id.String()}, describeRanges(removed)...)...)
+		if err := g.proposeAndWait(ctx, queue.Settle{Queue: id.Queue, Kind: queue.Corrupt, Ranges: removed}); err != nil {
+			return err
+		}
+	}
 	if err := g.proposeAndWait(ctx, queue.CloseSegment{Queue: id.Queue, Last: id.Last}); err != nil {
 		return err
 	}
@@ -62,6 +83,37 @@ func (g *Group) recommit(ctx context.Context, id streamfile.ID) error {
 	}
 	g.logger.Info("completing recovery: using a stream segment file whose commit was lost", "file", id.String())
 	return g.proposeAndWait(ctx, queue.CommitSegment{Queue: id.Queue, Number: pending.Number, Size: id.Size, Checksum: id.Checksum})
+}
+
+// readGaps returns the unused sequence numbers of a file, and the number of its messages.
+func (g *Group) readGaps(ctx context.Context, id streamfile.ID) (gaps []queue.Range, messages uint64, err error) {
+	var buffer queue.StreamBuffer
+	space := make([]byte, 0, 2*copyBytes)
+	for next := id.First; next <= id.Last && ctx.Err() == nil; {
+		buffer.Reuse(space)
+		if err := g.host.files.Read(id, next, &buffer, copyBytes); err != nil {
+			return nil, 0, err
+		}
+		for _, c := range buffer.Chunks {
+			if c.First > next {
+				gaps = append(gaps, queue.Range{First: next, Last: c.First - 1})
+			}
+			next, messages = c.Next(), messages+uint64(c.Count)
+		}
+	}
+	return gaps, messages, ctx.Err()
+}
+
+// compareWithFile returns the gaps of a file in which the stream has messages, and the number of messages that both have.
+func compareWithFile(q *queue.Queue, id streamfile.ID, gaps []queue.Range) (occupied []queue.Range, shared uint64) {
+	shared = q.MessagesFrom(id.First) - q.MessagesFrom(id.Last+1)
+	for _, gap := range gaps {
+		it, ok := q.After(gap.First - 1)
+		if ok && it.Seq <= gap.Last {
+			occupied, shared = append(occupied, gap), shared-(q.MessagesFrom(gap.First)-q.MessagesFrom(gap.Last+1))
+		}
+	}
+	return occupied, shared
 }
 
 // firstInLog returns the sequence number of a stream's oldest message that is not in a segment, or 0.

@@ -211,3 +211,87 @@ func TestIntactBlocksAreKeptAlthoughTheIndexIsCorrupt(t *testing.T) {
 		})
 	}
 }
+
+// The source's log has lost the removal of two corrupt messages, and the commit of the file that has a gap in their place.
+func TestForcedRecoveryUsesAFileWithAGapThatTheStateLacks(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newStreamCluster(t, func(w *world) { w.limits.Trailing = 1 })
+		c.full.Store(true)
+		c.propose(raiseLevel)
+		c.publish(25)
+		awaitEqual(t, c.ps)
+		p := c.follower()
+		must(t, p.group.snapshot())
+		cutAfter := p.group.raft.LastIndex()
+		c.w.disks[p.id].snapshots.mu.Lock()
+		c.w.disks[p.id].snapshots.broken = errNoRoom
+		c.w.disks[p.id].snapshots.mu.Unlock()
+		c.propose(queue.EncodeCommands(queue.Settle{Queue: theQueue, Kind: queue.Corrupt, Ranges: []queue.Range{{First: 5, Last: 6}}}))
+		c.full.Store(false)
+		c.awaitFiles(2, c.ps...)
+		want := committedSegments(p)
+		if p.group.entries.(*compactingLog).compact() == 0 {
+			t.Fatal("no archived entry could be compacted")
+		}
+		for _, other := range without(c.ps, p) {
+			c.kill(other)
+		}
+		must(t, p.group.entries.DeleteRange(cutAfter+1, p.group.raft.LastIndex()))
+		c.kill(p)
+
+		c.w.replicas = []string{p.id}
+		c.w.live(Life{Number: 1, Heir: p.id}, p)
+		p = awaitLeading(t, []*process{c.w.start(p.id)})
+		time.Sleep(time.Minute)
+		same := func(a, b queue.Segment) bool { return a.Checksum == b.Checksum && a.Messages() == b.Messages() }
+		if got := committedSegments(p); !slices.EqualFunc(got, want, same) {
+			t.Errorf("the stream has the segments %+v, want %+v", got, want)
+		}
+	})
+}
+
+// A file can remain from a segment that a loss has abandoned.
+func TestForcedRecoveryIgnoresAFileWithRemovedMessages(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newStreamCluster(t)
+		c.propose(raiseLevel)
+		c.publish(5)
+		g := c.leader().group
+		w, err := g.host.files.Create(theGroup, theQueue, 1)
+		must(t, err)
+		var buffer queue.StreamBuffer
+		must(t, g.ReadStream(theQueue, 1, &buffer, 1<<20))
+		for i := range buffer.Chunks {
+			must(t, w.Append(&buffer.Chunks[i]))
+		}
+		release := g.streams.keepFiles()
+		defer release()
+		_, err = w.Finish()
+		must(t, err)
+		must(t, w.Close())
+		c.full.Store(true)
+		c.propose(queue.EncodeCommands(queue.Settle{Queue: theQueue, Kind: queue.Corrupt, Ranges: []queue.Range{{First: 5, Last: 6}}}))
+		must(t, g.recommitSegments(t.Context()))
+		if got := committedSegments(c.leader()); len(got) > 0 {
+			t.Errorf("a file with 20 messages was committed for a segment with %d", got[0].Messages())
+		}
+	})
+}
+
+func TestTheReportOfALossDoesNotCountGaps(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newStreamCluster(t)
+		c.propose(raiseLevel)
+		c.publish(5)
+		c.propose(queue.EncodeCommands(queue.Settle{Queue: theQueue, Kind: queue.Corrupt, Ranges: []queue.Range{{First: 5, Last: 8}}}))
+		c.publish(6)
+		c.awaitFiles(1, c.ps...)
+		var line []any
+		c.leader().group.Locked(func(s *queue.State) {
+			line = segmentLoss(s, []queue.LoseSegment{{Queue: theQueue, Number: s.Segments()[0].Number}}).lines[0]
+		})
+		if count := line[slices.Index(line, any("count"))+1]; count != uint64(messagesPerSegment) {
+			t.Errorf("the report is %v, want a count of %d", line, messagesPerSegment)
+		}
+	})
+}

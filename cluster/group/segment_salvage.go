@@ -140,7 +140,8 @@ func segmentLoss(s *queue.State, losses []queue.LoseSegment) lossReport {
 		}
 		settings := s.Queue(c.Queue).Settings()
 		report.commands = append(report.commands, c)
-		report.lines = append(report.lines, append([]any{"vhost", settings.VHost, "queue", settings.Name, "segment", c.Number}, describeRanges(gaps)...))
+		line := []any{"vhost", settings.VHost, "queue", settings.Name, "segment", c.Number}
+		report.lines = append(report.lines, append(line, describeMessages(gaps, segment.Overlap)...))
 	}
 	return report
 }
