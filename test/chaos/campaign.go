@@ -50,7 +50,12 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 	c := &campaign{rec: history.NewRecorder(file)}
 	defer func() { err = errors.Join(err, c.rec.Flush(), file.Close()) }()
 	c.rec.Record(history.Event{Type: history.Start, Detail: cfg.Replay, Name: time.Now().UTC().Format(time.RFC3339Nano)})
-	if c.bed, err = testbed.New(testbed.Config{Nodes: cfg.Nodes, Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, Flags: nodeFlags(cfg.Config), OnExit: c.recordExit}); err != nil {
+	const keptPerMinute = 10 << 20 // about twice what the streams without retention store
+	c.bed, err = testbed.New(testbed.Config{
+		Nodes: cfg.Nodes, Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, Flags: nodeFlags(cfg.Config), OnExit: c.recordExit,
+		ExtraDiskBytes: int64(cfg.Duration/time.Minute) * keptPerMinute,
+	})
+	if err != nil {
 		return err
 	}
 	var hosts []string

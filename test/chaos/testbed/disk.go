@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskBytes is the disk size. It covers several log segments plus the 192 MiB of free space that Warren requires.
+// diskBytes is the base size of a disk. It covers several log segments plus the 192 MiB of free space that Warren requires.
 const diskBytes = 640 << 20
 
 // Requests and flags from linux/fs.h and linux/ext4.h.
@@ -25,6 +25,7 @@ const (
 // Disk is an ext4 file system in a loop-mounted sparse image.
 type Disk struct {
 	image, dir string
+	extraBytes int64
 	// root is a handle to the mount point, open while the disk is mounted. All ioctls use this handle, so they cannot affect another file
 	// system by mistake.
 	root   *os.File
@@ -39,7 +40,7 @@ func (d *Disk) Format() error {
 	if err := errors.Join(d.unmount(), os.RemoveAll(d.image), os.MkdirAll(d.dir, 0o700)); err != nil {
 		return err
 	}
-	if err := errors.Join(os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, diskBytes)); err != nil {
+	if err := errors.Join(os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, diskBytes+d.extraBytes)); err != nil {
 		return err
 	}
 	if err := run("mkfs.ext4", "-q", "-m", "0", "-b", "4096", "-N", "4096", "-J", "size=8", d.image); err != nil {

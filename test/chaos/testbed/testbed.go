@@ -64,6 +64,8 @@ type Config struct {
 	Scratch string   // empty directory to use as a tmpfs mount point
 	Logs    string   // the directory for the nodes' logs
 	Flags   []string // additional flags of every node
+	// ExtraDiskBytes enlarges each disk, for messages that are kept until the end.
+	ExtraDiskBytes int64
 	// OnExit is called when a process exits without having been killed.
 	OnExit func(Exit)
 }
@@ -98,7 +100,7 @@ func New(cfg Config) (*Testbed, error) {
 	for id := 1; id <= size; id++ {
 		base := filepath.Join(cfg.Scratch, nodeName(id))
 		n := &Node{
-			ID: id, Disk: &Disk{image: base + ".img", dir: base}, netns: base + ".net", clusterSize: size, clocks: cluster.ClockOffsets(clocks),
+			ID: id, Disk: &Disk{image: base + ".img", dir: base, extraBytes: cfg.ExtraDiskBytes}, netns: base + ".net", clusterSize: size, clocks: cluster.ClockOffsets(clocks),
 			binary: binary, flags: cfg.Flags, log: filepath.Join(cfg.Logs, nodeName(id)+".log"), onExit: cfg.OnExit,
 		}
 		t.Nodes = append(t.Nodes, n)
