@@ -41,7 +41,7 @@ type segmentWriter struct {
 
 	mu      sync.Mutex
 	results map[uint64]copyResult // of the last attempt for each pending segment, by number
-	changed chan struct{}         // closed when a result is added; nil if nobody waits
+	changed chan struct{}         // closed when a result is added; nil if there are no waiters
 }
 
 type copyResult struct {
