@@ -3,7 +3,6 @@ package amqp10
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
@@ -13,9 +12,6 @@ import (
 // Once the server responds to an end or close frame, the client expects all its operations to have taken effect. The server therefore
 // delays the response by up to CallTimeout while the sessions' publishes and settlements commit. After the timeout, it responds anyway, and
 // this node keeps trying to commit them.
-
-// lastFramesTimeout limits the time for a client to read the final frames of a server-initiated close.
-const lastFramesTimeout = 5 * time.Second
 
 // ending says why a link ends.
 type ending struct {
@@ -172,16 +168,4 @@ func (c *conn) runClosers() {
 		f()
 	}
 	c.closers = nil
-}
-
-// linger waits until the last frames are written. After ctx is done, the wait is limited to lastFramesTimeout.
-func (c *conn) linger(ctx context.Context, written <-chan struct{}) {
-	defer context.AfterFunc(ctx, func() {
-		select {
-		case <-written:
-		case <-time.After(lastFramesTimeout):
-			c.nc.Close()
-		}
-	})()
-	c.nc.DiscardUntil(written)
 }

@@ -75,7 +75,7 @@ func (c *conn) serve(ctx context.Context) {
 	defer c.cancel(nil)
 	defer wait.AfterFunc(ctx, c.Interrupt)() // a late interrupt would close the lingering socket early
 	if written := c.run(ctx); written != nil {
-		c.linger(ctx, written)
+		socket.Linger(ctx, c.nc, written)
 	}
 }
 

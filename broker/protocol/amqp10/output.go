@@ -74,26 +74,6 @@ func (e *encoder) Failed(err error) { e.c.cancel(writeError{err}) }
 
 var emptyFrame = wire10.AppendFrame(nil, 0, nil)
 
-// sendHeartbeats sends heartbeats until stop is called. It ensures that at least one frame is written per interval.
 func (c *conn) sendHeartbeats(interval time.Duration) (stop func()) {
-	if interval == 0 {
-		return func() {}
-	}
-	var mu sync.Mutex
-	var timer *time.Timer
-	mu.Lock()
-	defer mu.Unlock()
-	timer = time.AfterFunc(interval/2, func() {
-		mu.Lock()
-		defer mu.Unlock()
-		if timer != nil && (c.encoder.wrote.Swap(false) || c.writer.Send(output{frame: emptyFrame}, outputBytes)) {
-			timer.Reset(interval / 2)
-		}
-	})
-	return func() {
-		mu.Lock()
-		defer mu.Unlock()
-		timer.Stop()
-		timer = nil
-	}
+	return socket.SendHeartbeats(interval, &c.encoder.wrote, func() bool { return c.writer.Send(output{frame: emptyFrame}, outputBytes) })
 }

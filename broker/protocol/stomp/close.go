@@ -8,11 +8,9 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 )
-
-// lastFramesTimeout limits the time for a client to read the ERROR frame of a server-initiated close.
-const lastFramesTimeout = 5 * time.Second
 
 // refuse ends a connection before login. Its frame argument is nil if the client has not sent a frame.
 func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
@@ -37,7 +35,7 @@ func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 		defer c.nc.BeginPenalty()()
 		defer core.Sleep(ctx, c.server.broker.Config().LoginPenalty)
 	}
-	if err = c.nc.SetWriteDeadline(time.Now().Add(lastFramesTimeout)); err == nil {
+	if err = c.nc.SetWriteDeadline(time.Now().Add(socket.LastFramesTimeout)); err == nil {
 		_, err = c.nc.Write(e.append(nil, c.version))
 	}
 	if err != nil {
@@ -100,16 +98,4 @@ func (c *conn) close(reason error) <-chan struct{} {
 		c.client.Logger().Info("STOMP connection lost", "user", c.client.Info.User, "error", reason)
 	}
 	return c.writer.Close()
-}
-
-// linger waits until the last frames are written. After ctx is done, the wait is limited to lastFramesTimeout.
-func (c *conn) linger(ctx context.Context, written <-chan struct{}) {
-	defer context.AfterFunc(ctx, func() {
-		select {
-		case <-written:
-		case <-time.After(lastFramesTimeout):
-			c.nc.Close()
-		}
-	})()
-	c.nc.DiscardUntil(written)
 }

@@ -78,7 +78,7 @@ func (c *conn) serve(ctx context.Context) {
 	defer wait.AfterFunc(ctx, c.Interrupt)() // a late interrupt would close the lingering socket early
 	written := c.run(ctx)
 	if written != nil {
-		c.linger(ctx, written)
+		socket.Linger(ctx, c.nc, written)
 	}
 }
 

@@ -2,7 +2,6 @@ package stomp
 
 import (
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -86,21 +85,6 @@ func (e *encoder) Failed(err error) { e.c.cancel(&writeError{err}) }
 
 var heartbeat = []byte(frame.Heartbeat)
 
-// sendHeartbeats sends heartbeats until stop is called. It ensures that something is written in every interval.
 func (c *conn) sendHeartbeats(interval time.Duration) (stop func()) {
-	if interval == 0 {
-		return func() {}
-	}
-	var mu sync.Mutex
-	var timer *time.Timer
-	mu.Lock()
-	defer mu.Unlock()
-	timer = time.AfterFunc(interval/2, func() {
-		mu.Lock()
-		defer mu.Unlock()
-		if c.encoder.wrote.Swap(false) || c.writer.Send(output{encoded: heartbeat}, len(heartbeat)) {
-			timer.Reset(interval / 2)
-		}
-	})
-	return func() { timer.Stop() } // a running callback may restart the timer; that is harmless, since it stops once the writer is closed
+	return socket.SendHeartbeats(interval, &c.encoder.wrote, func() bool { return c.writer.Send(output{encoded: heartbeat}, len(heartbeat)) })
 }

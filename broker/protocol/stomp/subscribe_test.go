@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/protocol/socket"
 )
 
 func TestSubscribeReceiptIsSentBeforeTheFirstMessage(t *testing.T) {
@@ -133,7 +134,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 			} else {
 				began := time.Now()
 				r.stop()
-				if time.Since(began) > 2*lastFramesTimeout {
+				if time.Since(began) > 2*socket.LastFramesTimeout {
 					t.Errorf("the shutdown took %v of virtual time", time.Since(began))
 				}
 			}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/internal/inflight"
@@ -14,9 +13,6 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/topology"
 )
-
-// lastFramesTimeout limits the time for a client to read the last frames of a connection that the server ends.
-const lastFramesTimeout = 5 * time.Second
 
 // errClosed is the reason for ending a connection at the client's request.
 var errClosed = errors.New("the client has closed the connection")
@@ -67,7 +63,7 @@ func (c *conn) serve(ctx context.Context) {
 		defer c.nc.BeginPenalty()()
 		defer core.Sleep(ctx, c.server.broker.Config().LoginPenalty)
 	}
-	c.linger(ctx, written)
+	socket.Linger(ctx, c.nc, written)
 }
 
 // run serves the connection until the client is removed from the broker, and returns the reason.
@@ -180,18 +176,6 @@ func (c *conn) reportEnd(reason error) {
 	default:
 		c.client.Logger().Info("stream connection ended", "user", c.client.Info.User, "reason", reason)
 	}
-}
-
-// linger waits until the last frames are written. After ctx is done, the wait is limited to lastFramesTimeout.
-func (c *conn) linger(ctx context.Context, written <-chan struct{}) {
-	defer context.AfterFunc(ctx, func() {
-		select {
-		case <-written:
-		case <-time.After(lastFramesTimeout):
-			c.nc.Close()
-		}
-	})()
-	c.nc.DiscardUntil(written)
 }
 
 // Attend drops the streams that were deleted, that have failed, or that the client may no longer use.

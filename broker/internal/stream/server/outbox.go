@@ -1,7 +1,6 @@
 package server
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -62,22 +61,6 @@ func (o *outbox) Written(items []output) {
 
 func (o *outbox) Failed(err error) { o.failed(err) }
 
-// sendHeartbeats ensures that something is written in every interval, until stop is called. It does not depend on the connection's
-// goroutine, which an alarm can block.
 func (o *outbox) sendHeartbeats(interval time.Duration) (stop func()) {
-	if interval == 0 {
-		return func() {}
-	}
-	var mu sync.Mutex
-	var timer *time.Timer
-	mu.Lock()
-	defer mu.Unlock()
-	timer = time.AfterFunc(interval/2, func() {
-		mu.Lock()
-		defer mu.Unlock()
-		if o.wrote.Swap(false) || o.send(0, new(frame.Heartbeat)) {
-			timer.Reset(interval / 2)
-		}
-	})
-	return func() { timer.Stop() } // a running callback may restart the timer, but only until the writer is closed
+	return socket.SendHeartbeats(interval, &o.wrote, func() bool { return o.send(0, new(frame.Heartbeat)) })
 }

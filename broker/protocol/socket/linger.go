@@ -1,0 +1,23 @@
+package socket
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/listener"
+)
+
+// LastFramesTimeout limits the time for a client to read the last frames of a connection that the server ends.
+const LastFramesTimeout = 5 * time.Second
+
+// Linger discards the client's input until written is closed; see Writer.Close. After ctx is done, the wait is limited to LastFramesTimeout.
+func Linger(ctx context.Context, nc *listener.Conn, written <-chan struct{}) {
+	defer context.AfterFunc(ctx, func() {
+		select {
+		case <-written:
+		case <-time.After(LastFramesTimeout):
+			nc.Close()
+		}
+	})()
+	nc.DiscardUntil(written)
+}
