@@ -158,7 +158,7 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 			requests = a.appendProgress(requests)
 		}
 		periodic = false
-		for _, r := range requests {
+		for _, r := range a.pingIfExpired(link, requests) {
 			if link.send(r) != nil {
 				return
 			}

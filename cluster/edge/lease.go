@@ -35,6 +35,21 @@ func (a *attachment) renewLease(link *consumeLink) []leader.Request {
 	return []leader.Request{leader.Ping{}}
 }
 
+// pingIfExpired puts a Ping before requests if a remote link's lease has expired and no ping is unanswered. Otherwise the
+// deliveries that the requests cause would be flagged as redelivered until the next periodic ping.
+func (a *attachment) pingIfExpired(link *consumeLink, requests []leader.Request) []leader.Request {
+	if len(requests) == 0 || link.lease.Leading != nil || !link.lease.Expired(time.Now()) {
+		return requests
+	}
+	a.mu.Lock()
+	unanswered := len(link.pings) > 0
+	a.mu.Unlock()
+	if unanswered {
+		return requests
+	}
+	return append(a.renewLease(link), requests...)
+}
+
 // pong handles the response to the oldest unanswered ping. The caller holds the attachment's mu.
 func (l *consumeLink) pong(p leader.Pong) {
 	if len(l.pings) == 0 {

@@ -67,6 +67,31 @@ func TestDeliveryLeaseIsRenewedUntilTheLeaderIsDeposed(t *testing.T) {
 	}
 }
 
+// The delivery lease expires while the leader has no Raft lease. A consumer that starts after the leader has recovered, but before
+// the next periodic ping, must not get its messages flagged as redelivered.
+func TestRequestRenewsAnExpiredLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, log, e := leaseRig(t, true)
+		if _, _, err := e.Get(t.Context(), rigQueue, false); err != nil { // opens the link
+			t.Fatal(err)
+		}
+		r.publish("1")
+		synctest.Wait()
+		log.deposed.Store(true)
+		time.Sleep(4*leader.PingInterval + leader.PingInterval/2)
+		log.deposed.Store(false)
+		h := &hold{}
+		if _, err := e.Subscribe(t.Context(), rigQueue, leader.Consumer{Messages: 1, Bytes: 1 << 20}, h); err != nil {
+			t.Fatal(err)
+		}
+		deliveries := h.take()
+		wantBodies(t, "deliveries", deliveries, "1")
+		if deliveries[0].Lease.Expired(time.Now()) {
+			t.Error("the first delivery has an expired lease")
+		}
+	})
+}
+
 // A no-ack delivery is settled before it is sent, so no other consumer can get it.
 func TestNoAckDeliveriesNeedNoLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
