@@ -303,9 +303,48 @@ func (w *world) start(id string, initial ...string) *process {
 	})
 	w.check(err)
 	p.log = shared
+	p.host, err = NewHost(p.hostConfig(transports, quiet))
+	w.check(err)
+	if w.repairs && !slices.Contains(w.older, id) {
+		p.host.cfg.Conn = conns.Conn
+		p.host.Register(server)
+	}
+	l, err := w.listen(id)
+	w.check(err)
+
+	rest, restDone := background(
+		func(ctx context.Context) error { return shared.Run(ctx) },
+		func(ctx context.Context) error {
+			if err := server.Run(ctx, l); err != nil && !p.killed.Load() {
+				w.t.Errorf("server: %v", err)
+			}
+			return nil
+		}, conns.Run, transports.Run)
+	if err := p.host.Ensure(theGroup, initial); !errors.Is(err, errAwaitsCopy) {
+		w.check(err)
+	}
+	hosts, hostsDone := background(func(ctx context.Context) error {
+		err := p.host.Run(ctx)
+		p.ended.Store(&err)
+		return nil
+	})
+	p.group, _ = p.host.Group(theGroup)
+	p.stopHosts = sync.OnceFunc(func() { hosts(); hostsDone() })
+	p.stopRest = sync.OnceFunc(func() {
+		rest()
+		restDone()
+		shared.Close()
+	})
+	w.t.Cleanup(p.stop)
+	return p
+}
+
+// hostConfig connects the host to the node's disk and to the settings of the test.
+func (p *process) hostConfig(transports *peer.Transports, logger *slog.Logger) Config {
+	w, id, d, shared := p.w, p.id, p.w.disks[p.id], p.log
 	streams := w.streams
 	streams.FS, streams.Dir = d.fs, "streams"
-	p.host, err = NewHost(Config{
+	return Config{
 		Self: id,
 		Entries: func(g uint64) (Entries, error) {
 			if w.sockets {
@@ -368,41 +407,8 @@ func (w *world) start(id string, initial ...string) *process {
 			defer w.mu.Unlock()
 			return slices.Contains(w.ineligible, id)
 		},
-		Logger: quiet,
-	})
-	w.check(err)
-	if w.repairs && !slices.Contains(w.older, id) {
-		p.host.cfg.Conn = conns.Conn
-		p.host.Register(server)
+		Logger: logger,
 	}
-	l, err := w.listen(id)
-	w.check(err)
-
-	rest, restDone := background(
-		func(ctx context.Context) error { return shared.Run(ctx) },
-		func(ctx context.Context) error {
-			if err := server.Run(ctx, l); err != nil && !p.killed.Load() {
-				w.t.Errorf("server: %v", err)
-			}
-			return nil
-		}, conns.Run, transports.Run)
-	if err := p.host.Ensure(theGroup, initial); !errors.Is(err, errAwaitsCopy) {
-		w.check(err)
-	}
-	hosts, hostsDone := background(func(ctx context.Context) error {
-		err := p.host.Run(ctx)
-		p.ended.Store(&err)
-		return nil
-	})
-	p.group, _ = p.host.Group(theGroup)
-	p.stopHosts = sync.OnceFunc(func() { hosts(); hostsDone() })
-	p.stopRest = sync.OnceFunc(func() {
-		rest()
-		restDone()
-		shared.Close()
-	})
-	w.t.Cleanup(p.stop)
-	return p
 }
 
 func background(runs ...func(context.Context) error) (stop, wait func()) {
