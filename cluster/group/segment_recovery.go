@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
@@ -16,8 +17,8 @@ import (
 // keyOrphansKept is the stable store key for the last recovery epoch in which the replica has set its unlisted files aside.
 var keyOrphansKept = []byte("OrphansKept")
 
-// recommitSegments commits each intact file that holds the oldest runs of a stream. The replica must be the only voter, so that its file is
-// on a majority.
+// recommitSegments commits each intact file that holds the oldest remaining runs of a stream. The replica must be the only voter, so that
+// its file is on a majority.
 func (g *Group) recommitSegments(ctx context.Context) error {
 	if g.host.files == nil {
 		return nil
@@ -26,13 +27,18 @@ func (g *Group) recommitSegments(ctx context.Context) error {
 	slices.SortFunc(files, func(a, b streamfile.ID) int {
 		return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last))
 	})
+	bodiless := sync.OnceValues(func() ([]queue.Command, error) { return g.fsm.settleBodiless(ctx) })
 	for _, id := range files {
-		next := false
-		g.Locked(func(s *queue.State) {
-			q := s.Queue(id.Queue)
-			next = q != nil && s.Level() >= level.Fourth && firstInLog(q) == id.First
-		})
-		if !next {
+		if first := g.nextToArchive(id.Queue); first != 0 && first < id.First {
+			commands, err := bodiless()
+			if err == nil {
+				err = g.settleWithin(ctx, commands, id.Queue, queue.Range{First: first, Last: id.First - 1})
+			}
+			if err != nil {
+				return err
+			}
+		}
+		if g.nextToArchive(id.Queue) != id.First {
 			continue
 		}
 		err := g.host.files.Verify(id, func(int) error { return ctx.Err() })
@@ -41,6 +47,40 @@ func (g *Group) recommitSegments(ctx context.Context) error {
 		}
 		if err != nil && !isDamage(err) {
 			return err
+		}
+	}
+	return nil
+}
+
+// nextToArchive returns the sequence number at which a stream's next segment would begin, or 0 if it cannot have one.
+func (g *Group) nextToArchive(stream queue.ID) (seq uint64) {
+	g.Locked(func(s *queue.State) {
+		if q := s.Queue(stream); q != nil && s.Level() >= level.Fourth {
+			seq = firstInLog(q)
+		}
+	})
+	return seq
+}
+
+// settleWithin applies the part of the commands of settleBodiless that concerns one range of a stream. If the recovery has lost a Purge,
+// the purged messages would otherwise keep all later files from being committed.
+func (g *Group) settleWithin(ctx context.Context, commands []queue.Command, stream queue.ID, within queue.Range) error {
+	for _, command := range commands {
+		settle, ok := command.(queue.Settle)
+		if !ok || settle.Queue != stream {
+			continue
+		}
+		var ranges []queue.Range
+		for _, r := range settle.Ranges {
+			if r.First <= within.Last && r.Last >= within.First {
+				ranges = append(ranges, queue.Range{First: max(r.First, within.First), Last: min(r.Last, within.Last)})
+			}
+		}
+		if len(ranges) > 0 {
+			g.logger.Warn("completing recovery: removing stream messages that are neither in the log nor in a usable segment file",
+				"queue", stream, "first_offset", ranges[0].First-1, "last_offset", ranges[len(ranges)-1].Last-1)
+			settle.Ranges = ranges
+			return g.proposeAndWait(ctx, settle)
 		}
 	}
 	return nil

@@ -10,38 +10,53 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
+// snapshotBeforeArchiving starts a cluster whose disks are too full for segment files, and publishes more than two segments. The follower
+// p then takes its last snapshot, which ends at the returned index.
+func snapshotBeforeArchiving(t *testing.T) (c *streamCluster, p *process, index uint64) {
+	t.Helper()
+	c = newStreamCluster(t, func(w *world) { w.limits.Trailing = 1 })
+	c.full.Store(true)
+	c.propose(raiseLevel)
+	c.publish(25)
+	awaitEqual(t, c.ps)
+	p = c.follower()
+	must(t, p.group.snapshot())
+	index = p.group.raft.LastIndex()
+	c.w.disks[p.id].snapshots.mu.Lock()
+	c.w.disks[p.id].snapshots.broken = errNoRoom
+	c.w.disks[p.id].snapshots.mu.Unlock()
+	return c, p, index
+}
+
+// recoverWithShortLog compacts the log of p, drops its entries after cutAfter, and force-recovers the group from p.
+func (c *streamCluster) recoverWithShortLog(t *testing.T, p *process, cutAfter uint64) *process {
+	t.Helper()
+	if p.group.entries.(*compactingLog).compact() == 0 {
+		t.Fatal("no archived entry could be compacted")
+	}
+	for _, other := range without(c.ps, p) {
+		c.kill(other)
+	}
+	must(t, p.group.entries.DeleteRange(cutAfter+1, p.group.raft.LastIndex()))
+	c.kill(p)
+
+	c.w.replicas = []string{p.id}
+	c.w.live(Life{Number: 1, Heir: p.id}, p)
+	p = awaitLeading(t, []*process{c.w.start(p.id)})
+	time.Sleep(time.Minute)
+	return p
+}
+
 // The source's snapshot lists runs whose bodies are compacted, and its log has lost the commits of their segments. It has also lost the
 // second half of the third file's messages, so the state cannot list that file.
 func TestForcedRecoveryUsesOrKeepsTheFilesOfLostCommits(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := newStreamCluster(t, func(w *world) { w.limits.Trailing = 1 })
-		c.full.Store(true)
-		c.propose(raiseLevel)
-		c.publish(25)
-		awaitEqual(t, c.ps)
-		p := c.follower()
-		must(t, p.group.snapshot())
-		cutAfter := p.group.raft.LastIndex()
-		c.w.disks[p.id].snapshots.mu.Lock()
-		c.w.disks[p.id].snapshots.broken = errNoRoom
-		c.w.disks[p.id].snapshots.mu.Unlock()
+		c, p, cutAfter := snapshotBeforeArchiving(t)
 		c.full.Store(false)
 		c.publish(10)
 		c.awaitFiles(3, c.ps...)
 		third := fileOf(p, 2)
-		if p.group.entries.(*compactingLog).compact() == 0 {
-			t.Fatal("no archived entry could be compacted")
-		}
-		for _, other := range without(c.ps, p) {
-			c.kill(other)
-		}
-		must(t, p.group.entries.DeleteRange(cutAfter+1, p.group.raft.LastIndex()))
-		c.kill(p)
-
-		c.w.replicas = []string{p.id}
-		c.w.live(Life{Number: 1, Heir: p.id}, p)
-		p = awaitLeading(t, []*process{c.w.start(p.id)})
-		time.Sleep(time.Minute)
+		p = c.recoverWithShortLog(t, p, cutAfter)
 		if got := bodies(t, p); len(got) < 2*messagesPerSegment || got[2*messagesPerSegment-1] != 2*messagesPerSegment {
 			t.Errorf("the stream has the messages %v, want those of the first two files", got)
 		}
@@ -49,6 +64,26 @@ func TestForcedRecoveryUsesOrKeepsTheFilesOfLostCommits(t *testing.T) {
 		time.Sleep(time.Minute)
 		if got, want := c.filesOn(p), []string{third.String() + ".orphan"}; !slices.Equal(got, want) {
 			t.Errorf("after retention, the node has %v, want %v", got, want)
+		}
+	})
+}
+
+// The source's log has also lost the purge of the first segment, whose file is already deleted.
+func TestForcedRecoveryUsesTheFilesAfterALostPurge(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, p, cutAfter := snapshotBeforeArchiving(t)
+		c.full.Store(false)
+		c.awaitFiles(2, c.ps...)
+		c.purge(messagesPerSegment)
+		c.awaitFiles(1, c.ps...)
+		must(t, c.w.disks[p.id].fs.SyncDir("streams")) // or the power cut would undo the deletion
+		want, names := bodies(t, p), c.filesOn(p)
+		p = c.recoverWithShortLog(t, p, cutAfter)
+		if got := bodies(t, p); !slices.Equal(got, want) {
+			t.Errorf("the stream has the messages %v, want %v", got, want)
+		}
+		if got := c.filesOn(p); !slices.Equal(got, names) {
+			t.Errorf("the node has %v, want %v", got, names)
 		}
 	})
 }
@@ -215,34 +250,12 @@ func TestIntactBlocksAreKeptAlthoughTheIndexIsCorrupt(t *testing.T) {
 // The source's log has lost the removal of two corrupt messages, and the commit of the file that has a gap in their place.
 func TestForcedRecoveryUsesAFileWithAGapThatTheStateLacks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := newStreamCluster(t, func(w *world) { w.limits.Trailing = 1 })
-		c.full.Store(true)
-		c.propose(raiseLevel)
-		c.publish(25)
-		awaitEqual(t, c.ps)
-		p := c.follower()
-		must(t, p.group.snapshot())
-		cutAfter := p.group.raft.LastIndex()
-		c.w.disks[p.id].snapshots.mu.Lock()
-		c.w.disks[p.id].snapshots.broken = errNoRoom
-		c.w.disks[p.id].snapshots.mu.Unlock()
+		c, p, cutAfter := snapshotBeforeArchiving(t)
 		c.propose(queue.EncodeCommands(queue.Settle{Queue: theQueue, Kind: queue.Corrupt, Ranges: []queue.Range{{First: 5, Last: 6}}}))
 		c.full.Store(false)
 		c.awaitFiles(2, c.ps...)
 		want := committedSegments(p)
-		if p.group.entries.(*compactingLog).compact() == 0 {
-			t.Fatal("no archived entry could be compacted")
-		}
-		for _, other := range without(c.ps, p) {
-			c.kill(other)
-		}
-		must(t, p.group.entries.DeleteRange(cutAfter+1, p.group.raft.LastIndex()))
-		c.kill(p)
-
-		c.w.replicas = []string{p.id}
-		c.w.live(Life{Number: 1, Heir: p.id}, p)
-		p = awaitLeading(t, []*process{c.w.start(p.id)})
-		time.Sleep(time.Minute)
+		p = c.recoverWithShortLog(t, p, cutAfter)
 		same := func(a, b queue.Segment) bool { return a.Checksum == b.Checksum && a.Messages() == b.Messages() }
 		if got := committedSegments(p); !slices.EqualFunc(got, want, same) {
 			t.Errorf("the stream has the segments %+v, want %+v", got, want)
