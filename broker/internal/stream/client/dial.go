@@ -58,7 +58,7 @@ func (c *Conn) handshake(ctx context.Context, cfg Config) error {
 	properties := map[string]string{"product": "Warren", "connection_name": cfg.Name}
 	peer, err := call[*frame.PeerPropertiesResponse](ctx, c, &frame.PeerProperties{Properties: properties})
 	if err != nil {
-		return fmt.Errorf("no stream protocol handshake (%w); check the port, and whether it needs rabbitmq-stream or rabbitmq-stream+tls", err)
+		return firstRequestError(err)
 	}
 	if err := cmp.Or(refusal(frame.KeyPeerProperties, peer.Code), c.authenticate(ctx, login)); err != nil {
 		return err
@@ -79,6 +79,17 @@ func (c *Conn) handshake(ctx context.Context, cfg Config) error {
 	c.silenceMax = max(c.silenceMax, 3*heartbeat)
 	go c.sendHeartbeats(heartbeat / 2)
 	return nil
+}
+
+// firstRequestError explains the failure of a connection's first request, which includes the TLS handshake.
+func firstRequestError(err error) error {
+	if invalid, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return fmt.Errorf("TLS handshake failed: %w", invalid)
+	}
+	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" { // crypto/tls has no type for a received alert
+		return fmt.Errorf("TLS handshake failed: %w; check the client certificate and the broker's log", alert)
+	}
+	return fmt.Errorf("no stream protocol handshake (%w); check the port, and whether it needs rabbitmq-stream or rabbitmq-stream+tls", err)
 }
 
 // authenticate uses the first mechanism of the URI that the broker offers. The default is PLAIN.
@@ -157,7 +168,7 @@ func DialStream(ctx context.Context, cfg Config, stream string, role Role) (*Con
 	}
 	for range balancerAttempts {
 		if c, err = Dial(ctx, cfg); err != nil {
-			return nil, err
+			return nil, errors.Join(append(failures, err)...)
 		}
 		if slices.Contains(nodes, c.advertised) {
 			return c, nil
