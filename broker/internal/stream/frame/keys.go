@@ -79,60 +79,49 @@ func newCommand(key Key, version uint16) Command {
 		return &Deliver{Version: version}
 	case version != 1:
 		return nil
+	case key&ResponseBit != 0:
+		return newResponse(key &^ ResponseBit)
 	}
+	return newRequest(key)
+}
+
+// newRequest returns an empty request or one-way command of version 1, or nil if the key is unknown.
+func newRequest(key Key) Command {
 	switch key {
 	case KeyPeerProperties:
 		return new(PeerProperties)
-	case KeyPeerProperties | ResponseBit:
-		return new(PeerPropertiesResponse)
 	case KeySaslHandshake:
 		return new(SaslHandshake)
-	case KeySaslHandshake | ResponseBit:
-		return new(SaslHandshakeResponse)
 	case KeySaslAuthenticate:
 		return new(SaslAuthenticate)
-	case KeySaslAuthenticate | ResponseBit:
-		return new(SaslAuthenticateResponse)
-	case KeyTune, KeyTune | ResponseBit:
+	case KeyTune:
 		return new(Tune)
 	case KeyOpen:
 		return new(Open)
-	case KeyOpen | ResponseBit:
-		return new(OpenResponse)
 	case KeyClose:
 		return new(Close)
 	case KeyHeartbeat:
 		return new(Heartbeat)
 	case KeyExchangeCommandVersions:
 		return new(ExchangeCommandVersions)
-	case KeyExchangeCommandVersions | ResponseBit:
-		return new(ExchangeCommandVersionsResponse)
 	case KeyCreate:
 		return new(Create)
 	case KeyDelete:
 		return new(Delete)
 	case KeyMetadata:
 		return new(Metadata)
-	case KeyMetadata | ResponseBit:
-		return new(MetadataResponse)
 	case KeyMetadataUpdate:
 		return new(MetadataUpdate)
 	case KeyStreamStats:
 		return new(StreamStats)
-	case KeyStreamStats | ResponseBit:
-		return new(StreamStatsResponse)
 	case KeyCreateSuperStream:
 		return new(CreateSuperStream)
 	case KeyDeleteSuperStream:
 		return new(DeleteSuperStream)
 	case KeyRoute:
 		return new(Route)
-	case KeyRoute | ResponseBit:
-		return new(RouteResponse)
 	case KeyPartitions:
 		return new(Partitions)
-	case KeyPartitions | ResponseBit:
-		return new(PartitionsResponse)
 	case KeyDeclarePublisher:
 		return new(DeclarePublisher)
 	case KeyDeletePublisher:
@@ -143,32 +132,57 @@ func newCommand(key Key, version uint16) Command {
 		return new(PublishError)
 	case KeyQueryPublisherSequence:
 		return new(QueryPublisherSequence)
-	case KeyQueryPublisherSequence | ResponseBit:
-		return new(QueryPublisherSequenceResponse)
 	case KeySubscribe:
 		return new(Subscribe)
 	case KeyUnsubscribe:
 		return new(Unsubscribe)
 	case KeyCredit:
 		return new(Credit)
-	case KeyCredit | ResponseBit:
-		return new(CreditResponse)
 	case KeyStoreOffset:
 		return new(StoreOffset)
 	case KeyQueryOffset:
 		return new(QueryOffset)
-	case KeyQueryOffset | ResponseBit:
-		return new(QueryOffsetResponse)
 	case KeyConsumerUpdate:
 		return new(ConsumerUpdate)
-	case KeyConsumerUpdate | ResponseBit:
-		return new(ConsumerUpdateResponse)
 	case KeyResolveOffsetSpec:
 		return new(ResolveOffsetSpec)
-	case KeyResolveOffsetSpec | ResponseBit:
-		return new(ResolveOffsetSpecResponse)
 	}
-	switch request := key ^ ResponseBit; request {
+	return nil
+}
+
+// newResponse returns an empty response to a request, or nil if the request has none.
+func newResponse(request Key) Command {
+	switch request {
+	case KeyPeerProperties:
+		return new(PeerPropertiesResponse)
+	case KeySaslHandshake:
+		return new(SaslHandshakeResponse)
+	case KeySaslAuthenticate:
+		return new(SaslAuthenticateResponse)
+	case KeyTune:
+		return new(Tune)
+	case KeyOpen:
+		return new(OpenResponse)
+	case KeyExchangeCommandVersions:
+		return new(ExchangeCommandVersionsResponse)
+	case KeyMetadata:
+		return new(MetadataResponse)
+	case KeyStreamStats:
+		return new(StreamStatsResponse)
+	case KeyRoute:
+		return new(RouteResponse)
+	case KeyPartitions:
+		return new(PartitionsResponse)
+	case KeyQueryPublisherSequence:
+		return new(QueryPublisherSequenceResponse)
+	case KeyCredit:
+		return new(CreditResponse)
+	case KeyQueryOffset:
+		return new(QueryOffsetResponse)
+	case KeyConsumerUpdate:
+		return new(ConsumerUpdateResponse)
+	case KeyResolveOffsetSpec:
+		return new(ResolveOffsetSpecResponse)
 	case KeyDeclarePublisher, KeyDeletePublisher, KeySubscribe, KeyUnsubscribe, KeyCreate, KeyDelete, KeyClose, KeyCreateSuperStream, KeyDeleteSuperStream:
 		return &Response{To: request}
 	}
