@@ -27,18 +27,7 @@ func (s *Server) wire() error {
 	rules := cfg.Core
 	rules.Definitions, rules.ReviseQueues, rules.CallTimeout, rules.Logger = cfg.Definitions, cfg.ReviseQueues, cfg.Timeout, cfg.Logger
 
-	s.gate = &api.Gate{
-		Defs: defs, MetadataLoaded: func() bool { return cfg.Health().MetadataReady }, AwaitDeletions: cfg.AwaitDeletions,
-		LoginPassword: cfg.Authenticator.LoginPassword, Penalty: cfg.Penalty,
-		TokensOnly: cfg.Restrictions.Passwords, Counters: cfg.Attempts, FindUser: cfg.Access.User,
-		ResolveNode: func(name string) string { return resolveNode(cfg.Nodes.Names(), name) },
-		Logger:      cfg.Logger,
-	}
-	counts := new(stats.Admission)
-	if cfg.Core.Stats != nil {
-		counts = &cfg.Core.Stats.Admissions.HTTP
-	}
-	s.gate.Admission = admission.NewWindow(s.gate.CatchUp, counts)
+	s.gate = newGate(cfg, defs)
 	s.audit = &auditlog.Log{
 		Defs: defs, Peers: peers, Nodes: cfg.Nodes, Logger: cfg.Logger,
 		ClientLogger: cfg.Logger.With("category", "definitions"),
@@ -66,23 +55,16 @@ func (s *Server) wire() error {
 		defs: defs, audit: s.audit, peers: peers, placeOf: cfg.Queues.Place, timeout: cfg.Timeout,
 		operations: operations, clients: clients,
 	}
-	s.nodeAPI = &nodeAPI{audit: s.audit, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, settings: cfg.Settings}
-	s.queueGroups = &groupAPI{defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas, health: cfg.Health, mqtt: cfg.MQTT.Store}
-	s.rebalancer = &rebalanceAPI{
-		defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas,
-		balancer: cfg.Balancer, local: cfg.Local, timeout: cfg.Timeout, queueGroups: s.queueGroups,
-	}
+	s.wireCluster(defs, peers)
 	s.vhosts = &vhostAPI{
 		defs: defs, audit: s.audit, peers: peers, access: cfg.Access, nodes: cfg.Nodes,
 		firehose: cfg.Firehose, clients: clients,
 	}
-	s.stuck = &stuckAPI{defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups, now: cfg.Core.Clock.Now}
 	s.finder = newFinder(cfg, defs, peers)
 	s.login = &loginAPI{
 		loginPassword: cfg.Authenticator.LoginPassword, methods: cfg.Login,
 		tokensOnly: cfg.Restrictions.Passwords, sessionTimeout: cfg.SessionTimeout, gate: s.gate,
 	}
-	attacher, _ := cfg.Dialer.(messages.Attacher) // optional
 
 	return s.gate.Register(slices.Concat(
 		s.audit.Routes(),
@@ -98,15 +80,7 @@ func (s *Server) wire() error {
 		globals.Routes(),
 		s.links.Routes(),
 		(&bindings.API{Defs: defs, Operations: operations}).Routes(),
-		(&messages.Client{Defs: defs, Dial: cfg.Dialer.Open, MaxBodyBytes: cfg.MaxBodyBytes, Memory: cfg.Core.Memory}).Routes(),
-		(&messages.Tunnel{Defs: defs, Attacher: attacher}).Routes(),
-		(&messages.Browser{Defs: defs, Audit: s.audit, Store: cfg.Messages, Now: cfg.Core.Clock.Now, Memory: cfg.Core.Memory}).Routes(),
-		messages.NewRouteExplainer(defs).Routes(),
-		s.finder.Routes(),
-		(&mqtt.API{
-			Defs: defs, Audit: s.audit, Store: cfg.MQTT.Store, Exchange: cfg.MQTT.Exchange,
-			RoutingKey: cfg.MQTT.RoutingKey, Flows: cfg.MQTT.Flows, Now: cfg.Core.Clock.Now, Memory: cfg.Core.Memory,
-		}).Routes(),
+		s.messageRoutes(defs),
 		exporter.Routes(),
 		s.importer.Routes(),
 		(&transfer.Restore{Defs: defs, Audit: s.audit, Restore: cfg.Restore, Timeout: cfg.Timeout, Importer: s.importer}).Routes(),
@@ -119,17 +93,7 @@ func (s *Server) wire() error {
 		}).routes(),
 		s.queues.routes(),
 		(&exchangeAPI{defs: defs, peers: peers, operations: operations, queues: s.queues}).routes(),
-		s.nodeAPI.routes(),
-		s.queueGroups.routes(),
-		(&replicaAPI{
-			defs: defs, audit: s.audit, placeOf: cfg.Queues.Place, nodes: cfg.Nodes, replicas: cfg.Replicas,
-			closed: cfg.Restrictions.replicas(),
-		}).routes(),
-		s.rebalancer.routes(),
-		(&healthAPI{
-			defs: defs, placeOf: cfg.Queues.Place, nodes: cfg.Nodes, health: cfg.Health, nodeAPI: s.nodeAPI,
-			queueGroups: s.queueGroups,
-		}).routes(),
+		s.clusterRoutes(defs),
 		s.vhosts.routes(),
 		(&overviewAPI{
 			defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer,
@@ -141,4 +105,67 @@ func (s *Server) wire() error {
 		s.login.routes(),
 		(&documentAPI{version: cfg.Version, gate: s.gate}).routes(),
 	))
+}
+
+func newGate(cfg *Config, defs api.Catalog) *api.Gate {
+	gate := &api.Gate{
+		Defs: defs, MetadataLoaded: func() bool { return cfg.Health().MetadataReady }, AwaitDeletions: cfg.AwaitDeletions,
+		LoginPassword: cfg.Authenticator.LoginPassword, Penalty: cfg.Penalty,
+		TokensOnly: cfg.Restrictions.Passwords, Counters: cfg.Attempts, FindUser: cfg.Access.User,
+		ResolveNode: func(name string) string { return resolveNode(cfg.Nodes.Names(), name) },
+		Logger:      cfg.Logger,
+	}
+	counts := new(stats.Admission)
+	if cfg.Core.Stats != nil {
+		counts = &cfg.Core.Stats.Admissions.HTTP
+	}
+	gate.Admission = admission.NewWindow(gate.CatchUp, counts)
+	return gate
+}
+
+// wireCluster creates the resources for nodes and queue groups.
+func (s *Server) wireCluster(defs api.Catalog, peers nodequery.Client) {
+	cfg := &s.cfg
+	s.nodeAPI = &nodeAPI{audit: s.audit, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, settings: cfg.Settings}
+	s.queueGroups = &groupAPI{defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas, health: cfg.Health, mqtt: cfg.MQTT.Store}
+	s.rebalancer = &rebalanceAPI{
+		defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas,
+		balancer: cfg.Balancer, local: cfg.Local, timeout: cfg.Timeout, queueGroups: s.queueGroups,
+	}
+	s.stuck = &stuckAPI{defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups, now: cfg.Core.Clock.Now}
+}
+
+// clusterRoutes returns the routes for nodes, queue groups, replicas and health checks.
+func (s *Server) clusterRoutes(defs api.Catalog) []api.Route {
+	cfg := &s.cfg
+	return slices.Concat(
+		s.nodeAPI.routes(),
+		s.queueGroups.routes(),
+		(&replicaAPI{
+			defs: defs, audit: s.audit, placeOf: cfg.Queues.Place, nodes: cfg.Nodes, replicas: cfg.Replicas,
+			closed: cfg.Restrictions.replicas(),
+		}).routes(),
+		s.rebalancer.routes(),
+		(&healthAPI{
+			defs: defs, placeOf: cfg.Queues.Place, nodes: cfg.Nodes, health: cfg.Health, nodeAPI: s.nodeAPI,
+			queueGroups: s.queueGroups,
+		}).routes(),
+	)
+}
+
+// messageRoutes returns the routes that publish, read and find messages, including those of MQTT.
+func (s *Server) messageRoutes(defs api.Catalog) []api.Route {
+	cfg := &s.cfg
+	attacher, _ := cfg.Dialer.(messages.Attacher) // optional
+	return slices.Concat(
+		(&messages.Client{Defs: defs, Dial: cfg.Dialer.Open, MaxBodyBytes: cfg.MaxBodyBytes, Memory: cfg.Core.Memory}).Routes(),
+		(&messages.Tunnel{Defs: defs, Attacher: attacher}).Routes(),
+		(&messages.Browser{Defs: defs, Audit: s.audit, Store: cfg.Messages, Now: cfg.Core.Clock.Now, Memory: cfg.Core.Memory}).Routes(),
+		messages.NewRouteExplainer(defs).Routes(),
+		s.finder.Routes(),
+		(&mqtt.API{
+			Defs: defs, Audit: s.audit, Store: cfg.MQTT.Store, Exchange: cfg.MQTT.Exchange,
+			RoutingKey: cfg.MQTT.RoutingKey, Flows: cfg.MQTT.Flows, Now: cfg.Core.Clock.Now, Memory: cfg.Core.Memory,
+		}).Routes(),
+	)
 }
