@@ -10,7 +10,6 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
-	"github.com/pierrec/lz4/v4"
 )
 
 // The codecs of a sub-batch, with their numbers in the protocol.
@@ -32,19 +31,14 @@ const (
 
 var errOutputSize = errors.New("the data does not decompress to the declared size")
 
-// decoders holds one decoder of each codec, created on first use. Each keeps at most a few hundred KiB between calls. The LZ4 decoder also
-// borrows two blocks of at most 8 MiB during a call.
+// decoders holds one decoder of each codec that needs one, created on first use. Each keeps at most a few hundred KiB between calls.
 type decoders struct {
 	source bytes.Reader
 	gzip   *gzip.Reader
 	snappy *s2.Reader
-	lz4    *lz4.Reader
 	zstd   *zstd.Decoder
 	probe  [1]byte
 }
-
-// lz4Turns limits the concurrent LZ4 decoders. A tiny frame can demand the largest blocks, and those are outside the memory budget.
-var lz4Turns = make(chan struct{}, 4)
 
 // idleDecoders holds no more decoders than were in use at one time, and the garbage collector empties it.
 var idleDecoders = sync.Pool{New: func() any { return new(decoders) }}
@@ -81,14 +75,7 @@ func (d *decoders) decompress(dst, data []byte, codec uint8) error {
 		d.snappy.Reset(&d.source)
 		return d.readExactly(dst, d.snappy)
 	case LZ4:
-		lz4Turns <- struct{}{}
-		defer func() { <-lz4Turns }()
-		if d.lz4 == nil {
-			d.lz4 = lz4.NewReader(nil)
-		}
-		d.lz4.Reset(&d.source)
-		defer d.lz4.Reset(nil) // returns its blocks
-		return d.readExactly(dst, d.lz4)
+		return decodeLZ4(dst, data)
 	case Zstd:
 		return d.decodeZstd(dst, data)
 	}

@@ -8,7 +8,6 @@ import (
 	"io"
 	"runtime"
 	"testing"
-	"testing/synctest"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
@@ -137,22 +136,20 @@ func TestUnderstatedSizeDoesNotAllocateTheRealSize(t *testing.T) {
 	}
 }
 
-func TestLZ4DecodersTakeTurns(t *testing.T) {
-	defer func(turns chan struct{}) { lz4Turns = turns }(lz4Turns)
-	synctest.Test(t, func(t *testing.T) {
-		lz4Turns = make(chan struct{}, 1)
-		lz4Turns <- struct{}{}
-		done := make(chan error, 1)
-		go func() { done <- decompress(make([]byte, 1), []byte("not LZ4"), LZ4) }()
-		synctest.Wait()
-		if len(done) > 0 {
-			t.Error("a decoder ran without a turn")
+// The memory budget covers only DecompressedSize. A tiny LZ4 frame may declare blocks of 4 MiB.
+func TestDecodersNeedLittleMemoryBesidesTheOutput(t *testing.T) {
+	for _, f := range framings[1:] {
+		e, data := f.batch([]byte("a"))
+		runtime.GC()
+		runtime.GC() // the second cycle empties the pools
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		err := Limits{}.Validate(&e, data)
+		runtime.ReadMemStats(&after)
+		if allocated := after.TotalAlloc - before.TotalAlloc; err != nil || allocated > 512<<10 {
+			t.Errorf("%s: allocated %d bytes, error %v", f.name, allocated, err)
 		}
-		<-lz4Turns
-		if err := <-done; err == nil || len(lz4Turns) > 0 {
-			t.Errorf("invalid data: error %v, and %d turns in use", err, len(lz4Turns))
-		}
-	})
+	}
 }
 
 func FuzzSubBatch(f *testing.F) {
