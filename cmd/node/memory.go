@@ -16,6 +16,7 @@ func (b *builder) newMemory() *memory.Monitor {
 		MQTT:     func(read func(*mqttstate.State)) { b.cluster.Meta.MQTT().Read(read) },
 	}, b.cfg.Logger)
 	m.Measure(quota.MemoryCaches, func() int64 { return b.log.Stats().CacheBytes })
+	m.Measure(quota.MemoryCaches, func() int64 { return b.cluster.Host.SegmentUsage().CacheBytes })
 	m.Measure(quota.MemoryCaches, b.removed.Bytes)
 	m.Measure(quota.MemoryQueued, func() int64 { return int64(b.spiller.Stats().MemoryBytes) })
 	m.Measure(quota.MemoryQueued, func() int64 { return mqttflows.Memory(b.cluster.Host.Groups()) })

@@ -66,6 +66,7 @@ type Usage struct {
 	Corrupt      uint64 // files that are known to be corrupt
 	Damaged      uint64 // files that were found missing or corrupt since Open
 	ReadBytes    uint64 // total since Open
+	CacheBytes   int64  // memory of the cached indexes and blocks
 }
 
 // Open creates the directory if necessary and lists its files. It opens none of them.
@@ -136,7 +137,7 @@ func (s *Store) Usage() Usage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	u := s.usage
-	u.ReadBytes = s.read.Load()
+	u.ReadBytes, u.CacheBytes = s.read.Load(), int64(s.indexes.cost+s.blocks.cost)
 	return u
 }
 
