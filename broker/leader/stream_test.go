@@ -279,3 +279,27 @@ func TestLastStartsAtTheNewestMessageBeforeAGap(t *testing.T) {
 		}
 	})
 }
+
+func TestUnusedOffsetsDoNotCountAsLag(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newStream(t, queue.Settings{})
+		b, err := queue.NewCopyBuilder(q1, 7, 0, 20)
+		must(t, err)
+		for _, seq := range []uint64{1, 5, 9} {
+			must(t, b.Add(new(plain("m")), queue.RestoreSpan{Seq: seq, At: 1}))
+		}
+		batch, err := b.SealCopy(queue.StreamCopy{})
+		must(t, err)
+		r.log.Propose(batch, func([]queue.Answer, error) {})
+		synctest.Wait()
+		at, _ := r.connect("a", subscription(1, reader(1, from(leader.FromFirst))), subscription(2, reader(1, from(leader.FromLast))))
+		for _, unread := range []uint64{2, 1, 0} {
+			synctest.Wait()
+			all, err := r.engine.All(t.Context())
+			if err != nil || len(all) != 1 || all[0].Unread != unread {
+				t.Errorf("%+v, %v, want %d unread messages", all, err, unread)
+			}
+			request(t, at, leader.Credit{Sub: 1, Messages: 1})
+		}
+	})
+}

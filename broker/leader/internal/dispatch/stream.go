@@ -1,9 +1,6 @@
 package dispatch
 
-import (
-	"github.com/warrenmq/warren/broker/leader/internal/seqs"
-	"github.com/warrenmq/warren/broker/queue"
-)
+import "github.com/warrenmq/warren/broker/queue"
 
 // stream is the dispatcher for streams. Each consumer reads from its own position, and nothing is removed.
 type stream struct{ plain }
@@ -18,9 +15,10 @@ func (s stream) serve() {
 	}
 }
 
-func (s stream) stats(sq *queue.Queue, _ uint64) (st Stats) {
+func (s stream) stats(sq *queue.Queue, _ uint64) Stats {
+	slowest := sq.NextSeq()
 	for _, c := range s.q.consumers {
-		st.Unread = max(st.Unread, seqs.Minus(sq.NextSeq(), c.next))
+		slowest = min(slowest, c.next)
 	}
-	return st
+	return Stats{Unread: sq.MessagesFrom(slowest)}
 }
