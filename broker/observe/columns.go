@@ -57,7 +57,7 @@ func (r *Recorder) Column(ctx context.Context, c Column) map[uint64]leader.Colum
 		return nil
 	}
 	if c.Kind == Capacity {
-		c.Of = readyIfConsumed
+		c.Of = backlogOf
 	}
 	groups := make(map[uint64]leader.Column)
 	for group, e := range r.cfg.Engines() { // query the engines outside r.with, so that waiting for them does not block sampling
@@ -83,7 +83,7 @@ func (r *Recorder) applySamples(c *Column, groups map[uint64]leader.Column) {
 	if c.Kind == Capacity {
 		for group, g := range groups {
 			for i, v := range g.Values {
-				g.Values[i].Value = r.served(r.queues[v.Queue], true, v.Value > 1)
+				g.Values[i].Value = r.served(r.queues[v.Queue], v.Value)
 			}
 			groups[group] = leader.Column{Values: slices.DeleteFunc(g.Values, func(v leader.Value) bool { return v.Value == 0 })}
 		}

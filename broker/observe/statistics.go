@@ -2,6 +2,7 @@ package observe
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -67,10 +68,14 @@ func (r *Recorder) values(ctx context.Context, c Column) (list []leader.Value) {
 	return list
 }
 
-// readyIfConsumed encodes two facts in one metric: it returns 0 if the queue has no consumers, and otherwise the ready count plus 1.
-func readyIfConsumed(_ uint64, f *leader.Figures) float64 {
-	if f.Consumers == 0 {
+// backlogOf encodes the inputs of Recorder.served in one metric. It returns 0 if the queue has no consumers. Otherwise, it returns the
+// ready count plus 1, or -(lag + 1) for a stream.
+func backlogOf(_ uint64, f *leader.Figures) float64 {
+	switch {
+	case f.Consumers == 0:
 		return 0
+	case f.IsStream:
+		return -(float64(f.Unread) + 1)
 	}
 	return float64(f.Ready) + 1
 }
@@ -82,7 +87,7 @@ func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *s
 		for i := range list {
 			q := r.queues[list[i].Queue]
 			queues[i].RecentLosses = r.losses.of(list[i].Queue)
-			queues[i].Served = r.served(q, list[i].Consumers > 0, list[i].Ready > 0)
+			queues[i].Served = r.served(q, backlogOf(0, &list[i]))
 			if q == nil && !ranges.Any() {
 				continue
 			}
@@ -100,20 +105,28 @@ func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *s
 	return queues
 }
 
-// readyColumn is the index of messages_ready in stats.QueueSchema.
-const readyColumn = 1
+// The indexes of messages_ready and of the published messages in stats.QueueSchema.
+const readyColumn, publishedColumn = 1, 3
 
-// served returns RabbitMQ's consumer_capacity: the fraction of recent time in which no message waited, or 0 without consumers.
-func (r *Recorder) served(q *record, consumed, waiting bool) float64 {
+// served returns RabbitMQ's consumer_capacity: the fraction of recent time in which no message waited, or 0 without consumers. backlog is
+// the result of backlogOf.
+//
+// A stream's messages stay ready, and its leader learns the consumers' positions with a delay. Its capacity is therefore 1 if the lag is at
+// most the number of recently published messages, and otherwise 0.
+func (r *Recorder) served(q *record, backlog float64) float64 {
+	var recent float64
 	switch {
-	case !consumed:
+	case backlog == 0:
 		return 0
-	case q == nil && waiting:
-		return 0
-	case q == nil:
-		return 1
+	case q != nil && backlog > 0:
+		return q.Without(readyColumn, r.second)
+	case q != nil:
+		recent = q.Rate(stats.QueueSchema, publishedColumn, r.second) * stats.RateWindow
 	}
-	return q.Without(readyColumn, r.second)
+	if waiting := math.Abs(backlog) - 1; waiting > recent {
+		return 0
+	}
+	return 1
 }
 
 // VHost holds a virtual host's statistics on this node.
