@@ -96,6 +96,9 @@ func (f *Families) protocol(protocol string, s *stats.Protocol) {
 		float64(consumers.Load()), "protocol", protocol)
 	f.Gauge("warren_protocol_connections", "Open connections, by protocol.", float64(s.Connections.Load()), "protocol", protocol)
 	f.sizes(protocol, s)
+	if protocol == "stream" {
+		f.streamErrors(protocol, s)
+	}
 }
 
 func (f *Families) sizes(protocol string, s *stats.Protocol) {

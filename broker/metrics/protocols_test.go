@@ -41,3 +41,23 @@ func TestMetricsAreReportedPerProtocolAndInTotal(t *testing.T) {
 		}
 	}
 }
+
+func TestStreamErrorsAreReportedByResponseCode(t *testing.T) {
+	s, cfg := newServer(t)
+	counts := &cfg.Stats.ForProtocol("stream").StreamErrors
+	counts[0x02].Add(3)
+	counts[0x12].Add(4)
+	_, body := get(s, "/metrics", "text/plain")
+	for _, want := range []string{
+		`rabbitmq_global_stream_error_stream_does_not_exist_total{protocol="stream"} 3`,
+		`rabbitmq_global_stream_error_publisher_does_not_exist_total{protocol="stream"} 4`,
+		`rabbitmq_global_stream_error_access_refused_total{protocol="stream"} 0`,
+	} {
+		if !strings.Contains(body, "\n"+want+"\n") {
+			t.Errorf("missing: %s", want)
+		}
+	}
+	if n := strings.Count(body, "\nrabbitmq_global_stream_error_"); n != 17 {
+		t.Errorf("%d series, want RabbitMQ's 17", n)
+	}
+}

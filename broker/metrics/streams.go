@@ -25,6 +25,36 @@ func (f *Families) streams(s Streams) {
 	f.Gauge("warren_stream_named_consumer_max_lag", "Highest lag of a named stream consumer, connected or not, in messages.", float64(s.MaxNamedLag))
 }
 
+// streamErrorNames has RabbitMQ's names for the response codes of the stream protocol.
+var streamErrorNames = [len(stats.Protocol{}.StreamErrors)]string{
+	0x02: "stream_does_not_exist",
+	0x03: "subscription_id_already_exists",
+	0x04: "subscription_id_does_not_exist",
+	0x05: "stream_already_exists",
+	0x06: "stream_not_available",
+	0x07: "sasl_mechanism_not_supported",
+	0x08: "authentication_failure",
+	0x09: "sasl_error",
+	0x0a: "sasl_challenge",
+	0x0b: "sasl_authentication_failure_loopback",
+	0x0c: "vhost_access_failure",
+	0x0d: "unknown_frame",
+	0x0e: "frame_too_large",
+	0x0f: "internal_error",
+	0x10: "access_refused",
+	0x11: "precondition_failed",
+	0x12: "publisher_does_not_exist",
+}
+
+func (f *Families) streamErrors(protocol string, s *stats.Protocol) {
+	for code, name := range streamErrorNames {
+		if name != "" {
+			f.Counter("rabbitmq_global_stream_error_"+name+"_total", "Stream protocol frames that were sent with this error code.",
+				s.StreamErrors[code].Load(), "protocol", protocol)
+		}
+	}
+}
+
 // namedConsumer is a stored offset. Its name is escaped.
 type namedConsumer struct {
 	stream *Queue

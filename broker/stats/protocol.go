@@ -14,6 +14,8 @@ type Protocol struct {
 	Publishers  atomic.Int64 // open channels (or connections, in a protocol without channels) that have published
 	Consumers   atomic.Int64 // queue consumers
 	Subscribers atomic.Int64 // MQTT connections that have at least one subscription
+
+	StreamErrors [0x13]atomic.Uint64 // error frames of the stream protocol, by response code; RabbitMQ counts no higher code
 }
 
 // Messages returns the counters for a queue type. Publishes are counted under NoQueue.

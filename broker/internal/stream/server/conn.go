@@ -46,6 +46,7 @@ func newConn(s *Server, nc *listener.Conn) *conn {
 	})
 	c.input = input{socket: socket.Reader{Conn: nc.Conn, Client: c.client}, limit: int(s.cfg.InitialFrameMax)}
 	c.out.writer.Init(nc.Conn, c.client, &c.out, s.broker.Config().WriteTimeout, &s.queues)
+	c.out.counts = s.broker.Config().Stats.ForProtocol(protocolLabel)
 	c.publishers.c, c.updates.c = c, c
 	c.subscriptions.init(c)
 	return c

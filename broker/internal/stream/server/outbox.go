@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/stream/frame"
 	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/stats"
 )
 
 // outputBytes is the approximate memory of an output in the writer's queue.
@@ -23,11 +24,13 @@ type output struct {
 type outbox struct {
 	writer socket.Writer[output]
 	failed func(error)
+	counts *stats.Protocol
 	wrote  atomic.Bool // something was written since the last heartbeat check
 	closed atomic.Bool
 }
 
 func (o *outbox) send(correlation uint32, command frame.Command) bool {
+	countError(o.counts, command)
 	encoded := frame.Append(nil, correlation, command)
 	return o.writer.Send(output{frames: encoded}, outputBytes+cap(encoded))
 }
