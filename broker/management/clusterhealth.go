@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/management/internal/doctor"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 // Slowness is a node's own measurement of why it is much slower than its peers.
@@ -38,11 +39,12 @@ func unresponsive(name string, views []Sight) bool {
 }
 
 // clusterFacts returns what the views say about the nodes and queue groups. The views do not include resource alarms.
-func clusterFacts(names []string, views []Sight, groups []groupJSON, t *toleranceJSON) doctor.Cluster {
+func (s *groupAPI) clusterFacts(views []Sight, groups []groupJSON) doctor.Cluster {
+	t := tolerance(s.health(), views, s.groupsInUse(groups))
 	c := doctor.Cluster{
 		NoMetaMajority: t.Metadata < 0, Tolerated: t.NodeFailures, Limiting: t.LimitingGroups, MetaLimits: t.Metadata == t.NodeFailures,
 	}
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(s.nodes.Names()))) {
 		n := doctor.Node{Name: name, State: stateOfNode(name, views)}
 		for i := range views {
 			if v := &views[i]; v.Node == name && v.Slow != nil {
@@ -63,6 +65,18 @@ func clusterFacts(names []string, views []Sight, groups []groupJSON, t *toleranc
 		}
 	}
 	return c
+}
+
+// groupsInUse omits the empty groups that have fewer replicas than the default. Such a group remains after its queues are deleted, and it
+// gets neither ordinary queues nor MQTT state.
+func (s *groupAPI) groupsInUse(groups []groupJSON) []groupJSON {
+	plans, unused := s.nodes.Groups(), make(map[uint64]bool)
+	s.defs.View(func(t *topology.Topology) {
+		for _, plan := range plans {
+			unused[plan.ID] = plan.BelowDefault && t.CountIn(plan.ID) == 0
+		}
+	})
+	return slices.DeleteFunc(slices.Clone(groups), func(g groupJSON) bool { return unused[g.ID] })
 }
 
 // clusterHealthJSON is the part of the doctor's report that concerns nodes and queue groups, without resource alarms.

@@ -35,9 +35,8 @@ func queryNodes(ctx context.Context, peers nodequery.Client, stuck nodequery.Req
 
 // gatherFacts combines the nodes' reports into the input of the doctor's rules. sum holds the merged lists of the stuck report.
 func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *nodeReports, groups []groupJSON, sum *stuckJSON) *doctor.Facts {
-	t := tolerance(s.queueGroups.health(), r.views, groups)
 	f := &doctor.Facts{
-		Cluster: clusterFacts(s.nodes.Names(), r.views, groups, &t), Targets: s.targets.missing(s.defs, req.VHosts),
+		Cluster: s.queueGroups.clusterFacts(r.views, groups), Targets: s.targets.missing(s.defs, req.VHosts),
 		Queues: s.troubledQueues(ctx, r.facts), Unroutable: mergeUnroutable(r.facts),
 	}
 	for i := range f.Cluster.Nodes {

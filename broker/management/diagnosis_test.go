@@ -120,3 +120,25 @@ func TestConnectionsAreFoundByTheirDisplayedName(t *testing.T) {
 	w.clients = []Connection{{Name: "c1", UserProvidedName: "billing"}, {Name: "c2"}}
 	w.steps([]step{{"GET /api/connections?page=1&name=bill&columns=name", 200, `"items":[{"name":"c1"}]`}})
 }
+
+func TestDoctorIgnoresAnEmptyGroupThatWasCreatedWithOneReplica(t *testing.T) {
+	w := newWorld(t)
+	all := []string{"n1", "n2", "n3"}
+	views := ledByN1(voting("n2"), voting("n3"))
+	views[0].Groups = append(views[0].Groups, GroupMember{Group: 8, Leading: true, Term: 1})
+	s := groupAPI{defs: w.server.queueGroups.defs, nodes: w, health: func() Health { return Health{MetadataVoters: 3, MetadataNodes: all} }}
+	expect := func(situation string, tolerated int) {
+		t.Helper()
+		if c := s.clusterFacts(views, s.groupStatuses(views)); c.Tolerated != tolerated {
+			t.Errorf("%s: %+v, want %d tolerated failures", situation, c, tolerated)
+		}
+	}
+	w.groups = []GroupPlan{{ID: 7, Replicas: all, Size: 3}, {ID: 8, Replicas: all[:1], Size: 3}}
+	expect("an empty group of the default size lacks replicas", 0)
+	w.groups[1] = GroupPlan{ID: 8, Replicas: all[:1], Size: 1, BelowDefault: true}
+	expect("the group is empty", 1)
+	if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q", Durable: true, Group: 8}}); err != nil {
+		t.Fatal(err)
+	}
+	expect("the group has a queue", 0)
+}

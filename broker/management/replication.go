@@ -112,6 +112,8 @@ type GroupPlan struct {
 	Size      int      // desired number of replicas
 	Preferred string   // the preferred leader
 	Chosen    bool     // an operator has pinned Preferred until the next rebalance
+
+	BelowDefault bool // Size is below the default, so the group holds only queues that were declared with that size
 }
 
 // groupJSON is the status of a queue group.
@@ -199,7 +201,7 @@ func (s *groupAPI) getCluster(w http.ResponseWriter, r *http.Request, _ api.Para
 	views := s.clusterViews(r.Context())
 	groups := s.groupStatuses(views)
 	all.Tolerance = tolerance(s.health(), views, groups)
-	all.Health = clusterHealth(clusterFacts(s.nodes.Names(), views, groups, &all.Tolerance))
+	all.Health = clusterHealth(s.clusterFacts(views, groups))
 	for _, n := range views {
 		leads := 0
 		for _, g := range n.Groups {
