@@ -2,6 +2,7 @@ package management
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/restore"
@@ -77,4 +79,23 @@ func TestBackupAndRestoreRoutesRoundTrip(t *testing.T) {
 		t.Errorf("restore of a truncated file: %d %v", c.Code, c.Body)
 	}
 	w.steps([]step{{"GET " + backupPath + "?queue=led", 400, "requires the vhost"}, {"GET " + backupPath + "?vhost=nowhere", 404, "does not exist"}})
+}
+
+func TestEachRunOfAStreamCopyIsAuditedOnce(t *testing.T) {
+	w := populatedWorld(t)
+	var file strings.Builder
+	writer, err := backup.NewWriterVersion(&file, backup.Header{ID: [16]byte{1}, Level: level.Fourth}, backup.Version2)
+	if err == nil {
+		err = errors.Join(writer.Write(&backup.Queue{VHost: "/", Name: "s", Kind: backup.KindStream, NextSeq: 10}), writer.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for query, want := range map[string]int{"?copy_from=0": 1, "?copy_from=5": 1, "?copy_from=5&continued=true": 0} {
+		before := len(w.server.audit.Lines())
+		c := w.ask(http.MethodPost, transfer.RestoreMessagesPath+query, file.String())
+		if got := len(w.server.audit.Lines()) - before; got != want || c.Code != http.StatusOK {
+			t.Errorf("%s: %d audit events, want %d; response %d %v", query, got, want, c.Code, c.Body)
+		}
+	}
 }

@@ -156,7 +156,8 @@ func (c copier) copy(ctx context.Context) error {
 	if err := c.state.save(j); err != nil {
 		return err
 	}
-	step := newCopyStep(uint64(j.NextOffset))
+	start := uint64(j.NextOffset)
+	step := newCopyStep(start)
 	err := c.read(ctx, func(chunk *streams.StreamChunk, _ uint64) (more bool, err error) {
 		if err := c.recordRemoved(step.next, chunk.First); err != nil {
 			return false, err
@@ -166,10 +167,10 @@ func (c copier) copy(ctx context.Context) error {
 		}
 		full := step
 		step = newCopyStep(full.next)
-		return true, c.store(ctx, full)
+		return true, c.store(ctx, full, start)
 	})
 	if ctx.Err() == nil {
-		err = cmp.Or(c.store(ctx, step), err) // also after an error, so that the copy gets as far as it can
+		err = cmp.Or(c.store(ctx, step, start), err) // also after an error, so that the copy gets as far as it can
 	}
 	return cmp.Or(c.state.save(j), err)
 }
@@ -186,7 +187,8 @@ func (c copier) recordRemoved(expected, found uint64) error {
 	return c.state.save(j)
 }
 
-func (c copier) store(ctx context.Context, step *copyStep) error {
+// store uploads a step of the run that began at the offset start.
+func (c copier) store(ctx context.Context, step *copyStep, start uint64) error {
 	if step.next == step.from {
 		return nil
 	}
@@ -195,7 +197,8 @@ func (c copier) store(ctx context.Context, step *copyStep) error {
 		return err
 	}
 	before := c.job.Moved
-	if err := c.post(ctx, fmt.Sprintf("%s?copy_from=%d", control.Path("warren", "restore", "messages"), step.from), backup.ContentType, file); err != nil {
+	path := fmt.Sprintf("%s?copy_from=%d&continued=%t", control.Path("warren", "restore", "messages"), step.from, step.from != start)
+	if err := c.post(ctx, path, backup.ContentType, file); err != nil {
 		return err
 	}
 	c.moved.Add(c.job.Moved - before)

@@ -37,6 +37,7 @@ var QueryParameters = map[string]parameter{
 	"queue":        {"string", "Limits a search or a backup to the messages of this queue. A backup also requires vhost."},
 	"overwrite":    {"boolean", "Replaces existing MQTT state."},
 	"copy_from":    {"integer", "Appends one part of a stream that migrate copies. The value is the source offset at which the part starts."},
+	"continued":    {"boolean", "With copy_from, marks a part that is not the first of its run. The audit log omits such parts."},
 	"links":        {"string", "The value paused stores new and changed shovels and federation upstreams as paused."},
 	"server_named": {"string", "The value true imports server-named queues instead of ignoring them."},
 	"node":         {"string", "Applies the change only to this node."},

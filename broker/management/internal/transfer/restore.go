@@ -39,7 +39,10 @@ func (s *Restore) Routes() []api.Route {
 			Match: "POST /api/warren/restore/begin", Tag: api.Administrator,
 			Handler: s.restoreStep(s.beginRestore), Selects: true, Response: restore.Report{},
 		},
-		{Match: "POST " + RestoreMessagesPath, Tag: api.Administrator, Handler: s.restoreMessages, Query: "overwrite copy_from", Response: restore.Report{}},
+		{
+			Match: "POST " + RestoreMessagesPath, Tag: api.Administrator,
+			Handler: s.restoreMessages, Query: "overwrite copy_from continued", Response: restore.Report{},
+		},
 	}
 }
 
@@ -129,15 +132,16 @@ func (s *Restore) restoreMessages(w http.ResponseWriter, r *http.Request, _ api.
 	return replyRestore(w, report, err)
 }
 
-// copyStream applies one step of copying a stream from another broker. A copy has a step for each MiB, so the audit log gets only the first.
+// copyStream applies one step of copying a stream from another broker. A copy has a step for each MiB, so the audit log omits the steps that
+// are marked as continuing a run.
 func (s *Restore) copyStream(w http.ResponseWriter, r *http.Request, body io.Reader) error {
 	from, err := strconv.ParseUint(r.URL.Query().Get("copy_from"), 10, 64)
 	if err != nil || r.URL.Query().Has("overwrite") {
 		return api.BadRequest("copy_from must be a stream offset, and cannot be combined with overwrite")
 	}
 	report, err := s.Restore.Copy(r.Context(), body, from)
-	if from == 0 && len(report.Queues) > 0 {
-		s.Audit.Record(r, "restore.begin", "queues", 1, "vhost", report.Queues[0].VHost, "queue", report.Queues[0].Name.Name)
+	if r.URL.Query().Get("continued") != "true" && len(report.Queues) > 0 {
+		s.Audit.Record(r, "restore.begin", "queues", 1, "vhost", report.Queues[0].VHost, "queue", report.Queues[0].Name.Name, "copy_from", from)
 	}
 	return replyRestore(w, report, err)
 }
