@@ -60,6 +60,8 @@ func (r *segmentRepairer) fetchFrom(ctx context.Context, m *missingSegment, node
 	h.segmentRepairs.repaired.Add(1)
 	if replaces {
 		r.group.logger.Warn("corrupt stream segment file repaired from another replica", "file", m.id.String(), "source", node)
+	} else { // not a warning, because a new or late replica also gets its files this way
+		r.group.logger.Info("missing stream segment file fetched from another replica", "file", m.id.String(), "source", node)
 	}
 	return nil
 }

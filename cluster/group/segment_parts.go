@@ -57,6 +57,7 @@ func (r *segmentRepairer) extractPart(ctx context.Context, part streamfile.ID) (
 		}
 		if r.files.Has(part) {
 			g.host.segmentRepairs.repaired.Add(1)
+			g.logger.Info("missing stream segment file rebuilt from the file that it was cut from", "file", part.String(), "original", original.String())
 			return true, nil
 		}
 	}
