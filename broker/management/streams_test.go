@@ -101,6 +101,7 @@ func TestStreamOffsetsAndLag(t *testing.T) {
 		{"GET /api/stream/%2F/s/tracking?type=offset", 200, `{"offsets":{"r":49}}`},
 		{"GET /api/stream/%2F/s/tracking?type=writer", 200, `{"writers":{"app":7}}`},
 		{"GET /api/stream/%2F/q/tracking", 404, objectNotFound},
+		{"GET /api/warren/streams/%2F/q/offsets", 404, "queue 'q' in vhost '/' is not a stream"},
 		{"GET /api/stream/consumers", 200, `"offset":59,"offset_lag":40`},
 		{"GET " + offsets, 200, `[{"name":"r","offset":49,"lag":50}]`},
 		{"PUT " + offsets + `/r {"offset":-1}`, 204, ""},
@@ -157,6 +158,7 @@ func TestSuperStreamRequestsAreValidated(t *testing.T) {
 		{put + `{"partitions":"2","arguments":{"max-length-bytes":1000,"stream-filter-size-bytes":"32"}}`, 204, ""},
 		{"GET /api/queues/%2F/s-1", 200, `"x-max-length-bytes":1000`},
 		{put + `{"partitions":2}`, 400, "already exists"},
+		{"DELETE /api/warren/super-streams/%2F/amq.direct", 400, "the prefix amq. is reserved"},
 	})
 }
 

@@ -52,7 +52,7 @@ type tracking struct {
 func (s *Offsets) tracking(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	q, err := findStream(s.Defs, p)
 	if err != nil {
-		return err
+		return api.ErrMissing // as in RabbitMQ, also for another kind of queue
 	}
 	stored, err := s.Tracking.Tracking(r.Context(), q.ID)
 	if err != nil {

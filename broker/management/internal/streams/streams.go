@@ -4,17 +4,18 @@ package streams
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// findStream returns the stream named in the path. Any other kind of queue is missing.
+// findStream returns the stream named in the path.
 func findStream(defs api.Catalog, p api.Params) (topology.Queue, error) {
 	q, err := defs.FindQueue(p)
 	if err == nil && !q.Stream() {
-		return q, api.ErrMissing
+		return q, api.NotFound(fmt.Sprintf("queue '%s' in vhost '%s' is not a stream", q.Name, q.VHost))
 	}
 	return q, err
 }

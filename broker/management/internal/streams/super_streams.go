@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 // SuperStreams creates and deletes super streams. The audit log gets an event for the exchange, and for each partition and binding.
@@ -132,7 +133,11 @@ func partitionArguments(body spec.Object) (map[string]string, error) {
 
 func (s *SuperStreams) delete(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	return s.Operations.Perform(w, r, p["vhost"], func(session *core.Session) (bool, error) {
-		return false, refusal(core.SuperStreams{Session: session}.Delete(r.Context(), p["name"]))
+		err := core.SuperStreams{Session: session}.Delete(r.Context(), p["name"])
+		if errors.Is(err, topology.ErrAccessRefused) && strings.HasPrefix(p["name"], "amq.") {
+			return false, api.BadRequest(fmt.Sprintf("'%s' is not a super stream; the prefix amq. is reserved for built-in exchanges", p["name"]))
+		}
+		return false, refusal(err)
 	})
 }
 
