@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -261,8 +262,7 @@ func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, ru
 	for _, run := range runs {
 		file.SkipTo(run.First)
 		for run.Count > 0 {
-			buffer.Reuse(space)
-			n, err := g.readRun(run.Ref, run.First, run.Count, run.At, &buffer, copyBytes)
+			n, err := g.readRunOnce(run, &buffer, space)
 			if err != nil {
 				return err
 			}
@@ -289,6 +289,31 @@ func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, ru
 		}
 	}
 	return ctx.Err()
+}
+
+// bufferedEntries is implemented by Entries that can read an entry into the caller's buffer.
+type bufferedEntries interface {
+	PayloadInto(index uint64, buf []byte) (payload []byte, ok bool)
+}
+
+// readRunOnce is like readRun, but first empties the buffer, and may overwrite space. It reads a large run that makes up most of its entry
+// directly into space. That saves an allocation, and leaves the log's cache to the consumers.
+func (g *Group) readRunOnce(run queue.StreamRun, into *queue.StreamBuffer, space []byte) (uint32, error) {
+	const leastBytes = 16 << 10 // smaller entries are cheaper to read together
+	into.Reuse(space)
+	entries, buffered := g.entries.(bufferedEntries)
+	if size := int(run.Bytes); buffered && size >= leastBytes && size <= cap(space) {
+		if batch, ok := entries.PayloadInto(run.Ref.Index, space[:min(2*size, cap(space))]); ok {
+			chunk, err := queue.ReadChunk(batch, run.Ref.Ordinal, run.First, run.Count, len(batch))
+			if err != nil {
+				return 0, fmt.Errorf("read entry %d: %w", run.Ref.Index, err)
+			}
+			chunk.At = run.At
+			into.Chunks = append(into.Chunks, chunk)
+			return min(run.Count, uint32(chunk.Next()-run.First)), nil
+		}
+	}
+	return g.readRun(run.Ref, run.First, run.Count, run.At, into, copyBytes)
 }
 
 // copyPacer limits the rate of a replica's copies. Each byte that the group applies earns two bytes of copying, so the copies keep up with

@@ -29,6 +29,7 @@ type streamCluster struct {
 	w       *world
 	ps      []*process
 	batches uint64
+	padding int         // added to the size of each message
 	full    atomic.Bool // whether no node has space for a file
 }
 
@@ -64,8 +65,8 @@ func (c *streamCluster) publish(batches int) {
 	for range batches {
 		var b queue.Builder
 		for i := range uint64(4) {
-			body := binary.BigEndian.AppendUint64(make([]byte, 0, 1024), c.batches*4+i+1)
-			b.Add([]queue.ID{theQueue}, &queue.Message{Exchange: "e", RoutingKey: "k", Body: body[:1024], TTL: queue.NoTTL})
+			body := binary.BigEndian.AppendUint64(make([]byte, 0, 1024+c.padding), c.batches*4+i+1)
+			b.Add([]queue.ID{theQueue}, &queue.Message{Exchange: "e", RoutingKey: "k", Body: body[:cap(body)], TTL: queue.NoTTL})
 		}
 		c.batches++
 		c.propose(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, c.batches))
@@ -169,6 +170,27 @@ func (c *streamCluster) checkStream(p *process, first uint64) []streamMessage {
 		}
 	}
 	return list
+}
+
+// One replica copies large runs from its disk, through one reused buffer. The others copy them from their caches.
+func TestLargeRunsAreCopiedFromDiskAndCache(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newStreamCluster(t)
+		c.padding = 4 << 10
+		c.publish(7)
+		want := c.checkStream(c.leader(), 1)
+		p := c.follower()
+		c.checkStream(p, 1)
+		c.kill(p)
+		c.restart(p)
+		c.propose(raiseLevel)
+		c.awaitFiles(3, c.ps...)
+		for _, p := range c.ps {
+			if !slices.Equal(c.checkStream(p, 1), want) {
+				t.Errorf("the files of %s differ from the log", p.id)
+			}
+		}
+	})
 }
 
 func TestMigrationKeepsOffsetsBytesAndTimes(t *testing.T) {

@@ -66,6 +66,13 @@ func (r *compactingLog) OpenPayload(index uint64) ([]byte, *log.Parts, bool, err
 	return r.Group.OpenPayload(index)
 }
 
+func (r *compactingLog) PayloadInto(index uint64, buf []byte) ([]byte, bool) {
+	if r.isGone(index) {
+		return nil, false
+	}
+	return r.Group.PayloadInto(index, buf)
+}
+
 func (r *compactingLog) Body(index uint64) (uint64, []byte, error) {
 	if r.isGone(index) {
 		return 0, nil, raft.ErrLogNotFound
