@@ -213,7 +213,10 @@ func (p *publishBatch) message(ordinal uint32) (m rawMessage, err error) {
 	if offset < publishHead || offset > p.trailer {
 		return rawMessage{}, malformed("offset of a message")
 	}
-	if !m.parse(p.batch[offset:p.trailer]) {
+	b := p.batch[offset:p.trailer]
+	if e, plain := findPlainEntry(b); plain {
+		e.decode(b, &m)
+	} else if !m.parse(b) {
 		return rawMessage{}, fmt.Errorf("%w: message %d", ErrMalformed, ordinal)
 	}
 	m.end += offset
