@@ -18,36 +18,41 @@ type StreamCursor struct {
 	Entry   StreamEntry // zero unless IsEntry is set
 	IsEntry bool        // the message was published with the stream protocol
 
-	raw  rawMessage
-	rest []byte
-	next uint64
-	end  uint64
-	err  error
+	data []byte
+	// The current entry is data[start:stop], and ends with its body.
+	start, body, stop int
+	plain             bool       // the entry is a plainEntry, which only Message decodes
+	raw               rawMessage // the decoded entry, unless it is plain
+	next, end         uint64
+	err               error
 }
 
 // Reset positions the cursor before the first entry of a chunk.
 func (c *StreamCursor) Reset(chunk *StreamChunk) {
-	c.rest, c.next, c.end, c.err = chunk.Data, chunk.First, chunk.Next(), nil
+	c.data, c.start, c.body, c.stop, c.plain = chunk.Data, 0, 0, 0, false
+	c.next, c.end, c.err = chunk.First, chunk.Next(), nil
 }
 
 // Advance moves to the next entry. It returns false at the end of the chunk or after an error.
 func (c *StreamCursor) Advance() bool {
-	if c.err != nil || (len(c.rest) == 0 && c.next == c.end) {
+	rest := c.data[c.stop:]
+	if c.err != nil || (len(rest) == 0 && c.next == c.end) {
 		return false
 	}
-	c.raw, c.Entry = rawMessage{}, StreamEntry{}
-	e, plain := findPlainEntry(c.rest)
-	switch {
-	case plain && c.Entry.parse(e.value(c.rest)):
-		e.decode(c.rest, &c.raw)
-		c.IsEntry = true
-	case c.raw.parse(c.rest):
+	c.Entry = StreamEntry{}
+	e, plain := findPlainEntry(rest)
+	c.plain = plain && c.Entry.parse(e.value(rest))
+	c.IsEntry = c.plain
+	if !c.plain {
+		c.raw = rawMessage{}
+		if !c.raw.parse(rest) {
+			c.err = malformed("message of a stream chunk")
+			return false
+		}
 		c.IsEntry = c.raw.Extensions.StreamEntry(&c.Entry)
-	default:
-		c.err = malformed("message of a stream chunk")
-		return false
+		e.bodyStart, e.end = c.raw.end-len(c.raw.Body), c.raw.end
 	}
-	c.Seq, c.rest = c.next, c.rest[c.raw.end:]
+	c.Seq, c.start, c.body, c.stop = c.next, c.stop, c.stop+e.bodyStart, c.stop+e.end
 	c.next += uint64(max(c.Entry.Records, 1))
 	if c.next > c.end {
 		c.err = malformed("count of a stream chunk")
@@ -59,10 +64,15 @@ func (c *StreamCursor) Advance() bool {
 func (c *StreamCursor) Err() error { return c.err }
 
 // Body returns the body of the current message.
-func (c *StreamCursor) Body() []byte { return c.raw.Body }
+func (c *StreamCursor) Body() []byte { return c.data[c.body:c.stop:c.stop] }
 
 // Message returns the current message. It reuses the exchange and routing key strings of previous, if they match.
 func (c *StreamCursor) Message(previous *Message) Message {
+	if c.plain {
+		e, _ := findPlainEntry(c.data[c.start:])
+		c.raw = rawMessage{}
+		e.decode(c.data[c.start:], &c.raw)
+	}
 	m := c.raw.Message
 	m.Exchange, m.RoutingKey = previous.Exchange, previous.RoutingKey
 	if m.Exchange != string(c.raw.exchange) {

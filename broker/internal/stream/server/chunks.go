@@ -117,9 +117,13 @@ func (e *chunkEncoder) add(chunk *queue.StreamChunk) error {
 // appendEntry appends the cursor's message.
 func (e *chunkEncoder) appendEntry(b []byte) []byte {
 	c := &e.cursor
-	if c.IsEntry {
-		entry := frame.Entry{Data: c.Body(), Batch: c.Entry.Records > 0, Codec: c.Entry.Codec, Records: c.Entry.Records, Uncompressed: c.Entry.Uncompressed}
+	if c.Entry.Records > 0 {
+		entry := frame.Entry{Data: c.Body(), Batch: true, Codec: c.Entry.Codec, Records: c.Entry.Records, Uncompressed: c.Entry.Uncompressed}
 		return entry.AppendTo(b)
+	}
+	if c.IsEntry { // building a frame.Entry would add a quarter to the cost of encoding a small message
+		body := c.Body()
+		return append(binary.BigEndian.AppendUint32(b, uint32(len(body))), body...)
 	}
 	const sizeBytes = 4
 	e.message = c.Message(&e.message)
