@@ -92,7 +92,7 @@ type TrackingRequest struct {
 	//	*TrackingRequest_Report
 	//	*TrackingRequest_Members
 	//	*TrackingRequest_Activate
-	//	*TrackingRequest_Admit
+	//	*TrackingRequest_Declare
 	Request       isTrackingRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -228,10 +228,10 @@ func (x *TrackingRequest) GetActivate() []byte {
 	return nil
 }
 
-func (x *TrackingRequest) GetAdmit() *TrackingAdmission {
+func (x *TrackingRequest) GetDeclare() []byte {
 	if x != nil {
-		if x, ok := x.Request.(*TrackingRequest_Admit); ok {
-			return x.Admit
+		if x, ok := x.Request.(*TrackingRequest_Declare); ok {
+			return x.Declare
 		}
 	}
 	return nil
@@ -273,8 +273,8 @@ type TrackingRequest_Activate struct {
 	Activate []byte `protobuf:"bytes,11,opt,name=activate,proto3,oneof"` // a consumer group's name
 }
 
-type TrackingRequest_Admit struct {
-	Admit *TrackingAdmission `protobuf:"bytes,12,opt,name=admit,proto3,oneof"`
+type TrackingRequest_Declare struct {
+	Declare []byte `protobuf:"bytes,12,opt,name=declare,proto3,oneof"` // a publisher's reference
 }
 
 func (*TrackingRequest_Store) isTrackingRequest_Request() {}
@@ -293,69 +293,7 @@ func (*TrackingRequest_Members) isTrackingRequest_Request() {}
 
 func (*TrackingRequest_Activate) isTrackingRequest_Request() {}
 
-func (*TrackingRequest_Admit) isTrackingRequest_Request() {}
-
-// TrackingAdmission asks a stream to accept the named publishers of the sender's session. In the reply, found says whether it does, and
-// value is the version of the sender's record.
-type TrackingAdmission struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Incarnation   uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"` // the record's next version, or 0 to change nothing
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TrackingAdmission) Reset() {
-	*x = TrackingAdmission{}
-	mi := &file_stream_tracking_proto_msgTypes[1]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TrackingAdmission) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TrackingAdmission) ProtoMessage() {}
-
-func (x *TrackingAdmission) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[1]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TrackingAdmission.ProtoReflect.Descriptor instead.
-func (*TrackingAdmission) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{1}
-}
-
-func (x *TrackingAdmission) GetIncarnation() uint64 {
-	if x != nil {
-		return x.Incarnation
-	}
-	return 0
-}
-
-func (x *TrackingAdmission) GetEpoch() uint64 {
-	if x != nil {
-		return x.Epoch
-	}
-	return 0
-}
-
-func (x *TrackingAdmission) GetVersion() uint64 {
-	if x != nil {
-		return x.Version
-	}
-	return 0
-}
+func (*TrackingRequest_Declare) isTrackingRequest_Request() {}
 
 type TrackingDrain struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -368,7 +306,7 @@ type TrackingDrain struct {
 
 func (x *TrackingDrain) Reset() {
 	*x = TrackingDrain{}
-	mi := &file_stream_tracking_proto_msgTypes[2]
+	mi := &file_stream_tracking_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -380,7 +318,7 @@ func (x *TrackingDrain) String() string {
 func (*TrackingDrain) ProtoMessage() {}
 
 func (x *TrackingDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[2]
+	mi := &file_stream_tracking_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -393,7 +331,7 @@ func (x *TrackingDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingDrain.ProtoReflect.Descriptor instead.
 func (*TrackingDrain) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{2}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *TrackingDrain) GetEpoch() uint64 {
@@ -425,7 +363,7 @@ type TrackingDrained struct {
 
 func (x *TrackingDrained) Reset() {
 	*x = TrackingDrained{}
-	mi := &file_stream_tracking_proto_msgTypes[3]
+	mi := &file_stream_tracking_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -437,7 +375,7 @@ func (x *TrackingDrained) String() string {
 func (*TrackingDrained) ProtoMessage() {}
 
 func (x *TrackingDrained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[3]
+	mi := &file_stream_tracking_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -450,7 +388,7 @@ func (x *TrackingDrained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingDrained.ProtoReflect.Descriptor instead.
 func (*TrackingDrained) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{3}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{2}
 }
 
 type TrackingReply struct {
@@ -459,6 +397,7 @@ type TrackingReply struct {
 	Outcomes      []TrackingOutcome      `protobuf:"varint,2,rep,packed,name=outcomes,proto3,enum=warren.v1.TrackingOutcome" json:"outcomes,omitempty"` // one for each change
 	Found         bool                   `protobuf:"varint,3,opt,name=found,proto3" json:"found,omitempty"`
 	Value         uint64                 `protobuf:"varint,4,opt,name=value,proto3" json:"value,omitempty"`
+	Generation    uint64                 `protobuf:"varint,12,opt,name=generation,proto3" json:"generation,omitempty"` // of a declared publisher, or 0 if the group does not have the stream
 	First         uint64                 `protobuf:"varint,5,opt,name=first,proto3" json:"first,omitempty"`
 	LastChunk     uint64                 `protobuf:"varint,6,opt,name=last_chunk,json=lastChunk,proto3" json:"last_chunk,omitempty"`
 	Next          uint64                 `protobuf:"varint,7,opt,name=next,proto3" json:"next,omitempty"`
@@ -472,7 +411,7 @@ type TrackingReply struct {
 
 func (x *TrackingReply) Reset() {
 	*x = TrackingReply{}
-	mi := &file_stream_tracking_proto_msgTypes[4]
+	mi := &file_stream_tracking_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -484,7 +423,7 @@ func (x *TrackingReply) String() string {
 func (*TrackingReply) ProtoMessage() {}
 
 func (x *TrackingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[4]
+	mi := &file_stream_tracking_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -497,7 +436,7 @@ func (x *TrackingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingReply.ProtoReflect.Descriptor instead.
 func (*TrackingReply) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{4}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TrackingReply) GetLeadership() uint64 {
@@ -524,6 +463,13 @@ func (x *TrackingReply) GetFound() bool {
 func (x *TrackingReply) GetValue() uint64 {
 	if x != nil {
 		return x.Value
+	}
+	return 0
+}
+
+func (x *TrackingReply) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
 	}
 	return 0
 }
@@ -587,7 +533,7 @@ type TrackingChanges struct {
 
 func (x *TrackingChanges) Reset() {
 	*x = TrackingChanges{}
-	mi := &file_stream_tracking_proto_msgTypes[5]
+	mi := &file_stream_tracking_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -599,7 +545,7 @@ func (x *TrackingChanges) String() string {
 func (*TrackingChanges) ProtoMessage() {}
 
 func (x *TrackingChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[5]
+	mi := &file_stream_tracking_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -612,7 +558,7 @@ func (x *TrackingChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingChanges.ProtoReflect.Descriptor instead.
 func (*TrackingChanges) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{5}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TrackingChanges) GetNumber() uint64 {
@@ -641,7 +587,7 @@ type TrackingChange struct {
 
 func (x *TrackingChange) Reset() {
 	*x = TrackingChange{}
-	mi := &file_stream_tracking_proto_msgTypes[6]
+	mi := &file_stream_tracking_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -653,7 +599,7 @@ func (x *TrackingChange) String() string {
 func (*TrackingChange) ProtoMessage() {}
 
 func (x *TrackingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[6]
+	mi := &file_stream_tracking_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -666,7 +612,7 @@ func (x *TrackingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingChange.ProtoReflect.Descriptor instead.
 func (*TrackingChange) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{6}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TrackingChange) GetQueue() uint64 {
@@ -707,7 +653,7 @@ type TrackingPosition struct {
 
 func (x *TrackingPosition) Reset() {
 	*x = TrackingPosition{}
-	mi := &file_stream_tracking_proto_msgTypes[7]
+	mi := &file_stream_tracking_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -719,7 +665,7 @@ func (x *TrackingPosition) String() string {
 func (*TrackingPosition) ProtoMessage() {}
 
 func (x *TrackingPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[7]
+	mi := &file_stream_tracking_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -732,7 +678,7 @@ func (x *TrackingPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingPosition.ProtoReflect.Descriptor instead.
 func (*TrackingPosition) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{7}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TrackingPosition) GetName() []byte {
@@ -760,7 +706,7 @@ type TrackingReport struct {
 
 func (x *TrackingReport) Reset() {
 	*x = TrackingReport{}
-	mi := &file_stream_tracking_proto_msgTypes[8]
+	mi := &file_stream_tracking_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +718,7 @@ func (x *TrackingReport) String() string {
 func (*TrackingReport) ProtoMessage() {}
 
 func (x *TrackingReport) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[8]
+	mi := &file_stream_tracking_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +731,7 @@ func (x *TrackingReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingReport.ProtoReflect.Descriptor instead.
 func (*TrackingReport) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{8}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TrackingReport) GetNumber() uint64 {
@@ -821,7 +767,7 @@ type TrackingMember struct {
 
 func (x *TrackingMember) Reset() {
 	*x = TrackingMember{}
-	mi := &file_stream_tracking_proto_msgTypes[9]
+	mi := &file_stream_tracking_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -833,7 +779,7 @@ func (x *TrackingMember) String() string {
 func (*TrackingMember) ProtoMessage() {}
 
 func (x *TrackingMember) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[9]
+	mi := &file_stream_tracking_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -846,7 +792,7 @@ func (x *TrackingMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingMember.ProtoReflect.Descriptor instead.
 func (*TrackingMember) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{9}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TrackingMember) GetId() uint64 {
@@ -936,7 +882,7 @@ type TrackingDecision struct {
 
 func (x *TrackingDecision) Reset() {
 	*x = TrackingDecision{}
-	mi := &file_stream_tracking_proto_msgTypes[10]
+	mi := &file_stream_tracking_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -948,7 +894,7 @@ func (x *TrackingDecision) String() string {
 func (*TrackingDecision) ProtoMessage() {}
 
 func (x *TrackingDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_tracking_proto_msgTypes[10]
+	mi := &file_stream_tracking_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -961,7 +907,7 @@ func (x *TrackingDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingDecision.ProtoReflect.Descriptor instead.
 func (*TrackingDecision) Descriptor() ([]byte, []int) {
-	return file_stream_tracking_proto_rawDescGZIP(), []int{10}
+	return file_stream_tracking_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TrackingDecision) GetVerdict() uint32 {
@@ -982,7 +928,7 @@ var File_stream_tracking_proto protoreflect.FileDescriptor
 
 const file_stream_tracking_proto_rawDesc = "" +
 	"\n" +
-	"\x15stream_tracking.proto\x12\twarren.v1\"\xa9\x03\n" +
+	"\x15stream_tracking.proto\x12\twarren.v1\"\x8f\x03\n" +
 	"\x0fTrackingRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x1e\n" +
 	"\n" +
@@ -997,25 +943,24 @@ const file_stream_tracking_proto_rawDesc = "" +
 	"\x06report\x18\t \x01(\v2\x19.warren.v1.TrackingReportH\x00R\x06report\x12\x1a\n" +
 	"\amembers\x18\n" +
 	" \x01(\bH\x00R\amembers\x12\x1c\n" +
-	"\bactivate\x18\v \x01(\fH\x00R\bactivate\x124\n" +
-	"\x05admit\x18\f \x01(\v2\x1c.warren.v1.TrackingAdmissionH\x00R\x05admitB\t\n" +
-	"\arequest\"e\n" +
-	"\x11TrackingAdmission\x12 \n" +
-	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\x04R\aversion\"Y\n" +
+	"\bactivate\x18\v \x01(\fH\x00R\bactivate\x12\x1a\n" +
+	"\adeclare\x18\f \x01(\fH\x00R\adeclareB\t\n" +
+	"\arequest\"Y\n" +
 	"\rTrackingDrain\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x1c\n" +
 	"\treference\x18\x03 \x01(\fR\treference\"\x11\n" +
-	"\x0fTrackingDrained\"\xc0\x03\n" +
+	"\x0fTrackingDrained\"\xe0\x03\n" +
 	"\rTrackingReply\x12\x1e\n" +
 	"\n" +
 	"leadership\x18\x01 \x01(\x04R\n" +
 	"leadership\x126\n" +
 	"\boutcomes\x18\x02 \x03(\x0e2\x1a.warren.v1.TrackingOutcomeR\boutcomes\x12\x14\n" +
 	"\x05found\x18\x03 \x01(\bR\x05found\x12\x14\n" +
-	"\x05value\x18\x04 \x01(\x04R\x05value\x12\x14\n" +
+	"\x05value\x18\x04 \x01(\x04R\x05value\x12\x1e\n" +
+	"\n" +
+	"generation\x18\f \x01(\x04R\n" +
+	"generation\x12\x14\n" +
 	"\x05first\x18\x05 \x01(\x04R\x05first\x12\x1d\n" +
 	"\n" +
 	"last_chunk\x18\x06 \x01(\x04R\tlastChunk\x12\x12\n" +
@@ -1082,41 +1027,39 @@ func file_stream_tracking_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_tracking_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_stream_tracking_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_stream_tracking_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_stream_tracking_proto_goTypes = []any{
-	(TrackingOutcome)(0),      // 0: warren.v1.TrackingOutcome
-	(*TrackingRequest)(nil),   // 1: warren.v1.TrackingRequest
-	(*TrackingAdmission)(nil), // 2: warren.v1.TrackingAdmission
-	(*TrackingDrain)(nil),     // 3: warren.v1.TrackingDrain
-	(*TrackingDrained)(nil),   // 4: warren.v1.TrackingDrained
-	(*TrackingReply)(nil),     // 5: warren.v1.TrackingReply
-	(*TrackingChanges)(nil),   // 6: warren.v1.TrackingChanges
-	(*TrackingChange)(nil),    // 7: warren.v1.TrackingChange
-	(*TrackingPosition)(nil),  // 8: warren.v1.TrackingPosition
-	(*TrackingReport)(nil),    // 9: warren.v1.TrackingReport
-	(*TrackingMember)(nil),    // 10: warren.v1.TrackingMember
-	(*TrackingDecision)(nil),  // 11: warren.v1.TrackingDecision
+	(TrackingOutcome)(0),     // 0: warren.v1.TrackingOutcome
+	(*TrackingRequest)(nil),  // 1: warren.v1.TrackingRequest
+	(*TrackingDrain)(nil),    // 2: warren.v1.TrackingDrain
+	(*TrackingDrained)(nil),  // 3: warren.v1.TrackingDrained
+	(*TrackingReply)(nil),    // 4: warren.v1.TrackingReply
+	(*TrackingChanges)(nil),  // 5: warren.v1.TrackingChanges
+	(*TrackingChange)(nil),   // 6: warren.v1.TrackingChange
+	(*TrackingPosition)(nil), // 7: warren.v1.TrackingPosition
+	(*TrackingReport)(nil),   // 8: warren.v1.TrackingReport
+	(*TrackingMember)(nil),   // 9: warren.v1.TrackingMember
+	(*TrackingDecision)(nil), // 10: warren.v1.TrackingDecision
 }
 var file_stream_tracking_proto_depIdxs = []int32{
-	6,  // 0: warren.v1.TrackingRequest.store:type_name -> warren.v1.TrackingChanges
-	9,  // 1: warren.v1.TrackingRequest.report:type_name -> warren.v1.TrackingReport
-	2,  // 2: warren.v1.TrackingRequest.admit:type_name -> warren.v1.TrackingAdmission
-	0,  // 3: warren.v1.TrackingReply.outcomes:type_name -> warren.v1.TrackingOutcome
-	8,  // 4: warren.v1.TrackingReply.offsets:type_name -> warren.v1.TrackingPosition
-	8,  // 5: warren.v1.TrackingReply.publishers:type_name -> warren.v1.TrackingPosition
-	11, // 6: warren.v1.TrackingReply.decisions:type_name -> warren.v1.TrackingDecision
-	10, // 7: warren.v1.TrackingReply.members:type_name -> warren.v1.TrackingMember
-	7,  // 8: warren.v1.TrackingChanges.changes:type_name -> warren.v1.TrackingChange
-	10, // 9: warren.v1.TrackingReport.members:type_name -> warren.v1.TrackingMember
-	1,  // 10: warren.v1.StreamTracking.Call:input_type -> warren.v1.TrackingRequest
-	3,  // 11: warren.v1.StreamTracking.Drain:input_type -> warren.v1.TrackingDrain
-	5,  // 12: warren.v1.StreamTracking.Call:output_type -> warren.v1.TrackingReply
-	4,  // 13: warren.v1.StreamTracking.Drain:output_type -> warren.v1.TrackingDrained
-	12, // [12:14] is the sub-list for method output_type
-	10, // [10:12] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	5,  // 0: warren.v1.TrackingRequest.store:type_name -> warren.v1.TrackingChanges
+	8,  // 1: warren.v1.TrackingRequest.report:type_name -> warren.v1.TrackingReport
+	0,  // 2: warren.v1.TrackingReply.outcomes:type_name -> warren.v1.TrackingOutcome
+	7,  // 3: warren.v1.TrackingReply.offsets:type_name -> warren.v1.TrackingPosition
+	7,  // 4: warren.v1.TrackingReply.publishers:type_name -> warren.v1.TrackingPosition
+	10, // 5: warren.v1.TrackingReply.decisions:type_name -> warren.v1.TrackingDecision
+	9,  // 6: warren.v1.TrackingReply.members:type_name -> warren.v1.TrackingMember
+	6,  // 7: warren.v1.TrackingChanges.changes:type_name -> warren.v1.TrackingChange
+	9,  // 8: warren.v1.TrackingReport.members:type_name -> warren.v1.TrackingMember
+	1,  // 9: warren.v1.StreamTracking.Call:input_type -> warren.v1.TrackingRequest
+	2,  // 10: warren.v1.StreamTracking.Drain:input_type -> warren.v1.TrackingDrain
+	4,  // 11: warren.v1.StreamTracking.Call:output_type -> warren.v1.TrackingReply
+	3,  // 12: warren.v1.StreamTracking.Drain:output_type -> warren.v1.TrackingDrained
+	11, // [11:13] is the sub-list for method output_type
+	9,  // [9:11] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_stream_tracking_proto_init() }
@@ -1133,7 +1076,7 @@ func file_stream_tracking_proto_init() {
 		(*TrackingRequest_Report)(nil),
 		(*TrackingRequest_Members)(nil),
 		(*TrackingRequest_Activate)(nil),
-		(*TrackingRequest_Admit)(nil),
+		(*TrackingRequest_Declare)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1141,7 +1084,7 @@ func file_stream_tracking_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_tracking_proto_rawDesc), len(file_stream_tracking_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   11,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

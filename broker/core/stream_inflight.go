@@ -2,16 +2,12 @@ package core
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 
-	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 )
-
-var errPublisherRetired = fmt.Errorf("%w: the stream has fenced this node's named publishers", leader.ErrUnavailable)
 
 // AwaitStreamEntries waits until the entries that this node has accepted for a publisher reference have their outcomes.
 func (b *Broker) AwaitStreamEntries(ctx context.Context, stream queue.ID, reference string) error {
@@ -21,9 +17,8 @@ func (b *Broker) AwaitStreamEntries(ctx context.Context, stream queue.ID, refere
 // namedPublishers lists the node's named stream publishers. A closed publisher stays until its entries have their outcomes, because the
 // stream may still store them. The zero value is empty.
 type namedPublishers struct {
-	mu        sync.Mutex
-	byName    map[publisherName][]*entriesInFlight
-	declaring map[queue.ID]chan struct{} // closed when the stream's current declaration ends
+	mu     sync.Mutex
+	byName map[publisherName][]*entriesInFlight
 }
 
 type publisherName struct {
@@ -33,69 +28,14 @@ type publisherName struct {
 
 // entriesInFlight counts the entries of one named publisher. Its methods do nothing for nil, which stands for an unnamed publisher.
 type entriesInFlight struct {
-	owner   *namedPublishers
-	name    publisherName
-	sent    atomic.Uint64
-	retired atomic.Bool // the publisher may send nothing more
+	owner *namedPublishers
+	name  publisherName
+	sent  atomic.Uint64
 
 	// Guarded by owner.mu.
 	done    uint64
 	closed  bool
 	changed chan struct{} // closed when done changes; nil if nothing waits
-}
-
-// declare adds a publisher once the stream has admitted this node.
-func (ps *namedPublishers) declare(ctx context.Context, tracking StreamTracking, name publisherName) (*entriesInFlight, error) {
-	for busy := ps.beginDeclaration(name.stream); busy != nil; busy = ps.beginDeclaration(name.stream) {
-		select {
-		case <-busy:
-		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: %w", leader.ErrUnavailable, ctx.Err())
-		}
-	}
-	defer ps.endDeclaration(name.stream)
-	err := tracking.AdmitPublishers(ctx, name.stream, func(ctx context.Context) error { return ps.retire(ctx, name.stream) })
-	if err != nil {
-		return nil, err
-	}
-	return ps.add(name), nil
-}
-
-// beginDeclaration returns nil if it succeeds. Otherwise, the channel is closed when the stream's current declaration ends.
-func (ps *namedPublishers) beginDeclaration(stream queue.ID) <-chan struct{} {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	if busy := ps.declaring[stream]; busy != nil {
-		return busy
-	}
-	if ps.declaring == nil {
-		ps.declaring = make(map[queue.ID]chan struct{})
-	}
-	ps.declaring[stream] = make(chan struct{})
-	return nil
-}
-
-func (ps *namedPublishers) endDeclaration(stream queue.ID) {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	close(ps.declaring[stream])
-	delete(ps.declaring, stream)
-}
-
-// retire makes all later entries of a stream's publishers fail, and waits for the earlier ones.
-func (ps *namedPublishers) retire(ctx context.Context, stream queue.ID) error {
-	var retired []*entriesInFlight
-	ps.mu.Lock()
-	for name, publishers := range ps.byName {
-		if name.stream == stream {
-			retired = append(retired, publishers...)
-		}
-	}
-	ps.mu.Unlock()
-	for _, e := range retired {
-		e.retired.Store(true)
-	}
-	return awaitEntries(ctx, retired)
 }
 
 func (ps *namedPublishers) add(name publisherName) *entriesInFlight {
@@ -114,10 +54,6 @@ func (ps *namedPublishers) await(ctx context.Context, name publisherName) error 
 	ps.mu.Lock()
 	publishers := slices.Clone(ps.byName[name])
 	ps.mu.Unlock()
-	return awaitEntries(ctx, publishers)
-}
-
-func awaitEntries(ctx context.Context, publishers []*entriesInFlight) error {
 	for _, e := range publishers {
 		sent := e.sent.Load()
 		for changed := e.pending(sent); changed != nil; changed = e.pending(sent) {
@@ -144,13 +80,11 @@ func (e *entriesInFlight) pending(sent uint64) <-chan struct{} {
 	return e.changed
 }
 
-// send counts an entry, and reports whether it may be sent. It counts first, so that retire either sees the entry or stops it.
-func (e *entriesInFlight) send() bool {
-	if e == nil {
-		return true
+// send counts an entry.
+func (e *entriesInFlight) send() {
+	if e != nil {
+		e.sent.Add(1)
 	}
-	e.sent.Add(1)
-	return !e.retired.Load()
 }
 
 // finish counts entries that have their outcome, or will get none.

@@ -31,9 +31,9 @@ type StreamTracking interface {
 	Offset(ctx context.Context, q queue.ID, name string) (offset uint64, ok bool, err error)
 	// Sequence returns the highest publishing ID that is stored for a named publisher. No entry that a node has accepted earlier can raise it.
 	Sequence(ctx context.Context, q queue.ID, reference string) (id uint64, ok bool, err error)
-	// AdmitPublishers must precede the creation of a named publisher. If the stream refuses this node's named publishers, it first calls
-	// retire, which must fail those of that stream and wait for their outcomes. Calls for one stream must not overlap.
-	AdmitPublishers(ctx context.Context, q queue.ID, retire func(context.Context) error) error
+	// DeclarePublisher makes the stream refuse the entries of a reference's earlier publishers. It returns the generation for the new
+	// publisher's entries, and the highest stored publishing ID, or 0.
+	DeclarePublisher(ctx context.Context, q queue.ID, reference string) (generation, id uint64, err error)
 	Bounds(ctx context.Context, q queue.ID) (leader.StreamBounds, error)
 	Tracking(ctx context.Context, q queue.ID) (leader.StreamTracking, error)
 }

@@ -36,12 +36,15 @@ type StreamPublisherOptions struct {
 // stream, and bypasses exchanges, interceptors and the firehose. Only the client's goroutine may use it.
 //
 // A named publisher is unusable after any failure, because the stream refuses all later IDs. Otherwise a resend of the failed entry would
-// be dropped as a duplicate, and confirmed.
+// be dropped as a duplicate, and confirmed. Its entries also fail once another publisher is created with the same reference.
 type StreamPublisher struct {
 	Queue *topology.Queue // must not be changed
+	// StoredID is the highest publishing ID that was stored for the reference when the publisher was created, or 0.
+	StoredID uint64
 
 	s          *Session // has the publisher's statistics and flow control state
 	reference  []byte
+	generation uint64
 	limits     streamentry.Limits
 	checkedAt  time.Time // the arrival time of the input for which the permission was last checked
 	p          Publication
@@ -92,11 +95,12 @@ func (c *Client) NewStreamPublisher(ctx context.Context, stream string, o Stream
 	}
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
-	sp.outcomes.inFlight, err = c.b.namedPublishers.declare(ctx, c.cfg.Streams.Tracking, publisherName{q.ID, o.Reference})
+	sp.generation, sp.StoredID, err = c.cfg.Streams.Tracking.DeclarePublisher(ctx, q.ID, o.Reference)
 	if err != nil {
 		sp.s.Close()
 		return nil, aboutQueue(q.VHost, q.Name, err)
 	}
+	sp.outcomes.inFlight = c.b.namedPublishers.add(publisherName{q.ID, o.Reference})
 	return sp, nil
 }
 
@@ -135,8 +139,8 @@ func (sp *StreamPublisher) Publish(ctx context.Context, e *queue.StreamEntry, da
 		return err
 	}
 	if len(sp.reference) > 0 {
-		// Once every earlier entry is confirmed, there is nothing to wait for, and the stream may have forgotten an idle publisher.
-		e.Publisher, e.Previous, e.HasPrevious = sp.reference, sp.highest, sp.outcomes.confirmed.Load() < s.publishes.sent
+		e.Publisher, e.Generation = sp.reference, sp.generation
+		e.Previous, e.HasPrevious = sp.highest, sp.outcomes.confirmed.Load() < s.publishes.sent // a confirmed entry needs no check
 	}
 	sp.extensions = e.AppendTo(sp.extensions[:0])
 	m.Body, m.Extensions = data, sp.extensions
@@ -155,10 +159,7 @@ func (sp *StreamPublisher) Publish(ctx context.Context, e *queue.StreamEntry, da
 
 func (sp *StreamPublisher) send(ctx context.Context, id uint64) error {
 	receipt := confirm.Receipt{Confirms: confirmedOutcomes{sp.s}, Tag: id, MayFail: true, MustStore: true}
-	if !sp.outcomes.inFlight.send() {
-		receipt.Tell(errPublisherRetired)
-		return nil
-	}
+	sp.outcomes.inFlight.send()
 	err := sp.s.sendTo(ctx, sp.p.Route.Queues, &sp.p.Message, receipt)
 	if err != nil {
 		sp.outcomes.inFlight.finish(1)

@@ -17,7 +17,6 @@ type moment struct {
 
 	admitted     bool // skip the queue's length limits, because capacity for the messages is already reserved
 	refusesMoved bool // see State.refusesMoved
-	fenced       bool // see Queue.fences
 }
 
 // outcome records which of a batch's messages were not stored.
@@ -181,7 +180,7 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome, checked bool) {
 	from, bytes := uint32(0), uint64(0) // start index and total size of the accepted messages not yet appended
 	for i := uint32(0); i < l.section.Count; i += in.ordinals {
 		in.read(i)
-		v, publisher := q.checkEntry(&in, m.fenced)
+		v, publisher := q.checkEntry(&in)
 		if v == store {
 			if checked {
 				v = q.admit(m, l, i, uint64(i-from), bytes)

@@ -72,7 +72,7 @@ const (
 	tagDeleteOffset    = 44
 	tagRestoreTracking = 45
 
-	tagSetPublishingNode = 47
+	tagDeclarePublisher = 47
 
 	commandBytes = 1 + 8 // minimum encoded size
 	rangeBytes   = 4
@@ -308,7 +308,7 @@ func (r *reader) command() (Command, error) {
 		c = r.changeRetained(q)
 	case tagLoseRetained:
 		c = r.loseRetained(q)
-	case tagCloseSegment, tagCommitSegment, tagLoseSegment, tagStoreOffsets, tagDeleteOffset, tagSetPublishingNode, tagRestoreTracking:
+	case tagCloseSegment, tagCommitSegment, tagLoseSegment, tagStoreOffsets, tagDeleteOffset, tagDeclarePublisher, tagRestoreTracking:
 		c = r.streamCommand(tag, q)
 	case tagTx:
 		c = r.tx(uint64(q))

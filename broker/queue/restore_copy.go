@@ -84,11 +84,6 @@ func (q *Queue) copyTracking(c *StreamCopy) {
 		}
 	}
 	for _, publisher := range c.Publishers {
-		publishers := &q.needStream().publishers
-		if known := publishers.use([]byte(publisher.Name)); known != nil {
-			known.Value = publisher.Value
-		} else {
-			publishers.add(publisher)
-		}
+		q.needStream().publishers.need(publisher.Name).store(publisher.Value)
 	}
 }

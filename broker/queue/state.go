@@ -238,7 +238,6 @@ func (s *State) publish(m moment, c Publish) Answer {
 			next, died := q.next, q.died
 			s.totals.remove(q)
 			m.refusesMoved = s.refusesMoved(q, &c.Sections[i])
-			m.fenced = c.Sections[i].Sequenced && q.fences(c.Session)
 			q.publish(m, &s.load, &out)
 			s.count(q)
 			if q.next > next || q.died > died || c.Sections[i].Scheduled {

@@ -12,6 +12,7 @@ import (
 //	lose segment     number u64, in recovery u8, kept segments u32, each: first, last, bytes, oldest, newest, size, checksum as u64
 //	store offsets    named values
 //	delete offset    name
+//	declare publisher reference and node as names, epoch u64, replaced generation u64
 //	restore tracking backup u64, from u64, offsets and publishers as named values
 //	named values: count u32, each: name, value u64
 //	name: length u32 and bytes
@@ -21,10 +22,11 @@ import (
 //	segments uv, each: number uv, first uv, last - first uv, bytes uv, oldest zigzag uv, newest zigzag uv, size uv, checksum u64,
 //	    runs uv, last - last chunk uv, owners uv, each by owner: owner u64, bytes uv; gaps: uv length and bytes
 //	pending segment: number uv (0: none), [last uv]
-//	offsets as named values, by name; publishers as named values, least recently used first
-//	publishing nodes uv, each by node: see stream_nodes.go
+//	offsets as named values, by name
+//	publishers uv, least recently used first, each: name, ID uv, stored u8, generation uv, node as a name, epoch uv
 const (
 	leastNamedValue = 4 + 8
+	leastPublisher  = 4 + 3 + 4 + 1
 	leastSegment    = 10 + 8
 	leastOwnerShare = 8 + 1
 
@@ -34,11 +36,17 @@ const (
 	hasSegments = 1 << 32
 )
 
+func appendStreamName(dst []byte, name string) []byte {
+	return append(binary.LittleEndian.AppendUint32(dst, uint32(len(name))), name...)
+}
+
+func (r *reader) streamName() string { return string(r.take(uint64(r.u32()))) }
+
 func appendNamedValues(dst []byte, list []NamedValue) []byte {
 	le := binary.LittleEndian
 	dst = le.AppendUint32(dst, uint32(len(list)))
 	for _, v := range list {
-		dst = le.AppendUint64(append(le.AppendUint32(dst, uint32(len(v.Name))), v.Name...), v.Value)
+		dst = le.AppendUint64(appendStreamName(dst, v.Name), v.Value)
 	}
 	return dst
 }
@@ -50,7 +58,7 @@ func (r *reader) namedValues() []NamedValue {
 	}
 	list := make([]NamedValue, n)
 	for i := range list {
-		list[i] = NamedValue{Name: string(r.take(uint64(r.u32()))), Value: r.u64()}
+		list[i] = NamedValue{Name: r.streamName(), Value: r.u64()}
 	}
 	return list
 }
@@ -66,8 +74,20 @@ func (q *Queue) appendStream(dst []byte) []byte {
 	} else {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, a.pending.Number), a.pending.Last)
 	}
-	dst = appendNamedValues(appendNamedValues(dst, q.Offsets()), q.stream.publishers.byUse())
-	return appendPublishingNodes(dst, q.stream.nodes)
+	return q.stream.publishers.append(appendNamedValues(dst, q.Offsets()))
+}
+
+func (p *publishers) append(dst []byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(p.byName)))
+	for e := p.order.Front(); e != nil; e = e.Next() {
+		r, stored := e.Value.(*publisherRecord), byte(0)
+		if r.stored {
+			stored = 1
+		}
+		dst = append(binary.AppendUvarint(appendStreamName(dst, r.Name), r.Value), stored)
+		dst = binary.AppendUvarint(appendStreamName(binary.AppendUvarint(dst, r.Generation), r.Node), r.Epoch)
+	}
+	return dst
 }
 
 func (f *file) append(dst []byte) []byte {
@@ -106,13 +126,13 @@ func (q *Queue) restoreStream(r *reader) {
 		stored := q.storeOffset(offset)
 		valid, name = valid && stored && offset.Name > name, offset.Name
 	}
-	for i, publisher := range r.namedValues() {
-		valid = valid && i < MaxStreamPublishers && validStreamName(publisher.Name) && s.publishers.byName[publisher.Name] == nil
+	for i := range r.countUvarint(leastPublisher) {
+		p := publisherRecord{NamedValue{r.streamName(), r.uvarint()}, r.boolean(), Declaration{r.uvarint(), r.streamName(), r.uvarint()}}
+		valid = valid && i < MaxStreamPublishers && validStreamName(p.Name) && s.publishers.byName[p.Name] == nil
 		if valid {
-			s.publishers.add(publisher)
+			*s.publishers.need(p.Name) = p
 		}
 	}
-	s.nodes = r.publishingNodes()
 	if !valid || s.empty() {
 		r.fail()
 	}

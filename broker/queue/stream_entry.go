@@ -5,10 +5,11 @@ import "encoding/binary"
 // ExtensionStreamEntry marks a message that was published with the stream protocol, and requires level 4. The message's Body holds the
 // entry's bytes exactly as they were published. The value is:
 //
-//	flags u8 (1: filter value, 2: publisher, 4: previous ID, 8: sub-batch, 16: position)
+//	flags u8 (1: filter value, 2: publisher, 4: previous ID, 8: sub-batch, 16: position, 32: generation)
 //	[filter value: uv length and bytes]
 //	[publisher: uv length and bytes, publishing ID uv]
 //	[previous ID uv]
+//	[generation uv]
 //	[records uv, codec u8, uncompressed size uv]
 //	[position uv]
 const ExtensionStreamEntry ExtensionTag = 10
@@ -19,7 +20,8 @@ const (
 	entryHasPrevious
 	entryIsBatch
 	entryHasPosition
-	entryFlags = entryHasPosition<<1 - 1
+	entryHasGeneration
+	entryFlags = entryHasGeneration<<1 - 1
 )
 
 // MaxStreamName is the maximum length, in bytes, of a publisher's reference and of a consumer's name.
@@ -38,6 +40,8 @@ type StreamEntry struct {
 	// high. Otherwise a resend of the refused earlier entry would be confirmed as a duplicate, and lost.
 	Previous    uint64
 	HasPrevious bool
+	// Generation identifies the publisher's declaration: see DeclarePublisher.
+	Generation uint64
 
 	// Records is the number of messages in a sub-batch, or 0 for a single message. Each record has its own sequence number.
 	Records      uint16
@@ -51,7 +55,7 @@ type StreamEntry struct {
 
 // AppendTo adds the entry to a message's extensions.
 func (e *StreamEntry) AppendTo(dst Extensions) Extensions {
-	var buf [MaxStreamName + 129]byte // so that the longest reference causes no allocation
+	var buf [MaxStreamName + 139]byte // so that the longest reference causes no allocation
 	value, flags := buf[:1], byte(0)
 	if e.HasFilter {
 		flags |= entryHasFilter
@@ -64,6 +68,10 @@ func (e *StreamEntry) AppendTo(dst Extensions) Extensions {
 		if e.HasPrevious {
 			flags |= entryHasPrevious
 			value = binary.AppendUvarint(value, e.Previous)
+		}
+		if e.Generation > 0 {
+			flags |= entryHasGeneration
+			value = binary.AppendUvarint(value, e.Generation)
 		}
 	}
 	if e.Records > 0 {
@@ -116,6 +124,10 @@ func (e *StreamEntry) parse(value []byte) bool {
 	if flags&entryHasPrevious != 0 {
 		e.Previous, e.HasPrevious = r.uvarint(), true
 		valid = valid && flags&entryHasPublisher != 0
+	}
+	if flags&entryHasGeneration != 0 {
+		e.Generation = r.uvarint()
+		valid = valid && e.Generation > 0 && flags&entryHasPublisher != 0
 	}
 	if flags&entryIsBatch != 0 {
 		records := r.uvarint()

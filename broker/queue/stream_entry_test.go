@@ -14,6 +14,7 @@ func sampleStreamEntries() []StreamEntry {
 		{HasFilter: true, Filter: []byte{}},
 		{HasFilter: true, Filter: bytes.Repeat([]byte("f"), 300), Publisher: []byte("p"), ID: math.MaxUint64, HasPrevious: true},
 		{Records: math.MaxUint16, Codec: 4, Uncompressed: math.MaxUint32, HasPosition: true, Position: math.MaxUint16 - 1},
+		{Publisher: []byte("p"), HasPrevious: true, Generation: math.MaxUint64, Records: 1},
 		{Records: 1, HasPosition: true},
 	}
 }
@@ -31,7 +32,8 @@ func TestStreamEntryRoundTrip(t *testing.T) {
 func TestStreamEntryRejectsMalformedValues(t *testing.T) {
 	for name, value := range map[string][]byte{
 		"empty":                      {},
-		"unknown flag":               {32},
+		"unknown flag":               {64},
+		"generation, no publisher":   {32, 1},
 		"trailing byte":              {0, 0},
 		"truncated filter":           {1, 2, 'a'},
 		"empty publisher":            {2, 0, 1},

@@ -7,54 +7,76 @@ import (
 )
 
 // MaxStreamPublishers is the number of named publishers that one stream remembers. A further one evicts the publisher that has been idle
-// longest. The stream may then store a resend of the evicted publisher twice, but never drops a new message.
+// longest. The stream refuses the evicted publisher's entries until it is declared again, and may then store a resend twice.
 const MaxStreamPublishers = 10_000
 
-// publishers holds the highest stored publishing ID of each named publisher.
+// publisherRecord is a stream's state for one publisher reference.
+type publisherRecord struct {
+	NamedValue      // the reference and its highest stored publishing ID
+	stored     bool // whether there is such an ID
+	Declaration
+}
+
+func (r *publisherRecord) store(id uint64) { r.Value, r.stored = id, true }
+
+// publishers holds the record of each named publisher.
 type publishers struct {
 	byName map[string]*linked.Element
-	order  linked.List // of *NamedValue, least recently used first
+	order  linked.List // of *publisherRecord, least recently used first
+}
+
+// get returns a copy of a publisher's record, which is zero if there is none.
+func (p *publishers) get(name string) publisherRecord {
+	if e := p.byName[name]; e != nil {
+		return *e.Value.(*publisherRecord)
+	}
+	return publisherRecord{}
 }
 
 // use returns a publisher's record, or nil, and makes it the most recently used one.
-func (p *publishers) use(name []byte) *NamedValue {
+func (p *publishers) use(name []byte) *publisherRecord {
 	e := p.order.Back()
-	if e == nil || e.Value.(*NamedValue).Name != string(name) {
+	if e == nil || e.Value.(*publisherRecord).Name != string(name) {
 		e = p.byName[string(name)]
 	}
 	if e == nil {
 		return nil
 	}
 	p.order.MoveToBack(e)
-	return e.Value.(*NamedValue)
+	return e.Value.(*publisherRecord)
 }
 
-// add records a publisher that is not in the table.
-func (p *publishers) add(publisher NamedValue) {
+// need is like use, but adds a missing record.
+func (p *publishers) need(name string) *publisherRecord {
+	if r := p.use([]byte(name)); r != nil {
+		return r
+	}
 	if p.byName == nil {
 		p.byName = make(map[string]*linked.Element)
 	}
 	if len(p.byName) >= MaxStreamPublishers {
 		evicted := p.order.Remove(p.order.Front())
-		delete(p.byName, evicted.(*NamedValue).Name)
+		delete(p.byName, evicted.(*publisherRecord).Name)
 	}
-	p.byName[publisher.Name] = p.order.PushBack(&publisher)
+	r := &publisherRecord{NamedValue: NamedValue{Name: name}}
+	p.byName[name] = p.order.PushBack(r)
+	return r
 }
 
-// byUse lists the publishers, least recently used first.
+// byUse lists the publishers that have stored an entry, least recently used first.
 func (p *publishers) byUse() (list []NamedValue) {
 	for e := p.order.Front(); e != nil; e = e.Next() {
-		list = append(list, *e.Value.(*NamedValue))
+		if r := e.Value.(*publisherRecord); r.stored {
+			list = append(list, r.NamedValue)
+		}
 	}
 	return list
 }
 
 // Sequence returns the highest publishing ID that is stored for a named publisher.
 func (q *Queue) Sequence(reference string) (id uint64, ok bool) {
-	if e := q.streamOrEmpty().publishers.byName[reference]; e != nil {
-		return e.Value.(*NamedValue).Value, true
-	}
-	return 0, false
+	r := q.streamOrEmpty().publishers.get(reference)
+	return r.Value, r.stored
 }
 
 // Publishers lists the named publishers with their highest stored publishing IDs, sorted by name.

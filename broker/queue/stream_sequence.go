@@ -51,28 +51,32 @@ const (
 	store verdict = iota
 	dropDuplicate
 	refuseFull  // the queue has no room, or accepts no messages at present
-	refuseEntry // the stream has fenced the session or lacks the publisher's previous entry, or a sub-batch is for another type of queue
+	refuseEntry // the stream has fenced the publisher or lacks its previous entry, or a sub-batch is for another type of queue
 )
 
 // checkEntry applies the rules for stream entries. It also returns the record of the entry's publisher, if the stream has one.
-func (q *Queue) checkEntry(in *incoming, fenced bool) (verdict, *NamedValue) {
+func (q *Queue) checkEntry(in *incoming) (verdict, *publisherRecord) {
 	e := &in.entry
 	switch {
 	case e.Records > 0 && !q.mayBeStream():
 		return refuseEntry, nil
 	case !q.tracksPublisher(e):
 		return store, nil
-	case fenced:
-		return refuseEntry, nil
 	}
-	var publisher *NamedValue
+	var publisher *publisherRecord
 	if q.stream != nil {
 		publisher = q.stream.publishers.use(e.Publisher)
 	}
-	switch {
-	case publisher != nil && e.ID <= publisher.Value:
+	var generation uint64
+	if publisher != nil {
+		generation = publisher.Generation
+	}
+	switch stored := publisher != nil && publisher.stored; {
+	case e.Generation != generation:
+		return refuseEntry, publisher
+	case stored && e.ID <= publisher.Value:
 		return dropDuplicate, publisher
-	case e.HasPrevious && (publisher == nil || e.Previous > publisher.Value):
+	case e.HasPrevious && (!stored || e.Previous > publisher.Value):
 		return refuseEntry, publisher
 	}
 	return store, publisher
@@ -81,11 +85,11 @@ func (q *Queue) checkEntry(in *incoming, fenced bool) (verdict, *NamedValue) {
 func (q *Queue) tracksPublisher(e *StreamEntry) bool { return len(e.Publisher) > 0 && q.mayBeStream() }
 
 // recordEntry makes the ID of a confirmed entry its publisher's highest one. The publisher argument comes from checkEntry.
-func (q *Queue) recordEntry(e *StreamEntry, publisher *NamedValue) {
+func (q *Queue) recordEntry(e *StreamEntry, publisher *publisherRecord) {
 	switch {
 	case publisher != nil:
-		publisher.Value = e.ID
+		publisher.store(e.ID)
 	case q.tracksPublisher(e):
-		q.needStream().publishers.add(NamedValue{string(e.Publisher), e.ID})
+		q.needStream().publishers.need(string(e.Publisher)).store(e.ID)
 	}
 }

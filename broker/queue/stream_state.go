@@ -11,7 +11,6 @@ type streamState struct {
 	archive    archive
 	offsets    map[string]uint64 // stored offsets, by consumer name
 	publishers publishers
-	nodes      []PublishingNode // sorted by node
 }
 
 // noStream stands in for a missing streamState. It is never modified.
@@ -34,7 +33,7 @@ func (q *Queue) needStream() *streamState {
 }
 
 func (s *streamState) empty() bool {
-	return s == nil || (len(s.archive.files) == 0 && s.archive.pending == nil && len(s.offsets) == 0 && len(s.publishers.byName) == 0 && len(s.nodes) == 0)
+	return s == nil || (len(s.archive.files) == 0 && s.archive.pending == nil && len(s.offsets) == 0 && len(s.publishers.byName) == 0)
 }
 
 // mayBeStream reports whether the queue is a stream, or has no settings yet.
@@ -85,9 +84,9 @@ func (r *reader) streamCommand(tag byte, q ID) Command {
 	case tagStoreOffsets:
 		return StoreOffsets{Queue: q, Offsets: r.namedValues()}
 	case tagDeleteOffset:
-		return DeleteOffset{Queue: q, Name: string(r.take(uint64(r.u32())))}
-	case tagSetPublishingNode:
-		return SetPublishingNode{Queue: q, Record: r.publishingNode()}
+		return DeleteOffset{Queue: q, Name: r.streamName()}
+	case tagDeclarePublisher:
+		return r.declarePublisher(q)
 	case tagRestoreTracking:
 		return r.restoreTracking(q)
 	default:

@@ -27,20 +27,13 @@ func (l Leaders) Retry(ctx context.Context, group uint64, request func(ctx conte
 	return l.Edge.retryAtLeader(ctx, Target{Group: group}, request)
 }
 
-// Session returns the current ID of the session that publishes to a queue.
-func (l Leaders) Session(id queue.ID) (queue.Session, error) {
-	s, err := l.sessionOf(id)
-	if err != nil {
-		return queue.Session{}, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.id, nil
-}
-
 // Flush waits until none of the earlier publishes to a queue's group is in flight, including those that have timed out.
 func (l Leaders) Flush(ctx context.Context, id queue.ID) error {
-	s, err := l.sessionOf(id)
+	t, ok := l.Edge.target(id)
+	if !ok {
+		return leader.ErrNoQueue
+	}
+	s, err := l.Edge.session(t)
 	if err != nil {
 		return err
 	}
@@ -50,14 +43,6 @@ func (l Leaders) Flush(ctx context.Context, id queue.ID) error {
 		}
 	}
 	return nil
-}
-
-func (l Leaders) sessionOf(id queue.ID) (*session, error) {
-	t, ok := l.Edge.target(id)
-	if !ok {
-		return nil, leader.ErrNoQueue
-	}
-	return l.Edge.session(t)
 }
 
 // hasPublishesUpTo reports whether the session still has a message that arrived at or before t.

@@ -68,7 +68,6 @@ func TestEntriesOnAPartitionedNodeCannotRaiseAQueriedPublishingID(t *testing.T) 
 
 func TestQueryingAPublishingIDWaitsForOtherNodesAndKeepsTheirPublishers(t *testing.T) {
 	withNamedPublisher(t, func(c *Cluster, old int, publisher, other streamSession) {
-		other.do(sc.DeclarePublisher, uint8(0), "p", "events")
 		c.delay(c.Machines[old], 200*time.Millisecond)
 		for id := uint64(2); id < 5; id++ {
 			publisher.sendEntry(id)
@@ -78,9 +77,46 @@ func TestQueryingAPublishingIDWaitsForOtherNodesAndKeepsTheirPublishers(t *testi
 			publisher.check(err)
 		}
 		c.delay(c.Machines[old], 0)
-		other.publish(5)
+		publisher.publish(5)
 		c.Machines[old].Kill()
 		other.expectSequence(5)
+		other.do(sc.DeclarePublisher, uint8(0), "p", "events")
 		other.publish(6)
+	})
+}
+
+// A node cannot tell the frames that were waiting in a lost connection's socket from new ones, so the test sends them late.
+func TestUnreadFramesOfALostConnectionCannotUseUpTheSuccessorsIDs(t *testing.T) {
+	for _, queryFirst := range []bool{false, true} { // the Go client queries first, and the Java and JavaScript clients declare first
+		withNamedPublisher(t, func(_ *Cluster, _ int, lost, successor streamSession) {
+			if queryFirst {
+				successor.expectSequence(1)
+			}
+			successor.do(sc.DeclarePublisher, uint8(0), "p", "events")
+			successor.expectSequence(1)
+			lost.sendEntry(2)
+			lost.sendEntry(3)
+			time.Sleep(time.Second)
+			successor.expectSequence(1)
+			_, err := lost.Expect(sc.MetadataUpdate)
+			lost.check(err)
+			successor.publish(2)
+			successor.expectSequence(2)
+		})
+	}
+}
+
+func TestADeclarationFailsIfTheConnectionHasQueriedAnOutdatedID(t *testing.T) {
+	withNamedPublisher(t, func(_ *Cluster, _ int, lost, successor streamSession) {
+		successor.expectSequence(1)
+		lost.publish(2)
+		if _, err := successor.Do(sc.DeclarePublisher, uint8(0), "p", "events"); err == nil {
+			successor.t.Fatal("the declaration succeeded, so the client would reuse ID 2")
+		}
+		lost.sendEntry(3) // the failed declaration has fenced it, so the next attempt succeeds
+		time.Sleep(time.Second)
+		successor.expectSequence(2)
+		successor.do(sc.DeclarePublisher, uint8(0), "p", "events")
+		successor.publish(3)
 	})
 }

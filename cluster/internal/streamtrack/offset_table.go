@@ -97,6 +97,8 @@ func (t *offsetTable) read(r *pb.TrackingRequest, reply *pb.TrackingReply) {
 			reply.Value, reply.Found = q.Offset(string(request.Offset))
 		case *pb.TrackingRequest_Sequence:
 			reply.Value, reply.Found = q.Sequence(string(request.Sequence))
+		case *pb.TrackingRequest_Declare:
+			reply.Value, reply.Found = q.Sequence(string(request.Declare))
 		case *pb.TrackingRequest_Bounds:
 			reply.First, reply.LastChunk, reply.Next = q.Bounds()
 		case *pb.TrackingRequest_List:

@@ -3,8 +3,6 @@ package streamtrack
 import (
 	"context"
 	"errors"
-	"fmt"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -17,120 +15,99 @@ import (
 )
 
 // An application numbers its messages from the queried publishing ID on. If an older entry raised that ID afterward, the stream would
-// confirm and drop the new messages as duplicates. Three rules prevent this:
+// confirm and drop the new messages as duplicates. Two rules prevent this:
 //
-//   - A stream admits a node's session before that node has named publishers (queue.PublishingNode).
-//   - Before it reports an ID, the leader drains each admitted node. It fences a node that does not respond, which ends the admission.
-//   - A fenced node fails its named publishers and finishes their entries before it asks for admission again.
+//   - A declaration fences the reference's earlier publishers (queue.DeclarePublisher).
+//   - Before it reports an ID, the leader drains the node of the latest declaration. If that node does not respond, it fences the publisher.
+//     This protects a client that queries on one connection, and later declares on another one.
 
 const (
-	// fenceAfter is how long a node may fail to respond before it is fenced.
+	// fenceAfter is how long a node may fail to respond before its publisher is fenced.
 	fenceAfter = 2 * time.Second
 	probePause = 100 * time.Millisecond
 )
 
-var errProcessExited = errors.New("the admitted process has exited")
+var errProcessExited = errors.New("the publisher's process has exited")
 
-// AdmitPublishers makes the stream accept this node's named publishers. If it does not yet, AdmitPublishers first calls retire.
-func (t *Tracking) AdmitPublishers(ctx context.Context, q queue.ID, retire func(context.Context) error) error {
-	cfg := t.client.cfg
-	for version := uint64(0); ; {
-		session, err := cfg.Leaders.Session(q)
-		if err != nil {
-			return err
+// DeclarePublisher fences a reference's earlier publishers. It returns the new publisher's generation, and the highest stored publishing ID.
+func (t *Tracking) DeclarePublisher(ctx context.Context, q queue.ID, reference string) (generation, id uint64, err error) {
+	r := &pb.TrackingRequest{Request: &pb.TrackingRequest_Declare{Declare: []byte(reference)}}
+	for created := false; ; created = true {
+		reply, err := t.client.query(ctx, q, commitTimeout, r)
+		switch {
+		case err != nil || reply.Generation > 0:
+			return reply.GetGeneration(), reply.GetValue(), err
+		case created:
+			return 0, 0, leader.ErrNoQueue
 		}
-		admission := &pb.TrackingAdmission{Incarnation: session.Incarnation, Epoch: session.Epoch, Version: version}
-		reply, err := t.client.query(ctx, q, commitTimeout, &pb.TrackingRequest{Request: &pb.TrackingRequest_Admit{Admit: admission}})
-		if err != nil || reply.Found {
-			return err
+		if err := t.client.cfg.Create(ctx, q); err != nil {
+			return 0, 0, err
 		}
-		if err := errors.Join(retire(ctx), cfg.Leaders.Flush(ctx, q)); err != nil {
-			return fmt.Errorf("%w: earlier entries of named publishers are still in flight: %w", leader.ErrUnavailable, err)
-		}
-		if err := cfg.Create(ctx, q); err != nil {
-			return err
-		}
-		version = reply.Value + 1
 	}
 }
 
-// publishingNodes is a leader's access to the nodes that its streams have admitted.
-type publishingNodes struct {
+// namedPublishers is a leader's access to the named publishers of its streams.
+type namedPublishers struct {
 	cfg   *Config
 	log   leader.Log
 	ended <-chan struct{}
 }
 
-// admit stores the admission if it has a version, and returns the node's resulting record.
-func (p publishingNodes) admit(ctx context.Context, id queue.ID, record queue.PublishingNode) (current queue.PublishingNode, err error) {
-	if record.Version > 0 {
-		err = p.commit(ctx, id, record)
-	}
-	p.log.Locked(func(s *queue.State) {
-		if q := s.Queue(id); q != nil {
-			current = q.PublishingNode(record.Node)
-		}
-	})
-	return current, err
-}
-
-func (p publishingNodes) commit(ctx context.Context, id queue.ID, record queue.PublishingNode) error {
+// declare returns the new generation, or 0 if the command had no effect.
+func (p namedPublishers) declare(ctx context.Context, c queue.DeclarePublisher) (uint64, error) {
 	if closed(p.ended) {
-		return leader.ErrNotLeading
+		return 0, leader.ErrNotLeading
 	}
+	var generation uint64
 	done := make(chan error, 1)
-	p.log.Propose(queue.EncodeCommands(queue.SetPublishingNode{Queue: id, Record: record}), func(_ []queue.Answer, err error) { done <- err })
+	p.log.Propose(queue.EncodeCommands(c), func(answers []queue.Answer, err error) {
+		if err == nil {
+			generation = answers[0].Count
+		}
+		done <- err
+	})
 	select {
 	case <-ctx.Done():
-		return ctx.Err()
+		return 0, ctx.Err()
 	case err := <-done:
-		return err
+		return generation, err
 	}
 }
 
-// drainAll returns when each entry that any node has accepted for a reference is applied, or can no longer be stored.
-func (p publishingNodes) drainAll(ctx context.Context, id queue.ID, reference []byte) error {
-	var nodes []queue.PublishingNode
+// drainOrFence returns when each entry that a node has accepted for a reference is applied, or can no longer be stored. It never fences a
+// publisher whose node responds, however long its entries take. The publisher of an exited process is fenced too, because its last batches
+// may still arrive. If the reference was declared again meanwhile, the fence has no effect, and is not needed.
+func (p namedPublishers) drainOrFence(ctx context.Context, id queue.ID, reference []byte) error {
+	var d queue.Declaration
 	p.log.Locked(func(s *queue.State) {
 		if q := s.Queue(id); q != nil {
-			nodes = q.PublishingNodes()
+			d = q.Declaration(string(reference))
 		}
 	})
-	errs := make([]error, len(nodes))
-	var running sync.WaitGroup
-	for i, n := range nodes {
-		if !n.Fenced {
-			running.Go(func() { errs[i] = p.drainOrFence(ctx, id, reference, n) })
-		}
+	if d.Node == "" {
+		return nil
 	}
-	running.Wait()
-	return errors.Join(errs...)
-}
-
-// drainOrFence never fences a node that responds, however long its entries take. An exited process is fenced too, because its last batches
-// may still arrive. If the record has changed meanwhile, the fence has no effect, but that change has ended the earlier entries as well.
-func (p publishingNodes) drainOrFence(ctx context.Context, id queue.ID, reference []byte, n queue.PublishingNode) error {
-	cause := p.probe(ctx, n)
+	cause := p.probe(ctx, d)
 	if cause == nil {
-		return p.send(ctx, n.Node, &pb.TrackingDrain{Epoch: n.Session.Epoch, Queue: uint64(id), Reference: reference})
+		return p.send(ctx, d.Node, &pb.TrackingDrain{Epoch: d.Epoch, Queue: uint64(id), Reference: reference})
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	n.Version, n.Fenced = n.Version+1, true
-	if err := p.commit(ctx, id, n); err != nil {
-		return err
+	generation, err := p.declare(ctx, queue.DeclarePublisher{Queue: id, Reference: string(reference), Replaces: d.Generation})
+	if generation > 0 {
+		p.cfg.Logger.Info("named stream publisher of an unreachable node fenced",
+			"queue", id, "reference", string(reference), "node", p.cfg.NodeName(d.Node), "error", cause)
 	}
-	p.cfg.Logger.Info("named stream publishers of an unreachable node fenced", "queue", id, "node", p.cfg.NodeName(n.Node), "error", cause)
-	return nil
+	return err
 }
 
-// probe returns nil if the admitted process responds within fenceAfter.
-func (p publishingNodes) probe(ctx context.Context, n queue.PublishingNode) error {
+// probe returns nil if the publisher's process responds within fenceAfter.
+func (p namedPublishers) probe(ctx context.Context, d queue.Declaration) error {
 	ctx, cancel := context.WithTimeout(ctx, fenceAfter)
 	defer cancel()
-	for !p.cfg.Exited(leader.EdgeID{Node: n.Node, Epoch: n.Session.Epoch}) {
-		err := p.send(ctx, n.Node, &pb.TrackingDrain{Epoch: n.Session.Epoch})
+	for !p.cfg.Exited(leader.EdgeID{Node: d.Node, Epoch: d.Epoch}) {
+		err := p.send(ctx, d.Node, &pb.TrackingDrain{Epoch: d.Epoch})
 		if err == nil || !wait.Sleep(ctx, probePause) {
 			return err
 		}
@@ -138,7 +115,7 @@ func (p publishingNodes) probe(ctx context.Context, n queue.PublishingNode) erro
 	return errProcessExited
 }
 
-func (p publishingNodes) send(ctx context.Context, node string, r *pb.TrackingDrain) error {
+func (p namedPublishers) send(ctx context.Context, node string, r *pb.TrackingDrain) error {
 	if node == p.cfg.Self.Node {
 		return drain(ctx, p.cfg, r)
 	}

@@ -44,9 +44,9 @@ type leadership struct {
 	log   leader.Log
 	ended <-chan struct{}
 
-	offsets   *offsetTable
-	elections *elections
-	nodes     publishingNodes
+	offsets    *offsetTable
+	elections  *elections
+	publishers namedPublishers
 }
 
 func (s *server) lead(ctx context.Context, group uint64, log leader.Log) {
@@ -59,9 +59,9 @@ func (s *server) lead(ctx context.Context, group uint64, log leader.Log) {
 	log.Locked(func(state *queue.State) { state.Each(func(q *queue.Queue) { inherited = max(inherited, q.ID()) }) })
 	l := &leadership{
 		id: rand.Uint64() | 1, log: log, ended: ctx.Done(),
-		offsets:   &offsetTable{log: log, ended: ctx.Done(), latest: make(map[string]attemptID)},
-		elections: &elections{coordinator: streamgroup.NewCoordinator(time.Now(), inherited, s.cfg.Exited)},
-		nodes:     publishingNodes{cfg: s.cfg, log: log, ended: ctx.Done()},
+		offsets:    &offsetTable{log: log, ended: ctx.Done(), latest: make(map[string]attemptID)},
+		elections:  &elections{coordinator: streamgroup.NewCoordinator(time.Now(), inherited, s.cfg.Exited)},
+		publishers: namedPublishers{cfg: s.cfg, log: log, ended: ctx.Done()},
 	}
 	s.mu.Lock()
 	s.leading[group] = l
@@ -114,13 +114,12 @@ func (s *server) serve(ctx context.Context, from leader.EdgeID, r *pb.TrackingRe
 	switch request := r.Request.(type) {
 	case *pb.TrackingRequest_Store:
 		reply.Outcomes, err = l.offsets.commit(ctx, from, request.Store)
-	case *pb.TrackingRequest_Admit:
-		session := queue.Session{Incarnation: request.Admit.GetIncarnation(), Epoch: request.Admit.GetEpoch()}
-		record := queue.PublishingNode{Node: from.Node, Session: session, Version: request.Admit.GetVersion()}
-		record, err = l.nodes.admit(ctx, queue.ID(r.Queue), record)
-		reply.Value, reply.Found = record.Version, record.Admits(session)
+	case *pb.TrackingRequest_Declare:
+		c := queue.DeclarePublisher{Queue: queue.ID(r.Queue), Reference: string(request.Declare), Node: from.Node, Epoch: from.Epoch}
+		reply.Generation, err = l.publishers.declare(ctx, c)
+		l.offsets.read(r, reply)
 	case *pb.TrackingRequest_Sequence:
-		err = l.nodes.drainAll(ctx, queue.ID(r.Queue), request.Sequence)
+		err = l.publishers.drainOrFence(ctx, queue.ID(r.Queue), request.Sequence)
 		l.offsets.read(r, reply)
 	case *pb.TrackingRequest_Offset, *pb.TrackingRequest_Bounds, *pb.TrackingRequest_List:
 		l.offsets.read(r, reply)

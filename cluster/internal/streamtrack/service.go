@@ -21,7 +21,6 @@ import (
 type Leaders interface {
 	GroupOf(id queue.ID) (group uint64, ok bool)
 	Retry(ctx context.Context, group uint64, request func(ctx context.Context, node string) error) error
-	Session(id queue.ID) (queue.Session, error)
 	Flush(ctx context.Context, id queue.ID) error
 }
 

@@ -75,8 +75,7 @@ func (f *fixture) check(err error) {
 func (f *fixture) GroupOf(id queue.ID) (uint64, bool) { return 1, id != deleted }
 func (f *fixture) Leased() bool                       { return !f.unleased.Load() }
 
-func (f *fixture) Session(queue.ID) (queue.Session, error) { return queue.Session{}, nil }
-func (f *fixture) Flush(context.Context, queue.ID) error   { return nil }
+func (f *fixture) Flush(context.Context, queue.ID) error { return nil }
 
 func (f *fixture) Retry(ctx context.Context, _ uint64, request func(context.Context, string) error) error {
 	for {

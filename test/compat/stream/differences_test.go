@@ -42,6 +42,10 @@ var differences = map[string][]transcript.Difference{
 		differs(laterRelease, `PartitionsResponse 1 ["$part"]`, "PartitionsResponse 16 []"),
 		differs(laterRelease, `RouteResponse 1 ["$part"]`, "RouteResponse 16 []"),
 	},
+	"deduplication": {
+		differs("a declaration fences the reference's earlier publisher, whose connection may be lost",
+			"a < 7 confirmed", "a < MetadataUpdate 6 \"$s\"\na < 7 confirmed"),
+	},
 	"truncated Publish":   {unknownFrame},
 	"unknown offset type": {unknownFrame},
 	"invalid sub-batches": {differs("Warren checks sub-batches, because consumers of other protocols must be able to read them", "confirmed", "error 17")},

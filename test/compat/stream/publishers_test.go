@@ -75,6 +75,7 @@ var publisherScenarios = []scenario{
 		b := s.connect("b")
 		b.call(DeclarePublisher, uint8(1), "r", "$s")
 		b.publish(1, message(6, "six again"), message(8, "eight"))
+		a.redeclare = func() { a.must(DeclarePublisher, uint8(1), "r", "$s") }
 		a.publish(1, message(7, "seven"), message(9, "nine"))
 		b.call(QueryPublisherSequence, "r", "$s")
 		b.subscribe(0, First, 10)

@@ -26,6 +26,9 @@ type peer struct {
 	*Client
 	s    *script
 	name string
+
+	// redeclare, if set, makes publish recover from a MetadataUpdate and resend, as client libraries do.
+	redeclare func()
 }
 
 func (s *script) dial(name string) *peer {
@@ -33,7 +36,7 @@ func (s *script) dial(name string) *peer {
 	s.Check(err)
 	s.T.Cleanup(func() { conn.Close() })
 	s.Check(conn.SetDeadline(time.Now().Add(transcript.Timeout)))
-	return &peer{New(conn), s, name}
+	return &peer{Client: New(conn), s: s, name: name}
 }
 
 func (s *script) connect(name string) *peer {
@@ -261,10 +264,20 @@ func (p *peer) publishVersion(version uint16, publisher uint8, entries ...entry)
 	}
 	p.s.Notef("%s > Publish %d: %s", p.name, publisher, strings.Join(labels, ", "))
 	p.s.Check(p.SendVersion(Publish, version, fields...))
+	keys := []Key{PublishConfirm, PublishError, Close}
+	if p.redeclare != nil {
+		keys = append(keys, MetadataUpdate)
+	}
 	for len(outcomes) < len(entries) {
-		f, err := p.Expect(PublishConfirm, PublishError, Close)
+		f, err := p.Expect(keys...)
 		if p.closed(err) {
 			return
+		}
+		if f.Key == MetadataUpdate {
+			p.note(f)
+			p.redeclare()
+			p.s.Check(p.SendVersion(Publish, version, fields...))
+			continue
 		}
 		if f.Key == Close {
 			p.note(f)

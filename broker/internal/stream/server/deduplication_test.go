@@ -36,17 +36,37 @@ func TestB8TheSequenceIsUnavailableWhileEntriesHaveNoOutcome(t *testing.T) {
 	})
 }
 
-// A paused node may still have frames of a lost connection to read when the stream admits it again.
+// A node may still have frames of a lost connection to read when the client declares its publisher again.
 func TestAPublisherFromBeforeAFenceStoresNothing(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		old := r.publisher("ref")
-		r.streams.update(func() { r.streams.fenced = true })
 		c := r.connect()
 		c.expectCode(&frame.DeclarePublisher{Reference: "ref", Stream: "s"}, frame.OK)
 		old.publish(entry(1, "1"))
 		old.expect(&frame.MetadataUpdate{Code: frame.Unavailable, Stream: "s"})
 		c.send(&frame.QueryPublisherSequence{Reference: "ref", Stream: "s"})
 		c.expect(&frame.QueryPublisherSequenceResponse{Code: frame.OK})
+	})
+}
+
+func TestADeclarationFailsUntilAnOutdatedQueryIsRepeated(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		old, c := r.publisher("ref"), r.connect()
+		query, declare := &frame.QueryPublisherSequence{Reference: "ref", Stream: "s"}, &frame.DeclarePublisher{Reference: "ref", Stream: "s"}
+		c.expectCode(query, frame.OK)
+		old.publish(entry(1, "1"))
+		old.expectConfirms(1)
+		c.expectCode(declare, frame.Unavailable)
+		c.expectCode(declare, frame.Unavailable)
+		c.expectCode(query, frame.OK)
+		c.expectCode(declare, frame.OK)
+
+		// The connection's own entries do not make a query outdated.
+		c.expectCode(query, frame.OK)
+		c.publish(entry(2, "2"))
+		c.expectConfirms(2)
+		c.expectCode(new(frame.DeletePublisher), frame.OK)
+		c.expectCode(declare, frame.OK)
 	})
 }
 

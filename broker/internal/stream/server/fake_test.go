@@ -24,7 +24,6 @@ type fakeStreams struct {
 	changed chan struct{}
 	alarm   bool
 	hold    bool // publishes wait in held until commit
-	fenced  bool // the next named publisher retires the earlier ones
 	held    []func(fail bool)
 	members []*fakeMember
 	readers int
@@ -36,6 +35,7 @@ type fakeLog struct {
 	next      uint64
 	offsets   map[string]uint64
 	sequences map[string]uint64
+	declared  map[string]uint64 // generations
 }
 
 // update changes the state and wakes all waiters.
@@ -51,7 +51,7 @@ func (f *fakeStreams) update(change func()) {
 
 func (f *fakeStreams) log(q queue.ID) *fakeLog {
 	if f.logs[q] == nil {
-		f.logs[q] = &fakeLog{next: 1, offsets: map[string]uint64{}, sequences: map[string]uint64{}}
+		f.logs[q] = &fakeLog{next: 1, offsets: map[string]uint64{}, sequences: map[string]uint64{}, declared: map[string]uint64{}}
 	}
 	return f.logs[q]
 }
@@ -78,7 +78,7 @@ func (f *fakeStreams) Publish(_ context.Context, to []queue.ID, m *queue.Message
 		l := f.log(q)
 		highest, known := l.sequences[string(e.Publisher)]
 		switch {
-		case fail, !exists && r.MustStore, e.HasPrevious && (!known || e.Previous > highest):
+		case fail, !exists && r.MustStore, e.Generation != l.declared[string(e.Publisher)], e.HasPrevious && (!known || e.Previous > highest):
 			r.Tell(confirm.ErrRefused)
 			return
 		case len(e.Publisher) == 0 || !known || e.ID > highest:
@@ -122,13 +122,13 @@ func (f *fakeStreams) Sequence(_ context.Context, q queue.ID, reference string) 
 	return id, ok, nil
 }
 
-func (f *fakeStreams) AdmitPublishers(ctx context.Context, _ queue.ID, retire func(context.Context) error) error {
-	var fenced bool
-	f.update(func() { fenced, f.fenced = f.fenced, false })
-	if fenced {
-		return retire(ctx)
-	}
-	return nil
+func (f *fakeStreams) DeclarePublisher(_ context.Context, q queue.ID, reference string) (generation, id uint64, _ error) {
+	f.update(func() {
+		l := f.log(q)
+		l.declared[reference]++
+		generation, id = l.declared[reference], l.sequences[reference]
+	})
+	return generation, id, nil
 }
 
 func (f *fakeStreams) Bounds(_ context.Context, q queue.ID) (b leader.StreamBounds, _ error) {

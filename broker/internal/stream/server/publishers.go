@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/internal/stream/frame"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -15,6 +16,7 @@ const maxFailures = 1024
 type publishers struct {
 	c *conn
 	registry[publisher]
+	queried queriedIDs
 }
 
 func (ps *publishers) declare(ctx context.Context, m *frame.DeclarePublisher) (err error) {
@@ -22,18 +24,44 @@ func (ps *publishers) declare(ctx context.Context, m *frame.DeclarePublisher) (e
 	if ps.get(m.Publisher) != nil {
 		return refuse(frame.PreconditionFailed, "publisher ID %d is in use", m.Publisher)
 	}
-	for _, other := range ps.list() {
-		if m.Reference != "" && other.reference == m.Reference && other.stream.Queue.Name == topology.CleanName(m.Stream) {
-			return refuse(frame.PreconditionFailed, "publisher %d of this connection already has the reference '%s'", other.id, m.Reference)
-		}
+	stream := topology.CleanName(m.Stream)
+	if other := ps.named(stream, m.Reference); other != nil {
+		return refuse(frame.PreconditionFailed, "publisher %d of this connection already has the reference '%s'", other.id, m.Reference)
 	}
 	p := &publisher{c: c, id: m.Publisher, reference: m.Reference}
 	options := core.StreamPublisherOptions{Reference: m.Reference, MaxUncompressed: c.server.cfg.MaxUncompressedBytes, Confirms: p}
 	p.stream, err = c.client.NewStreamPublisher(ctx, m.Stream, options)
-	if err == nil {
-		ps.put(p.id, p)
+	if err != nil {
+		return err
 	}
-	return err
+	if ps.queried.below(stream, m.Reference, p.stream.StoredID) {
+		p.close()
+		return refuse(frame.Unavailable, "another connection has raised the publishing ID of '%s' to %d since this connection queried it; query it again",
+			m.Reference, p.stream.StoredID)
+	}
+	ps.queried.forget(stream, m.Reference)
+	ps.put(p.id, p)
+	return nil
+}
+
+// named returns the publisher with a reference, or nil.
+func (ps *publishers) named(stream, reference string) *publisher {
+	for _, p := range ps.list() {
+		if reference != "" && p.reference == reference && p.stream.Queue.Name == stream {
+			return p
+		}
+	}
+	return nil
+}
+
+// sequence returns a reference's highest stored publishing ID.
+func (ps *publishers) sequence(ctx context.Context, m *frame.QueryPublisherSequence) (uint64, error) {
+	id, err := ps.c.queries.Sequence(ctx, m.Stream, m.Reference)
+	stream := topology.CleanName(m.Stream)
+	if err == nil && len(m.Reference) <= queue.MaxStreamName && ps.named(stream, m.Reference) == nil {
+		ps.queried.remember(stream, m.Reference, id)
+	}
+	return id, err
 }
 
 func (ps *publishers) delete(ctx context.Context, id uint8) error {

@@ -26,7 +26,7 @@ func (q queries) handle(ctx context.Context, id uint32, command frame.Command) b
 		}
 		c.out.send(id, &frame.QueryOffsetResponse{Code: code, Offset: offset})
 	case *frame.QueryPublisherSequence:
-		sequence, err := c.queries.Sequence(ctx, m.Stream, m.Reference)
+		sequence, err := c.publishers.sequence(ctx, m)
 		c.out.send(id, &frame.QueryPublisherSequenceResponse{Code: c.result(m.Key(), err), Sequence: sequence})
 	case *frame.StreamStats:
 		bounds, err := c.queries.Bounds(ctx, m.Stream)
