@@ -32,6 +32,10 @@ func newServer(cfg Config) *server {
 }
 
 func (s *server) serve(ctx context.Context, log leader.Log, r *mqttstate.RetainedRequest) (reply *mqttstate.RetainedReply, err error) {
+	// The winner of a forced election could commit at once, but the old leader serves reads until its lease ends, and would miss the update.
+	if len(r.Commands) > 0 && !log.Leased() {
+		return nil, leader.ErrUnavailable
+	}
 	behind, err := s.awaitMeta(ctx, log, r)
 	if err != nil {
 		return nil, err
