@@ -11,7 +11,8 @@ import (
 // accepts publishes in between. Messages keep their offsets until the stream has a message from elsewhere. From then on, they get later
 // offsets, and Offsets and Publishers are ignored, because they could make consumers skip messages or drop a publisher's new ones.
 type StreamCopy struct {
-	// The source's stored offsets and publishing IDs that changed during the step. They replace the stream's values.
+	// The source's stored offsets and publishing IDs that changed during the step. They replace the stream's values, except for the ID of
+	// a publisher that has been declared on this stream.
 	Offsets, Publishers []NamedValue
 }
 
@@ -84,6 +85,6 @@ func (q *Queue) copyTracking(c *StreamCopy) {
 		}
 	}
 	for _, publisher := range c.Publishers {
-		q.needStream().publishers.need(publisher.Name).store(publisher.Value)
+		q.importSequence(publisher)
 	}
 }

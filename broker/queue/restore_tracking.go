@@ -55,7 +55,7 @@ func (c RestoreTracking) applyToStream(q *Queue, _ moment) Answer {
 	}
 	for _, publisher := range c.Publishers {
 		if _, known := q.Sequence(publisher.Name); !known {
-			q.needStream().publishers.need(publisher.Name).store(publisher.Value)
+			q.importSequence(publisher)
 		}
 	}
 	return answer

@@ -43,6 +43,30 @@ func TestADeclarationFencesTheEarlierOnes(t *testing.T) {
 	g.expect("the stream", g.live(1), "p0", "p1")
 }
 
+// A declared publisher may have queried its ID already, and would lose the messages that it numbers from there.
+func TestImportedIDsSkipDeclaredPublishers(t *testing.T) {
+	ids := []NamedValue{{"p", 150}, {"undeclared", 150}}
+	restore, err := NewRestoreBuilder(Restore{Queue: 1, Backup: 5, Next: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, batches := range map[string][][]byte{
+		"copy":    {copyStep(t, 0, 1, StreamCopy{Publishers: ids})},
+		"restore": {restore.Seal(false), restore.SealTracking(nil, ids), restore.Seal(true)},
+	} {
+		g := newLevel4Stream(t)
+		generation := g.declarePublisher("p", 0)
+		for _, batch := range batches {
+			g.entry(batch)
+		}
+		g.expectEntry(1, generation, true)
+		g.expect(name, g.live(1), "p1")
+		if id, _ := g.state.Queue(1).Sequence("undeclared"); id != 150 {
+			t.Errorf("%s: the undeclared publisher has the ID %d, want 150", name, id)
+		}
+	}
+}
+
 func TestAnEvictedPublisherStaysFenced(t *testing.T) {
 	g := newLevel4Stream(t)
 	old := g.declarePublisher("p", 0)

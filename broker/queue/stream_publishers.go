@@ -79,6 +79,14 @@ func (q *Queue) Sequence(reference string) (id uint64, ok bool) {
 	return r.Value, r.stored
 }
 
+// importSequence sets a publishing ID from a backup or another broker. It skips a declared publisher, which may already be numbering new
+// messages from the ID that it has queried. A higher ID would drop those messages as duplicates.
+func (q *Queue) importSequence(publisher NamedValue) {
+	if q.Declaration(publisher.Name).Generation == 0 {
+		q.needStream().publishers.need(publisher.Name).store(publisher.Value)
+	}
+}
+
 // Publishers lists the named publishers with their highest stored publishing IDs, sorted by name.
 func (q *Queue) Publishers() []NamedValue {
 	list := q.streamOrEmpty().publishers.byUse()
