@@ -58,6 +58,9 @@ func (p namedPublishers) declare(ctx context.Context, c queue.DeclarePublisher) 
 	if closed(p.ended) {
 		return 0, leader.ErrNotLeading
 	}
+	if err := ctx.Err(); err != nil { // the client may have declared the reference elsewhere by now
+		return 0, err
+	}
 	var generation uint64
 	done := make(chan error, 1)
 	p.log.Propose(queue.EncodeCommands(c), func(answers []queue.Answer, err error) {

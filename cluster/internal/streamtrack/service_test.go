@@ -134,6 +134,19 @@ func TestStreamThatHasNotReachedItsGroupIsEmpty(t *testing.T) {
 	})
 }
 
+// The client of an abandoned declaration may have declared the reference elsewhere, and must not be fenced.
+func TestAnAbandonedDeclarationIsNotProposed(t *testing.T) {
+	run(t, func(f *fixture) {
+		ctx, cancel := context.WithCancel(f.t.Context())
+		cancel()
+		before := f.entries
+		_, err := namedPublishers{log: f}.declare(ctx, queue.DeclarePublisher{Queue: stream, Reference: "p"})
+		if !errors.Is(err, context.Canceled) || f.entries != before {
+			t.Errorf("error %v and %d new log entries, want a cancellation and none", err, f.entries-before)
+		}
+	})
+}
+
 func TestStoresAreCoalesced(t *testing.T) {
 	run(t, func(f *fixture) {
 		var done atomic.Uint64

@@ -67,7 +67,8 @@ func (p *publisher) Confirmed(ids []uint64, err error) {
 		p.c.out.send(0, &response)
 	case !p.failed.Load():
 		p.failed.Store(true)
-		p.c.server.refusals.Log(p.c.client.Logger(), "named publisher removed after a failed publish; the client must declare it again and resend",
+		p.c.server.refusals.Log(p.c.client.Logger(),
+			"named publisher removed after a failed publish; the client must declare it again and resend, unless another producer has declared the same reference",
 			"stream", p.stream.Queue.Name, "reference", p.reference, "publishing_id", ids[0], "error", err)
 		p.c.client.Wake()
 	}
