@@ -107,7 +107,7 @@ func (w *streamWorkload) readAll(ctx context.Context, node int, stream string, e
 // readTracking records a stream's publishing IDs, and its stored offsets once they have reached the end.
 func (w *streamWorkload) readTracking(ctx context.Context, conn *streamconn.Conn, stream string, end int64) (err error) {
 	for _, p := range w.publishers {
-		if p.named && p.stream == stream && err == nil {
+		if p.named && !p.restarting && p.stream == stream && err == nil {
 			_, err = p.querySequence(conn, 2)
 		}
 	}

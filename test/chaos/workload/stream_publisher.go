@@ -26,6 +26,9 @@ const (
 
 // streamPublisher publishes over the stream protocol. A named publisher moves between nodes and resends its unconfirmed entries. An unnamed
 // publisher never resends, and keeps its connection, so that a missing confirm is noticed.
+//
+// A restarting publisher is named, but behaves like a restarted application on each connection. It abandons its unconfirmed entries, and
+// numbers new messages from the stored ID. It loses messages if an abandoned entry raises that ID later.
 type streamPublisher struct {
 	*streamWorkload
 	name, stream string
@@ -33,19 +36,21 @@ type streamPublisher struct {
 	period       time.Duration
 	backlog      int // number of large messages that are sent first, without pauses
 	named        bool
+	restarting   bool
 	large        bool // all messages are large
 	subBatches   bool
 	rng          *rand.Rand
 
 	seq     int
+	id      uint64 // the latest publishing ID, which equals seq unless the publisher is restarting
 	pending []pendingEntry
 }
 
-// pendingEntry holds the messages from first to Entry.ID.
+// pendingEntry holds the messages from first to last.
 type pendingEntry struct {
 	streamconn.Entry
-	first int
-	sent  time.Time
+	first, last int
+	sent        time.Time
 }
 
 func (p *streamPublisher) run(ctx context.Context) {
@@ -53,7 +58,8 @@ func (p *streamPublisher) run(ctx context.Context) {
 		p.noteEnd(p.name, p.node, p.withStreamConn(ctx, p.node, p.publish))
 		if p.named {
 			p.node = p.after(p.node, 1)
-		} else {
+		}
+		if !p.named || p.restarting {
 			p.settle(history.Unconfirmed, func(uint64) bool { return true })
 		}
 	}
@@ -91,6 +97,9 @@ func (p *streamPublisher) declare(conn *streamconn.Conn) error {
 	if !p.named {
 		return conn.DeclarePublisher("", p.stream)
 	}
+	if p.restarting {
+		return p.restart(conn)
+	}
 	if err := conn.DeclarePublisher(p.name, p.stream); err != nil {
 		return err
 	}
@@ -108,6 +117,21 @@ func (p *streamPublisher) declare(conn *streamconn.Conn) error {
 		}
 	}
 	return nil
+}
+
+// restart declares the publisher and queries its ID, in either order, because the official clients differ in that.
+func (p *streamPublisher) restart(conn *streamconn.Conn) (err error) {
+	queryFirst := p.rng.IntN(2) == 0
+	if queryFirst {
+		p.id, err = conn.QuerySequence(p.name, p.stream)
+	}
+	if err == nil {
+		err = conn.DeclarePublisher(p.name, p.stream)
+	}
+	if err == nil && !queryFirst {
+		p.id, err = conn.QuerySequence(p.name, p.stream)
+	}
+	return err
 }
 
 func (p *streamPublisher) querySequence(conn *streamconn.Conn, node int) (uint64, error) {
@@ -135,9 +159,10 @@ func (p *streamPublisher) sendNew(conn *streamconn.Conn) (err error) {
 		messages = append(messages, dataSection(streamBody(p.name, p.seq, size)))
 		p.rec.Record(history.Event{Type: history.Publish, Client: p.name, Seq: p.seq, Node: p.node, Queues: streamReaders(p.stream, filter)})
 	}
-	e.Entry = streamconn.Message(uint64(p.seq), messages[0])
+	e.last, p.id = p.seq, p.id+uint64(count)
+	e.Entry = streamconn.Message(p.id, messages[0])
 	if count > 1 {
-		e.Entry, err = streamconn.SubBatch(uint64(p.seq), messages, p.rng.IntN(4) > 0)
+		e.Entry, err = streamconn.SubBatch(p.id, messages, p.rng.IntN(4) > 0)
 	}
 	if err != nil {
 		return err
@@ -173,7 +198,7 @@ func (p *streamPublisher) receiveUntil(conn *streamconn.Conn, deadline time.Time
 // settle records an outcome for the messages of the selected pending entries, and forgets those entries.
 func (p *streamPublisher) settle(outcome history.Type, selected func(id uint64) bool) {
 	p.pending = slices.DeleteFunc(p.pending, func(e pendingEntry) bool {
-		for seq := e.first; selected(e.ID) && seq <= int(e.ID); seq++ {
+		for seq := e.first; selected(e.ID) && seq <= e.last; seq++ {
 			p.rec.Record(history.Event{Type: outcome, Client: p.name, Seq: seq})
 		}
 		return selected(e.ID)

@@ -67,6 +67,7 @@ func (c *Clients) streamFeature() feature {
 		{name: "unnamed", stream: eventStream, node: 3, period: slowPeriod, subBatches: true},
 		{name: "named-retained", stream: retainedStream, node: 3, named: true, period: 2 * slowPeriod, backlog: (retainedFiles + 3) * perFile, large: true},
 		{name: "named-orders", stream: partition0, node: 2, named: true, period: 2 * slowPeriod},
+		{name: "restarting", stream: partition0, node: 3, named: true, restarting: true, period: 2 * slowPeriod},
 		{name: "unnamed-orders", stream: partition1, node: 1, period: 2 * slowPeriod},
 	}
 	intoEvents := func(client string) func(int, *message) {
@@ -108,7 +109,10 @@ func (w *streamWorkload) setUp(ctx context.Context) error {
 	for _, p := range w.publishers {
 		e := history.Event{Type: history.Publisher, Client: p.name, Node: p.node}
 		if p.named {
-			e.Node, rules[p.stream].Named = 0, append(rules[p.stream].Named, p.name)
+			e.Node = 0
+		}
+		if p.named && !p.restarting {
+			rules[p.stream].Named = append(rules[p.stream].Named, p.name)
 		}
 		w.rec.Record(e)
 	}
