@@ -3,6 +3,8 @@ package docs
 import (
 	"context"
 	"io/fs"
+	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
 const limit = 3 * time.Minute
@@ -36,7 +39,23 @@ func TestShellBlocksRun(t *testing.T) {
 			adminConfig := "[default]\nbase_uri = http://" + w.Nodes[0].HTTP + "\n"
 			check(t, os.WriteFile(filepath.Join(home, ".rabbitmqadmin.conf"), []byte(adminConfig), 0o600))
 			run(ctx, t, home, programs(t, t.TempDir()), commands, "HOME="+home, "WARREN_DATA="+w.Nodes[0].Dir, "WARREN_BENCH_URL=amqp://"+w.Nodes[0].AMQP)
+			deleteQueues(ctx, t, w.Nodes[0])
 		})
+	}
+}
+
+// deleteQueues removes the queues that a page has left. Otherwise, a later page's doctor would report their messages once they are 10 s old.
+func deleteQueues(ctx context.Context, t *testing.T, n *cluster.Node) {
+	t.Helper()
+	route := "http://guest:guest@" + n.HTTP + "/api/queues"
+	var queues []struct{ VHost, Name string }
+	check(t, httpcall.JSON(ctx, http.DefaultClient, http.MethodGet, route, "", &queues))
+	for _, q := range queues {
+		status, body, err := httpcall.Do(ctx, http.DefaultClient, http.MethodDelete, route+"/"+url.PathEscape(q.VHost)+"/"+url.PathEscape(q.Name), "")
+		check(t, err)
+		if status != http.StatusNoContent && status != http.StatusNotFound { // a stopping link deletes its own queue
+			t.Errorf("delete the queue %q: status %d: %s", q.Name, status, body)
+		}
 	}
 }
 
