@@ -82,9 +82,9 @@ func (c *Client) paceCall(ctx context.Context, call func(context.Context) error)
 // deleteOwned deletes the client's exclusive queues.
 func (c *Client) deleteOwned() error {
 	if c.cleanupAdmitted {
-		return c.b.deleteOwned(c.Info.ID)
+		return c.b.deleteOwned(context.Background(), c.Info.ID)
 	}
-	return c.pace(context.Background(), c.b.windows.cleanup, 1, func(context.Context) error { return c.b.deleteOwned(c.Info.ID) })
+	return c.pace(context.Background(), c.b.windows.cleanup, 1, func(context.Context) error { return c.b.deleteOwned(context.Background(), c.Info.ID) })
 }
 
 // deleteLeftover deletes a queue whose consumer or link has ended.

@@ -108,8 +108,8 @@ func (b *Broker) named(name string) []*Client {
 	return nil
 }
 
-func (b *Broker) deleteOwned(owner string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), b.cfg.CallTimeout)
+func (b *Broker) deleteOwned(ctx context.Context, owner string) error {
+	ctx, cancel := context.WithTimeout(ctx, b.cfg.CallTimeout)
 	defer cancel()
 	_, err := b.cfg.Definitions.Apply(ctx, topology.DeleteOwned{Owner: owner})
 	return err
@@ -123,7 +123,7 @@ func (b *Broker) deleteOrphans(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case owner := <-b.orphans:
-			for b.deleteOwned(owner) != nil && ctx.Err() == nil {
+			for ctx.Err() == nil && b.deleteOwned(ctx, owner) != nil {
 				Sleep(ctx, orphanRetry)
 			}
 		}
