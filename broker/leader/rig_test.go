@@ -205,6 +205,8 @@ func (r *rig) start(cfg leader.Config) {
 		log.Log = r.log
 	case *heldLog:
 		log.Log = r.log
+	case *delayedLog:
+		log.Log = r.log
 	case *coldLog:
 		log.Log = r.log
 	case *marks:

@@ -177,7 +177,9 @@ func (s *txServer) Step(ctx context.Context, r *pb.TransactionStepRequest) (*pb.
 	s.edge.publishing.charge(len(r.Messages))
 	s.edge.publishing.gate.MakeRoom(len(r.Messages)) // the engine copies the messages into a log entry
 	defer s.edge.publishing.release(reservation{bytes: len(r.Messages)})
-	result, err := engine.Transact(ctx, leader.TxRequest{Command: c, Messages: r.Messages, From: caller})
+	step := leader.TxRequest{Command: c, Messages: r.Messages, From: caller}
+	r.Messages = nil // gRPC keeps the request until the call returns
+	result, err := engine.Transact(ctx, step)
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}

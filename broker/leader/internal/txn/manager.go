@@ -99,7 +99,7 @@ func (m *Manager) propose(r Request, done func(queue.TxResult, error)) {
 		return
 	}
 	m.queued[id] = nil
-	m.sharing.proposed(r)
+	counted := m.sharing.proposed(r) // the callback must not refer to r, so that r.Messages can be freed
 	m.Log.Propose(batch, func(answers []queue.Answer, err error) {
 		m.Loop.Post(func() {
 			if err != nil {
@@ -113,7 +113,7 @@ func (m *Manager) propose(r Request, done func(queue.TxResult, error)) {
 			for _, step := range steps {
 				step()
 			}
-			m.sharing.applied(r)
+			m.sharing.applied(counted)
 		})
 	})
 }

@@ -27,15 +27,18 @@ func (s *sharing) holds(r Request) bool {
 	return canShare(r) && (s.inFlight >= maxEagerCommits || len(s.held) > 0)
 }
 
-func (s *sharing) proposed(r Request) {
-	if canShare(r) {
+// proposed records a proposal, and reports whether it counts as in flight.
+func (s *sharing) proposed(r Request) (counted bool) {
+	counted = canShare(r)
+	if counted {
 		s.inFlight++
 	}
+	return counted
 }
 
-// applied proposes the held transactions if r was the last one in flight.
-func (s *sharing) applied(r Request) {
-	if !canShare(r) {
+// applied takes the result of proposed. It proposes the held transactions if the applied one was the last in flight.
+func (s *sharing) applied(counted bool) {
+	if !counted {
 		return
 	}
 	s.inFlight--

@@ -38,22 +38,21 @@ func TestSharingProposesHeldTransactionsTogether(t *testing.T) {
 		if s.holds(r) {
 			t.Errorf("the step %q is held", name)
 		}
-		s.proposed(r)
-		s.applied(r)
+		s.applied(s.proposed(r))
 		want(maxEagerCommits, 10)
 	}
 
 	// A new transaction does not overtake the held ones, which could otherwise wait forever.
 	for range maxEagerCommits - 1 {
-		s.applied(small)
+		s.applied(true)
 	}
 	submit()
 	want(1, 11)
 
-	s.applied(small)
+	s.applied(true)
 	want(11, 0)
 	for range 11 {
-		s.applied(small)
+		s.applied(true)
 	}
 	submit()
 	want(1, 0)
