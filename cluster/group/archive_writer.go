@@ -28,7 +28,10 @@ const (
 	archiveRetryMax = 16 * time.Second
 )
 
-var errNotPending = errors.New("the segment is no longer pending")
+var (
+	errNotPending  = errors.New("the segment is no longer pending")
+	errNoCopySpace = errors.New("not enough disk space")
+)
 
 // segmentWriter copies each pending segment of a replica from the log to a file.
 //
@@ -244,7 +247,10 @@ func (w *segmentWriter) check(segment *queue.Segment, copied int64) error {
 		return errNotPending
 	}
 	cfg := &w.group.host.cfg.Streams
-	return cfg.CheckSpace(max(int64(segment.Bytes)-copied, 0) + int64(cfg.Limits.Bytes))
+	if err := cfg.CheckSpace(max(int64(segment.Bytes)-copied, 0) + int64(cfg.Limits.Bytes)); err != nil {
+		return fmt.Errorf("%w: %w", errNoCopySpace, err)
+	}
+	return nil
 }
 
 func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, runs []queue.StreamRun, file *streamfile.Writer) error {

@@ -3,12 +3,16 @@ package group
 import (
 	"cmp"
 	"context"
+	"errors"
+	"math"
 	"slices"
 	"sync"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/cluster/log"
 )
 
 // A forced recovery can lose the commit of a segment although its file exists, and is the only copy of its messages. The recovery source
@@ -17,8 +21,8 @@ import (
 // keyOrphansKept is the stable store key for the last recovery epoch in which the replica has set its unlisted files aside.
 var keyOrphansKept = []byte("OrphansKept")
 
-// recommitSegments commits each intact file that holds the oldest remaining runs of a stream. The replica must be the only voter, so that
-// its file is on a majority.
+// recommitSegments commits each intact file whose messages the state has as runs. The replica must be the only voter, so that its files
+// are on a majority.
 func (g *Group) recommitSegments(ctx context.Context) error {
 	if g.host.files == nil {
 		return nil
@@ -33,6 +37,9 @@ func (g *Group) recommitSegments(ctx context.Context) error {
 			commands, err := bodiless()
 			if err == nil {
 				err = g.settleWithin(ctx, commands, id.Queue, queue.Range{First: first, Last: id.First - 1})
+			}
+			if err == nil {
+				err = g.archiveBefore(ctx, id)
 			}
 			if err != nil {
 				return err
@@ -86,6 +93,82 @@ func (g *Group) settleWithin(ctx context.Context, commands []queue.Command, stre
 	return nil
 }
 
+// archiveBefore copies the runs that precede a file to new segments, because a segment can begin only at the stream's oldest run. Such runs
+// remain if their own file is missing or corrupt, or if the recovery has lost their Purge.
+func (g *Group) archiveBefore(ctx context.Context, id streamfile.ID) error {
+	limits := &g.host.cfg.Streams.Limits
+	for {
+		var last uint64
+		g.Locked(func(s *queue.State) { last = boundaryBefore(s.Queue(id.Queue), id, limits) })
+		if last == 0 {
+			return nil
+		}
+		pending, err := g.closeSegment(ctx, id.Queue, last)
+		if err != nil || pending.Number == 0 || pending.Last >= id.First {
+			return err
+		}
+		file, err := g.awaitCopy(ctx, &pending)
+		if log.NoDescriptor(err) {
+			return err // the leader tries again
+		}
+		if err != nil {
+			g.logger.Warn("completing recovery: cannot copy earlier stream messages from the log, so a segment file is not used",
+				"file", id.String(), "error", err)
+			return ctx.Err()
+		}
+		err = g.proposeAndWait(ctx, queue.CommitSegment{Queue: id.Queue, Number: pending.Number, Size: file.Size, Checksum: file.Checksum})
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// boundaryBefore returns the end of the stream's next segment before a file. It returns 0 if no run precedes the file, or if the stream
+// ends too early to use the file.
+func boundaryBefore(q *queue.Queue, id streamfile.ID, limits *SegmentLimits) (last uint64) {
+	if q == nil || q.MessagesFrom(id.Last) == 0 {
+		return 0
+	}
+	first, bytes, runs := firstInLog(q), uint64(0), 0
+	for run := range q.Runs(0) {
+		if run.Next() > id.First || run.Next()-first > math.MaxUint32 || bytes >= limits.Bytes || runs >= limits.Runs {
+			break
+		}
+		last, bytes, runs = run.Next()-1, bytes+uint64(run.Bytes), runs+1
+	}
+	return last
+}
+
+// closeSegment proposes a segment, and returns the stream's pending segment. That can be an earlier one, or the zero value.
+func (g *Group) closeSegment(ctx context.Context, stream queue.ID, last uint64) (pending queue.Segment, err error) {
+	if err := g.proposeAndWait(ctx, queue.CloseSegment{Queue: stream, Last: last}); err != nil {
+		return pending, err
+	}
+	g.Locked(func(s *queue.State) {
+		if q := s.Queue(stream); q != nil {
+			pending, _ = q.PendingSegment()
+		}
+	})
+	return pending, nil
+}
+
+// awaitCopy returns the file of a pending segment. It waits for disk space, because giving up would drop the messages of later files.
+func (g *Group) awaitCopy(ctx context.Context, pending *queue.Segment) (streamfile.ID, error) {
+	for warned := false; ; warned = true {
+		file, err := g.streams.writer.await(ctx, pending.Number)
+		if !errors.Is(err, errNoCopySpace) {
+			return file, err
+		}
+		if !warned {
+			g.logger.Warn("forced recovery is waiting for disk space to keep a stream's messages; free some space, or lower the disk limit",
+				"queue", pending.Queue, "error", err)
+		}
+		if !wait.Sleep(ctx, archiveRetry) {
+			return file, context.Cause(ctx)
+		}
+	}
+}
+
 // recommit closes and commits the segment of a file. It does nothing if the state lacks some of the file's messages.
 func (g *Group) recommit(ctx context.Context, id streamfile.ID) error {
 	gaps, messages, err := g.readGaps(ctx, id)
@@ -109,17 +192,9 @@ func (g *Group) recommit(ctx context.Context, id streamfile.ID) error {
 			return err
 		}
 	}
-	if err := g.proposeAndWait(ctx, queue.CloseSegment{Queue: id.Queue, Last: id.Last}); err != nil {
+	pending, err := g.closeSegment(ctx, id.Queue, id.Last)
+	if err != nil || pending.First != id.First || pending.Last != id.Last {
 		return err
-	}
-	var pending queue.Segment
-	g.Locked(func(s *queue.State) {
-		if q := s.Queue(id.Queue); q != nil {
-			pending, _ = q.PendingSegment()
-		}
-	})
-	if pending.First != id.First || pending.Last != id.Last {
-		return nil
 	}
 	g.logger.Info("completing recovery: using a stream segment file whose commit was lost", "file", id.String())
 	return g.proposeAndWait(ctx, queue.CommitSegment{Queue: id.Queue, Number: pending.Number, Size: id.Size, Checksum: id.Checksum})

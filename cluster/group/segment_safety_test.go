@@ -10,14 +10,14 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// snapshotBeforeArchiving starts a cluster whose disks are too full for segment files, and publishes more than two segments. The follower
+// snapshotBeforeArchiving starts a cluster whose disks are too full for segment files, and publishes a number of batches. The follower
 // p then takes its last snapshot, which ends at the returned index.
-func snapshotBeforeArchiving(t *testing.T) (c *streamCluster, p *process, index uint64) {
+func snapshotBeforeArchiving(t *testing.T, batches int) (c *streamCluster, p *process, index uint64) {
 	t.Helper()
 	c = newStreamCluster(t, func(w *world) { w.limits.Trailing = 1 })
 	c.full.Store(true)
 	c.propose(raiseLevel)
-	c.publish(25)
+	c.publish(batches)
 	awaitEqual(t, c.ps)
 	p = c.follower()
 	must(t, p.group.snapshot())
@@ -34,24 +34,30 @@ func (c *streamCluster) recoverWithShortLog(t *testing.T, p *process, cutAfter u
 	if p.group.entries.(*compactingLog).compact() == 0 {
 		t.Fatal("no archived entry could be compacted")
 	}
+	p = awaitLeading(t, []*process{c.forceRecovery(p, cutAfter)})
+	time.Sleep(time.Minute)
+	return p
+}
+
+// forceRecovery kills all nodes, drops the entries of p after cutAfter, and restarts p as the recovery source.
+func (c *streamCluster) forceRecovery(p *process, cutAfter uint64) *process {
+	c.Helper()
 	for _, other := range without(c.ps, p) {
 		c.kill(other)
 	}
-	must(t, p.group.entries.DeleteRange(cutAfter+1, p.group.raft.LastIndex()))
+	must(c, p.group.entries.DeleteRange(cutAfter+1, p.group.raft.LastIndex()))
 	c.kill(p)
 
 	c.w.replicas = []string{p.id}
 	c.w.live(Life{Number: 1, Heir: p.id}, p)
-	p = awaitLeading(t, []*process{c.w.start(p.id)})
-	time.Sleep(time.Minute)
-	return p
+	return c.w.start(p.id)
 }
 
 // The source's snapshot lists runs whose bodies are compacted, and its log has lost the commits of their segments. It has also lost the
 // second half of the third file's messages, so the state cannot list that file.
 func TestForcedRecoveryUsesOrKeepsTheFilesOfLostCommits(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c, p, cutAfter := snapshotBeforeArchiving(t)
+		c, p, cutAfter := snapshotBeforeArchiving(t, 25)
 		c.full.Store(false)
 		c.publish(10)
 		c.awaitFiles(3, c.ps...)
@@ -71,7 +77,7 @@ func TestForcedRecoveryUsesOrKeepsTheFilesOfLostCommits(t *testing.T) {
 // The source's log has also lost the purge of the first segment, whose file is already deleted.
 func TestForcedRecoveryUsesTheFilesAfterALostPurge(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c, p, cutAfter := snapshotBeforeArchiving(t)
+		c, p, cutAfter := snapshotBeforeArchiving(t, 25)
 		c.full.Store(false)
 		c.awaitFiles(2, c.ps...)
 		c.purge(messagesPerSegment)
@@ -250,7 +256,7 @@ func TestIntactBlocksAreKeptAlthoughTheIndexIsCorrupt(t *testing.T) {
 // The source's log has lost the removal of two corrupt messages, and the commit of the file that has a gap in their place.
 func TestForcedRecoveryUsesAFileWithAGapThatTheStateLacks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c, p, cutAfter := snapshotBeforeArchiving(t)
+		c, p, cutAfter := snapshotBeforeArchiving(t, 25)
 		c.propose(queue.EncodeCommands(queue.Settle{Queue: theQueue, Kind: queue.Corrupt, Ranges: []queue.Range{{First: 5, Last: 6}}}))
 		c.full.Store(false)
 		c.awaitFiles(2, c.ps...)
