@@ -14,6 +14,7 @@ import (
 type lifecycle struct {
 	hadConsumer   bool
 	used          time.Time // time of the last use; relevant only while the queue has no consumers
+	expiryStarted bool      // the expiry period has been started under the Raft lease
 	reported      time.Time // when Config.Expired was last called
 	sealing       bool      // a delete with if-unused is in progress, so new consumers are refused
 	deletingUntil time.Time // deadline of a pending deletion; consumers and declares are refused before this time

@@ -26,6 +26,12 @@ func (q *queueRuntime) checkUnused() {
 	if !q.settings.Expires.Set || q.dispatch.Consumers() > 0 {
 		return
 	}
+	if !q.expiryStarted { // after a forced election, the old leader accepts declares until this one has the Raft lease
+		if !q.checkLease() {
+			return
+		}
+		q.expiryStarted, q.used = true, time.Now()
+	}
 	due := q.used.Add(tracker.Milliseconds(q.settings.Expires))
 	if q.reported.After(q.used) {
 		due = q.reported.Add(expiredAgain)
@@ -39,7 +45,7 @@ func (q *queueRuntime) checkUnused() {
 
 // expired reports whether the queue has been unused for as long as its settings allow.
 func (q *queueRuntime) expired() bool {
-	return q.settings.Expires.Set && q.dispatch.Consumers() == 0 && time.Since(q.used) >= tracker.Milliseconds(q.settings.Expires)
+	return q.expiryStarted && q.settings.Expires.Set && q.dispatch.Consumers() == 0 && time.Since(q.used) >= tracker.Milliseconds(q.settings.Expires)
 }
 
 // SealExpired starts deleting a queue that Config.Expired has reported (see Seal). It returns ErrInUse if the queue has been used since the

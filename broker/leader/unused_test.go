@@ -120,6 +120,26 @@ func TestRedeclaringAQueueWithXExpiresFailsIfTheLeaderHasNoLease(t *testing.T) {
 	})
 }
 
+// After a forced election, the old leader accepts declares until its Raft lease ends, and the new leader does not see them.
+func TestTheExpiryPeriodStartsWhenTheLeaderHasItsLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &slowLog{}
+		log.leased(never)
+		r := newRig(t, leader.Config{Log: log})
+		r.configure(queue.Settings{Expires: limit(200)})
+		time.Sleep(500 * time.Millisecond)
+		if err := r.engine.SealExpired(t.Context(), q1); !errors.Is(err, leader.ErrInUse) {
+			t.Errorf("SealExpired before the lease: %v, want ErrInUse", err)
+		}
+		r.wantExpired("before the lease", 0)
+		log.leased(nil)
+		time.Sleep(190 * time.Millisecond)
+		r.wantExpired("within the period", 0)
+		time.Sleep(100 * time.Millisecond)
+		r.wantExpired("unused", 1)
+	})
+}
+
 // A new leader cannot know when a queue was last used, so it restarts the expiry period.
 func TestUnusedQueueExpiresAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
