@@ -67,6 +67,9 @@ func (k *Subscriber) resume(ctx context.Context) error {
 
 // storeStart stores and returns the offset before the consumer's first message.
 func (k *Subscriber) storeStart(ctx context.Context) (uint64, error) {
+	if err := k.checkStartIsInStream(ctx); err != nil {
+		return 0, err
+	}
 	seq, err := k.firstSeq(ctx)
 	if err != nil {
 		return 0, err
@@ -79,6 +82,20 @@ func (k *Subscriber) storeStart(ctx context.Context) (uint64, error) {
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
+}
+
+// checkStartIsInStream refuses an offset beyond the stream's end. A consumer without a name waits for that offset, as in RabbitMQ. A name
+// would store it, and keep waiting after the application has corrected its argument.
+func (k *Subscriber) checkStartIsInStream(ctx context.Context) error {
+	if k.start.From != leader.FromSeq || k.start.Seq == 1 { // offset 0 is valid even in an empty stream
+		return nil
+	}
+	b, err := k.session.c.cfg.Streams.Tracking.Bounds(ctx, k.Queue.ID)
+	if err != nil || k.start.Seq <= b.Next {
+		return err
+	}
+	return k.invalidArgument(streamOffset, fmt.Sprintf("a named consumer cannot start at %d, after the stream's next offset, %d; send a time as a timestamp",
+		offsetOf(k.start.Seq), offsetOf(b.Next)))
 }
 
 // offsetOf converts a sequence number to a stream offset. Sequence number 0 precedes all messages.

@@ -36,6 +36,11 @@ func (o *oneOffset) Offset(context.Context, queue.ID, string) (uint64, bool, err
 	return o.offset, o.found, nil
 }
 
+// Bounds describes a stream with the offsets 0 to 2.
+func (o *oneOffset) Bounds(context.Context, queue.ID) (leader.StreamBounds, error) {
+	return leader.StreamBounds{First: 1, LastChunk: 1, Next: 4}, nil
+}
+
 func withNamedConsumer(t *testing.T, run func(f *fixture, o *oneOffset, consume func() (*core.Consumer, error))) {
 	o := new(oneOffset)
 	withQueue(t, func(cfg *core.Config) { cfg.Streams = core.Streams{Readers: o, Tracking: o, Groups: o} }, func(f *fixture) {
@@ -64,6 +69,27 @@ func TestNamedConsumerIsRefused(t *testing.T) {
 		expect("level 4")
 		f.client.Info.ClientProperties = map[string]any{"product": "Warren", "connection_name": "Shovel s"}
 		expect("keep their own offset")
+	})
+}
+
+func TestANameNeverStoresAStartBeyondTheEnd(t *testing.T) {
+	withNamedConsumer(t, func(f *fixture, o *oneOffset, _ func() (*core.Consumer, error)) {
+		consume := func(offset int64) error {
+			arguments := map[string]any{core.StreamConsumerName: "app", "x-stream-offset": offset}
+			_, err := f.session.Consume(f.ctx, "s", core.ConsumeOptions{Prefetch: 10, Arguments: arguments}, f)
+			return err
+		}
+		for _, offset := range []int64{4, 1798621942, math.MaxInt64} {
+			err := consume(offset)
+			if err == nil || core.Classify(err).Kind != core.PreconditionFailed || !strings.Contains(err.Error(), "next offset, 3") || o.found {
+				t.Fatalf("offset %d: got %v and stored %+v, want a refusal", offset, err, o)
+			}
+		}
+		for _, offset := range []int64{3, 1798621942} { // the second subscription ignores its argument
+			if err := consume(offset); err != nil || o.offset != 2 {
+				t.Errorf("offset %d: got %v and stored %d, want 2", offset, err, o.offset)
+			}
+		}
 	})
 }
 
