@@ -44,6 +44,7 @@ func TestAPublisherFromBeforeAFenceStoresNothing(t *testing.T) {
 		c.expectCode(&frame.DeclarePublisher{Reference: "ref", Stream: "s"}, frame.OK)
 		old.publish(entry(1, "1"))
 		old.expect(&frame.MetadataUpdate{Code: frame.Unavailable, Stream: "s"})
+		r.expectLog(`error="the stream refused the entry, usually because another publisher has declared the same reference`)
 		c.send(&frame.QueryPublisherSequence{Reference: "ref", Stream: "s"})
 		c.expect(&frame.QueryPublisherSequenceResponse{Code: frame.OK})
 	})

@@ -2,13 +2,19 @@ package server
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/internal/stream/frame"
 	"github.com/warrenmq/warren/broker/queue"
 )
+
+// errEntryRefused replaces confirm.ErrRefused in the log, because a stream is never full. The stream does not report its reason.
+var errEntryRefused = errors.New("the stream refused the entry, usually because another publisher has declared the same reference; " +
+	"it also refuses entries while it is being deleted or restored, and after it has forgotten the publisher")
 
 // publisher is one declared publisher.
 type publisher struct {
@@ -67,6 +73,9 @@ func (p *publisher) Confirmed(ids []uint64, err error) {
 		p.c.out.send(0, &response)
 	case !p.failed.Load():
 		p.failed.Store(true)
+		if errors.Is(err, confirm.ErrRefused) {
+			err = errEntryRefused
+		}
 		p.c.server.refusals.Log(p.c.client.Logger(),
 			"named publisher removed after a failed publish; the client must declare it again and resend, unless another producer has declared the same reference",
 			"stream", p.stream.Queue.Name, "reference", p.reference, "publishing_id", ids[0], "error", err)
