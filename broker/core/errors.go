@@ -122,7 +122,7 @@ func Classify(err error) *Error {
 		text = "failed to perform operation on " + resource(err) + " due to timeout"
 	}
 	e := &Error{Kind: kind, Text: text}
-	if text != err.Error() {
+	if detail := err.Error(); detail != text && detail != resource(err)+": "+text { // a cause that adds nothing would repeat the text in the log
 		e.Cause = err
 	}
 	return e

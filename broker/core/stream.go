@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
@@ -61,6 +62,8 @@ func (k *Subscriber) streamStart() (leader.Start, error) {
 	case "next":
 		return leader.Start{From: leader.FromNext}, nil
 	}
+	k.session.logArguments(arguments.Consumer, k.Queue.Name, "argument refused",
+		fmt.Sprintf("%s %s is not valid; use first, last, next, an offset as an integer, a timestamp, or an age such as 1h", streamOffset, typed.Quote(value)))
 	return leader.Start{}, k.invalidArgument(streamOffset, fmt.Sprintf("{invalid_stream_offset_arg,{%s,%s}}", topology.FieldType(value), policy.Term(value)))
 }
 

@@ -73,6 +73,26 @@ func TestWeightMayBeAnyFormOfAWholeNumber(t *testing.T) {
 	})
 }
 
+func TestARefusedDeclarationStatesItsReasonOnce(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		err := f.declareWith("s", wire.Table{"x-max-length": int32(-1)})
+		if err == nil || strings.Count(core.Classify(err).Error(), "invalid arg") != 1 {
+			f.Errorf("got %v", core.Classify(err))
+		}
+	})
+}
+
+func TestAnInvalidStreamOffsetIsLoggedWithTheValidValues(t *testing.T) {
+	var log bytes.Buffer
+	withQueue(t, func(c *core.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }, func(f *fixture) {
+		f.succeed(f.session.DeclareQueue(f.ctx, core.QueueSpec{Name: "s", Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}}))
+		_, err := f.session.Consume(f.ctx, "s", core.ConsumeOptions{Prefetch: 1, Arguments: wire.Table{"x-stream-offset": "frist"}}, f)
+		if err == nil || !strings.Contains(log.String(), "use first, last, next") {
+			f.Errorf("got %v and the log:\n%s", err, &log)
+		}
+	})
+}
+
 func TestMistypedArgumentsAreLoggedOncePerWindow(t *testing.T) {
 	var log bytes.Buffer
 	withQueue(t, func(c *core.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }, func(f *fixture) {

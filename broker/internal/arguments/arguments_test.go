@@ -73,7 +73,7 @@ func TestSuggestions(t *testing.T) {
 		Queue:    {"x-mesage-ttl": "x-message-ttl", "X_MAX_LENGTH": "x-max-length", "expires": "x-expires", "x-group-key ": "x-group-key", "x-team": ""},
 		Exchange: {"x-alternate-exchange": "alternate-exchange", "x-delay-type": "", "x-delayed-typ": "x-delayed-type"},
 		Binding:  {"x-macth": "x-match", "match": ""},
-		Consumer: {"x-browser": "x-browse", "x-stream-ofset": "x-stream-offset"},
+		Consumer: {"x-browser": "x-browse", "x-stream-ofset": "x-stream-offset", "x-stream-consumer": "x-stream-consumer-name"},
 	} {
 		for name, want := range cases {
 			if got := kind.Suggest(name); got != want {

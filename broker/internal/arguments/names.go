@@ -44,6 +44,9 @@ func (k Kind) Suggest(name string) string {
 	if nearest := typed.Nearest(name, known[k]); nearest != "" || k == Binding { // a binding's other arguments are the headers that it matches
 		return nearest
 	}
+	if k == Consumer && (name == "x-stream-consumer" || name == "x-consumer-name") {
+		return "x-stream-consumer-name"
+	}
 	// Policy keys and three exchange arguments lack the prefix "x-", so it is often omitted or added by mistake.
 	other, prefixed := strings.CutPrefix(name, "x-")
 	if !prefixed {
