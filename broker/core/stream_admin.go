@@ -19,6 +19,9 @@ import (
 // ErrStreamExists is the cause of a refusal to create a stream or a super stream that already exists.
 var ErrStreamExists = errors.New("already exists")
 
+// ErrNotStream is the cause of a refusal to use another type of queue as a stream. Its text is the remedy.
+var ErrNotStream = errors.New("use another name, or delete the queue over AMQP or HTTP and create a stream in its place")
+
 // StreamAdmin creates, deletes and locates streams with the stream protocol's rules. It also works with the session of a Request.
 type StreamAdmin struct{ Session *Session }
 
@@ -139,7 +142,7 @@ func (c *Client) findStream(ctx context.Context, name string, anyOf ...auth.Acce
 	}
 	q, err := c.findQueue(ctx, name)
 	if errors.Is(err, topology.ErrResourceLocked) || (err == nil && !q.Stream()) {
-		return nil, errorf(NotFound, "queue '%s' in vhost '%s' is not a stream", name, c.Info.VHost)
+		return nil, &Error{Kind: NotFound, Text: fmt.Sprintf("queue '%s' in vhost '%s' is not a stream", name, c.Info.VHost), Cause: ErrNotStream}
 	}
 	return q, err
 }

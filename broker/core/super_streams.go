@@ -15,8 +15,6 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-const partitionOrder = "x-stream-partition-order"
-
 // SuperStreams manages super streams. A super stream is an exchange, and its partitions are the streams that are bound to that exchange.
 // SuperStreams also works with the session of a Request, except for Route.
 type SuperStreams struct {
@@ -111,7 +109,7 @@ func (ss SuperStreams) checkNamesAreFree(spec *SuperStreamSpec) error {
 
 func (ss SuperStreams) create(ctx context.Context, spec *SuperStreamSpec, args map[string]any) error {
 	s := ss.Session
-	exchange := topology.Exchange{Name: spec.Name, Type: topology.Direct, Durable: true, Arguments: topology.Arguments{"x-super-stream": true}}
+	exchange := topology.Exchange{Name: spec.Name, Type: topology.Direct, Durable: true, Arguments: topology.Arguments{topology.SuperStreamArgument: true}}
 	isNew, err := s.DeclareExchange(ctx, exchange)
 	if err != nil {
 		return err
@@ -127,7 +125,7 @@ func (ss SuperStreams) create(ctx context.Context, spec *SuperStreamSpec, args m
 		}
 	}
 	for i := 0; i < len(created) && err == nil; i++ {
-		order := topology.Arguments{partitionOrder: int64(i)}
+		order := topology.Arguments{topology.PartitionOrder: int64(i)}
 		err = s.Bind(ctx, topology.Binding{Source: spec.Name, Destination: created[i], RoutingKey: spec.BindingKeys[i], Arguments: order})
 	}
 	if err == nil {
@@ -149,7 +147,7 @@ func (ss SuperStreams) remove(ctx context.Context, name string, partitions []str
 	return ss.Session.DeleteExchange(ctx, name, false)
 }
 
-// Delete deletes the exchange and its partitions.
+// Delete deletes the exchange and its partitions. Unlike RabbitMQ, it refuses an exchange that is clearly not a super stream.
 func (ss SuperStreams) Delete(ctx context.Context, name string) error {
 	c := ss.Session.c
 	name = c.existingName(name)
@@ -159,11 +157,19 @@ func (ss SuperStreams) Delete(ctx context.Context, name string) error {
 	if err := cmp.Or(c.CheckExchangeAccess(auth.Configure, name), topology.CheckExchangeDeletion(c.Info.VHost, name)); err != nil {
 		return err
 	}
-	partitions, err := ss.partitions(ctx, name)
+	var partitions []string
+	var notSuperStream error
+	err := ss.readBindings(ctx, name, func(x *topology.Exchange, toStreams []*topology.Binding) {
+		for _, b := range toStreams {
+			partitions = append(partitions, b.Destination)
+		}
+		notSuperStream = topology.CheckSuperStream(x, toStreams)
+	})
 	if err != nil {
 		return err
 	}
-	if err := ss.checkManagement(name, partitions); err != nil {
+	slices.Sort(partitions)
+	if err := cmp.Or(ss.checkManagement(name, partitions), notSuperStream); err != nil {
 		return err
 	}
 	return ss.remove(ctx, name, partitions)
@@ -203,24 +209,35 @@ type partitionBinding struct {
 	created uint64
 }
 
-// bindings returns the exchange's bindings to streams. Clients hash over this list, so every node must return the same order.
-func (ss SuperStreams) bindings(ctx context.Context, name string) (list []partitionBinding, err error) {
+// readBindings calls read with an exchange and its bindings to streams. read must not keep or change them.
+func (ss SuperStreams) readBindings(ctx context.Context, name string, read func(*topology.Exchange, []*topology.Binding)) error {
 	vhost := ss.Session.vhost()
-	err = ss.Session.c.lookup(ctx, func(t *topology.Topology) error {
-		if t.Exchange(vhost, name) == nil {
+	return ss.Session.c.lookup(ctx, func(t *topology.Topology) error {
+		x := t.Exchange(vhost, name)
+		if x == nil {
 			return topology.ExchangeNotFound(vhost, name)
 		}
+		var toStreams []*topology.Binding
 		for b := range t.EachBindingFrom(vhost, name) {
-			if q := t.LiveQueue(vhost, b.Destination); b.ToExchange || q == nil || !q.Stream() {
-				continue
+			if q := t.LiveQueue(vhost, b.Destination); !b.ToExchange && q != nil && q.Stream() {
+				toStreams = append(toStreams, b)
 			}
-			order, invalid := typed.Integer(b.Arguments[partitionOrder])
+		}
+		read(x, toStreams)
+		return nil
+	})
+}
+
+// bindings returns the exchange's bindings to streams. Clients hash over this list, so every node must return the same order.
+func (ss SuperStreams) bindings(ctx context.Context, name string) (list []partitionBinding, err error) {
+	err = ss.readBindings(ctx, name, func(_ *topology.Exchange, toStreams []*topology.Binding) {
+		for _, b := range toStreams {
+			order, invalid := typed.Integer(b.Arguments[topology.PartitionOrder])
 			if invalid != nil {
 				order = math.MaxInt64
 			}
 			list = append(list, partitionBinding{b.Destination, order, b.Serial})
 		}
-		return nil
 	})
 	slices.SortFunc(list, func(a, b partitionBinding) int {
 		return cmp.Or(cmp.Compare(a.order, b.order), cmp.Compare(a.created, b.created), strings.Compare(a.stream, b.stream))

@@ -130,6 +130,10 @@ func changesOf(t *testing.T, r api.Endpoint) (all []change) {
 	if r.Method == http.MethodPut && !strings.Contains(path, "/offsets/") { // delete the existing object, so that the PUT creates it
 		w.ask(http.MethodDelete, path, "")
 	}
+	if strings.HasPrefix(path, "/api/warren/super-streams/") {
+		w.ask(http.MethodDelete, "/api/exchanges/%2F/x", "")
+		w.ask(http.MethodPut, "/api/exchanges/%2F/x", `{"type":"direct","durable":true,"arguments":{"x-super-stream":true}}`)
+	}
 	if queue, ok := strings.CutSuffix(path, "/resume"); ok {
 		w.ask(http.MethodPut, queue+"/pause", "")
 	}

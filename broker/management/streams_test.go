@@ -159,6 +159,8 @@ func TestSuperStreamRequestsAreValidated(t *testing.T) {
 		{"GET /api/queues/%2F/s-1", 200, `"x-max-length-bytes":1000`},
 		{put + `{"partitions":2}`, 400, "already exists"},
 		{"DELETE /api/warren/super-streams/%2F/amq.direct", 400, "the prefix amq. is reserved"},
+		{`PUT /api/exchanges/%2F/shop {"type":"topic"}`, 201, ""},
+		{"DELETE /api/warren/super-streams/%2F/shop", 400, "is not a super stream"},
 	})
 }
 

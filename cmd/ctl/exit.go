@@ -29,6 +29,8 @@ type failure struct {
 	text string
 	bare bool // if set, the text is printed without a prefix
 	json any  // printed instead of the text if --formatter is json
+
+	remedy string // printed as a hint after the text
 }
 
 func (f *failure) Error() string { return f.text }

@@ -17,7 +17,16 @@ func (f *failure) hint(command string) string {
 	case strings.HasPrefix(f.text, "Validation failed") && strings.HasSuffix(command, "_policy"):
 		return policyHint(f.text, command == "set_operator_policy")
 	}
-	return ""
+	return f.remedy
+}
+
+// partitionHint returns the remedy for a missing stream that has the name of a super stream. If the lookup fails, there is no hint.
+func (c *call) partitionHint(name string) string {
+	partitions, err := c.partitions(name)
+	if err != nil || len(partitions) == 0 {
+		return ""
+	}
+	return "'" + name + "' is a super stream. Name one of its partitions, such as '" + partitions[0] + "'."
 }
 
 func accessHint(text string) string {

@@ -94,7 +94,8 @@ func (c *call) replicaFailure(err error, queue string) error {
 	r, ok := errors.AsType[*control.Refusal](err)
 	switch {
 	case isMissing(err):
-		return &failure{code: exitData, text: fmt.Sprintf("queue '%s' was not found in virtual host '%s'", queue, c.vhost), bare: true}
+		text := fmt.Sprintf("queue '%s' was not found in virtual host '%s'", queue, c.vhost)
+		return &failure{code: exitData, text: text, bare: true, remedy: c.partitionHint(queue)}
 	case ok && r.Reason == "classic_queue_not_supported":
 		return &failure{code: exitUnavailable, text: "The queue has no replicas, because it is a non-durable or exclusive queue that exists on one node only"}
 	}

@@ -130,12 +130,16 @@ func (n *consumerName) members(c *call) ([]row, error) {
 		return nil, err
 	}
 	var groups []streamGroup
-	if err := c.node.Get(c.ctx, c.streamPath(n.stream, "groups"), &groups); err != nil && !isMissing(err) {
+	noGroup := &failure{code: exitUnavailable, text: "The group does not exist"}
+	switch err := c.node.Get(c.ctx, c.streamPath(n.stream, "groups"), &groups); {
+	case isMissing(err):
+		noGroup.remedy = c.partitionHint(n.stream)
+	case err != nil:
 		return nil, err
 	}
 	i := slices.IndexFunc(groups, func(g streamGroup) bool { return g.Reference == n.reference })
 	if i < 0 {
-		return nil, &failure{code: exitUnavailable, text: "The group does not exist"}
+		return nil, noGroup
 	}
 	return groups[i].Members, nil
 }

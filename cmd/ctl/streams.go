@@ -18,17 +18,15 @@ func streamCommands() []*command {
 	})
 }
 
-var errNoStream = &failure{code: exitUnavailable, text: "The stream does not exist"}
-
 // streamPath returns the path of a route of one stream.
 func (c *call) streamPath(stream string, rest ...string) string {
 	return control.Path(append([]string{"warren", "streams", c.vhost, stream}, rest...)...)
 }
 
 // streamFailure replaces the API's generic text for a missing stream.
-func streamFailure(err error) error {
+func (c *call) streamFailure(err error, stream string) error {
 	if r, ok := errors.AsType[*control.Refusal](err); ok && r.Code == http.StatusNotFound && r.Reason == "Not Found" {
-		return errNoStream
+		return &failure{code: exitUnavailable, text: "The stream does not exist", remedy: c.partitionHint(stream)}
 	}
 	return err
 }
@@ -61,7 +59,7 @@ func (c *call) trackingRows(stream, kind string) (rows []row, err error) {
 	for _, name := range slices.Sorted(maps.Keys(tracking.Writers)) {
 		rows = append(rows, row{"type": "writer", "name": name, "tracking_value": tracking.Writers[name]})
 	}
-	return rows, streamFailure(err)
+	return rows, c.streamFailure(err, stream)
 }
 
 // printTrackingStatus implements stream_status --tracking.
@@ -113,12 +111,13 @@ func listStreamOffsets() *command {
 	return &command{
 		use: "list_stream_offsets <stream> [--vhost <vhost>]", minArgs: 1, maxArgs: 1, section: streams, tools: inStreams,
 		short: "Lists the named consumers of a stream with their stored offset and lag", format: "pretty_table",
-		long: "The list covers all protocols, and includes consumers that are not connected. The lag is the number of messages after the stored offset.",
+		long: "The list covers all protocols, and includes consumers that are not connected. The lag is the number of messages after the stored offset. " +
+			"It counts only retained messages, not those that retention removed before the consumer read them.",
 		run: func(c *call, args []string) error {
 			c.banner("Listing named consumers of stream %s ...", args[0])
 			var rows []row
 			if err := c.node.Get(c.ctx, c.streamPath(args[0], "offsets"), &rows); err != nil {
-				return streamFailure(err)
+				return c.streamFailure(err, args[0])
 			}
 			return c.rows(columns("name offset lag"), rows)
 		},
@@ -146,9 +145,9 @@ func resetOffset() *command {
 			c.banner("Resetting stored offset ...")
 			_, err := c.node.Put(c.ctx, c.streamPath(n.stream, "offsets", n.reference), row{"offset": offset})
 			if c.terse() {
-				return c.succeeded(streamFailure(err))
+				return c.succeeded(c.streamFailure(err, n.stream))
 			}
-			return c.finished(streamFailure(err), "Done")
+			return c.finished(c.streamFailure(err, n.stream), "Done")
 		},
 	}
 }
@@ -164,7 +163,7 @@ func deleteStreamOffset() *command {
 				return err
 			}
 			c.banner("Deleting stored offset ...")
-			return c.succeeded(streamFailure(c.node.Delete(c.ctx, c.streamPath(n.stream, "offsets", n.reference), "")))
+			return c.succeeded(c.streamFailure(c.node.Delete(c.ctx, c.streamPath(n.stream, "offsets", n.reference), ""), n.stream))
 		},
 	}
 }
@@ -180,7 +179,7 @@ func activateStreamConsumer() *command {
 			}
 			c.banner("Activating a consumer in the group ...")
 			err := c.node.Send(c.ctx, http.MethodPost, c.streamPath(n.stream, "groups", n.reference, "activate"), row{})
-			return c.finished(streamFailure(err), "OK")
+			return c.finished(c.streamFailure(err, n.stream), "OK")
 		},
 	}
 }

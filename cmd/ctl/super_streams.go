@@ -7,12 +7,14 @@ import (
 	"math"
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 
 	"github.com/spf13/pflag"
 
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -35,14 +37,69 @@ func superStreamCommands() []*command {
 		{
 			use: "delete_super_stream <name> [--vhost <vhost>]", minArgs: 1, maxArgs: 1, section: streams, tools: inStreams,
 			short: "Deletes a super stream with its partitions and their messages",
+			long: "The command deletes nothing unless the exchange is direct and every stream that is bound to it is a partition. A partition's binding has " +
+				"`x-stream-partition-order`, or its name starts with the exchange's name and a hyphen, and its binding key is not `#`. " +
+				"An exchange without partitions needs the argument `x-super-stream`. `--dry-run` lists the partitions.",
 			run: func(c *call, args []string) error {
 				c.banner("Deleting a super stream...")
 				err := c.node.Delete(c.ctx, control.Path("warren", "super-streams", c.vhost, args[0]), "")
+				if err == nil && c.dryRun {
+					err = c.previewSuperStreamDeletion(args[0])
+				}
 				missing := &failure{code: exitSoftware, text: fmt.Sprintf("super stream '%s' not found in vhost '%s'", args[0], c.vhost)}
 				return c.finished(superStreamFailure(orMissing(err, missing)), "Super stream %s has been deleted", args[0])
 			},
 		},
 	}
+}
+
+// partitions returns the sorted partitions of a super stream. It fails for any other exchange.
+func (c *call) partitions(name string) ([]string, error) {
+	var x topology.Exchange
+	if err := c.node.Get(c.ctx, control.Path("exchanges", c.vhost, name), &x); err != nil {
+		return nil, err
+	}
+	var bindings []struct {
+		Destination string
+		Type        string `json:"destination_type"`
+		Key         string `json:"routing_key"`
+		Arguments   topology.Arguments
+	}
+	if err := c.node.Get(c.ctx, control.Path("exchanges", c.vhost, name, "bindings", "source"), &bindings); err != nil {
+		return nil, err
+	}
+	var queues []struct{ VHost, Name, Type string }
+	if err := c.node.Get(c.ctx, control.Path("queues", c.vhost)+"?columns=vhost,name,type", &queues); err != nil {
+		return nil, err
+	}
+	isStream := make(map[string]bool)
+	for _, q := range queues {
+		if q.Type == "stream" && !inOtherVHost(q.VHost, c.vhost) {
+			isStream[q.Name] = true
+		}
+	}
+	var toStreams []*topology.Binding
+	names := []string{}
+	for _, b := range bindings {
+		if b.Type == "queue" && isStream[b.Destination] {
+			toStreams = append(toStreams, &topology.Binding{Destination: b.Destination, RoutingKey: b.Key, Arguments: b.Arguments})
+			names = append(names, b.Destination)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), topology.CheckSuperStream(&x, toStreams)
+}
+
+func (c *call) previewSuperStreamDeletion(name string) error {
+	partitions, err := c.partitions(name)
+	if err != nil {
+		return err
+	}
+	text := fmt.Sprintf("delete the exchange and %d stream(s)", len(partitions))
+	if len(partitions) > 0 {
+		text += ": " + strings.Join(partitions, ", ")
+	}
+	return c.wouldDo(text, row{"streams": partitions})
 }
 
 // superStreamFailure gives a refusal RabbitMQ's exit code.

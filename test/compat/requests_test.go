@@ -93,7 +93,7 @@ var requests = map[string][]request{
 	"POST /api/warren/exchanges/{vhost}/{exchange}/messages/requeue": {{path: "/api/warren/exchanges/v/later/messages/requeue", body: `{"filter":{}}`, before: delayed}},
 
 	"PUT /api/stream/super-streams/{vhost}/{name}":           {{body: `{"partitions":1}`, before: "DELETE /api/warren/super-streams/v/super"}},
-	"DELETE /api/warren/super-streams/{vhost}/{name}":        {{path: "/api/warren/super-streams/v/empty", before: `PUT /api/exchanges/v/empty {"type":"direct"}`}},
+	"DELETE /api/warren/super-streams/{vhost}/{name}":        {{path: "/api/warren/super-streams/v/bare", before: "PUT /api/exchanges/v/bare " + bareSuperStream}},
 	"PUT /api/warren/streams/{vhost}/{queue}/offsets/{name}": {{body: `{"offset":0}`}},
 
 	"PUT /api/queues/{vhost}/{queue}/scheduled/{message_id}":             {{body: `{"deliver_at":1}`}},
@@ -137,3 +137,5 @@ var there = []string{
 	`PUT /api/queues/v/q {"durable":true}`, `PUT /api/exchanges/v/x {"type":"direct","durable":true}`, `PUT /api/exchanges/v/y {"type":"direct","durable":true}`,
 	`POST /api/bindings/v/e/x/q/q {"routing_key":"k"}`, `POST /api/bindings/v/e/x/e/y {"routing_key":"k"}`, "POST /api/exchanges/v/x/publish " + messageFor("k"),
 }
+
+const bareSuperStream = `{"type":"direct","arguments":{"x-super-stream":true}}`

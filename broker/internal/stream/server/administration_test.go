@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/internal/stream/frame"
@@ -39,6 +40,20 @@ func TestB4CreateAndDelete(t *testing.T) {
 		r.Allow(".*", "", "")
 		c.expectCode(&frame.Delete{Stream: "s"}, frame.OK)
 		c.expectCode(&frame.Delete{Stream: "s"}, frame.NoStream)
+	})
+}
+
+func TestAQueueThatIsNotAStreamIsLoggedButAMissingOneIsNot(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "queue", Durable: true}})
+		c := r.connect()
+		c.call(&frame.Metadata{Streams: []string{"missing", "queue"}})
+		c.expectCode(&frame.Delete{Stream: "queue"}, frame.NoStream)
+		c.expectCode(&frame.Partitions{SuperStream: "missing"}, frame.NoStream)
+		r.expectLog("queue 'queue' in vhost '/' is not a stream: use another name")
+		r.log.mu.Lock()
+		defer r.log.mu.Unlock()
+		equal(t, strings.Count(r.log.text.String(), "stream request refused"), 2)
 	})
 }
 
@@ -164,6 +179,44 @@ func TestB16CreateAndDeleteSuperStream(t *testing.T) {
 		queues, _ = r.objects()
 		equal(t, queues, 1)
 	})
+}
+
+func TestDeleteSuperStreamRefusesOtherExchanges(t *testing.T) {
+	marked, ordered := topology.Arguments{"x-super-stream": true}, topology.Arguments{"x-stream-partition-order": int64(0)}
+	partition := topology.Binding{Destination: "a", Arguments: ordered}
+	for name, c := range map[string]struct {
+		exchangeType string
+		arguments    topology.Arguments
+		bindings     []topology.Binding
+		want         frame.Code
+	}{
+		"ordered":           {topology.Direct, nil, []topology.Binding{partition}, frame.OK},
+		"named":             {topology.Direct, nil, []topology.Binding{{Destination: "x-0", RoutingKey: "0"}}, frame.OK},
+		"marked and empty":  {topology.Direct, marked, nil, frame.OK},
+		"empty":             {topology.Direct, nil, nil, frame.PreconditionFailed},
+		"topic":             {topology.Topic, nil, []topology.Binding{partition}, frame.PreconditionFailed},
+		"wildcard":          {topology.Direct, nil, []topology.Binding{{Destination: "x-0", RoutingKey: "#"}}, frame.PreconditionFailed},
+		"additional stream": {topology.Direct, marked, []topology.Binding{partition, {Destination: "audit"}}, frame.PreconditionFailed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(t *testing.T, r *rig) {
+				client := r.connect("a", "x-0", "audit")
+				r.apply(topology.DeclareExchange{Exchange: topology.Exchange{VHost: "/", Name: "x", Type: c.exchangeType, Durable: true, Arguments: c.arguments}})
+				for _, b := range c.bindings {
+					b.VHost, b.Source = "/", "x"
+					r.apply(topology.Bind{Binding: b})
+				}
+				client.expectCode(&frame.DeleteSuperStream{SuperStream: "x"}, c.want)
+				queues, x := r.objects()
+				if c.want == frame.OK {
+					equal(t, []any{queues, x == nil}, []any{3 - len(c.bindings), true})
+					return
+				}
+				equal(t, []any{queues, x == nil}, []any{3, false})
+				r.expectLog("is not a super stream")
+			})
+		})
+	}
 }
 
 func TestB16AFailedCreationIsUndone(t *testing.T) {

@@ -155,8 +155,10 @@ func (c *conn) respond(id uint32, request frame.Command, err error) {
 // result returns the code for the outcome of a request. It logs the reason for an error, because a response has no text.
 func (c *conn) result(request frame.Key, err error) frame.Code {
 	code := codeOf(err)
-	switch code {
-	case frame.OK, frame.NoStream, frame.StreamExists: // applications get these in normal operation
+	switch {
+	case code == frame.OK:
+	case code == frame.StreamExists, code == frame.NoStream && !errors.Is(err, core.ErrNotStream): // applications get these in normal operation
+		c.client.Logger().Debug("stream request refused", "request", request.String(), "code", code.String(), "error", err)
 	default:
 		c.server.refusals.Log(c.client.Logger(), "stream request refused", "request", request.String(), "code", code.String(), "error", err)
 	}
