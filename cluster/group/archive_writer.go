@@ -31,6 +31,7 @@ const (
 var (
 	errNotPending  = errors.New("the segment is no longer pending")
 	errNoCopySpace = errors.New("not enough disk space")
+	errLogRead     = errors.New("cannot read the messages from the log")
 )
 
 // segmentWriter copies each pending segment of a replica from the log to a file.
@@ -270,7 +271,7 @@ func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, ru
 		for run.Count > 0 {
 			n, err := g.readRunOnce(run, &buffer, space)
 			if err != nil {
-				return err
+				return fmt.Errorf("%w: %w", errLogRead, err)
 			}
 			for i := range buffer.Chunks {
 				if err := file.Append(&buffer.Chunks[i]); err != nil {

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"syscall"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
@@ -33,23 +34,17 @@ func (g *Group) recommitSegments(ctx context.Context) error {
 	})
 	bodiless := sync.OnceValues(func() ([]queue.Command, error) { return g.fsm.settleBodiless(ctx) })
 	for _, id := range files {
-		if first := g.nextToArchive(id.Queue); first != 0 && first < id.First {
-			commands, err := bodiless()
-			if err == nil {
-				err = g.settleWithin(ctx, commands, id.Queue, queue.Range{First: first, Last: id.First - 1})
-			}
-			if err == nil {
-				err = g.archiveBefore(ctx, id)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		if g.nextToArchive(id.Queue) != id.First {
+		first := g.nextToArchive(id.Queue)
+		if first == 0 || first > id.First {
 			continue
 		}
 		err := g.host.files.Verify(id, func(int) error { return ctx.Err() })
-		if err == nil {
+		if err == nil && first < id.First {
+			if err := g.clearBefore(ctx, id, first, bodiless); err != nil {
+				return err
+			}
+		}
+		if err == nil && g.nextToArchive(id.Queue) == id.First {
 			err = g.recommit(ctx, id)
 		}
 		if err != nil && !isDamage(err) {
@@ -57,6 +52,18 @@ func (g *Group) recommitSegments(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// clearBefore removes or archives a stream's runs from first up to a file.
+func (g *Group) clearBefore(ctx context.Context, id streamfile.ID, first uint64, bodiless func() ([]queue.Command, error)) error {
+	commands, err := bodiless()
+	if err != nil {
+		return err
+	}
+	if err := g.settleWithin(ctx, commands, id.Queue, queue.Range{First: first, Last: id.First - 1}); err != nil {
+		return err
+	}
+	return g.archiveBefore(ctx, id)
 }
 
 // nextToArchive returns the sequence number at which a stream's next segment would begin, or 0 if it cannot have one.
@@ -108,9 +115,6 @@ func (g *Group) archiveBefore(ctx context.Context, id streamfile.ID) error {
 			return err
 		}
 		file, err := g.awaitCopy(ctx, &pending)
-		if log.NoDescriptor(err) {
-			return err // the leader tries again
-		}
 		if err != nil {
 			g.logger.Warn("completing recovery: cannot copy earlier stream messages from the log, so a segment file is not used",
 				"file", id.String(), "error", err)
@@ -152,21 +156,28 @@ func (g *Group) closeSegment(ctx context.Context, stream queue.ID, last uint64) 
 	return pending, nil
 }
 
-// awaitCopy returns the file of a pending segment. It waits for disk space, because giving up would drop the messages of later files.
+// awaitCopy returns the file of a pending segment. It waits until the disk accepts the file, because giving up would drop the messages of
+// later files.
 func (g *Group) awaitCopy(ctx context.Context, pending *queue.Segment) (streamfile.ID, error) {
 	for warned := false; ; warned = true {
 		file, err := g.streams.writer.await(ctx, pending.Number)
-		if !errors.Is(err, errNoCopySpace) {
+		if !blocksCopy(err) {
 			return file, err
 		}
 		if !warned {
-			g.logger.Warn("forced recovery is waiting for disk space to keep a stream's messages; free some space, or lower the disk limit",
+			g.logger.Warn("forced recovery is waiting to write a stream segment file; free some disk space, lower the disk limit, or repair the disk",
 				"queue", pending.Queue, "error", err)
 		}
 		if !wait.Sleep(ctx, archiveRetry) {
 			return file, context.Cause(ctx)
 		}
 	}
+}
+
+// blocksCopy reports whether a copy failed for a reason that an operator can remove, as opposed to unreadable messages.
+func blocksCopy(err error) bool {
+	_, fromSystem := errors.AsType[syscall.Errno](err)
+	return errors.Is(err, errNoCopySpace) || log.NoDescriptor(err) || (fromSystem && !errors.Is(err, errLogRead))
 }
 
 // recommit closes and commits the segment of a file. It does nothing if the state lacks some of the file's messages.

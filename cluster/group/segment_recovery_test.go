@@ -2,6 +2,7 @@ package group
 
 import (
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -98,5 +99,34 @@ func TestForcedRecoveryWaitsForDiskSpaceInsteadOfDroppingFiles(t *testing.T) {
 		if got := bodies(t, p); !slices.Equal(got, want) {
 			t.Errorf("the stream has the messages %v, want %v", got, want)
 		}
+	})
+}
+
+func TestForcedRecoveryRetriesAFailedCopy(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, p, cutAfter, want := losingFirstFile(t, deleteFirstFile)
+		c.full.Store(true)
+		p = c.forceRecovery(p, cutAfter)
+		time.Sleep(time.Minute)
+		c.w.disks[p.id].fs.FailOpens(syscall.EDQUOT)
+		c.full.Store(false)
+		time.Sleep(time.Minute)
+		c.w.disks[p.id].fs.FailOpens(nil)
+		awaitLeading(t, []*process{p})
+		if got := bodies(t, p); !slices.Equal(got, want) {
+			t.Errorf("the stream has the messages %v, want %v", got, want)
+		}
+	})
+}
+
+func TestForcedRecoveryDoesNotWaitForDiskSpaceBecauseOfCorruptFiles(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, p, cutAfter, _ := losingFirstFile(t, func(c *streamCluster, p *process) {
+			for i := range 3 {
+				flipBit(c.T, p, fileOf(p, i), 100)
+			}
+		})
+		c.full.Store(true)
+		awaitLeading(t, []*process{c.forceRecovery(p, cutAfter)})
 	})
 }
