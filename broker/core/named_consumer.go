@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/leader"
@@ -84,6 +85,9 @@ func (k *Subscriber) storeStart(ctx context.Context) (uint64, error) {
 	}
 }
 
+// staleBoundsTime exceeds the time for which a leader that has just been replaced can report an outdated end of a stream.
+const staleBoundsTime = time.Second
+
 // checkStartIsInStream refuses an offset beyond the stream's end. A consumer without a name waits for that offset, as in RabbitMQ. A name
 // would store it, and keep waiting after the application has corrected its argument.
 func (k *Subscriber) checkStartIsInStream(ctx context.Context) error {
@@ -91,10 +95,15 @@ func (k *Subscriber) checkStartIsInStream(ctx context.Context) error {
 		return nil
 	}
 	b, err := k.session.c.cfg.Streams.Tracking.Bounds(ctx, k.Queue.ID)
+	if err == nil && k.start.Seq > b.Next {
+		Sleep(ctx, staleBoundsTime)
+		b, err = k.session.c.cfg.Streams.Tracking.Bounds(ctx, k.Queue.ID)
+	}
 	if err != nil || k.start.Seq <= b.Next {
 		return err
 	}
-	return k.invalidArgument(streamOffset, fmt.Sprintf("a named consumer cannot start at %d, after the stream's next offset, %d; send a time as a timestamp",
+	return k.invalidArgument(streamOffset, fmt.Sprintf(
+		"a named consumer cannot start at %d, after the stream's next offset, %d; to start at a time, use the AMQP timestamp type",
 		offsetOf(k.start.Seq), offsetOf(b.Next)))
 }
 

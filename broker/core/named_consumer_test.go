@@ -21,6 +21,7 @@ type oneOffset struct {
 	offset uint64
 	found  bool
 	err    error
+	stale  bool // the next call of Bounds misses the last message
 }
 
 func (o *oneOffset) StoreOffset(_ queue.ID, _ string, offset uint64, done func(error)) {
@@ -38,6 +39,10 @@ func (o *oneOffset) Offset(context.Context, queue.ID, string) (uint64, bool, err
 
 // Bounds describes a stream with the offsets 0 to 2.
 func (o *oneOffset) Bounds(context.Context, queue.ID) (leader.StreamBounds, error) {
+	if o.stale {
+		o.stale = false
+		return leader.StreamBounds{First: 1, LastChunk: 1, Next: 3}, nil
+	}
 	return leader.StreamBounds{First: 1, LastChunk: 1, Next: 4}, nil
 }
 
@@ -85,6 +90,7 @@ func TestANameNeverStoresAStartBeyondTheEnd(t *testing.T) {
 				t.Fatalf("offset %d: got %v and stored %+v, want a refusal", offset, err, o)
 			}
 		}
+		o.stale = true
 		for _, offset := range []int64{3, 1798621942} { // the second subscription ignores its argument
 			if err := consume(offset); err != nil || o.offset != 2 {
 				t.Errorf("offset %d: got %v and stored %d, want 2", offset, err, o.offset)
