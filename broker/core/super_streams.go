@@ -137,7 +137,7 @@ func (ss SuperStreams) create(ctx context.Context, spec *SuperStreamSpec, args m
 	return err
 }
 
-// remove deletes the exchange last, so that a deletion that fails halfway can be repeated.
+// remove deletes the exchange last, so that a repeated deletion finds the remaining partitions.
 func (ss SuperStreams) remove(ctx context.Context, name string, partitions []string) error {
 	for _, partition := range partitions {
 		if _, err := ss.Session.DeleteQueue(ctx, partition, false, false); err != nil {

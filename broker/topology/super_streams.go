@@ -1,7 +1,5 @@
 package topology
 
-import "strings"
-
 const (
 	// SuperStreamArgument is true for an exchange that was created as a super stream.
 	SuperStreamArgument = "x-super-stream"
@@ -21,7 +19,7 @@ func CheckSuperStream(x *Exchange, toStreams []*Binding) error {
 		return refuse(ErrPreconditionFailed, format+"no stream is bound to it", r)
 	}
 	for _, b := range toStreams {
-		named := strings.HasPrefix(b.Destination, x.Name+"-") && b.RoutingKey != "#"
+		named := b.Destination == x.Name+"-"+b.RoutingKey
 		if !named && b.Arguments[PartitionOrder] == nil {
 			return refuse(ErrPreconditionFailed, format+"stream '%s' is bound to it without %s; unbind that stream, or delete the exchange and "+
 				"the streams separately", r, b.Destination, PartitionOrder)

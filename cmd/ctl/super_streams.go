@@ -38,7 +38,7 @@ func superStreamCommands() []*command {
 			use: "delete_super_stream <name> [--vhost <vhost>]", minArgs: 1, maxArgs: 1, section: streams, tools: inStreams,
 			short: "Deletes a super stream with its partitions and their messages",
 			long: "The command deletes nothing unless the exchange is direct and every stream that is bound to it is a partition. A partition's binding has " +
-				"`x-stream-partition-order`, or its name starts with the exchange's name and a hyphen, and its binding key is not `#`. " +
+				"`x-stream-partition-order`, or its name consists of the exchange's name, a hyphen and its binding key. " +
 				"An exchange without partitions needs the argument `x-super-stream`. `--dry-run` lists the partitions.",
 			run: func(c *call, args []string) error {
 				c.banner("Deleting a super stream...")

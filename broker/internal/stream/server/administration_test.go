@@ -196,6 +196,7 @@ func TestDeleteSuperStreamRefusesOtherExchanges(t *testing.T) {
 		"empty":             {topology.Direct, nil, nil, frame.PreconditionFailed},
 		"topic":             {topology.Topic, nil, []topology.Binding{partition}, frame.PreconditionFailed},
 		"wildcard":          {topology.Direct, nil, []topology.Binding{{Destination: "x-0", RoutingKey: "#"}}, frame.PreconditionFailed},
+		"similar name":      {topology.Direct, nil, []topology.Binding{{Destination: "x-0", RoutingKey: "created"}}, frame.PreconditionFailed},
 		"additional stream": {topology.Direct, marked, []topology.Binding{partition, {Destination: "audit"}}, frame.PreconditionFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
