@@ -189,7 +189,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 		return nil, ErrDying
 	case r.Consumer.Browse:
 		return at.addBrowser(r.Sub, q, r.Consumer)
-	case r.Consumer.Exclusive && q.settings.SingleActive,
+	case r.Consumer.Exclusive && q.settings.SingleActive, q.dispatch.AwaitsSettlement(),
 		q.dispatch.Find(func(c *dispatch.Consumer) bool { return c.Exclusive || r.Consumer.Exclusive }) != nil:
 		return nil, ErrExclusive
 	case r.Consumer.Filter != "" && q.dispatch.Traits().RefusesFilters:

@@ -27,6 +27,26 @@ func TestExclusiveConsumer(t *testing.T) {
 	})
 }
 
+// An edge returns the deliveries that cross its Cancel one round trip later. An MQTT session's next connection must not overtake them.
+func TestExclusiveUntilSettled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		x := consumer(1)
+		x.Exclusive, x.ExclusiveUntilSettled = true, true
+		old, _ := r.connect("a", subscription(1, x))
+		r.publish("1", "2")
+		synctest.Wait()
+		request(t, old, leader.Cancel{Sub: 1})
+
+		next, o := r.attach("b")
+		request(t, next, leader.Resumed{}, subscription(2, x))
+		want(t, "before the requeue", o.take(), "2:subscribed queue in exclusive use")
+		request(t, old, settle(1, 1, leader.Unseen, 1, 1))
+		request(t, next, subscription(3, x))
+		want(t, "after the requeue", o.take(), "3:subscribed <nil>", "3:1")
+	})
+}
+
 // A new leader does not know all consumers until every edge has resumed. During this time, an exclusive consumer must still block other
 // consumers (but not basic.get), and a delete with if-unused must still fail.
 func TestTakeoverKeepsExclusiveConsumers(t *testing.T) {

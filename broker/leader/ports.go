@@ -56,6 +56,9 @@ type Consumer struct {
 
 	// Direct is set by an edge that reads the stream from a replica itself. The leader sends StreamStatus instead of deliveries.
 	Direct bool
+	// ExclusiveUntilSettled keeps other consumers out after a Cancel, for as long as this one has unacknowledged messages. They could
+	// otherwise overtake the deliveries that are still on their way to the edge and back.
+	ExclusiveUntilSettled bool
 }
 
 // Start is a position in a stream or a browsed queue. It is zero for a consumer that removes messages.

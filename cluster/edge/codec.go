@@ -252,7 +252,7 @@ func fromModification(m *pb.Modification) *leader.Modification {
 
 func toConsumer(c leader.Consumer) *pb.Consumer {
 	p := &pb.Consumer{
-		Tag: c.Tag, NoAck: c.NoAck, Exclusive: c.Exclusive, Priority: c.Priority,
+		Tag: c.Tag, NoAck: c.NoAck, Exclusive: c.Exclusive, ExclusiveUntilSettled: c.ExclusiveUntilSettled, Priority: c.Priority,
 		Messages: int64(c.Messages), Bytes: c.Bytes, Filter: c.Filter, Browse: c.Browse, Direct: c.Direct,
 	}
 	if f := c.StreamFilter; f != nil {
@@ -273,7 +273,7 @@ func toConsumer(c leader.Consumer) *pb.Consumer {
 
 func fromConsumer(c *pb.Consumer) leader.Consumer {
 	l := leader.Consumer{
-		Tag: c.GetTag(), NoAck: c.GetNoAck(), Exclusive: c.GetExclusive(), Priority: c.GetPriority(),
+		Tag: c.GetTag(), NoAck: c.GetNoAck(), Exclusive: c.GetExclusive(), ExclusiveUntilSettled: c.GetExclusiveUntilSettled(), Priority: c.GetPriority(),
 		Messages: int(c.GetMessages()), Bytes: c.GetBytes(), Filter: c.GetFilter(), Browse: c.GetBrowse(), Direct: c.GetDirect(),
 	}
 	if f := c.GetStreamFilter(); f != nil {

@@ -193,6 +193,11 @@ func (q *Queue) Find(match func(*Consumer) bool) *Consumer {
 	return nil
 }
 
+// AwaitsSettlement reports whether a consumer with ExclusiveUntilSettled, active or canceled, has unacknowledged messages.
+func (q *Queue) AwaitsSettlement() bool {
+	return slices.ContainsFunc(q.consumers, func(c *Consumer) bool { return c.ExclusiveUntilSettled && c.Unacked() > 0 })
+}
+
 // Rivals lists the consumers that cannot coexist with c, because they or c are exclusive. It omits old, the consumer that c resumes.
 func (q *Queue) Rivals(c, old *Consumer) (list []*Consumer) {
 	for _, o := range q.consumers {
