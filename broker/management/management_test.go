@@ -59,6 +59,8 @@ type world struct {
 	logged       atomic.Uint64 // lines added to the fake node log, which starts with 12 lines
 	forgot       int           // number of statistics resets
 
+	counting sync.Mutex // guards count, because one request can make concurrent queries
+
 	described            int // number of connections described
 	placed, looked, told int // counters for Place calls, per-queue statistics reads, and node response bytes
 	heads                int // number of head messages read
@@ -66,6 +68,12 @@ type world struct {
 	lostOwner            string // ID of an exclusive queue's owner whose connection cannot be found
 	balancer             fakeBalancer
 	rebalanced           int // calls of Rebalance
+}
+
+func (w *world) count(counter *int, n int) {
+	w.counting.Lock()
+	defer w.counting.Unlock()
+	*counter += n
 }
 
 func newWorld(t testing.TB) *world {
@@ -202,7 +210,7 @@ func (w *world) SetUserLimits(_ context.Context, user string, limits map[string]
 func (w *world) Place(q *topology.Queue) Place {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.placed++
+	w.count(&w.placed, 1)
 	if q.ID%2 == 0 {
 		p := w.place
 		p.Leader = "n2" // n2 does not respond

@@ -17,7 +17,7 @@ import (
 // AskAll returns this node's response, plus a fake response from a node running an unknown version.
 func (w *world) AskAll(ctx context.Context, question []byte) [][]byte {
 	answer := w.server.Answer(ctx, question)
-	w.told += len(answer)
+	w.count(&w.told, len(answer))
 	return [][]byte{answer, nil, []byte("of a node from the future")}
 }
 
@@ -53,7 +53,7 @@ func (w *world) Retention() (global, detailed stats.Retention) {
 }
 
 func (w *world) Queues(_ context.Context, ids []queue.ID, r *stats.Ranges) (list []observe.Queue) {
-	w.looked += len(ids)
+	w.count(&w.looked, len(ids))
 	for _, id := range ids {
 		if i := slices.IndexFunc(w.all, func(q observe.Queue) bool { return q.Queue == id }); i >= 0 {
 			list = append(list, w.all[i])
@@ -65,7 +65,7 @@ func (w *world) Queues(_ context.Context, ids []queue.ID, r *stats.Ranges) (list
 }
 
 func (w *world) Heads(_ context.Context, ids []queue.ID) map[queue.ID]int64 {
-	w.heads += len(ids)
+	w.count(&w.heads, len(ids))
 	stamps := make(map[queue.ID]int64)
 	for _, id := range ids {
 		if id == 1 {
@@ -168,7 +168,7 @@ type local struct{ *world }
 
 func (w local) Connections(name string, _ int64, _ *stats.Ranges) []Connection {
 	list := slices.DeleteFunc(slices.Clone(w.clients), func(c Connection) bool { return name != "" && c.Name != name })
-	w.described += len(list)
+	w.count(&w.described, len(list))
 	return list
 }
 func (w local) Owners(ids []string) (list []Owner) {
