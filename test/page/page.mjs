@@ -1470,7 +1470,7 @@ await test("a_finding_and_its_queue_name_the_clients", async () => {
     const found = page.locator(".finding", { hasText: "redelivery_loop" });
     await found.getByRole("link", { name: "picky worker" }).nth(1).waitFor(); // as publisher and as consumer
     await found.getByRole("link", { name: "poisoned" }).click();
-    for (const title of ["Consumers", "Publishers"]) await finding(title, /picky worker.* [\d.]+\/s/).waitFor();
+    for (const title of ["Consumers", "Publishers"]) await finding(title, /picky worker.* [\d.,]+\/s/).waitFor();
     await goto("connections?name=picky");
     await see("picky worker");
     await see("Administration", page.getByRole("group", { name: "Administration" }));
