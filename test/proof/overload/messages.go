@@ -18,6 +18,10 @@ func body(number, size int) []byte {
 	return bytes.Repeat(binary.BigEndian.AppendUint64(nil, uint64(number)), size/8)
 }
 
+// sendBuffer limits the kernel memory of a client that the node has stopped reading. With Linux's default of up to 4 MiB, hundreds of such
+// clients exceed the machine's tcp_mem. The kernel then drops packets, and well-behaved clients stall until they retransmit.
+const sendBuffer = 128 << 10
+
 // withSocket passes a new TCP connection to do(). It resets the connection when do() returns or ctx ends.
 func withSocket(ctx context.Context, addr string, do func(net.Conn) error) error {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -27,6 +31,9 @@ func withSocket(ctx context.Context, addr string, do func(net.Conn) error) error
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	if err := conn.(*net.TCPConn).SetLinger(0); err != nil { // otherwise the kernel would keep sending buffered data after Close
+		return err
+	}
+	if err := conn.(*net.TCPConn).SetWriteBuffer(sendBuffer); err != nil {
 		return err
 	}
 	return do(conn)
