@@ -268,6 +268,7 @@ func livePolicyOfQueues() []Scenario {
 			s.Put(q, "1", "2")
 			ch.Await(q, 2, 0)
 			ch.Reject(ch.Get(q).Tag(), false)
+			s.Silently(func() { ch.Quiet(q) }) // basic.reject has no response, so the policy could otherwise overtake it
 			s.Policy(q, "queues", 0, T{"dead-letter-exchange": "", "dead-letter-routing-key": dead})
 			applied(s, q)
 			ch.Reject(ch.Get(q).Tag(), false)
