@@ -227,13 +227,12 @@ type Consumer struct {
 	FromSeq   uint64                 `protobuf:"varint,9,opt,name=from_seq,json=fromSeq,proto3" json:"from_seq,omitempty"`
 	FromTime  int64                  `protobuf:"zigzag64,10,opt,name=from_time,json=fromTime,proto3" json:"from_time,omitempty"` // Unix nanoseconds
 	// The following fields are set only from level 3.
-	Filter                string        `protobuf:"bytes,11,opt,name=filter,proto3" json:"filter,omitempty"` // a JMS selector
-	StreamFilter          *StreamFilter `protobuf:"bytes,12,opt,name=stream_filter,json=streamFilter,proto3" json:"stream_filter,omitempty"`
-	Browse                bool          `protobuf:"varint,13,opt,name=browse,proto3" json:"browse,omitempty"`
-	Direct                bool          `protobuf:"varint,14,opt,name=direct,proto3" json:"direct,omitempty"`                                                              // from level 4
-	ExclusiveUntilSettled bool          `protobuf:"varint,15,opt,name=exclusive_until_settled,json=exclusiveUntilSettled,proto3" json:"exclusive_until_settled,omitempty"` // older leaders ignore it
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	Filter        string        `protobuf:"bytes,11,opt,name=filter,proto3" json:"filter,omitempty"` // a JMS selector
+	StreamFilter  *StreamFilter `protobuf:"bytes,12,opt,name=stream_filter,json=streamFilter,proto3" json:"stream_filter,omitempty"`
+	Browse        bool          `protobuf:"varint,13,opt,name=browse,proto3" json:"browse,omitempty"`
+	Direct        bool          `protobuf:"varint,14,opt,name=direct,proto3" json:"direct,omitempty"` // from level 4
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Consumer) Reset() {
@@ -360,13 +359,6 @@ func (x *Consumer) GetBrowse() bool {
 func (x *Consumer) GetDirect() bool {
 	if x != nil {
 		return x.Direct
-	}
-	return false
-}
-
-func (x *Consumer) GetExclusiveUntilSettled() bool {
-	if x != nil {
-		return x.ExclusiveUntilSettled
 	}
 	return false
 }
@@ -1437,6 +1429,7 @@ func (x *Credit) GetBytes() int64 {
 type Cancel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sub           uint64                 `protobuf:"varint,1,opt,name=sub,proto3" json:"sub,omitempty"`
+	Closing       bool                   `protobuf:"varint,2,opt,name=closing,proto3" json:"closing,omitempty"` // older leaders ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1476,6 +1469,13 @@ func (x *Cancel) GetSub() uint64 {
 		return x.Sub
 	}
 	return 0
+}
+
+func (x *Cancel) GetClosing() bool {
+	if x != nil {
+		return x.Closing
+	}
+	return false
 }
 
 type Release struct {
@@ -3404,7 +3404,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x04Span\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x1a\n" +
-	"\breturned\x18\x03 \x01(\rR\breturned\"\xbf\x03\n" +
+	"\breturned\x18\x03 \x01(\rR\breturned\"\x87\x03\n" +
 	"\bConsumer\x12\x10\n" +
 	"\x03tag\x18\x01 \x01(\tR\x03tag\x12\x15\n" +
 	"\x06no_ack\x18\x02 \x01(\bR\x05noAck\x12\x1c\n" +
@@ -3420,8 +3420,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x06filter\x18\v \x01(\tR\x06filter\x12<\n" +
 	"\rstream_filter\x18\f \x01(\v2\x17.warren.v1.StreamFilterR\fstreamFilter\x12\x16\n" +
 	"\x06browse\x18\r \x01(\bR\x06browse\x12\x16\n" +
-	"\x06direct\x18\x0e \x01(\bR\x06direct\x126\n" +
-	"\x17exclusive_until_settled\x18\x0f \x01(\bR\x15exclusiveUntilSettled\"F\n" +
+	"\x06direct\x18\x0e \x01(\bR\x06direct\"F\n" +
 	"\fStreamFilter\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\fR\x06values\x12\x1e\n" +
 	"\n" +
@@ -3495,9 +3494,10 @@ const file_edge_proto_rawDesc = "" +
 	"\x06Credit\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x12R\bmessages\x12\x14\n" +
-	"\x05bytes\x18\x03 \x01(\x12R\x05bytes\"\x1a\n" +
+	"\x05bytes\x18\x03 \x01(\x12R\x05bytes\"4\n" +
 	"\x06Cancel\x12\x10\n" +
-	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\x1b\n" +
+	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x18\n" +
+	"\aclosing\x18\x02 \x01(\bR\aclosing\"\x1b\n" +
 	"\aRelease\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\xe4\x04\n" +
 	"\fConsumeEvent\x12\x12\n" +

@@ -67,11 +67,9 @@ type ConsumeOptions struct {
 	Tag       string // if "", the broker generates a tag
 	NoAck     bool
 	Exclusive bool
-	// ExclusiveUntilSettled extends Exclusive until the deliveries of the canceled consumer are settled or requeued.
-	ExclusiveUntilSettled bool
-	Prefetch              int            // 0: no limit
-	Arguments             map[string]any // such as x-priority and x-filter; must not be changed
-	Filters               filter.Set     // for AMQP 1.0 consumers, which have no x-filter
+	Prefetch  int            // 0: no limit
+	Arguments map[string]any // such as x-priority and x-filter; must not be changed
+	Filters   filter.Set     // for AMQP 1.0 consumers, which have no x-filter
 	// DiscardUnselected makes Session.Consume receive all messages and discard any message that does not match x-filter. Set it if the
 	// queue exists only for this subscription, because no other consumer would take the unmatched messages.
 	DiscardUnselected bool
@@ -202,7 +200,7 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	sub, err := c.cfg.Queues.Subscribe(k.Memory.Context(ctx), k.Queue.ID, leader.Consumer{
 		Tag: k.Tag, NoAck: k.NoAck && k.localFilter == nil, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
 		Messages: messages, Bytes: bytes, Since: c.cfg.Clock.Now(), Start: k.start,
-		Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse, ExclusiveUntilSettled: k.ExclusiveUntilSettled,
+		Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse,
 	}, sink)
 	if err != nil {
 		k.Memory.ReleaseAll() // the front end drops any deliveries that arrived before the error

@@ -123,6 +123,9 @@ func (e *Engine) do(at *attachment, r Request) {
 		at.progress(r)
 	case Cancel:
 		if s := at.subs[r.Sub]; s != nil {
+			if r.Closing {
+				s.q.dispatch.AwaitRequeue(&s.Consumer)
+			}
 			s.deactivate()
 			s.sendCancelled(nil)
 		} else {
@@ -189,7 +192,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 		return nil, ErrDying
 	case r.Consumer.Browse:
 		return at.addBrowser(r.Sub, q, r.Consumer)
-	case r.Consumer.Exclusive && q.settings.SingleActive, q.dispatch.AwaitsSettlement(),
+	case r.Consumer.Exclusive && q.settings.SingleActive,
 		q.dispatch.Find(func(c *dispatch.Consumer) bool { return c.Exclusive || r.Consumer.Exclusive }) != nil:
 		return nil, ErrExclusive
 	case r.Consumer.Filter != "" && q.dispatch.Traits().RefusesFilters:

@@ -27,24 +27,35 @@ func TestExclusiveConsumer(t *testing.T) {
 	})
 }
 
-// An edge returns the deliveries that cross its Cancel one round trip later. An MQTT session's next connection must not overtake them.
-func TestExclusiveUntilSettled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		x := consumer(1)
-		x.Exclusive, x.ExclusiveUntilSettled = true, true
-		old, _ := r.connect("a", subscription(1, x))
-		r.publish("1", "2")
-		synctest.Wait()
-		request(t, old, leader.Cancel{Sub: 1})
+// Only an exclusive or single active consumer stops the queue while it closes, and only until it has no messages or its edge is gone.
+func TestClosingConsumerDelaysOnlyItsSuccessor(t *testing.T) {
+	for _, c := range []struct {
+		name               string
+		exclusive, closing bool
+		before, after      []string
+	}{
+		{"closing exclusive consumer", true, true, nil, []string{"2:1*", "2:2"}},
+		{"canceled exclusive consumer", true, false, []string{"2:2"}, []string{"2:1*"}},
+		{"closing competing consumer", false, true, []string{"2:2"}, []string{"2:1*"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, leader.Config{})
+				x := consumer(1)
+				x.Exclusive = c.exclusive
+				old, _ := r.connect("a", subscription(1, x))
+				r.publish("1", "2")
+				synctest.Wait()
+				request(t, old, leader.Cancel{Sub: 1, Closing: c.closing})
 
-		next, o := r.attach("b")
-		request(t, next, leader.Resumed{}, subscription(2, x))
-		want(t, "before the requeue", o.take(), "2:subscribed queue in exclusive use")
-		request(t, old, settle(1, 1, leader.Unseen, 1, 1))
-		request(t, next, subscription(3, x))
-		want(t, "after the requeue", o.take(), "3:subscribed <nil>", "3:1")
-	})
+				_, o := r.connect("b", subscription(2, consumer(10)))
+				want(t, "before the requeue", o.take(), append([]string{"2:subscribed <nil>"}, c.before...)...)
+				old.Detach()
+				time.Sleep(10 * time.Second)
+				want(t, "after the edge has gone", o.take(), c.after...)
+			})
+		})
+	}
 }
 
 // A new leader does not know all consumers until every edge has resumed. During this time, an exclusive consumer must still block other

@@ -56,9 +56,6 @@ type Consumer struct {
 
 	// Direct is set by an edge that reads the stream from a replica itself. The leader sends StreamStatus instead of deliveries.
 	Direct bool
-	// ExclusiveUntilSettled keeps other consumers out after a Cancel, for as long as this one has unacknowledged messages. They could
-	// otherwise overtake the deliveries that are still on their way to the edge and back.
-	ExclusiveUntilSettled bool
 }
 
 // Start is a position in a stream or a browsed queue. It is zero for a consumer that removes messages.
@@ -245,7 +242,11 @@ type Credit struct {
 }
 
 // Cancel ends the deliveries to Sub, which keeps its unacknowledged messages.
-type Cancel struct{ Sub uint64 }
+type Cancel struct {
+	Sub uint64
+	// Closing is set if the edge requeues all those messages, including the deliveries that are still on their way to it.
+	Closing bool
+}
 
 // Release ends Sub and requeues its unacknowledged messages.
 type Release struct{ Sub uint64 }

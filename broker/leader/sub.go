@@ -28,7 +28,7 @@ func newSub(at *attachment, id uint64, q *queueRuntime, c Consumer, active bool)
 	s.Consumer = dispatch.Consumer{
 		Holder: tracker.Holder{Tag: c.Tag, Edge: tracker.Edge(at.edge)}, Sink: s, Connected: &at.attached,
 		NoAck: c.NoAck, Exclusive: c.Exclusive, Browse: c.Browse, Direct: c.Direct, Priority: c.Priority, Since: c.Since,
-		ExclusiveUntilSettled: c.ExclusiveUntilSettled, Filter: c.Filter, StreamFilter: c.StreamFilter,
+		Filter: c.Filter, StreamFilter: c.StreamFilter,
 		Counted: c.Messages >= 0, Messages: c.Messages, Bytes: c.Bytes, Active: active,
 	}
 	if c.Start.From != 0 {

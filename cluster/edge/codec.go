@@ -252,7 +252,7 @@ func fromModification(m *pb.Modification) *leader.Modification {
 
 func toConsumer(c leader.Consumer) *pb.Consumer {
 	p := &pb.Consumer{
-		Tag: c.Tag, NoAck: c.NoAck, Exclusive: c.Exclusive, ExclusiveUntilSettled: c.ExclusiveUntilSettled, Priority: c.Priority,
+		Tag: c.Tag, NoAck: c.NoAck, Exclusive: c.Exclusive, Priority: c.Priority,
 		Messages: int64(c.Messages), Bytes: c.Bytes, Filter: c.Filter, Browse: c.Browse, Direct: c.Direct,
 	}
 	if f := c.StreamFilter; f != nil {
@@ -273,7 +273,7 @@ func toConsumer(c leader.Consumer) *pb.Consumer {
 
 func fromConsumer(c *pb.Consumer) leader.Consumer {
 	l := leader.Consumer{
-		Tag: c.GetTag(), NoAck: c.GetNoAck(), Exclusive: c.GetExclusive(), ExclusiveUntilSettled: c.GetExclusiveUntilSettled(), Priority: c.GetPriority(),
+		Tag: c.GetTag(), NoAck: c.GetNoAck(), Exclusive: c.GetExclusive(), Priority: c.GetPriority(),
 		Messages: int(c.GetMessages()), Bytes: c.GetBytes(), Filter: c.GetFilter(), Browse: c.GetBrowse(), Direct: c.GetDirect(),
 	}
 	if f := c.GetStreamFilter(); f != nil {
@@ -320,7 +320,7 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 	case leader.Credit:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Credit{Credit: &pb.Credit{Sub: r.Sub, Messages: int64(r.Messages), Bytes: r.Bytes}}}
 	case leader.Cancel:
-		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Cancel{Cancel: &pb.Cancel{Sub: r.Sub}}}
+		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Cancel{Cancel: &pb.Cancel{Sub: r.Sub, Closing: r.Closing}}}
 	case leader.Window:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Window{Window: &pb.DeliveryWindow{Received: r.Received, Bytes: r.Bytes}}}
 	case leader.Reserved:
@@ -358,7 +358,7 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 		if r.Cancel.Sub == pingSub {
 			return leader.Ping{}, true
 		}
-		return leader.Cancel{Sub: r.Cancel.Sub}, true
+		return leader.Cancel{Sub: r.Cancel.Sub, Closing: r.Cancel.Closing}, true
 	case *pb.ConsumeRequest_Window:
 		return leader.Window{Received: r.Window.GetReceived(), Bytes: r.Window.GetBytes()}, true
 	case *pb.ConsumeRequest_MemoryReserved:

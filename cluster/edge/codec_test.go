@@ -65,7 +65,7 @@ func FuzzDeliveries(f *testing.F) {
 
 func TestRequestsAndEventsRoundTrip(t *testing.T) {
 	spans := []leader.Span{{First: 1, Last: 3}, {First: 9, Last: 9, Returned: 4}}
-	c := leader.Consumer{Tag: "t", NoAck: true, Exclusive: true, ExclusiveUntilSettled: true, Priority: -3, Messages: -1, Bytes: 7, Since: time.Unix(1<<33, 5),
+	c := leader.Consumer{Tag: "t", NoAck: true, Exclusive: true, Priority: -3, Messages: -1, Bytes: 7, Since: time.Unix(1<<33, 5),
 		Start: leader.Start{From: leader.FromTime, Seq: 9, At: time.Unix(1<<33, 6)}}
 	for _, r := range []leader.Request{
 		leader.Subscribe{Sub: 1, Queue: 2, Consumer: c},
@@ -79,6 +79,7 @@ func TestRequestsAndEventsRoundTrip(t *testing.T) {
 		leader.Settle{Sub: 1, Queue: 2, Number: 3, Answer: leader.Fail, Spans: spans},
 		leader.Credit{Sub: 1, Messages: 2, Bytes: 3},
 		leader.Cancel{Sub: 1},
+		leader.Cancel{Sub: 1, Closing: true},
 		leader.Release{Sub: 1},
 	} {
 		if got, ok := fromRequest(toRequest(r)); !ok || !reflect.DeepEqual(got, r) {

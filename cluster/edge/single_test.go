@@ -34,6 +34,64 @@ func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
 	})
 }
 
+// delayRequests makes each request of a arrive at the leader after the given time, in order.
+func delayRequests(t *testing.T, a *attachment, delay time.Duration) {
+	synctest.Wait()
+	send, previous := a.link.send, make(chan struct{})
+	close(previous)
+	a.link.send = func(request leader.Request) error {
+		before, done, due := previous, make(chan struct{}), time.After(delay)
+		previous = done
+		go func() {
+			defer close(done)
+			select {
+			case <-due:
+				<-before
+				if err := send(request); err != nil && t.Context().Err() == nil {
+					t.Error(err)
+				}
+			case <-t.Context().Done():
+			}
+		}()
+		return nil
+	}
+}
+
+// A delivery that crosses the Cancel of a closing consumer returns one round trip later. The successor must not get newer messages first.
+func TestSuccessorWaitsForDeliveriesInFlight(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		exclusive bool
+		outcome   leader.Answer
+		want      []string
+	}{
+		{"single active consumer", false, leader.Requeue, []string{"1*", "2", "3"}},
+		{"exclusive consumer", true, leader.Requeue, []string{"1*", "2", "3"}},
+		{"MQTT session", true, leader.Unseen, []string{"1", "2", "3"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newConsumerRig(t)
+				must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", SingleActive: !c.exclusive}))
+				held, next := &hold{}, &hold{}
+				first, err := r.edge.Subscribe(t.Context(), rigQueue, leader.Consumer{Exclusive: c.exclusive, Messages: 2, Bytes: 1 << 20}, held)
+				must(t, err)
+				r.publish("1")
+				wantBodies(t, "the first consumer", held.take(), "1")
+
+				const delay = 100 * time.Millisecond
+				delayRequests(t, first.s.a, delay)
+				first.Release(c.outcome)
+				time.AfterFunc(delay/2, func() { r.publish("2", "3") })
+				_, err = r.edge.Subscribe(t.Context(), rigQueue, leader.Consumer{Exclusive: c.exclusive, Messages: 10, Bytes: 1 << 20}, next)
+				must(t, err)
+				time.Sleep(time.Second)
+				wantBodies(t, "the successor", next.take(), c.want...)
+			})
+		})
+	}
+}
+
 // The single active consumer stays active across a leader change. When it leaves, the oldest waiting consumer takes over.
 func TestSingleActiveConsumerSurvivesALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

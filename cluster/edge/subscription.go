@@ -400,7 +400,7 @@ func (s *subscription) flushCancel(requests []leader.Request) []leader.Request {
 		return requests
 	}
 	s.cancel = false
-	return append(requests, leader.Cancel{Sub: s.id})
+	return append(requests, leader.Cancel{Sub: s.id, Closing: s.state == releasing})
 }
 
 // committed reports whether all settlements that s has sent are committed. The caller holds a.mu.

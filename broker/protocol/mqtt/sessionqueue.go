@@ -51,7 +51,7 @@ type completion struct {
 // openQueue starts consuming from the session's queue. The record is nil unless the session is being resumed.
 func (c *conn) openQueue(ctx context.Context, name string, record *mqttstate.Session) error {
 	// Prefetch twice the client's in-flight limit, so that the next messages are already on this node when the client acknowledges.
-	s, err := c.newSource(ctx, name, core.ConsumeOptions{Exclusive: true, ExclusiveUntilSettled: true, Prefetch: 2 * c.settings.window})
+	s, err := c.newSource(ctx, name, core.ConsumeOptions{Exclusive: true, Prefetch: 2 * c.settings.window})
 	if err != nil {
 		return err
 	}

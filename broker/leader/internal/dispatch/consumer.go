@@ -50,7 +50,6 @@ type Consumer struct {
 
 	// These fields come from leader.Consumer.
 	NoAck, Exclusive, Browse bool
-	ExclusiveUntilSettled    bool
 	Direct                   bool
 	Priority                 int32
 	Since                    time.Time

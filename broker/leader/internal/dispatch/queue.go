@@ -64,6 +64,7 @@ type Queue struct {
 	consumers []*Consumer // oldest first
 	turn      int         // the index in consumers at which the round robin continues
 	sole      *Consumer   // the single active consumer
+	closing   *Consumer   // see AwaitRequeue
 	gets      []pendingGet
 
 	// Browsers have their own list. They do not count as consumers, never become the single active consumer, and never stall the queue.
@@ -137,11 +138,28 @@ func (q *Queue) Cancel(c *Consumer) {
 	}
 }
 
+// AwaitRequeue stops deliveries until the closing consumer c has returned its messages, if c is the exclusive or the single active
+// consumer. The deliveries that cross its Cancel return one round trip later, and its successor must get them before any newer message.
+func (q *Queue) AwaitRequeue(c *Consumer) {
+	if (c.Exclusive || q.sole == c) && c.Unacked() > 0 {
+		q.closing = c
+	}
+}
+
+// awaitsRequeue reports whether a message is about to be ready again, so that a delivery now would overtake it.
+func (q *Queue) awaitsRequeue() bool {
+	return q.msgs.Returning() || (q.closing != nil && q.closing.Unacked() > 0)
+}
+
 // Remove removes c and its pending basic.get requests. If c is being resumed, successor is its replacement, and otherwise nil.
 func (q *Queue) Remove(c, successor *Consumer) {
 	q.dispatcher.remove(c, successor)
 	if q.sole == c && successor != nil && !successor.Active {
 		q.sole = nil
+	}
+	if q.closing == c {
+		q.closing = nil
+		q.host.Schedule()
 	}
 	q.gets = slices.DeleteFunc(q.gets, func(g pendingGet) bool { return g.c == c })
 	if i := slices.Index(q.consumers, c); i >= 0 {
@@ -168,7 +186,7 @@ func (q *Queue) RemoveAll() []*Consumer {
 	for _, c := range all {
 		c.Active = false
 	}
-	q.browsers, q.consumers, q.gets, q.sole = nil, nil, nil, nil
+	q.browsers, q.consumers, q.gets, q.sole, q.closing = nil, nil, nil, nil, nil
 	return all
 }
 
@@ -191,11 +209,6 @@ func (q *Queue) Find(match func(*Consumer) bool) *Consumer {
 		}
 	}
 	return nil
-}
-
-// AwaitsSettlement reports whether a consumer with ExclusiveUntilSettled, active or canceled, has unacknowledged messages.
-func (q *Queue) AwaitsSettlement() bool {
-	return slices.ContainsFunc(q.consumers, func(c *Consumer) bool { return c.ExclusiveUntilSettled && c.Unacked() > 0 })
 }
 
 // Rivals lists the consumers that cannot coexist with c, because they or c are exclusive. It omits old, the consumer that c resumes.
