@@ -250,6 +250,7 @@ func (s *Session) Shutdown(ctx context.Context, outcome leader.Answer) error {
 	for len(s.consumers) > 0 {
 		k := s.consumers[len(s.consumers)-1]
 		if k.Queue.AutoDelete {
+			k.MarkClosing()
 			k.Cancel(ctx)
 		}
 		released = append(released, k.Close(outcome))

@@ -255,6 +255,14 @@ func (k *Subscriber) Cancel(ctx context.Context) {
 	}
 }
 
+// MarkClosing announces that the subscription will be released right after it is canceled. The successor of an exclusive or single active
+// consumer then waits for the requeued messages.
+func (k *Subscriber) MarkClosing() {
+	if sub, ok := k.sub.(interface{ MarkClosing() }); ok {
+		sub.MarkClosing()
+	}
+}
+
 // CheckAccess checks the read permissions for the queue, a tail's exchange and ConsumeOptions.Bindings again, after permissions have changed.
 func (k *Subscriber) CheckAccess() error {
 	if k.Replies {

@@ -244,7 +244,7 @@ type Credit struct {
 // Cancel ends the deliveries to Sub, which keeps its unacknowledged messages.
 type Cancel struct {
 	Sub uint64
-	// Closing is set if the edge requeues all those messages, including the deliveries that are still on their way to it.
+	// Closing is set if the edge is about to requeue all messages of Sub, including the deliveries in flight.
 	Closing bool
 }
 

@@ -230,7 +230,7 @@ func (a *attachment) resumption() []leader.Request {
 		case s.state == getting: // repeat the unanswered Get after the Resume, which requeues any message that the first Get took
 			after = append(after, s.startRequest())
 		case s.state == cancelling:
-			after = append(after, leader.Cancel{Sub: id})
+			after = append(after, leader.Cancel{Sub: id, Closing: s.closing})
 		}
 		requests = append(requests, leader.Resume{
 			Sub: id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != consuming, Held: s.heldSpans(uncommitted),

@@ -57,22 +57,28 @@ func delayRequests(t *testing.T, a *attachment, delay time.Duration) {
 	}
 }
 
-// A delivery that crosses the Cancel of a closing consumer returns one round trip later. The successor must not get newer messages first.
+// A delivery that is in flight when its consumer closes is requeued one round trip later. The successor must not get newer messages first.
 func TestSuccessorWaitsForDeliveriesInFlight(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		exclusive bool
+		groups    bool
 		outcome   leader.Answer
 		want      []string
 	}{
-		{"single active consumer", false, leader.Requeue, []string{"1*", "2", "3"}},
-		{"exclusive consumer", true, leader.Requeue, []string{"1*", "2", "3"}},
-		{"MQTT session", true, leader.Unseen, []string{"1", "2", "3"}},
+		{"single active consumer", false, false, leader.Requeue, []string{"1*", "2", "3"}},
+		{"exclusive consumer", true, false, leader.Requeue, []string{"1*", "2", "3"}},
+		{"MQTT session", true, false, leader.Unseen, []string{"1", "2", "3"}},
+		{"MQTT session with message groups", true, true, leader.Unseen, []string{"1", "2", "3"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newConsumerRig(t)
-				must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", SingleActive: !c.exclusive}))
+				settings := queue.Settings{Name: "q", SingleActive: !c.exclusive}
+				if c.groups {
+					settings.GroupKey = queue.GroupByRoutingKey
+				}
+				must(t, r.edge.Configure(t.Context(), rigQueue, settings))
 				held, next := &hold{}, &hold{}
 				first, err := r.edge.Subscribe(t.Context(), rigQueue, leader.Consumer{Exclusive: c.exclusive, Messages: 2, Bytes: 1 << 20}, held)
 				must(t, err)

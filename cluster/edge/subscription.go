@@ -50,6 +50,8 @@ type subscription struct {
 	records recordLimit
 	memory  *quota.DeliveryMemory // nil if it is unlimited, or once deliveries have ended
 
+	// closing is set once s is released, or is about to be.
+	closing bool
 	// resumed is set if the link changed while messages were unacknowledged. The leader may have given them to another consumer.
 	resumed bool
 	// heldUntilDeleted is set if s still held its unacknowledged messages when the queue was deleted, so no other consumer got them.
@@ -230,6 +232,14 @@ func (h *Subscription) Cancel(ctx context.Context) error {
 	return errors.Join(leader.ErrUnavailable, ctx.Err())
 }
 
+// MarkClosing announces that Release will follow the next Cancel. See leader.Cancel.Closing.
+func (h *Subscription) MarkClosing() {
+	s := h.s
+	s.a.mu.Lock()
+	defer s.a.mu.Unlock()
+	s.closing = true
+}
+
 // Active reports whether this consumer receives messages. It returns false for a standby on a single-active-consumer queue.
 func (h *Subscription) Active() bool {
 	s := h.s
@@ -283,7 +293,7 @@ func (s *subscription) release(held leader.Answer) {
 	for seq := range s.unacked.All() {
 		s.recordOutcome(held, seq)
 	}
-	s.state = releasing
+	s.state, s.closing = releasing, true
 	s.a.releasing++
 	s.hurry()
 	s.a.queue(s, true)
@@ -400,7 +410,7 @@ func (s *subscription) flushCancel(requests []leader.Request) []leader.Request {
 		return requests
 	}
 	s.cancel = false
-	return append(requests, leader.Cancel{Sub: s.id, Closing: s.state == releasing})
+	return append(requests, leader.Cancel{Sub: s.id, Closing: s.closing})
 }
 
 // committed reports whether all settlements that s has sent are committed. The caller holds a.mu.

@@ -161,6 +161,7 @@ func (ch *channel) deleteUnusedQueues(ctx context.Context) {
 		slots <- struct{}{}
 		deleting.Go(func() {
 			defer func() { <-slots }()
+			k.MarkClosing()
 			if err := k.sub.Cancel(ctx); err == nil {
 				k.DeleteQueueIfUnused(ctx)
 			}

@@ -192,6 +192,7 @@ func (k *consumer) close(ctx context.Context, why ending) {
 	s.mu.Unlock()
 
 	if k.core.Queue.AutoDelete && ctx.Err() == nil {
+		k.core.MarkClosing()
 		k.core.Cancel(ctx)
 	}
 	released := []core.Subscription{k.core.Close(k.answerAtEnd(why))}

@@ -78,7 +78,7 @@ func (b *outbox) add(ctx context.Context, s *source, wait bool) {
 }
 
 // attach subscribes to the queue, retrying as needed. A session's queue has an exclusive consumer, so attach succeeds only after the
-// previous connection's consumer is gone. That consumer's messages have been requeued by then, so they are delivered first.
+// previous connection's consumer is gone. The leader delivers nothing until that consumer's messages are requeued, so they come first.
 func (s *source) attach(ctx context.Context) {
 	deadline := time.Now().Add(attachTimeout)
 	for pause := attachRetry; ; pause = min(2*pause, 10*attachRetry) {

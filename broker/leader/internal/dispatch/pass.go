@@ -44,6 +44,9 @@ func (q *Queue) beginDelivery(blocked bool) bool {
 		return false
 	}
 	q.msgs.Stalled = true
+	if q.closing != nil && q.closing.Unacked() > 0 { // see AwaitRequeue
+		return false
+	}
 	return !blocked && q.host.MayDeliver()
 }
 

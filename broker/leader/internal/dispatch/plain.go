@@ -29,7 +29,7 @@ func (p plain) serve() {
 
 // begin starts a pass and serves the pending basic.get requests. It reports whether the consumers may be served.
 func (p plain) begin() bool {
-	if !p.q.beginDelivery(p.q.awaitsRequeue()) {
+	if !p.q.beginDelivery(p.q.msgs.Returning()) { // deliver nothing while a requeue is uncommitted, or later messages would overtake the requeued one
 		return false
 	}
 	p.q.msgs.BeginPass()

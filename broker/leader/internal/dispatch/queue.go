@@ -138,17 +138,12 @@ func (q *Queue) Cancel(c *Consumer) {
 	}
 }
 
-// AwaitRequeue stops deliveries until the closing consumer c has returned its messages, if c is the exclusive or the single active
-// consumer. The deliveries that cross its Cancel return one round trip later, and its successor must get them before any newer message.
+// AwaitRequeue stops deliveries until the messages of the closing consumer c are requeued, if c is an exclusive or single active
+// consumer. Its deliveries in flight are requeued one round trip later, and its successor must get them before any newer message.
 func (q *Queue) AwaitRequeue(c *Consumer) {
-	if (c.Exclusive || q.sole == c) && c.Unacked() > 0 {
+	if (c.Exclusive || q.settings.SingleActive) && c.Unacked() > 0 {
 		q.closing = c
 	}
-}
-
-// awaitsRequeue reports whether a message is about to be ready again, so that a delivery now would overtake it.
-func (q *Queue) awaitsRequeue() bool {
-	return q.msgs.Returning() || (q.closing != nil && q.closing.Unacked() > 0)
 }
 
 // Remove removes c and its pending basic.get requests. If c is being resumed, successor is its replacement, and otherwise nil.
