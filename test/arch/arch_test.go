@@ -77,6 +77,7 @@ var mayImport = map[string][]string{
 	"cluster": {
 		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/events", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/backup", "broker/mqttstate", "broker/quota", "broker/workerstate",
 	},
+	"internal":    {"internal"},
 	"cmd/datadir": {"cmd/internal/atomicfile", "cluster/log", "cluster/group", "cluster/meta"},
 	"cmd/process": {},
 	"cmd":         {"cmd", "cluster", "broker"},
@@ -86,7 +87,7 @@ var mayImport = map[string][]string{
 // alsoInTests lists extra imports allowed in _test.go files, so that an engine can be tested with a real log.
 var alsoInTests = []string{
 	"broker/transient", "broker/policy", "broker/quota", "broker/wire", "broker/wire10",
-	"cluster/internal/testkit", "cluster/peer/memconn", "cluster/membership/memnet", "cluster/log", "proto", "test",
+	"cluster/internal/testkit", "cluster/peer/memconn", "cluster/membership/memnet", "cluster/log", "internal/testtier", "proto", "test",
 }
 
 func TestImportsGoOneWay(t *testing.T) {
