@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// repairLabels makes label values valid UTF-8, because Warren's first release could store invalid names. Each run of invalid bytes becomes
+// repairLabels makes label values valid UTF-8, because Warren 0.1.0 could store invalid names. Each run of invalid bytes becomes
 // U+FFFD. That can make two values equal, and Prometheus rejects duplicate series, so such values also get their invalid bytes in
 // hexadecimal.
 func repairLabels(values iter.Seq[*string]) {

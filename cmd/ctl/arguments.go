@@ -13,7 +13,7 @@ import (
 var storingVerbs = []string{"add", "authenticate", "change", "declare", "move", "publish", "set", "update"}
 
 // checkUTF8 rejects invalid UTF-8 in arguments that are sent as JSON, because encoding would silently alter them. Commands that send no
-// such arguments accept any bytes, since file names and object names stored by Warren's first release can be invalid UTF-8.
+// such arguments accept any bytes, since file names and object names stored by Warren 0.1.0 can be invalid UTF-8.
 func (c *command) checkUTF8(flags *pflag.FlagSet, args []string) (err error) {
 	verb, _, _ := strings.Cut(c.name(), "_")
 	if !slices.Contains(storingVerbs, verb) {

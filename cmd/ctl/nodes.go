@@ -66,7 +66,7 @@ func (a alarm) String() string {
 type nodeJSON struct {
 	Name           string     `json:"name"`
 	Running        bool       `json:"running"`
-	OS             string     `json:"os"` // a GOOS value; empty if the node runs Warren's first release
+	OS             string     `json:"os"` // a GOOS value; empty if the node runs Warren 0.1.0
 	OSPid          string     `json:"os_pid"`
 	Processors     int        `json:"processors"`
 	Uptime         int64      `json:"uptime"`

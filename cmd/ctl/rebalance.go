@@ -85,7 +85,7 @@ func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
 	return last, err
 }
 
-// rebalanceFirstRelease is the fallback for nodes running Warren's first release. That release cannot spread leaders evenly. Its rebalance
+// rebalanceFirstRelease is the fallback for nodes running Warren 0.1.0. That release cannot spread leaders evenly. Its rebalance
 // endpoint only undoes manual leadership transfers.
 func (c *call) rebalanceFirstRelease(m matching) (*rebalanced, error) {
 	c.warn("this node runs an older version that cannot spread leaders evenly; run the command on an upgraded node")

@@ -22,7 +22,7 @@ func CheckDefinitions(files []Definitions) error {
 	return err
 }
 
-// MayHaveImported reports whether files that CheckDefinitions rejects may have been imported into dataDir by Warren's first release, which
+// MayHaveImported reports whether files that CheckDefinitions rejects may have been imported into dataDir by Warren 0.1.0, which
 // accepted invalid Unicode. If so, the node may start anyway, because it does not import unchanged files again.
 func MayHaveImported(dataDir string, files []Definitions) bool {
 	if _, err := os.Stat(filepath.Join(dataDir, "node.json")); err != nil {

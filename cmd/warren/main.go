@@ -19,14 +19,14 @@ import (
 	"github.com/warrenmq/warren/cmd/ctl"
 )
 
-// version may be set by the linker. Read it through buildinfo.Version.
-var version string
+// version and commit may be set by the linker. Read them through buildinfo.VersionWithCommit.
+var version, commit string
 
 func main() {
 	// Never remove the signal handler. A repeated signal during shutdown would otherwise kill the process and change its exit code.
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	if program, args, ok := asTool(os.Args); ok {
-		tool := ctl.Tool{Program: program, Version: buildinfo.Version(version), In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
+		tool := ctl.Tool{Program: program, Version: buildinfo.VersionWithCommit(version, commit), In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
 		os.Exit(tool.Run(ctx, args))
 	}
 	root := command()
@@ -72,7 +72,7 @@ func command() *cobra.Command {
 
 To inspect or manage a running node, use "warren ctl". Run "warren ctl help" to list its commands.
 You can omit "ctl", as in "warren status" or "warren drain".`,
-		Version:       buildinfo.Version(version),
+		Version:       buildinfo.VersionWithCommit(version, commit),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 

@@ -43,7 +43,7 @@ func serverCommand() *cobra.Command {
 			log.Logger().Warn("configuration", "warning", w)
 		}
 		cfg := settings.Node
-		cfg.Version, cfg.Logger, cfg.Log, cfg.ConfigFiles, cfg.MemoryTarget = buildinfo.Version(version), log.Logger(), log, settings.Files, setGCLimit
+		cfg.Version, cfg.Logger, cfg.Log, cfg.ConfigFiles, cfg.MemoryTarget = buildinfo.VersionWithCommit(version, commit), log.Logger(), log, settings.Files, setGCLimit
 		cfg.Settings = settings.Effective()
 		cfg.World.WallClock = wallClock(cfg.Name)
 		calm, end := context.WithCancel(cmd.Context())

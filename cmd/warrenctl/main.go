@@ -14,13 +14,13 @@ import (
 	"github.com/warrenmq/warren/cmd/ctl"
 )
 
-// version may be set by the linker. Read it through buildinfo.Version.
-var version string
+// version and commit may be set by the linker. Read them through buildinfo.VersionWithCommit.
+var version, commit string
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	tool := ctl.Tool{Program: strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"),
-		Version: buildinfo.Version(version), In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
+		Version: buildinfo.VersionWithCommit(version, commit), In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
 	code := tool.Run(ctx, os.Args[1:])
 	stop()
 	os.Exit(code)

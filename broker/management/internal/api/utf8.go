@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Names must be valid UTF-8, or AMQP clients cannot address them and JSON cannot represent them. Warren's first release could store invalid
+// Names must be valid UTF-8, or AMQP clients cannot address them and JSON cannot represent them. Warren 0.1.0 could store invalid
 // names, so a request may still use one to read or delete an existing object. It may give either the exact bytes or the form shown in
 // listings, which has U+FFFD for each invalid byte.
 
