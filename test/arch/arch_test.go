@@ -81,7 +81,7 @@ var mayImport = map[string][]string{
 	"cmd/datadir": {"cmd/internal/atomicfile", "cluster/log", "cluster/group", "cluster/meta"},
 	"cmd/process": {},
 	"cmd":         {"cmd", "cluster", "broker"},
-	"test":        {"test", "cmd", "cluster", "broker"},
+	"test":        {"test", "cmd", "cluster", "broker", "internal"},
 }
 
 // alsoInTests lists extra imports allowed in _test.go files, so that an engine can be tested with a real log.

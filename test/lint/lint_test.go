@@ -1,3 +1,5 @@
+//go:build system
+
 // Package lint tests the script that runs the JavaScript and Python linters.
 package lint
 

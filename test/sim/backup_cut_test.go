@@ -1,3 +1,5 @@
+//go:build system
+
 package sim
 
 import (
@@ -151,9 +153,6 @@ func TestABackupIsConsistentWhileMessagesMove(t *testing.T) {
 }
 
 func TestABackupIsConsistentDespiteFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates continuous traffic through several failures")
-	}
 	directed(t, func(t *testing.T, c *Cluster) {
 		defer circulate(t, c, true)()
 		rng := rand.New(rand.NewPCG(uint64(*seed), 2))

@@ -1,3 +1,5 @@
+//go:build system
+
 package sim
 
 import (
@@ -209,9 +211,6 @@ func TestABackupWaitsForCommittedTransactions(t *testing.T) {
 }
 
 func TestBackupsOverHTTPEndWhenTheyStallOrFillTheDisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates several minutes")
-	}
 	directed(t, func(t *testing.T, c *Cluster) {
 		m := c.Machines[0]
 		s := c.Connect("client", m)

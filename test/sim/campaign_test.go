@@ -1,3 +1,5 @@
+//go:build system
+
 package sim
 
 import (
@@ -14,10 +16,10 @@ import (
 var (
 	seed              = flag.Uint64("seed", 0, "run only this seed, and print its log")
 	from              = flag.Uint64("from", 1, "the first seed")
-	schedules         = flag.Int("schedules", defaultSchedules, "how many schedules to run")
-	campaigns         = flag.Int("campaigns", defaultCampaigns, "how many campaigns with the AMQP workloads of test/chaos to run")
-	protocolCampaigns = flag.Int("protocol-campaigns", defaultProtocolCampaigns, "how many campaigns with the AMQP 1.0, STOMP and MQTT workloads to run")
-	featureCampaigns  = flag.Int("feature-campaigns", defaultFeatureCampaigns, "how many campaigns with the feature workloads to run")
+	schedules         = flag.Int("schedules", 4, "how many schedules to run")
+	campaigns         = flag.Int("campaigns", 3, "how many campaigns with the AMQP workloads of test/chaos to run")
+	protocolCampaigns = flag.Int("protocol-campaigns", 1, "how many campaigns with the AMQP 1.0, STOMP and MQTT workloads to run")
+	featureCampaigns  = flag.Int("feature-campaigns", 1, "how many campaigns with the feature workloads to run")
 	seamCampaigns     = flag.Int("seam-campaigns", 8, "how many campaigns with the seam workload to run")
 	streamsEvery      = flag.Uint64("streams-every", 3, "add the streams workload to the seam campaigns whose seed is divisible by this number; 0 for none")
 	onlyFeatures      = flag.String("features", strings.Join(workload.Features(), ","), "the comma-separated workloads of TestFeatureCampaigns")

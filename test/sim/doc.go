@@ -19,6 +19,6 @@
 // A seed determines the faults and the clients' choices, but not goroutine scheduling. Reproducing a failure may therefore take several
 // attempts:
 //
-//	go test ./test/sim -run TestCampaigns -seed 7 -v   # one seed, with the logs of all nodes
-//	go test ./test/sim -run TestCampaigns -campaigns 50 -fault pause
+//	go test -tags system ./test/sim -run TestCampaigns -seed 7 -v   # one seed, with the logs of all nodes
+//	go test -tags system ./test/sim -run TestCampaigns -campaigns 50 -fault pause
 package sim

@@ -1,3 +1,5 @@
+//go:build system
+
 package sim
 
 import (
@@ -106,9 +108,6 @@ func TestJMSClientSurvivesNodeFailure(t *testing.T) {
 // The leader commits a transaction, but its responses to the client's node are lost. The transaction uses only one queue group. With
 // several groups, the lost responses would abort the transaction before it could commit.
 func TestJMSCommitWithAnUnknownResult(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates a partition that outlasts the publish timeout")
-	}
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
 		j := dialJMS(t, c, 0).ConnectJMS("worker")

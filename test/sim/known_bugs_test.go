@@ -1,8 +1,9 @@
+//go:build system
+
 package sim
 
 import (
 	"encoding/json"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,9 +11,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-)
 
-var withKnownBugs = flag.Bool("known-bugs", false, "run seam campaigns on builds that have a fix switched off")
+	"github.com/warrenmq/warren/internal/testtier"
+)
 
 // patch replaces every occurrence of `old` with `new` in a file. The file's path is relative to the repository root.
 type patch struct{ file, old, new string }
@@ -35,17 +36,17 @@ var knownBugs = []struct {
 	}},
 }
 
-// TestSeamCampaignsCatchKnownBugs verifies that the campaigns detect each of knownBugs. Without -known-bugs, it checks only that the
+// TestSeamCampaignsCatchKnownBugs verifies that the campaigns detect each of knownBugs. Outside the long tier, it checks only that the
 // patches still apply.
 func TestSeamCampaignsCatchKnownBugs(t *testing.T) {
 	for _, bug := range knownBugs {
 		t.Run(bug.name, func(t *testing.T) {
 			overlay := writeOverlay(t, bug.patches)
-			if !*withKnownBugs {
+			if !testtier.Long {
 				return
 			}
 			binary := filepath.Join(t.TempDir(), "sim.test")
-			out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary).CombinedOutput()
+			out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-tags", "system", "-overlay", overlay, "-o", binary).CombinedOutput()
 			if err != nil {
 				t.Fatalf("build with the fix switched off: %v\n%s", err, out)
 			}

@@ -1,3 +1,5 @@
+//go:build system
+
 package sim
 
 import (
@@ -13,9 +15,6 @@ import (
 )
 
 func TestRetainedReplayIsExactlyOnceWhenNodesFail(t *testing.T) {
-	if testing.Short() {
-		t.Skip("package mqtt tests each step of a resumed replay")
-	}
 	directed(t, func(t *testing.T, c *Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -56,9 +55,6 @@ func TestRetainedReplayIsExactlyOnceWhenNodesFail(t *testing.T) {
 
 // A publisher on another node sends increasing values without waiting for acknowledgements, so the store is ahead of the live messages.
 func TestRetainedValuesNeverGoBackwards(t *testing.T) {
-	if testing.Short() {
-		t.Skip("package mqtt tests each order of a read and an update")
-	}
 	directed(t, func(t *testing.T, c *Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

@@ -1,3 +1,5 @@
+//go:build system
+
 package sim
 
 import (
@@ -52,7 +54,7 @@ func expectRetainedCount(t *testing.T, m *Machine, vhost, text string, want int)
 
 func TestRetainedMessagesMoveOutOfTheMetaGroupDespiteAPowerLoss(t *testing.T) {
 	const messages = 8 // Two of them fill a log entry.
-	for stored := uint64(2); stored <= messages && (stored == 2 || !testing.Short()); stored += 2 {
+	for stored := uint64(2); stored <= messages; stored += 2 {
 		directed(t, func(t *testing.T, c *Cluster) {
 			m := c.Machines[0]
 			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(1100 * time.Millisecond))) // A move starts at a full second.
@@ -143,9 +145,6 @@ func TestRetainedMessagesInAQueueGroup(t *testing.T) {
 }
 
 func TestRetainedMessagesSurviveASnapshotTransferAndAForcedRecovery(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes enough data to truncate a queue group's log")
-	}
 	directed(t, func(t *testing.T, c *Cluster) {
 		survivor := c.Machines[0]
 		survivor.Stop()

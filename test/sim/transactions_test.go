@@ -1,3 +1,5 @@
+//go:build system
+
 package sim
 
 import (
@@ -98,9 +100,6 @@ func TestATransactionIsAllOrNothing(t *testing.T) {
 // and the leader of another participating group. The last round kills all nodes.
 func TestTransactionsStayAtomicWhenNodesAreKilledDuringCommit(t *testing.T) {
 	moments := []time.Duration{5, 15, 25, 35, 45, 55, 65, 75}
-	if testing.Short() {
-		moments = []time.Duration{35}
-	}
 	for _, moment := range moments {
 		t.Run(fmt.Sprint(moment*time.Millisecond), func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
