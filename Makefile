@@ -2,8 +2,10 @@
 GO      ?= go
 BIN     := $(CURDIR)/bin
 TOOLS   := $(BIN)/tools
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-LDFLAGS := -s -w -X main.version=$(VERSION)
+# The version number is in cmd/buildinfo, and VERSION overrides it. An exported archive has its commit there too.
+VERSION ?=
+COMMIT  ?= $(if $(wildcard .git),$(shell git describe --always --abbrev=8 --dirty --exclude='*' 2>/dev/null))
+LDFLAGS := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 FUZZTIME ?= 10s
 SCHEDULES ?= 200
 CHECKS  ?= 100000
@@ -17,13 +19,22 @@ BENCH_FLAGS ?=
 export CGO_ENABLED ?= 0
 export PATH := $(TOOLS):$(PATH)
 
-.PHONY: all build run test test-full chaos compat-record stomp-record stream-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes nodejs check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools linux-binary rootfs rootfs-shell image image-shell release release-tools charts manifests deps clean
+# With the same flags, the binaries, the tests and the linters share compiled packages. Leaving out the debugger's
+# information makes compiling faster, and does not affect stack traces or profiles. So does less frequent garbage
+# collection, and -toolexec keeps that setting from the programs under test.
+ifeq ($(origin USER_GOFLAGS),undefined)
+export USER_GOFLAGS := $(shell $(GO) env GOFLAGS)
+export GOFLAGS := $(USER_GOFLAGS) -trimpath -gcflags=all=-dwarf=false '-toolexec=/usr/bin/env GOGC=400'
+endif
+release: export GOFLAGS := $(USER_GOFLAGS)
+
+.PHONY: all build run test test-system test-full actionlint chaos compat-record stomp-record stream-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes nodejs check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools linux-binary rootfs rootfs-shell image image-shell release release-tools charts manifests deps clean
 
 all: build
 
 build: ## build the static binaries bin/warren and bin/warrenctl, and link RabbitMQ's tool names to warrenctl
 	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o '$(BIN)/' ./cmd/warren ./cmd/warrenctl
-	@for tool in ctl admin -diagnostics -plugins -queues -streams -upgrade; do ln -sf warrenctl '$(BIN)'/rabbitmq$$tool || exit; done
+	@for tool in ctl admin -diagnostics -plugins -queues -streams -upgrade; do command -p ln -sf warrenctl '$(BIN)'/rabbitmq$$tool || exit; done
 
 linux-binary:
 	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o '$(BIN)/linux/warren' ./cmd/warren
@@ -46,10 +57,13 @@ release: $(TOOLS)/cyclonedx-gomod ## build archives, Debian packages, bills of m
 run: build ## start a local three-node cluster with its data in ./data; OFFSET is added to every port
 	@exec '$(BIN)/warren' dev --nodes 3 --data ./data --offset $(OFFSET)
 
-test: ## run the fast suites, as CI does, and install their dependencies
-	@./test/all fast
+test: ## run the unit tests and a short test of a real cluster; needs only Go
+	$(GO) test -vet=off ./...
 
-test-full: ## run the fast and slow suites, or a selection: make test-full SUITES="compose kubernetes"
+test-system: ## run the tests with real processes and clients, the simulations and the race detector; installs Debian packages
+	@./test/all system
+
+test-full: ## run everything, including the long suites, or a selection: make test-full SUITES="compose kubernetes"
 	@./test/all $(SUITES)
 
 chaos: ## run a 30-minute fault campaign on real processes; uses sudo when not run as root
@@ -58,10 +72,10 @@ chaos: ## run a 30-minute fault campaign on real processes; uses sudo when not r
 	WARREN_BIN="$${WARREN_BIN:-$(BIN)/warren-clockfault}" $(GO) run -exec $(CURDIR)/test/as-root ./test/chaos/cmd -duration 30m $(CHAOS_FLAGS)
 
 test-compose: deps nodejs ## test the images, the Compose file and Testcontainers on a Docker engine
-	$(GO) test ./test/compose -count=1 -v -timeout 30m -engine
+	$(GO) test -tags system,long ./test/compose -count=1 -v -timeout 30m -engine
 
 test-kubernetes: deps kubernetes ## run the Kubernetes commands of docs/operate/deploying.md and the cluster operator's requirements on a real cluster; needs root
-	$(GO) test ./test/kubernetes -count=1 -v -timeout 60m -cluster
+	$(GO) test -tags system,long ./test/kubernetes -count=1 -v -timeout 60m -cluster
 
 kubernetes: $(BIN)/kubernetes/.made ## install the Kubernetes programs that test-kubernetes needs
 
@@ -79,14 +93,20 @@ nodejs: $(BIN)/nodejs/.made ## install the Node.js release that Testcontainers n
 $(BIN)/nodejs/.made: test/compose/testcontainers/node/nodejs.yaml
 	$(from-conda-forge)
 
-check: lint generated race fuzz ## run the linters, the check of generated files, the race detector and the fuzz targets
+actionlint: $(BIN)/actionlint/.made
 
-lint: ## run gofmt, go vet, staticcheck, and the JavaScript and Python linters
+$(BIN)/actionlint/.made: test/lint/actionlint.yaml
+	$(from-conda-forge)
+
+check: lint race fuzz ## run the linters, the race detector and the fuzz targets
+
+lint: ## run the linters for Go, JavaScript, Python and the workflow, and check the generated files
 	@./test/all lint
 
-generated: proto compat-docs config-docs cli-docs
-	$(GO) generate ./broker/wire/...
-	@git diff --exit-code --stat -- proto broker/wire docs || { echo 'generated files are out of date; review and commit the changes listed above'; exit 1; }
+generated: ## generate code and documents, and fail if that changed a file
+	@sums=$$(find proto broker/wire docs -type f -exec sha256sum {} +) && \
+		$(MAKE) -s proto compat-docs config-docs cli-docs && $(GO) generate ./broker/wire/... && \
+		{ echo "$$sums" | sha256sum --check --quiet || { echo 'the generated files listed above were out of date; review and commit them'; exit 1; }; }
 
 race:
 	CGO_ENABLED=1 $(GO) test -race ./...
@@ -95,27 +115,27 @@ fuzz: ## run each fuzz target for $(FUZZTIME)
 	@./test/fuzz $(FUZZTIME)
 
 sim: ## simulate more fault schedules: make sim SCHEDULES=5000
-	$(GO) test ./test/sim -count=1 -timeout 0 -schedules=$(SCHEDULES) -campaigns=$$(($(SCHEDULES) / 2)) -protocol-campaigns=$$(($(SCHEDULES) / 4)) -feature-campaigns=$$(($(SCHEDULES) / 4)) -seam-campaigns=$(SCHEDULES) -round-trips=$(SCHEDULES) -elastics=$$(($(SCHEDULES) / 10))
+	$(GO) test -tags system ./test/sim -count=1 -timeout 0 -schedules=$(SCHEDULES) -campaigns=$$(($(SCHEDULES) / 2)) -protocol-campaigns=$$(($(SCHEDULES) / 4)) -feature-campaigns=$$(($(SCHEDULES) / 4)) -seam-campaigns=$(SCHEDULES) -round-trips=$(SCHEDULES) -elastics=$$(($(SCHEDULES) / 10))
 
 model: ## check random command sequences against the queue model: make model CHECKS=1000000
 	$(GO) test ./broker/queue -count=1 -timeout 0 -run 'TestReplicasAgree' -rapid.checks=$(CHECKS)
 
 compat: build deps
-	$(GO) test ./test/compat/... -count=1
+	$(GO) test -tags system ./test/compat/... -count=1
 
-compat-record: ## record RabbitMQ's transcripts of the compatibility scenarios, which make test compares against
+compat-record: ## record RabbitMQ's transcripts of the compatibility scenarios, which make test-system compares against
 	@./test/deps rabbitmq
-	WARREN_COMPAT_ONLY=rabbitmq $(GO) test ./test/compat/scenarios -count=1 -timeout 15m -run '^TestScenarios$$' -record
+	WARREN_COMPAT_ONLY=rabbitmq $(GO) test -tags system ./test/compat/scenarios -count=1 -timeout 15m -run '^TestScenarios$$' -record
 
-stomp-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the STOMP scenarios, which make test compares against
-	$(GO) test ./test/compat/stomp -count=1 -record '$(BIN)/rabbitmq'
+stomp-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the STOMP scenarios, which make test-system compares against
+	$(GO) test -tags system ./test/compat/stomp -count=1 -record '$(BIN)/rabbitmq'
 
-stream-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the stream protocol scenarios, which make test compares against
-	$(GO) test ./test/compat/stream -count=1 -record '$(BIN)/rabbitmq'
+stream-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the stream protocol scenarios, which make test-system compares against
+	$(GO) test -tags system ./test/compat/stream -count=1 -record '$(BIN)/rabbitmq'
 
-mqtt-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's and Mosquitto's transcripts of the MQTT scenarios, which make test compares against
+mqtt-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's and Mosquitto's transcripts of the MQTT scenarios, which make test-system compares against
 	@./test/deps mosquitto
-	$(GO) test ./test/compat/mqtt -count=1 -record '$(BIN)/rabbitmq'
+	$(GO) test -tags system ./test/compat/mqtt -count=1 -record '$(BIN)/rabbitmq'
 
 amqp10-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the AMQP 1.0 scenarios, which the amqp10 suite compares against
 	@./test/deps amqp10
@@ -131,7 +151,7 @@ compat-docs: ## generate docs/internals/compatibility.md and docs/protocols/amqp
 	@$(GO) run ./test/compat/matrix docs
 
 pictures: build deps ## retake the screenshots of the management UI in docs/images
-	$(GO) test ./test/page -count=1 -timeout 15m -pictures $(CURDIR)/docs/images
+	$(GO) test -tags system,long ./test/page -count=1 -timeout 15m -pictures $(CURDIR)/docs/images
 
 cli-docs: ## generate docs/reference/cli.md
 	@$(GO) run ./cmd/warrenctl help --markdown >docs/reference/cli.md
@@ -141,7 +161,7 @@ config-docs: ## generate docs/reference/configuration.md
 
 .PHONY: metrics-docs
 metrics-docs: ## generate docs/reference/metrics.md from the scrapes of a temporary cluster
-	@$(GO) test ./test/docs -count=1 -run TestMetricReferenceIsCurrent -write-metrics
+	@$(GO) test -tags system ./test/docs -count=1 -run TestMetricReferenceIsCurrent -write-metrics
 
 bench: build ## compare Warren with RabbitMQ and NATS, installing both; BENCH_FLAGS takes -curves, -publish and more (see -help)
 	@./test/bench/run $(BENCH_FLAGS)
@@ -157,7 +177,7 @@ proof: build ## run one long end-to-end test: make proof P=<name>; without P, li
 	@$(GO) run ./test/proof $(P)
 
 proto: tools
-	@command -v protoc >/dev/null || ./test/deps
+	@command -v protoc >/dev/null || ./test/deps linters
 	protoc -I proto --go_out=. --go_opt=module=github.com/warrenmq/warren \
 		--go-grpc_out=. --go-grpc_opt=module=github.com/warrenmq/warren proto/*.proto
 
