@@ -25,6 +25,10 @@ const (
 	recoveryLimit = 60 * time.Second
 	// drainLimit is the timeout for emptying the queues at the end. It allows extra time, because backlogs grow during the campaign.
 	drainLimit = 90 * time.Second
+	// stopLimit is twice Warren's guaranteed shutdown time after SIGTERM.
+	stopLimit = 40 * time.Second
+	// hangLimit replaces the limits above in an untimed campaign.
+	hangLimit = 6 * time.Minute
 	// quietPeriod separates a recovery from the next fault.
 	quietPeriod = time.Second
 	pollPeriod  = 200 * time.Millisecond
@@ -38,6 +42,7 @@ type campaign struct {
 	rec     *history.Recorder
 	bed     *testbed.Testbed
 	clients *workload.Clients
+	untimed bool
 	// mayExit is indexed by node number. An entry is true during a disk fault, when the node's process is allowed to exit.
 	mayExit [maxNodes + 1]atomic.Bool
 }
@@ -47,9 +52,9 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 	if err != nil {
 		return err
 	}
-	c := &campaign{rec: history.NewRecorder(file)}
+	c := &campaign{rec: history.NewRecorder(file), untimed: cfg.Untimed}
 	defer func() { err = errors.Join(err, c.rec.Flush(), file.Close()) }()
-	c.rec.Record(history.Event{Type: history.Start, Detail: cfg.Replay, Name: time.Now().UTC().Format(time.RFC3339Nano)})
+	c.rec.Record(history.Event{Type: history.Start, Detail: cfg.Replay, Name: time.Now().UTC().Format(time.RFC3339Nano), Untimed: cfg.Untimed})
 	const keptPerMinute = 10 << 20 // about twice what the streams without retention store
 	c.bed, err = testbed.New(testbed.Config{
 		Nodes: cfg.Nodes, Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, Flags: nodeFlags(cfg.Config), OnExit: c.recordExit,
@@ -63,13 +68,16 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 		hosts = append(hosts, testbed.Host(n.ID))
 	}
 	c.clients = workload.New(c.rec, hosts, cfg.Workloads, cfg.Seed)
+	if cfg.Untimed {
+		c.clients.HangLimit, c.clients.Lateness = hangLimit, hangLimit
+	}
 	c.abortOn(c.run(ctx, cfg.Config))
 	err = c.bed.Close()
 	c.rec.Record(history.Event{Type: history.End})
 	return err
 }
 
-// nodeFlags returns the server flags. It omits the flags of unused protocols, because Warren's first release does not support them.
+// nodeFlags returns the server flags. It omits the flags of unused protocols, because Warren 0.1.0 does not support them.
 func nodeFlags(cfg Config) (flags []string) {
 	if cfg.Nodes == maxNodes { // keep the total number of groups close to that of a three-node cluster
 		flags = append(flags, "--groups-per-node", "2")
@@ -92,7 +100,7 @@ func (c *campaign) run(ctx context.Context, cfg Config) error {
 	}
 	// A new queue is placed in a group led by the declaring node. Wait until the leaders are balanced, so that the measured queues are
 	// spread over all nodes.
-	if err := poll(ctx, recoveryLimit, func() error { return c.bed.Balanced(ctx) }); err != nil {
+	if err := c.poll(ctx, recoveryLimit, func() error { return c.bed.Balanced(ctx) }); err != nil {
 		return err
 	}
 	if err := c.clients.Declare(ctx); err != nil {
@@ -171,7 +179,11 @@ func (c *campaign) recover(ctx context.Context) error {
 	for i := range c.mayExit {
 		c.mayExit[i].Store(false)
 	}
-	replicas, err := c.digests(ctx)
+	var replicas []history.Replica
+	err := c.poll(ctx, 0, func() (err error) { // only an untimed campaign retries
+		replicas, err = c.digests(ctx)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -182,7 +194,7 @@ func (c *campaign) recover(ctx context.Context) error {
 
 // awaitHealthy waits until the cluster is healthy. Like a service manager, it restarts any stopped nodes.
 func (c *campaign) awaitHealthy(ctx context.Context) error {
-	err := poll(ctx, healthLimit, func() error {
+	err := c.poll(ctx, healthLimit, func() error {
 		for _, n := range c.bed.Nodes {
 			if err := n.Start(); err != nil {
 				return err
@@ -191,7 +203,7 @@ func (c *campaign) awaitHealthy(ctx context.Context) error {
 		return c.bed.Healthy(ctx)
 	})
 	if err != nil {
-		return fmt.Errorf("the cluster is not healthy after %s: %w", healthLimit, err)
+		return fmt.Errorf("the cluster is not healthy after %s: %w", c.limit(healthLimit), err)
 	}
 	return nil
 }
@@ -199,7 +211,7 @@ func (c *campaign) awaitHealthy(ctx context.Context) error {
 // checkpoint waits until all outstanding client operations finish or the limit expires. It then records a Checkpoint event.
 func (c *campaign) checkpoint(ctx context.Context, limit time.Duration, e history.Event) error {
 	e.Type, e.Since = history.Checkpoint, c.rec.Now()
-	err := poll(ctx, limit, func() error {
+	err := c.poll(ctx, limit, func() error {
 		if len(c.rec.Overdue(e)) > 0 {
 			return errOverdue
 		}
@@ -226,7 +238,7 @@ func (c *campaign) drain(ctx context.Context) error {
 	// and the history checks decide whether it is a violation.
 	errUnsettled := errors.New("not settled")
 	var depths map[string]int
-	err := poll(ctx, recoveryLimit, func() (err error) {
+	err := c.poll(ctx, recoveryLimit, func() (err error) {
 		depths, err = c.clients.Depths(ctx)
 		for _, count := range depths {
 			if count > 0 {
@@ -242,7 +254,7 @@ func (c *campaign) drain(ctx context.Context) error {
 		c.rec.Record(history.Event{Type: history.Depth, Queue: queue, Count: count})
 	}
 	var replicas []history.Replica
-	err = poll(ctx, recoveryLimit, func() (err error) {
+	err = c.poll(ctx, recoveryLimit, func() (err error) {
 		replicas, err = c.digests(ctx)
 		index := map[uint64]uint64{}
 		for _, r := range replicas {
@@ -273,9 +285,17 @@ func (c *campaign) digests(ctx context.Context) (replicas []history.Replica, err
 	return replicas, nil
 }
 
+// limit returns the time allowed for a step that must take at most d in a timed campaign.
+func (c *campaign) limit(d time.Duration) time.Duration {
+	if c.untimed {
+		return hangLimit
+	}
+	return d
+}
+
 // poll calls try() until it succeeds. If the time limit expires, poll returns the last error.
-func poll(ctx context.Context, limit time.Duration, try func() error) error {
-	for deadline := time.Now().Add(limit); ; {
+func (c *campaign) poll(ctx context.Context, limit time.Duration, try func() error) error {
+	for deadline := time.Now().Add(c.limit(limit)); ; {
 		if err := try(); err == nil || time.Now().After(deadline) {
 			return err
 		}

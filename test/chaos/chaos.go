@@ -44,6 +44,8 @@ type Config struct {
 	Warren    string   // executable under test; defaults to $WARREN_BIN, then to a build of this tree
 	Faults    []string // kinds of faults to inject; empty means all
 	Workloads []string // workloads to run; empty means all
+	// Untimed turns off the bounds on real time, for a machine that may be slow. Deadlines then only guard against a hang.
+	Untimed bool
 	// Out is the directory for the history and the node logs. The default is a temporary directory, which is removed if the campaign
 	// passes.
 	Out string
@@ -63,6 +65,9 @@ func (c Config) replay() string {
 	}
 	if len(c.Workloads) > 0 {
 		command += " -workloads " + strings.Join(c.Workloads, ",")
+	}
+	if c.Untimed {
+		command += " -untimed"
 	}
 	if c.Warren != "" {
 		command += " -warren " + c.Warren

@@ -71,7 +71,9 @@ func (f *injection) start(nodes ...int) { f.each((*testbed.Node).Start, nodes...
 
 func (f *injection) kill(nodes ...int) { f.each((*testbed.Node).Kill, nodes...) }
 
-func (f *injection) stop(id int) { f.step(f.node(id).Stop) }
+func (f *injection) stop(id int) {
+	f.step(func(ctx context.Context) error { return f.node(id).Stop(ctx, f.limit(stopLimit)) })
+}
 
 func (f *injection) pause(id int) {
 	f.each((*testbed.Node).Pause, id)
@@ -136,7 +138,7 @@ func (f *injection) setClock(id int, offset time.Duration) {
 // awaitReady waits until the node's readiness probe succeeds. Like Kubernetes, it checks nothing else.
 func (f *injection) awaitReady(id int) {
 	f.step(func(ctx context.Context) error {
-		return poll(ctx, healthLimit, func() error { return f.node(id).Ready(ctx) })
+		return f.poll(ctx, healthLimit, func() error { return f.node(id).Ready(ctx) })
 	})
 }
 

@@ -61,6 +61,9 @@ func violation(kind Kind, e Event, format string, args ...any) Violation {
 
 // Check returns all violations in a history, earliest first.
 func Check(events []Event) []Violation {
+	if isUntimed(events) {
+		events = withoutStalledRecoveries(events)
+	}
 	final := NewLedger()
 	for _, e := range events {
 		final.Apply(e)
@@ -110,8 +113,12 @@ func checkDeadlines(events []Event, final *Ledger) (found []Violation) {
 // dropGrace is how long after recovery from a fault a client may still report that the fault destroyed its transient queue.
 const dropGrace = 5 * time.Second
 
-// checkTransientQueues finds transient queues that were dropped although no fault hit their node.
+// checkTransientQueues finds transient queues that were dropped although no fault hit their node. It skips an untimed history, because
+// the cluster cannot tell a very slow node from a failed one.
 func checkTransientQueues(events []Event) (found []Violation) {
+	if isUntimed(events) {
+		return nil
+	}
 	var hit []int
 	excusedUntil := map[int]time.Duration{}
 	for _, e := range events {

@@ -48,6 +48,8 @@ func TestCheck(t *testing.T) {
 	stream := events{declare("a", Rules{Stream: "s"}), declare("b", Rules{Stream: "s"}), publish(1, 1, "a", "b"), publish(1, 2, "a", "b")}
 	singleActive := with(three, declare("q", Rules{SingleActive: true}), Event{At: at(0.5), Type: Recovered})
 	queueLost := Event{At: at(20), Type: QueueLost, Queue: "q", Node: 1}
+	untimed := events{{Type: Start, Untimed: true}}
+	alternating := with(singleActive, deliver(2, 1, 1), deliver(3, 2, 2), deliver(4, 3, 1))
 	digests := func(final bool, index, hash uint64) Event {
 		return Event{Type: Digests, Final: final, Replicas: []Replica{{1, 7, 5, 99}, {2, 7, index, hash}, {2, 8, 5, 1}}}
 	}
@@ -102,7 +104,7 @@ func TestCheck(t *testing.T) {
 		{"stream readers disagree", with(stream, read(2, "a", 1, 0), read(3, "b", 2, 0)), StreamOffset},
 
 		{"the active consumer changes once", with(singleActive, deliver(2, 1, 1), deliver(3, 2, 2), deliver(4, 3, 2)), ""},
-		{"active consumers alternate", with(singleActive, deliver(2, 1, 1), deliver(3, 2, 2), deliver(4, 3, 1)), TwoActive},
+		{"active consumers alternate", alternating, TwoActive},
 		{"active consumers change during a fault", with(singleActive, Event{At: at(1.5), Type: Fault}, deliver(2, 1, 1), deliver(3, 2, 2), deliver(4, 3, 1)), ""},
 
 		{"a transient queue is lost with its node", with(one, Event{At: at(2), Type: Fault, Nodes: []int{1}}, queueLost, drained), ""},
@@ -121,6 +123,14 @@ func TestCheck(t *testing.T) {
 		{"different digests at one index", events{digests(false, 5, 98)}, Diverged},
 		{"a replica lags under load", events{digests(false, 4, 98)}, ""},
 		{"a replica never catches up", events{digests(true, 4, 98)}, Diverged},
+
+		{"untimed: a confirmed message never arrives", with(untimed, with(one, drained)...), Lost},
+		{"untimed: two unflagged deliveries", with(untimed, with(one, deliver(2, 1, 1), deliver(9, 1, 2))...), Duplicate},
+		{"untimed: the original comes long after a flagged delivery", with(untimed, with(one, flagged(deliver(2, 1, 1)), deliver(9, 1, 2))...), ""},
+		{"untimed: a node delivers what it received while paused", with(untimed, with(one, Event{At: at(0.5), Type: Paused, Node: 2}, flagged(deliver(14, 1, 1)), deliver(15, 1, 2))...), Duplicate},
+		{"untimed: active consumers alternate", with(untimed, alternating...), TwoActive},
+		{"untimed: active consumers alternate during a stall", with(untimed, with(alternating, declare("idle", Rules{Measured: true}))...), ""},
+		{"untimed: a transient queue is lost without a fault", with(untimed, queueLost), ""},
 
 		{"an exit that a fault explains", events{{Type: Exit, Node: 1, Explained: true}}, ""},
 		{"an exit without a reason", events{{Type: Exit, Node: 1}}, Crashed},

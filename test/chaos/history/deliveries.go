@@ -34,7 +34,7 @@ func checkOrigins(events []Event, l *Ledger) (found []Violation) {
 // checkDuplicates finds repeated deliveries that lack the redelivered flag.
 //
 // Two unflagged deliveries of a message are always a violation. A single unflagged delivery may arrive up to readDelay after a flagged one,
-// because a redelivery to another consumer can overtake the original delivery.
+// because a redelivery to another consumer can overtake the original delivery. In an untimed history, it may arrive any time later.
 //
 // The original can be much later if its node is paused just before writing it to the socket. Any delay is therefore accepted if the message
 // was published before that node's pause and redelivered during the pause.
@@ -67,7 +67,7 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 		if e.Redelivered || m == nil {
 			continue
 		}
-		overtaken := e.At-s.first.At <= readDelay
+		overtaken := e.At-s.first.At <= readDelay || isUntimed(events)
 		if pausedAt[e.Node] <= s.first.At && s.first.At < resumedAt[e.Node] {
 			overtaken = m.sent <= pausedAt[e.Node]
 		}

@@ -63,7 +63,7 @@ const (
 
 // Events of the fault injector.
 const (
-	// Start is the first event of a history. Detail is the replay command, and Name is the wall-clock time.
+	// Start is the first event of a history. Detail is the replay command, and Name is the wall-clock time. It also holds Untimed.
 	Start Type = "start"
 	// Fault marks the start of a fault. Name is the kind of fault. Nodes lists the nodes that may lose their transient queues.
 	Fault Type = "fault"
@@ -121,6 +121,7 @@ type Event struct {
 	Explained bool   `json:"explained,omitempty"` // Exit: the current fault allows the exit, and the node did not panic
 	Final     bool   `json:"final,omitempty"`     // Checkpoint, Digests: publishing has stopped
 	Open      bool   `json:"open,omitempty"`      // Confirm, Deliver: a QoS 2 handshake is open until a Complete event
+	Untimed   bool   `json:"untimed,omitempty"`   // Start: the machine may be arbitrarily slow
 	Present   bool   `json:"present,omitempty"`   // Resume: the CONNACK's Session Present flag
 
 	// Fields for the "seam" workload, which looks for message loss caused by interactions between features.

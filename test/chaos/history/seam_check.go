@@ -16,13 +16,15 @@ func checkSeams(events []Event) (found []Violation) {
 			rounds[e.Round] = append(rounds[e.Round], e)
 		}
 	}
-	healthy := healthyPeriods(events)
+	healthy, untimed := healthyPeriods(events), isUntimed(events)
 	for number, events := range rounds {
 		if !slices.ContainsFunc(events, func(e Event) bool { return e.Type == SeamAudit }) {
 			found = append(found, violation(Incomplete, events[len(events)-1], "round %d of the seam workload was not audited", number))
 			continue
 		}
-		found = append(found, newRound(events, healthy).check()...)
+		r := newRound(events, healthy)
+		r.untimed = untimed
+		found = append(found, r.check()...)
 	}
 	return found
 }

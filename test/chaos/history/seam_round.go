@@ -18,6 +18,7 @@ const (
 // round is the history of one round of the feature interaction ("seam") workload. Each round has its own topology.
 type round struct {
 	healthy  periods
+	untimed  bool
 	end      time.Duration
 	queues   map[string]*seamQueue
 	messages map[int][]Event // publishes and deliveries, by Seq
@@ -71,6 +72,9 @@ func isPendingPolicy(e Event) bool { return strings.Contains(e.Detail, policy.Er
 
 // applied returns the deadline for a queue's leader to apply a change made at the given time.
 func (r *round) applied(change time.Duration) time.Duration {
+	if r.untimed {
+		return r.end
+	}
 	if r.healthy.cover(change, change+applyTime) {
 		return min(change+applyTime, r.end)
 	}

@@ -133,7 +133,7 @@ func (d *Disk) Fill() error {
 		return err
 	}
 	for offset, size := int64(0), int64(64<<20); size >= 4096; {
-		switch err := unix.Fallocate(int(f.Fd()), 0, offset, size); {
+		switch err := Allocate(f, offset, size); {
 		case err == nil:
 			offset += size
 		case errors.Is(err, unix.ENOSPC):

@@ -16,9 +16,6 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// stopLimit is twice Warren's guaranteed shutdown time after SIGTERM.
-const stopLimit = 40 * time.Second
-
 // Node is one Warren server. Its methods must be called from one goroutine.
 type Node struct {
 	ID   int
@@ -68,7 +65,7 @@ func (n *Node) Start() error {
 	cmd.Args = append(cmd.Args, n.flags...)
 	cmd.Env = append(os.Environ(), n.clocks.Env())
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = killedWithParent()
 	if err := cmd.Start(); err != nil {
 		return errors.Join(fmt.Errorf("start n%d: %w", n.ID, err), log.Close())
 	}
@@ -143,8 +140,8 @@ func (n *Node) Kill() error {
 	return nil
 }
 
-// Stop sends SIGTERM and waits for the exit.
-func (n *Node) Stop(ctx context.Context) error {
+// Stop sends SIGTERM and waits for the exit. It kills a node that takes longer than limit.
+func (n *Node) Stop(ctx context.Context, limit time.Duration) error {
 	n.process.stopping.Store(true)
 	if err := n.signal(syscall.SIGTERM); err != nil {
 		return err
@@ -152,8 +149,8 @@ func (n *Node) Stop(ctx context.Context) error {
 	select {
 	case <-n.process.done:
 		return nil
-	case <-time.After(stopLimit):
-		return errors.Join(fmt.Errorf("n%d did not exit within %s of SIGTERM", n.ID, stopLimit), n.Kill())
+	case <-time.After(limit):
+		return errors.Join(fmt.Errorf("n%d did not exit within %s of SIGTERM", n.ID, limit), n.Kill())
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

@@ -14,10 +14,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/warrenmq/warren/test/cluster"
 )
@@ -28,16 +27,10 @@ const replicas = 3
 // ErrUnsupported means that this machine cannot run a testbed.
 var ErrUnsupported = errors.New("the chaos testbed cannot run here")
 
-// Isolate makes cmd start in new network and mount namespaces. The command also gets its own Unix session, so that it survives to clean up
-// if the parent's process group is killed.
-func Isolate(cmd *exec.Cmd) {
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS, Setsid: true, Pdeathsig: unix.SIGTERM}
-}
-
 // Supported checks for the kernel features and programs that a testbed needs. It runs the checks in temporary namespaces.
 func Supported() error {
-	if os.Geteuid() != 0 {
-		return fmt.Errorf("%w: network namespaces and loop mounts require root", ErrUnsupported)
+	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
+		return fmt.Errorf("%w: network namespaces and loop mounts require Linux and root", ErrUnsupported)
 	}
 	dir, err := os.MkdirTemp("", "warren-chaos-")
 	if err != nil {
@@ -84,8 +77,8 @@ func New(cfg Config) (*Testbed, error) {
 		return nil, err
 	}
 	// Keep the disk images in memory, so that the host's disk latency does not affect the results.
-	if err := unix.Mount("tmpfs", cfg.Scratch, "tmpfs", 0, "mode=0700"); err != nil {
-		return nil, fmt.Errorf("mount a tmpfs on %s: %w", cfg.Scratch, err)
+	if err := run("mount", "-t", "tmpfs", "-o", "mode=0700", "tmpfs", cfg.Scratch); err != nil {
+		return nil, err
 	}
 	// Run a copy of the binary, so that a rebuild cannot change it in the middle of a campaign.
 	binary := filepath.Join(cfg.Scratch, "warren")

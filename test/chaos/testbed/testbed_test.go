@@ -1,3 +1,5 @@
+//go:build system
+
 package testbed
 
 import (
@@ -34,7 +36,7 @@ func isolated(t *testing.T, test func(*Testbed)) {
 		return
 	}
 	if err := Supported(); err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	cmd := exec.Command("/proc/self/exe", "-test.run", "^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), scratchVariable+"="+t.TempDir())
@@ -136,7 +138,7 @@ func TestFirewallDropsAndRejects(t *testing.T) {
 		}
 		for _, test := range tests {
 			must(t, bed.SetFirewall(test.blocks...))
-			limit := 10 * time.Second
+			limit := 2 * time.Minute
 			if test.want == "timeout" {
 				limit = 200 * time.Millisecond
 			}

@@ -96,7 +96,7 @@ func (c *Clients) declareMQTT(ctx context.Context) error {
 	for _, r := range mqttRoles {
 		// A new cluster refuses MQTT clients until the cluster level has been raised.
 		err := c.createSession(ctx, r)
-		for deadline := time.Now().Add(time.Minute); err != nil && time.Now().Before(deadline) && sleep(ctx, retryDelay); {
+		for deadline := time.Now().Add(c.limit(time.Minute)); err != nil && time.Now().Before(deadline) && sleep(ctx, retryDelay); {
 			err = c.createSession(ctx, r)
 		}
 		if err != nil {

@@ -133,7 +133,7 @@ func (o *seamOperator) startMirror(ctx context.Context) error {
 	if err := o.putShovel(ctx, mirrorShovel, o.stream.name, o.mirror.name, object{}); err != nil {
 		return err
 	}
-	return retry(ctx, func() error {
+	return o.c.retry(ctx, func() error {
 		type status struct{ Name, State string }
 		var all []status
 		err := o.c.callJSON(ctx, o.node, http.MethodGet, "/api/shovels", nil, &all)

@@ -15,12 +15,8 @@ import (
 	"github.com/warrenmq/warren/test/mqttclient"
 )
 
-const (
-	// seamLimit is the timeout for each step of a round's setup or drain on a healthy cluster.
-	seamLimit = 90 * time.Second
-	// auditPeriod is the interval between readings of the queues' message counters during a drain.
-	auditPeriod = time.Second
-)
+// auditPeriod is the interval between readings of the queues' message counters during a drain.
+const auditPeriod = time.Second
 
 // SeamRound is one round of the feature interaction ("seam") workload: a random topology and its clients. A campaign starts the round on a
 // healthy cluster, injects faults, and calls Audit after recovery.
@@ -48,12 +44,12 @@ func (c *Clients) StartSeamRound(ctx context.Context, number int) (*SeamRound, e
 	r.seamTopology = drawTopology(r.random("topology"), r.prefix, len(c.hosts))
 	r.addControls(r.random("controls"), r.prefix, len(c.hosts))
 	for _, q := range r.all {
-		if err := retry(ctx, func() error { return r.create(ctx, q) }); err != nil {
+		if err := r.c.retry(ctx, func() error { return r.create(ctx, q) }); err != nil {
 			return nil, fmt.Errorf("create %s: %w", q.name, err)
 		}
 	}
 	operator := r.newOperator("operator")
-	if err := retry(ctx, func() error { return operator.startMirror(ctx) }); err != nil {
+	if err := r.c.retry(ctx, func() error { return operator.startMirror(ctx) }); err != nil {
 		return nil, fmt.Errorf("start the shovel from %s: %w", r.stream.name, err)
 	}
 	active, stop := context.WithCancel(ctx)
@@ -100,15 +96,6 @@ func (r *SeamRound) request(e *history.Event, send func() error) error {
 	return err
 }
 
-// retry calls try() until it succeeds or seamLimit expires.
-func retry(ctx context.Context, try func() error) error {
-	err := try()
-	for deadline := time.Now().Add(seamLimit); err != nil && time.Now().Before(deadline) && sleep(ctx, 2*retryDelay); {
-		err = try()
-	}
-	return err
-}
-
 func (r *SeamRound) create(ctx context.Context, q *seamQueue) error {
 	return r.request(&history.Event{Type: history.SeamConfigure, Queue: q.name, Node: q.home, Name: q.kind, Settings: &q.initial}, func() error {
 		if q.kind == MQTT {
@@ -127,13 +114,13 @@ func (r *SeamRound) create(ctx context.Context, q *seamQueue) error {
 func (r *SeamRound) Audit(ctx context.Context) error {
 	r.stop()
 	r.running.Wait()
-	if err := retry(ctx, func() error { return r.newOperator("audit").prepareDrain(ctx) }); err != nil {
+	if err := r.c.retry(ctx, func() error { return r.newOperator("audit").prepareDrain(ctx) }); err != nil {
 		return fmt.Errorf("prepare the drain of round %d: %w", r.number, err)
 	}
 	for _, e := range r.drain(ctx) {
 		r.record(e)
 	}
-	if err := retry(ctx, func() error { return r.deleteAll(ctx) }); err != nil {
+	if err := r.c.retry(ctx, func() error { return r.deleteAll(ctx) }); err != nil {
 		return fmt.Errorf("delete the topology of round %d: %w", r.number, err)
 	}
 	return nil
@@ -150,7 +137,7 @@ func (r *SeamRound) drain(ctx context.Context) (audits []history.Event) {
 			r.running.Go(func() { r.newConsumer(q).drain(ctx) })
 		}
 	}
-	for deadline := time.Now().Add(seamLimit); time.Now().Before(deadline) && sleep(ctx, auditPeriod); {
+	for deadline := time.Now().Add(r.c.limit(stepLimit)); time.Now().Before(deadline) && sleep(ctx, auditPeriod); {
 		previous := audits
 		var empty bool
 		audits, empty = r.readLedgers(ctx)

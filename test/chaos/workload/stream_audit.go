@@ -33,7 +33,7 @@ func (c *Clients) AuditStreamFiles(ctx context.Context, list func(node int) ([]s
 	}
 	e := history.Event{Type: history.StreamFiles, Files: make([][]string, len(c.hosts))}
 	errUnsettled := errors.New("the files are still changing")
-	err := retry(ctx, func() (err error) {
+	err := c.retry(ctx, func() (err error) {
 		for i := range e.Files {
 			if e.Files[i], err = list(i + 1); err != nil {
 				return err
@@ -53,7 +53,7 @@ func (c *Clients) AuditStreamFiles(ctx context.Context, list func(node int) ([]s
 
 func (w *streamWorkload) audit(ctx context.Context, stream string) error {
 	e := history.Event{Type: history.StreamAudit, Target: stream}
-	err := retry(ctx, func() error {
+	err := w.retry(ctx, func() error {
 		return w.withStreamConn(ctx, 1, func(conn *streamconn.Conn) error { return w.readLedger(ctx, conn, &e) })
 	})
 	if err != nil {
@@ -61,18 +61,18 @@ func (w *streamWorkload) audit(ctx context.Context, stream string) error {
 	}
 	end := e.Offset + int64(e.Count)
 	for node := 1; node <= len(w.hosts); node++ {
-		if err := retry(ctx, func() error { return w.readAll(ctx, node, stream, end) }); err != nil {
+		if err := w.retry(ctx, func() error { return w.readAll(ctx, node, stream, end) }); err != nil {
 			return err
 		}
 	}
-	return retry(ctx, func() error {
+	return w.retry(ctx, func() error {
 		return w.withStreamConn(ctx, 2, func(conn *streamconn.Conn) error { return w.readTracking(ctx, conn, stream, end) })
 	})
 }
 
 // readLedger records the bounds and the ledger of a stream.
 func (w *streamWorkload) readLedger(ctx context.Context, conn *streamconn.Conn, e *history.Event) error {
-	for deadline := time.Now().Add(requestLimit); ; {
+	for deadline := time.Now().Add(w.limit(requestLimit)); ; {
 		since := w.rec.Now()
 		first, last, err := conn.Bounds(e.Target)
 		if err != nil {
@@ -96,7 +96,7 @@ func (w *streamWorkload) readLedger(ctx context.Context, conn *streamconn.Conn, 
 func (w *streamWorkload) readAll(ctx context.Context, node int, stream string, end int64) error {
 	sub := w.newSubscription(history.Event{Target: stream, Queue: stream + "/audit", Node: node, From: history.FromFirst})
 	err := w.withStreamConn(ctx, node, func(conn *streamconn.Conn) error {
-		return sub.readWhile(conn, time.Now().Add(seamLimit), func() bool { return sub.next < end })
+		return sub.readWhile(conn, time.Now().Add(w.limit(stepLimit)), func() bool { return sub.next < end })
 	})
 	if err == nil && sub.next < end {
 		err = fmt.Errorf("n%d delivers only the offsets below %d of %d", node, sub.next, end)
@@ -116,7 +116,7 @@ func (w *streamWorkload) readTracking(ctx context.Context, conn *streamconn.Conn
 	}
 	for _, reader := range streamReaders(stream, "") {
 		e := history.Event{Type: history.StreamQuery, Target: stream, Queue: reader, Node: 2, Final: true}
-		for deadline := time.Now().Add(seamLimit); ; {
+		for deadline := time.Now().Add(w.limit(stepLimit)); ; {
 			e.Since = w.rec.Now()
 			if e.Offset, err = conn.QueryOffset(reader, stream); err != nil {
 				return err

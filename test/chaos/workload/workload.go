@@ -54,9 +54,11 @@ const StreamFileSuffix = ".stream"
 type Clients struct {
 	// Dial opens a socket to a node. The simulator overrides this field before calling Declare.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Lateness is the maximum delay from a scheduled message's due time to its delivery in a healthy cluster. The simulator lowers the
-	// value before calling Declare.
+	// Lateness is the maximum delay from a scheduled message's due time to its delivery in a healthy cluster. Change it only before
+	// calling Declare.
 	Lateness time.Duration
+	// HangLimit, if set, replaces the time limits of setups, drains and audits, so that a slow machine does not fail them.
+	HangLimit time.Duration
 	// Volume is set by test/proof before it calls Declare.
 	Volume Volume
 	// StreamSizes default to the smallest segment files that a real node writes. The simulator lowers them before calling Declare.
@@ -103,16 +105,7 @@ func (c *Clients) Declare(ctx context.Context) error {
 		c.features, c.queues = append(c.features, streams), append(c.queues, streams.queues...)
 	}
 	for _, q := range c.queues {
-		if err := c.createVHost(ctx, q.vhost); err != nil {
-			return err
-		}
-		err := c.requestVHost(ctx, q.home, q.vhost, func(ch *amqp.Channel) error {
-			if _, err := ch.QueueDeclare(q.name, true, false, false, false, q.args); err != nil || q.name != olderQueue {
-				return err
-			}
-			return ch.QueueBind(olderQueue, "older.#", topicExchange, false, nil)
-		})
-		if err != nil {
+		if err := c.setUp(ctx, func(ctx context.Context) error { return c.declareQueue(ctx, q) }); err != nil {
 			return fmt.Errorf("declare %s: %w", q.name, err)
 		}
 		for i := range q.readers {
@@ -133,17 +126,17 @@ func (c *Clients) Declare(ctx context.Context) error {
 		if f.setUp == nil {
 			continue
 		}
-		if err := f.setUp(ctx); err != nil {
+		if err := c.setUp(ctx, f.setUp); err != nil {
 			return err
 		}
 	}
 	if c.uses(AMQP10) {
-		if err := c.declareAMQP10(ctx); err != nil {
+		if err := c.setUp(ctx, c.declareAMQP10); err != nil {
 			return err
 		}
 	}
 	if c.uses(STOMP) {
-		if err := c.declareSTOMP(ctx); err != nil {
+		if err := c.setUp(ctx, c.declareSTOMP); err != nil {
 			return err
 		}
 	}
@@ -151,6 +144,18 @@ func (c *Clients) Declare(ctx context.Context) error {
 		return c.declareMQTT(ctx)
 	}
 	return nil
+}
+
+func (c *Clients) declareQueue(ctx context.Context, q queue) error {
+	if err := c.createVHost(ctx, q.vhost); err != nil {
+		return err
+	}
+	return c.requestVHost(ctx, q.home, q.vhost, func(ch *amqp.Channel) error {
+		if _, err := ch.QueueDeclare(q.name, true, false, false, false, q.args); err != nil || q.name != olderQueue {
+			return err
+		}
+		return ch.QueueBind(olderQueue, "older.#", topicExchange, false, nil)
+	})
 }
 
 // Run runs all workloads until ctx ends.

@@ -1,0 +1,70 @@
+package chaos
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// firstDeck returns a seed's first cycle of faults, in which each kind of fault occurs as often as its weight says.
+func firstDeck(seed uint64) (faults []plannedFault) {
+	size := 0
+	for _, k := range faultKinds() {
+		size += k.weight
+	}
+	for p := range plan(seed, 3, faultKinds()) {
+		if faults = append(faults, p); len(faults) == size {
+			break
+		}
+	}
+	return faults
+}
+
+func TestPlanDependsOnlyOnTheSeed(t *testing.T) {
+	same := func(a, b plannedFault) bool { return a.String() == b.String() && a.seed == b.seed }
+	if !slices.EqualFunc(firstDeck(7), firstDeck(7), same) {
+		t.Error("one seed gave two plans")
+	}
+	if slices.EqualFunc(firstDeck(7), firstDeck(8), same) {
+		t.Error("two seeds gave the same plan")
+	}
+}
+
+func TestFirstCycleOfPlanIncludesEveryFaultKind(t *testing.T) {
+	deck := firstDeck(7)
+	for _, name := range FaultNames() {
+		if !slices.ContainsFunc(deck, func(p plannedFault) bool { return p.kind.name == name }) {
+			t.Errorf("%s is not planned", name)
+		}
+	}
+}
+
+func TestFaultPlanDamagesDataOnOnlyOneNodeAtATime(t *testing.T) {
+	corrupt, count := 0, 0
+	for p := range plan(7, 3, faultKinds()) {
+		if count++; count > 1000 {
+			break
+		}
+		if p.a == p.b || p.a == p.c || p.b == p.c {
+			t.Fatalf("fault %d names a node twice: %+v", count, p)
+		}
+		wipes := p.kind.name == "wipe" || p.kind.name == "wipe-then-stop"
+		if !wipes && !strings.HasPrefix(p.kind.name, "bit-flip") {
+			continue
+		}
+		if corrupt != 0 && p.a != corrupt {
+			t.Fatalf("fault %d is %v while the log of n%d may be corrupt", count, p, corrupt)
+		}
+		if wipes {
+			corrupt = 0
+		} else if p.kind.name != "bit-flip-metadata" {
+			corrupt = p.a
+		}
+	}
+}
+
+func TestUnknownFaultIsRefused(t *testing.T) {
+	if _, err := selectFaults([]string{"kill", "flood"}); err == nil {
+		t.Error("selectFaults accepted an unknown name")
+	}
+}
