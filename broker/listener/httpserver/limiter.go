@@ -1,9 +1,9 @@
 package httpserver
 
 import (
+	"container/list"
 	"context"
 	"crypto/tls"
-	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -20,11 +20,12 @@ type limiter struct {
 	mu      sync.Mutex
 	changed sync.Cond // signaled when a connection closes or becomes idle, or a listener closes
 	conns   map[*conn]struct{}
-	clock   uint64 // logical clock; ticks for each accepted connection and finished request
+	idle    idleConns
 }
 
 func newLimiter(maxConns int) *limiter {
 	l := &limiter{max: maxConns, penalties: make(chan struct{}, maxPenalties), stopping: make(chan struct{}), conns: make(map[*conn]struct{})}
+	l.idle.byAddr = make(map[netip.Addr]*source)
 	l.changed.L = &l.mu
 	return l
 }
@@ -50,7 +51,8 @@ func (l *limiter) install(server *http.Server) {
 		c.addBusy(1)
 		defer c.addBusy(-1) // the connection counts as idle while http.Server drains any unread body
 		if r.ContentLength != 0 {
-			r.Body = body{r.Body, c}
+			b := &body{ReadCloser: r.Body, conn: c}
+			r.Body, w = b, bodyResponse{w, b}
 		}
 		next.ServeHTTP(w, r)
 	})
@@ -63,8 +65,9 @@ type conn struct {
 	from    netip.Addr
 
 	// Guarded by the limiter's mu.
-	busy      int    // requests in progress
-	idleSince uint64 // the value of limiter.clock when the connection became idle
+	busy      int           // requests in progress
+	idle      *list.Element // position among the idle connections of the same address; nil if the connection cannot be evicted
+	idleSince uint64        // the value of idleConns.clock when the connection became idle
 }
 
 func connOf(c net.Conn) *conn {
@@ -86,7 +89,7 @@ func (c *conn) release() {
 	l := c.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.conns, c)
+	l.remove(c)
 	l.changed.Broadcast()
 }
 
@@ -95,23 +98,12 @@ func (c *conn) addBusy(requests int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c.busy += requests
-	if c.busy == 0 {
-		l.clock++
-		c.idleSince = l.clock
+	if _, counted := l.conns[c]; counted && c.busy <= 0 {
+		l.idle.add(c)
 		l.changed.Broadcast()
+	} else {
+		l.idle.remove(c)
 	}
-}
-
-// body is a request body whose connection counts as idle during reads.
-type body struct {
-	io.ReadCloser
-	conn *conn
-}
-
-func (b body) Read(p []byte) (int, error) {
-	b.conn.addBusy(-1)
-	defer b.conn.addBusy(1)
-	return b.ReadCloser.Read(p)
 }
 
 // limitedListener is a listener whose connections count against the limit.
@@ -164,30 +156,19 @@ func (ln *limitedListener) admit(c *conn) (evicted *conn, ok bool) {
 		if ln.closed {
 			return nil, false
 		}
-		if evicted = l.evictionCandidate(); evicted != nil {
-			delete(l.conns, evicted)
+		if evicted = l.idle.next(); evicted != nil {
+			l.remove(evicted)
 			break
 		}
 		l.changed.Wait()
 	}
-	l.clock++
-	c.idleSince = l.clock
 	l.conns[c] = struct{}{}
+	l.idle.add(c)
 	return evicted, true
 }
 
-// evictionCandidate returns the idle connection to close in favor of a new one, or nil if all are busy. The caller holds mu.
-func (l *limiter) evictionCandidate() (best *conn) {
-	idle := make(map[netip.Addr]int)
-	for c := range l.conns {
-		if c.busy == 0 {
-			idle[c.from]++
-		}
-	}
-	for c := range l.conns {
-		if c.busy == 0 && (best == nil || idle[c.from] > idle[best.from] || (idle[c.from] == idle[best.from] && c.idleSince < best.idleSince)) {
-			best = c
-		}
-	}
-	return best
+// remove frees the slot of c. The caller holds mu.
+func (l *limiter) remove(c *conn) {
+	delete(l.conns, c)
+	l.idle.remove(c)
 }

@@ -114,6 +114,9 @@ func TestStalledRequestBodyDoesNotLockOutOtherClients(t *testing.T) {
 	for name, handler := range map[string]http.HandlerFunc{
 		"is read":    func(_ http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, r.Body) },
 		"is ignored": func(http.ResponseWriter, *http.Request) {},
+		// http.Server reads the rest of the request body before it sends the first byte of a response.
+		"is ignored before a long response": func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, 8<<10)) },
+		"is ignored before a flush":         func(w http.ResponseWriter, _ *http.Request) { http.NewResponseController(w).Flush() },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			network := memconn.New()
@@ -150,6 +153,28 @@ func TestStalledRequestBodyDoesNotLockOutOtherClients(t *testing.T) {
 			}
 			if err := <-ended; err != http.ErrServerClosed {
 				t.Error(err)
+			}
+		})
+	}
+}
+
+// A client in the accept queue waits until each client ahead of it has evicted a connection, so an eviction must be cheap at any limit.
+func BenchmarkEviction(b *testing.B) {
+	for _, limit := range []int{100, 1000} {
+		b.Run(fmt.Sprint(limit), func(b *testing.B) {
+			incoming := make(fakeListener, 1)
+			in := newLimiter(limit).wrap(incoming)
+			accept := func() {
+				incoming <- &fakeConn{from: "10.0.0.1"}
+				if _, err := in.Accept(); err != nil {
+					b.Fatal(err)
+				}
+			}
+			for range limit {
+				accept()
+			}
+			for b.Loop() {
+				accept()
 			}
 		})
 	}
