@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -140,7 +141,7 @@ func (c *campaign) injectFaults(ctx context.Context, cfg Config, seams *seamRoun
 	if err := c.recover(ctx); err != nil {
 		return err
 	}
-	end := c.rec.Now() + cfg.Duration
+	end, onlyKills := c.rec.Now()+cfg.Duration, true
 	for planned := range plan(cfg.Seed, cfg.Nodes, kinds) {
 		if err := wait.Sleep(ctx, quietPeriod); err != nil || c.rec.Now() >= end {
 			return err
@@ -148,12 +149,18 @@ func (c *campaign) injectFaults(ctx context.Context, cfg Config, seams *seamRoun
 		if err := seams.advance(ctx); err != nil {
 			return err
 		}
+		if cfg.uses(workload.Failover) && !cfg.Untimed {
+			planned = planned.withGapLimit()
+		}
 		began := c.rec.Now()
 		fmt.Printf("%7.1fs %s", began.Seconds(), planned)
 		err := c.inject(ctx, planned)
 		healed := c.rec.Now()
 		if err == nil {
 			err = c.recover(ctx)
+		}
+		if onlyKills = onlyKills && strings.HasPrefix(planned.kind.name, "kill"); onlyKills && err == nil {
+			err = c.requireCleanStarts(ctx)
 		}
 		if err != nil {
 			fmt.Printf(": %v\n", err)
@@ -190,6 +197,25 @@ func (c *campaign) recover(ctx context.Context) error {
 	c.rec.Record(history.Event{Type: history.Digests, Replicas: replicas})
 	c.rec.Record(history.Event{Type: history.Recovered})
 	return c.rec.Flush()
+}
+
+// requireCleanStarts records any corruption that a node reports. A kill must never corrupt a log. The clients would not notice such a bug,
+// because the node repairs its data from its peers.
+func (c *campaign) requireCleanStarts(ctx context.Context) error {
+	for _, n := range c.bed.Nodes {
+		var report string
+		err := c.poll(ctx, recoveryLimit, func() (err error) {
+			report, err = n.CorruptionReport(ctx)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if report != "" {
+			c.rec.Record(history.Event{Type: history.CorruptionReported, Node: n.ID, Detail: report})
+		}
+	}
+	return nil
 }
 
 // awaitHealthy waits until the cluster is healthy. Like a service manager, it restarts any stopped nodes.

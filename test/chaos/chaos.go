@@ -43,7 +43,7 @@ type Config struct {
 	Nodes     int      // 3 or 5; if 0, seeds divisible by 4 get 5 nodes and other seeds get 3
 	Warren    string   // executable under test; defaults to $WARREN_BIN, then to a build of this tree
 	Faults    []string // kinds of faults to inject; empty means all
-	Workloads []string // workloads to run; empty means all
+	Workloads []string // workloads to run; empty means workload.Names
 	// Untimed turns off the bounds on real time, for a machine that may be slow. Deadlines then only guard against a hang.
 	Untimed bool
 	// Out is the directory for the history and the node logs. The default is a temporary directory, which is removed if the campaign
@@ -92,8 +92,8 @@ func Run(ctx context.Context, cfg Config, progress io.Writer) (*history.Report, 
 		return nil, fmt.Errorf("a campaign runs on 3 or %d nodes, not %d", maxNodes, cfg.Nodes)
 	}
 	for _, p := range cfg.Workloads {
-		if !slices.Contains(workload.Names(), p) {
-			return nil, fmt.Errorf("unknown workload %q; choose from %s", p, strings.Join(workload.Names(), ", "))
+		if p != workload.Failover && !slices.Contains(workload.Names(), p) {
+			return nil, fmt.Errorf("unknown workload %q; choose from %s, %s", p, strings.Join(workload.Names(), ", "), workload.Failover)
 		}
 	}
 	if err := testbed.Supported(); err != nil {

@@ -29,7 +29,7 @@ func (c *campaign) inject(ctx context.Context, p plannedFault) (err error) {
 			err = step(ctx)
 		}
 	}
-	c.rec.Record(history.Event{Type: history.Fault, Name: p.kind.name, Nodes: p.victims(), Detail: p.String()})
+	c.rec.Record(history.Event{Type: history.Fault, Name: p.kind.name, Nodes: p.victims(), Detail: p.String(), Limit: p.gapLimit})
 	p.kind.script(f)
 	if err == nil || ctx.Err() != nil {
 		return err

@@ -13,10 +13,11 @@ import (
 type plannedFault struct {
 	kind faultKind
 	// The fields a, b and c are three randomly chosen nodes. The fault targets the first one.
-	a, b, c int
-	order   []int // all nodes, beginning with a, b and c
-	hold    time.Duration
-	seed    uint64 // seed for the fault's remaining random choices
+	a, b, c  int
+	order    []int // all nodes, beginning with a, b and c
+	hold     time.Duration
+	gapLimit time.Duration // the longest allowed gap between the confirms of a flow, or 0
+	seed     uint64        // seed for the fault's remaining random choices
 }
 
 // others returns all nodes except node a.
@@ -27,6 +28,18 @@ func (p plannedFault) victims() []int { return p.order[:min(p.kind.victims, len(
 
 func (p plannedFault) String() string {
 	return fmt.Sprintf("%s (a=n%d b=n%d, %.1fs)", p.kind.name, p.a, p.b, p.hold.Seconds())
+}
+
+// gapLimits holds the longest allowed gaps between the confirms of the failover workload. Peers detect a kill at once, but a pause only by
+// a timeout. After kill-all, the gap includes the start of the nodes.
+var gapLimits = map[string]time.Duration{"kill": 1500 * time.Millisecond, "pause": 6 * time.Second, "disk-freeze": 10 * time.Second, "kill-all": 15 * time.Second}
+
+// withGapLimit sets the fault's limit. A fault of one node then outlasts the limit, so that only a failover can end the gap in time.
+func (p plannedFault) withGapLimit() plannedFault {
+	if p.gapLimit = gapLimits[p.kind.name]; p.gapLimit > 0 && p.kind.victims == 1 {
+		p.hold = p.gapLimit + 2*time.Second
+	}
+	return p
 }
 
 // plan yields an endless, deterministic sequence of faults. It goes through a shuffled list and reshuffles at the end, so each pass

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
@@ -174,7 +175,7 @@ func (b *backlogRun) restarts(ctx context.Context, r *run) error {
 
 // turn consumes the first message of the backlog through a node, and publishes a replacement.
 func (b *backlogRun) turn(ctx context.Context, n *cluster.Node) error {
-	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
+	c, ch, err := workload.OpenChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
 		return err
 	}

@@ -9,12 +9,15 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
-// startLimit is the time allowed from the start of the first node until the cluster serves clients.
-const startLimit = 30 * time.Second
+const (
+	startLimit   = 30 * time.Second // from the start of the first node until the cluster serves clients
+	healthyLimit = 30 * time.Second // for the cluster to recover fully
+	drainLimit   = 60 * time.Second // for the delivery of all confirmed messages
+)
 
 // withCluster starts a new cluster and passes it to do(). It returns an error if a node has panicked.
 func withCluster(ctx context.Context, r *run, o cluster.Options, do func(*cluster.Warren) error) error {
@@ -71,26 +74,13 @@ func onChannel(ctx context.Context, addr string, do func(*amqp.Channel) error) e
 
 // withChannel opens a connection and a channel, and passes the channel to do(). It drops the connection when do() returns or ctx ends.
 func withChannel(ctx context.Context, addr string, heartbeat time.Duration, do func(*amqp.Channel) error) error {
-	c, ch, err := openChannel(ctx, addr, heartbeat)
+	c, ch, err := workload.OpenChannel(ctx, addr, heartbeat)
 	if err != nil {
 		return err
 	}
 	defer c.Drop()
 	defer context.AfterFunc(ctx, c.Drop)()
 	return do(ch)
-}
-
-func openChannel(ctx context.Context, addr string, heartbeat time.Duration) (*traffic.Conn, *amqp.Channel, error) {
-	c, err := traffic.DialPatient(ctx, addr, heartbeat)
-	if err != nil {
-		return nil, nil, err
-	}
-	ch, err := c.Channel()
-	if err != nil {
-		c.Drop()
-		return nil, nil, fmt.Errorf("open a channel on %s: %w", addr, err)
-	}
-	return c, ch, nil
 }
 
 // startNode starts a node and waits until it serves clients.
@@ -164,16 +154,6 @@ func inBackground(ctx context.Context, run ...func(context.Context) error) *back
 func (b *background) stop() {
 	b.cancel()
 	b.all.Wait()
-}
-
-// others returns all nodes except n, starting with the one after n.
-func others(nodes []*cluster.Node, n *cluster.Node) []*cluster.Node {
-	for i := range nodes {
-		if nodes[i] == n {
-			return append(append([]*cluster.Node{}, nodes[i+1:]...), nodes[:i]...)
-		}
-	}
-	return nodes
 }
 
 // limited calls wait with a timeout of d.

@@ -8,6 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
@@ -83,7 +84,7 @@ func stuck(ctx context.Context, n *cluster.Node, p *pump) (release func() error,
 	if err := p.fill(ctx, n, 1); err != nil {
 		return nil, err
 	}
-	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
+	c, ch, err := workload.OpenChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
 		return nil, err
 	}

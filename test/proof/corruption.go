@@ -5,26 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os/exec"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
 const (
 	flipMessages = 150_000 // fills four segments, with the last 20,000 messages in a fifth
 	flipBody     = 1 << 10
 	rebuiltLimit = 60 * time.Second
-	hungLimit    = 10 * time.Second // time limit for replacing a leader whose disk hangs
-	hungDisk     = "1G"
 )
 
-// The log line and metrics with which a node reports corruption.
+// The metrics with which a node reports corruption.
 const (
-	rebuiltLine   = "reopening replica after recovery or reset"
 	damagesFamily = "warren_log_damages_total"
 	rebuiltFamily = "warren_replicas_rebuilt_total"
 )
@@ -58,7 +53,7 @@ func (d flipCase) String() string {
 	return fmt.Sprintf("the %s segment of %s, found by %s", d.segment.name, role, finder)
 }
 
-// corruption tests bit flips in a node's log, and then a disk that hangs.
+// corruption tests bit flips in a node's log.
 func corruption(ctx context.Context, r *run) error {
 	todo := flipCases
 	if r.short {
@@ -70,8 +65,7 @@ func corruption(ctx context.Context, r *run) error {
 			failed = append(failed, fmt.Errorf("%s: %w", d, err))
 		}
 	}
-	err := withDisks(ctx, r, cluster.Options{}, []string{hungDisk}, func(w *cluster.Warren, d []*disk) error { return hung(ctx, r, w, d[0]) })
-	return errors.Join(append(failed, err)...)
+	return errors.Join(failed...)
 }
 
 // checkBitFlip flips one bit in a segment of a node's log. Every message must still be delivered intact. The node must repair the record
@@ -255,45 +249,4 @@ func metricSum(ctx context.Context, n *cluster.Node, family string) (sum float64
 		}
 	}
 	return sum, nil
-}
-
-// hung freezes the file system of a queue's leader. Another node must take over in time.
-func hung(ctx context.Context, r *run, w *cluster.Warren, disk *disk) (err error) {
-	n := w.Nodes[0]
-	if err := declare(ctx, n, "hung"); err != nil { // n becomes the leader
-		return err
-	}
-	ledger := traffic.NewLedger()
-	load := inBackground(ctx, traffic.NewPublisher(traffic.Publisher{
-		Ledger: ledger, Addrs: []string{w.Nodes[1].AMQP}, Queue: "hung", Rate: 500, Window: 1000, Size: 512,
-	}).Run, traffic.NewConsumer(traffic.Consumer{
-		Ledger: ledger, Addrs: []string{w.Nodes[2].AMQP}, Queue: "hung", Prefetch: 500,
-	}).Run)
-	defer load.stop()
-	if err := ledger.MoreConfirmed(ctx, 1000); err != nil {
-		return err
-	}
-	ledger.Watch()
-	if err := disk.freeze(ctx); err != nil {
-		return err
-	}
-	err = limited(ctx, 3*hungLimit, func(ctx context.Context) error { return ledger.MoreConfirmed(ctx, 2000) })
-	if err = errors.Join(err, disk.thaw()); err != nil {
-		return fmt.Errorf("with a frozen disk: %w", err)
-	}
-	gap := ledger.LongestGap()
-	r.printf("the disk of the leader's node hangs: longest gap between confirms %.1f s (limit %.0f s)", gap.Seconds(), hungLimit.Seconds())
-	if gap > hungLimit {
-		return fmt.Errorf("%.1f s without a confirm", gap.Seconds())
-	}
-	return nil
-}
-
-// system runs an external command.
-func system(ctx context.Context, argv ...string) error {
-	out, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, strings.TrimSpace(string(out)))
-	}
-	return nil
 }

@@ -5,8 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
+
+	"github.com/warrenmq/warren/test/chaos/testbed"
 )
 
 // fillStep is the smallest allocation that fill attempts.
@@ -30,12 +34,17 @@ func mount(ctx context.Context, dir, size string) (*disk, error) {
 	return d, nil
 }
 
-func (d *disk) freeze(ctx context.Context) error { return system(ctx, "fsfreeze", "-f", d.dir) }
-
-func (d *disk) thaw() error { return system(context.Background(), "fsfreeze", "-u", d.dir) }
-
 func (d *disk) unmount() error {
 	return errors.Join(system(context.Background(), "umount", "-l", d.dir), os.Remove(d.image))
+}
+
+// system runs an external command.
+func system(ctx context.Context, argv ...string) error {
+	out, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, strings.TrimSpace(string(out)))
+	}
+	return nil
 }
 
 // other returns the path of the file that fill uses to take up disk space.
@@ -56,12 +65,12 @@ func (d *disk) fill(leave int64) (err error) {
 	if err := syscall.Statfs(d.dir, &s); err != nil {
 		return fmt.Errorf("fill a disk: %w", err)
 	}
-	size, grow := info.Size(), int64(s.Bavail)*s.Bsize-leave
+	size, grow := info.Size(), int64(s.Bavail)*int64(s.Bsize)-leave
 	if leave == 0 {
-		grow = int64(s.Bfree) * s.Bsize
+		grow = int64(s.Bfree) * int64(s.Bsize)
 	}
 	for grow >= fillStep {
-		err := syscall.Fallocate(int(f.Fd()), 0, size, grow)
+		err := testbed.Allocate(f, size, grow)
 		switch {
 		case err == nil && leave > 0:
 			return nil

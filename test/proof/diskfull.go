@@ -7,9 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/test/chaos/testbed"
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/internal/wait"
-	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
 const (
@@ -38,18 +39,23 @@ type fullRun struct {
 	*run
 	w    *cluster.Warren
 	disk *disk
-	lanes
+	flows
 }
 
 // diskfull tests three cases in order: low disk space on one node, a full disk, and low disk space on all nodes.
 func diskfull(ctx context.Context, r *run) error {
-	return withDisks(ctx, r, cluster.Options{}, []string{smallDisk, smallDisk, smallDisk}, func(w *cluster.Warren, disks []*disk) error {
+	if err := testbed.Supported(); err != nil {
+		return err
+	}
+	return withDisks(ctx, r, cluster.Options{}, []string{smallDisk, smallDisk, smallDisk}, func(w *cluster.Warren, disks []*disk) (err error) {
 		f := &fullRun{run: r, w: w, disk: disks[0]}
-		defer f.stop()
+		defer f.finish(&err)
 		for i, at := range w.Nodes { // each node leads one queue; the publisher connects to the next node
-			if err := f.open(ctx, at, fmt.Sprintf("disk-%d", i+1), i+1); err != nil {
+			flow, err := f.open(ctx, at, w.Addrs(), i+1, workload.FlowConfig{Queue: fmt.Sprintf("disk-%d", i+1), Rate: fullRate, Window: fullRate, Size: fullSize})
+			if err != nil {
 				return err
 			}
+			flow.Consume(ctx, (i+2)%len(w.Nodes))
 		}
 		for range r.size(3, 1, 1) {
 			if err := f.short(ctx); err != nil {
@@ -67,26 +73,8 @@ func diskfull(ctx context.Context, r *run) error {
 				return err
 			}
 		}
-		for _, l := range f.lanes {
-			if err := l.drain(ctx, r, w); err != nil {
-				return err
-			}
-		}
-		return nil
+		return f.drain(ctx, r, w)
 	})
-}
-
-// open starts publishing to and consuming from one queue.
-func (f *fullRun) open(ctx context.Context, at *cluster.Node, queue string, shift int) error {
-	addrs := f.w.Addrs()
-	to, from := addrs[shift%len(addrs):], addrs[(shift+1)%len(addrs):] // clients start with the first address
-	l, err := startLane(ctx, at, traffic.Publisher{Addrs: to, Queue: queue, Rate: fullRate, Window: fullRate, Size: fullSize})
-	if err != nil {
-		return err
-	}
-	l.consume(ctx, from)
-	f.lanes = append(f.lanes, l)
-	return l.awaitConfirms(ctx, drainLimit, l.rate)
 }
 
 // short nearly fills the first node's disk. Leadership must move off that node with only a brief gap in confirms.
@@ -195,9 +183,9 @@ func (f *fullRun) allShort(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for _, l := range f.lanes {
-			if err := limited(ctx, drainLimit, l.ledger.AllDelivered); err != nil {
-				return fmt.Errorf("%s while publishers wait: %w", l.queue, err)
+		for _, flow := range f.flows {
+			if err := limited(ctx, drainLimit, flow.AwaitDeliveries); err != nil {
+				return fmt.Errorf("while publishers wait: %w", err)
 			}
 		}
 		drained := time.Now()
@@ -217,10 +205,8 @@ func (f *fullRun) allShort(ctx context.Context) error {
 		return err
 	}
 	f.printf("    the limit is lowered: the publisher resumes after %.1f s", time.Since(begin).Seconds())
-	for _, l := range f.lanes {
-		if err := l.awaitConfirms(ctx, fullAnswer, l.rate); err != nil {
-			return fmt.Errorf("%s after the alarm: %w", l.queue, err)
-		}
+	if err := f.awaitConfirms(ctx, fullAnswer); err != nil {
+		return fmt.Errorf("after the alarm: %w", err)
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/test/proof/traffic"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 // fillWithBacklog fills the disks with a backlog until publishers are blocked. Consuming the backlog must be enough to unblock
@@ -46,7 +46,7 @@ func (f *fullRun) fillWithBacklog(ctx context.Context) error {
 
 // blockable is a publisher that listens for connection.blocked.
 type blockable struct {
-	conn    *traffic.Conn
+	conn    *workload.Conn
 	channel *amqp.Channel
 	queue   string
 	got     chan amqp.Blocking
@@ -54,7 +54,7 @@ type blockable struct {
 
 // listen opens a publisher for the queue and registers for connection.blocked notifications.
 func (f *fullRun) listen(ctx context.Context, queue string) (*blockable, error) {
-	c, ch, err := openChannel(ctx, f.w.Nodes[2].AMQP, pumpHeartbeat)
+	c, ch, err := workload.OpenChannel(ctx, f.w.Nodes[2].AMQP, pumpHeartbeat)
 	if err != nil {
 		return nil, err
 	}

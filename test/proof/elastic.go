@@ -11,9 +11,9 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/internal/wait"
-	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
 const (
@@ -25,6 +25,7 @@ const (
 	homeLimit       = 60 * time.Second // time limit for balancing the leaders after a restart
 	elasticStop     = 20 * time.Second
 	elasticFounding = 3
+	elasticBacklog  = 3   // index of the flow that is consumed only at the end, so that it has a backlog when its replicas move
 	elasticQueues   = 240 // idle queues, spread over all groups
 	elasticUneven   = 25  // allowed difference in the number of queues led per node; leadership moves in groups of just over 20 queues
 )
@@ -33,28 +34,21 @@ const (
 type elasticRun struct {
 	*run
 	w *cluster.Warren
-	lanes
+	flows
 }
 
 // elastic adds nodes, restarts every node, replaces a disk and removes nodes. The only allowed effect on clients is a lost connection.
 func elastic(ctx context.Context, r *run) error {
-	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
+	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) (err error) {
 		e := &elasticRun{run: r, w: w}
-		defer e.stop()
-		err := e.all(ctx)
-		for _, l := range e.lanes {
-			if broken := l.ledger.Broken(); broken != nil {
-				err = errors.Join(err, fmt.Errorf("%s: %w", l.queue, broken))
-			}
-		}
-		return err
+		defer e.finish(&err)
+		return e.all(ctx)
 	})
 }
 
 func (e *elasticRun) all(ctx context.Context) error {
 	for i := range 4 {
-		// Consume the last queue only at the end, so that it has a backlog when its replicas move.
-		if err := e.open(ctx, e.w.Nodes[i%elasticFounding], fmt.Sprintf("elastic-%d", i+1), elasticRate/4, i < 3); err != nil {
+		if err := e.addFlow(ctx, e.w.Nodes[i%elasticFounding], fmt.Sprintf("elastic-%d", i+1), elasticRate/4, i != elasticBacklog); err != nil {
 			return err
 		}
 	}
@@ -93,19 +87,8 @@ func (e *elasticRun) all(ctx context.Context) error {
 	if rate < elasticKeptUp*elasticRate && !e.short { // not checked with -short, because the machine may be busy
 		return fmt.Errorf("%.0f confirms per second, of %d", rate, elasticRate)
 	}
-	for _, l := range e.lanes {
-		if l.consuming == nil {
-			l.consume(ctx, e.consumerAddrs())
-		}
-		if err := l.drain(ctx, e.run, e.w); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (e *elasticRun) consumerAddrs() []string {
-	return []string{e.w.Nodes[2].AMQP, e.w.Nodes[1].AMQP, e.w.Nodes[0].AMQP}
+	e.flows[elasticBacklog].Consume(ctx, elasticFounding-1)
+	return e.drain(ctx, e.run, e.w)
 }
 
 // grow adds nodes, and declares a queue led by the last new node.
@@ -124,7 +107,7 @@ func (e *elasticRun) grow(ctx context.Context) error {
 		}
 	}
 	last := e.w.Nodes[len(e.w.Nodes)-1]
-	return e.open(ctx, last, "elastic-"+last.Name, elasticRate/20, true)
+	return e.addFlow(ctx, last, "elastic-"+last.Name, elasticRate/20, true)
 }
 
 // shared waits until all nodes, including new ones, lead about the same number of queues.
@@ -152,18 +135,13 @@ func (e *elasticRun) shared(ctx context.Context) error {
 	return err
 }
 
-// open declares a queue through its intended leader, and starts traffic on the queue.
-func (e *elasticRun) open(ctx context.Context, at *cluster.Node, queue string, rate int, consume bool) error {
-	addrs, i := e.w.Addrs()[:elasticFounding], len(e.lanes)%elasticFounding
-	l, err := startLane(ctx, at, traffic.Publisher{Addrs: slices.Concat(addrs[i:], addrs[:i]), Queue: queue, Rate: rate, Window: 5 * rate, Size: elasticSize})
-	if err != nil {
-		return err
+// addFlow declares a queue through its intended leader, and starts traffic through the founding nodes.
+func (e *elasticRun) addFlow(ctx context.Context, at *cluster.Node, queue string, rate int, consume bool) error {
+	f, err := e.open(ctx, at, e.w.Addrs()[:elasticFounding], len(e.flows), workload.FlowConfig{Queue: queue, Rate: rate, Window: 5 * rate, Size: elasticSize})
+	if err == nil && consume {
+		f.Consume(ctx, elasticFounding-1)
 	}
-	e.lanes = append(e.lanes, l)
-	if consume {
-		l.consume(ctx, e.consumerAddrs())
-	}
-	return l.awaitConfirms(ctx, drainLimit, rate/4)
+	return err
 }
 
 // phase applies a change under load, waits for the cluster to converge, and checks the longest gap between confirms.

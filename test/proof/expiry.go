@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
@@ -52,7 +53,7 @@ func expireBehind(ctx context.Context, w *cluster.Warren, queue string, durable 
 	if err := declare(ctx, w.Nodes[2], dead); err != nil {
 		return 0, err
 	}
-	c, ch, err := openChannel(ctx, w.Nodes[0].AMQP, pumpHeartbeat)
+	c, ch, err := workload.OpenChannel(ctx, w.Nodes[0].AMQP, pumpHeartbeat)
 	if err != nil {
 		return 0, err
 	}
@@ -76,7 +77,7 @@ func expireBehind(ctx context.Context, w *cluster.Warren, queue string, durable 
 // longestExpiryDelay consumes the dead letters and returns the longest delay after expiry. Each message carries its expiry time in the
 // body.
 func longestExpiryDelay(ctx context.Context, n *cluster.Node, p *pump) (latest time.Duration, err error) {
-	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
+	c, ch, err := workload.OpenChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
 		return 0, err
 	}

@@ -13,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 // floodAct is the behavior of a flood client. Channel 1 is already open when the behavior starts. The socket is closed when ctx ends.
@@ -136,7 +137,7 @@ func (b *neighbor) record(took time.Duration) {
 }
 
 func (b *neighbor) publish(ctx context.Context) error {
-	c, ch, err := openChannel(ctx, b.addr, time.Second)
+	c, ch, err := workload.OpenChannel(ctx, b.addr, time.Second)
 	if err != nil {
 		return err
 	}

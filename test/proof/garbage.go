@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
 const (
@@ -31,21 +31,16 @@ const (
 // garbage sends malformed input to one node and checks that other clients are unaffected. It then checks the reply code for each kind of
 // invalid frame.
 func garbage(ctx context.Context, r *run) error {
-	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
+	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) (err error) {
 		node := w.Nodes[0]
-		if err := declare(ctx, node, "innocent"); err != nil {
+		var innocent flows
+		defer innocent.finish(&err)
+		f, err := innocent.open(ctx, node, []string{node.AMQP}, 0, workload.FlowConfig{Queue: "innocent", Rate: innocentRate, Window: 1000, Size: 100})
+		if err != nil {
 			return err
 		}
-		ledger := traffic.NewLedger()
-		innocent := inBackground(ctx,
-			traffic.NewPublisher(traffic.Publisher{Ledger: ledger, Addrs: []string{node.AMQP}, Queue: "innocent", Rate: innocentRate, Window: 1000, Size: 100}).Run,
-			traffic.NewConsumer(traffic.Consumer{Ledger: ledger, Addrs: []string{node.AMQP}, Queue: "innocent", Prefetch: 50}).Run)
-		defer innocent.stop()
-		if err := ledger.MoreConfirmed(ctx, innocentRate); err != nil {
-			return err
-		}
-		before := ledger.Count()
-		ledger.Watch()
+		f.Consume(ctx, 0)
+		innocent.watch()
 		if err := attack(ctx, r, node); err != nil {
 			return err
 		}
@@ -54,7 +49,7 @@ func garbage(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
-		return unharmed(ctx, r, w, ledger, before)
+		return unharmed(ctx, r, w, innocent)
 	})
 }
 
@@ -127,23 +122,13 @@ func sampleMemory(ctx context.Context, node *cluster.Node, span time.Duration) (
 }
 
 // unharmed checks that the well-behaved clients were not affected.
-func unharmed(ctx context.Context, r *run, w *cluster.Warren, ledger *traffic.Ledger, before traffic.Count) error {
-	gap := ledger.LongestGap()
-	if err := ledger.MoreConfirmed(ctx, innocentRate); err != nil {
-		return err
-	}
-	if err := limited(ctx, drainLimit, ledger.AllDelivered); err != nil {
-		return err
-	}
-	c := ledger.Count()
-	r.printf("beside it: %d confirmed, %d delivered, longest gap between confirms %.2f s", c.Confirmed, c.Delivered, gap.Seconds())
+func unharmed(ctx context.Context, r *run, w *cluster.Warren, innocent flows) error {
+	gap, err := innocent.checkGap(ctx, innocentPause)
+	r.printf("beside it: longest gap between confirms %.2f s", gap.Seconds())
 	for _, n := range w.Nodes {
 		if lines := n.Log.Matching(0, "panic"); len(lines) > 0 {
 			return fmt.Errorf("%s: %s", n.Name, lines[0])
 		}
 	}
-	if gap > innocentPause {
-		return fmt.Errorf("other clients waited %.1f s", gap.Seconds())
-	}
-	return errors.Join(checkConnected(before, c), ledger.Settled(), limited(ctx, healthyLimit, w.AwaitWhole))
+	return errors.Join(err, innocent.checkConnected(), innocent.drain(ctx, r, w), limited(ctx, healthyLimit, w.AwaitWhole))
 }

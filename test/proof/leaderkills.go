@@ -11,9 +11,6 @@ import (
 
 const (
 	killPeriod = 5 * time.Second
-	// patientHeartbeat is a heartbeat interval that does not time out on a busy machine. It does not delay the detection of a killed node,
-	// because the clients' TCP connections are reset.
-	patientHeartbeat = 30 * time.Second
 	// stallLimit is the longest allowed time without client progress.
 	stallLimit = time.Minute
 )

@@ -1,5 +1,6 @@
 // Command proof runs the named proof: a long end-to-end test on real processes. It prints the measurements, followed by "proof <name>: ok"
 // or "proof <name>: FAIL <reason>". The exit code reflects the result. Without arguments, the command lists the proofs.
+// The name "all" runs the proofs one after another, and skips those that this machine cannot run.
 package main
 
 import (
@@ -10,9 +11,13 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/warrenmq/warren/test/chaos"
+	"github.com/warrenmq/warren/test/chaos/testbed"
 )
 
 type proof struct {
@@ -25,10 +30,10 @@ type proof struct {
 func proofs() []proof {
 	return []proof{
 		{"tutorial", "every shape of the pika tutorials, old and new call style, through any of three nodes", 10 * time.Minute, tutorial},
-		{"failover", "1,000 confirmed msg/s while each node in turn is killed and stopped: nothing lost, doubled or out of order", 30 * time.Minute, failover},
-		{"restart", "kill -9 of all three under load, started again in each of six orders: every start is clean, every confirmed message is there", 15 * time.Minute, restart},
+		{"failover", "1,000 confirmed msg/s while nodes are killed or paused and disks hang: nothing lost, repeated or out of order, short gaps (needs root; -n: minutes per fault)", 30 * time.Minute, campaigns("kill", "pause", "disk-freeze")},
+		{"restart", "kill -9 of all three under load, started again in random orders: every start is clean, every confirmed message is there (needs root; -n: minutes)", 15 * time.Minute, campaigns("kill-all")},
 		{"minority", "one node left: nothing is confirmed, metadata writes fail clearly, traffic resumes when the others return", 5 * time.Minute, minority},
-		{"dedup", "1,000,000 publishes with random resends, while the queue's leader is killed every 5 s: each ID is stored once", 15 * time.Minute, dedup},
+		{"dedup", "100,000 publishes with random resends, while the queue's leader is killed every 5 s: each ID is stored once (-n: hundreds of thousands)", 15 * time.Minute, dedup},
 		{"transfers", "100,000 transactions over three queues, while their leaders are killed every 5 s: no half commit", 20 * time.Minute, transfers},
 		{"groups", "10,000 keys over 50 changing consumers, while the queue's leader is killed every 5 s: each key stays in order", 15 * time.Minute, messageGroups},
 		{"bench", "throughput, confirm latency and CPU per message, beside RabbitMQ in the same run", 15 * time.Minute, benchmark},
@@ -45,8 +50,8 @@ func proofs() []proof {
 		{"returning", "a node is away for hundreds of MiB: it returns by a snapshot with its bodies, and serves them", 10 * time.Minute, returning},
 		{"rebuild", "a node with a 2 GiB stream is rebuilt while leaders change: at most 1.2 times the data is sent (-n: 128 MiB)", 20 * time.Minute, rebuild},
 		{"slowfollower", "a follower is stopped for five minutes under load: the throughput stays, and it catches up (-n: minutes)", 20 * time.Minute, slowFollower},
-		{"corruption", "a flipped bit in an old, a middle and the open segment of a leader and of a follower, a leader's disk that hangs: nothing wrong is delivered, others take over, the record is repaired", 20 * time.Minute, corruption},
-		{"diskfull", "a node's disk runs short, then full, then all run short: leaders move, nothing is lost, publishers wait, all recovers", 10 * time.Minute, diskfull},
+		{"corruption", "a flipped bit in an old, a middle and the open segment of a leader and of a follower: nothing wrong is delivered, the record is repaired", 20 * time.Minute, corruption},
+		{"diskfull", "a node's disk runs short, then full, then all run short: leaders move, nothing is lost, publishers wait, all recovers (needs root)", 10 * time.Minute, diskfull},
 		{"declare", "1,000,000 queues declared and deleted: memory, disk and open files stay (-n: hundreds of thousands)", 2 * time.Hour, churnDefinitions},
 		{"garbage", "random bytes, mutated frames and wrong fields against a live node", 5 * time.Minute, garbage},
 		{"connections", "10,000 idle clients with and without TLS: memory for each, all back at once; 1,000 clients that never log in", 10 * time.Minute, connections},
@@ -62,6 +67,7 @@ func proofs() []proof {
 type run struct {
 	short  bool     // the -short flag: run a reduced version, as `make test-full` does
 	times  int      // the -n flag; 0 selects the default
+	skip   bool     // a proof that cannot run here is skipped, and does not fail
 	keep   bool     // keep the directories of failed clusters
 	phases []string // the -phase flags
 	out    io.Writer
@@ -82,6 +88,7 @@ func (r *run) size(full, short, unit int) int {
 }
 
 func main() {
+	chaos.RunIfChild()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := command(ctx, os.Args[1:], os.Stdout); err != nil {
@@ -122,33 +129,56 @@ func command(ctx context.Context, args []string, out io.Writer) error {
 		for _, p := range proofs() {
 			r.printf("%-12s %s", p.name, p.what)
 		}
+		r.printf("%-12s %s", "all", "every proof except tutorial and bench, skipping those that cannot run here")
 		return nil
 	}
 	for _, name := range names {
-		if err := one(ctx, name, r); err != nil {
+		var err error
+		switch i := slices.IndexFunc(proofs(), func(p proof) bool { return p.name == name }); {
+		case name == "all":
+			err = runAll(ctx, proofs(), r)
+		case i < 0:
+			err = fmt.Errorf("no proof is named %q; without a name they are listed", name)
+		default:
+			err = one(ctx, proofs()[i], r)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func one(ctx context.Context, name string, r *run) error {
-	for _, p := range proofs() {
-		if p.name != name {
-			continue
+// runAll runs the proofs, even after one has failed. It leaves out tutorial, which the compatibility tests cover, and bench, which needs
+// an idle machine.
+func runAll(ctx context.Context, all []proof, r *run) error {
+	r.skip = true
+	var failed []string
+	for _, p := range all {
+		if p.name != "tutorial" && p.name != "bench" && ctx.Err() == nil && one(ctx, p, r) != nil {
+			failed = append(failed, p.name)
 		}
-		limit := p.limit * time.Duration(max(1, (r.times+9)/10))
-		ctx, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
-		begin := time.Now()
-		err := p.run(ctx, r)
-		r.printf("took %.0f s", time.Since(begin).Seconds())
-		if err != nil {
-			r.printf("proof %s: FAIL %s", name, strings.ReplaceAll(err.Error(), "\n", "\n    "))
-			return errFailed
-		}
-		r.printf("proof %s: ok", name)
-		return nil
 	}
-	return fmt.Errorf("no proof is named %q; without a name they are listed", name)
+	if len(failed) > 0 {
+		return fmt.Errorf("failed proofs: %s", strings.Join(failed, ", "))
+	}
+	return ctx.Err()
+}
+
+func one(ctx context.Context, p proof, r *run) error {
+	ctx, cancel := context.WithTimeout(ctx, p.limit*time.Duration(max(1, (r.times+9)/10)))
+	defer cancel()
+	begin := time.Now()
+	err := p.run(ctx, r)
+	r.printf("took %.0f s", time.Since(begin).Seconds())
+	switch {
+	case err == nil:
+		r.printf("proof %s: ok", p.name)
+	case r.skip && errors.Is(err, testbed.ErrUnsupported):
+		r.printf("proof %s: SKIP %v", p.name, err)
+	default:
+		r.printf("proof %s: FAIL %s", p.name, strings.ReplaceAll(err.Error(), "\n", "\n    "))
+		return errFailed
+	}
+	return nil
 }

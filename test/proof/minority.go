@@ -8,9 +8,9 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/internal/wait"
-	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
 const (
@@ -22,24 +22,18 @@ const (
 // minority kills two of three nodes. The surviving node must send no confirms, reject metadata writes with a clear error, and keep its
 // consumers. It must resume service when the other nodes return.
 func minority(ctx context.Context, r *run) error {
-	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
-		last := w.Nodes[0]
-		m := &minorityRun{run: r, w: w, last: last, ledger: traffic.NewLedger(), queues: []string{"led-here", "led-elsewhere"}}
-		for i, q := range m.queues {
-			if err := declare(ctx, w.Nodes[i], q); err != nil {
+	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) (err error) {
+		m := &minorityRun{run: r, w: w, last: w.Nodes[0]}
+		defer m.finish(&err)
+		for i, queue := range []string{"led-here", "led-elsewhere"} {
+			f, err := m.open(ctx, w.Nodes[i], []string{m.last.AMQP}, 0, workload.FlowConfig{Queue: queue, Rate: 100, Window: 500, Size: 128})
+			if err != nil {
 				return err
 			}
+			f.Consume(ctx, 0)
 		}
-		var parts []func(context.Context) error
-		for _, q := range m.queues {
-			parts = append(parts,
-				traffic.NewPublisher(traffic.Publisher{Ledger: m.ledger, Addrs: []string{last.AMQP}, Queue: q, Rate: 100, Window: 500, Size: 128}).Run,
-				traffic.NewConsumer(traffic.Consumer{Ledger: m.ledger, Addrs: []string{last.AMQP}, Queue: q, Prefetch: 10}).Run)
-		}
-		b := inBackground(ctx, parts...)
-		defer b.stop()
 		if err := m.alone(ctx); err != nil {
-			return errors.Join(err, m.ledger.Broken())
+			return err
 		}
 		return m.together(ctx)
 	})
@@ -47,64 +41,40 @@ func minority(ctx context.Context, r *run) error {
 
 type minorityRun struct {
 	*run
-	w      *cluster.Warren
-	last   *cluster.Node
-	ledger *traffic.Ledger
-	queues []string
+	w    *cluster.Warren
+	last *cluster.Node
+	flows
 }
 
 // alone kills the other nodes and checks the survivor.
 func (m *minorityRun) alone(ctx context.Context) error {
-	if err := m.ledger.MoreConfirmed(ctx, 200); err != nil {
+	if err := m.awaitConfirms(ctx, drainLimit); err != nil {
 		return err
 	}
-	idle, err := traffic.Dial(ctx, m.last.AMQP)
+	idle, _, err := workload.OpenChannel(ctx, m.last.AMQP, time.Second)
 	if err != nil {
 		return err
 	}
 	defer idle.Drop()
-	closed := idle.NotifyClose(make(chan *amqp.Error, 1))
-	for _, n := range m.w.Nodes[1:] {
-		if err := n.Kill(); err != nil {
-			return err
-		}
+	if err := errors.Join(m.w.Nodes[1].Kill(), m.w.Nodes[2].Kill()); err != nil {
+		return err
 	}
 	begin := time.Now()
-	m.ledger.DrawLine()
-	before := m.ledger.Count()
-	if err := m.metadataIsRefused(ctx); err != nil {
+	sent := []int{m.flows[0].Count().Sent, m.flows[1].Count().Sent}
+	if err := errors.Join(m.metadataIsRefused(ctx), wait.Sleep(ctx, silence-time.Since(begin))); err != nil {
 		return err
 	}
-	err = limited(ctx, silence-time.Since(begin), func(ctx context.Context) error {
-		if m.ledger.Await(ctx, "a confirm", func(c traffic.Count) bool { return c.Beyond > 0 }) == nil {
-			return errors.New("a publish was confirmed without a majority")
+	for i, f := range m.flows {
+		n := f.Count()
+		m.printf("alone for %.1f s: sent %d to %s", time.Since(begin).Seconds(), n.Sent-sent[i], f.Queue)
+		if n.NewestConfirmed > sent[i] {
+			return fmt.Errorf("a publish to %s was confirmed without a majority", f.Queue)
 		}
-		return nil
-	})
-	if err != nil {
-		return err
 	}
-	after := m.ledger.Count()
-	m.printf("alone for %.1f s: sent %d, confirmed %d, refused %d", time.Since(begin).Seconds(),
-		after.Sent-before.Sent, after.Beyond, after.Refused-before.Refused)
-	if after.Beyond > 0 {
-		return fmt.Errorf("%d publishes were confirmed without a majority", after.Beyond)
+	if idle.IsClosed() {
+		return errors.New("an idle connection to the last node was closed")
 	}
-	select {
-	case e := <-closed:
-		return fmt.Errorf("a connection to the last node was closed: %w", e)
-	default:
-	}
-	return checkConnected(before, after)
-}
-
-// checkConnected compares two snapshots of the counters. It returns an error if a client was disconnected or canceled in between.
-func checkConnected(before, after traffic.Count) error {
-	if after.Cancelled > before.Cancelled || after.Unknown > before.Unknown || after.Connected > before.Connected {
-		return fmt.Errorf("clients of the last node were disconnected: %d consumers cancelled, %d reconnected, %d publishes cut off",
-			after.Cancelled-before.Cancelled, after.Connected-before.Connected, after.Unknown-before.Unknown)
-	}
-	return nil
+	return m.checkConnected()
 }
 
 // metadataIsRefused attempts every kind of metadata write, each on its own connection. It also attempts one metadata read.
@@ -125,10 +95,10 @@ func (m *minorityRun) metadataIsRefused(ctx context.Context) error {
 			return ch.ExchangeDeclare("minority", "fanout", true, false, false, false, nil)
 		}},
 		{"queue.bind", func(ch *amqp.Channel) error {
-			return ch.QueueBind(m.queues[0], "k", "amq.direct", false, nil)
+			return ch.QueueBind(m.flows[0].Queue, "k", "amq.direct", false, nil)
 		}},
 		{"queue.delete", func(ch *amqp.Channel) error {
-			_, err := ch.QueueDelete(m.queues[1], false, false, false)
+			_, err := ch.QueueDelete(m.flows[1].Queue, false, false, false)
 			return err
 		}},
 	}
@@ -165,30 +135,19 @@ func (m *minorityRun) refused(ctx context.Context, name string, write func(*amqp
 
 // together restarts the other nodes. Traffic must resume on the same connections.
 func (m *minorityRun) together(ctx context.Context) error {
-	before := m.ledger.Count()
 	begin := time.Now()
-	for _, n := range m.w.Nodes[1:] {
-		if err := n.Start(); err != nil {
-			return err
-		}
-	}
-	err := limited(ctx, recoveryLimit, func(ctx context.Context) error {
-		if err := m.ledger.MoreConfirmed(ctx, 1000+200); err != nil { // 500 pending messages from each of the 2 publishers, plus 200 new messages
-			return err
-		}
-		m.printf("the others back: %.1f s until all that had waited was confirmed", time.Since(begin).Seconds())
-		if err := declare(ctx, m.last, "minority"); err != nil {
-			return err
-		}
-		return m.ledger.AllDelivered(ctx)
-	})
-	if err != nil {
-		return errors.Join(fmt.Errorf("after the others returned: %w", err), m.ledger.Broken())
-	}
-	c := m.ledger.Count()
-	if err := checkConnected(before, c); err != nil {
+	if err := errors.Join(m.w.Nodes[1].Start(), m.w.Nodes[2].Start()); err != nil {
 		return err
 	}
-	m.printf("sent %d, confirmed %d, delivered %d, missing %d, again with the flag %d", c.Sent, c.Confirmed, c.Delivered, c.Missing, c.Redelivered)
-	return errors.Join(m.ledger.Settled(), limited(ctx, healthyLimit, m.w.AwaitWhole))
+	err := limited(ctx, recoveryLimit, func(ctx context.Context) error {
+		if err := m.awaitConfirms(ctx, recoveryLimit); err != nil {
+			return err
+		}
+		m.printf("the others back: %.1f s until new messages were confirmed", time.Since(begin).Seconds())
+		return errors.Join(declare(ctx, m.last, "minority"), m.drain(ctx, m.run, m.w))
+	})
+	if err != nil {
+		return fmt.Errorf("after the others returned: %w", err)
+	}
+	return errors.Join(m.checkConnected(), limited(ctx, healthyLimit, m.w.AwaitWhole))
 }

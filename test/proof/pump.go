@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/internal/wait"
 )
@@ -40,7 +41,7 @@ type pump struct {
 
 // fill publishes count messages through a node and waits for their confirms.
 func (p *pump) fill(ctx context.Context, n *cluster.Node, count int) error {
-	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
+	c, ch, err := workload.OpenChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
 		return err
 	}
@@ -93,7 +94,7 @@ func (p *pump) fill(ctx context.Context, n *cluster.Node, count int) error {
 
 // drain consumes count messages through a node and acknowledges them.
 func (p *pump) drain(ctx context.Context, n *cluster.Node, count int) error {
-	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
+	c, ch, err := workload.OpenChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
 		return err
 	}

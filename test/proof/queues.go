@@ -12,9 +12,9 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/internal/wait"
-	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
 const (
@@ -55,7 +55,7 @@ type fleet struct {
 	seen  []atomic.Uint64                        // round number of the last delivered message, by queue
 	route func(queue int) (exchange, key string) // where to publish; nil selects the default exchange
 	round uint64
-	conns []*traffic.Conn // the consumers' connections
+	conns []*workload.Conn // the consumers' connections
 	reads sync.WaitGroup
 }
 
@@ -103,26 +103,23 @@ func (f *fleet) spread(ctx context.Context, addrs []string, conns int, do func(c
 
 // consume starts one consumer on every queue. It waits for the nodes at addrs to accept connections.
 func (f *fleet) consume(ctx context.Context, addrs []string) error {
-	conns := make([]*traffic.Conn, fleetSize)
+	conns := make([]*workload.Conn, fleetSize)
 	err := wait.Parallel(fleetSize, func(i int) error {
+		var ch *amqp.Channel
 		err := wait.Poll(ctx, 100*time.Millisecond, func() (err error) {
-			conns[i], err = traffic.DialPatient(ctx, addrs[i%len(addrs)], fleetHeartbeat)
+			conns[i], ch, err = workload.OpenChannel(ctx, addrs[i%len(addrs)], fleetHeartbeat)
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		return f.consumeOn(conns[i], i*len(f.names)/fleetSize, (i+1)*len(f.names)/fleetSize)
+		return f.consumeOn(ch, i*len(f.names)/fleetSize, (i+1)*len(f.names)/fleetSize)
 	})
-	f.conns = slices.DeleteFunc(conns, func(c *traffic.Conn) bool { return c == nil })
+	f.conns = slices.DeleteFunc(conns, func(c *workload.Conn) bool { return c == nil })
 	return err
 }
 
-func (f *fleet) consumeOn(c *traffic.Conn, from, to int) error {
-	ch, err := c.Channel()
-	if err != nil {
-		return fmt.Errorf("open a channel: %w", err)
-	}
+func (f *fleet) consumeOn(ch *amqp.Channel, from, to int) error {
 	for i := from; i < to; i++ {
 		deliveries, err := ch.Consume(f.names[i], "", false, false, false, false, nil)
 		if err != nil {

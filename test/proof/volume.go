@@ -7,13 +7,18 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"time"
 
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
 )
+
+// dedup fills a deduplicating queue. The publishers resend unconfirmed messages through other nodes, and some confirmed messages too.
+func dedup(ctx context.Context, r *run) error {
+	v := workload.Volume{Messages: r.size(100_000, 10_000, 100_000), Clients: 120, Duration: r.killTime()}
+	return runVolume(ctx, r, "dedup", v, "dedup")
+}
 
 // messageGroups processes a backlog while consumers join and leave. The backlog has many group keys, with 10 messages per key.
 func messageGroups(ctx context.Context, r *run) error {
@@ -36,26 +41,26 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 		rec := history.NewRecorder(&recorded)
 		clients := workload.New(rec, w.Addrs(), []string{name}, rand.Uint64())
 		clients.Volume = v
-		clients.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			host, _, _ := net.SplitHostPort(addr) // the workload appends a port to host names that already have one, so strip the appended port
-			return new(net.Dialer).DialContext(ctx, network, host)
-		}
 		if err := declareApart(ctx, w, clients, queues); err != nil {
 			return err
 		}
 		working := inBackground(ctx, func(ctx context.Context) error { clients.Run(ctx); return nil })
 		stalled := killLeaders(ctx, r, w, queues, func() int {
-			left, err := ready(ctx, w.Nodes[0], queues[0])
-			if err != nil {
+			switch depth, err := ready(ctx, w.Nodes[0], queues[0]); {
+			case err != nil:
 				return 0
+			case name == "dedup": // this workload builds up its backlog, and the others consume theirs
+				return depth
+			default:
+				return v.Messages - depth
 			}
-			return v.Messages - left
 		}, v.Messages)
-		final := history.Event{Type: history.Checkpoint, Since: rec.Now(), Final: true}
 		// Rebalance now, without waiting for the restarted nodes' backoff to end. A later leader change could cause a redelivery.
 		stalled = errors.Join(stalled, w.Nodes[0].Rebalance(ctx), limited(ctx, stallLimit, w.AwaitHome))
 		clients.Drain()
-		for len(rec.Overdue(final)) > 0 && rec.Now() < final.Since+drainLimit && ctx.Err() == nil {
+		final := history.Event{Type: history.Checkpoint, Since: rec.Now(), Final: true}
+		deadline := final.Since + drainLimit*time.Duration(max(1, r.times))
+		for (rec.Undelivered() > 0 || len(rec.Overdue(final)) > 0) && rec.Now() < deadline && ctx.Err() == nil {
 			time.Sleep(time.Second)
 		}
 		// If an ack was lost, give the clients time to acknowledge the redelivered message. The history check for message groups excuses a
@@ -105,8 +110,5 @@ func checkHistory(r *run, workloadName string, recorded io.Reader) error {
 	if n := len(acknowledged); workloadName == "groups" && n < report.Confirmed {
 		err = errors.Join(err, fmt.Errorf("only %d messages were acknowledged", n))
 	}
-	for _, v := range report.Violations[:min(5, len(report.Violations))] {
-		err = errors.Join(err, fmt.Errorf("%s at %.3f s: %s", v.Kind, v.At.Seconds(), v.Detail))
-	}
-	return err
+	return errors.Join(err, report.Err())
 }

@@ -43,7 +43,7 @@ func run() (passed bool, err error) {
 		cfg.Faults = strings.Split(list, ",")
 		return nil
 	})
-	flag.Func("workloads", "comma-separated `names` of the workloads to run (default: all of "+strings.Join(workload.Names(), ", ")+")", func(list string) error {
+	flag.Func("workloads", "comma-separated `names` of the workloads to run: "+workload.Failover+", or any of the default "+strings.Join(workload.Names(), ", "), func(list string) error {
 		cfg.Workloads = strings.Split(list, ",")
 		return nil
 	})

@@ -16,6 +16,10 @@ const (
 	Stuck             Kind = "stuck"
 	Reordered         Kind = "reordered"
 	Duplicate         Kind = "unflagged-duplicate"
+	AckIgnored        Kind = "redelivered-after-ack"
+	Canceled          Kind = "consumer-canceled"
+	SlowRecovery      Kind = "slow-recovery"
+	UncleanStart      Kind = "unclean-start"
 	Repeated          Kind = "qos2-duplicate"
 	SessionLost       Kind = "session-lost"
 	StaleRetained     Kind = "stale-retained"
@@ -74,7 +78,7 @@ func Check(events []Event) []Violation {
 		checkExactlyOnce(events, final), checkSessionOrder(events, final), checkSessions(events), checkRetained(events, final),
 		checkStoredOnce(events), checkTransactions(events, final), checkKeyOrder(events, final), checkKeyOwners(events, final),
 		checkSchedules(events, final), checkBrowsers(events, final), checkPauses(events, final), checkRates(events, final), checkCapacities(events, final),
-		checkStreamWorkload(events, final),
+		checkStreamWorkload(events, final), checkFlows(events, final), checkRecoveryTimes(events),
 		checkSeams(events), checkSeamCoverage(events), checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events),
 	)
 	slices.SortFunc(found, func(a, b Violation) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Detail, b.Detail)) })
@@ -158,13 +162,15 @@ func checkDigests(events []Event) (found []Violation) {
 	return found
 }
 
-// checkCampaign reports unexplained node exits and unfinished campaigns.
+// checkCampaign reports unexplained node exits, unexplained corruption and unfinished campaigns.
 func checkCampaign(events []Event) (found []Violation) {
 	var last Event
 	for _, last = range events {
 		switch {
 		case last.Type == Exit && !last.Explained:
 			found = append(found, violation(Crashed, last, "n%d: %s", last.Node, last.Detail))
+		case last.Type == CorruptionReported:
+			found = append(found, violation(UncleanStart, last, "n%d: %s", last.Node, last.Detail))
 		case last.Type == Aborted:
 			found = append(found, violation(Incomplete, last, "%s", last.Detail))
 		}

@@ -48,6 +48,9 @@ func TestCheck(t *testing.T) {
 	stream := events{declare("a", Rules{Stream: "s"}), declare("b", Rules{Stream: "s"}), publish(1, 1, "a", "b"), publish(1, 2, "a", "b")}
 	singleActive := with(three, declare("q", Rules{SingleActive: true}), Event{At: at(0.5), Type: Recovered})
 	queueLost := Event{At: at(20), Type: QueueLost, Queue: "q", Node: 1}
+	flow := declare("q", Rules{Flow: true, Measured: true})
+	limited := events{flow, {At: at(0.5), Type: Fault, Limit: 2 * time.Second}, {At: at(1.5), Type: Heal}}
+	late := events{flow, publish(1, 1, "q"), deliver(1, 1, 1), publish(20, 2, "q"), publish(20, 3, "q"), confirm(20, 2), deliver(21, 3, 1), flagged(deliver(22, 2, 1))}
 	untimed := events{{Type: Start, Untimed: true}}
 	alternating := with(singleActive, deliver(2, 1, 1), deliver(3, 2, 2), deliver(4, 3, 1))
 	digests := func(final bool, index, hash uint64) Event {
@@ -132,6 +135,19 @@ func TestCheck(t *testing.T) {
 		{"untimed: active consumers alternate during a stall", with(untimed, with(alternating, declare("idle", Rules{Measured: true}))...), ""},
 		{"untimed: a transient queue is lost without a fault", with(untimed, queueLost), ""},
 
+		{"a flow repeats a message on a new connection", with(one, flow, deliver(2, 1, 1), flagged(deliver(3, 1, 2))), ""},
+		{"a flow repeats a message without the flag", with(one, flow, flagged(deliver(2, 1, 1)), deliver(3, 1, 2)), Duplicate},
+		{"a flow repeats an acknowledged message", with(one, flow, deliver(2, 1, 1), flagged(deliver(3, 1, 1))), AckIgnored},
+		{"a flow is out of order across connections", with(three, flow, deliver(2, 2, 1), deliver(3, 1, 2)), Reordered},
+		{"a flow's delivery was lost with a connection", with(three, flow, deliver(2, 2, 2), flagged(deliver(3, 1, 2))), ""},
+		{"a flow is out of order long after connecting", late, Reordered},
+		{"untimed: a flow's delivery may have been lost long ago", with(untimed, late...), ""},
+		{"a flow's consumer is canceled", events{flow, {Type: ConsumerCanceled, Queue: "q"}}, Canceled},
+		{"a flow recovers in time", with(limited, Event{At: at(2), Type: Confirm, Client: "q"}, Event{At: at(3), Type: Recovered}), ""},
+		{"a flow has a long gap", with(limited, Event{At: at(2.8), Type: Confirm, Client: "q"}, Event{At: at(3), Type: Recovered}), SlowRecovery},
+		{"a node returns too slowly", with(limited[1:], Event{At: at(40), Type: Recovered}), SlowRecovery},
+
+		{"corruption after a kill", events{{Type: CorruptionReported, Node: 1}}, UncleanStart},
 		{"an exit that a fault explains", events{{Type: Exit, Node: 1, Explained: true}}, ""},
 		{"an exit without a reason", events{{Type: Exit, Node: 1}}, Crashed},
 		{"an aborted campaign", events{{Type: Aborted}}, Incomplete},

@@ -56,7 +56,7 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 				resumedAt[node] = min(at, e.At)
 			}
 		}
-		if r := l.rules[e.Queue]; e.Type != Deliver || r.DeadLetters || r.AtLeastOnce || r.ExactlyOnce {
+		if r := l.rules[e.Queue]; e.Type != Deliver || r.DeadLetters || r.AtLeastOnce || r.ExactlyOnce || r.Flow {
 			continue
 		}
 		s, m := copies[e.copy()], l.messages[e.message()]

@@ -28,6 +28,8 @@ const (
 	Corrupt Type = "corrupt"
 	// QueueLost means that the broker ended the subscription to a transient Queue on Node.
 	QueueLost Type = "queue-lost"
+	// ConsumerCanceled means that Node canceled the consumer of a Queue with Rules.Flow.
+	ConsumerCanceled Type = "consumer-canceled"
 	// Metadata records an Operation sent through Node. Event.Since is the operation's start time.
 	Metadata Type = "metadata"
 	// Depth is the Count of messages left in Queue after the final drain.
@@ -84,6 +86,8 @@ const (
 	Recovered Type = "recovered"
 	// Exit means that Node's process exited without being killed by the injector.
 	Exit Type = "exit"
+	// CorruptionReported means that Node reported corrupt data, although the only faults were kills. Detail is the report.
+	CorruptionReported Type = "corruption-reported"
 	// Digests records the state checksum of every replica on every node. The checksums are in Event.Replicas.
 	Digests Type = "digests"
 	// Aborted means that the campaign could not continue, for the reason in Detail.
@@ -115,6 +119,7 @@ type Event struct {
 	Due     time.Duration `json:"due,omitempty"`    // Publish, Reschedule: the scheduled time
 	Serial  bool          `json:"serial,omitempty"` // Deliver: the subscription's prefetch count is 1
 	Outcome Outcome       `json:"outcome,omitempty"`
+	Limit   time.Duration `json:"limit,omitempty"` // Fault: the longest allowed gap between the confirms of a flow
 
 	Name      string `json:"name,omitempty"`
 	Detail    string `json:"detail,omitempty"`
@@ -148,6 +153,8 @@ type Event struct {
 type Rules struct {
 	// Ordered queues have one consumer at a time. That consumer gets each publisher's messages in order.
 	Ordered bool `json:"ordered,omitempty"`
+	// Flow queues have one publisher and one consumer, which both fail over. The consumer acknowledges each message on arrival.
+	Flow bool `json:"flow,omitempty"`
 	// Deferred queues are not consumed until the final drain.
 	Deferred bool `json:"deferred,omitempty"`
 	// DeadLetters marks a dead-letter target. Dead-lettering is at-least-once, so duplicates may lack the redelivered flag.

@@ -53,6 +53,13 @@ func (r *Recorder) Delivered(client string, seq int, queue string) bool {
 	return r.ledger.delivered[copyID{messageID{client, seq}, queue}]
 }
 
+// Undelivered returns the number of deliveries that confirmed messages still need.
+func (r *Recorder) Undelivered() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.ledger.owed)
+}
+
 // Flush writes the buffered events. It returns the first write error so far.
 func (r *Recorder) Flush() error {
 	r.mu.Lock()

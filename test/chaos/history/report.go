@@ -1,6 +1,7 @@
 package history
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"text/tabwriter"
@@ -44,6 +45,17 @@ func Judge(events []Event) *Report {
 	}
 	r.Faults, r.Published, r.Confirmed, r.Delivered, r.Operations = counts[Fault], counts[Publish], counts[Confirm], counts[Deliver], counts[Metadata]
 	return r
+}
+
+// Err returns the first few violations as an error, or nil if there are none.
+func (r *Report) Err() (err error) {
+	for _, v := range r.Violations[:min(shownPerKind, len(r.Violations))] {
+		err = errors.Join(err, fmt.Errorf("%s at %s: %s", v.Kind, seconds(v.At), v.Detail))
+	}
+	if more := len(r.Violations) - shownPerKind; more > 0 {
+		err = errors.Join(err, fmt.Errorf("and %d more violations", more))
+	}
+	return err
 }
 
 // String formats the report for a terminal.

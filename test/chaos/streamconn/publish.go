@@ -81,7 +81,11 @@ func (c *Conn) QuerySequence(reference, stream string) (uint64, error) {
 
 // CreateSuperStream creates an exchange and its partitions. Each partition's binding key is its name.
 func (c *Conn) CreateSuperStream(name string, partitions []string, arguments sc.Map) error {
-	_, _, err := c.call(sc.CreateSuperStream, name, partitions, partitions, arguments)
+	const alreadyExists = 5
+	code, _, err := c.call(sc.CreateSuperStream, name, partitions, partitions, arguments)
+	if code == alreadyExists { // an earlier attempt timed out, but succeeded
+		return nil
+	}
 	return err
 }
 

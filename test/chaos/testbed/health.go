@@ -1,10 +1,14 @@
 package testbed
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"regexp"
 	"slices"
 	"time"
 
@@ -32,26 +36,41 @@ func (n *Node) Status(ctx context.Context) (cluster.Status, error) {
 }
 
 // Ready returns nil if the readiness probe succeeds.
-func (n *Node) Ready(ctx context.Context) error { return n.get(ctx, metricsPort, "/healthz/ready") }
+func (n *Node) Ready(ctx context.Context) error {
+	_, err := n.get(ctx, metricsPort, "/healthz/ready")
+	return err
+}
 
-func (n *Node) get(ctx context.Context, port, path string) error {
+var (
+	corruptionLine   = regexp.MustCompile(`(?m)^.*(damaged|corrupt|reopening replica after recovery or reset).*`)
+	corruptionMetric = regexp.MustCompile(`(?m)^warren_(log_damages_total|replicas_rebuilt_total|replicas_damaged)(\{.*\})? [1-9].*`)
+)
+
+// CorruptionReport returns a log line or a metric with which the node has reported corrupt data, or "" if there is none.
+func (n *Node) CorruptionReport(ctx context.Context) (string, error) {
+	log, logErr := os.ReadFile(n.log)
+	metrics, err := n.get(ctx, metricsPort, "/metrics")
+	return cmp.Or(string(corruptionLine.Find(log)), string(corruptionMetric.Find(metrics))), errors.Join(logErr, err)
+}
+
+func (n *Node) get(ctx context.Context, port, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestLimit)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://guest:guest@"+nodeIP(n.ID)+":"+port+path, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	req.Close = true
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 300))
+	body, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("n%d answers %s with %s: %s", n.ID, path, resp.Status, body)
+		err = fmt.Errorf("n%d answers %s with %s: %.300s", n.ID, path, resp.Status, body)
 	}
-	return err
+	return body, err
 }
 
 // Healthy returns nil if the cluster can tolerate another fault. All nodes must be ready and able to reach each other. Every group must
@@ -75,7 +94,7 @@ func (t *Testbed) Healthy(ctx context.Context) error {
 		}
 	}
 	for _, n := range t.Nodes {
-		if err := n.get(ctx, managementPort, "/api/health/checks/node-is-quorum-critical"); err != nil {
+		if _, err := n.get(ctx, managementPort, "/api/health/checks/node-is-quorum-critical"); err != nil {
 			return err
 		}
 	}

@@ -45,7 +45,11 @@ func (s socket) Close() error {
 func (c *Clients) dialSocket(ctx context.Context, node int, port string) (net.Conn, error) {
 	dialing, cancel := context.WithTimeout(ctx, handshakeLimit)
 	defer cancel()
-	conn, err := c.Dial(dialing, "tcp", net.JoinHostPort(c.hosts[node-1], port))
+	addr := c.hosts[node-1]
+	if _, _, err := net.SplitHostPort(addr); err != nil {
+		addr = net.JoinHostPort(addr, port)
+	}
+	conn, err := c.Dial(dialing, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNotSent, err)
 	}
@@ -64,6 +68,10 @@ func (c *Clients) dial(ctx context.Context, node int) (*session, error) {
 // dialVHost is like dial, but uses vhost as both the virtual host and the user name. An empty vhost selects virtual host "/" and user
 // guest.
 func (c *Clients) dialVHost(ctx context.Context, node int, vhost string) (*session, error) {
+	return c.open(ctx, node, vhost, heartbeat)
+}
+
+func (c *Clients) open(ctx context.Context, node int, vhost string, heartbeat time.Duration) (*session, error) {
 	socket, err := c.dialSocket(ctx, node, amqpPort)
 	if err != nil {
 		return nil, err

@@ -25,6 +25,9 @@ const (
 // deduplication returns a workload that resends messages to a deduplicating queue and a deduplicating exchange. The exchange routes to two
 // plain queues.
 func (c *Clients) deduplication() feature {
+	if c.Volume.Messages > 0 {
+		return c.deduplicationVolume()
+	}
 	window := func() amqp.Table {
 		return amqp.Table{"x-cache-ttl": dedupTTL.Milliseconds(), "x-cache-size": dedupSize}
 	}
@@ -51,6 +54,18 @@ func (c *Clients) deduplication() feature {
 	}
 }
 
+// deduplicationVolume fills a deduplicating queue whose window holds all IDs, so that even the oldest message may be resent.
+func (c *Clients) deduplicationVolume() feature {
+	args := amqp.Table{"x-message-deduplication": true, "x-cache-size": c.Volume.Messages, "x-cache-ttl": time.Hour.Milliseconds()}
+	f := feature{queues: []queue{{name: "dedup", home: 1, args: args, readers: on(history.Rules{Ordered: true, Deferred: true}, 1)}}}
+	for i := range c.Volume.Clients {
+		name := fmt.Sprint("dedup-", i)
+		r := &resender{Clients: c, name: name, key: "dedup", destinations: []string{"dedup"}, share: (c.Volume.Messages + i) / c.Volume.Clients}
+		f.clients = append(f.clients, r.run)
+	}
+	return f
+}
+
 // declareExchange declares a durable exchange, and binds queues to it with an empty key.
 func (c *Clients) declareExchange(ctx context.Context, name, kind string, args amqp.Table, queues ...string) error {
 	return c.request(ctx, 1, func(ch *amqp.Channel) error {
@@ -72,6 +87,7 @@ type resender struct {
 	*Clients
 	name, exchange, key string
 	destinations        []string
+	share               int // its number of messages in a Volume, or 0
 
 	connections []*publisher // indexed by node number minus 1
 	attempts    int64
@@ -82,7 +98,11 @@ func (r *resender) run(ctx context.Context) {
 		r.connections = append(r.connections, &publisher{Clients: r.Clients, node: node})
 	}
 	rng := rand.New(rand.NewPCG(r.seed, uint64(len(r.name))))
-	for seq, node := 1, 1; r.pace(ctx, slowPeriod); seq++ {
+	period, reach := slowPeriod, resendHistory
+	if r.share > 0 {
+		rng, period, reach = r.random(r.name), r.Volume.perMessage(), r.share
+	}
+	for seq, node := 1, 1; (r.share == 0 || seq <= r.share) && r.pace(ctx, period); seq++ {
 		r.rec.Record(history.Event{Type: history.Publish, Client: r.name, Seq: seq, Node: node, Queues: r.destinations})
 		if rng.IntN(4) == 0 { // sometimes send through a second node too, so that two copies race
 			r.send(ctx, r.after(node, 1), seq)
@@ -94,7 +114,7 @@ func (r *resender) run(ctx context.Context) {
 		}
 		r.rec.Record(history.Event{Type: history.Confirm, Client: r.name, Seq: seq})
 		if node = r.after(node, rng.IntN(2)); rng.IntN(3) == 0 {
-			r.send(ctx, node, seq-rng.IntN(min(seq, resendHistory)))
+			r.send(ctx, node, seq-rng.IntN(min(seq, reach)))
 		}
 	}
 }
@@ -107,7 +127,7 @@ func (r *resender) send(ctx context.Context, node, seq int) *amqp.DeferredConfir
 	}
 	r.attempts++
 	m := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body(r.name, seq), Headers: amqp.Table{attemptHeader: r.attempts}}
-	if id := fmt.Sprint(seq); seq%2 == 0 {
+	if id := fmt.Sprint(r.name, "-", seq); seq%2 == 0 {
 		m.MessageId = id
 	} else {
 		m.Headers["x-deduplication-header"] = id

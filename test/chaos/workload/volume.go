@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Volume gives the "groups" and "transactions" workloads a large backlog and many clients. With the zero value, a few clients process
-// messages at a low, steady rate.
+// Volume gives the "dedup", "groups" and "transactions" workloads many messages and many clients. With the zero value, a few clients
+// process messages at a low, steady rate.
 type Volume struct {
 	Messages, Clients int
 	Duration          time.Duration // period over which the clients spread their work

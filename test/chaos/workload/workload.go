@@ -1,6 +1,8 @@
 // Package workload runs the AMQP 0-9-1, AMQP 1.0, STOMP, MQTT and stream clients of a chaos campaign. It records their observations but does
-// not check them. Each long-lived AMQP client stays on one node, so that its connection is used before, during and after a fault. MQTT
-// clients, STOMP consumers, AMQP 1.0 consumers and some stream clients move between nodes.
+// not check them. Most long-lived AMQP clients stay on one node, so that their connections are used before, during and after a fault.
+// Flows, MQTT clients, STOMP consumers, AMQP 1.0 consumers and some stream clients move between nodes.
+//
+// Tests that inject their own faults use Flow, which also has its history checked.
 package workload
 
 import (
@@ -33,7 +35,10 @@ const Seams = "seams"
 // Metadata is a subset of the AMQP workload. It only declares and deletes queues and exchanges.
 const Metadata = "metadata"
 
-// Names lists all workloads.
+// Failover is the workload that measures recovery times. Its message rate is high, so it runs only if it is chosen by name.
+const Failover = "failover"
+
+// Names lists the workloads that a campaign runs by default.
 func Names() []string {
 	return append([]string{AMQP, AMQP10, STOMP, MQTT, Streams, Seams}, Features()...)
 }
@@ -76,7 +81,8 @@ type Clients struct {
 	stopping      chan struct{} // closed when the final drain starts; clients then begin no new work
 }
 
-// New returns the clients for the named workloads. hosts lists the nodes' addresses, starting with node 1.
+// New returns the clients for the named workloads. hosts lists the nodes' addresses, starting with node 1. If the workloads use only
+// AMQP, an address may include a port.
 func New(rec *history.Recorder, hosts, workloads []string, seed uint64) *Clients {
 	return &Clients{
 		Dial: new(net.Dialer).DialContext, Lateness: defaultLateness, StreamSizes: StreamSizes{File: 1 << 20, Large: 32 << 10},
@@ -99,6 +105,10 @@ func (c *Clients) Declare(ctx context.Context) error {
 			selected := f.build(c)
 			c.features, c.queues = append(c.features, selected), append(c.queues, selected.queues...)
 		}
+	}
+	if c.uses(Failover) {
+		flows := c.failover()
+		c.features, c.queues = append(c.features, flows), append(c.queues, flows.queues...)
 	}
 	if c.uses(Streams) {
 		streams := c.streamFeature()
