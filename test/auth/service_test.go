@@ -1,5 +1,5 @@
-// Package auth tests nodes against external authentication backends: an HTTP service, an LDAP directory and an OAuth
-// 2.0 identity provider.
+//go:build long
+
 package auth
 
 import (

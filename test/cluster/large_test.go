@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -12,14 +14,11 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-var largeMiB = flag.Int("large-message", 0, "run the large-message test with a body of this many MiB, up to 512")
+var largeMiB = flag.Int("large-message", 260, "body size of the large-message test in MiB, up to 512")
 
 // The test sends a message of max_message_size over every path between nodes: forwarding to the leader, Raft replication, delivery through
-// another node, dead-lettering, and a snapshot transfer to a restarted replica.
+// another node, dead-lettering, and a snapshot transfer to a restarted replica. It needs several GiB of memory.
 func TestLargestMessageIsReplicated(t *testing.T) {
-	if *largeMiB == 0 {
-		t.Skip("needs -large-message=MiB and several GiB of memory")
-	}
 	ctx := within(t, 12*time.Minute)
 	body := make([]byte, *largeMiB<<20)
 	rand.NewChaCha8([32]byte{}).Read(body)

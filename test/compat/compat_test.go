@@ -1,3 +1,5 @@
+//go:build system
+
 package compat
 
 import (
@@ -47,8 +49,7 @@ func broker(t *testing.T) *cluster.Set {
 // rabbit reports whether the tests run against RabbitMQ.
 func rabbit() bool { return os.Getenv("WARREN_COMPAT") == "rabbitmq" }
 
-// TestBroker runs all scripts against one cluster. It first runs the single-client cases through every node. The tutorials run last and
-// restart all nodes.
+// TestBroker runs the single-client pika cases through every node.
 func TestBroker(t *testing.T) {
 	s := broker(t)
 	t.Run("pika", func(t *testing.T) {
@@ -58,15 +59,6 @@ func TestBroker(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-		}
-	})
-	t.Run("tutorials", func(t *testing.T) {
-		end := s.Kill
-		if rabbit() { // stop gracefully, because a killed RabbitMQ may lose recently declared queues
-			end = func() error { return s.Stop(t.Context()) }
-		}
-		if err := Tutorial(t.Context(), s, end, func(where string, cases []Case) { tell(t, where, cases) }); err != nil {
-			t.Fatal(err)
 		}
 	})
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package compose runs the Compose file on a real Docker engine. The cluster must form without operator action. Clients connect through the
 // load balancer, and must lose no confirmed message when nodes are killed or partitioned.
 package compose

@@ -9,11 +9,7 @@ import (
 	"testing"
 )
 
-const (
-	root     = "../.."
-	index    = root + "/docs/README.md"
-	commands = `(warren|warrenctl|rabbitmq\S*|make|docker|kubectl|helm|curl|apt) `
-)
+const commands = `(warren|warrenctl|rabbitmq\S*|make|docker|kubectl|helm|curl|apt) `
 
 var (
 	fenced = regexp.MustCompile("(?ms)^```.*?^```$")

@@ -1,8 +1,9 @@
+//go:build system
+
 package docs
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -68,13 +69,6 @@ func TestMetricReferenceIsCurrent(t *testing.T) {
 		check(t, os.WriteFile(metricsPage, []byte(want), 0o644))
 	} else if page != want {
 		t.Error("docs/reference/metrics.md is out of date; run make metrics-docs")
-	}
-}
-
-func check(t *testing.T, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
 	}
 }
 

@@ -1,8 +1,9 @@
+//go:build long
+
 package docs
 
 import (
 	"context"
-	"flag"
 	"strings"
 	"sync"
 	"testing"
@@ -20,14 +21,9 @@ const (
 	enough    = 200             // a client counts as working after this many messages
 )
 
-var move = flag.Bool("move", false, "move clients from RabbitMQ, too, which takes half a minute")
-
 // TestMoveFromRabbitMQ runs the migration guide's commands. It first migrates an idle queue. It then does a blue-green migration, which
 // covers an active publisher, an active consumer, and a queue without consumers.
 func TestMoveFromRabbitMQ(t *testing.T) {
-	if !*move {
-		t.Skip("requires -move")
-	}
 	ctx, cancel := context.WithTimeout(t.Context(), moveLimit)
 	defer cancel()
 	var blocks []string

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package kubernetes runs the Kubernetes instructions in docs/operate/deploying.md on a real cluster. It also checks what RabbitMQ's cluster
 // operator requires of the image with a shell.
 //

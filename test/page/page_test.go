@@ -1,3 +1,5 @@
+//go:build long
+
 // Package page tests the management UI in a real browser against a three-node cluster.
 package page
 

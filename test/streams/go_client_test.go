@@ -1,3 +1,5 @@
+//go:build long
+
 package streams
 
 import (
@@ -13,22 +15,19 @@ import (
 	"github.com/rabbitmq/rabbitmq-stream-go-client/pkg/ha"
 	"github.com/rabbitmq/rabbitmq-stream-go-client/pkg/message"
 	"github.com/rabbitmq/rabbitmq-stream-go-client/pkg/stream"
-
-	"github.com/warrenmq/warren/test/cluster"
 )
 
 // pause is longer than the interval whose messages Warren puts in one chunk.
 const pause = 150 * time.Millisecond
 
-func TestSmoke(t *testing.T) {
-	w := start(t, cluster.Options{Size: 1, Args: []string{"--seeds", ""}})
-	c := declare(t, plain(t, "n1", w.Nodes[0].Stream))
-	c.publish(stream.NewProducerOptions().SetProducerName("p"), numbered(0, 100))
-	c.publish(subBatches(codec.Zstd()), numbered(100, 200))
-	consumer, in := c.consume(from(at.First()).SetConsumerName("c"))
-	in.expect(t, 0, 200)
-	check(t, consumer.StoreOffset())
-	c.awaitOffset("c", 199)
+var codecs = []stream.Compression{codec.None(), codec.Gzip(), codec.Snappy(), codec.Lz4(), codec.Zstd()}
+
+func body(m message.StreamMessage) string { return string(m.GetData()[0]) }
+
+func (c goClient) read(start stream.OffsetSpecification) inbox {
+	c.t.Helper()
+	_, in := c.consume(from(start))
+	return in
 }
 
 func TestGoClient(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build system
+
 package streams
 
 import (
@@ -12,9 +14,8 @@ import (
 )
 
 var (
-	at     stream.OffsetSpecification
-	codec  stream.Compression
-	codecs = []stream.Compression{codec.None(), codec.Gzip(), codec.Snappy(), codec.Lz4(), codec.Zstd()}
+	at    stream.OffsetSpecification
+	codec stream.Compression
 )
 
 // goClient is the official Go client, and the stream that a test uses.
@@ -55,8 +56,6 @@ func numbered(first, end int) (messages []message.StreamMessage) {
 	}
 	return messages
 }
-
-func body(m message.StreamMessage) string { return string(m.GetData()[0]) }
 
 // publish sends messages through a new producer, and waits for their confirms.
 func (c goClient) publish(o *stream.ProducerOptions, messages []message.StreamMessage) {
@@ -122,12 +121,6 @@ func (c goClient) consume(o *stream.ConsumerOptions) (*stream.Consumer, inbox) {
 	consumer, err := c.NewConsumer(c.name, in.handle, o)
 	check(c.t, err)
 	return consumer, in
-}
-
-func (c goClient) read(start stream.OffsetSpecification) inbox {
-	c.t.Helper()
-	_, in := c.consume(from(start))
-	return in
 }
 
 // awaitOffset waits for a stored offset, because storing has no response.

@@ -1,3 +1,5 @@
+//go:build system
+
 // Package xmpp tests the XMPP gateway of a three-node cluster with Prosody and slixmpp.
 package xmpp
 

@@ -1,3 +1,5 @@
+//go:build system
+
 // Package admin replays recorded rabbitmqadmin requests against Warren and compares the responses with RabbitMQ's. The recordings cover
 // every command of the Python rabbitmqadmin from RabbitMQ 4.2.5.
 package admin

@@ -1,3 +1,5 @@
+//go:build system
+
 package mqtt
 
 const allowAll = `{"configure":".*","write":".*","read":".*"}`

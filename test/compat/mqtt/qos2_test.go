@@ -1,3 +1,5 @@
+//go:build system
+
 package mqtt
 
 func qos2Scenarios() []scenario {

@@ -1,3 +1,5 @@
+//go:build system
+
 package mqtt
 
 // Each scenario sends one invalid packet. The broker must then close the connection.

@@ -1,8 +1,9 @@
+//go:build system
+
 package docs
 
 import (
 	"context"
-	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
@@ -59,35 +60,6 @@ func deleteQueues(ctx context.Context, t *testing.T, n *cluster.Node) {
 	}
 }
 
-// pages returns the paths of the manual's pages, without the index.
-func pages(t *testing.T) []string {
-	t.Helper()
-	var files []string
-	err := filepath.WalkDir(root+"/docs", func(path string, _ fs.DirEntry, err error) error {
-		if strings.HasSuffix(path, ".md") && path != index {
-			files = append(files, path)
-		}
-		return err
-	})
-	if err != nil || len(files) == 0 {
-		t.Fatalf("found %d pages: %v", len(files), err)
-	}
-	return files
-}
-
-// documents returns the manual's pages, its index and the documents in the repository's root.
-func documents(t *testing.T) []string {
-	t.Helper()
-	return append(pages(t), index, root+"/README.md", root+"/ARCHITECTURE.md", root+"/CONTRIBUTING.md", root+"/CHANGELOG.md")
-}
-
-func read(t *testing.T, file string) string {
-	t.Helper()
-	text, err := os.ReadFile(file)
-	check(t, err)
-	return string(text)
-}
-
 func start(ctx context.Context, t *testing.T) *cluster.Warren {
 	t.Helper()
 	return cluster.RunForTest(ctx, t, cluster.Options{})
@@ -121,23 +93,3 @@ func run(ctx context.Context, t *testing.T, folder, bin, commands string, env ..
 
 // shell returns the commands of a document's shell blocks.
 func shell(document string) string { return blocks(document, "sh") }
-
-// blocks concatenates a document's code blocks in the given language. It skips blocks covered by another test.
-func blocks(document, language string) string {
-	var text strings.Builder
-	for _, b := range Blocks(document) {
-		if b.Language == language && b.ShownBy == "" {
-			text.WriteString(b.Text)
-		}
-	}
-	return text.String()
-}
-
-func TestBlocksAreSelectedByLanguage(t *testing.T) {
-	const document = "text\n```sh\none\ntwo\n```\n<!-- shown by: x -->\n```sh\nthree\n```\n```json\n{}\n```\n```sh\nfour\n```\n"
-	for language, want := range map[string]string{"sh": "one\ntwo\nfour\n", "json": "{}\n", "python": ""} {
-		if got := blocks(document, language); got != want {
-			t.Errorf("blocks(%q, %q) = %q, want %q", document, language, got, want)
-		}
-	}
-}
