@@ -10,7 +10,7 @@ import (
 	"fmt"
 )
 
-// First is the initial level. Data without an explicit level is treated as level First.
+// First is the initial level, released in 0.1.0. Data without an explicit level is treated as level First.
 const First = 1
 
 // Second fixes policy pattern matching and the comparison of arguments on redeclaration. It allows "stream" as a default queue type and
@@ -18,11 +18,13 @@ const First = 1
 const Second = 2
 
 // Third adds deduplication, atomic transactions, message groups, scheduled messages, consumer filters, quotas and
-// paused queues.
+// paused queues. It was released in 0.2.0, together with Second.
 const Third = 3
 
 // Fourth adds per-queue message counters (queue.Ledger) and revisions of queue settings. For the full list of changes, see
 // docs/internals/membership.md.
+//
+// Fourth was released in 0.3.0, so its state and its rules must not change. New state needs level 5.
 const Fourth = 4
 
 // Trial is a test-only level above the newest real level. It is supported only with the build tag "nextlevel".

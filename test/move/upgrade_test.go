@@ -1,13 +1,15 @@
+//go:build long
+
 package move
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,20 +19,12 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-var releasedBinary = flag.String("released", "bin/releases/820c1b98065a99f3cd4d798db662f620a23b6ca8/warren",
-	"the first release's program, relative to the repository; test/promises builds it")
-
-// Warren's first release stores shovels and upstreams but does not run them. They must not run in a partly upgraded cluster either.
+// Release 0.1.0 stores shovels and upstreams but does not run them. They must not run in a partly upgraded cluster either.
 func TestUpgradeFromTheFirstReleaseLeavesShovelsAndFederationLinksPaused(t *testing.T) {
-	root, err := cluster.Root()
-	check(t, err)
-	released := filepath.Join(root, *releasedBinary)
-	if _, err := os.Stat(released); err != nil {
-		t.Skipf("the first release is not built; run go test ./test/promises first: %v", err)
-	}
+	released := releasedBinary(t, "0.1.0")
 	current, err := cluster.Binary()
 	check(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
 	w, err := cluster.New(cluster.Options{})
 	check(t, err)
@@ -101,6 +95,21 @@ func TestUpgradeFromTheFirstReleaseLeavesShovelsAndFederationLinksPaused(t *test
 			`warren_link_state{kind="shovel",name="during",state="paused",vhost="/"} 1`,
 			`warren_link_forwarded_messages_total{kind="shovel",name="before",vhost="/"} 1`)
 	})
+}
+
+// releasedBinary returns the executable of a release. It builds the release unless test/promises has cached it.
+func releasedBinary(t *testing.T, version string) string {
+	root, err := cluster.Root()
+	check(t, err)
+	cached := filepath.Join(root, "bin", "releases", version, "warren")
+	if _, err := os.Stat(cached); err == nil {
+		return cached
+	}
+	dir := t.TempDir()
+	if out, err := exec.CommandContext(t.Context(), filepath.Join(root, "test", "build-release"), version, dir).CombinedOutput(); err != nil {
+		t.Fatalf("build release %s: %v\n%s", version, err, out)
+	}
+	return filepath.Join(dir, "warren")
 }
 
 // hasSeries checks that each line appears in the metrics of at least one node.

@@ -1,11 +1,15 @@
+//go:build system
+
 package promises
 
 import (
+	"bytes"
+	"io"
+	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
-	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
@@ -13,17 +17,18 @@ import (
 // the same contents.
 func TestBackupFromAReleasedVersionCanBeRestored(t *testing.T) {
 	const saved fixture = "backup"
-	someReleases(t, func(r release) bool { return r.level >= level.Third }, func(t *testing.T, released, current build) {
+	someReleases(t, func(r release) bool { return r.backupFormat > 0 }, func(t *testing.T, released, current build) {
 		start := func(b build) *cluster.Node {
-			w := newCluster(t, b, cluster.Options{Size: 1, Protocols: true, Args: []string{"--groups-per-node", "2"}})
-			check(t, w.Serve(within(t, time.Minute)))
+			w := newCluster(t, b, featureCluster(1, 2, released.level))
+			check(t, w.Serve(within(t, testPatience)))
 			return w.Nodes[0]
 		}
 		source, file := start(released), filepath.Join(t.TempDir(), "released.backup")
 		saved.write(t, source)
-		saved.features(t, source).write(released)
+		saved.features(t, source, released.level).write(released)
 		released.ctl(t, source, "backup", file)
 		check(t, source.Kill())
+		requireBackupContents(t, file, released.backupFormat)
 
 		restore := func(b build) map[string]any {
 			n := start(b)
@@ -32,10 +37,59 @@ func TestBackupFromAReleasedVersionCanBeRestored(t *testing.T) {
 			found := readDefinitions(t, n)
 			saved.verifyLogin(t, n)
 			saved.readMessages(t, n, found)
-			saved.features(t, n).verifyRestored()
+			saved.features(t, n, released.level).verifyRestored()
 			check(t, n.Kill())
 			return found
 		}
 		compareContents(t, restore(released), restore(current))
 	})
+}
+
+// requireBackupContents checks that a backup has the given format, and that it uses every kind of state that format 2 added.
+func requireBackupContents(t *testing.T, file string, format uint32) {
+	data, err := os.ReadFile(file)
+	check(t, err)
+	found := make(names)
+	version := readBackup(t, data, func(record backup.Record) {
+		switch r := record.(type) {
+		case *backup.Window:
+			found["deduplication window"] = true
+		case *backup.Stamps:
+			found["stamps"] = true
+		case *backup.Checkpoint:
+			found["checkpoint"] = true
+		case *backup.Tracking:
+			found.addIf(len(r.Offsets) > 0, "stored offsets")
+			found.addIf(len(r.Publishers) > 0, "publishing IDs")
+		case *backup.Message:
+			found.addIf(r.Ordinals() > 1, "sub-batch")
+		case *backup.Session:
+			if x := r.Exchanges; x != nil {
+				found.addIf(len(x.Inbound) > 0, "inbound QoS 2")
+				found.addIf(len(x.Released) > 0, "outbound QoS 2")
+				found.addIf(len(x.Replay) > 0, "replay")
+			}
+		}
+	})
+	if version != format {
+		t.Fatalf("the backup has format %d, want %d", version, format)
+	}
+	if format < backup.Version2 {
+		return
+	}
+	found.require(t, "deduplication window", "stamps", "checkpoint", "stored offsets", "publishing IDs", "sub-batch", "inbound QoS 2", "outbound QoS 2", "replay")
+}
+
+// readBackup visits the records of a backup, and returns its format.
+func readBackup(t *testing.T, data []byte, visit func(backup.Record)) (format uint32) {
+	r, err := backup.NewReader(bytes.NewReader(data))
+	check(t, err)
+	for {
+		record, err := r.Next()
+		if err == io.EOF {
+			return r.Version()
+		}
+		check(t, err)
+		visit(record)
+	}
 }

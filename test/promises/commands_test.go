@@ -1,10 +1,15 @@
+//go:build system
+
 package promises
 
 import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 // rabbitTools lists the names of RabbitMQ's tools. When invoked by one of these names, the binary offers a subset of its commands.
@@ -51,7 +56,8 @@ func TestReleasedCommandsAndFlagsExist(t *testing.T) {
 				}
 			}
 		}
-		want.require(t, "warren server --seeds", "warren log verify", "warrenctl list_queues -p", "warrenctl plugins list --enabled", "rabbitmq-queues grow")
+		want.require(t, append(released.since(level.Fourth, "warren server --stream-listen", "warrenctl tail", "rabbitmq-streams add_super_stream"),
+			"warren server --seeds", "warren log verify", "warrenctl list_queues -p", "warrenctl plugins list --enabled", "rabbitmq-queues grow")...)
 		check(t, want.missing(got))
 	})
 }
@@ -67,8 +73,7 @@ func (b build) complete(t *testing.T, command, prefix string) (words []string, r
 	if command == "warren ctl" || strings.HasPrefix(command, "warren ctl ") {
 		args[0], args[1] = args[1], args[0]
 	}
-	// Completion may query a running node. Prevent this by passing a nonexistent data directory.
-	out := b.run(t, line[0], []string{"WARREN_DATA=/nonexistent"}, args...).stdout
+	out := b.probeCommand(t, line[0], args...).stdout
 	for entry := range strings.Lines(out) {
 		if word, _, _ := strings.Cut(strings.TrimSpace(entry), "\t"); word != "" && word[0] != ':' {
 			words = append(words, word)
@@ -105,6 +110,21 @@ func (b build) isCommand(t *testing.T, command, resolved string) bool {
 // hasFlag reports whether a command accepts a flag. It passes --help first, so that the command itself never runs.
 func (b build) hasFlag(t *testing.T, command, flag string) bool {
 	line := strings.Fields(command)
-	out := b.run(t, line[0], nil, append(line[1:], "--help", flag)...)
+	out := b.probeCommand(t, line[0], append(line[1:], "--help", flag)...)
 	return out.code == 0 || strings.Contains(out.stderr, "flag needs an argument") // this pflag error also shows that the flag exists
+}
+
+// probedCommands caches the results of probeCommand, because the releases have most of their commands in common.
+var probedCommands sync.Map
+
+// probeCommand runs a command line whose output depends only on the binary.
+func (b build) probeCommand(t *testing.T, program string, args ...string) output {
+	key := strings.Join(append([]string{b.binary, program}, args...), "\x00")
+	out, cached := probedCommands.Load(key)
+	if !cached {
+		// Completion may query a running node. Prevent this by passing a nonexistent data directory.
+		out = b.run(t, program, []string{"WARREN_DATA=/nonexistent"}, args...)
+		probedCommands.Store(key, out)
+	}
+	return out.(output)
 }

@@ -1,3 +1,5 @@
+//go:build system
+
 package promises
 
 import (
@@ -13,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -28,18 +29,22 @@ func TestReleasedDataDirectoryOpens(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		for _, ending := range []string{"clean stop", "kill -9"} {
 			t.Run(ending, func(t *testing.T) {
-				ctx := within(t, 3*time.Minute)
-				w := newCluster(t, released, cluster.Options{Size: 1, Protocols: true, Args: []string{"--groups-per-node", "2"}})
+				ctx := within(t, testPatience)
+				w := newCluster(t, released, featureCluster(1, 2, released.level))
 				n := w.Nodes[0]
 				writeDirectory(ctx, t, w, released)
 				if ending == "clean stop" {
 					check(t, w.Stop(ctx))
 				}
 				check(t, w.Kill())
-				saved := filepath.Join(w.Dir, "saved")
-				if out, err := exec.Command("cp", "-a", n.Dir, saved).CombinedOutput(); err != nil {
-					t.Fatalf("copy the data directory: %v: %s", err, out)
+				if released.level >= level.Fourth {
+					requireSegmentFormat(t, n, released.segmentFormat)
+					if ending == "kill -9" {
+						requireLevel4Commands(t, n)
+					}
 				}
+				saved := filepath.Join(w.Dir, "saved")
+				copyDirectory(t, n.Dir, saved)
 				want := readDirectory(ctx, t, w, released)
 
 				check(t, os.RemoveAll(n.Dir))
@@ -50,6 +55,12 @@ func TestReleasedDataDirectoryOpens(t *testing.T) {
 			})
 		}
 	})
+}
+
+func copyDirectory(t *testing.T, from, to string) {
+	if out, err := exec.Command("cp", "-a", from, to).CombinedOutput(); err != nil {
+		t.Fatalf("copy %s: %v: %s", from, err, out)
+	}
 }
 
 func compareContents(t *testing.T, want, got map[string]any) {
@@ -69,7 +80,7 @@ func writeDirectory(ctx context.Context, t *testing.T, w *cluster.Warren, releas
 	check(t, w.Serve(ctx))
 	inSnapshot.write(t, n)
 	if released.level >= level.Third {
-		inSnapshot.features(t, n).write(released)
+		inSnapshot.features(t, n, released.level).write(released)
 	}
 	// Write over 4 MiB of metadata to trigger a snapshot of the meta group. Queue groups take their snapshots when the node stops.
 	for i := range 18 {
@@ -82,7 +93,7 @@ func writeDirectory(ctx context.Context, t *testing.T, w *cluster.Warren, releas
 
 	check(t, w.Serve(ctx))
 	if released.level >= level.Third {
-		inLog.features(t, n).write(released)
+		inLog.features(t, n, released.level).write(released)
 	}
 	c := inLog.write(t, n)
 	c.publish("", inSnapshot.name("quorum"), message(5))
@@ -113,7 +124,7 @@ func readDirectory(ctx context.Context, t *testing.T, w *cluster.Warren, release
 		f.verifyLogin(t, n)
 		f.readMessages(t, n, found)
 		if released.level >= level.Third {
-			f.features(t, n).verify()
+			f.features(t, n, released.level).verify()
 		}
 	}
 	if d := connect(t, n).get(inLog.name("due")); string(d.Body) != "soon" {

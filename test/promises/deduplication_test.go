@@ -1,3 +1,5 @@
+//go:build system
+
 package promises
 
 import (
@@ -6,7 +8,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -14,11 +15,11 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Warren's first release stores the deduplication arguments but does not act on them.
+// Release 0.1.0 stores the deduplication arguments but does not act on them.
 func TestQueuesFromOlderReleasesDeduplicateOnlyAfterOptingIn(t *testing.T) {
 	someReleases(t, func(r release) bool { return r.level < level.Third }, func(t *testing.T, released, current build) {
 		const optIn = `{"pattern": "^old$", "definition": {"x-message-deduplication": true}}`
-		ctx := within(t, 2*time.Minute)
+		ctx := within(t, testPatience)
 		w := newCluster(t, released, cluster.Options{Size: 1, Args: []string{"--groups-per-node", "1"}})
 		n := w.Nodes[0]
 		// stored declares a queue and publishes two messages with the same ID. It returns the number of stored copies.

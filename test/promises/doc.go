@@ -8,7 +8,8 @@
 //     metrics_test.go, helm_test.go),
 //   - its exported Go API is still compatible (goapi_test.go).
 //
-// Releases are listed in releases_test.go. Each is built from the git history and cached in
-// bin/releases. The tests ask the released binary for its names and never compare help texts.
+// The tests need the build tag "system". Releases are listed in releases_test.go, which must agree
+// with the table in CONTRIBUTING.md. Each is built from the git history and cached in
+// bin/releases/VERSION. The tests ask the released binary for its names and never compare help texts.
 // WARREN_BIN selects the current binary; by default it is built from the working tree.
 package promises

@@ -1,26 +1,43 @@
+//go:build system
+
 package promises
 
 import (
 	"fmt"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// features is a virtual host with test data for the features added in cluster levels 2 and 3. The node must have an MQTT listener.
+// fixtureLevel is the highest cluster level whose features the test data uses.
+const fixtureLevel = level.Fourth
+
+// features is a virtual host with test data for the features added from cluster level 2 on. The node needs the options of featureCluster.
 type features struct {
 	t     *testing.T
 	node  *cluster.Node
 	vhost string
+	level uint64 // the level at which the data is written; at least 3
 }
 
-func (f fixture) features(t *testing.T, n *cluster.Node) features {
-	return features{t, n, f.name("features")}
+func (f fixture) features(t *testing.T, n *cluster.Node, clusterLevel uint64) features {
+	return features{t, n, f.name("features"), clusterLevel}
+}
+
+// featureCluster returns the options of a cluster that can store the features of a level.
+func featureCluster(size, groupsPerNode int, clusterLevel uint64) cluster.Options {
+	o := cluster.Options{Size: size, Protocols: true, Args: []string{"--groups-per-node", strconv.Itoa(groupsPerNode)}}
+	if clusterLevel >= level.Fourth {
+		o.Args = append(o.Args, "--on-mismatch", "update") // for the queue "updated" in writeControls
+	}
+	return o
 }
 
 // api sends a request in the form "METHOD PATH [BODY]", where @ stands for the virtual host.
@@ -56,6 +73,7 @@ var featureDefinitions = []string{
 	`PUT /queues/@/unique {"durable":true,"arguments":{"x-message-deduplication":true,"x-cache-size":10}}`,
 	`PUT /policies/@/keys {"pattern":"^by-policy$","definition":{"x-message-deduplication":true,"x-cache-ttl":86400000,"group-key":"header:text"}}`,
 	`PUT /queues/@/by-policy {"durable":true}`,
+	`PUT /queues/@/by-number {"durable":true,"arguments":{"x-message-deduplication":true}}`,
 	`PUT /exchanges/@/unique {"type":"x-message-deduplication","durable":true,"arguments":{"x-cache-size":10}}`,
 	`POST /bindings/@/e/unique/q/by-exchange {}`,
 	`PUT /queues/@/grouped {"durable":true,"arguments":{"x-group-key":"header:key"}}`,
@@ -100,9 +118,11 @@ func (f features) write(b build) {
 		c.publish("", "grouped", grouped)
 		c.publish("", "scheduled", scheduled)
 	}
+	c.publish("", "by-number", withID(int32(17)))
 	f.api(`DELETE /queues/@/scheduled/scheduled/id0`)
 	f.api(`PUT /queues/@/scheduled/scheduled/id2 {"deliver_at":1}`)
 	check(f.t, c.consumeOne("filtered", amqp.Table{"x-filter": "int = 1"}).Ack(false))
+	f.awaitLength("filtered", 2)
 
 	wide := amqp.Publishing{Headers: make(amqp.Table), Body: []byte("wide")}
 	for i := range level1Headers {
@@ -119,6 +139,20 @@ func (f features) write(b build) {
 	f.writeMQTT()
 	f.awaitLinks()
 	c.publish("", "parked", text("parked"))
+	if f.level >= level.Fourth {
+		f.writeStreams()
+		f.writeLedger()
+		f.writeControls()
+		f.writeDefinitionChanges()
+		f.writeRetained()
+		f.writeMQTTFlows()
+		f.writeShovelCheckpoint()
+	}
+}
+
+// withID returns a message with a deduplication ID.
+func withID(id any) amqp.Publishing {
+	return amqp.Publishing{Headers: amqp.Table{"x-deduplication-header": id}, Body: fmt.Append(nil, id)}
 }
 
 const ownedBytes = 4321
@@ -129,6 +163,12 @@ func (f features) writeRestored(b build) {
 	f.api(`PUT /queues/@/restored {"durable":true}`)
 	f.connect().publish("", "restored", message(0))
 	f.writeMQTTSession("restored")
+	if f.level >= level.Fourth { // the state that backup format 2 adds
+		f.api(`PUT /queues/@/restored-unique {"durable":true,"arguments":{"x-message-deduplication":true}}`)
+		f.connect().publish("", "restored-unique", message(0))
+		f.writeStream(restoredStream)
+		f.writeInboundQoS2("restored")
+	}
 	file := filepath.Join(f.t.TempDir(), "backup")
 	b.ctl(f.t, f.node, "backup", file, "--vhost", f.vhost)
 	f.api(`DELETE /vhosts/@`)
@@ -151,12 +191,8 @@ func (f features) writeTransactions(c client) {
 }
 
 func (f features) awaitLength(queue string, want float64) {
-	eventually(f.t, func() error {
-		if got := object(f.api("GET /queues/@/" + queue))["messages"]; got != want {
-			return fmt.Errorf("queue %s has %v messages, want %v", queue, got, want)
-		}
-		return nil
-	})
+	f.t.Helper()
+	awaitLength(f.t, f.node, f.vhost, queue, want)
 }
 
 // awaitLinks waits until all unpaused shovels and federation links are running. It also waits for the federation link's upstream binding.
@@ -177,11 +213,11 @@ func (f features) awaitLinks() {
 
 // verify checks and consumes everything that write stored.
 func (f features) verify() {
-	// Check the state that backups omit: deduplication windows, message owners, MQTT wills and unfinished QoS 2 handshakes.
-	c := f.connect()
-	c.publish("", "unique", message(0))
-	c.publish("", "by-policy", message(0))
-	c.publish("unique", "", message(0))
+	// First check the state that backups omit: ledgers, segment files, message owners and MQTT wills.
+	if f.level >= level.Fourth {
+		f.verifyLedger()
+		f.verifySegmentFiles()
+	}
 	eventually(f.t, func() error {
 		limits := object(list(f.api("GET /user-limits/@-owner"))[0])
 		if object(limits["usage"])["max-stored-bytes"] != float64(ownedBytes) {
@@ -189,14 +225,33 @@ func (f features) verify() {
 		}
 		return nil
 	})
-	f.verifyMQTTPublisher()
+	f.verifyInboundQoS2("offline")
+	f.verifyMQTTWill()
+	f.resendDuplicates()
 	f.verifyContents()
+}
+
+// resendDuplicates publishes messages whose IDs are in the deduplication windows. verifyContents checks that they were dropped.
+func (f features) resendDuplicates() {
+	c := f.connect()
+	c.publish("", "unique", message(0))
+	c.publish("", "by-policy", message(0))
+	c.publish("unique", "", message(0))
+	c.publish("", "by-number", withID(int32(17))) // level 4 changed the digest of a number, but must still find the earlier one
+	if f.level >= level.Fourth {
+		c.publish("", "by-number", withID("17"))
+		c.publish("", "restored-unique", message(0))
+	}
 }
 
 // verifyRestored is like verify, but for a cluster restored from a backup. A restore pauses all shovels and federation links.
 func (f features) verifyRestored() {
 	f.api("PUT /shovels/vhost/@/running/resume")
 	f.api("PUT /federation-upstreams/@/running/resume")
+	if f.level >= level.Fourth { // backup format 1 omits unfinished QoS 2 handshakes and deduplication windows
+		f.verifyInboundQoS2("offline")
+		f.resendDuplicates()
+	}
 	f.verifyContents()
 }
 
@@ -207,7 +262,7 @@ func (f features) verifyContents() {
 	c.publish("jms", "", message(3))
 	for queue, want := range map[string]string{
 		"é": "new", "selected": "2 3", "unique": "0 1 2", "by-policy": "0 1 2", "by-exchange": "0 1 2", "paused": "", "scheduled": "2",
-		"tx-in": "1 2", "tx-a": "committed", "tx-b": "committed", "filtered": "0 2", "restored": "0",
+		"tx-in": "1 2", "tx-a": "committed", "tx-b": "committed", "filtered": "0 2", "restored": "0", "by-number": "17",
 	} {
 		f.expect(queue, bodies(c.drain(queue)), want)
 	}
@@ -230,6 +285,17 @@ func (f features) verifyContents() {
 	f.expect("federated exchange", string(c.get("downstream").Body), "new")
 	f.verifyAMQP10()
 	f.verifyMQTT()
+	if f.level >= level.Fourth {
+		f.expect("restored-unique", bodies(c.drain("restored-unique")), "0")
+		f.verifyInboundQoS2("restored")
+		f.verifyStreams()
+		f.verifyRemovals()
+		f.verifyControls()
+		f.verifyDefinitionChanges()
+		f.verifyRetained()
+		f.verifyMQTTFlows()
+		f.verifyShovelCheckpoint()
+	}
 }
 
 func (f features) expect(what string, got, want any) {

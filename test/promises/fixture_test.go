@@ -1,3 +1,5 @@
+//go:build system
+
 package promises
 
 import (
@@ -91,6 +93,10 @@ func (f fixture) write(t *testing.T, n *cluster.Node) client {
 		c.publish(f.name("history"), "", message(i))
 	}
 	c.publish(f.name("delayed"), "due", amqp.Publishing{Headers: amqp.Table{"x-delay": int32(86_400_000)}, Body: []byte("tomorrow")})
+	// Acknowledgements have no response, so wait for their effect.
+	for _, q := range []string{"classic", "quorum"} {
+		awaitLength(t, n, "%2F", f.name(q), 4)
+	}
 	return c
 }
 

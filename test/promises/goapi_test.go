@@ -1,11 +1,16 @@
+//go:build system
+
 package promises
 
 import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -16,34 +21,75 @@ import (
 var levelChange = regexp.MustCompile(`(?m)^- \./broker/level\.(Known|Trial): value changed from \d+ to \d+\n?`)
 
 func TestReleasedGoAPIIsCompatible(t *testing.T) {
-	eachRelease(t, func(t *testing.T, released, current build) {
-		apidiff := runIn(t, filepath.Join(current.source, "tools"), "go", "tool", "-n", "apidiff")
-		for _, dir := range released.goAPI {
-			// Walk the source directories so that `go test` reruns this test when a file changes. Its result cache does not track the files
-			// that the apidiff child process reads.
-			check(t, filepath.WalkDir(filepath.Join(current.source, dir), func(_ string, _ fs.DirEntry, err error) error { return err }))
-			// With -m, apidiff loads all packages below a directory at once, and ignores the internal ones.
-			export := filepath.Join(t.TempDir(), "export")
-			runIn(t, released.source, apidiff, "-m", "-w", export, "./"+dir)
-			report := runIn(t, current.source, apidiff, "-m", "-incompatible", export, "./"+dir)
-			if dir == "broker" && released.level < level.Known && !levelChange.MatchString(report) {
-				t.Errorf("apidiff missed the change of level.Known, so it may not have compared the packages")
-			}
-			report = levelChange.ReplaceAllString(report, "")
-			if report != "" {
-				t.Errorf("%s has incompatible changes:\n%s", dir, report)
-			}
+	t.Parallel()
+	source := currentBuild(t).source
+	// Walk the source directories so that `go test` reruns this test when a file changes. Its result cache does not track the files that
+	// the apidiff child process reads.
+	for _, dir := range wholeGoAPI {
+		check(t, filepath.WalkDir(filepath.Join(source, dir), func(_ string, _ fs.DirEntry, err error) error { return err }))
+	}
+	apidiff := filepath.Join(source, "bin", "tools", "apidiff") // built by `make tools`
+	if _, err := os.Stat(apidiff); err != nil {
+		apidiff = runIn(t, filepath.Join(source, "tools"), "", "go", "tool", "-n", "apidiff")
+	}
+	currentAPI := exportAPI(t, apidiff, source, wholeGoAPI)
+	runReleases(t, releases, func(t *testing.T, released, _ build) {
+		// apidiff ignores internal packages, and treats a package that only the current build has as a compatible change.
+		report := runIn(t, source, "", apidiff, "-m", "-incompatible", exportAPI(t, apidiff, released.source, released.goAPI), currentAPI)
+		if slices.Contains(released.goAPI, "broker") && released.level < level.Known && !levelChange.MatchString(report) {
+			t.Errorf("apidiff missed the change of level.Known, so it may not have compared the packages")
+		}
+		if report = levelChange.ReplaceAllString(report, ""); report != "" {
+			t.Errorf("the Go API has incompatible changes:\n%s", report)
 		}
 	})
 }
 
-// runIn runs a command in dir and returns its standard output. The command must succeed.
-func runIn(t *testing.T, dir string, argv ...string) string {
+// exportAPI writes the API of the packages below dirs to a file, and returns the file's name. apidiff takes only one pattern, so exportAPI
+// loads the whole module with a copy of go.mod that ignores the other directories.
+func exportAPI(t *testing.T, apidiff, source string, dirs []string) string {
+	work := t.TempDir()
+	for name, suffix := range map[string]string{"go.mod": ignoreDirectives(t, source, ".", dirs), "go.sum": ""} {
+		content, err := os.ReadFile(filepath.Join(source, name))
+		check(t, err)
+		check(t, os.WriteFile(filepath.Join(work, name), append(content, suffix...), 0o600))
+	}
+	// The binaries are built with -trimpath too, so their packages are already in the build cache.
+	flags := "-trimpath -modfile=" + filepath.Join(work, "go.mod")
+	packages := runIn(t, source, flags, "go", "list", "./...")
+	for _, dir := range dirs {
+		if !regexp.MustCompile(`(?m)^github\.com/warrenmq/warren/` + dir + `(/|$)`).MatchString(packages) {
+			t.Fatalf("the API of %s would have no package in %s", source, dir)
+		}
+	}
+	export := filepath.Join(work, "export")
+	runIn(t, source, flags, apidiff, "-m", "-w", export, ".")
+	return export
+}
+
+// ignoreDirectives returns go.mod lines that exclude everything below parent, except for the directories in keep.
+func ignoreDirectives(t *testing.T, source, parent string, keep []string) (lines string) {
+	entries, err := os.ReadDir(filepath.Join(source, parent))
+	check(t, err)
+	for _, e := range entries {
+		switch dir := path.Join(parent, e.Name()); {
+		case !e.IsDir() || slices.Contains(keep, dir):
+		case slices.ContainsFunc(keep, func(k string) bool { return strings.HasPrefix(k, dir+"/") }):
+			lines += ignoreDirectives(t, source, dir, keep)
+		default:
+			lines += "ignore " + strconv.Quote("./"+dir) + "\n"
+		}
+	}
+	return lines
+}
+
+// runIn runs a command in dir with additional GOFLAGS, and returns its standard output. The command must succeed.
+func runIn(t *testing.T, dir, goFlags string, argv ...string) string {
 	t.Helper()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
-	// Use the same build settings as the binaries, to reuse the packages in the build cache.
-	cmd.Dir, cmd.Stderr, cmd.Env = dir, &stderr, append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath")
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0", "GOFLAGS="+os.Getenv("GOFLAGS")+" "+goFlags)
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("%q in %s: %v\n%s", argv, dir, err, &stderr)

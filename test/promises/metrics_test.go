@@ -1,3 +1,5 @@
+//go:build system
+
 package promises
 
 import (
@@ -8,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 var (
@@ -62,7 +66,8 @@ func TestCurrentBinaryContainsEveryMetricNameFromEarlierReleases(t *testing.T) {
 			}
 			return err
 		}))
-		want.require(t, "warren_raft_snapshot_bytes", "warren_log_damages_total")
+		want.require(t, append(released.since(level.Fourth, "warren_stream_segments_lost_total", "warren_mqtt_retained_stored_total"),
+			"warren_raft_snapshot_bytes", "warren_log_damages_total")...)
 		check(t, want.missing(got))
 	})
 }

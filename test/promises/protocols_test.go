@@ -1,3 +1,5 @@
+//go:build system
+
 package promises
 
 import (
@@ -106,26 +108,40 @@ func (f features) writeMQTTSession(name string) {
 // writeMQTT is like writeMQTTSession, but also creates a delayed Will Message and an unfinished QoS 2 handshake.
 func (f features) writeMQTT() {
 	f.writeMQTTSession("offline")
-	f.subscribeOffline("observer")
-	c := f.mqtt(mqttclient.Persistent("publisher"), "CONNACK")
-	f.roundTrip(c, mqttclient.Publish(9, "observer/once", "9", 2), "PUBREC #9")
-	c.Close()
+	f.writeInboundQoS2("offline")
 	lost := mqttclient.Persistent("lost")
-	lost.Will = &packet.Will{Topic: "observer/will", QoS: 1, Payload: []byte("gone"), Properties: packet.Properties{}.AppendNumber(packet.WillDelay, 3600)}
+	lost.Will = &packet.Will{Topic: "wills/lost", QoS: 1, Payload: []byte("gone"), Properties: packet.Properties{}.AppendNumber(packet.WillDelay, 3600)}
 	f.mqtt(lost, "CONNACK").Close()
 }
 
-// verifyMQTTPublisher checks that a resent QoS 2 message is not stored again. The Will Message must still be pending.
-func (f features) verifyMQTTPublisher() {
-	c := f.mqtt(mqttclient.Persistent("publisher"), "CONNACK present")
-	again := mqttclient.Publish(9, "observer/once", "9", 2)
+// writeInboundQoS2 leaves a publisher's QoS 2 handshake unfinished. The message waits in an offline session.
+func (f features) writeInboundQoS2(name string) {
+	f.subscribeOffline(name + "-observer")
+	c := f.mqtt(mqttclient.Persistent(name+"-publisher"), "CONNACK")
+	f.roundTrip(c, mqttclient.Publish(9, name+"-observer/once", "9", 2), "PUBREC #9")
+	c.Close()
+}
+
+// verifyInboundQoS2 checks that a resent QoS 2 message is not stored again.
+func (f features) verifyInboundQoS2(name string) {
+	topic := name + "-observer/"
+	c := f.mqtt(mqttclient.Persistent(name+"-publisher"), "CONNACK present")
+	again := mqttclient.Publish(9, topic+"once", "9", 2)
 	again.Dup = true
 	f.roundTrip(c, again, "PUBREC #9")
 	f.roundTrip(c, mqttclient.Ack(packet.PUBREL, 9), "PUBCOMP #9")
+	f.roundTrip(c, mqttclient.Publish(10, topic+"next", "10", 1), "PUBACK #10")
+	observer := f.mqtt(mqttclient.Persistent(name+"-observer"), "CONNACK present")
+	f.expectPublish(observer, topic+"once=9")
+	f.expectPublish(observer, topic+"next=10")
+}
+
+// verifyMQTTWill checks that the Will Message is still pending.
+func (f features) verifyMQTTWill() {
+	c := f.mqtt(mqttclient.Clean("will-reader"), "CONNACK")
+	f.roundTrip(c, mqttclient.Subscribe("wills/lost", 1), "SUBACK #1 0x01")
 	f.api("DELETE /warren/mqtt/sessions/@/lost")
-	observer := f.mqtt(mqttclient.Persistent("observer"), "CONNACK present")
-	f.expectPublish(observer, "observer/once=9")
-	f.expectPublish(observer, "observer/will=gone")
+	f.expectPublish(c, "wills/lost=gone")
 }
 
 func (f features) verifyMQTT() {

@@ -1,3 +1,5 @@
+//go:build system
+
 package promises
 
 import (
@@ -5,6 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
 	"sync"
 	"testing"
 
@@ -13,16 +18,59 @@ import (
 )
 
 type release struct {
-	commit string   // the full hash
-	level  uint64   // highest cluster level supported by the release
-	goAPI  []string // the directories whose importable packages must stay compatible
+	version       string
+	level         uint64   // highest cluster level supported by the release
+	backupFormat  uint32   // 0 if the release takes no backups
+	segmentFormat byte     // 0 if the release writes no stream segment files
+	goAPI         []string // the directories whose importable packages must stay compatible
 }
 
-// releases lists every release.
+var wholeGoAPI = []string{"broker", "cluster", "cmd", "proto"}
+
+// releases lists every release, newest first. test/build-release finds their commits in CONTRIBUTING.md.
 var releases = []release{
-	{"820c1b98065a99f3cd4d798db662f620a23b6ca8", level.First,
-		[]string{"broker/wire", "broker/routing", "broker/topology", "broker/policy", "broker/pattern", "cmd/node", "proto"}},
-	{"f61c8fe560c6b71a9892f04caceac60994d79f75", level.Third, []string{"broker", "cluster", "cmd", "proto"}},
+	{version: "0.3.0", level: level.Fourth, backupFormat: 2, segmentFormat: 1, goAPI: wholeGoAPI},
+	{version: "0.2.0", level: level.Third, backupFormat: 1, goAPI: wholeGoAPI},
+	{version: "0.1.0", level: level.First,
+		goAPI: []string{"broker/wire", "broker/routing", "broker/topology", "broker/policy", "broker/pattern", "cmd/node", "proto"}},
+}
+
+// releaseRow matches the rows of the table in CONTRIBUTING.md that name a commit.
+var releaseRow = regexp.MustCompile(`(?m)^\| *(\d+\.\d+\.\d+) *\| *` + "`[0-9a-f]+`" + ` *\| *(.*?) *\| *(.*?) *\|`)
+
+func TestEveryReleaseIsTested(t *testing.T) {
+	root, err := cluster.Root()
+	check(t, err)
+	page, err := os.ReadFile(filepath.Join(root, "CONTRIBUTING.md"))
+	check(t, err)
+	const describe = "%s (level %v, backup format %s)"
+	var documented, tested []string
+	for _, row := range releaseRow.FindAllStringSubmatch(string(page), -1) {
+		documented = append(documented, fmt.Sprintf(describe, row[1], row[2], row[3]))
+	}
+	for _, r := range releases {
+		format := "None"
+		if r.backupFormat > 0 {
+			format = strconv.Itoa(int(r.backupFormat))
+		}
+		tested = append(tested, fmt.Sprintf(describe, r.version, r.level, format))
+		if r.level > fixtureLevel {
+			t.Errorf("release %s has level %d, but the test data ends at level %d; extend features_test.go", r.version, r.level, fixtureLevel)
+		}
+	}
+	slices.Sort(documented)
+	slices.Sort(tested)
+	if !slices.Equal(documented, tested) {
+		t.Errorf("CONTRIBUTING.md lists the releases\n\t%q\nbut releases_test.go lists\n\t%q", documented, tested)
+	}
+}
+
+// since returns the samples if the release supports the cluster level, and nothing otherwise.
+func (r release) since(clusterLevel uint64, samples ...string) []string {
+	if r.level < clusterLevel {
+		return nil
+	}
+	return samples
 }
 
 // build is one version of Warren.
@@ -33,7 +81,15 @@ type build struct {
 	source string // root of the build's source tree
 }
 
-// eachRelease runs test once per release, as a subtest named after the commit.
+func currentBuild(t *testing.T) build {
+	root, err := cluster.Root()
+	check(t, err)
+	binary, err := cluster.Binary()
+	check(t, err)
+	return build{binary: binary, source: root}
+}
+
+// eachRelease makes t parallel, and calls runReleases with all releases.
 func eachRelease(t *testing.T, test func(t *testing.T, released, current build)) {
 	someReleases(t, func(release) bool { return true }, test)
 }
@@ -41,19 +97,18 @@ func eachRelease(t *testing.T, test func(t *testing.T, released, current build))
 // someReleases is like eachRelease, but skips a release if applies() returns false.
 func someReleases(t *testing.T, applies func(release) bool, test func(t *testing.T, released, current build)) {
 	t.Parallel()
-	root, err := cluster.Root()
-	check(t, err)
-	binary, err := cluster.Binary()
-	check(t, err)
-	for _, r := range releases {
-		if !applies(r) {
-			continue
-		}
-		t.Run(r.commit[:7], func(t *testing.T) {
-			released, err := buildRelease(root, r.commit)
+	runReleases(t, slices.DeleteFunc(slices.Clone(releases), func(r release) bool { return !applies(r) }), test)
+}
+
+// runReleases runs test once per release, as a subtest named after the version. The subtests run one after another, so they can share what
+// they have learned about the current build.
+func runReleases(t *testing.T, selected []release, test func(t *testing.T, released, current build)) {
+	current := currentBuild(t)
+	for _, r := range selected {
+		t.Run(r.version, func(t *testing.T) {
+			released, err := buildRelease(current.source, r)
 			check(t, err)
-			released.release = r
-			test(t, released, build{binary: binary, source: root})
+			test(t, released, current)
 		})
 	}
 }
@@ -61,19 +116,15 @@ func someReleases(t *testing.T, applies func(release) bool, test func(t *testing
 // building keeps parallel tests from building the same release.
 var building sync.Mutex
 
-// buildRelease builds the given commit or returns a cached build. root is the repository's directory.
-func buildRelease(root, commit string) (build, error) {
+// buildRelease builds a release or returns a cached build. root is the repository's directory.
+func buildRelease(root string, r release) (build, error) {
 	building.Lock()
 	defer building.Unlock()
 	cache := filepath.Join(root, "bin", "releases")
-	dir := filepath.Join(cache, commit)
-	b := build{binary: filepath.Join(dir, "warren"), source: filepath.Join(dir, "_source")}
+	dir := filepath.Join(cache, r.version)
+	b := build{release: r, binary: filepath.Join(dir, "warren"), source: filepath.Join(dir, "_source")}
 	if _, err := os.Stat(b.binary); err == nil {
 		return b, nil
-	}
-	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
-		return build{}, fmt.Errorf("release %s is not in the git history of %s (%w: %s); "+
-			"run `git fetch --unshallow` in a shallow clone, or test in a full clone", commit[:7], root, err, out)
 	}
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return build{}, err
@@ -84,13 +135,13 @@ func buildRelease(root, commit string) (build, error) {
 		return build{}, err
 	}
 	defer os.RemoveAll(work)
-	cmd := exec.Command(filepath.Join(root, "test", "build-release"), commit, work)
+	cmd := exec.Command(filepath.Join(root, "test", "build-release"), r.version, work)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return build{}, fmt.Errorf("build release %s: %w\n%s", commit[:7], err, out)
+		return build{}, fmt.Errorf("build release %s: %w\n%s", r.version, err, out)
 	}
 	if err := os.Rename(work, dir); err != nil {
 		if _, missing := os.Stat(b.binary); missing != nil { // a failed rename is fine if a concurrent test has already cached the binary
-			return build{}, fmt.Errorf("cache release %s (remove %s and retry): %w", commit[:7], dir, err)
+			return build{}, fmt.Errorf("cache release %s (remove %s and retry): %w", r.version, dir, err)
 		}
 	}
 	return b, nil

@@ -1,13 +1,18 @@
+//go:build system
+
 package promises
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 var (
@@ -18,6 +23,7 @@ var (
 // The test configures both builds with every setting and variable in the release's reference documentation. A build supports a name if
 // `config show` reports that name as the source of a value, even an invalid one.
 func TestConfigKeysAndEnvVarsFromEarlierReleasesAreStillRecognized(t *testing.T) {
+	got := make(names) // the names that the current build reads
 	eachRelease(t, func(t *testing.T, released, current build) {
 		reference := released.run(t, "warren", nil, "config", "reference").stdout
 		var keys []string
@@ -39,13 +45,16 @@ func TestConfigKeysAndEnvVarsFromEarlierReleasesAreStillRecognized(t *testing.T)
 
 		keys, variables = slices.Compact(slices.Sorted(slices.Values(keys))), slices.Compact(slices.Sorted(slices.Values(variables)))
 
-		want, got := released.readSettings(t, keys, variables), current.readSettings(t, keys, variables)
-		want.require(t, "heartbeat", "listeners.tcp", "listeners.tcp.1", "WARREN_SEEDS", "WARREN_SECRET_FILE", "RABBITMQ_DEFAULT_USER")
+		want := released.readSettings(t, keys, variables)
+		want.require(t, append(released.since(level.Fourth, "stream.frame_max", "WARREN_STREAM_LISTEN"),
+			"heartbeat", "listeners.tcp", "listeners.tcp.1", "WARREN_SEEDS", "WARREN_SECRET_FILE", "RABBITMQ_DEFAULT_USER")...)
 		for _, name := range slices.Concat(keys, variables) {
 			if !want[name] && !strings.HasSuffix(name, "_FILE") { // a _FILE name may have no effect, because only secret settings have such a variable
 				t.Errorf("the release shows no effect of %s; add a value that it accepts to probeValues", name)
 			}
 		}
+		settled := func(name string) bool { return got[name] || !want[name] }
+		maps.Copy(got, current.readSettings(t, slices.DeleteFunc(keys, settled), slices.DeleteFunc(variables, settled)))
 		check(t, want.missing(got))
 	})
 }

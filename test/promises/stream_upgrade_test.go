@@ -1,12 +1,12 @@
+//go:build system
+
 package promises
 
 import (
 	"bytes"
 	"context"
 	"fmt"
-	"path/filepath"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -15,10 +15,11 @@ import (
 )
 
 // A release writes a stream, and the stream grows during a rolling upgrade. One node is rolled back after the current build has written
-// block checksums to its log. At level 4 the messages move to segment files. No step changes an offset or a body.
+// block checksums to its log. The messages move to segment files as soon as the cluster is at level 4, which may be before the upgrade. No
+// step changes an offset or a body.
 func TestStreamSurvivesRollingUpgradeAndArchiving(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
-		ctx := within(t, 4*time.Minute)
+		ctx := within(t, testPatience)
 		u := &upgrade{Warren: newCluster(t, released, cluster.Options{Args: []string{"--groups-per-node", "1"}}), t: t}
 		check(t, u.Serve(ctx))
 		_, err := connect(t, u.Nodes[0]).QueueDeclare("events", true, false, false, false,
@@ -33,6 +34,9 @@ func TestStreamSurvivesRollingUpgradeAndArchiving(t *testing.T) {
 			}
 		}
 		publish(u.Nodes[0], 100)
+		if released.level >= level.Fourth {
+			u.awaitSegmentFiles(3)
+		}
 		following := readEvents(t, u.Nodes[2], 0)
 		following.expect(ctx, written)
 
@@ -41,7 +45,7 @@ func TestStreamSurvivesRollingUpgradeAndArchiving(t *testing.T) {
 			to   build
 		}{{0, current}, {1, current}, {0, released}, {2, current}, {0, current}} {
 			u.awaitLevel(ctx, released.level)
-			if files := segmentFiles(t, u.Nodes[1]); len(files) > 0 {
+			if files := segmentFiles(t, u.Nodes[1]); len(files) > 0 && released.level < level.Fourth {
 				t.Fatalf("segment files exist below level 4: %v", files)
 			}
 			n := u.Nodes[step.node]
@@ -56,20 +60,13 @@ func TestStreamSurvivesRollingUpgradeAndArchiving(t *testing.T) {
 			check(t, u.AwaitWhole(ctx))
 			publish(n, 10)
 			following.expect(ctx, written)
-			if step.to.binary == released.binary {
+			if step.to.binary == released.binary || released.level >= level.Fourth {
 				replayEvents(ctx, t, n, written)
 			}
 		}
 
 		u.awaitLevel(ctx, level.Known)
-		for _, n := range u.Nodes {
-			eventually(t, func() error {
-				if files := segmentFiles(t, n); len(files) < 4 {
-					return fmt.Errorf("%s has the segment files %v, want 4", n.Name, files)
-				}
-				return nil
-			})
-		}
+		u.awaitSegmentFiles(4)
 		publish(u.Nodes[0], 10)
 		following.expect(ctx, written)
 		for _, n := range u.Nodes {
@@ -79,14 +76,20 @@ func TestStreamSurvivesRollingUpgradeAndArchiving(t *testing.T) {
 	})
 }
 
+// awaitSegmentFiles waits until every node has at least the given number of segment files.
+func (u *upgrade) awaitSegmentFiles(want int) {
+	for _, n := range u.Nodes {
+		eventually(u.t, func() error {
+			if files := segmentFiles(u.t, n); len(files) < want {
+				return fmt.Errorf("%s has the segment files %v, want %d", n.Name, files, want)
+			}
+			return nil
+		})
+	}
+}
+
 // streamBody returns the 32 KiB body of the message at an offset. That is enough for its log entry to get block checksums.
 func streamBody(offset int64) []byte { return bytes.Repeat(fmt.Appendf(nil, "%08d", offset), 4<<10) }
-
-func segmentFiles(t *testing.T, n *cluster.Node) []string {
-	files, err := filepath.Glob(filepath.Join(n.Dir, "log", "streams", "*.stream"))
-	check(t, err)
-	return files
-}
 
 // eventReader is an AMQP consumer of the stream "events".
 type eventReader struct {

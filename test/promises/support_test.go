@@ -1,3 +1,5 @@
+//go:build system
+
 package promises
 
 import (
@@ -21,8 +23,11 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// patience is the timeout for events that should happen promptly.
-const patience = 30 * time.Second
+// These timeouts only guard against a hang.
+const (
+	patience     = 3 * time.Minute  // for one event
+	testPatience = 20 * time.Minute // for all steps of a test with one release
+)
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -68,12 +73,22 @@ func (released names) missing(current names) error {
 // require fails the test unless n contains the sample names. It guards against a broken test that finds no names.
 func (n names) require(t *testing.T, samples ...string) {
 	t.Helper()
-	for _, name := range samples {
-		if !n[name] {
-			t.Fatalf("%q is not among the %d names collected from the release; the test cannot read this release", name, len(n))
-		}
-	}
+	check(t, n.lacks(samples))
 	t.Logf("%d released names", len(n))
+}
+
+// lacks returns an error if n does not contain all the sample names.
+func (n names) lacks(samples []string) error {
+	if absent := slices.DeleteFunc(slices.Clone(samples), func(name string) bool { return n[name] }); len(absent) > 0 {
+		return fmt.Errorf("%q are not among the %d names collected from the release; the test cannot read this release", absent, len(n))
+	}
+	return nil
+}
+
+func (n names) addIf(present bool, name string) {
+	if present {
+		n[name] = true
+	}
 }
 
 // addFields adds the path of every field in a decoded JSON value.
@@ -127,6 +142,7 @@ func newCluster(t *testing.T, b build, o cluster.Options) *cluster.Warren {
 	if o.Size == 1 {
 		o.Args = append(slices.Clip(o.Args), "--seeds", "") // with seeds, a new node would first search for peers for 5 s
 	}
+	o.Binary = b.binary
 	w, err := cluster.New(o)
 	check(t, err)
 	t.Cleanup(func() {
@@ -137,9 +153,6 @@ func newCluster(t *testing.T, b build, o cluster.Options) *cluster.Warren {
 		}
 		check(t, w.Close())
 	})
-	for _, n := range w.Nodes {
-		n.Become(b.binary)
-	}
 	return w
 }
 
@@ -162,7 +175,16 @@ func request(t *testing.T, addr, method, path, body string) (int, []byte) {
 // call sends an API request and returns the decoded response, if any. The request must succeed.
 func call(t *testing.T, n *cluster.Node, method, path, body string) (response any) {
 	t.Helper()
-	code, answer := request(t, n.HTTP, method, "/api"+path, body)
+	var code int
+	var answer []byte
+	eventually(t, func() error {
+		code, answer = request(t, n.HTTP, method, "/api"+path, body)
+		// A node responds with 503 after 10 s, which a slow machine can reach. GET and PUT are safe to repeat.
+		if code == http.StatusServiceUnavailable && (method == "GET" || method == "PUT") {
+			return fmt.Errorf("%s %s on %s: %d %s", method, path, n.Name, code, answer)
+		}
+		return nil
+	})
 	if code/100 != 2 {
 		t.Fatalf("%s %s on %s: %d %s", method, path, n.Name, code, answer)
 	}
@@ -170,6 +192,17 @@ func call(t *testing.T, n *cluster.Node, method, path, body string) (response an
 		check(t, json.Unmarshal(answer, &response))
 	}
 	return response
+}
+
+// awaitLength waits until a queue holds the given number of messages. vhost must be percent-encoded.
+func awaitLength(t *testing.T, n *cluster.Node, vhost, queue string, want float64) {
+	t.Helper()
+	eventually(t, func() error {
+		if got := object(call(t, n, "GET", "/queues/"+vhost+"/"+queue, ""))["messages"]; got != want {
+			return fmt.Errorf("queue %s has %v messages, want %v", queue, got, want)
+		}
+		return nil
+	})
 }
 
 // client is an AMQP channel in confirm mode, on a connection of its own.

@@ -1,3 +1,5 @@
+//go:build system
+
 package promises
 
 import (
@@ -7,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/test/cluster"
@@ -15,13 +16,13 @@ import (
 )
 
 // Three nodes are upgraded one at a time, while clients consume and publish with confirms. One node is also rolled back before the upgrade
-// is complete.
+// is complete. The level must stay at the release's level until the last node is upgraded, and must then be level.Known.
 func TestRollingUpgradeFromRelease(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
-		ctx := within(t, 4*time.Minute)
-		u := &upgrade{Warren: newCluster(t, released, cluster.Options{Protocols: true, Args: []string{"--groups-per-node", "1"}}), t: t}
+		ctx := within(t, testPatience)
+		u := &upgrade{Warren: newCluster(t, released, featureCluster(3, 1, released.level)), t: t}
 		check(t, u.Serve(ctx))
-		stored := fixture("upgrade").features(t, u.Nodes[0])
+		stored := fixture("upgrade").features(t, u.Nodes[0], released.level)
 		if released.level >= level.Third {
 			stored.write(released)
 		}
