@@ -7,8 +7,9 @@
 FROM golang:1.26 AS source
 WORKDIR /warren
 COPY . .
-ARG VERSION=source
-RUN make rootfs VERSION=${VERSION}
+# The build context has no .git, so `warren version` shows the commit only with --build-arg COMMIT=<hash>.
+ARG VERSION COMMIT
+RUN make rootfs VERSION=${VERSION} COMMIT=${COMMIT}
 
 FROM scratch
 ENV PATH=/usr/local/bin
