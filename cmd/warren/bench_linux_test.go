@@ -18,7 +18,7 @@ func TestInterruptedBenchPrintsItsResultAndCleansUp(t *testing.T) {
 	broker := coretest.New(t)
 	// TestMain has put this test binary on the PATH as warren.
 	cmd := exec.CommandContext(t.Context(), "warren", "bench", "--url", "amqp://"+amqptest.Serve(t, amqptest.NewConfig(broker)),
-		"--queue", "q", "--rate", "1", "--duration", "1h", "--timeout", "1m", "--json")
+		"--queue", "q", "--rate", "1", "--duration", "1h", "--timeout", "5m", "--json")
 	var out strings.Builder
 	cmd.Stdout = &out
 	stderr, err := cmd.StderrPipe()

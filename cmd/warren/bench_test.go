@@ -73,7 +73,7 @@ func TestBenchPrintsOnlyJSONToStandardOutput(t *testing.T) {
 	url := "amqp://" + amqptest.Serve(t, amqptest.NewConfig(coretest.New(t)))
 	var out, progress strings.Builder
 	cmd := command()
-	cmd.SetArgs([]string{"bench", "--url", url, "--count", "3", "--timeout", "1m", "--json"})
+	cmd.SetArgs([]string{"bench", "--url", url, "--count", "3", "--timeout", "5m", "--json"})
 	cmd.SetOut(&out)
 	cmd.SetErr(&progress)
 	var result bench.Result

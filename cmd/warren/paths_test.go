@@ -32,8 +32,8 @@ func TestSpecialCharactersInPathsAreTreatedLiterally(t *testing.T) {
 			must(t, os.Symlink("volume", data))
 			out, ctx, stop := serve(t, "--config", dir+"/conf.d", "--data", data, "--definitions", dir+"/definitions", "--log-dir", dir)
 			client := control.NewClient(data)
-			if status, err := client.Status(ctx); err != nil || !strings.HasPrefix(status.AMQP, "127.0.0.1:") {
-				t.Errorf("status %+v, %v; want the listener of the included file", status, err)
+			if status := nodeStatus(ctx, t, data); !strings.HasPrefix(status.AMQP, "127.0.0.1:") {
+				t.Errorf("status %+v, want the listener of the included file", status)
 			}
 			if _, err := client.Read(ctx, control.Path("vhosts", "imported")); err != nil {
 				t.Errorf("imported virtual host: %v", err)

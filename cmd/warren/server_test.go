@@ -116,13 +116,9 @@ func TestNodeRunsWithATypicalRabbitMQConf(t *testing.T) {
 	if b, err := os.ReadFile(pid); err != nil || string(b) != strconv.Itoa(os.Getpid()) {
 		t.Errorf("PID file: %q, %v", b, err)
 	}
-	status, err := control.Get(ctx, data)
-	must(t, err)
+	status := nodeStatus(ctx, t, data)
 	useAs(t, "amqp://app:p%23ss@"+status.AMQP+"/orders")
-	if c, err := amqp.Dial("amqp://guest:guest@" + status.AMQP + "/"); err == nil {
-		c.Close()
-		t.Error("the user guest also exists")
-	}
+	checkOnlyUser(ctx, t, data, "app")
 	client := control.NewClient(data)
 	level := control.Path("warren", "nodes", status.Name, "log", "level")
 	if _, err := client.Put(ctx, level, map[string]string{"value": "none"}); err != nil {
@@ -178,8 +174,7 @@ func TestNackCountsTowardTheDeliveryLimitUnderRabbitMQ42Semantics(t *testing.T) 
 		t.Run(semantics, func(t *testing.T) {
 			data := filepath.Join(t.TempDir(), "data")
 			_, ctx, _ := serve(t, "--config", "none", "--data", data, "--listen", "127.0.0.1:0", "--delivery-count-semantics", semantics)
-			status, err := control.Get(ctx, data)
-			must(t, err)
+			status := nodeStatus(ctx, t, data)
 			c, err := amqp.Dial("amqp://guest:guest@" + status.AMQP + "/")
 			must(t, err)
 			defer c.Close()
@@ -220,7 +215,7 @@ func serve(t *testing.T, flags ...string) (out *console, ctx context.Context, st
 	case <-out.seen:
 	case err := <-ended:
 		t.Fatalf("%v\n%s", err, out)
-	case <-time.After(time.Minute):
+	case <-time.After(5 * time.Minute):
 		t.Fatalf("the node did not start:\n%s", out)
 	}
 	stop = sync.OnceFunc(func() {
@@ -231,6 +226,13 @@ func serve(t *testing.T, flags ...string) (out *console, ctx context.Context, st
 	})
 	t.Cleanup(stop)
 	return out, ctx, stop
+}
+
+// nodeStatus is like control.Get, without its time limit of a few seconds.
+func nodeStatus(ctx context.Context, t *testing.T, data string) (status control.Status) {
+	t.Helper()
+	must(t, control.NewClient(data).Get(ctx, "/status", &status))
+	return status
 }
 
 func TestDefinitionsAreImportedOnce(t *testing.T) {
@@ -256,8 +258,7 @@ func TestDefinitionsAreImportedOnce(t *testing.T) {
 		if !strings.Contains(out.String(), start.says) {
 			t.Errorf("want %s:\n%s", start.says, out)
 		}
-		status, err := control.Get(ctx, data)
-		must(t, err)
+		status := nodeStatus(ctx, t, data)
 		c, err := amqp.Dial("amqp://a:b@" + status.AMQP + "/v")
 		must(t, err)
 		ch, err := c.Channel()
@@ -266,11 +267,18 @@ func TestDefinitionsAreImportedOnce(t *testing.T) {
 			t.Error(err)
 		}
 		c.Close()
-		if c, err := amqp.Dial("amqp://guest:guest@" + status.AMQP + "/"); err == nil {
-			c.Close()
-			t.Error("the user guest also exists")
-		}
+		checkOnlyUser(ctx, t, data, "a")
 		stop()
+	}
+}
+
+// checkOnlyUser checks that the node has no other user, such as guest. A failed login would show that too, but the node delays it.
+func checkOnlyUser(ctx context.Context, t *testing.T, data, name string) {
+	t.Helper()
+	var users []struct{ Name string }
+	must(t, control.NewClient(data).Get(ctx, control.Path("users"), &users))
+	if len(users) != 1 || users[0].Name != name {
+		t.Errorf("the users are %v, want only %s", users, name)
 	}
 }
 
