@@ -1,3 +1,5 @@
+//go:build long
+
 package release
 
 import (
@@ -13,6 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	warren "github.com/warrenmq/warren/cmd/buildinfo"
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/internal/httpcall"
 )
@@ -20,12 +23,8 @@ import (
 // The test runs `go install` and `go get` on the current sources, by redirecting Git to a local repository. Git's network protocols are disabled.
 func TestGoInstall(t *testing.T) {
 	const module = "github.com/warrenmq/warren"
-	repository, bin := t.TempDir(), t.TempDir()
-	if err := cluster.CopySources(repository); err != nil {
-		t.Fatal(err)
-	}
-	command(t, repository, "env", "GIT_CONFIG_GLOBAL="+os.DevNull, "sh", "-ec",
-		`git init -q && git add -A && git -c user.name=test -c user.email=test@example.org commit -qm sources && git tag "$0"`, version)
+	repository, commit := newRepository(t)
+	bin := t.TempDir()
 	goEnv := func(name string) string { return strings.TrimSpace(command(t, ".", "go", "env", name)) }
 	env := []string{"GOBIN=" + bin, "CGO_ENABLED=0", "GOFLAGS=-trimpath -modcacherw", "GOPRIVATE=github.com/warrenmq", "GOSUMDB=off",
 		// Use a temporary module cache, to keep the test version out of the real cache. The real cache serves as GOPROXY.
@@ -33,8 +32,14 @@ func TestGoInstall(t *testing.T) {
 		"GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + repository + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + module,
 	}
 	run := func(dir string, args ...string) string { return command(t, dir, "env", slices.Concat(env, args)...) }
-	run(t.TempDir(), "go", "install", module+"/cmd/warren@"+version, module+"/cmd/warrenctl@"+version)
-	installed(t, bin)
+	install := func(revision string) {
+		run(t.TempDir(), "go", "install", module+"/cmd/warren@"+revision, module+"/cmd/warrenctl@"+revision)
+	}
+	install(commit)
+	printsVersion(t, bin, warren.Number+"+"+commit[:8])
+	command(t, repository, "env", "GIT_CONFIG_GLOBAL="+os.DevNull, "git", "tag", customVersion)
+	install(customVersion)
+	installed(t, bin, customVersion)
 
 	// An application's module runs the test that the manual shows.
 	application := t.TempDir()
@@ -42,7 +47,7 @@ func TestGoInstall(t *testing.T) {
 		t.Fatal(err)
 	}
 	run(application, "go", "mod", "init", "example.org/shop")
-	run(application, "go", "get", module+"/cmd/node/nodetest@"+version, "github.com/rabbitmq/amqp091-go")
+	run(application, "go", "get", module+"/cmd/node/nodetest@"+customVersion, "github.com/rabbitmq/amqp091-go")
 	if out := run(application, "go", "test", "-vet=off", "-v"); !strings.Contains(out, "--- PASS: TestOrderArrives") {
 		t.Errorf("the documented test did not pass:\n%s", out)
 	}
@@ -59,12 +64,8 @@ func documentedGoTest(t *testing.T) []byte {
 }
 
 // installed checks that the programs in bin report the right version everywhere and can deliver a message.
-func installed(t *testing.T, bin string) {
-	for _, args := range [][]string{{"warren", "version"}, {"warren", "--version"}, {"warrenctl", "version"}} {
-		if out := command(t, bin, "./"+args[0], args[1]); !strings.HasSuffix(out, version+"\n") {
-			t.Errorf("%v prints %q, want %s", args, out, version)
-		}
-	}
+func installed(t *testing.T, bin, version string) {
+	printsVersion(t, bin, version)
 	w := cluster.NewForTest(t, cluster.Options{Size: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

@@ -1,3 +1,5 @@
+//go:build long
+
 package release
 
 import (
@@ -27,11 +29,11 @@ func TestOtherPlatforms(t *testing.T) {
 	// Test only one macOS target, because each takes a minute to compile.
 	others := slices.DeleteFunc([]string{"linux/amd64", "linux/arm64", "darwin/arm64", "windows/amd64"}, func(p string) bool { return p == "linux/"+runtime.GOARCH })
 	root, folder := sources(t), t.TempDir()
-	release(t, root, folder, nil, others...)
+	release(t, root, folder, customVersion, nil, others...)
 	if t.Failed() {
 		return
 	}
-	made := filepath.Join(folder, "bin/release", version)
+	made := filepath.Join(folder, "bin/release", customVersion)
 	for _, platform := range others {
 		t.Run(platform, func(t *testing.T) {
 			system, processor, _ := strings.Cut(platform, "/")
@@ -47,6 +49,9 @@ func TestOtherPlatforms(t *testing.T) {
 				return
 			}
 			forLinux(t, program, processor)
+			if got := command(t, ".", runnable(t, program, processor), "version"); got != customVersion+"\n" {
+				t.Errorf("the version is %q, want %s", got, customVersion)
+			}
 			debian(t, debianPackage(made, processor), processor)
 			t.Run("joins a cluster", func(t *testing.T) { joins(t, runnable(t, program, processor)) })
 		})

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package release tests the release artifacts. It builds a release twice, in different directories and environments, and compares the
 // results byte for byte. It inspects the Debian package and the builds for other platforms. It also runs a non-native Linux binary in a
 // cluster with native nodes.
@@ -18,10 +20,14 @@ import (
 	"sync"
 	"testing"
 
+	warren "github.com/warrenmq/warren/cmd/buildinfo"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-const version = "v0.0.0-test"
+const (
+	customVersion = "v0.0.0-test" // a value for VERSION, and a Git tag
+	testCommit    = "0123abcd"    // a value for COMMIT
+)
 
 func TestRelease(t *testing.T) {
 	root := sources(t)
@@ -32,8 +38,8 @@ func TestRelease(t *testing.T) {
 		{"TZ=America/Lima", "LC_ALL=C", "GOFLAGS=-trimpath", "GOMAXPROCS=1"},
 	} {
 		folder := filepath.Join(t.TempDir(), strings.Repeat("deeper/", i))
-		made[i] = filepath.Join(folder, "bin/release", version)
-		both.Go(func() { release(t, root, folder, surroundings, "linux/"+runtime.GOARCH) })
+		made[i] = filepath.Join(folder, "bin/release", warren.Number)
+		both.Go(func() { release(t, root, folder, "", surroundings, "linux/"+runtime.GOARCH) })
 	}
 	both.Wait()
 	if t.Failed() {
@@ -50,7 +56,7 @@ func TestRelease(t *testing.T) {
 	t.Run("the package reports its version and passes a message", func(t *testing.T) {
 		root := t.TempDir()
 		command(t, root, "dpkg-deb", "-x", pkg, root)
-		installed(t, filepath.Join(root, "usr/bin"))
+		installed(t, filepath.Join(root, "usr/bin"), warren.Number+"+"+testCommit)
 	})
 	t.Run("package lifecycle", func(t *testing.T) { onACopy(t, "lifecycle.sh", pkg) })
 	t.Run("systemd service", func(t *testing.T) { onACopy(t, "service.sh", pkg) })
@@ -72,13 +78,13 @@ func sources(t *testing.T) string {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(root, "bin/tools/cyclonedx-gomod")); err != nil {
-		t.Skip("`make release-tools` has not been run: ", err)
+		t.Fatal("`make release-tools` has not been run: ", err)
 	}
 	return root
 }
 
-// release builds a release from a copy of the sources. An empty platform list means all platforms.
-func release(t *testing.T, root, folder string, surroundings []string, platforms ...string) {
+// release builds a release from a copy of the sources. An empty version means the one in the source. An empty platform list means all platforms.
+func release(t *testing.T, root, folder, version string, surroundings []string, platforms ...string) {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		t.Error(err)
 		return
@@ -88,7 +94,7 @@ func release(t *testing.T, root, folder string, surroundings []string, platforms
 		return
 	}
 	c := exec.Command("make", "-C", folder, "release", "VERSION="+version, "PLATFORMS="+strings.Join(platforms, " "), "TOOLS="+filepath.Join(root, "bin/tools"))
-	c.Env = slices.Concat(os.Environ(), surroundings, []string{"SOURCE_DATE_EPOCH=1700000000"})
+	c.Env = slices.Concat(os.Environ(), surroundings, []string{"SOURCE_DATE_EPOCH=1700000000", "COMMIT=" + testCommit})
 	if out, err := c.CombinedOutput(); err != nil {
 		t.Errorf("%v: %v\n%s", c.Args, err, out)
 	}
@@ -120,7 +126,7 @@ func equal(t *testing.T, one, other string) {
 // unpacked extracts a platform's archive and returns its directory.
 func unpacked(t *testing.T, made, platform string) string {
 	t.Helper()
-	dir, name := t.TempDir(), "warren-"+version+"-"+strings.ReplaceAll(platform, "/", "-")
+	dir, name := t.TempDir(), "warren-"+filepath.Base(made)+"-"+strings.ReplaceAll(platform, "/", "-")
 	command(t, dir, "tar", "xzf", filepath.Join(made, name+".tar.gz"))
 	if text, err := os.ReadFile(filepath.Join(dir, name, "LICENSE")); err != nil || len(text) == 0 {
 		t.Errorf("license of %d bytes, %v", len(text), err)
@@ -146,7 +152,7 @@ func materials(t *testing.T, made, platform string) {
 		t.Fatal(err)
 	}
 	want = append(want, regexp.MustCompile(`\S+@\d\S+`).FindAllString(string(vendored), -1)...)
-	text, err := os.ReadFile(filepath.Join(made, "warren-"+version+"-"+strings.ReplaceAll(platform, "/", "-")+".cdx.json"))
+	text, err := os.ReadFile(filepath.Join(made, "warren-"+filepath.Base(made)+"-"+strings.ReplaceAll(platform, "/", "-")+".cdx.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +177,7 @@ func materials(t *testing.T, made, platform string) {
 }
 
 func debianPackage(made, processor string) string {
-	return filepath.Join(made, "warren_0.0.0-test_"+processor+".deb")
+	return filepath.Join(made, "warren_"+strings.TrimPrefix(filepath.Base(made), "v")+"_"+processor+".deb")
 }
 
 // debian unpacks the Debian package for an architecture and verifies its systemd unit.

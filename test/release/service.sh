@@ -23,8 +23,8 @@ cat >"$root/warren-test/check" <<'END'
 trap 'systemctl --no-block exit $?' EXIT
 kept() { warrenctl await_startup && warrenctl -s list_messages kept payload | grep -x 'a message'; }
 warrenctl await_startup
-version=v$(dpkg-query --show --showformat '${Version}' warren)
-test "$(warren version)" = "$version"
+version=$(warren version)
+test "${version%+*}" = "$(dpkg-query --show --showformat '${Version}' warren)"
 warrenctl status | grep -Fx "Product version: $version"
 warrenctl declare_queue kept
 warrenctl publish kept 'a message'
