@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// TestMain lets the scripts run the test binary as warren.
+// TestMain puts the test binary on the PATH as warren, for the scripts and the tests that start processes.
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"warren": main})
 }
