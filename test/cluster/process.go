@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"sync"
 	"syscall"
+
+	"github.com/warrenmq/warren/test/internal/child"
 )
 
 // process is one run of a program, in its own Unix session. The program's output goes to a node's log.
@@ -17,7 +19,7 @@ type process struct {
 	err  error         // exit error; valid once done is closed
 }
 
-// spawn starts argv. The kernel kills the child when this process dies, so an interrupted test leaves no broker behind.
+// spawn starts argv. On Linux, the kernel kills the child when this process dies, so an interrupted test leaves no broker behind.
 func spawn(argv, env []string, dir string, log *Lines) (*process, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -26,7 +28,7 @@ func spawn(argv, env []string, dir string, log *Lines) (*process, error) {
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env, cmd.Dir = env, dir
 	cmd.Stdout, cmd.Stderr = w, w
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = child.KillWithParent(&syscall.SysProcAttr{Setsid: true})
 	err = cmd.Start()
 	w.Close()
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// pollEvery is the interval for polling node status.
+// pollEvery is the shortest interval for polling node status. A long wait polls less often, because each poll costs the nodes CPU time.
 const pollEvery = 20 * time.Millisecond
 
 // Options customizes a cluster. The default is three nodes.
@@ -216,9 +216,7 @@ func (w *Warren) Await(ctx context.Context, missing func([]Status) string) error
 }
 
 func (w *Warren) await(ctx context.Context, ask func(*Node, context.Context) (Status, error), missing func([]Status) string) error {
-	tick := time.NewTicker(pollEvery)
-	defer tick.Stop()
-	why := "nothing answered"
+	began, why := time.Now(), "nothing answered"
 	for {
 		var all []Status
 		var err error
@@ -241,7 +239,7 @@ func (w *Warren) await(ctx context.Context, ask func(*Node, context.Context) (St
 			return nil
 		}
 		select {
-		case <-tick.C:
+		case <-time.After(min(max(time.Since(began)/20, pollEvery), 10*pollEvery)):
 		case <-ctx.Done():
 			return fmt.Errorf("the cluster is not as awaited: %s: %w", why, ctx.Err())
 		}
@@ -321,28 +319,4 @@ func CopySources(folder string) error {
 		return fmt.Errorf("copy of the sources: %w\n%s", err, out)
 	}
 	return nil
-}
-
-// Binary returns the path of the executable under test: $WARREN_BIN if set, or else a build of this tree.
-var Binary = sync.OnceValues(func() (string, error) {
-	if bin := os.Getenv("WARREN_BIN"); bin != "" {
-		return bin, nil
-	}
-	return build("warren")
-})
-
-// build compiles the warren binary under the given name, with extra go build arguments.
-func build(name string, args ...string) (string, error) {
-	root, err := Root()
-	if err != nil {
-		return "", err
-	}
-	bin := filepath.Join(root, "bin", "test", name)
-	cmd := exec.Command("go", slices.Concat([]string{"build", "-trimpath", "-o", bin}, args, []string{"./cmd/warren"})...)
-	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build of %s: %w\n%s", name, err, out)
-	}
-	return bin, nil
 }
