@@ -1,10 +1,10 @@
 package diff
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/internal/httpcall"
@@ -19,10 +19,6 @@ const (
 	Disk   Short = "disk"
 )
 
-// told is how long to sleep so that an alarm reaches all Warren nodes. The test cannot poll instead, because a node does not expose which
-// alarms of other nodes it knows about.
-const told = 1200 * time.Millisecond
-
 // bounds returns the rabbitmqctl command that controls the alarm, with the argument that raises the alarm (on) and the one that clears it
 // (off). Warren accepts the same arguments.
 func (w Short) bounds() (command, on, off string) {
@@ -36,17 +32,14 @@ func (w Short) bounds() (command, on, off string) {
 // end() is called or the scenario finishes. Scenario.Alone must be set.
 func (s *S) Alarm(what Short, nodes ...int) (end func()) {
 	_, on, off := what.bounds()
-	s.limit(what, on, nodes)
-	if s.broker.warren != nil {
-		s.Pause(told)
-	}
-	s.Record("%s is short", what)
 	lasts := true
 	s.Cleanup(func() {
 		if lasts {
 			s.limit(what, off, nodes)
 		}
 	})
+	s.limit(what, on, nodes)
+	s.Record("%s is short", what)
 	return func() {
 		s.limit(what, off, nodes)
 		lasts = false
@@ -54,6 +47,7 @@ func (s *S) Alarm(what Short, nodes ...int) (end func()) {
 	}
 }
 
+// limit sets a limit that raises or clears an alarm.
 func (s *S) limit(what Short, value string, nodes []int) {
 	if s.broker.warren == nil {
 		command, _, _ := what.bounds()
@@ -62,13 +56,41 @@ func (s *S) limit(what Short, value string, nodes []int) {
 		}
 		return
 	}
-	for i, client := range s.broker.clients {
-		if len(nodes) > 0 && !slices.Contains(nodes, i+1) {
-			continue
-		}
-		path := fmt.Sprintf("http://warren/api/warren/nodes/n%d/limits/%s", i+1, what)
-		if err := httpcall.JSON(s.ctx, client, http.MethodPut, path, fmt.Sprintf(`{"value":%q}`, value), nil); err != nil {
-			s.stop("%v", err)
+	for i := range s.broker.clients {
+		if len(nodes) == 0 || slices.Contains(nodes, i+1) {
+			if err := s.limitNode(i, what, value); err != nil {
+				s.stop("%v", err)
+			}
 		}
 	}
+}
+
+// limitNode sets a limit on one Warren node, and waits until every node has acted on the change of its alarms.
+func (s *S) limitNode(target int, what Short, value string) error {
+	ctx, cancel := context.WithTimeout(s.ctx, waitLimit)
+	defer cancel()
+	nodes, clients := s.broker.warren.Nodes, s.broker.clients
+	var marks []int
+	for _, n := range nodes {
+		marks = append(marks, n.Log.Mark())
+	}
+	name := nodes[target].Name
+	path := fmt.Sprintf("http://warren/api/warren/nodes/%s/limits/%s", name, what)
+	if err := httpcall.JSON(ctx, clients[target], http.MethodPut, path, fmt.Sprintf(`{"value":%q}`, value), nil); err != nil {
+		return err
+	}
+	for i, n := range nodes {
+		line := []string{"resource alarms changed on another node", "node=" + name + "@"}
+		if i == target {
+			line = []string{"resource alarm ", "resource=" + string(what)}
+		}
+		if _, err := n.Log.Await(ctx, marks[i], line...); err != nil {
+			return fmt.Errorf("%s: %w", n.Name, err)
+		}
+		// A node logs the change while it still holds the lock on its alarms. This request needs the same lock.
+		if err := httpcall.JSON(ctx, clients[i], http.MethodGet, "http://warren/api/nodes/"+n.Name, "", nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -91,7 +91,7 @@ func (ch *Channel) await(what string, wanted func(Item) bool) Item {
 	case ch.closed && !ch.conn.opts.manualClose:
 		s.stop("%s is closed", ch.name())
 	}
-	it, ok, ended := ch.conn.take(ch.number, answerLimit, wanted)
+	it, ok, ended := ch.conn.take(ch.number, s.answerLimit(), wanted)
 	switch {
 	case ok:
 		ch.record(it)

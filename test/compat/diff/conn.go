@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // Conn is a client connection under the scenario's full control. The only frame that it sends automatically is close-ok, and ManualClose
@@ -50,7 +51,7 @@ func (s *S) socket(node int, secure *tls.Config) (net.Conn, error) {
 	if secure != nil {
 		return s.dialTLS(node, secure)
 	}
-	d := net.Dialer{Timeout: answerLimit}
+	d := net.Dialer{Timeout: s.answerLimit()}
 	n, err := d.DialContext(s.ctx, "tcp", s.broker.Addrs[node%len(s.broker.Addrs)])
 	if err != nil {
 		return nil, fmt.Errorf("connect: %w", err)
@@ -149,7 +150,7 @@ func without(items []Item, i int) []Item {
 func (c *Conn) finish() Item {
 	var told Item
 	for {
-		it, ok, _ := c.take(0, answerLimit, func(Item) bool { return true })
+		it, ok, _ := c.take(0, c.s.answerLimit(), func(Item) bool { return true })
 		if !ok { // the AMQP connection is closed, but the socket is still open
 			it, ok = c.more()
 			if !ok {
@@ -174,7 +175,7 @@ func (c *Conn) finish() Item {
 
 // more waits for the next item after connection.close. The last item is EOF.
 func (c *Conn) more() (Item, bool) {
-	late := time.NewTimer(answerLimit)
+	late := time.NewTimer(c.s.answerLimit())
 	defer late.Stop()
 	for {
 		c.mu.Lock()
@@ -202,7 +203,7 @@ func (c *Conn) write(b []byte) {
 	if c.over {
 		c.s.stop("%s is closed", c.name)
 	}
-	c.net.SetWriteDeadline(time.Now().Add(answerLimit))
+	c.net.SetWriteDeadline(time.Now().Add(c.s.answerLimit()))
 	if _, err := c.net.Write(b); err != nil {
 		if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
 			c.s.stop("%s: it does not read", c.name)
@@ -243,7 +244,7 @@ func (c *Conn) Expect() Item {
 
 // Next records the next item on channel 0. It never replies, even to connection.close. Use it with ManualClose.
 func (c *Conn) Next() Item {
-	it, ok, _ := c.take(0, answerLimit, func(it Item) bool { return !it.heartbeat })
+	it, ok, _ := c.take(0, c.s.answerLimit(), func(it Item) bool { return !it.heartbeat })
 	if !ok {
 		if it, ok = c.more(); !ok {
 			c.s.stop("%s: nothing came", c.name)
@@ -254,8 +255,13 @@ func (c *Conn) Next() Item {
 	return it
 }
 
-// Heartbeat waits up to limit for a heartbeat frame and records the result.
-func (c *Conn) Heartbeat(limit time.Duration) {
+// Heartbeat waits for a heartbeat frame and records the result.
+func (c *Conn) Heartbeat() { c.heartbeat(c.s.answerLimit()) }
+
+// NoHeartbeat records that no heartbeat frame arrives for the given time, or else records the frame.
+func (c *Conn) NoHeartbeat(d time.Duration) { c.heartbeat(d) }
+
+func (c *Conn) heartbeat(limit time.Duration) {
 	if c.over {
 		c.s.stop("%s is closed", c.name)
 	}
@@ -271,11 +277,14 @@ func (c *Conn) Heartbeat(limit time.Duration) {
 }
 
 func (c *Conn) answer(to string, wanted func(Item) bool) Item {
-	return c.within(answerLimit, to, wanted)
+	return c.within(c.s.answerLimit(), to, wanted)
 }
 
-// Within waits up to limit for the next connection-level item, and records it in the transcript.
+// Within is like Expect. In the long tier, the item must also arrive within limit.
 func (c *Conn) Within(limit time.Duration) Item {
+	if !testtier.Long {
+		return c.Expect()
+	}
 	return c.within(limit, "anything", func(it Item) bool { return it.Method != nil || it.header != nil })
 }
 

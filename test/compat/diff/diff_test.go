@@ -77,10 +77,10 @@ func TestTranscriptsMustDifferExactlyAsTheScenarioDeclares(t *testing.T) {
 		- b
 		+ x`}
 	reference := []string{"a", "b"}
-	if why := sc.judge(&reference, []string{"a", "x"}); why != "" {
+	if why := sc.judge(reference, []string{"a", "x"}); why != "" {
 		t.Errorf("as expected, and refused: %s", why)
 	}
-	if why := sc.judge(&reference, []string{"a", "b"}); why == "" {
+	if why := sc.judge(reference, []string{"a", "b"}); why == "" {
 		t.Error("a missing expected difference was accepted")
 	}
 	if err := sc.Check(); err != nil {

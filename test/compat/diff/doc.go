@@ -16,7 +16,8 @@
 // Channel.Do sends a method and records the response or the resulting close. Send does not wait, and Answer reads the response later.
 // Asynchronous methods (deliveries, returns, confirms, basic.cancel) are buffered until Expect or ExpectN records them. Use Confirms if the
 // batching of acks does not matter. Quiet makes a round trip and records that nothing else arrived. Poll instead of sleeping: Eventually,
-// Await, S.Queue and S.Gone record only the outcome. Use S.Pause only for timed behavior.
+// Await, S.Queue and S.Gone record only the outcome. Use S.Pause only for timed behavior. Steps that must finish before a
+// timer of the broker fires belong in S.Race.
 //
 //	{Name: "H18,J5/a rejected message is dead-lettered", Kinds: Everywhere(), Run: func(s *S) {
 //		ch := s.Connect().Channel()
@@ -57,6 +58,6 @@
 // RabbitMQ's transcripts are committed as Recordings, and the tests replay them by default. After adding or changing a scenario, run `make
 // compat-record`.
 //
-// To print one broker's transcripts, run go test -v with WARREN_COMPAT_ONLY=rabbitmq (or warren). To reuse one RabbitMQ node across runs,
-// see the command test/compat/rabbitmq.
+// To print one broker's transcripts, run go test -tags system -v with WARREN_COMPAT_ONLY=rabbitmq (or warren). To reuse one RabbitMQ node
+// across runs, see the command test/compat/rabbitmq.
 package diff

@@ -6,7 +6,7 @@ import (
 )
 
 // backLimit is the time allowed for killed nodes to rejoin the cluster after a scenario.
-const backLimit = time.Minute
+const backLimit = 3 * time.Minute
 
 // Kill kills the given Warren nodes. Node numbers start at 1. The nodes restart after the scenario. Scenario.Faults must be set.
 func (s *S) Kill(nodes ...int) {

@@ -51,8 +51,8 @@ func TestReplayComparesWithTheRecording(t *testing.T) {
 	r.Recordings = parseRecordings(t, "## A1/same [classic]\nline\n## A1/different [classic]\nanother line\n")
 	for name, wantFailure := range map[string]bool{"A1/same": false, "A1/different": true, "A1/not recorded": true} {
 		failures := r.Try(t.Context(), &Scenario{Name: name, Run: func(s *S) { s.Record("line") }})
-		if (len(failures) > 0) != wantFailure || (wantFailure && !strings.Contains(failures[0], RecordCommand)) {
-			t.Errorf("%s: failures %q, want a failure with the remedy: %v", name, failures, wantFailure)
+		if (len(failures) > 0) != wantFailure || (wantFailure && !strings.Contains(failures[0].Text, RecordCommand)) {
+			t.Errorf("%s: failures %+v, want a failure with the remedy: %v", name, failures, wantFailure)
 		}
 	}
 }

@@ -6,9 +6,7 @@ import (
 	"math/rand/v2"
 	"runtime/debug"
 	"strings"
-	"sync"
 	"sync/atomic"
-	"time"
 )
 
 // Runner runs scenarios on both brokers.
@@ -26,38 +24,34 @@ func NewRunner(rabbit, warren *Broker) *Runner {
 	return &Runner{RabbitMQ: rabbit, Warren: warren, run: fmt.Sprintf("%04x", rand.IntN(1<<16))}
 }
 
-// Try runs a scenario once for each of its queue kinds. It returns one error message per failed kind.
-func (r *Runner) Try(ctx context.Context, sc *Scenario) []string {
-	var all sync.WaitGroup
-	references := make(map[Kind]*[]string)
+// Failure is an unexpected transcript.
+type Failure struct {
+	Text string
+	Late bool // every run lost a race, so the machine may be too slow for the scenario; see S.Race
+}
+
+// Try runs a scenario for each of its queue kinds. It returns one Failure per failed kind.
+func (r *Runner) Try(ctx context.Context, sc *Scenario) (failures []Failure) {
+	references := make(map[Kind][]string)
 	for _, k := range sc.referenceKinds() {
-		lines := new([]string)
-		references[k] = lines
 		if r.RabbitMQ != nil {
-			all.Go(func() { *lines = r.record(ctx, sc, k) })
-		} else if *lines = r.Recordings.get(recordingKey(sc, k)); *lines == nil {
-			return []string{fmt.Sprintf("no RabbitMQ transcript is recorded for %q; run `%s`", recordingKey(sc, k), RecordCommand)}
+			references[k] = r.record(ctx, sc, k)
+		} else if references[k] = r.Recordings.get(recordingKey(sc, k)); references[k] == nil {
+			return []Failure{{Text: fmt.Sprintf("no RabbitMQ transcript is recorded for %q; run `%s`", recordingKey(sc, k), RecordCommand)}}
 		}
 	}
-	got := make([][]string, len(sc.kinds()))
-	all.Go(func() { // test one queue kind at a time, to limit the load
-		for i, k := range sc.kinds() {
-			got[i] = r.transcript(ctx, r.Warren, sc, k)
-		}
-	})
-	all.Wait()
-	var wrong []string
-	for i, k := range sc.kinds() {
-		why := sc.judge(references[k.reference()], got[i])
-		if why == "" {
+	for _, k := range sc.kinds() {
+		f := r.tryWarren(ctx, sc, k, references[k.reference()])
+		if f == nil {
 			continue
 		}
+		f.Text = fmt.Sprintf("queues: %s\n%s", k, f.Text)
 		if r.RabbitMQ == nil && sc.Want == "" {
-			why += "\n  RabbitMQ's lines are from a recording; if the scenario has changed, run `" + RecordCommand + "`"
+			f.Text += "\n  RabbitMQ's lines are from a recording; if the scenario has changed, run `" + RecordCommand + "`"
 		}
-		wrong = append(wrong, fmt.Sprintf("queues: %s\n%s", k, why))
+		failures = append(failures, *f)
 	}
-	return wrong
+	return failures
 }
 
 // Record runs a scenario only on RabbitMQ and stores the transcripts in Recordings.
@@ -68,7 +62,7 @@ func (r *Runner) Record(ctx context.Context, sc *Scenario) {
 }
 
 func (r *Runner) record(ctx context.Context, sc *Scenario, k Kind) []string {
-	lines := r.transcript(ctx, r.RabbitMQ, sc, k)
+	lines, _ := r.transcript(ctx, r.RabbitMQ, sc, k)
 	if r.Recordings != nil {
 		r.Recordings.set(recordingKey(sc, k), lines)
 	}
@@ -86,27 +80,28 @@ func (r *Runner) Show(ctx context.Context, sc *Scenario) string {
 		if b == r.RabbitMQ && k != k.reference() {
 			continue
 		}
-		all = append(all, fmt.Sprintf("queues: %s\n    %s", k, strings.Join(r.transcript(ctx, b, sc, k), "\n    ")))
+		lines, _ := r.transcript(ctx, b, sc, k)
+		all = append(all, fmt.Sprintf("queues: %s\n    %s", k, strings.Join(lines, "\n    ")))
 	}
 	return strings.Join(all, "\n")
 }
 
 // judge compares Warren's transcript with the expected one and returns "" if they match.
-func (sc *Scenario) judge(reference *[]string, got []string) string {
+func (sc *Scenario) judge(reference []string, got []string) string {
 	if last := got[len(got)-1]; strings.HasPrefix(last, stoppedMark) && !strings.Contains(sc.Want+sc.Delta, last) {
 		return sc.compared(reference, got) + "\n  the program has to come to its end on Warren"
 	}
 	return sc.compared(reference, got)
 }
 
-func (sc *Scenario) compared(reference *[]string, got []string) string {
+func (sc *Scenario) compared(reference []string, got []string) string {
 	if reference == nil {
 		if want := tidy(sc.Want); strings.Join(got, "\n") != want {
 			return "- wanted, + got:\n" + whole(compare(strings.Split(want, "\n"), got))
 		}
 		return ""
 	}
-	edits := compare(sc.upgraded(*reference), got)
+	edits := compare(sc.upgraded(reference), got)
 	have, want := changes(edits), tidy(sc.Delta)
 	if have == want {
 		return ""
@@ -132,22 +127,22 @@ func (sc *Scenario) upgraded(lines []string) []string {
 	return all
 }
 
-// transcript runs the scenario once on b and returns the recorded lines.
-func (r *Runner) transcript(ctx context.Context, b *Broker, sc *Scenario, k Kind) []string {
+// transcript runs the scenario once on b and returns the recorded lines, and whether the run lost a race.
+func (r *Runner) transcript(ctx context.Context, b *Broker, sc *Scenario, k Kind) (lines []string, late bool) {
 	n := r.runs.Add(1)
-	limited, cancel := context.WithTimeout(ctx, sc.limit())
+	limited, cancel := context.WithTimeout(ctx, sc.limit(b))
 	defer cancel()
 	s := &S{
-		ctx: limited, broker: b, kind: k, counters: sc.Counters, first: int(n % 3),
+		ctx: limited, cancel: cancel, broker: b, kind: k, counters: sc.Counters, first: int(n % 3),
 		away:   b.warren != nil && k.away() && !sc.Faults,
 		suffix: fmt.Sprintf("-%s%04x", r.run, n&0xffff), seen: make(map[string]string),
 	}
 	s.play(sc.Run)
-	ending, cancel2 := context.WithTimeout(ctx, 30*time.Second) // give the cleanup its own timeout: it must run even if the scenario timed out, or an alarm could block later scenarios
+	ending, cancel2 := context.WithTimeout(ctx, waitLimit) // give the cleanup its own timeout: it must run even if the scenario timed out, or an alarm could block later scenarios
 	defer cancel2()
-	lines := s.lines // cleanup is not recorded
+	lines = s.lines // cleanup is not recorded
 	s.end(ending)
-	return lines
+	return lines, s.late
 }
 
 // play runs a scenario's function until it returns or is stopped.
@@ -172,9 +167,10 @@ func (r *Runner) Differences(ctx context.Context, sc *Scenario) map[Kind]string 
 	for _, k := range sc.kinds() {
 		ref := k.reference()
 		if references[ref] == nil {
-			references[ref] = r.transcript(ctx, r.RabbitMQ, sc, ref)
+			references[ref], _ = r.transcript(ctx, r.RabbitMQ, sc, ref)
 		}
-		if lines := changes(compare(references[ref], r.transcript(ctx, r.Warren, sc, k))); lines != "" {
+		got, _ := r.transcript(ctx, r.Warren, sc, k)
+		if lines := changes(compare(references[ref], got)); lines != "" {
 			found[k] = lines
 		}
 	}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 // P and T are short names for message properties and field tables.
@@ -17,13 +19,27 @@ type (
 	T = wire.Table
 )
 
-// answerLimit is the timeout for a broker's response.
-const answerLimit = 15 * time.Second
+const (
+	// waitLimit guards each wait for Warren against a hang. It must stay below 90 s, because some scenarios tell a short TTL from one of
+	// that length.
+	waitLimit = 80 * time.Second
+	// rabbitMQAnswerLimit is shorter, because some scenarios record that RabbitMQ never responds.
+	rabbitMQAnswerLimit = 15 * time.Second
+)
+
+// answerLimit returns the timeout for a response of the broker.
+func (s *S) answerLimit() time.Duration {
+	if s.OnWarren() {
+		return waitLimit
+	}
+	return rabbitMQAnswerLimit
+}
 
 // S is one run of a scenario against one broker. It opens connections and records the transcript. It is not safe for
 // concurrent use.
 type S struct {
 	ctx    context.Context
+	cancel context.CancelFunc // ends the run
 	broker *Broker
 	kind   Kind
 	suffix string // makes names unique; stripped from the transcript
@@ -31,6 +47,7 @@ type S struct {
 
 	counters bool // record the delivery count headers
 	away     bool // place queue leaders on a node other than the declaring client's node
+	late     bool // the run has lost a race; see Race
 
 	lines    []string
 	seen     map[string]string // maps generated names to their placeholders in the transcript
@@ -106,7 +123,7 @@ func (s *S) Eventually(what string, so func() bool) {
 			panic(r)
 		}
 	}()
-	for named := s.named; ; {
+	for named, deadline := s.named, time.Now().Add(waitLimit); ; {
 		s.named = named // reset the count, so that retries do not change the numbering of connections
 		ok := so()
 		s.lines = s.lines[:mark]
@@ -114,9 +131,7 @@ func (s *S) Eventually(what string, so func() bool) {
 			s.Record("eventually %s", what)
 			return
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-s.ctx.Done():
+		if wait.Sleep(s.ctx, 20*time.Millisecond) != nil || time.Now().After(deadline) {
 			s.stop("never so: %s", what)
 		}
 	}
@@ -175,6 +190,14 @@ func (s *S) Gone(queue string) {
 		}
 		ch.Do(&wire.ChannelClose{ReplyCode: 200})
 		return false
+	})
+}
+
+// Expired waits until a queue no longer exists, and records nothing. It polls the HTTP API, because a passive declare, as in Gone, would
+// restart the queue's expiry timer.
+func (s *S) Expired(queue string) {
+	s.Silently(func() {
+		s.Agreed("/api/queues/%2F/"+queue, "queue "+queue+" has expired", func(r Reply) bool { return r.Status == http.StatusNotFound })
 	})
 }
 

@@ -1,6 +1,7 @@
 package diff
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -61,7 +62,7 @@ type Scenario struct {
 	// Counters adds the delivery count headers to the transcript. They are hidden by default, because they depend on the queue kind.
 	Counters bool
 
-	Limit time.Duration // timeout per run; the default of 30 s allows for a loaded machine
+	Limit time.Duration // timeout per run on RabbitMQ, by default 30 s
 	Alone bool          // do not run concurrently with other scenarios (alarms, node limits)
 	// Faults must be set if the scenario kills nodes. The scenario then runs on a separate cluster and must also set Want.
 	Faults bool
@@ -114,9 +115,10 @@ func (sc *Scenario) referenceKinds() (kinds []Kind) {
 	return kinds
 }
 
-func (sc *Scenario) limit() time.Duration {
-	if sc.Limit == 0 {
-		return 30 * time.Second
+// limit returns the timeout for a run. On Warren, it only guards against a hang. On RabbitMQ, some scenarios record that it expires.
+func (sc *Scenario) limit(b *Broker) time.Duration {
+	if b.warren != nil {
+		return 8 * time.Minute
 	}
-	return sc.Limit
+	return cmp.Or(sc.Limit, 30*time.Second)
 }

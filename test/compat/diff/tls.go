@@ -74,7 +74,7 @@ func (s *S) dialTLS(node int, cfg *tls.Config) (*tls.Conn, error) {
 	cfg = cfg.Clone()
 	cfg.RootCAs, cfg.ServerName = x509.NewCertPool(), "localhost"
 	cfg.RootCAs.AppendCertsFromPEM(ca)
-	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: answerLimit}, Config: cfg}
+	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: s.answerLimit()}, Config: cfg}
 	conn, err := d.DialContext(s.ctx, "tcp", s.broker.TLS[node%len(s.broker.TLS)])
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)

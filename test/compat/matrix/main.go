@@ -49,7 +49,7 @@ If you are planning a migration, start with [Migrating](../start/migrating.md).
 
 Most features are tested by scenarios. A scenario is a short sequence of AMQP operations that runs against RabbitMQ 3.10 and against
 a three-node Warren cluster. The responses must match, method by method. The exceptions are the [differences](../reference/differences.md),
-and behavior that changed in RabbitMQ 4.x. A scenario for such a change cites a [source](#sources). ` + "`make test`" + ` runs all scenarios.
+and behavior that changed in RabbitMQ 4.x. A scenario for such a change cites a [source](#sources). ` + "`make test-system`" + ` runs all scenarios.
 
 | Column | Meaning |
 | --- | --- |

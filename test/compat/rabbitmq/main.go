@@ -1,7 +1,7 @@
 // Command rabbitmq starts the reference RabbitMQ node for the scenarios and runs until interrupted. Many test runs can then share the node:
 //
 //	go run ./test/compat/rabbitmq /tmp/rabbitmq.json &
-//	WARREN_COMPAT_RABBITMQ=/tmp/rabbitmq.json go test ./test/compat/scenarios
+//	WARREN_COMPAT_RABBITMQ=/tmp/rabbitmq.json go test -tags system ./test/compat/scenarios
 package main
 
 import (

@@ -32,14 +32,16 @@ func delayedRetries() []Scenario {
 				s.Put(q, "1")
 			})
 			for _, wait := range []time.Duration{300 * time.Millisecond, 500 * time.Millisecond} {
-				var rejected time.Time
+				var tag uint64
 				s.Silently(func() {
 					ch.Await(q, 1, 0)
-					tag := ch.Get(q).Tag()
-					rejected = time.Now()
-					ch.Reject(tag, true)
+					tag = ch.Get(q).Tag()
 				})
-				ch.Get(q)
+				rejected := time.Now()
+				s.Race(wait, func() {
+					s.Silently(func() { ch.Reject(tag, true) })
+					ch.Get(q)
+				})
 				ch.Await(q, 1, 0)
 				s.Record("after %v: %v", wait, time.Since(rejected) >= wait)
 			}
@@ -60,8 +62,10 @@ after 500ms: true`},
 				ch.Queue("q", nil)
 				s.Put(q, "1", "2")
 				ch.Await(q, 2, 0)
-				ch.Nack(ch.Get(q).Tag(), true)
-				order = append(order, string(ch.GetNoAck(q).Body))
+				s.Race(300*time.Millisecond, func() {
+					ch.Nack(ch.Get(q).Tag(), true)
+					order = append(order, string(ch.GetNoAck(q).Body))
+				})
 				ch.Await(q, 1, 0)
 				order = append(order, string(ch.GetNoAck(q).Body))
 			})
@@ -146,14 +150,18 @@ func cyclesOfDeaths() []Scenario {
 			a := ch.Queue("a", T{"x-message-ttl": int32(200), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": s.Name("b")})
 			b := ch.Queue("b", T{"x-message-ttl": int32(200), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": a})
 			s.Put(a, "1")
-			s.Pause(1500 * time.Millisecond)
+			for _, q := range []string{a, b} {
+				s.Silently(func() { ch.Await(q, 0, 0) })
+				s.Pause(700 * time.Millisecond) // time for the message to reach the other queue
+			}
 			count(ch, a, b)
 		}},
 		{Name: "J7/a message that dies into its own queue is dropped", Kinds: Everywhere(), Run: func(s *S) {
 			ch := s.Connect().Channel()
 			q := ch.Queue("q", T{"x-message-ttl": int32(200), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": s.Name("q")})
 			s.Put(q, "1")
-			s.Pause(time.Second)
+			s.Silently(func() { ch.Await(q, 0, 0) })
+			s.Pause(700 * time.Millisecond) // time for the message to come back
 			count(ch, q)
 		}},
 		{Name: "J7/a cycle with a rejection in it lives", Kinds: Everywhere(), Run: func(s *S) {

@@ -340,8 +340,10 @@ c1.1 < channel.close 406 "PRECONDITION_FAILED - Non empty binding 'key' key not 
 			q := ch.Queue("q", nil)
 			ch.Consume(q, "tag", nil)
 			s.Pause(600 * time.Millisecond)
-			ch.Bind(q, x, "", nil)
-			ch.Expect()
+			s.Race(200*time.Millisecond, func() {
+				ch.Bind(q, x, "", nil)
+				ch.Expect()
+			})
 		}},
 		{Name: "D22/a history of no length", Run: func(s *S) {
 			s.Connect().Channel().Do(&wire.ExchangeDeclare{Exchange: s.Name("x"), Type: "x-recent-history", Arguments: T{"x-recent-history-length": int64(0)}})
@@ -358,12 +360,14 @@ func delayedScenarios() []Scenario {
 	return []Scenario{
 		{Name: "D18/a delayed message comes when its time has come, its delay negated", Kinds: Everywhere(), Source: header, Run: func(s *S) {
 			ch, x, q := delayed(s)
-			s.Silently(func() {
-				s.PutWith(x, "k", P{Headers: T{"x-delay": int32(900)}}, "late")
-				s.PutWith(x, "k", P{}, "at once")
+			s.Race(900*time.Millisecond, func() {
+				s.Silently(func() {
+					s.PutWith(x, "k", P{Headers: T{"x-delay": int32(900)}}, "late")
+					s.PutWith(x, "k", P{}, "at once")
+				})
+				ch.Await(q, 1, 0)
+				ch.Get(q)
 			})
-			ch.Await(q, 1, 0)
-			ch.Get(q)
 			ch.Await(q, 1, 0)
 			ch.Get(q)
 		}, Want: `eventually queue q has 1 ready, 0 consumers
@@ -375,9 +379,11 @@ c1.1 < basic.get-ok delivery-tag=2 exchange=x routing-key=k message-count=0 head
 		{Name: "D18/delayed messages come in the order of their times", Source: exchange, Run: func(s *S) {
 			ch, x, q := delayed(s)
 			s.Silently(func() {
-				for _, ms := range []int32{1300, 700, 1000, 400} {
-					s.PutWith(x, "k", P{Headers: T{"x-delay": ms}}, fmt.Sprint(ms))
-				}
+				s.Race(300*time.Millisecond, func() {
+					for _, ms := range []int32{1300, 700, 1000, 400} {
+						s.PutWith(x, "k", P{Headers: T{"x-delay": ms}}, fmt.Sprint(ms))
+					}
+				})
 			})
 			ch.Await(q, 4, 0)
 			for range 4 {
@@ -404,8 +410,10 @@ c1.1 < basic.get-ok delivery-tag=4 exchange=x routing-key=k message-count=0 head
 		{Name: "D18/the bindings are those of the time when it comes", Source: exchange, Run: func(s *S) {
 			ch, x, q := delayed(s)
 			s.Silently(func() {
-				s.PutWith(x, "later", P{Headers: T{"x-delay": int32(600)}}, "late")
-				ch.Bind(q, x, "later", nil)
+				s.Race(600*time.Millisecond, func() {
+					s.PutWith(x, "later", P{Headers: T{"x-delay": int32(600)}}, "late")
+					ch.Bind(q, x, "later", nil)
+				})
 			})
 			ch.Await(q, 1, 0)
 		}, Want: `eventually queue q has 1 ready, 0 consumers`},

@@ -72,8 +72,11 @@ c1.1 < basic.get-ok delivery-tag=1 exchange="" routing-key=q message-count=0 "st
 			ch := s.Connect().Channel()
 			q := ch.Queue("q", T{"x-message-ttl": int32(300)})
 			ch.Consume(q, "tag", nil)
-			s.Put(q, "held")
-			tag := ch.Expect().Tag()
+			var tag uint64
+			s.Race(300*time.Millisecond, func() {
+				s.Put(q, "held")
+				tag = ch.Expect().Tag()
+			})
 			s.Pause(700 * time.Millisecond)
 			ch.Ack(tag)
 			ch.Quiet(q)
@@ -113,12 +116,14 @@ func expiredAtOnce() []Scenario {
 		{Name: "J3/a message that is given back keeps its time", Kinds: Everywhere(), Run: func(s *S) {
 			ch := s.Connect().Channel()
 			q := ch.Queue("q", T{"x-message-ttl": int32(900)})
-			s.Put(q, "1")
-			ch.Await(q, 1, 0)
-			tag := ch.Get(q).Tag()
-			s.Pause(500 * time.Millisecond)
-			ch.Nack(tag, true)
-			ch.Await(q, 1, 0)
+			s.Race(900*time.Millisecond, func() {
+				s.Put(q, "1")
+				ch.Await(q, 1, 0)
+				tag := ch.Get(q).Tag()
+				s.Pause(500 * time.Millisecond)
+				ch.Nack(tag, true)
+				ch.Await(q, 1, 0)
+			})
 			s.Pause(800 * time.Millisecond)
 			ch.Get(q)
 		}},
@@ -126,8 +131,11 @@ func expiredAtOnce() []Scenario {
 			ch := s.Connect().Channel()
 			q := ch.Queue("q", T{"x-message-ttl": int32(300)})
 			ch.Qos(1)
-			s.Put(q, "1")
-			tag := ch.Get(q).Tag()
+			var tag uint64
+			s.Race(300*time.Millisecond, func() {
+				s.Put(q, "1")
+				tag = ch.Get(q).Tag()
+			})
 			s.Pause(700 * time.Millisecond)
 			ch.Nack(tag, true)
 			ch.Await(q, 0, 0)

@@ -8,18 +8,11 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// faultyArgs configures the nodes for fault scenarios. The publish timeout is shorter than the client's timeout, but long enough for an
-// election on a busy machine. The limit on unconfirmed bytes is low, so that scenarios can reach it.
-var faultyArgs = []string{"--publish-timeout", "8s", "--unconfirmed-bytes", "256KiB"}
-
 // faults covers compatibility rows D8, E11, E37, H23, L4, L6 and Q7: node failures.
 func faults() []Scenario {
-	const (
-		limit        = time.Minute
-		quorumQueues = "RabbitMQ's documentation of quorum queues: https://www.rabbitmq.com/docs/quorum-queues"
-	)
+	const quorumQueues = "RabbitMQ's documentation of quorum queues: https://www.rabbitmq.com/docs/quorum-queues"
 	return []Scenario{
-		{Name: "E11/a durable queue outlives the node that it was declared through", Faults: true, Limit: limit, Kinds: []Kind{Classic, Quorum}, Source: quorumQueues, Want: `
+		{Name: "E11/a durable queue outlives the node that it was declared through", Faults: true, Kinds: []Kind{Classic, Quorum}, Source: quorumQueues, Want: `
 		c1 connects
 		c1.1 > queue q
 		c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
@@ -53,7 +46,7 @@ func faults() []Scenario {
 			other.GetNoAck(q)
 			other.GetNoAck(q)
 		}},
-		{Name: "H23/what a consumer held whose node is gone goes to another one", Faults: true, Limit: limit, Kinds: []Kind{Classic, Transient}, Source: quorumQueues, Want: `
+		{Name: "H23/what a consumer held whose node is gone goes to another one", Faults: true, Kinds: []Kind{Classic, Transient}, Source: quorumQueues, Want: `
 		c1 connects
 		c1.1 > queue q
 		c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
@@ -84,7 +77,7 @@ func faults() []Scenario {
 			s.Kill(2)
 			other.Expect()
 		}},
-		{Name: "H12,E6,Q2/a queue in a node's memory goes with it, and its consumers hear of that", Faults: true, Limit: limit, Source: "https://www.rabbitmq.com/docs/consumer-cancel", Want: `
+		{Name: "H12,E6,Q2/a queue in a node's memory goes with it, and its consumers hear of that", Faults: true, Source: "https://www.rabbitmq.com/docs/consumer-cancel", Want: `
 		c1 connects
 		c1.1 > queue.declare queue=q
 		c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
@@ -111,7 +104,7 @@ func faults() []Scenario {
 			ch.Confirms(1)
 			ch.Do(&wire.QueueDeclare{Queue: q})
 		}},
-		{Name: "D8/a transient exchange and its bindings end with the cluster, durable ones stay", Faults: true, Limit: limit, Source: "https://www.rabbitmq.com/docs/exchanges", Want: `
+		{Name: "D8/a transient exchange and its bindings end with the cluster, durable ones stay", Faults: true, Source: "https://www.rabbitmq.com/docs/exchanges", Want: `
 		c1 connects
 		c1.1 > queue q
 		c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
@@ -153,7 +146,7 @@ func faults() []Scenario {
 			again.Confirms(1)
 			again.GetNoAck(q)
 		}},
-		{Name: "Q2,Q7/a queue in a node's memory needs a majority only for confirms", Faults: true, Limit: limit, Differs: "Q7", Want: `
+		{Name: "Q2,Q7/a queue in a node's memory needs a majority only for confirms", Faults: true, Differs: "Q7", Want: `
 		c1 connects
 		c1.1 > queue.declare queue=q
 		c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
@@ -177,7 +170,7 @@ func faults() []Scenario {
 			ch.Publish("", q, P{}, "b")
 			ch.Confirms(1)
 		}},
-		{Name: "E37,L6,Q7/without a majority declares are refused, also of what exists", Faults: true, Limit: limit, Differs: "Q7", Want: `
+		{Name: "E37,L6,Q7/without a majority declares are refused, also of what exists", Faults: true, Differs: "Q7", Want: `
 		c1 connects
 		c1.1 > exchange.declare exchange=x type=fanout durable
 		c1.1 < exchange.declare-ok
@@ -209,7 +202,7 @@ func faults() []Scenario {
 			s.Connect(Node(1)).Channel().Queue("q", nil)
 			s.Connect(Node(1)).Channel().Do(&wire.ExchangeDeclare{Exchange: x, Type: "fanout", Passive: true})
 		}},
-		{Name: "L6,Q7/without a majority publishes are refused in time", Faults: true, Limit: limit, Differs: "Q7", Want: `
+		{Name: "L6,Q7/without a majority publishes are refused in time", Faults: true, Differs: "Q7", Want: `
 		c1 connects
 		c1.1 > queue q
 		c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
@@ -233,7 +226,7 @@ func faults() []Scenario {
 			ch.Publish("", q, P{}, "c")
 			ch.Confirms(2)
 		}},
-		{Name: "L4/a publisher that never waits is held, and loses nothing", Faults: true, Limit: limit, Source: quorumQueues, Want: `
+		{Name: "L4/a publisher that never waits is held, and loses nothing", Faults: true, Source: quorumQueues, Want: `
 		c1 connects
 		c1.1 > queue q
 		c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0

@@ -283,15 +283,15 @@ func handshakeLimits() []Scenario {
 			c.Expect()
 			c.Do(StartOk(Property("filler", strings.Repeat("x", 7500))))
 		}},
-		{Name: "A8/the handshake has ten seconds", Limit: 20 * time.Second, Run: func(s *S) {
+		{Name: "A8/the handshake has ten seconds", Run: func(s *S) {
+			begin := time.Now()
 			c := s.Dial()
 			c.Bytes("header", []byte(wire.ProtocolHeader))
 			c.Expect()
-			begin := time.Now()
 			c.Within(15 * time.Second)
 			s.Record("after about ten seconds: %v", time.Since(begin) > 8*time.Second)
 		}},
-		{Name: "A8,B5/a refused login without the capability is dropped after a while", Limit: 15 * time.Second, Run: func(s *S) {
+		{Name: "A8,B5/a refused login without the capability is dropped after a while", Run: func(s *S) {
 			c := s.Dial()
 			c.Bytes("header", []byte(wire.ProtocolHeader))
 			c.Expect()

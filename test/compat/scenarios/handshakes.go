@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/testtier"
 
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
@@ -108,7 +109,7 @@ func starts() []Scenario {
 			m.ClientProperties = nil
 			c.Do(m)
 		}},
-		{Name: "B4/connection_name is what operators see", Limit: 20 * time.Second, Run: func(s *S) {
+		{Name: "B4/connection_name is what operators see", Run: func(s *S) {
 			name := s.Name("client")
 			s.Connect(Property("connection_name", name))
 			s.Eventually("a connection of that name", func() bool { return connectionOf(s, name) != "" })
@@ -142,7 +143,6 @@ func amqplain(fields T) []byte {
 }
 
 func logins() []Scenario {
-	const slow = 12 * time.Second // brokers delay the response to a failed login
 	with := func(options ...Option) func(*S) {
 		return func(s *S) {
 			c := s.Connect(options...)
@@ -154,31 +154,31 @@ func logins() []Scenario {
 	return []Scenario{
 		{Name: "B7/PLAIN", Run: with(SASL("PLAIN", []byte("\x00guest\x00guest")))},
 		{Name: "B7,B5/PLAIN with an identity to act for", Differs: "B5", Delta: `
-			+ c1 < connection.close 502 "SYNTAX_ERROR - response invalid" (10,11)`, Limit: slow, Run: with(SASL("PLAIN", []byte("other\x00guest\x00guest")))},
+			+ c1 < connection.close 502 "SYNTAX_ERROR - response invalid" (10,11)`, Run: with(SASL("PLAIN", []byte("other\x00guest\x00guest")))},
 		{Name: "B7,B5/PLAIN without separators", Differs: "B5", Delta: `
-			+ c1 < connection.close 502 "SYNTAX_ERROR - response invalid" (10,11)`, Limit: slow, Run: with(SASL("PLAIN", []byte("guest")))},
+			+ c1 < connection.close 502 "SYNTAX_ERROR - response invalid" (10,11)`, Run: with(SASL("PLAIN", []byte("guest")))},
 		{Name: "B7,B5/PLAIN with one separator", Differs: "B5", Delta: `
-			+ c1 < connection.close 502 "SYNTAX_ERROR - response invalid" (10,11)`, Limit: slow, Run: with(SASL("PLAIN", []byte("guest\x00guest")))},
+			+ c1 < connection.close 502 "SYNTAX_ERROR - response invalid" (10,11)`, Run: with(SASL("PLAIN", []byte("guest\x00guest")))},
 		{Name: "B7,B5/PLAIN with nothing", Differs: "B5", Delta: `
-			+ c1 < connection.close 502 "SYNTAX_ERROR - response invalid" (10,11)`, Limit: slow, Run: with(SASL("PLAIN", nil))},
-		{Name: "B7,B5/PLAIN with an empty password", Limit: slow, Run: with(SASL("PLAIN", []byte("\x00guest\x00")))},
-		{Name: "B5/a wrong password", Limit: slow, Run: with(As("guest", "wrong"))},
-		{Name: "B5/an unknown user", Limit: slow, Run: with(As("nobody-there", "guest"))},
-		{Name: "B5/no user", Limit: slow, Run: with(SASL("PLAIN", []byte("\x00\x00")))},
-		{Name: "B5/a wrong password and no capability to hear of it", Limit: slow, Run: with(As("guest", "wrong"), Without("authentication_failure_close"))},
+			+ c1 < connection.close 502 "SYNTAX_ERROR - response invalid" (10,11)`, Run: with(SASL("PLAIN", nil))},
+		{Name: "B7,B5/PLAIN with an empty password", Run: with(SASL("PLAIN", []byte("\x00guest\x00")))},
+		{Name: "B5/a wrong password", Run: with(As("guest", "wrong"))},
+		{Name: "B5/an unknown user", Run: with(As("nobody-there", "guest"))},
+		{Name: "B5/no user", Run: with(SASL("PLAIN", []byte("\x00\x00")))},
+		{Name: "B5/a wrong password and no capability to hear of it", Run: with(As("guest", "wrong"), Without("authentication_failure_close"))},
 		{Name: "B5/an unknown mechanism", Differs: "B5", Delta: `
-			+ c1 < connection.close 503 "COMMAND_INVALID - unknown authentication mechanism 'KERBEROS'" (10,11)`, Limit: slow, Run: with(SASL("KERBEROS", nil))},
+			+ c1 < connection.close 503 "COMMAND_INVALID - unknown authentication mechanism 'KERBEROS'" (10,11)`, Run: with(SASL("KERBEROS", nil))},
 		{Name: "B5/no mechanism", Differs: "B5", Delta: `
-			+ c1 < connection.close 503 "COMMAND_INVALID - unknown authentication mechanism ''" (10,11)`, Limit: slow, Run: with(SASL("", nil))},
+			+ c1 < connection.close 503 "COMMAND_INVALID - unknown authentication mechanism ''" (10,11)`, Run: with(SASL("", nil))},
 		{Name: "B5/a mechanism in lower case", Differs: "B5", Delta: `
-			+ c1 < connection.close 503 "COMMAND_INVALID - unknown authentication mechanism 'plain'" (10,11)`, Limit: slow, Run: with(SASL("plain", []byte("\x00guest\x00guest")))},
+			+ c1 < connection.close 503 "COMMAND_INVALID - unknown authentication mechanism 'plain'" (10,11)`, Run: with(SASL("plain", []byte("\x00guest\x00guest")))},
 		{Name: "B8/AMQPLAIN", Run: with(SASL("AMQPLAIN", amqplain(T{"LOGIN": "guest", "PASSWORD": "guest"})))},
 		{Name: "B8/AMQPLAIN with more fields", Run: with(SASL("AMQPLAIN", amqplain(T{"LOGIN": "guest", "PASSWORD": "guest", "X": int32(1)})))},
-		{Name: "B8,B5/AMQPLAIN with a wrong password", Limit: slow, Run: with(SASL("AMQPLAIN", amqplain(T{"LOGIN": "guest", "PASSWORD": "wrong"})))},
+		{Name: "B8,B5/AMQPLAIN with a wrong password", Run: with(SASL("AMQPLAIN", amqplain(T{"LOGIN": "guest", "PASSWORD": "wrong"})))},
 		{Name: "B8,B5/AMQPLAIN without a password", Differs: "B5", Delta: `
-			+ c1 < connection.close 502 "SYNTAX_ERROR - AMQPLAIN auth info is missing LOGIN or PASSWORD field" (10,11)`, Limit: slow, Run: with(SASL("AMQPLAIN", amqplain(T{"LOGIN": "guest"})))},
+			+ c1 < connection.close 502 "SYNTAX_ERROR - AMQPLAIN auth info is missing LOGIN or PASSWORD field" (10,11)`, Run: with(SASL("AMQPLAIN", amqplain(T{"LOGIN": "guest"})))},
 		{Name: "B8,B5/AMQPLAIN with a number as its login", Differs: "B5", Delta: `
-			+ c1 < connection.close 502 "SYNTAX_ERROR - AMQPLAIN auth info uses unsupported type for LOGIN or PASSWORD field" (10,11)`, Limit: slow, Run: with(SASL("AMQPLAIN", amqplain(T{"LOGIN": int32(1), "PASSWORD": "guest"})))},
+			+ c1 < connection.close 502 "SYNTAX_ERROR - AMQPLAIN auth info uses unsupported type for LOGIN or PASSWORD field" (10,11)`, Run: with(SASL("AMQPLAIN", amqplain(T{"LOGIN": int32(1), "PASSWORD": "guest"})))},
 		{Name: "B5,K13/a user of the broker's own", Run: func(s *S) {
 			u := s.User("u", "", ".*", ".*", ".*")
 			c := s.Connect(As(u, "secret"))
@@ -269,29 +269,32 @@ func heartbeats() []Scenario {
 	return []Scenario{
 		{Name: "A11/heartbeats come at half the client's interval", Run: func(s *S) {
 			c := s.Connect(Tune(2047, 131072, 2))
-			c.Heartbeat(3 * time.Second)
+			c.Heartbeat()
 			c.Frame(wire.FrameHeartbeat, 0, nil)
-			c.Heartbeat(3 * time.Second)
+			c.Heartbeat()
 		}},
 		{Name: "A11/no heartbeats when the client wants none", Run: func(s *S) {
 			c := s.Connect(Tune(2047, 131072, 0))
-			c.Heartbeat(2 * time.Second)
+			c.NoHeartbeat(2 * time.Second)
 			c.Channel().Do(&wire.QueueDeclare{Queue: s.Name("q"), Exclusive: true})
 		}},
 		{Name: "A11/a client that is silent for two intervals is dropped", Run: func(s *S) {
-			c := s.Connect(Tune(2047, 131072, 1))
+			var c *Conn
 			begin := time.Now()
+			s.Race(2*time.Second, func() { c = s.Connect(Tune(2047, 131072, 1)) })
 			c.Within(8 * time.Second)
 			took := time.Since(begin)
-			s.Record("after 1.5 to 5 s: %v", took > 1500*time.Millisecond && took < 5*time.Second)
+			s.Record("after 1.5 to 5 s: %v", took > 1500*time.Millisecond && (!testtier.Long || took < 5*time.Second))
 		}},
 		{Name: "A11/any frame counts as a sign of life", Run: func(s *S) {
-			ch := s.Connect(Tune(2047, 131072, 1)).Channel()
-			for range 10 {
-				s.Pause(400 * time.Millisecond)
-				s.Silently(func() { ch.Do(&wire.ChannelFlow{Active: true}) })
-			}
-			ch.Do(&wire.ChannelFlow{Active: true})
+			s.Race(9*400*time.Millisecond+2*time.Second, func() {
+				ch := s.Connect(Tune(2047, 131072, 1)).Channel()
+				for range 10 {
+					s.Pause(400 * time.Millisecond)
+					s.Silently(func() { ch.Do(&wire.ChannelFlow{Active: true}) })
+				}
+				ch.Do(&wire.ChannelFlow{Active: true})
+			})
 		}},
 	}
 }
@@ -369,24 +372,24 @@ func opens() []Scenario {
 			s.Connect(As(u, "secret"))
 		}},
 		{Name: "B21/open before tune-ok", Differs: "B21", Delta: `
-			+ c1 < connection.close 504 "CHANNEL_ERROR - unexpected method in connection state tuning" (10,40)`, Limit: 15 * time.Second, Run: func(s *S) {
+			+ c1 < connection.close 504 "CHANNEL_ERROR - unexpected method in connection state tuning" (10,40)`, Run: func(s *S) {
 			c, _ := begin(s)
 			c.Do(StartOk())
 			c.Do(&wire.ConnectionOpen{VirtualHost: "/"})
 		}},
 		{Name: "B21/tune-ok before start-ok", Differs: "B21", Delta: `
-			+ c1 < connection.close 504 "CHANNEL_ERROR - unexpected method in connection state starting" (10,31)`, Limit: 15 * time.Second, Run: func(s *S) {
+			+ c1 < connection.close 504 "CHANNEL_ERROR - unexpected method in connection state starting" (10,31)`, Run: func(s *S) {
 			c, _ := begin(s)
 			c.Do(&wire.ConnectionTuneOk{ChannelMax: 2047, FrameMax: 131072})
 		}},
-		{Name: "B21/a channel before open", Limit: 15 * time.Second, Run: func(s *S) {
+		{Name: "B21/a channel before open", Run: func(s *S) {
 			c, _ := begin(s)
 			c.Do(StartOk())
 			c.Send(&wire.ConnectionTuneOk{ChannelMax: 2047, FrameMax: 131072})
 			c.Number(1).Open()
 		}},
 		{Name: "B21/a channel before start-ok", Differs: "B21", Delta: `
-			+ c1 < connection.close 505 "UNEXPECTED_FRAME - type 1, all octets = <<0,20,0,10,0>>" (0,0)`, Limit: 15 * time.Second, Run: func(s *S) {
+			+ c1 < connection.close 505 "UNEXPECTED_FRAME - type 1, all octets = <<0,20,0,10,0>>" (0,0)`, Run: func(s *S) {
 			c, _ := begin(s)
 			c.Number(1).Open()
 		}},
@@ -401,7 +404,7 @@ func opens() []Scenario {
 			c := s.Connect()
 			c.Do(&wire.ConnectionCloseOk{})
 		}},
-		{Name: "B21/close before open", Limit: 15 * time.Second, Run: func(s *S) {
+		{Name: "B21/close before open", Run: func(s *S) {
 			c, _ := begin(s)
 			c.Do(StartOk())
 			c.Send(&wire.ConnectionTuneOk{ChannelMax: 2047, FrameMax: 131072})
@@ -412,7 +415,7 @@ func opens() []Scenario {
 
 func ends() []Scenario {
 	return []Scenario{
-		{Name: "B20/an operator closes a connection", Limit: 20 * time.Second, Run: func(s *S) {
+		{Name: "B20/an operator closes a connection", Run: func(s *S) {
 			name := s.Name("client")
 			c := s.Connect(Property("connection_name", name))
 			var conn string

@@ -216,6 +216,9 @@ func livePolicyOfMessages() []Scenario {
 			ch.Await(q, 2, 0)
 			s.Policy(q, "queues", 0, T{"message-ttl": 100})
 			s.Pause(1500 * time.Millisecond)
+			if s.OnWarren() { // RabbitMQ keeps the messages
+				s.Silently(func() { ch.Await(q, 0, 0) })
+			}
 			ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})
 		}},
 		{Name: "K5,K4/max-length drops what is too much", Kinds: Everywhere(), Run: func(s *S) {
@@ -245,7 +248,7 @@ func livePolicyOfMessages() []Scenario {
 			ch := s.Connect().Channel()
 			q := ch.Queue("q", nil)
 			s.Policy(q, "queues", 0, T{"expires": 300})
-			s.Pause(900 * time.Millisecond) // sleep, because polling would reset the queue's expiry timer
+			s.Expired(q)
 			s.Gone(q)
 		}},
 		{Name: "K5,K4/expires does not take a queue with a consumer", Kinds: Everywhere(), Run: func(s *S) {
@@ -458,14 +461,14 @@ func policiesAndArguments() (list []Scenario) {
 			q := s.Name("q")
 			s.Policy(q, "queues", 0, T{"expires": 300})
 			s.Connect().Channel().Queue("q", T{"x-expires": int32(100000)})
-			s.Pause(900 * time.Millisecond) // sleep, because polling would reset the queue's expiry timer
+			s.Expired(q)
 			s.Gone(q)
 		}},
 		{Name: "K3/expires where the argument's is less", Kinds: Everywhere(), Run: func(s *S) {
 			q := s.Name("q")
 			s.Policy(q, "queues", 0, T{"expires": 100000})
 			s.Connect().Channel().Queue("q", T{"x-expires": int32(300)})
-			s.Pause(900 * time.Millisecond) // sleep, because polling would reset the queue's expiry timer
+			s.Expired(q)
 			s.Gone(q)
 		}},
 		{Name: "K3/arguments are before a policy's dead-letter exchange and key", Kinds: Everywhere(), Run: func(s *S) {
@@ -576,7 +579,7 @@ func operatorPolicies() (list []Scenario) {
 			s.Policy(q, "queues", 0, T{"expires": 100000})
 			s.OperatorPolicy(q, "queues", 0, T{"expires": 300})
 			s.Connect().Channel().Queue("q", nil)
-			s.Pause(900 * time.Millisecond) // sleep, because polling would reset the queue's expiry timer
+			s.Expired(q)
 			s.Gone(q)
 		}},
 		{Name: "K2,K5/an operator's policy that is taken away", Kinds: Everywhere(), Run: func(s *S) {

@@ -9,6 +9,9 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
+// renewalLimit is for four pauses of 900 ms between the uses of a queue with an x-expires of 3 s. Within it, no gap can reach 3 s.
+const renewalLimit = 3*900*time.Millisecond + 3*time.Second
+
 // queueArguments covers compatibility section E: the arguments of queues, E12 and E16 to E35.
 func queueArguments() []Scenario {
 	list := append(refusedArguments(), acceptedArguments()...)
@@ -22,22 +25,26 @@ func queueArguments() []Scenario {
 		}},
 		{Name: "E17/a redeclare renews x-expires", Kinds: []Kind{Classic, Transient}, Run: func(s *S) {
 			ch := s.Connect().Channel()
-			q := ch.Queue("q", T{"x-expires": int32(3000)})
-			s.Silently(func() {
-				for range 4 {
-					s.Pause(900 * time.Millisecond)
-					ch.Queue("q", T{"x-expires": int32(3000)})
-				}
+			s.Race(renewalLimit, func() {
+				q := ch.Queue("q", T{"x-expires": int32(3000)})
+				s.Silently(func() {
+					for range 4 {
+						s.Pause(900 * time.Millisecond)
+						ch.Queue("q", T{"x-expires": int32(3000)})
+					}
+				})
+				ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})
 			})
-			ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})
 		}},
 		{Name: "E17/a redeclare renews x-expires of a quorum queue", Kinds: []Kind{Quorum}, Differs: "E17", Run: func(s *S) {
 			ch := s.Connect().Channel()
-			q := ch.Queue("q", T{"x-expires": int32(6000)})
-			s.Pause(4 * time.Second)
-			ch.Queue("q", T{"x-expires": int32(6000)})
-			s.Pause(4 * time.Second) // the pause ends 2 s after the original expiry time and 2 s before the renewed one
-			ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})
+			s.Race(10*time.Second, func() {
+				q := ch.Queue("q", T{"x-expires": int32(6000)})
+				s.Pause(4 * time.Second)
+				ch.Queue("q", T{"x-expires": int32(6000)})
+				s.Pause(4 * time.Second) // the pause ends 2 s after the original expiry time and 2 s before the renewed one
+				ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})
+			})
 		}, Want: `c1 connects
 c1.1 > queue q arguments={x-expires=I:6000}
 c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
@@ -46,31 +53,41 @@ c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
 c1.1 > queue.declare queue=q passive
 c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0`},
 		{Name: "E17,J15/a queue that nobody uses expires, and its messages are not dead-lettered", Kinds: Everywhere(), Run: func(s *S) {
-			ch, dead, q := declareWithDLQ(s, T{"x-expires": int32(500)})
-			s.Put(q, "goes with it")
-			s.Pause(1500 * time.Millisecond)
+			var ch *Channel
+			var dead, q string
+			s.Race(500*time.Millisecond, func() {
+				ch, dead, q = declareWithDLQ(s, T{"x-expires": int32(500)})
+				s.Put(q, "goes with it")
+			})
+			s.Expired(q)
+			s.Pause(500 * time.Millisecond) // time for a dead letter to arrive
 			count(ch, dead, q)
 		}},
 		{Name: "E17,J15/a consumer keeps a queue", Kinds: Everywhere(), Run: func(s *S) {
 			ch := s.Connect().Channel()
-			q := ch.Queue("q", T{"x-expires": int32(1000)})
-			ch.Consume(q, "tag", nil)
+			var q string
+			s.Race(time.Second, func() {
+				q = ch.Queue("q", T{"x-expires": int32(1000)})
+				ch.Consume(q, "tag", nil)
+			})
 			s.Pause(2200 * time.Millisecond)
 			ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})
 			ch.Do(&wire.BasicCancel{ConsumerTag: "tag"})
-			s.Pause(2200 * time.Millisecond)
+			s.Expired(q)
 			ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})
 		}},
 		{Name: "E17,J15/a get keeps a queue", Kinds: Everywhere(), Run: func(s *S) {
 			ch := s.Connect().Channel()
-			q := ch.Queue("q", T{"x-expires": int32(3000)})
-			s.Silently(func() {
-				for range 4 {
-					s.Pause(900 * time.Millisecond)
-					ch.Get(q)
-				}
+			s.Race(renewalLimit, func() {
+				q := ch.Queue("q", T{"x-expires": int32(3000)})
+				s.Silently(func() {
+					for range 4 {
+						s.Pause(900 * time.Millisecond)
+						ch.Get(q)
+					}
+				})
+				ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})
 			})
-			ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})
 		}},
 		{Name: "E20/a dead-letter exchange that is not there", Kinds: Everywhere(), Run: func(s *S) {
 			ch := s.Connect().Channel()

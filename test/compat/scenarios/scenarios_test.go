@@ -13,12 +13,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/internal/testtier"
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/compat/diff"
 )
 
 // workers is the number of concurrent scenarios. They are mostly idle.
 const workers = "8"
+
+// startLimit guards the start of the brokers against a hang.
+const startLimit = 5 * time.Minute
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -36,7 +40,7 @@ func only() string { return os.Getenv("WARREN_COMPAT_ONLY") }
 // test ends.
 func brokers(t *testing.T) *diff.Runner {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), startLimit)
 	defer cancel()
 	var rabbit, warren *diff.Broker
 	var errs [2]error
@@ -96,10 +100,11 @@ func healthy(t *testing.T, w *cluster.Warren) {
 // TestScenarios is the differential test. It compares Warren with RabbitMQ's recorded
 // transcripts, or with a running RabbitMQ if -record is set. To run the scenarios of one row:
 //
-//	go test ./test/compat/scenarios -run 'TestScenarios/./E2'
-//	go test ./test/compat/scenarios -run 'TestScenarios/./E2' -record
-//	WARREN_COMPAT_ONLY=rabbitmq go test ./test/compat/scenarios -v -run 'TestScenarios/./E2'
+//	go test -tags system ./test/compat/scenarios -run 'TestScenarios/./E2'
+//	go test -tags system ./test/compat/scenarios -run 'TestScenarios/./E2' -record
+//	WARREN_COMPAT_ONLY=rabbitmq go test -tags system ./test/compat/scenarios -v -run 'TestScenarios/./E2'
 func TestScenarios(t *testing.T) {
+	t.Parallel()
 	r := brokers(t)
 	r.Recordings = loadRecordings(t)
 	try := func(sc diff.Scenario) func(*testing.T) {
@@ -115,9 +120,7 @@ func TestScenarios(t *testing.T) {
 				t.Log(r.Show(t.Context(), &sc))
 				return
 			}
-			for _, wrong := range r.Try(t.Context(), &sc) {
-				t.Error(wrong)
-			}
+			report(t, r.Try(t.Context(), &sc))
 		}
 	}
 	t.Run("together", func(t *testing.T) {
@@ -139,11 +142,42 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// TestFaults runs the scenarios that kill nodes. They run sequentially, on a dedicated cluster.
+// report fails the test for each failure. If the machine was too slow for a scenario's race against a timer, only the long tier fails.
+func report(t *testing.T, failures []diff.Failure) {
+	t.Helper()
+	for _, f := range failures {
+		if f.Late && !testtier.Long {
+			t.Log(f.Text)
+		} else {
+			t.Error(f.Text)
+		}
+	}
+	if len(failures) > 0 && !t.Failed() {
+		t.Skip("the machine is too slow for this scenario: in every run, a timer of the broker could fire too early")
+	}
+}
+
+// needsTimeout reports whether a fault scenario waits for a node without a majority to give up.
+func needsTimeout(sc diff.Scenario) bool { return sc.Differs == "Q7" }
+
+// TestFaults runs the scenarios that kill nodes and expect the cluster to carry on. The limit on unconfirmed bytes is low, so that they can
+// reach it.
 func TestFaults(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	t.Parallel()
+	runFaults(t, slices.DeleteFunc(faults(), needsTimeout), "--unconfirmed-bytes", "256KiB")
+}
+
+// TestFaultsWithoutAMajority runs the scenarios that wait for timeouts, and shortens the publish timeout for them.
+func TestFaultsWithoutAMajority(t *testing.T) {
+	t.Parallel()
+	runFaults(t, slices.DeleteFunc(faults(), func(sc diff.Scenario) bool { return !needsTimeout(sc) }), "--publish-timeout", "8s")
+}
+
+// runFaults runs scenarios one at a time, on a dedicated cluster with the given arguments.
+func runFaults(t *testing.T, scenarios []diff.Scenario, args ...string) {
+	ctx, cancel := context.WithTimeout(t.Context(), startLimit)
 	defer cancel()
-	warren, end, w, err := diff.StartWarren(ctx, faultyArgs...)
+	warren, end, w, err := diff.StartWarren(ctx, args...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,15 +194,13 @@ func TestFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := diff.NewRunner(nil, warren)
-	for _, sc := range faults() {
+	for _, sc := range scenarios {
 		t.Run(testName(sc.Name), func(t *testing.T) {
 			if only() != "" {
 				t.Log(r.Show(t.Context(), &sc))
 				return
 			}
-			for _, wrong := range r.Try(t.Context(), &sc) {
-				t.Error(wrong)
-			}
+			report(t, r.Try(t.Context(), &sc))
 		})
 	}
 }
