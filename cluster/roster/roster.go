@@ -4,7 +4,8 @@
 // Nothing is replicated. A new connection triggers queries to other nodes only if a connection limit is set. Only reachable nodes count
 // toward a limit, so each side of a partition enforces the limit separately.
 //
-// The package also carries the management API's other cluster-wide queries, as opaque requests and responses.
+// The package also carries the management API's other cluster-wide queries, as opaque requests and responses. It lets a starting
+// node claim the import of definitions in the same way as a connection claims a container ID.
 package roster
 
 import (
@@ -71,7 +72,7 @@ type Roster struct {
 	vhosts map[string]int // admitted connections by vhost
 	users  map[string]int
 
-	containers sync.Map // AMQP 1.0 container IDs claimed by this node's connections
+	containers sync.Map // AMQP 1.0 container IDs claimed by this node's connections, and importClaim
 }
 
 // New makes a Roster.
@@ -229,7 +230,11 @@ const maxResponseBytes = 256 << 20
 
 // queryOthers queries all other nodes concurrently, and returns the received responses, ordered by node.
 func queryOthers[T any](ctx context.Context, r *Roster, question func(context.Context, pb.RosterClient) (*T, error)) []*T {
-	nodes := r.cfg.Others()
+	return queryNodes(ctx, r, r.cfg.Others(), question)
+}
+
+// queryNodes is like queryOthers for the given nodes.
+func queryNodes[T any](ctx context.Context, r *Roster, nodes []string, question func(context.Context, pb.RosterClient) (*T, error)) []*T {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	answers := make([]*T, len(nodes))

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/policy"
@@ -21,14 +22,16 @@ import (
 // logRecorder records the log messages of all nodes.
 type logRecorder struct {
 	slog.Handler
-	mu    sync.Mutex
-	lines []string
+	logged func(message string) // runs in the goroutine that logs, after the message is recorded
+	mu     sync.Mutex
+	lines  []string
 }
 
 func (h *logRecorder) Handle(_ context.Context, r slog.Record) error {
 	h.mu.Lock()
-	defer h.mu.Unlock()
 	h.lines = append(h.lines, r.Message)
+	h.mu.Unlock()
+	h.logged(r.Message)
 	return nil
 }
 
@@ -46,6 +49,7 @@ func (h *logRecorder) count(begin string) (n int) {
 }
 
 func TestImportedVHostsReplaceTheDefaultVHost(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ name, file, want string }{
 		{"they bring one", `{"vhosts":[{"name":"v"}],"queues":[{"vhost":"v","name":"q","durable":true,"arguments":{}}]}`, "v"},
 		{"they bring none", `{"queues":[{"vhost":"/","name":"q","durable":true,"arguments":{}}]}`, "/"},
@@ -60,10 +64,16 @@ func TestImportedVHostsReplaceTheDefaultVHost(t *testing.T) {
 	}
 }
 
-// Several nodes start together with the same definitions. Only one import happens, and every node sees the result.
+// Several nodes start together with the same definitions. Only one import happens, however long it takes, and every node sees the result.
 func TestNodesStartingTogetherImportDefinitionsOnce(t *testing.T) {
+	t.Parallel()
 	const file = `{"users":[{"name":"u","password_hash":"","tags":"administrator"}],"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"q","durable":true,"arguments":{}}]}`
 	log := &logRecorder{Handler: slog.NewTextHandler(io.Discard, nil)}
+	log.logged = func(message string) { // an import does not complete until each node has imported or has begun to wait
+		for message == "definitions imported" && log.count(message)+log.count("waiting to import definitions") < 3 && t.Context().Err() == nil {
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
 	nodes := live.Start(t, node.Config{
 		Logger: slog.New(log),
 		Definitions: func(context.Context) ([]node.Definitions, error) {
@@ -82,6 +92,7 @@ func TestNodesStartingTogetherImportDefinitionsOnce(t *testing.T) {
 }
 
 func TestObjectsCreatedByConfigurationAreAudited(t *testing.T) {
+	t.Parallel()
 	given := node.NewVHosts{
 		Limits:   []node.VHostLimits{{Limits: map[string]int64{topology.MaxQueues: 9}}},
 		Policies: []node.VHostPolicy{{Policy: policy.Policy{Name: "p", Pattern: "", Definition: map[string]any{"max-length": int64(1)}}}},

@@ -73,7 +73,13 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 	if afterReset {
 		prepare = b.drainer.StayInMaintenance
 	}
-	if err := errors.Join(b.stores.BoundLoss(b.cluster.Meta.Groups()), prepare(ctx)); err != nil {
+	if err := b.stores.BoundLoss(b.cluster.Meta.Groups()); err != nil {
+		return err
+	}
+	if err := prepare(ctx); err != nil && ctx.Err() != nil { // shut down normally; the next start repeats the import
+		b.cfg.Logger.Info("startup interrupted", "error", err)
+		return nil
+	} else if err != nil {
 		return err
 	}
 	return b.serveClients(p)

@@ -10,10 +10,12 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/management/definitions"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/internal/wait"
 )
 
 // File is a definitions file.
@@ -22,23 +24,29 @@ type File struct {
 	Text []byte
 }
 
+// Meta is the part of *meta.Meta that an Importer uses.
+type Meta interface {
+	Current(context.Context) error
+	Imported() (digest string)
+	SetImported(ctx context.Context, digest string) error
+	View(func(*topology.Topology))
+}
+
 // Importer imports the configured definitions files once per cluster.
 type Importer struct {
-	Self         string                                // this node's ServerID
 	Read         func(context.Context) ([]File, error) // nil: nothing to import
 	ImportFile   func(ctx context.Context, name string, text []byte, again bool) error
+	Claim        func(context.Context) (release func(), silent int, err error) // see roster.Roster.ClaimImport
 	DefaultVHost topology.VHost
 	VHosts       *VHosts
-	Meta         *meta.Meta
+	Meta         Meta
 	Logger       *slog.Logger
 }
 
 const (
-	// importWait is how long a node in a new cluster waits for the meta leader to import the definitions. One import is enough, because all
-	// nodes start with the same files.
-	importWait = 15 * time.Second
-	// importPoll is how often a waiting node checks whether the meta leader has imported the definitions.
-	importPoll = 100 * time.Millisecond
+	// maxAttempts limits the attempts at one step of the import while the cluster is unavailable. An attempt normally times out after 4.5 s.
+	maxAttempts = 20
+	retryPause  = 500 * time.Millisecond
 )
 
 // Import imports the configured files, unless the cluster has already imported them. A returned error stops the node. See importFiles for
@@ -57,7 +65,17 @@ func (i *Importer) Import(ctx context.Context) error {
 		h.Write(f.Text)
 	}
 	digest := hex.EncodeToString(h.Sum(nil))
-	i.awaitLeaderImport(ctx)
+	if i.Meta.Imported() != digest {
+		release, err := i.claim(ctx)
+		if err != nil {
+			return fmt.Errorf("definitions: %w", err)
+		}
+		defer release()
+		// The previous holder of the claim may have imported the same files.
+		if err := i.retry(ctx, func() error { return i.Meta.Current(ctx) }); err != nil {
+			return fmt.Errorf("definitions: %w", err)
+		}
+	}
 	if i.Meta.Imported() == digest {
 		i.Logger.Info("definitions import skipped; the cluster has already imported these definitions", "files", len(files))
 		return nil
@@ -65,15 +83,17 @@ func (i *Importer) Import(ctx context.Context) error {
 	if files, err = Decode(files); err != nil {
 		return err
 	}
-	if err := i.ensureVHost(ctx, files); err != nil {
+	if err := i.retry(ctx, func() error { return i.ensureVHost(ctx, files) }); err != nil {
 		return err
 	}
 	again := i.Meta.Imported() != "" // whether an earlier import completed; an interrupted import does not count, so it is repeated in full
-	err = importFiles(i.Logger, files, func(f File) error { return i.ImportFile(ctx, f.Name, f.Text, again) })
+	err = importFiles(i.Logger, files, func(f File) error {
+		return i.retry(ctx, func() error { return i.ImportFile(ctx, f.Name, f.Text, again) })
+	})
 	if err != nil {
 		return err
 	}
-	return i.Meta.SetImported(ctx, digest)
+	return i.retry(ctx, func() error { return i.Meta.SetImported(ctx, digest) })
 }
 
 // ensureVHost creates the default virtual host if there is no virtual host in the cluster or in the definitions files. This differs from
@@ -100,18 +120,15 @@ func (i *Importer) ensureVHost(ctx context.Context, files []File) error {
 	return nil
 }
 
-// awaitLeaderImport waits for the meta leader to finish the cluster's first import, unless this node is the leader.
-func (i *Importer) awaitLeaderImport(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, importWait)
-	defer cancel()
-	ticker := time.NewTicker(importPoll)
-	defer ticker.Stop()
-	for i.Meta.Imported() == "" && i.Meta.Status().Leader != i.Self {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
+// retry repeats a step while the cluster is unavailable. Elections are common while all nodes are starting, and must not stop the node.
+func (i *Importer) retry(ctx context.Context, step func() error) error {
+	for attempt := 1; ; attempt++ {
+		err := step()
+		unavailable := errors.Is(err, meta.ErrUnavailable) || errors.Is(err, leader.ErrUnavailable)
+		if !unavailable || attempt == maxAttempts || !wait.Sleep(ctx, retryPause) {
+			return err
 		}
+		i.Logger.Warn("definitions import interrupted; retrying", "error", err)
 	}
 }
 
