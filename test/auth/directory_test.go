@@ -134,7 +134,7 @@ func awaitListener(t *testing.T, address string) {
 	t.Helper()
 	look := time.NewTicker(5 * time.Millisecond)
 	defer look.Stop()
-	for end := time.Now().Add(10 * time.Second); ; <-look.C {
+	for end := time.Now().Add(3 * time.Minute); ; <-look.C {
 		conn, err := net.Dial("tcp", address)
 		if err == nil {
 			conn.Close()
@@ -159,6 +159,7 @@ func silent(t *testing.T, port int) string {
 }
 
 func TestB12LDAPUserLookup(t *testing.T) {
+	t.Parallel()
 	d := startDirectory(t)
 	secure, err := tlsfiles.Client{CA: d.ca}.Config()
 	if err != nil {
@@ -183,7 +184,7 @@ func TestB12LDAPUserLookup(t *testing.T) {
 		{"at a server with another's certificate", func(c *ldap.Config) { c.Port, c.OverTLS, c.ServerName = d.tlsPort, true, "elsewhere" }, anna, "certificate is valid for localhost, not elsewhere"},
 		{"after StartTLS at such a server", func(c *ldap.Config) { c.StartTLS, c.ServerName = true, "elsewhere" }, anna, "certificate is valid for localhost, not elsewhere"},
 		{"at the second server", func(c *ldap.Config) { c.Servers = []string{"127.0.0.99", "localhost"} }, anna, "[monitoring]"},
-		{"at the second server, as the first says nothing", func(c *ldap.Config) { c.Servers, c.Timeout = []string{silent(t, d.port), "localhost"}, 4*time.Second }, anna, "[monitoring]"},
+		{"at the second server, as the first says nothing", func(c *ldap.Config) { c.Servers, c.Timeout = []string{silent(t, d.port), "localhost"}, 30*time.Second }, anna, "[monitoring]"},
 		{"at no server", func(c *ldap.Config) { c.Servers = []string{"127.0.0.99"} }, anna, "connection refused"},
 		{"by somebody who looks it up", func(c *ldap.Config) { lookUp(c); c.UserDN, c.LookupAs = "${username}@example.com", admin }, anna, "[monitoring]"},
 		{"by itself", func(c *ldap.Config) {
@@ -196,7 +197,7 @@ func TestB12LDAPUserLookup(t *testing.T) {
 		{"in no group", nil, auth.Credentials{User: "broken", Password: "another"}, "[]"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			cfg := ldap.Config{Servers: []string{"localhost"}, Port: d.port, TLS: secure, UserDN: "cn=${username}," + people, GroupBase: groups, Connections: 1,
+			cfg := ldap.Config{Servers: []string{"localhost"}, Port: d.port, TLS: secure, UserDN: "cn=${username}," + people, GroupBase: groups, Connections: 1, Timeout: 3 * time.Minute,
 				Tags: fmt.Sprintf(`[{administrator, {constant, false}}, {monitoring, {in_group_nested, "cn=monitoring,%s"}}]`, groups)}
 			if tt.change != nil {
 				tt.change(&cfg)

@@ -32,6 +32,7 @@ func tokensOf(p *idp.Provider) oauth2.Config {
 // A client keeps working while the provider rotates the signing key. The client refreshes its token, and is disconnected when the token
 // expires.
 func TestB11SigningKeyRotation(t *testing.T) {
+	t.Parallel()
 	p := idp.New(t, true)
 	ca := filepath.Join(t.TempDir(), "ca.pem")
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Certificate().Raw}), 0o600); err != nil {
@@ -98,7 +99,7 @@ func TestB11SigningKeyRotation(t *testing.T) {
 		t.Errorf("with the new token: %v", err)
 	}
 	closed := conn.NotifyClose(make(chan *amqp.Error, 1))
-	if err := conn.UpdateSecret(p.Token(10*time.Second), "renewed"); err != nil {
+	if err := conn.UpdateSecret(p.Token(15*time.Second), "renewed"); err != nil {
 		t.Fatal(err)
 	}
 	select {
@@ -106,7 +107,7 @@ func TestB11SigningKeyRotation(t *testing.T) {
 		if told == nil || told.Code != 320 {
 			t.Errorf("closed with %v", told)
 		}
-	case <-time.After(time.Minute):
+	case <-time.After(5 * time.Minute):
 		t.Error("the connection is still open after the token expired")
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 )
 
 // Nodes can use operator-provided certificates for peer connections.
 func TestPeersUseOperatorProvidedCertificates(t *testing.T) {
+	t.Parallel()
 	w := NewForTest(t, Options{Secret: "a secret of enough bytes"})
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
@@ -30,8 +30,8 @@ func TestPeersUseOperatorProvidedCertificates(t *testing.T) {
 			"-addext", "extendedKeyUsage=serverAuth,clientAuth", "-addext", "basicConstraints=critical,CA:FALSE")
 		n.Use("--cluster-cert", file(n.Name+".crt"), "--cluster-key", file(n.Name+".key"), "--cluster-ca", file("ca.crt"))
 	}
-	must(t, w.Start(within(t, time.Minute)))
-	must(t, w.AwaitWhole(within(t, time.Minute)))
+	must(t, w.Start(guarded(t)))
+	must(t, w.AwaitWhole(guarded(t)))
 	for _, n := range w.Nodes {
 		c, err := tls.Dial("tcp", n.argv[slices.Index(n.argv, "--peer")+1], &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
 		must(t, err)

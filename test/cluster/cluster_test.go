@@ -27,9 +27,13 @@ func testNode(t *testing.T, script string) *Node {
 	return n
 }
 
-func within(t *testing.T, d time.Duration) context.Context {
+// hangLimit is far more than any test or wait in this package takes, even on a slow machine.
+const hangLimit = 8 * time.Minute
+
+// guarded returns a context that ends after hangLimit.
+func guarded(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), d)
+	ctx, cancel := context.WithTimeout(t.Context(), hangLimit)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -38,7 +42,7 @@ func TestKillAlsoKillsChildProcesses(t *testing.T) {
 	n := testNode(t, "sleep 100 & echo up; wait")
 	for range 2 { // the second iteration restarts the node
 		must(t, n.Start())
-		must(t, n.AwaitReady(within(t, time.Minute)))
+		must(t, n.AwaitReady(guarded(t)))
 		children := session(n.PID())
 		if len(children) != 1 {
 			t.Fatalf("children: %v, want one", children)
@@ -59,7 +63,7 @@ func TestKillAlsoKillsChildProcesses(t *testing.T) {
 func TestExitedNodeIsNotReady(t *testing.T) {
 	n := testNode(t, "echo busy port; exit 1")
 	must(t, n.Start())
-	err := n.AwaitReady(within(t, time.Minute))
+	err := n.AwaitReady(guarded(t))
 	if err == nil || !strings.Contains(err.Error(), "busy port") {
 		t.Errorf("AwaitReady: %v, want the exited process's log", err)
 	}
@@ -71,9 +75,9 @@ func TestExitedNodeIsNotReady(t *testing.T) {
 func TestPausedNodeStopsOnRequest(t *testing.T) {
 	n := testNode(t, "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 0.01; done")
 	must(t, n.Start())
-	must(t, n.AwaitReady(within(t, time.Minute)))
+	must(t, n.AwaitReady(guarded(t)))
 	must(t, n.Pause())
-	must(t, n.Stop(within(t, time.Minute)))
+	must(t, n.Stop(guarded(t)))
 	if got := n.Log.Matching(0, "bye"); len(got) != 1 {
 		t.Errorf("log: %q, want one goodbye", n.Log.Tail(5))
 	}
@@ -82,7 +86,7 @@ func TestPausedNodeStopsOnRequest(t *testing.T) {
 func TestLongLogLinesAreSplit(t *testing.T) {
 	n := testNode(t, "head -c 200000 /dev/zero | tr '\\0' x; echo; echo up")
 	must(t, n.Start())
-	must(t, n.AwaitReady(within(t, time.Minute)))
+	must(t, n.AwaitReady(guarded(t)))
 	for _, l := range n.Log.Since(0) {
 		if len(l) > maxLine {
 			t.Errorf("a line of %d bytes", len(l))
@@ -91,7 +95,7 @@ func TestLongLogLinesAreSplit(t *testing.T) {
 }
 
 func TestCPUAndMemoryUsageOfAProcessAreMeasured(t *testing.T) {
-	cmd := exec.CommandContext(within(t, time.Minute), "/bin/sh", "-c", "i=0; while [ $i -lt 300000 ]; do i=$((i+1)); done; echo done; read x")
+	cmd := exec.CommandContext(guarded(t), "/bin/sh", "-c", "i=0; while [ $i -lt 300000 ]; do i=$((i+1)); done; echo done; read x")
 	in, err := cmd.StdinPipe()
 	must(t, err)
 	out, err := cmd.StdoutPipe()

@@ -6,7 +6,6 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
@@ -14,8 +13,9 @@ import (
 // On a graceful shutdown, a queue's leader tells the next leader how far it has delivered. The next leader then marks a message as
 // redelivered only if a client may have received it.
 func TestGracefulStopMarksOnlyDeliveredMessagesRedelivered(t *testing.T) {
+	t.Parallel()
 	const messages, seen = 500, 100
-	ctx := within(t, time.Minute)
+	ctx := guarded(t)
 	w := RunForTest(ctx, t, Options{})
 	ch := openChannel(t, w.Nodes[0])
 	if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {

@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"flag"
 	"math/rand/v2"
 	"slices"
@@ -19,7 +20,8 @@ var largeMiB = flag.Int("large-message", 260, "body size of the large-message te
 // The test sends a message of max_message_size over every path between nodes: forwarding to the leader, Raft replication, delivery through
 // another node, dead-lettering, and a snapshot transfer to a restarted replica. It needs several GiB of memory.
 func TestLargestMessageIsReplicated(t *testing.T) {
-	ctx := within(t, 12*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
+	defer cancel()
 	body := make([]byte, *largeMiB<<20)
 	rand.NewChaCha8([32]byte{}).Read(body)
 	w := RunForTest(ctx, t, Options{Args: []string{"--max-message-size", strconv.Itoa(len(body))}})

@@ -26,7 +26,7 @@ func TestATransientBacklogLargerThanTheCgroupLimitIsSpilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	publishing, _, socket := publisher(t, n)
-	sent, deadline := floodOn(t, publishing, socket, "flood"), within(t, 3*time.Minute)
+	sent, deadline := floodOn(t, publishing, socket, "flood"), guarded(t)
 	for sent.Load()*floodBodyBytes < 2*confinedBytes {
 		select {
 		case <-time.After(pollEvery):
@@ -61,7 +61,7 @@ func TestMemoryAlarmIsRaisedBeforeTheCgroupLimit(t *testing.T) {
 				return
 			}
 			t.Errorf("the publisher received %+v, want %+v", got, want)
-		case <-within(t, time.Minute).Done():
+		case <-guarded(t).Done():
 			t.Errorf("the publisher did not receive %+v", want)
 		}
 		nobodyKilled(t, events)
@@ -69,7 +69,7 @@ func TestMemoryAlarmIsRaisedBeforeTheCgroupLimit(t *testing.T) {
 	}
 	floodOn(t, ch, socket, "flood")
 	hears(amqp.Blocking{Active: true, Reason: "low on memory"})
-	line, err := n.Log.Await(within(t, time.Minute), 0, "resource alarm set", "memory", strconv.Itoa(confinedWatermark))
+	line, err := n.Log.Await(guarded(t), 0, "resource alarm set", "memory", strconv.Itoa(confinedWatermark))
 	must(t, err)
 	t.Log(line)
 	if _, err := openChannel(t, n).QueueDelete("flood", false, false, false); err != nil {
@@ -84,7 +84,7 @@ func TestMemoryAlarmIsRaisedBeforeTheCgroupLimit(t *testing.T) {
 func TestGoMemoryLimitFollowsTheCgroup(t *testing.T) {
 	n, _ := confined(t)
 	const want = confinedWatermark - 48<<20
-	ctx, again := within(t, time.Minute), time.NewTicker(pollEvery)
+	ctx, again := guarded(t), time.NewTicker(pollEvery)
 	defer again.Stop()
 	for got := goMemoryLimit(t, n); got != want; got = goMemoryLimit(t, n) { // poll, because the node may become ready before it has measured memory and set the limit
 		select {
@@ -97,7 +97,7 @@ func TestGoMemoryLimitFollowsTheCgroup(t *testing.T) {
 
 func goMemoryLimit(t *testing.T, n *Node) float64 {
 	t.Helper()
-	answer, err := (&http.Client{Timeout: time.Minute}).Get("http://" + n.Metrics + "/metrics")
+	answer, err := (&http.Client{Timeout: hangLimit}).Get("http://" + n.Metrics + "/metrics")
 	must(t, err)
 	defer answer.Body.Close()
 	for lines := bufio.NewScanner(answer.Body); lines.Scan(); {
@@ -123,7 +123,7 @@ func confined(t *testing.T, args ...string) (n *Node, events string) {
 	w := NewForTest(t, Options{Size: 1, Args: args, Env: []string{"GOMEMLIMIT="}})
 	n = w.Nodes[0]
 	n.argv = append([]string{"/bin/sh", "-c", `echo $$ >` + group + `/cgroup.procs && exec "$0" "$@"`}, n.argv...)
-	must(t, w.Start(within(t, time.Minute)))
+	must(t, w.Start(guarded(t)))
 	return n, events
 }
 
@@ -145,7 +145,7 @@ func raiseAlarm(t *testing.T, n *Node, queue string) {
 	must(t, n.LimitMemory(t.Context(), "0.01"))
 	// Wait for a new alarm in the log, unless the earlier publishing has already raised one.
 	if alarms := n.Log.Matching(0, "resource alarm "); len(alarms) == 0 || !strings.Contains(alarms[len(alarms)-1], "alarm set") {
-		if _, err := n.Log.Await(within(t, time.Minute), mark, "resource alarm set"); err != nil {
+		if _, err := n.Log.Await(guarded(t), mark, "resource alarm set"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -157,7 +157,7 @@ func raiseAlarm(t *testing.T, n *Node, queue string) {
 			if got != want {
 				t.Errorf("the publisher received %+v, want %+v", got, want)
 			}
-		case <-within(t, time.Minute).Done():
+		case <-guarded(t).Done():
 			t.Fatalf("the publisher did not receive %+v", want)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 // readyLine is logged when a node is ready. Warren and RabbitMQ use the same text.
 const readyLine = "Server startup complete"
 
-// stopLimit is the time allowed for a node to exit after SIGTERM.
-const stopLimit = 20 * time.Second
+// stopLimit guards against a node that never exits after SIGTERM.
+const stopLimit = 2 * time.Minute
 
 // Node represents one broker. It remains valid across restarts of the broker process.
 type Node struct {

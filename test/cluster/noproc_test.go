@@ -3,7 +3,6 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,6 +16,7 @@ import (
 
 // The test imitates macOS, which has no /proc. The long data directory path also exercises the macOS code for long socket paths.
 func TestNodeRunsWithoutProc(t *testing.T) {
+	t.Parallel()
 	const hideProc = "unshare --map-root-user --mount sh -c 'mount -t tmpfs tmpfs /proc && exec \"$@\"' -"
 	if out, err := exec.Command("sh", "-c", hideProc+" true").CombinedOutput(); err != nil {
 		t.Skipf("cannot create a mount namespace: %v %s", err, out)
@@ -25,8 +25,7 @@ func TestNodeRunsWithoutProc(t *testing.T) {
 	must(t, err)
 	dir := t.TempDir()
 	data, logFile := filepath.Join(dir, strings.Repeat("long", 30)), filepath.Join(dir, "n.log")
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
+	ctx := guarded(t)
 	server := exec.CommandContext(ctx, "sh", "-c", fmt.Sprintf(`exec %s "$@"`, hideProc), "-", binary, "server", "--config", "none",
 		"--name", "n", "--data", data, "--log-file", logFile, "--log-console", "false", "--listen", "127.0.0.1:0",
 		"--gossip", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--management", "none", "--metrics", "none")

@@ -5,13 +5,12 @@ package cluster
 import (
 	"context"
 	"testing"
-	"time"
 )
 
 // A node in maintenance mode fails the readiness probe. It still passes the liveness probe, so it is not restarted.
 func TestProbesReflectNodeState(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	t.Parallel()
+	ctx := guarded(t)
 	w := RunForTest(ctx, t, Options{Size: 1})
 	n := w.Nodes[0]
 	const drained = "503 Service Unavailable: the node is in maintenance mode"
@@ -30,8 +29,8 @@ func TestProbesReflectNodeState(t *testing.T) {
 // A node is ready once its replicas have caught up, even if a minority of nodes is down. Without a majority, the node fails the readiness
 // probe. It still passes the liveness probe, so it is not restarted.
 func TestReadinessNeedsOnlyAMajorityOfNodes(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
+	t.Parallel()
+	ctx := guarded(t)
 	w := RunForTest(ctx, t, Options{})
 	for _, n := range w.Nodes {
 		must(t, n.AwaitProbe(ctx, "ready", Well))

@@ -22,8 +22,9 @@ import (
 // Two of three nodes fail permanently. After the first failure, one queue has no majority. After the second, the whole cluster has no
 // majority. The surviving node restarts, as it would after a power failure. The operator then forces recovery, and new nodes join.
 func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
+	t.Parallel()
 	const messages = 20
-	ctx := within(t, 4*time.Minute)
+	ctx := guarded(t)
 	w := RunForTest(ctx, t, Options{})
 	left := w.Nodes[0]
 	ch := openChannel(t, left)
@@ -73,8 +74,9 @@ func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 // If the definitions are corrupt on a majority of nodes, restarting does not help. Copying the definitions from the intact node must
 // recover the cluster without data loss.
 func TestCorruptMetadataCanBeRepairedByCopyingItFromTheOnlyIntactNode(t *testing.T) {
+	t.Parallel()
 	const messages = 20
-	ctx := within(t, 4*time.Minute)
+	ctx := guarded(t)
 	w := NewForTest(t, Options{})
 	if err := w.Start(ctx); err != nil {
 		t.Fatal(err)

@@ -15,8 +15,9 @@ import (
 
 // The test follows RabbitMQ's clustering guide: standalone nodes join a cluster and then leave it.
 func TestTheClusteringTutorial(t *testing.T) {
+	t.Parallel()
 	const messages = 10
-	ctx := within(t, 3*time.Minute)
+	ctx := guarded(t)
 	w := apart(t)
 	fill := func(n *Node, queue string, replicas int) {
 		t.Helper()

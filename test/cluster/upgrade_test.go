@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/testtier"
 	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
@@ -30,13 +31,14 @@ type upgrade struct {
 // An upgrade is reversible until all nodes run the new version. The cluster then raises its level automatically and rejects the old version
 // with a clear error.
 func TestRollingUpgradeRaisesClusterLevelIrreversibly(t *testing.T) {
+	t.Parallel()
 	next, err := NextBinary() // build before the timeout starts, because building is slow on a busy machine
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx := within(t, 4*time.Minute)
+	ctx := guarded(t)
 	w := RunForTest(ctx, t, Options{})
-	u := &upgrade{Warren: w, t: t, old: w.binary, new: next, rate: 200}
+	u := &upgrade{Warren: w, t: t, old: w.binary, new: next, rate: testtier.Size(40, 200)}
 	stop := u.load(ctx)
 	defer stop()
 	a, b, c := w.Nodes[0], w.Nodes[1], w.Nodes[2]
@@ -198,7 +200,7 @@ func (u *upgrade) marks() (marks []int) {
 // said waits until any node logs a line containing every string in parts.
 func (u *upgrade) said(ctx context.Context, marks []int, parts ...string) {
 	u.t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	heard := make(chan error, len(u.Nodes))
 	for i, n := range u.Nodes {

@@ -3,16 +3,14 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"testing"
-	"time"
 )
 
 // If there are as many zones as replicas, each replica of a group is in a different zone. This holds even for zones of unequal size.
 func TestReplicasAreSpreadOverZones(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
+	t.Parallel()
+	ctx := guarded(t)
 	w := NewForTest(t, Options{Size: 4})
 	zones := map[string]string{"n1": "east", "n2": "east", "n3": "west", "n4": "north"}
 	for _, n := range w.Nodes {

@@ -52,7 +52,7 @@ def settled(channel, queue, count):
 def take(channel, queue, count, auto_ack=False):
     """The next deliveries as (tag, body, redelivered)."""
     got = []
-    for method, _, body in channel.consume(queue, auto_ack=auto_ack, inactivity_timeout=10):
+    for method, _, body in channel.consume(queue, auto_ack=auto_ack, inactivity_timeout=120):
         assert method is not None, "no delivery after %r" % got
         got.append((method.delivery_tag, body, method.redelivered))
         if len(got) == count:
@@ -313,7 +313,7 @@ def stream(here, there, q):
     def read(channel, count, start, prefetch):
         channel.basic_qos(prefetch_count=prefetch)
         got = []
-        for method, properties, body in channel.consume(q, arguments={"x-stream-offset": start}, inactivity_timeout=10):
+        for method, properties, body in channel.consume(q, arguments={"x-stream-offset": start}, inactivity_timeout=120):
             assert method is not None, "no delivery after %d" % len(got)
             assert not method.redelivered and properties.headers["i"] == int(body)
             got.append((properties.headers["x-stream-offset"], int(body)))

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// waitLimit is the timeout for each wait in a test case.
-const waitLimit = 30 * time.Second
+// waitLimit guards each wait in a test case against a hang.
+const waitLimit = 3 * time.Minute
 
 // client holds a test case's two connections: one to the node under test and one to a second node.
 type client struct {

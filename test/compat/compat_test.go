@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"testing"
-	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
 )
@@ -19,7 +18,7 @@ func broker(t *testing.T) *cluster.Set {
 	if out, err := exec.Command(python, "-c", "import pika").CombinedOutput(); err != nil {
 		t.Fatalf("Debian's python3-pika is missing, test/deps installs it: %v\n%s", err, out)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 	defer cancel()
 	var s *cluster.Set
 	if rabbit() {

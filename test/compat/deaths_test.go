@@ -132,7 +132,7 @@ func killedWaiting(c *client, s *cluster.Set) {
 	}
 	c.eventually("all wait", func() bool { return c.pending("waiting") == letters })
 	c.must(s.Kill())
-	ctx, cancel := context.WithTimeout(c.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(c.Context(), waitLimit)
 	defer cancel()
 	c.must(s.Start(ctx))
 	c.must(s.AwaitReady(ctx))
@@ -166,7 +166,7 @@ func (c *client) all(q, reason string, n int) {
 	c.Helper()
 	ds := c.consume(c.there(), q, 100)
 	seen := make(map[string]int)
-	end := time.After(time.Minute)
+	end := time.After(waitLimit)
 	for len(seen) < n {
 		select {
 		case d := <-ds:

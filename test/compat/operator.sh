@@ -50,7 +50,7 @@ import urllib.request
 
 request = urllib.request.Request("http://192.0.2.1:15672/api/overview")
 request.add_header("Authorization", "Basic " + base64.b64encode(sys.argv[1].encode()).decode())
-print(urllib.request.urlopen(request, timeout=10).read().decode())
+print(urllib.request.urlopen(request, timeout=120).read().decode())
 PYTHON
 }
 

@@ -29,7 +29,7 @@ var foreign = map[string]string{
 }
 
 const (
-	insideLimit = 4 * time.Minute
+	insideLimit = 9 * time.Minute
 	// outputDelay limits the wait for a killed process's output.
 	outputDelay = 5 * time.Second
 )
@@ -53,7 +53,7 @@ func TestRabbitHole(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), insideLimit)
 	defer cancel()
-	inside := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestRabbitHole$", "-test.v", "-test.timeout=3m")
+	inside := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestRabbitHole$", "-test.v", "-test.timeout=8m")
 	inside.WaitDelay = outputDelay
 	inside.Env = append(os.Environ(), inNamespace+"="+program, "WARREN_BIN="+bin)
 	inside.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
@@ -79,7 +79,7 @@ func buildRabbitHole(t *testing.T) string {
 		t.Fatalf("download %s: %v", rabbitHole, err)
 	}
 	program := filepath.Join(t.TempDir(), "rabbit-hole")
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", program, ".")
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-o", program, ".")
 	build.Dir = module.Dir
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s", rabbitHole, err, out)
@@ -91,7 +91,7 @@ func rabbitHoleInside(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), "ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
 		t.Fatalf("loopback: %v\n%s", err, out)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 	defer cancel()
 	cluster.RunForTest(ctx, t, cluster.Options{Size: 1, Args: []string{"--listen", ":5672", "--management", ":15672"}})
 	const all = `{"configure":".*","write":".*","read":".*"}`
@@ -104,7 +104,7 @@ func rabbitHoleInside(t *testing.T) {
 		}
 	}
 	report := filepath.Join(t.TempDir(), "report.json")
-	ctx, cancel = context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel = context.WithTimeout(t.Context(), 2*waitLimit)
 	defer cancel()
 	run := exec.CommandContext(ctx, os.Getenv(inNamespace), "-ginkgo.no-color", "-ginkgo.json-report="+report)
 	run.Dir, run.WaitDelay = t.TempDir(), outputDelay

@@ -31,7 +31,7 @@ const (
 	ownRights      = "testdata/rights.txt"
 )
 
-const rightsHead = `# Whom RabbitMQ 3.10 lets in: go test ./test/compat -run AuthorizationMatrix -record
+const rightsHead = `# Whom RabbitMQ 3.10 lets in: go test -tags system ./test/compat -run AuthorizationMatrix -record
 #
 # The first cell is for who sends no credentials. Then come users without a tag and those with the tag
 # management, policymaker, monitoring, administrator, impersonator: of each the one without access to the

@@ -13,7 +13,7 @@ import (
 const python = "/usr/bin/python3"
 
 // scriptLimit bounds one run of a script.
-const scriptLimit = 3 * time.Minute
+const scriptLimit = 8 * time.Minute
 
 // Case is the result of one test case in a script.
 type Case = script.Case

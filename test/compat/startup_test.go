@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/ports"
@@ -51,7 +50,7 @@ func TestStartupErrorsAreClear(t *testing.T) {
 			return []string{"--data", filepath.Join(file, "data")}, []string{file}
 		}},
 		{"a folder in use", func(t *testing.T) ([]string, []string) {
-			w := cluster.RunForTest(limit(t, 30*time.Second), t, cluster.Options{Size: 1})
+			w := cluster.RunForTest(guarded(t), t, cluster.Options{Size: 1})
 			return []string{"--data", w.Nodes[0].Dir}, []string{w.Nodes[0].Dir, "in use by another process"}
 		}},
 		{"a folder of a newer version", func(t *testing.T) ([]string, []string) {
@@ -90,8 +89,9 @@ func TestStartupErrorsAreClear(t *testing.T) {
 	}
 }
 
-func limit(t *testing.T, d time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), d)
+// guarded returns a context that ends after waitLimit.
+func guarded(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -111,7 +111,7 @@ func start(t *testing.T, args []string) (code int, out string) {
 		}
 		all = append(all, flag, addr)
 	}
-	cmd := exec.CommandContext(limit(t, 20*time.Second), bin, append(all, args...)...)
+	cmd := exec.CommandContext(guarded(t), bin, append(all, args...)...)
 	var buf bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &buf, &buf
 	if err := cmd.Run(); err == nil {
@@ -123,7 +123,7 @@ func start(t *testing.T, args []string) (code int, out string) {
 // newerDataDir returns a data directory marked with a newer format version.
 func newerDataDir(t *testing.T) string {
 	t.Helper()
-	w, err := cluster.Run(limit(t, 30*time.Second), cluster.Options{Size: 1})
+	w, err := cluster.Run(guarded(t), cluster.Options{Size: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

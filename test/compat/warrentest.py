@@ -14,13 +14,15 @@ import pika
 # take different routes through two nodes; a test of the scripts on it asks less.
 KEEPS_ORDER = os.environ.get("WARREN_COMPAT") != "rabbitmq"
 
-CASE_LIMIT = 30  # seconds; a case that hangs shows where and ends the script
+WAIT_LIMIT = 120  # seconds; guards one wait against a hang
+CASE_LIMIT = 300  # seconds; a case that hangs shows where and ends the script
 
 
 def connect(addr, **more):
     """A connection as the tutorials make it, to host:port."""
     host, port = addr.rsplit(":", 1)
-    return pika.BlockingConnection(pika.ConnectionParameters(host=host, port=int(port), **more))
+    limits = {"socket_timeout": WAIT_LIMIT, "stack_timeout": WAIT_LIMIT}
+    return pika.BlockingConnection(pika.ConnectionParameters(host=host, port=int(port), **limits, **more))
 
 
 def die(connection):
@@ -123,7 +125,7 @@ class Worker(threading.Thread):
             self.got.append(body.decode())
             self.news.notify_all()
 
-    def wait(self, count, seconds=10):
+    def wait(self, count, seconds=WAIT_LIMIT):
         with self.news:
             assert self.news.wait_for(lambda: len(self.got) >= count, seconds), \
                 "%d messages of %d after %d s: %r" % (len(self.got), count, seconds, self.got)
@@ -137,7 +139,7 @@ class Worker(threading.Thread):
             raise self.failed
 
 
-def until(what, condition, seconds=10):
+def until(what, condition, seconds=WAIT_LIMIT):
     """Asks again until it is so."""
     end = time.monotonic() + seconds
     while not condition():

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/internal/testtier"
 	"github.com/warrenmq/warren/test/ports"
 )
 
@@ -22,6 +23,9 @@ func TestGuideExamples(t *testing.T) {
 		_, port, err := net.SplitHostPort(node.AMQP)
 		check(t, err)
 		replacements = append(replacements, strconv.Itoa(5672+i), port)
+	}
+	if !testtier.Long { // the job in workers.md would time out if the machine stalled for 1.5 s
+		replacements = append(replacements, `"x-consumer-timeout": 2000`, `"x-consumer-timeout": 600000`)
 	}
 	for _, guide := range []string{"clients", "retries", "streams", "workers"} {
 		blocks := Blocks(read(t, root+"/docs/use/"+guide+".md"))

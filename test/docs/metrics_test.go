@@ -44,7 +44,7 @@ func TestMetricReferenceIsCurrent(t *testing.T) {
 	names, families := declaredMetrics(t)
 	w := clusterWithAllMetrics(ctx, t)
 	rows := metricRows{}
-	for deadline := time.Now().Add(time.Minute); len(names) > 0; time.Sleep(200 * time.Millisecond) {
+	for deadline := time.Now().Add(limit / 2); len(names) > 0; time.Sleep(200 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("no node reports %v; use their features in clusterWithAllMetrics", names)
 		}

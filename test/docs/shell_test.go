@@ -17,7 +17,8 @@ import (
 	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
-const limit = 3 * time.Minute
+// limit guards a test against a hang.
+const limit = 8 * time.Minute
 
 // started is the path of the "Getting started" guide. The guide's first step is `make run`.
 const started = "../../docs/start/getting-started.md"

@@ -40,14 +40,23 @@ func Address() (string, error) {
 	return "", errors.New("no free port on 127.0.0.1")
 }
 
-// Offset returns an offset such that port+offset is free for each of the given ports.
+// Offset returns an offset such that port+offset is free for each of the given ports. Like Address, it reserves these ports against other
+// test processes.
 func Offset(ports ...int) (int, error) {
 	room := firstPort - slices.Max(ports) // higher ports are reserved for Address
+search:
 	for range 200 {
 		offset := rand.IntN(room)
-		if !slices.ContainsFunc(ports, func(p int) bool { return !free(net.JoinHostPort("127.0.0.1", strconv.Itoa(p+offset))) }) {
-			return offset, nil
+		for _, port := range ports {
+			reserved, err := reserve(port + offset)
+			if err != nil {
+				return 0, err
+			}
+			if !reserved || !free(net.JoinHostPort("127.0.0.1", strconv.Itoa(port+offset))) {
+				continue search
+			}
 		}
+		return offset, nil
 	}
 	return 0, errors.New("no offset at which all ports are free on 127.0.0.1")
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 )
 
 func shell(text string) Command { return Command{Argv: []string{"sh", "-c", text}} }
@@ -50,7 +49,7 @@ func TestCallerCanWaitForAScriptToPrintAProgressMarker(t *testing.T) {
 }
 
 func TestCancelKillsTheProgramAndItsChildren(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	p, err := Start(ctx, shell("sleep 1000 & echo at running; wait"))
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 // timeout is the time limit for every wait. It expires only in failing tests.
-const timeout = time.Minute
+const timeout = 3 * time.Minute
 
 func check(t testing.TB, err error) {
 	t.Helper()

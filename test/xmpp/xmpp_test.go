@@ -57,7 +57,7 @@ func start(t *testing.T) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	t.Cleanup(cancel)
 	f := &fixture{T: t, ctx: ctx, binary: binary, examples: make(map[string]string)}
 	addresses, err := ports.Addresses(2)

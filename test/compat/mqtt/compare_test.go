@@ -23,8 +23,6 @@ import (
 
 var record = flag.String("record", "", "record the transcripts of Mosquitto and of the RabbitMQ that conda-forge installed in this `directory`")
 
-const startTimeout = 3 * time.Minute
-
 // startContext returns a context with a timeout for starting a broker. Time spent building Warren does not count toward the timeout.
 func startContext(t *testing.T) (context.Context, context.CancelFunc) {
 	if *record == "" {
@@ -32,7 +30,7 @@ func startContext(t *testing.T) (context.Context, context.CancelFunc) {
 			t.Fatal(err)
 		}
 	}
-	return context.WithTimeout(t.Context(), startTimeout)
+	return context.WithTimeout(t.Context(), transcript.ScenarioTimeout)
 }
 
 type scenario struct {

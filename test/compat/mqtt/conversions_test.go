@@ -82,7 +82,7 @@ func conversionScenarios() []scenario {
 			c, err := stompclient.Dial(s.Node().STOMP, transcript.Timeout)
 			s.Check(err)
 			defer c.Close()
-			s.Check(c.Conn.SetDeadline(time.Now().Add(transcript.Timeout)))
+			s.Check(c.Conn.SetDeadline(time.Now().Add(transcript.ScenarioTimeout)))
 			do := func(command, body string, headers ...string) {
 				s.Check(c.Send(command, []byte(body), headers...))
 			}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/compat/transcript"
@@ -49,7 +48,7 @@ func TestScenarios(t *testing.T) {
 }
 
 func startBroker(t *testing.T) []*cluster.Node {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), transcript.ScenarioTimeout)
 	defer cancel()
 	return transcript.StartBroker(ctx, t, *record, "rabbitmq_management", "rabbitmq_stomp")
 }

@@ -34,7 +34,7 @@ func (s *script) dial(name string) *peer {
 	conn, err := net.DialTimeout("tcp", s.Node().STOMP, transcript.Timeout)
 	s.Check(err)
 	s.T.Cleanup(func() { conn.Close() })
-	s.Check(conn.SetDeadline(time.Now().Add(transcript.Timeout)))
+	s.Check(conn.SetDeadline(time.Now().Add(transcript.ScenarioTimeout)))
 	return &peer{s: s, name: name, client: stompclient.New(conn)}
 }
 

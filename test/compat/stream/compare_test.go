@@ -7,7 +7,6 @@ import (
 	"flag"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/warrenmq/warren/test/compat/transcript"
 )
@@ -29,7 +28,7 @@ func TestScenarios(t *testing.T) {
 			t.Errorf("differences are listed for the unknown scenario %q", name)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), transcript.ScenarioTimeout)
 	defer cancel()
 	nodes := transcript.StartBroker(ctx, t, *record, "rabbitmq_management", "rabbitmq_stream")
 	transcript.Suite{

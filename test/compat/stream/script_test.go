@@ -37,7 +37,7 @@ func (s *script) dial(name string) *peer {
 	conn, err := net.DialTimeout("tcp", s.Node().Stream, transcript.Timeout)
 	s.Check(err)
 	s.T.Cleanup(func() { conn.Close() })
-	s.Check(conn.SetDeadline(time.Now().Add(transcript.Timeout)))
+	s.Check(conn.SetDeadline(time.Now().Add(transcript.ScenarioTimeout)))
 	return &peer{Client: New(conn), s: s, name: name}
 }
 
@@ -247,7 +247,7 @@ func (p *peer) outcome() {
 func (p *peer) quiet() {
 	p.s.Check(p.SetReadDeadline(time.Now().Add(pause)))
 	f, err := p.Receive()
-	p.s.Check(p.SetReadDeadline(time.Now().Add(transcript.Timeout)))
+	p.s.Check(p.SetReadDeadline(time.Now().Add(transcript.ScenarioTimeout)))
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		p.s.Notef("%s receives nothing", p.name)
 	} else if !p.closed(err) {

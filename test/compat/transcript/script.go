@@ -10,8 +10,13 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Timeout is the time limit for every wait. It expires only in failing scenarios.
-const Timeout = time.Minute
+// These limits expire only in failing scenarios.
+const (
+	// Timeout limits one wait. It must not be longer, because some scenarios tell a short expiry from one of a minute.
+	Timeout = time.Minute
+	// ScenarioTimeout limits all reads and writes of a connection together, and the start of a broker.
+	ScenarioTimeout = 5 * time.Minute
+)
 
 // Script is one run of a scenario.
 type Script struct {
