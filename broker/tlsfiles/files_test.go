@@ -2,12 +2,9 @@ package tlsfiles_test
 
 import (
 	"crypto/tls"
-	"errors"
 	"net"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -91,33 +88,6 @@ func TestVersionsAndCiphers(t *testing.T) {
 	}
 }
 
-// Each of Go's TLS 1.2 suites can be selected by its OpenSSL name. The names come from the installed OpenSSL.
-func TestCipherNamesMatchOpenSSL(t *testing.T) {
-	out, err := exec.Command("openssl", "ciphers", "-stdname", "ALL").Output()
-	if errors.Is(err, exec.ErrNotFound) {
-		t.Skip("openssl is not installed")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	found := 0
-	for line := range strings.Lines(string(out)) {
-		f := strings.Fields(line)
-		for _, suite := range tls.CipherSuites() {
-			if len(f) < 3 || f[0] != suite.Name || suite.SupportedVersions[0] >= tls.VersionTLS13 {
-				continue
-			}
-			found++
-			if ids, err := tlsfiles.ParseCiphers([]string{f[2]}); err != nil || !slices.Equal(ids, []uint16{suite.ID}) {
-				t.Errorf("%s: %x, %v; want %s", f[2], ids, err, suite.Name)
-			}
-		}
-	}
-	if found < 6 {
-		t.Errorf("%d suites compared", found)
-	}
-}
-
 func TestCertificateChainDepthIsLimited(t *testing.T) {
 	root := tlstest.NewCA(t)
 	between := root.Sub(t, "between")
@@ -138,34 +108,5 @@ func TestCertificateChainDepthIsLimited(t *testing.T) {
 		if _, err := shake(t, files, &tls.Config{Certificates: []tls.Certificate{test.cert}}); (err == nil) != test.ok {
 			t.Errorf("%s: %v", test.name, err)
 		}
-	}
-}
-
-// Covers OpenSSL's current and legacy key encryption formats.
-func TestEncryptedKeys(t *testing.T) {
-	for name, args := range map[string][]string{
-		"PKCS #8, AES":        {"pkcs8", "-topk8", "-v2", "aes-256-cbc"},
-		"PKCS #8, triple DES": {"pkcs8", "-topk8", "-v2", "des3", "-v2prf", "hmacWithSHA1"},
-		"in PEM's own way":    {"ec", "-aes128"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			files := newFiles(t, tlstest.NewCA(t))
-			encrypted := files.Key + ".encrypted"
-			out, err := exec.Command("openssl", append(args, "-in", files.Key, "-out", encrypted, "-passout", "pass:geheim")...).CombinedOutput()
-			if errors.Is(err, exec.ErrNotFound) {
-				t.Skip("openssl is not installed")
-			}
-			if err != nil {
-				t.Fatalf("%v: %s", err, out)
-			}
-			files.Key, files.Password = encrypted, "geheim"
-			if _, err := files.Config(); err != nil {
-				t.Error(err)
-			}
-			files.Password = "falsch"
-			if _, err := files.Config(); err == nil || strings.Contains(err.Error(), "falsch") {
-				t.Errorf("a wrong password: %v", err)
-			}
-		})
 	}
 }

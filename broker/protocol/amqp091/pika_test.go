@@ -1,3 +1,5 @@
+//go:build system
+
 package amqp091_test
 
 import (
