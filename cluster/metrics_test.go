@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
@@ -27,41 +28,43 @@ func (gossip) RoundTrip(id string) time.Duration {
 
 // The metrics show replica lag, snapshot age and gossip round-trip times.
 func TestReplicaAndGossipMetrics(t *testing.T) {
-	now := time.Now()
-	r := group.Figures{Group: 4, Leading: true, Last: 90, Snapshot: 7, SnapshotAt: now.Add(-time.Hour), Followers: []group.Follower{
-		{ServerID: "near@1", Last: 80, Behind: 1234, Heard: now}, {ServerID: "silent@2"},
-	}}
-	c := Figures{Gossip: gossip{}}
-	fine := func() error { return nil }
-	s, err := metrics.New(metrics.Config{
-		Identity: func() metrics.Identity { return metrics.Identity{} }, Node: func() metrics.Node { return metrics.Node{} }, Stats: &stats.Node{}, Attempts: &auth.Attempts{},
-		Queues: func(context.Context) []metrics.Queue { return nil }, View: func(func(*topology.Topology)) {},
-		Connections: func() []metrics.Connection { return nil }, Channels: func() []metrics.Channel { return nil },
-		Health: metrics.Health{Live: fine, Ready: fine, Started: fine},
-		Replication: func(f *metrics.Families) {
-			c.addGroup(f, &r)
-			c.addGossip(f)
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := httptest.NewRecorder()
-	s.HTTP().Handler.ServeHTTP(w, httptest.NewRequest("GET", "/metrics/detailed?family=ra_metrics", nil))
-	body := w.Body.String()
-	for _, want := range []string{
-		`warren_raft_follower_lag_entries{follower="near",group="4"} 10`, `warren_raft_follower_lag_bytes{follower="near",group="4"} 1234`,
-		`warren_raft_snapshot_age_seconds{group="4"} 3600`,
-		"warren_gossip_health_score 2\n", `warren_gossip_round_trip_seconds{peer="near"} 0.5`,
-	} {
-		if !strings.Contains(body, "\n"+want) {
-			t.Errorf("without %s", want)
+	synctest.Test(t, func(t *testing.T) {
+		now := time.Now()
+		r := group.Figures{Group: 4, Leading: true, Last: 90, Snapshot: 7, SnapshotAt: now.Add(-time.Hour), Followers: []group.Follower{
+			{ServerID: "near@1", Last: 80, Behind: 1234, Heard: now}, {ServerID: "silent@2"},
+		}}
+		c := Figures{Gossip: gossip{}}
+		fine := func() error { return nil }
+		s, err := metrics.New(metrics.Config{
+			Identity: func() metrics.Identity { return metrics.Identity{} }, Node: func() metrics.Node { return metrics.Node{} }, Stats: &stats.Node{}, Attempts: &auth.Attempts{},
+			Queues: func(context.Context) []metrics.Queue { return nil }, View: func(func(*topology.Topology)) {},
+			Connections: func() []metrics.Connection { return nil }, Channels: func() []metrics.Channel { return nil },
+			Health: metrics.Health{Live: fine, Ready: fine, Started: fine},
+			Replication: func(f *metrics.Families) {
+				c.addGroup(f, &r)
+				c.addGossip(f)
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if strings.Contains(body, "silent") || strings.Contains(body, `"gone"`) || strings.Contains(body, `"self"`) {
-		t.Error("metrics are reported for a node that has not responded")
-	}
-	if t.Failed() {
-		t.Log(body)
-	}
+		w := httptest.NewRecorder()
+		s.HTTP().Handler.ServeHTTP(w, httptest.NewRequest("GET", "/metrics/detailed?family=ra_metrics", nil))
+		body := w.Body.String()
+		for _, want := range []string{
+			`warren_raft_follower_lag_entries{follower="near",group="4"} 10`, `warren_raft_follower_lag_bytes{follower="near",group="4"} 1234`,
+			`warren_raft_snapshot_age_seconds{group="4"} 3600`,
+			"warren_gossip_health_score 2\n", `warren_gossip_round_trip_seconds{peer="near"} 0.5`,
+		} {
+			if !strings.Contains(body, "\n"+want) {
+				t.Errorf("without %s", want)
+			}
+		}
+		if strings.Contains(body, "silent") || strings.Contains(body, `"gone"`) || strings.Contains(body, `"self"`) {
+			t.Error("metrics are reported for a node that has not responded")
+		}
+		if t.Failed() {
+			t.Log(body)
+		}
+	})
 }

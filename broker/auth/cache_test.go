@@ -65,26 +65,28 @@ func TestB12CachedLogins(t *testing.T) {
 }
 
 func TestB12DifferentCredentialsMissTheCache(t *testing.T) {
-	b := &counted{}
-	cache := &Cache{Of: b}
-	for i, claim := range []Credentials{
-		{User: "anna", Password: "geheim"}, {User: "anna", Password: "falsch"}, {User: "anna", Proven: true}, {User: "bob", Password: "geheim"},
-		{User: "anna", Password: "geheim", Peer: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}}, {User: `anna" "geheim`},
-	} {
-		for range 2 {
-			if _, err := cache.Authenticate(t.Context(), claim); err != nil || b.logins != i+1 {
-				t.Errorf("%+v: asked %d times, %v", claim, b.logins, err)
+	synctest.Test(t, func(t *testing.T) {
+		b := &counted{}
+		cache := &Cache{Of: b}
+		for i, claim := range []Credentials{
+			{User: "anna", Password: "geheim"}, {User: "anna", Password: "falsch"}, {User: "anna", Proven: true}, {User: "bob", Password: "geheim"},
+			{User: "anna", Password: "geheim", Peer: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}}, {User: `anna" "geheim`},
+		} {
+			for range 2 {
+				if _, err := cache.Authenticate(t.Context(), claim); err != nil || b.logins != i+1 {
+					t.Errorf("%+v: asked %d times, %v", claim, b.logins, err)
+				}
 			}
 		}
-	}
-	for i := range 2 * cachedMax {
-		if _, err := cache.Authorize(t.Context(), Credentials{User: fmt.Sprint(i)}); err != nil {
-			t.Fatal(err)
+		for i := range 2 * cachedMax {
+			if _, err := cache.Authorize(t.Context(), Credentials{User: fmt.Sprint(i)}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if n := len(cache.logins.kept); n > cachedMax {
-		t.Errorf("%d logins are kept", n)
-	}
+		if n := len(cache.logins.kept); n > cachedMax {
+			t.Errorf("%d logins are kept", n)
+		}
+	})
 }
 
 func TestB12CachedPermissions(t *testing.T) {

@@ -122,17 +122,19 @@ func TestDirectClientEnforcesPermissions(t *testing.T) {
 }
 
 func TestClientStopsWhenContextIsCanceled(t *testing.T) {
-	r := newRig(t)
-	r.HoldConfirms()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	c, err := r.dialer.Open(ctx, r.guest, "here", "/")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	time.AfterFunc(50*time.Millisecond, cancel)
-	if _, err := c.Publish(&Message{RoutingKey: "q", Properties: []byte{0, 0}}); err == nil {
-		t.Error("Publish returned without a confirm")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.HoldConfirms()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		c, err := r.dialer.Open(ctx, r.guest, "here", "/")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		time.AfterFunc(50*time.Millisecond, cancel)
+		if _, err := c.Publish(&Message{RoutingKey: "q", Properties: []byte{0, 0}}); err == nil {
+			t.Error("Publish returned without a confirm")
+		}
+	})
 }

@@ -76,6 +76,7 @@ type nowhere struct{}
 
 func (nowhere) Send(leader.Event) {}
 
+// newLedWorld returns a world whose requests have the default timeout. Tests must call it in a synctest bubble.
 func newLedWorld(t testing.TB) *ledWorld {
 	w := &ledWorld{world: newWorld(t), servers: make(map[string]*Server), led: make(map[uint64]*ledGroup)}
 	for group := uint64(1); group <= ledGroups; group++ {
@@ -93,6 +94,7 @@ func newLedWorld(t testing.TB) *ledWorld {
 		})
 		running.Go(func() { _ = r.Run(t.Context()) })
 		cfg := w.server.cfg
+		cfg.Timeout = 0
 		cfg.Observer, cfg.Nodes, cfg.Clients, cfg.Queues = r, nodeNamed{w.world, name}, w, w
 		s, err := New(cfg)
 		w.must(err)

@@ -8,65 +8,68 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
 // In every listing, each column matches the corresponding field of the full object and can be used for sorting.
 func TestSelectedColumnsHaveTheSameValuesAsTheFullListing(t *testing.T) {
-	w := populatedWorld(t)
-	for _, r := range w.server.gate.Endpoints() {
-		if r.Method != http.MethodGet || !strings.HasPrefix(r.Query, api.Listing) {
-			continue
-		}
-		path := examplePath(r) + map[bool]string{true: "&", false: "?"}[strings.Contains(examplePath(r), "?")]
-		var whole, part []map[string]any
-		_, body := w.do("GET " + path)
-		if err := json.Unmarshal([]byte(body), &whole); err != nil {
-			t.Errorf("%s: %v %s", path, err, body)
-			continue
-		}
-		columns := make(map[string]bool)
-		for _, one := range whole {
-			for name, v := range one {
-				columns[name] = true
-				inner, _ := v.(map[string]any)
-				for member := range inner {
-					if !strings.Contains(member, ".") {
-						columns[name+"."+member] = true
+	synctest.Test(t, func(t *testing.T) {
+		w := populatedWorld(t)
+		for _, r := range w.server.gate.Endpoints() {
+			if r.Method != http.MethodGet || !strings.HasPrefix(r.Query, api.Listing) {
+				continue
+			}
+			path := examplePath(r) + map[bool]string{true: "&", false: "?"}[strings.Contains(examplePath(r), "?")]
+			var whole, part []map[string]any
+			_, body := w.do("GET " + path)
+			if err := json.Unmarshal([]byte(body), &whole); err != nil {
+				t.Errorf("%s: %v %s", path, err, body)
+				continue
+			}
+			columns := make(map[string]bool)
+			for _, one := range whole {
+				for name, v := range one {
+					columns[name] = true
+					inner, _ := v.(map[string]any)
+					for member := range inner {
+						if !strings.Contains(member, ".") {
+							columns[name+"."+member] = true
+						}
 					}
 				}
 			}
-		}
-		for _, column := range slices.Sorted(maps.Keys(columns)) {
-			_, body := w.do("GET " + path + "columns=" + column + "&sort=" + column)
-			part = nil
-			if err := json.Unmarshal([]byte(body), &part); err != nil || len(part) != len(whole) {
-				t.Errorf("%s by %s: %v %s", path, column, err, body)
-				continue
-			}
-			var want, got []string
-			outer, member, _ := strings.Cut(column, ".")
-			for i := range whole {
-				v := whole[i][outer]
-				if inner, ok := v.(map[string]any); ok && member != "" {
-					v = inner[member]
-				} else if member != "" {
-					v = nil
+			for _, column := range slices.Sorted(maps.Keys(columns)) {
+				_, body := w.do("GET " + path + "columns=" + column + "&sort=" + column)
+				part = nil
+				if err := json.Unmarshal([]byte(body), &part); err != nil || len(part) != len(whole) {
+					t.Errorf("%s by %s: %v %s", path, column, err, body)
+					continue
 				}
-				p := part[i][outer]
-				if inner, ok := p.(map[string]any); ok && member != "" {
-					p = inner[member]
+				var want, got []string
+				outer, member, _ := strings.Cut(column, ".")
+				for i := range whole {
+					v := whole[i][outer]
+					if inner, ok := v.(map[string]any); ok && member != "" {
+						v = inner[member]
+					} else if member != "" {
+						v = nil
+					}
+					p := part[i][outer]
+					if inner, ok := p.(map[string]any); ok && member != "" {
+						p = inner[member]
+					}
+					want, got = append(want, fmt.Sprint(v)), append(got, fmt.Sprint(p))
 				}
-				want, got = append(want, fmt.Sprint(v)), append(got, fmt.Sprint(p))
-			}
-			slices.Sort(want)
-			slices.Sort(got)
-			if !slices.Equal(got, want) && !strings.Contains(column, "uptime") {
-				t.Errorf("%s: %s is %v, in the whole %v", path, column, got, want)
+				slices.Sort(want)
+				slices.Sort(got)
+				if !slices.Equal(got, want) && !strings.Contains(column, "uptime") {
+					t.Errorf("%s: %s is %v, in the whole %v", path, column, got, want)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestNameFilterSearchesBindingsAndPermissions(t *testing.T) {

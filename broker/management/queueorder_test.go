@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -111,62 +112,62 @@ func TestPageCostIsIndependentOfQueueCount(t *testing.T) {
 
 // For every sort column, the pages have the same order as the unpaged list with all fields.
 func TestPagesMatchTheListForEverySortColumn(t *testing.T) {
-	w := newWorld(t)
-	now := time.Now()
-	seed := now.UnixNano()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewPCG(uint64(seed), 0))
-	w.do(`PUT /api/policies/%2F/p {"pattern":"^a","definition":{"max-length":5}}`)
-	w.do(`PUT /api/operator-policies/%2F/o {"pattern":"7$","definition":{"max-length":3}}`)
-	w.all = []observe.Queue{}
-	for i := range 80 {
-		kind := []string{"classic", "quorum"}[rng.IntN(2)]
-		q := topology.Queue{VHost: "/", Name: fmt.Sprintf("%c%02d", 'a'+rng.IntN(5), i), Durable: true, Group: 1, Arguments: topology.Arguments{"x-queue-type": kind}}
-		switch {
-		case kind == "quorum" && rng.IntN(2) == 0:
-			q.Arguments["x-delivery-limit"] = int64(rng.IntN(9))
-		case kind == "classic" && rng.IntN(2) == 0:
-			q.Group, q.Home, q.Exclusive, q.Owner = 0, "n1", true, fmt.Sprint("c", rng.IntN(3))
-		}
-		if _, err := w.top.Apply(topology.DeclareQueue{Queue: q}); err != nil {
-			t.Fatal(err)
-		}
-		if i%2 == 1 { // this queue's leader does not respond
-			w.do("DELETE /api/queues/%2F/" + q.Name)
-			continue
-		}
-		f := leader.Figures{Queue: queue.ID(i + 1), Ready: uint64(rng.IntN(3)), Unacked: uint64(rng.IntN(3)), DeadLetters: uint64(rng.IntN(3)), DeadBytes: uint64(rng.IntN(3)),
-			OutBytes: uint64(rng.IntN(5)), Bytes: uint64(5 + rng.IntN(5)), Consumers: rng.IntN(3), Published: uint64(rng.IntN(5))}
-		if f.Ready > 0 {
-			f.OldestReady = now.Add(-time.Duration(rng.IntN(9)) * time.Hour)
-		}
-		if f.Unacked > 0 {
-			f.OldestUnacked = now.Add(-time.Duration(rng.IntN(9)) * time.Hour)
-		}
-		w.all = append(w.all, observe.Queue{Figures: f, Served: float64(min(f.Consumers, 1)) / float64(1+rng.IntN(3)), Changed: now.Unix() - int64(rng.IntN(3)*1000)})
-	}
-	columns := []string{"arguments.x-delivery-limit", "effective_policy_definition.max-length", "owner_pid_details.name", "message_stats.publish", "message_stats.disk_writes", "messages_ready_details.rate", "none"}
-	for column := range api.FieldsOf(reflect.TypeFor[queueJSON]()) {
-		if column != "message_stats" { // an object, not a sortable value
-			columns = append(columns, column)
-		}
-	}
-	for _, column := range columns {
-		for _, reverse := range []bool{false, true} {
-			order := fmt.Sprintf("?columns=name&sort=%s&sort_reverse=%v", column, reverse)
-			_, whole := w.do("GET /api/queues" + order)
-			var pages []string
-			for page := 1; page <= 4; page++ {
-				_, body := w.do(fmt.Sprintf("GET /api/queues%s&page_size=10&page=%d", order, page))
-				_, items, _ := strings.Cut(body, `"items":[`)
-				items, _, _ = strings.Cut(items, "]")
-				pages = append(pages, items)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		now := time.Now()
+		rng := seeded(t)
+		w.do(`PUT /api/policies/%2F/p {"pattern":"^a","definition":{"max-length":5}}`)
+		w.do(`PUT /api/operator-policies/%2F/o {"pattern":"7$","definition":{"max-length":3}}`)
+		w.all = []observe.Queue{}
+		for i := range 80 {
+			kind := []string{"classic", "quorum"}[rng.IntN(2)]
+			q := topology.Queue{VHost: "/", Name: fmt.Sprintf("%c%02d", 'a'+rng.IntN(5), i), Durable: true, Group: 1, Arguments: topology.Arguments{"x-queue-type": kind}}
+			switch {
+			case kind == "quorum" && rng.IntN(2) == 0:
+				q.Arguments["x-delivery-limit"] = int64(rng.IntN(9))
+			case kind == "classic" && rng.IntN(2) == 0:
+				q.Group, q.Home, q.Exclusive, q.Owner = 0, "n1", true, fmt.Sprint("c", rng.IntN(3))
 			}
-			if got := "[" + strings.Join(pages, ",") + "]"; got != whole {
-				t.Errorf("by %s, reverse %v:\n%s\nwant\n%s", column, reverse, got, whole)
+			if _, err := w.top.Apply(topology.DeclareQueue{Queue: q}); err != nil {
+				t.Fatal(err)
+			}
+			if i%2 == 1 { // this queue's leader does not respond
+				w.do("DELETE /api/queues/%2F/" + q.Name)
+				continue
+			}
+			f := leader.Figures{Queue: queue.ID(i + 1), Ready: uint64(rng.IntN(3)), Unacked: uint64(rng.IntN(3)), DeadLetters: uint64(rng.IntN(3)), DeadBytes: uint64(rng.IntN(3)),
+				OutBytes: uint64(rng.IntN(5)), Bytes: uint64(5 + rng.IntN(5)), Consumers: rng.IntN(3), Published: uint64(rng.IntN(5))}
+			if f.Ready > 0 {
+				f.OldestReady = now.Add(-time.Duration(rng.IntN(9)) * time.Hour)
+			}
+			if f.Unacked > 0 {
+				f.OldestUnacked = now.Add(-time.Duration(rng.IntN(9)) * time.Hour)
+			}
+			w.all = append(w.all, observe.Queue{Figures: f, Served: float64(min(f.Consumers, 1)) / float64(1+rng.IntN(3)), Changed: now.Unix() - int64(rng.IntN(3)*1000)})
+		}
+		columns := []string{"arguments.x-delivery-limit", "effective_policy_definition.max-length", "owner_pid_details.name", "message_stats.publish", "message_stats.disk_writes", "messages_ready_details.rate", "none"}
+		for column := range api.FieldsOf(reflect.TypeFor[queueJSON]()) {
+			if column != "message_stats" { // an object, not a sortable value
+				columns = append(columns, column)
 			}
 		}
-	}
+		for _, column := range columns {
+			for _, reverse := range []bool{false, true} {
+				order := fmt.Sprintf("?columns=name&sort=%s&sort_reverse=%v", column, reverse)
+				_, whole := w.do("GET /api/queues" + order)
+				var pages []string
+				for page := 1; page <= 4; page++ {
+					_, body := w.do(fmt.Sprintf("GET /api/queues%s&page_size=10&page=%d", order, page))
+					_, items, _ := strings.Cut(body, `"items":[`)
+					items, _, _ = strings.Cut(items, "]")
+					pages = append(pages, items)
+				}
+				if got := "[" + strings.Join(pages, ",") + "]"; got != whole {
+					t.Errorf("by %s, reverse %v:\n%s\nwant\n%s", column, reverse, got, whole)
+				}
+			}
+		}
+	})
 }
 
 // A list of any length can be sorted by head timestamp or by an average, even if the response omits the sort column.

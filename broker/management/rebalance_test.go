@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/topology"
@@ -64,6 +65,8 @@ func TestRebalanceCanBeLimitedByQueueTypeAndNamePatterns(t *testing.T) {
 func TestRebalanceReportsPendingTransfers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := rebalanceWorld(t)
+		w.server.cfg.Timeout = 10 * time.Second // each request polls until it runs out of time
+		w.rewire()
 		w.balancer.targets[7] = "n2"
 		want := `"pending":[{"group":7,"queues":3,"leader":"n1","target":"n2","reason":"the group is still being copied to n2"}]`
 		if code, answer := w.do("POST /api/warren/rebalance"); code != 200 || !strings.Contains(answer, want) || !strings.Contains(answer, `"complete":false`) {

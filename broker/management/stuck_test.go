@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -57,30 +58,32 @@ func listsOf(body string) string {
 }
 
 func TestStuckEndpointListsEveryKindOfStuckQueueAndClient(t *testing.T) {
-	w := stalled(t)
-	queue := func(name string, ready, unacked, consumers int) string {
-		return fmt.Sprintf(`{"name":"%s","vhost":"/","messages_ready":%d,"messages_unacknowledged":%d,"consumers":%d}`, name, ready, unacked, consumers)
-	}
-	boss := `{"name":"b","user_provided_name":"mine","user":"boss","node":"n1","state":"blocked","blocked_reason":"low on disk"}`
-	clerk := `{"name":"a","user":"clerk","node":"n1","state":"running"}`
-	unroutable := `"unroutable":[{"connection":` + clerk + `,"number":2,"returned":2,"dropped":1.5,"messages_uncommitted":0,"acks_uncommitted":0}]`
-	answer := w.as("boss", "GET /api/warren/stuck")
-	if want := `{"blocked":[` + boss + `,{"name":"c","user":"boss","node":"n1","state":"flow"}],"leaderless":[],` +
-		`"unacknowledged":[` + queue("q3", 0, 7, 2) + `,` + queue("q7", 1, 2, 10) + `],` +
-		`"unconsumed":[` + queue("q5", 20, 0, 0) + `,` + queue("q1", 9, 0, 0) + `],` +
-		`"undelivered":[` + queue("q2", 4, 0, 1) + `,` + queue("q7", 1, 2, 10) + `],"paused":[],` + unroutable + `,` +
-		`"transactional":[{"connection":` + boss + `,"number":1,"returned":0,"dropped":0,"messages_uncommitted":3,"acks_uncommitted":1}],` +
-		`"turnover":1,"newcomers":[{"user":"boss","peer_host":"h","user_provided_name":"mine","connections":2},{"user":"clerk","peer_host":"h","connections":1}],` +
-		`"connection_churn_rate":1,"recent_connections":[{"user":"boss","peer_host":"h","user_provided_name":"mine","connections":2},{"user":"clerk","peer_host":"h","connections":1}]}`; answer.Code != http.StatusOK || listsOf(answer.Body.String()) != want {
-		t.Errorf("%d %s\nwant %s", answer.Code, answer.Body, want)
-	}
-	// A user with no monitoring tag and no virtual host access sees only their own clients.
-	answer = w.as("clerk", "GET /api/warren/stuck")
-	if want := `{"blocked":[],"leaderless":[],"unacknowledged":[],"unconsumed":[],"undelivered":[],"paused":[],` + unroutable + `,"transactional":[],` +
-		`"turnover":1,"newcomers":[{"user":"clerk","peer_host":"h","connections":1}],` +
-		`"connection_churn_rate":1,"recent_connections":[{"user":"clerk","peer_host":"h","connections":1}]}`; answer.Code != http.StatusOK || listsOf(answer.Body.String()) != want {
-		t.Errorf("%d %s\nwant %s", answer.Code, answer.Body, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := stalled(t)
+		queue := func(name string, ready, unacked, consumers int) string {
+			return fmt.Sprintf(`{"name":"%s","vhost":"/","messages_ready":%d,"messages_unacknowledged":%d,"consumers":%d}`, name, ready, unacked, consumers)
+		}
+		boss := `{"name":"b","user_provided_name":"mine","user":"boss","node":"n1","state":"blocked","blocked_reason":"low on disk"}`
+		clerk := `{"name":"a","user":"clerk","node":"n1","state":"running"}`
+		unroutable := `"unroutable":[{"connection":` + clerk + `,"number":2,"returned":2,"dropped":1.5,"messages_uncommitted":0,"acks_uncommitted":0}]`
+		answer := w.as("boss", "GET /api/warren/stuck")
+		if want := `{"blocked":[` + boss + `,{"name":"c","user":"boss","node":"n1","state":"flow"}],"leaderless":[],` +
+			`"unacknowledged":[` + queue("q3", 0, 7, 2) + `,` + queue("q7", 1, 2, 10) + `],` +
+			`"unconsumed":[` + queue("q5", 20, 0, 0) + `,` + queue("q1", 9, 0, 0) + `],` +
+			`"undelivered":[` + queue("q2", 4, 0, 1) + `,` + queue("q7", 1, 2, 10) + `],"paused":[],` + unroutable + `,` +
+			`"transactional":[{"connection":` + boss + `,"number":1,"returned":0,"dropped":0,"messages_uncommitted":3,"acks_uncommitted":1}],` +
+			`"turnover":1,"newcomers":[{"user":"boss","peer_host":"h","user_provided_name":"mine","connections":2},{"user":"clerk","peer_host":"h","connections":1}],` +
+			`"connection_churn_rate":1,"recent_connections":[{"user":"boss","peer_host":"h","user_provided_name":"mine","connections":2},{"user":"clerk","peer_host":"h","connections":1}]}`; answer.Code != http.StatusOK || listsOf(answer.Body.String()) != want {
+			t.Errorf("%d %s\nwant %s", answer.Code, answer.Body, want)
+		}
+		// A user with no monitoring tag and no virtual host access sees only their own clients.
+		answer = w.as("clerk", "GET /api/warren/stuck")
+		if want := `{"blocked":[],"leaderless":[],"unacknowledged":[],"unconsumed":[],"undelivered":[],"paused":[],` + unroutable + `,"transactional":[],` +
+			`"turnover":1,"newcomers":[{"user":"clerk","peer_host":"h","connections":1}],` +
+			`"connection_churn_rate":1,"recent_connections":[{"user":"clerk","peer_host":"h","connections":1}]}`; answer.Code != http.StatusOK || listsOf(answer.Body.String()) != want {
+			t.Errorf("%d %s\nwant %s", answer.Code, answer.Body, want)
+		}
+	})
 }
 
 // Leaderless queues are listed even though no node reports them. The queue missing the most replicas comes first.

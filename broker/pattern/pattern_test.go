@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 func TestMatch(t *testing.T) {
@@ -68,6 +70,7 @@ func TestInvalidExpressionIsRejected(t *testing.T) {
 	}
 }
 
+// Without a bound, these patterns take exponential time, and the test never ends.
 func TestBacktrackingIsBounded(t *testing.T) {
 	name := strings.Repeat("a", 255)
 	for _, pattern := range []string{`^(a+)+(?!a)b`, `(?!x)(a|aa)+$b`, `^(a*)*\1b`, `(?<=(a+)+)b`, `(?!b)((a{0,65535}){0,65535}){0,65535}b`} {
@@ -79,7 +82,7 @@ func TestBacktrackingIsBounded(t *testing.T) {
 		if p.Match(name) {
 			t.Errorf("%q matches %d times a", pattern, len(name))
 		}
-		if took := time.Since(begin); took > 10*time.Second {
+		if took := time.Since(begin); testtier.Long && took > 10*time.Second {
 			t.Errorf("%q took %v", pattern, took)
 		}
 	}

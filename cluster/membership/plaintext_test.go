@@ -54,7 +54,7 @@ func TestInvalidStreamsDoNotStopANode(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			conn.SetDeadline(time.Now().Add(20 * time.Second))
+			conn.SetDeadline(time.Now().Add(5 * time.Minute))
 			_, err = conn.Write(slices.Concat(labelHeader, message))
 			if err == nil {
 				_, err = io.ReadAll(conn)

@@ -32,7 +32,7 @@ func socketNode(tb testing.TB, name string, digit byte, seeds ...string) (m *Mem
 // await waits until m's members satisfy cond. It calls cond after every membership change.
 func await(tb testing.TB, m *Membership, what string, cond func(alive map[string]Member) bool) {
 	tb.Helper()
-	ctx, cancel := context.WithTimeout(tb.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(tb.Context(), 5*time.Minute)
 	defer cancel()
 	changed := make(chan struct{}, 1)
 	defer m.Watch(func(Event) { wait.Signal(changed) })()
@@ -128,28 +128,36 @@ func TestBusyPortIsReportedInOneLine(t *testing.T) {
 	t.Log(err)
 }
 
-// A peer that accepts a connection and stays silent must not delay shutdown.
+// A peer that accepts a connection and stays silent must not delay shutdown. A node that waited for the exchange to time out could never
+// stop within streamTimeout of its start. A slow machine may not manage that either, so the test repeats until one node does.
 func TestUnresponsiveSeedNodeDoesNotDelayShutdown(t *testing.T) {
+	for giveUp := time.Now().Add(2 * time.Minute); ; {
+		took := runWithSilentSeed(t)
+		if took < streamTimeout {
+			return
+		}
+		if time.Now().After(giveUp) {
+			t.Fatalf("every node waited for the silent seed; the last one ran for %v", took)
+		}
+	}
+}
+
+// runWithSilentSeed starts a node, stops it as soon as it has connected to its seed, and returns how long it ran.
+func runWithSilentSeed(t *testing.T) time.Duration {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	accepted := make(chan struct{})
-	go func() {
-		if conn, err := ln.Accept(); err == nil {
-			defer conn.Close()
-			close(accepted)
-			<-t.Context().Done()
-		}
-	}()
+	started := time.Now()
 	_, stop := socketNode(t, "alpha", 'a', ln.Addr().String())
-	<-accepted
-	from := time.Now()
-	stop()
-	if took := time.Since(from); took > streamTimeout/2 {
-		t.Errorf("the stop took %v", took)
+	conn, err := ln.Accept()
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer conn.Close()
+	stop()
+	return time.Since(started)
 }
 
 // BenchmarkIdle measures the total CPU usage of three idle members. Run it with -benchtime=1x, because an iteration

@@ -5,23 +5,24 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
 // node is a Roster with a server and fake dependencies.
 type node struct {
 	*Roster
 	t       *testing.T
-	addr    string
+	network *memconn.Network
 	cluster map[string]*node
 	id      string
 	vhost   map[string]int64
@@ -32,20 +33,21 @@ type node struct {
 	asked   atomic.Int32 // number of requests for a connection to another node
 }
 
+// newCluster connects the named nodes in memory. Tests call it in a synctest bubble, because queries have a short timeout.
 func newCluster(t *testing.T, names ...string) map[string]*node {
+	network := memconn.New()
 	all := make(map[string]*node)
 	for _, id := range names {
-		n := &node{t: t, id: id, cluster: all, vhost: map[string]int64{}, user: map[string]int64{}, clients: []string{"client of " + id}}
+		n := &node{t: t, network: network, id: id, cluster: all, vhost: map[string]int64{}, user: map[string]int64{}, clients: []string{"client of " + id}}
 		var err error
 		n.Roster, err = New(Config{Conns: n, Others: n.others, Limits: n, Local: local{n}, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		ln, err := network.Listen(id + ":1")
 		if err != nil {
 			t.Fatal(err)
 		}
-		n.addr = ln.Addr().String()
 		server := grpc.NewServer()
 		n.Register(server)
 		served := make(chan error, 1)
@@ -74,7 +76,7 @@ func (n *node) Conn(id string) (*grpc.ClientConn, error) {
 	if n.cluster[id] == nil {
 		return nil, errors.New("no such node")
 	}
-	c, err := grpc.NewClient(n.cluster[id].addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	c, err := grpc.NewClient("passthrough:///"+id+":1", grpc.WithContextDialer(n.network.Dialer(n.id)), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err == nil {
 		n.t.Cleanup(func() { c.Close() })
 	}
@@ -113,84 +115,92 @@ func limit(c map[string]*node, set func(*node)) {
 }
 
 func TestLimitsAreEnforcedClusterWide(t *testing.T) {
-	c := newCluster(t, "a", "b", "c")
-	ctx := t.Context()
-	admit := func(node, vhost, user string) func() {
-		t.Helper()
-		release, err := c[node].Admit(ctx, vhost, user)
-		if err != nil {
-			t.Fatalf("%s lets %s into %s: %v", node, user, vhost, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a", "b", "c")
+		ctx := t.Context()
+		admit := func(node, vhost, user string) func() {
+			t.Helper()
+			release, err := c[node].Admit(ctx, vhost, user)
+			if err != nil {
+				t.Fatalf("%s lets %s into %s: %v", node, user, vhost, err)
+			}
+			return release
 		}
-		return release
-	}
-	refuse := func(node, vhost, user, want string) {
-		t.Helper()
-		_, err := c[node].Admit(ctx, vhost, user)
-		if err == nil || err.Error() != want || !errors.Is(err, auth.ErrNotAllowed) {
-			t.Errorf("%s refuses %s in %s: %v, want %s", node, user, vhost, err, want)
+		refuse := func(node, vhost, user, want string) {
+			t.Helper()
+			_, err := c[node].Admit(ctx, vhost, user)
+			if err == nil || err.Error() != want || !errors.Is(err, auth.ErrNotAllowed) {
+				t.Errorf("%s refuses %s in %s: %v, want %s", node, user, vhost, err, want)
+			}
 		}
-	}
-	first := admit("a", "v", "u")
-	if c["a"].asked.Load() != 0 {
-		t.Error("others were asked although nothing is limited")
-	}
-	limit(c, func(n *node) { n.vhost["v"] = 2 })
-	admit("b", "v", "x")
-	const overVHost = "access to vhost 'v' refused for user 'u': connection limit (2) is reached"
-	refuse("c", "v", "u", overVHost)
-	refuse("c", "v", "u", overVHost) // refused connections are not counted
-	admit("c", "other", "u")
-	first()
-	admit("c", "v", "u")
+		first := admit("a", "v", "u")
+		if c["a"].asked.Load() != 0 {
+			t.Error("others were asked although nothing is limited")
+		}
+		limit(c, func(n *node) { n.vhost["v"] = 2 })
+		admit("b", "v", "x")
+		const overVHost = "access to vhost 'v' refused for user 'u': connection limit (2) is reached"
+		refuse("c", "v", "u", overVHost)
+		refuse("c", "v", "u", overVHost) // refused connections are not counted
+		admit("c", "other", "u")
+		first()
+		admit("c", "v", "u")
 
-	limit(c, func(n *node) { n.user["u"] = 2; delete(n.vhost, "v") }) // user "u" has two connections on node c
-	refuse("a", "v", "u", "connection refused for user 'u': user connection limit (2) is reached")
-	limit(c, func(n *node) { n.user["u"] = 0 })
-	refuse("a", "v", "u", "connection refused for user 'u': user connection limit (0) is reached")
-	limit(c, func(n *node) { n.vhost["v"] = 0 })
-	refuse("a", "v", "x", "access to vhost 'v' refused for user 'x': connection limit (0) is reached")
+		limit(c, func(n *node) { n.user["u"] = 2; delete(n.vhost, "v") }) // user "u" has two connections on node c
+		refuse("a", "v", "u", "connection refused for user 'u': user connection limit (2) is reached")
+		limit(c, func(n *node) { n.user["u"] = 0 })
+		refuse("a", "v", "u", "connection refused for user 'u': user connection limit (0) is reached")
+		limit(c, func(n *node) { n.vhost["v"] = 0 })
+		refuse("a", "v", "x", "access to vhost 'v' refused for user 'x': connection limit (0) is reached")
+	})
 }
 
 func TestQueriesReachAllNodes(t *testing.T) {
-	c := newCluster(t, "a", "b", "c")
-	ctx := context.Background()
-	a := c["a"]
-	if got := fmt.Sprintf("%s", a.AskAll(ctx, []byte("hello"))); got != "[hello to a hello to b hello to c]" {
-		t.Error(got)
-	}
-	if n := a.ChannelsElsewhere(ctx, "u"); n != 6 {
-		t.Errorf("%d channels, want 6", n)
-	}
-	for name, want := range map[string]bool{"client of a": true, "client of c": true, "nobody": false} {
-		if got := a.CloseConnection(ctx, name, "why"); got != want {
-			t.Errorf("close %q: %v", name, got)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a", "b", "c")
+		ctx := context.Background()
+		a := c["a"]
+		if got := fmt.Sprintf("%s", a.AskAll(ctx, []byte("hello"))); got != "[hello to a hello to b hello to c]" {
+			t.Error(got)
 		}
-	}
-	if !slices.Equal(c["c"].closed, []string{"client of c: why"}) || len(c["b"].closed) > 0 {
-		t.Errorf("c closed %q, b %q", c["c"].closed, c["b"].closed)
-	}
+		if n := a.ChannelsElsewhere(ctx, "u"); n != 6 {
+			t.Errorf("%d channels, want 6", n)
+		}
+		for name, want := range map[string]bool{"client of a": true, "client of c": true, "nobody": false} {
+			if got := a.CloseConnection(ctx, name, "why"); got != want {
+				t.Errorf("close %q: %v", name, got)
+			}
+		}
+		if !slices.Equal(c["c"].closed, []string{"client of c: why"}) || len(c["b"].closed) > 0 {
+			t.Errorf("c closed %q, b %q", c["c"].closed, c["b"].closed)
+		}
+	})
 }
 
 func TestUnresponsiveNodeIsOmittedFromResults(t *testing.T) {
-	c := newCluster(t, "a", "b")
-	c["gone"] = &node{addr: "127.0.0.1:1"}
-	if got := fmt.Sprintf("%s", c["a"].AskAll(t.Context(), []byte("hello"))); got != "[hello to a hello to b]" {
-		t.Error(got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a", "b")
+		c["gone"] = &node{} // does not listen
+		if got := fmt.Sprintf("%s", c["a"].AskAll(t.Context(), []byte("hello"))); got != "[hello to a hello to b]" {
+			t.Error(got)
+		}
+	})
 }
 
 func TestMaintenanceOfAnotherNode(t *testing.T) {
-	c := newCluster(t, "a", "b", "c")
-	ctx := t.Context()
-	for _, drained := range []bool{true, false} {
-		if err := c["a"].MaintainNode(ctx, "b", drained); err != nil || c["b"].drained != drained || c["a"].drained || c["c"].drained {
-			t.Errorf("drained %v: a %v, b %v, c %v; %v", drained, c["a"].drained, c["b"].drained, c["c"].drained, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a", "b", "c")
+		ctx := t.Context()
+		for _, drained := range []bool{true, false} {
+			if err := c["a"].MaintainNode(ctx, "b", drained); err != nil || c["b"].drained != drained || c["a"].drained || c["c"].drained {
+				t.Errorf("drained %v: a %v, b %v, c %v; %v", drained, c["a"].drained, c["b"].drained, c["c"].drained, err)
+			}
 		}
-	}
-	if err := c["a"].MaintainNode(ctx, "b", false); err == nil || !strings.Contains(err.Error(), "nothing to do") {
-		t.Errorf("the node's error was not returned: %v", err)
-	}
-	if err := c["a"].MaintainNode(ctx, "gone", true); err == nil {
-		t.Error("an unknown node was drained")
-	}
+		if err := c["a"].MaintainNode(ctx, "b", false); err == nil || !strings.Contains(err.Error(), "nothing to do") {
+			t.Errorf("the node's error was not returned: %v", err)
+		}
+		if err := c["a"].MaintainNode(ctx, "gone", true); err == nil {
+			t.Error("an unknown node was drained")
+		}
+	})
 }

@@ -84,7 +84,7 @@ func TestPublishersOfAQueue(t *testing.T) {
 	ln := amqptest.Listen(t)
 	b := coretest.New(t)
 	l, stop := amqptest.Run(t, ln, amqptest.NewConfig(b))
-	defer stop()
+	t.Cleanup(stop) // after the client has disconnected, or the shutdown would wait for it
 	c := amqptest.Open(t, ln.Addr().String())
 	c.Channel(1)
 	c.Channel(2)

@@ -69,6 +69,7 @@ func FuzzConnection(f *testing.F) {
 		cfg := amqptest.NewConfig(b)
 		cfg.Logger = slog.New(alarm{rung: &rung})
 		cfg.CloseTimeout, cfg.ShutdownTimeout = time.Second, time.Second
+		cfg.HandshakeTimeout, cfg.WriteTimeout = time.Minute, time.Minute
 		ln, l, stop := servePipes(t, cfg)
 		c := amqptest.NewClient(t, ln.dial())
 		c.Login(amqptest.DefaultStartOk())

@@ -51,13 +51,13 @@ func (l *expiredLease) AwaitVisible(context.Context) error {
 	return nil
 }
 
-func openWithLease(t *testing.T) (*coretest.Broker, *amqptest.Client, *expiredLease) {
+// withExpiredLease runs f in virtual time, with a client of a broker whose lease has expired.
+func withExpiredLease(t *testing.T, f func(t *testing.T, b *coretest.Broker, c *amqptest.Client, l *expiredLease)) {
 	l := &expiredLease{}
-	b, c := open(t, func(cfg *amqptest.Config) {
+	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) { f(t, b, c, l) }, func(cfg *amqptest.Config) {
 		l.b = cfg.Definitions.(*coretest.Broker)
-		cfg.Lease, cfg.PublishTimeout, cfg.CallTimeout = l, 200*time.Millisecond, 200*time.Millisecond
+		cfg.Lease = l
 	})
-	return b, c, l
 }
 
 func define(t *testing.T, b *coretest.Broker, commands ...topology.Command) {
@@ -84,31 +84,32 @@ func selectConfirms(c *amqptest.Client) {
 func TestRoutingUsesEveryBindingConfirmedBeforeThePublish(t *testing.T) {
 	for _, mode := range []string{"confirms", "transaction", "neither"} {
 		t.Run(mode, func(t *testing.T) {
-			b, c, _ := openWithLease(t)
-			define(t, b, boundQueue("old")...)
-			switch mode {
-			case "confirms":
-				selectConfirms(c)
-			case "transaction":
-				c.Send(1, &wire.TxSelect{})
-				amqptest.Expect[*wire.TxSelectOk](c, 1)
-			}
-			b.Lag(t)
-			define(t, b, boundQueue("new")...)
-			c.Publish(1, &wire.BasicPublish{Exchange: "amq.fanout"}, wire.Properties{}, "m")
-			switch mode {
-			case "confirms":
-				amqptest.Expect[*wire.BasicAck](c, 1)
-			case "transaction":
-				c.Send(1, &wire.TxCommit{})
-				amqptest.Expect[*wire.TxCommitOk](c, 1)
-			}
-			for _, name := range []string{"old", "new"} {
-				c.Send(1, &wire.QueueDeclare{Queue: name, Passive: true})
-				if ok := amqptest.Expect[*wire.QueueDeclareOk](c, 1); ok.MessageCount != 1 {
-					t.Errorf("queue %s has %d messages, want 1", name, ok.MessageCount)
+			withExpiredLease(t, func(t *testing.T, b *coretest.Broker, c *amqptest.Client, _ *expiredLease) {
+				define(t, b, boundQueue("old")...)
+				switch mode {
+				case "confirms":
+					selectConfirms(c)
+				case "transaction":
+					c.Send(1, &wire.TxSelect{})
+					amqptest.Expect[*wire.TxSelectOk](c, 1)
 				}
-			}
+				b.Lag(t)
+				define(t, b, boundQueue("new")...)
+				c.Publish(1, &wire.BasicPublish{Exchange: "amq.fanout"}, wire.Properties{}, "m")
+				switch mode {
+				case "confirms":
+					amqptest.Expect[*wire.BasicAck](c, 1)
+				case "transaction":
+					c.Send(1, &wire.TxCommit{})
+					amqptest.Expect[*wire.TxCommitOk](c, 1)
+				}
+				for _, name := range []string{"old", "new"} {
+					c.Send(1, &wire.QueueDeclare{Queue: name, Passive: true})
+					if ok := amqptest.Expect[*wire.QueueDeclareOk](c, 1); ok.MessageCount != 1 {
+						t.Errorf("queue %s has %d messages, want 1", name, ok.MessageCount)
+					}
+				}
+			})
 		})
 	}
 }
@@ -125,36 +126,38 @@ func TestPermissionRevocationAppliesOnALaggingNode(t *testing.T) {
 		&wire.ExchangeDeclare{Exchange: "x", Type: topology.Direct},
 	} {
 		t.Run(m.Name(), func(t *testing.T) {
-			b, c, l := openWithLease(t)
-			define(t, b, boundQueue("q")...)
-			revoke := func() { b.Allow("", "", "") }
-			l.renewed.Store(&revoke)
-			if p, ok := m.(*wire.BasicPublish); ok {
-				selectConfirms(c)
-				c.Publish(1, p, wire.Properties{}, "m")
-			} else {
-				c.Send(1, m)
-			}
-			if closed := amqptest.Expect[*wire.ChannelClose](c, 1); closed.ReplyCode != wire.AccessRefused {
-				t.Errorf("got %+v, want ACCESS_REFUSED", closed)
-			}
+			withExpiredLease(t, func(t *testing.T, b *coretest.Broker, c *amqptest.Client, l *expiredLease) {
+				define(t, b, boundQueue("q")...)
+				revoke := func() { b.Allow("", "", "") }
+				l.renewed.Store(&revoke)
+				if p, ok := m.(*wire.BasicPublish); ok {
+					selectConfirms(c)
+					c.Publish(1, p, wire.Properties{}, "m")
+				} else {
+					c.Send(1, m)
+				}
+				if closed := amqptest.Expect[*wire.ChannelClose](c, 1); closed.ReplyCode != wire.AccessRefused {
+					t.Errorf("got %+v, want ACCESS_REFUSED", closed)
+				}
+			})
 		})
 	}
 }
 
 func TestNodeWithoutAMetadataLeaseNacksPublishes(t *testing.T) {
-	b, c, l := openWithLease(t)
-	define(t, b, boundQueue("q")...)
-	selectConfirms(c)
-	l.offline.Store(true)
-	c.Publish(1, &wire.BasicPublish{RoutingKey: "unknown here"}, wire.Properties{}, "m")
-	amqptest.Expect[*wire.BasicNack](c, 1)
+	withExpiredLease(t, func(t *testing.T, b *coretest.Broker, c *amqptest.Client, l *expiredLease) {
+		define(t, b, boundQueue("q")...)
+		selectConfirms(c)
+		l.offline.Store(true)
+		c.Publish(1, &wire.BasicPublish{RoutingKey: "unknown here"}, wire.Properties{}, "m")
+		amqptest.Expect[*wire.BasicNack](c, 1)
 
-	l.offline.Store(false)
-	c.Publish(1, &wire.BasicPublish{RoutingKey: "q"}, wire.Properties{}, "m")
-	if ack := amqptest.Expect[*wire.BasicAck](c, 1); ack.DeliveryTag != 2 {
-		t.Errorf("got %+v, want tag 2", ack)
-	}
+		l.offline.Store(false)
+		c.Publish(1, &wire.BasicPublish{RoutingKey: "q"}, wire.Properties{}, "m")
+		if ack := amqptest.Expect[*wire.BasicAck](c, 1); ack.DeliveryTag != 2 {
+			t.Errorf("got %+v, want tag 2", ack)
+		}
+	})
 }
 
 func TestDeclareAndLookupRequestsFailWhenMetadataMayBeStale(t *testing.T) {
@@ -169,14 +172,15 @@ func TestDeclareAndLookupRequestsFailWhenMetadataMayBeStale(t *testing.T) {
 	} {
 		for _, cause := range []string{"offline", "not visible elsewhere"} {
 			t.Run(m.Name()+"/"+cause, func(t *testing.T) {
-				b, c, l := openWithLease(t)
-				define(t, b, append(boundQueue("q"), topology.DeclareExchange{Exchange: topology.Exchange{VHost: "/", Name: "x", Type: topology.Direct}})...)
-				l.offline.Store(cause == "offline")
-				l.hidden.Store(cause != "offline")
-				c.Send(1, m)
-				if closed := amqptest.Expect[*wire.ConnectionClose](c, 0); closed.ReplyCode != wire.InternalError {
-					t.Errorf("got %+v, want INTERNAL_ERROR", closed)
-				}
+				withExpiredLease(t, func(t *testing.T, b *coretest.Broker, c *amqptest.Client, l *expiredLease) {
+					define(t, b, append(boundQueue("q"), topology.DeclareExchange{Exchange: topology.Exchange{VHost: "/", Name: "x", Type: topology.Direct}})...)
+					l.offline.Store(cause == "offline")
+					l.hidden.Store(cause != "offline")
+					c.Send(1, m)
+					if closed := amqptest.Expect[*wire.ConnectionClose](c, 0); closed.ReplyCode != wire.InternalError {
+						t.Errorf("got %+v, want INTERNAL_ERROR", closed)
+					}
+				})
 			})
 		}
 	}
@@ -184,14 +188,15 @@ func TestDeclareAndLookupRequestsFailWhenMetadataMayBeStale(t *testing.T) {
 
 // Operations that do not need up-to-date definitions keep working without a majority.
 func TestNodeWithoutAMetadataLeaseStillServesExistingQueues(t *testing.T) {
-	b, c, l := openWithLease(t)
-	define(t, b, boundQueue("q")...)
-	l.offline.Store(true)
-	c.Send(1, &wire.ExchangeDeclare{Exchange: "amq.direct", Passive: true})
-	amqptest.Expect[*wire.ExchangeDeclareOk](c, 1)
-	c.Publish(1, &wire.BasicPublish{RoutingKey: "q"}, wire.Properties{}, "m")
-	c.Send(1, &wire.BasicGet{Queue: "q", NoAck: true})
-	amqptest.Expect[*wire.BasicGetOk](c, 1)
+	withExpiredLease(t, func(t *testing.T, b *coretest.Broker, c *amqptest.Client, l *expiredLease) {
+		define(t, b, boundQueue("q")...)
+		l.offline.Store(true)
+		c.Send(1, &wire.ExchangeDeclare{Exchange: "amq.direct", Passive: true})
+		amqptest.Expect[*wire.ExchangeDeclareOk](c, 1)
+		c.Publish(1, &wire.BasicPublish{RoutingKey: "q"}, wire.Properties{}, "m")
+		c.Send(1, &wire.BasicGet{Queue: "q", NoAck: true})
+		amqptest.Expect[*wire.BasicGetOk](c, 1)
+	})
 }
 
 // partitionLease is valid only for requests received before the node was partitioned. It is never renewed.
@@ -219,6 +224,7 @@ func (l *partitionLease) AwaitVisible(context.Context) error                  { 
 // Counts simulates the start of a partition on its first call, which fails. Later calls reach the queue's leader.
 func (l *partitionLease) Counts(ctx context.Context, id queue.ID) (uint64, int, error) {
 	if now := time.Now(); l.cut.CompareAndSwap(nil, &now) {
+		time.Sleep(time.Millisecond) // the call fails after the partition has begun
 		return 0, 0, leader.ErrUnavailable
 	}
 	return l.Queues.Counts(ctx, id)
@@ -227,14 +233,15 @@ func (l *partitionLease) Counts(ctx context.Context, id queue.ID) (uint64, int, 
 // A partition begins after a declaration has passed the metadata lease check. When its first attempt fails, the declaration must notice
 // that the lease is gone and fail instead of retrying.
 func TestADeclareIsNotRetriedWithoutAMajority(t *testing.T) {
-	_, c := open(t, func(cfg *amqptest.Config) {
+	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
+		declare := &wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-expires": int32(60_000)}}
+		c.Declare(1, declare)
+		c.Send(1, declare)
+		if closed := amqptest.Expect[*wire.ConnectionClose](c, 0); closed.ReplyCode != wire.InternalError {
+			t.Errorf("got %+v, want INTERNAL_ERROR", closed)
+		}
+	}, func(cfg *amqptest.Config) {
 		l := &partitionLease{Queues: cfg.Queues}
-		cfg.Lease, cfg.Queues, cfg.CallTimeout = l, l, 200*time.Millisecond
+		cfg.Lease, cfg.Queues = l, l
 	})
-	declare := &wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-expires": int32(60_000)}}
-	c.Declare(1, declare)
-	c.Send(1, declare)
-	if closed := amqptest.Expect[*wire.ConnectionClose](c, 0); closed.ReplyCode != wire.InternalError {
-		t.Errorf("got %+v, want INTERNAL_ERROR", closed)
-	}
 }

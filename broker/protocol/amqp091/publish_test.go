@@ -22,32 +22,33 @@ import (
 
 // Confirm tags start at 1, and outcomes that arrive together are sent together (compatibility rows I1, I2).
 func TestI1Confirms(t *testing.T) {
-	b, c := open(t)
-	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
-	c.Send(1, &wire.ConfirmSelect{})
-	amqptest.Expect[*wire.ConfirmSelectOk](c, 1)
-	b.HoldConfirms()
-	for range 5 {
-		c.Publish(1, &wire.BasicPublish{RoutingKey: "q"}, wire.Properties{}, "m")
-	}
-	c.Counts(1, "q")
-	b.ReleaseConfirms(nil, 3)
-	if m := amqptest.Expect[*wire.BasicAck](c, 1); m.DeliveryTag != 3 || m.Multiple {
-		t.Errorf("got %+v, want 3 alone", m)
-	}
-	b.ReleaseConfirms(errors.New("queue is full"), 4) // compatibility row I3
-	if m := amqptest.Expect[*wire.BasicNack](c, 1); m.DeliveryTag != 4 || m.Multiple {
-		t.Errorf("got %+v, want 4 alone", m)
-	}
-	b.ReleaseConfirms(nil, 1, 2, 5)
-	var last uint64
-	for last < 5 {
-		m := amqptest.Expect[*wire.BasicAck](c, 1)
-		if m.DeliveryTag == 3 || m.DeliveryTag == 4 || m.DeliveryTag <= last {
-			t.Errorf("got %+v after %d", m, last)
+	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
+		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
+		c.Send(1, &wire.ConfirmSelect{})
+		amqptest.Expect[*wire.ConfirmSelectOk](c, 1)
+		b.HoldConfirms()
+		for range 5 {
+			c.Publish(1, &wire.BasicPublish{RoutingKey: "q"}, wire.Properties{}, "m")
 		}
-		last = m.DeliveryTag
-	}
+		c.Counts(1, "q")
+		b.ReleaseConfirms(nil, 3)
+		if m := amqptest.Expect[*wire.BasicAck](c, 1); m.DeliveryTag != 3 || m.Multiple {
+			t.Errorf("got %+v, want 3 alone", m)
+		}
+		b.ReleaseConfirms(errors.New("queue is full"), 4) // compatibility row I3
+		if m := amqptest.Expect[*wire.BasicNack](c, 1); m.DeliveryTag != 4 || m.Multiple {
+			t.Errorf("got %+v, want 4 alone", m)
+		}
+		b.ReleaseConfirms(nil, 1, 2, 5)
+		var last uint64
+		for last < 5 {
+			m := amqptest.Expect[*wire.BasicAck](c, 1)
+			if m.DeliveryTag == 3 || m.DeliveryTag == 4 || m.DeliveryTag <= last {
+				t.Errorf("got %+v after %d", m, last)
+			}
+			last = m.DeliveryTag
+		}
+	})
 }
 
 // A rejected publish is nacked, and the channel stays open (compatibility row I3).
@@ -174,28 +175,30 @@ func TestG9SenderSelectedDistribution(t *testing.T) {
 
 // Backpressure from the Publisher blocks the reader, and shutdown unblocks it (compatibility row G15).
 func TestG15ShutdownUnblocksPublishers(t *testing.T) {
-	b := coretest.New(t)
-	waiting := make(chan struct{})
-	b.OnPublish = func(ctx context.Context, _ *queue.Message) error {
-		close(waiting)
-		<-ctx.Done()
-		return ctx.Err()
-	}
-	ln, _, stop := servePipes(t, amqptest.NewConfig(b))
-	c := amqptest.NewClient(t, ln.dial())
-	c.Login(amqptest.DefaultStartOk())
-	c.OpenVHost("/")
-	c.Channel(1)
-	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
-	c.Publish(1, &wire.BasicPublish{RoutingKey: "q"}, wire.Properties{}, "m")
-	<-waiting
-	done := make(chan struct{})
-	go func() {
-		stop()
-		close(done)
-	}()
-	c.ExpectClose(320, "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'")
-	<-done
+	synctest.Test(t, func(t *testing.T) {
+		b := coretest.New(t)
+		waiting := make(chan struct{})
+		b.OnPublish = func(ctx context.Context, _ *queue.Message) error {
+			close(waiting)
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		ln, _, stop := servePipes(t, amqptest.NewConfig(b))
+		c := amqptest.NewClient(t, ln.dial())
+		c.Login(amqptest.DefaultStartOk())
+		c.OpenVHost("/")
+		c.Channel(1)
+		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
+		c.Publish(1, &wire.BasicPublish{RoutingKey: "q"}, wire.Properties{}, "m")
+		<-waiting
+		done := make(chan struct{})
+		go func() {
+			stop()
+			close(done)
+		}()
+		c.ExpectClose(320, "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'")
+		<-done
+	})
 }
 
 // A connection's state is "flow" while a publish waits for the queue's leader. Brief waits do not count (compatibility row L2).

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 func open(t testing.TB, path string) *Store {
@@ -83,38 +84,43 @@ func TestValuesSurviveARestart(t *testing.T) {
 }
 
 func TestStoreBatchesConcurrentWritesFromManyRaftGroups(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "stable.db")
-	s := open(t, path)
-	const groups, rounds = 13, 20
-	before := s.db.Stats()
-	var wg sync.WaitGroup
-	for id := range uint64(groups) {
-		wg.Go(func() {
-			for i := range uint64(rounds) {
-				if err := s.Group(id).SetUint64([]byte("term"), i+1); err != nil {
-					t.Error(err)
-				}
-				if v, err := s.Group(id).GetUint64([]byte("term")); v != i+1 || err != nil {
-					t.Errorf("%d, %v", v, err)
-				}
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "stable.db")
+		s := open(t, path)
+		const groups, rounds = 13, 20
+		before := s.db.Stats()
+		for i := range uint64(rounds) {
+			s.writing = true // simulate a write in progress, so that all groups queue their changes behind it
+			var wg sync.WaitGroup
+			for id := range uint64(groups) {
+				wg.Go(func() {
+					if err := s.Group(id).SetUint64([]byte("term"), i+1); err != nil {
+						t.Error(err)
+					}
+					if v, err := s.Group(id).GetUint64([]byte("term")); v != i+1 || err != nil {
+						t.Errorf("%d, %v", v, err)
+					}
+				})
 			}
-		})
-	}
-	wg.Wait()
-	after := s.db.Stats()
-	if n := after.TxStats.GetWrite() - before.TxStats.GetWrite(); n >= groups*rounds*3 {
-		t.Errorf("%d writes for %d values", n, groups*rounds)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
-	s = open(t, path)
-	for id := range uint64(groups) {
-		if v, err := s.Group(id).GetUint64([]byte("term")); v != rounds || err != nil {
-			t.Fatalf("group %d: %d, %v", id, v, err)
+			synctest.Wait()
+			s.write()
+			wg.Wait()
 		}
-	}
-	s.Close()
+		after := s.db.Stats()
+		if n := after.TxStats.GetWrite() - before.TxStats.GetWrite(); n >= groups*rounds {
+			t.Errorf("%d writes for %d values", n, groups*rounds)
+		}
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		s = open(t, path)
+		for id := range uint64(groups) {
+			if v, err := s.Group(id).GetUint64([]byte("term")); v != rounds || err != nil {
+				t.Fatalf("group %d: %d, %v", id, v, err)
+			}
+		}
+		s.Close()
+	})
 }
 
 func TestNewerFormatIsRefused(t *testing.T) {
@@ -150,7 +156,7 @@ func TestCorruptionIsFound(t *testing.T) {
 	}
 	rng := rand.New(rand.NewPCG(1, 1))
 	found := 0
-	for i := range 400 {
+	for i := range testtier.Size(100, 400) {
 		b := slices.Clone(whole)
 		at := rng.IntN(len(b))
 		switch i % 10 {
@@ -228,25 +234,27 @@ func TestFailedWriteStopsTheStore(t *testing.T) {
 }
 
 func TestRaftStartsOnTheStore(t *testing.T) {
-	s := open(t, filepath.Join(t.TempDir(), "stable.db"))
-	defer s.Close()
-	logs, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
-	_, transport := raft.NewInmemTransport("a")
-	cfg := raft.DefaultConfig()
-	cfg.LocalID, cfg.LogLevel = "a", "ERROR"
-	if err := raft.BootstrapCluster(cfg, logs, s.Group(1), snapshots, transport,
-		raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}}}); err != nil {
-		t.Fatal(err)
-	}
-	r, err := raft.NewRaft(cfg, &raft.MockFSM{}, logs, s.Group(1), snapshots, transport)
-	if err != nil {
-		t.Fatal(err)
-	}
-	<-r.LeaderCh()
-	if err := r.Shutdown().Error(); err != nil {
-		t.Fatal(err)
-	}
-	if v, err := s.Group(1).GetUint64([]byte("CurrentTerm")); v < 2 || err != nil {
-		t.Fatalf("term %d, %v", v, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := open(t, filepath.Join(t.TempDir(), "stable.db"))
+		defer s.Close()
+		logs, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+		_, transport := raft.NewInmemTransport("a")
+		cfg := raft.DefaultConfig()
+		cfg.LocalID, cfg.LogLevel = "a", "ERROR"
+		if err := raft.BootstrapCluster(cfg, logs, s.Group(1), snapshots, transport,
+			raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}}}); err != nil {
+			t.Fatal(err)
+		}
+		r, err := raft.NewRaft(cfg, &raft.MockFSM{}, logs, s.Group(1), snapshots, transport)
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-r.LeaderCh()
+		if err := r.Shutdown().Error(); err != nil {
+			t.Fatal(err)
+		}
+		if v, err := s.Group(1).GetUint64([]byte("CurrentTerm")); v < 2 || err != nil {
+			t.Fatalf("term %d, %v", v, err)
+		}
+	})
 }

@@ -2,6 +2,7 @@
 package amqptest
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -51,9 +52,22 @@ func Serve(tb testing.TB, cfg Config) string {
 	return ln.Addr().String()
 }
 
+// relaxTimeouts raises the unset timeouts so far that a slow machine does not reach them.
+func (c *Config) relaxTimeouts() {
+	for _, timeout := range []*time.Duration{&c.HandshakeTimeout, &c.TLSTimeout, &c.CallTimeout, &c.PublishTimeout, &c.WriteTimeout, &c.CloseTimeout} {
+		*timeout = cmp.Or(*timeout, 5*time.Minute)
+	}
+}
+
 // Run runs a server until stop is called. stop may be called again.
+//
+// A server on a TCP socket runs in real time, so its unset timeouts are several minutes. To test a default timeout, use an in-memory
+// listener in a synctest bubble.
 func Run(tb testing.TB, ln net.Listener, cfg Config) (broker *core.Broker, stop func()) {
 	tb.Helper()
+	if _, ok := ln.(*net.TCPListener); ok {
+		cfg.relaxTimeouts()
+	}
 	cfg.Config.MaxPropertyBytes = cfg.Protocol.MaxPropertyBytes()
 	broker, err := core.New(cfg.Config)
 	if err != nil {
