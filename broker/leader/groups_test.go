@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 func withHeaders(tb testing.TB, body string, headers wire.Table) queue.Message {
@@ -296,12 +297,7 @@ func (g *groupRig) countReads() *readCounter {
 }
 
 // backlog returns the number of messages to use in tests with a long backlog.
-func backlog() int {
-	if testing.Short() {
-		return 30_000
-	}
-	return 1_000_000
-}
+func backlog() int { return testtier.Size(30_000, 1_000_000) }
 
 func TestBusyKeyWithLongBacklogDoesNotBlockOtherKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

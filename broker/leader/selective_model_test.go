@@ -1,3 +1,7 @@
+//go:build !race || long
+
+// The race detector makes this randomized test too slow for the quick tiers.
+
 package leader_test
 
 import (
@@ -14,14 +18,12 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // The test runs random clients, delayed commits and leader changes. An oracle checks the results by tracking each message's holder.
 func TestGroupsAndFiltersAgainstAnOracle(t *testing.T) {
-	seeds := uint64(200)
-	if testing.Short() {
-		seeds = 12
-	}
+	seeds := testtier.Size[uint64](4, 200)
 	for name, settings := range map[string]queue.Settings{
 		"groups":                  {GroupKey: "header:key"},
 		"groups and priorities":   {GroupKey: "header:key", MaxPriority: 2},

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // sinceThen lists, by category, the fields added to RabbitMQ's exports since 3.10. onlyBefore lists the fields that RabbitMQ 4.3 no longer
@@ -273,7 +274,7 @@ func TestImportAcceptsMultipartForms(t *testing.T) {
 
 func TestManyQueuesAreImportedAtOnce(t *testing.T) {
 	w := newWorld(t)
-	const n = 20_000
+	n := testtier.Size(4000, 20_000)
 	var file strings.Builder
 	file.WriteString(`{"queues":[`)
 	for i := range n {
@@ -383,7 +384,7 @@ func TestEachImportedChangeIsAuditedSeparately(t *testing.T) {
 
 func TestLargeImportIsSearchableInTheAuditLog(t *testing.T) {
 	w := newWorld(t)
-	const n = 20_000
+	n := testtier.Size(2*auditlog.MaxEvents, 20_000)
 	list := func(format string) string {
 		var b strings.Builder
 		for i := range n {
@@ -411,7 +412,7 @@ func TestLargeImportIsSearchableInTheAuditLog(t *testing.T) {
 		return lines
 	}
 	for _, one := range []struct{ text, what string }{
-		{"exchange=x", "exchange.created"}, {"queue=q0-", "queue.created"}, {"queue=q19999-", "queue.created"}, {"routing_key=k7777-", "binding.created"},
+		{"exchange=x", "exchange.created"}, {"queue=q0-", "queue.created"}, {fmt.Sprintf("queue=q%d-", n-1), "queue.created"}, {"routing_key=k777-", "binding.created"},
 		{"user=before", "user.created"}, {"vhost=after", "vhost.created"},
 	} {
 		got := found(one.text)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 const byHead = "GET /api/queues?columns=vhost,name&sort=" + nodequery.HeadColumn
@@ -124,20 +125,21 @@ func TestSortByAverageIsUpdatedAsSamplesLeaveTheTimeWindow(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newLedWorld(t)
 			time.Sleep(1500 * time.Millisecond)
-			queues := w.fill(uncachedQueues)
+			n := testtier.Size(100, uncachedQueues)
+			queues := w.fill(n)
 			path := "GET /api/queues?columns=vhost,name&lengths_age=6&lengths_incr=2&sort_reverse=true&sort=messages_details." + column
 			for second := range 14 {
 				if second == 3 {
-					for _, q := range queues[400:] {
+					for _, q := range queues[n*2/5:] {
 						w.publish(q, 2)
 					}
 				}
 				time.Sleep(time.Second)
 				synctest.Wait()
 				var got struct{ Items []listed }
-				_, body := w.do(path + "&page=1&page_size=500")
+				_, body := w.do(fmt.Sprint(path, "&page=1&page_size=", n/2))
 				w.must(json.Unmarshal([]byte(body), &got))
-				if !slices.Equal(got.Items, w.list(path)[:500]) {
+				if !slices.Equal(got.Items, w.list(path)[:n/2]) {
 					t.Fatalf("by %s, after %d s: the page is not the beginning of the list", column, second+1)
 				}
 			}

@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 var orderSeed = flag.Uint64("seed", 0, "of the random changes to queues; 0: any")
@@ -146,7 +147,7 @@ func TestPagesMatchTheListAfterRandomChanges(t *testing.T) {
 					paths[i] += fmt.Sprintf("&lengths_age=%d&lengths_incr=%d&msg_rates_age=%d&msg_rates_incr=%d", 1+rng.IntN(20), 1+rng.IntN(4), 1+rng.IntN(20), 1+rng.IntN(4))
 				}
 			}
-			for step := range 60 {
+			for step := range testtier.Size(10, 60) {
 				for range 1 + rng.IntN(5) {
 					s.shake()
 				}
@@ -265,14 +266,16 @@ func TestSortOrderCacheIsBounded(t *testing.T) {
 }
 
 func TestSortByOwner(t *testing.T) {
-	w := newLedWorld(t)
-	for i, owner := range []string{"b", "a", "c"} {
-		w.declare(topology.Queue{VHost: "/", Name: fmt.Sprint("q", i), Group: 1, Exclusive: true, Owner: owner})
-	}
-	for lost, first := range map[string]string{"c": "q2", "": "q1", "b": "q0"} {
-		w.lostOwner = lost
-		w.steps([]step{{"GET /api/queues?page=1&page_size=1&columns=name&disable_stats=true&sort=owner_pid_details.name", 200, `"items":[{"name":"` + first + `"}]`}})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newLedWorld(t)
+		for i, owner := range []string{"b", "a", "c"} {
+			w.declare(topology.Queue{VHost: "/", Name: fmt.Sprint("q", i), Group: 1, Exclusive: true, Owner: owner})
+		}
+		for lost, first := range map[string]string{"c": "q2", "": "q1", "b": "q0"} {
+			w.lostOwner = lost
+			w.steps([]step{{"GET /api/queues?page=1&page_size=1&columns=name&disable_stats=true&sort=owner_pid_details.name", 200, `"items":[{"name":"` + first + `"}]`}})
+		}
+	})
 }
 
 func TestSortCacheIsKeyedByVHosts(t *testing.T) {

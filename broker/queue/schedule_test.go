@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // scheduledState returns a state with n scheduled messages in queue 1, one per log entry. Message i has ID i, number i+1, and a random due
@@ -40,10 +42,7 @@ func scheduleSeeds() [][]byte {
 }
 
 func TestMemoryOfScheduledMessages(t *testing.T) {
-	n := 1_000_000
-	if testing.Short() {
-		n = 100_000
-	}
+	n := testtier.Size(100_000, 1_000_000)
 	heap := func() float64 {
 		var m runtime.MemStats
 		runtime.GC()

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 var seed = flag.Uint64("seed", 0, "replay of a random test; 0 draws one")
@@ -211,10 +213,7 @@ func longHistory(t *testing.T, settings Settings) {
 		h       = history{settings: settings}
 		builder Builder
 	)
-	entries := 4000
-	if testing.Short() {
-		entries = 500
-	}
+	entries := testtier.Size(500, 4000)
 	for i := range entries {
 		var (
 			batch []byte

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // txFault is a fault injected into one step of a transaction.
@@ -319,10 +320,7 @@ func TestTransactionalMoveSurvivesEachFaultAtEachStep(t *testing.T) {
 }
 
 func TestTransactionalMovesSurviveRandomFaults(t *testing.T) {
-	seeds := int64(500)
-	if testing.Short() {
-		seeds = 30
-	}
+	seeds := testtier.Size[int64](30, 500)
 	bodies := []string{"a", "b", "c", "d", "e", "f"}
 	for s := *seed; s < *seed+seeds; s++ {
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 var (
@@ -320,10 +321,7 @@ func TestAFileThatDiffersIsNotCounted(t *testing.T) {
 
 // Each step of archiving syncs the disk, so slow syncs give each step its own instant at which to cut the power.
 func TestArchivingSurvivesAPowerFailureAtEachStep(t *testing.T) {
-	step := 10 * time.Millisecond
-	if testing.Short() {
-		step *= 3
-	}
+	step := testtier.Size(30*time.Millisecond, 10*time.Millisecond)
 	for _, victims := range []string{"leader", "all"} {
 		for delay := 5 * time.Millisecond; delay < 120*time.Millisecond; delay += step {
 			bubble(t, func(t *testing.T) {

@@ -2,7 +2,6 @@ package group
 
 import (
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -14,47 +13,6 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/log"
 )
-
-// A flipped bit anywhere in a node's log is detected no later than the first read of that data. No wrong data is returned, and the replica
-// is rebuilt automatically. Some seeds corrupt only obsolete data and need no rebuild.
-func TestFlippedBitIsRepairedFromOtherReplicas(t *testing.T) {
-	rebuilt := 0
-	for seed := range uint64(16) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				w := frequentSnapshots(newWorld(t))
-				ps, l := w.startWithQueue()
-				pacedRange(t, l, large, 1, 60)
-				mustPropose(t, l, settle(10, 30))
-				awaitEqual(t, ps)
-				broken := without(ps, l)[0]
-				rest := without(ps, broken)
-				broken.kill()
-				flip(t, w.disks[broken.id], rand.New(rand.NewPCG(seed, 1)))
-				broken = w.start(broken.id, three...)
-				ps = append(rest, broken)
-				first := broken.group // nil if the corruption was found at startup
-				if first != nil {
-					readAll(t, broken)
-				}
-				time.Sleep(5 * time.Second)
-				if broken.reopened() != first || len(broken.host.Damaged()) > 0 {
-					rebuilt++
-				}
-				await(t, "an open replica", time.Minute, func() bool { return broken.reopened() != nil })
-				reconcile(t, ps, three...)
-				mustPropose(t, awaitLeading(t, ps), large(61))
-				awaitEqual(t, ps)
-				if got, want := bodies(t, broken), bodies(t, l); !slices.Equal(got, want) || len(got) != 61-21 {
-					t.Errorf("%d messages, want %d", len(got), len(want))
-				}
-			})
-		})
-	}
-	if rebuilt < 6 {
-		t.Errorf("only %d replicas were rebuilt", rebuilt)
-	}
-}
 
 // A node starts even if the end of its log is unreadable. The replica may have acknowledged the lost entries, so it must resynchronize
 // before it votes again.

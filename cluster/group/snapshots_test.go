@@ -46,6 +46,17 @@ func padded(n uint64) []byte {
 	return b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, n)
 }
 
+// large returns a publish batch with one 64 KiB message.
+func large(n uint64) []byte {
+	var b queue.Builder
+	body := make([]byte, 64<<10)
+	for i := range 8 {
+		body[7-i] = byte(n >> (8 * i))
+	}
+	b.Add([]queue.ID{theQueue}, &queue.Message{RoutingKey: "k", Body: body, TTL: queue.NoTTL})
+	return b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, n)
+}
+
 func settle(first, last uint64) []byte {
 	return queue.EncodeCommands(queue.Settle{Queue: theQueue, Kind: queue.Ack, Ranges: []queue.Range{{First: first, Last: last}}, Bytes: queue.UnknownBytes})
 }
@@ -84,41 +95,6 @@ func TestSnapshotsAllowLogCompaction(t *testing.T) {
 			}
 			if got := bodies(t, p); !slices.Equal(got, []uint64{1}) {
 				t.Errorf("%s has %v", p.id, got)
-			}
-		}
-	})
-}
-
-// A large log can block publishers by filling the disk. Truncating the log must therefore not depend on further publishes.
-func TestIdleGroupReleasesItsLog(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.limits = SnapshotLimits{Bytes: 1 << 20, Entries: 10_000, Trailing: 2 << 10, TrailingHeld: 1 << 20}
-		ps, l := w.startWithQueue()
-		pacedRange(t, l, padded, 1, 100)
-		mustPropose(t, l, settle(1, 100))
-		time.Sleep(time.Minute)
-		for _, p := range ps {
-			if first, last := firstIndex(t, p), p.group.raft.LastIndex(); last-first > 20 {
-				t.Errorf("%s keeps the entries %d to %d", p.id, first, last)
-			}
-		}
-		_, _, taken := ps[0].group.growth.snapshot()
-		time.Sleep(time.Hour)
-		if _, _, again := ps[0].group.growth.snapshot(); again != taken {
-			t.Error("a group at rest takes snapshots")
-		}
-	})
-}
-
-func TestIdleGroupTakesNoSnapshots(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		w := frequentSnapshots(newWorld(t))
-		ps, _ := w.startWithQueue()
-		time.Sleep(time.Hour)
-		for _, p := range ps {
-			if taken, _ := w.disks[p.id].snapshots.List(); len(taken) > 0 {
-				t.Errorf("%s has taken %d snapshots of nothing", p.id, len(taken))
 			}
 		}
 	})

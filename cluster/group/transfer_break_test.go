@@ -1,11 +1,13 @@
+//go:build !race || long
+
+// These tests transfer tens of megabytes, so the race detector makes them too slow for the quick tiers.
+
 package group
 
 import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/warrenmq/warren/broker/queue"
 )
 
 // An interrupted snapshot transfer resumes where it stopped. Meanwhile, the group keeps committing under the same leader and term.
@@ -116,15 +118,4 @@ func TestSnapshotTransferObeysItsRateLimit(t *testing.T) {
 			t.Errorf("%d bytes took %v, want about %v", sent, took, due)
 		}
 	})
-}
-
-// large returns a publish batch with one 64 KiB message.
-func large(n uint64) []byte {
-	var b queue.Builder
-	body := make([]byte, 64<<10)
-	for i := range 8 {
-		body[7-i] = byte(n >> (8 * i))
-	}
-	b.Add([]queue.ID{theQueue}, &queue.Message{RoutingKey: "k", Body: body, TTL: queue.NoTTL})
-	return b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, n)
 }

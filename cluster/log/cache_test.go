@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // The cache stays near its memory budget for any entry size, even if some entries are removed.
 func TestCacheMemoryMatchesItsBudget(t *testing.T) {
-	const budget = 16 << 20
+	budget := testtier.Size[int64](4<<20, 16<<20)
 	heap := func() int64 {
 		runtime.GC()
 		var m runtime.MemStats
@@ -19,7 +21,7 @@ func TestCacheMemoryMatchesItsBudget(t *testing.T) {
 	for _, size := range []int{10, 100, 1000, 64 << 10} {
 		before := heap()
 		c := newCache(budget)
-		count := uint64(3 * budget / (entryCost + size))
+		count := uint64(3 * budget / int64(entryCost+size))
 		for i := range count {
 			c.add(i%12, false, &raft.Log{Index: i / 12, Data: make([]byte, size)})
 			if i%10 == 0 {

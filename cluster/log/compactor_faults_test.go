@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/log/memfs"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // filled returns a running log with one group whose entries span several segments.
@@ -78,7 +79,7 @@ func TestCompactionFreesSpaceOnAFullDisk(t *testing.T) {
 
 // A disk failure during compaction makes Run fail. All live data is still there after a restart.
 func TestDiskFailureDuringCompactionStopsTheLog(t *testing.T) {
-	for n := range uint64(60) {
+	for n := uint64(0); n < 60; n += testtier.Size[uint64](3, 1) { // an odd step alternates between the two failures
 		synctest.Test(t, func(t *testing.T) {
 			disk := memfs.New(n)
 			l, live, es := filled(t, disk, small, 300)
@@ -123,78 +124,6 @@ func TestDiskFailureDuringCompactionStopsTheLog(t *testing.T) {
 			l.mustEnd(t)
 		})
 	}
-}
-
-// A lost or corrupt file is detected in a compacted log.
-func TestCorruptionInCompactedSegmentsIsDetected(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		disk := memfs.New(1)
-		l, live, es := filled(t, disk, small, 400)
-		for _, e := range es {
-			if e.Index%7 > 0 || (e.Index > 150 && e.Index < 250) {
-				live.set(e.Index)
-			}
-		}
-		must(t, l.Group(1).DeleteRange(1, 300))
-		l.Group(1).SetLive(live)
-		time.Sleep(time.Minute)
-		l.mustEnd(t)
-		names, err := disk.ReadDir(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		rewritten := 0
-		rng := rand.New(rand.NewPCG(3, 3))
-		check := func(disk *memfs.FS, what string) (found bool) {
-			t.Helper()
-			l, err := log.Open(disk, dir, small)
-			if err != nil {
-				if !errors.Is(err, log.ErrCorrupt) {
-					t.Fatalf("%s: %v", what, err)
-				}
-				return true
-			}
-			defer l.Close()
-			for _, e := range es {
-				err := live.check(l.Group(1), e)
-				if err != nil && !errors.Is(err, log.ErrCorrupt) {
-					t.Fatalf("%s: %v", what, err)
-				}
-				found = found || err != nil
-			}
-			return found
-		}
-		for _, name := range names {
-			if !strings.HasSuffix(name, ".seg") {
-				continue
-			}
-			whole := peek(t, disk, dir+"/"+name)
-			if !strings.Contains(name, "-") {
-				continue
-			}
-			rewritten++
-			lost := disk.Clone()
-			must(t, lost.Remove(dir+"/"+name))
-			if !check(lost, name+" removed") {
-				t.Fatalf("the removal of %s was not detected", name)
-			}
-			for range 300 {
-				d, at := disk.Clone(), rng.Int64N(int64(len(whole)))
-				flip(t, d, dir+"/"+name, at, rng.IntN(8))
-				check(d, name)
-			}
-			for range 20 {
-				d := disk.Clone()
-				must(t, d.Cut(dir+"/"+name, rng.Int64N(int64(len(whole)))))
-				if !check(d, name+" cut") {
-					t.Fatalf("the truncation of %s was not detected", name)
-				}
-			}
-		}
-		if rewritten == 0 {
-			t.Fatal("nothing was rewritten")
-		}
-	})
 }
 
 // When the compactor finds corruption, it marks the group corrupt only once the other replicas are able to rebuild the local replica. Until

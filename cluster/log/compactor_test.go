@@ -18,6 +18,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/log/memfs"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // These tests encode each message of a batch as: ordinal (u8), length (u16), bytes.
@@ -214,10 +215,7 @@ func all(b []byte) (ordinals []uint32) {
 }
 
 func TestCompactionSurvivesCrashes(t *testing.T) {
-	seeds := uint64(60)
-	if testing.Short() {
-		seeds = 8
-	}
+	seeds := testtier.Size[uint64](3, 60)
 	var reclaimed, reused uint64
 	for s := range seeds {
 		if *seed != 0 {

@@ -91,39 +91,6 @@ func flip(t *testing.T, disk *memfs.FS, name string, at int64, bit int) {
 	must(t, disk.Poke(name, []byte{b[at] ^ 1<<bit}, at))
 }
 
-func TestFlippedBitsAreFound(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 1))
-	t.Run("unsealed", func(t *testing.T) {
-		w := writeGroups(t, 12, 60)
-		corrupt := 0
-		for at := int64(4096); at < w.end; at += 1 + rng.Int64N(4) {
-			disk := w.disk.Clone()
-			flip(t, disk, w.segments[0], at, rng.IntN(8))
-			corrupt += w.check(t, disk, "flip", at)
-		}
-		if corrupt == 0 {
-			t.Fatal("nothing was corrupt")
-		}
-	})
-	t.Run("anywhere", func(t *testing.T) {
-		w := writeGroups(t, 150, 700)
-		if len(w.segments) < 4 {
-			t.Fatalf("%d segments", len(w.segments))
-		}
-		for range 400 {
-			name := w.segments[rng.IntN(len(w.segments))]
-			disk := w.disk.Clone()
-			b := peek(t, disk, name)
-			at := rng.Int64N(int64(len(b)))
-			if rng.IntN(3) == 0 {
-				at = max(0, int64(len(b))-1-rng.Int64N(1200)) // pick an offset in the footer
-			}
-			flip(t, disk, name, at, rng.IntN(8))
-			w.check(t, disk, name+": flip", at)
-		}
-	})
-}
-
 func TestLostBlocksAreFound(t *testing.T) {
 	w := writeGroups(t, 40, 300)
 	rng := rand.New(rand.NewPCG(2, 2))

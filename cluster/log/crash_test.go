@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/log/memfs"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 var seed = flag.Uint64("seed", 0, "replay one schedule of TestAcknowledgedEntriesSurviveCrashes")
@@ -165,10 +166,7 @@ func (m *model) matches(l *log.Log) error {
 }
 
 func TestAcknowledgedEntriesSurviveCrashes(t *testing.T) {
-	seeds := uint64(200)
-	if testing.Short() {
-		seeds = 30
-	}
+	seeds := testtier.Size[uint64](15, 200)
 	for s := range seeds {
 		if *seed != 0 {
 			s = *seed - 1

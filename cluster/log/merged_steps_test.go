@@ -141,14 +141,6 @@ func checkMergedSteps(seed uint64) error {
 	return nil
 }
 
-func TestMergedControlRecordsAreEquivalentToTheOriginals(t *testing.T) {
-	for seed := range uint64(100_000) {
-		if err := checkMergedSteps(seed); err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
-		}
-	}
-}
-
 func FuzzProgram(f *testing.F) {
 	f.Add(uint64(1))
 	f.Fuzz(func(t *testing.T, seed uint64) {

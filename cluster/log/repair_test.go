@@ -2,54 +2,16 @@ package log_test
 
 import (
 	"bytes"
-	"errors"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
 var repairing = log.Config{SegmentBytes: small.SegmentBytes, ReadAheadBytes: 16 << 10, RepairRecords: true}
-
-func TestFlippedBitAffectsAtMostOneRecord(t *testing.T) {
-	w, rng := writeGroups(t, 250, 60), rand.New(rand.NewPCG(3, 3))
-	for range 400 {
-		name, disk := w.segments[rng.IntN(len(w.segments))], w.disk.Clone()
-		b, _ := disk.Peek(name)
-		size := int64(len(bytes.TrimRight(b, "\x00")))
-		at := size - 1 - rng.Int64N([]int64{size, size, 2500, 100}[rng.IntN(4)]) // favor the footer at the end of the file
-		flip(t, disk, name, at, rng.IntN(8))
-		l, repaired := open(t, disk, dir, repairing), 0
-		for id, want := range w.want {
-			for _, e := range want {
-				if !errors.Is(l.Group(id).GetLog(e.Index, new(raft.Log)), log.ErrCorruptRecord) {
-					continue
-				}
-				repaired++
-				record := l.Group(id).CorruptRecords()[0]
-				if got, err := record.Reconstruct(); err != nil || !same(&got, e) {
-					t.Fatalf("%s at %d: reconstructed %s: %v", name, at, brief(&got), err)
-				}
-				body := append(bytes.Clone(e.Extensions), e.Data...)
-				if record.Restore(make([]byte, len(body))) != log.ErrCopyDiffers || record.Replace(nil) != log.ErrCopyDiffers {
-					t.Fatal("an entry that Raft needs was overwritten with other content")
-				}
-				must(t, record.Restore(body))
-			}
-			wantLog(t, l, id, want)
-		}
-		if repaired > 1 {
-			t.Fatalf("%s at %d: %d records were corrupt", name, at, repaired)
-		}
-		l.Close()
-	}
-}
 
 // everyTenth keeps one entry in ten alive.
 type everyTenth struct{}

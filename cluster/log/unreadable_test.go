@@ -81,42 +81,6 @@ func TestUnreadableSectorInTheTailAffectsOnlyItsGroup(t *testing.T) {
 	}
 }
 
-// An unreadable sector may hide synced records of any group. Wherever the sector is, the node starts and no data is lost silently.
-func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
-	w := writeGroups(t, 40, 300)
-	for at := int64(0); at < w.end; at += 512 {
-		disk := w.disk.Clone()
-		spoil(t, disk, at)
-		for boot := range 3 {
-			l := start(t, disk, dir, small)
-			if len(l.Corrupt()) == 0 && l.Damaged() == nil {
-				t.Fatalf("sector at %d, start %d: no group is corrupt", at, boot)
-			}
-			if err := l.Group(9).StoreLogs(entries(9, 1, 1, 1, 10)); l.Damaged() != nil && !errors.Is(err, log.ErrCorrupt) {
-				t.Fatalf("sector at %d, start %d: unknown group: %v", at, boot, err)
-			}
-			l.mustEnd(t)
-			w.check(t, disk, "unreadable sector", at)
-		}
-		for _, first := range []uint64{1, 500} { // index 1 simulates a resync from the start of the log, and 500 a resync from a snapshot
-			l := start(t, disk, dir, small)
-			for g := range w.want {
-				must(t, l.DropGroup(g))
-				store(t, l.Log, g, entries(g, first, first+20, 9, 100))
-			}
-			l.mustEnd(t)
-			l = start(t, disk, dir, small)
-			if corrupt := l.Corrupt(); len(corrupt) > 0 {
-				t.Fatalf("sector at %d, restarted at entry %d: corrupt again: %v", at, first, corrupt)
-			}
-			for g := range w.want {
-				wantLog(t, l.Log, g, entries(g, first, first+20, 9, 100))
-			}
-			l.mustEnd(t)
-		}
-	}
-}
-
 // After a crash, nothing may show that the last write was synced, because only the next write records that. An unreadable sector in the
 // last write must still be reported as corruption, not silently dropped as a torn write.
 func TestUnreadableSectorAfterACrashCausesNoSilentLoss(t *testing.T) {

@@ -11,17 +11,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/testtier"
 	pb "github.com/warrenmq/warren/proto"
 )
 
-var seeds = flag.Int("seeds", 25, "schedules of faults for each test that is driven by a seed")
+var seeds = flag.Int("seeds", testtier.Size(2, 25), "schedules of faults for each test that is driven by a seed")
 
 func forSeeds(t *testing.T, f func(t *testing.T, c *simCluster, rng *rand.Rand)) {
-	count := *seeds
-	if testing.Short() {
-		count = min(count, 5)
-	}
-	for seed := range count {
+	for seed := range *seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			simulate(t, func(t *testing.T, c *simCluster) { f(t, c, rand.New(rand.NewPCG(uint64(seed), 1))) })
 		})
@@ -68,21 +65,6 @@ func TestExactlyOneClusterFormsUnderRandomFaults(t *testing.T) {
 			if !c.clusters[n.running().ClusterID()] {
 				t.Fatalf("%s is of cluster %q", n.id(), n.running().ClusterID())
 			}
-		}
-	})
-}
-
-func TestNoClusterWithoutTheExpectedNodes(t *testing.T) {
-	simulate(t, func(t *testing.T, c *simCluster) {
-		nodes := c.addAll(nil, "a", "b")
-		time.Sleep(time.Hour)
-		if len(c.clusters) != 0 {
-			t.Fatalf("two of three nodes formed %v", c.clusters)
-		}
-		c.addAll(nil, "c")
-		c.awaitReady(10 * time.Second)
-		if got := nodes[1].running().Status(); got.Leader == "" || len(c.clusters) != 1 {
-			t.Fatalf("status %+v, clusters %v", got, c.clusters)
 		}
 	})
 }

@@ -1,3 +1,7 @@
+//go:build !race || long
+
+// This test opens the database once for each corruption, so the race detector makes it too slow for the quick tiers.
+
 package meta
 
 import (
@@ -29,6 +33,11 @@ func TestACorruptPageTreeIsReportedWithoutACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	pageSize, reported := os.Getpagesize(), 0
+	pages := (len(bytes.TrimRight(intact, "\x00")) + pageSize - 1) / pageSize
+	intact = intact[:pages*pageSize] // the rest of the file is reserved space, which is slow to write again
+	database, err := os.OpenFile(name, os.O_WRONLY, 0)
+	must(t, err)
+	defer database.Close()
 	for page := 2 * pageSize; page < len(intact); page += pageSize {
 		if intact[page] == 0 {
 			continue // never written
@@ -36,7 +45,8 @@ func TestACorruptPageTreeIsReportedWithoutACrash(t *testing.T) {
 		for _, at := range []int{0, 8, 11, 13, 19, 23, 24, 31} { // offsets within the page header and the page's first element
 			file := bytes.Clone(intact)
 			file[page+at] ^= 0x20
-			must(t, os.WriteFile(name, file, 0o600))
+			_, err := database.WriteAt(file, 0)
+			must(t, err)
 			stores, closer, err := OpenStores(dir)
 			if errors.Is(err, ErrCorrupt) {
 				reported++

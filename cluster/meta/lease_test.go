@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/testtier"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -49,7 +50,7 @@ func useLease(t *testing.T, n *simNode) (stop func()) {
 
 // Every lease holder has all changes acknowledged by Apply, despite random partitions and incorrect gossip.
 func TestNodeHoldsAMetadataLeaseOnlyIfItHasEveryAcknowledgedChange(t *testing.T) {
-	for seed := range uint64(3) {
+	for seed := range testtier.Size[uint64](1, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			simulate(t, func(t *testing.T, c *simCluster) {
 				threeNodes(c)

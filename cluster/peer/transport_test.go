@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 func TestKilledLeaderFailsOverImmediately(t *testing.T) {
@@ -101,7 +102,7 @@ func TestRejoiningNodeCatchesUpImmediately(t *testing.T) {
 				t.Fatalf("Apply: %v", err)
 			}
 		}
-		time.Sleep(10 * time.Minute) // long enough to build up a large retry backoff
+		time.Sleep(testtier.Size(2*time.Minute, 10*time.Minute)) // long enough to build up a large retry backoff
 		back := startMember(t, startNode(t, network, gone.id, 2), 1, voters, gone.store)
 		took := await(t, "the log of the returned node", 5*time.Second, func() bool { return back.fsm.count() == 200 })
 		if took > 2*time.Second {

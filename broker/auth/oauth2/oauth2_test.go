@@ -17,6 +17,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -33,9 +34,20 @@ type provider struct {
 	fetches atomic.Int64
 }
 
-func newProvider(t *testing.T) *provider {
+func generateRSAKey() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) }
+
+// sharedRSAKey returns the same key to every test, because generating one is slow.
+var sharedRSAKey = sync.OnceValues(generateRSAKey)
+
+// newProvider returns a provider with the shared RSA key.
+func newProvider(t *testing.T) *provider { return providerWith(t, sharedRSAKey) }
+
+// newOtherProvider returns a provider that shares no key with any other.
+func newOtherProvider(t *testing.T) *provider { return providerWith(t, generateRSAKey) }
+
+func providerWith(t *testing.T, rsaKey func() (*rsa.PrivateKey, error)) *provider {
 	t.Helper()
-	r, err := rsa.GenerateKey(rand.Reader, 2048)
+	r, err := rsaKey()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +138,7 @@ func TestB11TokenLogin(t *testing.T) {
 	public := p.keys["rsa"].Public().(*rsa.PublicKey).N.Bytes()
 	for name, token := range map[string]string{
 		"no token":                      "secret",
-		"signed with another key":       p.sign(t, jwt.SigningMethodRS256, "rsa", newProvider(t).keys["rsa"], nil),
+		"signed with another key":       p.sign(t, jwt.SigningMethodRS256, "rsa", newOtherProvider(t).keys["rsa"], nil),
 		"signed with the public key":    p.sign(t, jwt.SigningMethodHS256, "rsa", public, nil),
 		"not signed":                    p.sign(t, jwt.SigningMethodNone, "rsa", jwt.UnsafeAllowNoneSignatureType, nil),
 		"for somebody else":             p.sign(t, jwt.SigningMethodRS256, "rsa", p.keys["rsa"], jwt.MapClaims{"aud": "rabbitmq"}),
@@ -259,7 +271,7 @@ func TestB11AliasesAndVariables(t *testing.T) {
 
 // The audience selects the resource server, and only that server's provider may sign the token.
 func TestB11EachResourceServerHasItsOwnProvider(t *testing.T) {
-	here, there := newProvider(t), newProvider(t)
+	here, there := newProvider(t), newOtherProvider(t)
 	b := backend(t, Config{
 		Servers: []Server{
 			{ID: "prod", Provider: "here"}, {ID: "dev", Provider: "there", ScopePrefix: "d:", UsernameClaims: []string{"email"}, ScopesClaim: "roles of.it"},

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // churn appends and deletes keys as a Raft log does, and calls check after every transaction.
@@ -54,7 +55,7 @@ func churn(tb testing.TB, rounds, maxValue int, check func(path string)) {
 
 func TestPageCheckAcceptsAnIntactDatabase(t *testing.T) {
 	for _, maxValue := range []int{10, 1000, 10_000} {
-		churn(t, 150, maxValue, func(path string) {
+		churn(t, testtier.Size(40, 150), maxValue, func(path string) {
 			if err := CheckPages(path); err != nil {
 				t.Fatalf("values below %d bytes: %v", maxValue, err)
 			}
