@@ -64,7 +64,7 @@ func TestClientWaitingForTheServerIsNotEvictedDuringHandshake(t *testing.T) {
 		t.Fatal(err)
 	}
 	for begin := time.Now(); !closed(); acquires() {
-		if time.Since(begin) > time.Minute {
+		if time.Since(begin) > 3*time.Minute {
 			t.Fatal("an idle client kept its slot")
 		}
 	}

@@ -16,7 +16,7 @@ func TestWaitCommandFindsANodeThatStartsLater(t *testing.T) {
 	code := make(chan int)
 	go func() {
 		tool := Tool{Program: "warrenctl", Version: "test", Out: out, Err: out}
-		ended := tool.Run(t.Context(), []string{"wait", "pid", "--timeout", "60"})
+		ended := tool.Run(t.Context(), []string{"wait", "pid", "--timeout", "180"})
 		out.Close()
 		code <- ended
 	}()

@@ -31,6 +31,7 @@ func accepts(t *testing.T, c command, args ...string) (ran bool) {
 func placeholders(n int) []string { return slices.Repeat([]string{"1"}, n) }
 
 func TestEveryCommandRefusesAmbiguousInput(t *testing.T) {
+	t.Parallel()
 	for _, c := range allCommands() {
 		if c.section.hasStubs() {
 			continue

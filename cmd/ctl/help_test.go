@@ -18,6 +18,7 @@ func programNames() []string {
 }
 
 func TestHelpFitsIn100Columns(t *testing.T) {
+	t.Parallel()
 	for _, program := range programNames() {
 		calls := [][]string{{"help"}, {"--help"}, {"help", "--list-commands"}, {"help", "help"}, {"help", "completion"}}
 		for _, c := range (&Tool{Program: program}).commands() {

@@ -10,6 +10,7 @@ import (
 
 // RabbitMQ scripts usually run "reset" and then "join_cluster". That sequence must not harm a cluster already formed with --seeds.
 func TestAMemberWithSeedsRejoinsAfterAReset(t *testing.T) {
+	t.Parallel()
 	nodes := startNodes(t, "a", "b")
 	a, b := nodes[0], nodes[1]
 	b.do(t, "declare_queue", "q")
@@ -23,6 +24,7 @@ func TestAMemberWithSeedsRejoinsAfterAReset(t *testing.T) {
 
 // After a reset, a node must stay empty so that it can join a cluster. It therefore loads its definitions only at start_app.
 func TestStartAppReloadsDefinitionsAfterReset(t *testing.T) {
+	t.Parallel()
 	n := startNodesWith(t, node.Config{Definitions: func(context.Context) ([]node.Definitions, error) {
 		return []node.Definitions{{Name: "file", Text: []byte(`{"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"q","durable":true}]}`)}}, nil
 	}}, "n1")[0]

@@ -13,12 +13,13 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/test/live"
 )
 
 // shows waits until the node's status satisfies a condition.
 func (n realNode) shows(t *testing.T, what string, holds func(*control.Status) bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), live.Patience)
 	defer cancel()
 	for {
 		s, err := control.Get(ctx, n.dir)
@@ -28,6 +29,7 @@ func (n realNode) shows(t *testing.T, what string, holds func(*control.Status) b
 		if ctx.Err() != nil {
 			t.Fatalf("never shown: %s; %v %+v", what, err, s)
 		}
+		time.Sleep(pollPause)
 	}
 }
 
@@ -44,6 +46,7 @@ func atHome(s *control.Status) bool {
 // A drained node closes its connections with RabbitMQ's error text, refuses new connections and leads no groups. A revived node serves
 // clients and leads its groups again.
 func TestDrainAndRevive(t *testing.T) {
+	t.Parallel()
 	nodes := startNodes(t, "a", "b", "c")
 	a, b := nodes[0], nodes[1]
 	for _, n := range nodes {
@@ -57,10 +60,10 @@ func TestDrainAndRevive(t *testing.T) {
 	select {
 	case err := <-closed:
 		refused(t, err, amqp.ConnectionForced, "CONNECTION_FORCED - Node was put into maintenance mode")
-	case <-time.After(time.Minute):
+	case <-time.After(live.Patience):
 		t.Error("the connection is still open")
 	}
-	if nc, err := net.DialTimeout("tcp", a.address, time.Second); err == nil {
+	if nc, err := net.Dial("tcp", a.address); err == nil {
 		nc.Close()
 		t.Error("a drained node accepts connections")
 	}
@@ -102,6 +105,7 @@ func TestDrainAndRevive(t *testing.T) {
 }
 
 func TestForgetClusterNodeRefusals(t *testing.T) {
+	t.Parallel()
 	nodes := startNodes(t, "a", "b")
 	for _, tt := range []struct {
 		node, want string
@@ -118,6 +122,7 @@ func TestForgetClusterNodeRefusals(t *testing.T) {
 }
 
 func TestQuorumCriticalNode(t *testing.T) {
+	t.Parallel()
 	nodes := startNodes(t, "a", "b")
 	nodes[0].do(t, "declare_queue", "q")
 	const line = "queue 'q' in vhost '/' will become unavailable if node a stops\n"

@@ -16,8 +16,12 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/internal/testtier"
 	"github.com/warrenmq/warren/test/live"
 )
+
+// pollPause leaves CPU time for the nodes while a test polls them.
+const pollPause = 20 * time.Millisecond
 
 // realNode is a node in this process, with its own disk and sockets.
 type realNode struct{ dir, address string }
@@ -50,12 +54,13 @@ func (n realNode) do(t *testing.T, args ...string) string {
 // until repeats a command until its output contains want.
 func (n realNode) until(t *testing.T, want string, args ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), live.Patience)
 	defer cancel()
 	for out := n.do(t, args...); !strings.Contains(out, want); out = n.do(t, args...) {
 		if ctx.Err() != nil {
 			t.Fatalf("%q says %q, want %q", args, out, want)
 		}
+		time.Sleep(pollPause)
 	}
 }
 
@@ -73,6 +78,7 @@ func refused(t *testing.T, err error, code int, text string) {
 }
 
 func TestCommandsAgainstARealNode(t *testing.T) {
+	t.Parallel()
 	n := startNodes(t, "n1")[0]
 	do := func(args ...string) string {
 		t.Helper()
@@ -172,7 +178,7 @@ func publishUnderAlarm(t *testing.T, n realNode, c *amqp.Connection, ch *amqp.Ch
 	t.Helper()
 	blockings := c.NotifyBlocked(make(chan amqp.Blocking, 2))
 	must(t, ch.Confirm(false))
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), live.Patience)
 	defer cancel()
 	n.do(t, "set_vm_memory_high_watermark", "absolute", "2")
 	n.until(t, "Memory alarm on node n1", "cluster_status") // the alarm is raised asynchronously
@@ -199,6 +205,7 @@ func publishUnderAlarm(t *testing.T, n realNode, c *amqp.Connection, ch *amqp.Ch
 }
 
 func TestClusterWideVHostQueueAndExchangeLimits(t *testing.T) {
+	t.Parallel()
 	nodes := startNodesWith(t, node.Config{ClusterLimits: topology.Limits{VHosts: 2, Queues: 2, Exchanges: 15}}, "n1", "n2")
 	nodes[0].do(t, "add_vhost", "v")
 	nodes[0].do(t, "set_permissions", "-p", "v", "guest", ".*", ".*", ".*")
@@ -243,6 +250,7 @@ func TestClusterWideVHostQueueAndExchangeLimits(t *testing.T) {
 }
 
 func TestConsumersOfAllNodes(t *testing.T) {
+	t.Parallel()
 	nodes := startNodes(t, "n1", "n2")
 	consume := func(n realNode, tag string) *amqp.Channel {
 		t.Helper()
@@ -282,6 +290,7 @@ func TestConsumersOfAllNodes(t *testing.T) {
 }
 
 func TestCommandsAgainstThreeRealNodes(t *testing.T) {
+	t.Parallel()
 	nodes := startNodes(t, "n1", "n2", "n3")
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 
@@ -337,7 +346,7 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 	begin := time.Now()
 	n2.do(t, "set_disk_free_limit", "mem_relative", "100000")
 	n3.until(t, "Free disk space alarm on node n2", "cluster_status")
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), live.Patience)
 	defer cancel()
 	if ok, err := publish("q1").WaitContext(ctx); !ok || err != nil {
 		t.Errorf("cannot publish to a queue on n1: %v", err)
@@ -348,7 +357,7 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 		select {
 		case b := <-blockings:
 			told = true
-			if passed := time.Since(begin); !b.Active || b.Reason != "low on disk" || passed > 5*time.Second {
+			if passed := time.Since(begin); !b.Active || b.Reason != "low on disk" || (testtier.Long && passed > 5*time.Second) {
 				t.Errorf("blocked after %v: %+v", passed, b)
 			}
 		case <-waiting.Done():
@@ -366,6 +375,7 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 }
 
 func TestARevokedPermissionEndsConsumersOnEveryNode(t *testing.T) {
+	t.Parallel()
 	nodes := startNodes(t, "n1", "n2")
 	nodes[0].do(t, "add_user", "u", "secret")
 	nodes[0].do(t, "set_permissions", "u", ".*", ".*", ".*")
@@ -388,7 +398,7 @@ func TestARevokedPermissionEndsConsumersOnEveryNode(t *testing.T) {
 	for i, c := range cancelled {
 		select {
 		case <-c:
-		case <-time.After(time.Minute):
+		case <-time.After(live.Patience):
 			t.Errorf("the consumer on node %d is still active", i+1)
 		}
 	}

@@ -25,9 +25,9 @@ func TestSTOMPAndMQTTClientsAreVisible(t *testing.T) {
 	started := live.Start(t, node.Config{
 		Protocols: node.Protocols{STOMP: node.Listeners{Listen: addresses[0]}, MQTT: node.Listeners{Listen: addresses[1]}}, Metrics: addresses[2],
 	}, "n1")[0]
-	n, deadline := realNode{started.Dir, started.AMQP}, time.Now().Add(2*time.Minute)
+	n, deadline := realNode{started.Dir, started.AMQP}, time.Now().Add(live.Patience)
 
-	stomp, err := stompclient.Dial(addresses[0], time.Minute, "login:guest", "passcode:guest", "heart-beat:90000,0")
+	stomp, err := stompclient.Dial(addresses[0], live.Patience, "login:guest", "passcode:guest", "heart-beat:90000,0")
 	must(t, err)
 	defer stomp.Close()
 	must(t, stomp.Conn.SetDeadline(deadline))

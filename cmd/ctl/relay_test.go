@@ -37,6 +37,7 @@ func (w lineWriter) Write(b []byte) (int, error) {
 }
 
 func TestPublishConsumeAndTail(t *testing.T) {
+	t.Parallel()
 	started := live.Start(t, node.Config{}, "n1")[0]
 	n := realNode{started.Dir, started.AMQP}
 	conn, err := n.dial("guest", "guest", "/")
@@ -112,7 +113,7 @@ func TestPublishConsumeAndTail(t *testing.T) {
 		if got := piped(t, "", w, "--data", n.dir, "consume", "strict"); got.code != exitIO || !strings.Contains(got.err, "Consumed 1 message.") {
 			t.Fatalf("%+v", got)
 		}
-		expect(t, "", 0, "m\nm\nm\nm\n", "consume", "strict", "--count", "4", "--timeout", "30")
+		expect(t, "", 0, "m\nm\nm\nm\n", "consume", "strict", "--count", "4", "--timeout", "180")
 	})
 
 	t.Run("a tail does not hide unroutable messages", func(t *testing.T) {
@@ -140,7 +141,7 @@ func TestPublishConsumeAndTail(t *testing.T) {
 				_, err := fmt.Sscanf(line, "Warning: the tail dropped %d", &count)
 				must(t, err)
 				dropped += count
-			case <-time.After(time.Minute):
+			case <-time.After(live.Patience):
 				t.Fatalf("%d shown and %d dropped of %d", shown, dropped, total)
 			}
 		}
@@ -186,7 +187,7 @@ func TestPublishConsumeAndTail(t *testing.T) {
 			n.do(t, c.revoke...)
 			select {
 			case <-copies: // nothing is published, so the consumer was canceled
-			case <-time.After(time.Minute):
+			case <-time.After(live.Patience):
 				t.Error("the consumer was not canceled")
 			}
 			ch, err = conn.Channel()

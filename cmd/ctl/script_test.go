@@ -40,12 +40,14 @@ func runTool() {
 
 // TestScripts runs testdata/script against one node.
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	pid := filepath.Join(t.TempDir(), "pid")
 	runScripts(t, "script", live.Start(t, node.Config{PIDFile: pid}, "n1")[0], map[string]string{"PIDFILE": pid})
 }
 
 // TestScriptsOfACluster runs testdata/cluster against the first of three nodes.
 func TestScriptsOfACluster(t *testing.T) {
+	t.Parallel()
 	nodes := live.Start(t, node.Config{}, "a", "b", "rabbit@c")
 	for _, n := range nodes {
 		(realNode{n.Dir, n.AMQP}).shows(t, "groups at home", atHome)
@@ -60,6 +62,9 @@ func runScripts(t *testing.T, suite string, n live.Node, more map[string]string)
 	defer conn.Close()
 	files, err := filepath.Glob("testdata/" + suite + "/*.txt")
 	must(t, err)
+	if len(files) == 0 {
+		t.Fatalf("testdata/%s has no scripts", suite)
+	}
 	for _, file := range files {
 		testscript.RunT(serial{t}, testscript.Params{
 			Files: []string{file}, UpdateScripts: *update, RequireExplicitExec: true,
@@ -75,6 +80,7 @@ func runScripts(t *testing.T, suite string, n live.Node, more map[string]string)
 			Cmds: map[string]func(*testscript.TestScript, bool, []string){
 				"exits":    exits,
 				"explains": explains,
+				"truncate": truncate,
 				"until":    until,
 				"queue":    func(ts *testscript.TestScript, _ bool, args []string) { ts.Check(fill(conn, args)) },
 			},
@@ -105,10 +111,16 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
+// truncate copies a file without its last byte, as in "truncate FROM TO".
+func truncate(ts *testscript.TestScript, _ bool, args []string) {
+	content := ts.ReadFile(args[0])
+	ts.Check(os.WriteFile(ts.MkAbs(args[1]), []byte(content[:len(content)-1]), 0o600))
+}
+
 // until repeats a command until it succeeds with matching output, as in "until REGEXP rabbitmqctl status".
 func until(ts *testscript.TestScript, _ bool, args []string) {
 	wanted := regexp.MustCompile("(?m)" + args[0])
-	end := time.Now().Add(time.Minute)
+	end := time.Now().Add(live.Patience)
 	for {
 		err := ts.Exec(args[1], args[2:]...)
 		if err == nil && wanted.MatchString(ts.ReadFile("stdout")) {

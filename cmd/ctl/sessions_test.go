@@ -19,7 +19,7 @@ import (
 func TestAMQP10ClientsAreVisibleThroughAnotherNode(t *testing.T) {
 	t.Parallel()
 	nodes := live.Start(t, node.Config{}, "n1", "n2")
-	other, deadline := realNode{nodes[1].Dir, nodes[1].AMQP}, time.Now().Add(2*time.Minute)
+	other, deadline := realNode{nodes[1].Dir, nodes[1].AMQP}, time.Now().Add(live.Patience)
 	await := func(pattern string, read func() string) {
 		t.Helper()
 		for text := read(); !regexp.MustCompile(pattern).MatchString(text); text = read() {

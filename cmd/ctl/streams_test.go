@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/cmd/node/nodetest"
+	"github.com/warrenmq/warren/test/live"
 	testports "github.com/warrenmq/warren/test/ports"
 	"github.com/warrenmq/warren/test/rawstream"
 )
@@ -83,7 +84,7 @@ func TestStreamClientsAreVisibleThroughAnyNode(t *testing.T) {
 		}
 	}))
 	first, operator := cluster.Nodes[0], realNode{dir: cluster.Nodes[2].DataDir}
-	p := streamProbe{t, operator, time.Now().Add(2 * time.Minute)}
+	p := streamProbe{t, operator, time.Now().Add(live.Patience)}
 	api, metrics := cluster.Nodes[2].ManagementURL()+"/api/", "http://"+addresses[0]+"/metrics"
 	p.serves("GET", metrics, `^warren_stream_named_consumers 0`)
 

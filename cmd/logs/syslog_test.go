@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // On each transport, the server receives the lines at or above the configured level. Each line has the correct header.
@@ -138,7 +140,7 @@ func TestUnreachableSyslogServer(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if took := time.Since(began); took > syslogTimeout {
+	if took := time.Since(began); testtier.Long && took > syslogTimeout {
 		t.Errorf("it took %v", took)
 	}
 }

@@ -21,6 +21,7 @@ func (s side) session10() *amqp10.Session {
 }
 
 func TestMigrationPreservesAMQP091AndAMQP10Messages(t *testing.T) {
+	t.Parallel()
 	source, target := startPair(t)
 	s := newScene(t, source, target)
 	s.source.put(`{"durable":true}`, "queues", s.source.vhost, "mixed queue")

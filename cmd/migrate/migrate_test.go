@@ -22,6 +22,7 @@ const (
 )
 
 func TestMigration(t *testing.T) {
+	t.Parallel()
 	source, target := startPair(t)
 	for name, test := range map[string]func(*testing.T, *scene){
 		"messages":      messagesKeepTheirPropertiesAndReachOnlyTheirQueue,

@@ -12,6 +12,7 @@ import (
 )
 
 func TestAMQP10ClientsHaveTheirOwnMetrics(t *testing.T) {
+	t.Parallel()
 	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
 	expect := func(lines ...string) {
 		t.Helper()

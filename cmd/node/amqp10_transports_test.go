@@ -18,6 +18,7 @@ import (
 
 // The message is large enough to span several frames in each direction.
 func TestAMQP10IsServedOnEveryTransport(t *testing.T) {
+	t.Parallel()
 	dir, ca := t.TempDir(), tlstest.NewCA(t)
 	files := tlsfiles.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem")}
 	ca.Write(t, files, "n1", time.Now())

@@ -11,6 +11,7 @@ import (
 )
 
 func TestConnectionLimitsDoNotApplyToDeclarationsOverHTTP(t *testing.T) {
+	t.Parallel()
 	n := live.Start(t, node.Config{RelaxedRedeclare: true}, "a")[0]
 	for _, step := range []struct {
 		method, path, body string

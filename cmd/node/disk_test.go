@@ -15,6 +15,7 @@ import (
 
 // A message counts as one disk write per durable queue, regardless of the number of replicas. Transient queues do not count.
 func TestEveryNodeReportsClusterWideDiskWrites(t *testing.T) {
+	t.Parallel()
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -50,7 +51,7 @@ func TestEveryNodeReportsClusterWideDiskWrites(t *testing.T) {
 		check(json.NewDecoder(r.Body).Decode(&answer))
 		return answer.Stats.Writes
 	}
-	look, deadline := time.Tick(20*time.Millisecond), time.Now().Add(10*time.Second)
+	look, deadline := time.Tick(20*time.Millisecond), time.Now().Add(live.Patience)
 	for _, n := range nodes {
 		for _, path := range []string{"/api/overview", "/api/vhosts/%2F"} {
 			url := "http://guest:guest@" + n.HTTP + path

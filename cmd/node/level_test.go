@@ -13,6 +13,7 @@ import (
 
 // The first virtual host is created while the cluster forms. Its settings may need cluster level 2, so that level must already be active.
 func TestInitialDefinitionsCanUseLevel2Features(t *testing.T) {
+	t.Parallel()
 	counting := policy.Policy{Name: "p", Pattern: "(?x) ^ q", Definition: map[string]any{"delivery-count-semantics": "4.2"}}
 	n := live.Start(t, node.Config{
 		First:     node.First{QueueType: "stream"},

@@ -10,6 +10,7 @@ import (
 )
 
 func TestOverviewReportsNodeSettings(t *testing.T) {
+	t.Parallel()
 	n := live.Start(t, node.Config{First: node.First{QueueType: "quorum"}}, "n")[0]
 	client := control.NewClient(n.Dir)
 	var overview struct {

@@ -16,6 +16,7 @@ import (
 )
 
 func TestD26LogLinesArePublishedToLogExchange(t *testing.T) {
+	t.Parallel()
 	log, err := logs.Open(logs.Config{Publish: true, InExchange: logs.Output{Level: slog.LevelInfo, JSON: true}})
 	if err != nil {
 		t.Fatal(err)
@@ -26,7 +27,7 @@ func TestD26LogLinesArePublishedToLogExchange(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), live.Patience)
 	defer cancel()
 	var ch *amqp.Channel
 	for { // retry, because the exchange does not exist until shortly after startup
@@ -41,27 +42,33 @@ func TestD26LogLinesArePublishedToLogExchange(t *testing.T) {
 		} else if ctx.Err() != nil {
 			t.Fatal(err)
 		}
+		time.Sleep(10 * time.Millisecond)
 	}
 	lines, err := ch.ConsumeWithContext(ctx, "lines", "", true, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+	began := time.Now().Truncate(time.Second)
 	log.Logger().Info("this is not asked for")
 	log.Logger().Warn("hello")
 	line := <-lines
-	if line.RoutingKey != "warning" || line.ContentType != "application/json" || line.Headers["node"] != "n" || time.Since(line.Timestamp) > time.Minute ||
-		!strings.Contains(string(line.Body), `"msg":"hello"`) {
+	for line.RoutingKey == "warning" && !strings.Contains(string(line.Body), `"msg":"hello"`) { // a slow node logs warnings of its own
+		line = <-lines
+	}
+	if line.RoutingKey != "warning" || line.ContentType != "application/json" || line.Headers["node"] != "n" || line.Timestamp.Before(began) {
 		t.Errorf("%+v", line)
 	}
+	closed := ch.NotifyClose(make(chan *amqp.Error, 1))
 	if err := ch.PublishWithContext(ctx, "amq.rabbitmq.log", "warning", false, false, amqp.Publishing{}); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-ch.NotifyClose(make(chan *amqp.Error, 1)); err == nil || err.Code != amqp.AccessRefused {
+	if err := <-closed; err == nil || err.Code != amqp.AccessRefused {
 		t.Errorf("publishing to the log exchange: %v", err)
 	}
 }
 
 func TestClientsCannotDeclareTheLogExchange(t *testing.T) {
+	t.Parallel()
 	n := live.Start(t, node.Config{}, "n")[0]
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+n.HTTP+"/api/exchanges/%2F/amq.rabbitmq.log", strings.NewReader(`{"type":"topic","durable":true,"internal":true}`))
 	if err != nil {

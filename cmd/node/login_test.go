@@ -22,6 +22,7 @@ func (anonymous) Mechanism() string { return "ANONYMOUS" }
 func (anonymous) Response() string  { return "" }
 
 func TestB9PasswordlessLoginWorksOnlyWhereAllowed(t *testing.T) {
+	t.Parallel()
 	ca, dir := tlstest.NewCA(t), t.TempDir()
 	files := tlsfiles.Files{
 		Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem"), ClientCerts: tlsfiles.VerifyClientCerts,

@@ -15,6 +15,7 @@ import (
 
 // The metrics of connections and channels match the client's activity.
 func TestPerConnectionAndPerChannelMetrics(t *testing.T) {
+	t.Parallel()
 	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
 	c, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
 	if err != nil {
@@ -62,6 +63,7 @@ func TestPerConnectionAndPerChannelMetrics(t *testing.T) {
 }
 
 func TestStreamConsumerMetrics(t *testing.T) {
+	t.Parallel()
 	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
 	c, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/cmd/node/nodetest"
+	"github.com/warrenmq/warren/test/live"
 	"github.com/warrenmq/warren/test/stompclient"
 )
 
@@ -51,7 +52,7 @@ func (s *namedTest) receive(arguments amqp.Table, offsets ...int64) (ch *amqp.Ch
 				s.Fatalf("got offset %v, want %d", offset, want)
 			}
 			got = append(got, d)
-		case <-time.After(time.Minute):
+		case <-time.After(live.Patience):
 			s.Fatalf("offset %d was not delivered", want)
 		}
 	}
@@ -91,10 +92,10 @@ func (s *namedTest) receive10(ctx context.Context, options amqp10.ReceiverOption
 // receiveSTOMP returns the ack IDs of the deliveries from the given offset to the end.
 func (s *namedTest) receiveSTOMP(ack string, from int) (c *stompclient.Client, ids []string) {
 	s.Helper()
-	c, err := stompclient.Dial(s.node().STOMPAddr, time.Minute, "login:guest", "passcode:guest")
+	c, err := stompclient.Dial(s.node().STOMPAddr, live.Patience, "login:guest", "passcode:guest")
 	s.check(err)
 	s.Cleanup(func() { c.Close() })
-	s.check(c.Conn.SetDeadline(time.Now().Add(time.Minute)))
+	s.check(c.Conn.SetDeadline(time.Now().Add(live.Patience)))
 	s.check(c.Send("SUBSCRIBE", nil, "id:1", "destination:/amq/queue/"+s.name, "ack:"+ack, "prefetch-count:10", "x-stream-offset:first",
 		"x-stream-consumer-name:app"))
 	for want := from; want < 6; want++ {
@@ -256,10 +257,11 @@ var namedConsumerTests = []struct {
 }
 
 func TestNamedStreamConsumers(t *testing.T) {
+	t.Parallel()
 	cluster := nodetest.Start(t, nodetest.WithNodes(3), nodetest.WithSTOMP())
 	for i, test := range namedConsumerTests {
 		t.Run(test.name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), live.Patience)
 			defer cancel()
 			s := &namedTest{streamTest: streamTest{t, fmt.Sprint("s", i)}, nodes: cluster.Nodes}
 			s.fill(s.channel(cluster.URL()), 6)

@@ -13,6 +13,7 @@ import (
 
 // A node without its log, hard state or meta store would vote with incomplete state, so it refuses to start.
 func TestStartupWithMissingOrCorruptStores(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	led, complaint := 0, ""
 	run := func() error {
@@ -31,7 +32,7 @@ func TestStartupWithMissingOrCorruptStores(t *testing.T) {
 			Definitions: func(context.Context) ([]Definitions, error) {
 				return []Definitions{{Name: "file", Text: []byte(`{"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"q","durable":true,"arguments":{}}]}`)}}, nil
 			},
-			World: World{NoControl: true, Ready: func(n *Node) {
+			World: World{NoControl: true, Segments: 1 << 20, Ready: func(n *Node) {
 				for led = 0; led == 0 && ctx.Err() == nil; time.Sleep(time.Millisecond) {
 					led = len(n.cluster.Engines.Led())
 				}

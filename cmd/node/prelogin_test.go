@@ -180,7 +180,7 @@ func exchange(address, input string) (client, response string, err error) {
 		return "", "", err
 	}
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(time.Minute)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(live.Patience)); err != nil {
 		return "", "", err
 	}
 	if _, err := io.WriteString(c, input); err != nil {

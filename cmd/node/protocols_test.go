@@ -47,7 +47,7 @@ func (r route) connect(t *testing.T) (net.Conn, error) {
 	}
 	socket, greeting := c, greetings[r.protocol]
 	t.Cleanup(func() { socket.Close() })
-	if err = c.SetDeadline(time.Now().Add(time.Minute)); err == nil && r.proxy {
+	if err = c.SetDeadline(time.Now().Add(live.Patience)); err == nil && r.proxy {
 		_, err = fmt.Fprintf(c, "PROXY TCP4 127.0.0.2 127.0.0.1 %d %d\r\n", c.LocalAddr().(*net.TCPAddr).Port, c.RemoteAddr().(*net.TCPAddr).Port)
 	}
 	tickets := tls.NewLRUClientSessionCache(1)

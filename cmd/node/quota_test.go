@@ -11,6 +11,7 @@ import (
 )
 
 func TestMetricsOfQuotasAndPausedQueues(t *testing.T) {
+	t.Parallel()
 	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
 	request := func(method, path, body string) {
 		t.Helper()
@@ -30,7 +31,7 @@ func TestMetricsOfQuotasAndPausedQueues(t *testing.T) {
 	// Usage is measured periodically, so this polls.
 	await := func(path string, lines ...string) {
 		t.Helper()
-		deadline := time.Now().Add(time.Minute)
+		deadline := time.Now().Add(live.Patience)
 		for _, line := range lines {
 			for body := scrape(t, n, path); !strings.Contains(body, "\n"+line+"\n"); body = scrape(t, n, path) {
 				if time.Now().After(deadline) {

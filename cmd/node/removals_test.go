@@ -94,7 +94,7 @@ func (n *recordingNode) causes(vhost, id string) (lines []string) {
 // await polls until each message has exactly one entry, the wanted one.
 func (n *recordingNode) await(vhost string, want map[string]string) {
 	n.t.Helper()
-	deadline := time.Now().Add(time.Minute)
+	deadline := time.Now().Add(live.Patience)
 	for _, id := range slices.Sorted(maps.Keys(want)) {
 		for got := n.causes(vhost, id); !slices.Equal(got, []string{want[id]}); got = n.causes(vhost, id) {
 			if time.Now().After(deadline) {
@@ -107,6 +107,7 @@ func (n *recordingNode) await(vhost string, want map[string]string) {
 }
 
 func TestRecordExplainsEveryRemoval(t *testing.T) {
+	t.Parallel()
 	n, want := startRecordingNode(t), make(map[string]string)
 	n.check(n.channel.ExchangeDeclare("dlx", "fanout", true, false, false, false, nil))
 	n.fill("parked", true, nil)

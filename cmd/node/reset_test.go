@@ -18,6 +18,7 @@ import (
 
 // A failing join must time out by itself. An operator cannot cancel it, because a node accepts no admin commands while it is joining.
 func TestNodeRestartsStandaloneIfJoiningTimesOut(t *testing.T) {
+	t.Parallel()
 	var at [4]string
 	for i := range at {
 		var err error
@@ -33,11 +34,11 @@ func TestNodeRestartsStandaloneIfJoiningTimesOut(t *testing.T) {
 	if err := errors.Join(f.MarkForReset(datadir.Plan{Cluster: strings.Repeat("c", 32), Through: datadir.Seed{Address: at[3], Node: "gone"}}), f.Close()); err != nil {
 		t.Fatal(err)
 	}
-	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	ctx, stop := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer stop()
 	members := 0
 	cfg.StopTimeout = 3 * time.Minute
-	cfg.World = World{NoControl: true, JoinTimeout: 100 * time.Millisecond, Ready: func(n *Node) {
+	cfg.World = World{NoControl: true, Segments: 1 << 20, JoinTimeout: 100 * time.Millisecond, Ready: func(n *Node) {
 		members = len(n.Status().Nodes)
 		stop()
 	}}
@@ -67,9 +68,7 @@ func TestNodeThatRestartsDuringAJoinDoesNotFormACluster(t *testing.T) {
 }
 
 func TestResetKeepsRetainedMessages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a node six times")
-	}
+	t.Parallel()
 	for name, test := range map[string]struct{ inMeta, late bool }{
 		"empty again":                     {},
 		"late message in the queue group": {late: true},
@@ -90,7 +89,7 @@ func TestResetKeepsRetainedMessages(t *testing.T) {
 			var clusterIDs []string
 			cfg := Config{Name: "n", DataDir: t.TempDir(), Expect: 1, Listen: at[0], Gossip: at[1], Peer: at[2], Logger: slog.New(slog.DiscardHandler)}
 			cfg.StopTimeout, cfg.First.VHost = 3*time.Minute, "/"
-			cfg.World = World{NoControl: true, Ready: func(n *Node) {
+			cfg.World = World{NoControl: true, Segments: 1 << 20, Ready: func(n *Node) {
 				clusterIDs = append(clusterIDs, n.cluster.Meta.ClusterID())
 				if len(clusterIDs) > 1 {
 					stop()

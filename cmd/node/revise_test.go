@@ -13,6 +13,7 @@ import (
 
 // With on_mismatch=update, a declaration updates a non-empty queue on all nodes at once (compatibility row E2).
 func TestE2RedeclaringAQueueCanUpdateItsArgumentsOnAllNodes(t *testing.T) {
+	t.Parallel()
 	nodes := live.Start(t, node.Config{ReviseQueues: true}, "a", "b", "c")
 	var channels []*amqp.Channel
 	for _, n := range nodes {

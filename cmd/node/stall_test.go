@@ -15,6 +15,7 @@ import (
 )
 
 func TestSingleNodeReportsDiskStallAndKeepsRunning(t *testing.T) {
+	t.Parallel()
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -26,7 +27,7 @@ func TestSingleNodeReportsDiskStallAndKeepsRunning(t *testing.T) {
 	address := listeners(t, n)["http/prometheus"]
 	await := func(path string, status int, text string) {
 		t.Helper()
-		for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(100 * time.Millisecond) {
+		for deadline := time.Now().Add(live.Patience); ; time.Sleep(100 * time.Millisecond) {
 			r, err := http.Get("http://" + address + path)
 			check(err)
 			body, err := io.ReadAll(r.Body)

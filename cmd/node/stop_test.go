@@ -48,6 +48,7 @@ func (w watchedFolder) Close() error {
 
 // Raft panics if a store fails, so the stores must stay open while a replica is still running after the shutdown timeout.
 func TestStoresStayOpenUntilRaftStopsEvenIfShutdownTimesOut(t *testing.T) {
+	t.Parallel()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	electing, open, released := make(chan struct{}), make(chan struct{}), make(chan struct{})
@@ -56,7 +57,7 @@ func TestStoresStayOpenUntilRaftStopsEvenIfShutdownTimesOut(t *testing.T) {
 		Name: "n", DataDir: t.TempDir(), Expect: 1, Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", Peer: "127.0.0.1:0",
 		Logger: slog.New(slog.DiscardHandler), StopTimeout: time.Nanosecond,
 		World: World{
-			NoControl: true,
+			NoControl: true, Segments: 1 << 20,
 			Identity: func(dir, name string) (Identity, error) {
 				f, err := OpenFolder(dir, name)
 				return watchedFolder{f, released}, err

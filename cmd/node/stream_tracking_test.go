@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -17,6 +16,7 @@ import (
 )
 
 func TestStreamTrackingWorksThroughEveryNode(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex
 	var cores []*core.Config
 	var cfg node.Config
@@ -28,7 +28,7 @@ func TestStreamTrackingWorksThroughEveryNode(t *testing.T) {
 	s := streamTest{T: t, name: "s"}
 	ch := s.channel("amqp://guest:guest@" + live.Start(t, cfg, "n1", "n2", "n3")[0].AMQP)
 	s.fill(ch, 3)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), live.Patience)
 	defer cancel()
 	var id queue.ID
 	s.check(cores[0].Definitions.Current(ctx))

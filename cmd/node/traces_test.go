@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -16,6 +15,7 @@ import (
 
 // If a trace collector is configured, the node exports its spans as part of the message's trace.
 func TestSpansJoinTheMessageTrace(t *testing.T) {
+	t.Parallel()
 	endpoint, spans := tracetest.Collect(t)
 	n := live.Start(t, node.Config{Traces: endpoint}, "n1")[0]
 	c, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
@@ -39,7 +39,7 @@ func TestSpansJoinTheMessageTrace(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), live.Patience)
 	defer cancel()
 	got := make(map[string]string)
 	for range 2 {

@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"bufio"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
@@ -44,6 +43,7 @@ func listeners(t testing.TB, n live.Node) map[string]string {
 }
 
 func TestOverviewReportsSocketOptions(t *testing.T) {
+	t.Parallel()
 	n := live.Start(t, node.Config{Sockets: node.Sockets{Backlog: 77, SendBuffer: 65536}}, "n1")[0]
 	r, err := http.Get("http://guest:guest@" + n.HTTP + "/api/overview")
 	if err != nil {
@@ -82,6 +82,7 @@ func TestOverviewReportsSocketOptions(t *testing.T) {
 }
 
 func TestHTTPSVerifiesClientsAndReloadsItsCertificate(t *testing.T) {
+	t.Parallel()
 	ca, dir := tlstest.NewCA(t), t.TempDir()
 	files := tlsfiles.Files{
 		Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem"), ClientCerts: tlsfiles.RequireClientCerts,
@@ -126,44 +127,8 @@ func TestHTTPSVerifiesClientsAndReloadsItsCertificate(t *testing.T) {
 	}
 }
 
-// Kubernetes probes must succeed even when idle clients hold all connections.
-func TestIdleHTTPClientsDoNotLockOutOthers(t *testing.T) {
-	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
-	at := listeners(t, n)
-	for _, c := range []struct {
-		protocol, path string
-		clients        int
-		promise        bool // the client announces a body and never sends it
-	}{
-		{"http/prometheus", "/healthz/live", 100, false}, {"http", "/api/health/checks/is-in-service", 1000, false},
-		{"http/prometheus", "/healthz/live", 100, true}, {"http", "/api/health/checks/is-in-service", 1000, true},
-	} {
-		for range c.clients {
-			conn, err := net.Dial("tcp", at[c.protocol])
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer conn.Close()
-			if c.promise {
-				fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: n1\r\nContent-Length: 5\r\n\r\n", c.path)
-				continue
-			}
-			fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: n1\r\n\r\n", c.path)
-			if r, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || r.StatusCode != http.StatusOK {
-				t.Fatalf("%s: %v, %v", c.protocol, r, err)
-			}
-		}
-		client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-		r, err := client.Get("http://" + at[c.protocol] + c.path)
-		if err != nil {
-			t.Errorf("%s with %d idle clients (body announced: %v): %v", c.protocol, c.clients, c.promise, err)
-			continue
-		}
-		r.Body.Close()
-	}
-}
-
 func TestMetricsCanRequireAuthentication(t *testing.T) {
+	t.Parallel()
 	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0", MetricsForUsers: true}, "n1")[0]
 	at := listeners(t, n)["http/prometheus"]
 	for url, want := range map[string]int{

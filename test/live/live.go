@@ -14,8 +14,12 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// stopTimeout is the nodes' shutdown timeout. It is far above the default, so that a slow stop on a busy machine does not fail a test.
-const stopTimeout = 3 * time.Minute
+// Patience is the limit for every wait in a test with real nodes. It only guards against a hang, so it is far above the time that a slow
+// machine needs. It also replaces those of a node's default timeouts that a slow machine could exceed.
+const Patience = 3 * time.Minute
+
+// segmentBytes keeps the log's preallocated files small.
+const segmentBytes = 4 << 20
 
 // Node is a node that runs until its test ends.
 type Node struct {
@@ -28,12 +32,19 @@ type Node struct {
 // Start starts a cluster with the settings in cfg and returns when all nodes are ready.
 func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 	t.Helper()
-	cfg.StopTimeout = cmp.Or(cfg.StopTimeout, stopTimeout)
+	for _, timeout := range []*time.Duration{&cfg.StopTimeout, &cfg.StallTimeout, &cfg.HandshakeTimeout, &cfg.TLSTimeout, &cfg.PublishTimeout} {
+		*timeout = cmp.Or(*timeout, Patience)
+	}
+	cfg.World.Segments = cmp.Or(cfg.World.Segments, segmentBytes)
 	free, err := ports.Addresses(4 * len(names))
 	if err != nil {
 		t.Fatal(err)
 	}
 	gossip := free[:len(names)]
+	cfg.Seeds = nil // a single node with seeds would first search for an existing cluster, for 5 s
+	if len(names) > 1 {
+		cfg.Seeds = gossip
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, len(names))
 	var nodes []Node
@@ -48,7 +59,7 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 			os.RemoveAll(n.Dir)
 		}
 	})
-	ready := make(chan struct{}, len(names))
+	ready := make(chan *node.Node, len(names))
 	for i, name := range names {
 		dir, err := os.MkdirTemp("", "live")
 		if err != nil {
@@ -56,7 +67,7 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 		}
 		n := Node{name, dir, free[len(names)+i], free[3*len(names)+i]}
 		cfg := cfg
-		cfg.Name, cfg.DataDir, cfg.Expect, cfg.Seeds = name, dir, len(names), gossip
+		cfg.Name, cfg.DataDir, cfg.Expect = name, dir, len(names)
 		cfg.Listen, cfg.Management.Listen, cfg.Gossip, cfg.Peer = n.AMQP, n.HTTP, gossip[i], free[2*len(names)+i]
 		if cfg.Log == nil {
 			log, err := logs.Open(logs.Config{})
@@ -68,24 +79,44 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 				cfg.Logger = log.Logger()
 			}
 		}
-		first := sync.OnceFunc(func() { ready <- struct{}{} }) // signal only once, because a node calls Ready again after a reset
+		var first sync.Once // a node calls Ready again after a reset
 		notify := cfg.World.Ready
 		cfg.World.Ready = func(n *node.Node) {
 			if notify != nil {
 				notify(n)
 			}
-			first()
+			first.Do(func() { ready <- n })
 		}
 		nodes = append(nodes, n)
 		go func() { ended <- node.Run(ctx, cfg) }()
 	}
+	var started []*node.Node
 	for range names {
 		select {
-		case <-ready:
+		case n := <-ready:
+			started = append(started, n)
 		case err := <-ended:
 			ended <- err
 			t.Fatal(err)
 		}
 	}
+	if len(started) > 1 {
+		awaitLeaders(t, started)
+	}
 	return nodes
+}
+
+// awaitLeaders waits for the first elections of a cluster. A client request times out after 5 s, which is too short for these elections on
+// a slow machine.
+func awaitLeaders(t testing.TB, nodes []*node.Node) {
+	t.Helper()
+	deadline := time.Now().Add(Patience)
+	for _, n := range nodes {
+		for err := n.Readiness(); err != nil; err = n.Readiness() {
+			if time.Now().After(deadline) {
+				t.Fatalf("a node is not ready after %v: %v", Patience, err)
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
 }

@@ -145,7 +145,7 @@ func (n *Node) config() node.Config {
 	cfg := node.Config{
 		Name: n.Name, DataDir: n.DataDir, Logger: o.logger.With("node", n.Name),
 		Listen: n.AMQPAddr, Management: node.Management{Listen: n.managementAddr},
-		Peer: n.peerAddr, Gossip: n.gossipAddr, Expect: o.nodes,
+		Peer: n.peerAddr, Gossip: n.gossipAddr, Expect: o.nodes, StopTimeout: stopTimeout,
 		World: node.World{Segments: segmentBytes},
 	}
 	for _, other := range n.cluster.Nodes {

@@ -19,7 +19,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/nodetest"
 )
 
-const patience = 30 * time.Second
+const patience = 3 * time.Minute
 
 var orders = nodetest.WithDefinitions([]byte(`{"queues": [{"vhost": "/", "name": "orders", "durable": true}]}`))
 

@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// readyTimeout limits the wait for a starting node. It is generous, because CI machines can be very slow.
-	readyTimeout = time.Minute
+	// readyTimeout and stopTimeout limit the wait for a node to start and to stop. They are generous, because CI machines can be very slow.
+	readyTimeout = 3 * time.Minute
+	stopTimeout  = 3 * time.Minute
 	// readyPoll is the interval at which a starting node's readiness is checked.
 	readyPoll = 2 * time.Millisecond
 )
