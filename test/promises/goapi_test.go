@@ -46,24 +46,28 @@ func TestReleasedGoAPIIsCompatible(t *testing.T) {
 }
 
 // exportAPI writes the API of the packages below dirs to a file, and returns the file's name. apidiff takes only one pattern, so exportAPI
-// loads the whole module with a copy of go.mod that ignores the other directories.
+// loads the whole module with an overlay of go.mod that ignores the other directories.
 func exportAPI(t *testing.T, apidiff, source string, dirs []string) string {
+	const module = "github.com/warrenmq/warren" // with a relative pattern, the go command would read go.mod without the overlay
 	work := t.TempDir()
-	for name, suffix := range map[string]string{"go.mod": ignoreDirectives(t, source, ".", dirs), "go.sum": ""} {
-		content, err := os.ReadFile(filepath.Join(source, name))
-		check(t, err)
-		check(t, os.WriteFile(filepath.Join(work, name), append(content, suffix...), 0o600))
-	}
+	original, changed, overlay := filepath.Join(source, "go.mod"), filepath.Join(work, "go.mod"), filepath.Join(work, "overlay.json")
+	goMod, err := os.ReadFile(original)
+	check(t, err)
+	check(t, os.WriteFile(changed, append(goMod, ignoreDirectives(t, source, ".", dirs)...), 0o600))
+	check(t, os.WriteFile(overlay, []byte(encode(t, map[string]any{"Replace": map[string]string{original: changed}})), 0o600))
 	// The binaries are built with -trimpath too, so their packages are already in the build cache.
-	flags := "-trimpath -modfile=" + filepath.Join(work, "go.mod")
-	packages := runIn(t, source, flags, "go", "list", "./...")
+	flags := "-trimpath -overlay=" + overlay
+	packages := runIn(t, source, flags, "go", "list", module+"/...")
 	for _, dir := range dirs {
-		if !regexp.MustCompile(`(?m)^github\.com/warrenmq/warren/` + dir + `(/|$)`).MatchString(packages) {
+		if !strings.Contains(packages, module+"/"+dir) {
 			t.Fatalf("the API of %s would have no package in %s", source, dir)
 		}
 	}
+	if strings.Contains(packages, module+"/test/") {
+		t.Fatalf("the API of %s would include the test packages", source)
+	}
 	export := filepath.Join(work, "export")
-	runIn(t, source, flags, apidiff, "-m", "-w", export, ".")
+	runIn(t, source, flags, apidiff, "-m", "-w", export, module)
 	return export
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,6 +50,9 @@ func (s sample) metrics(t *testing.T, families []string) names {
 // metricLiteral matches a metric name in Go source: either in a call that emits the metric, or in the table of deprecated names.
 var metricLiteral = regexp.MustCompile(`(?:\.(?:Gauge|Counter|Histogram)\(|"warren_\w+": +)"(\w+)"`)
 
+// metricMarkers selects the files in which metricLiteral can match, which is much faster than matching all files.
+var metricMarkers = []string{".Gauge(", ".Counter(", ".Histogram(", `"warren_`}
+
 // A healthy single node does not export every metric, because some metrics need followers, snapshots or faults. This test therefore
 // searches the current binary for every metric name in the release's source code.
 func TestCurrentBinaryContainsEveryMetricNameFromEarlierReleases(t *testing.T) {
@@ -61,6 +65,9 @@ func TestCurrentBinaryContainsEveryMetricNameFromEarlierReleases(t *testing.T) {
 				return err
 			}
 			source, err := os.ReadFile(path)
+			if !slices.ContainsFunc(metricMarkers, func(marker string) bool { return bytes.Contains(source, []byte(marker)) }) {
+				return err
+			}
 			for _, m := range metricLiteral.FindAllSubmatch(source, -1) {
 				want[string(m[1])], got[string(m[1])] = true, bytes.Contains(binary, m[1])
 			}

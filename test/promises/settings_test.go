@@ -20,8 +20,8 @@ var (
 	variableName = regexp.MustCompile(`\b(?:WARREN|RABBITMQ)_[A-Z0-9_]+\b`)
 )
 
-// The test configures both builds with every setting and variable in the release's reference documentation. A build supports a name if
-// `config show` reports that name as the source of a value, even an invalid one.
+// The test configures the current build with every setting and variable in the release's reference documentation. A build supports a name
+// if `config show` reports that name as the source of a value, even an invalid one.
 func TestConfigKeysAndEnvVarsFromEarlierReleasesAreStillRecognized(t *testing.T) {
 	got := make(names) // the names that the current build reads
 	eachRelease(t, func(t *testing.T, released, current build) {
@@ -45,16 +45,31 @@ func TestConfigKeysAndEnvVarsFromEarlierReleasesAreStillRecognized(t *testing.T)
 
 		keys, variables = slices.Compact(slices.Sorted(slices.Values(keys))), slices.Compact(slices.Sorted(slices.Values(variables)))
 
+		documented := make(names)
+		for _, name := range slices.Concat(keys, variables) {
+			documented[name] = true
+		}
+		samples := append(released.since(level.Fourth, "stream.frame_max", "WARREN_STREAM_LISTEN"),
+			"heartbeat", "listeners.tcp", "listeners.tcp.1", "WARREN_SEEDS", "WARREN_SECRET_FILE", "RABBITMQ_DEFAULT_USER")
+		documented.require(t, samples...)
+
+		// Probing takes many processes, so ask the release only about the names that the current build does not read.
+		dropRead := func() {
+			isRead := func(name string) bool { return got[name] }
+			keys, variables = slices.DeleteFunc(keys, isRead), slices.DeleteFunc(variables, isRead)
+		}
+		dropRead()
+		maps.Copy(got, current.readSettings(t, keys, variables))
+		if got["WARREN_SEEDS_FILE"] {
+			t.Fatal("the probe reports an effect of WARREN_SEEDS_FILE, which does not exist")
+		}
+		dropRead()
 		want := released.readSettings(t, keys, variables)
-		want.require(t, append(released.since(level.Fourth, "stream.frame_max", "WARREN_STREAM_LISTEN"),
-			"heartbeat", "listeners.tcp", "listeners.tcp.1", "WARREN_SEEDS", "WARREN_SECRET_FILE", "RABBITMQ_DEFAULT_USER")...)
 		for _, name := range slices.Concat(keys, variables) {
 			if !want[name] && !strings.HasSuffix(name, "_FILE") { // a _FILE name may have no effect, because only secret settings have such a variable
-				t.Errorf("the release shows no effect of %s; add a value that it accepts to probeValues", name)
+				t.Errorf("neither build shows an effect of %s; add a value that they accept to probeValues", name)
 			}
 		}
-		settled := func(name string) bool { return got[name] || !want[name] }
-		maps.Copy(got, current.readSettings(t, slices.DeleteFunc(keys, settled), slices.DeleteFunc(variables, settled)))
 		check(t, want.missing(got))
 	})
 }
