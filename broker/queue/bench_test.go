@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 var one = []ID{1}
@@ -187,15 +189,18 @@ func BenchmarkRestoreOfTenMillion(b *testing.B) {
 	}
 }
 
-func heap() uint64 {
+// heap returns the size of the live heap. The result is signed, because the heap can shrink between two calls.
+func heap() int64 {
 	runtime.GC()
+	runtime.GC() // the second cycle empties the pools
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	return m.HeapAlloc
+	return int64(m.HeapAlloc)
 }
 
 // A backlog should take only a few bytes per message.
 func TestABacklogCostsLittleMemory(t *testing.T) {
+	n := testtier.Size(200_000, 1_000_000)
 	for _, c := range []struct {
 		name  string
 		n     int
@@ -203,9 +208,9 @@ func TestABacklogCostsLittleMemory(t *testing.T) {
 		spoil bool // settle every second message, to fragment the backlog
 		limit float64
 	}{
-		{"ten million in batches of a hundred", 10_000_000, 100, false, 1},
-		{"a million, every other one settled", 1_000_000, 100, true, 4},
-		{"a million in batches of one", 1_000_000, 1, false, 48},
+		{"batches of a hundred", 10 * n, 100, false, 1},
+		{"every other one settled", n, 100, true, 4},
+		{"batches of one", n, 1, false, 48},
 	} {
 		before := heap()
 		s := backlog(t, c.n, c.size)

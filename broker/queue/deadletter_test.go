@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // group drives a State in tests, giving each entry an index and an advancing timestamp.
@@ -500,7 +502,7 @@ func TestIndividualDeadLettersUseLittleMemory(t *testing.T) {
 
 // This test measures the memory used by a backlog with per-message TTLs, before and after dead-lettering.
 func TestDeadLetterBacklogUsesLittleMemory(t *testing.T) {
-	const n = 200_000
+	n := testtier.Size[uint64](50_000, 200_000)
 	for _, c := range []struct {
 		name       string
 		size       int
@@ -514,17 +516,17 @@ func TestDeadLetterBacklogUsesLittleMemory(t *testing.T) {
 		before := heap()
 		g := newGroup(t)
 		g.do(Configure{1, withDead})
-		for i := int64(0); i < n; i++ {
+		for i := range int64(n) {
 			g.b.Add(q1, &Message{TTL: time.Duration(i % c.ttls)})
 			if g.b.Len() == c.size {
 				g.seal()
 			}
 		}
 		g.log = map[uint64][]byte{}
-		live := float64(heap()-before) / n
+		live := float64(heap()-before) / float64(n)
 		g.do(Settle{1, Expire, []Range{{1, n}}, 0})
 		g.log = map[uint64][]byte{}
-		dead := float64(heap()-before) / n
+		dead := float64(heap()-before) / float64(n)
 		if got := g.state.Queue(1).PendingDeadLetters(); got != n {
 			t.Fatalf("%d dead letters", got)
 		}

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"testing"
+
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // flowGroup applies each command to two replicas. The second replica also exercises command decoding and restoring from a snapshot.
@@ -53,7 +55,7 @@ func TestQoS2StateIgnoresDuplicateAndStaleUpdates(t *testing.T) {
 		}
 		return Flow{k, value, ""}
 	}
-	for seed := range uint64(20) {
+	for seed := range testtier.Size[uint64](5, 20) {
 		rng, g := rand.New(rand.NewPCG(seed, 0)), newFlowGroup(t)
 		key := func() FlowKey { return FlowKey{FlowKind(1 + rng.IntN(4)), ID(1 + rng.IntN(2)), rng.Uint64N(4)} }
 		var owners [3]owner

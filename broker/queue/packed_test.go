@@ -2,7 +2,6 @@ package queue
 
 import (
 	"bytes"
-	"runtime"
 	"testing"
 	"time"
 )
@@ -17,12 +16,6 @@ func useSmallChunks(t testing.TB, runs, unpacked int) {
 // Messages published one at a time, with distinct timestamps, take only a few bytes each.
 func TestUnbatchedMessagesUseLittleMemory(t *testing.T) {
 	const n = 500_000
-	heap := func() uint64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
 	before := heap()
 	s := NewState()
 	p := Publish{Session: Session{1, 1}, Sections: []Section{{Queues: one, Count: 1, Bytes: 1000}}}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // streamModel describes stream 1 message by message, and drives a group with random commands.
@@ -38,7 +40,7 @@ const streamModelBody = "body"
 
 func TestStreamAgainstAModel(t *testing.T) {
 	useSmallChunks(t, 3, 1)
-	for seed := range uint64(40) {
+	for seed := range testtier.Size[uint64](8, 40) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			m := &streamModel{group: newLevel4Stream(t), rng: rand.New(rand.NewPCG(seed, 1))}
 			m.reset()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 var seed = flag.Uint64("seed", 1, "seed of the random commands")
@@ -149,7 +150,7 @@ func randomPolicy(r *rand.Rand) policy.Policy {
 // TestReplicasAgree applies the same commands to two replicas. For the second replica, it encodes and decodes each command, and
 // periodically restores the state from a snapshot.
 func TestReplicasAgree(t *testing.T) {
-	for s := *seed; s < *seed+5; s++ {
+	for s := *seed; s < *seed+testtier.Size[uint64](2, 5); s++ {
 		r := rand.New(rand.NewPCG(s, s))
 		a, b := New(), New()
 		for i := range 4000 {

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // nodes simulates the in-memory logs of several nodes and the dead-letter routes between their queues.
@@ -144,7 +145,7 @@ func TestDeadLetteringBetweenFullNodesDoesNotDeadlock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { // virtual time disables sweep throttling: the pause is a multiple of the last sweep's duration, here 0
 				n := newNodes(t, c.homes, c.routes)
-				for round := range 60 {
+				for round := range testtier.Size(20, 60) {
 					for id := range c.routes { // publishers fill any free space
 						n.flood(id)
 					}

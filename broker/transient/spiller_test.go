@@ -18,6 +18,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient/spill"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // memDisk is a spill.Disk with injectable faults.
@@ -334,7 +335,7 @@ func TestSpillingKeepsEveryLiveMessage(t *testing.T) {
 		q   queue.ID
 		seq uint64
 	}
-	for seed := range uint64(5) {
+	for seed := range testtier.Size[uint64](2, 5) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			withSpiller(t, func(t *testing.T, s *spilling) {
 				rng := rand.New(rand.NewPCG(seed, 0))

@@ -12,12 +12,13 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // Links break and leaders change at random. Some proposals are lost, and others commit without a response. Each requeue must count exactly
 // once, and no message may be lost or held by two consumers.
 func TestEachRequeueIsCountedOnceUnderRandomFaults(t *testing.T) {
-	for s := *seed; s < *seed+100; s++ {
+	for s := *seed; s < *seed+testtier.Size[int64](30, 100); s++ {
 		synctest.Test(t, func(t *testing.T) { returnAtRandom(t, s) })
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/testtier"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -116,7 +117,7 @@ func randomEntry(rng *rand.Rand) *pb.MetaEntry {
 
 // Replicas that apply the same entries reach the same state, even if they restore snapshots along the way.
 func TestReplicasStayEqual(t *testing.T) {
-	for seed := range uint64(50) {
+	for seed := range testtier.Size[uint64](15, 50) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		a, b := newState(), newState()
 		a.known, b.known = someLevel, someLevel
