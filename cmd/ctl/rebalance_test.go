@@ -9,6 +9,7 @@ import (
 )
 
 func TestRebalanceReportsItsOutcome(t *testing.T) {
+	t.Parallel()
 	const nodes = `"largest_group":5,"nodes":[{"name":"n1","queues":10,"queues_before":18},{"name":"n2","queues":8},{"name":"n3","ineligible":"drained"}]`
 	for _, tc := range []struct {
 		args, report string

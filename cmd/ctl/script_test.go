@@ -78,6 +78,7 @@ func runScripts(t *testing.T, suite string, n live.Node, more map[string]string)
 				return nil
 			},
 			Cmds: map[string]func(*testscript.TestScript, bool, []string){
+				"capture":  capture,
 				"exits":    exits,
 				"explains": explains,
 				"truncate": truncate,
@@ -109,6 +110,11 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 	if strconv.Itoa(code) != args[0] {
 		ts.Fatalf("%q exits with %d, want %s", args[1:], code, args[0])
 	}
+}
+
+// capture stores the output of the last command in an environment variable, as in "capture NAME".
+func capture(ts *testscript.TestScript, _ bool, args []string) {
+	ts.Setenv(args[0], strings.TrimSpace(ts.ReadFile("stdout")))
 }
 
 // truncate copies a file without its last byte, as in "truncate FROM TO".
