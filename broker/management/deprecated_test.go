@@ -84,7 +84,7 @@ func TestRequestsAcceptDeprecatedAndCurrentNames(t *testing.T) {
 	}
 }
 
-// A node that runs Warren's first release sends only the deprecated field names, which must still be decoded.
+// A node that runs version 0.1.0 sends only the deprecated field names, which must still be decoded.
 func TestResponsesOfOlderNodesAreDecoded(t *testing.T) {
 	var part stuckJSON
 	if err := json.Unmarshal([]byte(`{"turnover":2,"newcomers":[{"user":"u"}]}`), &part); err != nil || part.ChurnRate != 2 || len(part.Recent) != 1 {

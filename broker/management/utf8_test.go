@@ -42,7 +42,7 @@ func TestBodiesMustBeUTF8(t *testing.T) {
 	})
 }
 
-// The first release stored names that are not valid UTF-8. Listings show the invalid bytes as U+FFFD.
+// Version 0.1.0 stored names that are not valid UTF-8. Listings show the invalid bytes as U+FFFD.
 func TestStoredNamesThatAreNotUTF8CanBeDeleted(t *testing.T) {
 	w := newWorld(t)
 	declare(t, w, "a\xff", "a\xfe", "b\xff", "b\uFFFD")

@@ -87,7 +87,7 @@ func TestEveryQueueTypeCanBeTheDefault(t *testing.T) {
 	}
 }
 
-// Each command was refused by release 820c1b9, so a replica at level 1 must refuse it too.
+// Each command was refused by version 0.1.0, so a replica at level 1 must refuse it too.
 func TestLevel1RejectsLevel2Features(t *testing.T) {
 	timeout := func(ms int64) Arguments { return Arguments{queueType: quorum, "x-consumer-timeout": ms} }
 	for name, c := range map[string]Command{

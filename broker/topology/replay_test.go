@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// Replaying a level 1 log must produce the same results, changes and snapshots as in release 820c1b9. The digest was computed
+// Replaying a level 1 log must produce the same results, changes and snapshots as in version 0.1.0. The digest was computed
 // by that release and must never be updated.
 func TestLevel1ReplayMatchesTheReleasedVersion(t *testing.T) {
 	const released = "c2b1cce42f5c75eeef9bfcb2e21eb3c40ffe67b45f56ec552672131ce19c9bcb"

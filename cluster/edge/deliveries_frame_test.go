@@ -36,7 +36,7 @@ func generatedEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
 	return &pb.ConsumeEvent{Term: term, Sub: d.Sub, Event: &pb.ConsumeEvent_Deliveries{Deliveries: b}}
 }
 
-// Nodes of the first release decode the frame with the generated code.
+// Nodes of version 0.1.0 decode the frame with the generated code.
 func TestDeliveriesFrameMatchesGeneratedCode(t *testing.T) {
 	const large = copiedBodyBytes + 1
 	for _, sizes := range [][]int{{}, {0}, {12}, {copiedBodyBytes}, {large}, {large, large}, {large, 0}, {2000, large, 2000, 2 << 20, 1}} {

@@ -30,7 +30,7 @@ func payloadMessages(size int) []proto.Message {
 	}
 }
 
-// The custom encoding must match the generated protobuf code, because a peer on Warren's first release uses only the generated code.
+// The custom encoding must match the generated protobuf code, because a peer on version 0.1.0 uses only the generated code.
 func TestPayloadEncodingMatchesGeneratedCode(t *testing.T) {
 	for _, size := range []int{0, 100, inlineBytes + 3, 100_000} {
 		for _, want := range payloadMessages(size) {

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// These are the wire types of the first release. They must not change.
+// These are the wire types of version 0.1.0. They must not change.
 type (
 	releasedRequest struct {
 		About, Name, Tell, Value string
