@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 	"testing"
 
@@ -56,7 +57,12 @@ func TestList(t *testing.T) {
 		{"the newest comes first", func(*testing.T, string, string) {}, 20, nil},
 		{"one that cannot be read now is not left out", func(t *testing.T, _, newest string) { replace(t, meta(newest), metaName) }, 0, syscall.ELOOP},
 		{"one that is corrupt is, for an older one", func(t *testing.T, _, newest string) { truncate(t, meta(newest)) }, 10, nil},
-		{"one in a sector that cannot be read is corrupt", func(t *testing.T, _, newest string) { replace(t, meta(newest), "/proc/self/mem") }, 10, nil},
+		{"one in a sector that cannot be read is corrupt", func(t *testing.T, _, newest string) {
+			if runtime.GOOS != "linux" {
+				t.Skip("needs Linux's /proc/self/mem to cause an I/O error")
+			}
+			replace(t, meta(newest), "/proc/self/mem")
+		}, 10, nil},
 		{"one that is being removed is none", func(t *testing.T, older, _ string) { os.Remove(meta(older)) }, 20, nil},
 		{"corrupt ones alone are not nothing", func(t *testing.T, older, newest string) {
 			truncate(t, meta(older))
