@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"errors"
 	"flag"
 	"os"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/internal/testtier"
 	"github.com/warrenmq/warren/test/chaos/history"
+	"github.com/warrenmq/warren/test/chaos/testbed"
 )
 
 var (
@@ -22,9 +24,12 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func mustRun(t *testing.T, cfg Config) *history.Report {
+func runOrSkip(t *testing.T, cfg Config) *history.Report {
 	t.Helper()
 	report, err := Run(t.Context(), cfg, t.Output())
+	if errors.Is(err, testbed.ErrUnsupported) {
+		t.Skip(err)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +38,7 @@ func mustRun(t *testing.T, cfg Config) *history.Report {
 }
 
 func TestCampaign(t *testing.T) {
-	if report := mustRun(t, Config{Duration: *duration, Seed: *seed, Untimed: !testtier.Long}); !report.Passed {
+	if report := runOrSkip(t, Config{Duration: *duration, Seed: *seed, Untimed: !testtier.Long}); !report.Passed {
 		t.Errorf("the campaign found %d violations", len(report.Violations))
 	}
 }

@@ -30,7 +30,7 @@ func TestCatchesKnownBugs(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			report := mustRun(t, Config{Duration: time.Minute, Seed: 1, Warren: *released, Faults: []string{test.fault},
+			report := runOrSkip(t, Config{Duration: time.Minute, Seed: 1, Warren: *released, Faults: []string{test.fault},
 				Workloads: []string{workload.AMQP}, Out: t.TempDir()})
 			if !slices.ContainsFunc(report.Violations, func(v history.Violation) bool { return v.Kind == test.want }) {
 				t.Errorf("the campaign found no violation of kind %q", test.want)

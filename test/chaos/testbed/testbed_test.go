@@ -36,7 +36,7 @@ func isolated(t *testing.T, test func(*Testbed)) {
 		return
 	}
 	if err := Supported(); err != nil {
-		t.Fatal(err)
+		t.Skip(err)
 	}
 	cmd := exec.Command("/proc/self/exe", "-test.run", "^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), scratchVariable+"="+t.TempDir())
