@@ -173,8 +173,8 @@ nats-server: $(TOOLS)/nats-server ## build the NATS server in bin/tools
 $(TOOLS)/nats-server:
 	GOBIN=$(TOOLS) $(GO) install -trimpath github.com/nats-io/nats-server/v2@v2.15.3
 
-proof: build ## run one long end-to-end test: make proof P=<name>; without P, list them
-	@$(GO) run ./test/proof $(P)
+proof: build ## run one long end-to-end test: make proof P=<name>; without P, list them; fault campaigns use sudo
+	@WARREN_BIN="$${WARREN_BIN:-$(BIN)/warren}" $(GO) run $(if $(filter failover restart,$(P)),-exec $(CURDIR)/test/as-root) ./test/proof $(P)
 
 proto: tools
 	@command -v protoc >/dev/null || ./test/deps linters
