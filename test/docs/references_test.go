@@ -17,6 +17,13 @@ var (
 )
 
 func TestLinksAndAnchorsResolve(t *testing.T) {
+	known := map[string]map[string]bool{} // anchors by file
+	anchorsOf := func(file string) map[string]bool {
+		if known[file] == nil {
+			known[file] = anchors(read(t, file))
+		}
+		return known[file]
+	}
 	for _, file := range documents(t) {
 		prose := codeSpan.ReplaceAllString(fenced.ReplaceAllString(read(t, file), ""), "")
 		for _, m := range link.FindAllStringSubmatch(prose, -1) {
@@ -27,7 +34,7 @@ func TestLinksAndAnchorsResolve(t *testing.T) {
 			}
 			if _, err := os.Stat(target); err != nil {
 				t.Errorf("%s: link to %s: no such file", file, m[1])
-			} else if anchor != "" && !anchors(read(t, target))[anchor] {
+			} else if anchor != "" && !anchorsOf(target)[anchor] {
 				t.Errorf("%s: link to %s: no such heading", file, m[1])
 			}
 		}
