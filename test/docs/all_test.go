@@ -23,6 +23,8 @@ var (
 
 	// made matches arguments to `make` in running text, such as `make proof P=failover` or just `P=restart`.
 	made = regexp.MustCompile("`(?:make ([^`]+)|(P=\\w+))`")
+	// shellWord matches one argument, which may have spaces inside double quotes.
+	shellWord = regexp.MustCompile(`(?:"[^"]*"|\S)+`)
 )
 
 // Every code block in the docs must be tested, either by this package or by the test named in a <!-- shown by: ... --> comment above it.
@@ -53,7 +55,7 @@ func TestDocumentedMakeTargetsAndVariablesExist(t *testing.T) {
 	makefile := read(t, root+"/Makefile")
 	for _, file := range documents(t) {
 		for _, m := range made.FindAllStringSubmatch(read(t, file), -1) {
-			for _, word := range strings.Fields(m[1] + m[2]) {
+			for _, word := range shellWord.FindAllString(m[1]+m[2], -1) {
 				variable, value, set := strings.Cut(word, "=")
 				switch {
 				case !set && !strings.Contains(makefile, "\n"+word+":"),
