@@ -4,16 +4,16 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/internal/testtier"
-	"github.com/warrenmq/warren/test/proof/traffic"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 // tooOldText is the error that an older version reports for data written by a newer one.
@@ -25,7 +25,7 @@ type upgrade struct {
 	t        *testing.T
 	old, new string
 	rate     int
-	lanes    []*traffic.Ledger
+	flows    []*workload.Flow
 }
 
 // An upgrade is reversible until all nodes run the new version. The cluster then raises its level automatically and rejects the old version
@@ -39,8 +39,7 @@ func TestRollingUpgradeRaisesClusterLevelIrreversibly(t *testing.T) {
 	ctx := guarded(t)
 	w := RunForTest(ctx, t, Options{})
 	u := &upgrade{Warren: w, t: t, old: w.binary, new: next, rate: testtier.Size(40, 200)}
-	stop := u.load(ctx)
-	defer stop()
+	u.load(ctx)
 	a, b, c := w.Nodes[0], w.Nodes[1], w.Nodes[2]
 
 	u.stays(ctx, level.Known, level.Known, level.Known)
@@ -85,10 +84,8 @@ func TestRollingUpgradeRaisesClusterLevelIrreversibly(t *testing.T) {
 	u.await(b.AwaitReady(ctx))
 	u.await(w.AwaitWhole(ctx))
 	u.confirms(ctx)
-	stop()
-	for _, l := range u.lanes {
-		u.await(l.AllDelivered(ctx))
-		u.await(l.Settled())
+	for _, f := range u.flows {
+		u.await(errors.Join(f.Drain(ctx), f.Finish()))
 	}
 	u.equal(ctx, func(d Digest) bool { return d.Level == level.Trial })
 	if all := u.digests(ctx); !slices.ContainsFunc(all[0], func(d Digest) bool { return d.Batches > 0 }) {
@@ -103,37 +100,27 @@ func (u *upgrade) await(err error) {
 	}
 }
 
-// load starts publishers and consumers, using one queue per node. The returned function stops the publishers.
-func (u *upgrade) load(ctx context.Context) (stop func()) {
-	publishing, end := context.WithCancel(ctx)
-	consuming, leave := context.WithCancel(ctx)
-	var publishers, consumers sync.WaitGroup
-	addrs := u.Addrs()
+// load starts publishers and consumers, using one queue per node.
+func (u *upgrade) load(ctx context.Context) {
 	for i, n := range u.Nodes {
-		q, l := "upgrade-"+n.Name, traffic.NewLedger()
-		if _, err := openChannel(u.t, n).QueueDeclare(q, true, false, false, false, nil); err != nil {
+		f := workload.NewFlow(u.Addrs(), workload.FlowConfig{Queue: "upgrade-" + n.Name, Rate: u.rate, Window: u.rate, Size: 200})
+		if _, err := openChannel(u.t, n).QueueDeclare(f.Queue, true, false, false, false, nil); err != nil {
 			u.t.Fatal(err)
 		}
-		u.lanes = append(u.lanes, l)
-		ring := slices.Concat(addrs[i:], addrs[:i])
-		p := traffic.NewPublisher(traffic.Publisher{Ledger: l, Addrs: ring, Queue: q, Rate: u.rate, Window: u.rate, Size: 200})
-		slices.Reverse(ring[1:])
-		c := traffic.NewConsumer(traffic.Consumer{Ledger: l, Addrs: ring[1:], Queue: q, Prefetch: 50})
-		publishers.Go(func() { _ = p.Run(publishing) }) // ignore the error, because failures show up in the traffic.Ledger
-		consumers.Go(func() { _ = c.Run(consuming) })
+		u.flows = append(u.flows, f)
+		f.Publish(ctx, i)
+		f.Consume(ctx, (i+2)%len(u.Nodes))
+		u.t.Cleanup(func() { u.await(f.Finish()) })
 	}
-	u.t.Cleanup(func() { leave(); consumers.Wait() })
-	return sync.OnceFunc(func() { end(); publishers.Wait() })
 }
 
 // confirms lets the load run long enough for the cluster to raise its level, if it can. It waits for 3 seconds' worth of confirms on one
 // queue, and then for at least one confirm on every queue.
 func (u *upgrade) confirms(ctx context.Context) {
 	u.t.Helper()
-	u.await(u.lanes[0].MoreConfirmed(ctx, 3*u.rate))
-	for _, l := range u.lanes {
-		u.await(l.MoreConfirmed(ctx, 1))
-		u.await(l.Broken())
+	u.await(u.flows[0].AwaitConfirms(ctx, 3*u.rate))
+	for _, f := range u.flows {
+		u.await(f.AwaitConfirms(ctx, 1))
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/test/proof/traffic"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 const (
@@ -30,9 +30,15 @@ func TestNothingConfirmedIsLost(t *testing.T) {
 	p.manages(ctx, t)
 	declare(ctx, t, p.amqp)
 
-	clients := traffic.Work(ctx, p.amqp, queue)
-	defer clients.Stop()
-	if err := clients.MoreConfirmed(ctx, more); err != nil {
+	clients := workload.NewFlow([]string{p.amqp}, workload.FlowConfig{Queue: queue, Rate: 200, Window: 100, Size: 128})
+	t.Cleanup(func() {
+		if err := clients.Finish(); err != nil {
+			t.Error(err)
+		}
+	})
+	clients.Publish(ctx, 0)
+	clients.Consume(ctx, 0)
+	if err := clients.AwaitConfirms(ctx, more); err != nil {
 		t.Fatal(err)
 	}
 	for _, node := range nodes {
@@ -43,8 +49,7 @@ func TestNothingConfirmedIsLost(t *testing.T) {
 		} {
 			struck := time.Now()
 			p.must(ctx, t, fault.strike...)
-			clients.DrawLine()
-			if err := clients.Await(ctx, "confirms without "+node, func(c traffic.Count) bool { return c.Beyond >= more }); err != nil {
+			if err := clients.AwaitConfirms(ctx, more); err != nil {
 				t.Fatal(err)
 			}
 			served := time.Since(struck)
@@ -63,15 +68,11 @@ func TestNothingConfirmedIsLost(t *testing.T) {
 
 func declare(ctx context.Context, t *testing.T, addr string) {
 	t.Helper()
-	c, err := traffic.Dial(ctx, addr)
+	c, ch, err := workload.OpenChannel(ctx, addr, time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ch, err := c.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
 	if _, err := ch.QueueDeclare(queue, true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -5,14 +5,13 @@ package docs
 import (
 	"context"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
 const (
@@ -58,56 +57,40 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 		}
 	}
 
-	var clients sync.WaitGroup
-	defer clients.Wait()
-	working, stop := context.WithCancel(ctx)
-	defer stop()
-	publish := func(ctx context.Context, ledger *traffic.Ledger, queue string) {
+	const onRabbitMQ, onWarren = 0, 1
+	publish := func(queue string) *workload.Flow {
 		declare(t, there, queue)
-		p := traffic.NewPublisher(traffic.Publisher{Ledger: ledger, Addrs: []string{there, here}, Queue: queue, Rate: enough, Window: 100, Size: 128})
-		clients.Go(func() { _ = p.Run(ctx) }) // returns only when its context ends
-	}
-	consume := func(ledger *traffic.Ledger, queue string, addrs ...string) *traffic.Consumer {
-		c := traffic.NewConsumer(traffic.Consumer{Ledger: ledger, Addrs: addrs, Queue: queue, Prefetch: 20})
-		clients.Go(func() { _ = c.Run(working) }) // returns only when its context ends
-		return c
+		f := workload.NewFlow([]string{there, here}, workload.FlowConfig{Queue: queue, Rate: enough, Window: 100, Size: 128})
+		t.Cleanup(func() { check(t, f.Finish()) })
+		f.Publish(ctx, onRabbitMQ)
+		check(t, f.AwaitConfirms(ctx, enough))
+		return f
 	}
 
-	backlog := func(queue string) *traffic.Ledger {
-		ledger := traffic.NewLedger()
-		filling, stop := context.WithCancel(working)
-		defer stop()
-		publish(filling, ledger, queue)
-		check(t, ledger.MoreConfirmed(ctx, enough))
-		return ledger
-	}
-
-	stopped := backlog("stopped")
-	clients.Wait()
+	stopped := publish("stopped")
+	stopped.StopPublishing()
 	do(blocks[0]) // the dry run
 	do(blocks[1]) // the migration
 
-	orders, left := traffic.NewLedger(), backlog("left behind")
-	publishing, stopPublishing := context.WithCancel(working)
-	defer stopPublishing()
-	publish(publishing, orders, "orders")
-	consumer := consume(orders, "orders", there, here)
-	check(t, orders.MoreConfirmed(ctx, enough))
+	left := publish("left behind")
+	left.StopPublishing()
+	orders := publish("orders")
+	orders.Consume(ctx, onRabbitMQ)
+	check(t, orders.AwaitDeliveries(ctx))
 	do(blocks[2]) // copy the definitions and set up federation
-	check(t, consumer.Move(ctx, here))
-	delivered := orders.Count().Delivered
-	check(t, orders.Await(ctx, "federated deliveries", func(c traffic.Count) bool { return c.Delivered >= delivered+enough }))
-	stopPublishing() // stop before the next migration step, or messages would move over two paths at once and arrive out of order
-	check(t, orders.AllDelivered(ctx))
-	do(blocks[3]) // the remaining messages
+	orders.Consume(ctx, onWarren)
+	delivered := orders.Count().Deliveries
+	check(t, orders.Await(ctx, "federated deliveries", func(c workload.FlowCount) bool { return c.Deliveries >= delivered+enough }))
+	check(t, orders.Drain(ctx)) // stop before the next migration step, or messages would move over two paths at once and arrive out of order
+	do(blocks[3])               // the remaining messages
 	check(t, rabbit.Kill())
 
-	consume(stopped, "stopped", here)
-	consume(left, "left behind", here)
-	for _, ledger := range []*traffic.Ledger{stopped, orders, left} {
-		check(t, ledger.AllDelivered(ctx))
-		check(t, ledger.Settled())
-		t.Logf("%+v", ledger.Count())
+	stopped.Consume(ctx, onWarren)
+	left.Consume(ctx, onWarren)
+	for _, f := range []*workload.Flow{stopped, orders, left} {
+		check(t, f.Drain(ctx))
+		check(t, f.Finish())
+		t.Logf("%+v", f.Count())
 	}
 }
 

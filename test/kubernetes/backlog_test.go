@@ -11,7 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/test/proof/traffic"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 // backlog is a queue of numbered messages that must outlast a fault.
@@ -66,17 +66,15 @@ func (b backlog) consume(ctx context.Context, t *testing.T, address string) {
 }
 
 // connect retries, because a Service learns of started and stopped pods with a delay.
-func connect(ctx context.Context, t *testing.T, address string) (*traffic.Conn, *amqp.Channel) {
+func connect(ctx context.Context, t *testing.T, address string) (*workload.Conn, *amqp.Channel) {
 	t.Helper()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	conn, err := traffic.DialPatient(ctx, address, time.Minute)
+	conn, ch, err := workload.OpenChannel(ctx, address, time.Minute)
 	for err != nil && ctx.Err() == nil {
 		<-tick.C
-		conn, err = traffic.DialPatient(ctx, address, time.Minute)
+		conn, ch, err = workload.OpenChannel(ctx, address, time.Minute)
 	}
-	must(t, err)
-	ch, err := conn.Channel()
 	must(t, err)
 	return conn, ch
 }

@@ -4,9 +4,10 @@ package kubernetes
 
 import (
 	"context"
+	"errors"
 	"testing"
 
-	"github.com/warrenmq/warren/test/proof/traffic"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 const (
@@ -17,12 +18,17 @@ const (
 )
 
 // clients is a set of publishers and consumers that run until stopped.
-type clients struct{ *traffic.Clients }
+type clients struct{ *workload.Flow }
 
 func workAt(ctx context.Context, t *testing.T, address string) clients {
-	c := clients{traffic.Work(ctx, address, queue)}
-	t.Cleanup(c.Stop)
-	c.Watch()
+	c := clients{workload.NewFlow([]string{address}, workload.FlowConfig{Queue: queue, Rate: 200, Window: 100, Size: 128})}
+	t.Cleanup(func() {
+		if err := c.Finish(); err != nil {
+			t.Error(err)
+		}
+	})
+	c.Publish(ctx, 0)
+	c.Consume(ctx, 0)
 	c.goOn(ctx, t, "an installation")
 	return c
 }
@@ -30,17 +36,16 @@ func workAt(ctx context.Context, t *testing.T, address string) clients {
 // goOn waits until clients make progress after a step, and logs the longest interruption.
 func (c clients) goOn(ctx context.Context, t *testing.T, step string) {
 	t.Helper()
-	if err := c.MoreConfirmed(ctx, more); err != nil {
+	if err := c.AwaitConfirms(ctx, more); err != nil {
 		t.Fatalf("after %s: %v", step, err)
 	}
 	t.Logf("after %s: confirms paused for %.1f s at most", step, c.LongestGap().Seconds())
-	c.Watch()
 }
 
 // end stops the clients once every confirmed message has been delivered.
 func (c clients) end(ctx context.Context, t *testing.T) {
 	t.Helper()
-	if err := c.Drain(ctx); err != nil {
+	if err := errors.Join(c.Drain(ctx), c.Finish()); err != nil {
 		t.Error(err)
 	}
 	t.Logf("%+v", c.Count())

@@ -7,12 +7,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
 // Three nodes are upgraded one at a time, while clients consume and publish with confirms. One node is also rolled back before the upgrade
@@ -26,7 +25,7 @@ func TestRollingUpgradeFromRelease(t *testing.T) {
 		if released.level >= level.Third {
 			stored.write(released)
 		}
-		stopPublishing := u.startLoad(ctx)
+		u.startLoad(ctx)
 		u.changeDefinitions()
 		for _, step := range []struct {
 			node int
@@ -46,10 +45,9 @@ func TestRollingUpgradeFromRelease(t *testing.T) {
 		}
 		u.awaitLevel(ctx, level.Known)
 		u.awaitConfirms(ctx)
-		stopPublishing()
-		for _, l := range u.ledgers {
-			check(t, l.AllDelivered(ctx))
-			check(t, l.Settled())
+		for _, f := range u.flows {
+			check(t, f.Drain(ctx))
+			check(t, f.Finish())
 		}
 		c := connect(t, u.Nodes[0])
 		for _, queue := range u.queues {
@@ -66,33 +64,20 @@ func TestRollingUpgradeFromRelease(t *testing.T) {
 
 type upgrade struct {
 	*cluster.Warren
-	t       *testing.T
-	ledgers []*traffic.Ledger // one per queue under load
-	queues  []string          // declared by changeDefinitions
+	t      *testing.T
+	flows  []*workload.Flow // one per queue under load
+	queues []string         // declared by changeDefinitions
 }
 
 // startLoad runs a publisher on each node. Each publisher's queue has a consumer on the next node.
-func (u *upgrade) startLoad(ctx context.Context) (stopPublishing func()) {
-	publishing, endPublishing := context.WithCancel(ctx)
-	consuming, endConsuming := context.WithCancel(ctx)
-	var publishers, consumers sync.WaitGroup
-	u.t.Cleanup(func() { endPublishing(); endConsuming(); publishers.Wait(); consumers.Wait() })
-	addrs := slices.Repeat(u.Addrs(), 2)
+func (u *upgrade) startLoad(ctx context.Context) {
 	for i, n := range u.Nodes {
-		queue, ledger := "load-"+n.Name, traffic.NewLedger()
-		call(u.t, n, "PUT", "/queues/%2F/"+queue, `{"durable":true}`)
-		u.ledgers = append(u.ledgers, ledger)
-		p := traffic.NewPublisher(traffic.Publisher{Ledger: ledger, Addrs: addrs[i : i+3], Queue: queue, Rate: 100, Window: 100, Size: 200})
-		c := traffic.NewConsumer(traffic.Consumer{Ledger: ledger, Addrs: addrs[i+1 : i+4], Queue: queue, Prefetch: 50})
-		publishers.Go(func() { u.reportEarlyExit(publishing, p.Run(publishing)) })
-		consumers.Go(func() { u.reportEarlyExit(consuming, c.Run(consuming)) })
-	}
-	return func() { endPublishing(); publishers.Wait() }
-}
-
-func (u *upgrade) reportEarlyExit(ctx context.Context, err error) {
-	if ctx.Err() == nil {
-		u.t.Errorf("a client stopped early: %v", err)
+		f := workload.NewFlow(u.Addrs(), workload.FlowConfig{Queue: "load-" + n.Name, Rate: 100, Window: 100, Size: 200})
+		call(u.t, n, "PUT", "/queues/%2F/"+f.Queue, `{"durable":true}`)
+		u.flows = append(u.flows, f)
+		f.Publish(ctx, i)
+		f.Consume(ctx, (i+1)%len(u.Nodes))
+		u.t.Cleanup(func() { check(u.t, f.Finish()) })
 	}
 }
 
@@ -110,9 +95,8 @@ func (u *upgrade) awaitLevel(ctx context.Context, want uint64) {
 
 func (u *upgrade) awaitConfirms(ctx context.Context) {
 	u.t.Helper()
-	for _, l := range u.ledgers {
-		check(u.t, l.MoreConfirmed(ctx, 20))
-		check(u.t, l.Broken())
+	for _, f := range u.flows {
+		check(u.t, f.AwaitConfirms(ctx, 20))
 	}
 }
 
