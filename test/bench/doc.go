@@ -1,3 +1,5 @@
+//go:build linux
+
 // Package bench compares Warren with other brokers on one machine. docs/start/benchmarks.md describes the method.
 //
 // RunTable measures the workloads on each broker in turn. RunCurves measures how latency and cost grow with the load. TableWorkloads,

@@ -1,3 +1,5 @@
+//go:build linux
+
 // Package cloud gives a cluster on one machine the latencies of a cluster that spans availability zones and uses network volumes.
 //
 // Both delays work from outside on any program, and neither needs netem or the device mapper. A seccomp filter suspends each fsync and
