@@ -13,7 +13,7 @@ func warned(s *Settings, text string) bool {
 	return slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, text) })
 }
 
-// Warren's first release read only the *.json files in a directory. Other files must not prevent startup after an upgrade.
+// Version 0.1.0 read only the *.json files in a directory. Other files must not prevent startup after an upgrade.
 func TestUnrelatedFilesInDefinitionsDirectoryDoNotPreventStartup(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "definitions")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -57,7 +57,7 @@ func TestUnrelatedFilesInDefinitionsDirectoryDoNotPreventStartup(t *testing.T) {
 	}
 }
 
-// Warren's first release accepted invalid Unicode in definitions. An upgraded node still starts, as it does not reimport an unchanged file.
+// Version 0.1.0 accepted invalid Unicode in definitions. An upgraded node still starts, as it does not reimport an unchanged file.
 func TestOnlyNewNodesRejectDefinitionsThatContainInvalidUnicode(t *testing.T) {
 	for text, importable := range map[string]bool{"{\"x\": \"caf\xe9\"}": true, "\ufeff" + `{"x": "\ud800"}`: true, "{": false, "[]": false} {
 		data := t.TempDir()

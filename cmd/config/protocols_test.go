@@ -79,7 +79,7 @@ func TestProtocolKeys(t *testing.T) {
 	}
 }
 
-// Warren's first release accepted any value for these keys, so a bad value must not prevent startup. It must not be silently ignored
+// Version 0.1.0 accepted any value for these keys, so a bad value must not prevent startup. It must not be silently ignored
 // either.
 func TestEveryProtocolKeyIsReadOrReported(t *testing.T) {
 	for _, pattern := range conf.RabbitMQ() {

@@ -228,7 +228,7 @@ func TestListings(t *testing.T) {
 			"blocked\tlow on disk\nrunning\t\n"},
 		{"list_queues -s name messages_paged_out messages_dlx", map[string]string{"GET /api/queues/%2F": `[{"name":"transient","messages":10,"messages_ram":3,"messages_dlx":0},` +
 			`{"name":"durable","leader":"n1","messages":10,"messages_ram":0,"messages_dlx":2},{"name":"down","state":"down"}]`}, "transient\t7\t0\ndurable\t0\t2\ndown\t\t\n"},
-		// These responses imitate a node of Warren's first release, which sends only the old field names.
+		// These responses imitate a node of version 0.1.0, which sends only the old field names.
 		{"list_messages -s q requeue_count returned", map[string]string{"GET /api/warren/queues/%2F/q/messages": `{"messages":[{"returned":2}]}`}, "2\t2\n"},
 		{"recover_queues --formatter json", map[string]string{"GET /api/warren/recovery": `[{"group":7,"queues":1,"missing":["n2"],"heir":"n1"}]`},
 			"[\n" + `{"group":7,"queues":1,"missing":"n2","goes_on_with":"n1","recovery_source":"n1"}` + "\n]\n"},

@@ -5,7 +5,7 @@ type Need string
 
 // The priorities.
 const (
-	Must   Need = "must"   // required for the first release
+	Must   Need = "must"   // required since 0.1.0
 	Should Need = "should" // planned for later releases
 	Beyond Need = "beyond" // not offered by other brokers, or a distant goal
 )
