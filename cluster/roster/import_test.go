@@ -2,6 +2,7 @@ package roster
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 )
@@ -11,8 +12,8 @@ func TestOneNodeAtATimeClaimsTheImport(t *testing.T) {
 		nodes := newCluster(t, "a", "b")
 		a, b := nodes["a"], nodes["b"]
 		release, silent, err := a.ClaimImport(t.Context(), a.others)
-		if silent != 0 || err != nil {
-			t.Fatalf("the first claim: %d silent nodes, %v", silent, err)
+		if len(silent) != 0 || err != nil {
+			t.Fatalf("the first claim: silent nodes %q, %v", silent, err)
 		}
 		for id, n := range nodes {
 			if _, _, err := n.ClaimImport(t.Context(), n.others); !errors.Is(err, ErrImportClaimed) {
@@ -20,8 +21,8 @@ func TestOneNodeAtATimeClaimsTheImport(t *testing.T) {
 			}
 		}
 		release()
-		if _, silent, err := b.ClaimImport(t.Context(), func() []string { return []string{"a", "unreachable"} }); silent != 1 || err != nil {
-			t.Errorf("a claim after the release: %d silent nodes, %v; want 1 and no error", silent, err)
+		if _, silent, err := b.ClaimImport(t.Context(), func() []string { return []string{"a", "unreachable"} }); !slices.Equal(silent, []string{"unreachable"}) || err != nil {
+			t.Errorf("a claim after the release: silent nodes %q, %v; want the unreachable node and no error", silent, err)
 		}
 	})
 }

@@ -230,10 +230,10 @@ const maxResponseBytes = 256 << 20
 
 // queryOthers queries all other nodes concurrently, and returns the received responses, ordered by node.
 func queryOthers[T any](ctx context.Context, r *Roster, question func(context.Context, pb.RosterClient) (*T, error)) []*T {
-	return queryNodes(ctx, r, r.cfg.Others(), question)
+	return slices.DeleteFunc(queryNodes(ctx, r, r.cfg.Others(), question), func(response *T) bool { return response == nil })
 }
 
-// queryNodes is like queryOthers for the given nodes.
+// queryNodes queries the given nodes concurrently. It returns one response per node, which is nil if the node did not respond.
 func queryNodes[T any](ctx context.Context, r *Roster, nodes []string, question func(context.Context, pb.RosterClient) (*T, error)) []*T {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -252,13 +252,7 @@ func queryNodes[T any](ctx context.Context, r *Roster, nodes []string, question 
 		})
 	}
 	asking.Wait()
-	var got []*T
-	for _, a := range answers {
-		if a != nil {
-			got = append(got, a)
-		}
-	}
-	return got
+	return answers
 }
 
 // Count returns this node's counts to another node.

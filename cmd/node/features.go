@@ -72,7 +72,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 func (b *builder) newImporter() *provision.Importer {
 	i := &provision.Importer{
 		DefaultVHost: b.cfg.First.vhost(), Meta: b.cluster.Meta, Logger: b.cfg.Logger,
-		Claim: func(ctx context.Context) (func(), int, error) { return b.roster.ClaimImport(ctx, b.view.QuotaPeers) },
+		Peers: b.view.QuotaPeers, Claim: b.roster.ClaimImport,
 		ImportFile: func(ctx context.Context, name string, text []byte, again bool) error {
 			return b.management.ImportFrom(ctx, name, text, again)
 		},

@@ -1,8 +1,10 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/wait"
@@ -16,29 +18,39 @@ const (
 )
 
 // claim waits until no other node is importing, and reserves the import for this node. Otherwise a node that imports slowly would undo the
-// changes that clients have made through a faster node. The caller must call release.
-func (i *Importer) claim(ctx context.Context) (release func(), err error) {
-	logged, lastClaimSeen := false, time.Now()
-	for {
-		release, silent, err := i.Claim(ctx)
-		reason := "a node does not respond"
-		switch {
-		case err != nil:
-			reason, lastClaimSeen = err.Error(), time.Now()
-		case silent == 0:
+// changes that clients have made through a faster node. It also returns once the cluster has imported the files with the given digest.
+// The caller must call release.
+func (i *Importer) claim(ctx context.Context, digest string) (release func(), err error) {
+	// A node that stays silent is no longer queried. A claim is visible while it waits for responses, so with slow queries the claims of
+	// several waiting nodes would always conflict.
+	var ignored []string
+	peers := func() []string {
+		return slices.DeleteFunc(i.Peers(), func(node string) bool { return slices.Contains(ignored, node) })
+	}
+	var silentSince map[string]time.Time
+	for attempt := 1; i.Meta.Imported() != digest; attempt++ {
+		release, silent, err := i.Claim(ctx, peers)
+		if err == nil && len(silent) == 0 {
 			return release, nil
-		case time.Since(lastClaimSeen) >= silenceLimit:
-			i.Logger.Warn("importing definitions although some nodes do not respond", "nodes", silent)
-			return release, nil
-		default:
+		}
+		if err == nil {
 			release()
 		}
-		if !logged {
-			i.Logger.Info("waiting to import definitions", "reason", reason)
-			logged = true
+		if attempt == 1 {
+			i.Logger.Info("waiting to import definitions", "claimed_by_another_node", err != nil, "unresponsive_nodes", silent)
+		}
+		previous := silentSince
+		silentSince = make(map[string]time.Time)
+		for _, node := range silent {
+			silentSince[node] = cmp.Or(previous[node], time.Now())
+			if time.Since(silentSince[node]) >= silenceLimit {
+				i.Logger.Warn("definitions import no longer waits for an unresponsive node", "node", node, "waited", silenceLimit)
+				ignored = append(ignored, node)
+			}
 		}
 		if !wait.Sleep(ctx, claimPause/2+rand.N(claimPause)) {
 			return nil, ctx.Err()
 		}
 	}
+	return func() {}, nil
 }

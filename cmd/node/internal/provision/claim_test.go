@@ -18,11 +18,12 @@ import (
 
 // fakeCluster is the state that the importers of all nodes share.
 type fakeCluster struct {
-	importTime time.Duration
+	importTime   time.Duration
+	queryTimeout time.Duration // how long a claim waits for a node that does not respond
 
 	mu      sync.Mutex
 	digest  string
-	claimed bool
+	claims  int
 	imports []bool // for each complete import, whether it kept existing objects
 }
 
@@ -31,7 +32,7 @@ type fakeNode struct {
 	Importer
 	cluster *fakeCluster
 	digest  string
-	silent  int                // number of peers that do not respond
+	silent  []string           // the peers that do not respond; the others are not modeled
 	errs    map[string][]error // the next results of each operation
 }
 
@@ -45,6 +46,7 @@ func (c *fakeCluster) node() *fakeNode {
 			time.Sleep(c.importTime)
 			return n.do("import", func() { c.imports = append(c.imports, again) })
 		},
+		Peers: func() []string { return slices.Clone(n.silent) },
 		Claim: n.claimImport, Meta: n, Logger: slog.New(slog.DiscardHandler),
 	}
 	return n
@@ -61,19 +63,23 @@ func (n *fakeNode) do(operation string, effect func()) error {
 	return nil
 }
 
-func (n *fakeNode) claimImport(context.Context) (release func(), silent int, err error) {
+func (n *fakeNode) claimImport(_ context.Context, peers func() []string) (release func(), silent []string, err error) {
 	c := n.cluster
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.claimed {
-		return nil, 0, roster.ErrImportClaimed
-	}
-	c.claimed = true
-	return func() {
+	add := func(claims int) int {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.claimed = false
-	}, n.silent, nil
+		c.claims += claims
+		return c.claims
+	}
+	conflict := add(1) > 1
+	if silent = peers(); len(silent) > 0 {
+		time.Sleep(c.queryTimeout)
+	}
+	if conflict {
+		add(-1)
+		return nil, silent, roster.ErrImportClaimed
+	}
+	return func() { add(-1) }, silent, nil
 }
 
 func (n *fakeNode) Imported() string                   { return n.digest }
@@ -101,8 +107,8 @@ func TestOnlyOneNodeImportsHoweverLongItTakes(t *testing.T) {
 				})
 			}
 			nodes.Wait()
-			if want := []bool{earlier != ""}; !slices.Equal(c.imports, want) || c.claimed {
-				t.Errorf("earlier digest %q: imports %v, want %v; still claimed: %v", earlier, c.imports, want, c.claimed)
+			if want := []bool{earlier != ""}; !slices.Equal(c.imports, want) || c.claims > 0 {
+				t.Errorf("earlier digest %q: imports %v, want %v; %d claims left", earlier, c.imports, want, c.claims)
 			}
 		})
 	}
@@ -134,9 +140,48 @@ func TestUnresponsiveNodeDelaysTheImportForALimitedTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := new(fakeCluster)
 		n, began := c.node(), time.Now()
-		n.silent = 1
+		n.silent = []string{"frozen"}
 		if err := n.Import(t.Context()); err != nil || len(c.imports) != 1 || time.Since(began).Truncate(time.Second) != silenceLimit {
 			t.Errorf("%d imports after %v, want 1 after %v: %v", len(c.imports), time.Since(began), silenceLimit, err)
+		}
+	})
+}
+
+// Each waiting node holds its own claim while it waits for the silent node, so the waiting nodes see each other's claims.
+func TestUnresponsiveNodeDelaysSeveralNodesOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &fakeCluster{queryTimeout: 2 * time.Second}
+		ctx, cancel := context.WithTimeout(t.Context(), silenceLimit+5*c.queryTimeout)
+		defer cancel()
+		var nodes sync.WaitGroup
+		for _, n := range []*fakeNode{c.node(), c.node(), c.node()} {
+			n.silent = []string{"frozen"}
+			nodes.Go(func() {
+				if err := n.Import(ctx); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		nodes.Wait()
+		if len(c.imports) != 1 {
+			t.Errorf("%d imports, want 1", len(c.imports))
+		}
+	})
+}
+
+func TestWaitingEndsWhenAnotherNodeHasImported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := new(fakeCluster)
+		n, began := c.node(), time.Now()
+		if err := c.node().Import(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		n.Peers = func() []string {
+			n.digest = c.digest // replication catches up
+			return []string{"frozen"}
+		}
+		if err := n.Import(t.Context()); err != nil || len(c.imports) != 1 || time.Since(began) > 2*claimPause {
+			t.Errorf("%d imports after %v, want 1 at once: %v", len(c.imports), time.Since(began), err)
 		}
 	})
 }

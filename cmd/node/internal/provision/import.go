@@ -34,9 +34,11 @@ type Meta interface {
 
 // Importer imports the configured definitions files once per cluster.
 type Importer struct {
-	Read         func(context.Context) ([]File, error) // nil: nothing to import
-	ImportFile   func(ctx context.Context, name string, text []byte, again bool) error
-	Claim        func(context.Context) (release func(), silent int, err error) // see roster.Roster.ClaimImport
+	Read       func(context.Context) ([]File, error) // nil: nothing to import
+	ImportFile func(ctx context.Context, name string, text []byte, again bool) error
+	Peers      func() []string // the other nodes that may be running
+	// Claim is roster.Roster.ClaimImport.
+	Claim        func(ctx context.Context, peers func() []string) (release func(), silent []string, err error)
 	DefaultVHost topology.VHost
 	VHosts       *VHosts
 	Meta         Meta
@@ -66,7 +68,7 @@ func (i *Importer) Import(ctx context.Context) error {
 	}
 	digest := hex.EncodeToString(h.Sum(nil))
 	if i.Meta.Imported() != digest {
-		release, err := i.claim(ctx)
+		release, err := i.claim(ctx, digest)
 		if err != nil {
 			return fmt.Errorf("definitions: %w", err)
 		}
