@@ -26,7 +26,7 @@ func TestReconnectingClientCanRedeclareAndUseItsAutoDeleteQueue(t *testing.T) {
 	for _, durable := range []bool{true, false} {
 		name := "auto-" + strconv.FormatBool(durable)
 		var last net.Conn
-		gone, timeouts := 0, 0
+		gone, timeouts, lastGone := 0, 0, -2
 		// A slow machine can cause an election that outlasts the node's timeout for a request.
 		timedOut := func(err error) bool {
 			failure, ok := errors.AsType[*amqp.Error](err)
@@ -62,8 +62,14 @@ func TestReconnectingClientCanRedeclareAndUseItsAutoDeleteQueue(t *testing.T) {
 			}
 			cancelled := ch.NotifyCancel(make(chan string, 1))
 			deliveries, err := ch.Consume(name, "", false, false, false, false, nil) // manual acks, so a dead consumer's messages are requeued
-			if refused, ok := errors.AsType[*amqp.Error](err); (ok && refused.Code == amqp.NotFound) || timedOut(err) {
-				gone++
+			if refused, ok := errors.AsType[*amqp.Error](err); ok && refused.Code == amqp.NotFound {
+				// The previous client never became a consumer, so nothing could trigger a deletion.
+				if lastGone == i-1 {
+					t.Errorf("%s, client %d: the retry failed too: %v", name, i, err)
+				}
+				gone, lastGone = gone+1, i
+				continue
+			} else if timedOut(err) {
 				continue
 			}
 			if err != nil {
@@ -80,7 +86,7 @@ func TestReconnectingClientCanRedeclareAndUseItsAutoDeleteQueue(t *testing.T) {
 				t.Fatalf("%s, client %d: no delivery", name, i)
 			}
 		}
-		if gone > testtier.Size(108, 12) { // the share depends on the speed of the machine
+		if testtier.Long && gone > 12 { // the share depends on the speed of the machine
 			t.Errorf("%s: %d of 120 clients had to try again", name, gone)
 		}
 	}
