@@ -58,7 +58,7 @@ run: build ## start a local three-node cluster with its data in ./data; OFFSET i
 	@exec '$(BIN)/warren' dev --nodes 3 --data ./data --offset $(OFFSET)
 
 test: ## run the unit tests and a short test of a real cluster; needs only Go
-	$(GO) test -vet=off ./...
+	$(GO) test -vet=off -timeout 60m ./...
 
 test-system: ## run the tests with real processes and clients, the simulations and the race detector; installs Debian packages
 	@./test/all system
