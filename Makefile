@@ -4,7 +4,7 @@ BIN     := $(CURDIR)/bin
 TOOLS   := $(BIN)/tools
 # The version number is in cmd/buildinfo, and VERSION overrides it. An exported archive has its commit there too.
 VERSION ?=
-COMMIT  ?= $(if $(wildcard .git),$(shell git describe --always --abbrev=8 --dirty --exclude='*' 2>/dev/null))
+COMMIT  ?= $(if $(wildcard .git),$(shell git rev-parse --short=8 HEAD 2>/dev/null)$(if $(shell git status --porcelain 2>/dev/null),-dirty))
 LDFLAGS := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 FUZZTIME ?= 10s
 SCHEDULES ?= 200
