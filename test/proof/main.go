@@ -29,7 +29,7 @@ type proof struct {
 
 func proofs() []proof {
 	return []proof{
-		{"tutorial", "every shape of the pika tutorials, old and new call style, through any of three nodes", 10 * time.Minute, tutorial},
+		{"tutorial", "every pika tutorial, old and new call style, through any of three nodes", 10 * time.Minute, tutorial},
 		{"failover", "1,000 confirmed msg/s while nodes are killed or paused and disks hang: nothing lost, repeated or out of order, short gaps (needs root; -n: minutes per fault)", 30 * time.Minute, campaigns("kill", "pause", "disk-freeze")},
 		{"restart", "kill -9 of all three under load, started again in random orders: every start is clean, every confirmed message is there (needs root; -n: minutes)", 15 * time.Minute, campaigns("kill-all")},
 		{"minority", "one node left: nothing is confirmed, metadata writes fail clearly, traffic resumes when the others return", 5 * time.Minute, minority},
@@ -37,7 +37,7 @@ func proofs() []proof {
 		{"transfers", "100,000 transactions over three queues, while their leaders are killed every 5 s: no half commit", 20 * time.Minute, transfers},
 		{"groups", "10,000 keys over 50 changing consumers, while the queue's leader is killed every 5 s: each key stays in order", 15 * time.Minute, messageGroups},
 		{"bench", "throughput, confirm latency and CPU per message, beside RabbitMQ in the same run", 15 * time.Minute, benchmark},
-		{"expiry", "messages expire within per second of their time, wherever they are in a long queue", 5 * time.Minute, expiry},
+		{"expiry", "messages expire within one second of their TTL, wherever they are in a long queue", 5 * time.Minute, expiry},
 		{"idle", "an idle cluster: CPU and memory of each node", 3 * time.Minute, idle},
 		{"queues", "20,000 replicated queues: declares per second, a killed node, a cold start, idle CPU and memory (-n: twenty thousands)", 15 * time.Minute, queues},
 		{"definitions", "1,000,000 idle replicated queues and 1,000,000 bindings: memory for each, and a restart in a minute (-n: fifty thousands)", 20 * time.Minute, manyDefinitions},
@@ -59,7 +59,7 @@ func proofs() []proof {
 		{"overload", "ten times the load that fits in 512 MiB, over each protocol: no node exceeds its memory, nothing is lost, other clients keep working (-phase)", 30 * time.Minute, overloadPhases},
 		{"storm", "connects and declares at ten times the peak rate, and 30,000 devices on one core: no refusal, no election (-phase; -n: thousands of devices)", 15 * time.Minute, storm},
 		{"elastic", "3 to 5 to 3 nodes, a replaced disk and rolling restarts under 2,000 confirmed msg/s: nothing lost, no gap above 2 s", 30 * time.Minute, elastic},
-		{"stranger", "a wrong secret, a node of another cluster, a second node of one name: refused, with a line on both sides", 5 * time.Minute, stranger},
+		{"stranger", "a wrong secret, a node of another cluster, a second node of one name: refused, and logged on both sides", 5 * time.Minute, stranger},
 	}
 }
 
