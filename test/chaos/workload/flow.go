@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -41,6 +42,7 @@ type FlowCount struct {
 type flow struct {
 	FlowConfig
 	c       *Clients
+	client  string // the publisher's name, without spaces, which separate the fields of a body
 	padding []byte
 
 	mu          sync.Mutex
@@ -50,8 +52,9 @@ type flow struct {
 }
 
 func (c *Clients) newFlow(cfg FlowConfig) *flow {
-	padding := bytes.Repeat([]byte("."), max(0, cfg.Size-len(body(cfg.Queue, 1))))
-	return &flow{FlowConfig: cfg, c: c, padding: padding, lastConfirm: time.Now()}
+	client := strings.ReplaceAll(cfg.Queue, " ", "_")
+	padding := bytes.Repeat([]byte("."), max(0, cfg.Size-len(body(client, 1))))
+	return &flow{FlowConfig: cfg, c: c, client: client, padding: padding, lastConfirm: time.Now()}
 }
 
 // failover returns a workload of 1,000 messages per second. Each node leads one queue, and serves the publisher of a second queue and the
@@ -63,7 +66,7 @@ func (c *Clients) failover() feature {
 		w := c.newFlow(FlowConfig{Queue: fmt.Sprint("flow-", home), Rate: 300, Window: 1500, Size: 256})
 		f.queues = append(f.queues, queue{name: w.Queue, home: home, readers: on(history.Rules{Flow: true, Measured: true})})
 		f.clients = append(f.clients, func(ctx context.Context) {
-			c.rec.Record(history.Event{Type: history.Publisher, Client: w.Queue})
+			c.rec.Record(history.Event{Type: history.Publisher, Client: w.client})
 			w.publish(ctx, c.after(home, 1))
 		}, func(ctx context.Context) { w.consume(ctx, c.after(home, 2)) })
 	}
@@ -78,7 +81,7 @@ func (f *flow) update(change func(*FlowCount)) {
 
 // publish runs the publisher, starting on the given node, until ctx ends or the final drain starts.
 func (f *flow) publish(ctx context.Context, node int) {
-	p := &publisher{Clients: f.c, name: f.Queue, customize: func(_ int, m *message) { m.Body = append(m.Body, f.padding...) }}
+	p := &publisher{Clients: f.c, name: f.client, customize: func(_ int, m *message) { m.Body = append(m.Body, f.padding...) }}
 	defer p.waiters.Wait()
 	window := make(chan struct{}, f.Window)
 	for p.node = node; f.c.pace(ctx, failoverDelay); p.node = f.c.after(p.node, 1) {
