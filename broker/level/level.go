@@ -24,11 +24,14 @@ const Third = 3
 // Fourth adds per-queue message counters (queue.Ledger) and revisions of queue settings. For the full list of changes, see
 // docs/internals/membership.md.
 //
-// Fourth was released in 0.3.0, so its state and its rules must not change. New state needs level 5.
+// Fourth was released in 0.3.0, so its state and its rules must not change.
 const Fourth = 4
 
+// Fifth is the level of 0.4.0. It is not released yet, so new state can be added to it. docs/internals/membership.md lists its changes.
+const Fifth = 5
+
 // Trial is a test-only level above the newest real level. It is supported only with the build tag "nextlevel".
-const Trial = Fourth + 1
+const Trial = Fifth + 1
 
 // Require returns an error if the cluster's level is lower than the level that the feature needs.
 func Require(feature string, needed, cluster uint64) error {
