@@ -118,8 +118,9 @@ func TestTheKeptPartsOfALostSegmentSurviveTheLeader(t *testing.T) {
 			flipBit(t, p, id, inMessage(4))
 		}
 		for _, p := range followers {
+			g := p.group // awaitFiles assigns the field while the replica runs
 			p.host.cfg.Streams.CheckSpace = func(int64) error {
-				if l.leads.Load() > 0 || len(p.group.segments()) == 1 {
+				if l.leads.Load() > 0 || len(g.segments()) == 1 {
 					return errNoRoom
 				}
 				return nil
