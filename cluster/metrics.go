@@ -112,7 +112,7 @@ func (c *Figures) addMeta(f *metrics.Families) {
 }
 
 func (c *Figures) addGroups(f *metrics.Families) {
-	led, leaderless, degraded := 0, 0, 0
+	led, leaderless := 0, 0
 	var missingFiles uint64
 	groups := c.Host.Groups()
 	for _, g := range groups {
@@ -122,9 +122,6 @@ func (c *Figures) addGroups(f *metrics.Families) {
 		switch {
 		case r.Leading:
 			led++
-			if c.lacksVoters(&r) {
-				degraded++
-			}
 		case r.Leader == "":
 			leaderless++
 		}
@@ -132,7 +129,6 @@ func (c *Figures) addGroups(f *metrics.Families) {
 	f.Gauge("warren_groups", "Queue groups with a replica on this node.", float64(len(groups)))
 	f.Gauge("warren_groups_led", "Queue groups that this node leads.", float64(led))
 	f.Gauge("warren_groups_leaderless", "Queue groups whose replica on this node has no known leader.", float64(leaderless))
-	f.Gauge("warren_groups_degraded", "Queue groups led by this node that have a voting replica on a node that is down.", float64(degraded))
 	h := c.Host.Figures()
 	f.Gauge("warren_replicas_corrupt", "Replicas on this node that are closed because their data is corrupt.", float64(h.Damaged)+one(c.Meta.Status().Lost))
 	f.Counter("warren_replicas_rebuilt_total", "Corrupt replicas on this node that were discarded to be resynchronized from other nodes.", h.Rebuilt)
@@ -148,15 +144,6 @@ func addSegmentRepairs(f *metrics.Families, missing uint64, s group.SegmentRepai
 		"Reported by the leader.", s.Lost)
 	f.Counter("warren_stream_segment_fetched_bytes_total", "Bytes of stream segment files that this node has fetched from other nodes.", s.FetchedBytes)
 	f.Counter("warren_stream_segment_scrubbed_bytes_total", "Bytes of stream segment files that the scrub has verified.", s.ScrubbedBytes)
-}
-
-func (c *Figures) lacksVoters(r *group.Figures) bool {
-	for _, follower := range r.Followers {
-		if follower.Voter && !c.Alive(follower.ServerID) {
-			return true
-		}
-	}
-	return false
 }
 
 func (c *Figures) addGroup(f *metrics.Families, r *group.Figures) {

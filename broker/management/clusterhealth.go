@@ -1,12 +1,17 @@
 package management
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/management/internal/doctor"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/health"
 )
+
+// This file gathers the facts for the health model. All rules are in package health.
 
 // Slowness is a node's own measurement of why it is much slower than its peers.
 type Slowness struct {
@@ -14,84 +19,148 @@ type Slowness struct {
 	Delay int64  `json:"delay"` // median delay of that resource, in ms; 0 for a stalled disk
 }
 
-// stateOfNode tells a node that is down from one that is slow, or that merely did not respond to this query.
-func stateOfNode(name string, views []Sight) string {
-	state := doctor.NodeDown
+// assessment is the health of the cluster, with the API's description of each queue group.
+type assessment struct {
+	*health.Cluster
+	plans  []GroupPlan // in the order of Groups
+	groups []groupJSON // in the order of Groups
+}
+
+// Assess queries all nodes, and returns the health of the cluster.
+func (s *Server) Assess(ctx context.Context) *health.Cluster {
+	return s.queueGroups.assess(s.queueGroups.clusterViews(ctx)).Cluster
+}
+
+// clusterViews asks every node for its view of the cluster. Older releases send no health report, so it asks them for their alarms instead.
+func (s *groupAPI) clusterViews(ctx context.Context) []Sight {
+	views := nodequery.Collect[Sight](ctx, s.peers, nodequery.Request{Kind: nodequery.ClusterView})
+	if slices.ContainsFunc(views, func(v Sight) bool { return v.Report == nil }) {
+		completeReports(views, nodequery.Collect[Node](ctx, s.peers, nodequery.Request{Kind: nodequery.Node}))
+	}
+	return views
+}
+
+// completeReports pieces together the missing health reports.
+func completeReports(views []Sight, nodes []Node) {
 	for i := range views {
-		switch v := &views[i]; {
-		case v.Node == name && v.Slow != nil:
-			return doctor.NodeSlow
-		case v.Node == name:
-			return doctor.NodeRunning
-		case !slices.Contains(v.Sees, name):
-		case slices.Contains(v.SlowPeers, name):
-			state = doctor.NodeSlow
-		case slices.Contains(v.Connected, name) && state == doctor.NodeDown:
-			state = doctor.NodeUnknown
+		v := &views[i]
+		if j := slices.IndexFunc(nodes, func(n Node) bool { return n.Name == v.Node }); j >= 0 && v.Report == nil {
+			n, stalled := &nodes[j], v.Slow != nil && *v.Slow == Slowness{Cause: "disk"}
+			v.Report = &health.Report{Partial: true, Drained: n.BeingDrained, MemoryAlarm: n.MemAlarm, DiskAlarm: n.DiskFreeAlarm, DiskStalled: stalled}
 		}
 	}
-	return state
 }
 
-// unresponsive reports whether a node is missing from the views although it is not down.
-func unresponsive(name string, views []Sight) bool {
-	return !slices.ContainsFunc(views, func(v Sight) bool { return v.Node == name }) && stateOfNode(name, views) != doctor.NodeDown
-}
-
-// clusterFacts returns what the views say about the nodes and queue groups. The views do not include resource alarms.
-func (s *groupAPI) clusterFacts(views []Sight, groups []groupJSON) doctor.Cluster {
-	t := tolerance(s.health(), views, s.groupsInUse(groups))
-	c := doctor.Cluster{
-		NoMetaMajority: t.Metadata < 0, Tolerated: t.NodeFailures, Limiting: t.LimitingGroups, MetaLimits: t.Metadata == t.NodeFailures,
-	}
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(s.nodes.Names()))) {
-		n := doctor.Node{Name: name, State: stateOfNode(name, views)}
-		for i := range views {
-			if v := &views[i]; v.Node == name && v.Slow != nil {
-				n.Cause, n.Delay = v.Slow.Cause, time.Duration(v.Slow.Delay)*time.Millisecond
-			}
-			if v := &views[i]; v.Node == name && v.Clock != nil {
-				n.Offset, n.Skew = time.Duration(v.Clock.Offset)*time.Millisecond, time.Duration(v.Clock.Skew)*time.Millisecond
-			}
-		}
-		c.Nodes = append(c.Nodes, n)
-	}
-	for i := range groups {
-		switch g := &groups[i]; {
-		case g.State == "no leader":
-			c.Leaderless = append(c.Leaderless, g.ID)
-		case g.State == "unknown" || slices.Contains(t.UnknownGroups, g.ID):
-			c.Unknown = append(c.Unknown, g.ID)
-		}
-	}
-	return c
-}
-
-// groupsInUse omits the empty groups that have fewer replicas than the default. Such a group remains after its queues are deleted, and it
-// gets neither ordinary queues nor MQTT state.
-func (s *groupAPI) groupsInUse(groups []groupJSON) []groupJSON {
+// assess applies the health model to the nodes' views.
+func (s *groupAPI) assess(views []Sight) *assessment {
 	plans, unused := s.nodes.Groups(), make(map[uint64]bool)
 	s.defs.View(func(t *topology.Topology) {
-		for _, plan := range plans {
+		for _, plan := range plans { // such a group remains after its queues are deleted, and gets neither ordinary queues nor MQTT state
 			unused[plan.ID] = plan.BelowDefault && t.CountIn(plan.ID) == 0
 		}
 	})
-	return slices.DeleteFunc(slices.Clone(groups), func(g groupJSON) bool { return unused[g.ID] })
+	return assess(s.nodes.Names(), s.health(), plans, unused, views)
 }
 
-// clusterHealthJSON is the part of the doctor's report that concerns nodes and queue groups, without resource alarms.
+func assess(names []string, h Health, plans []GroupPlan, unused map[uint64]bool, views []Sight) *assessment {
+	names = slices.Concat(names, h.MetadataNodes) // a starting node knows the meta group's voters before it has loaded the list of nodes
+	for i := range views {
+		names = append(names, views[i].Node)
+	}
+	f := health.Facts{Meta: metaFacts(h, views)}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		f.Nodes = append(f.Nodes, factsOfNode(name, views))
+	}
+	a := &assessment{plans: plans, groups: []groupJSON{}}
+	for _, plan := range plans {
+		g, facts := groupOf(plan, views)
+		facts.Unused = unused[plan.ID]
+		a.groups, f.Groups = append(a.groups, g), append(f.Groups, facts)
+	}
+	a.Cluster = health.Assess(&f)
+	for i := range a.groups {
+		a.groups[i].setHealth(a.Cluster, &a.Groups[i])
+	}
+	return a
+}
+
+func factsOfNode(name string, views []Sight) health.NodeFacts {
+	n := health.NodeFacts{Name: name}
+	for i := range views {
+		switch v := &views[i]; {
+		case v.Node == name:
+			return v.facts()
+		case !slices.Contains(v.Sees, name):
+		case slices.Contains(v.SlowPeers, name):
+			n.Contact, n.Slow = health.Connected, true
+		case slices.Contains(v.Connected, name):
+			n.Contact = health.Connected
+		}
+	}
+	return n
+}
+
+func (v *Sight) facts() health.NodeFacts {
+	n := health.NodeFacts{Name: v.Node, Contact: health.Responded, Report: v.Report}
+	if v.Slow != nil {
+		n.Slow, n.SlowCause, n.Delay = true, v.Slow.Cause, time.Duration(v.Slow.Delay)*time.Millisecond
+	}
+	if v.Clock != nil {
+		n.Offset, n.Skew = time.Duration(v.Clock.Offset)*time.Millisecond, time.Duration(v.Clock.Skew)*time.Millisecond
+	}
+	return n
+}
+
+// metaFacts describes the voters of the meta group. A voter's lag is measured against the longest log that any node has reported.
+func metaFacts(h Health, views []Sight) (g health.GroupFacts) {
+	var longest uint64
+	for i := range views {
+		if r := views[i].Report; r != nil {
+			longest = max(longest, r.MetaIndex)
+		}
+	}
+	for _, name := range h.MetadataNodes {
+		r := health.ReplicaFacts{Node: name, Voter: true}
+		if i := slices.IndexFunc(views, func(v Sight) bool { return v.Node == name }); i >= 0 {
+			r.Reported, r.Corrupt = true, views[i].MetadataLost
+			if report := views[i].Report; report != nil && !report.Partial {
+				r.Behind = longest - report.MetaIndex
+				r.Overdue = report.NoMetaLeader && slices.ContainsFunc(views, knowsMetaLeader)
+			}
+		}
+		g.Replicas = append(g.Replicas, r)
+	}
+	for i := range h.MetadataVoters - len(h.MetadataNodes) {
+		name := "(unknown)"
+		if i < len(h.MetadataReplaced) {
+			name = h.MetadataReplaced[i]
+		}
+		g.Replicas = append(g.Replicas, health.ReplicaFacts{Node: name, Voter: true, Replaced: true})
+	}
+	return g
+}
+
+func knowsMetaLeader(v Sight) bool { return v.Report != nil && !v.Report.NoMetaLeader }
+
+// clusterHealthJSON is the health of the nodes and queue groups. Its first three fields are the doctor's report about them.
 type clusterHealthJSON struct {
 	Verdict    string            `json:"verdict"`
 	Findings   []doctor.Finding  `json:"findings"`
 	Unknown    []string          `json:"unknown"`
 	NodeStates map[string]string `json:"node_states"` // "running", "slow", "unknown" or "down"
+
+	HealthVerdict health.State `json:"health_verdict"` // like Verdict, but "degraded" instead of "findings"
+	Reasons       []string     `json:"reasons"`
 }
 
-func clusterHealth(c doctor.Cluster) clusterHealthJSON {
-	r := doctor.Diagnose(&doctor.Facts{Cluster: c})
-	j := clusterHealthJSON{r.Verdict, r.Findings, r.Unknown, make(map[string]string)}
+func clusterHealth(c *health.Cluster) clusterHealthJSON {
+	r := doctor.Diagnose(&doctor.Facts{Cluster: doctor.Cluster{Health: *c}})
+	j := clusterHealthJSON{r.Verdict, r.Findings, r.Unknown, make(map[string]string), c.Verdict(), c.Reasons()}
 	for _, n := range c.Nodes {
-		j.NodeStates[n.Name] = n.State
+		j.NodeStates[n.Name] = map[health.Contact]string{health.NoContact: "down", health.Connected: "unknown", health.Responded: "running"}[n.Contact]
+		if n.Slow {
+			j.NodeStates[n.Name] = "slow"
+		}
 	}
 	return j
 }

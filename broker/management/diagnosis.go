@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // nodeReports holds the nodes' responses to the queries of one report.
@@ -30,17 +31,20 @@ func queryNodes(ctx context.Context, peers nodequery.Client, stuck nodequery.Req
 	queries.Go(func() { r.views = nodequery.Collect[Sight](ctx, peers, nodequery.Request{Kind: nodequery.ClusterView}) })
 	queries.Go(func() { r.nodes = nodequery.Collect[Node](ctx, peers, nodequery.Request{Kind: nodequery.Node}) })
 	queries.Wait()
+	completeReports(r.views, r.nodes)
 	return r
 }
 
 // gatherFacts combines the nodes' reports into the input of the doctor's rules. sum holds the merged lists of the stuck report.
-func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *nodeReports, groups []groupJSON, sum *stuckJSON) *doctor.Facts {
+func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *nodeReports, cluster *health.Cluster, sum *stuckJSON) *doctor.Facts {
 	f := &doctor.Facts{
-		Cluster: s.queueGroups.clusterFacts(r.views, groups), Targets: s.targets.missing(s.defs, req.VHosts),
+		Cluster: doctor.Cluster{Health: *cluster}, Targets: s.targets.missing(s.defs, req.VHosts),
 		Queues: s.troubledQueues(ctx, r.facts), Unroutable: mergeUnroutable(r.facts),
 	}
-	for i := range f.Cluster.Nodes {
-		r.describe(&f.Cluster.Nodes[i])
+	for _, n := range cluster.Nodes {
+		if !slices.ContainsFunc(r.facts, func(x nodeFacts) bool { return x.Node == n.Name }) {
+			f.Cluster.Unchecked = append(f.Cluster.Unchecked, n.Name)
+		}
 	}
 	for _, q := range sum.Leaderless {
 		f.Cluster.LeaderlessQueues = append(f.Cluster.LeaderlessQueues, q.Name)
@@ -58,18 +62,6 @@ func (s *stuckAPI) gatherFacts(ctx context.Context, req *nodequery.Request, r *n
 		f.Starved = append(f.Starved, sum.WaitingForMemory[i].client())
 	}
 	return f
-}
-
-// describe adds a node's alarms, and whether any of its reports is missing.
-func (r *nodeReports) describe(n *doctor.Node) {
-	i := slices.IndexFunc(r.nodes, func(x Node) bool { return x.Name == n.Name })
-	n.Unchecked = i < 0 || !slices.ContainsFunc(r.facts, func(x nodeFacts) bool { return x.Node == n.Name })
-	if i >= 0 && r.nodes[i].MemAlarm {
-		n.Alarms = append(n.Alarms, "memory")
-	}
-	if i >= 0 && r.nodes[i].DiskFreeAlarm {
-		n.Alarms = append(n.Alarms, "disk")
-	}
 }
 
 // troubledQueues returns the queues that the nodes reported, longest first, with their publishers and consumers.

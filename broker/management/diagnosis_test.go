@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 func TestReportNamesMissingDeadLetterTargetsOfTheUsersVHosts(t *testing.T) {
@@ -98,18 +99,18 @@ func TestSlowNodesDoNotCostTheirGroupsTheMajority(t *testing.T) {
 		unknown, unavailable int
 	}{
 		"the leader is too slow to hear its followers": {
-			ledByN1(Follower{Node: "n2", Voter: true, Heard: 1}, Follower{Node: "n3", Voter: true, Heard: 1}), "running", "ok", 1, 0,
+			ledByN1(Follower{Node: "n2", Voter: true, Heard: 1}, Follower{Node: "n3", Voter: true, Heard: 1}), "running", "under-replicated", 1, 0,
 		},
 		"two nodes do not respond": {[]Sight{{Node: "n1", Sees: all, Connected: all, Groups: follower}}, "unknown", "unknown", 1, 0},
 		"two nodes are slow":       {[]Sight{{Node: "n1", Sees: all, SlowPeers: all[1:], Groups: follower}}, "slow", "unknown", 1, 0},
 		"two nodes are down":       {[]Sight{{Node: "n1", Sees: all[:1], SlowPeers: all[1:], Groups: follower}}, "down", "no leader", 0, 1},
 	} {
-		g := groupOf(GroupPlan{ID: 7, Replicas: all}, tc.views)
-		got := tolerance(Health{MetadataVoters: 3, MetadataNodes: all}, tc.views, []groupJSON{g})
+		a := assessGroup(Health{MetadataVoters: 3, MetadataNodes: all}, GroupPlan{ID: 7, Replicas: all}, tc.views)
+		g, got := a.groups[0], tolerance(a.Cluster)
 		if len(got.UnknownGroups) != tc.unknown || len(got.UnavailableGroups) != tc.unavailable || got.Metadata < 0 != (tc.unavailable > 0) {
 			t.Errorf("%s: %+v", name, got)
 		}
-		if n3 := stateOfNode("n3", tc.views); n3 != tc.n3 || g.State != tc.group {
+		if n3 := clusterHealth(a.Cluster).NodeStates["n3"]; n3 != tc.n3 || g.State != tc.group {
 			t.Errorf("%s: n3 is %s and the group is %s, want %s and %s", name, n3, g.State, tc.n3, tc.group)
 		}
 	}
@@ -126,10 +127,13 @@ func TestDoctorIgnoresAnEmptyGroupThatWasCreatedWithOneReplica(t *testing.T) {
 	all := []string{"n1", "n2", "n3"}
 	views := ledByN1(voting("n2"), voting("n3"))
 	views[0].Groups = append(views[0].Groups, GroupMember{Group: 8, Leading: true, Term: 1})
+	for i := range views {
+		views[i].Report = new(health.Report)
+	}
 	s := groupAPI{defs: w.server.queueGroups.defs, nodes: w, health: func() Health { return Health{MetadataVoters: 3, MetadataNodes: all} }}
 	expect := func(situation string, tolerated int) {
 		t.Helper()
-		if c := s.clusterFacts(views, s.groupStatuses(views)); c.Tolerated != tolerated {
+		if c := s.assess(views).Tolerance; c.Failures != tolerated {
 			t.Errorf("%s: %+v, want %d tolerated failures", situation, c, tolerated)
 		}
 	}

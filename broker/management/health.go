@@ -13,12 +13,12 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // healthAPI serves the health checks.
 type healthAPI struct {
 	defs        api.Catalog
-	placeOf     func(*topology.Queue) Place
 	nodes       api.NodeSet
 	health      func() Health
 	nodeAPI     *nodeAPI
@@ -28,7 +28,7 @@ type healthAPI struct {
 func (s *healthAPI) routes() []api.Route {
 	return []api.Route{
 		{Match: "GET /api/healthchecks/node /api/healthchecks/node/{node}", Tag: api.Management, Handler: s.nodeCheck, Response: status{}},
-		{Match: "GET /api/aliveness-test/{vhost}", Tag: api.Management, VHost: api.VHostAccess, Handler: s.aliveness, Response: status{}},
+		{Match: "GET /api/aliveness-test/{vhost}", Tag: api.Management, VHost: api.VHostAccess, Handler: s.started(s.aliveness), Response: status{}},
 		{Match: "GET /api/health/checks/is-in-service", Tag: api.Anyone, Handler: s.inService, Response: status{}},
 		{Match: "GET /api/health/checks/below-node-connection-limit", Tag: api.Anyone, Handler: s.belowConnectionLimit, Response: status{}},
 		{Match: "GET /api/health/checks/ready-to-serve-clients", Tag: api.Anyone, Handler: s.readyToServe, Response: status{}},
@@ -38,9 +38,9 @@ func (s *healthAPI) routes() []api.Route {
 		{Match: "GET /api/health/checks/metadata-store/initialized", Tag: api.Management, Handler: s.metadataReady, Response: status{}},
 		{Match: "GET /api/health/checks/metadata-store/initialized/with-data", Tag: api.Management, Handler: s.metadataFilled, Response: status{}},
 		{Match: "GET /api/health/checks/certificate-expiration/{within}/{unit}", Tag: api.Management, Handler: s.certificates, Response: status{}},
-		{Match: "GET /api/health/checks/port-listener/{port}", Tag: api.Management, Handler: s.portListener, Response: status{}},
-		{Match: "GET /api/health/checks/protocol-listener/{protocols}", Tag: api.Management, Handler: s.protocolListener, Response: status{}},
-		{Match: "GET /api/health/checks/virtual-hosts", Tag: api.Management, Handler: s.virtualHosts, Response: status{}},
+		{Match: "GET /api/health/checks/port-listener/{port}", Tag: api.Management, Handler: s.started(s.portListener), Response: status{}},
+		{Match: "GET /api/health/checks/protocol-listener/{protocols}", Tag: api.Management, Handler: s.started(s.protocolListener), Response: status{}},
+		{Match: "GET /api/health/checks/virtual-hosts", Tag: api.Management, Handler: s.started(s.virtualHosts), Response: status{}},
 		{Match: "GET /api/health/checks/node-is-quorum-critical", Tag: api.Management, Handler: s.quorumCritical, Response: status{}},
 		{
 			Match: "GET /api/health/checks/quorum-queues-without-elected-leaders/all-vhosts", Tag: api.Management,
@@ -65,7 +65,7 @@ func (s *healthAPI) routes() []api.Route {
 type Health struct {
 	InService       bool     // the node accepts clients: it has started and is not in maintenance
 	MetadataReady   bool     // the definitions are loaded, including those imported at startup
-	MetadataAtEdge  bool     // the meta group would lose its majority without this node
+	MetadataAtEdge  bool     // if set, the node is quorum-critical regardless of the state of the meta group's voters
 	MetadataVoters  int      // number of voters in the meta group's configuration
 	MetadataNodes   []string // names of the meta group's voters, except replaced or forgotten servers
 	FirstStart      bool     // this is the node's first start with this data directory
@@ -75,6 +75,9 @@ type Health struct {
 	Members         int // nodes of the cluster
 	Online          int // running nodes
 	Target          int // target cluster size
+
+	MetadataReplaced []string      // names of the meta group's voters that MetadataNodes omits
+	Report           health.Report // the node's facts for the health model
 }
 
 func healthy(w http.ResponseWriter) error { return api.Reply(w, map[string]any{"status": "ok"}) }
@@ -86,9 +89,31 @@ func unhealthy(reason string, found map[string]any) error {
 	return &api.Error{Status: http.StatusServiceUnavailable, Body: body}
 }
 
+// started makes a check fail while the node is starting.
+func (s *healthAPI) started(check api.Handler) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		if report := s.health().Report; report.Waiting != "" {
+			return unhealthy(report.Refusal().Text, nil)
+		}
+		return check(w, r, p)
+	}
+}
+
+// refusalFields returns the fields that explain why a node is not in service. The check's own reason is RabbitMQ's text.
+func refusalFields(r *health.Report) map[string]any {
+	fields := make(map[string]any)
+	if why := r.Refusal(); why.Cause != "" {
+		fields["cause"] = why.Cause
+	}
+	if r.Waiting != "" {
+		fields["waiting_for"] = r.Waiting
+	}
+	return fields
+}
+
 func (s *healthAPI) inService(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
-	if !s.health().InService {
-		return unhealthy("this rabbit node is not currently available to serve", nil)
+	if h := s.health(); !h.InService {
+		return unhealthy("this rabbit node is not currently available to serve", refusalFields(&h.Report))
 	}
 	return healthy(w)
 }
@@ -106,11 +131,13 @@ func (s *healthAPI) readyToServe(w http.ResponseWriter, _ *http.Request, _ api.P
 	h := s.health()
 	switch {
 	case !h.InService:
-		return unhealthy("the rabbit node is not currently available to serve", nil)
+		return unhealthy("the rabbit node is not currently available to serve", refusalFields(&h.Report))
 	case !slices.ContainsFunc(h.Listeners, func(l Listener) bool { return l.Protocol == "amqp" || l.Protocol == "amqp/ssl" }):
 		return unhealthy("no active listeners for AMQP/AMQPS", nil)
 	case h.Connections >= h.MostConnections:
 		return unhealthy(connectionLimitReached, map[string]any{"connections": h.Connections})
+	case h.Report.Unready().Cause != "":
+		return unhealthy(h.Report.Unready().Text, map[string]any{"cause": h.Report.Unready().Cause})
 	default:
 		return healthy(w)
 	}
@@ -140,7 +167,7 @@ func (s *healthAPI) metadataFilled(w http.ResponseWriter, _ *http.Request, _ api
 	return healthy(w)
 }
 
-// virtualHosts always passes, because a virtual host cannot fail on its own.
+// virtualHosts passes on every node that has started, because a virtual host cannot fail on its own.
 func (s *healthAPI) virtualHosts(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	return healthy(w)
 }
@@ -209,35 +236,31 @@ type affectedQueue struct {
 	Type         string `json:"type"`
 }
 
-// replicated lists the matching replicated queues in vhost, or in all virtual hosts if vhost is "".
-func (s *healthAPI) replicated(vhost string, match func(*topology.Queue, Place) bool) []affectedQueue {
-	var queues []topology.Queue
+// queuesIn lists the queues of the given groups in vhost, or in all virtual hosts if vhost is "". It also returns the groups without any.
+func (s *healthAPI) queuesIn(groups []uint64, vhost string) (list []affectedQueue, empty []uint64) {
+	list = []affectedQueue{}
 	s.defs.View(func(t *topology.Topology) {
-		for _, v := range t.VHosts() {
-			if vhost != "" && v != vhost {
-				continue
-			}
-			for _, q := range t.Queues(v) {
-				if q.Group != 0 {
-					queues = append(queues, *q)
+		for _, id := range groups {
+			before := len(list)
+			for _, q := range t.QueuesIn(id) {
+				if vhost == "" || q.VHost == vhost {
+					list = append(list, affectedQueue{fmt.Sprintf("queue '%s' in vhost '%s'", q.Name, q.VHost), q.Name, q.VHost, "rabbit_" + q.Type() + "_queue"})
 				}
+			}
+			if len(list) == before {
+				empty = append(empty, id)
 			}
 		}
 	})
-	list := []affectedQueue{}
-	places := make(map[uint64]Place) // cached by group, because a group's queues share one placement
-	for i := range queues {
-		q := &queues[i]
-		place, known := places[q.Group]
-		if !known {
-			place = s.placeOf(q)
-			places[q.Group] = place
-		}
-		if match(q, place) {
-			list = append(list, affectedQueue{fmt.Sprintf("queue '%s' in vhost '%s'", q.Name, q.VHost), q.Name, q.VHost, "rabbit_" + q.Type() + "_queue"})
-		}
-	}
-	return list
+	slices.SortFunc(list, func(a, b affectedQueue) int {
+		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Name, b.Name))
+	})
+	return list, empty
+}
+
+// assess queries all nodes, and returns the health of the cluster.
+func (s *healthAPI) assess(r *http.Request) *health.Cluster {
+	return s.queueGroups.assess(s.queueGroups.clusterViews(r.Context())).Cluster
 }
 
 // visibleQueues returns the queues whose virtual host passes the check, and whether it left any out. A health check must still fail
@@ -253,7 +276,7 @@ func visibleQueues(all []affectedQueue, check func(vhost string) bool) (visible 
 	return visible, len(visible) < len(all)
 }
 
-// quorumCritical fails if stopping this node would leave a queue without a majority of caught-up replicas. It also checks queue groups that
+// quorumCritical fails if stopping this node would leave a queue without a majority of replicas that count. It also checks queue groups that
 // have no queues yet, because new queues may be placed in them.
 func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	h, self := s.health(), s.nodes.Self()
@@ -261,43 +284,41 @@ func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api
 		return api.Reply(w, map[string]any{"status": "ok", "reason": "single node cluster"})
 	}
 	var critical []uint64
-	views := s.queueGroups.clusterViews(r.Context())
-	for _, g := range s.queueGroups.groupStatuses(views) {
-		if g.needs(self) {
-			critical = append(critical, g.ID)
+	c := s.assess(r)
+	for i := range c.Groups {
+		if c.Needs(&c.Groups[i], self) {
+			critical = append(critical, c.Groups[i].ID)
 		}
 	}
-	used := make(map[uint64]bool)
-	list := s.replicated("", func(q *topology.Queue, _ Place) bool {
-		used[q.Group] = true
-		return slices.Contains(critical, q.Group)
-	})
+	list, empty := s.queuesIn(critical, "")
 	list, hidden := visibleQueues(list, api.CallerOf(r.Context()).CanAccess)
-	for _, id := range critical {
-		if !used[id] {
-			name := fmt.Sprintf("queue group %d", id)
-			list = append(list, affectedQueue{name, name, "(not applicable)", "process"})
-		}
+	for _, id := range empty {
+		name := fmt.Sprintf("queue group %d", id)
+		list = append(list, affectedQueue{name, name, "(not applicable)", "process"})
 	}
-	if h.MetadataAtEdge || metadataNeeds(self, h, views) {
+	if h.MetadataAtEdge || c.Needs(&c.Meta, self) {
 		list = append(list, affectedQueue{"rabbitmq_metadata", "rabbitmq_metadata", "(not applicable)", "process"})
 	}
 	if len(list) > 0 || hidden {
-		return unhealthy("There are quorum queues that would lose their quorum if the target node is shut down", map[string]any{"queues": list})
+		return unhealthy("There are quorum queues that would lose their quorum if the target node is shut down",
+			map[string]any{"queues": list, "health_reasons": c.Reasons()})
 	}
 	return healthy(w)
 }
 
-// leaderless fails if any queue selected by the URL path has no leader. If this node has no replica of a queue, it cannot see whether there
-// is a leader, and assumes one if a majority of the replicas is online.
+// leaderless fails if any queue selected by the URL path has no leader that responds, or no majority.
 func (s *healthAPI) leaderless(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	names, err := pattern.Compile(p["pattern"])
 	if err != nil {
 		return api.BadRequest(err.Error())
 	}
-	list := s.replicated(p["vhost"], func(_ *topology.Queue, place Place) bool {
-		return place.Leader == "" || len(place.Online) <= len(place.Members)/2
-	})
+	var groups []uint64
+	for _, g := range s.assess(r).Groups {
+		if g.Leader == "" || g.Majority == health.NoMajority {
+			groups = append(groups, g.ID)
+		}
+	}
+	list, _ := s.queuesIn(groups, p["vhost"])
 	// Apply the name pattern only in the virtual hosts that the caller may monitor. Any other leaderless queue fails the check regardless of
 	// the pattern, or the caller could discover its name by trying patterns.
 	caller := api.CallerOf(r.Context())
@@ -346,7 +367,7 @@ func (s *healthAPI) alarmsCheck(local bool) api.Handler {
 	}
 }
 
-// nodeCheck checks that a node is running and has no alarms. The route exists for older tools.
+// nodeCheck checks that a node is running, has no alarms and accepts clients. The route exists for older tools.
 func (s *healthAPI) nodeCheck(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	name := cmp.Or(p["node"], s.nodes.Self())
 	nodes := s.nodeAPI.allNodes(r.Context())
@@ -362,9 +383,11 @@ func (s *healthAPI) nodeCheck(w http.ResponseWriter, r *http.Request, p api.Para
 			resources = append(resources, a.Resource)
 		}
 		return unhealthy("resource alarm(s) in effect:["+strings.Join(resources, ",")+"]", nil)
-	default:
-		return healthy(w)
 	}
+	if n := s.assess(r).Node(name); n.Report != nil && !n.Accepts {
+		return unhealthy(n.Reason, nil)
+	}
+	return healthy(w)
 }
 
 // status is the response of a health check.

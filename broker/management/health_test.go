@@ -97,16 +97,15 @@ func TestQuorumHealthChecks(t *testing.T) {
 	w.health.Members = 1
 	w.steps([]step{{"GET " + critical, 200, `{"reason":"single node cluster","status":"ok"}`}})
 	w.health.Members = 3
-	w.place = Place{Leader: "n2", Members: []string{"n1", "n2", "n3"}, Online: []string{"n1", "n2", "n3"}}
+	w.sight = Sight{Node: "n1", Groups: []GroupMember{{Group: 1, Leading: true}}}
 	w.groups = []GroupPlan{{ID: 1, Replicas: []string{"n1"}}, {ID: 2, Replicas: []string{"n1"}}} // the second group has no queues
 	w.steps([]step{{"GET " + critical, 200, ok}, {"GET " + leaders + "all-vhosts/", 200, ok}})
 	w.groups[1].Replicas = []string{"n1", "n2", "n3"} // only n1 responds
 	w.steps([]step{{"GET " + critical, 503, `"queues":[{"readable_name":"queue group 2","name":"queue group 2","virtual_host":"(not applicable)","type":"process"}]`}})
 	w.groups = w.groups[:1]
 	w.groups[0].Replicas = []string{"n1", "n2", "n3"}
-	w.place.Online = w.place.Online[:2]
-	w.steps([]step{{"GET " + critical, 503, queue}, {"GET " + leaders + "vhost/%2F/", 200, ok}})
-	w.place.Leader = ""
+	w.steps([]step{{"GET " + critical, 503, queue}, {"GET " + leaders + "vhost/%2F/", 503, queue}}) // the leader has lost its majority
+	w.sight.Groups[0].Leading = false
 	w.health.MetadataAtEdge = true
 	w.steps([]step{
 		{"GET " + critical, 503, `{"readable_name":"rabbitmq_metadata","name":"rabbitmq_metadata","virtual_host":"(not applicable)","type":"process"}`},

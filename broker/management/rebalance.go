@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // rebalanceAPI spreads the leaders of queue groups across the nodes.
@@ -264,8 +265,8 @@ func whyPending(g *groupJSON, target string) string {
 		return "the group is still being copied to " + target
 	case !g.Replicas[i].Alive:
 		return target + " is not responding"
-	case !g.Replicas[i].follows():
-		return "the replica on " + target + " is catching up"
+	case g.Replicas[i].State == health.Degraded:
+		return "the replica on " + target + " is not ready: " + g.Replicas[i].Reason
 	}
 	return "the leadership transfer to " + target + " has not succeeded yet"
 }

@@ -2,7 +2,6 @@ package management
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"net/http"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // groupAPI serves the routes for cluster status, queue group status and forced recovery.
@@ -53,6 +53,8 @@ type Sight struct {
 	Slow      *Slowness `json:"slow,omitempty"`       // nil unless the node is slow
 	Connected []string  `json:"connected,omitempty"`  // the peers to which the node has a working link
 	SlowPeers []string  `json:"slow_peers,omitempty"` // the peers that have announced that they are slow
+
+	Report *health.Report `json:"report,omitempty"` // nil if the node runs an older release
 }
 
 // ClockSkew is one node's measurement of the wall clock differences in the cluster, in milliseconds.
@@ -134,6 +136,9 @@ type groupJSON struct {
 	SnapshotBytes int                `json:"snapshot_bytes"`
 	SnapshotAt    int64              `json:"snapshot_at"`
 	Replicas      []groupReplicaJSON `json:"replicas"`
+
+	Reason    string `json:"reason"` // why State is not "ok"
+	Tolerated int    `json:"failures_tolerated"`
 }
 
 type groupReplicaJSON struct {
@@ -150,30 +155,13 @@ type groupReplicaJSON struct {
 
 	MissingSegments uint64 `json:"missing_segments,omitempty"` // stream segment files that the replica has yet to fetch
 
-	catchingUp bool // the replica knows no leader yet, or has been missing an entry for several seconds
+	State  health.State `json:"state"`  // "counts", "degraded" or "unknown"
+	Reason string       `json:"reason"` // why State is not "counts"
 }
 
-// live reports whether the replica counts toward a majority.
-func (r *groupReplicaJSON) live() bool { return r.Alive && r.Voter && !r.Damaged && r.Heard == 0 }
-
-// present reports whether the replica is a voter on a node that is not down, even if that node is too slow to respond.
-func (r *groupReplicaJSON) present() bool { return (r.Alive || r.Unresponsive) && r.Voter }
-
-// hasLog reports whether the replica is live and its log is caught up. Such a replica does not delay commits.
-func (r *groupReplicaJSON) hasLog() bool { return r.live() && !r.catchingUp && r.Behind <= maxLag }
-
-// follows reports whether the replica is live, is caught up and has all segment files.
-func (r *groupReplicaJSON) follows() bool { return r.hasLog() && r.MissingSegments == 0 }
-
 // groupStates lists the states of a group, worst first.
-var groupStates = []string{"no leader", "unknown", "damaged", "under-replicated", "lagging", "ok"}
-
-// maxLag is the maximum lag, in entries, of a caught-up replica. It is nonzero because some entries are always in flight under load.
-const maxLag = 1000
-
-// clusterViews asks every node for its view of the cluster.
-func (s *groupAPI) clusterViews(ctx context.Context) []Sight {
-	return nodequery.Collect[Sight](ctx, s.peers, nodequery.Request{Kind: nodequery.ClusterView})
+var groupStates = []string{
+	health.GroupNoLeader, health.GroupUnknown, health.GroupDamaged, health.GroupUnderReplicated, health.GroupLagging, health.GroupOK,
 }
 
 // clusterJSON is the cluster as its nodes see it.
@@ -194,14 +182,16 @@ type clusterNodeJSON struct {
 
 	Transactions *TransactionStats `json:"transactions,omitempty"`
 	Clock        *ClockSkew        `json:"clock,omitempty"`
+
+	State  health.State `json:"state"`  // "serving", "degraded", "down" or "unknown"; a node that did not respond has no statistics
+	Reason string       `json:"reason"` // why State is not "serving"
 }
 
 func (s *groupAPI) getCluster(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	all := clusterJSON{Nodes: []clusterNodeJSON{}, Sight: make(map[string]map[string]bool), RoundTrips: make(map[string]map[string]float64)}
 	views := s.clusterViews(r.Context())
-	groups := s.groupStatuses(views)
-	all.Tolerance = tolerance(s.health(), views, groups)
-	all.Health = clusterHealth(s.clusterFacts(views, groups))
+	c := s.assess(views).Cluster
+	all.Tolerance, all.Health = tolerance(c), clusterHealth(c)
 	for _, n := range views {
 		leads := 0
 		for _, g := range n.Groups {
@@ -209,11 +199,17 @@ func (s *groupAPI) getCluster(w http.ResponseWriter, r *http.Request, _ api.Para
 				leads++
 			}
 		}
-		all.Nodes = append(all.Nodes, clusterNodeJSON{n.Node, n.Zone, leads, len(n.Groups), n.SyncTime, n.Transactions, n.Clock})
+		node := c.Node(n.Node)
+		all.Nodes = append(all.Nodes, clusterNodeJSON{n.Node, n.Zone, leads, len(n.Groups), n.SyncTime, n.Transactions, n.Clock, node.State, node.Reason})
 		all.Sight[n.Node], all.RoundTrips[n.Node] = make(map[string]bool), make(map[string]float64)
 		maps.Copy(all.RoundTrips[n.Node], n.RoundTrips)
 		for _, other := range s.nodes.Names() {
 			all.Sight[n.Node][other] = slices.Contains(n.Sees, other)
+		}
+	}
+	for _, n := range c.Nodes {
+		if n.Contact != health.Responded {
+			all.Nodes = append(all.Nodes, clusterNodeJSON{Name: n.Name, State: n.State, Reason: n.Reason})
 		}
 	}
 	return api.Reply(w, all)
@@ -239,36 +235,7 @@ func (s *groupAPI) listGroups(w http.ResponseWriter, r *http.Request, _ api.Para
 }
 
 // groupStatuses returns the status of every queue group, based on the nodes' views.
-func (s *groupAPI) groupStatuses(views []Sight) []groupJSON {
-	list := []groupJSON{}
-	for _, plan := range s.nodes.Groups() {
-		list = append(list, groupOf(plan, views))
-	}
-	return list
-}
-
-// needs reports whether stopping the node would leave the group without a majority of caught-up replicas. It returns false for a
-// single-replica group, because such a group is not expected to stay available.
-func (g *groupJSON) needs(node string) bool {
-	here, others := false, 0
-	for _, r := range g.Replicas {
-		if r.Node == node {
-			here = true
-		} else if r.follows() {
-			others++
-		}
-	}
-	return here && len(g.Replicas) > 1 && (g.Leader == "" || others <= len(g.Replicas)/2)
-}
-
-func (g *groupJSON) hasUnresponsiveReplica() bool {
-	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Unresponsive })
-}
-
-// mayHaveHiddenLeader reports whether a node that did not respond could be leading the group.
-func (g *groupJSON) mayHaveHiddenLeader() bool {
-	return g.hasUnresponsiveReplica() && g.mayHaveMajority()
-}
+func (s *groupAPI) groupStatuses(views []Sight) []groupJSON { return s.assess(views).groups }
 
 // electors returns the nodes whose replicas can take part in an election.
 func (g *groupJSON) electors() []string {
@@ -281,8 +248,9 @@ func (g *groupJSON) electors() []string {
 	return nodes
 }
 
-// groupOf builds a group's status from all nodes' reports. If two nodes claim to lead the group, the one with the higher term wins.
-func groupOf(plan GroupPlan, views []Sight) groupJSON {
+// groupOf collects a group's statistics, and its facts for the health model, from all nodes' reports. If two nodes claim to lead the group,
+// the one with the higher term wins.
+func groupOf(plan GroupPlan, views []Sight) (groupJSON, health.GroupFacts) {
 	g := groupJSON{ID: plan.ID, Preferred: plan.Preferred, Chosen: plan.Chosen}
 	members := make(map[string]GroupMember)
 	var leader GroupMember
@@ -300,43 +268,39 @@ func groupOf(plan GroupPlan, views []Sight) groupJSON {
 	}
 	g.Term, g.LeaderSince, g.Elections, g.Last, g.Bytes = leader.Term, leader.LedSince, leader.Elections, leader.Last, leader.Bytes
 	g.Snapshot, g.SnapshotBytes, g.SnapshotAt = leader.Snapshot, leader.SnapshotBytes, leader.SnapshotAt
-	damaged, missing, behind := false, false, false
+	facts := health.GroupFacts{ID: plan.ID, Leader: g.Leader, Size: plan.Size}
 	replaced := slices.Clone(plan.Replaced)
 	for _, node := range voterNames(plan, leader) {
 		if i := slices.Index(replaced, node); i >= 0 { // this replica is gone, even if a new node has taken over the name
-			replaced, missing = slices.Delete(replaced, i, i+1), true
+			replaced = slices.Delete(replaced, i, i+1)
 			g.Replicas = append(g.Replicas, groupReplicaJSON{Node: node, Voter: true})
+			facts.Replicas = append(facts.Replicas, health.ReplicaFacts{Node: node, Voter: true, Replaced: true})
 			continue
 		}
 		m, alive := members[node]
-		replica := groupReplicaJSON{Node: node, Alive: alive, Voter: g.Leader == "" || g.Leader == node, Damaged: m.Damaged, Unresponsive: unresponsive(node, views)}
-		replica.MissingSegments = m.MissingSegments
+		r := groupReplicaJSON{Node: node, Alive: alive, Voter: g.Leader == "" || g.Leader == node, Damaged: m.Damaged, MissingSegments: m.MissingSegments}
+		overdue := false
 		if i := slices.IndexFunc(leader.Followers, func(f Follower) bool { return f.Node == node }); i >= 0 {
 			f := leader.Followers[i]
-			replica.Voter, replica.Behind, replica.Bytes, replica.Since, replica.Heard = f.Voter, leader.Last-min(f.Last, leader.Last), f.Bytes, f.Since, f.Heard
-			replica.catchingUp = m.NoLeader || f.Overdue
+			r.Voter, r.Behind, r.Bytes, r.Since, r.Heard = f.Voter, leader.Last-min(f.Last, leader.Last), f.Bytes, f.Since, f.Heard
+			overdue = m.NoLeader || f.Overdue
 		}
-		damaged, missing = damaged || replica.Damaged, missing || !replica.present()
-		behind = behind || replica.Behind > maxLag || replica.MissingSegments > 0
-		g.Replicas = append(g.Replicas, replica)
+		g.Replicas = append(g.Replicas, r)
+		facts.Replicas = append(facts.Replicas, health.ReplicaFacts{
+			Node: node, Reported: alive, Voter: r.Voter, Corrupt: r.Damaged, Silent: r.Heard != 0, Overdue: overdue, Behind: r.Behind,
+			MissingSegments: r.MissingSegments,
+		})
 	}
-	switch {
-	case g.Leader == "" && g.mayHaveHiddenLeader():
-		g.State = "unknown"
-	case g.Leader == "":
-		g.State = "no leader"
-	case damaged:
-		g.State = "damaged"
-	case missing:
-		g.State = "under-replicated"
-	case g.hasUnresponsiveReplica():
-		g.State = "unknown"
-	case behind:
-		g.State = "lagging"
-	default:
-		g.State = "ok"
+	return g, facts
+}
+
+// setHealth adds the health model's result for the group.
+func (g *groupJSON) setHealth(c *health.Cluster, result *health.Group) {
+	g.State, g.Reason, g.Tolerated = result.Status, result.Reason, result.Tolerated
+	for i, r := range result.Replicas {
+		j := &g.Replicas[i]
+		j.State, j.Reason, j.Unresponsive = r.State, r.Reason.Text, !r.Replaced && c.Node(r.Node).Contact == health.Connected
 	}
-	return g
 }
 
 // voterNames lists the nodes of the group's replicas according to the meta group, plus any newer voters that only the leader knows of.

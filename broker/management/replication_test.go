@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 func TestGroupStateIsDerivedFromReplicaReports(t *testing.T) {
@@ -34,7 +35,7 @@ func TestGroupStateIsDerivedFromReplicaReports(t *testing.T) {
 		{"one is damaged", []Sight{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 5000))}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{{Group: 7, Damaged: true}}}}, "damaged", "n1"},
 		{"the higher term wins", []Sight{{Node: "n1", Groups: []GroupMember{leading(2)}}, {Node: "n2", Groups: []GroupMember{leading(3, voter("n1", 5000), voter("n3", 5000))}}, {Node: "n3", Groups: []GroupMember{following}}}, "ok", "n2"},
 	} {
-		if g := groupOf(plan, tc.sights); g.State != tc.state || g.Leader != tc.leader {
+		if g := assessGroup(Health{}, plan, tc.sights).groups[0]; g.State != tc.state || g.Leader != tc.leader {
 			t.Errorf("%s: %s led by %q, want %s led by %q", tc.name, g.State, g.Leader, tc.state, tc.leader)
 		}
 	}
@@ -70,13 +71,14 @@ func TestQuorumCriticalAndLaggingNodes(t *testing.T) {
 		{"the only replica lacks files", three[:1], []Sight{member("n1", GroupMember{Leading: true, MissingSegments: 1})}, "", ""},
 		{"there are none here", []string{"n4"}, []Sight{n2}, "", "n1 n2 n3"},
 	} {
-		g := groupOf(GroupPlan{ID: 7, Replicas: tc.replicas}, tc.sights)
+		a := assessGroup(Health{}, GroupPlan{ID: 7, Replicas: tc.replicas}, tc.sights)
+		g := &a.Groups[0]
 		var needed, awaited []string
 		for _, node := range three {
-			if g.needs(node) {
+			if a.Needs(g, node) {
 				needed = append(needed, node)
 			}
-			if g.awaits(node) {
+			if g.Awaits(node) {
 				awaited = append(awaited, node)
 			}
 		}
@@ -100,6 +102,30 @@ func TestNodeCaughtUpStatus(t *testing.T) {
 	}
 }
 
+func TestEveryReportShowsADrainedNode(t *testing.T) {
+	w := newWorld(t)
+	w.health = Health{MetadataVoters: 1, MetadataNodes: []string{"n1"}, Report: health.Report{Drained: true}}
+	w.sight = Sight{Node: "n1", Report: &w.health.Report}
+	const reason = "the node is in maintenance mode"
+	w.steps([]step{
+		{"GET /api/warren/cluster", 200, `"state":"degraded","reason":"` + reason + `"`},
+		{"GET /api/warren/cluster", 200, `"state":"down"`},
+		{"GET /api/warren/cluster", 200, `"health_verdict":"degraded","reasons":["Node n1 does not serve clients, because ` + reason + `.",`},
+		{"GET /api/warren/stuck", 200, `{"kind":"node_not_serving","severity":"critical",`},
+		{"GET /api/healthchecks/node", 503, reason},
+		{"GET /api/health/checks/is-in-service", 503, `"cause":"maintenance"`},
+	})
+}
+
+func TestChecksFailOnAStartingNode(t *testing.T) {
+	w := newWorld(t)
+	w.health = Health{Listeners: []Listener{{Protocol: "amqp", Port: 5672}}, Report: health.Report{Waiting: "a majority"}}
+	for _, check := range []string{"virtual-hosts", "port-listener/5672", "protocol-listener/amqp", "is-in-service", "ready-to-serve-clients"} {
+		w.steps([]step{{"GET /api/health/checks/" + check, 503, "a majority"}})
+	}
+	w.steps([]step{{"GET /api/aliveness-test/%2F", 503, "a majority"}})
+}
+
 func TestListGroupsAndSetLeader(t *testing.T) {
 	w := newWorld(t)
 	w.groups = []GroupPlan{{ID: 3, Replicas: []string{"n1"}, Preferred: "n1"}, {ID: 4, Replicas: []string{"n1"}, Preferred: "n1", Chosen: true}}
@@ -120,7 +146,7 @@ func TestListGroupsAndSetLeader(t *testing.T) {
 }
 
 func TestReplicaLagIsReported(t *testing.T) {
-	g := groupOf(GroupPlan{ID: 7, Replicas: []string{"n1", "n2", "n3"}}, []Sight{
+	g, _ := groupOf(GroupPlan{ID: 7, Replicas: []string{"n1", "n2", "n3"}}, []Sight{
 		{Node: "n1", Groups: []GroupMember{{
 			Group: 7, Leading: true, LedSince: 1600, Lately: 1, Last: 50, Bytes: 9000, Followers: []Follower{{Node: "n2", Voter: true, Last: 20, Bytes: 4096, Since: 1700, Heard: 1699}},
 		}}},

@@ -127,10 +127,10 @@ func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, _ api.Params) e
 	if sum.ChurnRate < minChurnRate {
 		sum.ChurnRate, sum.Recent = 0, nil
 	}
-	groups := s.queueGroups.groupStatuses(reports.views)
-	sum.Leaderless = s.leaderlessQueues(groups, request.VHosts)
+	cluster := s.queueGroups.assess(reports.views)
+	sum.Leaderless = s.leaderlessQueues(cluster.groups, request.VHosts)
 	sum.cut()
-	report := doctor.Diagnose(s.gatherFacts(r.Context(), &request, &reports, groups, &sum))
+	report := doctor.Diagnose(s.gatherFacts(r.Context(), &request, &reports, cluster.Cluster, &sum))
 	sum.Verdict, sum.Summary, sum.Findings, sum.Unknown = report.Verdict, report.Summary, report.Findings, report.Unknown
 	return api.Reply(w, &sum)
 }

@@ -147,7 +147,7 @@ func (s *Server) clusterRoutes(defs api.Catalog) []api.Route {
 		}).routes(),
 		s.rebalancer.routes(),
 		(&healthAPI{
-			defs: defs, placeOf: cfg.Queues.Place, nodes: cfg.Nodes, health: cfg.Health, nodeAPI: s.nodeAPI,
+			defs: defs, nodes: cfg.Nodes, health: cfg.Health, nodeAPI: s.nodeAPI,
 			queueGroups: s.queueGroups,
 		}).routes(),
 	)

@@ -37,6 +37,8 @@ type conn struct {
 	epoch   atomic.Uint64 // the peer's process epoch on the latest link
 	trusted atomic.Bool   // set when the link comes up, cleared when watchers are told that the peer refuses connections
 
+	needsRelay atomic.Bool // set while the connection is relayed and the latest attempt on the direct path has failed
+
 	reporting sync.Mutex         // serializes link-up and peer-dead notifications
 	wasUp     bool               // set when the link comes up, cleared when the peer is reported dead
 	unwatch   context.CancelFunc // stops the watchProcess goroutine of the latest link

@@ -14,6 +14,7 @@ type LinkStatus struct {
 	Healthy   bool          // whether the link is up and the peer responds within slowTimeout
 	RoundTrip time.Duration // round-trip time of the latest heartbeat batch
 	Delays    Delays        // delays last reported by the peer
+	Relayed   bool          // whether the link needs a relay, because the direct path does not work
 }
 
 // ReportDelays sets the delays that this node includes in its heartbeat responses.
@@ -34,6 +35,7 @@ func (cs *Conns) LinkStatus(serverID string) LinkStatus {
 	d := c.link.peerDelays
 	return LinkStatus{
 		Healthy: c.link.failing.IsZero(), RoundTrip: c.link.roundTrip,
-		Delays: Delays{CPU: time.Duration(d.GetCpuNanos()), Disk: time.Duration(d.GetDiskNanos()), Network: time.Duration(d.GetNetworkNanos())},
+		Relayed: c.needsRelay.Load(),
+		Delays:  Delays{CPU: time.Duration(d.GetCpuNanos()), Disk: time.Duration(d.GetDiskNanos()), Network: time.Duration(d.GetNetworkNanos())},
 	}
 }

@@ -79,8 +79,10 @@ func (r *router) findPath(ctx context.Context) {
 func (r *router) probeDirect(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, slowTimeout) // keep the probe short, so that the router can react if the link fails
 	defer cancel()
+	err := r.probe(ctx, direct)
+	r.needsRelay.Store(err != nil)
 	switch {
-	case r.probe(ctx, direct) != nil:
+	case err != nil:
 		r.directSince = time.Time{}
 	case r.directSince.IsZero():
 		r.directSince = time.Now()
@@ -92,10 +94,12 @@ func (r *router) probeDirect(ctx context.Context) {
 func (r *router) useDirect() {
 	r.conns.cfg.Logger.Info("direct connection to peer restored", "peer", r.id)
 	r.restored = time.Now()
+	r.needsRelay.Store(false)
 	r.switchPath(direct)
 }
 
 func (r *router) useRelay(relayID string, directErr error) {
+	r.needsRelay.Store(true)
 	if r.relayID() == direct {
 		if time.Since(r.restored) < maxStableTime {
 			r.stableTime = min(2*r.stableTime, maxStableTime)

@@ -2,8 +2,11 @@ package control
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
+
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // Self is a minimal node status, which stays cheap to compute however many queues there are.
@@ -11,6 +14,9 @@ type Self struct {
 	Name  string `json:"name"`
 	Ready bool   `json:"ready"` // whether the node serves clients
 	PID   int    `json:"pid"`
+
+	Waiting string `json:"waiting_for,omitempty"` // what a starting node waits for
+	Drained bool   `json:"drained,omitempty"`     // whether the node is in maintenance mode
 }
 
 // Self fetches the node's minimal status.
@@ -28,6 +34,13 @@ func (c *Client) Self(ctx context.Context) (*Self, error) {
 	var status any
 	err := c.Get(ctx, Path("health", "checks", "ready-to-serve-clients"), &status)
 	if r, refused := errors.AsType[*Refusal](err); refused && r.Code == http.StatusServiceUnavailable {
+		var why struct {
+			Cause   health.Cause `json:"cause"`
+			Waiting string       `json:"waiting_for"`
+		}
+		if json.Unmarshal(r.Body, &why) == nil { // a proxy may send another body
+			s.Waiting, s.Drained = why.Waiting, why.Cause == health.Maintenance
+		}
 		return &s, nil
 	}
 	s.Ready = err == nil

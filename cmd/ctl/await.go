@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"errors"
+	"net/http"
 	"os"
 	"strconv"
 	"strings"
@@ -34,6 +35,9 @@ func awaitCommands() []*command {
 				c.banner("Will wait for at least %d nodes to join the cluster of %s. Timeout: %.0f seconds.", count, name, c.timeout)
 				return c.succeeded(c.until(func() (bool, error) {
 					nodes, err := c.nodes()
+					if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusServiceUnavailable {
+						return false, nil // the node has no cluster yet
+					}
 					running := 0
 					for _, n := range nodes {
 						if n.Running {

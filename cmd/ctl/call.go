@@ -15,7 +15,8 @@ type call struct {
 	node    *control.Client
 	changed func(flag string) bool // reports whether a flag was given
 
-	name string // cached result of nodeName
+	name string        // cached result of nodeName
+	self *control.Self // cached result of describeNode
 }
 
 // banner prints an informational line, unless the output is quiet or machine-readable.
@@ -34,13 +35,25 @@ func (c *call) terse() bool { return c.quiet || c.silent }
 // nodeName returns the name of the target node.
 func (c *call) nodeName() (string, error) {
 	if c.name == "" {
-		self, err := c.node.Self(c.ctx)
+		self, err := c.describeNode()
 		if err != nil {
 			return "", err
 		}
 		c.name = self.Name
 	}
 	return c.name, nil
+}
+
+// describeNode returns the target node's minimal status, as of the first call.
+func (c *call) describeNode() (*control.Self, error) {
+	if c.self == nil {
+		self, err := c.node.Self(c.ctx)
+		if err != nil {
+			return nil, err
+		}
+		c.self = self
+	}
+	return c.self, nil
 }
 
 // succeeded finishes a command that has no result to print. It returns any error, and otherwise prints "ok" only for JSON output.

@@ -8,13 +8,14 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // checkCommands returns the health checks. A failed check exits with code 69.
 func checkCommands() []*command {
 	return []*command{
 		{
-			use: "ping", section: healthChecks, tools: inBoth, short: "Checks that the node's process responds",
+			use: "ping", section: healthChecks, whileStarting: true, tools: inBoth, short: "Checks that the node's process responds",
 			run: func(c *call, _ []string) error {
 				name, err := c.nodeName()
 				if err != nil {
@@ -25,21 +26,22 @@ func checkCommands() []*command {
 			},
 		},
 		{
-			use: "check_running", section: healthChecks, tools: inDiagnostics, short: "Checks that the node has started and is serving clients",
+			use: "check_running", section: healthChecks, whileStarting: true, tools: inDiagnostics,
+			short: "Checks that the node has started and is serving clients",
 			run: func(c *call, _ []string) error {
 				self, err := c.node.Self(c.ctx)
 				if err != nil {
 					return err
 				}
 				c.banner("Checking if RabbitMQ is running on node %s ...", self.Name)
-				if !self.Ready {
-					return &failure{code: exitUnavailable, text: notBooted(self.Name)}
+				if !self.Ready || self.Drained {
+					return &failure{code: exitUnavailable, text: notRunning(self)}
 				}
 				return c.message(fmt.Sprintf("RabbitMQ on node %s is fully booted and running", self.Name))
 			},
 		},
 		{
-			use: "check_ready", section: healthChecks, tools: inDiagnostics,
+			use: "check_ready", section: healthChecks, whileStarting: true, tools: inDiagnostics,
 			short: "Checks that the node is serving clients and its replicas have caught up (same as /healthz/ready)",
 			run: func(c *call, _ []string) error {
 				_, err := c.node.Read(c.ctx, "/ready")
@@ -54,17 +56,17 @@ func checkCommands() []*command {
 		},
 		isCommand("is_running", "Reports whether the node has started and is serving clients", "Asking node %s for its status ...",
 			func(s *control.Self) (bool, string) {
-				if s.Ready {
+				if s.Ready && !s.Drained {
 					return true, fmt.Sprintf("RabbitMQ on node %s is fully booted and running", s.Name)
 				}
-				return false, notBooted(s.Name)
+				return false, notRunning(s)
 			}),
 		isCommand("is_booting", "Reports whether the node is still starting", "Asking node %s for its boot status ...",
 			func(s *control.Self) (bool, string) {
-				if s.Ready {
+				if s.Ready || s.Drained {
 					return false, fmt.Sprintf("RabbitMQ on node %s is fully booted (check with is_running), stopped or has not started booting yet", s.Name)
 				}
-				return true, fmt.Sprintf("RabbitMQ on node %s is booting", s.Name)
+				return true, fmt.Sprintf("RabbitMQ on node %s is booting", s.Name) + refusal(s)
 			}),
 		alarmsCheck("check_alarms", "Checks that no node in the cluster has a memory or disk alarm", "no alarms, local or clusterwide", false),
 		alarmsCheck("check_local_alarms", "Checks that the node has no memory or disk alarm", "no local alarms", true),
@@ -84,7 +86,7 @@ func checkCommands() []*command {
 			},
 		},
 		{
-			use: "check_virtual_hosts", section: healthChecks, tools: inDiagnostics, short: "Checks that all virtual hosts are running (always true in Warren)",
+			use: "check_virtual_hosts", section: healthChecks, tools: inDiagnostics, short: "Checks that all virtual hosts are running (true on every Warren node that has started)",
 			run: func(c *call, _ []string) error {
 				name, err := c.nodeName()
 				if err != nil {
@@ -99,7 +101,8 @@ func checkCommands() []*command {
 			run: quorumCritical,
 		},
 		{
-			use: "node_health_check", section: healthChecks, tools: inBoth, short: "Does nothing (deprecated, as in RabbitMQ); use check_running and check_alarms",
+			use: "node_health_check", section: healthChecks, tools: inBoth,
+			short: "Checks only that the node has started (deprecated, as in RabbitMQ); use check_running and check_alarms",
 			run: func(c *call, _ []string) error {
 				c.banner("This command is DEPRECATED and is a no-op. It will be removed in a future version. " +
 					"\nUse check_running, check_alarms and check_port_connectivity instead.")
@@ -121,8 +124,25 @@ func checkCommands() []*command {
 	}
 }
 
-func notBooted(name string) string {
-	return fmt.Sprintf("RabbitMQ on node %s is not running or has not fully booted yet (check with is_booting)", name)
+func notRunning(s *control.Self) string {
+	return fmt.Sprintf("RabbitMQ on node %s is not running or has not fully booted yet (check with is_booting)", s.Name) + refusal(s)
+}
+
+// refusal returns a suffix that says why the node does not serve clients, or "" if the node did not say.
+func refusal(s *control.Self) string {
+	if why := (&health.Report{Waiting: s.Waiting, Drained: s.Drained}).Refusal(); why.Cause != "" {
+		return ": " + why.Text
+	}
+	return ""
+}
+
+// requireStarted fails if the node cannot be reached or is still starting.
+func (c *call) requireStarted() error {
+	self, err := c.describeNode()
+	if err == nil && self.Waiting != "" {
+		return &failure{code: exitUnavailable, text: notRunning(self)}
+	}
+	return err
 }
 
 // passed reports a successful check. The -s flag suppresses the text.
@@ -148,7 +168,7 @@ func (c *call) failed(text string, v map[string]any) error {
 
 func isCommand(name, short, banner string, is func(*control.Self) (bool, string)) *command {
 	return &command{
-		use: name, section: healthChecks, tools: inDiagnostics, short: short,
+		use: name, section: healthChecks, whileStarting: true, tools: inDiagnostics, short: short,
 		run: func(c *call, _ []string) error {
 			self, err := c.node.Self(c.ctx)
 			if err != nil {

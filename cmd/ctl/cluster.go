@@ -20,7 +20,7 @@ type clusterStatus struct {
 
 	tolerance *failureTolerance // nil if the node did not report its failure tolerance
 	clocks    nodeClocks
-	health    *diagnosis // of the nodes and queue groups; nil if the node did not report it
+	health    *clusterVerdict // nil if the node did not report it
 }
 
 func clusterCommand() *command {
@@ -71,23 +71,15 @@ func (s *clusterStatus) reconcileLiveness() {
 
 // verdict returns one line that sums up the state of the nodes and queue groups, or "" if the node did not report it.
 func (s *clusterStatus) verdict() string {
-	if s.health == nil {
-		return ""
-	}
-	var problems []string
-	for _, f := range s.health.Findings {
-		problems = append(problems, f.Summary+".")
-	}
-	for _, alarm := range texts(alarms(s.nodes)) {
-		problems = append(problems, alarm+".")
-	}
 	switch {
-	case len(problems) > 0:
-		return "Verdict: " + strings.Join(append(problems, s.health.Unknown...), " ") + " For remedies, run warrenctl doctor.\n\n"
-	case len(s.health.Unknown) > 0:
-		return "Verdict: unknown. " + strings.Join(s.health.Unknown, " ") + "\n\n"
+	case s.health == nil:
+		return ""
+	case s.health.Verdict == "healthy":
+		return "Verdict: all nodes are running and serve clients, and every queue group has a leader and all its replicas\n\n"
+	case s.health.Verdict == "degraded":
+		return "Verdict: " + strings.Join(s.health.Reasons, " ") + " For remedies, run warrenctl doctor.\n\n"
 	}
-	return "Verdict: all nodes are running, and every queue group has a leader\n\n"
+	return "Verdict: unknown. " + strings.Join(s.health.Reasons, " ") + "\n\n"
 }
 
 // text renders the cluster status as the sections that rabbitmqctl prints, followed by Warren's own sections.
@@ -187,6 +179,7 @@ func (s *clusterStatus) document() any {
 		Maintenance  map[string]string           `json:"maintenance_status"`
 		Flags        []row                       `json:"feature_flags"`
 		Tolerance    *failureTolerance           `json:"failure_tolerance,omitempty"`
+		Health       *clusterVerdict             `json:"health,omitempty"`
 		Clocks       nodeClocks                  `json:"clocks,omitempty"`
 		KnownLevel   uint64                      `json:"known_level,omitempty"` // highest cluster level that the node supports; replaces the deprecated JSON field "known"
 	}{
@@ -194,7 +187,7 @@ func (s *clusterStatus) document() any {
 		RAMNodes: []string{}, RunningNodes: []string{}, Alarms: alarms(s.nodes),
 		Versions: map[string]map[string]any{}, Cores: map[string]int{}, Partitions: map[string]any{},
 		Listeners: map[string][]map[string]any{}, Maintenance: map[string]string{},
-		Flags: append([]row{}, s.flags...), Tolerance: s.tolerance, Clocks: s.clocks,
+		Flags: append([]row{}, s.flags...), Tolerance: s.tolerance, Health: s.health, Clocks: s.clocks,
 	}
 	if s.control != nil {
 		all.KnownLevel = s.control.Known

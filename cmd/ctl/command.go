@@ -20,6 +20,7 @@ type command struct {
 	defaultTimeout   int // default for --timeout, in seconds; 0 means one minute
 	columns          []string
 	offline          bool   // true if the command does not contact a node
+	whileStarting    bool   // true for a health check that also runs on a node that is still starting
 	format           string // default for --formatter; "" means a table or text
 
 	flags func(f *pflag.FlagSet)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // The exit codes of doctor, in addition to 0 for a healthy cluster.
@@ -50,7 +51,7 @@ type findingClient struct {
 
 func doctorCommands() []*command {
 	return []*command{{
-		use: "doctor", section: healthChecks, format: "string",
+		use: "doctor", section: healthChecks, whileStarting: true, format: "string",
 		short: "Finds problems with queues, clients and nodes, and suggests a remedy for each",
 		long: "Prints the same report as the management UI's page \"Why is it stuck?\", for the virtual hosts that the user may access.\n\n" +
 			"Exits with 0 if the cluster is healthy, with 1 if there are findings, and with 2 if nothing was found but some checks could not be made.",
@@ -63,6 +64,8 @@ func runDoctor(c *call, _ []string) error {
 	err := c.node.Get(c.ctx, control.Path("warren", "stuck"), &d)
 	refusal, refused := errors.AsType[*control.Refusal](err)
 	switch {
+	case refused && refusal.Code == http.StatusServiceUnavailable && c.isStarting():
+		d = startupDiagnosis(c.self)
 	case errors.Is(err, control.ErrUnreachable), errors.Is(err, context.DeadlineExceeded), refused && refusal.Code >= http.StatusInternalServerError:
 		d = noDiagnosis(err.Error() + ". Check that the node is running and can reach a majority of the cluster, or try another node.")
 	case err != nil:
@@ -77,9 +80,25 @@ func runDoctor(c *call, _ []string) error {
 	case "healthy":
 		return nil
 	case "findings":
-		return &failure{code: exitFindings, text: d.Summary, bare: true}
+		return &failure{code: exitFindings, bare: true}
 	}
-	return &failure{code: exitUnknown, text: d.Summary, bare: true}
+	return &failure{code: exitUnknown, bare: true}
+}
+
+// isStarting reports whether the node responds and says that it is starting.
+func (c *call) isStarting() bool {
+	self, err := c.describeNode()
+	return err == nil && self.Waiting != ""
+}
+
+// startupDiagnosis is the report about a node that has no cluster yet, and therefore nothing else to check.
+func startupDiagnosis(s *control.Self) diagnosis {
+	p := health.NotServing(s.Name, (&health.Report{Waiting: s.Waiting}).Refusal())
+	return diagnosis{Verdict: "findings", Summary: "1 problem found", Unknown: []string{}, Findings: []finding{{
+		Kind: p.Kind, Severity: "critical", Summary: p.Summary, Node: p.Node, Cause: p.Cause,
+		Evidence: []string{"The node runs, but cannot report on a cluster yet."},
+		Remedy:   "Start the other nodes. Check that --seeds names them, that --expect is right, and that all nodes have the same cluster secret.",
+	}}}
 }
 
 func noDiagnosis(reason string) diagnosis {
@@ -87,25 +106,27 @@ func noDiagnosis(reason string) diagnosis {
 }
 
 func (d *diagnosis) text() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "Verdict: %s. %s.\n", d.Verdict, d.Summary)
+	lines := []string{fmt.Sprintf("Verdict: %s. %s.", d.Verdict, d.Summary)}
 	for _, f := range d.Findings {
-		fmt.Fprintf(&b, "\n%s: %s [%s]\n", strings.ToUpper(f.Severity), f.Summary, f.Kind)
+		lines = append(lines, "", fmt.Sprintf("%s: %s [%s]", strings.ToUpper(f.Severity), f.Summary, f.Kind))
 		for _, line := range f.Evidence {
-			fmt.Fprintf(&b, "  %s\n", line)
+			lines = append(lines, "  "+line)
 		}
 		for _, client := range f.Publishers {
-			fmt.Fprintf(&b, "  Publisher: %s\n", client.text())
+			lines = append(lines, "  Publisher: "+client.text())
 		}
 		for _, client := range f.Consumers {
-			fmt.Fprintf(&b, "  Consumer: %s\n", client.text())
+			lines = append(lines, "  Consumer: "+client.text())
 		}
-		fmt.Fprintf(&b, "  Remedy: %s\n", f.Remedy)
+		lines = append(lines, "  Remedy: "+f.Remedy)
 	}
 	for _, line := range d.Unknown {
-		fmt.Fprintf(&b, "\nUNKNOWN: %s\n", line)
+		lines = append(lines, "", "UNKNOWN: "+line)
 	}
-	return b.String()
+	for i, line := range lines { // a name chosen by a client must not add a line to the report
+		lines[i] = strings.ReplaceAll(line, "\n", `\n`)
+	}
+	return strings.Join(lines, "\n")
 }
 
 func (c *findingClient) text() string {

@@ -53,6 +53,9 @@ func (c *call) eval(text string) error {
 		}
 		return c.printResult(policy.Atom(name), name)
 	case expression(`application:get_env \( rabbit , plugins_dir \)`).MatchString(text):
+		if _, err := c.nodeName(); err != nil {
+			return err
+		}
 		return c.printResult(term(nil), nil) // Warren has no plugin directories
 	}
 	logins := parsePasswordCheck(text)

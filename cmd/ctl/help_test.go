@@ -59,12 +59,13 @@ func TestHelpListsEveryCommandUnderItsTopic(t *testing.T) {
 }
 
 func TestNoOpAndUnsupportedCommandsExitAsDocumentedInHelp(t *testing.T) {
+	dir := new(fake).serve(t)
 	for _, c := range allCommands() {
 		if !c.section.hasStubs() {
 			continue
 		}
 		want := map[section]int{partial: exitUsage, noEffect: 0, notSupported: exitUsage}[c.section]
-		if got := run(t, t.TempDir(), c.name()); got.code != want {
+		if got := run(t, dir, c.name()); got.code != want {
 			t.Errorf("%s is listed under %q, but exits with %d", c.name(), c.section, got.code)
 		}
 	}

@@ -143,7 +143,7 @@ func until(ts *testscript.TestScript, _ bool, args []string) {
 func explains(ts *testscript.TestScript, _ bool, args []string) {
 	var out, errs strings.Builder
 	tool := Tool{Program: args[1], In: strings.NewReader(""), Out: &out, Err: &errs}
-	code := tool.Run(context.Background(), args[2:])
+	code := tool.Run(context.Background(), append([]string{"--data", ts.Getenv("WARREN_DATA")}, args[2:]...))
 	said := strings.TrimSpace(out.String() + strings.TrimPrefix(errs.String(), "Error:\n"))
 	if strconv.Itoa(code) != args[0] || said == "" || strings.Contains(said, "\n") {
 		ts.Fatalf("%q exits with %d and says %q, want %s and a line", args[1:], code, said, args[0])

@@ -45,6 +45,9 @@ func statusCommand() *command {
 				return err
 			}
 			c.banner("Status of node %s ...", s.node.Name)
+			if s.control != nil && !s.control.Ready && c.isStarting() {
+				c.warn("the node is starting and waits for " + c.self.Waiting)
+			}
 			return c.printResult(s.text(unit), s.document())
 		},
 	}

@@ -1,16 +1,19 @@
 package ctl
 
+import "slices"
+
 // stubCommands returns stubs for the RabbitMQ commands that do not apply to Warren. Each stub prints one line with the reason and an
-// alternative. The exit code is 0 if the command's goal is already met, and 64 otherwise.
+// alternative. The exit code is 0 if the command's goal is already met, and 64 otherwise. As in RabbitMQ, a stub succeeds only if
+// a node runs, because scripts use some of these commands to wait for one.
 func stubCommands() []*command {
-	return append([]*command{evalCommand()}, offlineStubs()...)
+	return append([]*command{evalCommand()}, explainingStubs()...)
 }
 
 // unsupported returns the error for an operation that Warren does not support.
 func unsupported(why string) error { return &failure{code: exitUsage, text: why} }
 
-// offlineStubs returns the stubs that print an explanation without contacting a node.
-func offlineStubs() []*command {
+// explainingStubs returns the stubs that only print an explanation.
+func explainingStubs() []*command {
 	const erlang = "Warren has no Erlang runtime"
 	const sources = "source tracking cannot be changed at runtime; set track_auth_attempt_source and restart the node"
 	const mirrors = "Warren has no mirrored classic queues, because every durable queue is replicated"
@@ -23,8 +26,16 @@ func offlineStubs() []*command {
 	}
 	done := func(of programs, use, why string) *command {
 		return &command{
-			use: use, maxArgs: -1, section: noEffect, tools: of, offline: true, short: "Nothing to do: " + why,
-			run: func(c *call, _ []string) error { return c.result("Nothing to do: %s", why) },
+			use: use, maxArgs: -1, section: noEffect, tools: of, short: "Nothing to do: " + why,
+			run: func(c *call, _ []string) error {
+				local := use == "erlang_cookie_sources" || (use == "erlang_version" && slices.Contains(c.typedArgs, "--offline"))
+				if !local {
+					if err := c.requireStarted(); err != nil {
+						return err
+					}
+				}
+				return c.result("Nothing to do: %s", why)
+			},
 		}
 	}
 	return []*command{

@@ -16,15 +16,32 @@ type failureTolerance struct {
 	LimitingGroups    []uint64 `json:"limiting_groups"`
 	UnavailableGroups []uint64 `json:"unavailable_groups"`
 	UnknownGroups     []uint64 `json:"unknown_groups,omitempty"`
+	ServingNodes      *int     `json:"serving_nodes,omitempty"` // nil if the node runs an older release
 }
 
-// clusterHealth fetches the failure tolerance, the node clocks and the diagnosis of the nodes. They stay nil if the node's version does not
+// clusterVerdict is the result of the health model, as cluster_status prints it.
+type clusterVerdict struct {
+	Verdict string                `json:"verdict"` // "healthy", "degraded" or "unknown"
+	Reasons []string              `json:"reasons"`
+	Nodes   map[string]nodeHealth `json:"nodes"`
+}
+
+type nodeHealth struct {
+	State  string `json:"state"`
+	Reason string `json:"reason"`
+}
+
+// clusterHealth fetches the failure tolerance, the node clocks and the verdict. They stay nil if the node's version does not
 // report them or the user lacks monitoring permission.
 func (c *call) clusterHealth(s *clusterStatus) error {
 	var cluster struct {
-		Health    *diagnosis        `json:"health"`
+		Health *struct {
+			Verdict string   `json:"health_verdict"`
+			Reasons []string `json:"reasons"`
+		} `json:"health"`
 		Tolerance *failureTolerance `json:"failure_tolerance"`
 		Nodes     []struct {
+			nodeHealth
 			Name  string     `json:"name"`
 			Clock *nodeClock `json:"clock"`
 		} `json:"nodes"`
@@ -33,13 +50,19 @@ func (c *call) clusterHealth(s *clusterStatus) error {
 	if r, refused := errors.AsType[*control.Refusal](err); (refused && r.Code == http.StatusUnauthorized) || isMissing(err) {
 		return nil
 	}
-	clocks := make(nodeClocks)
+	clocks, states := make(nodeClocks), make(map[string]nodeHealth)
 	for _, n := range cluster.Nodes {
+		states[n.Name] = n.nodeHealth
 		if n.Clock != nil {
 			clocks[n.Name] = *n.Clock
 		}
 	}
-	s.tolerance, s.clocks, s.health = cluster.Tolerance, clocks, cluster.Health
+	s.tolerance, s.clocks = cluster.Tolerance, clocks
+	if h := cluster.Health; h != nil && h.Verdict != "" {
+		s.health = &clusterVerdict{h.Verdict, h.Reasons, states}
+	} else if h != nil {
+		s.health = &clusterVerdict{"unknown", []string{"The node runs an older release. Use a node that has been upgraded."}, map[string]nodeHealth{}}
+	}
 	return err
 }
 
@@ -54,6 +77,9 @@ func (t *failureTolerance) text() string {
 		lines = append(lines, "The meta group has no majority")
 	case t.Metadata == t.NodeFailures:
 		lines = append(lines, "One failure beyond that could leave the meta group (cluster metadata) without a majority")
+	}
+	if n := t.ServingNodes; n != nil && *n <= t.NodeFailures+1 {
+		lines = append(lines, fmt.Sprintf("Nodes that accept clients: %d", *n))
 	}
 	if len(t.LimitingGroups) > 0 {
 		lines = append(lines, "One failure beyond that could leave these queue groups without a majority: "+groupList(t.LimitingGroups))

@@ -136,6 +136,9 @@ func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
 			run.node.Dry = func(method, path string) { fmt.Fprintf(t.Err, "Dry run: would send %s %s\n", method, path) }
 		}
 	}
+	if err == nil && c.section == healthChecks && !c.offline && !c.whileStarting {
+		err = run.requireStarted()
+	}
 	if err == nil {
 		err = c.run(run, args)
 	}

@@ -44,7 +44,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 	})
 	b.health = health.New(health.Config{
 		MaxConnections: b.cfg.MaxConnections, Expect: b.cfg.Expect, Meta: b.cluster.Meta, View: b.view,
-		Disk: b.disk, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
+		Disk: b.disk, Log: b.log, Alarms: b.cluster.Alarms, Conns: b.conns, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
 		CaughtUp: func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
 	})
 	b.drainer = maintenance.New(maintenance.Config{
@@ -53,7 +53,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 	})
 	b.resetter = b.newResetter()
 	b.replication = &operator.Replication{
-		Name: b.cfg.Name, Zone: b.cfg.Zone, Version: b.cfg.Version, AMQPAddr: b.endpoints.AMQPAddr, Serving: b.health.Serving,
+		Name: b.cfg.Name, Zone: b.cfg.Zone, Version: b.cfg.Version, AMQPAddr: b.endpoints.AMQPAddr, Serving: b.health.Serving, Report: b.health.Report,
 		View: b.view, Meta: b.cluster.Meta, Host: b.cluster.Host, Members: b.cluster.Members, Storage: b.log, Clock: b.clock,
 		Transactions: collect.Transactions{Edge: b.edge, Engines: b.cluster.Engines}.Stats,
 		Conns:        b.conns, Slowness: b.slowNodes.Slowness, Disk: func() stall.State { return b.disk.State() },

@@ -20,6 +20,7 @@ func (b *builder) startMetrics(p *parts) error {
 	}
 	collectors := []func(*metrics.Families){ // metrics are written in this order
 		replication.Add,
+		(&collect.Health{Name: b.cfg.Name, Report: b.health.Report, Assess: b.management.Assess}).Collect,
 		b.disk.Collect,
 		b.slowNodes.Collect,
 		b.clock.AddMetrics,

@@ -62,6 +62,14 @@ func (p *parts) startStore(name string, run func(context.Context) error) {
 	p.running[len(p.running)-1].store = true
 }
 
+// moveToEnd makes a running component stop before all that have been started so far. It does nothing if there is no such component.
+func (p *parts) moveToEnd(name string) {
+	if i := slices.IndexFunc(p.running, func(one *part) bool { return one.name == name }); i >= 0 {
+		one := p.running[i]
+		p.running = append(slices.Delete(p.running, i, i+1), one)
+	}
+}
+
 // failure returns the error of the first failed component, or nil. After a failure, the process should exit. If a stalled disk blocks the
 // exit, the service manager may have to kill the process.
 func (p *parts) failure() error {

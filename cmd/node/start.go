@@ -33,25 +33,23 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 	p.start("memory budget", b.memory.Run)
 	p.start("statistics", b.recorder.Run)
 	p.start("meta group", b.cluster.Meta.Run)
+	b.health.SetWaiting(b.awaitedCluster)
+	b.startControl(p)
 	if err := b.awaitCluster(ctx, p); err != nil || ctx.Err() != nil {
 		return err
 	}
+	b.waitsFor("a majority of its cluster's nodes")
 	b.cluster.Members.UpdateClusterID()
 	b.startQueues(p)
-	if !b.cfg.World.NoControl {
-		ln, err := control.Listen(b.cfg.DataDir)
-		if err != nil { // not fatal, because some file systems do not support Unix sockets
-			b.cfg.Logger.Warn("cannot open the control socket; warrenctl cannot reach this node locally", "error", fmt.Errorf("control socket: %w", err))
-		} else {
-			p.start("control socket", func(ctx context.Context) error { return b.admin.Run(ctx, ln) })
-		}
-	}
+	b.admin.Joined()
+	p.moveToEnd(controlSocket) // it now uses the components above, so it must stop before them
 	if b.endpoints.Management.Enabled() {
 		p.start("management", b.serveManagement)
 	}
 	if err := p.waitFor(ctx, b.cluster.Meta.Ready()); err != nil || ctx.Err() != nil {
 		return err
 	}
+	b.waitsFor("the cluster time")
 	p.start("cluster time", func(ctx context.Context) error {
 		return b.clock.Run(ctx, func() int { return len(b.cluster.Meta.Nodes()) }, b.log)
 	})
@@ -76,13 +74,52 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 	if err := b.stores.BoundLoss(b.cluster.Meta.Groups()); err != nil {
 		return err
 	}
+	b.waitsFor("the import of definitions, by this node or another")
 	if err := prepare(ctx); err != nil && ctx.Err() != nil { // shut down normally; the next start repeats the import
 		b.cfg.Logger.Info("startup interrupted", "error", err)
 		return nil
 	} else if err != nil {
 		return err
 	}
+	b.waitsFor("its client listeners")
 	return b.serveClients(p)
+}
+
+// controlSocket is the name of the component that serves the control socket.
+const controlSocket = "control socket"
+
+// startControl opens the control socket before the node has a cluster, so that the tools can tell a waiting node from a stopped one.
+func (b *builder) startControl(p *parts) {
+	if b.cfg.World.NoControl {
+		return
+	}
+	ln, err := control.Listen(b.cfg.DataDir)
+	if err != nil { // not fatal, because some file systems do not support Unix sockets
+		b.cfg.Logger.Warn("cannot open the control socket; warrenctl cannot reach this node locally", "error", fmt.Errorf("control socket: %w", err))
+		return
+	}
+	p.start(controlSocket, func(ctx context.Context) error { return b.admin.Run(ctx, ln) })
+}
+
+// waitsFor records the next step of the startup.
+func (b *builder) waitsFor(what string) { b.health.SetWaiting(func() string { return what }) }
+
+// awaitedCluster describes what a node without a cluster waits for.
+func (b *builder) awaitedCluster() string {
+	others := 0
+	for _, m := range b.view.Members() {
+		if m.Alive && m.ID != b.cluster.Self.Node {
+			others++
+		}
+	}
+	switch expect := b.discovery.Expect; {
+	case b.view.ClusterID() != "":
+		return "its cluster"
+	case expect == 0:
+		return fmt.Sprintf("an existing cluster to join (other nodes found: %d)", others)
+	default:
+		return fmt.Sprintf("its cluster to form (nodes found: %d, expected: %d)", others+1, expect)
+	}
 }
 
 // startQueues starts the components that require cluster membership.

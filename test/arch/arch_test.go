@@ -68,7 +68,7 @@ var mayImport = map[string][]string{
 		"broker/auth", "broker/confirm", "broker/leader", "broker/queue", "broker/tlsfiles/tlstest", "broker/topology", "broker/wire",
 	},
 
-	"broker":             {"broker"},
+	"broker":             {"broker", "internal/health"},
 	"cluster/log":        {"cluster/log", "cluster/tick"},
 	"cluster/tick":       {},
 	"cluster/security":   {"broker/tlsfiles"},
@@ -80,7 +80,7 @@ var mayImport = map[string][]string{
 	"internal":    {"internal"},
 	"cmd/datadir": {"cmd/internal/atomicfile", "cluster/log", "cluster/group", "cluster/meta"},
 	"cmd/process": {},
-	"cmd":         {"cmd", "cluster", "broker"},
+	"cmd":         {"cmd", "cluster", "broker", "internal/health"},
 	"test":        {"test", "cmd", "cluster", "broker", "internal"},
 }
 
@@ -172,7 +172,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "broker/internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
+	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "broker/internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf", "internal/health"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

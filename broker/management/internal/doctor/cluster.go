@@ -1,174 +1,145 @@
 package doctor
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/internal/health"
 )
 
-// The states of a Node.
-const (
-	NodeRunning = "running"
-	NodeSlow    = "slow"
-	NodeUnknown = "unknown" // connected to its peers, but did not respond in time
-	NodeDown    = "down"
-)
-
-// maxSkew is the tolerated difference between the nodes' clocks. The alert WarrenClockSkew has the same threshold.
-const maxSkew = time.Second
-
-// Cluster holds the facts about nodes and queue groups.
+// Cluster holds the facts about nodes and queue groups. The health model decides what is a problem, and each problem becomes one finding.
 type Cluster struct {
-	Nodes            []Node
-	Leaderless       []uint64 // queue groups without a leader
-	LeaderlessQueues []string // their queues, as far as the user may see them
-	Unknown          []uint64 // queue groups whose leader or majority could not be confirmed
-	NoMetaMajority   bool
-
-	Tolerated  int      // node failures that every group would survive
-	Limiting   []uint64 // queue groups that survive no more than that
-	MetaLimits bool     // the meta group survives no more than that
-}
-
-// Node holds the facts about one node.
-type Node struct {
-	Name, State string
-	Cause       string        // of a slow node: "cpu", "disk", "network", or "" if the node did not say
-	Delay       time.Duration // of a slow node; 0 if its disk has stalled
-	Alarms      []string      // "memory", "disk"
-	Unchecked   bool          // the node did not report on its queues and clients
-
-	Offset, Skew time.Duration // the node's clock minus the cluster time, and the largest difference between clocks that the node has measured
+	Health           health.Cluster
+	LeaderlessQueues []string // the queues of groups without a leader, as far as the user may see them
+	Unchecked        []string // the nodes that did not report on their queues and clients
 }
 
 func (c *Cluster) findings() (found []Finding) {
-	for i := range c.Nodes {
-		found = append(found, c.Nodes[i].findings()...)
-	}
-	if c.NoMetaMajority {
-		found = append(found, Finding{
-			Kind: "no_metadata_majority", Severity: Critical, Summary: "The meta group has no majority",
-			Evidence: []string{"Half or more of its voters are down, so definitions cannot change."},
-			Remedy:   "Start the nodes that are down, or repair the network between them.",
-		})
-	}
-	return slices.Concat(found, c.leaderless(), c.fragile(), c.clockSkew())
-}
-
-func (n *Node) findings() (found []Finding) {
-	switch n.State {
-	case NodeDown:
-		found = append(found, Finding{
-			Kind: "node_down", Severity: Critical, Node: n.Name, Summary: "Node " + n.Name + " is down",
-			Evidence: []string{"It did not respond, and no responding node has a working connection to it."},
-			Remedy:   "Start the node, or repair its network. If it is gone for good, remove it with warrenctl forget_cluster_node.",
-		})
-	case NodeSlow:
-		found = append(found, n.slow())
-	}
-	for _, resource := range n.Alarms {
-		found = append(found, Finding{
-			Kind: "resource_alarm", Severity: Critical, Node: n.Name, Cause: resource, Summary: fmt.Sprintf("Node %s has a %s alarm", n.Name, resource),
-			Evidence: []string{"Publishers to the queues that it leads are blocked."},
-			Remedy:   "Consume or purge messages, or give the node more " + map[string]string{"memory": "memory.", "disk": "disk space."}[resource],
-		})
+	for _, p := range c.Health.Problems {
+		f := Finding{Kind: p.Kind, Severity: Warning, Summary: p.Summary, Node: p.Node, Cause: p.Cause}
+		c.explain(&f, &p)
+		found = append(found, f)
 	}
 	return found
 }
 
-func (n *Node) slow() Finding {
-	f := Finding{Kind: "slow_node", Severity: Warning, Node: n.Name, Cause: n.Cause, Summary: "Node " + n.Name + " is slow"}
-	var measured string
-	switch n.Cause {
+// explain adds the severity, the evidence and the remedy.
+func (c *Cluster) explain(f *Finding, p *health.Problem) {
+	set := func(severity, evidence, remedy string) {
+		f.Severity, f.Evidence, f.Remedy = severity, []string{evidence}, remedy
+	}
+	switch p.Kind {
+	case health.NodeDown:
+		set(Critical, "It did not respond, and no responding node has a working connection to it.",
+			"Start the node, or repair its network. If it is gone for good, remove it with warrenctl forget_cluster_node.")
+	case health.NodeNotServing:
+		accepting := c.Health.Tolerance.Accepting
+		set(Warning, fmt.Sprintf("Clients can connect to %d of %s.", accepting, count(len(c.Health.Nodes), "node")), remedies[health.Cause(p.Cause)])
+		if accepting == 0 {
+			f.Severity = Critical
+		}
+	case health.ResourceAlarm:
+		set(Critical, "Publishers to the queues that it leads are blocked.", "Consume or purge messages, or give the node more memory.")
+		if p.Cause == "disk" {
+			f.Evidence = append(f.Evidence, "Its replicas do not count toward the failure tolerance.")
+			f.Remedy = "Consume or purge messages, or give the node more disk space."
+		}
+	case health.SlowNode:
+		evidence, remedy := slowness(c.Health.Node(p.Node))
+		set(Warning, evidence, remedy)
+	case health.RelayedLink:
+		set(Warning, "The direct connection does not work, so these nodes lose contact if the relaying node fails.",
+			"Repair the network or the firewall rules between the nodes.")
+	case health.NoMetadataMajority:
+		set(Critical, "Half or more of its voters are down, so definitions cannot change.", "Start the nodes that are down, or repair the network between them.")
+	case health.NoLeader:
+		set(Critical, "These groups cannot accept or deliver messages: "+list(p.Groups)+".",
+			"Start the nodes that are down, so that a majority of each group's replicas is online. An election then takes a few seconds at most.")
+		if len(c.LeaderlessQueues) > 0 {
+			f.Evidence = append(f.Evidence, "Their queues include "+list(c.LeaderlessQueues)+".")
+		}
+	case health.ReplicasDegraded:
+		f.Evidence, f.Remedy = affected(p, "This affects the meta group.", "This affects these queue groups: %s."), remedies[health.Cause(p.Cause)]
+	case health.UnderReplicated:
+		set(Warning, "These groups have fewer replicas than they should: "+list(p.Groups)+".",
+			"Do not stop a node until the new replicas have caught up. Only nodes that run and are not in maintenance mode get new replicas.")
+	case health.NoFailureTolerance:
+		f.Evidence = affected(p, "One more failure could leave the meta group without a majority.", "One more failure could stop these queue groups: %s.")
+		if c.Health.Tolerance.Accepting == 1 {
+			f.Evidence = append(f.Evidence, "Only one node accepts clients.")
+		}
+		f.Remedy = "Do not stop another node. Resolve the other findings, and let the replicas catch up. Use at least 3 nodes and 3 replicas."
+	case health.ClockSkew:
+		set(Warning, "Offsets from the cluster time: "+list(c.clockOffsets())+".",
+			"Fix the time synchronization (NTP) on "+p.Node+", which has the largest offset.")
+	}
+}
+
+// remedies holds the remedy for each reason why a node does not serve or a replica does not count.
+var remedies = map[health.Cause]string{
+	health.Starting:        "If this lasts, check that the other nodes run and that this node can reach them. The node's log has the details.",
+	health.Stopping:        "Start the node again when it has stopped.",
+	health.Maintenance:     "When the maintenance is over, run warrenctl revive or start_app on the node.",
+	health.Suspended:       "Run warrenctl resume_listeners on the node.",
+	health.NoMetaLeader:    "An election takes a few seconds. If this lasts, check the network between this node and the others.",
+	health.StaleMetadata:   "Check the network between this node and the meta group's leader, and the load on both.",
+	health.ConnectionLimit: "Close unused connections, spread the clients over more nodes, or raise the node's connection limit.",
+
+	health.Replaced:        "Do not stop another node until the replica has been re-created. If no node is left to hold it, add one.",
+	health.NotOpen:         "Wait for the node to start. If this lasts, look for errors in the node's log.",
+	health.Corrupt:         "Do not stop another node until the replica has been resynchronized. Check the node's disk.",
+	health.NotVoter:        "Do not stop another node until the replica has caught up and become a voter.",
+	health.OutOfContact:    "Check the network between this node and the groups' leaders, and the load on the node.",
+	health.Lagging:         "Do not stop another node until the replica has caught up. If this lasts, check the node's disk, CPU and network.",
+	health.MissingSegments: "The node fetches the files from other replicas. If this lasts, give it more disk space, or shorten the streams' retention.",
+}
+
+// affected returns the evidence about the groups of a problem. The format gets the list of queue groups.
+func affected(p *health.Problem, meta, format string) (evidence []string) {
+	if p.Meta {
+		evidence = append(evidence, meta)
+	}
+	if len(p.Groups) > 0 {
+		evidence = append(evidence, fmt.Sprintf(format, list(p.Groups)))
+	}
+	return evidence
+}
+
+func slowness(n *health.Node) (evidence, remedy string) {
+	switch n.SlowCause {
 	case "cpu":
-		f.Summary, measured = f.Summary+" (CPU)", "Its timers fire %v late"
-		f.Remedy = "Raise the node's CPU limit, or move other workloads off its machine. Check for CPU throttling and swapping."
+		evidence, remedy = "Its timers fire %v late", "Raise the node's CPU limit, or move other workloads off its machine. Check for CPU throttling and swapping."
 	case "disk":
-		f.Summary, measured = f.Summary+" (disk)", "Its disk writes take %v"
-		f.Remedy = "Check the volume's latency and IOPS limit, and stop other writers to it, or move the data directory to a faster disk."
+		evidence = "Its disk writes take %v"
+		remedy = "Check the volume's latency and IOPS limit, and stop other writers to it, or move the data directory to a faster disk."
 	case "network":
-		f.Summary, measured = f.Summary+" (network)", "A round trip to its nearest peer takes %v"
-		f.Remedy = "Check the node's network for packet loss and saturation."
+		evidence, remedy = "A round trip to its nearest peer takes %v", "Check the node's network for packet loss and saturation."
 	default:
-		f.Evidence = []string{"It told its peers that it is slow, but did not report the cause."}
-		f.Remedy = "Look for \"much slower than its peers\" in the node's log, which names the cause."
-		return f
+		return "It told its peers that it is slow, but did not report the cause.",
+			"Look for \"much slower than its peers\" in the node's log, which names the cause."
 	}
-	f.Evidence = []string{fmt.Sprintf(measured+", far more than on its peers.", n.Delay.Round(time.Millisecond))}
 	if n.Delay == 0 {
-		f.Evidence = []string{"Its disk has stalled within the last 10 s."}
+		return "Its disk has stalled within the last 10 s.", remedy
 	}
-	return f
+	return fmt.Sprintf(evidence+", far more than on its peers.", n.Delay.Round(time.Millisecond)), remedy
 }
 
-func (c *Cluster) leaderless() []Finding {
-	if len(c.Leaderless) == 0 {
-		return nil
-	}
-	f := Finding{
-		Kind: "no_leader", Severity: Critical, Summary: "No leader in " + count(len(c.Leaderless), "queue group"),
-		Evidence: []string{"These groups cannot accept or deliver messages: " + list(c.Leaderless) + "."},
-		Remedy:   "Start the nodes that are down, so that a majority of each group's replicas is online. An election then takes a few seconds at most.",
-	}
-	if len(c.LeaderlessQueues) > 0 {
-		f.Evidence = append(f.Evidence, "Their queues include "+list(c.LeaderlessQueues)+".")
-	}
-	return []Finding{f}
-}
-
-// fragile reports a cluster that the next node failure would stop. A single node is taken to be deliberate. If a node's state is unknown,
-// so is the tolerance.
-func (c *Cluster) fragile() []Finding {
-	uncertain := slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.State == NodeUnknown })
-	if len(c.Nodes) < 2 || c.Tolerated > 0 || uncertain || (!c.MetaLimits && len(c.Limiting) == 0) {
-		return nil
-	}
-	f := Finding{
-		Kind: "no_failure_tolerance", Severity: Warning, Summary: "The cluster cannot survive the next node failure",
-		Remedy: "Do not stop another node. Bring back the nodes that are down, and let their replicas catch up. Use at least 3 nodes and 3 replicas.",
-	}
-	if c.MetaLimits {
-		f.Evidence = append(f.Evidence, "One more failure could leave the meta group without a majority.")
-	}
-	if len(c.Limiting) > 0 {
-		f.Evidence = append(f.Evidence, "One more failure could leave these queue groups without a majority: "+list(c.Limiting)+".")
-	}
-	return []Finding{f}
-}
-
-func (c *Cluster) clockSkew() []Finding {
-	var skew time.Duration
-	var offsets []string
-	for _, n := range c.Nodes {
-		skew = max(skew, n.Skew)
+func (c *Cluster) clockOffsets() (offsets []string) {
+	for _, n := range c.Health.Nodes {
 		if n.Skew > 0 {
 			offsets = append(offsets, fmt.Sprintf("%s %v", n.Name, n.Offset))
 		}
 	}
-	if skew <= maxSkew {
-		return nil
-	}
-	worst := slices.MaxFunc(c.Nodes, func(a, b Node) int { return cmp.Compare(a.Offset.Abs(), b.Offset.Abs()) })
-	return []Finding{{
-		Kind: "clock_skew", Severity: Warning, Node: worst.Name, Summary: fmt.Sprintf("The nodes' clocks differ by %v", skew),
-		Evidence: []string{"Offsets from the cluster time: " + list(offsets) + "."},
-		Remedy:   "Fix the time synchronization (NTP) on " + worst.Name + ", which has the largest offset.",
-	}}
+	return offsets
 }
 
 func (c *Cluster) unknowns() []string {
-	texts := []string{}
-	for _, n := range c.Nodes {
-		switch {
-		case n.State == NodeUnknown:
-			texts = append(texts, "Node "+n.Name+" is connected to its peers, but did not respond in time.")
-		case n.Unchecked && n.State != NodeDown:
+	texts := append([]string{}, c.Health.Unknowns...)
+	for _, n := range c.Health.Nodes {
+		if n.State != health.Down && n.State != health.Unknown && slices.Contains(c.Unchecked, n.Name) {
 			texts = append(texts, "Node "+n.Name+" did not report on its queues and clients. It is overloaded or runs an older release.")
 		}
-	}
-	if len(c.Unknown) > 0 {
-		texts = append(texts, "The state of these queue groups could not be confirmed: "+list(c.Unknown)+".")
 	}
 	return texts
 }

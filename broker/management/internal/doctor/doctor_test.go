@@ -1,9 +1,12 @@
 package doctor
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // history builds a queue from its state at each second, counted from 0 (oldest) to Window (now).
@@ -97,26 +100,51 @@ func TestBurstsThatDrainAreNotGrowth(t *testing.T) {
 }
 
 func TestClusterFindingsAndVerdicts(t *testing.T) {
-	three := func(third Node) []Node {
-		return []Node{{Name: "a", State: NodeRunning}, {Name: "b", State: NodeRunning}, third}
+	three := func(third health.NodeFacts, replica health.ReplicaFacts) Cluster {
+		var f health.Facts
+		for _, name := range []string{"a", "b"} {
+			f.Nodes = append(f.Nodes, health.NodeFacts{Name: name, Contact: health.Responded, Report: new(health.Report)})
+			f.Meta.Replicas = append(f.Meta.Replicas, health.ReplicaFacts{Node: name, Reported: true, Voter: true})
+		}
+		third.Name, replica.Node, replica.Voter, replica.Reported = "c", "c", true, third.Contact == health.Responded
+		f.Nodes, f.Meta.Replicas = append(f.Nodes, third), append(f.Meta.Replicas, replica)
+		f.Groups = []health.GroupFacts{{ID: 1, Leader: "a", Size: 3, Replicas: f.Meta.Replicas}}
+		return Cluster{Health: *health.Assess(&f)}
 	}
+	node := func(n health.NodeFacts) Cluster {
+		n.Contact, n.Report = health.Responded, cmp.Or(n.Report, new(health.Report))
+		return three(n, health.ReplicaFacts{})
+	}
+	reporting := func(r health.Report) Cluster { return node(health.NodeFacts{Report: &r}) }
+	slow := func(cause string) Facts {
+		return Facts{Cluster: node(health.NodeFacts{Slow: true, SlowCause: cause, Delay: time.Second})}
+	}
+	unchecked := node(health.NodeFacts{})
+	unchecked.Unchecked = []string{"c"}
 	for name, tc := range map[string]struct {
 		facts         Facts
 		verdict, want string
 	}{
-		"healthy":      {Facts{Cluster: Cluster{Nodes: three(Node{Skew: time.Second}), Tolerated: 1, MetaLimits: true}}, Healthy, ""},
-		"single node":  {Facts{Cluster: Cluster{Nodes: []Node{{}}, MetaLimits: true}}, Healthy, ""},
-		"down":         {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeDown}), MetaLimits: true}}, HasFindings, "node_down no_failure_tolerance"},
-		"no response":  {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeUnknown}), MetaLimits: true}}, Unknown, ""},
-		"old release":  {Facts{Cluster: Cluster{Nodes: three(Node{Unchecked: true}), Tolerated: 1}}, Unknown, ""},
-		"slow":         {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeSlow, Cause: "cpu", Delay: time.Second}), Tolerated: 1}}, HasFindings, "slow_node:cpu"},
-		"slow disk":    {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeSlow, Cause: "disk", Delay: time.Second}), Tolerated: 1}}, HasFindings, "slow_node:disk"},
-		"slow network": {Facts{Cluster: Cluster{Nodes: three(Node{State: NodeSlow, Cause: "network", Delay: time.Second}), Tolerated: 1}}, HasFindings, "slow_node:network"},
-		"skew":         {Facts{Cluster: Cluster{Nodes: three(Node{Skew: time.Minute}), Tolerated: 1}}, HasFindings, "clock_skew"},
-		"no majority":  {Facts{Cluster: Cluster{NoMetaMajority: true, Leaderless: []uint64{1}}}, HasFindings, "no_metadata_majority no_leader"},
+		"healthy":      {Facts{Cluster: node(health.NodeFacts{Skew: time.Second})}, Healthy, ""},
+		"down":         {Facts{Cluster: three(health.NodeFacts{}, health.ReplicaFacts{})}, HasFindings, "node_down no_failure_tolerance"},
+		"no response":  {Facts{Cluster: three(health.NodeFacts{Contact: health.Connected}, health.ReplicaFacts{})}, Unknown, ""},
+		"old release":  {Facts{Cluster: unchecked}, Unknown, ""},
+		"slow":         {slow("cpu"), HasFindings, "slow_node:cpu"},
+		"slow disk":    {slow("disk"), HasFindings, "slow_node:disk"},
+		"slow network": {slow("network"), HasFindings, "slow_node:network"},
+		"skew":         {Facts{Cluster: node(health.NodeFacts{Skew: time.Minute})}, HasFindings, "clock_skew"},
+		"drained":      {Facts{Cluster: reporting(health.Report{Drained: true})}, HasFindings, "node_not_serving:maintenance"},
+		"relayed":      {Facts{Cluster: reporting(health.Report{Relayed: []string{"a"}})}, HasFindings, "relayed_link no_failure_tolerance"},
+		"missing files": {
+			Facts{Cluster: three(health.NodeFacts{Contact: health.Responded, Report: new(health.Report)}, health.ReplicaFacts{MissingSegments: 4})},
+			HasFindings, "replicas_degraded:missing_segments no_failure_tolerance",
+		},
+		"no majority": {
+			Facts{Cluster: Cluster{Health: *health.Assess(&health.Facts{Groups: []health.GroupFacts{{ID: 1}}})}}, HasFindings, "no_metadata_majority no_leader",
+		},
 		"alarm": {
-			Facts{Cluster: Cluster{Nodes: []Node{{Alarms: []string{"disk"}}}}, Blocked: []Client{{Reason: "low on disk"}}, Starved: []Client{{}}},
-			HasFindings, "resource_alarm:disk publishers_blocked consumers_wait_for_memory",
+			Facts{Cluster: reporting(health.Report{DiskAlarm: true}), Blocked: []Client{{Reason: "low on disk"}}, Starved: []Client{{}}},
+			HasFindings, "resource_alarm:disk publishers_blocked no_failure_tolerance consumers_wait_for_memory",
 		},
 		"unroutable": {Facts{Unroutable: []Unroutable{{Dropped: 1}}}, HasFindings, "unroutable_messages"},
 		"one finding per missing target": {

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -48,6 +49,7 @@ type Server struct {
 	cfg     Config
 	resetMu sync.Mutex // held while checking a reset or join command; acquired only with TryLock
 	stopped atomic.Bool
+	joined  atomic.Bool
 }
 
 // New returns a Server.
@@ -55,6 +57,14 @@ func New(cfg Config) *Server { return &Server{cfg: cfg} }
 
 // Stopped reports whether a stop command was received. If so, the node must not restart.
 func (s *Server) Stopped() bool { return s.stopped.Load() }
+
+// Joined records that the node belongs to a cluster. Until then, the server refuses the requests that need one.
+func (s *Server) Joined() { s.joined.Store(true) }
+
+// needsCluster reports whether a request can be served only by a member of a cluster.
+func needsCluster(path string) bool {
+	return !slices.Contains([]string{"/self", "/ready", "/settings", "/plugins", "/stop"}, path) && !strings.HasPrefix(path, "/debug/")
+}
 
 // Run serves ln until ctx ends.
 func (s *Server) Run(ctx context.Context, ln net.Listener) error {
@@ -72,6 +82,10 @@ func (s *Server) handler() http.Handler {
 	s.addQueries(mux)
 	s.addCommands(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := s.cfg.Health.Started(); err != nil && !s.joined.Load() && needsCluster(r.URL.Path) {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
 		if strings.HasPrefix(r.URL.EscapedPath(), "/api/") { // bypass mux, which would not preserve escaped slashes
 			s.cfg.API.ServeHTTP(w, r)
 			return
@@ -96,7 +110,8 @@ func (s *Server) addQueries(mux *http.ServeMux) {
 		return s.cfg.Replication.Outline()
 	})
 	get("/self", func(*http.Request) any {
-		return control.Self{Name: s.cfg.Name, Ready: s.cfg.Health.Serving(), PID: os.Getpid()}
+		r := s.cfg.Health.Report()
+		return control.Self{Name: s.cfg.Name, Ready: r.Waiting == "", PID: os.Getpid(), Waiting: r.Waiting, Drained: r.Drained}
 	})
 	get("/digests", func(*http.Request) any { return s.cfg.Replication.Digests() })
 	get("/settings", func(*http.Request) any { return append([]control.Setting{}, s.cfg.Settings...) })

@@ -1,29 +1,26 @@
-// Package health implements a node's health probes and local health checks.
+// Package health gathers a node's own facts for the health model, and implements the health probes on top of them.
 package health
 
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/node/internal/clients"
 	"github.com/warrenmq/warren/cmd/node/internal/diskwatch"
 	"github.com/warrenmq/warren/cmd/node/internal/endpoints"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
+	model "github.com/warrenmq/warren/internal/health"
 )
 
-var (
-	errStarting     = errors.New("the node is starting")
-	errDrained      = errors.New("the node is in maintenance mode")
-	errStopping     = errors.New("the node is stopping")
-	errNoMetaLeader = errors.New("the meta group has no known leader")
-	errBehind       = errors.New("some replicas on this node have not caught up or are not voters yet, or a queue group has no leader")
-)
+var errBehind = errors.New("some replicas on this node have not caught up or are not voters yet, or a queue group has no leader")
 
 // Config holds the dependencies of a Checker.
 type Config struct {
@@ -31,6 +28,9 @@ type Config struct {
 	Meta                   *meta.Meta
 	View                   *view.View
 	Disk                   *diskwatch.Watcher
+	Log                    *log.Log
+	Alarms                 *alarm.Alarms
+	Conns                  *peer.Conns
 	Ineligible             *nodestate.Ineligibility
 	Endpoints              *endpoints.Set
 	Clients                *clients.Clients
@@ -41,6 +41,7 @@ type Config struct {
 type Checker struct {
 	cfg               Config
 	serving, caughtUp atomic.Bool
+	waiting           atomic.Pointer[func() string]
 }
 
 // New returns a Checker.
@@ -52,28 +53,62 @@ func (c *Checker) SetServing() { c.serving.Store(true) }
 // Serving reports whether startup is complete.
 func (c *Checker) Serving() bool { return c.serving.Load() }
 
+// SetWaiting records what the startup waits for. The function returns a noun phrase, and is called for each report.
+func (c *Checker) SetWaiting(what func() string) { c.waiting.Store(&what) }
+
+// Waiting returns what the startup waits for, or "" if startup is complete.
+func (c *Checker) Waiting() string {
+	if c.serving.Load() {
+		return ""
+	}
+	if what := c.waiting.Load(); what != nil {
+		return (*what)()
+	}
+	return "its components"
+}
+
 // Started is the startup probe.
 func (c *Checker) Started() error {
-	if !c.serving.Load() {
-		return errStarting
+	if r := (model.Report{Waiting: c.Waiting()}); r.Waiting != "" {
+		return errors.New(r.Refusal().Text)
 	}
 	return nil
+}
+
+// Report returns the node's facts for the health model. It waits neither for the disk nor for other nodes.
+func (c *Checker) Report() model.Report {
+	s := c.cfg.Meta.Status()
+	return c.report(&s)
+}
+
+func (c *Checker) report(s *meta.Status) model.Report {
+	self := c.cfg.View.Self().Node
+	alarms := c.cfg.Alarms.Status().Alarms
+	r := model.Report{
+		Waiting: c.Waiting(), Stopping: c.cfg.Ineligible.Is(nodestate.ShuttingDown), Drained: c.cfg.Ineligible.Is(nodestate.Maintenance),
+		Suspended: c.cfg.Endpoints.Suspended(), NoMetaLeader: s.Leader == "", LeaseFailing: s.LeaseFailing, MetaIndex: s.Last,
+		MemoryAlarm: alarms&alarm.Memory != 0, DiskAlarm: alarms&alarm.Disk != 0, DiskFull: c.cfg.Log.Stats().Full, DiskStalled: c.cfg.Disk.Stalled(),
+	}
+	if l := c.cfg.Clients.Broker.Load(); l != nil {
+		r.AtConnectionLimit = l.Open() >= l.MaxOpen()
+	}
+	for _, m := range c.cfg.View.Members() {
+		if m.Alive && m.ID != self && c.cfg.Conns.LinkStatus(m.ID).Relayed {
+			r.Relayed = append(r.Relayed, m.Name)
+		}
+	}
+	return r
 }
 
 // Readiness implements /healthz/ready. It returns nil if this node can accept client traffic and it is safe to restart the next node in a
 // rolling restart.
 func (c *Checker) Readiness() error {
-	switch {
-	case !c.serving.Load():
-		return errStarting
-	case c.cfg.Ineligible.Is(nodestate.ShuttingDown):
-		return errStopping
-	case c.cfg.Ineligible.Is(nodestate.Maintenance):
-		return errDrained
-	case c.cfg.Disk.Stalled():
+	r := c.Report()
+	switch why := r.Unready(); {
+	case why.Cause == model.DiskStalled:
 		return diskwatch.ErrStalled
-	case c.cfg.Meta.Leader() == "":
-		return errNoMetaLeader
+	case why.Cause != "":
+		return errors.New(why.Text)
 	case !c.hasCaughtUp():
 		return errBehind
 	}
@@ -97,14 +132,18 @@ func (c *Checker) hasCaughtUp() bool {
 
 // Health returns the node's local state, for health checks that must not wait for other nodes.
 func (c *Checker) Health() management.Health {
+	s := c.cfg.Meta.Status()
+	r := c.report(&s)
 	h := management.Health{
-		InService: c.inService(), MetadataReady: c.serving.Load(), MetadataAtEdge: c.quorumCritical(),
+		InService: r.InService(), MetadataReady: r.Waiting == "", Report: r,
 		MostConnections: c.cfg.MaxConnections, Listeners: c.cfg.Endpoints.Listeners(),
 		Members: len(c.cfg.View.Names()), Target: c.cfg.Expect, FirstStart: c.cfg.View.Self().Epoch <= 1,
 	}
-	for _, id := range c.cfg.Meta.Status().Voters {
+	for _, id := range s.Voters {
 		h.MetadataVoters++
-		if !c.cfg.Meta.Replaced(id) {
+		if c.cfg.Meta.Replaced(id) {
+			h.MetadataReplaced = append(h.MetadataReplaced, security.NodeName(id))
+		} else {
 			h.MetadataNodes = append(h.MetadataNodes, security.NodeName(id))
 		}
 	}
@@ -117,21 +156,4 @@ func (c *Checker) Health() management.Health {
 		}
 	}
 	return h
-}
-
-// inService reports whether the node accepts clients.
-func (c *Checker) inService() bool {
-	return c.serving.Load() && !c.cfg.Ineligible.Is(nodestate.Maintenance) && !c.cfg.Ineligible.Is(nodestate.ShuttingDown)
-}
-
-// quorumCritical reports whether the meta group would lose its majority without this node.
-func (c *Checker) quorumCritical() bool {
-	voters := c.cfg.Meta.Status().Voters
-	alive := 0
-	for _, id := range voters {
-		if c.cfg.View.Alive(id) {
-			alive++
-		}
-	}
-	return slices.Contains(voters, c.cfg.View.Self().Node) && alive <= len(voters)/2+1
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // Replication reports the state of the cluster and of the local replicas.
@@ -21,6 +22,7 @@ type Replication struct {
 	Name, Zone, Version string
 	AMQPAddr            func() string
 	Serving             func() bool
+	Report              func() health.Report
 	Transactions        func() *management.TransactionStats
 	View                *view.View
 	Meta                *meta.Meta
@@ -38,7 +40,8 @@ func (r *Replication) Sight() management.Sight {
 	s := management.Sight{
 		Node: r.Name, Zone: r.Zone, Sees: []string{}, RoundTrips: make(map[string]float64), SyncTime: milliseconds(r.Storage.Stats().CommitP99),
 	}
-	s.Transactions = r.Transactions()
+	report := r.Report()
+	s.Transactions, s.Report = r.Transactions(), &report
 	if skew, known := r.Clock.Skew(); known {
 		s.Clock = &management.ClockSkew{Offset: skew.Offset.Milliseconds(), Skew: skew.Spread.Milliseconds()}
 	}

@@ -37,8 +37,22 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} queue groups led by {{ $labels.instance }} are missing a replica"
-          description: The groups are available, but one more failure may stop them. Start the missing node. If the cluster has other nodes to use, the replicas are rebuilt there automatically.
+          summary: "{{ $value }} queue groups led by {{ $labels.instance }} are missing a working replica"
+          description: The groups are available, but one more failure may stop them. warrenctl doctor names the replica and the reason.
+      - alert: WarrenNoNodeServes
+        expr: max by (job) (warren_node_serving) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} accepts clients"
+          description: The nodes run, but are starting, in maintenance mode, at their connection limits or without a majority. warrenctl doctor gives the reason for each node.
+      - alert: WarrenClusterNotHealthy
+        expr: max by (job) (warren_cluster_health{verdict="healthy"}) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has not been healthy for 30 minutes"
+          description: A node or a replica is degraded, or its state is unknown. warrenctl doctor gives the reasons and the remedies.
       - alert: WarrenReplicaDamaged
         expr: increase(warren_log_corruptions_total[1h]) > 0 or warren_replicas_corrupt > 0
         labels: {severity: critical}

@@ -1,0 +1,105 @@
+package collect
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/metrics"
+	"github.com/warrenmq/warren/cmd/node/internal/view"
+	"github.com/warrenmq/warren/internal/health"
+)
+
+// assessmentWait limits how long a scrape waits for the health model. The query of the other nodes ends sooner, but this node's own part
+// can wait for a stalled disk.
+const assessmentWait = view.ReplicaTimeout + 500*time.Millisecond
+
+// Health exports the result of the health model.
+type Health struct {
+	Name   string
+	Report func() health.Report
+	Assess func(context.Context) *health.Cluster
+
+	mu      sync.Mutex
+	running *assessment // shared by concurrent scrapes; nil if none is in progress
+}
+
+type assessment struct {
+	done   chan struct{}
+	result *health.Cluster
+}
+
+// Collect adds the health metrics. If the cluster cannot be assessed, it omits the metrics whose values are unknown.
+func (h *Health) Collect(f *metrics.Families) {
+	report := h.Report()
+	f.Gauge("warren_node_serving", "1 if clients can connect to this node and work, otherwise 0.", gauge(report.Refusal().Cause == ""))
+	verdict := health.Degraded
+	if report.Waiting == "" { // a starting node may have no cluster to query
+		verdict = health.Unknown
+		if c := h.await(); c != nil {
+			verdict = c.Verdict()
+			h.addCluster(f, c)
+		}
+	}
+	for _, v := range []health.State{health.Healthy, health.Degraded, health.Unknown} {
+		f.Gauge("warren_cluster_health", "1 for the current verdict on the nodes and replicas, as seen from this node, and 0 for the other verdicts.",
+			gauge(v == verdict), "verdict", string(v))
+	}
+}
+
+func (h *Health) addCluster(f *metrics.Families, c *health.Cluster) {
+	groups, replicas := 0, 0
+	for _, g := range c.Groups {
+		if g.Leader == h.Name && g.Status != health.GroupOK {
+			groups++
+		}
+		for _, r := range g.Replicas {
+			if r.Node == h.Name && r.State != health.Counts {
+				replicas++
+			}
+		}
+	}
+	f.Gauge("warren_node_failures_tolerated", "Nodes that can fail now without stopping clients or any group, as seen from this node.",
+		float64(c.Tolerance.Failures))
+	f.Gauge("warren_groups_degraded", "Queue groups led by this node that lack a replica, or have one that does not count toward the failure tolerance.",
+		float64(groups))
+	f.Gauge("warren_replicas_degraded", "Queue group replicas on this node that do not count toward the failure tolerance.", float64(replicas))
+}
+
+// await returns the health of the cluster, or nil if that takes too long.
+func (h *Health) await() *health.Cluster {
+	a := h.start()
+	select {
+	case <-a.done:
+		return a.result
+	case <-time.After(assessmentWait):
+		return nil
+	}
+}
+
+func (h *Health) start() *assessment {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.running != nil {
+		return h.running
+	}
+	a := &assessment{done: make(chan struct{})}
+	h.running = a
+	go func() {
+		defer close(a.done)
+		ctx, cancel := context.WithTimeout(context.Background(), view.ReplicaTimeout)
+		defer cancel()
+		a.result = h.Assess(ctx)
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.running = nil
+	}()
+	return a
+}
+
+func gauge(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}

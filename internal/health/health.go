@@ -1,0 +1,120 @@
+// Package health is Warren's model of cluster health. It turns the reports of the nodes into the state of every node, replica and Raft
+// group, the number of node failures that the cluster tolerates, and a verdict. The doctor, cluster_status, the HTTP API, the health checks
+// and the metrics all read this model, and have no rules of their own. docs/operate/health.md describes it for operators.
+//
+// The model is built on positive evidence: a node serves, and a replica counts, only if a report says so. Whatever was not reported is
+// unknown. The package is pure, and its cost depends on the number of nodes and groups, but not on the number of queues.
+package health
+
+import "slices"
+
+// State is the state of a node, a replica or the cluster.
+type State string
+
+// The states. A node is Serving, Degraded, Down or Unknown. A replica is Counts, Degraded or Unknown. The cluster is Healthy, Degraded or
+// Unknown.
+const (
+	Healthy  State = "healthy"
+	Serving  State = "serving"
+	Counts   State = "counts"
+	Degraded State = "degraded"
+	Down     State = "down"
+	Unknown  State = "unknown"
+)
+
+// Facts is the input of Assess.
+type Facts struct {
+	Nodes  []NodeFacts
+	Meta   GroupFacts // its Leader is not used, because every node reports whether it knows the leader
+	Groups []GroupFacts
+}
+
+// Cluster is the result of Assess.
+type Cluster struct {
+	Nodes  []Node
+	Meta   Group
+	Groups []Group // in the order of Facts.Groups
+
+	Tolerance Tolerance
+	Problems  []Problem
+	Unknowns  []string // sentences about what could not be confirmed
+}
+
+// Tolerance says how many more nodes can fail, in any combination, while clients can still connect and every group keeps working.
+type Tolerance struct {
+	Failures  int
+	Accepting int // the nodes that accept clients
+
+	Limiting    []uint64 // the queue groups that tolerate no more than Failures
+	Unavailable []uint64 // the queue groups without a majority
+	Unconfirmed []uint64 // the queue groups that have a majority only if replicas that did not respond are working
+}
+
+// Assess computes the health of a cluster.
+func Assess(f *Facts) *Cluster {
+	c := new(Cluster)
+	for i := range f.Nodes {
+		c.Nodes = append(c.Nodes, assessNode(&f.Nodes[i]))
+	}
+	c.Meta = c.assessGroup(&f.Meta, true)
+	for i := range f.Groups {
+		c.Groups = append(c.Groups, c.assessGroup(&f.Groups[i], false))
+	}
+	c.Tolerance = c.tolerance()
+	c.Problems, c.Unknowns = c.problems(), c.unknowns()
+	return c
+}
+
+// Node returns the named node. A node that is not in the cluster is down.
+func (c *Cluster) Node(name string) *Node {
+	if i := slices.IndexFunc(c.Nodes, func(n Node) bool { return n.Name == name }); i >= 0 {
+		return &c.Nodes[i]
+	}
+	n := assessNode(&NodeFacts{Name: name})
+	return &n
+}
+
+// Verdict returns Degraded if there is a problem, Unknown if something could not be confirmed, and otherwise Healthy.
+func (c *Cluster) Verdict() State {
+	switch {
+	case len(c.Problems) > 0:
+		return Degraded
+	case len(c.Unknowns) > 0:
+		return Unknown
+	}
+	return Healthy
+}
+
+// Reasons returns the sentences that explain a verdict other than Healthy.
+func (c *Cluster) Reasons() []string {
+	reasons := []string{}
+	for _, p := range c.Problems {
+		reasons = append(reasons, p.Summary+".")
+	}
+	return append(reasons, c.Unknowns...)
+}
+
+func (c *Cluster) tolerance() (t Tolerance) {
+	for i := range c.Nodes {
+		if c.Nodes[i].Accepts {
+			t.Accepting++
+		}
+	}
+	t.Failures = max(min(t.Accepting-1, c.Meta.Tolerated), 0)
+	for i := range c.Groups {
+		if g := &c.Groups[i]; !g.Unused {
+			t.Failures = min(t.Failures, g.Tolerated)
+		}
+	}
+	for i := range c.Groups {
+		switch g := &c.Groups[i]; {
+		case g.Majority == NoMajority:
+			t.Unavailable = append(t.Unavailable, g.ID)
+		case g.Majority == UnconfirmedMajority:
+			t.Unconfirmed = append(t.Unconfirmed, g.ID)
+		case g.Tolerated == t.Failures && !g.Unused:
+			t.Limiting = append(t.Limiting, g.ID)
+		}
+	}
+	return t
+}

@@ -1,0 +1,78 @@
+package health
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// Contact says how the observing node has heard of a node.
+type Contact int
+
+// The kinds of Contact.
+const (
+	NoContact Contact = iota // the node did not respond, and no responding node is connected to it
+	Connected                // the node did not respond, but a responding node is connected to it
+	Responded
+)
+
+// NodeFacts holds the facts about one node.
+type NodeFacts struct {
+	Name    string
+	Contact Contact
+	Report  *Report // nil if the node did not provide one
+
+	Slow      bool
+	SlowCause string        // "cpu", "disk", "network", or "" if the node did not say
+	Delay     time.Duration // of that resource; 0 if the disk has stalled
+
+	Offset, Skew time.Duration // the node's clock minus the cluster time, and the largest difference between clocks that the node has measured
+}
+
+// Node is the health of a node.
+type Node struct {
+	NodeFacts
+	State   State
+	Reason  string // "" if the node is Serving
+	Accepts bool   // clients can connect, although the node may be Degraded
+}
+
+const (
+	noResponse   = "the node is connected to its peers, but did not respond in time"
+	olderRelease = "the node runs an older release, which does not report all of its state"
+)
+
+func assessNode(f *NodeFacts) Node {
+	n := Node{NodeFacts: *f, State: Serving}
+	var reasons []string
+	if r := f.Report; r != nil {
+		n.Accepts = r.Refusal().Cause == ""
+		reasons = []string{r.Refusal().Text, r.Storage().Text}
+		if r.MemoryAlarm {
+			reasons = append(reasons, "the node has a memory alarm")
+		}
+		if r.DiskStalled && !n.Slow {
+			n.Slow, n.SlowCause = true, "disk"
+		}
+	}
+	if n.Slow {
+		reasons = append(reasons, "the node is much slower than its peers")
+	}
+	reasons = slices.DeleteFunc(reasons, func(s string) bool { return s == "" })
+	switch {
+	case f.Contact == NoContact:
+		n.State, n.Reason = Down, "the node did not respond, and no responding node is connected to it"
+	case len(reasons) > 0:
+		n.State, n.Reason = Degraded, strings.Join(reasons, "; ")
+	case f.Contact == Connected:
+		n.State, n.Reason = Unknown, noResponse
+	case f.Report == nil || f.Report.Partial:
+		n.State, n.Reason = Unknown, olderRelease
+	}
+	return n
+}
+
+// relays reports whether the node reaches the other node only through a third one.
+func (n *Node) relays(other string) bool {
+	return n.Report != nil && slices.Contains(n.Report.Relayed, other)
+}

@@ -1,0 +1,175 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The kinds of Problem. They are also the kinds of the doctor's findings, so they must not change.
+const (
+	NodeDown           = "node_down"
+	NodeNotServing     = "node_not_serving"
+	ResourceAlarm      = "resource_alarm"
+	SlowNode           = "slow_node"
+	RelayedLink        = "relayed_link"
+	NoMetadataMajority = "no_metadata_majority"
+	NoLeader           = "no_leader"
+	ReplicasDegraded   = "replicas_degraded"
+	UnderReplicated    = "under_replicated"
+	NoFailureTolerance = "no_failure_tolerance"
+	ClockSkew          = "clock_skew"
+)
+
+// maxSkew is the tolerated difference between the nodes' clocks. The alert WarrenClockSkew has the same threshold.
+const maxSkew = time.Second
+
+// Problem is one reason for the verdict Degraded.
+type Problem struct {
+	Kind    string
+	Cause   string // depends on the kind; may be ""
+	Node    string // "" if the problem is not about one node
+	Summary string // a sentence without its period
+
+	Groups []uint64 // the affected queue groups
+	Meta   bool     // whether the meta group is affected
+}
+
+// NotServing returns the problem of a node that does not accept clients for the given reason.
+func NotServing(node string, why Reason) Problem {
+	return Problem{Kind: NodeNotServing, Cause: string(why.Cause), Node: node, Summary: "Node " + node + " does not serve clients, because " + why.Text}
+}
+
+func (c *Cluster) problems() (found []Problem) {
+	for i := range c.Nodes {
+		found = append(found, c.nodeProblems(&c.Nodes[i])...)
+	}
+	if c.Meta.Majority == NoMajority {
+		found = append(found, Problem{Kind: NoMetadataMajority, Summary: "The meta group has no majority", Meta: true})
+	}
+	if ids := c.groupsWhere(func(g *Group) bool { return g.Status == GroupNoLeader }); len(ids) > 0 {
+		found = append(found, Problem{Kind: NoLeader, Summary: "No leader in " + queueGroups(len(ids)), Groups: ids})
+	}
+	found = append(found, c.replicaProblems()...)
+	if ids := c.groupsWhere(func(g *Group) bool { return len(g.Replicas) < g.Wanted }); len(ids) > 0 {
+		found = append(found, Problem{Kind: UnderReplicated, Summary: "Too few replicas in " + queueGroups(len(ids)), Groups: ids})
+	}
+	return slices.Concat(found, c.fragile(), c.clockSkew())
+}
+
+func (c *Cluster) nodeProblems(n *Node) (found []Problem) {
+	add := func(kind, cause, predicate string) {
+		found = append(found, Problem{Kind: kind, Cause: cause, Node: n.Name, Summary: "Node " + n.Name + " " + predicate})
+	}
+	if n.State == Down {
+		add(NodeDown, "", "is down")
+		return found
+	}
+	if n.Slow {
+		add(SlowNode, n.SlowCause, "is slow"+map[string]string{"cpu": " (CPU)", "disk": " (disk)", "network": " (network)"}[n.SlowCause])
+	}
+	r := n.Report
+	if r == nil {
+		return found
+	}
+	why := r.Refusal()
+	if explained := c.Meta.Majority == NoMajority && (why.Cause == NoMetaLeader || why.Cause == StaleMetadata); why.Cause != "" && !explained {
+		found = append(found, NotServing(n.Name, why))
+	}
+	if r.MemoryAlarm {
+		add(ResourceAlarm, "memory", "has a memory alarm")
+	}
+	if r.DiskAlarm {
+		add(ResourceAlarm, "disk", "has a disk alarm")
+	} else if r.DiskFull {
+		add(ResourceAlarm, "disk", "has no disk space for its next log segment")
+	}
+	if peers := slices.DeleteFunc(slices.Clone(r.Relayed), func(p string) bool { return c.Node(p).State == Down }); len(peers) > 0 {
+		add(RelayedLink, "", "reaches "+strings.Join(peers, ", ")+" only through another node")
+	}
+	return found
+}
+
+// replicaProblems returns one problem per node and cause. It leaves out the causes that a problem of the node already states.
+func (c *Cluster) replicaProblems() (found []Problem) {
+	stated := []Cause{NodeIsDown, Stopping, DiskAlarm, DiskFull, DiskStalled}
+	add := func(g *Group) {
+		for _, r := range g.Replicas {
+			if r.State != Degraded || slices.Contains(stated, r.Reason.Cause) {
+				continue
+			}
+			i := slices.IndexFunc(found, func(p Problem) bool { return p.Node == r.Node && p.Cause == string(r.Reason.Cause) })
+			if i < 0 {
+				i = len(found)
+				found = append(found, Problem{
+					Kind: ReplicasDegraded, Cause: string(r.Reason.Cause), Node: r.Node,
+					Summary: "A replica on node " + r.Node + " does not count, because " + r.Reason.Text,
+				})
+			}
+			if g.meta {
+				found[i].Meta = true
+			} else {
+				found[i].Groups = append(found[i].Groups, g.ID)
+			}
+		}
+	}
+	add(&c.Meta)
+	for i := range c.Groups {
+		add(&c.Groups[i])
+	}
+	return found
+}
+
+// fragile reports a cluster that the next node failure could stop. A single node is taken to be deliberate. If a node gave no report, the
+// tolerance is unknown. If nothing that still works limits the tolerance, other problems say more.
+func (c *Cluster) fragile() []Problem {
+	t := &c.Tolerance
+	meta := c.Meta.Majority != NoMajority && c.Meta.Tolerated == 0
+	uncertain := slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.State == Unknown && n.Report == nil })
+	if len(c.Nodes) < 2 || t.Failures > 0 || uncertain || (!meta && len(t.Limiting) == 0 && t.Accepting != 1) {
+		return nil
+	}
+	return []Problem{{Kind: NoFailureTolerance, Summary: "The cluster cannot survive the next node failure", Groups: t.Limiting, Meta: meta}}
+}
+
+func (c *Cluster) clockSkew() []Problem {
+	var skew time.Duration
+	for i := range c.Nodes {
+		skew = max(skew, c.Nodes[i].Skew)
+	}
+	if skew <= maxSkew {
+		return nil
+	}
+	worst := slices.MaxFunc(c.Nodes, func(a, b Node) int { return cmp.Compare(a.Offset.Abs(), b.Offset.Abs()) })
+	return []Problem{{Kind: ClockSkew, Node: worst.Name, Summary: fmt.Sprintf("The nodes' clocks differ by %v", skew)}}
+}
+
+func (c *Cluster) unknowns() (texts []string) {
+	for i := range c.Nodes {
+		if n := &c.Nodes[i]; n.State == Unknown {
+			texts = append(texts, "The state of node "+n.Name+" is unknown, because "+n.Reason+".")
+		}
+	}
+	if ids := c.groupsWhere(func(g *Group) bool { return g.Status == GroupUnknown || g.Majority == UnconfirmedMajority }); len(ids) > 0 {
+		texts = append(texts, "The state of "+queueGroups(len(ids))+" could not be confirmed.")
+	}
+	return texts
+}
+
+func (c *Cluster) groupsWhere(match func(*Group) bool) (ids []uint64) {
+	for i := range c.Groups {
+		if match(&c.Groups[i]) {
+			ids = append(ids, c.Groups[i].ID)
+		}
+	}
+	return ids
+}
+
+func queueGroups(n int) string {
+	if n == 1 {
+		return "1 queue group"
+	}
+	return fmt.Sprintf("%d queue groups", n)
+}

@@ -1,0 +1,73 @@
+package health
+
+// Report is what a node says about itself. Nodes exchange it as JSON, so its fields must keep their names and meanings.
+type Report struct {
+	Waiting           string `json:"waiting,omitempty"` // what the node's startup waits for, as a noun phrase; "" once the node has started
+	Stopping          bool   `json:"stopping,omitempty"`
+	Drained           bool   `json:"drained,omitempty"`   // by drain or stop_app
+	Suspended         bool   `json:"suspended,omitempty"` // the client listeners are closed
+	AtConnectionLimit bool   `json:"at_connection_limit,omitempty"`
+
+	NoMetaLeader bool   `json:"no_meta_leader,omitempty"`
+	LeaseFailing bool   `json:"lease_failing,omitempty"` // the node cannot renew its metadata lease
+	MetaIndex    uint64 `json:"meta_index,omitempty"`    // the last index of the node's meta group log
+
+	MemoryAlarm bool `json:"memory_alarm,omitempty"`
+	DiskAlarm   bool `json:"disk_alarm,omitempty"`
+	DiskFull    bool `json:"disk_full,omitempty"` // there is no space for the next log segment
+	DiskStalled bool `json:"disk_stalled,omitempty"`
+
+	Relayed []string `json:"relayed,omitempty"` // the peers that the node can reach only through a third node
+
+	// Partial marks a report that was pieced together for a node of an older release. It covers only maintenance mode, alarms and stalls.
+	Partial bool `json:"-"`
+}
+
+// InService reports whether the node has started, and is neither drained nor stopping.
+func (r *Report) InService() bool { return r.Waiting == "" && !r.Stopping && !r.Drained }
+
+// Refusal returns the first reason why a client cannot connect to the node and work there.
+func (r *Report) Refusal() Reason {
+	switch {
+	case r.Waiting != "":
+		return Reason{Starting, "the node is starting and waits for " + r.Waiting}
+	case r.Stopping:
+		return Reason{Stopping, "the node is stopping"}
+	case r.Drained:
+		return Reason{Maintenance, "the node is in maintenance mode"}
+	case r.Suspended:
+		return Reason{Suspended, "the node's client listeners are suspended"}
+	case r.NoMetaLeader:
+		return Reason{NoMetaLeader, "the meta group has no known leader"}
+	case r.LeaseFailing:
+		return Reason{StaleMetadata, "the node cannot verify that its definitions are current"}
+	case r.AtConnectionLimit:
+		return Reason{ConnectionLimit, "the node has reached its connection limit"}
+	}
+	return Reason{}
+}
+
+// Storage returns the first reason why the node's replicas cannot be relied on to store entries.
+func (r *Report) Storage() Reason {
+	switch {
+	case r.DiskStalled:
+		return Reason{DiskStalled, "the node's disk is stalled"}
+	case r.DiskAlarm:
+		return Reason{DiskAlarm, "the node has a disk alarm"}
+	case r.DiskFull:
+		return Reason{DiskFull, "the node's disk has no space for the next log segment"}
+	}
+	return Reason{}
+}
+
+// Unready returns the reason why a load balancer should send no clients to the node. It leaves out what load alone can cause on all nodes
+// at once, and disk alarms, during which consumers must be able to connect.
+func (r *Report) Unready() Reason {
+	if why := r.Refusal(); why.Cause != "" && why.Cause != StaleMetadata && why.Cause != ConnectionLimit {
+		return why
+	}
+	if r.DiskStalled {
+		return r.Storage()
+	}
+	return Reason{}
+}
