@@ -3,6 +3,7 @@ package collect
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/metrics"
@@ -20,6 +21,8 @@ type Health struct {
 	Report func() health.Report
 	Assess func(context.Context) *health.Cluster
 
+	degradedGroups atomic.Int64 // as of the latest assessment
+
 	mu      sync.Mutex
 	running *assessment // shared by concurrent scrapes; nil if none is in progress
 }
@@ -29,7 +32,8 @@ type assessment struct {
 	result *health.Cluster
 }
 
-// Collect adds the health metrics. If the cluster cannot be assessed, it omits the metrics whose values are unknown.
+// Collect adds the health metrics. If the cluster cannot be assessed, it omits the metrics whose values are unknown, except
+// warren_groups_degraded, which keeps its value so that a pending alert is not reset.
 func (h *Health) Collect(f *metrics.Families) {
 	report := h.Report()
 	f.Gauge("warren_node_serving", "1 if clients can connect to this node and work, otherwise 0.", gauge(report.Refusal().Cause == ""))
@@ -41,6 +45,8 @@ func (h *Health) Collect(f *metrics.Families) {
 			h.addCluster(f, c)
 		}
 	}
+	f.Gauge("warren_groups_degraded", "Queue groups led by this node that lack a replica, or have one that does not count toward the failure tolerance.",
+		float64(h.degradedGroups.Load()))
 	for _, v := range []health.State{health.Healthy, health.Degraded, health.Unknown} {
 		f.Gauge("warren_cluster_health", "1 for the current verdict on the nodes and replicas, as seen from this node, and 0 for the other verdicts.",
 			gauge(v == verdict), "verdict", string(v))
@@ -61,8 +67,7 @@ func (h *Health) addCluster(f *metrics.Families, c *health.Cluster) {
 	}
 	f.Gauge("warren_node_failures_tolerated", "Nodes that can fail now without stopping clients or any group, as seen from this node.",
 		float64(c.Tolerance.Failures))
-	f.Gauge("warren_groups_degraded", "Queue groups led by this node that lack a replica, or have one that does not count toward the failure tolerance.",
-		float64(groups))
+	h.degradedGroups.Store(int64(groups))
 	f.Gauge("warren_replicas_degraded", "Queue group replicas on this node that do not count toward the failure tolerance.", float64(replicas))
 }
 
