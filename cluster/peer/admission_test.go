@@ -164,6 +164,21 @@ func TestCertificatesDetermineNodeIdentity(t *testing.T) {
 	})
 }
 
+func TestReplacedNodeIsNotReportedAsAWrongSecret(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		network := memconn.New()
+		replacement := startNode(t, network, "a@2", 1, withSecret(t, "a@2", "the cluster's long secret"))
+		b := startNode(t, network, "b@1", 1, withSecret(t, "b@1", "the cluster's long secret"))
+		if err := call(t, b, "a@1"); err == nil {
+			t.Error("the replacement is accepted as the old node")
+		}
+		time.Sleep(time.Minute)
+		if b.log.Count("was replaced") != 1 || replacement.log.Count("was replaced") != 1 || b.log.Count("secret")+replacement.log.Count("secret") != 0 {
+			t.Errorf("want one line about a replacement on each side, and none about the secret:\n%s\n%s", b.log, replacement.log)
+		}
+	})
+}
+
 func TestSilentPeerIsDownAfterThreeSeconds(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()

@@ -1,9 +1,14 @@
 package peer
 
 import (
+	"context"
+	"errors"
 	"log/slog"
+	"net"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/security"
 )
 
 const (
@@ -23,18 +28,25 @@ func newNotices(log *slog.Logger) *notices {
 }
 
 func (n *notices) warn(text, who, why string) {
-	n.warnOnce(text+"\x00"+who+"\x00"+why, text, who, why)
+	n.logOnce(slog.LevelWarn, text+"\x00"+who+"\x00"+why, text, who, why)
 }
 
 // handshakeFailed logs a failed handshake, rate-limited per peer. The error text is not part of the rate limit's key, because it may
 // contain a time or a port that makes every repeat look new.
 func (n *notices) handshakeFailed(who string, err error) {
-	const text = "TLS handshake failed; check that all nodes have the same cluster secret and valid cluster certificates"
-	n.warnOnce(text+"\x00"+who, text, who, err.Error())
+	level, text := slog.LevelWarn, "TLS handshake failed; check that all nodes have the same cluster secret and valid cluster certificates"
+	alert, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case errors.Is(err, security.ErrOtherNode):
+		level, text = slog.LevelInfo, "a different node answers at the peer's address, which is normal after a node or its disk was replaced"
+	case alert != nil && alert.Op == "remote error": // only the peer knows the cause
+		level, text = slog.LevelInfo, "TLS handshake failed because the peer rejected it; the peer logs the cause. This is normal after this node or its disk was replaced"
+	}
+	n.logOnce(level, text+"\x00"+who, text, who, err.Error())
 }
 
-// warnOnce logs a warning, unless a warning with the same key was logged within noticeEvery.
-func (n *notices) warnOnce(key, text, who, why string) {
+// logOnce logs a line, unless a line with the same key was logged within noticeEvery.
+func (n *notices) logOnce(level slog.Level, key, text, who, why string) {
 	now := time.Now()
 	n.mu.Lock()
 	last, known := n.seen[key]
@@ -47,6 +59,6 @@ func (n *notices) warnOnce(key, text, who, why string) {
 	}
 	n.mu.Unlock()
 	if fresh {
-		n.log.Warn(text, "peer", who, "reason", why)
+		n.log.Log(context.Background(), level, text, "peer", who, "reason", why)
 	}
 }

@@ -12,6 +12,9 @@ import (
 // ErrIdentity means that a peer's certificate does not match the peer's claimed identity or the dialed node.
 var ErrIdentity = errors.New("peer identity mismatch")
 
+// ErrOtherNode is the ErrIdentity of a valid certificate that belongs to a different node. It is normal after a node has been replaced.
+var ErrOtherNode = fmt.Errorf("%w", ErrIdentity)
+
 // A certificate holds its node's ServerID as the URI warren://node/<ServerID>.
 const (
 	identityScheme = "warren"
@@ -60,7 +63,7 @@ func CheckPeer(state tls.ConnectionState, serverID string) error {
 	}
 	if id, ok := certificateID(leaf); ok {
 		if id != serverID {
-			return fmt.Errorf("%w: the certificate belongs to %s, expected %s", ErrIdentity, id, serverID)
+			return fmt.Errorf("%w: the certificate belongs to %s, expected %s", ErrOtherNode, id, serverID)
 		}
 		return nil
 	}
