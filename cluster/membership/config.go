@@ -49,6 +49,11 @@ type Config struct {
 	// be called repeatedly and must not block.
 	Superseded func(reason string)
 
+	// Missing, if set, returns the registered members to which this node has no connection. The node keeps looking for them, and sends a
+	// Claim to any node that has replaced one without joining the cluster. The function is called at least every ClaimInterval, and may be
+	// called concurrently.
+	Missing func() []Missing
+
 	BindAddr      string // host:port to listen on for UDP and TCP; port 0 picks a free port
 	AdvertiseAddr string // host or host:port that other nodes dial; derived from BindAddr if empty
 
@@ -65,6 +70,8 @@ type Config struct {
 	Seeds []string
 
 	Key []byte // 32-byte gossip encryption key; if empty, only loopback is allowed
+	// SecondaryKey, if set, also decrypts incoming gossip. It is never used to encrypt.
+	SecondaryKey []byte
 
 	Transport memberlist.Transport                                         // default: real sockets
 	Resolve   func(ctx context.Context, host string) ([]netip.Addr, error) // default: DNS
@@ -80,6 +87,9 @@ func (c *Config) Validate() error {
 	case 0, 16, 24, 32:
 	default:
 		return fmt.Errorf("the gossip key is %d bytes long, expected 32", len(c.Key))
+	}
+	if len(c.SecondaryKey) > 0 && len(c.SecondaryKey) != len(c.Key) {
+		return fmt.Errorf("the secondary gossip key is %d bytes long, but the gossip key has %d", len(c.SecondaryKey), len(c.Key))
 	}
 	if c.Transport == nil {
 		if err := c.validateAddrs(); err != nil {
@@ -153,7 +163,7 @@ func (c *Config) nodeName() string {
 //   - The gossip state is small, so compression would cost more than it saves.
 //   - DeadNodeReclaimTime matters only if a running process changes its address. A restarted process has a
 //     new epoch, and therefore a new gossip name.
-func (c *Config) gossip() *memberlist.Config {
+func (c *Config) gossip() (*memberlist.Config, error) {
 	g := memberlist.DefaultLANConfig()
 	g.Name = c.nodeName()
 	g.Label = label
@@ -174,7 +184,11 @@ func (c *Config) gossip() *memberlist.Config {
 	if len(c.Key) == 0 && c.Transport == nil {
 		g.CIDRsAllowed = loopbackNets()
 	}
-	return g
+	var err error
+	if len(c.SecondaryKey) > 0 {
+		g.Keyring, err = memberlist.NewKeyring([][]byte{c.SecondaryKey}, c.Key)
+	}
+	return g, err
 }
 
 func loopbackNets() []net.IPNet {

@@ -14,6 +14,16 @@ type delegate struct {
 	table      *table
 	log        *throttledLog
 	superseded func(reason string) // may be nil
+	outsiders  chan<- Member
+	claims     chan<- Claim
+}
+
+// offer sends v unless the channel is full. It suits values that are reported repeatedly.
+func offer[T any](to chan<- T, v T) {
+	select {
+	case to <- v:
+	default:
+	}
 }
 
 var (
@@ -48,6 +58,9 @@ func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 		host := n.Addr.String()
 		d.log.warn("unreadable "+host, "refused a node whose gossip data this version cannot read", "node", n.Name, "address", n.Address(), "error", err)
 		return m, fmt.Errorf("%s%q: %w", refusalMark, n.Name, err)
+	}
+	if own := d.table.me().ClusterID; own != "" && m.ClusterID != own {
+		offer(d.outsiders, m)
 	}
 	if why := d.table.check(m); why != nil {
 		d.log.refused(why)
@@ -155,25 +168,32 @@ func (d *delegate) NodeMeta(limit int) []byte {
 	return b
 }
 
-// The leave notice is Warren's only custom gossip message. It distinguishes a graceful shutdown from a failure. memberlist
-// tracks that difference but does not expose it.
+// Warren's own gossip messages begin with a version and a kind. A node ignores the kinds that it does not know.
 const (
-	leaveNoticeVersion = 1
-	leaveNoticeKind    = 1
+	messageVersion = 1
+	// A leave notice distinguishes a graceful shutdown from a failure. memberlist tracks that difference but does not expose it.
+	leaveNoticeKind = 1
+	claimKind       = 2
 )
 
 func encodeLeaveNotice(name string) []byte {
-	return append([]byte{leaveNoticeVersion, leaveNoticeKind}, name...)
+	return append([]byte{messageVersion, leaveNoticeKind}, name...)
 }
 
-// NotifyMsg handles a leave notice.
+// NotifyMsg handles a leave notice or a claim.
 func (d *delegate) NotifyMsg(b []byte) {
-	name, ok := bytes.CutPrefix(b, []byte{leaveNoticeVersion, leaveNoticeKind})
-	if !ok {
-		return
+	if name, ok := bytes.CutPrefix(b, []byte{messageVersion, leaveNoticeKind}); ok {
+		if m, err := parseNodeName(string(name)); err == nil {
+			d.table.markLeaving(m.ID, m.Epoch)
+		}
 	}
-	if m, err := parseNodeName(string(name)); err == nil {
-		d.table.markLeaving(m.ID, m.Epoch)
+	if body, ok := bytes.CutPrefix(b, []byte{messageVersion, claimKind}); ok {
+		claim, err := decodeClaim(body)
+		if err != nil {
+			d.log.warn("invalid claim", "dropped an invalid gossip message", "error", err)
+		} else if self := d.table.me(); claim.To == self.ID && claim.ClusterID != self.ClusterID && claim.Replaces(self.ID) {
+			offer(d.claims, claim)
+		}
 	}
 }
 

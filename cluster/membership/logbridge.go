@@ -23,6 +23,9 @@ var notOurs = [...]string{
 // its deadline passes right after connecting, and so does a TCP health check.
 const emptyStream = `stream with unacceptable label ""`
 
+// secretAdvice ends the log lines about mismatched secrets.
+const secretAdvice = "check that all nodes have the same secret. If you are changing the secret, every node must complete a step before any node begins the next"
+
 // wrongSecret reports whether a memberlist message indicates mismatched secrets.
 func wrongSecret(text string) bool {
 	if strings.Contains(text, emptyStream) {
@@ -41,7 +44,7 @@ func (b *logBridge) Write(line []byte) (int, error) {
 	text := string(bytes.TrimSpace(line))
 	from, hasSender := sender(text)
 	if hasSender && wrongSecret(text) {
-		b.log.warn("secret "+from, "refused gossip that is not encrypted with this cluster's secret; check that all nodes have the same secret",
+		b.log.warn("secret "+from, "refused gossip that is not encrypted with this cluster's secret; "+secretAdvice,
 			"from", from, "error", text)
 	} else {
 		b.log.logger.Debug(text)

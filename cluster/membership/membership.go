@@ -8,6 +8,7 @@
 //   - It refuses a node that belongs to another cluster, uses a different secret, or has the name of a
 //     running node. Refusals are logged.
 //   - It keeps contacting seeds and lost peers, so the cluster merges again when a partition heals.
+//   - It looks for a node that has lost its disk and has not rejoined, and sends it a Claim.
 //   - It treats each process as a separate member (ServerID#epoch), so peers immediately see a node that
 //     restarts at another address.
 //
@@ -40,6 +41,9 @@ type Membership struct {
 	list     atomic.Pointer[memberlist.Memberlist]
 	silent   atomic.Bool // whether to skip the leave notice; see SkipFarewell
 
+	outsiders chan Member // nodes that gossip reports without this node's cluster ID, for the claimer
+	claims    chan Claim
+
 	mu       sync.Mutex
 	watchers []*watcher // never changed in place
 }
@@ -61,6 +65,9 @@ func New(cfg Config) (*Membership, error) {
 		log:      newThrottledLog(cfg.Logger),
 		started:  make(chan struct{}),
 		announce: make(chan struct{}, 1),
+
+		outsiders: make(chan Member, maxClaimed),
+		claims:    make(chan Claim, 1),
 	}, nil
 }
 
@@ -84,6 +91,9 @@ func (m *Membership) Run(ctx context.Context) error {
 		r := &rejoiner{m: m, list: list, contacted: make(map[string]time.Time)}
 		r.run(ctx)
 	})
+	if m.cfg.Missing != nil {
+		running.Go(func() { claimer{m, list}.run(ctx) })
+	}
 	stop := m.Watch(m.logEvent)
 	<-ctx.Done()
 	stop()
@@ -101,9 +111,12 @@ func (m *Membership) Run(ctx context.Context) error {
 
 // create starts memberlist on the injected transport or on sockets.
 func (m *Membership) create(streams context.Context) (*memberlist.Memberlist, error) {
-	g := m.cfg.gossip()
+	g, err := m.cfg.gossip()
+	if err != nil {
+		return nil, fmt.Errorf("start gossip: %w", err)
+	}
 	g.Logger = log.New(&logBridge{log: m.log}, "", 0)
-	d := &delegate{table: m.table, log: m.log, superseded: m.cfg.Superseded}
+	d := &delegate{table: m.table, log: m.log, superseded: m.cfg.Superseded, outsiders: m.outsiders, claims: m.claims}
 	g.Delegate, g.Events, g.Merge, g.Alive, g.Conflict, g.Ping = d, d, d, d, d, d
 	if m.cfg.Transport != nil {
 		g.Transport = m.cfg.Transport
@@ -167,6 +180,9 @@ func (m *Membership) leave(list *memberlist.Memberlist) {
 func (m *Membership) logEvent(e Event) {
 	m.cfg.Logger.Info("member "+e.Kind.String(), "node", e.Member.ID, "epoch", e.Member.Epoch, "address", e.Member.GossipAddr)
 }
+
+// Claims returns the claims that other clusters send to this node. It holds one claim, and drops further ones until that one is received.
+func (m *Membership) Claims() <-chan Claim { return m.claims }
 
 // Started returns a channel that is closed once the node is listening on its gossip address.
 func (m *Membership) Started() <-chan struct{} { return m.started }

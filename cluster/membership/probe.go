@@ -65,7 +65,10 @@ func probeResult(seed, addr string, members []Member) Sight {
 // probe fetches the member list of the node at addr, by exchanging state with it through a temporary memberlist. The temporary member first
 // marks itself as having left, so that the probed node does not add it to the cluster.
 func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
-	if security.RequireLoopback(addr) != nil {
+	dial := m.dialer(ctx)
+	if m.cfg.Transport != nil {
+		dial = m.cfg.Transport.DialTimeout
+	} else if security.RequireLoopback(addr) != nil {
 		if len(m.cfg.Key) == 0 {
 			return nil, fmt.Errorf("cannot reach %s: this node has no cluster secret, so it uses only loopback addresses; give all nodes the same secret", addr)
 		}
@@ -74,8 +77,11 @@ func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 		}
 	}
 	var seen memberCollector
-	g := m.cfg.gossip()
-	g.Name, g.Merge, g.Transport, g.Logger = "probe", &seen, dialOnly(m.dialer(ctx)), log.New(io.Discard, "", 0)
+	g, err := m.cfg.gossip()
+	if err != nil {
+		return nil, fmt.Errorf("probe %s: %w", addr, err)
+	}
+	g.Name, g.Merge, g.Transport, g.Logger = "probe", &seen, dialOnly(dial), log.New(io.Discard, "", 0)
 	g.ProbeInterval, g.GossipInterval, g.PushPullInterval = 0, 0, 0
 	list, err := memberlist.Create(g)
 	if err != nil {

@@ -104,5 +104,9 @@ func (r *throttledLog) refused(why *refusal) {
 		return
 	}
 	key := fmt.Sprint(why.reason, " ", why.node.ID)
-	r.warn(key, why.Error(), "node", why.node.ID, "address", why.node.GossipAddr)
+	details := []any{"node", why.node.ID, "address", why.node.GossipAddr}
+	if why.reason == otherCluster { // peers that run an earlier release send no claim
+		details = append(details, "advice", "if a node has lost its disk and does not rejoin, start it with --seeds on an empty data directory")
+	}
+	r.warn(key, why.Error(), details...)
 }

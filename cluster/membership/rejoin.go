@@ -133,7 +133,7 @@ func (r *rejoiner) explain(err error) {
 	switch {
 	case err == nil:
 	case wrongSecret(err.Error()):
-		r.m.log.warn("own secret", "refused to join a seed node that has a different cluster secret; check that all nodes have the same secret", "error", err)
+		r.m.log.warn("own secret", "refused to join a seed node that has a different cluster secret; "+secretAdvice, "error", err)
 	case r.alone < 2: // do not warn yet, because the first round often fails when nodes start together
 	case strings.Contains(err.Error(), refusalMark):
 	default:

@@ -60,7 +60,7 @@ func (k *Keys) WithFiles(files Files) (*Keys, error) {
 	own := &ownFiles{files: files}
 	own.current.Store(pair)
 	own.nextCheck.Store(time.Now().Add(reloadInterval).UnixNano())
-	return &Keys{gossip: k.gossip, caKey: k.caKey, ca: k.ca, own: own}, nil
+	return &Keys{gossip: k.gossip, caKey: k.caKey, ca: k.ca, own: own, secondary: k.secondary}, nil
 }
 
 // latest returns the newest valid credentials. It keeps the previous credentials if the files are unreadable or do not match each other, as

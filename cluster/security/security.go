@@ -36,6 +36,8 @@ type Keys struct {
 	caKey  ed25519.PrivateKey
 	ca     *x509.Certificate
 	own    *ownFiles // operator-provided certificates; nil if the derived CA signs the node certificates
+
+	secondary *Keys // keys that are accepted from peers but never used; nil unless the secret is being changed
 }
 
 // New derives the keys from a secret. It ignores leading and trailing white space, such as the final newline of a secret file.
@@ -66,6 +68,29 @@ func New(secret string) (*Keys, error) {
 
 // GossipKey returns the AES-256 key that encrypts the gossip.
 func (k *Keys) GossipKey() []byte { return bytes.Clone(k.gossip) }
+
+// WithSecondary returns Keys that also accept peers that use another secret. The result still encrypts and signs only with k's secret.
+// Nodes can therefore change the secret one at a time: first all accept the new secret, then all use it, and then all drop the old one.
+func (k *Keys) WithSecondary(secret string) (*Keys, error) {
+	secondary, err := New(secret)
+	if err != nil {
+		return nil, err
+	}
+	if bytes.Equal(secondary.gossip, k.gossip) {
+		return nil, fmt.Errorf("%w: the secondary secret equals the cluster secret; one must be the old secret and the other the new one", ErrSecret)
+	}
+	both := *k
+	both.secondary = secondary
+	return &both, nil
+}
+
+// SecondaryGossipKey returns the key that also decrypts gossip, or nil if there is no secondary secret.
+func (k *Keys) SecondaryGossipKey() []byte {
+	if k.secondary == nil {
+		return nil
+	}
+	return k.secondary.GossipKey()
+}
 
 // String returns a fixed placeholder, so that the keys never appear in logs.
 func (k *Keys) String() string { return "security.Keys(redacted)" }

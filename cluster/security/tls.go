@@ -53,6 +53,9 @@ func (k *Keys) pairs(serverID string) (func() *credentials, error) {
 	}
 	roots := x509.NewCertPool()
 	roots.AddCert(k.ca)
+	if k.secondary != nil {
+		roots.AddCert(k.secondary.ca)
+	}
 	made := &credentials{cert: cert, roots: roots}
 	return func() *credentials { return made }, nil
 }

@@ -219,6 +219,9 @@ func (s *Settings) cluster() []Setting {
 		{Flag: "secret", Secret: true, Value: text(&c.Secret),
 			Meaning: "Shared secret of the cluster, at least 16 bytes long. Without a secret, nodes communicate only over the loopback interface. " +
 				"With peer discovery, the default is the content of /var/lib/rabbitmq/.erlang.cookie."},
+		{Flag: "secondary-secret", Secret: true, Value: text(&c.SecondarySecret),
+			Meaning: "Another secret that this node accepts from other nodes, but does not use itself. " +
+				"Set it only while you change the cluster secret. An empty value or file means none."},
 		{Flag: "cluster-cert", Value: text(&c.PeerFiles.Cert),
 			Meaning: "PEM file with this node's certificate for connections between nodes, issued for the node name. " +
 				"You can replace the file while the node runs (default: a certificate derived from the cluster secret)."},

@@ -29,6 +29,8 @@ import (
 //	transient/  spilled messages of transient queues; emptied at every start
 //	last.seeds  the other nodes' last known addresses, if no seeds are configured (seeds.go)
 //	fenced      marker: another process was found running as this node (fenced.go)
+//	members.json, claimable, claimed
+//	            the state for rejoining after the loss of a disk (claims.go)
 //	reset.json  marker: a reset has not finished emptying the directory (reset.go)
 const format = 1
 
@@ -107,6 +109,9 @@ func (d *Dir) start(name string) error {
 			}
 		}
 		d.id = newIdentity(name)
+		if err := d.removeClaimFiles(); err != nil {
+			return d.notWritable(err)
+		}
 		if err := os.Remove(filepath.Join(d.path, SeedsFile)); err != nil && !errors.Is(err, os.ErrNotExist) { // a new node must not inherit old seeds
 			return d.notWritable(err)
 		}
@@ -129,7 +134,7 @@ func (d *Dir) start(name string) error {
 	if err := d.finishReset(); err != nil {
 		return fmt.Errorf("data directory %s cannot be emptied to complete the reset: %w", d.path, err)
 	}
-	if err := checkFenced(d.path); err != nil {
+	if err := errors.Join(checkFenced(d.path), d.checkClaimed()); err != nil {
 		return err
 	}
 	d.id.Epoch++

@@ -44,7 +44,7 @@ func (d *Dir) finishReset() error {
 	if err := json.Unmarshal(b, &d.id.Bootstrap); err != nil {
 		return fmt.Errorf("%s: %w", resetFile, err)
 	}
-	if err := d.removeData(); err != nil {
+	if err := errors.Join(d.removeData(), d.removeClaimFiles()); err != nil {
 		return err
 	}
 	if through := d.id.Bootstrap.Through; through.Address != "" {

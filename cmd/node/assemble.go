@@ -56,6 +56,9 @@ type builder struct {
 	started   time.Time
 	dir       *datadir.Dir // nil if an embedding program manages the data directory
 	discovery discovery.Plan
+	// awaitsClaim is set for a new node that forms its own cluster unless an existing cluster claims it.
+	awaitsClaim bool
+
 	stores    datadir.Stores
 	clock     *cluster.Clock
 	memory    *memory.Monitor
@@ -138,9 +141,9 @@ func (b *builder) assemble(keys *security.Keys, incarnation string) error {
 
 func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr string) (err error) {
 	w := b.cfg.World
-	var key []byte
+	var key, secondaryKey []byte
 	if keys != nil {
-		key = keys.GossipKey()
+		key, secondaryKey = keys.GossipKey(), keys.SecondaryGossipKey()
 	}
 	b.cluster.Members, err = membership.New(membership.Config{
 		Name: b.cfg.Name, Incarnation: incarnation, Epoch: b.cluster.Self.Epoch,
@@ -148,7 +151,7 @@ func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr strin
 		Superseded: func(reason string) { b.conns.Fence(reason) },
 		BindAddr:   b.cfg.Gossip, AdvertiseAddr: b.cfg.Advertise,
 		PeerAddr: peerAddr, AMQPAddr: b.endpoints.AMQPAddr(), Zone: b.cfg.Zone, Version: b.cfg.Version,
-		Seeds: b.discovery.Seeds, Key: key, Transport: w.Gossip, Logger: b.cfg.Logger,
+		Seeds: b.discovery.Seeds, Key: key, SecondaryKey: secondaryKey, Missing: b.missingMembers(), Transport: w.Gossip, Logger: b.cfg.Logger,
 	})
 	if err != nil {
 		return err
@@ -208,7 +211,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		Stores:    b.stores.Meta,
 		Transport: b.cluster.Transports.Transport(metaGroup),
 		Conns:     b.conns,
-		Members:   b.view.MetaMembers,
+		Members:   b.metaMembers,
 		Slow:      b.view.Slow,
 		Replica:   b.cluster.Transports.Replica,
 		Limits:    b.cfg.ClusterLimits,

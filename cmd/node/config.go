@@ -58,6 +58,9 @@ type Config struct {
 	ProductVersion string   // sent in connection.start; default: "4.2.0"
 	ClusterName    string   // sent in connection.start; default: "warren"
 
+	// SecondarySecret is also accepted from other nodes, while the cluster secret is being changed.
+	SecondarySecret string
+
 	Protocols Protocols // STOMP, MQTT and WebSocket
 	XMPP      XMPP
 

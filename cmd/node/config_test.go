@@ -5,6 +5,20 @@ import (
 	"testing"
 )
 
+func TestSecondarySecretIsChecked(t *testing.T) {
+	const first, second = "the first secret of the cluster", "the second secret of the cluster"
+	for _, c := range []struct{ secret, secondary, want string }{
+		{"", second, "--secondary-secret: a secondary secret also requires a cluster secret"},
+		{first, "short", "--secondary-secret: invalid cluster secret: it is 5 bytes long"},
+		{first, first + "\n", "--secondary-secret: invalid cluster secret: the secondary secret equals"},
+	} {
+		cfg := Config{Secret: c.secret, SecondarySecret: c.secondary}
+		if _, err := cfg.clusterKeys(); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("secrets %q and %q: %v, want %q", c.secret, c.secondary, err, c.want)
+		}
+	}
+}
+
 func TestValidate(t *testing.T) {
 	for name, c := range map[string]struct {
 		cfg  Config

@@ -26,6 +26,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/operator"
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
+	"github.com/warrenmq/warren/cmd/node/internal/rejoin"
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
 	"github.com/warrenmq/warren/cmd/node/internal/retained"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
@@ -49,6 +50,8 @@ type Node struct {
 	health      *health.Checker
 	drainer     *maintenance.Drainer
 	resetter    *reset.Resetter
+	rejoiner    *rejoin.Rejoiner
+	rejoining   bool // whether the stopped node must restart because a cluster has claimed it
 	retained    *retained.Store
 	replication *operator.Replication
 	management  *management.Server
@@ -57,7 +60,7 @@ type Node struct {
 	removed     *observe.RemovalRecord
 }
 
-// Run runs a node until ctx ends or a component fails. It restarts the node after a reset or join command.
+// Run runs a node until ctx ends or a component fails. It restarts the node after a reset or join command, and to rejoin a cluster.
 //
 // If the node does not stop within Config.StopTimeout, Run returns an error and the process should exit. In that case the data directory
 // stays open and locked until the process exits or the remaining components stop.
@@ -67,12 +70,13 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	_, files := process.OpenFiles()
 	cfg = cfg.withDefaults().withinFiles(files)
-	for afterReset := false; ; afterReset = true {
+	for afterReset := false; ; {
 		n := &Node{cfg: cfg}
 		err := n.run(ctx, afterReset)
-		if err != nil || !n.resetter.Pending() || n.admin.Stopped() || ctx.Err() != nil {
+		if err != nil || (!n.resetter.Pending() && !n.rejoining) || n.admin.Stopped() || ctx.Err() != nil {
 			return err
 		}
+		afterReset = n.resetter.Pending()
 		n.cfg.Logger.Info("restarting the node")
 	}
 }
@@ -120,7 +124,10 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 	if err != nil {
 		return n.abandonStop(p, err)
 	}
-	err = errors.Join(n.resetter.Finish(), n.close())
+	if !n.resetter.Pending() {
+		n.rejoining, err = n.rejoiner.Finish()
+	}
+	err = errors.Join(err, n.resetter.Finish(), n.close())
 	n.cfg.Logger.Info("stopped")
 	return err
 }

@@ -30,6 +30,9 @@ func (b *builder) open() (err error) {
 	if err != nil {
 		return err
 	}
+	if b.cfg.SecondarySecret != "" {
+		b.cfg.Logger.Warn("this node also accepts a secondary cluster secret; remove it once all nodes use the new secret")
+	}
 	identity, err := b.cfg.World.Identity(b.cfg.DataDir, b.cfg.Name)
 	if err != nil {
 		return err
@@ -55,7 +58,10 @@ func (b *builder) open() (err error) {
 	if err := b.openDisk(); err != nil {
 		return err
 	}
-	return b.assemble(keys, identity.Incarnation())
+	if err := b.assemble(keys, identity.Incarnation()); err != nil {
+		return err
+	}
+	return b.assembleRejoin()
 }
 
 func (b *builder) openPorts() (err error) {

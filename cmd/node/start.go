@@ -27,12 +27,12 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 	p.start("membership", b.cluster.Members.Run)
 	p.start("outgoing cluster connections", b.conns.Run)
 	p.start("fencing", b.stopWhenFenced)
-	p.start("cluster listener", func(ctx context.Context) error { return b.server.Run(ctx, b.endpoints.Peers) })
+	p.start("cluster listener", b.servePeers)
 	p.start("raft transports", b.cluster.Transports.Run)
 	p.start("alarms", b.cluster.Alarms.Run)
 	p.start("memory budget", b.memory.Run)
 	p.start("statistics", b.recorder.Run)
-	p.start("meta group", b.cluster.Meta.Run)
+	p.start("meta group", b.runMeta)
 	b.health.SetWaiting(b.awaitedCluster)
 	b.startControl(p)
 	if err := b.awaitCluster(ctx, p); err != nil || ctx.Err() != nil {
@@ -60,6 +60,7 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 		if err := b.dir.ClearPlan(); err != nil {
 			return err
 		}
+		p.start("rejoin", b.rejoiner.Run)
 		if len(b.cfg.Seeds) == 0 || len(b.discovery.Saved) > 0 {
 			seeds := discovery.SeedWriter{
 				Name: b.cfg.Name, Dir: b.dir, Saved: b.discovery.Saved, Meta: b.cluster.Meta, Members: b.cluster.Members, Logger: b.cfg.Logger,

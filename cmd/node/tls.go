@@ -39,10 +39,18 @@ func (c *Config) clusterKeys() (keys *security.Keys, err error) {
 	own.Logger = c.Logger
 	if c.Secret != "" {
 		keys, err = security.New(c.Secret)
+		if err == nil && c.SecondarySecret != "" {
+			if keys, err = keys.WithSecondary(c.SecondarySecret); err != nil {
+				return nil, c.invalid("secondary-secret", "%w", err)
+			}
+		}
 		if err == nil && own.Cert+own.Key+own.CA != "" {
 			keys, err = keys.WithFiles(own)
 		}
 		return keys, err
+	}
+	if c.SecondarySecret != "" {
+		return nil, c.invalid("secondary-secret", "a secondary secret also requires a cluster secret; set one with --secret-file")
 	}
 	if own.Cert+own.Key+own.CA != "" {
 		return nil, errors.New("cluster certificates also require a cluster secret, which encrypts gossip; set one with --secret-file")

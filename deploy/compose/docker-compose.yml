@@ -23,6 +23,8 @@ x-node: &node
     # The default secret is public. If other users can start containers on this network, set
     # WARREN_SECRET in a .env file in this directory. Generate a value with: openssl rand -hex 32
     WARREN_SECRET: "${WARREN_SECRET:-to try it out on one machine}"
+    # Set only while you change the secret. See docs/operate/security.md.
+    WARREN_SECONDARY_SECRET: "${WARREN_SECONDARY_SECRET:-}"
   healthcheck:
     test: ["CMD", "rabbitmq-diagnostics", "-q", "check_ready"]
     interval: 5s

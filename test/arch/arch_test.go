@@ -72,7 +72,7 @@ var mayImport = map[string][]string{
 	"cluster/log":        {"cluster/log", "cluster/tick"},
 	"cluster/tick":       {},
 	"cluster/security":   {"broker/tlsfiles"},
-	"cluster/membership": {"cluster/membership", "cluster/security", "broker/tlsfiles"},
+	"cluster/membership": {"cluster/membership", "cluster/security", "cluster/tick", "broker/tlsfiles"},
 	"cluster/placement":  {},
 	"cluster": {
 		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/events", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/backup", "broker/mqttstate", "broker/quota", "broker/workerstate",

@@ -28,6 +28,7 @@ cluster:
   # Raise it for 6 or more nodes. Otherwise leave it unchanged when you scale, because a change causes a rolling restart.
   expect: 3
   # A Secret whose key "secret" holds the cluster secret, which authenticates and encrypts traffic between nodes. If empty, one is generated.
+  # The optional key "secondary-secret" is for changing the secret. See docs/operate/security.md.
   existingSecret: ""
   # How long a node may be down before it is removed from the cluster, such as 1h. If empty, nodes are never removed automatically.
   forgetAfter: ""

@@ -83,6 +83,9 @@ spec:
             - {name: WARREN_EXPECT, value: {{ $expect | quote }}}
             - {name: WARREN_SEEDS, value: "{{ $name }}-headless:7946"}
             - {name: WARREN_SECRET_FILE, value: /etc/warren/cluster/secret}
+            # This key exists only while the secret is being changed.
+            - name: WARREN_SECONDARY_SECRET
+              valueFrom: {secretKeyRef: {name: {{ include "warren.clusterSecret" . }}, key: secondary-secret, optional: true}}
             # The probes use this plain HTTP port, even if metrics are also configured with TLS.
             - {name: WARREN_METRICS, value: ":15692"}
             {{- with .Values.cluster.forgetAfter }}

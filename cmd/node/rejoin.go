@@ -1,0 +1,90 @@
+package node
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/cluster/membership"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/datadir"
+	"github.com/warrenmq/warren/cmd/node/internal/rejoin"
+)
+
+// assembleRejoin creates the component that returns this node to its cluster after the loss of its disk.
+func (b *builder) assembleRejoin() error {
+	b.rejoiner = rejoin.New(rejoin.Config{
+		Dir: b.dir, ClusterID: b.view.ClusterID, Nodes: b.registered, Data: b.resetter, Halt: b.halt, Logger: b.cfg.Logger,
+	}, b.cluster.Members.Claims())
+	if !b.startsEmpty() {
+		return nil
+	}
+	b.awaitsClaim = b.cfg.Secret != "" && b.discovery.Expect == 1 && !b.discovery.Seeded
+	return b.dir.MarkClaimable()
+}
+
+// startsEmpty reports whether the node has never belonged to a cluster, and no command has told it which cluster to form or join.
+func (b *builder) startsEmpty() bool {
+	return b.dir != nil && b.dir.Plan() == datadir.Plan{} && b.view.ClusterID() == "" && !b.cluster.Meta.Status().Lost
+}
+
+// runMeta runs the meta group. A new node that would form a cluster by itself first waits for a claim.
+func (b *builder) runMeta(ctx context.Context) error {
+	if b.awaitsClaim && b.rejoiner.AwaitClaim(ctx) {
+		<-ctx.Done()
+		return nil
+	}
+	return b.cluster.Meta.Run(ctx)
+}
+
+// servePeers runs the cluster listener. A node that waits for a claim answers only once it has formed its cluster, so that it cannot
+// promise to let another node form one.
+func (b *builder) servePeers(ctx context.Context) error {
+	if b.awaitsClaim {
+		select {
+		case <-b.cluster.Meta.Formed():
+		case <-ctx.Done():
+			return nil
+		}
+	}
+	return b.server.Run(ctx, b.endpoints.Peers)
+}
+
+// metaMembers returns the gossip members for the meta group. It hides them from an unclaimed node that is about to form its own cluster.
+// That node would otherwise join any cluster that has its address as a seed, such as a cluster from which it was removed.
+func (b *builder) metaMembers() []meta.Member {
+	if b.awaitsClaim && b.view.ClusterID() == "" {
+		return nil
+	}
+	return b.view.MetaMembers()
+}
+
+// missingMembers returns the function for membership.Config.Missing, or nil if an embedding program manages the data directory.
+func (b *builder) missingMembers() func() []membership.Missing {
+	if b.dir == nil {
+		return nil
+	}
+	return rejoin.NewMembers(rejoin.MembersConfig{
+		Self: b.cluster.Self.Node, Store: b.dir, Logger: b.cfg.Logger,
+		Registered: func() ([]string, bool) {
+			select {
+			case <-b.cluster.Meta.Ready():
+				return b.registered(), true
+			default:
+				return nil, false
+			}
+		},
+		HasLeader: func() bool { return b.cluster.Meta.Leader() != "" },
+		Connected: func(id string) bool { return b.conns.Up(id) },
+		Address: func(id string) string {
+			member, _ := b.cluster.Members.Member(id)
+			return member.GossipAddr
+		},
+	}).Missing
+}
+
+// registered returns the ServerIDs of the nodes in the meta group.
+func (b *builder) registered() (ids []string) {
+	for _, node := range b.cluster.Meta.Nodes() {
+		ids = append(ids, node.ID)
+	}
+	return ids
+}

@@ -1,0 +1,130 @@
+//go:build system
+
+package cluster
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+)
+
+// growFromOne starts n1 without seeds, and joins the other nodes to it.
+func growFromOne(ctx context.Context, t *testing.T) *Warren {
+	t.Helper()
+	w := NewForTest(t, Options{Secret: "the secret of a grown cluster"})
+	for i, n := range w.Nodes {
+		at := slices.Index(n.argv, "--seeds")
+		n.argv = slices.Delete(n.argv, at, at+4) // removes --seeds and --expect with their values
+		if i > 0 {
+			n.Use("--seeds", w.gossip[0], "--expect", "0")
+		}
+	}
+	must(t, w.Start(ctx))
+	must(t, w.AwaitSettled(ctx))
+	return w
+}
+
+func TestLostDiskIsReplacedAsDocumented(t *testing.T) {
+	t.Parallel()
+	replaceLostDisk(t)
+}
+
+func replaceLostDisk(t *testing.T) (longestWait time.Duration) {
+	ctx := guarded(t)
+	w := growFromOne(ctx, t)
+	n1 := w.Nodes[0]
+	load := w.startRunbookLoad(ctx, t, w.Nodes[1:]...)
+	must(t, n1.Kill())
+	must(t, n1.Wipe())
+	w.followRunbook(ctx, t, n1, runbookCommands(t, "lost-disk.md", "TestLostDiskIsReplacedAsDocumented"))
+	longestWait = load.finish(ctx, t, n1)
+	for _, n := range w.Nodes {
+		if lines := n.Log.Matching(0, "check that all nodes have the same"); len(lines) > 0 {
+			t.Errorf("%s blames the secret: %s", n.Name, lines[0])
+		}
+	}
+	return longestWait
+}
+
+// n1 loses its disk while its peers are down, and accepts messages. The peers then restart, with seeds that do not name n1.
+func TestClaimedNodeKeepsItsData(t *testing.T) {
+	t.Parallel()
+	const messages = 5
+	ctx := guarded(t)
+	w := growFromOne(ctx, t)
+	n1, peers := w.Nodes[0], w.Nodes[1:]
+	fill := func(queue string) {
+		ch := openChannel(t, n1)
+		must(t, ch.Confirm(false))
+		_, err := ch.QueueDeclare(queue, true, false, false, false, nil)
+		must(t, err)
+		publish(ctx, t, ch, queue, messages)
+	}
+	fill("original")
+	for poll := time.Tick(pollEvery); !exists(filepath.Join(peers[1].Dir, "members.json")); <-poll {
+		must(t, ctx.Err())
+	}
+	must(t, w.Stop(ctx))
+	must(t, n1.Wipe())
+	must(t, n1.Start())
+	must(t, n1.AwaitReady(ctx))
+	fill("separate")
+	for _, n := range peers {
+		n.Use("--seeds", w.gossip[1])
+		must(t, n.Start())
+	}
+	for _, restart := range []bool{false, true} {
+		if restart {
+			must(t, n1.Start())
+		}
+		_, err := n1.Log.Await(ctx, n1.mark, "it would be a second cluster", "has queues")
+		must(t, err)
+		<-n1.Exited()
+		if n1.ExitCode() == 0 {
+			t.Error("the claimed node exited without an error")
+		}
+	}
+
+	w.followRunbook(ctx, t, n1, runbookCommands(t, "lost-disk.md", "TestClaimedNodeKeepsItsData"))
+	w.followRunbook(ctx, t, n1, runbookCommands(t, "lost-disk.md", "TestLostDiskIsReplacedAsDocumented"))
+	take(ctx, t, openChannel(t, n1), "original", messages)
+
+	must(t, os.Remove(filepath.Join(n1.Dir+".separate", "claimed")))
+	temporary, err := w.Stranger(n1.Name, Options{Size: 1, Args: []string{"--data", n1.Dir + ".separate"}}, nil)
+	must(t, err)
+	must(t, temporary.Start())
+	must(t, temporary.AwaitReady(ctx))
+	take(ctx, t, openChannel(t, temporary), "separate", messages)
+}
+
+// An empty node that already serves clients rejoins when its peers return. After its removal, it is left alone.
+func TestEmptyClusterRejoinsUnlessTheNodeWasRemoved(t *testing.T) {
+	t.Parallel()
+	ctx := guarded(t)
+	w := growFromOne(ctx, t)
+	n1, n2, n3 := w.Nodes[0], w.Nodes[1], w.Nodes[2]
+	startEmpty := func() {
+		must(t, n1.Wipe())
+		must(t, n1.Start())
+		must(t, n1.AwaitReady(ctx))
+	}
+	must(t, w.Stop(ctx))
+	startEmpty()
+	n2.Use("--seeds", w.gossip[0]+","+w.gossip[2])
+	must(t, n2.Start())
+	must(t, n3.Start())
+	must(t, w.AwaitSettled(ctx))
+
+	must(t, n1.Stop(ctx))
+	w.insist(ctx, t, n2, "", "forget_cluster_node", n1.Name)
+	must(t, w.AwaitSettled(ctx))
+	startEmpty()
+	_, err := n1.Log.Await(ctx, n1.mark, "belongs to another cluster") // the peers have reached it through their seeds
+	must(t, err)
+	if s, err := n1.Status(ctx); err != nil || len(s.Nodes) != 1 || len(n1.Log.Matching(n1.mark, "missing a member")) > 0 {
+		t.Errorf("the removed node: %+v, %v; want it alone and unclaimed", s.Nodes, err)
+	}
+}
