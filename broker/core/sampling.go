@@ -44,6 +44,9 @@ func (c *Client) Sent(bytes int) {
 	}
 }
 
+// The counters of a new connection and of a new channel.
+var noTraffic, noMessages = make([]uint64, len(stats.ConnectionSchema)), make([]uint64, len(stats.MessageSchema))
+
 // Sample adds the counters of active connections and channels to their histories, with the given retention.
 func (b *Broker) Sample(second int64, keep stats.Retention) {
 	b.dirty.mu.Lock()
@@ -52,9 +55,11 @@ func (b *Broker) Sample(second int64, keep stats.Retention) {
 	b.dirty.mu.Unlock()
 	for _, c := range clients {
 		c.dirty.Store(false) // clear the flag before sampling, so that a change during the sample marks the client dirty again
+		c.history.Open(&c.cfg.Stats.Timeline, c.Info.ConnectedAt.Unix()-1, noTraffic)
 		c.history.Add(second, c.traffic.Row(), keep)
 		for _, s := range c.listSessions() {
 			if s.options.Channel != 0 {
+				s.history.Open(&c.cfg.Stats.Timeline, s.openedAt.Unix()-1, noMessages)
 				s.history.Add(second, s.messages.Row(), keep)
 			}
 		}

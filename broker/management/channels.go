@@ -36,7 +36,8 @@ type Channel struct {
 	PendingRaft       int               `json:"pending_raft_commands"` // always 0; pending publishes count as unconfirmed
 	IdleSince         string            `json:"idle_since,omitempty"`
 	MessageStats      statsMap          `json:"message_stats"`
-	WaitingGetQueue   string            `json:"waiting_get_queue,omitempty"` // the queue of a basic.get that waits for memory
+	WaitingGetQueue   string            `json:"waiting_get_queue,omitempty"`  // the queue of a basic.get that waits for memory
+	UserProvidedName  string            `json:"user_provided_name,omitempty"` // the name that the client chose for the connection
 	erlangProcess
 	*channelDetails
 }
@@ -63,7 +64,7 @@ func DescribeChannel(node string, i *core.ChannelInfo, second int64, r *stats.Ra
 		ConnectionDetails: ConnectionDetails{Name: i.Connection.Name},
 		State:             i.State, Confirm: i.Confirms, Transactional: i.Transactional, Prefetch: i.Prefetch, GlobalPrefetch: i.SharedLimit,
 		Consumers: i.Consumers, Unacked: i.Unacked, Unconfirmed: i.Unconfirmed, Uncommitted: i.Uncommitted, UncommittedAcks: i.UncommittedAcks,
-		WaitingGetQueue: i.WaitingGetQueue,
+		WaitingGetQueue: i.WaitingGetQueue, UserProvidedName: i.Connection.ClientName(),
 	}
 	c.ConnectionDetails.PeerHost, c.ConnectionDetails.PeerPort = hostPort(i.Connection.Peer)
 	f := i.History.Figures(stats.MessageSchema, i.Messages.Row(), second, r)

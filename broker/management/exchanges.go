@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -102,7 +103,9 @@ func (s *exchangeAPI) listExchanges(w http.ResponseWriter, r *http.Request, p ap
 // addTraffic fills in the message statistics of exchanges, summed over all nodes.
 func (s *exchangeAPI) addTraffic(ctx context.Context, list []exchangeJSON, vhost string, sampling stats.Ranges) {
 	sums := make(map[stats.ExchangeName]*stats.Figures)
+	var reports []observe.Coverage
 	for _, a := range s.peers.Query(ctx, nodequery.Request{Kind: nodequery.Exchanges, Name: vhost, Ranges: sampling}) {
+		reports = append(reports, a.Totals.Coverage)
 		for i := range a.Exchanges {
 			x := &a.Exchanges[i]
 			if sum := sums[x.ExchangeName]; sum != nil {
@@ -112,11 +115,13 @@ func (s *exchangeAPI) addTraffic(ctx context.Context, list []exchangeJSON, vhost
 			sums[x.ExchangeName] = &x.Sampled
 		}
 	}
+	gaps, _ := observe.Missing(reports, &sampling)
 	for i := range list {
 		sum := sums[stats.ExchangeName{VHost: list[i].VHost, Name: list[i].Name}]
 		if sum == nil {
 			sum = new(stats.Figures)
 		}
+		sum.Add(&gaps)
 		list[i].MessageStats = statsOf(stats.ExchangeSchema, sum, &sampling, stats.Rates)
 	}
 }

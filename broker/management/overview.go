@@ -155,13 +155,17 @@ type totals struct {
 	Channels    int
 	Consumers   int
 	Sizes       stats.SizeTally
+
+	counterGaps, lengthGaps stats.Figures // see observe.Missing
 }
 
 // clusterTotals sums the statistics of all nodes.
 func clusterTotals(ctx context.Context, peers nodequery.Client, sampling stats.Ranges) totals {
 	sum := totals{VHosts: make(map[string]*observe.VHost)}
+	var reports []observe.Coverage
 	for _, a := range peers.Query(ctx, nodequery.Request{Kind: nodequery.Totals, Ranges: sampling}) {
 		t := &a.Totals
+		reports = append(reports, t.Coverage)
 		sum.Churn.Add(&t.Churn)
 		sum.Connections += t.Connections
 		sum.Channels += t.Channels
@@ -176,6 +180,8 @@ func clusterTotals(ctx context.Context, peers nodequery.Client, sampling stats.R
 			sum.VHosts[v.Name] = v
 		}
 	}
+	sum.counterGaps, sum.lengthGaps = observe.Missing(reports, &sampling)
+	sum.Churn.Add(&sum.counterGaps)
 	return sum
 }
 
@@ -186,6 +192,7 @@ func (t *totals) of(vhosts []string) (sum observe.VHost) {
 			sum.Add(v)
 		}
 	}
+	sum.Add(&observe.VHost{Lengths: t.lengthGaps, Activity: t.counterGaps, Disk: t.counterGaps})
 	return sum
 }
 

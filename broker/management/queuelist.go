@@ -142,7 +142,7 @@ func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w list
 }
 
 // addStats queries the leaders of all queues at once. A queue is shown as down if its leader does not respond. If the leader responds but
-// omits the queue, the queue is shown as empty.
+// omits the queue, the queue is shown as empty, without samples.
 func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.ID, request nodequery.Request) {
 	if request.Kind == nodequery.Queues {
 		request.Queues = ids
@@ -167,7 +167,8 @@ func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.I
 			continue
 		}
 		if q == nil {
-			q = emptyQueueStats(&request.Ranges)
+			q = new(observe.Queue)
+			q.Sampled.Incomplete = request.Kind == nodequery.Queues // only AllQueues omits a queue for being unused
 		}
 		list[i].setStats(q, &request.Ranges, now)
 		list[i].publishers = publishers
@@ -177,17 +178,17 @@ func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.I
 	}
 }
 
-// emptyQueueStats returns statistics whose values and samples are all 0.
-func emptyQueueStats(r *stats.Ranges) *observe.Queue {
-	q := new(observe.Queue)
-	if !r.Any() {
-		return q
+// zeroed returns queue statistics whose values are all 0, with samples for the times at which f has them.
+func zeroed(f *stats.Figures, r *stats.Ranges) *stats.Figures {
+	z := &stats.Figures{Gaps: f.Gaps}
+	if f.Samples == nil {
+		return z
 	}
 	zeros := make([]uint64, max(r[stats.Lengths].Count, r[stats.Rates].Count)) // shared by all columns
 	for _, c := range stats.QueueSchema {
-		q.Sampled.Samples = append(q.Sampled.Samples, zeros[:r[c.Family].Count])
+		z.Samples = append(z.Samples, zeros[:r[c.Family].Count])
 	}
-	return q
+	return z
 }
 
 func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
@@ -205,7 +206,7 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 	f.messageGroupsJSON = showMessageGroups(q.GroupStats)
 	f.Messages["disk_writes"], f.Messages["disk_writes_details"] = f.Messages["publish"], f.Messages["publish_details"]
 	if j.Leader == "" { // a transient queue has no Raft leader and is held in memory, so it reports no disk writes
-		f.Messages["disk_writes"], f.Messages["disk_writes_details"] = 0, detail(stats.QueueSchema, &emptyQueueStats(r).Sampled, r, stats.Publishes)
+		f.Messages["disk_writes"], f.Messages["disk_writes_details"] = 0, detail(stats.QueueSchema, zeroed(&q.Sampled, r), r, stats.Publishes)
 		resident := q.Resident()
 		f.InMemory, f.InMemoryReady, f.InMemoryOut, f.InMemorySize = resident.Ready+resident.Unacked, resident.Ready, resident.Unacked, resident.Bytes
 		f.Memory += resident.Bytes

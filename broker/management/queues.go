@@ -178,10 +178,16 @@ func (s *queueAPI) delayed(ctx context.Context, hidden []queue.ID, sampling stat
 	list := make([]queueJSON, len(hidden))
 	s.addStats(ctx, list, hidden, nodequery.Request{Kind: nodequery.Queues, Ranges: sampling})
 	sum := new(delayedJSON)
-	for _, q := range list {
-		if l := q.lengthsJSON; l != nil { // nil if the leader did not respond
-			sum.Messages += l.Messages
-			sum.Move.add(&l.MessagesDetails)
+	for i, q := range list {
+		l := q.lengthsJSON
+		if l == nil { // the leader did not respond
+			l = &lengthsJSON{MessagesDetails: details{Incomplete: true}}
+		}
+		sum.Messages += l.Messages
+		if d := &l.MessagesDetails; i == 0 {
+			sum.Move = details{Rate: d.Rate, Samples: d.Samples, Incomplete: d.Incomplete}
+		} else {
+			sum.Move.add(d)
 		}
 	}
 	return sum

@@ -183,15 +183,26 @@ func (w *ledWorld) byHeads(path string) (names []listed) {
 	return names
 }
 
+// lacksAverage reports whether the path sorts by an average that some queue does not have, because none of its samples is known.
+func (s *shaker) lacksAverage(path string) bool {
+	_, sort, _ := strings.Cut(path, "sort=")
+	sort, _, _ = strings.Cut(sort, "&")
+	if !strings.Contains(sort, ".avg") {
+		return false
+	}
+	_, body := s.do(strings.Replace(path, "columns=vhost,name", "columns=name,"+sort, 1))
+	return strings.Count(body, `"avg`) < strings.Count(body, `"name"`)
+}
+
 func (s *shaker) comparePage(step int, path, filter string) {
 	var want []listed
 	switch {
 	case s.silent == "" && strings.Contains(path, nodequery.HeadColumn):
 		want = s.byHeads(path)
-	case s.silent == "":
+	case s.silent == "" && !s.lacksAverage(path):
 		_, body := s.do(path)
 		s.must(json.Unmarshal([]byte(body), &want))
-	default: // compare with an uncached page, because an unpaged list sorts the queues of a down node differently
+	default: // compare with an uncached page, because an unpaged list sorts the queues without a value differently
 		kept := s.server
 		fresh, err := New(kept.cfg)
 		s.must(err)

@@ -1,8 +1,10 @@
 package management
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -13,9 +15,11 @@ import (
 // details is the rate and the samples of a statistic. It is encoded as <name>_details.
 type details struct {
 	Rate    float64  `json:"rate"`
-	Samples []sample `json:"samples,omitempty"` // the newest first
+	Samples []sample `json:"samples,omitempty"` // newest first; omits unknown times
 	AvgRate *float64 `json:"avg_rate,omitempty"`
 	Avg     *float64 `json:"avg,omitempty"`
+
+	Incomplete bool `json:"incomplete,omitempty"` // see stats.Figures
 }
 
 type sample struct {
@@ -23,16 +27,18 @@ type sample struct {
 	Timestamp int64  `json:"timestamp"` // milliseconds since 1970
 }
 
-// add adds other's rate and samples to d. It does not update the averages.
+// add adds other's rate and samples to d, and keeps only the samples that both have. It does not update the averages.
 func (d *details) add(other *details) {
 	d.Rate += other.Rate
-	for i, s := range other.Samples {
-		if i == len(d.Samples) {
-			d.Samples = append(d.Samples, s)
-			continue
+	d.Incomplete = d.Incomplete || other.Incomplete
+	var sums []sample
+	for _, s := range d.Samples {
+		i, found := slices.BinarySearchFunc(other.Samples, s.Timestamp, func(o sample, at int64) int { return cmp.Compare(at, o.Timestamp) })
+		if found {
+			sums = append(sums, sample{s.Sample + other.Samples[i].Sample, s.Timestamp})
 		}
-		d.Samples[i].Sample += s.Sample
 	}
+	d.Samples = sums
 }
 
 // samplesMax is the maximum number of sample intervals per request, as in RabbitMQ.
@@ -57,23 +63,24 @@ func ranges(request *http.Request) (r stats.Ranges, err error) {
 
 // detail returns the <name>_details object (the rate and the samples) of the statistic at the given index in schema s.
 func detail(s stats.Schema, f *stats.Figures, r *stats.Ranges, column int) details {
-	d := details{Rate: f.Rate(s, column)}
-	if column >= len(f.Samples) || len(f.Samples[column]) == 0 {
+	d := details{Rate: f.Rate(s, column), Incomplete: f.Incomplete}
+	if column >= len(f.Samples) {
 		return d
 	}
-	sampling := r[s[column].Family]
-	sum := 0.0
+	family := s[column].Family
+	var mean stats.Mean
 	for i, v := range f.Samples[column] {
-		v = uint64(max(int64(v), 0)) // clamp at 0: if a node did not respond, the sum over nodes can be negative and wrap around
-		d.Samples = append(d.Samples, sample{v, (sampling.Last - int64(i)*sampling.Step) * 1000})
-		sum += float64(v)
+		if f.Gaps.Has(family, i) || int64(v) < 0 { // a sum that includes an older node's shifted samples can be negative
+			continue
+		}
+		second := r[family].At(i)
+		d.Samples = append(d.Samples, sample{v, second * 1000})
+		mean.Add(second, v)
 	}
-	last := len(d.Samples) - 1
-	avg, avgRate := sum/float64(len(d.Samples)), 0.0
-	if last > 0 {
-		avgRate = (float64(d.Samples[0].Sample) - float64(d.Samples[last].Sample)) / float64(int64(last)*sampling.Step)
+	if len(d.Samples) > 0 {
+		a := mean.Averages()
+		d.Avg, d.AvgRate = &a.Value, &a.Rate
 	}
-	d.Avg, d.AvgRate = &avg, &avgRate
 	return d
 }
 

@@ -15,7 +15,7 @@ type Column struct {
 	Kind    ColumnKind
 	Of      func(group uint64, f *leader.Figures) float64 // returns the current value, for the kinds Figure, Age and Average
 	Sampled int                                           // index into stats.QueueSchema, for the kinds Rate, Average and AverageRate
-	Samples stats.Range                                   // time range for Average and AverageRate; both are 0 if there are no samples
+	Samples stats.Range                                   // time range for Average and AverageRate; both are 0 if no sample is known
 	OnDisk  bool                                          // for Rate and the averages: if set, transient queues (group 0) report 0
 
 	// These fields apply only to the kind HeadTimestamp.
@@ -67,6 +67,9 @@ func (r *Recorder) Column(ctx context.Context, c Column) map[uint64]leader.Colum
 			groups[group] = leader.Column{Values: values}
 		}
 	}
+	if c.Averages() {
+		r.refresh(ctx)
+	}
 	if c.Kind != Figure && c.Kind != Age && !r.with(ctx, func() { r.applySamples(&c, groups) }) {
 		return nil
 	}
@@ -74,7 +77,7 @@ func (r *Recorder) Column(ctx context.Context, c Column) map[uint64]leader.Colum
 }
 
 // applySamples combines the engines' values with the recorded samples. A queue without samples has not changed since this
-// node became its leader, so its average equals its current value.
+// node became its leader, so its average equals its current value, if any of the samples is known.
 func (r *Recorder) applySamples(c *Column, groups map[uint64]leader.Column) {
 	if c.Kind == RecentLosses {
 		r.losses.addTo(groups)
@@ -90,7 +93,8 @@ func (r *Recorder) applySamples(c *Column, groups map[uint64]leader.Column) {
 		return
 	}
 	for group, g := range groups {
-		groups[group] = leader.Column{Values: slices.DeleteFunc(g.Values, func(v leader.Value) bool { return r.queues[v.Queue] != nil })}
+		unknown := c.Kind == Average && r.newRecord(group, r.leads.groups[group].since, []uint64{1}).Averages(0, c.Samples).Value == 0
+		groups[group] = leader.Column{Values: slices.DeleteFunc(g.Values, func(v leader.Value) bool { return unknown || r.queues[v.Queue] != nil })}
 	}
 	now := time.Now()
 	for id, q := range r.queues {

@@ -19,7 +19,7 @@ func TestVHostWithoutLocalClientsIsSampled(t *testing.T) {
 			Engines: func() map[uint64]*leader.Engine { return map[uint64]*leader.Engine{1: g.engine} },
 		})
 		go r.Run(t.Context())
-		synctest.Wait()
+		time.Sleep(stats.RateWindow * time.Second)
 		g.publish(1, 10)
 		time.Sleep(2 * time.Second)
 		got := r.Totals(t.Context(), &stats.Ranges{}).VHosts

@@ -6,6 +6,7 @@ package observe
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -21,8 +22,9 @@ type Config struct {
 	Clients  func() *core.Broker              // returns nil until the node serves clients
 	Machine  func() []uint64                  // returns the process metrics, in NodeSchema order
 	HasVHost func(name string) bool           // if nil, every vhost is assumed to exist
+	Cluster  func() Cluster                   // if nil, sums over nodes are not checked for missing parts
 
-	// Global is the sample retention for the node and its virtual hosts (default 1 hour). Detailed is the retention for individual objects
+	// Global is the sample retention for the node and its virtual hosts (default 1 day). Detailed is the retention for individual objects
 	// (default 10 minutes). The samples needed for rates are always kept. If more than Busy queues of one group change within a second
 	// (default 10,000), those queues keep only the samples needed for rates.
 	Global, Detailed stats.Retention
@@ -31,7 +33,7 @@ type Config struct {
 
 // The default sample retention. It covers the charts of RabbitMQ's management UI, which show the last minute in steps of 5 s.
 var (
-	DefaultGlobal   = stats.Retention{{Age: 60, Step: 1}, {Age: 600, Step: 5}, {Age: 3600, Step: 60}}
+	DefaultGlobal   = stats.Retention{{Age: 60, Step: 1}, {Age: 600, Step: 5}, {Age: 3600, Step: 60}, {Age: 28800, Step: 600}, {Age: 86400, Step: 1800}}
 	DefaultDetailed = stats.Retention{{Age: 60, Step: 1}, {Age: 600, Step: 10}}
 )
 
@@ -59,6 +61,7 @@ type Recorder struct {
 	losses  recentLosses
 	churn   *stats.History
 	machine *stats.History
+	covered *stats.History // uses coverageSchema
 }
 
 // record holds the samples of a queue that has had activity.
@@ -69,7 +72,7 @@ type record struct {
 
 // query is a request to the Run goroutine, which owns the samples.
 type query struct {
-	f    func()
+	f    func() // nil for a request to poll the queues
 	done chan struct{}
 }
 
@@ -87,7 +90,7 @@ func New(cfg Config) *Recorder {
 	return &Recorder{
 		cfg: cfg, global: cfg.Global.WithRates(), detailed: cfg.Detailed.WithRates(),
 		queries: make(chan query), queues: make(map[queue.ID]*record), lengths: make(lengths),
-		churn: new(stats.History), machine: new(stats.History), losses: make(recentLosses),
+		churn: new(stats.History), machine: new(stats.History), covered: new(stats.History), losses: make(recentLosses),
 	}
 }
 
@@ -101,10 +104,15 @@ func (r *Recorder) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-timer.C:
-			r.sample(ctx, time.Now().Unix()-1)
+			r.catchUp(ctx)
 			timer.Reset(untilNext(time.Now()))
 		case a := <-r.queries:
-			a.f()
+			r.catchUp(ctx)
+			if a.f == nil {
+				r.pollQueues(ctx, r.second+1)
+			} else {
+				a.f()
+			}
 			close(a.done)
 		}
 	}
@@ -132,32 +140,92 @@ func (r *Recorder) with(ctx context.Context, f func()) bool {
 	}
 }
 
+// refresh records the latest changes of the queues. The poll does not use ctx, because the changes that a canceled poll collects are lost.
+func (r *Recorder) refresh(ctx context.Context) {
+	a := query{done: make(chan struct{})}
+	select {
+	case r.queries <- a:
+	case <-ctx.Done():
+		return
+	}
+	select {
+	case <-a.done:
+	case <-ctx.Done():
+	}
+}
+
+// catchUp samples the last complete second, unless that has been done. If the clock was set back a little, sampling waits for it. If it
+// was set back far, the timestamps of the existing samples are wrong, so they are dropped.
+func (r *Recorder) catchUp(ctx context.Context) {
+	switch second := time.Now().Unix() - 1; {
+	case second > r.second:
+		r.sample(ctx, second)
+	case second < r.second-stats.RateWindow:
+		r.restart(second)
+	}
+}
+
 // machineEvery is the sampling interval for process metrics, in seconds. They are more expensive to collect than other metrics.
 const machineEvery = 5
 
+// maxDelay is the number of seconds by which a sample may be late, for example because an engine was slow to respond. A later sample
+// includes so much later activity that it would show as a spike, so its second stays unknown.
+const maxDelay = 3
+
 // sample records all statistics as of the end of the given second.
 func (r *Recorder) sample(ctx context.Context, second int64) {
+	n := r.cfg.Stats
+	resumed := second != r.second+1
 	r.second = second
 	r.pollQueues(ctx, second)
 	r.losses.expire(second)
 	if l := r.cfg.Clients(); l != nil {
 		l.Sample(second, r.detailed)
 	}
-	n := r.cfg.Stats
-	n.Exchanges.All(func(_ stats.ExchangeName, x *stats.Exchange) { x.History.Add(second, x.Row(), r.detailed) })
+	n.Exchanges.All(func(_ stats.ExchangeName, x *stats.Exchange) {
+		r.counters(&x.History, stats.ExchangeSchema).Add(second, x.Row(), r.detailed)
+	})
 	n.VHosts.All(func(name string, v *stats.VHost) {
+		r.openVHost(v)
 		v.History.Add(second, v.Row(), r.global)
 		v.Disk.History.Add(second, v.Disk.Row(), r.global)
-		v.Lengths.Add(second, lengthRow(r.lengths[name]), r.global)
+		lengths := lengthRow(r.lengths[name])
+		v.Lengths.Add(second, lengths, r.global)
+		v.Growth.Add(second, lengths, stats.Shortest)
 	})
 	churns := n.Churns()
-	r.churn.Add(second, churns[:], r.global)
-	if r.cfg.Machine != nil && second%machineEvery == 0 {
-		r.machine.Add(second, r.cfg.Machine(), r.global)
+	r.counters(r.churn, stats.ChurnSchema).Add(second, churns[:], r.global)
+	add := func(h *stats.History, row []uint64) {
+		h.Open(&n.Timeline, second, row)
+		h.Add(second, row, r.global)
+	}
+	add(r.covered, r.coverageRow())
+	if r.cfg.Machine != nil && (resumed || second%machineEvery == 0) {
+		add(r.machine, r.cfg.Machine())
+	}
+	if time.Now().Unix() <= second+maxDelay {
+		n.Timeline.Advance(second)
 	}
 	if second%sweepEvery == 0 {
 		r.sweep()
 	}
+}
+
+// zeros is as long as the longest schema.
+var zeros = make([]uint64, len(stats.VHostSchema))
+
+// counters opens the history of counters that are created on first use, and so were 0 for as long as the node has been sampling.
+func (r *Recorder) counters(h *stats.History, s stats.Schema) *stats.History {
+	h.Open(&r.cfg.Stats.Timeline, 0, zeros[:len(s)])
+	return h
+}
+
+func (r *Recorder) openVHost(v *stats.VHost) *stats.VHost {
+	r.counters(&v.History, stats.VHostSchema)
+	r.counters(&v.Disk.History, stats.DiskSchema)
+	r.counters(&v.Lengths, stats.LengthSchema)
+	r.counters(&v.Growth, stats.LengthSchema)
+	return v
 }
 
 // pollQueues samples the queues that have changed since the last poll.
@@ -165,87 +233,120 @@ func (r *Recorder) pollQueues(ctx context.Context, second int64) {
 	clear(r.lengths)
 	leads := make(map[uint64]led)
 	for group, e := range r.cfg.Engines() {
-		changed, vhosts, err := e.Changed(ctx)
-		if err != nil {
-			continue // leadership was lost
+		if g, err := r.pollGroup(ctx, group, e, second); err == nil { // an error means that leadership was lost
+			r.lengths.add(g.lengths)
+			leads[group] = g
 		}
-		if !r.leads.unchanged(group, e) {
-			r.forgetQueues(func(of uint64) bool { return of == group }) // drop old samples, since another node may have led the group meanwhile
-		}
-		keep := r.detailed
-		if len(changed) > r.cfg.Busy {
-			keep = stats.Shortest
-		}
-		for i := range changed {
-			r.note(group, &changed[i], second, keep)
-		}
-		r.lengths.add(vhosts)
-		leads[group] = led{e, vhosts}
 	}
-	for vhost, n := range r.leads.update(leads) {
-		r.watch(vhost).Shift(lengthRow(n))
+	for group := range r.leads.groups {
+		if leads[group].engine == nil {
+			r.forgetQueues(group)
+		}
+	}
+	for vhost := range r.lengths {
+		r.cfg.Stats.VHosts.Of(vhost) // sample the virtual host even if it has no clients on this node
+	}
+	for vhost, n := range r.leads.update(leads, second) {
+		r.openVHost(r.cfg.Stats.VHosts.Of(vhost)).Growth.Shift(lengthRow(n))
 	}
 }
 
-// watch ensures that a virtual host's queue lengths are sampled, even if it has no clients on this node.
-func (r *Recorder) watch(vhost string) *stats.History {
-	h := &r.cfg.Stats.VHosts.Of(vhost).Lengths
-	h.Begin(lengthRow(leader.Length{}))
-	return h
+func (r *Recorder) pollGroup(ctx context.Context, group uint64, e *leader.Engine, second int64) (led, error) {
+	changed, vhosts, err := e.Changed(ctx)
+	if err != nil {
+		return led{}, err
+	}
+	g := r.leads.groups[group]
+	if g.engine != e {
+		r.forgetQueues(group) // another node may have led the group meanwhile
+		return r.beginGroup(ctx, group, led{engine: e, lengths: vhosts, since: second})
+	}
+	keep := r.detailed
+	if len(changed) > r.cfg.Busy {
+		keep = stats.Shortest
+	}
+	for i := range changed {
+		r.note(group, &g, &changed[i], second, keep)
+	}
+	g.lengths = vhosts
+	return g, nil
 }
 
-func (r *Recorder) note(group uint64, f *leader.Figures, second int64, keep stats.Retention) {
+// beginGroup reads the values from which the histories of a newly led group's queues start. A queue that has not had any events under this
+// leader gets a baseline, which is much smaller than a record.
+func (r *Recorder) beginGroup(ctx context.Context, group uint64, g led) (led, error) {
+	rows, idle := make(map[queue.ID][]uint64), make(map[queue.ID]baseline)
+	_, err := g.engine.Values(ctx, false, func(f *leader.Figures) float64 {
+		if f.Events != (stats.Tally{}) {
+			rows[f.Queue] = f.Row()
+		} else if b := (baseline{f.Published, f.DeadLetters}); b != (baseline{}) {
+			idle[f.Queue] = b
+		}
+		return 0
+	})
+	if err != nil {
+		return led{}, err
+	}
+	for id, row := range rows {
+		r.queues[id] = r.newRecord(group, g.since, row)
+	}
+	g.idle = idle
+	return g, nil
+}
+
+func (r *Recorder) newRecord(group uint64, since int64, row []uint64) *record {
+	q := &record{group: group}
+	q.Open(&r.cfg.Stats.Timeline, since, row)
+	return q
+}
+
+func (r *Recorder) note(group uint64, g *led, f *leader.Figures, second int64, keep stats.Retention) {
+	b := g.idle[f.Queue]
+	delete(g.idle, f.Queue)
 	if f.Gone {
 		delete(r.queues, f.Queue)
 		return
 	}
-	if f.VHost != "" && f.Ready+f.Unacked > f.Before.Ready+f.Before.Unacked {
-		r.watch(f.VHost)
-	}
 	q := r.queues[f.Queue]
 	if q == nil {
-		q = new(record)
-		q.Add(second-1, baselineRow(f), keep)
+		before := leader.Figures{Ready: f.Before.Ready, Unacked: f.Before.Unacked, DeadLetters: b.deadLetters, Published: b.published}
+		q = r.newRecord(group, g.since, before.Row())
 		r.queues[f.Queue] = q
 	}
-	q.group = group
 	r.losses.note(group, f, second)
 	q.Add(second, f.Row(), keep)
 }
 
-// baselineRow reconstructs the sample row that a queue had before this leader saw any activity on it, so that rates have a starting point.
-func baselineRow(f *leader.Figures) []uint64 {
-	e := &f.Events
-	came := f.Ready + f.Unacked + e[stats.Ack] + e[stats.DeliverNoAck] + e[stats.GetNoAck]
-	came -= min(came, f.Before.Ready+f.Before.Unacked)
-	before := leader.Figures{Ready: f.Before.Ready, Unacked: f.Before.Unacked, DeadLetters: f.DeadLetters, Published: f.Published - min(came, f.Published)}
-	return before.Row()
-}
-
 // Forget discards all samples.
 func (r *Recorder) Forget(ctx context.Context) {
-	r.with(ctx, func() {
-		clear(r.queues)
-		clear(r.losses)
-		r.churn, r.machine = new(stats.History), new(stats.History)
-		n := r.cfg.Stats
-		n.Exchanges.All(func(_ stats.ExchangeName, x *stats.Exchange) { x.History.Forget() })
-		n.VHosts.All(func(name string, v *stats.VHost) {
-			v.History.Forget()
-			v.Disk.History.Forget()
-			v.Lengths.Forget()
-			v.Lengths.Begin(lengthRow(r.lengths[name]))
-		})
-	})
+	r.with(ctx, func() { r.restart(r.second) })
 }
 
-// sweepEvery is the interval between sweeps, in seconds. A sweep drops the samples of deleted virtual hosts and of queues now led by other
-// nodes.
+// restart discards all samples, and continues at the given second. The counters keep running, so their latest values are kept as the
+// starting point for rates.
+func (r *Recorder) restart(second int64) {
+	n := r.cfg.Stats
+	r.second = second
+	n.Timeline.Restart(second)
+	r.leads.restart(second)
+	clear(r.losses)
+	drop := func(histories ...*stats.History) {
+		for _, h := range histories {
+			h.Restart(second)
+		}
+	}
+	drop(r.churn, r.machine, r.covered)
+	for _, q := range r.queues {
+		drop(&q.History)
+	}
+	n.Exchanges.All(func(_ stats.ExchangeName, x *stats.Exchange) { drop(&x.History) })
+	n.VHosts.All(func(_ string, v *stats.VHost) { drop(&v.History, &v.Disk.History, &v.Lengths, &v.Growth) })
+}
+
+// sweepEvery is the interval between sweeps, in seconds. A sweep drops the samples of deleted virtual hosts.
 const sweepEvery = 60
 
 func (r *Recorder) sweep() {
-	led := r.cfg.Engines()
-	r.forgetQueues(func(group uint64) bool { return led[group] == nil })
 	if r.cfg.HasVHost == nil {
 		return
 	}
@@ -259,13 +360,9 @@ func (r *Recorder) sweep() {
 	}
 }
 
-// forgetQueues drops the queue samples of every group for which of(group) is true.
-func (r *Recorder) forgetQueues(of func(group uint64) bool) {
-	for id, q := range r.queues {
-		if of(q.group) {
-			delete(r.queues, id)
-		}
-	}
+// forgetQueues drops the samples of a group's queues.
+func (r *Recorder) forgetQueues(group uint64) {
+	maps.DeleteFunc(r.queues, func(_ queue.ID, q *record) bool { return q.group == group })
 }
 
 func lengthRow(n leader.Length) []uint64 { return []uint64{n.Ready + n.Unacked, n.Ready, n.Unacked} }

@@ -3,7 +3,6 @@ package observe
 import (
 	"context"
 	"math"
-	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
@@ -22,24 +21,12 @@ type Queue struct {
 
 // Queues returns statistics for the given queues, in no particular order. It omits queues that this node does not lead.
 func (r *Recorder) Queues(ctx context.Context, ids []queue.ID, ranges *stats.Ranges) []Queue {
-	var list []leader.Figures
-	for _, e := range r.cfg.Engines() {
-		if these, err := e.These(ctx, ids); err == nil {
-			list = append(list, these...)
-		}
-	}
-	return r.sampled(ctx, list, ranges)
+	return r.sampled(ctx, ranges, func(e *leader.Engine) ([]leader.Figures, error) { return e.These(ctx, ids) })
 }
 
 // AllQueues returns statistics for the queues led by this node. It omits queues that have never been used.
 func (r *Recorder) AllQueues(ctx context.Context) []Queue {
-	var list []leader.Figures
-	for _, e := range r.cfg.Engines() {
-		if all, err := e.All(ctx); err == nil {
-			list = append(list, all...)
-		}
-	}
-	return r.sampled(ctx, list, &stats.Ranges{})
+	return r.sampled(ctx, &stats.Ranges{}, func(e *leader.Engine) ([]leader.Figures, error) { return e.All(ctx) })
 }
 
 // Values evaluates a metric for each queue led by this node, and returns the nonzero results in no particular order. If the metric reads
@@ -80,29 +67,49 @@ func backlogOf(_ uint64, f *leader.Figures) float64 {
 	return float64(f.Ready) + 1
 }
 
-// sampled combines the current statistics of each listed queue with that queue's recorded samples and rates.
-func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *stats.Ranges) []Queue {
-	queues := make([]Queue, len(list))
-	r.with(ctx, func() {
+// sampled combines the current statistics of the queues that read returns for each engine with their recorded samples and rates.
+func (r *Recorder) sampled(ctx context.Context, ranges *stats.Ranges, read func(*leader.Engine) ([]leader.Figures, error)) []Queue {
+	engines, lists, total := r.cfg.Engines(), make(map[uint64][]leader.Figures), 0
+	for group, e := range engines {
+		if list, err := read(e); err == nil {
+			lists[group], total = list, total+len(list)
+		}
+	}
+	queues, groups := make([]Queue, 0, total), make([]uint64, 0, total)
+	for group, list := range lists {
 		for i := range list {
-			q := r.queues[list[i].Queue]
-			queues[i].RecentLosses = r.losses.of(list[i].Queue)
-			queues[i].Served = r.served(q, backlogOf(0, &list[i]))
-			if q == nil && !ranges.Any() {
-				continue
-			}
-			if q == nil { // no samples, because the queue has not changed since this node became its leader
-				q = new(record)
-			}
-			queues[i].Changed = q.History.Changed()
-			queues[i].Sampled = q.History.Figures(stats.QueueSchema, list[i].Row(), r.second, ranges)
+			queues, groups = append(queues, Queue{Figures: list[i]}), append(groups, group)
+		}
+	}
+	if ranges.Any() && total > 0 {
+		r.refresh(ctx) // afterwards, a queue without a record is known not to have changed
+	}
+	r.with(ctx, func() {
+		for i, group := range groups {
+			r.addSamples(&queues[i], group, engines[group], ranges)
 		}
 	})
-	for i := range list {
-		queues[i].Figures = list[i]
-		queues[i].Sampled.Now = nil // the current values are already in Figures
-	}
 	return queues
+}
+
+func (r *Recorder) addSamples(to *Queue, group uint64, e *leader.Engine, ranges *stats.Ranges) {
+	q, since := r.queues[to.Queue], r.leads.groups[group].since
+	if !r.leads.unchanged(group, e) { // this leadership has not been polled, so a record is from an earlier one
+		q, since = nil, math.MaxInt64
+	}
+	to.RecentLosses = r.losses.of(to.Queue)
+	to.Served = r.served(q, backlogOf(0, &to.Figures))
+	if q == nil && !ranges.Any() {
+		to.Sampled.Incomplete = since >= r.second
+		return
+	}
+	row := to.Row()
+	if q == nil { // the queue has not changed since this node became its leader
+		q = r.newRecord(group, since, row)
+	}
+	to.Changed = q.Changed()
+	to.Sampled = q.Figures(stats.QueueSchema, row, r.second, ranges)
+	to.Sampled.Now = nil // the current values are already in Figures
 }
 
 // The indexes of messages_ready and of the published messages in stats.QueueSchema.
@@ -152,17 +159,23 @@ type Totals struct {
 	Channels    int
 	Consumers   int
 	Sizes       stats.SizeTally // sizes of published messages
+	Coverage    Coverage
 }
 
 // Totals returns this node's aggregate statistics. It polls the queues first, so the result is up to date.
 func (r *Recorder) Totals(ctx context.Context, ranges *stats.Ranges) (t Totals) {
 	n := r.cfg.Stats
+	r.refresh(ctx)
 	r.with(ctx, func() {
-		r.pollQueues(ctx, time.Now().Unix())
+		t.Coverage = r.coverage(ranges)
 		n.VHosts.All(func(name string, v *stats.VHost) {
+			row := lengthRow(r.lengths[name])
+			lengths := r.openVHost(v).Lengths.Figures(stats.LengthSchema, row, r.second, ranges)
+			growth := v.Growth.Figures(stats.LengthSchema, row, r.second, &stats.Ranges{})
+			lengths.From, lengths.To = growth.From, growth.To
 			t.VHosts = append(t.VHosts, VHost{
 				Name:     name,
-				Lengths:  v.Lengths.Figures(stats.LengthSchema, lengthRow(r.lengths[name]), r.second, ranges),
+				Lengths:  lengths,
 				Activity: v.History.Figures(stats.VHostSchema, v.Row(), r.second, ranges),
 				Disk:     v.Disk.History.Figures(stats.DiskSchema, v.Disk.Row(), r.second, ranges),
 			})
@@ -188,7 +201,7 @@ func (r *Recorder) Exchanges(ctx context.Context, vhost string, ranges *stats.Ra
 	r.with(ctx, func() {
 		r.cfg.Stats.Exchanges.All(func(name stats.ExchangeName, x *stats.Exchange) {
 			if vhost == "" || vhost == name.VHost {
-				list = append(list, Exchange{name, x.History.Figures(stats.ExchangeSchema, x.Row(), r.second, ranges)})
+				list = append(list, Exchange{name, r.counters(&x.History, stats.ExchangeSchema).Figures(stats.ExchangeSchema, x.Row(), r.second, ranges)})
 			}
 		})
 	})

@@ -20,12 +20,49 @@ var Shortest = Retention{{RateWindow + 1, 1}}
 
 // History stores the samples of one object. It has a row for each second in which a value changed. Idle periods take no space, and a
 // constant column is stored once. The zero value is an empty History. A History is safe for concurrent use.
+//
+// A History knows nothing about the time before it began, about the time whose rows have expired, or about the gaps in its Timeline.
 type History struct {
 	mu      sync.Mutex
 	first   []uint64 // the first row
 	changed []int    // columns that have changed since the first row
 	times   []int64  // time of each row, ascending
 	values  []uint64 // values of the changed columns, in row-major order
+
+	since    int64     // the first second whose values are known
+	timeline *Timeline // nil if sampling is never interrupted
+}
+
+// Open begins an empty History, whose values were row at the end of the given second. It does nothing if the History has begun.
+func (h *History) Open(t *Timeline, second int64, row []uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.first == nil {
+		h.first, h.since, h.timeline = slices.Clone(row), second, t
+	}
+}
+
+// Restart drops all samples, and continues from the latest values at the given second. Unlike Forget, it keeps the starting point for rates.
+func (h *History) Restart(second int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.times) > 0 {
+		h.fold(len(h.times) - 1)
+	}
+	h.changed, h.times, h.values, h.since = nil, nil, nil, second
+}
+
+// knows reports whether the values at the given second are known. The caller must hold the mutex.
+func (h *History) knows(second int64) bool {
+	return h.first != nil && second >= h.since && h.timeline.covers(second)
+}
+
+// fold makes a row the baseline for the time up to the next row. Earlier values become unknown.
+func (h *History) fold(row int) {
+	for j, c := range h.changed {
+		h.first[c] = h.values[row*len(h.changed)+j]
+	}
+	h.since = max(h.since, h.times[row])
 }
 
 // Begin sets the values that an empty History reports for all times before its first row. Without Begin, the first Add sets them.
@@ -37,19 +74,19 @@ func (h *History) Begin(row []uint64) {
 	}
 }
 
-// Add records a row and reports whether anything changed. The timestamp "second" must not decrease between calls. Add drops old rows
+// Add records a row and reports whether anything changed. The row replaces any rows of the same second or later. Add drops old rows
 // according to the retention policy.
 func (h *History) Add(second int64, row []uint64, keep Retention) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.first == nil {
-		h.first = slices.Clone(row)
+		h.first, h.since = slices.Clone(row), second
 		return true
 	}
 	if !h.differs(row) {
 		return false
 	}
-	if n := len(h.times); n > 0 && h.times[n-1] == second {
+	for n := len(h.times); n > 0 && h.times[n-1] >= second; n-- {
 		h.times, h.values = h.times[:n-1], h.values[:(n-1)*len(h.changed)]
 	}
 	h.times = append(h.times, second)
@@ -125,16 +162,15 @@ func (h *History) differs(row []uint64) (differs bool) {
 	return true
 }
 
-// downsample drops expired rows, and keeps only the last row in each sampling interval of the retention policy.
+// downsample drops expired rows, and keeps only the last row in each sampling interval of the retention policy. An interval ends at a
+// multiple of its length, because those are the times for which samples are requested.
 func (h *History) downsample(now int64, keep Retention) {
 	width, kept := len(h.changed), 0
 	for i, at := range h.times {
 		step := keep.step(now - at)
-		if i+1 < len(h.times) && (step == 0 || h.times[i+1]/step == at/step) {
-			if step == 0 { // the row has expired, so fold it into h.first, the baseline for all times before the oldest kept row
-				for j, c := range h.changed {
-					h.first[c] = h.values[i*width+j]
-				}
+		if i+1 < len(h.times) && (step == 0 || (h.times[i+1]+step-1)/step == (at+step-1)/step) {
+			if step == 0 { // the row has expired
+				h.fold(i)
 			}
 			continue
 		}
@@ -173,17 +209,21 @@ func (h *History) quiet(since int64) bool {
 	return len(h.times) == 0 || h.times[len(h.times)-1] <= since
 }
 
-// Without returns the fraction of a RateWindow during which a column was 0. The window ends at the given second.
+// Without returns the fraction of a RateWindow's known time during which a column was 0. The window ends at the given second.
 func (h *History) Without(column int, second int64) float64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	n := 0
+	n, known := 0, 0
 	for s := second - RateWindow + 1; s <= second; s++ {
+		if s < second && !h.knows(s) {
+			continue
+		}
+		known++
 		if h.at(s, column) == 0 {
 			n++
 		}
 	}
-	return float64(n) / RateWindow
+	return float64(n) / float64(known)
 }
 
 // Changed returns the time of the last change in seconds, or 0 if nothing has changed.
@@ -200,5 +240,5 @@ func (h *History) Changed() int64 {
 func (h *History) Forget() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.first, h.changed, h.times, h.values = nil, nil, nil, nil
+	h.first, h.changed, h.times, h.values, h.since = nil, nil, nil, nil, 0
 }

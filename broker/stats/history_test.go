@@ -47,7 +47,7 @@ func TestHistoryDownsamplesOldRows(t *testing.T) {
 	}
 	for age := range int64(600) {
 		s := end - age
-		if age > 60 && s%10 != 9 {
+		if age > 60 && s%10 != 0 {
 			continue
 		}
 		if got := h.at(s, 0); got != uint64(s) {
@@ -105,19 +105,30 @@ func TestAveragesMatchTheSamples(t *testing.T) {
 	schema := make(Schema, 3) // the last column never changes
 	var h History
 	row := []uint64{0, 7, 9}
+	var timeline Timeline
+	h.Open(&timeline, 0, row)
 	for second := range int64(300) {
+		if second%50 > 40 { // a pause
+			continue
+		}
+		timeline.Advance(second)
 		if second == 0 || rng.IntN(6) == 0 {
 			row[rng.IntN(2)] = uint64(rng.IntN(4))
 			h.Add(second, row, Retention{{20, 1}, {100, 10}})
 		}
 		r := Range{Last: second + int64(rng.IntN(9)) - 4, Step: 1 + int64(rng.IntN(5)), Count: 1 + rng.IntN(40)}
-		for column, samples := range h.Figures(schema, row, second, &Ranges{r}).Samples {
+		f := h.Figures(schema, row, second, &Ranges{r})
+		for column, samples := range f.Samples {
 			var want Averages
-			for _, v := range samples {
-				want.Value += float64(v)
+			var known []int
+			for i, v := range samples {
+				if !f.Gaps.Has(Lengths, i) {
+					want.Value, known = want.Value+float64(v), append(known, i)
+				}
 			}
-			if want.Value /= float64(r.Count); r.Count > 1 {
-				want.Rate = (float64(samples[0]) - float64(samples[r.Count-1])) / float64(int64(r.Count-1)*r.Step)
+			if want.Value /= float64(max(len(known), 1)); len(known) > 1 {
+				newest, oldest := known[0], known[len(known)-1]
+				want.Rate = (float64(samples[newest]) - float64(samples[oldest])) / float64(int64(oldest-newest)*r.Step)
 			}
 			got := h.Averages(column, r)
 			if got.Value != want.Value || got.Rate != want.Rate {

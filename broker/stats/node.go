@@ -36,6 +36,7 @@ type Node struct {
 	Waits   [WaitCauses]Waits
 
 	Admissions Admissions
+	Timeline   Timeline
 
 	memoryWaits Waits
 	Exchanges   Exchanges

@@ -14,6 +14,7 @@ type VHost struct {
 
 	History History // uses VHostSchema
 	Lengths History // total lengths of the queues led by this node; uses LengthSchema
+	Growth  History // like Lengths, but shifted so that a leader change is no change; only for rates
 }
 
 // VHostSchema lists the sampled metrics of a virtual host: message_stats, then client traffic.

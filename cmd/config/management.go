@@ -46,7 +46,7 @@ func (s *Settings) management() []Setting {
 		{Keys: "cluster_tags.$", Value: tags(&m.ClusterTags), Read: lines,
 			Meaning: "Cluster tags reported by /api/overview. The global parameter cluster_tags overrides them."},
 		{Keys: "node_tags.$", Value: tags(&m.NodeTags), Read: lines, Meaning: "Tags of this node, reported by /api/overview."},
-		{Keys: "management.sample_retention_policies.global.$", Default: "60:1,600:5,3600:60", Value: retention(&m.GlobalSamples), Read: spans,
+		{Keys: "management.sample_retention_policies.global.$", Default: "60:1,600:5,3600:60,28800:600,86400:1800", Value: retention(&m.GlobalSamples), Read: spans,
 			Meaning: "Retention of chart samples for the node and its virtual hosts. The key ends in the retention period (minute, hour, day or a number of seconds). " +
 				"The value is the sampling interval in seconds."},
 		{Keys: "management.sample_retention_policies.basic.$", Default: "60:1,600:10", Value: retention(&m.BasicSamples), Read: spans,

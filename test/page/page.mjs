@@ -1018,7 +1018,7 @@ await test("charts_show_the_selected_time_range", async () => {
       const got = (await select.locator("option").allTextContents()).join(", ");
       return got !== want && `the ranges are ${got}, want ${want}`;
     });
-  await offers("Last minute, Last 10 minutes, Last hour");
+  await offers("Last minute, Last 10 minutes, Last hour, Last 8 hours, Last day");
   // In this history, 7 messages per second were published until half an hour ago, and none since.
   await reader.route(/api\/overview\?.*msg_rates_age=3600&msg_rates_incr=60/, (route) => {
     const last = Math.floor(Date.now() / 60000) * 60000;

@@ -21,6 +21,13 @@ type Observer interface {
 	Forget(ctx context.Context)
 }
 
+// coverageObserver is an optional extension of Observer.
+type coverageObserver interface {
+	Coverage(ctx context.Context, ranges *stats.Ranges) observe.Coverage
+}
+
+var _ coverageObserver = (*observe.Recorder)(nil)
+
 // Responder runs on each node and answers requests from any node's Client.
 type Responder struct {
 	Node       string
@@ -56,6 +63,9 @@ func (r Responder) Respond(ctx context.Context, request []byte) []byte {
 		resp.Totals = r.Observer.Totals(ctx, &req.Ranges)
 	case Exchanges:
 		resp.Exchanges = r.Observer.Exchanges(ctx, req.Name, &req.Ranges)
+		if c, ok := r.Observer.(coverageObserver); ok {
+			resp.Totals.Coverage = c.Coverage(ctx, &req.Ranges)
+		}
 	case ResetStats:
 		if req.Name == "" || req.Name == r.Node {
 			r.Observer.Forget(ctx)

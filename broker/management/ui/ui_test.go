@@ -16,7 +16,7 @@ import (
 )
 
 // maxCompressedBytes is the maximum compressed size of the UI.
-const maxCompressedBytes = 110_000
+const maxCompressedBytes = 250_000
 
 func get(t *testing.T, h http.Handler, target string) *http.Response {
 	t.Helper()

@@ -12,11 +12,8 @@ import { bytes, count, duration } from "./format.js";
  * @property {{state: string}} [deduplication]
  */
 
-/**
- * @param {Queue} q
- * @returns {{ label: string, title: string }[]}
- */
-export function featuresOf(q) {
+/** @param {Queue} q */
+function settingsOf(q) {
   const args = q.arguments ?? {};
   const policy = q.effective_policy_definition ?? {};
   /** @param {string} key */
@@ -28,6 +25,27 @@ export function featuresOf(q) {
     const limits = [args["x-" + key], policy[key]].filter((v) => typeof v === "number");
     return limits.length ? Math.min(...limits) : undefined;
   };
+  return { args, policy, argumentFirst, policyFirst, lower, overflow: (q.type === "quorum" ? policyFirst : argumentFirst)("overflow") };
+}
+
+/**
+ * Whether a queue rejects publishes when it is full, and has no room for another message of its average size.
+ * @param {Queue & {messages_ready?: number, messages_scheduled?: number, message_bytes_ready?: number}} q
+ * @returns {boolean}
+ */
+export function refusesPublishes(q) {
+  const { lower, overflow } = settingsOf(q);
+  if (q.type === "stream" || !String(overflow).startsWith("reject-publish")) return false;
+  const { messages_ready: ready = 0, messages_scheduled: scheduled = 0, message_bytes_ready: size = 0 } = q;
+  return ready + scheduled >= (lower("max-length") ?? Infinity) || size + size / Math.max(ready, 1) > (lower("max-length-bytes") ?? Infinity);
+}
+
+/**
+ * @param {Queue} q
+ * @returns {{ label: string, title: string }[]}
+ */
+export function featuresOf(q) {
+  const { args, policy, argumentFirst, policyFirst, lower, overflow } = settingsOf(q);
   /** @type {{ label: string, title: string }[]} */
   const features = [];
   /** @type {(label: string, name: string, value: unknown, format?: (value: unknown) => string) => void} */
@@ -49,7 +67,7 @@ export function featuresOf(q) {
   add("Exp", "Expires when unused for", lower("expires"), duration);
   add("Lim", "Length limit", lower("max-length"), count);
   add("Lim B", "Size limit", lower("max-length-bytes"), bytes);
-  add("Ovfl", "Overflow behavior", (q.type === "quorum" ? policyFirst : argumentFirst)("overflow"));
+  add("Ovfl", "Overflow behavior", overflow);
   add("DLX", "Dead letter exchange", argumentFirst("dead-letter-exchange"), (name) => String(name || "(default)"));
   add("DLK", "Dead letter routing key", argumentFirst("dead-letter-routing-key"));
   add("Pri", "Maximum priority", args["x-max-priority"]);

@@ -1,7 +1,7 @@
 // The cluster at a glance: what the head of the page and the overview show, and how it was.
 import { signal, effect } from "./html.js";
 import { refusalIn } from "./api.js";
-import { follow } from "./live.js";
+import { connected, follow } from "./live.js";
 import { may, session } from "./session.js";
 import { Past } from "./past.js";
 
@@ -13,11 +13,13 @@ export const past = new Past("overview", {
   publish: "publish", confirm: "confirm", deliver: "deliver_get", ack: "ack", redeliver: "redeliver",
 });
 
+let reported; // when the node last sent the overview
+
 function sample() {
-  const { overview: o } = cluster.value;
+  const { overview: o, errors } = cluster.value;
   if (!o || document.hidden) return; // who does not look is told nothing new
   const at = Date.now();
-  past.add(at, o);
+  past.add(at, connected.value && !errors.overview ? o : {}, reported);
   cluster.value = { ...cluster.value, at };
 }
 
@@ -30,7 +32,7 @@ const keep = (key) => (news) => {
 
 effect(() => {
   if (!session.value) return;
-  const ends = [past.keep(), follow("overview", keep("overview"))];
+  const ends = [past.keep(), follow("overview", (news) => ((reported = news.at), keep("overview")(news)))];
   ends.push(may.monitor.value ? follow("nodes", keep("nodes")) : follow("health/checks/alarms", keep("alarms")));
   if (may.monitor.value) ends.push(follow("warren/cluster", keep("replication")));
   const timer = setInterval(sample, 1000); // also when nothing changes: the past goes on

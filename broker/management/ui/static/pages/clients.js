@@ -139,7 +139,7 @@ export const StreamClients = ({ name, vhost }) => html`<${List} title="Named con
   ]} />`;
 
 const channelColumns = [
-  { name: "Channel", key: "name", show: (c) => html`<a class="line" href=${link(["connections", c.connection_details?.name])}>${c.name}</a>` },
+  { name: "Channel", key: "name", show: (c) => html`<a class="line" href=${link(["connections", c.connection_details?.name])}>${c.name}</a>${c.user_provided_name && html`<small>${c.user_provided_name}</small>`}` },
   { name: "State", key: "state", minor: true, show: (c) => state(c.state) },
   { name: "Mode", minor: true, show: (c) => (c.confirm ? "confirm" : c.transactional ? "transactional" : "–") },
   { name: "Prefetch", key: "prefetch_count", number: true, show: (c) => c.global_prefetch_count || c.prefetch_count || "unlimited" },
@@ -152,7 +152,7 @@ const channelColumns = [
 
 export const Channels = () => html`
   <h1>Channels</h1>
-  <${Listing} source="channels" id=${(c) => c.name} columns=${channelColumns} empty="No channels." />`;
+  <${Listing} source="channels" id=${(c) => c.name} columns=${[channelColumns[0], { name: "User", key: "user" }, { name: "Virtual host", key: "vhost" }, ...channelColumns.slice(1)]} empty="No channels." />`;
 
 /** @param {{consumer_tag: string, browse?: boolean, filter?: string, stream_consumer_name?: string, arguments?: Record<string, unknown>}} c */
 const tagAndFilters = (c) => {
@@ -187,4 +187,4 @@ export const consumerColumns = [
 
 export const Consumers = () => html`
   <h1>Consumers</h1>
-  <${Listing} source="consumers" by="queue, tag or connection" id=${(c) => `${c.channel_details.connection_name} ${c.channel_details.number} ${c.consumer_tag} ${c.queue.name}`} columns=${consumerColumns} empty="No consumers." />`;
+  <${Listing} source="consumers" by="queue, tag or connection" id=${(c) => `${c.channel_details.connection_name} ${c.channel_details.number} ${c.consumer_tag} ${c.queue.name}`} columns=${[{ name: "Virtual host", key: "queue.vhost", show: (c) => c.queue.vhost }, ...consumerColumns]} empty="No consumers." />`;

@@ -13,7 +13,7 @@ import { ask, destroy } from "../parts/dialog.js";
 import { Badge, Facts, Meter, Section, Trouble } from "../parts/small.js";
 import { Log } from "../parts/log.js";
 import { Table } from "../parts/table.js";
-import { NodeState } from "../parts/health.js";
+import { NodeState, healthOf } from "../parts/health.js";
 import { Tolerance } from "../parts/tolerance.js";
 
 export function Nodes() {
@@ -31,7 +31,11 @@ export function Nodes() {
 const state = (n) => html`<${NodeState} of=${n} />`;
 
 /** Whether a node needs somebody: such ones come first. */
-const unwell = (n) => !n.running || n.mem_alarm || n.disk_free_alarm;
+const unwell = (n) => !n.running || n.mem_alarm || n.disk_free_alarm || n.being_drained || healthOf(n)?.state === "degraded";
+
+/** Says why a node does not serve clients, or not fully.
+ * @param {{of: {name: string, running: boolean}}} props */
+const Reason = ({ of: n }) => healthOf(n)?.reason && html`<p class="reason">${healthOf(n).reason}</p>`;
 
 /** How much of its processors a node uses. */
 const busy = (n) => `${percent((n.cpu_time_details?.rate || 0) / 1000 / n.processors)} of ${n.processors} ${n.processors === 1 ? "core" : "cores"}`;
@@ -47,16 +51,17 @@ function Card({ node: n, more = {} }) {
   return html`<article class="card ${n.running ? "" : "down"}">
     <header><h2><a href=${"#/nodes/" + encodeURIComponent(n.name)}>${n.name}</a></h2>${state(n)}
       ${n.mem_alarm && html`<${Badge} is="bad">memory alarm<//>`}${n.disk_free_alarm && html`<${Badge} is="bad">disk alarm<//>`}</header>
+    <${Reason} of=${n} />
     <${Facts} of=${[
       ["Zone", more.zone || "none"],
       ["Version", n.version],
       ["Uptime", n.running ? duration(n.uptime) : "–"],
-      ["Leader of", more.leads === undefined ? "–" : `${more.leads} of ${more.groups} queue groups`],
+      ["Leader of", more.leads === undefined || !n.running ? "–" : `${more.leads} of ${more.groups} queue groups`],
       ["CPU", n.running ? busy(n) : "–"],
       ["Memory", n.running ? html`<${Meter} value=${n.mem_used} most=${n.mem_limit} bad=${n.mem_alarm} text=${`${bytes(n.mem_used)} of ${bytes(n.mem_limit)}`} />` : "–"],
       ["Disk used", diskUsage(n)],
       ["Disk free", n.running ? `${bytes(n.disk_free)} (alarm below ${bytes(n.disk_free_limit)})` : "–"],
-      ["fsync (p99)", more.fsync_p99 === undefined ? "–" : duration(more.fsync_p99)],
+      ["fsync (p99)", more.fsync_p99 === undefined || !n.running ? "–" : duration(more.fsync_p99)],
     ]} />
   </article>`;
 }
@@ -92,6 +97,7 @@ export function OneNode({ name: [name] }) {
   return html`
     <h1>${name} ${state(n)}</h1>
     <${Trouble} error=${error || unknown} />
+    <${Reason} of=${n} />
     ${may.administer.value && html`<div class="tools">
       <nav class="tabs" aria-label="Views">${[["", "Overview"], ["log", "Log"]].map(([key, text]) => html`<a href=${link(["nodes", name], { tab: key })} aria-current=${key === tab ? "page" : undefined}>${text}</a>`)}</nav>
       <span class="grow" />

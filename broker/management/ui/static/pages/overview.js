@@ -9,6 +9,7 @@ import { ask } from "../parts/dialog.js";
 import { Figure, Section, Node, Trouble } from "../parts/small.js";
 import { NodeState } from "../parts/health.js";
 import { Table } from "../parts/table.js";
+import { Verdict } from "../parts/verdict.js";
 
 const rename = (was) =>
   ask({
@@ -23,6 +24,7 @@ export function Overview() {
   return html`
     <h1>${o?.cluster_name || "Overview"} ${o && may.administer.value && html`<button type="button" class="quiet" onClick=${() => rename(o.cluster_name)}>Rename</button>`}</h1>
     <${Trouble} error=${errors.overview || errors.nodes} />
+    <${Verdict} />
     <div class="figures">
       <${Figure} name="Ready" value=${o?.queue_totals?.messages_ready} href="#/queues?sort=messages_ready&down=1" />
       <${Figure} name="Unacked" value=${o?.queue_totals?.messages_unacknowledged} href="#/queues?sort=messages_unacknowledged&down=1" />

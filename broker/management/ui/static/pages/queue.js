@@ -28,7 +28,7 @@ const tabs = { "": "Overview", messages: "Messages", scheduled: "Scheduled", set
 const lines = { ready: "messages_ready", unacked: "messages_unacknowledged", letters: "messages_dlx", delayed: "messages_delayed", in: "publish", out: "deliver_get", ack: "ack", again: "redeliver" };
 
 // All but the consumers, who may be thousands.
-const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_policy_definition,deduplication,deduplication_ids,messages_deduplicated,ledger,missing_dead_letter_exchange,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_stats," +
+const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_policy_definition,deduplication,deduplication_ids,messages_deduplicated,ledger,missing_dead_letter_exchange,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_bytes_ready,message_stats," +
   "oldest_ready_at,oldest_unacknowledged_at,consumer_capacity,commit_latency,message_returns,publishers,messages_by_priority,next_delayed_at,messages_scheduled,group_key,group_keys_owned,messages_waiting_for_key," + ["messages", "messages_ready", "messages_unacknowledged", "messages_dlx", "messages_delayed"].map((c) => `${c},${c}_details`);
 
 export function OneQueue({ name: [vhost, name] }) {

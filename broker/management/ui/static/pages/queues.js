@@ -2,7 +2,7 @@ import { html } from "../lib/html.js";
 import { del, path, put } from "../lib/api.js";
 import { link, route, adjust } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
-import { featuresOf } from "../lib/features.js";
+import { featuresOf, refusesPublishes } from "../lib/features.js";
 import { count, rate } from "../lib/format.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { ask, destroyAll } from "../parts/dialog.js";
@@ -74,6 +74,7 @@ export const oldestAt = (q) => Math.min(q.oldest_ready_at || Infinity, q.oldest_
 export const queueType = (q) => html`${q.type}${q.members?.length > 1 && html` <${Badge} title=${`Replicas on ${q.members.join(", ")}`}>×${q.members.length}<//>`}`;
 
 export const queueState = (q) =>
+  q.state === "running" && refusesPublishes(q) ? html`<${Badge} is="bad" title="The queue is at its length or size limit, and refuses publishes">full<//>` :
   q.state === "running" ? (q.members && q.online && q.online.length < q.members.length ? html`<${Badge} is="warn" title=${`${q.online.length} of ${q.members.length} replicas are online`}>under-replicated<//>` : html`<${Badge} is="ok">running<//>`) : html`<${Badge} is=${q.state === "paused" ? "warn" : "bad"}>${q.state}<//>`;
 
 /** A queue without message counts has no leader that responded, so its rates are unknown. */

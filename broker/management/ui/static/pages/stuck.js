@@ -2,10 +2,11 @@
 import { html } from "../lib/html.js";
 import { link } from "../lib/route.js";
 import { cluster } from "../lib/figures.js";
+import { connected } from "../lib/live.js";
 import { useWatched } from "../lib/watch.js";
 import { count, rate } from "../lib/format.js";
 import { Age, Badge, Node, Section, Trouble } from "../parts/small.js";
-import { Report } from "../parts/findings.js";
+import { Report, unavailable } from "../parts/findings.js";
 import { Table } from "../parts/table.js";
 import { client } from "./clients.js";
 import { oldestAt } from "./queues.js";
@@ -29,7 +30,7 @@ export function Stuck() {
     <h1>Why is it stuck?</h1>
     <${Trouble} error=${error} />
     ${data && html`
-      <${Report} of=${data} />
+      <${Report} of=${data.verdict === "healthy" && (error || !connected.value) ? unavailable("The last report was healthy, but it is out of date.") : data} />
       ${(data.turnover > 0 || lists.some((name) => data[name]?.length)) && html`
         <h2 class="subheading">Right now</h2>
         <p>These lists cover the last 5 seconds. An entry is normal on a busy cluster, unless the report above has a finding for it.</p>`}

@@ -64,10 +64,10 @@ export function Chart({ title, past, lines, format = compact, now }) {
       plot.current.destroy();
     };
   }, []);
-  useEffect(() => plot.current.setData(table()), [now, past.samples.length, past.range]);
+  useEffect(() => plot.current.setData(table()), [now, past.samples.length, past.samples.at(-2), past.range]);
   const newest = past.samples.at(-1) || {};
   return html`<figure class="chart">
-    <figcaption><b>${title}</b>${lines.map(([key, label, c]) => html`<span><svg class="key" viewBox="0 0 10 10" aria-hidden="true"><rect width="10" height="10" rx="2" fill="var(${c})" /></svg>${label} <b>${format(newest[key])}</b></span>`)}</figcaption>
+    <figcaption><b>${title}</b>${lines.map(([key, label, c]) => html`<span><svg class="key" viewBox="0 0 10 10" aria-hidden="true"><rect width="10" height="10" rx="2" fill="var(${c})" /></svg>${label} <b>${Number.isFinite(newest[key]) ? format(newest[key]) : "–"}</b></span>`)}</figcaption>
     <div class="plot" ref=${box} aria-hidden="true" />
   </figure>`;
 }

@@ -1,6 +1,7 @@
 // The state of the nodes and queue groups, as badges.
 import { html } from "../lib/html.js";
 import { cluster } from "../lib/figures.js";
+import { connected } from "../lib/live.js";
 import { Badge } from "./small.js";
 
 /** @typedef {{name: string, running: boolean, being_drained?: boolean, mem_alarm?: boolean, disk_free_alarm?: boolean}} NodeInfo */
@@ -18,13 +19,29 @@ export function stateOf(node) {
 }
 
 /**
+ * The health model's view of a node. It is undefined while that is unavailable.
+ * @param {NodeInfo} node
+ * @returns {{state?: string, reason?: string} | undefined}
+ */
+export function healthOf(node) {
+  const { replication, errors = {} } = cluster.value;
+  if (errors.replication || !connected.value) return undefined;
+  return replication?.nodes?.find((/** @type {{name: string}} */ n) => n.name === node.name);
+}
+
+/**
+ * A node's badge. It is green only if the node is known to serve clients.
  * @param {{of: NodeInfo}} props
  * @returns {unknown}
  */
 export function NodeState({ of: node }) {
-  const state = stateOf(node);
-  if (state === "running" && node.being_drained) return html`<${Badge} is="warn">maintenance mode<//>`;
-  return html`<${Badge} is=${{ running: "ok", slow: "warn", "not responding": "warn", down: "bad" }[state]}>${state}<//>`;
+  const [state, health] = [stateOf(node), healthOf(node)];
+  /** @param {string} look @param {string} text */
+  const badge = (look, text) => html`<${Badge} is=${look} title=${health?.reason || undefined}>${text}<//>`;
+  if (state !== "running") return badge(state === "down" ? "bad" : "warn", state);
+  if (node.being_drained) return badge("warn", "maintenance mode");
+  if (health?.state === "degraded") return badge("warn", "degraded");
+  return badge(health?.state === "serving" ? "ok" : "", "running");
 }
 
 /**
@@ -45,7 +62,7 @@ const labels = {
  */
 export function ClusterState({ nodes }) {
   const { replication, errors = {} } = cluster.value;
-  /** @type {{verdict: string, findings: {kind: string}[]} | undefined} */
+  /** @type {{verdict: string, health_verdict?: string, reasons?: string[], findings: {kind: string}[]} | undefined} */
   const health = errors.replication ? undefined : replication?.health;
   /** @param {NodeInfo[]} list */
   const names = (list) => list.map((n) => n.name).join(", ");
@@ -57,11 +74,17 @@ export function ClusterState({ nodes }) {
   const alarmed = nodes.filter((n) => n.mem_alarm || n.disk_free_alarm);
   const resources = [alarmed.some((n) => n.mem_alarm) && "Memory", alarmed.some((n) => n.disk_free_alarm) && "Disk"].filter(Boolean);
   if (alarmed.length) badges.push(["bad", `${resources.join(" / ")} alarm on ${names(alarmed)}`]);
+  const running = nodes.filter((n) => stateOf(n) === "running");
+  const drained = running.filter((n) => n.being_drained);
+  if (drained.length) badges.push([drained.length === running.length ? "bad" : "warn", `${names(drained)} in maintenance mode`]);
+  const degraded = running.filter((n) => healthOf(n)?.state === "degraded" && !drained.includes(n) && !alarmed.includes(n));
+  if (degraded.length) badges.push(["warn", `${names(degraded)} degraded`]);
   badges.push(...(health?.findings || []).map((f) => labels[f.kind]).filter(Boolean));
+  const verdict = health?.health_verdict ?? health?.verdict;
   if (!badges.length && !replication && !errors.replication) return null; // still loading
-  if (!badges.length && health?.verdict === "healthy") {
+  if (!badges.length && verdict === "healthy") {
     return html`<a href="#/nodes" role="status" class="state"><${Badge} is="ok">All nodes running<//></a>`;
   }
-  if (!badges.length) badges.push(["warn", "Cluster state unknown"]);
-  return html`<a href="#/stuck" role="status" class="state">${badges.map(([look, text]) => html`<${Badge} is=${look}>${text}<//>`)}</a>`;
+  if (!badges.length) badges.push(["warn", verdict === "degraded" ? "Cluster degraded" : "Cluster state unknown"]);
+  return html`<a href="#/stuck" role="status" class="state" title=${health?.reasons?.join("\n")}>${badges.map(([look, text]) => html`<${Badge} is=${look}>${text}<//>`)}</a>`;
 }
