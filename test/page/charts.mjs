@@ -118,6 +118,7 @@ await test("a_degraded_node_is_not_green", "nodes", async (page) => {
   await page.locator(".top .badge.warn", { hasText: "n2 degraded" }).waitFor();
   assert.match(await page.locator(".card").first().innerText(), /^n2\s+degraded\s+its disk is full/);
   assert.equal(await page.locator(".top .badge.ok, .card:first-child .badge.ok").count(), 0);
+  assert.equal(await page.locator(".card.degraded").count(), 1);
 }, async (page) => {
   const cluster = await api("GET", "warren/cluster");
   Object.assign(cluster.nodes.find((n) => n.name === "n2"), { state: "degraded", reason: "its disk is full" });
@@ -136,6 +137,8 @@ await test("a_drained_node_is_not_green", "", async (page) => {
   await api("PUT", "warren/nodes/n3/maintenance", {});
   await page.locator(".top .badge.warn", { hasText: "n3 in maintenance mode" }).waitFor();
   assert.equal(await page.locator(".top .badge.ok").count(), 0);
+  await page.locator(".verdict .badge", { hasText: "findings" }).waitFor();
+  await page.getByRole("row", { name: /^n1 running/ }).locator(".badge.ok").waitFor();
 });
 
 await connection.close();

@@ -20,7 +20,7 @@ func TestGapsAndVerdictsInABrowser(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := live.Start(t, node.Config{}, "n1", "n2", "n3")[0]
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	cases, err := script.Run(ctx, script.Command{
 		Argv: []string{"node", "charts.mjs", "http://" + n.HTTP, n.AMQP},

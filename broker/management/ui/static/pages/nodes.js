@@ -48,7 +48,7 @@ function diskUsage(n) {
 }
 
 function Card({ node: n, more = {} }) {
-  return html`<article class="card ${n.running ? "" : "down"}">
+  return html`<article class="card ${!n.running ? "down" : unwell(n) ? "degraded" : healthOf(n)?.state === "serving" ? "" : "unknown"}">
     <header><h2><a href=${"#/nodes/" + encodeURIComponent(n.name)}>${n.name}</a></h2>${state(n)}
       ${n.mem_alarm && html`<${Badge} is="bad">memory alarm<//>`}${n.disk_free_alarm && html`<${Badge} is="bad">disk alarm<//>`}</header>
     <${Reason} of=${n} />

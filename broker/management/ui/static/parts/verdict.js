@@ -1,6 +1,7 @@
 // The doctor's verdict in one line, for the overview.
 import { html, useEffect, useState } from "../lib/html.js";
 import { get } from "../lib/api.js";
+import { cluster } from "../lib/figures.js";
 import { connected } from "../lib/live.js";
 import { VerdictBadge, unavailable } from "./findings.js";
 import { Badge } from "./small.js";
@@ -55,7 +56,8 @@ function poll(show) {
 /** @returns {unknown} */
 export function Verdict() {
   const [polled, show] = useState();
-  useEffect(() => poll(show), []);
+  const degraded = cluster.value.replication?.health?.health_verdict === "degraded";
+  useEffect(() => poll(show), [degraded]); // poll at once when the header changes, so that the two agree
   /** @type {Diagnosis | undefined} */
   const report = connected.value ? polled : unavailable("The connection to the node is lost.");
   const first = report?.findings?.[0]?.summary ?? report?.unknown?.[0];
