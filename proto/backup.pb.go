@@ -310,13 +310,14 @@ func (x *BackupReadIndexReply) GetSupportsSteps() bool {
 }
 
 type BackupCaptureRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`          // start
-	Queues        []uint64               `protobuf:"varint,2,rep,packed,name=queues,proto3" json:"queues,omitempty"` // start, CUT and read
-	Step          *BackupStep            `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"`
-	Format        uint32                 `protobuf:"varint,15,opt,name=format,proto3" json:"format,omitempty"` // read: the newest backup format that the caller reads; 0 means 1
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Group          uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`          // start
+	Queues         []uint64               `protobuf:"varint,2,rep,packed,name=queues,proto3" json:"queues,omitempty"` // start, CUT and read
+	Step           *BackupStep            `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"`
+	OnlyIfComplete bool                   `protobuf:"varint,4,opt,name=only_if_complete,json=onlyIfComplete,proto3" json:"only_if_complete,omitempty"` // start: fail with FAILED_PRECONDITION if the replica lacks data; earlier releases ignore it
+	Format         uint32                 `protobuf:"varint,15,opt,name=format,proto3" json:"format,omitempty"`                                        // read: the newest backup format that the caller reads; 0 means 1
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *BackupCaptureRequest) Reset() {
@@ -368,6 +369,13 @@ func (x *BackupCaptureRequest) GetStep() *BackupStep {
 		return x.Step
 	}
 	return nil
+}
+
+func (x *BackupCaptureRequest) GetOnlyIfComplete() bool {
+	if x != nil {
+		return x.OnlyIfComplete
+	}
+	return false
 }
 
 func (x *BackupCaptureRequest) GetFormat() uint32 {
@@ -495,11 +503,12 @@ const file_backup_proto_rawDesc = "" +
 	"\x04step\x18\x02 \x01(\v2\x15.warren.v1.BackupStepR\x04step\"S\n" +
 	"\x14BackupReadIndexReply\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12%\n" +
-	"\x0esupports_steps\x18\x02 \x01(\bR\rsupportsSteps\"\x87\x01\n" +
+	"\x0esupports_steps\x18\x02 \x01(\bR\rsupportsSteps\"\xb1\x01\n" +
 	"\x14BackupCaptureRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x16\n" +
 	"\x06queues\x18\x02 \x03(\x04R\x06queues\x12)\n" +
-	"\x04step\x18\x03 \x01(\v2\x15.warren.v1.BackupStepR\x04step\x12\x16\n" +
+	"\x04step\x18\x03 \x01(\v2\x15.warren.v1.BackupStepR\x04step\x12(\n" +
+	"\x10only_if_complete\x18\x04 \x01(\bR\x0eonlyIfComplete\x12\x16\n" +
 	"\x06format\x18\x0f \x01(\rR\x06format\"\x9a\x02\n" +
 	"\x12BackupCaptureReply\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +

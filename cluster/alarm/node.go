@@ -45,6 +45,9 @@ type Config struct {
 	// DiskNeeded is the minimum free space for the node to operate. It is a lower bound for DiskFreeLimit, unless DiskFreeLimit is
 	// disabled.
 	DiskNeeded uint64
+	// DiskShortage is an optional callback that says which data the node cannot store for lack of space, or returns "". A shortage raises
+	// the disk alarm, whatever the free space and the limit are.
+	DiskShortage func() string
 
 	// Tell is called when this node's alarms change, and must not block. Peers drop a report after reportTTL, so Tell must arrange for the
 	// alarms to be sent to them repeatedly.
@@ -116,6 +119,9 @@ func New(cfg Config) (*Alarms, error) {
 	if cfg.MemoryTarget == nil {
 		cfg.MemoryTarget = func(uint64) {}
 	}
+	if cfg.DiskShortage == nil {
+		cfg.DiskShortage = func() string { return "" }
+	}
 	if cfg.InFlight == nil {
 		cfg.InFlight = func() uint64 { return 0 }
 	}
@@ -180,6 +186,7 @@ func (a *Alarms) poll() {
 	used, total, memoryErr := a.cfg.Resources.Memory()
 	size := diskTotal(a.cfg.Resources)
 	free, diskErr := a.cfg.Resources.DiskFree()
+	shortage := a.cfg.DiskShortage()
 	a.logMeasureError("memory", memoryErr)
 	a.logMeasureError("free disk", diskErr)
 
@@ -198,7 +205,7 @@ func (a *Alarms) poll() {
 			s.Alarms |= Memory
 		}
 	}
-	if diskErr == nil && free < s.DiskFreeLimit {
+	if (diskErr == nil && free < s.DiskFreeLimit) || shortage != "" {
 		s.Alarms |= Disk
 	}
 	for id, w := range a.others {
@@ -215,17 +222,21 @@ func (a *Alarms) poll() {
 		a.cfg.MemoryLimit(now.MemoryLimit)
 	}
 	if now.Alarms != before.Alarms {
-		a.announce(now, before.Alarms)
+		a.announce(now, before.Alarms, shortage)
 	}
 }
 
 // announce logs a change of alarms and notifies the other nodes.
-func (a *Alarms) announce(s Status, before Kind) {
+func (a *Alarms) announce(s Status, before Kind, shortage string) {
 	for _, k := range []Kind{Memory, Disk} {
 		switch {
 		case s.Alarms&k != 0 && before&k == 0:
-			a.cfg.Logger.Warn("resource alarm set; blocking publishers to queues led by this node", "resource", k.String(),
-				"memory_used", s.MemoryUsed, "memory_limit", s.MemoryLimit, "disk_free", s.DiskFree, "disk_free_limit", s.DiskFreeLimit)
+			attrs := []any{"resource", k.String(),
+				"memory_used", s.MemoryUsed, "memory_limit", s.MemoryLimit, "disk_free", s.DiskFree, "disk_free_limit", s.DiskFreeLimit}
+			if k == Disk && shortage != "" {
+				attrs = append(attrs, "reason", shortage)
+			}
+			a.cfg.Logger.Warn("resource alarm set; blocking publishers to queues led by this node", attrs...)
 		case s.Alarms&k == 0 && before&k != 0:
 			a.cfg.Logger.Warn("resource alarm cleared", "resource", k.String())
 		}
@@ -304,6 +315,12 @@ func (a *Alarms) set(change func(*Status)) {
 	a.mu.Unlock()
 	wait.Signal(a.measure)
 }
+
+// Measure makes the node measure its resources now, instead of at the next interval. It does not block.
+func (a *Alarms) Measure() { wait.Signal(a.measure) }
+
+// LowDisk reports whether this node has a disk alarm.
+func (a *Alarms) LowDisk() bool { return a.Short(a.cfg.Self)&Disk != 0 }
 
 // Status returns this node's latest measurements.
 func (a *Alarms) Status() Status {

@@ -1,6 +1,7 @@
 // Package capture reads the messages of replicated queues for a backup, while the cluster keeps running.
 //
-// One node coordinates a backup. For each queue group, it prefers its own replica and falls back to a replica on another node.
+// One node coordinates a backup. For each queue group, it prefers its own replica and falls back to a replica on another node. A replica
+// that lacks data or disk space is the last choice.
 // Service.Cut runs the steps below. Each step includes a read barrier, and all groups finish a step before the next step begins.
 //
 //  1. Start. The replica waits for the outcomes of its prepared transactions, and protects its log from compaction.
@@ -168,17 +169,24 @@ func inEach(groups map[uint64][]*topology.Queue, step func(group uint64) error) 
 	return nil
 }
 
-// start starts a capture on one of a group's replicas, trying the local replica first.
+// start starts a capture on one of a group's replicas, trying the local replica first. An incomplete replica is tried again after all the
+// others, because it may have everything that the backup needs.
 func (c *Capture) start(ctx context.Context, id uint64, queues []queue.ID) error {
 	s := c.service
 	var errs []error
-	for _, node := range s.replicas(id) {
+	nodes := s.replicas(id)
+	for i, replicas := 0, len(nodes); i < len(nodes); i++ {
+		node, onlyIfComplete := nodes[i], i < replicas
 		var src source
 		var err error
 		if node == s.cfg.Self {
-			src, err = s.startLocal(ctx, id, queues)
+			src, err = s.startLocal(ctx, id, queues, onlyIfComplete)
 		} else {
-			src, err = s.startRemote(ctx, node, id, queues, c.needsSteps)
+			src, err = s.startRemote(ctx, node, id, queues, c.needsSteps, onlyIfComplete)
+		}
+		if onlyIfComplete && errors.Is(err, errIncomplete) {
+			nodes = append(nodes, node)
+			continue
 		}
 		if err == nil {
 			c.mu.Lock()

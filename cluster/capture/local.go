@@ -28,6 +28,7 @@ var (
 	errDiskAlarm = errors.New("a disk alarm was raised, and the backup was keeping disk space from being freed; " +
 		"add disk space, or back up when the backlog is smaller")
 
+	errIncomplete         = errors.New("its replica lacks data or disk space")
 	errNoRunningReplica   = errors.New("none of its replicas is on a running node")
 	errNoBackups          = errors.New("its version of Warren does not support backups; finish the upgrade first")
 	errLeaderHasNoBackups = errors.New("the group's leader is too old")
@@ -50,15 +51,21 @@ type localSource struct {
 	cutAt  time.Time
 }
 
-func (s *Service) startLocal(ctx context.Context, id uint64, queues []queue.ID) (source, error) {
+func (s *Service) startLocal(ctx context.Context, id uint64, queues []queue.ID, onlyIfComplete bool) (source, error) {
 	g, ok := s.cfg.Group(id)
 	if !ok {
 		return nil, errNoReplica
+	}
+	if onlyIfComplete && g.Incomplete() { // a replica with a full disk would not catch up
+		return nil, errIncomplete
 	}
 	step, cancel := context.WithTimeoutCause(ctx, stepTimeout, errTimeout)
 	defer cancel()
 	if _, err := s.catchUp(step, g, nil); err != nil {
 		return nil, err
+	}
+	if onlyIfComplete && g.Incomplete() { // catching up may have added segments
+		return nil, errIncomplete
 	}
 	if err := g.AwaitTransactions(step); err != nil {
 		return nil, fmt.Errorf("wait for the outcome of a transaction: %w", err)

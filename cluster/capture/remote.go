@@ -38,7 +38,7 @@ func (s *Service) remoteReadIndex(ctx context.Context, node string, group uint64
 	return reply, nil
 }
 
-func (s *Service) startRemote(ctx context.Context, node string, group uint64, queues []queue.ID, needsSteps bool) (source, error) {
+func (s *Service) startRemote(ctx context.Context, node string, group uint64, queues []queue.ID, needsSteps, onlyIfComplete bool) (source, error) {
 	conn, err := s.cfg.Conn(node)
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func (s *Service) startRemote(ctx context.Context, node string, group uint64, qu
 	if src.stream, err = pb.NewBackupClient(conn).Capture(ctx); err != nil {
 		err = fromStatus(err)
 	} else {
-		reply, err = src.call(&pb.BackupCaptureRequest{Group: group, Queues: convert[uint64](queues)})
+		reply, err = src.call(&pb.BackupCaptureRequest{Group: group, Queues: convert[uint64](queues), OnlyIfComplete: onlyIfComplete})
 	}
 	if err == nil && needsSteps && !reply.SupportsSteps {
 		err = errNoSteps
@@ -78,6 +78,8 @@ func fromStatus(err error) error {
 		return errNoBackups
 	case s.Code() == codes.Aborted:
 		return errNoLeader
+	case s.Code() == codes.FailedPrecondition && s.Message() == errIncomplete.Error():
+		return errIncomplete
 	case s.Code() == codes.Unavailable:
 		return fmt.Errorf("it is unreachable: %s", s.Message())
 	default:
@@ -163,8 +165,11 @@ func (s server) ReadIndex(ctx context.Context, request *pb.BackupReadIndexReques
 
 func (s server) Capture(stream pb.Backup_CaptureServer) error {
 	err := s.capture(stream)
-	if errors.Is(err, errNoLeader) {
+	switch {
+	case errors.Is(err, errNoLeader):
 		return status.Error(codes.Aborted, err.Error())
+	case errors.Is(err, errIncomplete):
+		return status.Error(codes.FailedPrecondition, errIncomplete.Error())
 	}
 	return err
 }
@@ -174,7 +179,7 @@ func (s server) capture(stream pb.Backup_CaptureServer) error {
 	if err != nil {
 		return err
 	}
-	src, err := s.service.startLocal(stream.Context(), request.Group, convert[queue.ID](request.Queues))
+	src, err := s.service.startLocal(stream.Context(), request.Group, convert[queue.ID](request.Queues), request.OnlyIfComplete)
 	if err != nil {
 		return err
 	}

@@ -129,7 +129,7 @@ func (g *Group) settleLost(ctx context.Context) error {
 	if err := g.recommitSegments(ctx); err != nil {
 		return err
 	}
-	commands, err := g.fsm.settleBodiless(ctx)
+	commands, err := g.settleBodiless(ctx)
 	if err != nil {
 		return err
 	}
@@ -144,6 +144,15 @@ func (g *Group) settleLost(ctx context.Context) error {
 		}
 	}
 	return g.stable.SetUint64(keySettledBy, 0)
+}
+
+// settleBodiless returns commands that settle every message whose body is gone.
+func (g *Group) settleBodiless(ctx context.Context) ([]queue.Command, error) {
+	dropped, err := storedNumber(g.stable, keyDroppedBodies)
+	if err != nil {
+		return nil, err
+	}
+	return g.fsm.settleBodiless(ctx, dropped != 0)
 }
 
 // authorizeWipe asks the leader of the current recovery epoch for permission to delete a replica's data. That epoch has no leader until the

@@ -45,8 +45,8 @@ type awaited struct {
 	settledBy uint64   // log index by which all messages with missing bodies must be settled
 	entries   []uint64 // ascending
 
-	// omittedUntil is the log index by which the messages that a snapshot payload omitted are settled. Until then, the log must not be read
-	// for consumers: in place of an omitted body, it can have an entry from an earlier term that was never committed.
+	// omittedUntil is the log index by which the messages that a snapshot payload omitted, or a full follower dropped, are settled.
+	// Until then, the log must not be read for consumers: in place of an omitted body, it can have an entry from an earlier term that was never committed.
 	omittedUntil uint64
 }
 
@@ -172,8 +172,9 @@ func (f *fsm) complete() error {
 }
 
 // settleBodiless returns commands that settle every message whose body is gone: either the log entry is missing, or a snapshot payload
-// omitted the message. Messages in corrupt records are kept, because the records may still be repaired.
-func (f *fsm) settleBodiless(ctx context.Context) ([]queue.Command, error) {
+// omitted the message. Messages in corrupt records are kept, because the records may still be repaired. "dropped" says
+// whether the replica has ever dropped bodies on its leader's word (see fullFollower).
+func (f *fsm) settleBodiless(ctx context.Context, dropped bool) ([]queue.Command, error) {
 	f.mu.Lock()
 	last, awaited := f.last, f.awaited.entries
 	f.mu.Unlock()
@@ -190,7 +191,7 @@ func (f *fsm) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 		index    uint64
 		ordinals []uint32
 	}
-	for w := (window{next: 1, last: last}); f.entries.Adopted() && w.more(); {
+	for w := (window{next: 1, last: last}); (dropped || f.entries.Adopted()) && w.more(); {
 		var live []entry
 		f.locked(func(s *queue.State) {
 			w.visit(s, func(index uint64, ordinals []uint32) {
@@ -206,6 +207,10 @@ func (f *fsm) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 			batch, _, err := f.entries.Payload(e.index)
 			if errors.Is(err, log.ErrCorruptRecord) {
 				continue // the repairer handles it
+			}
+			if dropped && errors.Is(err, raft.ErrLogNotFound) { // compacted after the snapshot was restored
+				lost[e.index] = nil
+				continue
 			}
 			if err != nil {
 				return nil, err

@@ -41,7 +41,9 @@ type Group struct {
 	fsm              *fsm
 	growth           *growth
 	holds            holds
-	repairer         *repairer // nil if repair of corrupt records is disabled
+	space            diskSpace
+	settling         chan struct{} // held while keySettledBy is raised
+	repairer         *repairer     // nil if repair of corrupt records is disabled
 	streams          *streams
 	entries          Entries
 	stable           raft.StableStore
@@ -98,6 +100,8 @@ func (g *Group) Propose(batch []byte, done func([]queue.Answer, error)) {
 	commands, err := queue.Decode(batch)
 	if err != nil {
 		p.err = fmt.Errorf("group %d: %w: %w", g.id, leader.ErrNotLeading, err)
+	} else if g.space.refuses(batch) {
+		p.err = errDiskFull
 	}
 	g.raiseFor(commands)
 	if !g.enqueue(p, batch) {

@@ -114,6 +114,15 @@ func (g *growth) checkIdle(entries uint64) {
 	}
 }
 
+// worthSnapshot reports whether a snapshot would let Raft release more than the snapshot's own size. Unless the disk is full, it ignores
+// small gains.
+func (g *growth) worthSnapshot(diskFull bool) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	gain := g.end.bytes - g.last.bytes
+	return gain > int64(g.size) && (diskFull || gain >= g.limits.TrailingEmpty)
+}
+
 // grown reports whether anything was applied since the last snapshot.
 func (g *growth) grown() bool {
 	g.mu.Lock()

@@ -39,6 +39,7 @@ type disk struct {
 	stable    *raft.InmemStore
 	snapshots *snapshotStore
 	ingested  *ingested
+	low       atomic.Bool // simulates a disk alarm
 }
 
 func newDisk(seed uint64) *disk {
@@ -70,6 +71,7 @@ type world struct {
 	wrap     func(id string, e Entries) Entries // optional wrapper for a node's log
 
 	logger  *slog.Logger // nil: nothing is logged
+	reserve bool         // the logs keep a disk reserve, and a disk is low while its log is full
 	repairs bool         // corrupt records are repaired
 	older   []string     // nodes on a simulated older release, which cannot serve entries for repair
 
@@ -298,7 +300,7 @@ func (w *world) start(id string, initial ...string) *process {
 	transports, err := peer.NewTransports(peer.TransportsConfig{Identity: identity, Conns: conns, SnapshotRate: w.rate, Logger: quiet}, server)
 	w.check(err)
 	shared, err := log.Open(d.fs, "log", log.Config{
-		SegmentBytes: w.segments, CacheBytes: w.cache, OpenFiles: w.files, Thin: queue.Thin, RepairRecords: w.repairs, Logger: quiet,
+		SegmentBytes: w.segments, CacheBytes: w.cache, OpenFiles: w.files, Thin: queue.Thin, RepairRecords: w.repairs, KeepReserve: w.reserve, Logger: quiet,
 		OnCorrupt: func(id uint64, cause error) { p.host.Corrupt(id, cause) },
 	})
 	w.check(err)
@@ -365,6 +367,7 @@ func (p *process) hostConfig(transports *peer.Transports, logger *slog.Logger) C
 		Snapshots:      func(uint64) (raft.SnapshotStore, error) { return d.snapshots, nil },
 		Transport:      func(g uint64) Transport { return transport{transports.Transport(g)} },
 		SnapshotLimits: w.limits,
+		LowDisk:        func() bool { return w.reserve && (shared.Full() || d.low.Load()) },
 		Streams:        streams,
 		SegmentRepair:  SegmentRepairConfig{Nodes: func() []string { return w.nodes }, Throttle: transports.Throttle},
 		Forgot:         func(uint64) bool { return w.forgets == id },

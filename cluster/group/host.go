@@ -106,6 +106,10 @@ type Config struct {
 	// Slow and flapping nodes are the last choice for a leadership transfer. A nil function counts as always false.
 	Slow, Flapping func(serverID string) bool
 
+	// LowDisk reports whether this node has a disk alarm. The replicas then free all the space that they can. It must not block, and
+	// must be true while the log is full. Nil means never.
+	LowDisk func() bool
+
 	Streams          StreamConfig
 	SnapshotLimits   SnapshotLimits
 	HeartbeatTimeout time.Duration // default 1 s; failover from a silent leader takes up to two timeouts plus an election
@@ -187,6 +191,9 @@ func NewHost(cfg Config) (*Host, error) {
 	if cfg.Slow == nil {
 		cfg.Slow = func(string) bool { return false }
 	}
+	if cfg.LowDisk == nil {
+		cfg.LowDisk = func() bool { return false }
+	}
 	if cfg.Flapping == nil {
 		cfg.Flapping = func(string) bool { return false }
 	}
@@ -227,6 +234,7 @@ func (h *Host) Run(ctx context.Context) error {
 	for id, l := range h.discarding {
 		h.runDiscard(id, l)
 	}
+	h.running.Go(func() { h.reclaimSpace(ctx) })
 	h.mu.Unlock()
 	var failure error
 	select {
@@ -460,7 +468,9 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		proposals:        make(chan *proposal, maxProposals),
 		closed:           make(chan struct{}),
 		transferRequests: make(chan string, 1),
+		settling:         make(chan struct{}, 1),
 	}
+	g.space.init(g)
 	g.pauses.group = g
 	h.mu.Lock()
 	h.opening[id] = g // from now on, corruption reports apply to this replica
@@ -488,7 +498,11 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	g.transport.Carry(&snapshotPayload{group: g})
 	g.transport.OnExpel(g.removeReplica)
 	g.transport.OnStepDown(g.stepDown)
-	if err := g.start(h.raftConfig(g), watchedSnapshots{snapshots, func(err error) { h.fail(id, err) }}); err != nil {
+	snapshotFailed := func(err error) {
+		g.space.snapshotFailed(err)
+		h.fail(id, err)
+	}
+	if err := g.start(h.raftConfig(g), watchedSnapshots{snapshots, snapshotFailed}); err != nil {
 		g.closeTransport()
 		return nil, err
 	}
@@ -499,7 +513,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		}
 		return false // the filter is used only as a callback; false keeps Raft from sending the observation to a channel
 	}))
-	g.entries.SetLive(g.fsm)
+	g.entries.SetLive(&g.space.follower)
 	return g, nil
 }
 

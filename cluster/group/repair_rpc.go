@@ -23,9 +23,10 @@ const (
 	copyTimeout    = 5 * time.Second // for each chunk
 )
 
-// Register adds the gRPC services with which replicas repair their data and agree on segment files.
+// Register adds the gRPC services with which replicas repair their data, agree on segment files and free a full disk.
 func (h *Host) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterRepairServer(r, repairServer{host: h})
+	pb.RegisterLiveDataServer(r, liveDataServer{host: h})
 	pb.RegisterSegmentsServer(r, segmentsServer{host: h})
 	pb.RegisterSegmentRepairServer(r, segmentRepairServer{host: h})
 }

@@ -33,7 +33,7 @@ func (r *segmentRepairer) fetch(ctx context.Context, m *missingSegment, sources 
 func (r *segmentRepairer) fetchFrom(ctx context.Context, m *missingSegment, node string) (err error) {
 	h := r.group.host
 	if err := h.cfg.Streams.CheckSpace(int64(m.Size)); err != nil {
-		return err
+		return fmt.Errorf("%w: %w", errNoCopySpace, err)
 	}
 	d, err := r.files.Download(m.id)
 	if err != nil {

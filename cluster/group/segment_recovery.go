@@ -32,7 +32,7 @@ func (g *Group) recommitSegments(ctx context.Context) error {
 	slices.SortFunc(files, func(a, b streamfile.ID) int {
 		return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last))
 	})
-	bodiless := sync.OnceValues(func() ([]queue.Command, error) { return g.fsm.settleBodiless(ctx) })
+	bodiless := sync.OnceValues(func() ([]queue.Command, error) { return g.settleBodiless(ctx) })
 	for _, id := range files {
 		first := g.nextToArchive(id.Queue)
 		if first == 0 || first > id.First {

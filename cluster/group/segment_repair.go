@@ -67,6 +67,8 @@ type segmentRepairer struct {
 	files  *streamfile.Store
 	checks moveChecks
 
+	lacksSpace atomic.Bool // whether the last attempt left a file missing for lack of disk space
+
 	mu         sync.Mutex // taken before fsm.mu
 	version    scanVersion
 	scannedAll time.Time
@@ -238,6 +240,8 @@ func (r *segmentRepairer) run(ctx context.Context) {
 // repairAll makes one attempt for each file, and returns the first error. It starts with the newest files, which have the most readers and
 // are the last that retention removes.
 func (r *segmentRepairer) repairAll(ctx context.Context, missing []*missingSegment) (first error) {
+	lacksSpace := false
+	defer func() { r.lacksSpace.Store(lacksSpace) }()
 	slices.Reverse(missing)
 	missing = slices.DeleteFunc(missing, func(m *missingSegment) bool { return r.group.streams.isWriting(m.Queue, m.First) })
 	for batch := range slices.Chunk(missing, inventoryMax) {
@@ -257,6 +261,10 @@ func (r *segmentRepairer) repairAll(ctx context.Context, missing []*missingSegme
 			if !r.isListed(&m.Segment) {
 				wait.Signal(r.group.streams.sweeper.wake) // the sweeper could not delete the download while it was open
 				continue
+			}
+			if errors.Is(err, errNoCopySpace) || isNoSpace(err) {
+				lacksSpace = true
+				r.lacksSpace.Store(true)
 			}
 			if errors.Is(err, errNoCopy) {
 				hopeless = append(hopeless, damagedSegment{m, c.holders(i, copyCorrupt)})

@@ -184,7 +184,7 @@ func (s *payloadSink) Adopt(index, term uint64, payload []byte) error {
 		return fmt.Errorf("group %d: snapshot payload is out of order: received entry %d after entry %d", s.payload.group.id, index, s.last)
 	}
 	if err := s.payload.group.entries.Adopt(index, term, payload); err != nil {
-		return err
+		return s.payload.group.space.note(err)
 	}
 	s.last = index
 	s.pending += len(payload)
@@ -209,7 +209,7 @@ func (s *payloadSink) sync() error {
 		return nil
 	}
 	if err := s.payload.group.entries.SyncAdopted(); err != nil {
-		return err
+		return s.payload.group.space.note(err)
 	}
 	s.pending = 0
 	return s.payload.advance(s.number, s.last)
@@ -230,8 +230,11 @@ func (s *payloadSink) Finish(settledBy uint64) error {
 // bodies of messages that were settled after it. The receiver's state still lists those messages until it has applied that index.
 var keySettledBy = []byte("SettledBy")
 
-// awaitSettlement durably records that bodies may be missing until entry settledBy is applied. It runs before Raft installs the snapshot.
+// awaitSettlement durably records that bodies may be missing until entry settledBy is applied. It runs before Raft installs a snapshot,
+// and before a full follower drops bodies.
 func (g *Group) awaitSettlement(settledBy uint64) error {
+	g.settling <- struct{}{}
+	defer func() { <-g.settling }()
 	known, err := storedNumber(g.stable, keySettledBy)
 	if err != nil {
 		return err
@@ -268,12 +271,12 @@ func (f *fsm) settledBy() uint64 {
 	return max(f.last, f.awaited.settledBy)
 }
 
-// needs reports whether an entry has unsettled messages and is not one of the entries that may be missing after a restore.
+// needs reports whether an entry has unsettled messages and is not one of the entries that may be missing for now.
 func (f *fsm) needs(index uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_, awaited := slices.BinarySearch(f.awaited.entries, index)
-	return !awaited && f.live(index)
+	return !awaited && f.last >= f.awaited.omittedUntil && f.live(index)
 }
 
 // liveIn advances w by one chunk of the log, and returns that chunk's entries that have unsettled messages.

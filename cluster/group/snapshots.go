@@ -48,12 +48,16 @@ const (
 	holdSlack = 256
 )
 
-// takeSnapshots takes a snapshot whenever one is due, until ctx ends.
+// takeSnapshots takes a snapshot whenever one is due, and frees space when the disk is low, until ctx ends.
 func (g *Group) takeSnapshots(ctx context.Context) {
+	defer g.space.follower.asking.Store(false)
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-g.space.due:
+			g.space.reclaim(ctx)
+			continue
 		case <-g.growth.due:
 		}
 		err := g.snapshot()

@@ -22,13 +22,14 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	if g.isCutOff.Load() {
 		return errCutOff
 	}
-	if r := l.raft.Load(); r != nil {
+	r := l.raft.Load()
+	if r != nil {
 		l.times.stamp(r, g.host.cfg.Clock, entries)
 		g.transport.SendEarly(entries)
 	}
 	for stored := 0; stored < len(entries); {
 		part := firstAppend(entries[stored:])
-		if err := l.Entries.StoreLogs(part); err != nil {
+		if err := g.space.store(l.Entries, part, r != nil && r.State() == raft.Leader); err != nil {
 			if r := l.raft.Load(); r != nil && (stored > 0 || divergesFromDisk(r, entries)) {
 				g.isCutOff.Store(true)
 				g.closeTransport()

@@ -137,7 +137,7 @@ func (p *pace) add(bytes int64) {
 // pass finds the live data in each segment and compacts those with enough dead data. It returns the time that the first step took.
 func (r *compactor) pass(ctx context.Context) (livenessTime time.Duration, err error) {
 	began := time.Now()
-	r.deferred = false
+	r.deferred, r.diskFull = false, false
 	candidates := r.computeLiveness()
 	livenessTime = time.Since(began)
 	for ctx.Err() == nil {
@@ -151,6 +151,13 @@ func (r *compactor) pass(ctx context.Context) (livenessTime time.Duration, err e
 		out, err := r.compact(ctx, candidates[from:to])
 		switch {
 		case errors.Is(err, ErrNoSpace):
+			var need int64
+			for _, c := range candidates[from:to] {
+				need += c.need
+			}
+			if r.l.releaseReserve(need) {
+				continue
+			}
 			if r.diskFull {
 				return livenessTime, nil
 			}
@@ -305,11 +312,15 @@ func (r *compactor) choose(all []candidate) (from, to int) {
 	if waste > need+segment {
 		limit, patience = somewhatDead, 0
 	}
+	joinBytes, gain := segment*3/4, least
+	if low := r.l.cfg.LowDisk; low != nil && low() {
+		limit = somewhatDead
+	}
 	if r.l.stats.full.Load() {
-		patience = 0
+		limit, patience, joinBytes, gain = somewhatDead, 0, segment/4, min(least, segment/reserveSteps/4)
 	}
 	dead := func(c *candidate) bool {
-		smallGain := c.size-c.need < least || float64(c.need) > limit*float64(c.size)
+		smallGain := c.size-c.need < gain || float64(c.need) > limit*float64(c.size)
 		noSpace := r.diskFull && c.need > 0
 		if c.pinned || c.rewritten || smallGain || noSpace {
 			return false
@@ -331,7 +342,7 @@ func (r *compactor) choose(all []candidate) (from, to int) {
 	}
 	sum := all[best].need
 	joins := func(i int) bool {
-		if i < 0 || i >= len(all) || all[i].pinned || all[i].lost || all[best].lost || to-from >= joinMax || sum+all[i].need > segment*3/4 {
+		if i < 0 || i >= len(all) || all[i].pinned || all[i].lost || all[best].lost || to-from >= joinMax || sum+all[i].need > max(joinBytes, sum) {
 			return false
 		}
 		c := &all[i]

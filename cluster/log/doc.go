@@ -25,7 +25,7 @@
 // A new segment either gets a preallocated file or reuses the file of a removed segment. Unwritten space therefore holds either
 // zeros or old records. Each write is padded with zeros to the end of the page. A small write to a preallocated segment is
 // sometimes padded further (zeroAhead). The files spare.tmp and rewrite.tmp are segments under construction, and *.used files are
-// removed segments. Open deletes all three kinds of file.
+// removed segments. Open deletes all three kinds of file, except reserve.used; see Full disks.
 //
 // All numbers are little-endian, all checksums are CRC32C, and every record starts at a multiple of 8.
 //
@@ -179,12 +179,24 @@
 // file superseded by a segment of a higher generation.
 //
 // Readers switch to the new file atomically. A reader that already has an old file open finishes its read there. A reader that
-// finds the old file gone repeats its lookup. Compaction can free space even on a full disk, for two reasons. Space is reserved
-// for one small compacted segment, and each segment keeps room for control records.
+// finds the old file gone repeats its lookup.
 //
 // Once a Live has reported data as dead, it must never report that data as live. A state machine breaks this rule temporarily when
 // it restarts from an older snapshot. The data may already be compacted by then, but the state machine will settle it again while
 // replaying the log.
+//
+// # Full disks
+//
+// Dead segments can be deleted on a full disk, because space is preallocated for one small compacted segment, and each segment keeps room
+// for control records. With Config.KeepReserve, the file reserve.used also holds one segment's worth of space. It is shrunk in steps when
+// the disk has no room for one of these:
+//
+//   - The output of a compaction, or the footer of a segment.
+//   - A snapshot (Group.ReleaseReserve), or the files that a node writes at its start (ShrinkReserve).
+//   - A "reserve segment", which has an eighth of the usual size. While the disk is full, it takes only control records, the
+//     replacements for truncated entries, and the entries of Group.StoreInReserve.
+//
+// No regular segment is created until the reserve is complete again.
 //
 // # Scrubbing
 //

@@ -29,7 +29,7 @@ func (l *Log) find() ([]found, error) {
 	}
 	l.fresh = len(current) == 0
 	for _, name := range names {
-		if unfinished(name) {
+		if unfinished(name) && (name != reserveName || !l.cfg.KeepReserve) {
 			old = append(old, name)
 		}
 	}

@@ -140,11 +140,14 @@ func (g *Group) StoreLog(entry *raft.Log) error { return g.StoreLogs([]*raft.Log
 
 // StoreLogs appends entries and returns when they are durable. The log retains each entry's Data and Extensions, so the caller must not
 // modify those slices afterward. StoreLogs works only while Log.Run is active.
-func (g *Group) StoreLogs(logs []*raft.Log) error {
+func (g *Group) StoreLogs(logs []*raft.Log) error { return g.store(logs, false) }
+
+func (g *Group) store(logs []*raft.Log, urgent bool) error {
 	if err := g.check(); err != nil || len(logs) == 0 {
 		return err
 	}
 	r := g.log.request(g)
+	r.urgent = urgent
 	if err := r.encode(requestAppend, logs); err != nil {
 		g.log.recycle(r)
 		return fmt.Errorf("group %d: %w", g.id, err)

@@ -11,6 +11,14 @@ type Live interface {
 	LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool)
 }
 
+// LiveAhead is a Live that can also describe the bodies of a snapshot that is not restored yet.
+type LiveAhead interface {
+	Live
+	// Ahead reports whether compaction should ask about those bodies, instead of keeping their segments. It must not block or call
+	// into the log. Whatever Ahead returns, LiveEntries must report an entry as live if it knows nothing about it.
+	Ahead() bool
+}
+
 // SetLive tells the log where to ask which entries are live, and so enables compaction. Call it after restoring the newest snapshot.
 //
 // The restored state may list messages that were settled and compacted after the snapshot. Those messages cannot be read. They disappear

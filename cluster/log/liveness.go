@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -65,16 +66,21 @@ type view struct {
 	pinned   bool
 
 	heldThrough uint64 // see Hold
+	bodiesKnown uint64 // the index up to which live knows the ingested bodies
 }
 
 func (g *Group) view() view {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	return view{
+	v := view{
 		bounds: g.bounds, group: g, live: g.live,
 		extents: slices.Clone(g.extents), ingested: slices.Clone(g.ingested),
-		pinned: g.corrupt != nil || g.live == nil || g.held, heldThrough: g.heldThroughLocked(),
+		pinned: g.corrupt != nil || g.live == nil || g.held, heldThrough: g.heldThroughLocked(), bodiesKnown: g.released,
 	}
+	if live, ok := g.live.(LiveAhead); ok && live.Ahead() {
+		v.pinned, v.bodiesKnown = g.corrupt != nil, math.MaxUint64
+	}
+	return v
 }
 
 // visitLive calls visit for each live entry in [first, last]. It queries Live in batches of limited size.
@@ -115,7 +121,7 @@ func (v *view) outline(cs counts) {
 	}
 	for _, x := range v.ingested {
 		c := cs.of(x.seg)
-		c.used, c.pinned = true, c.pinned || v.pinned || x.last > v.released || x.first <= v.heldThrough
+		c.used, c.pinned = true, c.pinned || v.pinned || x.last > v.bodiesKnown || x.first <= v.heldThrough
 	}
 }
 
@@ -130,21 +136,21 @@ func (v *view) count(cs counts, asked map[*segment]bool) {
 			j++
 		}
 		if i < j {
-			v.countLive(cs, v.extents[i:j])
+			v.countLive(cs, v.extents[i:j], v.released)
 		}
 		i = max(j, i+1)
 	}
 	for i, x := range v.ingested {
-		if asked[x.seg] && x.first <= v.released {
-			v.countLive(cs, v.ingested[i:i+1])
+		if asked[x.seg] && x.first <= v.bodiesKnown {
+			v.countLive(cs, v.ingested[i:i+1], v.bodiesKnown)
 		}
 	}
 }
 
-// countLive adds the live entries of extents, which must be in ascending order.
-func (v *view) countLive(cs counts, extents []extent) {
+// countLive adds the live entries of extents, which must be in ascending order, up to the given index.
+func (v *view) countLive(cs counts, extents []extent, through uint64) {
 	at := 0
-	v.visitLive(extents[0].first, min(v.released, extents[len(extents)-1].last), func(index uint64, ordinals []uint32) {
+	v.visitLive(extents[0].first, min(through, extents[len(extents)-1].last), func(index uint64, ordinals []uint32) {
 		for at < len(extents) && extents[at].last < index {
 			at++
 		}
@@ -248,11 +254,11 @@ func (v *view) survivors(segs []*segment, files []File) ([]survivor, error) {
 	}
 	slices.SortStableFunc(own, compareSurvivor) // after a Raft truncation, a later segment can hold lower indexes than an earlier one
 	slices.SortStableFunc(bodies, compareSurvivor)
-	if n := len(bodies); n > 0 && bodies[n-1].index > v.released {
+	if n := len(bodies); n > 0 && bodies[n-1].index > v.bodiesKnown {
 		return nil, errPinned
 	}
 	oldest := slices.Concat(own[:min(1, len(own))], bodies[:min(1, len(bodies))]) // save the oldest entry of each list for the Hold check below, before filterLive overwrites the lists
-	live := append(v.filterLive(own), v.filterLive(bodies)...)
+	live := append(v.filterLive(own, v.released), v.filterLive(bodies, v.bodiesKnown)...)
 	// Check for Holds after querying liveness, not before. A Hold taken after this check is still honored: it protects only entries that
 	// are live at that time, and those were also live during the query, so compaction copies them.
 	if slices.ContainsFunc(oldest, v.group.isHeld) {
@@ -275,20 +281,20 @@ func collect(to []survivor, s *segment, extents []extent, pairs []pair, ingested
 	return to
 }
 
-// filterLive removes the dead entries from the list. The list must be sorted by index.
-func (v *view) filterLive(candidates []survivor) []survivor {
+// filterLive removes the dead entries up to the given index from the list. The list must be sorted by index.
+func (v *view) filterLive(candidates []survivor, through uint64) []survivor {
 	if len(candidates) == 0 {
 		return nil
 	}
 	kept := candidates[:0]
 	var released []survivor
 	for i, c := range candidates {
-		if c.index > v.released {
+		if c.index > through {
 			released, candidates = candidates[:i:i], candidates[i:]
 			break
 		}
 	}
-	if released == nil && candidates[len(candidates)-1].index <= v.released {
+	if released == nil && candidates[len(candidates)-1].index <= through {
 		released, candidates = candidates, nil
 	}
 	if len(released) > 0 {

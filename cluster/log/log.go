@@ -47,6 +47,13 @@ type Config struct {
 	// the caller must repair the records listed by Group.CorruptRecords. If RepairRecords is false, any corrupt record marks its whole
 	// group corrupt.
 	RepairRecords bool
+
+	// KeepReserve sets aside one segment's worth of disk space, with which the log can still free space when the disk is full.
+	KeepReserve bool
+	// LowDisk reports whether disk space is short. Compaction then also copies segments that are mostly live. Nil means never.
+	LowDisk func() bool
+	// OnFull is called when the disk has no room for the next segment, and when it has room again. It must not block.
+	OnFull func()
 }
 
 func (c Config) withDefaults() Config {
@@ -62,6 +69,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.OnCorrupt == nil {
 		c.OnCorrupt = func(uint64, error) {}
+	}
+	if c.OnFull == nil {
+		c.OnFull = func() {}
 	}
 	if c.Spare == nil {
 		c.Spare = func(uint64) bool { return true }
@@ -110,6 +120,7 @@ type Log struct {
 	stats stats
 
 	activity activity
+	reserve  reserve
 
 	repairing sync.Mutex // held while corruption is examined or overwritten; taken before all other locks
 
@@ -128,6 +139,7 @@ type Log struct {
 	wake        chan struct{} // wakes the writer when a request is waiting
 	ended       chan struct{} // closed when err is set
 	offers      chan offer    // carries the next segment from the preallocator to the writer
+	drawReserve chan struct{} // asks the preallocator for a reserve segment
 	sealing     chan *segment // carries full segments to the preallocator for sealing
 	used        chan used     // carries the files of removed segments to the preallocator for reuse
 	compactWake chan struct{} // signals that there may be something to compact
@@ -162,11 +174,13 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 		wake:        make(chan struct{}, 1),
 		ended:       make(chan struct{}),
 		offers:      make(chan offer),
+		drawReserve: make(chan struct{}),
 		sealing:     make(chan *segment, sealingMax),
 		used:        make(chan used, usedMax),
 		compactWake: make(chan struct{}, 1),
 		rotated:     make(chan struct{}, 1),
 	}
+	l.reserve.init(fs, dir, cfg)
 	began := time.Now()
 	if err := l.recover(); err != nil {
 		return nil, errors.Join(fmt.Errorf("recover log: %w", err), l.Close())

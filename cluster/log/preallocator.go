@@ -44,7 +44,7 @@ func (k *preallocator) run(ctx context.Context) error {
 			break
 		}
 		var again <-chan time.Time
-		if o.err != nil || len(k.queue) > 0 {
+		if o.err != nil || len(k.queue) > 0 || !k.l.reserve.complete.Load() {
 			again = retry.C
 		}
 		select {
@@ -54,9 +54,16 @@ func (k *preallocator) run(ctx context.Context) error {
 			}
 		case s := <-k.l.sealing:
 			k.queue = append(k.queue, s)
+		case <-k.l.drawReserve:
+			if o.err != nil {
+				o, err = k.makeFromReserve(ctx)
+			}
+		case <-k.l.reserve.changed:
 		case <-again:
 			if o.err != nil {
 				o, err = k.make(ctx)
+			} else if err = k.pulse.Each(k.l.reserve.refill); errors.Is(spaceError(err), ErrNoSpace) || NoDescriptor(err) {
+				err = nil // retried at the next tick
 			}
 		case <-ctx.Done():
 			return nil
@@ -72,13 +79,17 @@ func (k *preallocator) make(ctx context.Context) (offer, error) {
 	k.spare = nil
 	if seg == nil {
 		err := k.l.retryOpen(ctx, func() (err error) {
-			seg, err = k.create(k.next)
+			if err := k.pulse.Each(k.l.reserve.refill); err != nil {
+				return err
+			}
+			seg, err = k.create(k.next, k.l.cfg.SegmentBytes)
 			return err
 		})
 		if err != nil {
 			if err = spaceError(err); errors.Is(err, ErrNoSpace) {
 				if !k.l.stats.full.Swap(true) {
 					k.l.cfg.Logger.Error("no disk space for the next log segment; free space in the data directory", "error", err)
+					k.l.cfg.OnFull()
 				}
 				return offer{err: err}, nil
 			}
@@ -88,16 +99,37 @@ func (k *preallocator) make(ctx context.Context) (offer, error) {
 	}
 	if k.l.stats.full.Swap(false) {
 		k.l.cfg.Logger.Info("disk space for the next log segment is available again")
+		k.l.cfg.OnFull()
 	}
 	return offer{seg: seg}, nil
 }
 
+// makeFromReserve is like make, but creates a small segment, and releases as much of the reserve as that takes. The log stays full.
+func (k *preallocator) makeFromReserve(ctx context.Context) (offer, error) {
+	for {
+		var seg *segment
+		err := spaceError(k.l.retryOpen(ctx, func() (err error) {
+			seg, err = k.create(k.next, k.l.reserve.size/reserveSteps)
+			return err
+		}))
+		switch {
+		case err == nil:
+			k.next++
+			return offer{seg: seg}, nil
+		case !errors.Is(err, ErrNoSpace):
+			return offer{}, err
+		case !k.l.releaseReserve(0):
+			return offer{err: err}, nil
+		}
+	}
+}
+
 // create durably creates an empty segment. The file gets its final name only when it is complete.
-func (k *preallocator) create(number uint64) (*segment, error) {
+func (k *preallocator) create(number uint64, size int64) (*segment, error) {
 	l := k.l
 	var nonce [8]byte
 	rand.Read(nonce[:]) // never fails
-	s := newSegment(l.dir, number, binary.LittleEndian.Uint64(nonce[:]), l.cfg.SegmentBytes)
+	s := newSegment(l.dir, number, binary.LittleEndian.Uint64(nonce[:]), size)
 	name, f, err := k.nextFile(s.allocated)
 	if err != nil {
 		return nil, fmt.Errorf("create segment %d: %w", number, err)
@@ -129,6 +161,9 @@ func (k *preallocator) sealAll() error {
 			return nil
 		}
 		if errors.Is(err, ErrNoSpace) {
+			if k.l.releaseReserve(0) { // only a sealed segment can be compacted
+				continue
+			}
 			return nil
 		}
 		if err != nil {

@@ -30,6 +30,7 @@ type request struct {
 	kind     requestKind
 	group    *Group
 	min, max uint64 // the range to delete
+	urgent   bool   // whether the entries may use the disk reserve
 
 	logs      []*raft.Log
 	frames    []frame // one per entry

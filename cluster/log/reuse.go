@@ -33,7 +33,7 @@ func (r *compactor) remove(segs []*segment, files []File) error {
 	var kept []used
 	var large []int
 	for i, s := range segs {
-		reuse := len(l.used)+len(kept) < usedMax && l.files.alone(s) && r.reusable(s)
+		reuse := len(l.used)+len(kept) < usedMax && l.reserve.complete.Load() && l.files.alone(s) && r.reusable(s)
 		var err error
 		if reuse {
 			kept = append(kept, used{s.name + usedSuffix, time.Now()})

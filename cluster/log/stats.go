@@ -28,11 +28,11 @@ type Stats struct {
 }
 
 // spareSegments is the free disk space that the log needs, measured in segments. Preallocation takes one segment, and compaction output
-// takes another. The other four absorb the messages that arrive before the disk alarm has blocked the publishers.
+// takes another, unless the reserve already holds it. The other four absorb the messages that arrive before the disk alarm has blocked the publishers.
 const spareSegments = 6
 
 // Needs returns the minimum free disk space, in bytes, for the log to keep running reliably.
-func (l *Log) Needs() int64 { return spareSegments * l.cfg.SegmentBytes }
+func (l *Log) Needs() int64 { return spareSegments*l.cfg.SegmentBytes - l.reserve.size }
 
 // Stats returns the log's statistics.
 func (l *Log) Stats() Stats {
@@ -108,6 +108,7 @@ type stats struct {
 	corruptions, scrubbed             atomic.Uint64
 	livenessTime                      atomic.Int64
 	full                              atomic.Bool
+	oversizedAt                       atomic.Pointer[time.Time] // when an entry that is larger than a segment last did not fit
 	times                             Times
 }
 

@@ -123,9 +123,10 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 		r.done <- err
 		return nil
 	}
-	err = w.room(ctx, r.bytes+2*headBytes, stores)
+	replaces := g.short && r.replaces()
+	err = w.room(ctx, r.bytes+2*headBytes, stores, r.urgent || !stores || replaces)
 	switch {
-	case errors.Is(err, ErrNoSpace) && !(g.short && r.replaces()):
+	case errors.Is(err, ErrNoSpace) && !replaces:
 		r.done <- err
 		return nil
 	case err != nil:
@@ -200,9 +201,10 @@ func (r *request) plan() (kind, uint64, error) {
 func controlRoom(size int64) int64 { return min(64<<10, size/16) }
 
 // room makes space for a write, starting the next segment if necessary. A write of entries (stores is true) may not use the space reserved
-// for control records.
-func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
-	if w.file != nil {
+// for control records. Only an urgent write may use the disk reserve.
+func (w *writer) room(ctx context.Context, bytes int64, stores, urgent bool) error {
+	mayUse := func(s *segment) bool { return urgent || !w.l.isReserveSegment(s) || !w.l.stats.full.Load() }
+	if w.file != nil && mayUse(w.seg) {
 		free := w.seg.size - w.pos
 		if stores {
 			free -= controlRoom(w.seg.allocated)
@@ -214,12 +216,19 @@ func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 	if err := w.commit(); err != nil { // finish the pending write before its segment is sealed
 		return err
 	}
-	if err := w.await(ctx); err != nil {
+	err := w.await(ctx, false)
+	if urgent && errors.Is(err, ErrNoSpace) && w.l.cfg.KeepReserve {
+		err = w.await(ctx, true)
+	}
+	if err != nil {
 		return err
 	}
 	next := w.ready
+	if !mayUse(next) {
+		return ErrNoSpace
+	}
 	var file File
-	err := w.l.retryOpen(ctx, func() (err error) {
+	err = w.l.retryOpen(ctx, func() (err error) {
 		file, err = w.l.files.acquire(next)
 		return err
 	})
@@ -227,9 +236,9 @@ func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 		return err
 	}
 	if need := blockBytes + headBytes + bytes + controlRoom(next.allocated); need > next.size {
-		if err := w.pulse.Each(func() error { return file.Allocate(need) }); err != nil {
+		if err := w.grow(file, need, urgent); err != nil {
 			w.l.files.release(next)
-			return fmt.Errorf("allocate %d bytes: %w", need, spaceError(err))
+			return fmt.Errorf("allocate %d bytes: %w", need, err)
 		}
 		next.size = need
 	}
@@ -237,13 +246,34 @@ func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 	return w.enter(ctx, next, file)
 }
 
-// await waits for the next segment from the preallocator.
-func (w *writer) await(ctx context.Context) error {
+// grow enlarges the next segment's file for a large write.
+func (w *writer) grow(file File, size int64, urgent bool) error {
+	allocate := func() error { return spaceError(w.pulse.Each(func() error { return file.Allocate(size) })) }
+	err := allocate()
+	if urgent && errors.Is(err, ErrNoSpace) && w.l.releaseReserve(size) {
+		err = allocate()
+	}
+	if errors.Is(err, ErrNoSpace) {
+		now := time.Now()
+		w.l.stats.oversizedAt.Store(&now)
+	}
+	return err
+}
+
+// await waits for the next segment from the preallocator. If fromReserve is set and the disk is full, it gets a reserve segment.
+func (w *writer) await(ctx context.Context, fromReserve bool) error {
 	if w.ready != nil {
 		return nil
 	}
 	w.l.activity.awaitsSegment.Store(true)
 	defer w.l.activity.awaitsSegment.Store(false)
+	if fromReserve {
+		select {
+		case w.l.drawReserve <- struct{}{}:
+		case <-ctx.Done():
+			return ErrStopped
+		}
+	}
 	select {
 	case o := <-w.l.offers:
 		w.ready = o.seg

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node"
 )
 
@@ -22,6 +23,9 @@ import (
 func (s *Settings) Check() error {
 	syslog := s.log.Syslog
 	s.warnOfTransientLimit()
+	for _, warning := range datadir.CheckFileSystems(s.Node.DataDir) {
+		s.warn("%s", warning)
+	}
 	errs := []error{s.Node.Check(), s.completeSyslog(&syslog), s.checkDefinitions()}
 	// Check the data directory only if a setting names it. The built-in default is a relative path, and the server may have a different
 	// working directory.

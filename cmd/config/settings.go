@@ -323,7 +323,7 @@ func (s *Settings) resources() []Setting {
 		{Keys: "disk_free_limit.absolute disk_free_limit.relative", Flag: "disk-free-limit", Default: "50MB",
 			Read: diskFree, Value: limit(&c.DiskFreeLimit, alarm.ParseDiskFreeLimit),
 			Meaning: "Free disk space below which the disk alarm blocks publishers. " +
-				"Give a size, or a multiple of the node's memory such as 1.0. The effective limit is at least 192 MiB. " +
+				"Give a size, or a multiple of the node's memory such as 1.0. The effective limit is at least 160 MiB. " +
 				"0 disables the limit."},
 		{Flag: "transient-bytes", Default: "0", Value: size(&c.TransientBytes),
 			Meaning: "Memory limit for messages in non-durable and exclusive queues. When half of it is used, the oldest messages are moved to disk. " +

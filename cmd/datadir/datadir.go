@@ -74,7 +74,10 @@ func Open(path, name string) (*Dir, error) {
 		}
 		return nil, fmt.Errorf("data directory %s cannot be locked: %w", path, err)
 	}
-	if err = d.start(name); err == nil {
+	if err = d.makeRoom(); err == nil {
+		err = d.start(name)
+	}
+	if err == nil {
 		err = d.writeOwner()
 	}
 	if err != nil {

@@ -257,7 +257,8 @@ func (b *builder) assembleAlarms() (err error) {
 		Self: b.cluster.Self.Node, Resources: b.cfg.resources(),
 		Watermark: b.cfg.Watermark, DiskFreeLimit: b.cfg.DiskFreeLimit,
 		DiskNeeded: uint64(b.log.NeedsFor(int64(b.cfg.MaxMessageBytes))), MemoryLimit: b.followWatermark,
-		InFlight: b.memory.Budget.Traffic, MemoryTarget: b.cfg.MemoryTarget,
+		DiskShortage: func() string { return diskwatch.Shortage(b.log, b.cluster.Host) },
+		InFlight:     b.memory.Budget.Traffic, MemoryTarget: b.cfg.MemoryTarget,
 		Tell: b.announceAlarms, Locate: b.view.StoredAt, Logger: b.cfg.Logger,
 	})
 	return err

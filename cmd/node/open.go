@@ -115,6 +115,7 @@ func (b *builder) openDisk() (err error) {
 	if b.log, err = log.Open(w.FS, b.cfg.path("log"), log.Config{
 		SegmentBytes: w.Segments, CacheBytes: b.cfg.cacheBytes(), StallTimeout: b.cfg.StallTimeout, ScrubBytes: b.cfg.ScrubRate,
 		Thin: queue.Thin, CountMessages: queue.CountMessages, Logger: b.cfg.Logger, Spare: b.view.CanRebuild, RepairRecords: true,
+		KeepReserve: true, LowDisk: func() bool { return b.cluster.Alarms.LowDisk() }, OnFull: func() { b.cluster.Alarms.Measure() },
 		// If a replica's log is unreadable, the replica stops serving and voting until it has been rebuilt from the other replicas.
 		OnCorrupt: func(id uint64, cause error) { b.cluster.Host.Corrupt(id, cause) },
 	}); err != nil {

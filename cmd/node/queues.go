@@ -107,6 +107,7 @@ func (b *builder) assembleHost() (err error) {
 		Yields:         b.view.CannotLead,
 		Slow:           b.view.Slow,
 		Flapping:       b.slowNodes.Flapping,
+		LowDisk:        b.cluster.Alarms.LowDisk,
 		Clock:          b.clock.Now,
 		SnapshotLimits: b.cfg.World.SnapshotLimits,
 		SegmentRepair:  group.SegmentRepairConfig{Nodes: b.view.Others, Throttle: b.cluster.Transports.Throttle, ScrubRate: b.cfg.ScrubRate},

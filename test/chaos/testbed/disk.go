@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskBytes is the base size of a disk. It covers several log segments plus the 192 MiB of free space that Warren requires.
+// diskBytes is the base size of a disk. It covers several log segments plus the 192 MiB that Warren reserves or keeps free.
 const diskBytes = 640 << 20
 
 // Requests and flags from linux/fs.h and linux/ext4.h.
