@@ -30,7 +30,7 @@ type Broker struct {
 	revoked  revocations
 	orphans  chan string // IDs of closed connections whose exclusive queues could not be deleted yet
 
-	refusedPublishes, quotaBlocks, slowCloses, ignoredDueTimes auth.Refusals
+	refusedPublishes, quotaBlocks, slowCloses, ignoredDueTimes, missedMessages auth.Refusals
 
 	argumentWarnings argumentWarnings
 	namedPublishers  namedPublishers

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/inflight"
+	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -55,7 +56,8 @@ type Client struct {
 	cfg  *Config
 	conn Conn
 
-	request *Request // nil for a connection
+	request    *Request // nil for a connection
+	turnedAway bool     // Login or Open has failed
 
 	// Used only by the client's goroutine.
 	identity      *auth.Identity
@@ -81,9 +83,10 @@ type Client struct {
 	deliveries         *inflight.Connection // nil before Start
 	ackClock           *inflight.AckClock
 	traffic            stats.Connection
-	history            stats.History   // uses stats.ConnectionSchema
-	vhostStats         *stats.VHost    // nil before Start
-	protocolStats      *stats.Protocol // nil before Start
+	history            stats.History                  // uses stats.ConnectionSchema
+	vhostStats         *stats.VHost                   // nil before Start
+	protocolStats      *stats.Protocol                // nil before Start
+	refused            atomic.Pointer[refusal.Client] // see refusedClient
 	started            atomic.Bool
 	dirty              atomic.Bool // the client has been active since its statistics were last sampled
 	flow               flow
@@ -134,6 +137,9 @@ func (c *Client) Login(ctx context.Context, a auth.Attempt) error {
 	id, err := c.cfg.Authenticator.Login(ctx, a)
 	if err == nil {
 		c.SetIdentity(id)
+	} else {
+		c.turnedAway = true
+		c.countFailedLogin(err)
 	}
 	if c.reportsEvents() {
 		c.cfg.Events.Login(&c.Info, a, err)
@@ -149,6 +155,15 @@ func (c *Client) Identity() *auth.Identity { return c.identity }
 
 // Open admits the client to a virtual host after checking the user's access and the connection limits. Call it at most once.
 func (c *Client) Open(ctx context.Context, vhost string) error {
+	err := c.open(ctx, vhost)
+	if err != nil {
+		c.turnedAway = true
+		c.countFailedOpen(err)
+	}
+	return err
+}
+
+func (c *Client) open(ctx context.Context, vhost string) error {
 	c.Info.VHost = vhost
 	c.counted = !c.Info.Internal
 	if c.counted && c.b.open.Add(1) > int64(c.cfg.MaxConnections) {

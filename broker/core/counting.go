@@ -1,6 +1,7 @@
 package core
 
 import (
+	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -46,6 +47,9 @@ func (s *Session) countPublish(p *Publication, confirmed bool) {
 	}
 	if p.Route.Unroutable() {
 		s.c.cfg.Removals.Unroutable(s.vhost(), &p.Message, p.Returned())
+	}
+	if to == 0 && !p.Broadcast && p.Unselected == 0 {
+		s.c.countUnroutable(p)
 	}
 	n.sizes.Note(uint64(len(p.Message.Body)))
 	if x := p.Route.Exchange; n.exchange != x {
@@ -108,4 +112,12 @@ func (c *Client) flushCounts() {
 }
 
 // CountUnsent counts a message that was dropped outside any queue. Any goroutine may call it.
-func (c *Client) CountUnsent(why stats.UnsentReason) { c.cfg.Stats.Unsent[why].Add(1) }
+func (c *Client) CountUnsent(why stats.UnsentReason) {
+	c.cfg.Stats.Unsent[why].Add(1)
+	switch why {
+	case stats.UnsentTooLarge:
+		c.countRefusal(refusal.Key{Kind: refusal.Delivery, Reason: refusal.TooLarge}, 1, "")
+	case stats.UnsentNoCredit:
+		c.countRefusal(refusal.Key{Kind: refusal.Delivery, Reason: refusal.NoCredit}, 1, "")
+	}
+}

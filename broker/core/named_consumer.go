@@ -56,6 +56,7 @@ func (k *Subscriber) resume(ctx context.Context) error {
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
 	offset, ok, err := c.cfg.Streams.Tracking.Offset(ctx, k.Queue.ID, k.StreamName)
+	k.resumed = ok
 	if err == nil && !ok {
 		offset, err = k.storeStart(ctx)
 	}
@@ -230,25 +231,30 @@ func (k *Subscriber) awaitOffset(ctx context.Context) {
 	}
 }
 
-// commit runs Committer.Commit, which needs the subscriptions that Queues returned. It advances the offsets of named consumers afterward.
+// commit runs Committer.Commit, which needs the subscriptions that Queues returned. It reports the settlements to their wrappers afterward.
 func (c *Client) commit(ctx context.Context, messages []queue.Routed, settlements []Settlement) error {
-	isNamed := func(s Settlement) bool { _, ok := s.Subscription.(*namedSubscription); return ok }
-	if !slices.ContainsFunc(settlements, isNamed) {
-		return c.cfg.Committer.Commit(ctx, messages, settlements)
-	}
 	unwrapped := slices.Clone(settlements)
 	for i, s := range settlements {
-		if n, ok := s.Subscription.(*namedSubscription); ok {
-			unwrapped[i].Subscription, unwrapped[i].Ranges = n.Subscription, slices.Clone(s.Ranges)
+		for w, ok := s.Subscription.(wrapper); ok; w, ok = w.unwrap().(wrapper) {
+			unwrapped[i].Subscription, unwrapped[i].Ranges = w.unwrap(), slices.Clone(s.Ranges)
 		}
 	}
 	if err := c.cfg.Committer.Commit(ctx, messages, unwrapped); err != nil {
 		return err
 	}
 	for _, s := range settlements {
-		if n, ok := s.Subscription.(*namedSubscription); ok {
-			n.record(s.Outcome, s.Ranges)
+		for w, ok := s.Subscription.(wrapper); ok; w, ok = w.unwrap().(wrapper) {
+			w.record(s.Outcome, s.Ranges)
 		}
 	}
 	return nil
 }
+
+// wrapper is a Subscription that observes the settlements of another one.
+type wrapper interface {
+	unwrap() Subscription
+	record(outcome leader.Answer, ranges []queue.Range)
+}
+
+func (n *namedSubscription) unwrap() Subscription   { return n.Subscription }
+func (w *watchedSubscription) unwrap() Subscription { return w.Subscription }

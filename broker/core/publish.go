@@ -83,6 +83,9 @@ type confirmedOutcomes struct{ s *Session }
 
 func (o confirmedOutcomes) Confirmed(tags []uint64, err error) {
 	s := o.s
+	if err != nil {
+		s.c.countFailedPublishes(err, len(tags), true)
+	}
 	s.publishes.done.Add(uint64(len(tags)))
 	s.options.Confirms.Confirmed(tags, err)
 	s.publishes.notify()
@@ -95,6 +98,9 @@ func (o confirmedOutcomes) Confirmed(tags []uint64, err error) {
 type unconfirmedOutcomes struct{ s *Session }
 
 func (o unconfirmedOutcomes) Confirmed(tags []uint64, err error) {
+	if err != nil {
+		o.s.c.countFailedPublishes(err, len(tags), false)
+	}
 	if refused := o.s.options.Refused; err != nil && refused != nil {
 		refused(err) // report the failure first, because counting the outcome can let AwaitEffects return
 	}

@@ -29,6 +29,8 @@ type Publication struct {
 	// FailOnQuota makes Route return ErrQuota instead of waiting indefinitely for a quota. Route fails at once for a full storage quota,
 	// and after a short wait for other quotas.
 	FailOnQuota bool
+	// Broadcast means that the message goes to a topic, for which it is normal to have no subscriber.
+	Broadcast bool
 	// AliasKeys are other spellings of the routing key. The message is also routed by these keys, without extra permission checks.
 	AliasKeys []string
 	// Origin, if set, identifies the publisher to JMS subscriptions with the no-local filter.

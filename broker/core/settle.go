@@ -166,6 +166,9 @@ func (k *Consumer) checkTimeout() {
 		break
 	}
 	k.mu.Unlock()
+	if overdue && k.currentQueue() != nil {
+		k.CountAckTimeout()
+	}
 	if overdue && k.requeueOverdue != nil {
 		requeued := false
 		k.notify(func() { requeued = k.requeueOverdue() })

@@ -33,7 +33,8 @@ type readMemory struct {
 	buffer    queue.StreamBuffer
 	space     *[maxStreamRead]byte // from streamSpaces, or nil
 
-	reserved, used int64 // of the current read
+	reserved, used int64  // of the current read
+	first          uint64 // the first sequence number of the latest read, or 0 if it had no chunk
 }
 
 func (m *readMemory) read(ctx context.Context, reader leader.StreamReader, encode func([]queue.StreamChunk) (int, error)) error {
@@ -41,6 +42,7 @@ func (m *readMemory) read(ctx context.Context, reader leader.StreamReader, encod
 		m.buffer.Stalled = m.release
 	}
 	defer m.release()
+	m.first = 0
 	if err := m.reserve(ctx, streamCopies*minStreamRead, streamCopies*maxStreamRead); err != nil {
 		return err
 	}
@@ -61,6 +63,9 @@ func (m *readMemory) read(ctx context.Context, reader leader.StreamReader, encod
 	maxBytes := m.reserved / streamCopies * 7 / 8 // a read may exceed its limit by one entry
 	if err := reader.Read(ctx, &m.buffer, int(maxBytes)); err != nil {
 		return err
+	}
+	if len(m.buffer.Chunks) > 0 {
+		m.first = m.buffer.Chunks[0].First
 	}
 	bytes, err := encode(m.buffer.Chunks)
 	if bytes > 0 {

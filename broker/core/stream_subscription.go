@@ -52,8 +52,10 @@ func (s *Session) NewStreamSubscription(ctx context.Context, stream string, o St
 		ConsumeOptions: ConsumeOptions{Tag: o.Tag, NoAck: true, Arguments: o.Arguments}, Source: Source{Queue: q, Type: stats.Stream},
 		Memory: c.deliveries.Holder(1), session: s,
 	}
+	listed.StreamName, _ = o.Arguments["name"].(string)
 	k := &StreamSubscription{Queue: q, listed: listed, reader: reader, memory: readMemory{holder: listed.Memory}}
 	k.active.Store(true)
+	k.checkStart(o.Start)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.streamSubscriptions = append(c.streamSubscriptions, k)
@@ -135,11 +137,22 @@ func (k *StreamSubscription) Seek(ctx context.Context, start leader.Start) error
 	c := k.listed.session.c
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
-	start, err := c.resolveChunkStart(ctx, k.Queue.ID, start)
-	if err != nil {
-		return err
+	resolved, err := c.resolveChunkStart(ctx, k.Queue.ID, start)
+	if err == nil {
+		err = k.reader.Seek(ctx, resolved)
 	}
-	return k.reader.Seek(ctx, start)
+	if err == nil {
+		k.checkStart(start)
+	}
+	return err
+}
+
+// checkStart counts the missed messages if the client asked for an offset that the stream no longer has. Offset 0 usually means "from the
+// oldest message".
+func (k *StreamSubscription) checkStart(asked leader.Start) {
+	if at := k.reader.Position(); asked.From == leader.FromSeq && asked.Seq > 1 && at > asked.Seq {
+		k.listed.countMissed(at - asked.Seq)
+	}
 }
 
 // Rewind returns to a message that was read but not sent.
@@ -159,7 +172,12 @@ func (k *StreamSubscription) Read(ctx context.Context, encode func([]queue.Strea
 	if err := k.reader.Await(ctx); err != nil {
 		return err
 	}
-	return k.memory.read(ctx, k.reader, encode)
+	wanted := k.reader.Position()
+	err := k.memory.read(ctx, k.reader, encode)
+	if k.memory.first > wanted {
+		k.listed.countMissed(k.memory.first - wanted)
+	}
+	return err
 }
 
 // Release frees the memory of the encoded chunks.

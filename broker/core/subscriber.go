@@ -114,6 +114,7 @@ type Subscriber struct {
 
 	session      *Session
 	start        leader.Start
+	resumed      bool // start follows a stored offset
 	filter       string
 	streamFilter *filter.Stream
 	localFilter  *filter.Filter // with DiscardUnselected, the filter that this node applies in place of the queue's leader
@@ -197,6 +198,11 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 		named = newNamedSubscription(k, sink)
 		sink = named
 	}
+	var watched *watchedSubscription
+	if !k.NoAck && !k.Browse {
+		watched = newWatchedSubscription(k, sink)
+		sink = watched
+	}
 	sub, err := c.cfg.Queues.Subscribe(k.Memory.Context(ctx), k.Queue.ID, leader.Consumer{
 		Tag: k.Tag, NoAck: k.NoAck && k.localFilter == nil, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
 		Messages: messages, Bytes: bytes, Since: c.cfg.Clock.Now(), Start: k.start,
@@ -208,6 +214,9 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	}
 	if named != nil {
 		named.Subscription, sub = sub, named
+	}
+	if watched != nil {
+		watched.Subscription, sub = sub, watched
 	}
 	if k.Replies {
 		k.session.replyQueue = k.Queue.Name
@@ -257,8 +266,10 @@ func (k *Subscriber) Cancel(ctx context.Context) {
 
 // MarkClosing announces that the subscription will be released right after it is canceled. The successor of an exclusive or single active
 // consumer then waits for the requeued messages.
-func (k *Subscriber) MarkClosing() {
-	if sub, ok := k.sub.(interface{ MarkClosing() }); ok {
+func (k *Subscriber) MarkClosing() { markClosing(k.sub) }
+
+func markClosing(s Subscription) {
+	if sub, ok := s.(interface{ MarkClosing() }); ok {
 		sub.MarkClosing()
 	}
 }

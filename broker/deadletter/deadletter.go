@@ -136,10 +136,8 @@ func incrementCount(entry []byte) []byte {
 	if err != nil {
 		return entry
 	}
-	for _, f := range fields {
-		if f.Key == "count" && len(f.Value) == 9 && f.Value[0] == 'l' {
-			binary.BigEndian.PutUint64(f.Value[1:], binary.BigEndian.Uint64(f.Value[1:])+1) // f.Value points into entry
-		}
+	if count := countField(fields); count != nil {
+		binary.BigEndian.PutUint64(count, binary.BigEndian.Uint64(count)+1) // count points into entry
 	}
 	return entry
 }

@@ -29,6 +29,7 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 	if err != nil {
 		return nil, nil, nil, 0, err
 	}
+	r.countLoop(s, j.dead.Reason, l)
 	m = &l.Message
 	routed := r.cfg.Routes.Route(s.VHost, m.Exchange, m.RoutingKey, l.Keys, new(message.Of(m)))
 	if routed.Exchange == nil {

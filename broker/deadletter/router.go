@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
+	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -61,6 +62,7 @@ type Config struct {
 	// Level returns the cluster's level (broker/level). Nil: the highest.
 	Level  func() uint64
 	Logger *slog.Logger
+	Stats  *stats.Node // counts the messages that loop; may be nil
 }
 
 // Router implements leader.Config.DeadLetter for all engines of a node.

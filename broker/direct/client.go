@@ -158,6 +158,9 @@ func (c *Client) Publish(m *Message) (routed bool, err error) {
 	if p.View, err = message.Parse(m.Properties); err == nil {
 		err = c.session.Route(c.ctx, &p)
 	}
+	if err != nil {
+		c.client.CountRefusedPublish(err, 1)
+	}
 	if err == nil {
 		routed = !p.Returned()
 		err = c.session.Publish(c.ctx, &p, 1)

@@ -34,6 +34,7 @@ type ConsumerLag struct {
 	// processed nothing.
 	Offset uint64
 	Lag    uint64 // the messages that the stream holds after Offset
+	Missed uint64 // the messages after Offset that precede the stream's oldest message
 }
 
 // ResumeSeq returns the sequence number of the first message after a stored offset. Offset n is sequence number n+1.

@@ -12,10 +12,12 @@ import (
 	"net"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	refused "github.com/warrenmq/warren/broker/internal/refusal"
 )
 
 // Endpoint is a listening socket and the layers, such as TLS, that wrap its connections.
@@ -144,6 +146,10 @@ func (c *Conn) prepare(ctx context.Context, e *Endpoint) bool {
 	if e.TLS != nil {
 		if err := c.startTLS(ctx, e.TLS); err != nil {
 			c.LogFailure(fmt.Errorf("TLS handshake: %w", err), false)
+			if _, text, isTLS := strings.Cut(err.Error(), "tls: "); isTLS { // not a plain disconnect, as from a TCP health check
+				client := refused.Client{Connection: c.name(), Host: refused.HostOf(c.RemoteAddr())}
+				cfg.Stats.Refusals.Add(refused.Key{Kind: refused.Request, Reason: refused.TLSFailed}, 1, text, client)
+			}
 			return false
 		}
 	}

@@ -1,11 +1,11 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
@@ -22,6 +22,7 @@ type nodeFacts struct {
 	Node       string
 	Queues     []queueFacts // only the troubled ones
 	Unroutable []doctor.Unroutable
+	Outcomes   *nodeOutcomes // nil from a node of release 0.3.0
 }
 
 type queueFacts struct {
@@ -33,17 +34,29 @@ type queueFacts struct {
 // maxLoopChecks limits the queues per node whose messages are scanned for their requeue counts.
 const maxLoopChecks = 20
 
-// localFacts examines the queues that this node leads, and the unroutable messages of its clients.
+// localFacts examines the queues that this node leads, and the outcomes of its clients' requests.
 func (s *stuckAPI) localFacts(ctx context.Context, req *nodequery.Request) nodeFacts {
 	second := s.observer.Second(ctx)
 	perSecond := stats.Range{Last: second, Step: 1, Count: doctor.Window + 1}
-	f := nodeFacts{Node: s.nodes.Self(), Unroutable: s.localUnroutable(ctx, req, second)}
+	f := nodeFacts{Node: s.nodes.Self(), Outcomes: s.outcomes.local(s.nodes.Self(), req)}
+	f.Unroutable = f.Outcomes.unroutable()
 	ids, looping := s.suspects(ctx, req, second)
-	for _, q := range s.observer.Queues(ctx, ids, &stats.Ranges{stats.Lengths: perSecond, stats.Rates: perSecond}) {
-		facts, exists := s.queueFacts(&q)
-		facts.Looping = looping[q.Queue]
-		if exists && facts.Troubled() {
-			f.Queues = append(f.Queues, queueFacts{q.Queue, q.Ready + q.Unacked, facts})
+	queues := s.observer.Queues(ctx, ids, &stats.Ranges{stats.Lengths: perSecond, stats.Rates: perSecond})
+	facts, unconsumed := make([]doctor.Queue, len(queues)), make(map[queue.ID]unconsumedQueue)
+	for i := range queues {
+		q := &queues[i]
+		q.Ledger = cmp.Or(q.Ledger, new(queue.Ledger))
+		var deadLetters bool
+		facts[i], deadLetters = s.queueFacts(q)
+		facts[i].Looping = looping[q.Queue]
+		if q.Consumers == 0 && q.Ledger.Count(queue.CountAcknowledged) == 0 && facts[i].Troubled() {
+			unconsumed[q.Queue] = unconsumedQueue{&facts[i], deadLetters}
+		}
+	}
+	readPurposes(ctx, s.observer, unconsumed)
+	for i, q := range queues {
+		if facts[i].Troubled() {
+			f.Queues = append(f.Queues, queueFacts{q.Queue, q.Ready + q.Unacked, facts[i]})
 		}
 	}
 	return f
@@ -72,13 +85,9 @@ func (s *stuckAPI) suspects(ctx context.Context, req *nodequery.Request, second 
 	}
 	growth := column(observe.Column{Kind: observe.AverageRate, Samples: stats.Range{Last: second, Step: doctor.Window / 3, Count: 2}})
 	letters := column(observe.Column{Kind: observe.Figure, Of: func(_ uint64, f *leader.Figures) float64 { return float64(f.DeadLetters) }})
-	for _, q := range s.largest(column(observe.Column{Kind: observe.RecentLosses}), req.VHosts, req.Limit) {
-		ids = append(ids, q.id)
-	}
+	ids = s.worstQueues(column(observe.Column{Kind: observe.RecentLosses}), req)
 	for _, values := range [][]leader.Value{consumed, unconsumed, growth, letters} {
-		for _, q := range s.largest(s.withoutStreams(values), req.VHosts, req.Limit) {
-			ids = append(ids, q.id)
-		}
+		ids = append(ids, s.worstQueues(s.withoutStreams(values), req)...)
 	}
 	looping = make(map[queue.ID]uint64)
 	for _, q := range s.largest(s.withoutStreams(s.observer.Rates(ctx, columnOf(stats.QueueSchema, "redeliver"))), req.VHosts, maxLoopChecks) {
@@ -108,39 +117,59 @@ func (s *stuckAPI) withoutStreams(values []leader.Value) []leader.Value {
 	return values
 }
 
-// queueFacts converts a queue's statistics. It reports false if the queue has been deleted.
-func (s *stuckAPI) queueFacts(q *observe.Queue) (f doctor.Queue, exists bool) {
-	f = doctor.Queue{Consumers: q.Consumers, Delayed: q.Delayed, Samples: samplesOf(q), Discarded: map[string]uint64{}, LostLetters: map[string]uint64{}}
+// worstQueues is like largest, but has a second limit for the queues whose symptoms may be intended or silenced, so that they cannot hide
+// the others.
+func (s *stuckAPI) worstQueues(values []leader.Value, req *nodequery.Request) (ids []queue.ID) {
+	all := s.largest(values, req.VHosts, len(values))
+	var others, intended int
+	for batch := range slices.Chunk(all, targetScanBatch) {
+		s.defs.View(func(t *topology.Topology) {
+			for i := 0; i < len(batch) && others < req.Limit; i++ {
+				switch q := t.QueueByID(batch[i].id); {
+				case q == nil:
+				case !mayBeIntended(t, q):
+					others, ids = others+1, append(ids, q.ID)
+				case intended < req.Limit:
+					intended, ids = intended+1, append(ids, q.ID)
+				}
+			}
+		})
+	}
+	return ids
+}
+
+// queueFacts converts a queue's statistics, and reports whether the queue has a dead-letter exchange. A deleted queue has no facts.
+func (s *stuckAPI) queueFacts(q *observe.Queue) (f doctor.Queue, deadLetters bool) {
+	var def *topology.Queue
+	var settings queue.Settings
+	s.defs.View(func(t *topology.Topology) {
+		if def = t.QueueByID(q.Queue); def != nil {
+			settings = t.Settings(def)
+		}
+	})
+	if def == nil {
+		return f, false
+	}
+	f = doctor.Queue{
+		VHost: def.VHost, Name: def.Name, Paused: def.Paused, Parks: parks(&settings, q.Ledger),
+		Consumers: q.Consumers, Delayed: q.Delayed, Discarded: map[string]uint64{}, LostLetters: map[string]uint64{},
+	}
+	if !def.Stream() {
+		f.Samples = samplesOf(q)
+	}
 	if oldest := q.Oldest(); !oldest.IsZero() {
 		f.Oldest = s.now().Sub(oldest)
 	}
 	for counter, n := range q.RecentLosses {
-		if counter.Class() == queue.ClassDiscarded {
+		switch {
+		case intendedLoss(&settings, counter):
+		case counter.Class() == queue.ClassDiscarded:
 			f.Discarded[counter.Reason()] = n
-		} else {
+		default:
 			f.LostLetters[counter.Reason()] = n
 		}
 	}
-	s.defs.View(func(t *topology.Topology) {
-		if def := t.QueueByID(q.Queue); def != nil {
-			settings := t.Settings(def)
-			f.VHost, f.Name, f.Paused, f.Parks, exists = def.VHost, def.Name, def.Paused, parks(&settings, q.Ledger), true
-			if def.Arguments["x-queue-type"] == "stream" {
-				f.Samples = nil
-			}
-		}
-	})
-	return f, exists
-}
-
-// parks reports whether a queue is meant to hold messages without a consumer. An MQTT session's queue is. So is a delay queue, which
-// dead-letters its expired messages and has never been consumed from.
-func parks(s *queue.Settings, l *queue.Ledger) bool {
-	if l == nil {
-		l = new(queue.Ledger)
-	}
-	delays := s.DeadLetters && (s.MessageTTL.Set || l.Count(queue.DeadLetteredExpired) > 0) && l.Count(queue.CountAcknowledged) == 0
-	return delays || strings.HasPrefix(s.Name, "mqtt-subscription-")
+	return f, settings.DeadLetters
 }
 
 // samplesOf returns a queue's samples, newest first, with the current values in place of the newest. It returns nil without samples.
@@ -164,36 +193,6 @@ func samplesOf(q *observe.Queue) []doctor.Sample {
 	fill("redeliver", func(s *doctor.Sample) *uint64 { return &s.Redelivered })
 	fill("ack", func(s *doctor.Sample) *uint64 { return &s.Acked })
 	return samples
-}
-
-// localUnroutable counts the recent unroutable messages of this node's clients, and names the channels that still publish some.
-func (s *stuckAPI) localUnroutable(ctx context.Context, req *nodequery.Request, second int64) (list []doctor.Unroutable) {
-	ranges := stats.Ranges{stats.Rates: {Last: second - doctor.Window, Step: 1, Count: 1}}
-	for _, v := range s.observer.Totals(ctx, &ranges).VHosts {
-		increase := func(name string) uint64 {
-			c := columnOf(stats.VHostSchema, name)
-			return v.Activity.Now[c] - min(v.Activity.Now[c], v.Activity.Samples[c][0])
-		}
-		u := doctor.Unroutable{VHost: v.Name, Dropped: increase("drop_unroutable"), Returned: increase("return_unroutable")}
-		if u.Dropped+u.Returned > 0 && slices.Contains(req.VHosts, v.Name) {
-			list = append(list, u)
-		}
-	}
-	if len(list) == 0 {
-		return nil
-	}
-	for _, c := range s.local.Channels("", second, &stats.Ranges{}) {
-		i := slices.IndexFunc(list, func(u doctor.Unroutable) bool { return u.VHost == c.VHost })
-		rate := c.rate("drop_unroutable") + c.rate("return_unroutable")
-		if i < 0 || rate == 0 || (req.Name != "" && req.Name != c.User) || len(list[i].Publishers) == req.Limit {
-			continue
-		}
-		for _, conn := range s.local.Connections(c.ConnectionDetails.Name, second, &stats.Ranges{}) {
-			client := doctor.Client{Connection: conn.Name, Name: conn.UserProvidedName, User: c.User, Node: c.Node, Rate: &rate}
-			list[i].Publishers = append(list[i].Publishers, client)
-		}
-	}
-	return list
 }
 
 // rate returns the rate of one of the channel's message_stats.

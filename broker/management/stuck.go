@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/worker"
 )
 
 // stuckAPI serves the doctor's report, and lists the queues and clients that are stalling message flow.
@@ -29,11 +30,12 @@ type stuckAPI struct {
 	queueGroups *groupAPI
 	now         func() time.Time // the cluster time
 	targets     targetScanner
+	outcomes    outcomeSource
 }
 
 func (s *stuckAPI) routes() []api.Route {
 	return []api.Route{
-		{Match: "GET /api/warren/stuck", Tag: api.Management, Handler: s.stuck, Response: stuckJSON{}},
+		{Match: "GET /api/warren/stuck /api/warren/stuck/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true, Handler: s.stuck, Response: stuckJSON{}},
 	}
 }
 
@@ -51,6 +53,7 @@ type stuckJSON struct {
 	Summary  string           `json:"summary"`
 	Findings []doctor.Finding `json:"findings"`
 	Unknown  []string         `json:"unknown"`
+	Silenced []doctor.Finding `json:"silenced,omitempty"`
 
 	Blocked        []stuckClient       `json:"blocked"` // blocked publishers
 	Leaderless     []leaderlessQueue   `json:"leaderless"`
@@ -112,14 +115,16 @@ type recentConnections struct {
 // noUser selects no clients. It stands in for the empty user name that an external backend can admit, because "" selects all clients.
 const noUser = "\x00"
 
-// stuck serves the problems that the caller may see.
-func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+// stuck serves the problems that the caller may see. With a virtual host in the path, it leaves out the queues and clients of the others.
+func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	caller := api.CallerOf(r.Context())
-	request := nodequery.Request{Kind: nodequery.Stuck, Limit: maxStuck, VHosts: s.defs.Visible(r.Context(), nil)}
+	request := nodequery.Request{Kind: nodequery.Stuck, Limit: maxStuck, VHosts: s.defs.Visible(r.Context(), p), Value: p["vhost"]}
 	if !caller.CanMonitor() {
 		request.Name = cmp.Or(caller.User(), noUser)
 	}
 	var sum stuckJSON
+	links := make(chan []worker.Status, 1)
+	go func() { links <- s.outcomes.links(r.Context(), "", request.VHosts) }()
 	reports := queryNodes(r.Context(), s.peers, request)
 	for _, part := range reports.stuck {
 		sum.add(&part)
@@ -130,7 +135,11 @@ func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, _ api.Params) e
 	cluster := s.queueGroups.assess(reports.views)
 	sum.Leaderless = s.leaderlessQueues(cluster.groups, request.VHosts)
 	sum.cut()
-	report := doctor.Diagnose(s.gatherFacts(r.Context(), &request, &reports, cluster.Cluster, &sum))
+	s.outcomes.prepare(reports.facts)
+	facts := s.gatherFacts(r.Context(), &request, &reports, cluster.Cluster, &sum)
+	s.outcomes.addTo(r.Context(), facts, reports.facts, <-links)
+	report := doctor.Diagnose(facts)
+	sum.Silenced = report.Silenced
 	sum.Verdict, sum.Summary, sum.Findings, sum.Unknown = report.Verdict, report.Summary, report.Findings, report.Unknown
 	return api.Reply(w, &sum)
 }
@@ -232,7 +241,7 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 	second, now := s.observer.Second(ctx), time.Now()
 	clients := make(map[string]stuckClient)
 	for _, c := range s.local.Connections("", second, &stats.Ranges{}) {
-		if req.Name != "" && req.Name != c.User {
+		if !selectsClient(req, c.User, c.VHost) {
 			continue
 		}
 		client := stuckClient{c.Name, c.UserProvidedName, c.User, c.Node, c.State, c.BlockedReason}
@@ -261,7 +270,7 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 		}
 	}
 	for _, c := range s.local.Consumers("") {
-		if c.WaitingForMemory && (req.Name == "" || req.Name == c.ChannelDetails.User) {
+		if c.WaitingForMemory && selectsClient(req, c.ChannelDetails.User, c.Queue.VHost) {
 			j.WaitingForMemory = append(j.WaitingForMemory, c)
 		}
 	}
@@ -270,6 +279,11 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 	s.addStuckQueues(ctx, &j, req)
 	j.cut()
 	return j
+}
+
+// selectsClient reports whether a client belongs in the report. A request's Name selects one user, and its Value one virtual host.
+func selectsClient(req *nodequery.Request, user, vhost string) bool {
+	return (req.Name == "" || req.Name == user) && (req.Value == "" || req.Value == vhost)
 }
 
 // waitingGet describes a channel's basic.get that waits for memory.

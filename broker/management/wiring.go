@@ -117,7 +117,7 @@ func newGate(cfg *Config, defs api.Catalog) *api.Gate {
 	}
 	counts := new(stats.Admission)
 	if cfg.Core.Stats != nil {
-		counts = &cfg.Core.Stats.Admissions.HTTP
+		counts, gate.Refused = &cfg.Core.Stats.Admissions.HTTP, &cfg.Core.Stats.Refusals
 	}
 	gate.Admission = admission.NewWindow(gate.CatchUp, counts)
 	return gate
@@ -133,6 +133,7 @@ func (s *Server) wireCluster(defs api.Catalog, peers nodequery.Client) {
 		balancer: cfg.Balancer, local: cfg.Local, timeout: cfg.Timeout, queueGroups: s.queueGroups,
 	}
 	s.stuck = &stuckAPI{defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups, now: cfg.Core.Clock.Now}
+	s.stuck.outcomes = outcomeSource{defs: defs, peers: peers, observer: cfg.Observer, stats: cfg.Core.Stats, lags: cfg.Streams.Lags, links: s.links.Statuses}
 }
 
 // clusterRoutes returns the routes for nodes, queue groups, replicas and health checks.

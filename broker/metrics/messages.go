@@ -53,6 +53,7 @@ func (f *Families) messages(s *stats.Node) {
 		f.Counter("warren_messages_unsent_total", "Messages that were dropped outside a queue because their client could not take them.",
 			s.Unsent[why].Load(), "reason", stats.UnsentReason(why).String())
 	}
+	f.refusals(&s.Refusals)
 	f.filtered("queue", &s.Filters.Queues)
 	f.filtered("stream", &s.Filters.Streams)
 }

@@ -76,6 +76,8 @@ var keys = map[string]key{
 	groupKey:         groupKeyKey,
 	GroupKeyArgument: groupKeyKey,
 
+	SilenceKey: silenceKey,
+
 	"federation-upstream":         {},
 	"federation-upstream-pattern": {},
 	"federation-upstream-set":     {},

@@ -72,6 +72,7 @@ var merges = map[string]rule{
 	"delayed-retry-min":    higher,
 	deliveryRate.Key:       lowerFractional,
 	consumerTimeoutMax.Key: lower,
+	SilenceKey:             joinLists,
 }
 
 // origin holds the sources of a queue's or exchange's settings: its arguments, its policy and its operator policy.

@@ -1,6 +1,10 @@
 package stats
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/internal/refusal"
+)
 
 // Churn is a kind of lifecycle event. Its String method returns the field name in RabbitMQ's churn_rates.
 type Churn uint8
@@ -44,6 +48,7 @@ type Node struct {
 	Filters     Filters
 	Releases    Releases
 	Unsent      Unsent
+	Refusals    refusal.Record
 
 	DroppedAnnotations atomic.Uint64 // AMQP 1.0 "modified" outcomes whose annotations exceeded the queue's limit
 }

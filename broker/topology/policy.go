@@ -205,6 +205,14 @@ func (t *Topology) QueuePolicies(q *Queue) (user, operator *policy.Policy) {
 	return nil, nil
 }
 
+// QueuePoliciesByName returns the policy and operator policy that a classic queue of this name would have. Either may be nil.
+func (t *Topology) QueuePoliciesByName(vhost, name string) (user, operator *policy.Policy) {
+	if v := t.vhosts[vhost]; v != nil {
+		return v.policies.user.set.Match(policy.ClassicQueue, name), v.policies.operator.set.Match(policy.ClassicQueue, name)
+	}
+	return nil, nil
+}
+
 // GroupSizes maps each queue group to the replica count requested by policies. It omits a group if no policy requests a count.
 func (t *Topology) GroupSizes() map[uint64]int {
 	sizes := make(map[uint64]int)

@@ -23,6 +23,7 @@ type diagnosis struct {
 	Summary  string    `json:"summary"`
 	Findings []finding `json:"findings"`
 	Unknown  []string  `json:"unknown"`
+	Silenced []finding `json:"silenced,omitempty"`
 }
 
 type finding struct {
@@ -32,11 +33,15 @@ type finding struct {
 	Node       string          `json:"node,omitempty"`
 	VHost      string          `json:"vhost,omitempty"`
 	Queue      string          `json:"queue,omitempty"`
+	Exchange   string          `json:"exchange,omitempty"`
+	Link       string          `json:"link,omitempty"`
 	Cause      string          `json:"cause,omitempty"`
 	Evidence   []string        `json:"evidence"`
 	Publishers []findingClient `json:"publishers,omitempty"`
 	Consumers  []findingClient `json:"consumers,omitempty"`
+	Clients    []findingClient `json:"clients,omitempty"`
 	Remedy     string          `json:"remedy"`
+	SilencedBy string          `json:"silenced_by,omitempty"`
 }
 
 type findingClient struct {
@@ -51,9 +56,10 @@ type findingClient struct {
 
 func doctorCommands() []*command {
 	return []*command{{
-		use: "doctor", section: healthChecks, whileStarting: true, format: "string",
+		use: "doctor [--vhost <vhost>]", section: healthChecks, whileStarting: true, format: "string",
 		short: "Finds problems with queues, clients and nodes, and suggests a remedy for each",
-		long: "Prints the same report as the management UI's page \"Why is it stuck?\", for the virtual hosts that the user may access.\n\n" +
+		long: "Prints the same report as the management UI's page \"Why is it stuck?\", for the virtual hosts that the user may access. " +
+			"With --vhost, it covers the nodes and that virtual host.\n\n" +
 			"Exits with 0 if the cluster is healthy, with 1 if there are findings, and with 2 if nothing was found but some checks could not be made.",
 		run: runDoctor,
 	}}
@@ -61,7 +67,7 @@ func doctorCommands() []*command {
 
 func runDoctor(c *call, _ []string) error {
 	var d diagnosis
-	err := c.node.Get(c.ctx, control.Path("warren", "stuck"), &d)
+	err := c.getReport(&d)
 	refusal, refused := errors.AsType[*control.Refusal](err)
 	switch {
 	case refused && refusal.Code == http.StatusServiceUnavailable && c.isStarting():
@@ -118,7 +124,13 @@ func (d *diagnosis) text() string {
 		for _, client := range f.Consumers {
 			lines = append(lines, "  Consumer: "+client.text())
 		}
+		for _, client := range f.Clients {
+			lines = append(lines, "  Client: "+client.text())
+		}
 		lines = append(lines, "  Remedy: "+f.Remedy)
+	}
+	for _, f := range d.Silenced {
+		lines = append(lines, "", fmt.Sprintf("SILENCED by policy %q: %s [%s]", f.SilencedBy, f.Summary, f.Kind))
 	}
 	for _, line := range d.Unknown {
 		lines = append(lines, "", "UNKNOWN: "+line)

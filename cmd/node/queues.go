@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/deadletter"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/transient"
@@ -61,7 +62,7 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 	queueLogger := b.cfg.Logger.With("category", "queue")
 	b.deadLetters = deadletter.New(deadletter.Config{
 		Routes: b.routes, Publisher: adapt.DeadLetterPublisher{Edge: b.edge}, Ready: b.cluster.Meta.Ready(), Current: b.current, Level: b.cluster.Meta.Level,
-		InDoubt: b.cluster.Meta.InDoubt, Name: b.view.QueueName, Logger: queueLogger,
+		InDoubt: b.cluster.Meta.InDoubt, Name: b.view.QueueName, Logger: queueLogger, Stats: &b.stats,
 	})
 	b.removals = removals.New(&b.stats, queueLogger)
 	b.leading = &cluster.Leading{
@@ -72,7 +73,8 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 	}
 	b.transient = transient.NewLog(b.cfg.transientBytes(), func(touched []queue.ID) { b.cluster.Engines.Applied(cluster.TransientGroup, touched) })
 	b.transient.Clock = b.clock.Now
-	b.transient.Locked(func(s *queue.State) { s.ObserveRemovals(0, b.removed.Observer(b.transient, b.transient.Resident)) })
+	removed := observe.CountRefusals(&b.stats, b.removed.Observer(b.transient, b.transient.Resident))
+	b.transient.Locked(func(s *queue.State) { s.ObserveRemovals(0, removed) })
 	spillConfig := transient.SpillConfig{CheckSpace: b.cluster.Alarms.CheckDisk, Logger: queueLogger}
 	if b.spiller, err = spilling.New(b.transient, b.cfg.World.FS, b.cfg.path(spillDirectory), spillConfig); err != nil {
 		return err
@@ -167,7 +169,9 @@ func (b *builder) lead(ctx context.Context, g *group.Group, term uint64) {
 		return
 	}
 	if g.Lives() {
-		g.Locked(func(s *queue.State) { s.ObserveRemovals(term, b.removed.Observer(g, nil)) })
+		g.Locked(func(s *queue.State) {
+			s.ObserveRemovals(term, observe.CountRefusals(&b.stats, b.removed.Observer(g, nil)))
+		})
 		var tracking sync.WaitGroup
 		defer tracking.Wait()
 		ctx, cancel := context.WithCancel(ctx)

@@ -154,12 +154,13 @@ func checkFile(t *testing.T, rel, path string) {
 }
 
 // rule returns the allowed imports of pkg: the mayImport entry with the longest matching prefix, that prefix's
-// internal packages, the memory budget, admission control, the reader of typed values, and the wait package in pkg's top-level directory.
+// internal packages, the memory budget, admission control, the reader of typed values, the record of refusals, and the wait
+// package in pkg's top-level directory.
 func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {
 			top, _, _ := strings.Cut(p, "/")
-			shared := []string{top + "/internal/wait", "broker/internal/budget", "broker/internal/admission", "broker/internal/typed"}
+			shared := []string{top + "/internal/wait", "broker/internal/budget", "broker/internal/admission", "broker/internal/typed", "broker/internal/refusal"}
 			return slices.Concat(allowed, []string{p + "/internal"}, shared), true
 		}
 	}

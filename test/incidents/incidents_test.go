@@ -34,6 +34,7 @@ func TestIncidentsAreDiagnosed(t *testing.T) {
 		checkLosses(t, o) // first, because doctor reports a loss for only 60 s
 		checkBacklogs(t, o)
 	})
+	t.Run("outcomes", func(t *testing.T) { outcomes(t, o) })
 	t.Run("clock skew", func(t *testing.T) { clockSkew(t, o, clocks) })
 	t.Run("CPU-starved node", func(t *testing.T) { cpuStarved(t, o) })
 	t.Run("killed node", func(t *testing.T) { killedNode(t, o) })
@@ -110,7 +111,7 @@ func stageLosses(t *testing.T, o operator) {
 	publisher := connect(t, o.Nodes[0], "publisher")
 	for queue, args := range map[string]amqp.Table{
 		"expiring": {"x-message-ttl": 100},
-		"short":    {"x-max-length": 1},
+		"short":    {"x-max-length": 2},
 		"limited":  {"x-delivery-limit": 2},
 		"orphaned": {"x-dead-letter-exchange": "missing"},
 		"purged":   {},
@@ -119,7 +120,8 @@ func stageLosses(t *testing.T, o operator) {
 		must(t, publisher.publish("", queue, queue+"-1"))
 	}
 	must(t, publisher.publish("", "short", "short-2"))
-	o.awaitLocation(t, "short", "short-2", func(l location) bool { return l.State == "ready" })
+	must(t, publisher.publish("", "short", "short-3"))
+	o.awaitLocation(t, "short", "short-3", func(l location) bool { return l.State == "ready" })
 	for _, queue := range []string{"purged", "short"} { // a message left in "short" would be a second incident
 		_, err := publisher.QueuePurge(queue, false)
 		must(t, err)

@@ -70,7 +70,7 @@ type Request struct {
 	Owners         []string // connection IDs
 	After          uint64
 	Lines          int
-	Command, Value string            // an admin command and its argument
+	Command, Value string            // an admin command and its argument; for Stuck, Value selects the clients of one vhost
 	Leaders        map[uint64]string // maps each group to the leader chosen by a rebalance
 
 	resume map[string]cursor // each node's cursor for reading the remaining head messages

@@ -153,6 +153,7 @@ func (c *conn) sendClose(e *wire.Error, timeout time.Duration) {
 func (c *conn) fail(ctx context.Context, channel uint16, err error) {
 	c.confirmBeforeError(ctx)
 	e := exception(err)
+	c.countRefusal(e)
 	if ch := c.channels[channel]; ch != nil && !wire.Hard(e.Code) {
 		ch.session.Logger().Info("channel error", "user", c.client.Info.User, "error", e)
 		ch.fail(ctx, e)

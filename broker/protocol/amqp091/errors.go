@@ -33,3 +33,17 @@ func causedBy(m wire.Method, err error) error {
 	}
 	return &e
 }
+
+// countRefusal counts an exception that closes a channel or the connection.
+func (c *conn) countRefusal(e *wire.Error) {
+	causedBy := func(m wire.Method) bool {
+		class, method := m.ID()
+		return e.ClassID == class && e.MethodID == method
+	}
+	err := &core.Error{Kind: core.Kind(e.Code), Text: e.Text, Cause: e.Cause}
+	if causedBy(basicPublish) || causedBy(&wire.TxCommit{}) {
+		c.client.CountRefusedPublish(err, 1)
+	} else {
+		c.client.CountRefusedRequest(err)
+	}
+}

@@ -79,6 +79,7 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 	}
 	for _, k := range slow { // stop the slow consumers first, or they would receive the requeued messages again
 		ch.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.timeout)
+		k.CountAckTimeout()
 		ch.stop(ctx, k, true)
 		if k.HasGroups() {
 			overdue = append(overdue, ch.takeRemaining(k)...)

@@ -155,6 +155,7 @@ func (p *publisher) close(context.Context, ending) {
 	p.unwatchQueue()
 	if p.presettled > 0 {
 		p.link.s.c.client.Logger().Warn("presettled messages dropped: their link ended while it was blocked", "link", p.link.name, "messages", p.presettled)
+		p.link.s.c.client.CountRefusedPublish(&core.Error{Kind: core.ResourceError, Text: "the link ended while it was blocked"}, p.presettled)
 	}
 	for ; len(p.held) > 0; p.dropFirst() {
 		p.link.finish(p.held[0].id, p.held[0].settled, wire10.Released{})

@@ -129,6 +129,7 @@ func (c *conn) close(ctx context.Context, err error) <-chan struct{} {
 		return c.writer.Close()
 	case failed:
 		last.Error = c.fit(f.reason)
+		c.countRefusal(f)
 		if !f.blameless {
 			c.client.Logger().Warn("connection error", "user", c.client.Info.User, "error", f)
 		}

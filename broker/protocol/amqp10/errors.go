@@ -26,6 +26,7 @@ type failure struct {
 	cause     error // for the log only; may be nil
 	blameless bool  // the broker is closing the connection, and the client is not at fault
 	refusal   bool  // caused by the broker's state; see core.Blameless
+	counted   bool  // already counted as a refused publish
 }
 
 func (f *failure) Error() string {

@@ -141,7 +141,7 @@ func (l *link) checkTransfer(t *wire10.Transfer, size int) error {
 		size += p.size
 	}
 	if limit := l.s.c.limits.MaxMessageBytes; uint64(size) > limit {
-		return sessionErrorf(wire10.MessageSizeExceeded, "message size (%d bytes) > maximum message size (%d bytes)", size, limit)
+		return l.s.c.refusePublish(sessionErrorf(wire10.MessageSizeExceeded, "message size (%d bytes) > maximum message size (%d bytes)", size, limit))
 	}
 	return nil
 }

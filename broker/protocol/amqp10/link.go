@@ -249,6 +249,7 @@ func (l *link) failLater(err error) { l.s.c.post(func(ctx context.Context) { l.f
 
 func (l *link) sendError(f *failure) {
 	c := l.s.c
+	c.countRefusal(f)
 	c.client.Logger().Info("link error", "link", l.name, "user", c.client.Info.User, "error", f)
 	l.sendDetach(&wire10.Detach{Handle: l.handle, Closed: true, Error: c.fit(f.reason)})
 }

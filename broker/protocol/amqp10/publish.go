@@ -173,7 +173,7 @@ func (p *publisher) prepare(ctx context.Context, d *incoming, scratch *publishSc
 	default:
 		m.RoutingKey = to.key
 	}
-	pub.View, pub.Mandatory = message.Of(m), pub.Mandatory && !to.topic
+	pub.View, pub.Mandatory, pub.Broadcast = message.Of(m), pub.Mandatory && !to.topic, to.topic
 	return nil
 }
 
@@ -223,7 +223,7 @@ func (p *publisher) unroutableOutcome(pub *core.Publication) wire10.DeliveryStat
 // reject handles a failed publish. If the link is still usable and the client expects an outcome, it rejects only the delivery. Otherwise
 // it returns the error to end the link or the session.
 func (p *publisher) reject(d *incoming, err error) error {
-	f, relay := classify(err), p.to.kind == addressNone
+	f, relay := p.link.s.c.refusePublish(err), p.to.kind == addressNone
 	if f.scope != linkScope {
 		return f
 	}
@@ -241,7 +241,7 @@ func (p *publisher) reject(d *incoming, err error) error {
 	if d.settled || d.state != nil {
 		reason := *f.reason
 		reason.Info = wire10.Map{{Key: wire10.Symbol("delivery-tag"), Value: append([]byte{}, d.tag...)}}
-		return &failure{reason: &reason, cause: f.cause}
+		return &failure{reason: &reason, cause: f.cause, counted: true}
 	}
 	p.link.finish(d.id, false, wire10.Rejected{Error: f.reason})
 	return nil
@@ -256,7 +256,8 @@ func (p *publisher) routingFailed(d *incoming, pub *core.Publication, err error)
 		p.link.s.core.Reject(p.track(d.id), err)
 		return nil
 	case classify(err).scope == linkScope && pub.View.HasUserID() && string(pub.View.UserID) != client.Info.User && !client.Identity().Impersonates():
-		return linkErrorf(wire10.UnauthorizedAccess, "user_id property set to '%s' but authenticated user was '%s'", pub.View.UserID, client.Info.User)
+		return p.link.s.c.refusePublish(
+			linkErrorf(wire10.UnauthorizedAccess, "user_id property set to '%s' but authenticated user was '%s'", pub.View.UserID, client.Info.User))
 	}
 	return p.reject(d, err)
 }

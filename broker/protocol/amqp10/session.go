@@ -142,6 +142,7 @@ func (s *session) fail(ctx context.Context, err error) {
 	case f.scope == connectionScope:
 		s.c.abort(f)
 	case !s.stopped:
+		s.c.countRefusal(f)
 		s.c.client.Logger().Info("session error", "session", s.channel, "user", s.c.client.Info.User, "error", f)
 		s.end(ctx, ending{scope: sessionScope, err: f}, f.reason)
 	}

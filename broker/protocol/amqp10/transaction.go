@@ -121,6 +121,7 @@ func (tx *transaction) finishCommit(commit *core.BackgroundCommit) error {
 		tx.forget()
 		return nil
 	case core.Classify(err).TxAborted:
+		tx.coordinator.l.s.c.client.CountRefusedPublish(err, 1)
 		tx.abort()
 		return wire10.Errorf(wire10.TransactionRollback, "%s", core.Classify(err).Text)
 	}

@@ -212,6 +212,7 @@ func (a *acks) Confirmed(tags []uint64, err error) {
 func (a *acks) fail(tag uint64, err error) {
 	c, reason := a.conn, reasonOf(err)
 	if c.version != packet.V5 || (reason != packet.QuotaExceeded && reason != packet.NotAuthorized) {
+		c.closeCounted.Store(true)
 		c.stop(fmt.Errorf("publish failed: %w", err))
 		return
 	}

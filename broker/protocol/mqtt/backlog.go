@@ -57,6 +57,7 @@ func (b *outbox) enqueue(it item, shared *sharedPayload, now time.Time) bool {
 				"memory_budget_used_up", l.bytes <= maxBacklogBytes && !stalled)
 		}
 		l.dropped++
+		c.client.CountSlowDrop()
 		c.counts.Dropped.Add(1)
 		return false
 	}

@@ -56,6 +56,7 @@ func (c *conn) close(cause error, connected bool) {
 	}
 	c.counts.Connected.Add(-1)
 	c.logClose(cause)
+	c.countClose(cause)
 	c.awaitPublishes() // wait so that publishes are acknowledged before the server's DISCONNECT, and stored before the will message
 	written := c.out.Close(c.farewell(cause)...)
 	c.paceCleanUp(cause)
@@ -110,6 +111,9 @@ func (c *conn) cleanUp(cause error) {
 func (c *conn) refuse(cause error) {
 	spoke := c.version != 0
 	c.nc.LogFailure(cause, spoke, "protocol", "MQTT", "client_id", c.key.ClientID)
+	if spoke {
+		c.countClose(cause)
+	}
 	reason, text := explain(cause)
 	if reason == packet.ServerShuttingDown || reason == packet.SessionTakenOver {
 		reason = packet.ServerUnavailable

@@ -32,6 +32,8 @@ type conn struct {
 	nc     *listener.Conn
 	client *core.Client
 
+	closeCounted atomic.Bool // the connection ends because of a publish that is already counted as refused
+
 	// Constant after CONNECT.
 	core         *core.Session
 	key          mqttstate.Key

@@ -146,7 +146,7 @@ func (c *conn) route(ctx context.Context, in *incoming, step func(*core.Session,
 		return err
 	}
 	p := &c.publisher.publication
-	p.Message, p.AliasKeys, p.Reliable = *stored, stored.Blind, in.QoS > 0
+	p.Message, p.AliasKeys, p.Reliable, p.Broadcast = *stored, stored.Blind, in.QoS > 0, true
 	if p.View, err = message.Parse(stored.Properties); err != nil {
 		return err
 	}
@@ -179,9 +179,11 @@ func (c *conn) publish(ctx context.Context, in *incoming, stamp *queue.Stamp) er
 // reject handles a routing failure. It returns the error if the connection must close.
 func (c *conn) reject(in *incoming, err error) error {
 	if c.server.cfg.DisconnectOnUnauthorized || !denied(err) {
+		c.client.CountRefusedPublish(coreError(err), 1)
+		c.closeCounted.Store(true)
 		return err
 	}
-	c.deny("publish", err)
+	c.denyPublish("publish", err)
 	if in.QoS > 0 {
 		c.acks.Confirmed([]uint64{in.tag}, err)
 	}

@@ -61,7 +61,18 @@ func (c *conn) checkSubscriptions() error {
 	return nil
 }
 
-// deny logs that an operation was refused. It is used when the connection stays open.
+// deny logs and counts a refused request. It is used when the connection stays open.
 func (c *conn) deny(what string, err error) {
+	c.client.CountRefusedRequest(coreError(err))
+	c.logDenial(what, err)
+}
+
+// denyPublish is like deny, for a message.
+func (c *conn) denyPublish(what string, err error) {
+	c.client.CountRefusedPublish(coreError(err), 1)
+	c.logDenial(what, err)
+}
+
+func (c *conn) logDenial(what string, err error) {
 	c.server.denials.Log(c.client.Logger(), "MQTT "+what+" refused", "client_id", c.key.ClientID, "user", c.client.Info.User, "error", err)
 }

@@ -83,7 +83,7 @@ func (c *conn) removalsAfter(values []mqttstate.Message, outcomes []mqttstate.Ou
 // refuseRetained reports that a retained message exceeds a limit. Only an MQTT 5.0 acknowledgement can carry the refusal. With QoS 0 or an
 // older protocol, the message is published without being retained. Closing the connection instead would make the client resend it forever.
 func (c *conn) refuseRetained(m *staged, err error) {
-	c.deny("retained message", err)
+	c.denyPublish("retained message", err)
 	if m.QoS > 0 && c.version == packet.V5 {
 		m.refused = true
 		c.acks.Confirmed([]uint64{m.tag}, packet.Errorf(packet.QuotaExceeded, "%v", err))

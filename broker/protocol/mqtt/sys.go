@@ -133,7 +133,7 @@ func (s *sysSender) send(v sysValue, g grant) {
 // refuseSys drops a message that was published to $SYS. MQTT 3 cannot report that, and closing the connection would make the client resend
 // the message forever, so an MQTT 3 client gets an ordinary acknowledgement.
 func (c *conn) refuseSys(in *incoming) {
-	c.deny("publish", errSysReadOnly)
+	c.denyPublish("publish", errSysReadOnly)
 	switch {
 	case in.QoS == 0:
 	case c.version == packet.V5:

@@ -153,8 +153,10 @@ func (c *conn) handleFrames(ctx context.Context, f *frame.Frame) (err error) {
 		case ctx.Err() != nil:
 			return endReason(ctx)
 		case err != nil && f != nil:
+			c.countRefusal(f, err)
 			return responseTo(f, err)
 		case err != nil:
+			c.countRefusal(nil, err)
 			return err
 		}
 		c.writer.AwaitRoom(ctx)

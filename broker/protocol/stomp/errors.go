@@ -55,6 +55,28 @@ func toProtocolError(err error) *protocolError {
 	return p
 }
 
+// countRefusal counts an error that ends the connection. f is nil if the frame could not be read.
+func (c *conn) countRefusal(f *frame.Frame, err error) {
+	publish := f != nil && (string(f.Command) == "SEND" || string(f.Command) == "COMMIT")
+	if e, ok := errors.AsType[*frame.Error](err); ok {
+		err, publish = &core.Error{Kind: core.Malformed, Text: e.Text}, e.TooLarge
+		if e.TooLarge {
+			err = &core.Error{Kind: core.Malformed, Text: "the frame is larger than allowed: " + e.Text}
+		}
+	} else if f == nil { // the socket has failed
+		return
+	} else if e, ok := errors.AsType[*protocolError](err); ok {
+		if err = e.cause; err == nil {
+			err = &core.Error{Kind: core.Malformed, Text: e.Error()}
+		}
+	}
+	if publish {
+		c.client.CountRefusedPublish(err, 1)
+	} else {
+		c.client.CountRefusedRequest(err)
+	}
+}
+
 // responseTo converts err to an ERROR frame. If f requested a receipt, the ERROR carries that receipt ID.
 func responseTo(f *frame.Frame, err error) *protocolError {
 	e := *toProtocolError(err)

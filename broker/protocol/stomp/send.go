@@ -104,7 +104,7 @@ func (c *conn) prepare(ctx context.Context, f *frame.Frame, d destination, relia
 	}
 	p := &c.publication
 	p.Message = queue.Message{Exchange: d.exchange, RoutingKey: d.key, Properties: c.properties, Body: f.Body}
-	p.Reliable = reliable
+	p.Reliable, p.Broadcast = reliable, d.kind == kindTopic
 	p.View, err = message.Parse(c.properties)
 	return err
 }

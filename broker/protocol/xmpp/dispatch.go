@@ -51,6 +51,7 @@ func (c *conn) handle(ctx context.Context, in input) {
 		err = c.handleIQ(ctx, &env, e)
 	}
 	if err != nil {
+		c.countRefusal(&env, err)
 		c.refuse(&env, err)
 	}
 }
@@ -91,6 +92,17 @@ func (c *conn) refuse(env *envelope, err error) {
 	c.client.Logger().Debug("XMPP stanza refused", "from", env.from, "to", env.to, "error", err)
 	if env.kind != "error" && env.kind != "result" {
 		c.send(env.response("error").Add(toStanzaError(err).Element()))
+	}
+}
+
+// countRefusal counts a refusal by the broker. Stanza errors are left out, because anyone on the XMPP network can cause them.
+func (c *conn) countRefusal(env *envelope, err error) {
+	switch _, isStanzaError := errors.AsType[*stanza.Error](err); {
+	case isStanzaError:
+	case env.name == "message":
+		c.client.CountRefusedPublish(err, 1)
+	default:
+		c.client.CountRefusedRequest(err)
 	}
 }
 

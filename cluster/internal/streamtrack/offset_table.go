@@ -136,8 +136,10 @@ func (t *offsetTable) appendLags(lags []leader.ConsumerLag) []leader.ConsumerLag
 				return
 			}
 			for _, o := range q.Offsets() {
-				lag := q.MessagesFrom(leader.ResumeSeq(o.Value))
-				lags = append(lags, leader.ConsumerLag{Queue: id, Name: o.Name, Offset: leader.ListedOffset(o.Value), Lag: lag})
+				next := leader.ResumeSeq(o.Value)
+				lags = append(lags, leader.ConsumerLag{
+					Queue: id, Name: o.Name, Offset: leader.ListedOffset(o.Value), Lag: q.MessagesFrom(next), Missed: max(q.First(), next) - next,
+				})
 			}
 		})
 	}

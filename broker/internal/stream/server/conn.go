@@ -155,6 +155,9 @@ func (c *conn) respond(id uint32, request frame.Command, err error) {
 // result returns the code for the outcome of a request. It logs the reason for an error, because a response has no text.
 func (c *conn) result(request frame.Key, err error) frame.Code {
 	code := codeOf(err)
+	if isRefusal(request, code) {
+		c.client.CountRefusedRequest(coreError(err))
+	}
 	switch {
 	case code == frame.OK:
 	case code == frame.StreamExists, code == frame.NoStream && !errors.Is(err, core.ErrNotStream): // applications get these in normal operation
@@ -173,6 +176,11 @@ func (c *conn) reportEnd(reason error) {
 		c.nc.MarkGraceful()
 	case code == frame.UnknownFrame || code == frame.FrameTooLarge:
 		c.server.refusals.Log(c.client.Logger(), "stream connection closed after a protocol error", "user", c.client.Info.User, "error", reason)
+		if code == frame.FrameTooLarge {
+			c.client.CountRefusedPublish(&core.Error{Kind: core.Malformed, Text: "the frame is larger than allowed: " + reason.Error()}, 1)
+		} else {
+			c.client.CountRefusedRequest(&core.Error{Kind: core.Malformed, Text: reason.Error()})
+		}
 		c.subscriptions.close()
 		c.out.send(1, &frame.Close{Code: code, Reason: code.String()})
 		c.nc.MarkGraceful()

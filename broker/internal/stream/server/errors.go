@@ -57,6 +57,26 @@ func codeOf(err error) frame.Code {
 	return frame.PreconditionFailed
 }
 
+// isRefusal reports whether a response counts as a refused request. Applications get the other codes in normal operation, and refused
+// publishes are counted by the message.
+func isRefusal(request frame.Key, code frame.Code) bool {
+	switch code {
+	case frame.OK, frame.StreamExists, frame.NoPublisher, frame.NoSubscription:
+		return false
+	case frame.NoStream:
+		return request == frame.KeySubscribe || request == frame.KeyDeclarePublisher || request == frame.KeyMetadata
+	}
+	return request != frame.KeyPublish
+}
+
+// coreError converts an error for the core's counters of refusals.
+func coreError(err error) error {
+	if r, ok := errors.AsType[*refusal](err); ok && r.code != frame.Unavailable && core.Classify(err).Kind == core.Internal {
+		return &core.Error{Kind: core.PreconditionFailed, Text: r.code.String()}
+	}
+	return err
+}
+
 // temporary reports whether an operation may succeed once the cluster has recovered.
 func temporary(err error) bool {
 	return errors.Is(err, leader.ErrUnavailable) || errors.Is(err, leader.ErrNotLeading) || errors.Is(err, context.DeadlineExceeded)

@@ -124,7 +124,8 @@ func (ps *publishers) publish(ctx context.Context, payload []byte) error {
 		p = nil
 	}
 	if p == nil {
-		ps.refuseEntries(m, frame.NoPublisher)
+		refused := ps.refuseEntries(m, frame.NoPublisher)
+		c.client.CountRefusedPublish(&core.Error{Kind: core.Internal, Text: "the publisher is not declared, or the broker has removed it"}, int(refused))
 		return nil
 	}
 	c.clock.Pause()
@@ -139,9 +140,12 @@ func (ps *publishers) publish(ctx context.Context, payload []byte) error {
 // handleRefusal fails the refused entry and, like RabbitMQ, the rest of its frame. A named publisher is removed: see publisher.Confirmed.
 func (ps *publishers) handleRefusal(ctx context.Context, p *publisher, rest frame.Publish, err error) {
 	code, named := ps.c.result(frame.KeyPublish, err), p.reference != ""
+	refused := uint64(1)
 	if !named || code != frame.Unavailable {
-		p.errored.Add(ps.refuseEntries(rest, code))
+		refused = ps.refuseEntries(rest, code)
+		p.errored.Add(refused)
 	}
+	ps.c.client.CountRefusedPublish(coreError(err), int(refused))
 	if (named || code == frame.AccessRefused) && ps.get(p.id) == p {
 		ps.awaitOutcomes(ctx, func(other *publisher) bool { return other == p })
 		ps.c.dropStream(p.stream.Queue)

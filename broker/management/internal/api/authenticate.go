@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/refusal"
 )
 
 const realm = `Basic realm="RabbitMQ Management"`
@@ -38,6 +39,11 @@ func (s *Gate) Authenticate(w http.ResponseWriter, r *http.Request) (*Caller, er
 // RefuseLogin logs a failed login and delays the response.
 func (s *Gate) RefuseLogin(w http.ResponseWriter, r *http.Request, err error) {
 	s.denied("from", r.RemoteAddr, "error", err)
+	if s.Refused != nil {
+		user, _, _ := credentials(r)
+		client := refusal.Client{Connection: r.RemoteAddr, Name: "HTTP API", Host: refusal.HostOf(peer(r))}
+		s.Refused.Add(refusal.Key{Kind: refusal.Request, Reason: refusal.LoginFailed, User: user}, 1, "", client)
+	}
 	if s.Penalty != nil {
 		s.Penalty(w, r)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/internal/admission"
+	"github.com/warrenmq/warren/broker/internal/refusal"
 )
 
 // Gate routes requests. Before running a handler, it authenticates the caller and enforces the Route's requirements.
@@ -21,6 +22,7 @@ type Gate struct {
 	Penalty        func(http.ResponseWriter, *http.Request)
 	TokensOnly     bool
 	Counters       *auth.Attempts
+	Refused        *refusal.Record // counts failed logins; may be nil
 	FindUser       func(name string) (auth.User, bool)
 	ResolveNode    func(name string) string // expands the short name of a node
 	Admission      *admission.Window

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 )
 
 // maxClients limits the publishers and the consumers that one finding names.
@@ -57,18 +58,31 @@ func starvedConsumers(starved []Client) []Finding {
 	}}
 }
 
-// Unroutable counts a virtual host's messages that reached no queue during the last Window seconds.
+// Unroutable counts the recent messages of an exchange that reached no queue. Nodes of release 0.3.0 count by virtual host, over the Window.
 type Unroutable struct {
-	VHost             string
+	VHost, Exchange   string
 	Dropped, Returned uint64
-	Publishers        []Client // those that publish such messages now
+	Period            time.Duration // 0 means the Window
+	RoutingKey        string        // of a recent message, if the caller may see it
+	Publishers        []Client
 }
 
 func (u *Unroutable) finding() Finding {
-	return Finding{
-		Kind: "unroutable_messages", Severity: Warning, VHost: u.VHost, Summary: fmt.Sprintf("Messages in virtual host %q match no binding", u.VHost),
-		Evidence:   []string{fmt.Sprintf("In the last %d s, the broker dropped %s and returned %d.", Window, count(u.Dropped, "message"), u.Returned)},
-		Publishers: busiest(u.Publishers),
-		Remedy:     "Check the exchange and routing key with warrenctl explain_route. Add the missing binding, or an alternate exchange.",
+	f := Finding{
+		Kind: "unroutable_messages", Severity: Warning, VHost: u.VHost, Exchange: u.Exchange, Publishers: busiest(u.Publishers),
+		Summary: fmt.Sprintf("Messages in virtual host %q match no binding", u.VHost),
+		Remedy:  "Check the exchange and routing key with warrenctl explain_route. Add the missing binding, or an alternate exchange.",
 	}
+	period := Window
+	if u.Period > 0 {
+		period = seconds(u.Period) + 1
+	}
+	f.Evidence = []string{fmt.Sprintf("In the last %d s, the broker dropped %s and returned %d.", period, count(u.Dropped, "message"), u.Returned)}
+	if u.Exchange != "" {
+		f.Summary += fmt.Sprintf(" of exchange %q", u.Exchange)
+	}
+	if u.RoutingKey != "" {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("One had the routing key %q.", u.RoutingKey))
+	}
+	return f
 }

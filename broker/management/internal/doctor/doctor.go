@@ -30,9 +30,17 @@ type Facts struct {
 	Cluster    Cluster
 	Queues     []Queue // the queues that may be in trouble, worst first
 	Targets    []MissingTarget
-	Unroutable []Unroutable
-	Blocked    []Client // publishers that an alarm or a quota blocks
-	Starved    []Client // consumers that wait for memory
+	Unroutable []Unroutable // from nodes of release 0.3.0; the others report Refusals
+	Blocked    []Client     // publishers that an alarm or a quota blocks
+	Starved    []Client     // consumers that wait for memory
+
+	Refusals  []Refusal
+	Consumers []Consumer // the notable ones
+	Overtaken []Overtaken
+	Links     []Link
+	Unknown   []string // outcomes that could not be checked
+	// SilencedBy returns the name of the policy that silences a finding, or "". It may be nil.
+	SilencedBy func(*Finding) string
 }
 
 // Report is the result of Diagnose.
@@ -41,6 +49,8 @@ type Report struct {
 	Summary  string    `json:"summary"`
 	Findings []Finding `json:"findings"` // critical ones first
 	Unknown  []string  `json:"unknown"`  // what could not be checked
+
+	Silenced []Finding `json:"silenced,omitempty"` // findings that a policy keeps out of the verdict
 }
 
 // Finding is one problem. Programs may rely on Kind, Severity and Cause. The texts are for people.
@@ -51,32 +61,23 @@ type Finding struct {
 	Node       string   `json:"node,omitempty"`
 	VHost      string   `json:"vhost,omitempty"`
 	Queue      string   `json:"queue,omitempty"`
+	Exchange   string   `json:"exchange,omitempty"`
+	Link       string   `json:"link,omitempty"` // the name of a shovel or federation link
 	Cause      string   `json:"cause,omitempty"`
 	Evidence   []string `json:"evidence"`
 	Publishers []Client `json:"publishers,omitempty"`
 	Consumers  []Client `json:"consumers,omitempty"`
+	Clients    []Client `json:"clients,omitempty"` // those whose requests are refused
 	Remedy     string   `json:"remedy"`
+	SilencedBy string   `json:"silenced_by,omitempty"` // the name of a policy
 }
 
 // Diagnose applies all rules to the facts.
 func Diagnose(f *Facts) Report {
-	found := slices.Concat(f.Cluster.findings(), blockedPublishers(f.Blocked), starvedConsumers(f.Starved), missingTargets(f.Targets, f.Queues))
-	for i := range f.Queues {
-		found = append(found, f.Queues[i].flowFindings()...)
-		found = append(found, f.Queues[i].discards()...)
-	}
-	for _, u := range f.Unroutable {
-		found = append(found, u.finding())
-	}
+	outcomes, silenced := f.splitSilenced(f.outcomeFindings())
+	found := slices.Concat(f.Cluster.findings(), blockedPublishers(f.Blocked), starvedConsumers(f.Starved), outcomes)
 	slices.SortStableFunc(found, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) }) // "critical" sorts before "warning"
-	r := Report{Verdict: Healthy, Summary: "No problems found", Findings: []Finding{}, Unknown: f.Cluster.unknowns()}
-	listed := make(map[string]int)
-	for _, finding := range found {
-		listed[finding.Kind]++
-		if listed[finding.Kind] <= maxPerKind {
-			r.Findings = append(r.Findings, finding)
-		}
-	}
+	r := Report{Verdict: Healthy, Summary: "No problems found", Findings: limitKinds(found), Unknown: append(f.Cluster.unknowns(), f.Unknown...)}
 	switch {
 	case len(found) > 0:
 		r.Verdict, r.Summary = HasFindings, count(len(r.Findings), "problem")+" found"
@@ -86,7 +87,36 @@ func Diagnose(f *Facts) Report {
 	case len(r.Unknown) > 0:
 		r.Verdict, r.Summary = Unknown, "No problems found, but some checks could not be made"
 	}
+	if len(silenced) > 0 {
+		r.Silenced, r.Summary = limitKinds(silenced), fmt.Sprintf("%s (%d silenced)", r.Summary, len(silenced))
+	}
 	return r
+}
+
+func (f *Facts) splitSilenced(all []Finding) (found, silenced []Finding) {
+	for _, finding := range all {
+		if f.SilencedBy != nil {
+			finding.SilencedBy = f.SilencedBy(&finding)
+		}
+		if finding.SilencedBy != "" {
+			silenced = append(silenced, finding)
+		} else {
+			found = append(found, finding)
+		}
+	}
+	return found, silenced
+}
+
+// limitKinds returns the first maxPerKind findings of each kind. The result is not nil.
+func limitKinds(all []Finding) []Finding {
+	kept, listed := []Finding{}, make(map[string]int)
+	for _, finding := range all {
+		listed[finding.Kind]++
+		if listed[finding.Kind] <= maxPerKind {
+			kept = append(kept, finding)
+		}
+	}
+	return kept
 }
 
 // count formats a number with a noun that has a regular plural.

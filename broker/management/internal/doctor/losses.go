@@ -41,7 +41,7 @@ func missingTargets(targets []MissingTarget, queues []Queue) (found []Finding) {
 
 var discardRemedies = map[string]string{
 	"expired":        "Consume faster, raise the message TTL, or set a dead-letter exchange.",
-	"maxlen":         "Consume faster, raise the length limit, or set overflow to reject-publish.",
+	"maxlen":         "Consume faster, raise the length limit, or set a dead-letter exchange. Publishers that use confirms can also handle overflow reject-publish.",
 	"rejected":       "Find out why the consumers reject messages, and set a dead-letter exchange to keep them.",
 	"delivery_limit": "Fix the consumer that fails on these messages, and set a dead-letter exchange to keep them.",
 	"cycle":          "Change the dead-letter routes, so that they do not lead back to this queue.",

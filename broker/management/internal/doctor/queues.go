@@ -20,7 +20,12 @@ const (
 
 	minGrowth      = 5  // messages per period
 	minGrowthShare = 20 // the growth in each period must also be at least 1/20 of its publishes
+
+	manyDeadLetters = 10 // arrivals in a dead-letter queue during the Window
 )
+
+const hungRemedy = "Check whether the consumers are hung or never acknowledge. Closing their connections requeues the messages. " +
+	"For long jobs, set the queue's consumer-timeout."
 
 // Sample is a queue's state at one second. The counts of events are cumulative.
 type Sample struct {
@@ -40,6 +45,8 @@ type Queue struct {
 	Looping     uint64        // messages that were requeued at least LoopRequeues times
 	Paused      bool
 	Parks       bool // messages are meant to wait without a consumer, as in a delay queue or an offline MQTT session
+	// DeadLettersOf is set for a dead-letter queue that was never consumed from. It names the queue in which the oldest message has failed.
+	DeadLettersOf string
 
 	Discarded   map[string]uint64 // during the Window, by the ledger's reason
 	LostLetters map[string]uint64 // dead letters dropped during the Window, by the ledger's outcome
@@ -49,7 +56,7 @@ type Queue struct {
 
 // Troubled reports whether the queue has a finding. It does not depend on the queue's clients, so they need to be gathered only if it does.
 func (q *Queue) Troubled() bool {
-	return len(q.Discarded)+len(q.LostLetters) > 0 || len(q.flowFindings()) > 0
+	return len(q.Discarded)+len(q.LostLetters) > 0 || len(q.flowFindings(false)) > 0
 }
 
 // increase returns how much a counter has grown in the given number of seconds. A counter that was reset has not grown.
@@ -133,8 +140,9 @@ func (q *Queue) finding(kind, predicate, remedy string, evidence ...string) Find
 	}
 }
 
-// flowFindings returns the most specific reason for the queue's backlog, and reports dead letters that do not leave.
-func (q *Queue) flowFindings() (found []Finding) {
+// flowFindings returns the most specific reason for the queue's backlog, and reports dead letters that do not leave. busy means that the
+// consumers are known to have long jobs.
+func (q *Queue) flowFindings(busy bool) (found []Finding) {
 	if len(q.Samples) <= Window {
 		return nil
 	}
@@ -157,13 +165,19 @@ func (q *Queue) flowFindings() (found []Finding) {
 			fmt.Sprintf("Messages requeued %d times or more: %d. The last %d s had %d redeliveries and %s.",
 				LoopRequeues, q.Looping, loopWindow, q.increase(loopWindow, redelivered), count(q.increase(loopWindow, acked), "acknowledgement")))
 	case q.Consumers == 0 && q.Parks:
+	case q.Consumers == 0 && q.DeadLettersOf != "":
+		if n := q.increase(Window, published); n >= manyDeadLetters {
+			report("dead_letters_accumulating", fmt.Sprintf("collects the dead letters of queue %q", q.DeadLettersOf),
+				"Find out why the messages fail. warrenctl list_messages shows the reason in their x-death header.",
+				fmt.Sprintf("It received %d messages in the last %d s.", n, Window))
+		}
 	case q.Consumers == 0 && q.undelivered(unservedFor):
 		report("no_consumers", "has messages but no consumers", "Start the consumer application, and check that it uses this queue name and virtual host.")
+	case q.hung() && busy:
 	case q.hung():
-		report("consumers_not_acknowledging", "has consumers that do not acknowledge",
-			"Check whether the consumers are hung or never acknowledge. Closing their connections requeues the messages. A long job looks the same.",
+		report("consumers_not_acknowledging", "has consumers that do not acknowledge", hungRemedy,
 			fmt.Sprintf("No message was acknowledged, rejected or requeued in the last %d s.", stalledFor))
-	case q.Consumers > 0 && now.Ready > q.Delayed && q.undelivered(stalledFor):
+	case q.Consumers > 0 && !busy && now.Ready > q.Delayed && q.undelivered(stalledFor):
 		report("deliveries_stalled", "does not deliver to its consumers",
 			"Check the consumers' filters, prefetch limits and credit, and whether the waiting messages belong to a busy message group.",
 			fmt.Sprintf("No message was delivered in the last %d s.", stalledFor))

@@ -60,7 +60,7 @@ func showFederationLink(s *worker.Status) federationLinkJSON {
 
 func (s *API) federationLinks(ctx context.Context, p api.Params) []federationLinkJSON {
 	list := []federationLinkJSON{}
-	for _, status := range s.workerStatuses(ctx, worker.Federation, s.Defs.Visible(ctx, p)) {
+	for _, status := range s.Statuses(ctx, worker.Federation, s.Defs.Visible(ctx, p)) {
 		list = append(list, showFederationLink(&status))
 	}
 	return list
@@ -74,7 +74,7 @@ func (s *API) listDownFederationLinks(w http.ResponseWriter, r *http.Request, p 
 
 // restartFederationLink restarts a link wherever it runs. It ignores the node in the path, because the link may have moved.
 func (s *API) restartFederationLink(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	for _, status := range s.workerStatuses(r.Context(), worker.Federation, []string{p["vhost"]}) {
+	for _, status := range s.Statuses(r.Context(), worker.Federation, []string{p["vhost"]}) {
 		if status.Info["id"] == p["id"] {
 			return s.restartWorker(w, r, status.Key)
 		}

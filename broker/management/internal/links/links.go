@@ -104,7 +104,7 @@ func (s *API) links(ctx context.Context, p api.Params) []linkJSON {
 	list := []linkJSON{}
 	type upstream struct{ vhost, name string }
 	linked := make(map[upstream]bool)
-	for _, x := range s.workerStatuses(ctx, "", vhosts) {
+	for _, x := range s.Statuses(ctx, "", vhosts) {
 		if x.Key.Kind == worker.Federation {
 			linked[upstream{x.Key.VHost, x.Parameter}] = true
 		}
@@ -181,8 +181,8 @@ func (s *API) LocalReports() []worker.Report {
 	return nil
 }
 
-// workerStatuses returns the statuses of the shovels and federation links in vhosts, across all nodes. An empty kind selects both.
-func (s *API) workerStatuses(ctx context.Context, kind worker.Kind, vhosts []string) []worker.Status {
+// Statuses returns the statuses of the shovels and federation links in vhosts, across all nodes. An empty kind selects both.
+func (s *API) Statuses(ctx context.Context, kind worker.Kind, vhosts []string) []worker.Status {
 	supervisor := s.supervisor()
 	if supervisor == nil {
 		return nil

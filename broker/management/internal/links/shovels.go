@@ -23,7 +23,7 @@ func ofShovel(h api.Handler) api.Handler {
 
 func (s *API) shovels(ctx context.Context, p api.Params) []map[string]any {
 	list := []map[string]any{}
-	for _, status := range s.workerStatuses(ctx, worker.Shovel, s.Defs.Visible(ctx, p)) {
+	for _, status := range s.Statuses(ctx, worker.Shovel, s.Defs.Visible(ctx, p)) {
 		list = append(list, showShovel(&status))
 	}
 	return list

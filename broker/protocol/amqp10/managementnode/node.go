@@ -47,6 +47,7 @@ func Handle(ctx context.Context, s *core.Session, message []byte) (Result, error
 	if err != nil {
 		refused := asRefusal(err)
 		status, body = refused.status, strings.ToValidUTF8(refused.text, "\uFFFD")
+		countRefusal(s, r.method, refused)
 		if status >= statusUnavailable {
 			s.Logger().Warn("management request failed", "method", r.method, "path", r.target, "error", err)
 		}
@@ -156,6 +157,22 @@ func (e *refusal) Error() string { return e.text }
 
 func refuse(status int, format string, args ...any) error {
 	return &refusal{status, fmt.Sprintf(format, args...)}
+}
+
+// countRefusal counts a failed request. A GET changes nothing, and libraries use it to test whether a queue exists.
+func countRefusal(s *core.Session, method string, r *refusal) {
+	kind := core.PreconditionFailed
+	switch {
+	case method == "GET":
+		return
+	case r.status == statusForbidden:
+		kind = core.AccessRefused
+	case r.status == statusNotFound:
+		kind = core.NotFound
+	case r.status >= statusUnavailable:
+		kind = core.Internal
+	}
+	s.CountRefusedRequest(&core.Error{Kind: kind, Text: r.text})
 }
 
 func asRefusal(err error) *refusal {

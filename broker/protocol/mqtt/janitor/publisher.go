@@ -36,6 +36,8 @@ func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outc
 		if err == nil || errors.Is(err, ErrUnpublishable) {
 			if err = p.publish(ctx, session, w); err != nil && ctx.Err() != nil {
 				err = context.Cause(ctx)
+			} else if errors.Is(err, ErrUnpublishable) {
+				client.CountRefusedPublish(err, 1)
 			}
 		}
 		if err != nil {
@@ -53,7 +55,7 @@ func (p Publisher) publish(ctx context.Context, session *core.Session, w Will) e
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnpublishable, err)
 	}
-	publication := core.Publication{Message: *m, AliasKeys: m.Blind, Reliable: true, FailOnQuota: true}
+	publication := core.Publication{Message: *m, AliasKeys: m.Blind, Reliable: true, FailOnQuota: true, Broadcast: true}
 	publication.Message.Stamp = &w.Stamp
 	if publication.View, err = message.Parse(m.Properties); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnpublishable, err)

@@ -121,6 +121,9 @@ func ForgetCounters(s *stats.Node, changes []topology.Change) {
 		switch c.Kind {
 		case topology.VHostRemoved:
 			s.VHosts.Forget(c.VHost)
+			s.Refusals.Forget(c.VHost)
+		case topology.VHostAdded: // the clients of an earlier virtual host of this name may have been refused after its removal
+			s.Refusals.Forget(c.VHost)
 		case topology.ExchangeRemoved:
 			s.Exchanges.Forget(stats.ExchangeName{VHost: c.Exchange.VHost, Name: c.Exchange.Name})
 		}

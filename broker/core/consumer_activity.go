@@ -1,0 +1,158 @@
+package core
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// ConsumerActivity says how a consumer settles its deliveries.
+type ConsumerActivity struct {
+	Connection *Info
+	Queue      queue.ID
+	Tag        string
+	Prefetch   int
+	Timeout    time.Duration // the acknowledgement timeout, if the consumer or its queue has its own
+
+	Held uint64 // unsettled deliveries
+	// Silent is the time for which the consumer has held messages without settling any. It is 0 if Held is 0.
+	Silent time.Duration
+	// Usual is the longest recent value of Silent that ended with a settlement.
+	Usual time.Duration
+	// Refused counts the messages that were rejected or requeued since the last acknowledgement. It is 0 if none was in the last minute.
+	Refused uint64
+}
+
+// ConsumerActivities lists the consumers that acknowledge, in no particular order. It omits those for which wanted returns false.
+// The Connection is not set when wanted is called.
+func (b *Broker) ConsumerActivities(wanted func(*ConsumerActivity) bool) (list []ConsumerActivity) {
+	var subscribers []*Subscriber
+	var a ConsumerActivity
+	for _, c := range b.named("") {
+		c.mu.Lock()
+		subscribers = slices.AppendSeq(subscribers[:0], maps.Keys(c.subscribers))
+		c.mu.Unlock()
+		for _, k := range subscribers {
+			w, ok := k.sub.(*watchedSubscription)
+			if !ok {
+				continue
+			}
+			if a = w.activity(); wanted(&a) {
+				a.Connection = c.infoWithProperties()
+				list = append(list, a)
+			}
+		}
+	}
+	return list
+}
+
+// watchedSubscription observes the deliveries and settlements of a consumer of any protocol, once per batch. Like namedSubscription, it
+// sits between the subscription and the front end in both directions.
+type watchedSubscription struct {
+	Subscription
+	sink Deliveries
+	k    *Subscriber
+
+	// Used only by Deliver.
+	contiguous bool   // the consumer reads a stream without a filter
+	next       uint64 // the sequence number that such a consumer should get next, or 0 if that is unknown
+
+	mu        sync.Mutex
+	held      uint64
+	refused   uint64
+	since     time.Duration // the latest settlement, or the delivery that ended an idle period; on the clock of Client.AckTime
+	refusedAt time.Duration
+	usual     time.Duration
+}
+
+func newWatchedSubscription(k *Subscriber, sink Deliveries) *watchedSubscription {
+	w := &watchedSubscription{sink: sink, k: k, contiguous: k.Queue.Stream() && k.filter == "" && k.streamFilter == nil}
+	if k.start.From == leader.FromSeq && (k.start.Seq > 1 || k.resumed) { // offset 0 usually means "from the oldest message"
+		w.next = k.start.Seq
+	}
+	return w
+}
+
+func (w *watchedSubscription) Deliver(ds []leader.Delivery) {
+	for i := 0; w.contiguous && i < len(ds); i++ {
+		if seq := ds[i].Seq; w.next != 0 && seq > w.next {
+			w.k.countMissed(seq - w.next)
+		}
+		w.next = ds[i].Seq + 1
+	}
+	w.mu.Lock()
+	if w.held == 0 {
+		w.since = w.k.session.c.AckTime()
+	}
+	w.held += uint64(len(ds))
+	w.mu.Unlock()
+	w.sink.Deliver(ds)
+}
+
+func (w *watchedSubscription) Cancelled(err error) { w.sink.Cancelled(err) }
+
+func (w *watchedSubscription) Settle(outcome leader.Answer, ranges []queue.Range) {
+	w.record(outcome, ranges)
+	w.Subscription.Settle(outcome, ranges)
+}
+
+func (w *watchedSubscription) Modify(outcome leader.Answer, seq uint64, m leader.Modification) {
+	w.record(outcome, []queue.Range{{First: seq, Last: seq}})
+	w.Subscription.Modify(outcome, seq, m)
+}
+
+func (w *watchedSubscription) MarkClosing() { markClosing(w.Subscription) }
+
+func (w *watchedSubscription) record(outcome leader.Answer, ranges []queue.Range) {
+	var n uint64
+	for _, r := range ranges {
+		n += r.Last - r.First + 1
+	}
+	now := w.k.session.c.AckTime()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	held := w.held
+	w.held -= min(n, held)
+	switch outcome {
+	case leader.Ack:
+		w.refused = 0
+	case leader.Reject, leader.Requeue, leader.Fail:
+		w.refused, w.refusedAt = w.refused+n, now
+	default: // the broker settled the messages, so the client has shown no progress
+		return
+	}
+	if held > 0 {
+		w.usual = max(now-w.since, w.usual-w.usual/16)
+	}
+	w.since = now
+}
+
+func (w *watchedSubscription) activity() ConsumerActivity {
+	now := w.k.session.c.AckTime()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	a := ConsumerActivity{Queue: w.k.Queue.ID, Tag: w.k.Tag, Prefetch: w.k.Prefetch, Held: w.held, Usual: w.usual}
+	if w.k.Timeout != w.k.session.c.cfg.ConsumerTimeout {
+		a.Timeout = w.k.Timeout
+	}
+	if w.held > 0 {
+		a.Silent = max(now-w.since, 0)
+	}
+	if now-w.refusedAt < refusal.Window {
+		a.Refused = w.refused
+	}
+	return a
+}
+
+// countMissed counts the messages of a stream that were removed before the consumer had read them.
+func (k *Subscriber) countMissed(messages uint64) {
+	c := k.session.c
+	c.countRefusal(refusal.Key{Kind: refusal.Delivery, Reason: refusal.Retention, Queue: k.Queue.Name, Name: k.StreamName}, messages, "")
+	c.b.missedMessages.Log(c.Logger(), "stream consumer missed messages that were removed before it read them; consume faster or keep more of the stream",
+		"stream", k.Queue.Name, "name", k.StreamName, "consumer", k.Tag, "messages", messages)
+}
