@@ -70,7 +70,7 @@ func (s *Session) Bindings(ctx context.Context, like topology.Binding) (list []t
 			}
 		}
 	})
-	return list, nil
+	return list, s.c.awaitVisible(ctx)
 }
 
 // CheckBinding checks the permissions for adding or removing a binding, and changes nothing.

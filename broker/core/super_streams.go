@@ -49,7 +49,7 @@ func (ss SuperStreams) Create(ctx context.Context, spec SuperStreamSpec) error {
 	}
 	args["x-queue-leader-locator"] = cmp.Or(spec.Arguments["queue-leader-locator"], "balanced")
 	if err := ss.checkNamesAreFree(&spec); err != nil {
-		return err
+		return cmp.Or(s.c.awaitVisible(ctx), err)
 	}
 	return s.c.PaceChanges(ctx, 1+2*len(spec.Partitions), func(ctx context.Context) error { return ss.create(ctx, &spec, args) })
 }

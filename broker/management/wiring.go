@@ -109,7 +109,7 @@ func (s *Server) wire() error {
 
 func newGate(cfg *Config, defs api.Catalog) *api.Gate {
 	gate := &api.Gate{
-		Defs: defs, MetadataLoaded: func() bool { return cfg.Health().MetadataReady }, AwaitDeletions: cfg.AwaitDeletions,
+		Defs: defs, MetadataLoaded: func() bool { return cfg.Health().MetadataReady }, AwaitDeletions: cfg.AwaitDeletions, Lease: cfg.Core.Lease,
 		LoginPassword: cfg.Authenticator.LoginPassword, Penalty: cfg.Penalty,
 		TokensOnly: cfg.Restrictions.Passwords, Counters: cfg.Attempts, FindUser: cfg.Access.User,
 		ResolveNode: func(name string) string { return resolveNode(cfg.Nodes.Names(), name) },

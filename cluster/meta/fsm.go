@@ -31,7 +31,7 @@ type fsm struct {
 	deletions *deletions
 	progress  progress
 	changed   atomic.Uint64 // index of the last applied command entry
-	defined   atomic.Uint64 // index of the last entry that changed definitions; set before the change is visible in View
+	defined   atomic.Uint64 // index of the last entry that changed definitions or access; set before the change is visible in View
 	logBytes  atomic.Int64  // size of the entries since the last snapshot
 	lastBytes atomic.Int64  // size of the last snapshot
 
@@ -72,7 +72,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if lastForgotten(f.state) != forgotten {
 		f.shrunk = time.Now()
 	}
-	if len(eff.changes) > 0 {
+	if len(eff.changes)+len(eff.permitted)+len(eff.limited) > 0 {
 		f.defined.Store(l.Index)
 	}
 	unsupported := f.state.unsupported

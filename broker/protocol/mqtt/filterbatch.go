@@ -1,10 +1,13 @@
 package mqtt
 
 import (
+	"context"
+	"fmt"
 	"iter"
 	"sync"
 	"sync/atomic"
 
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
@@ -51,6 +54,20 @@ func (c *conn) batchFilters(subs []*subscription) iter.Seq[[]*filterChange] {
 			changes = append(changes, &filterChange{requested: s, old: c.box.subs.find(s.share, s.filter)})
 		}
 		yield(changes)
+	}
+}
+
+// awaitUnchanged waits until every node routes by this node's bindings, if any filter needs no change. A resumed session has read its
+// subscriptions from those bindings, which an earlier connection may have changed a moment ago.
+func (c *conn) awaitUnchanged(ctx context.Context, changes []*filterChange, unchanged func(*filterChange) bool) {
+	await := sync.OnceValue(func() error { return c.server.node.Lease.AwaitVisible(ctx) })
+	for _, f := range changes {
+		if f.err != nil || !unchanged(f) {
+			continue
+		}
+		if err := await(); err != nil {
+			f.err = fmt.Errorf("%w: %w", leader.ErrUnavailable, err)
+		}
 	}
 }
 

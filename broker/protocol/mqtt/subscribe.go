@@ -32,6 +32,7 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 		c.box.pause()
 		for changes := range c.batchFilters(subs) {
 			c.subscribe(ctx, changes, fatal)
+			c.awaitUnchanged(ctx, changes, (*filterChange).keepsOptions)
 			for _, f := range changes {
 				reason := packet.Reason(f.requested.options.QoS())
 				if f.err != nil {
@@ -282,9 +283,10 @@ func (c *conn) handleUnsubscribe(ctx context.Context, p *packet.Subscribe) error
 	var fatal error
 	for changes := range c.batchFilters(subs) {
 		c.unsubscribe(ctx, changes)
+		c.awaitUnchanged(ctx, changes, func(f *filterChange) bool { return f.old == nil })
 		for _, f := range changes {
 			reason := packet.Success
-			if f.old == nil {
+			if f.old == nil && f.err == nil {
 				reason = packet.NoSubscriptionExisted
 			} else if f.err != nil {
 				reason, fatal = reasonOf(f.err).In(packet.UNSUBACK), cmp.Or(fatal, c.subscriptionError(f.err))

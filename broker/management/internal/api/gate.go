@@ -18,6 +18,7 @@ type Gate struct {
 	Defs           Catalog
 	MetadataLoaded func() bool
 	AwaitDeletions func(context.Context) // may be nil
+	Lease          Lease                 // nil if there are no other nodes
 	LoginPassword  func(ctx context.Context, user, password string, peer net.Addr) (*auth.Identity, error)
 	Penalty        func(http.ResponseWriter, *http.Request)
 	TokensOnly     bool
@@ -110,6 +111,11 @@ func (s *Gate) serveAdmitted(e *Endpoint, w http.ResponseWriter, r *http.Request
 	if err != nil {
 		return err
 	}
+	return s.serveVisible(e, w, r, func(w http.ResponseWriter) error { return s.handle(e, w, r, p) })
+}
+
+// handle checks the objects in the path, and runs the handler.
+func (s *Gate) handle(e *Endpoint, w http.ResponseWriter, r *http.Request, p Params) error {
 	if s.AwaitDeletions != nil && e.Tag > LoggingIn {
 		s.AwaitDeletions(r.Context())
 	}
