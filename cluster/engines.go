@@ -144,6 +144,7 @@ func (e *Engines) Changed(changes []topology.Change) {
 		switch c.Kind {
 		case topology.Reset:
 			for _, r := range e.running {
+				r.reconciler.guard.note(c)
 				r.reconciler.noteAll()
 			}
 		case topology.QueueAdded, topology.QueueRemoved, topology.QueueChanged:

@@ -38,6 +38,11 @@ type Leading struct {
 	Ledger             queue.LedgerObserver // as in leader.Config
 	Memory             *quota.Memory        // as in leader.Config
 
+	// Lease is the node's metadata lease. If it is nil, an engine verifies its settings only when it starts.
+	Lease Lease
+	// DroppedOutcomes is the counter for leader.Config.
+	DroppedOutcomes atomic.Uint64
+
 	inFlight leader.Underway
 
 	Clock leader.TimeSource // nil: the system clock
@@ -84,6 +89,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 		Logger:       l.Logger.With("group", group),
 
 		DroppedAnnotations: l.DroppedAnnotations,
+		DroppedOutcomes:    &l.DroppedOutcomes,
 		Ledger:             l.Ledger,
 	}
 	verified := make(chan struct{})
@@ -99,9 +105,13 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 			return l.Edge.Announce(ctx, group, term, e)
 		}
 	}
+	guard := newSettingsGuard(l.Lease)
+	if l.Lease != nil {
+		cfg.CheckSettings = guard.check
+	}
 	engine := leader.New(cfg)
 	rec := newReconciler(group, l.Self, l.Meta, log, engine, l.Logger)
-	rec.clock = l.Clock
+	rec.clock, rec.guard = l.Clock, guard
 	l.Engines.add(group, term, engine, rec)
 	defer l.Engines.remove(group, engine)
 	ctx, cancel := context.WithCancel(ctx)
@@ -109,6 +119,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 	defer reconciling.Wait()
 	defer cancel()
 	reconciling.Go(func() { rec.run(ctx) })
+	reconciling.Go(func() { guard.run(ctx, rec) })
 	reconciling.Go(func() {
 		if cfg.SettingsVerified != nil && rec.verifySettings(ctx) {
 			close(verified)

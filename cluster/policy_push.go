@@ -45,7 +45,7 @@ func (d *Definitions) affectedQueues(c topology.Command, changes []topology.Chan
 }
 
 // pushSettings sends the queues' current settings to their leaders, and returns policy.ErrPending unless all of them acknowledge. That
-// includes leaders that seem to be down, because a partitioned leader may still be discarding messages under the old settings.
+// includes leaders that seem to be down, because a partitioned leader still rejects publishes under the old limits.
 func (d *Definitions) pushSettings(ctx context.Context, queues []*topology.Queue) error {
 	byTarget := make(map[edge.Target][]queue.ID) // grouped by target, so that an unreachable target does not delay other targets
 	for _, q := range queues {
@@ -76,7 +76,7 @@ func (d *Definitions) pushSettings(ctx context.Context, queues []*topology.Queue
 	if len(pending) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %w: %d of %d queues, including %q, did not confirm it, and may use their old limits and TTLs until their leaders are reachable again",
+	return fmt.Errorf("%w: %w: %d of %d queues, including %q, did not confirm it, and will apply it when their leaders are reachable again",
 		leader.ErrUnavailable, policy.ErrPending, len(pending), len(queues), pending[0].Name)
 }
 

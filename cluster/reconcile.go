@@ -56,13 +56,14 @@ type reconciler struct {
 	all    bool                  // set if the next pass must compare all queues with their definitions
 
 	clock leader.TimeSource
+	guard *settingsGuard
 }
 
 func newReconciler(group uint64, self leader.EdgeID, m Meta, log leader.Log, engine *leader.Engine, logger *slog.Logger) *reconciler {
 	return &reconciler{
 		group: group, self: self, meta: m, log: log, engine: engine, logger: logger,
 		sealed: make(map[queue.ID]time.Time), wake: make(chan struct{}, 1),
-		noted: make(map[queue.ID]struct{}), all: true,
+		noted: make(map[queue.ID]struct{}), all: true, guard: newSettingsGuard(nil),
 	}
 }
 
@@ -71,6 +72,7 @@ func (r *reconciler) note(c topology.Change) {
 	if !r.holds(c.Queue) {
 		return
 	}
+	r.guard.note(c)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if c.Kind != topology.QueueChanged {

@@ -22,6 +22,8 @@ type attachment struct {
 	watchdog watchdog
 	memory   linkMemory
 
+	unreported uint64 // the first Settle.Number that must not be reported as committed yet, or 0; see Engine.delayReport
+
 	later map[uint64][]Request // requests of new exclusive consumers, by subscription; deferred until this new leader knows all consumers
 
 	starting map[uint64]bool // the subscriptions that wait in subscribeAfterCommit
@@ -272,12 +274,10 @@ func (e *Engine) settle(at *attachment, r Settle) {
 	}
 	for _, span := range r.Spans {
 		s.q.msgs.EachUnacked(&s.Holder, tracker.Span(span), func(seq uint64) {
-			if r.Modification != nil {
-				e.modify(s.q, seq, r.Answer, r.Modification)
-			}
-			s.q.msgs.Settle(&s.Holder, seq, fate)
+			e.settleOrPostpone(s, outcome{seq, r.Answer, fate, r.Modification}, span.Returned)
 		})
 	}
+	e.delayReport(at, s.q, r)
 }
 
 // get queues a basic.get.

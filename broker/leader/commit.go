@@ -50,7 +50,7 @@ func (e *Engine) flushControl() {
 		if c.InFlight() == 0 { // no commit is pending, so the deferred events can be sent now
 			sendDeferred(c.events)
 			for _, at := range c.acked {
-				at.out.Send(Settled{Number: at.number})
+				at.out.Send(Settled{Number: at.reportable()})
 			}
 			then := c.then
 			c.events, c.acked, c.then = nil, c.acked[:0], nil
@@ -84,7 +84,7 @@ func (e *Engine) proposeControl(log control.Proposer) {
 	}
 	numbers := make([]uint64, len(acked))
 	for i, at := range acked {
-		numbers[i] = at.number
+		numbers[i] = at.reportable()
 	}
 	entry.Propose(log, c.withReasons, func(answers []queue.Answer, err error) {
 		e.loop.Post(func() {

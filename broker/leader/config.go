@@ -63,6 +63,12 @@ type Config struct {
 	// SettingsVerified is closed once the queues' settings reflect all definition changes made before this term. If the channel is nil, the
 	// settings count as verified.
 	SettingsVerified <-chan struct{}
+	// CheckSettings is called before the settings remove a message or a queue. It returns nil if they reflect all acknowledged definition
+	// changes. Otherwise it returns a channel that is closed when the engine should check again. It must not block, or lock the log's state.
+	// If CheckSettings is nil, the settings stay verified.
+	CheckSettings func() <-chan struct{}
+	// DroppedOutcomes counts the rejections and requeues that still waited for CheckSettings when the engine stopped. It may be nil.
+	DroppedOutcomes *atomic.Uint64
 	// Grace is how long the engine waits for an unreachable edge before it redelivers that edge's messages. The default
 	// is 5 s.
 	Grace  time.Duration

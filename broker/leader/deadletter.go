@@ -88,7 +88,7 @@ func (*router) Classify(err error) (r dlx.Result) {
 }
 
 func (q *queueRuntime) forwardDeadLetters() {
-	if q.e.cfg.DeadLetter != nil && !q.e.settings.pending() {
+	if q.e.cfg.DeadLetter != nil && (q.deadLetters.Pending() == 0 || q.SettingsCurrent()) {
 		q.deadLetters.Forward()
 	}
 }

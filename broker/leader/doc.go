@@ -17,7 +17,7 @@
 // The engine processes a queue (queueRuntime.serve) after a log entry, a request or a deadline for that queue.
 // All deadlines share one timer. Each pass first serves waiting consumers, then applies TTLs, and then applies
 // length limits. A message with a TTL of 0 therefore reaches only an already waiting consumer. After a confirm,
-// a client never sees the queue above its length limit. A queue without consumers is processed only if it has
+// a client never sees the queue above its length limit, unless the settings cannot be verified (settings.go). A queue without consumers is processed only if it has
 // work of its own, such as a TTL to enforce. Idle queues cost nothing.
 //
 // # Structure

@@ -32,8 +32,9 @@ type Engine struct {
 	processing map[queue.ID]struct{} // the queues that e.work is processing, taken from dirty; empty outside e.work
 	resigning  bool                  // a leadership transfer is in progress, so nothing is delivered
 	takeover
-	settings settingsCheck
-	control  pendingCommit
+	settings  settingsCheck
+	postponed postponements
+	control   pendingCommit
 
 	store         *store.Reader
 	trackerEnv    tracker.Env
@@ -63,6 +64,7 @@ func New(cfg Config) *Engine {
 		dirty:      make(map[queue.ID]struct{}),
 		processing: make(map[queue.ID]struct{}),
 		takeover:   takeover{pending: make(map[EdgeID]bool), lastAtStart: make(map[queue.ID]uint64)},
+		postponed:  postponements{queues: make(map[*queueRuntime]*postponedOutcomes)},
 		control:    pendingCommit{toReport: make(map[queue.ID]struct{})},
 	}
 	batch, now := &e.control.Batch, cfg.Clock.Now
@@ -91,7 +93,10 @@ func (e *Engine) Run(ctx context.Context) error {
 	defer e.releaseMemory()
 	defer e.control.gathering.rider.Discard()
 	e.trackerEnv.Since = e.cfg.Clock.Now()
-	e.settings = settingsCheck{e.cfg.SettingsVerified, time.Now().Add(settingsPatience)}
+	e.settings = settingsCheck{
+		verified: e.cfg.SettingsVerified, since: time.Now(), initial: e.cfg.SettingsVerified != nil, waiting: make(map[*queueRuntime]struct{}),
+	}
+	defer e.dropPostponed()
 	e.router = router{ctx, e.cfg.DeadLetter, e.cfg.Underway}
 	defer func() {
 		for _, q := range e.queues {
@@ -108,13 +113,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		case <-e.loop.Due():
 			e.loop.Fire()
 		case <-e.settings.verified:
-			e.settings.verified = nil
-			for id, q := range e.queues {
-				e.touched(id)
-				if !q.Removed() {
-					q.msgs.ResumeExpiry()
-				}
-			}
+			e.settingsVerified()
 		case <-e.loop.Ready():
 		}
 		// Handle applied entries before requests, so that a request sees the effects of all earlier commits.
@@ -197,6 +196,8 @@ func (e *Engine) forget(q *queueRuntime) {
 	delete(e.queues, q.id)
 	delete(e.lastAtStart, q.id) // if this queue ID reappears, a stale entry could wrongly clear the redelivered flag of its messages
 	delete(e.dirty, q.id)
+	delete(e.settings.waiting, q)
+	e.endPostponement(q)
 	q.msgs.Close()
 	e.loop.Cancel(&q.timer)
 	q.deadLetters.Close()

@@ -40,7 +40,9 @@ func call[T any](ctx context.Context, e *Engine, f func(done func(T, error))) (z
 
 // callQueue is like call, but waits for the takeover to end and requires the queue to exist.
 func callQueue[T any](ctx context.Context, e *Engine, id queue.ID, f func(q *queueRuntime, done func(T, error))) (T, error) {
-	return call(ctx, e, func(done func(T, error)) { e.afterTakeover(onQueue(e, id, f, done)) })
+	return call(ctx, e, func(done func(T, error)) {
+		e.afterTakeover(func() { e.afterRemovals(id, onQueue(e, id, f, done)) })
+	})
 }
 
 // onQueue returns a function that looks up a queue and passes it to f, or replies with ErrNoQueue.
@@ -73,14 +75,13 @@ func (e *Engine) afterTakeover(f func()) {
 // afterDeliveries runs f after any deliveries that are only waiting for the delivery mark to be raised, so that f does not count their
 // messages as ready. It waits for at most one raise, because a busy queue may always have another in flight.
 func (e *Engine) afterDeliveries(id queue.ID, f func()) {
-	if q := e.runtimeOf(id); q != nil {
-		q.upToDate()
-		if q.awaitsMark() {
+	e.afterRemovals(id, func() {
+		if q := e.runtimeOf(id); q != nil && q.awaitsMark() {
 			e.control.afterCommit(f)
 			return
 		}
-	}
-	f()
+		f()
+	})
 }
 
 // Counts returns a queue's message and consumer counts for queue.declare, and marks the queue as used. It waits for the

@@ -43,9 +43,6 @@ func (e *Engine) newRuntime(sq *queue.Queue) *queueRuntime {
 	q.msgs = tracker.New(&e.trackerEnv, q, sq, &q.settings, seen)
 	q.deadLetters = dlx.New(&e.deadLetterEnv, q, q.id, &q.settings)
 	q.sync(sq)
-	if e.settings.pending() {
-		q.msgs.SuspendExpiry()
-	}
 	return q
 }
 
@@ -101,27 +98,23 @@ func (q *queueRuntime) upToDate() {
 // neither expire nor count toward a limit.
 func (q *queueRuntime) serve() {
 	e := q.e
+	q.applyPostponed()
 	switch {
 	case q.draining():
 		q.drainDeleted()
 	case q.dispatch.Traits().KeepsMessages:
 		q.dispatch.Serve()
-		if !e.settings.pending() {
-			q.msgs.EnforceRetention()
-		}
+		q.msgs.EnforceRetention()
 		q.finishDrains()
 	case q.msgs.Revising(): // a change that removes the dead-letter exchange is uncommitted, so remove no messages yet; see Engine.Revise
-	case e.settings.withholds(&q.settings):
-		q.ScheduleBy(e.settings.deadline)
+	case q.withholds():
 	default:
 		q.msgs.EndDelays()
 		q.dispatch.Elect()
 		q.dispatch.Serve()
 		q.msgs.Expire(e.releaser.Restoring(q.id, q.partlyLoaded))
-		if !e.settings.pending() {
-			q.msgs.EnforceLimits()
-			q.checkUnused()
-		}
+		q.msgs.EnforceLimits()
+		q.checkUnused()
 		q.dispatch.ServeBrowsers()
 		q.forwardDeadLetters()
 		q.msgs.ScheduleDelays()

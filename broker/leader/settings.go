@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -27,21 +28,88 @@ func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
 	})
 }
 
-// settingsPatience is how long a new leader holds back deliveries from queues with a TTL while it confirms that their settings are current.
-// The wait is limited so that consumers can drain those queues even if the meta group has no leader.
-const settingsPatience = 5 * time.Second
+const (
+	// settingsPatience is how long a new leader holds back deliveries from queues with a TTL while it confirms that their settings are
+	// current. The wait is limited so that consumers can drain those queues even if the meta group has no leader.
+	settingsPatience = 5 * time.Second
+	// removalPatience is how long a queue holds back deliveries and counts while a removal waits for the settings to be verified. That
+	// normally takes one round trip, so clients see no message that should be gone. It is shorter than tracker.ExpiryGrace, so that the wait
+	// cannot expire a message that has a consumer.
+	removalPatience = 500 * time.Millisecond
+	// settingsPoll is how often a request checks whether it must still wait for the settings.
+	settingsPoll = 2 * time.Millisecond
+)
 
-// settingsCheck keeps a new leader from discarding messages under a policy that was removed while the group had no leader. Until
-// Config.SettingsVerified is closed, it suspends TTLs, length limits, retention, queue expiry and the sending of dead letters.
+// settingsCheck keeps a leader from removing messages under outdated settings. They may be outdated when the leader is new, and whenever
+// Config.CheckSettings says so. Each removal that follows from the settings asks queueRuntime.SettingsCurrent first, and otherwise waits.
 type settingsCheck struct {
-	verified <-chan struct{} // Config.SettingsVerified; set to nil once that channel is closed
-	deadline time.Time       // the end of settingsPatience
+	verified <-chan struct{} // closed when the settings are verified; nil if no verification is in progress
+	since    time.Time       // when that verification began
+	initial  bool            // it is the first one of this leader
+	waiting  map[*queueRuntime]struct{}
 }
 
-func (c *settingsCheck) pending() bool { return c.verified != nil }
+// SettingsCurrent reports whether the queue's settings may be used to remove a message. If not, the queue is processed again when that may
+// have changed. The caller may hold the state's lock.
+func (q *queueRuntime) SettingsCurrent() bool {
+	c := &q.e.settings
+	if check := q.e.cfg.CheckSettings; c.verified == nil && check != nil {
+		c.verified, c.since = check(), time.Now()
+	}
+	if c.verified == nil {
+		return true
+	}
+	c.waiting[q] = struct{}{}
+	return false
+}
 
-// withholds reports whether a queue must deliver nothing because its message TTL may be outdated. Holding back only the messages past the
-// TTL is not enough: if the TTL turns out to have been removed, they would be delivered after newer messages.
-func (c *settingsCheck) withholds(s *queue.Settings) bool {
-	return c.pending() && s.MessageTTL.Set && time.Now().Before(c.deadline)
+// settingsVerified resumes the removals that have waited.
+func (e *Engine) settingsVerified() {
+	waiting := e.settings.waiting
+	brief := time.Since(e.settings.since) < removalPatience
+	e.settings = settingsCheck{waiting: make(map[*queueRuntime]struct{})}
+	for q := range waiting {
+		e.touched(q.id)
+		if q.Removed() {
+			continue
+		}
+		if overflowed := q.msgs.Resume(); overflowed && brief && !q.draining() && !q.msgs.Revising() {
+			q.msgs.EnforceLimits() // the consumers that arrived during the wait must not get the messages that were over the limit
+		}
+	}
+}
+
+// withholds reports whether the queue must deliver nothing because its settings are being verified, and schedules it for the end of that wait.
+// Holding back only the messages past the TTL is not enough: if the TTL has been removed, they would be delivered after newer messages.
+func (q *queueRuntime) withholds() bool {
+	c, patience := &q.e.settings, removalPatience
+	if c.initial && q.settings.MessageTTL.Set && !q.SettingsCurrent() {
+		patience = settingsPatience
+	} else if q.msgs.CheckOldest(); !q.msgs.Suspended() {
+		return false
+	}
+	end := c.since.Add(patience)
+	if !time.Now().Before(end) {
+		return false
+	}
+	q.ScheduleBy(end)
+	return true
+}
+
+// awaitsRemoval reports whether a removal is due, and has waited for less than removalPatience.
+func (q *queueRuntime) awaitsRemoval() bool {
+	return q.msgs.Suspended() && time.Since(q.e.settings.since) < removalPatience
+}
+
+// afterRemovals runs f once the queue no longer awaits a removal.
+func (e *Engine) afterRemovals(id queue.ID, f func()) {
+	q := e.runtimeOf(id)
+	if q != nil {
+		q.upToDate()
+	}
+	if q == nil || !q.awaitsRemoval() {
+		f()
+		return
+	}
+	e.loop.At(&loop.Timer{Do: func() { e.afterRemovals(id, f) }}, time.Now().Add(settingsPoll))
 }

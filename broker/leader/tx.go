@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/leader/internal/txn"
 	"github.com/warrenmq/warren/broker/queue"
@@ -64,7 +66,7 @@ func (e *Engine) Transact(ctx context.Context, r TxRequest) (queue.TxResult, err
 	}
 	return call(ctx, e, func(done func(queue.TxResult, error)) {
 		if len(r.Command.Settlements) > 0 { // settling requires knowing which consumer holds each message, so wait until the takeover ends
-			e.afterTakeover(func() { e.transact(r, done) })
+			e.afterTakeover(func() { e.transactWhenVerified(ctx, r, done) })
 			return
 		}
 		e.transact(r, done)
@@ -80,6 +82,22 @@ func (e *Engine) KeepPrepared(id queue.TxID) {
 func (e *Engine) PreparedParts() (n int) {
 	e.cfg.Log.Locked(func(s *queue.State) { n = s.PreparedCount() })
 	return n
+}
+
+// transactWhenVerified delays a step while outdated settings may make its settlements remove messages. See postponed.go.
+func (e *Engine) transactWhenVerified(ctx context.Context, r TxRequest, done func(queue.TxResult, error)) {
+	waits := slices.ContainsFunc(r.Command.Settlements, func(t queue.TxSettlement) bool {
+		q := e.runtimeOf(t.Queue)
+		return q != nil && q.mayRemove(tracker.TxFate(&t), t.Returned) && !q.SettingsCurrent()
+	})
+	switch {
+	case !waits:
+		e.transact(r, done)
+	case ctx.Err() != nil:
+		done(queue.TxResult{}, errors.Join(ErrUnavailable, ctx.Err()))
+	default:
+		e.loop.At(&loop.Timer{Do: func() { e.transactWhenVerified(ctx, r, done) }}, time.Now().Add(settingsPoll))
+	}
 }
 
 func (e *Engine) transact(r TxRequest, done func(queue.TxResult, error)) {

@@ -37,6 +37,9 @@ func (q *queueRuntime) checkUnused() {
 		due = q.reported.Add(expiredAgain)
 	}
 	if now := time.Now(); !now.Before(due) {
+		if !q.SettingsCurrent() {
+			return
+		}
 		q.e.cfg.Expired(q.id)
 		q.reported, due = now, now.Add(expiredAgain)
 	}
@@ -52,7 +55,7 @@ func (q *queueRuntime) expired() bool {
 // report. If queue.declare races with the expiry, at most one of them succeeds.
 func (e *Engine) SealExpired(ctx context.Context, id queue.ID) error {
 	_, err := callQueue(ctx, e, id, func(q *queueRuntime, done func(uint64, error)) {
-		if !q.expired() {
+		if !q.expired() || !q.SettingsCurrent() {
 			done(0, ErrInUse)
 			return
 		}

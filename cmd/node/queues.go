@@ -70,6 +70,7 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 		Unused: b.definitions.Unused, Expired: b.definitions.Expired, DeadLetter: b.deadLetters.DeadLetter, Ledger: b.removals.Observe, Memory: b.memory.Budget,
 		CountReturns: b.cfg.CountReturns, VHosts: &b.stats.VHosts, Filters: &b.stats.Filters, Releases: &b.stats.Releases, Logger: queueLogger,
 		DroppedAnnotations: &b.stats.DroppedAnnotations, Stopping: func() bool { return b.ineligible.Is(nodestate.ShuttingDown) },
+		Lease: b.cluster.Meta.Lease(),
 	}
 	b.transient = transient.NewLog(b.cfg.transientBytes(), func(touched []queue.ID) { b.cluster.Engines.Applied(cluster.TransientGroup, touched) })
 	b.transient.Clock = b.clock.Now

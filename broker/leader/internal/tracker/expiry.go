@@ -32,9 +32,7 @@ type expiryState struct {
 	aged    uint64 // sequence number up to which messages have reached the queue's TTL or were removed
 	future  futureEntries
 
-	suspended bool // expiry is paused until this new leader has confirmed that the queue's policy is current
-	revising  int  // number of uncommitted settings changes that remove the dead-letter exchange; expiry pauses while nonzero
-
+	revising int // number of uncommitted settings changes that remove the dead-letter exchange; expiry pauses while nonzero
 }
 
 // hasTTL reports whether messages of q can expire. A publish can create a queue before its settings arrive. Nothing expires until then,
@@ -47,11 +45,9 @@ func (q *Queue) hasTTL() bool {
 func (l *expiryState) restart() { l.scanned, l.aged, l.own = 0, 0, nil }
 
 // over reports whether a message must expire now: it is overdue, and expiry is not paused. wanted is true if a consumer is waiting.
-func (l *expiryState) over(seq uint64, deadline, now int64, wanted bool) bool {
-	return !l.paused() && l.overdue(seq, deadline, now, wanted)
+func (q *Queue) over(seq uint64, deadline, now int64, wanted bool) bool {
+	return !q.Revising() && q.expiry.overdue(seq, deadline, now, wanted) && q.mayRemove()
 }
-
-func (l *expiryState) paused() bool { return l.suspended || l.revising != 0 }
 
 // overdue reports whether a message has passed its deadline. ExpiryGrace extends the deadline if a consumer is waiting (wanted) and the
 // message has had no chance to be delivered yet.
@@ -88,7 +84,7 @@ func (q *Queue) Expire(restoring bool) {
 	}
 	now := q.env.Now().UnixNano()
 	held := restoring && q.expiry.timed && (q.settings.Delays != "" || q.settings.DeadLetters)
-	for more := !q.expiry.suspended && !held; more; {
+	for more := !q.suspended && !held; more; {
 		if q.leaving > expireAhead {
 			return // the queue is rescheduled when the pending removals commit
 		}
@@ -124,7 +120,7 @@ func (q *Queue) due(now int64) (due []queue.Item, more bool) {
 			next = d
 		}
 	}
-	if next != 0 {
+	if next != 0 && !q.suspended {
 		q.host.ScheduleIn(q.until(time.Unix(0, next)))
 	}
 	return due, false
@@ -166,7 +162,7 @@ func (q *Queue) scan(sq *queue.Queue) (more bool) {
 // dueByOwn appends the messages whose per-message TTL has passed to due, and marks them as no longer ready.
 func (q *Queue) dueByOwn(sq *queue.Queue, now int64, due []queue.Item) ([]queue.Item, bool) {
 	l := &q.expiry
-	for len(l.own) > 0 && l.over(l.own[0].seq, l.own[0].deadline, now, q.Stalled) {
+	for len(l.own) > 0 && q.over(l.own[0].seq, l.own[0].deadline, now, q.Stalled) {
 		if len(due) == expireAtOnce {
 			return due, true
 		}
@@ -193,7 +189,7 @@ func (q *Queue) dueByAge(sq *queue.Queue, now int64, due []queue.Item) (_ []queu
 		}
 		deadline := l.future.enqueuedAt(&it, q.next, time.Unix(0, now)).Add(ttl).UnixNano()
 		switch {
-		case !l.over(it.Seq, deadline, now, q.Stalled):
+		case !q.over(it.Seq, deadline, now, q.Stalled):
 			return due, q.wait(it.Seq, deadline), false
 		case len(due) == expireAtOnce:
 			return due, 0, true
@@ -216,7 +212,7 @@ func (m ttlEntry) Before(o ttlEntry) bool { return m.deadline < o.deadline }
 
 // expiresNow reports whether a message must expire even though a consumer is ready for it.
 func (q *Queue) expiresNow(it *queue.Item) bool {
-	return !q.expiry.paused() && q.tooLate(it)
+	return !q.Revising() && q.tooLate(it) && q.mayRemove()
 }
 
 // tooLate reports whether a message is overdue even for a consumer that is ready for it.

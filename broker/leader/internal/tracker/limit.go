@@ -24,6 +24,10 @@ func (q *Queue) EnforceLimits() {
 		var drop []queue.Item
 		q.env.Store.With(q.id, func(sq *queue.Queue) {
 			for len(drop) < atOnce && q.overflows(sq, uint64(len(drop))) {
+				if !q.mayRemove() {
+					q.overflowed = true
+					return
+				}
 				it, ok := q.peek(sq)
 				if !ok {
 					return

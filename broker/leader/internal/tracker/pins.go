@@ -105,6 +105,9 @@ func (q *Queue) Unpin(t *queue.TxSettlement, committed bool, finish func([]contr
 	q.host.Schedule()
 }
 
+// TxFate returns the fate of the deliveries in t if their transaction commits.
+func TxFate(t *queue.TxSettlement) control.Fate { return txFates[t.Outcome] }
+
 var txFates = [...]control.Fate{
 	queue.TxAck: control.Acked, queue.TxReject: control.Rejected, queue.TxRequeue: control.Requeued, queue.TxFail: control.Failed,
 }

@@ -36,6 +36,8 @@ type Host interface {
 	StatsChanged()
 	// UnackedChanged requests a call of ReportUnacked before the next batch is proposed.
 	UnackedChanged()
+	// SettingsCurrent reports whether the settings may be used to remove a message. If not, the host calls Queue.Resume later.
+	SettingsCurrent() bool
 }
 
 // Observer lets a dispatcher keep its own index of the messages up to date.
@@ -70,6 +72,9 @@ type Queue struct {
 	id         queue.ID
 	settings   *queue.Settings
 	next       uint64 // the queue's next sequence number as of the last Sync
+
+	suspended  bool // a removal is due, but waits until the settings are verified
+	overflowed bool // one of those removals is due to a length limit
 
 	readyIndex
 	deliveries

@@ -202,7 +202,7 @@ func (q *Queue) makeReady(ranges []queue.Range) {
 	}
 	now := q.env.Now().UnixNano()
 	for it := range q.env.Store.Live(q.id, ranges) {
-		if !it.Deadline.IsZero() && q.expiry.over(it.Seq, it.Deadline.UnixNano(), now, false) {
+		if !it.Deadline.IsZero() && q.over(it.Seq, it.Deadline.UnixNano(), now, false) {
 			q.discard(control.Expired, it)
 			continue
 		}

@@ -46,6 +46,9 @@ func (q *Queue) EnforceRetention() {
 			return
 		}
 	}
+	if !q.host.SettingsCurrent() {
+		return
+	}
 	q.head.trimming = true
 	q.env.Batch.Submit(queue.Purge{Queue: q.id, Through: q.head.Last}, func(a queue.Answer) {
 		q.head = head{}

@@ -75,7 +75,7 @@ func (q *Queue) postpone(ranges []queue.Range) {
 // Postponed reports whether a message must wait before delivery. If an earlier leader requeued the message, Postponed starts what is left
 // of its retry delay. A message past its TTL also waits until this leader has confirmed that the TTL still applies.
 func (q *Queue) Postponed(it *queue.Item) bool {
-	if q.expiry.suspended && q.holdOverdue(it) {
+	if q.holdOverdue(it) {
 		return true
 	}
 	if m := it.Modification; m != nil && m.NotBefore > q.env.Since.UnixMilli() { // the consumer's requested delay had not ended when this leader started, so it still applies

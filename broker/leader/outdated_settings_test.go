@@ -1,0 +1,252 @@
+package leader_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// contact stands in for a node's contact with the meta group.
+type contact struct {
+	mu     sync.Mutex
+	lost   chan struct{}
+	checks int
+}
+
+func (c *contact) check() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.checks++
+	return c.lost
+}
+
+func (c *contact) lose() {
+	synctest.Wait()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lost = make(chan struct{})
+}
+
+func (c *contact) regain() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	close(c.lost)
+	c.lost = nil
+}
+
+func queueWithContact(t *testing.T, s queue.Settings) (*rig, *contact) {
+	c := new(contact)
+	r := newRig(t, leader.Config{CheckSettings: c.check})
+	r.configure(s)
+	return r, c
+}
+
+func TestLeaderWithoutContactRemovesNothingAndCatchesUpLater(t *testing.T) {
+	stream := func(s queue.Settings) queue.Settings { s.Stream, s.SegmentBytes = true, limit(1); return s }
+	for name, old := range map[string]queue.Settings{
+		"TTL":               {MessageTTL: limit(1000)},
+		"length":            {MaxLength: limit(1)},
+		"bytes":             {MaxLengthBytes: limit(1)},
+		"retention by age":  stream(queue.Settings{MaxAge: limit(1000)}),
+		"retention by size": stream(queue.Settings{MaxLengthBytes: limit(1)}),
+	} {
+		for _, removed := range []bool{true, false} {
+			synctest.Test(t, func(t *testing.T) {
+				r, c := queueWithContact(t, old)
+				c.lose()
+				for _, body := range []string{"1", "2", "3"} {
+					r.publish(body)
+				}
+				time.Sleep(time.Minute)
+				if got := r.messages(); got != 3 {
+					t.Errorf("%s: %d of 3 messages are left without contact", name, got)
+				}
+				if removed {
+					r.configure(queue.Settings{Stream: old.Stream})
+				}
+				c.regain()
+				if got := r.messages(); (removed && got != 3) || (!removed && got > 1) {
+					t.Errorf("%s, removed %t: %d messages are left with contact", name, removed, got)
+				}
+			})
+		}
+	}
+}
+
+func TestQueueDoesNotExpireWithoutContact(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c := queueWithContact(t, queue.Settings{Expires: limit(1000)})
+		c.lose()
+		time.Sleep(time.Minute)
+		if err := r.engine.SealExpired(t.Context(), q1); !errors.Is(err, leader.ErrInUse) || len(r.expired.list()) != 0 {
+			t.Errorf("without contact: sealed with %v, reported %v", err, r.expired.list())
+		}
+		c.regain()
+		if got := r.expired.list(); len(got) != 1 {
+			t.Errorf("with contact: reported %v", got)
+		}
+	})
+}
+
+func TestLeaderWithoutContactDeliversOnlyMessagesWithinTheirTTL(t *testing.T) {
+	for name, s := range map[string]queue.Settings{"plain": {}, "priorities": {MaxPriority: 3}, "groups": {GroupKey: "header:key"}} {
+		synctest.Test(t, func(t *testing.T) {
+			r, c := queueWithContact(t, s)
+			c.lose()
+			r.send(withTTL("late", time.Second))
+			time.Sleep(time.Minute)
+			r.publish("fresh")
+			_, o := r.connect("a", subscription(1, consumer(10)))
+			want(t, name+", without contact", o.take(), "1:subscribed <nil>", "1:fresh")
+			s.DeadLetters = true
+			r.configure(s)
+			c.regain()
+			want(t, name+", with contact", o.take())
+			want(t, name+", dead-lettered", r.router.take(), "q1:late expired")
+		})
+	}
+}
+
+// An idle node holds no lease, so the first removal usually waits for one round trip. Clients must not notice.
+func TestBriefVerificationIsInvisibleToClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c := queueWithContact(t, queue.Settings{MaxLength: limit(1)})
+		c.lose()
+		r.publish("1", "2", "3")
+		time.AfterFunc(10*time.Millisecond, c.regain)
+		if got := r.counts().Ready; got != 1 {
+			t.Errorf("%d messages are ready, want 1", got)
+		}
+		c.lose()
+		r.publish("4", "5")
+		synctest.Wait()
+		_, o := r.connect("a", subscription(1, consumer(10)))
+		want(t, "during the verification", o.take(), "1:subscribed <nil>")
+		c.regain()
+		want(t, "after it", o.take(), "1:5")
+	})
+}
+
+func TestMessagesKeepTheirOrderIfTheTTLTurnsOutToBeRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c := queueWithContact(t, queue.Settings{MessageTTL: limit(1000)})
+		r.publish("1")
+		c.lose()
+		time.Sleep(1100 * time.Millisecond)
+		r.publish("2")
+		_, o := r.connect("a", subscription(1, consumer(10)))
+		r.configure(queue.Settings{})
+		c.regain()
+		want(t, "deliveries", o.take(), "1:subscribed <nil>", "1:1", "1:2")
+	})
+}
+
+func TestSettingsAreCheckedOnlyWhenARemovalIsDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c := queueWithContact(t, queue.Settings{MessageTTL: limit(60_000), MaxLength: limit(5), DeliveryLimit: limit(5)})
+		r.publish("1", "2")
+		at, o := r.connect("a", subscription(1, consumer(10)))
+		o.take()
+		request(t, at, settle(1, 1, leader.Ack, 1, 1), settle(1, 2, leader.Fail, 2, 2))
+		r.wantMessages(1)
+		if c.checks != 0 {
+			t.Errorf("%d checks", c.checks)
+		}
+	})
+}
+
+func TestOutcomesThatRemoveAMessageWaitForContact(t *testing.T) {
+	for name, test := range map[string]struct {
+		old, current queue.Settings
+		answer       leader.Answer
+		kept         uint64
+		deadLettered int
+	}{
+		"dead-letter exchange added": {current: queue.Settings{DeadLetters: true}, answer: leader.Reject, deadLettered: 1},
+		"no dead-letter exchange":    {answer: leader.Reject},
+		"delivery limit removed":     {old: queue.Settings{DeliveryLimit: limit(0)}, answer: leader.Fail, kept: 1},
+		"delivery limit stays":       {old: queue.Settings{DeliveryLimit: limit(0)}, current: queue.Settings{DeliveryLimit: limit(0)}, answer: leader.Fail},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			r, c := queueWithContact(t, test.old)
+			r.publish("1", "2")
+			at, o := r.connect("a", subscription(1, consumer(2)))
+			o.take()
+			c.lose()
+			request(t, at, settle(1, 1, test.answer, 1, 1), settle(1, 2, leader.Ack, 2, 2))
+			r.wantMessages(1)
+			for _, event := range o.take() {
+				if event != "settled 0" {
+					t.Errorf("before the outcome is committed: %s", event)
+				}
+			}
+			r.configure(test.current)
+			c.regain()
+			want(t, "with contact", o.take(), "settled 2")
+			if got := r.router.take(); len(got) != test.deadLettered || r.messages() != test.kept {
+				t.Errorf("dead-lettered %q and kept %d", got, r.messages())
+			}
+		})
+	}
+}
+
+func TestPostponedOutcomeStopsDelayingItsEdgeAndIsCountedIfDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, dropped := new(contact), new(atomic.Uint64)
+		r := newRig(t, leader.Config{CheckSettings: c.check, DroppedOutcomes: dropped, Term: 1})
+		r.publish("1")
+		at, o := r.connect("a", subscription(1, consumer(1)))
+		o.take()
+		c.lose()
+		request(t, at, settle(1, 1, leader.Reject, 1, 1))
+		o.take()
+		time.Sleep(4 * time.Second)
+		want(t, "after the wait", o.take(), "settled 1")
+		r.end()
+		if r.messages() != 1 || dropped.Load() != 1 {
+			t.Errorf("%d messages are left, and %d outcomes were dropped", r.messages(), dropped.Load())
+		}
+	})
+}
+
+func TestTransactionThatRejectsAMessageWaitsForContact(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c := queueWithContact(t, queue.Settings{})
+		r.publish("1")
+		_, o := r.connect("a", subscription(1, consumer(1)))
+		o.take()
+		c.lose()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := r.engine.Transact(ctx, leader.TxRequest{From: leader.EdgeID{Node: "a", Epoch: 1}, Command: queue.Tx{
+			Step: queue.TxCommit, Settlements: []queue.TxSettlement{{Queue: q1, Outcome: queue.TxReject, Ranges: []queue.Range{{First: 1, Last: 1}}}},
+		}})
+		if !errors.Is(err, leader.ErrUnavailable) || r.messages() != 1 {
+			t.Errorf("without contact: %v, and %d messages are left", err, r.messages())
+		}
+	})
+}
+
+func TestDeadLettersWaitForTheCurrentDeadLetterExchange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c := queueWithContact(t, queue.Settings{DeadLetters: true, DeadLetterExchange: "old"})
+		r.publish("1")
+		at, o := r.connect("a", subscription(1, consumer(1)))
+		o.take()
+		c.lose()
+		request(t, at, settle(1, 1, leader.Reject, 1, 1))
+		want(t, "the rejection", o.take(), "settled 1")
+		r.configure(queue.Settings{DeadLetters: true, DeadLetterExchange: "new"})
+		c.regain()
+		if got := r.router.take(); len(got) != 1 || r.router.exchange != "new" {
+			t.Errorf("dead-lettered %q to %q", got, r.router.exchange)
+		}
+	})
+}

@@ -1,0 +1,148 @@
+package leader
+
+import (
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+)
+
+// The state machine applies a consumer's outcome under the settings that it has. Two outcomes can then remove a message irreversibly: a
+// rejection without a dead-letter exchange, and a requeue that exceeds the delivery limit. While the settings may be outdated, the leader
+// postpones these outcomes, and their messages stay unacknowledged. If the leader changes, such a message is at worst delivered again.
+
+// reportPatience is how long postponed outcomes keep the leader from reporting an edge's settlements as committed. In that time, the edge
+// resends them to a new leader. The limit lets the edge's other consumers close their channels while the meta group is unreachable.
+const reportPatience = 3 * time.Second
+
+// postponedOutcomes holds the postponed outcomes of one queue.
+type postponedOutcomes struct {
+	holder tracker.Holder
+	list   []outcome
+}
+
+// outcome is a consumer's decision about one delivery.
+type outcome struct {
+	seq          uint64
+	answer       Answer
+	fate         control.Fate
+	modification *Modification
+}
+
+// postponements tracks the postponed outcomes of all queues.
+type postponements struct {
+	queues   map[*queueRuntime]*postponedOutcomes
+	reported bool // reportPatience has passed, so the edges no longer keep the outcomes
+	timer    loop.Timer
+}
+
+// mayRemove reports whether the queue's settings may make an outcome remove a message that has been requeued the given number of times.
+func (q *queueRuntime) mayRemove(f control.Fate, requeues uint32) bool {
+	switch limit := q.settings.DeliveryLimit; f {
+	case control.Rejected:
+		return !q.settings.DeadLetters
+	case control.Requeued, control.Failed:
+		return limit.Set && int64(requeues) >= limit.N
+	}
+	return false
+}
+
+// settleOrPostpone applies an outcome to a delivery of s, unless it must wait until the settings are verified.
+func (e *Engine) settleOrPostpone(s *sub, o outcome, requeues uint32) {
+	q, p := s.q, &e.postponed
+	if !q.mayRemove(o.fate, requeues) || q.msgs.Pinned(o.seq) || q.SettingsCurrent() {
+		e.applyOutcome(q, &s.Holder, o)
+		return
+	}
+	if len(p.queues) == 0 {
+		p.timer.Do = e.reportPostponed
+		e.loop.At(&p.timer, time.Now().Add(reportPatience))
+	}
+	if p.queues[q] == nil {
+		p.queues[q] = new(postponedOutcomes)
+	}
+	outcomes := p.queues[q]
+	q.msgs.Transfer(&s.Holder, &outcomes.holder, o.seq)
+	outcomes.list = append(outcomes.list, o)
+}
+
+func (e *Engine) applyOutcome(q *queueRuntime, by *tracker.Holder, o outcome) {
+	if o.modification != nil {
+		e.modify(q, o.seq, o.answer, o.modification)
+	}
+	q.msgs.Settle(by, o.seq, o.fate)
+}
+
+// delayReport keeps a settlement, and all later ones of its edge, from being reported as committed if it may have been postponed. That
+// includes a settlement that the edge has resent.
+func (e *Engine) delayReport(at *attachment, q *queueRuntime, r Settle) {
+	if at.unreported == 0 && r.Answer.Basic() != Ack && e.postponed.queues[q] != nil && !e.postponed.reported {
+		at.unreported = r.Number
+	}
+}
+
+// reportable returns the number up to which the edge's settlements are committed once the control batch is.
+func (at *attachment) reportable() uint64 {
+	if at.unreported != 0 {
+		return at.unreported - 1
+	}
+	return at.number
+}
+
+// applyPostponed applies the postponed outcomes of q if its settings are current.
+func (q *queueRuntime) applyPostponed() {
+	outcomes := q.e.postponed.queues[q]
+	if outcomes == nil || !q.SettingsCurrent() {
+		return
+	}
+	for _, o := range outcomes.list {
+		q.e.applyOutcome(q, &outcomes.holder, o)
+	}
+	q.UnackedChanged()
+	q.e.endPostponement(q)
+}
+
+func (e *Engine) endPostponement(q *queueRuntime) {
+	p := &e.postponed
+	if p.queues[q] == nil {
+		return
+	}
+	delete(p.queues, q)
+	if len(p.queues) == 0 {
+		p.reported = false
+		e.loop.Cancel(&p.timer)
+		e.resumeReports()
+	}
+}
+
+func (e *Engine) reportPostponed() {
+	e.postponed.reported = true
+	e.cfg.Logger.Warn("rejections and delivery limits wait until the queues' settings are verified with the meta group", "queues", len(e.postponed.queues))
+	e.resumeReports()
+}
+
+func (e *Engine) resumeReports() {
+	for _, at := range e.edges {
+		if at.unreported != 0 && !slices.Contains(e.control.acked, at) {
+			e.control.acked = append(e.control.acked, at)
+		}
+		at.unreported = 0
+	}
+}
+
+// dropPostponed reports the outcomes that are lost with this engine, because no edge will resend them.
+func (e *Engine) dropPostponed() {
+	if !e.postponed.reported || e.cfg.Term == 0 { // transient queues are lost with their engine
+		return
+	}
+	dropped := 0
+	for _, outcomes := range e.postponed.queues {
+		dropped += len(outcomes.list)
+	}
+	e.cfg.Logger.Warn("leadership ended before rejections and requeues were committed; their messages will be delivered again", "messages", dropped)
+	if e.cfg.DroppedOutcomes != nil {
+		e.cfg.DroppedOutcomes.Add(uint64(dropped))
+	}
+}
