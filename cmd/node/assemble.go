@@ -77,6 +77,8 @@ type builder struct {
 	transient   *transient.Log
 	spiller     spilling.Spiller
 
+	finishSettling func() // nil unless the node stops gracefully; see settleOnStop
+
 	logins        adapt.LeasedLogins
 	attempts      auth.Attempts
 	roster        *roster.Roster

@@ -22,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
 	"github.com/warrenmq/warren/cmd/node/internal/quotas"
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
+	"github.com/warrenmq/warren/cmd/node/internal/settling"
 )
 
 // assembleFeatures creates the features that build on the cluster components. Some features and the HTTP API depend on each other. To break
@@ -47,9 +48,10 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		Disk: b.disk, Log: b.log, Alarms: b.cluster.Alarms, Conns: b.conns, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
 		CaughtUp: func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
 	})
+	b.settler = &settling.Settler{Edge: b.edge, Tracker: b.tracker, Liveness: b.cluster.Liveness, View: b.view, Flags: b.cluster.Flags}
 	b.drainer = maintenance.New(maintenance.Config{
 		Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
-		DiskStalled: b.disk.Stalled, AwaitLinksMoved: b.links.AwaitMoved, Import: b.importer.Import, Logger: b.cfg.Logger,
+		DiskStalled: b.disk.Stalled, AwaitLinksMoved: b.links.AwaitMoved, AwaitSettled: b.settler.Await, Import: b.importer.Import, Logger: b.cfg.Logger,
 	})
 	b.resetter = b.newResetter()
 	b.replication = &operator.Replication{
@@ -94,7 +96,7 @@ func (b *builder) newImporter() *provision.Importer {
 func (b *builder) newResetter() *reset.Resetter {
 	cfg := reset.Config{
 		Name: b.cfg.Name, Seeds: b.cfg.Seeds, Dir: b.dir, Meta: b.cluster.Meta, Members: b.cluster.Members, Ineligible: b.ineligible,
-		Retained: b.retained, Serving: b.health.Serving, Dial: b.cfg.World.Dial, Logger: b.cfg.Logger,
+		Retained: b.retained, Serving: b.health.Serving, AwaitSettled: b.settler.Await, Dial: b.cfg.World.Dial, Logger: b.cfg.Logger,
 		DefaultVHost: b.cfg.First.VHost, DefaultUsers: []string{b.cfg.First.User},
 	}
 	for _, u := range b.cfg.NewVHosts.Users {

@@ -29,6 +29,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/rejoin"
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
 	"github.com/warrenmq/warren/cmd/node/internal/retained"
+	"github.com/warrenmq/warren/cmd/node/internal/settling"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/cmd/process"
 )
@@ -58,9 +59,15 @@ type Node struct {
 	admin       *admin.Server
 	log         *log.Log
 	removed     *observe.RemovalRecord
+	settler     *settling.Settler
 }
 
+// stopReserve is the part of Config.StopTimeout that is kept for the components that stop after the wait for settlements.
+const stopReserve = 2 * time.Second
+
 // Run runs a node until ctx ends or a component fails. It restarts the node after a reset or join command, and to rejoin a cluster.
+//
+// Run also returns an error if the node stopped before the settlements that it had read from its clients were committed.
 //
 // If the node does not stop within Config.StopTimeout, Run returns an error and the process should exit. In that case the data directory
 // stays open and locked until the process exits or the remaining components stop.
@@ -111,7 +118,9 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 	}
 	stopping := time.Now()
 	var left maintenance.Untransferred
+	settled := func() error { return nil }
 	if n.health.Serving() && !errors.Is(context.Cause(ctx), abort.ErrAborted) {
+		settled = b.settleOnStop(stopping.Add(n.cfg.StopTimeout - stopReserve))
 		if !n.disk.Stalled() {
 			n.cluster.Engines.LowerMarks(context.WithoutCancel(ctx))
 		}
@@ -127,9 +136,34 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 	if !n.resetter.Pending() {
 		n.rejoining, err = n.rejoiner.Finish()
 	}
+	if !n.resetter.Pending() && !n.rejoining { // an error would keep the node from restarting
+		err = errors.Join(err, settled())
+	}
 	err = errors.Join(err, n.resetter.Finish(), n.close())
 	n.cfg.Logger.Info("stopped")
 	return err
+}
+
+// settleOnStop makes the shutdown wait for the clients' last settlements, until the deadline. The returned function reports the result
+// once all components have stopped.
+func (b *builder) settleOnStop(deadline time.Time) (result func() error) {
+	dropped := b.leading.DroppedOutcomes.Load()
+	var err error
+	b.settler.BeginStop()
+	b.finishSettling = func() {
+		if err = b.settler.FinishStop(deadline); err != nil {
+			b.cfg.Logger.Error("stopping without committing all settlements; their messages will be delivered again", "error", err)
+		}
+	}
+	return func() error {
+		if n := b.leading.DroppedOutcomes.Load() - dropped; n > 0 {
+			err = errors.Join(err, fmt.Errorf("%w because the meta group is unreachable: %d rejections or requeues", settling.ErrUncommitted, n))
+		}
+		if err == nil {
+			return nil
+		}
+		return fmt.Errorf("some messages will be delivered again: %w", err)
+	}
 }
 
 // abandonStop gives up on a shutdown that has timed out, and returns the error to report. Raft may still be using the stores, so a

@@ -27,6 +27,7 @@ var knownBugs = []struct {
 	{"a returning leader applies a removed limit", "metalag", `lost: .* sent to seam1-backlog.*nothing allowed a discard`, []patch{
 		{"broker/queue/revision.go", "if c.Revision < q.revision {", "if false {"},
 		{"cluster/settings.go", "r.meta.Current(ctx)", "ctx.Err()"},
+		{"cluster/lead.go", "if l.Lease != nil {", "if false {"},
 	}},
 	{"a queue drops shoveled messages as duplicates", "kill", `(?s)lost: [^\n]* sent to seam1-work.*wrong-ledger: [^\n]* as duplicates`, []patch{
 		{"broker/core/client.go", "c.mover = c.Info.isMover()", "c.mover = false"},

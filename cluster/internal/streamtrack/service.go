@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -45,9 +44,6 @@ type Config struct {
 	Logger   *slog.Logger
 }
 
-// flushTimeout limits the wait for unfinished stores when the node stops.
-const flushTimeout = 3 * time.Second
-
 var errStopping = fmt.Errorf("%w: the node is stopping", leader.ErrUnavailable)
 
 // Service is one node's part in stream tracking.
@@ -77,14 +73,17 @@ func New(cfg Config) *Service {
 // Register adds the service to a gRPC server.
 func (s *Service) Register(r grpc.ServiceRegistrar) { pb.RegisterStreamTrackingServer(r, s.server) }
 
-// Run waits until ctx ends, and then finishes this node's stores. It must stop after the front ends, and before the queue groups.
+// Run waits until ctx ends, and then abandons this node's unfinished stores. See Unstored.
 func (s *Service) Run(ctx context.Context) error {
 	<-ctx.Done()
-	flush, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
-	defer cancel()
-	s.Tracking.stores.flush(flush)
 	s.workers.stop()
 	return nil
+}
+
+// Unstored returns the number of unfinished changes to offsets in each queue group, and the number of stores that have failed so far.
+func (s *Service) Unstored() (byGroup map[uint64]int, failures uint64) {
+	byGroup = s.Tracking.stores.unfinished() // count first: a store that fails meanwhile is then in at least one of the results
+	return byGroup, s.Tracking.stores.failures.Load()
 }
 
 // Lead serves a queue group's requests until ctx ends. The group must have applied all entries of earlier terms.

@@ -208,13 +208,20 @@ func TestReadWithoutLeaseFails(t *testing.T) {
 	})
 }
 
-func TestStoreOutlastsLeaderChangeAndShutdown(t *testing.T) {
+func TestStoreOutlastsLeaderChangeAndIsCountedUntilThen(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.resign()
 		f.Tracking.StoreOffset(stream, "c", 4, nil)
 		time.Sleep(time.Second)
 		f.Tracking.StoreOffset(stream, "c", 5, nil)
+		if unstored, _ := f.Unstored(); len(unstored) != 1 {
+			t.Errorf("without a leader, the unstored offsets are %v", unstored)
+		}
 		f.lead()
+		time.Sleep(time.Second)
+		if unstored, failures := f.Unstored(); len(unstored) != 0 || failures != 0 {
+			t.Errorf("with a leader, the unstored offsets are %v, and %d have failed", unstored, failures)
+		}
 		f.stop()
 		if got, want := f.Lags(), []leader.ConsumerLag{{Queue: stream, Name: "c", Offset: 5}}; !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)

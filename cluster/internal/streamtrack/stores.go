@@ -79,6 +79,7 @@ type batch struct {
 
 // streamBacklog describes a stream's unfinished changes.
 type streamBacklog struct {
+	group   uint64
 	changes int
 	last    *batch
 }
@@ -146,7 +147,7 @@ func (s *stores) enqueue(c *change) error {
 		batches = append(batches, &batch{finished: make(chan struct{})})
 	}
 	if stream == nil {
-		stream = new(streamBacklog)
+		stream = &streamBacklog{group: group}
 	}
 	b := batches[len(batches)-1]
 	b.changes, b.deadline = append(b.changes, c), time.Now().Add(storeTimeout)
@@ -301,18 +302,13 @@ func (s *stores) await(ctx context.Context, q queue.ID) error {
 	}
 }
 
-// flush waits until all earlier changes have finished or ctx ends.
-func (s *stores) flush(ctx context.Context) {
-	var batches []*batch
+// unfinished counts the unfinished changes of each queue group.
+func (s *stores) unfinished() map[uint64]int {
+	counts := make(map[uint64]int)
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, stream := range s.streams {
-		batches = append(batches, stream.last)
+		counts[stream.group] += stream.changes
 	}
-	s.mu.Unlock()
-	for _, b := range batches {
-		select {
-		case <-b.finished:
-		case <-ctx.Done():
-		}
-	}
+	return counts
 }

@@ -35,6 +35,7 @@ type Config struct {
 	Clients         *clients.Clients
 	DiskStalled     func() bool
 	AwaitLinksMoved func(context.Context)
+	AwaitSettled    func(context.Context) error // waits until the clients' settlements are committed
 	Import          func(context.Context) error // imports the configured definitions
 	Logger          *slog.Logger
 }
@@ -59,6 +60,9 @@ func (d *Drainer) Drain(ctx context.Context) error {
 	d.cfg.Ineligible.Set(nodestate.Maintenance, true)
 	err := d.cfg.Endpoints.Suspend()
 	d.withdraw(ctx)
+	if err := d.cfg.AwaitSettled(ctx); err != nil {
+		d.cfg.Logger.Warn("settlements are not committed yet; the node retries them until it stops", "error", err)
+	}
 	d.cfg.Logger.Info("node is in maintenance mode and can be shut down or upgraded")
 	return err
 }

@@ -16,11 +16,12 @@ const (
 	FlagXMPPConnected  uint32 = 1 << 28 // the node holds the connection to the XMPP server
 	FlagSlow           uint32 = 1 << 27 // the node is much slower than its peers
 	FlagWaitsToStop    uint32 = 1 << 26 // a preStop hook waits until the node can stop safely
+	FlagSettling       uint32 = 1 << 20 // the node is stopping, and needs its peers to commit its clients' last settlements
 )
 
 // Flags announces this node's state flags and records the flags announced by peers.
 type Flags struct {
-	XMPPConnected, Slow, WaitsToStop atomic.Bool // call Announce after changing this field
+	XMPPConnected, Slow, WaitsToStop, Settling atomic.Bool // call Announce after changing this field
 
 	send  func(uint32)
 	disk  func() stall.State
@@ -66,6 +67,9 @@ func (f *Flags) Announce(alarms *uint32) {
 	}
 	if f.WaitsToStop.Load() {
 		flags |= FlagWaitsToStop
+	}
+	if f.Settling.Load() {
+		flags |= FlagSettling
 	}
 	f.send(flags)
 }

@@ -42,6 +42,8 @@ type Config struct {
 	Dial       func(ctx context.Context, addr string) (net.Conn, error)
 	Logger     *slog.Logger
 
+	AwaitSettled func(context.Context) error // waits until the clients' settlements are committed
+
 	// These fields name the objects created from the configuration. Such objects do not count as user data.
 	DefaultVHost                  string
 	DefaultUsers, DefaultPolicies []string
@@ -88,6 +90,9 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 	case seeded && !force && r.knownEmpty(ctx):
 		return "Nothing to do: the node has no data to delete. It remains a member of the cluster that its seeds point to", nil
 	default:
+		if err := r.cfg.AwaitSettled(ctx); err != nil && !force { // after leaving, the node can no longer commit them
+			return "", fmt.Errorf("nothing was deleted: %w. Try again later, or use force_reset to have their messages delivered again", err)
+		}
 		err := r.cfg.Meta.Leave(ctx)
 		if force && ctx.Err() == nil && (errors.Is(err, meta.ErrStays) || errors.Is(err, meta.ErrUnavailable)) {
 			r.cfg.Logger.Error("node reset without leaving its cluster; data stored only on this node is lost. Run forget_cluster_node on another node. "+

@@ -1,0 +1,64 @@
+package edge
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// Uncommitted counts, for each target, the deliveries that clients have acknowledged, rejected or requeued without a commit so far. It also
+// has those outcomes committed without further gathering. Requeues that the broker caused do not count, because a leader requeues the
+// messages of an exited node anyway.
+func (e *Edge) Uncommitted() map[Target]int {
+	e.mu.RLock()
+	attachments := slices.Collect(maps.Values(e.attachments))
+	e.mu.RUnlock()
+	counts := make(map[Target]int)
+	for _, a := range attachments {
+		if n := a.uncommitted(); n > 0 {
+			counts[a.target] = n
+		}
+	}
+	return counts
+}
+
+func (a *attachment) uncommitted() (n int) {
+	count := func(answer leader.Answer, spans []leader.Span) {
+		if answer == leader.Unseen || answer == leader.Interrupt {
+			return
+		}
+		for _, span := range spans {
+			n += int(span.Last - span.First + 1)
+		}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, u := range a.unsettled {
+		count(u.Answer, u.Spans)
+	}
+	for _, s := range a.subs {
+		for answer, spans := range s.outcomes {
+			count(leader.Answer(answer), spans)
+		}
+		for _, u := range s.modified {
+			count(u.Answer, u.Spans)
+		}
+		s.hurry()
+	}
+	return n
+}
+
+// Publishing lists the targets that have yet to respond to a publish that arrived at or before t.
+func (e *Edge) Publishing(t time.Time) (targets []Target) {
+	e.mu.RLock()
+	sessions := slices.Collect(maps.Values(e.sessions))
+	e.mu.RUnlock()
+	for _, s := range sessions {
+		if s.hasPublishesUpTo(t) {
+			targets = append(targets, s.target)
+		}
+	}
+	return targets
+}
