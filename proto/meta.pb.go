@@ -24,6 +24,55 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type MetaRetire_Step int32
+
+const (
+	MetaRetire_START  MetaRetire_Step = 0
+	MetaRetire_CANCEL MetaRetire_Step = 1
+	MetaRetire_FINISH MetaRetire_Step = 2 // forgets the node, unless it still has a replica or its removal was canceled
+)
+
+// Enum value maps for MetaRetire_Step.
+var (
+	MetaRetire_Step_name = map[int32]string{
+		0: "START",
+		1: "CANCEL",
+		2: "FINISH",
+	}
+	MetaRetire_Step_value = map[string]int32{
+		"START":  0,
+		"CANCEL": 1,
+		"FINISH": 2,
+	}
+)
+
+func (x MetaRetire_Step) Enum() *MetaRetire_Step {
+	p := new(MetaRetire_Step)
+	*p = x
+	return p
+}
+
+func (x MetaRetire_Step) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (MetaRetire_Step) Descriptor() protoreflect.EnumDescriptor {
+	return file_meta_proto_enumTypes[0].Descriptor()
+}
+
+func (MetaRetire_Step) Type() protoreflect.EnumType {
+	return &file_meta_proto_enumTypes[0]
+}
+
+func (x MetaRetire_Step) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use MetaRetire_Step.Descriptor instead.
+func (MetaRetire_Step) EnumDescriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{25, 0}
+}
+
 type MetaLeasesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -1054,6 +1103,7 @@ type MetaCommand struct {
 	//	*MetaCommand_Rebalance
 	//	*MetaCommand_Mqtt
 	//	*MetaCommand_Workers
+	//	*MetaCommand_Retire
 	//	*MetaCommand_Imported
 	Body          isMetaCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
@@ -1311,6 +1361,15 @@ func (x *MetaCommand) GetWorkers() []byte {
 	return nil
 }
 
+func (x *MetaCommand) GetRetire() *MetaRetire {
+	if x != nil {
+		if x, ok := x.Body.(*MetaCommand_Retire); ok {
+			return x.Retire
+		}
+	}
+	return nil
+}
+
 func (x *MetaCommand) GetImported() string {
 	if x != nil {
 		if x, ok := x.Body.(*MetaCommand_Imported); ok {
@@ -1416,6 +1475,10 @@ type MetaCommand_Workers struct {
 	Workers []byte `protobuf:"bytes,24,opt,name=workers,proto3,oneof"` // a batch in the encoding of broker/workerstate; from level 3
 }
 
+type MetaCommand_Retire struct {
+	Retire *MetaRetire `protobuf:"bytes,31,opt,name=retire,proto3,oneof"` // from level 5
+}
+
 type MetaCommand_Imported struct {
 	Imported string `protobuf:"bytes,30,opt,name=imported,proto3,oneof"` // digest of the definitions that were imported at startup
 }
@@ -1465,6 +1528,8 @@ func (*MetaCommand_Rebalance) isMetaCommand_Body() {}
 func (*MetaCommand_Mqtt) isMetaCommand_Body() {}
 
 func (*MetaCommand_Workers) isMetaCommand_Body() {}
+
+func (*MetaCommand_Retire) isMetaCommand_Body() {}
 
 func (*MetaCommand_Imported) isMetaCommand_Body() {}
 
@@ -1706,10 +1771,11 @@ type MetaNode struct {
 	Epoch    uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Joined   uint64                 `protobuf:"varint,8,opt,name=joined,proto3" json:"joined,omitempty"` // log index of the first registration; set when it is applied
 	// The remaining fields describe the process. since, ended and drained are set when commands are applied.
-	Since         uint64 `protobuf:"varint,9,opt,name=since,proto3" json:"since,omitempty"`      // serial of the definitions when it, or a process that overlapped with it, started
-	Ended         bool   `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`     // it has been unreachable for a long time
-	Drained       bool   `protobuf:"varint,11,opt,name=drained,proto3" json:"drained,omitempty"` // it is in maintenance mode
-	Level         uint64 `protobuf:"varint,12,opt,name=level,proto3" json:"level,omitempty"`     // the highest cluster level that its version supports
+	Since         uint64 `protobuf:"varint,9,opt,name=since,proto3" json:"since,omitempty"`        // serial of the definitions when it, or a process that overlapped with it, started
+	Ended         bool   `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`       // it has been unreachable for a long time
+	Drained       bool   `protobuf:"varint,11,opt,name=drained,proto3" json:"drained,omitempty"`   // it is in maintenance mode
+	Level         uint64 `protobuf:"varint,12,opt,name=level,proto3" json:"level,omitempty"`       // the highest cluster level that its version supports
+	Retiring      bool   `protobuf:"varint,13,opt,name=retiring,proto3" json:"retiring,omitempty"` // remove_node has started; set by MetaRetire, and kept when the node restarts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1828,6 +1894,66 @@ func (x *MetaNode) GetLevel() uint64 {
 	return 0
 }
 
+func (x *MetaNode) GetRetiring() bool {
+	if x != nil {
+		return x.Retiring
+	}
+	return false
+}
+
+// MetaRetire is one step in the removal of a node by remove_node.
+type MetaRetire struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // ServerID
+	Step          MetaRetire_Step        `protobuf:"varint,2,opt,name=step,proto3,enum=warren.v1.MetaRetire_Step" json:"step,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MetaRetire) Reset() {
+	*x = MetaRetire{}
+	mi := &file_meta_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MetaRetire) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MetaRetire) ProtoMessage() {}
+
+func (x *MetaRetire) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MetaRetire.ProtoReflect.Descriptor instead.
+func (*MetaRetire) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *MetaRetire) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *MetaRetire) GetStep() MetaRetire_Step {
+	if x != nil {
+		return x.Step
+	}
+	return MetaRetire_START
+}
+
 // MetaMaintain puts a node's process into maintenance mode, or takes it out.
 type MetaMaintain struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1839,7 +1965,7 @@ type MetaMaintain struct {
 
 func (x *MetaMaintain) Reset() {
 	*x = MetaMaintain{}
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +1977,7 @@ func (x *MetaMaintain) String() string {
 func (*MetaMaintain) ProtoMessage() {}
 
 func (x *MetaMaintain) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +1990,7 @@ func (x *MetaMaintain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaMaintain.ProtoReflect.Descriptor instead.
 func (*MetaMaintain) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{25}
+	return file_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MetaMaintain) GetProcess() *MetaProcess {
@@ -1894,7 +2020,7 @@ type MetaEnsureGroups struct {
 
 func (x *MetaEnsureGroups) Reset() {
 	*x = MetaEnsureGroups{}
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +2032,7 @@ func (x *MetaEnsureGroups) String() string {
 func (*MetaEnsureGroups) ProtoMessage() {}
 
 func (x *MetaEnsureGroups) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +2045,7 @@ func (x *MetaEnsureGroups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaEnsureGroups.ProtoReflect.Descriptor instead.
 func (*MetaEnsureGroups) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{26}
+	return file_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *MetaEnsureGroups) GetNode() string {
@@ -1952,7 +2078,7 @@ type MetaReplicas struct {
 
 func (x *MetaReplicas) Reset() {
 	*x = MetaReplicas{}
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1964,7 +2090,7 @@ func (x *MetaReplicas) String() string {
 func (*MetaReplicas) ProtoMessage() {}
 
 func (x *MetaReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1977,7 +2103,7 @@ func (x *MetaReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaReplicas.ProtoReflect.Descriptor instead.
 func (*MetaReplicas) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27}
+	return file_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MetaReplicas) GetIds() []string {
@@ -2002,7 +2128,7 @@ type MetaSetTarget struct {
 
 func (x *MetaSetTarget) Reset() {
 	*x = MetaSetTarget{}
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2014,7 +2140,7 @@ func (x *MetaSetTarget) String() string {
 func (*MetaSetTarget) ProtoMessage() {}
 
 func (x *MetaSetTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2027,7 +2153,7 @@ func (x *MetaSetTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaSetTarget.ProtoReflect.Descriptor instead.
 func (*MetaSetTarget) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{28}
+	return file_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MetaSetTarget) GetGroup() uint64 {
@@ -2079,7 +2205,7 @@ type MetaSetReplicas struct {
 
 func (x *MetaSetReplicas) Reset() {
 	*x = MetaSetReplicas{}
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2091,7 +2217,7 @@ func (x *MetaSetReplicas) String() string {
 func (*MetaSetReplicas) ProtoMessage() {}
 
 func (x *MetaSetReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2230,7 @@ func (x *MetaSetReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaSetReplicas.ProtoReflect.Descriptor instead.
 func (*MetaSetReplicas) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29}
+	return file_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MetaSetReplicas) GetGroup() uint64 {
@@ -2149,7 +2275,7 @@ type MetaRenew struct {
 
 func (x *MetaRenew) Reset() {
 	*x = MetaRenew{}
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2161,7 +2287,7 @@ func (x *MetaRenew) String() string {
 func (*MetaRenew) ProtoMessage() {}
 
 func (x *MetaRenew) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2174,7 +2300,7 @@ func (x *MetaRenew) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaRenew.ProtoReflect.Descriptor instead.
 func (*MetaRenew) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{30}
+	return file_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MetaRenew) GetGroup() uint64 {
@@ -2216,7 +2342,7 @@ type MetaStand struct {
 
 func (x *MetaStand) Reset() {
 	*x = MetaStand{}
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2228,7 +2354,7 @@ func (x *MetaStand) String() string {
 func (*MetaStand) ProtoMessage() {}
 
 func (x *MetaStand) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2241,7 +2367,7 @@ func (x *MetaStand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaStand.ProtoReflect.Descriptor instead.
 func (*MetaStand) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{31}
+	return file_meta_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MetaStand) GetClusterId() string {
@@ -2270,7 +2396,7 @@ type MetaUser struct {
 
 func (x *MetaUser) Reset() {
 	*x = MetaUser{}
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2282,7 +2408,7 @@ func (x *MetaUser) String() string {
 func (*MetaUser) ProtoMessage() {}
 
 func (x *MetaUser) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2295,7 +2421,7 @@ func (x *MetaUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaUser.ProtoReflect.Descriptor instead.
 func (*MetaUser) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{32}
+	return file_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MetaUser) GetName() string {
@@ -2339,7 +2465,7 @@ type MetaPermission struct {
 
 func (x *MetaPermission) Reset() {
 	*x = MetaPermission{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2351,7 +2477,7 @@ func (x *MetaPermission) String() string {
 func (*MetaPermission) ProtoMessage() {}
 
 func (x *MetaPermission) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2364,7 +2490,7 @@ func (x *MetaPermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaPermission.ProtoReflect.Descriptor instead.
 func (*MetaPermission) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MetaPermission) GetUser() string {
@@ -2415,7 +2541,7 @@ type MetaTopicPermission struct {
 
 func (x *MetaTopicPermission) Reset() {
 	*x = MetaTopicPermission{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2553,7 @@ func (x *MetaTopicPermission) String() string {
 func (*MetaTopicPermission) ProtoMessage() {}
 
 func (x *MetaTopicPermission) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2566,7 @@ func (x *MetaTopicPermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaTopicPermission.ProtoReflect.Descriptor instead.
 func (*MetaTopicPermission) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MetaTopicPermission) GetUser() string {
@@ -2488,7 +2614,7 @@ type MetaUserLimits struct {
 
 func (x *MetaUserLimits) Reset() {
 	*x = MetaUserLimits{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2500,7 +2626,7 @@ func (x *MetaUserLimits) String() string {
 func (*MetaUserLimits) ProtoMessage() {}
 
 func (x *MetaUserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2513,7 +2639,7 @@ func (x *MetaUserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaUserLimits.ProtoReflect.Descriptor instead.
 func (*MetaUserLimits) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MetaUserLimits) GetUser() string {
@@ -2550,7 +2676,7 @@ type MetaGroup struct {
 
 func (x *MetaGroup) Reset() {
 	*x = MetaGroup{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2688,7 @@ func (x *MetaGroup) String() string {
 func (*MetaGroup) ProtoMessage() {}
 
 func (x *MetaGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2701,7 @@ func (x *MetaGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaGroup.ProtoReflect.Descriptor instead.
 func (*MetaGroup) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MetaGroup) GetId() uint64 {
@@ -2676,7 +2802,7 @@ type MetaOrigin struct {
 
 func (x *MetaOrigin) Reset() {
 	*x = MetaOrigin{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2688,7 +2814,7 @@ func (x *MetaOrigin) String() string {
 func (*MetaOrigin) ProtoMessage() {}
 
 func (x *MetaOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2701,7 +2827,7 @@ func (x *MetaOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaOrigin.ProtoReflect.Descriptor instead.
 func (*MetaOrigin) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *MetaOrigin) GetId() string {
@@ -2765,7 +2891,7 @@ type MetaSnapshot struct {
 
 func (x *MetaSnapshot) Reset() {
 	*x = MetaSnapshot{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2777,7 +2903,7 @@ func (x *MetaSnapshot) String() string {
 func (*MetaSnapshot) ProtoMessage() {}
 
 func (x *MetaSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2790,7 +2916,7 @@ func (x *MetaSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaSnapshot.ProtoReflect.Descriptor instead.
 func (*MetaSnapshot) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MetaSnapshot) GetApplied() uint64 {
@@ -2928,7 +3054,7 @@ type MetaLedger struct {
 
 func (x *MetaLedger) Reset() {
 	*x = MetaLedger{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2940,7 +3066,7 @@ func (x *MetaLedger) String() string {
 func (*MetaLedger) ProtoMessage() {}
 
 func (x *MetaLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2953,7 +3079,7 @@ func (x *MetaLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaLedger.ProtoReflect.Descriptor instead.
 func (*MetaLedger) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *MetaLedger) GetClusterId() string {
@@ -3075,7 +3201,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05floor\x18\x03 \x01(\x04R\x05floor\x122\n" +
 	"\bcommands\x18\x04 \x03(\v2\x16.warren.v1.MetaCommandR\bcommands\x12%\n" +
-	"\x0edeleted_queues\x18\x05 \x03(\x04R\rdeletedQueues\"\xd8\t\n" +
+	"\x0edeleted_queues\x18\x05 \x03(\x04R\rdeletedQueues\"\x89\n" +
+	"\n" +
 	"\vMetaCommand\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
 	"\btopology\x18\x02 \x01(\fH\x00R\btopology\x12)\n" +
@@ -3103,7 +3230,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x05stand\x18\x15 \x01(\v2\x14.warren.v1.MetaStandH\x00R\x05stand\x12\x1e\n" +
 	"\trebalance\x18\x16 \x01(\bH\x00R\trebalance\x12\x14\n" +
 	"\x04mqtt\x18\x17 \x01(\fH\x00R\x04mqtt\x12\x1a\n" +
-	"\aworkers\x18\x18 \x01(\fH\x00R\aworkers\x12\x1c\n" +
+	"\aworkers\x18\x18 \x01(\fH\x00R\aworkers\x12/\n" +
+	"\x06retire\x18\x1f \x01(\v2\x15.warren.v1.MetaRetireH\x00R\x06retire\x12\x1c\n" +
 	"\bimported\x18\x1e \x01(\tH\x00R\bimportedB\x06\n" +
 	"\x04body\"\xc5\x01\n" +
 	"\bMetaForm\x12\x1d\n" +
@@ -3120,7 +3248,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"C\n" +
 	"\vMetaOverlap\x124\n" +
-	"\tprocesses\x18\x01 \x03(\v2\x16.warren.v1.MetaProcessR\tprocesses\"\xa0\x02\n" +
+	"\tprocesses\x18\x01 \x03(\v2\x16.warren.v1.MetaProcessR\tprocesses\"\xbc\x02\n" +
 	"\bMetaNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -3134,7 +3262,18 @@ const file_meta_proto_rawDesc = "" +
 	"\x05ended\x18\n" +
 	" \x01(\bR\x05ended\x12\x18\n" +
 	"\adrained\x18\v \x01(\bR\adrained\x12\x14\n" +
-	"\x05level\x18\f \x01(\x04R\x05level\"Z\n" +
+	"\x05level\x18\f \x01(\x04R\x05level\x12\x1a\n" +
+	"\bretiring\x18\r \x01(\bR\bretiring\"w\n" +
+	"\n" +
+	"MetaRetire\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
+	"\x04step\x18\x02 \x01(\x0e2\x1a.warren.v1.MetaRetire.StepR\x04step\")\n" +
+	"\x04Step\x12\t\n" +
+	"\x05START\x10\x00\x12\n" +
+	"\n" +
+	"\x06CANCEL\x10\x01\x12\n" +
+	"\n" +
+	"\x06FINISH\x10\x02\"Z\n" +
 	"\fMetaMaintain\x120\n" +
 	"\aprocess\x18\x01 \x01(\v2\x16.warren.v1.MetaProcessR\aprocess\x12\x18\n" +
 	"\adrained\x18\x02 \x01(\bR\adrained\"g\n" +
@@ -3266,112 +3405,117 @@ func file_meta_proto_rawDescGZIP() []byte {
 	return file_meta_proto_rawDescData
 }
 
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_meta_proto_goTypes = []any{
-	(*MetaLeasesRequest)(nil),        // 0: warren.v1.MetaLeasesRequest
-	(*MetaLeasesResponse)(nil),       // 1: warren.v1.MetaLeasesResponse
-	(*MetaStatusRequest)(nil),        // 2: warren.v1.MetaStatusRequest
-	(*MetaStatusResponse)(nil),       // 3: warren.v1.MetaStatusResponse
-	(*MetaAttempt)(nil),              // 4: warren.v1.MetaAttempt
-	(*MetaPromiseRequest)(nil),       // 5: warren.v1.MetaPromiseRequest
-	(*MetaPromiseResponse)(nil),      // 6: warren.v1.MetaPromiseResponse
-	(*MetaJoinRequest)(nil),          // 7: warren.v1.MetaJoinRequest
-	(*MetaJoinResponse)(nil),         // 8: warren.v1.MetaJoinResponse
-	(*MetaForwardRequest)(nil),       // 9: warren.v1.MetaForwardRequest
-	(*MetaForwardResponse)(nil),      // 10: warren.v1.MetaForwardResponse
-	(*MetaAwaitAppliedRequest)(nil),  // 11: warren.v1.MetaAwaitAppliedRequest
-	(*MetaAwaitAppliedResponse)(nil), // 12: warren.v1.MetaAwaitAppliedResponse
-	(*MetaReadIndexRequest)(nil),     // 13: warren.v1.MetaReadIndexRequest
-	(*MetaReadIndexResponse)(nil),    // 14: warren.v1.MetaReadIndexResponse
-	(*MetaTermRequest)(nil),          // 15: warren.v1.MetaTermRequest
-	(*MetaTermResponse)(nil),         // 16: warren.v1.MetaTermResponse
-	(*MetaEntry)(nil),                // 17: warren.v1.MetaEntry
-	(*MetaBatch)(nil),                // 18: warren.v1.MetaBatch
-	(*MetaCommand)(nil),              // 19: warren.v1.MetaCommand
-	(*MetaForm)(nil),                 // 20: warren.v1.MetaForm
-	(*MetaRegister)(nil),             // 21: warren.v1.MetaRegister
-	(*MetaProcess)(nil),              // 22: warren.v1.MetaProcess
-	(*MetaOverlap)(nil),              // 23: warren.v1.MetaOverlap
-	(*MetaNode)(nil),                 // 24: warren.v1.MetaNode
-	(*MetaMaintain)(nil),             // 25: warren.v1.MetaMaintain
-	(*MetaEnsureGroups)(nil),         // 26: warren.v1.MetaEnsureGroups
-	(*MetaReplicas)(nil),             // 27: warren.v1.MetaReplicas
-	(*MetaSetTarget)(nil),            // 28: warren.v1.MetaSetTarget
-	(*MetaSetReplicas)(nil),          // 29: warren.v1.MetaSetReplicas
-	(*MetaRenew)(nil),                // 30: warren.v1.MetaRenew
-	(*MetaStand)(nil),                // 31: warren.v1.MetaStand
-	(*MetaUser)(nil),                 // 32: warren.v1.MetaUser
-	(*MetaPermission)(nil),           // 33: warren.v1.MetaPermission
-	(*MetaTopicPermission)(nil),      // 34: warren.v1.MetaTopicPermission
-	(*MetaUserLimits)(nil),           // 35: warren.v1.MetaUserLimits
-	(*MetaGroup)(nil),                // 36: warren.v1.MetaGroup
-	(*MetaOrigin)(nil),               // 37: warren.v1.MetaOrigin
-	(*MetaSnapshot)(nil),             // 38: warren.v1.MetaSnapshot
-	(*MetaLedger)(nil),               // 39: warren.v1.MetaLedger
-	nil,                              // 40: warren.v1.MetaLeasesResponse.GrantedNanosEntry
-	nil,                              // 41: warren.v1.MetaUserLimits.LimitsEntry
+	(MetaRetire_Step)(0),             // 0: warren.v1.MetaRetire.Step
+	(*MetaLeasesRequest)(nil),        // 1: warren.v1.MetaLeasesRequest
+	(*MetaLeasesResponse)(nil),       // 2: warren.v1.MetaLeasesResponse
+	(*MetaStatusRequest)(nil),        // 3: warren.v1.MetaStatusRequest
+	(*MetaStatusResponse)(nil),       // 4: warren.v1.MetaStatusResponse
+	(*MetaAttempt)(nil),              // 5: warren.v1.MetaAttempt
+	(*MetaPromiseRequest)(nil),       // 6: warren.v1.MetaPromiseRequest
+	(*MetaPromiseResponse)(nil),      // 7: warren.v1.MetaPromiseResponse
+	(*MetaJoinRequest)(nil),          // 8: warren.v1.MetaJoinRequest
+	(*MetaJoinResponse)(nil),         // 9: warren.v1.MetaJoinResponse
+	(*MetaForwardRequest)(nil),       // 10: warren.v1.MetaForwardRequest
+	(*MetaForwardResponse)(nil),      // 11: warren.v1.MetaForwardResponse
+	(*MetaAwaitAppliedRequest)(nil),  // 12: warren.v1.MetaAwaitAppliedRequest
+	(*MetaAwaitAppliedResponse)(nil), // 13: warren.v1.MetaAwaitAppliedResponse
+	(*MetaReadIndexRequest)(nil),     // 14: warren.v1.MetaReadIndexRequest
+	(*MetaReadIndexResponse)(nil),    // 15: warren.v1.MetaReadIndexResponse
+	(*MetaTermRequest)(nil),          // 16: warren.v1.MetaTermRequest
+	(*MetaTermResponse)(nil),         // 17: warren.v1.MetaTermResponse
+	(*MetaEntry)(nil),                // 18: warren.v1.MetaEntry
+	(*MetaBatch)(nil),                // 19: warren.v1.MetaBatch
+	(*MetaCommand)(nil),              // 20: warren.v1.MetaCommand
+	(*MetaForm)(nil),                 // 21: warren.v1.MetaForm
+	(*MetaRegister)(nil),             // 22: warren.v1.MetaRegister
+	(*MetaProcess)(nil),              // 23: warren.v1.MetaProcess
+	(*MetaOverlap)(nil),              // 24: warren.v1.MetaOverlap
+	(*MetaNode)(nil),                 // 25: warren.v1.MetaNode
+	(*MetaRetire)(nil),               // 26: warren.v1.MetaRetire
+	(*MetaMaintain)(nil),             // 27: warren.v1.MetaMaintain
+	(*MetaEnsureGroups)(nil),         // 28: warren.v1.MetaEnsureGroups
+	(*MetaReplicas)(nil),             // 29: warren.v1.MetaReplicas
+	(*MetaSetTarget)(nil),            // 30: warren.v1.MetaSetTarget
+	(*MetaSetReplicas)(nil),          // 31: warren.v1.MetaSetReplicas
+	(*MetaRenew)(nil),                // 32: warren.v1.MetaRenew
+	(*MetaStand)(nil),                // 33: warren.v1.MetaStand
+	(*MetaUser)(nil),                 // 34: warren.v1.MetaUser
+	(*MetaPermission)(nil),           // 35: warren.v1.MetaPermission
+	(*MetaTopicPermission)(nil),      // 36: warren.v1.MetaTopicPermission
+	(*MetaUserLimits)(nil),           // 37: warren.v1.MetaUserLimits
+	(*MetaGroup)(nil),                // 38: warren.v1.MetaGroup
+	(*MetaOrigin)(nil),               // 39: warren.v1.MetaOrigin
+	(*MetaSnapshot)(nil),             // 40: warren.v1.MetaSnapshot
+	(*MetaLedger)(nil),               // 41: warren.v1.MetaLedger
+	nil,                              // 42: warren.v1.MetaLeasesResponse.GrantedNanosEntry
+	nil,                              // 43: warren.v1.MetaUserLimits.LimitsEntry
 }
 var file_meta_proto_depIdxs = []int32{
-	40, // 0: warren.v1.MetaLeasesResponse.granted_nanos:type_name -> warren.v1.MetaLeasesResponse.GrantedNanosEntry
-	4,  // 1: warren.v1.MetaStatusResponse.attempt:type_name -> warren.v1.MetaAttempt
-	4,  // 2: warren.v1.MetaPromiseRequest.attempt:type_name -> warren.v1.MetaAttempt
-	24, // 3: warren.v1.MetaJoinRequest.node:type_name -> warren.v1.MetaNode
-	18, // 4: warren.v1.MetaForwardRequest.batch:type_name -> warren.v1.MetaBatch
-	18, // 5: warren.v1.MetaEntry.batches:type_name -> warren.v1.MetaBatch
-	19, // 6: warren.v1.MetaBatch.commands:type_name -> warren.v1.MetaCommand
-	20, // 7: warren.v1.MetaCommand.form:type_name -> warren.v1.MetaForm
-	21, // 8: warren.v1.MetaCommand.register:type_name -> warren.v1.MetaRegister
-	26, // 9: warren.v1.MetaCommand.ensure_groups:type_name -> warren.v1.MetaEnsureGroups
-	28, // 10: warren.v1.MetaCommand.set_target:type_name -> warren.v1.MetaSetTarget
-	29, // 11: warren.v1.MetaCommand.set_replicas:type_name -> warren.v1.MetaSetReplicas
-	32, // 12: warren.v1.MetaCommand.put_user:type_name -> warren.v1.MetaUser
-	33, // 13: warren.v1.MetaCommand.put_permission:type_name -> warren.v1.MetaPermission
-	33, // 14: warren.v1.MetaCommand.delete_permission:type_name -> warren.v1.MetaPermission
-	34, // 15: warren.v1.MetaCommand.put_topic_permission:type_name -> warren.v1.MetaTopicPermission
-	34, // 16: warren.v1.MetaCommand.delete_topic_permission:type_name -> warren.v1.MetaTopicPermission
-	35, // 17: warren.v1.MetaCommand.set_user_limits:type_name -> warren.v1.MetaUserLimits
-	23, // 18: warren.v1.MetaCommand.overlap:type_name -> warren.v1.MetaOverlap
-	22, // 19: warren.v1.MetaCommand.end:type_name -> warren.v1.MetaProcess
-	25, // 20: warren.v1.MetaCommand.maintain:type_name -> warren.v1.MetaMaintain
-	30, // 21: warren.v1.MetaCommand.renew:type_name -> warren.v1.MetaRenew
-	31, // 22: warren.v1.MetaCommand.stand:type_name -> warren.v1.MetaStand
-	32, // 23: warren.v1.MetaForm.users:type_name -> warren.v1.MetaUser
-	33, // 24: warren.v1.MetaForm.permissions:type_name -> warren.v1.MetaPermission
-	24, // 25: warren.v1.MetaRegister.node:type_name -> warren.v1.MetaNode
-	22, // 26: warren.v1.MetaRegister.alive:type_name -> warren.v1.MetaProcess
-	22, // 27: warren.v1.MetaOverlap.processes:type_name -> warren.v1.MetaProcess
-	22, // 28: warren.v1.MetaMaintain.process:type_name -> warren.v1.MetaProcess
-	27, // 29: warren.v1.MetaEnsureGroups.sets:type_name -> warren.v1.MetaReplicas
-	41, // 30: warren.v1.MetaUserLimits.limits:type_name -> warren.v1.MetaUserLimits.LimitsEntry
-	32, // 31: warren.v1.MetaSnapshot.users:type_name -> warren.v1.MetaUser
-	33, // 32: warren.v1.MetaSnapshot.permissions:type_name -> warren.v1.MetaPermission
-	24, // 33: warren.v1.MetaSnapshot.nodes:type_name -> warren.v1.MetaNode
-	36, // 34: warren.v1.MetaSnapshot.groups:type_name -> warren.v1.MetaGroup
-	37, // 35: warren.v1.MetaSnapshot.origins:type_name -> warren.v1.MetaOrigin
-	34, // 36: warren.v1.MetaSnapshot.topic_permissions:type_name -> warren.v1.MetaTopicPermission
-	35, // 37: warren.v1.MetaSnapshot.user_limits:type_name -> warren.v1.MetaUserLimits
-	4,  // 38: warren.v1.MetaLedger.attempt:type_name -> warren.v1.MetaAttempt
-	2,  // 39: warren.v1.Bootstrap.Status:input_type -> warren.v1.MetaStatusRequest
-	5,  // 40: warren.v1.Bootstrap.Promise:input_type -> warren.v1.MetaPromiseRequest
-	7,  // 41: warren.v1.Bootstrap.Join:input_type -> warren.v1.MetaJoinRequest
-	9,  // 42: warren.v1.Meta.Forward:input_type -> warren.v1.MetaForwardRequest
-	11, // 43: warren.v1.Meta.AwaitApplied:input_type -> warren.v1.MetaAwaitAppliedRequest
-	13, // 44: warren.v1.Meta.ReadIndex:input_type -> warren.v1.MetaReadIndexRequest
-	15, // 45: warren.v1.Meta.Term:input_type -> warren.v1.MetaTermRequest
-	0,  // 46: warren.v1.MetaLeases.Remaining:input_type -> warren.v1.MetaLeasesRequest
-	3,  // 47: warren.v1.Bootstrap.Status:output_type -> warren.v1.MetaStatusResponse
-	6,  // 48: warren.v1.Bootstrap.Promise:output_type -> warren.v1.MetaPromiseResponse
-	8,  // 49: warren.v1.Bootstrap.Join:output_type -> warren.v1.MetaJoinResponse
-	10, // 50: warren.v1.Meta.Forward:output_type -> warren.v1.MetaForwardResponse
-	12, // 51: warren.v1.Meta.AwaitApplied:output_type -> warren.v1.MetaAwaitAppliedResponse
-	14, // 52: warren.v1.Meta.ReadIndex:output_type -> warren.v1.MetaReadIndexResponse
-	16, // 53: warren.v1.Meta.Term:output_type -> warren.v1.MetaTermResponse
-	1,  // 54: warren.v1.MetaLeases.Remaining:output_type -> warren.v1.MetaLeasesResponse
-	47, // [47:55] is the sub-list for method output_type
-	39, // [39:47] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	42, // 0: warren.v1.MetaLeasesResponse.granted_nanos:type_name -> warren.v1.MetaLeasesResponse.GrantedNanosEntry
+	5,  // 1: warren.v1.MetaStatusResponse.attempt:type_name -> warren.v1.MetaAttempt
+	5,  // 2: warren.v1.MetaPromiseRequest.attempt:type_name -> warren.v1.MetaAttempt
+	25, // 3: warren.v1.MetaJoinRequest.node:type_name -> warren.v1.MetaNode
+	19, // 4: warren.v1.MetaForwardRequest.batch:type_name -> warren.v1.MetaBatch
+	19, // 5: warren.v1.MetaEntry.batches:type_name -> warren.v1.MetaBatch
+	20, // 6: warren.v1.MetaBatch.commands:type_name -> warren.v1.MetaCommand
+	21, // 7: warren.v1.MetaCommand.form:type_name -> warren.v1.MetaForm
+	22, // 8: warren.v1.MetaCommand.register:type_name -> warren.v1.MetaRegister
+	28, // 9: warren.v1.MetaCommand.ensure_groups:type_name -> warren.v1.MetaEnsureGroups
+	30, // 10: warren.v1.MetaCommand.set_target:type_name -> warren.v1.MetaSetTarget
+	31, // 11: warren.v1.MetaCommand.set_replicas:type_name -> warren.v1.MetaSetReplicas
+	34, // 12: warren.v1.MetaCommand.put_user:type_name -> warren.v1.MetaUser
+	35, // 13: warren.v1.MetaCommand.put_permission:type_name -> warren.v1.MetaPermission
+	35, // 14: warren.v1.MetaCommand.delete_permission:type_name -> warren.v1.MetaPermission
+	36, // 15: warren.v1.MetaCommand.put_topic_permission:type_name -> warren.v1.MetaTopicPermission
+	36, // 16: warren.v1.MetaCommand.delete_topic_permission:type_name -> warren.v1.MetaTopicPermission
+	37, // 17: warren.v1.MetaCommand.set_user_limits:type_name -> warren.v1.MetaUserLimits
+	24, // 18: warren.v1.MetaCommand.overlap:type_name -> warren.v1.MetaOverlap
+	23, // 19: warren.v1.MetaCommand.end:type_name -> warren.v1.MetaProcess
+	27, // 20: warren.v1.MetaCommand.maintain:type_name -> warren.v1.MetaMaintain
+	32, // 21: warren.v1.MetaCommand.renew:type_name -> warren.v1.MetaRenew
+	33, // 22: warren.v1.MetaCommand.stand:type_name -> warren.v1.MetaStand
+	26, // 23: warren.v1.MetaCommand.retire:type_name -> warren.v1.MetaRetire
+	34, // 24: warren.v1.MetaForm.users:type_name -> warren.v1.MetaUser
+	35, // 25: warren.v1.MetaForm.permissions:type_name -> warren.v1.MetaPermission
+	25, // 26: warren.v1.MetaRegister.node:type_name -> warren.v1.MetaNode
+	23, // 27: warren.v1.MetaRegister.alive:type_name -> warren.v1.MetaProcess
+	23, // 28: warren.v1.MetaOverlap.processes:type_name -> warren.v1.MetaProcess
+	0,  // 29: warren.v1.MetaRetire.step:type_name -> warren.v1.MetaRetire.Step
+	23, // 30: warren.v1.MetaMaintain.process:type_name -> warren.v1.MetaProcess
+	29, // 31: warren.v1.MetaEnsureGroups.sets:type_name -> warren.v1.MetaReplicas
+	43, // 32: warren.v1.MetaUserLimits.limits:type_name -> warren.v1.MetaUserLimits.LimitsEntry
+	34, // 33: warren.v1.MetaSnapshot.users:type_name -> warren.v1.MetaUser
+	35, // 34: warren.v1.MetaSnapshot.permissions:type_name -> warren.v1.MetaPermission
+	25, // 35: warren.v1.MetaSnapshot.nodes:type_name -> warren.v1.MetaNode
+	38, // 36: warren.v1.MetaSnapshot.groups:type_name -> warren.v1.MetaGroup
+	39, // 37: warren.v1.MetaSnapshot.origins:type_name -> warren.v1.MetaOrigin
+	36, // 38: warren.v1.MetaSnapshot.topic_permissions:type_name -> warren.v1.MetaTopicPermission
+	37, // 39: warren.v1.MetaSnapshot.user_limits:type_name -> warren.v1.MetaUserLimits
+	5,  // 40: warren.v1.MetaLedger.attempt:type_name -> warren.v1.MetaAttempt
+	3,  // 41: warren.v1.Bootstrap.Status:input_type -> warren.v1.MetaStatusRequest
+	6,  // 42: warren.v1.Bootstrap.Promise:input_type -> warren.v1.MetaPromiseRequest
+	8,  // 43: warren.v1.Bootstrap.Join:input_type -> warren.v1.MetaJoinRequest
+	10, // 44: warren.v1.Meta.Forward:input_type -> warren.v1.MetaForwardRequest
+	12, // 45: warren.v1.Meta.AwaitApplied:input_type -> warren.v1.MetaAwaitAppliedRequest
+	14, // 46: warren.v1.Meta.ReadIndex:input_type -> warren.v1.MetaReadIndexRequest
+	16, // 47: warren.v1.Meta.Term:input_type -> warren.v1.MetaTermRequest
+	1,  // 48: warren.v1.MetaLeases.Remaining:input_type -> warren.v1.MetaLeasesRequest
+	4,  // 49: warren.v1.Bootstrap.Status:output_type -> warren.v1.MetaStatusResponse
+	7,  // 50: warren.v1.Bootstrap.Promise:output_type -> warren.v1.MetaPromiseResponse
+	9,  // 51: warren.v1.Bootstrap.Join:output_type -> warren.v1.MetaJoinResponse
+	11, // 52: warren.v1.Meta.Forward:output_type -> warren.v1.MetaForwardResponse
+	13, // 53: warren.v1.Meta.AwaitApplied:output_type -> warren.v1.MetaAwaitAppliedResponse
+	15, // 54: warren.v1.Meta.ReadIndex:output_type -> warren.v1.MetaReadIndexResponse
+	17, // 55: warren.v1.Meta.Term:output_type -> warren.v1.MetaTermResponse
+	2,  // 56: warren.v1.MetaLeases.Remaining:output_type -> warren.v1.MetaLeasesResponse
+	49, // [49:57] is the sub-list for method output_type
+	41, // [41:49] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -3403,6 +3547,7 @@ func file_meta_proto_init() {
 		(*MetaCommand_Rebalance)(nil),
 		(*MetaCommand_Mqtt)(nil),
 		(*MetaCommand_Workers)(nil),
+		(*MetaCommand_Retire)(nil),
 		(*MetaCommand_Imported)(nil),
 	}
 	type x struct{}
@@ -3410,13 +3555,14 @@ func file_meta_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   42,
+			NumEnums:      1,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
 		GoTypes:           file_meta_proto_goTypes,
 		DependencyIndexes: file_meta_proto_depIdxs,
+		EnumInfos:         file_meta_proto_enumTypes,
 		MessageInfos:      file_meta_proto_msgTypes,
 	}.Build()
 	File_meta_proto = out.File

@@ -107,7 +107,7 @@ func (s *nodeAPI) maintainNode(drained bool) api.Handler {
 // Errors of Nodes.ForgetNode. Each text states the remedy.
 var (
 	ErrRuns   = errors.New("stop it first")
-	ErrNeeded = errors.New("restart it, or force the removal and lose the data that only this node has")
+	ErrNeeded = errors.New("restart it, wait until it is ready, and retire it with remove_node, which loses nothing")
 )
 
 // forgetNode removes a stopped node from the cluster. Its replicas are re-created on other nodes.

@@ -133,6 +133,7 @@ type Config struct {
 	Health      func() Health
 	Observer    Observer
 	Local       Local
+	Retirements Retirements      // optional
 	MQTT        MQTT             // optional
 	Streams     Streams          // optional
 	Capture     CaptureFunc      // for backups; optional

@@ -104,7 +104,7 @@ func newWorld(t testing.TB) *world {
 	var err error
 	w.server, err = New(Config{
 		Definitions: w, Access: w, Queues: w, Clients: w, Nodes: w, Door: w, Messages: w, Replicas: &w.replicas, Balancer: &w.balancer, Authenticator: checker, Local: local{w}, Observer: w,
-		MQTT: testMQTT(), Streams: w.streams.config(), Firehose: new(tracedVHosts),
+		MQTT: testMQTT(), Streams: w.streams.config(), Firehose: new(tracedVHosts), Retirements: new(retirements),
 		Timeout: 10 * time.Minute, // most tests run in real time, possibly on a slow machine
 		Health:  func() Health { return w.health }, Logger: slog.New(slog.NewTextHandler(&w.log, nil)),
 	})

@@ -147,6 +147,9 @@ func (s *Server) clusterRoutes(defs api.Catalog) []api.Route {
 			closed: cfg.Restrictions.replicas(),
 		}).routes(),
 		s.rebalancer.routes(),
+		(&nodeRemovalAPI{
+			defs: defs, audit: s.audit, nodes: cfg.Nodes, retirements: cfg.Retirements, queueGroups: s.queueGroups, queues: s.queues,
+		}).routes(),
 		(&healthAPI{
 			defs: defs, nodes: cfg.Nodes, health: cfg.Health, nodeAPI: s.nodeAPI,
 			queueGroups: s.queueGroups,

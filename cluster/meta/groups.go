@@ -141,11 +141,11 @@ func (v *view) hasMajority(g GroupInfo) bool {
 	return living > len(g.Replicas)/2
 }
 
-// placeable returns the nodes with their replica counts. A dead or drained node keeps its replicas but gets no new replicas.
+// placeable returns the nodes with their replica counts. A dead, drained or retiring node gets no new replicas.
 func placeable(all []Node, groups []GroupInfo, alive map[string]bool) []placement.Node {
 	nodes := make([]placement.Node, 0, len(all))
 	for _, n := range all {
-		p := placement.Node{ID: n.ID, Zone: n.Zone, Closed: !alive[n.ID] || n.Drained}
+		p := placement.Node{ID: n.ID, Zone: n.Zone, Closed: !alive[n.ID] || n.closed()}
 		for _, g := range groups {
 			if slices.Contains(g.Target, n.ID) {
 				p.Load++
@@ -293,13 +293,16 @@ func (t *leaderState) targets(ctx context.Context, v view, nodes []placement.Nod
 }
 
 // target computes a group's new target replicas. It always removes forgotten nodes. It replaces long-dead nodes only if other nodes are
-// available.
+// available. A retiring node is replaced, or simply removed if the cluster is becoming smaller than the group.
 func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []string {
-	var kept, lost []string
-	size := max(g.Size, min(v.sizes[g.ID], MaxReplicas))
+	var kept, lost, retiring []string
+	size := v.size(g)
 	for _, id := range g.Target {
 		switch {
 		case !slices.ContainsFunc(v.nodes, func(n Node) bool { return n.ID == id }):
+		// A new replica can be a voter before g.Replicas lists it. Let it arrive first, or the node could exit while it is still a voter.
+		case v.node(id).Retiring && (slices.Contains(g.Replicas, id) || !v.alive[id] || v.stuck[g.ID]):
+			retiring = append(retiring, id)
 		case t.m.cfg.RebuildAfter > 0 && t.deadFor(id, t.m.cfg.RebuildAfter),
 			!slices.Contains(g.Replicas, id) && t.deadFor(id, t.m.cfg.ReplaceAfter): // replace a dead node sooner if it had not received its replica yet, since it has no data to wait for
 			lost = append(lost, id)
@@ -313,9 +316,17 @@ func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []stri
 			target = append(target, id)
 		}
 	}
+	for _, id := range retiring {
+		if v.awaitsReplacement(g, id, target) {
+			target = append(target, id)
+		}
+	}
 	t.warnUnderReplicated(g.ID, v.sizes[g.ID], len(target))
 	return target
 }
+
+// size returns the number of replicas that a group should have if there are enough nodes.
+func (v *view) size(g GroupInfo) int { return max(g.Size, min(v.sizes[g.ID], MaxReplicas)) }
 
 // warnUnderReplicated logs a warning, once, when a policy requests more replicas than the group can have.
 func (t *leaderState) warnUnderReplicated(group uint64, want, have int) {

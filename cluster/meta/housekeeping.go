@@ -90,6 +90,7 @@ func (t *leaderState) housekeep(ctx context.Context) error {
 	return errors.Join(
 		t.forget(ctx, v),
 		t.members(ctx, v),
+		t.finishRetirements(ctx, v),
 		t.raise(ctx, v),
 		t.recoverLostGroups(ctx, v),
 		t.groups(ctx, v),

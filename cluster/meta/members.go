@@ -15,7 +15,8 @@ import (
 // members makes at most one membership change per call, because Raft allows only one change at a time. The goal is to make every node a
 // member, with up to MaxVoters live voters in as many zones as possible.
 //
-// Forgotten nodes are removed first. A dead voter is demoted when another node can replace it. Zones are rebalanced only while all voters
+// Forgotten nodes are removed first. A retiring voter is demoted after its replacement, if there is one, has been promoted.
+// A dead voter is demoted when another node can replace it. Zones are rebalanced only while all voters
 // are alive, by first promoting a new voter and then demoting an old voter.
 func (t *leaderState) members(ctx context.Context, v view) error {
 	step, err := t.nextChange(ctx, v)
@@ -60,15 +61,19 @@ func (t *leaderState) nextChange(ctx context.Context, v view) (*memberChange, er
 			return t.remove(id), nil
 		}
 	}
-	if len(voters) > t.m.cfg.MaxVoters {
-		return t.demote(v.surplusVoter(voters, t.m.cfg.Self.ID), "demote to non-voter (too many voters)"), nil
+	staying := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return v.node(id).Retiring })
+	if len(staying) > t.m.cfg.MaxVoters {
+		return t.demote(v.surplusVoter(staying, t.m.cfg.Self.ID), "demote to non-voter (too many voters)"), nil
 	}
 	spare, ok := t.spare(ctx, v, voters, others)
+	if ok && len(staying) < t.m.cfg.MaxVoters {
+		return t.promote(spare), nil
+	}
+	if id, found := t.retiringVoter(ctx, v, voters); found {
+		return t.demote(id, "demote to non-voter (node is being removed)"), nil
+	}
 	if !ok {
 		return nil, nil
-	}
-	if len(voters) < t.m.cfg.MaxVoters {
-		return t.promote(spare), nil
 	}
 	for _, id := range voters {
 		if t.deadFor(id, t.m.cfg.ReplaceAfter) {
@@ -107,20 +112,25 @@ func (t *leaderState) remove(id string) *memberChange {
 
 // spare picks the next voter: a live non-voter that has caught up with the leader.
 func (t *leaderState) spare(ctx context.Context, v view, voters, others []string) (string, bool) {
-	applied := t.m.fsm.progress.now()
 	for _, id := range v.nextVoters(voters, others) {
-		// Skip dead nodes. Also never make a node in maintenance mode the second voter: if it stopped, the first would have no majority.
-		if !v.alive[id] || (len(voters) == 1 && v.node(id).Drained) {
+		// Skip dead and retiring nodes. Never make a node in maintenance mode the second voter: if it stopped, the first would have no majority.
+		if !v.alive[id] || v.node(id).Retiring || (len(voters) == 1 && v.node(id).Drained) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(ctx, t.m.cfg.VisibleTimeout)
-		has, err := awaitApplied(ctx, t.m.cfg.Conns, id, applied)
-		cancel()
-		if err == nil && has >= applied {
+		if t.caughtUp(ctx, id) {
 			return id, true
 		}
 	}
 	return "", false
+}
+
+// caughtUp reports whether another node responds and has applied as much of the log as the leader.
+func (t *leaderState) caughtUp(ctx context.Context, id string) bool {
+	applied := t.m.fsm.progress.now()
+	ctx, cancel := context.WithTimeout(ctx, t.m.cfg.VisibleTimeout)
+	defer cancel()
+	has, err := awaitApplied(ctx, t.m.cfg.Conns, id, applied)
+	return err == nil && has >= applied
 }
 
 // nextVoters sorts non-voters by their priority for promotion. Nodes in the zone with the fewest voters come first, so that a zone failure

@@ -31,7 +31,7 @@ func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, el
 	})
 	plan := leaderPlan{view: v, loads: loads, usualSize: m.cfg.Replicas}
 	for _, n := range v.nodes {
-		if v.alive[n.ID] && !n.Drained && eligible(n.ID) {
+		if v.alive[n.ID] && !n.closed() && eligible(n.ID) {
 			plan.eligible = append(plan.eligible, n.ID)
 		}
 	}

@@ -167,7 +167,7 @@ func (m *Meta) named(name string) (id string, open bool, err error) {
 	alive := m.living()
 	for _, n := range m.Nodes() {
 		if n.Name == name && !open {
-			id, open = n.ID, alive[n.ID] && !n.Drained
+			id, open = n.ID, alive[n.ID] && !n.closed()
 		}
 	}
 	if id == "" {

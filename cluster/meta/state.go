@@ -150,6 +150,9 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 	case *pb.MetaCommand_Forget:
 		eff.groups = true
 		return s.forget(body.Forget)
+	case *pb.MetaCommand_Retire:
+		eff.groups = true
+		return s.retire(body.Retire)
 	case *pb.MetaCommand_Maintain:
 		eff.groups = true
 		return topology.Result{}, s.maintain(body.Maintain)
@@ -237,7 +240,7 @@ func (s *state) register(index uint64, n Node, alive []*pb.MetaProcess) (topolog
 	if known && n.Epoch < old.Epoch {
 		return topology.Result{}, fmt.Errorf("the request is from an earlier run (process epoch %d) of node %s, which has since restarted", n.Epoch, n.ID)
 	}
-	n.Joined = old.Joined
+	n.Joined, n.Retiring = old.Joined, old.Retiring
 	if !known {
 		n.Joined = index
 		for _, id := range slices.Sorted(maps.Keys(s.groups)) {

@@ -141,7 +141,7 @@ func TestCommandsSendTheExpectedRequests(t *testing.T) {
 			"GET /api/connections\nDELETE /api/connections/c1 because why", "Closed 1 connections\n"},
 		{"list_deprecated_features --used name --formatter csv", map[string]string{"GET /api/deprecated-features/used": `[{"name":"global_qos"}]`},
 			"GET /api/deprecated-features/used", "\"name\"\n\"global_qos\"\n"},
-		{"forget_cluster_node --offline n2", nil, "DELETE /api/warren/nodes/n2", "Removing node n2 from the cluster\n"},
+		{"forget_cluster_node --offline n2", nil, "DELETE /api/warren/nodes/n2\nGET /api/warren/nodes/n2/removal", "Removing node n2 from the cluster\n"},
 		{"set_vm_memory_high_watermark 0.4", nil, `PUT /api/warren/nodes/n1/limits/memory {"value":"0.4"}`, "Setting memory threshold on n1 to 0.4 ...\n"},
 		{"-q set_vm_memory_high_watermark absolute 2M", nil, `PUT /api/warren/nodes/n1/limits/memory {"value":"2097152"}`, ""},
 		{"-q set_disk_free_limit 2GB", nil, `PUT /api/warren/nodes/n1/limits/disk {"value":"2000000000"}`, ""},

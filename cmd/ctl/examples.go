@@ -53,6 +53,7 @@ func exampleArguments() map[string][]string {
 		"peek":                         {"orders 1"},
 		"publish":                      {"orders 'hello'", `--exchange events order.created '{"id":1}'`},
 		"rebalance":                    {"all", "quorum --vhost-pattern '^shop$'"},
+		"remove_node":                  {"n5", "n5 --dry-run", "n5 --cancel"},
 		"requeue_messages":             {"orders.failed"},
 		"set_disk_free_limit":          {"10GB", "mem_relative 1.5"},
 		"set_global_parameter":         {`cluster_tags '{"region":"eu"}'`},

@@ -15,15 +15,18 @@ import (
 // stillRunningHint is appended to RabbitMQ's error text for removing a running node. RabbitMQ users would fix that error with stop_app, but
 // in Warren, stop_app only enters maintenance mode and the node keeps running.
 const stillRunningHint = "\nIn Warren, stop_app is not enough: the node's process must have exited. " +
-	"To remove a running node, run stop_app and then reset on its machine."
+	"To remove a running node, use warrenctl remove_node."
 
 // memberCommands returns the commands that manage cluster members.
 func memberCommands() []*command {
 	var force, offline bool
 	return []*command{
+		removeNodeCommand(),
 		{
 			use: "forget_cluster_node [--force] [--offline] <existing_cluster_member_node>", minArgs: 1, maxArgs: 1, section: clustering, tools: inCtl,
-			short: "Removes a stopped node from the cluster and re-creates its replicas on other nodes",
+			defaultTimeout: removalTimeout, short: "Removes a stopped node from the cluster and re-creates its replicas on other nodes",
+			long: "The command returns when the new replicas are up to date, or when no node is available to hold them. " +
+				"If it times out (exit code 75), the node has been removed, and `warrenctl remove_node` with the same name keeps waiting.",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&force, "force", false, "remove the node even if it appears to be running or holds the only replica of some queues")
 				f.BoolVar(&offline, "offline", false, "ignored; the target node must be running, because removing a node requires a majority")
@@ -101,6 +104,9 @@ func forgetNode(c *call, name string, force bool) error {
 		path += "?force=true"
 	}
 	err := c.node.Delete(c.ctx, path, "")
+	if err == nil && !c.dryRun {
+		return c.succeeded(awaitRebuild(c, name))
+	}
 	if r, ok := errors.AsType[*control.Refusal](err); ok {
 		switch r.Code {
 		case http.StatusConflict:
@@ -109,7 +115,8 @@ func forgetNode(c *call, name string, force bool) error {
 		case http.StatusNotFound:
 			err = &failure{code: exitUnavailable, text: "The node selected is not in the cluster."}
 		case http.StatusPreconditionFailed:
-			err = &failure{code: exitSoftware, text: r.Reason + " (use --force to remove the node anyway)"}
+			err = &failure{code: exitSoftware, text: r.Reason, remedy: "only if the node can never start again, use --force. " +
+				"Messages that only this node has are then lost, and the queue groups may need recover_queues."}
 		case http.StatusServiceUnavailable:
 			err = &failure{code: exitUnavailable, text: r.Reason}
 		}

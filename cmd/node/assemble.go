@@ -32,6 +32,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/discovery"
 	"github.com/warrenmq/warren/cmd/node/internal/diskwatch"
 	"github.com/warrenmq/warren/cmd/node/internal/links"
+	"github.com/warrenmq/warren/cmd/node/internal/maintenance"
 	"github.com/warrenmq/warren/cmd/node/internal/memory"
 	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
@@ -86,6 +87,7 @@ type builder struct {
 	stats         stats.Node
 	recorder      *observe.Recorder
 	importer      *provision.Importer
+	retirement    *maintenance.Retirement
 	eventExchange *outboxes.EventExchange
 	frontEnds     frontEnds
 	links         links.Links

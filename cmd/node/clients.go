@@ -107,6 +107,7 @@ func (b *builder) serveClients(p *parts) error {
 	})
 	p.start("shovels and federation links", supervisor.Run)
 	p.start("maintenance", b.drainer.Run)
+	p.start("retirement", b.retirement.Run)
 	b.health.SetServing()
 	b.endpoints.LogStarted()
 	b.cfg.Logger.Info("Server startup complete", "node", b.cfg.Name, "amqp", b.endpoints.AMQPAddr(), "cluster", b.cluster.Meta.ClusterID())

@@ -53,6 +53,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
 		DiskStalled: b.disk.Stalled, AwaitLinksMoved: b.links.AwaitMoved, AwaitSettled: b.settler.Await, Import: b.importer.Import, Logger: b.cfg.Logger,
 	})
+	b.retirement = maintenance.NewRetirement(b.drainer, b.halt)
 	b.resetter = b.newResetter()
 	b.replication = &operator.Replication{
 		Name: b.cfg.Name, Zone: b.cfg.Zone, Version: b.cfg.Version, AMQPAddr: b.endpoints.AMQPAddr, Serving: b.health.Serving, Report: b.health.Report,
@@ -144,7 +145,8 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Authenticator: logins, Penalty: httpserver.Penalize, Login: login, Restrictions: m.Restrictions, Attempts: &b.attempts,
 		Observer: b.recorder, Local: local, MQTT: b.mqttManagement(), Workers: b.links.Supervisor, Firehose: b.outboxes.Firehose, Removals: b.removed,
 		Engines: b.cluster.Engines.All, Restarted: b.cluster.Self.Epoch > 1, Streams: b.streamManagement(),
-		Capture: capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
+		Retirements: operator.Retirements{Meta: b.cluster.Meta, Self: b.retirement},
+		Capture:     capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
 		Passwords: c.Auth.Passwords, Settings: managementSettings(c.Settings), DefaultQueueType: c.First.QueueType, ReviseQueues: c.ReviseQueues,
 		ClusterTags: m.ClusterTags, NodeTags: m.NodeTags, MaxBodyBytes: m.MaxBodyBytes, SessionTimeout: m.SessionTimeout,
 		Version: c.Version, RabbitMQVersion: c.ProductVersion, ClusterName: c.ClusterName, Logger: b.cfg.Logger,

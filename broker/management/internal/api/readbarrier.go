@@ -16,6 +16,9 @@ import (
 func changesDefinitions(method, pattern string) bool {
 	begins := func(s string) bool { return strings.HasPrefix(pattern, s) }
 	ends := func(s string) bool { return strings.HasSuffix(pattern, s) }
+	if ends("/removal") { // removing a node is permanent, and needs a majority anyway
+		return method != get
+	}
 	return method != get &&
 		!slices.ContainsFunc([]string{
 			"/api/warren/nodes/{node}/", "/api/warren/queues/", "/api/warren/exchanges/", "/api/warren/authenticate",

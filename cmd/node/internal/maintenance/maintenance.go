@@ -1,4 +1,4 @@
-// Package maintenance drains and revives a node. It also transfers leaderships away from a node that should not lead.
+// Package maintenance drains, revives and retires a node. It also transfers leaderships away from a node that should not lead.
 package maintenance
 
 import (
@@ -67,8 +67,11 @@ func (d *Drainer) Drain(ctx context.Context) error {
 	return err
 }
 
-// Revive takes the node out of maintenance.
+// Revive takes the node out of maintenance. It fails while the node is being removed.
 func (d *Drainer) Revive(ctx context.Context) error {
+	if self, _ := d.cfg.Meta.Node(d.cfg.View.Self().Node); self.Retiring {
+		return errRetiring
+	}
 	d.cfg.Logger.Info("this node is being revived from maintenance (drain) mode")
 	d.cfg.Ineligible.Set(nodestate.Maintenance, false)
 	if d.importPending.Load() { // run the deferred definitions import: first let the node host queues again, then import, and only then accept clients

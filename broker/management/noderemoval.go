@@ -1,0 +1,253 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Retirements removes running or dead nodes from the cluster, after moving their replicas.
+type Retirements interface {
+	// Retire starts the removal of a node, unless it has started already. It may fail with ErrUnknownNode or ErrNotRemoved.
+	Retire(ctx context.Context, node string) error
+	// CancelRetirement keeps a node in the cluster. It may fail with ErrUnknownNode.
+	CancelRetirement(ctx context.Context, node string) error
+	// Retirement reports on a member or a removed node. It may fail with ErrUnknownNode.
+	Retirement(ctx context.Context, node string) (Retirement, error)
+	// PostponeExit delays the end of this node's own removal by some seconds, or lifts the delay.
+	PostponeExit(postpone bool)
+}
+
+// Errors of Retirements.
+var (
+	ErrUnknownNode = errors.New("the node is not in the cluster")
+	ErrNotRemoved  = errors.New("nothing was changed")
+)
+
+// Retirement is the progress of a node's removal, according to the meta group.
+type Retirement struct {
+	Node     string // the node's full name
+	ServerID string // empty once the node has been removed
+	Started  bool   // the node is being removed, or has been removed
+	Replicas int    // number of queue groups with a replica on the node
+	Voter    bool   // the node votes in the meta group
+	Obstacle error  // why the removal cannot start or continue; nil if it can
+
+	Running    []string // names of the running nodes
+	Rebuilding []uint64 // queue groups that have yet to replace a removed replica, or to add a replica on an available node
+	Voting     bool     // the meta group has yet to replace a voter
+}
+
+// The states of a removal, in order.
+const (
+	removalNotStarted = "member"
+	removalMoving     = "moving"      // the node has replicas or a vote
+	removalCatchingUp = "catching_up" // some groups lack a replica, or have one that is behind
+	removalLeaving    = "leaving"     // only the node's exit remains
+	removalDone       = "removed"
+)
+
+// maxListedQueues limits the non-durable queues that a removal report names.
+const maxListedQueues = 100
+
+type nodeRemovalJSON struct {
+	Node          string   `json:"node"`
+	State         string   `json:"state"`
+	Running       bool     `json:"running"`
+	Replicas      int      `json:"replicas"`       // queue groups with a replica on the node
+	PendingGroups []uint64 `json:"pending_groups"` // queue groups that lack a replica, or have one that is behind
+	Obstacle      string   `json:"obstacle"`       // why the removal cannot start or continue
+	Remaining     int      `json:"remaining_nodes"`
+	CriticalNodes []string `json:"critical_nodes"` // other nodes that cannot stop now without an outage
+
+	NonDurable nonDurableJSON `json:"non_durable"`
+}
+
+// nonDurableJSON describes the queues that are deleted with a node. It omits exclusive queues, which end with their connections.
+type nonDurableJSON struct {
+	Queues   int                   `json:"queues"`
+	Messages *uint64               `json:"messages"` // nil if the node did not report them
+	Largest  []nonDurableQueueJSON `json:"largest"`  // the queues that have messages
+}
+
+type nonDurableQueueJSON struct {
+	VHost    string `json:"vhost"`
+	Name     string `json:"name"`
+	Messages uint64 `json:"messages"`
+}
+
+// nodeRemovalAPI serves the routes of remove_node.
+type nodeRemovalAPI struct {
+	defs        api.Catalog
+	audit       *auditlog.Log
+	nodes       Nodes
+	retirements Retirements
+	queueGroups *groupAPI
+	queues      *queueAPI
+}
+
+func (s *nodeRemovalAPI) routes() []api.Route {
+	if s.retirements == nil {
+		return nil
+	}
+	const path = " /api/warren/nodes/{node}/removal"
+	return []api.Route{
+		{Match: "GET" + path, Tag: api.Administrator, Handler: s.get, Response: nodeRemovalJSON{}},
+		{Match: "PUT" + path, Tag: api.Administrator, Handler: s.start, Query: "delete_non_durable", Response: nodeRemovalJSON{}},
+		{Match: "DELETE" + path, Tag: api.Administrator, Handler: s.cancel},
+	}
+}
+
+func (s *nodeRemovalAPI) get(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	report, err := s.report(r.Context(), p["node"])
+	if err != nil {
+		return removalError(err)
+	}
+	if report.Node == s.nodes.Self() { // a caller that follows this node's own removal must learn the result before the node exits
+		s.retirements.PostponeExit(report.State == removalMoving || report.State == removalCatchingUp)
+	}
+	return api.Reply(w, report)
+}
+
+func (s *nodeRemovalAPI) start(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	before, err := s.report(r.Context(), p["node"])
+	if err != nil {
+		return removalError(err)
+	}
+	node, discard := before.Node, r.URL.Query().Get("delete_non_durable") == "true"
+	if before.State == removalNotStarted && before.Obstacle == "" && !discard {
+		if err := before.NonDurable.check(node); err != nil {
+			return err
+		}
+	}
+	s.audit.Record(r, "node.remove", "node", node, "delete_non_durable", discard) // record first: the removal may start despite an error
+	if node == s.nodes.Self() {
+		s.retirements.PostponeExit(true)
+	}
+	if err := s.retirements.Retire(r.Context(), node); err != nil {
+		return removalError(err)
+	}
+	return s.get(w, r, p)
+}
+
+func (s *nodeRemovalAPI) cancel(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if err := s.retirements.CancelRetirement(r.Context(), p["node"]); err != nil {
+		return removalError(err)
+	}
+	s.audit.Record(r, "node.remove.cancel", "node", p["node"])
+	return api.Done(w, false)
+}
+
+func removalError(err error) error {
+	switch {
+	case errors.Is(err, ErrUnknownNode):
+		return api.ErrMissing
+	case errors.Is(err, ErrNotRemoved):
+		return api.NewError(http.StatusConflict, "conflict", err.Error())
+	}
+	return api.Unavailable(err)
+}
+
+func (s *nodeRemovalAPI) report(ctx context.Context, node string) (nodeRemovalJSON, error) {
+	p, err := s.retirements.Retirement(ctx, node)
+	if err != nil {
+		return nodeRemovalJSON{}, err
+	}
+	node = p.Node
+	others := slices.DeleteFunc(slices.Clone(p.Running), func(name string) bool { return name == node })
+	j := nodeRemovalJSON{
+		Node: node, Running: len(others) < len(p.Running), Replicas: p.Replicas,
+		Remaining: len(slices.DeleteFunc(slices.Clone(s.nodes.Names()), func(name string) bool { return name == node })),
+	}
+	if p.Obstacle != nil {
+		j.Obstacle = p.Obstacle.Error()
+	}
+	var behind []uint64
+	behind, j.CriticalNodes = s.replication(ctx, others)
+	j.PendingGroups = append([]uint64{}, slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.Rebuilding, behind))))...)
+	j.NonDurable = nonDurableJSON{Messages: new(uint64), Largest: []nonDurableQueueJSON{}}
+	if j.Running { // the non-durable queues of a dead node are lost already
+		s.countNonDurable(ctx, p.ServerID, &j.NonDurable)
+	}
+	switch {
+	case !p.Started:
+		j.State = removalNotStarted
+	case p.Replicas > 0 || p.Voter:
+		j.State = removalMoving
+	case len(j.PendingGroups) > 0 || p.Voting || (p.ServerID == "" && p.Obstacle != nil):
+		j.State = removalCatchingUp
+	case p.ServerID != "":
+		j.State = removalLeaving
+	default:
+		j.State = removalDone
+	}
+	return j, nil
+}
+
+// replication applies the readiness and quorum checks to the given running nodes. It returns the groups in which one of them has yet to
+// catch up, and the nodes that cannot stop. A group whose running replicas are no majority cannot catch up, so it is not listed.
+func (s *nodeRemovalAPI) replication(ctx context.Context, running []string) (behind []uint64, critical []string) {
+	views := s.queueGroups.clusterViews(ctx)
+	groups, h := s.queueGroups.groupStatuses(views), s.queueGroups.health()
+	for _, g := range groups {
+		holders := slices.DeleteFunc(slices.Clone(running), func(node string) bool { return !g.lists(node) })
+		if len(holders) > len(g.Replicas)/2 && slices.ContainsFunc(holders, g.awaits) {
+			behind = append(behind, g.ID)
+		}
+	}
+	critical = []string{}
+	for _, node := range running {
+		if metadataNeeds(node, h, views) || slices.ContainsFunc(groups, func(g groupJSON) bool { return g.needs(node) }) {
+			critical = append(critical, node)
+		}
+	}
+	return behind, critical
+}
+
+func (s *nodeRemovalAPI) countNonDurable(ctx context.Context, serverID string, j *nonDurableJSON) {
+	var names []queueName
+	s.defs.View(func(t *topology.Topology) {
+		for _, q := range t.QueuesAt(serverID) {
+			if !q.Exclusive {
+				names = append(names, queueName{q.VHost, q.Name, q.ID})
+			}
+		}
+	})
+	if len(names) == 0 {
+		return
+	}
+	for _, q := range s.queues.describeQueues(ctx, names, listOptions{lengths: true}) {
+		j.Queues++
+		switch {
+		case q.lengthsJSON == nil:
+			j.Messages = nil
+		case j.Messages != nil && q.lengthsJSON.Messages > 0:
+			*j.Messages += q.lengthsJSON.Messages
+			j.Largest = append(j.Largest, nonDurableQueueJSON{q.VHost, q.Name, q.lengthsJSON.Messages})
+		}
+	}
+	slices.SortStableFunc(j.Largest, func(a, b nonDurableQueueJSON) int { return cmp.Compare(b.Messages, a.Messages) })
+	j.Largest = j.Largest[:min(len(j.Largest), maxListedQueues)]
+}
+
+// check returns an error if deleting the queues may lose messages.
+func (j *nonDurableJSON) check(node string) error {
+	var reason string
+	switch {
+	case j.Messages == nil:
+		reason = fmt.Sprintf("node %s did not report whether its %d non-durable queue(s) have messages, which would be deleted with it", node, j.Queues)
+	case *j.Messages > 0:
+		reason = fmt.Sprintf("%d message(s) in non-durable queues would be deleted with node %s, for example in queue %q in vhost %q",
+			*j.Messages, node, j.Largest[0].Name, j.Largest[0].VHost)
+	default:
+		return nil
+	}
+	return api.NewError(http.StatusPreconditionFailed, "precondition_failed", reason)
+}

@@ -1,0 +1,229 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/placement"
+	"github.com/warrenmq/warren/cluster/security"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// remove_node only sets Node.Retiring. Everything else follows from that flag, so a removal survives restarts and leader changes, and
+// several removals can run at once:
+//
+//  1. The meta leader takes the node out of every group's target replicas (groups.go) and demotes it to a non-voter (members.go).
+//  2. When nothing depends on the node, it is forgotten. A running node proposes that itself (FinishRetirement) and then exits. For a node
+//     that is down, the meta leader proposes it.
+
+// ErrCannotRetire means that a node cannot be removed in the current state of the cluster.
+var ErrCannotRetire = errors.New("the node cannot be removed now")
+
+var errLastNode = errors.New("no other node would remain in the cluster")
+
+func retireCommand(id string, step pb.MetaRetire_Step) *pb.MetaCommand {
+	return &pb.MetaCommand{Body: &pb.MetaCommand_Retire{Retire: &pb.MetaRetire{Id: id, Step: step}}}
+}
+
+// retire applies one step of a node's removal. It repeats the checks that a concurrent command could have invalidated.
+func (s *state) retire(c *pb.MetaRetire) (r topology.Result, err error) {
+	if err := level.Require("remove_node", level.Fifth, s.level); err != nil {
+		return r, err
+	}
+	n, known := s.nodes[c.GetId()]
+	if !known {
+		return r, fmt.Errorf("node %s: %w", c.GetId(), ErrNotFound)
+	}
+	switch c.GetStep() {
+	case pb.MetaRetire_START:
+		if !slices.ContainsFunc(s.sortedNodes(), func(other Node) bool { return other.ID != n.ID && !other.Retiring }) {
+			return r, fmt.Errorf("%w: %w", ErrCannotRetire, errLastNode)
+		}
+		n.Retiring = true
+	case pb.MetaRetire_CANCEL:
+		n.Retiring = false
+	case pb.MetaRetire_FINISH:
+		if !n.Retiring || len(hosted(s.sortedGroups(), n.ID)) > 0 {
+			return r, fmt.Errorf("node %s still has replicas, or its removal was canceled", n.ID)
+		}
+		return s.forget(n.ID)
+	default:
+		return r, fmt.Errorf("unknown step %d in the removal of node %s", c.GetStep(), n.ID)
+	}
+	s.nodes[n.ID] = n
+	return r, nil
+}
+
+// hosted returns the groups that have a current or target replica on a node.
+func hosted(groups []GroupInfo, id string) []GroupInfo {
+	return slices.DeleteFunc(slices.Clone(groups), func(g GroupInfo) bool { return !g.Hosts(id) })
+}
+
+// Retire starts the removal of a running or dead node, unless it has started or finished already. It returns ErrCannotRetire if the removal
+// could not finish without losing a majority or a replica, and ErrNotFound if the name is unknown.
+func (m *Meta) Retire(ctx context.Context, name string) error {
+	if err := m.Current(ctx); err != nil {
+		return err
+	}
+	r, err := m.Retirement(ctx, name)
+	switch {
+	case err != nil || r.Started:
+		return err
+	case r.Obstacle != nil:
+		return fmt.Errorf("%w: %w", ErrCannotRetire, r.Obstacle)
+	}
+	return m.change(ctx, retireCommand(r.ID, pb.MetaRetire_START))
+}
+
+// CancelRetirement keeps a node in the cluster. Replicas that have moved are not moved back, except by automatic balancing.
+func (m *Meta) CancelRetirement(ctx context.Context, name string) error {
+	if err := m.Current(ctx); err != nil {
+		return err
+	}
+	n, known := newest(m.Nodes(), name)
+	switch {
+	case !known:
+		return fmt.Errorf("node %s: %w", name, ErrNotFound)
+	case !n.Retiring:
+		return nil
+	}
+	return m.change(ctx, retireCommand(n.ID, pb.MetaRetire_CANCEL))
+}
+
+// newest finds a node by name. If the node has rejoined with an empty disk, it returns the new server.
+func newest(nodes []Node, name string) (found Node, ok bool) {
+	for _, n := range nodes {
+		if n.Name == name && n.Joined >= found.Joined {
+			found, ok = n, true
+		}
+	}
+	return found, ok
+}
+
+// FinishRetirement removes this node from the cluster if it is retiring and nothing depends on it anymore. It reports whether the node has
+// been removed. After an error, the node may have been removed, and the next call finds out.
+func (m *Meta) FinishRetirement(ctx context.Context) (removed bool, err error) {
+	self := m.cfg.Self.ID
+	if slices.Contains(m.Forgotten(), self) {
+		return true, nil
+	}
+	if n, _ := m.Node(self); !n.Retiring || len(hosted(m.Groups(), self)) > 0 || slices.Contains(m.Status().Voters, self) {
+		return false, nil
+	}
+	// The local Raft configuration may be uncommitted. The leader responds only when the demotion is committed.
+	resp, err := m.demoteSelf(ctx)
+	if err != nil || resp.GetForgotten() {
+		return err == nil, err
+	}
+	err = m.propose(ctx, retireCommand(self, pb.MetaRetire_FINISH)).err
+	return err == nil, err
+}
+
+// finishRetirements forgets the retiring nodes that are down, once nothing depends on them.
+func (t *leaderState) finishRetirements(ctx context.Context, v view) error {
+	var errs error
+	for _, n := range v.nodes {
+		if !n.Retiring || v.alive[n.ID] || len(hosted(v.groups, n.ID)) > 0 || slices.Contains(t.m.Status().Voters, n.ID) {
+			continue
+		}
+		t.m.log.Info("removing a retired node that is down", "node", n.ID)
+		errs = errors.Join(errs, t.m.propose(ctx, retireCommand(n.ID, pb.MetaRetire_FINISH)).err)
+	}
+	return errs
+}
+
+// retiringVoter picks a retiring voter whose demotion leaves a majority of responding voters. It never picks the leader, which transfers
+// its leadership when it enters maintenance mode.
+func (t *leaderState) retiringVoter(ctx context.Context, v view, voters []string) (string, bool) {
+	self := t.m.cfg.Self.ID
+	retiring := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return id == self || !v.node(id).Retiring })
+	if len(retiring) == 0 {
+		return "", false
+	}
+	responding := map[string]bool{self: true}
+	for _, id := range voters {
+		responding[id] = id == self || (v.alive[id] && t.caughtUp(ctx, id))
+	}
+	for _, id := range retiring {
+		if mostLive(slices.DeleteFunc(slices.Clone(voters), func(other string) bool { return other == id }), responding) {
+			return id, true
+		}
+	}
+	return "", false
+}
+
+// staying returns the given nodes without the retiring and the forgotten ones.
+func (v *view) staying(ids []string) []string {
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { n := v.node(id); return n.ID == "" || n.Retiring })
+}
+
+// remaining returns the nodes that are not retiring.
+func (v *view) remaining() (ids []string) {
+	for _, n := range v.nodes {
+		if !n.Retiring {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+// awaitsReplacement reports whether a retiring node must keep its replica, because the new target is too small while a node that could
+// complete it is down or in maintenance mode. A replica on a dead node protects nothing, so it is not kept.
+func (v *view) awaitsReplacement(g GroupInfo, retiring string, target []string) bool {
+	return v.alive[retiring] && len(target) < min(v.size(g), len(v.remaining()))
+}
+
+// obstacle returns the reason why the removal of a node cannot finish now, or nil. The node must be marked as retiring in v.
+func (v *view) obstacle(id string, voters []string) error {
+	nodes := placeable(v.nodes, v.groups, v.alive)
+	switch left := v.staying(voters); {
+	case len(v.remaining()) == 0:
+		return errLastNode
+	case open(nodes) == 0:
+		return fmt.Errorf("all remaining nodes are down or in maintenance mode; start or revive %s", names(v.remaining()))
+	case slices.Contains(voters, id) && len(left) > 0 && !mostLive(left, v.alive):
+		return fmt.Errorf("the meta group would have no majority; first start or remove %s", names(v.down(left)))
+	}
+	for _, g := range hosted(v.groups, id) {
+		target := placement.Choose(nodes, v.staying(g.Target), v.size(g))
+		switch {
+		case !v.hasMajority(g):
+			return v.errNoMajority(g)
+		case !mostLive(target, v.alive):
+			return fmt.Errorf("queue group %d would have no majority; first start or remove %s", g.ID, names(v.down(target)))
+		case v.awaitsReplacement(g, id, target):
+			closed := slices.DeleteFunc(v.remaining(), func(other string) bool { return slices.Contains(target, other) })
+			return fmt.Errorf("no available node can take the replica of queue group %d; first start, revive or remove %s", g.ID, names(closed))
+		}
+	}
+	return nil
+}
+
+func (v *view) errNoMajority(g GroupInfo) error {
+	down := slices.DeleteFunc(v.down(g.Replicas), func(id string) bool { return slices.Contains(v.forgotten, id) })
+	if len(down) == 0 {
+		return fmt.Errorf("queue group %d lost its majority when other nodes were removed; see recover_queues", g.ID)
+	}
+	return fmt.Errorf("queue group %d has no majority, so its messages cannot be copied; start %s. If that is impossible, see recover_queues",
+		g.ID, names(down))
+}
+
+// down returns those of the given nodes that are not running.
+func (v *view) down(ids []string) []string {
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return v.alive[id] })
+}
+
+// names formats ServerIDs as a list of node names.
+func names(ids []string) string {
+	list := make([]string, len(ids))
+	for i, id := range ids {
+		list[i] = security.NodeName(id)
+	}
+	slices.Sort(list)
+	return strings.Join(list, ", ")
+}
