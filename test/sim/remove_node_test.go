@@ -109,8 +109,8 @@ func (s *shrinking) verify(replicas int) {
 	}
 }
 
-// byMetaRole returns the meta leader and the other machines.
-func byMetaRole(c *Cluster) (leader *Machine, others []*Machine) {
+// splitOffMetaLeader returns the meta leader and the other machines.
+func splitOffMetaLeader(c *Cluster) (leader *Machine, others []*Machine) {
 	id := c.Machines[0].Node().Status().Meta.Leader
 	i := slices.IndexFunc(c.Machines, func(m *Machine) bool { return strings.HasPrefix(id, m.Name+"@") })
 	return c.Machines[i], slices.Delete(slices.Clone(c.Machines), i, i+1)
@@ -119,7 +119,7 @@ func byMetaRole(c *Cluster) (leader *Machine, others []*Machine) {
 // The first node to go leads the meta group and serves the requests for its own removal.
 func TestRemoveNodeShrinksToOneNode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
-		leader, others := byMetaRole(c)
+		leader, others := splitOffMetaLeader(c)
 		s, process := newShrinking(t, c, others[0], leader), leader.running()
 		s.start(leader, leader)
 		s.await(leader, leader, "leaving")
@@ -165,7 +165,7 @@ func TestRemoveNodeSurvivesFaults(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
-				leader, others := byMetaRole(c)
+				leader, others := splitOffMetaLeader(c)
 				s, leaving := newShrinking(t, c, others[0]), others[1]
 				s.start(leader, leaving)
 				time.Sleep(1500 * time.Millisecond)
@@ -183,13 +183,19 @@ func TestRemoveNodeSurvivesFaults(t *testing.T) {
 func TestNextNodeMayStopWhenADeadNodeIsRemoved(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		s := newShrinking(t, c, c.Machines[0])
-		for i, request := range []struct{ method, suffix string }{{http.MethodDelete, ""}, {http.MethodPut, "/removal"}, {http.MethodDelete, ""}} {
+		for i, request := range []struct {
+			end            func(*Machine)
+			method, suffix string
+			code           int
+		}{
+			{(*Machine).Stop, http.MethodDelete, "", http.StatusNoContent},
+			{(*Machine).Kill, http.MethodPut, "/removal", http.StatusOK},
+			{(*Machine).Kill, http.MethodDelete, "", http.StatusNoContent},
+		} {
 			m := c.Machines[4-i]
-			m.Stop()
-			s.publish()
-			c.Await(10*time.Second, m.Name+" is accepted for removal", func() bool {
-				return s.stays.request(request.method, "/api/warren/nodes/rabbit@"+m.Name+request.suffix, "").Code < 300
-			})
+			request.end(m)
+			time.Sleep(500 * time.Millisecond) // too short for gossip to detect a killed node
+			mustCall(t, s.stays, request.method, "/api/warren/nodes/rabbit@"+m.Name+request.suffix, "", request.code, nil)
 			mustCall(t, s.stays, http.MethodGet, "/api/warren/nodes/rabbit@"+m.Name+"/removal", "", http.StatusOK, nil)
 			if r, last := s.finish(m), i == 2; (len(r.CriticalNodes) > 0) != last {
 				t.Errorf("without %s: %+v", m.Name, r)
@@ -230,7 +236,8 @@ func TestRemoveNodeRefusesToLoseMessages(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		mustCall(t, s.stays, http.MethodDelete, removalOf(m), "", http.StatusNoContent, nil)
 		c.Await(time.Minute, "n3 is back in service with its replicas", func() bool {
-			return m.Node().Readiness() == nil && len(groupOf(s.stays, s.queues[0]).Replicas) == 3 && len(m.Node().Status().Meta.Voters) == 3
+			lacks := func(queue string) bool { return len(groupOf(s.stays, queue).Replicas) < 3 }
+			return m.Node().Readiness() == nil && !slices.ContainsFunc(s.queues[:3], lacks) && len(m.Node().Status().Meta.Voters) == 3
 		})
 		s.verify(3)
 	})

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/roster"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cmd/internal/wait"
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 )
 
@@ -38,8 +41,28 @@ func (n Nodes) Maintain(ctx context.Context, name string, drained bool) error {
 	return n.Roster.MaintainNode(ctx, others[i], drained)
 }
 
-// ForgetNode removes a node that is down.
+// ForgetNode waits for gossip to report a node as down: up to stopWait if the node is known to be stopping, and otherwise up to
+// stopNoticeWait, because that notice may still be on its way.
+const (
+	stopWait       = 7 * time.Second
+	stopNoticeWait = 2 * time.Second
+)
+
+// mayBeStopping reports whether gossip lists another node as running, and it is still worth waiting for that to change.
+func (n Nodes) mayBeStopping(name string, waited time.Duration) bool {
+	return name != n.Name && slices.ContainsFunc(n.MetaMembers(), func(m meta.Member) bool {
+		stopping := m.Ended || n.Announced(m.ID, nodestate.FlagShuttingDown)
+		return m.Name == name && m.Alive && (waited < stopNoticeWait || (stopping && waited < stopWait))
+	})
+}
+
+// ForgetNode removes a node that is down. A script may call it right after stopping the node, so it first waits for a stop in progress.
 func (n Nodes) ForgetNode(ctx context.Context, name string, force bool) error {
+	for began := time.Now(); !force && n.mayBeStopping(name, time.Since(began)); {
+		if !wait.Sleep(ctx, 50*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
 	err := n.Meta.Forget(ctx, name, force)
 	switch {
 	case errors.Is(err, meta.ErrAlive):
