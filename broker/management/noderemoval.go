@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // Retirements removes running or dead nodes from the cluster, after moving their replicas.
@@ -194,17 +195,16 @@ func (s *nodeRemovalAPI) report(ctx context.Context, node string) (nodeRemovalJS
 // replication applies the readiness and quorum checks to the given running nodes. It returns the groups in which one of them has yet to
 // catch up, and the nodes that cannot stop. A group whose running replicas are no majority cannot catch up, so it is not listed.
 func (s *nodeRemovalAPI) replication(ctx context.Context, running []string) (behind []uint64, critical []string) {
-	views := s.queueGroups.clusterViews(ctx)
-	groups, h := s.queueGroups.groupStatuses(views), s.queueGroups.health()
-	for _, g := range groups {
-		holders := slices.DeleteFunc(slices.Clone(running), func(node string) bool { return !g.lists(node) })
-		if len(holders) > len(g.Replicas)/2 && slices.ContainsFunc(holders, g.awaits) {
+	c := s.queueGroups.assess(s.queueGroups.clusterViews(ctx)).Cluster
+	for _, g := range c.Groups {
+		holders := slices.DeleteFunc(slices.Clone(running), func(node string) bool { return !g.Lists(node) })
+		if len(holders) > len(g.Replicas)/2 && slices.ContainsFunc(holders, g.Awaits) {
 			behind = append(behind, g.ID)
 		}
 	}
 	critical = []string{}
 	for _, node := range running {
-		if metadataNeeds(node, h, views) || slices.ContainsFunc(groups, func(g groupJSON) bool { return g.needs(node) }) {
+		if c.Needs(&c.Meta, node) || slices.ContainsFunc(c.Groups, func(g health.Group) bool { return c.Needs(&g, node) }) {
 			critical = append(critical, node)
 		}
 	}

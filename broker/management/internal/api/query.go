@@ -42,10 +42,10 @@ var QueryParameters = map[string]parameter{
 	"server_named": {"string", "The value true imports server-named queues instead of ignoring them."},
 	"node":         {"string", "Applies the change only to this node."},
 
-	"if-empty":  {"boolean", "Deletes the queue only if it has no messages."},
-	"if-unused": {"boolean", "Deletes a queue only if it has no consumers, and an exchange only if it is not the source of any binding."},
 	"delete_non_durable": {"boolean", "Removes a node even if its non-durable queues have messages."},
 
+	"if-empty":  {"boolean", "Deletes the queue only if it has no messages."},
+	"if-unused": {"boolean", "Deletes a queue only if it has no consumers, and an exchange only if it is not the source of any binding."},
 	"force":     {"boolean", "Removes a node even if it seems to be running or messages would be lost. Has no effect when deleting a queue."},
 	"exact":     {"boolean", "If true, the export also has the argument types and other state that only Warren imports."},
 	"download":  {"string", "File name under which a browser saves the response."},
