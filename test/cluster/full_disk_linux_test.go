@@ -30,13 +30,13 @@ func TestFullDiskProcedure(t *testing.T) {
 			w := NewForTest(t, Options{Size: size, Args: []string{"--groups-per-node", "1"}})
 			first, full := w.Nodes[0], w.Nodes[size-1]
 			mountSmallDisk(t, w, full)
-			succeed(t, w.Serve(ctx))
+			must(t, w.Serve(ctx))
 
 			ch := openChannel(t, first)
-			succeed(t, ch.Confirm(false))
+			must(t, ch.Confirm(false))
 			for _, queue := range []string{"backlog", "orders"} {
 				_, err := ch.QueueDeclare(queue, true, false, false, false, nil)
-				succeed(t, err)
+				must(t, err)
 			}
 			orders := 0
 			order := func() error {
@@ -45,7 +45,7 @@ func TestFullDiskProcedure(t *testing.T) {
 			}
 			addBacklog := func(mebibytes int) {
 				for range mebibytes {
-					succeed(t, errors.Join(publishConfirmed(ctx, ch, "backlog", make([]byte, 1<<20)), order())) // every segment keeps some orders
+					must(t, errors.Join(publishConfirmed(ctx, ch, "backlog", make([]byte, 1<<20)), order())) // every segment keeps some orders
 				}
 			}
 			addBacklog(260)
@@ -53,24 +53,24 @@ func TestFullDiskProcedure(t *testing.T) {
 			if size > 1 {
 				addBacklog(120) // the full node falls behind
 			}
-			succeed(t, full.Kill())
+			must(t, full.Kill())
 			fillDisk(t, full.Dir)
-			succeed(t, errors.Join(full.Start(), full.AwaitReady(ctx)))
+			must(t, errors.Join(full.Start(), full.AwaitReady(ctx)))
 
 			ch = openChannel(t, first)
-			succeed(t, ch.Confirm(false))
+			must(t, ch.Confirm(false))
 			stop, stopped := make(chan struct{}), make(chan error, 1)
 			go func() { stopped <- repeatUntil(stop, order) }()
 			followFullDiskProcedure(ctx, t, w)
 			close(stop)
-			succeed(t, <-stopped)
+			must(t, <-stopped)
 
 			if size > 1 { // the recovered node must now be part of every majority
-				succeed(t, errors.Join(w.AwaitWhole(ctx), w.Nodes[1].Kill()))
+				must(t, errors.Join(w.AwaitWhole(ctx), w.Nodes[1].Kill()))
 			}
-			succeed(t, order())
+			must(t, order())
 			deliveries, err := openChannel(t, full).ConsumeWithContext(ctx, "orders", "", true, false, false, false, nil)
-			succeed(t, err)
+			must(t, err)
 			for want := 1; want <= orders; want++ {
 				if d := <-deliveries; string(d.Body) != strconv.Itoa(want) {
 					t.Fatalf("received order %q, want %d of %d", d.Body, want, orders)
@@ -83,7 +83,7 @@ func TestFullDiskProcedure(t *testing.T) {
 // followFullDiskProcedure runs the manual's commands against the first node.
 func followFullDiskProcedure(ctx context.Context, t *testing.T, w *Warren) {
 	page, err := os.ReadFile("../../docs/operate/troubleshooting.md")
-	succeed(t, err)
+	must(t, err)
 	script := `warrenctl() { "$0" ctl --data "$DATA" "$@"; }` + "\n"
 	for _, block := range docs.Blocks(string(page)) {
 		if block.ShownBy == "TestFullDiskProcedure" {
@@ -109,7 +109,7 @@ func mountSmallDisk(t *testing.T, w *Warren, n *Node) {
 	if errors.Is(err, syscall.EPERM) {
 		t.Skip("mounting a small disk needs root")
 	}
-	succeed(t, err)
+	must(t, err)
 	t.Cleanup(func() {
 		if err := errors.Join(w.Kill(), syscall.Unmount(n.Dir, syscall.MNT_DETACH)); err != nil {
 			t.Error(err)
@@ -120,14 +120,14 @@ func mountSmallDisk(t *testing.T, w *Warren, n *Node) {
 // fillDisk takes all free space of a directory's file system.
 func fillDisk(t *testing.T, dir string) {
 	f, err := os.OpenFile(filepath.Join(dir, "other"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	succeed(t, err)
+	must(t, err)
 	for zeros := make([]byte, 1<<20); err == nil; {
 		_, err = f.Write(zeros)
 	}
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}
-	succeed(t, f.Close())
+	must(t, f.Close())
 }
 
 func publishConfirmed(ctx context.Context, ch *amqp.Channel, queue string, body []byte) error {
@@ -151,12 +151,5 @@ func repeatUntil(stop <-chan struct{}, step func() error) error {
 		if err := step(); err != nil {
 			return err
 		}
-	}
-}
-
-func succeed(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
