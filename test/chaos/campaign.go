@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -183,6 +184,9 @@ func (c *campaign) recover(ctx context.Context) error {
 	if err := c.awaitHealthy(ctx); err != nil {
 		return err
 	}
+	if err := c.awaitHealthyVerdict(ctx); err != nil {
+		return err
+	}
 	for i := range c.mayExit {
 		c.mayExit[i].Store(false)
 	}
@@ -222,7 +226,7 @@ func (c *campaign) requireCleanStarts(ctx context.Context) error {
 func (c *campaign) awaitHealthy(ctx context.Context) error {
 	err := c.poll(ctx, healthLimit, func() error {
 		for _, n := range c.bed.Nodes {
-			if err := n.Start(); err != nil {
+			if err := c.startNode(n); err != nil {
 				return err
 			}
 		}
@@ -232,6 +236,22 @@ func (c *campaign) awaitHealthy(ctx context.Context) error {
 		return fmt.Errorf("the cluster is not healthy after %s: %w", c.limit(healthLimit), err)
 	}
 	return nil
+}
+
+// awaitHealthyVerdict waits until the cluster itself reports that it is healthy.
+func (c *campaign) awaitHealthyVerdict(ctx context.Context) error {
+	if c.clients.Operator().AwaitHealthy(ctx, c.limit(healthLimit)) {
+		return nil
+	}
+	return cmp.Or(context.Cause(ctx), errOverdue)
+}
+
+// startNode starts a node unless it is running.
+func (c *campaign) startNode(n *testbed.Node) error {
+	if !n.Running() {
+		c.rec.Record(history.Event{Type: history.Returning, Node: n.ID})
+	}
+	return n.Start()
 }
 
 // checkpoint waits until all outstanding client operations finish or the limit expires. It then records a Checkpoint event.

@@ -36,6 +36,7 @@ func (c *campaign) inject(ctx context.Context, p plannedFault) (err error) {
 	}
 	c.abortOn(c.bed.SetFirewall())
 	for _, n := range c.bed.Nodes {
+		c.rec.Record(history.Event{Type: history.Returning, Node: n.ID})
 		c.abortOn(errors.Join(n.SetClock(0), n.Disk.Thaw(), n.Resume(), n.Start()))
 	}
 	return err
@@ -67,12 +68,18 @@ func (f *injection) wait(d time.Duration) {
 	f.step(func(ctx context.Context) error { return wait.Sleep(ctx, d) })
 }
 
-func (f *injection) start(nodes ...int) { f.each((*testbed.Node).Start, nodes...) }
+func (f *injection) start(nodes ...int) { f.each(f.startNode, nodes...) }
 
-func (f *injection) kill(nodes ...int) { f.each((*testbed.Node).Kill, nodes...) }
+func (f *injection) kill(nodes ...int) {
+	f.each((*testbed.Node).Kill, nodes...)
+	for _, id := range nodes {
+		f.record(history.Event{Type: history.Unavailable, Node: id})
+	}
+}
 
 func (f *injection) stop(id int) {
 	f.step(func(ctx context.Context) error { return f.node(id).Stop(ctx, f.limit(stopLimit)) })
+	f.record(history.Event{Type: history.Unavailable, Node: id})
 }
 
 func (f *injection) pause(id int) {

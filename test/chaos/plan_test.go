@@ -48,7 +48,7 @@ func TestFaultPlanDamagesDataOnOnlyOneNodeAtATime(t *testing.T) {
 		if p.a == p.b || p.a == p.c || p.b == p.c {
 			t.Fatalf("fault %d names a node twice: %+v", count, p)
 		}
-		wipes := p.kind.name == "wipe" || p.kind.name == "wipe-then-stop"
+		wipes := strings.HasPrefix(p.kind.name, "wipe")
 		if !wipes && !strings.HasPrefix(p.kind.name, "bit-flip") {
 			continue
 		}

@@ -38,7 +38,7 @@ func drawEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode
 		first := kind
 		if first == "" {
 			first = kinds[drawKind(rng)].name
-			if n := rng.IntN(16); n < len(exclusiveKinds) {
+			if n := rng.IntN(20); n < len(exclusiveKinds) {
 				first = exclusiveKinds[n]
 			}
 		}
@@ -62,7 +62,7 @@ func drawEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode
 
 // exclusiveKinds lists the faults that must not overlap with other faults. After a disk wipe, a three-replica group tolerates no further
 // failure. A rolling restart needs a healthy cluster between its steps.
-var exclusiveKinds = []string{"wipe", "rolling"}
+var exclusiveKinds = append([]string{"wipe", "rolling"}, healthKinds...)
 
 // victims returns the nodes that may lose their transient queues during e. Node numbers start at 1.
 func (e episode) victims() []int {
@@ -95,8 +95,7 @@ type campaign struct {
 // bubble. If kind is not empty, every episode begins with a fault of that kind.
 func Campaign(tb testing.TB, seed uint64, kind string, workloads []string, trace bool) {
 	c := NewCluster(tb, seed, 3)
-	c.protocols = workloads
-	c.serveHTTP = usesFeatures(workloads)
+	c.protocols, c.serveHTTP = append(slices.Clip(workloads), workload.Health), true
 	c.stallTimeout = scheduleStallTimeout
 	defer c.Close()
 	if seed%2 == 0 {
@@ -111,11 +110,12 @@ func Campaign(tb testing.TB, seed uint64, kind string, workloads []string, trace
 
 // runCampaign runs the episodes and reports the result to the test.
 func (c *Cluster) runCampaign(seed uint64, episodes []episode, trace bool) {
+	episodes = withToleranceTests(rand.New(rand.NewPCG(seed, 4)), len(c.Machines), episodes)
 	summary := c.campaign(seed, func(ctx context.Context, k *campaign) {
-		healthy := k.recover()
+		healthy := k.recover(ctx)
 		audit := k.startSeams(ctx)
 		for _, e := range episodes {
-			healthy = healthy && k.inject(e) && k.recover()
+			healthy = healthy && k.inject(ctx, e) && k.recover(ctx)
 		}
 		audit()
 	})
@@ -153,6 +153,9 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	k.clients.Lateness, k.clients.StreamSizes = time.Second, streamSizes
 	k.clients.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return c.network.Dialer("clients")(ctx, addr)
+	}
+	c.onChange = func(m *Machine, change history.Type) {
+		k.rec.Record(history.Event{Type: change, Node: slices.Index(c.all(), m) + 1})
 	}
 
 	c.Start()
@@ -221,13 +224,24 @@ func (k *campaign) save() (dir string, err error) {
 		os.WriteFile(filepath.Join(dir, "nodes.log"), []byte(k.c.log.String()), 0o644))
 }
 
-func (k *campaign) inject(e episode) bool {
+func (k *campaign) inject(ctx context.Context, e episode) bool {
 	time.Sleep(time.Second)
 	if usesFeatures(k.c.protocols) {
 		time.Sleep(featureQuietTime)
 	}
 	k.rec.Record(history.Event{Type: history.Fault, Name: e[0].Kind, Nodes: e.victims()})
+	if last := e[len(e)-1]; last.Kind == toleranceKind {
+		return k.runFaults(ctx, e[:len(e)-1]) && k.killIfTolerated(ctx, verdictTime, last.On+1)
+	}
+	return k.runFaults(ctx, e)
+}
+
+func (k *campaign) runFaults(ctx context.Context, e episode) bool {
 	switch f := e[0]; f.Kind {
+	case "fill":
+		return k.fillDisk(ctx, f)
+	case "drain", "drainall":
+		return k.drainNodes(ctx, f)
 	case "wipe":
 		m := k.c.Machines[f.On]
 		m.Kill()
@@ -243,8 +257,8 @@ func (k *campaign) inject(e episode) bool {
 }
 
 // recover waits until the cluster is healthy and has completed the outstanding client operations.
-func (k *campaign) recover() bool {
-	if !k.c.awaitConverged() || !k.checkpoint(false) {
+func (k *campaign) recover(ctx context.Context) bool {
+	if !k.c.awaitConverged() || !k.checkpoint(history.Event{}) || !k.clients.Operator().AwaitHealthy(ctx, verdictTime) {
 		return false
 	}
 	k.rec.Record(history.Event{Type: history.Digests, Replicas: k.digests()})
@@ -253,8 +267,8 @@ func (k *campaign) recover() bool {
 }
 
 // checkpoint waits up to catchUpTime for all outstanding client operations. It then records a Checkpoint event.
-func (k *campaign) checkpoint(final bool) (met bool) {
-	e := history.Event{Type: history.Checkpoint, Since: k.rec.Now(), Final: final}
+func (k *campaign) checkpoint(e history.Event) (met bool) {
+	e.Type, e.Since = history.Checkpoint, k.rec.Now()
 	for !met && k.rec.Now() < e.Since+catchUpTime {
 		time.Sleep(200 * time.Millisecond)
 		met = len(k.rec.Overdue(e)) == 0
@@ -268,7 +282,7 @@ func (k *campaign) drain(ctx context.Context) {
 		k.raw.stopLoad()
 	}
 	k.clients.Drain()
-	k.checkpoint(true)
+	k.checkpoint(history.Event{Final: true})
 	k.auditStreams(ctx)
 	var depths map[string]int
 	var err error

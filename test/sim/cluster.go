@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
@@ -59,6 +60,8 @@ type Cluster struct {
 	clusterLimits      topology.Limits
 
 	configure func(*node.Config) // optional hook to change each node's configuration
+	// onChange is called with history.Returning before a process starts, and with history.Unavailable after it has ended.
+	onChange func(*Machine, history.Type)
 
 	mu       sync.Mutex
 	cuts     map[[2]int]int // number of active Cut calls, by source and destination
@@ -85,6 +88,7 @@ func NewCluster(tb testing.TB, seed uint64, machines int) *Cluster {
 		tb: tb, network: memconn.New(), gossip: memnet.New(seed), log: &record{began: time.Now()}, cuts: make(map[[2]int]int),
 		silenced: make(map[[2]int]int), limits: completeLogs, groupsPerNode: 4, pollPeriod: 50 * time.Millisecond,
 	}
+	c.onChange = func(*Machine, history.Type) {}
 	c.logger = slog.New(&nodeHandler{record: c.log, name: "sim"})
 	c.gossip.SetDelay(linkLatency, linkLatency)
 	c.rng = rand.New(rand.NewPCG(seed, 1))

@@ -24,6 +24,7 @@ import (
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
@@ -39,6 +40,7 @@ type Machine struct {
 	joins bool // joins an existing cluster instead of forming one
 
 	clockOffset atomic.Int64 // see SetClock
+	capacity    atomic.Int64 // see shrinkDisk
 
 	mu        sync.Mutex
 	disk      *disk
@@ -91,6 +93,7 @@ func (m *Machine) Start() {
 		ready: make(chan struct{}), ended: make(chan struct{}),
 	}
 	m.process = p
+	m.c.onChange(m, history.Returning)
 	m.c.logger.Info("-- process starts", "node", m.Name, "epoch", m.disk.epoch)
 	m.c.running.Go(func() {
 		p.err = node.Run(ctx, m.config(p))
@@ -149,6 +152,7 @@ func (m *Machine) end(p *process, powerLoss bool) {
 		m.c.failure("%s: gossip: %v", m.Name, err)
 	}
 	m.c.network.Kill(m.host) // after a power loss, peers see the reset only when the machine returns
+	m.c.onChange(m, history.Unavailable)
 	m.disk.mu.Lock()
 	defer m.disk.mu.Unlock()
 	p.detached.Store(true)
@@ -239,6 +243,7 @@ func (m *Machine) fill(full bool) {
 		room = 1
 	}
 	m.disk.files.Limit(room)
+	m.capacity.Store(0)
 }
 
 // BreakDisk makes all writes hang or fail until the process exits. The process is expected to exit on its own.
@@ -293,7 +298,7 @@ func (m *Machine) config(p *process) node.Config {
 			SnapshotLimits: m.c.limits,
 			WallClock:      m.wallClock,
 			NoControl:      true,
-			Resources:      func(...string) alarm.Resources { return ampleResources{} },
+			Resources:      func(...string) alarm.Resources { return diskResources{p: p} },
 		},
 	}
 	if slices.Contains(m.c.protocols, workload.STOMP) {

@@ -29,7 +29,7 @@ func SeamCampaign(tb testing.TB, seed uint64, kind string, streams, trace bool) 
 	c := NewCluster(tb, seed, machines)
 	defer c.Close()
 	rng := rand.New(rand.NewPCG(seed, 3))
-	c.protocols, c.serveHTTP, c.stallTimeout = []string{workload.Seams}, true, scheduleStallTimeout
+	c.protocols, c.serveHTTP, c.stallTimeout = []string{workload.Seams, workload.Health}, true, scheduleStallTimeout
 	if streams {
 		c.protocols = append(c.protocols, workload.Streams)
 	}

@@ -27,8 +27,8 @@ func TestStreamsKeepTheirOffsetsInABackup(t *testing.T) {
 		if err != nil {
 			tb.Fatal(err)
 		}
-		summary := c.campaign(seed, func(_ context.Context, k *campaign) {
-			if k.recover() && k.inject(episodes[0]) && k.recover() {
+		summary := c.campaign(seed, func(ctx context.Context, k *campaign) {
+			if k.recover(ctx) && k.inject(ctx, episodes[0]) && k.recover(ctx) {
 				k.afterClients = func() { auditRestoredStreams(tb.(*testing.T), k, seed) }
 			}
 		})

@@ -44,6 +44,7 @@ const (
 	WrongPace         Kind = "wrong-pace"
 	WrongLedger       Kind = "wrong-ledger"
 	WrongTracking     Kind = "wrong-tracking"
+	WrongVerdict      Kind = "wrong-verdict"
 	WrongFiles        Kind = "wrong-segment-files"
 	Diverged          Kind = "digests-differ"
 	Crashed           Kind = "unexplained-exit"
@@ -78,7 +79,7 @@ func Check(events []Event) []Violation {
 		checkExactlyOnce(events, final), checkSessionOrder(events, final), checkSessions(events), checkRetained(events, final),
 		checkStoredOnce(events), checkTransactions(events, final), checkKeyOrder(events, final), checkKeyOwners(events, final),
 		checkSchedules(events, final), checkBrowsers(events, final), checkPauses(events, final), checkRates(events, final), checkCapacities(events, final),
-		checkStreamWorkload(events, final), checkFlows(events, final), checkRecoveryTimes(events),
+		checkStreamWorkload(events, final), checkFlows(events, final), checkRecoveryTimes(events), checkVerdicts(events),
 		checkSeams(events), checkSeamCoverage(events), checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events),
 	)
 	slices.SortFunc(found, func(a, b Violation) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Detail, b.Detail)) })
@@ -104,6 +105,9 @@ func checkDeadlines(events []Event, final *Ledger) (found []Violation) {
 		for _, v := range l.Overdue(e) {
 			if final.owed[v.copy] && !nonEmpty[v.copy.queue] {
 				v.Kind = Lost
+			}
+			if e.Name == ToleranceTest {
+				v.Kind, v.Detail = WrongVerdict, "the cluster claimed to tolerate a failure, but after a kill, "+v.Detail
 			}
 			if !reported[v.Detail] {
 				reported[v.Detail] = true

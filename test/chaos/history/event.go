@@ -186,6 +186,8 @@ type Rules struct {
 	Burst     int `json:"burst,omitempty"`
 	// Capacity is the number of messages that a storage quota allows. The publisher may be blocked until the final drain.
 	Capacity int `json:"capacity,omitempty"`
+	// Probe marks a queue whose publisher must get confirms while the cluster reports that it is healthy.
+	Probe bool `json:"probe,omitempty"`
 	// Measured marks a queue whose pauses in traffic are reported (see Gaps). Its clients connect to PublisherNode and ConsumerNode.
 	Measured      bool `json:"measured,omitempty"`
 	PublisherNode int  `json:"publisher_node,omitempty"`

@@ -11,8 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskBytes is the base size of a disk. It covers several log segments plus the 192 MiB that Warren reserves or keeps free.
-const diskBytes = 640 << 20
+// diskBytes is the base size of a disk. It covers several log segments, the backlog of the fault disk-fill, and the 192 MiB that Warren
+// reserves or keeps free.
+const diskBytes = 1280 << 20
 
 // Requests and flags from linux/fs.h and linux/ext4.h.
 const (
@@ -145,7 +146,30 @@ func (d *Disk) Fill() error {
 	return f.Close()
 }
 
-// Free deletes the file created by Fill. It syncs the deletion, so that a power loss cannot bring the file back.
+// Shrink allocates all free space except for the given number of bytes.
+func (d *Disk) Shrink(free int64) error {
+	if err := d.requireMounted(); err != nil {
+		return err
+	}
+	var stat unix.Statfs_t
+	if err := unix.Fstatfs(int(d.root.Fd()), &stat); err != nil {
+		return err
+	}
+	excess := int64(stat.Bavail)*int64(stat.Bsize) - free
+	if excess <= 0 {
+		return fmt.Errorf("%s has only %d bytes free, and cannot shrink to %d", d.dir, free+excess, free)
+	}
+	f, err := os.Create(d.filler())
+	if err != nil {
+		return err
+	}
+	for err = unix.EINTR; errors.Is(err, unix.EINTR); {
+		err = Allocate(f, 0, excess)
+	}
+	return errors.Join(err, f.Close())
+}
+
+// Free deletes the file created by Fill or Shrink. It syncs the deletion, so that a power loss cannot bring the file back.
 func (d *Disk) Free() error {
 	if err := os.Remove(d.filler()); err != nil {
 		return err

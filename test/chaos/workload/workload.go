@@ -40,7 +40,7 @@ const Failover = "failover"
 
 // Names lists the workloads that a campaign runs by default.
 func Names() []string {
-	return append([]string{AMQP, AMQP10, STOMP, MQTT, Streams, Seams}, Features()...)
+	return append([]string{AMQP, AMQP10, STOMP, MQTT, Streams, Seams, Health}, Features()...)
 }
 
 // The ports that the nodes must listen on.
@@ -109,6 +109,10 @@ func (c *Clients) Declare(ctx context.Context) error {
 	if c.uses(Failover) {
 		flows := c.failover()
 		c.features, c.queues = append(c.features, flows), append(c.queues, flows.queues...)
+	}
+	if c.uses(Health) {
+		probes := c.health()
+		c.features, c.queues = append(c.features, probes), append(c.queues, probes.queues...)
 	}
 	if c.uses(Streams) {
 		streams := c.streamFeature()
