@@ -34,7 +34,7 @@ func checkCommands() []*command {
 					return err
 				}
 				c.banner("Checking if RabbitMQ is running on node %s ...", self.Name)
-				if !self.Ready || self.Drained {
+				if !self.Ready {
 					return &failure{code: exitUnavailable, text: notRunning(self)}
 				}
 				return c.message(fmt.Sprintf("RabbitMQ on node %s is fully booted and running", self.Name))
@@ -56,7 +56,7 @@ func checkCommands() []*command {
 		},
 		isCommand("is_running", "Reports whether the node has started and is serving clients", "Asking node %s for its status ...",
 			func(s *control.Self) (bool, string) {
-				if s.Ready && !s.Drained {
+				if s.Ready {
 					return true, fmt.Sprintf("RabbitMQ on node %s is fully booted and running", s.Name)
 				}
 				return false, notRunning(s)
