@@ -166,7 +166,8 @@ var groupStates = []string{
 
 // clusterJSON is the cluster as its nodes see it.
 type clusterJSON struct {
-	Nodes      []clusterNodeJSON             `json:"nodes"`
+	Nodes      []clusterNodeJSON             `json:"nodes"` // the nodes that responded
+	Absent     []absentNodeJSON              `json:"absent_nodes"`
 	Sight      map[string]map[string]bool    `json:"sight" renamed:"reachability"` // reachability, keyed by source node and then destination node
 	RoundTrips map[string]map[string]float64 `json:"round_trips"`                  // in ms, keyed by source node and then destination node
 	Tolerance  toleranceJSON                 `json:"failure_tolerance"`
@@ -183,12 +184,20 @@ type clusterNodeJSON struct {
 	Transactions *TransactionStats `json:"transactions,omitempty"`
 	Clock        *ClockSkew        `json:"clock,omitempty"`
 
-	State  health.State `json:"state"`  // "serving", "degraded", "down" or "unknown"; a node that did not respond has no statistics
+	State  health.State `json:"state"`  // "serving", "degraded" or "unknown"
 	Reason string       `json:"reason"` // why State is not "serving"
 }
 
+type absentNodeJSON struct {
+	Name   string       `json:"name"`
+	State  health.State `json:"state"`
+	Reason string       `json:"reason"`
+}
+
 func (s *groupAPI) getCluster(w http.ResponseWriter, r *http.Request, _ api.Params) error {
-	all := clusterJSON{Nodes: []clusterNodeJSON{}, Sight: make(map[string]map[string]bool), RoundTrips: make(map[string]map[string]float64)}
+	all := clusterJSON{
+		Nodes: []clusterNodeJSON{}, Absent: []absentNodeJSON{}, Sight: make(map[string]map[string]bool), RoundTrips: make(map[string]map[string]float64),
+	}
 	views := s.clusterViews(r.Context())
 	c := s.assess(views).Cluster
 	all.Tolerance, all.Health = tolerance(c), clusterHealth(c)
@@ -209,7 +218,7 @@ func (s *groupAPI) getCluster(w http.ResponseWriter, r *http.Request, _ api.Para
 	}
 	for _, n := range c.Nodes {
 		if n.Contact != health.Responded {
-			all.Nodes = append(all.Nodes, clusterNodeJSON{Name: n.Name, State: n.State, Reason: n.Reason})
+			all.Absent = append(all.Absent, absentNodeJSON{n.Name, n.State, n.Reason})
 		}
 	}
 	return api.Reply(w, all)

@@ -109,7 +109,7 @@ func TestEveryReportShowsADrainedNode(t *testing.T) {
 	const reason = "the node is in maintenance mode"
 	w.steps([]step{
 		{"GET /api/warren/cluster", 200, `"state":"degraded","reason":"` + reason + `"`},
-		{"GET /api/warren/cluster", 200, `"state":"down"`},
+		{"GET /api/warren/cluster", 200, `"absent_nodes":[{"name":"n2","state":"down"`},
 		{"GET /api/warren/cluster", 200, `"health_verdict":"degraded","reasons":["Node n1 does not serve clients, because ` + reason + `.",`},
 		{"GET /api/warren/stuck", 200, `{"kind":"node_not_serving","severity":"critical",`},
 		{"GET /api/healthchecks/node", 503, reason},

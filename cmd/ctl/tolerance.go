@@ -45,12 +45,19 @@ func (c *call) clusterHealth(s *clusterStatus) error {
 			Name  string     `json:"name"`
 			Clock *nodeClock `json:"clock"`
 		} `json:"nodes"`
+		Absent []struct {
+			nodeHealth
+			Name string `json:"name"`
+		} `json:"absent_nodes"`
 	}
 	err := c.node.Get(c.ctx, control.Path("warren", "cluster"), &cluster)
 	if r, refused := errors.AsType[*control.Refusal](err); (refused && r.Code == http.StatusUnauthorized) || isMissing(err) {
 		return nil
 	}
 	clocks, states := make(nodeClocks), make(map[string]nodeHealth)
+	for _, n := range cluster.Absent {
+		states[n.Name] = n.nodeHealth
+	}
 	for _, n := range cluster.Nodes {
 		states[n.Name] = n.nodeHealth
 		if n.Clock != nil {

@@ -26,7 +26,7 @@ export function stateOf(node) {
 export function healthOf(node) {
   const { replication, errors = {} } = cluster.value;
   if (errors.replication || !connected.value) return undefined;
-  return replication?.nodes?.find((/** @type {{name: string}} */ n) => n.name === node.name);
+  return [...(replication?.nodes ?? []), ...(replication?.absent_nodes ?? [])].find((/** @type {{name: string}} */ n) => n.name === node.name);
 }
 
 /**
