@@ -172,15 +172,22 @@ func (g *Group) status() (status, reason string) {
 	return GroupOK, ""
 }
 
-// dependable returns the nodes whose replicas count, except the given node. Of two nodes that reach each other only through a relay, it
-// returns one, because the relay may be the node that fails.
-func (c *Cluster) dependable(g *Group, except string) (nodes []*Node) {
+func counts(r *Replica, _ *Node) bool { return r.State == Counts }
+
+// keepsMajority also accepts a replica whose only fault is a disk alarm, because it stores entries until the disk is full.
+func keepsMajority(r *Replica, n *Node) bool {
+	return r.State == Counts || (r.Reason.Cause == DiskAlarm && !n.Report.DiskFull && !n.Report.Stopping && r.HasLog() && r.MissingSegments == 0)
+}
+
+// dependable returns the nodes whose replicas pass a test, except the given node. Of two nodes that reach each other only through a relay,
+// it returns one, because the relay may be the node that fails.
+func (c *Cluster) dependable(g *Group, except string, passes func(*Replica, *Node) bool) (nodes []*Node) {
 	for i := range g.Replicas {
 		r := &g.Replicas[i]
-		if r.State != Counts || r.Node == except {
+		n := c.Node(r.Node)
+		if r.Node == except || !passes(r, n) {
 			continue
 		}
-		n := c.Node(r.Node)
 		if !slices.ContainsFunc(nodes, func(other *Node) bool { return n.relays(other.Name) || other.relays(n.Name) }) {
 			nodes = append(nodes, n)
 		}
@@ -190,7 +197,7 @@ func (c *Cluster) dependable(g *Group, except string) (nodes []*Node) {
 
 // tolerated returns the number of node failures after which the group is still certain to work.
 func (c *Cluster) tolerated(g *Group) int {
-	nodes := c.dependable(g, "")
+	nodes := c.dependable(g, "", counts)
 	switch {
 	case g.leaderless():
 		return 0
@@ -198,20 +205,21 @@ func (c *Cluster) tolerated(g *Group) int {
 		return 0 // that node may win the next election, and would then block the group's publishers
 	}
 	for i := range g.Replicas { // which node of a relayed pair fails is open, so take the worst case for the first failure
-		if len(c.dependable(g, g.Replicas[i].Node)) < g.quorum() {
+		if len(c.dependable(g, g.Replicas[i].Node, counts)) < g.quorum() {
 			return 0
 		}
 	}
 	return max(len(nodes)-g.quorum(), 0)
 }
 
-// Needs reports whether stopping the node would leave the group without a majority of replicas that count. A queue group with a single
-// replica needs no node, because such a group is not expected to stay available.
+// Needs reports whether stopping the node would leave the group without a working majority. A disk alarm alone does not prevent a
+// stop: alarms on two nodes would otherwise block the restarts that add space or change the limit. A queue group with a single replica
+// needs no node, because such a group is not expected to stay available.
 func (c *Cluster) Needs(g *Group, node string) bool {
 	if !g.Lists(node) || (len(g.Replicas) == 1 && !g.meta) {
 		return false
 	}
-	return g.leaderless() || len(c.dependable(g, node)) < g.quorum()
+	return g.leaderless() || len(c.dependable(g, node, keepsMajority)) < g.quorum()
 }
 
 // Lists reports whether the group has a member with the node's name.

@@ -63,6 +63,7 @@ func TestOneFaultOnTheThirdNode(t *testing.T) {
 		"stopping":          {report(Report{Stopping: true}), Degraded, Degraded, GroupUnderReplicated, 0, "node_not_serving:stopping" + fragile},
 		"disk alarm":        {report(Report{DiskAlarm: true}), Degraded, Degraded, GroupUnderReplicated, 0, "resource_alarm:disk" + fragile},
 		"full disk":         {report(Report{DiskFull: true}), Degraded, Degraded, GroupUnderReplicated, 0, "resource_alarm:disk" + fragile},
+		"full, with alarm":  {report(Report{DiskAlarm: true, DiskFull: true}), Degraded, Degraded, GroupUnderReplicated, 0, "resource_alarm:disk" + fragile},
 		"stalled disk":      {report(Report{DiskStalled: true}), Degraded, Degraded, GroupUnderReplicated, 0, "slow_node:disk" + fragile},
 		"memory alarm":      {report(Report{MemoryAlarm: true}), Degraded, Counts, GroupOK, 0, "resource_alarm:memory" + fragile},
 		"relayed":           {report(Report{Relayed: []string{"n1"}}), Serving, Counts, GroupOK, 0, "relayed_link" + fragile},
@@ -97,7 +98,7 @@ func TestOneFaultOnTheThirdNode(t *testing.T) {
 			if (c.Verdict() == Healthy) != well || (len(c.Reasons()) == 0) != well {
 				t.Errorf("the verdict is %s, because %q", c.Verdict(), c.Reasons())
 			}
-			if critical := c.Needs(g, "n2"); critical != (tc.replica != Counts || name == "relayed") {
+			if critical := c.Needs(g, "n2"); critical != ((tc.replica != Counts && name != "disk alarm") || name == "relayed") {
 				t.Errorf("n2 is quorum-critical: %t", critical)
 			}
 		})
