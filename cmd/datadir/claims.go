@@ -49,7 +49,7 @@ func (d *Dir) MarkClaimable() error {
 	return d.notWritable(replaceFile(filepath.Join(d.path, claimableFile), []byte(text)))
 }
 
-// Claimable reports whether MarkClaimable was called since the last reset, and MarkClaimed was not.
+// Claimable reports whether MarkClaimable was called since the last reset, and has not been undone.
 func (d *Dir) Claimable() (bool, error) {
 	_, err := os.Stat(filepath.Join(d.path, claimableFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -67,6 +67,9 @@ func (d *Dir) MarkClaimed(cause string) error {
 	}
 	return errors.Join(claimedError(d.path, cause), d.notWritable(err))
 }
+
+// MarkUnclaimable undoes MarkClaimable.
+func (d *Dir) MarkUnclaimable() error { return d.notWritable(d.removeClaimable()) }
 
 func (d *Dir) removeClaimable() error {
 	if err := os.RemoveAll(filepath.Join(d.path, claimableFile)); err != nil {

@@ -11,7 +11,7 @@ import (
 
 // StandAlone reconfigures this node as a single-node cluster (see meta.StandAlone) and then stops the node.
 func (n *Node) StandAlone(ctx context.Context) error {
-	err := n.cluster.Meta.StandAlone(ctx)
+	err := n.forceRecovery(ctx)
 	if err == nil {
 		n.halt()
 	}

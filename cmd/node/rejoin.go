@@ -26,6 +26,15 @@ func (b *builder) startsEmpty() bool {
 	return b.dir != nil && b.dir.Plan() == datadir.Plan{} && b.view.ClusterID() == "" && !b.cluster.Meta.Status().Lost
 }
 
+// forceRecovery makes this node the only member of its cluster.
+func (n *Node) forceRecovery(ctx context.Context) error {
+	if err := n.cluster.Meta.StandAlone(ctx); err != nil {
+		return err
+	}
+	n.rejoiner.Recovered()
+	return nil
+}
+
 // runMeta runs the meta group. A new node that would form a cluster by itself first waits for a claim.
 func (b *builder) runMeta(ctx context.Context) error {
 	if b.awaitsClaim && b.rejoiner.AwaitClaim(ctx) {

@@ -93,7 +93,7 @@ func (r *Rejoiner) respond(ctx context.Context, claim membership.Claim) {
 	nodes := r.cfg.Nodes()
 	switch {
 	case !claimable:
-		r.decline(claim, "this node was reset, was kept separate by an operator, or was first started by an earlier release")
+		r.decline(claim, "this node was reset or recovered, was kept separate by an operator, or was first started by an earlier release")
 		return
 	case slices.ContainsFunc(nodes, func(id string) bool { return !claim.Replaces(id) }): // as after a forced recovery
 		r.decline(claim, "this node's cluster has a member that does not replace a missing member of the other cluster")
@@ -129,6 +129,16 @@ func (r *Rejoiner) decline(claim membership.Claim, reason string) {
 	r.cfg.Logger.Warn("another cluster is missing a member with this node's name, but this node stays in its own cluster. "+
 		"To rejoin, start this node on an empty data directory. Otherwise, remove its name from the other cluster",
 		"cluster", claim.ClusterID, "peer", claim.From, "address", claim.Addr, "reason", reason)
+}
+
+// Recovered makes the node ignore all claims after a forced recovery, in which an operator has chosen this node's data.
+func (r *Rejoiner) Recovered() {
+	if r.cfg.Dir == nil {
+		return
+	}
+	if err := r.cfg.Dir.MarkUnclaimable(); err != nil {
+		r.cfg.Logger.Error("cannot record the forced recovery; a node of the old cluster may stop this node if it returns", "error", err)
+	}
 }
 
 // Finish completes an accepted claim, and reports whether the node must restart. If the node has data, it returns an error with

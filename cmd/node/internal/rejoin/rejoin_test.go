@@ -38,16 +38,17 @@ func TestResponseToAClaim(t *testing.T) {
 	const serves, rejoins, restarts, refuses = "keeps serving", "rejoins", "restarts with its data", "refuses to start"
 	claim := membership.Claim{ClusterID: "old", From: "n5", Addr: "10.0.0.5:7946", Missing: []string{"n1@old", "n2@old", "n3@old"}}
 	for name, test := range map[string]struct {
-		nodes string
-		data  userData
-		reset bool
-		want  string
+		nodes            string
+		data             userData
+		reset, recovered bool
+		want             string
 	}{
 		"empty":                          {nodes: "n1@new", want: rejoins},
 		"with data":                      {nodes: "n1@new", data: userData{has: "queues"}, want: refuses},
 		"data arrives during the stop":   {nodes: "n1@new", data: userData{late: true}, want: restarts},
 		"unknown data":                   {nodes: "n1@new", data: userData{err: errors.New("no leader")}, want: serves},
 		"reset on purpose":               {nodes: "n1@new", reset: true, want: serves},
+		"after a forced recovery":        {nodes: "n1@new", data: userData{has: "queues"}, recovered: true, want: serves},
 		"two lost disks":                 {nodes: "n1@new n2@new", want: refuses},
 		"two lost disks, one stopped":    {nodes: "n1@new n2@new", data: userData{err: errors.New("no leader")}, want: refuses},
 		"three lost disks":               {nodes: "n1@new n2@new n3@new", want: refuses},
@@ -72,6 +73,9 @@ func TestResponseToAClaim(t *testing.T) {
 				Dir: dir, ClusterID: func() string { return "new" }, Nodes: func() []string { return strings.Fields(test.nodes) },
 				Data: test.data, Halt: func() { halted = true }, Logger: discard,
 			}, nil)
+			if test.recovered {
+				r.Recovered()
+			}
 			r.respond(t.Context(), claim)
 			restart, stopErr := r.Finish()
 			must(t, dir.Close())
