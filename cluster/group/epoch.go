@@ -103,10 +103,10 @@ func (g *Group) beginEpoch(epoch Life, snapshots raft.SnapshotStore) error {
 	if err := g.stable.SetUint64(keyTerm, term); err != nil {
 		return err
 	}
-	err = g.entries.StoreLogs([]*raft.Log{
+	err = g.space.store(g.entries, []*raft.Log{
 		{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{self}}), AppendedAt: now},
 		{Index: last + 2, Term: term, Type: raft.LogCommand, Data: queue.EncodeCommands(commands...), AppendedAt: now},
-	})
+	}, true)
 	if err != nil {
 		return fmt.Errorf("start recovery epoch %d: %w", epoch.Number, err)
 	}
@@ -134,7 +134,7 @@ func (g *Group) settleLost(ctx context.Context) error {
 		return err
 	}
 	if len(commands) > 0 {
-		g.logger.Warn("completing recovery: removing messages that the lost replicas had already removed and whose bodies are no longer stored",
+		g.logger.Warn("completing recovery: removing messages whose bodies this replica dropped after the lost replicas had removed or moved them",
 			"queues", len(commands))
 		err := g.callRaft(func() raft.Future {
 			return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(commands...)}, proposeTimeout)

@@ -254,6 +254,34 @@ func TestFullSingleNodeRecovers(t *testing.T) {
 	})
 }
 
+func TestForcedRecoveryNeedsNoFreeSpace(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := withReserves(t)
+		ps, l := w.startWithQueue()
+		pacedRange(t, l, large, 1, 10)
+		survivor := without(ps, l)[0]
+		disk := w.disks[survivor.id].fs
+		disk.Limit(usedBytes(t, disk))
+		marks := queue.EncodeCommands(slices.Repeat([]queue.Command{queue.Mark{Queue: theQueue, Seq: 1}}, 200)...)
+		for range 2 * smallSegment / len(marks) { // uses up the regular segments
+			mustPropose(t, l, marks)
+		}
+		awaitEqual(t, ps)
+		if !survivor.log.Full() {
+			t.Fatal("the survivor's disk is not full")
+		}
+		for _, p := range ps {
+			p.kill()
+		}
+		disk = w.disks[survivor.id].fs
+		disk.Limit(usedBytes(t, disk))
+		w.live(Life{Number: 1, Heir: survivor.id}, survivor)
+		source := w.start(survivor.id)
+		awaitLeading(t, []*process{source})
+		expectBodies(t, source, numbers(1, 10, 1))
+	})
+}
+
 // Raft normally keeps the newest entries for lagging followers, also if their messages are gone.
 func TestDiskAlarmFreesTheTrailingLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {

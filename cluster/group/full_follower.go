@@ -17,9 +17,12 @@ var keyDroppedBodies = []byte("DroppedBodies")
 // fullFollower frees the space of a follower that cannot store the entries that would tell it which messages are gone. It asks the
 // leader instead, and lets compaction drop the bodies of the messages that the leader's state no longer lists.
 //
-// The follower keeps its Raft log, its vote and the bodies of all live messages. It is then like the receiver of a snapshot whose payload
-// omitted settled messages: it records the leader's applied index first, and reads no message until it has applied that index. The index
-// is committed, so the follower cannot win an election without it.
+// That includes the old copies of messages that have moved, such as into a segment file or from a schedule into their queue. Until the
+// follower has caught up, only the other replicas have those messages.
+//
+// The follower keeps its Raft log, its vote and the bodies that the leader lists. It is then like the receiver of a snapshot whose payload
+// omitted settled messages: it records the leader's applied index first, and reads no message until it has applied that index. The index is
+// committed, so the follower cannot win an election without it.
 type fullFollower struct {
 	group  *Group
 	asking atomic.Bool // whether compaction uses the leader's state
