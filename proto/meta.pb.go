@@ -1771,13 +1771,14 @@ type MetaNode struct {
 	Epoch    uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Joined   uint64                 `protobuf:"varint,8,opt,name=joined,proto3" json:"joined,omitempty"` // log index of the first registration; set when it is applied
 	// The remaining fields describe the process. since, ended and drained are set when commands are applied.
-	Since         uint64 `protobuf:"varint,9,opt,name=since,proto3" json:"since,omitempty"`        // serial of the definitions when it, or a process that overlapped with it, started
-	Ended         bool   `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`       // it has been unreachable for a long time
-	Drained       bool   `protobuf:"varint,11,opt,name=drained,proto3" json:"drained,omitempty"`   // it is in maintenance mode
-	Level         uint64 `protobuf:"varint,12,opt,name=level,proto3" json:"level,omitempty"`       // the highest cluster level that its version supports
-	Retiring      bool   `protobuf:"varint,13,opt,name=retiring,proto3" json:"retiring,omitempty"` // remove_node has started; set by MetaRetire, and kept when the node restarts
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Since            uint64 `protobuf:"varint,9,opt,name=since,proto3" json:"since,omitempty"`                                                  // serial of the definitions when it, or a process that overlapped with it, started
+	Ended            bool   `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`                                                 // it has been unreachable for a long time
+	Drained          bool   `protobuf:"varint,11,opt,name=drained,proto3" json:"drained,omitempty"`                                             // it is in maintenance mode
+	Level            uint64 `protobuf:"varint,12,opt,name=level,proto3" json:"level,omitempty"`                                                 // the highest cluster level that its version supports
+	Retiring         bool   `protobuf:"varint,13,opt,name=retiring,proto3" json:"retiring,omitempty"`                                           // remove_node has started; set by MetaRetire, and kept when the node restarts
+	DeleteNonDurable bool   `protobuf:"varint,14,opt,name=delete_non_durable,json=deleteNonDurable,proto3" json:"delete_non_durable,omitempty"` // the removal may finish although the node's non-durable queues have messages
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *MetaNode) Reset() {
@@ -1901,13 +1902,21 @@ func (x *MetaNode) GetRetiring() bool {
 	return false
 }
 
+func (x *MetaNode) GetDeleteNonDurable() bool {
+	if x != nil {
+		return x.DeleteNonDurable
+	}
+	return false
+}
+
 // MetaRetire is one step in the removal of a node by remove_node.
 type MetaRetire struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // ServerID
-	Step          MetaRetire_Step        `protobuf:"varint,2,opt,name=step,proto3,enum=warren.v1.MetaRetire_Step" json:"step,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Id               string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // ServerID
+	Step             MetaRetire_Step        `protobuf:"varint,2,opt,name=step,proto3,enum=warren.v1.MetaRetire_Step" json:"step,omitempty"`
+	DeleteNonDurable bool                   `protobuf:"varint,3,opt,name=delete_non_durable,json=deleteNonDurable,proto3" json:"delete_non_durable,omitempty"` // with START
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *MetaRetire) Reset() {
@@ -1952,6 +1961,13 @@ func (x *MetaRetire) GetStep() MetaRetire_Step {
 		return x.Step
 	}
 	return MetaRetire_START
+}
+
+func (x *MetaRetire) GetDeleteNonDurable() bool {
+	if x != nil {
+		return x.DeleteNonDurable
+	}
+	return false
 }
 
 // MetaMaintain puts a node's process into maintenance mode, or takes it out.
@@ -3248,7 +3264,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"C\n" +
 	"\vMetaOverlap\x124\n" +
-	"\tprocesses\x18\x01 \x03(\v2\x16.warren.v1.MetaProcessR\tprocesses\"\xbc\x02\n" +
+	"\tprocesses\x18\x01 \x03(\v2\x16.warren.v1.MetaProcessR\tprocesses\"\xea\x02\n" +
 	"\bMetaNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -3263,11 +3279,13 @@ const file_meta_proto_rawDesc = "" +
 	" \x01(\bR\x05ended\x12\x18\n" +
 	"\adrained\x18\v \x01(\bR\adrained\x12\x14\n" +
 	"\x05level\x18\f \x01(\x04R\x05level\x12\x1a\n" +
-	"\bretiring\x18\r \x01(\bR\bretiring\"w\n" +
+	"\bretiring\x18\r \x01(\bR\bretiring\x12,\n" +
+	"\x12delete_non_durable\x18\x0e \x01(\bR\x10deleteNonDurable\"\xa5\x01\n" +
 	"\n" +
 	"MetaRetire\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
-	"\x04step\x18\x02 \x01(\x0e2\x1a.warren.v1.MetaRetire.StepR\x04step\")\n" +
+	"\x04step\x18\x02 \x01(\x0e2\x1a.warren.v1.MetaRetire.StepR\x04step\x12,\n" +
+	"\x12delete_non_durable\x18\x03 \x01(\bR\x10deleteNonDurable\")\n" +
 	"\x04Step\x12\t\n" +
 	"\x05START\x10\x00\x12\n" +
 	"\n" +

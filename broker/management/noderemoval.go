@@ -17,7 +17,8 @@ import (
 // Retirements removes running or dead nodes from the cluster, after moving their replicas.
 type Retirements interface {
 	// Retire starts the removal of a node, unless it has started already. It may fail with ErrUnknownNode or ErrNotRemoved.
-	Retire(ctx context.Context, node string) error
+	// Without deleteNonDurable, a running node leaves only when its non-durable queues are empty.
+	Retire(ctx context.Context, node string, deleteNonDurable bool) error
 	// CancelRetirement keeps a node in the cluster. It may fail with ErrUnknownNode.
 	CancelRetirement(ctx context.Context, node string) error
 	// Retirement reports on a member or a removed node. It may fail with ErrUnknownNode.
@@ -41,6 +42,8 @@ type Retirement struct {
 	Voter    bool   // the node votes in the meta group
 	Obstacle error  // why the removal cannot start or continue; nil if it can
 
+	DeleteNonDurable bool // the node may leave although its non-durable queues have messages
+
 	Running    []string // names of the running nodes
 	Rebuilding []uint64 // queue groups that have yet to replace a removed replica, or to add a replica on an available node
 	Voting     bool     // the meta group has yet to replace a voter
@@ -49,7 +52,7 @@ type Retirement struct {
 // The states of a removal, in order.
 const (
 	removalNotStarted = "member"
-	removalMoving     = "moving"      // the node has replicas or a vote
+	removalMoving     = "moving"      // the node has replicas, a vote, or non-durable messages that it may not delete
 	removalCatchingUp = "catching_up" // some groups lack a replica, or have one that is behind
 	removalLeaving    = "leaving"     // only the node's exit remains
 	removalDone       = "removed"
@@ -124,15 +127,15 @@ func (s *nodeRemovalAPI) start(w http.ResponseWriter, r *http.Request, p api.Par
 	}
 	node, discard := before.Node, r.URL.Query().Get("delete_non_durable") == "true"
 	if before.State == removalNotStarted && before.Obstacle == "" && !discard {
-		if err := before.NonDurable.check(node); err != nil {
-			return err
+		if loss := before.NonDurable.loss(node); loss != "" {
+			return api.NewError(http.StatusPreconditionFailed, "precondition_failed", loss)
 		}
 	}
 	s.audit.Record(r, "node.remove", "node", node, "delete_non_durable", discard) // record first: the removal may start despite an error
 	if node == s.nodes.Self() {
 		s.retirements.PostponeExit(true)
 	}
-	if err := s.retirements.Retire(r.Context(), node); err != nil {
+	if err := s.retirements.Retire(r.Context(), node, discard); err != nil {
 		return removalError(err)
 	}
 	return s.get(w, r, p)
@@ -177,10 +180,14 @@ func (s *nodeRemovalAPI) report(ctx context.Context, node string) (nodeRemovalJS
 	if j.Running { // the non-durable queues of a dead node are lost already
 		s.countNonDurable(ctx, p.ServerID, &j.NonDurable)
 	}
+	hasMessages := p.Started && !p.DeleteNonDurable && len(j.NonDurable.Largest) > 0
+	if hasMessages && j.Obstacle == "" {
+		j.Obstacle = j.NonDurable.loss(node) + "; consume them, or repeat the request with --delete-non-durable"
+	}
 	switch {
 	case !p.Started:
 		j.State = removalNotStarted
-	case p.Replicas > 0 || p.Voter:
+	case p.Replicas > 0 || p.Voter || hasMessages:
 		j.State = removalMoving
 	case len(j.PendingGroups) > 0 || p.Voting || (p.ServerID == "" && p.Obstacle != nil):
 		j.State = removalCatchingUp
@@ -237,17 +244,14 @@ func (s *nodeRemovalAPI) countNonDurable(ctx context.Context, serverID string, j
 	j.Largest = j.Largest[:min(len(j.Largest), maxListedQueues)]
 }
 
-// check returns an error if deleting the queues may lose messages.
-func (j *nonDurableJSON) check(node string) error {
-	var reason string
+// loss describes the messages that deleting the queues may lose, or returns "".
+func (j *nonDurableJSON) loss(node string) string {
 	switch {
 	case j.Messages == nil:
-		reason = fmt.Sprintf("node %s did not report whether its %d non-durable queue(s) have messages, which would be deleted with it", node, j.Queues)
+		return fmt.Sprintf("node %s did not report whether its %d non-durable queue(s) have messages, which would be deleted with it", node, j.Queues)
 	case *j.Messages > 0:
-		reason = fmt.Sprintf("%d message(s) in non-durable queues would be deleted with node %s, for example in queue %q in vhost %q",
+		return fmt.Sprintf("%d message(s) in non-durable queues would be deleted with node %s, for example in queue %q in vhost %q",
 			*j.Messages, node, j.Largest[0].Name, j.Largest[0].VHost)
-	default:
-		return nil
 	}
-	return api.NewError(http.StatusPreconditionFailed, "precondition_failed", reason)
+	return ""
 }

@@ -14,7 +14,7 @@ type retirements struct {
 	postponed bool
 }
 
-func (r *retirements) Retire(context.Context, string) error {
+func (r *retirements) Retire(context.Context, string, bool) error {
 	if r.Progress.Obstacle != nil {
 		return fmt.Errorf("%w (%w)", r.Progress.Obstacle, ErrNotRemoved)
 	}

@@ -22,6 +22,8 @@ type Node struct {
 	Drained  bool   // whether the node is in maintenance mode, where it leads no group and accepts no clients
 	Level    uint64 // highest level that the process supports
 	Retiring bool   // whether the node is being removed (retire.go); unlike Drained, it survives a restart
+
+	DeleteNonDurable bool // whether the removal may finish although the node's non-durable queues have messages
 }
 
 // closed reports whether the node gets no new replicas and no leadership, even while it is running.
@@ -30,13 +32,13 @@ func (n Node) closed() bool { return n.Drained || n.Retiring }
 func nodeToProto(n Node) *pb.MetaNode {
 	return &pb.MetaNode{Id: n.ID, Name: n.Name, Zone: n.Zone, PeerAddr: n.PeerAddr, AmqpAddr: n.AMQPAddr,
 		Version: n.Version, Epoch: n.Epoch, Joined: n.Joined, Since: n.Since, Ended: n.Ended, Drained: n.Drained, Level: n.Level,
-		Retiring: n.Retiring}
+		Retiring: n.Retiring, DeleteNonDurable: n.DeleteNonDurable}
 }
 
 func nodeFromProto(p *pb.MetaNode) Node {
 	return Node{ID: p.GetId(), Name: p.GetName(), Zone: p.GetZone(), PeerAddr: p.GetPeerAddr(), AMQPAddr: p.GetAmqpAddr(),
 		Version: p.GetVersion(), Epoch: p.GetEpoch(), Joined: p.GetJoined(), Since: p.GetSince(), Ended: p.GetEnded(), Drained: p.GetDrained(), Level: p.GetLevel(),
-		Retiring: p.GetRetiring()}
+		Retiring: p.GetRetiring(), DeleteNonDurable: p.GetDeleteNonDurable()}
 }
 
 // superseded reports whether a newer server has joined with the same node name as the given server. If so, the old server has lost its disk

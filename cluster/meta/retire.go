@@ -44,9 +44,9 @@ func (s *state) retire(c *pb.MetaRetire) (r topology.Result, err error) {
 		if !slices.ContainsFunc(s.sortedNodes(), func(other Node) bool { return other.ID != n.ID && !other.Retiring }) {
 			return r, fmt.Errorf("%w: %w", ErrCannotRetire, errLastNode)
 		}
-		n.Retiring = true
+		n.Retiring, n.DeleteNonDurable = true, n.DeleteNonDurable || c.GetDeleteNonDurable()
 	case pb.MetaRetire_CANCEL:
-		n.Retiring = false
+		n.Retiring, n.DeleteNonDurable = false, false
 	case pb.MetaRetire_FINISH:
 		if !n.Retiring || len(hosted(s.sortedGroups(), n.ID)) > 0 {
 			return r, fmt.Errorf("node %s still has replicas, or its removal was canceled", n.ID)
@@ -65,19 +65,22 @@ func hosted(groups []GroupInfo, id string) []GroupInfo {
 }
 
 // Retire starts the removal of a running or dead node, unless it has started or finished already. It returns ErrCannotRetire if the removal
-// could not finish without losing a majority or a replica, and ErrNotFound if the name is unknown.
-func (m *Meta) Retire(ctx context.Context, name string) error {
+// could not finish without losing a majority or a replica, and ErrNotFound if the name is unknown. deleteNonDurable also applies to a
+// removal that has started.
+func (m *Meta) Retire(ctx context.Context, name string, deleteNonDurable bool) error {
 	if err := m.Current(ctx); err != nil {
 		return err
 	}
 	r, err := m.Retirement(ctx, name)
 	switch {
-	case err != nil || r.Started:
+	case err != nil || r.ID == "" || (r.Started && (r.DeleteNonDurable || !deleteNonDurable)):
 		return err
-	case r.Obstacle != nil:
+	case r.Obstacle != nil && !r.Started:
 		return fmt.Errorf("%w: %w", ErrCannotRetire, r.Obstacle)
 	}
-	return m.change(ctx, retireCommand(r.ID, pb.MetaRetire_START))
+	start := retireCommand(r.ID, pb.MetaRetire_START)
+	start.GetRetire().DeleteNonDurable = deleteNonDurable
+	return m.change(ctx, start)
 }
 
 // CancelRetirement keeps a node in the cluster. Replicas that have moved are not moved back, except by automatic balancing.

@@ -18,6 +18,8 @@ type Retirement struct {
 	Voter    bool   // whether the node votes in the meta group
 	Obstacle error  // why the removal cannot start or continue; nil if it can
 
+	DeleteNonDurable bool // see Node
+
 	Running    []string // names of the running nodes
 	Rebuilding []uint64 // queue groups that have yet to replace a removed replica, or to add a replica on an available node
 	Voting     bool     // whether the meta group has yet to remove a forgotten voter, or to promote an available node
@@ -36,6 +38,7 @@ func (m *Meta) Retirement(ctx context.Context, name string) (Retirement, error) 
 	}
 	r := Retirement{
 		ID: n.ID, Started: !member || n.Retiring, Replicas: len(hosted(v.groups, n.ID)), Voter: slices.Contains(status.Voters, n.ID),
+		DeleteNonDurable: n.DeleteNonDurable,
 	}
 	for i, other := range v.nodes {
 		v.nodes[i].Retiring = other.Retiring || other.ID == n.ID

@@ -82,7 +82,7 @@ func TestObstaclesToARemoval(t *testing.T) {
 func TestRetireIsRefusedInAMixedCluster(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		m := c.startThreeVoters(knows(level.Fourth))[0].running()
-		if err := m.Retire(t.Context(), "c"); !errors.Is(err, ErrCannotRetire) || !strings.Contains(err.Error(), "finish upgrading") {
+		if err := m.Retire(t.Context(), "c", false); !errors.Is(err, ErrCannotRetire) || !strings.Contains(err.Error(), "finish upgrading") {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -97,7 +97,7 @@ func TestOnlyVoterCanRetire(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		old := c.leader()
 		m := old.running()
-		must(t, m.Retire(t.Context(), old.cfg.Self.Name))
+		must(t, m.Retire(t.Context(), old.cfg.Self.Name, false))
 		time.Sleep(5 * time.Second)
 		must(t, m.HandOver())
 		time.Sleep(10 * time.Second)

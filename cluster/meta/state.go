@@ -240,7 +240,7 @@ func (s *state) register(index uint64, n Node, alive []*pb.MetaProcess) (topolog
 	if known && n.Epoch < old.Epoch {
 		return topology.Result{}, fmt.Errorf("the request is from an earlier run (process epoch %d) of node %s, which has since restarted", n.Epoch, n.ID)
 	}
-	n.Joined, n.Retiring = old.Joined, old.Retiring
+	n.Joined, n.Retiring, n.DeleteNonDurable = old.Joined, old.Retiring, old.DeleteNonDurable
 	if !known {
 		n.Joined = index
 		for _, id := range slices.Sorted(maps.Keys(s.groups)) {

@@ -53,7 +53,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
 		DiskStalled: b.disk.Stalled, AwaitLinksMoved: b.links.AwaitMoved, AwaitSettled: b.settler.Await, Import: b.importer.Import, Logger: b.cfg.Logger,
 	})
-	b.retirement = maintenance.NewRetirement(b.drainer, b.halt)
+	b.retirement = maintenance.NewRetirement(b.drainer, b.transient.Locked, b.halt)
 	b.resetter = b.newResetter()
 	b.replication = &operator.Replication{
 		Name: b.cfg.Name, Zone: b.cfg.Zone, Version: b.cfg.Version, AMQPAddr: b.endpoints.AMQPAddr, Serving: b.health.Serving, Report: b.health.Report,

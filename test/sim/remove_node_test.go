@@ -242,3 +242,23 @@ func TestRemoveNodeRefusesToLoseMessages(t *testing.T) {
 		s.verify(3)
 	})
 }
+
+func TestRemoveNodeWaitsForMessagesThatArriveDuringTheRemoval(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[2]
+		s := newShrinking(t, c, c.Machines[0])
+		c.Connect("local", m).Must(&wire.QueueDeclare{Queue: "scratch"})
+		client := c.Publisher("remote", s.stays)
+		s.start(m, m) // the node then waits some seconds for the caller's next request
+		client.PublishTo("scratch", "1")
+		client.AwaitConfirms(5 * time.Second)
+		time.Sleep(2 * time.Minute)
+		var r removalReport
+		mustCall(t, s.stays, http.MethodGet, removalOf(m), "", http.StatusOK, &r)
+		if m.Node() == nil || !strings.Contains(r.Obstacle, "1 message(s) in non-durable queues") {
+			t.Fatalf("the removal did not wait for the message: %+v", r)
+		}
+		mustCall(t, s.stays, http.MethodPut, removalOf(m)+"?delete_non_durable=true", "", http.StatusOK, nil)
+		s.await(s.stays, m, "removed")
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/internal/wait"
@@ -21,6 +22,7 @@ const exitDelay = 10 * time.Second
 // Retirement does this node's part of remove_node. It keeps the node in maintenance mode, and stops it when nothing depends on it anymore.
 type Retirement struct {
 	drainer   *Drainer
+	transient func(func(*queue.State)) // locks the state of this node's transient queues
 	halt      func()
 	exitAfter atomic.Int64 // in Unix ns
 
@@ -29,7 +31,9 @@ type Retirement struct {
 }
 
 // NewRetirement returns a Retirement. halt starts a graceful shutdown.
-func NewRetirement(d *Drainer, halt func()) *Retirement { return &Retirement{drainer: d, halt: halt} }
+func NewRetirement(d *Drainer, transient func(func(*queue.State)), halt func()) *Retirement {
+	return &Retirement{drainer: d, transient: transient, halt: halt}
+}
 
 // PostponeExit keeps the node from finishing its removal for exitDelay, or lifts that delay.
 func (r *Retirement) PostponeExit(postpone bool) {
@@ -90,10 +94,27 @@ func (r *Retirement) step(ctx context.Context) (removed bool, err error) {
 			return false, err
 		}
 	}
-	if time.Now().UnixNano() < r.exitAfter.Load() {
+	if time.Now().UnixNano() < r.exitAfter.Load() || (!self.DeleteNonDurable && r.hasNonDurableMessages(id)) {
 		return false, nil
 	}
 	return cfg.Meta.FinishRetirement(ctx)
+}
+
+// hasNonDurableMessages reports whether the node's exit would delete messages. Publishers on other nodes can add them during the removal.
+// Exclusive queues do not count, because they end with their connections.
+func (r *Retirement) hasNonDurableMessages(self string) (found bool) {
+	var ids []queue.ID
+	r.drainer.cfg.Meta.View(func(t *topology.Topology) {
+		for _, q := range t.QueuesAt(self) {
+			if !q.Exclusive {
+				ids = append(ids, q.ID)
+			}
+		}
+	})
+	r.transient(func(s *queue.State) {
+		found = slices.ContainsFunc(ids, func(id queue.ID) bool { return s.Queue(id) != nil && s.Queue(id).Messages() > 0 })
+	})
+	return found
 }
 
 // undo returns the node to its earlier state after a canceled removal.

@@ -19,8 +19,8 @@ type Retirements struct {
 }
 
 // Retire starts the removal of a node.
-func (r Retirements) Retire(ctx context.Context, node string) error {
-	return retirementError(r.Meta.Retire(ctx, node))
+func (r Retirements) Retire(ctx context.Context, node string, deleteNonDurable bool) error {
+	return retirementError(r.Meta.Retire(ctx, node, deleteNonDurable))
 }
 
 // CancelRetirement keeps a node in the cluster.
@@ -39,7 +39,7 @@ func (r Retirements) Retirement(ctx context.Context, node string) (management.Re
 	}
 	return management.Retirement{
 		Node: node, ServerID: p.ID, Started: p.Started, Replicas: p.Replicas, Voter: p.Voter, Obstacle: p.Obstacle,
-		Running: p.Running, Rebuilding: p.Rebuilding, Voting: p.Voting,
+		Running: p.Running, Rebuilding: p.Rebuilding, Voting: p.Voting, DeleteNonDurable: p.DeleteNonDurable,
 	}, retirementError(err)
 }
 
