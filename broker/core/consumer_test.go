@@ -123,6 +123,9 @@ func TestDeliveriesWaitForConsumerStartAndRespectThePrefetchLimit(t *testing.T) 
 		if ch := f.broker.Channels("")[0]; ch.Consumers != 1 || ch.Unacked != 1 {
 			f.Errorf("the channel lists %d consumers and %d unacknowledged messages", ch.Consumers, ch.Unacked)
 		}
+		if n := f.broker.Consumers()[0].Unacked; n == nil || *n != 1 {
+			f.Error("the consumer does not list 1 unacknowledged message")
+		}
 	})
 }
 

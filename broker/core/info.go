@@ -105,6 +105,8 @@ type ConsumerInfo struct {
 
 	WaitingForMemory bool // the next delivery does not fit in the node's memory budget
 
+	Unacked *uint64 // nil if the consumer does not acknowledge
+
 	History *stats.History // of the consumer's channel; nil in a protocol without channels
 }
 
@@ -234,6 +236,9 @@ func (b *Broker) Consumers() (list []ConsumerInfo) {
 				Exclusive: k.Exclusive, Prefetch: k.Prefetch, Timeout: k.Timeout, Arguments: k.Arguments, Active: k.sub.Active(),
 				Filter: filter, Browse: k.Browse, StreamName: k.StreamName, WaitingForMemory: k.Memory.Waiting(), History: k.session.channelHistory(),
 			})
+			if w, ok := k.sub.(*watchedSubscription); ok {
+				list[len(list)-1].Unacked = new(w.activity().Held)
+			}
 		}
 	}
 	return list

@@ -37,6 +37,8 @@ type Consumer struct {
 
 	UserProvidedName string   `json:"user_provided_name,omitempty"`   // the name that the client chose
 	ChannelRate      *float64 `json:"channel_deliver_rate,omitempty"` // messages per second to all consumers of the channel; nil without a channel
+
+	Unacked *uint64 `json:"messages_unacknowledged,omitempty"` // nil if the consumer does not acknowledge
 }
 
 // names returns the fields matched by the "name" query parameter.
@@ -67,7 +69,7 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 		Queue: QueueName{q.Name, q.VHost}, Tag: i.Tag, Timeout: i.Timeout.Milliseconds(), Exclusive: i.Exclusive, AckRequired: !i.NoAck,
 		Prefetch: i.Prefetch, Active: true, ActivityStatus: "up", Arguments: message.JSONTable(i.Arguments), Filter: i.Filter, Browse: i.Browse,
 		StreamName: i.StreamName, WaitingForMemory: i.WaitingForMemory, UserProvidedName: displayedName(i.Connection),
-		ChannelRate: channelRate(i.History, "deliver_get", time.Now().Unix()-1),
+		ChannelRate: channelRate(i.History, "deliver_get", time.Now().Unix()-1), Unacked: i.Unacked,
 		ChannelDetails: ChannelDetails{
 			Number: i.Channel, User: i.Connection.User, ConnectionName: i.Connection.Name, Node: node,
 		},

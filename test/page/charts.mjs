@@ -130,7 +130,7 @@ await test("channels_and_consumers_name_their_client", "channels", async (page) 
   await channel.prefetch(2);
   await channel.consume("orders", () => {}, { consumerTag: "worker" });
   await page.getByRole("link", { name: "Consumers" }).click();
-  await page.getByRole("row", { name: /^\/ orders worker/ }).waitFor();
+  await page.getByRole("row", { name: /^\/ orders worker/ }).locator("[data-label=Unacked]", { hasText: "2" }).waitFor();
 });
 
 await test("a_drained_node_is_not_green", "", async (page) => {

@@ -181,6 +181,7 @@ export const consumerColumns = [
   { name: "Ack required", key: "ack_required", show: (c) => yes(c.ack_required) },
   { name: "Exclusive", key: "exclusive", minor: true, show: (c) => yes(c.exclusive) },
   { name: "Prefetch", key: "prefetch_count", number: true, show: (c) => c.prefetch_count || "unlimited" },
+  { name: "Unacked", key: "messages_unacknowledged", number: true },
   { name: "Channel rate", key: "channel_deliver_rate", number: true, show: (c) => rate(c.channel_deliver_rate) },
   { name: "Consumer timeout", key: "consumer_timeout", number: true, show: (c) => (c.consumer_timeout ? duration(c.consumer_timeout) : "–") },
 ];
