@@ -32,7 +32,7 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 	switch p.Kind {
 	case health.NodeDown:
 		set(Critical, "It did not respond, and no responding node has a working connection to it.",
-			"Start the node, or repair its network. If it is gone for good, remove it with warrenctl forget_cluster_node.")
+			"Start the node, or repair its network. If it is gone for good, remove it with warrenctl remove_node.")
 	case health.NodeNotServing:
 		accepting := c.Health.Tolerance.Accepting
 		set(Warning, fmt.Sprintf("Clients can connect to %d of %s.", accepting, count(len(c.Health.Nodes), "node")), remedies[health.Cause(p.Cause)])
