@@ -210,6 +210,7 @@ func (m *Machine) flip(rng *rand.Rand) {
 	const logs = "/data/log"
 	files := m.disk.files
 	names, err := files.ReadDir(logs)
+	names = slices.DeleteFunc(names, func(name string) bool { return path.Ext(name) != ".seg" })
 	if err != nil || len(names) == 0 {
 		return // nothing to corrupt: the disk is broken or has no log yet
 	}
