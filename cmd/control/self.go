@@ -39,7 +39,7 @@ func (c *Client) Self(ctx context.Context) (*Self, error) {
 			Waiting string       `json:"waiting_for"`
 		}
 		if json.Unmarshal(r.Body, &why) == nil { // a proxy may send another body
-			s.Waiting, s.Drained = why.Waiting, why.Cause == health.Maintenance
+			s.Waiting, s.Drained = why.Waiting, why.Cause == health.Maintenance || why.Cause == health.Retiring
 		}
 		return &s, nil
 	}

@@ -57,6 +57,7 @@ func TestOneFaultOnTheThirdNode(t *testing.T) {
 		"older release":     {report(Report{Partial: true}), Unknown, Counts, GroupOK, 1, ""},
 		"starting":          {report(Report{Waiting: "x"}), Degraded, Counts, GroupOK, 1, "node_not_serving:starting"},
 		"drained":           {report(Report{Drained: true, Suspended: true}), Degraded, Counts, GroupOK, 1, "node_not_serving:maintenance"},
+		"being removed":     {report(Report{Drained: true, Retiring: true}), Degraded, Counts, GroupOK, 1, "node_not_serving:being_removed"},
 		"suspended":         {report(Report{Suspended: true}), Degraded, Counts, GroupOK, 1, "node_not_serving:listeners_suspended"},
 		"connection limit":  {report(Report{AtConnectionLimit: true}), Degraded, Counts, GroupOK, 1, "node_not_serving:connection_limit"},
 		"no lease":          {report(Report{LeaseFailing: true}), Degraded, Counts, GroupOK, 1, "node_not_serving:stale_metadata"},

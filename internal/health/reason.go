@@ -7,6 +7,7 @@ type Cause string
 const (
 	Starting        Cause = "starting"
 	Stopping        Cause = "stopping"
+	Retiring        Cause = "being_removed"
 	Maintenance     Cause = "maintenance"
 	Suspended       Cause = "listeners_suspended"
 	NoMetaLeader    Cause = "no_metadata_leader"

@@ -5,6 +5,7 @@ type Report struct {
 	Waiting           string `json:"waiting,omitempty"` // what the node's startup waits for, as a noun phrase; "" once the node has started
 	Stopping          bool   `json:"stopping,omitempty"`
 	Drained           bool   `json:"drained,omitempty"`   // by drain or stop_app
+	Retiring          bool   `json:"retiring,omitempty"`  // remove_node has started
 	Suspended         bool   `json:"suspended,omitempty"` // the client listeners are closed
 	AtConnectionLimit bool   `json:"at_connection_limit,omitempty"`
 
@@ -33,6 +34,8 @@ func (r *Report) Refusal() Reason {
 		return Reason{Starting, "the node is starting and waits for " + r.Waiting}
 	case r.Stopping:
 		return Reason{Stopping, "the node is stopping"}
+	case r.Drained && r.Retiring:
+		return Reason{Retiring, "the node is being removed from the cluster"}
 	case r.Drained:
 		return Reason{Maintenance, "the node is in maintenance mode"}
 	case r.Suspended:

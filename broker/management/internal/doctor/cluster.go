@@ -81,6 +81,7 @@ var remedies = map[health.Cause]string{
 	health.Starting:        "If this lasts, check that the other nodes run and that this node can reach them. The node's log has the details.",
 	health.Stopping:        "Start the node again when it has stopped.",
 	health.Maintenance:     "When the maintenance is over, run warrenctl revive or start_app on the node.",
+	health.Retiring:        "Run warrenctl remove_node with the node's name to see the progress, or add --cancel to keep the node.",
 	health.Suspended:       "Run warrenctl resume_listeners on the node.",
 	health.NoMetaLeader:    "An election takes a few seconds. If this lasts, check the network between this node and the others.",
 	health.StaleMetadata:   "Check the network between this node and the meta group's leader, and the load on both.",

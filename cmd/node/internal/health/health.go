@@ -89,6 +89,9 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		Suspended: c.cfg.Endpoints.Suspended(), NoMetaLeader: s.Leader == "", LeaseFailing: s.LeaseFailing, MetaIndex: s.Last,
 		MemoryAlarm: alarms&alarm.Memory != 0, DiskAlarm: alarms&alarm.Disk != 0, DiskFull: c.cfg.Log.Stats().Full, DiskStalled: c.cfg.Disk.Stalled(),
 	}
+	if n, ok := c.cfg.Meta.Node(self); ok {
+		r.Retiring = n.Retiring
+	}
 	if l := c.cfg.Clients.Broker.Load(); l != nil {
 		r.AtConnectionLimit = l.Open() >= l.MaxOpen()
 	}
