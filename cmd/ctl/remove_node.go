@@ -237,6 +237,9 @@ func previewRemoval(c *call, name string, discard bool) error {
 	case !discard && (lost == nil || *lost > 0):
 		return &failure{code: exitUnavailable, text: "the removal would delete " + r.NonDurable.String(), remedy: nonDurableRemedy}
 	}
+	if r.Remaining < 3 {
+		c.warn(fmt.Sprintf("with %d node(s), the cluster would not tolerate a failure. That takes three nodes.", r.Remaining))
+	}
 	c.node.Dry(http.MethodPut, removalPath(r.Node))
 	text := fmt.Sprintf("move %d replica(s) off node %s and remove it, leaving %d node(s)", r.Replicas, r.Node, r.Remaining)
 	if r.NonDurable.Queues > 0 {
