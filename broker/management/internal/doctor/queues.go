@@ -181,6 +181,8 @@ func (q *Queue) flowFindings(busy bool) (found []Finding) {
 		report("deliveries_stalled", "does not deliver to its consumers",
 			"Check the consumers' filters, prefetch limits and credit, and whether the waiting messages belong to a busy message group.",
 			fmt.Sprintf("No message was delivered in the last %d s.", stalledFor))
+	case growing > 0 && now.Ready == 0:
+		report("queue_growing", "is growing", "Its consumers hold all its messages. Check that they acknowledge them, and give them a prefetch limit.")
 	case growing > 0:
 		report("queue_growing", "is growing", "Add consumers, raise their prefetch limit or the queue's max-delivery-rate, or slow down the publishers.")
 	}
