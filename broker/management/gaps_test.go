@@ -2,6 +2,7 @@ package management
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -36,6 +37,20 @@ func TestSamplesAndAveragesOmitUnknownTime(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		check("queues/%2F/q", 100, 100)
 		check("vhosts/%2F", 50, 100, 100, 0, 0)
+	})
+}
+
+func TestANewQueueHasItsCurrentLengthAsASample(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLedWorld(t)
+		time.Sleep(7500 * time.Millisecond)
+		w.publish(w.declare(topology.Queue{VHost: "/", Name: "q", Group: 1}), 3)
+		w.lead(1, "n1")
+		for range 3 {
+			want := fmt.Sprintf(`"samples":[{"sample":3,"timestamp":%d000}]`, time.Now().Unix())
+			w.steps([]step{{"GET /api/queues/%2F/q?lengths_age=1800&lengths_incr=30&columns=messages_details", 200, want}})
+			time.Sleep(time.Second)
+		}
 	})
 }
 

@@ -194,6 +194,11 @@ func zeroed(f *stats.Figures, r *stats.Ranges) *stats.Figures {
 func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 	q.Sampled.Now = q.Row()
 	lengths := showLengths(stats.QueueSchema, &q.Sampled, r)
+	// A queue's current lengths are known even before it has a rate.
+	requested := r[stats.QueueSchema[0].Family]
+	lengths.MessagesDetails.defaultTo(lengths.Messages, requested)
+	lengths.ReadyDetails.defaultTo(lengths.Ready, requested)
+	lengths.UnackedDetails.defaultTo(lengths.Unacked, requested)
 	j.lengthsJSON = &lengths
 	f := &queueStats{
 		DeadLetters: q.DeadLetters, DeadLettersDetails: detail(stats.QueueSchema, &q.Sampled, r, stats.DeadLetters), DeadBytes: q.DeadBytes,

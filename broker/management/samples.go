@@ -81,7 +81,17 @@ func detail(s stats.Schema, f *stats.Figures, r *stats.Ranges, column int) detai
 		a := mean.Averages()
 		d.Avg, d.AvgRate = &a.Value, &a.Rate
 	}
+	if !f.Incomplete && column < len(f.Now) {
+		d.defaultTo(f.Now[column], r[family])
+	}
 	return d
+}
+
+// defaultTo lists the current value if samples were requested and none is known. Clients of RabbitMQ read the first sample unchecked.
+func (d *details) defaultTo(current uint64, requested stats.Range) {
+	if requested.Count > 0 && len(d.Samples) == 0 {
+		d.Samples = []sample{{current, time.Now().Unix() * 1000}}
+	}
 }
 
 // statsMap holds a family of statistics. Each statistic has two keys: <name> and <name>_details.
