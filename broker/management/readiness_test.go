@@ -113,6 +113,7 @@ func TestAMetaGroupVoterCountsOnlyIfItFollowsTheLeader(t *testing.T) {
 		"up to date": {health.Report{MetaIndex: 4990}, 1},
 		"far behind": {health.Report{MetaIndex: 10}, 0},
 		"no leader":  {health.Report{MetaIndex: 5000, NoMetaLeader: true}, 0},
+		"disk alarm": {health.Report{MetaIndex: 5000, DiskAlarm: true}, 0},
 		"full disk":  {health.Report{MetaIndex: 5000, DiskAlarm: true, DiskFull: true}, 0},
 	} {
 		views := ledByN1(voting("n2"), voting("n3"))

@@ -212,14 +212,17 @@ func (c *Cluster) tolerated(g *Group) int {
 	return max(len(nodes)-g.quorum(), 0)
 }
 
-// Needs reports whether stopping the node would leave the group without a working majority. A disk alarm alone does not prevent a
-// stop: alarms on two nodes would otherwise block the restarts that add space or change the limit. A queue group with a single replica
-// needs no node, because such a group is not expected to stay available.
+// Needs reports whether stopping the node would leave the group without a majority of replicas that count. A queue group with a single
+// replica needs no node, because such a group is not expected to stay available.
 func (c *Cluster) Needs(g *Group, node string) bool {
 	if !g.Lists(node) || (len(g.Replicas) == 1 && !g.meta) {
 		return false
 	}
-	return g.leaderless() || len(c.dependable(g, node, keepsMajority)) < g.quorum()
+	passes := counts
+	if r := c.Node(node).Report; r != nil && r.DiskAlarm { // alarms on two nodes must not block the restarts that give them space
+		passes = keepsMajority
+	}
+	return g.leaderless() || len(c.dependable(g, node, passes)) < g.quorum()
 }
 
 // Lists reports whether the group has a member with the node's name.

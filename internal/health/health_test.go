@@ -99,10 +99,21 @@ func TestOneFaultOnTheThirdNode(t *testing.T) {
 			if (c.Verdict() == Healthy) != well || (len(c.Reasons()) == 0) != well {
 				t.Errorf("the verdict is %s, because %q", c.Verdict(), c.Reasons())
 			}
-			if critical := c.Needs(g, "n2"); critical != ((tc.replica != Counts && name != "disk alarm") || name == "relayed") {
+			if critical := c.Needs(g, "n2"); critical != (tc.replica != Counts || name == "relayed") {
 				t.Errorf("n2 is quorum-critical: %t", critical)
 			}
 		})
+	}
+}
+
+func TestNodesWithDiskAlarmsCanRestartUnlessAnotherDiskIsFull(t *testing.T) {
+	for _, full := range []bool{false, true} {
+		f := intact(3)
+		f.Nodes[1].Report, f.Nodes[2].Report = &Report{DiskAlarm: true}, &Report{DiskAlarm: true, DiskFull: full}
+		c := Assess(f)
+		if g := &c.Groups[0]; !c.Needs(g, "n1") || c.Needs(g, "n2") != full || c.Needs(g, "n3") {
+			t.Errorf("n3 is full: %t; quorum-critical: %t, %t, %t", full, c.Needs(g, "n1"), c.Needs(g, "n2"), c.Needs(g, "n3"))
+		}
 	}
 }
 
