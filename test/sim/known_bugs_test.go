@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -18,7 +19,7 @@ import (
 // patch replaces every occurrence of `old` with `new` in a file. The file's path is relative to the repository root.
 type patch struct{ file, old, new string }
 
-// knownBugs lists past message-loss bugs. Each entry has the patches to reintroduce the bug.
+// knownBugs lists past bugs that lost messages or hid an outage. Each entry has the patches to reintroduce the bug.
 var knownBugs = []struct {
 	name, fault string
 	violation   string // a regular expression
@@ -34,6 +35,13 @@ var knownBugs = []struct {
 	}},
 	{"a failover empties an offline QoS 0 session", "killall", `lost: .* sent to mqtt-subscription-seam1-session0`, []patch{
 		{"broker/protocol/mqtt/source.go", "dup = dup && g.qos > 0", "g.matched = g.matched && !(dup && g.qos == 0)"},
+	}},
+	{"a drained cluster is healthy", "drainall", `wrong-verdict: .* has served no client`, []patch{
+		{"internal/health/report.go", "case r.Drained:", "case false:"},
+	}},
+	{"a full follower stays full", "fill", `wrong-verdict: the faults have ended, .* disk alarm`, []patch{
+		{"cluster/group/disk_space.go", "if h.cfg.LowDisk() {", "if false {"},
+		{"cluster/group/disk_space.go", "if behind {", "if false {"},
 	}},
 }
 
@@ -81,7 +89,7 @@ func writeOverlay(t *testing.T, patches []patch) string {
 	for _, p := range patches {
 		original, err := filepath.Abs(filepath.Join("../..", p.file))
 		check(err)
-		source, err := os.ReadFile(original)
+		source, err := os.ReadFile(cmp.Or(replace[original], original)) // a file may have several patches
 		check(err)
 		if !strings.Contains(string(source), p.old) {
 			t.Fatalf("%s no longer contains %q; update the patch that switches this fix off", p.file, p.old)
