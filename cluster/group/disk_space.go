@@ -1,10 +1,10 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -27,8 +27,10 @@ var errDiskFull = fmt.Errorf("%w: the disk of the queue group's leader is full",
 type reserveEntries interface {
 	Full() bool
 	StoreInReserve([]*raft.Log) error
+	BorrowReserve(bytes int64) bool
 	ReleaseReserve()
 	Compact()
+	EvictCached()
 }
 
 var _ reserveEntries = (*log.Group)(nil)
@@ -38,6 +40,7 @@ type diskSpace struct {
 	group    *Group
 	entries  reserveEntries // nil if the log has no reserve
 	follower fullFollower
+	stall    commitStall
 	due      chan struct{} // signals that reclaim should run
 	refused  atomic.Bool   // whether a write has failed for lack of space since the last append
 
@@ -47,7 +50,7 @@ type diskSpace struct {
 }
 
 func (s *diskSpace) init(g *Group) {
-	s.group, s.follower.group, s.due = g, g, make(chan struct{}, 1)
+	s.group, s.follower.group, s.stall.group, s.due = g, g, g, make(chan struct{}, 1)
 	s.entries, _ = g.entries.(reserveEntries)
 }
 
@@ -72,22 +75,33 @@ func (s *diskSpace) full() bool { return s.entries != nil && s.entries.Full() }
 // publish is refused. Its edge sends it again, whereas the failure of any other proposal stops the engine.
 func (s *diskSpace) refuses(batch []byte) bool { return s.full() && queue.IsPublish(batch) }
 
-// store appends entries to the given log. If the disk is full, it stores them in the reserve, unless they add messages. A leader may add
-// those that come with commands.
+// store appends entries to the given log. If the disk is full, it stores them in the reserve if mayUseReserve allows that.
 func (s *diskSpace) store(to Entries, entries []*raft.Log, leads bool) error {
 	err := to.StoreLogs(entries)
-	if reserve, ok := to.(reserveEntries); ok && errors.Is(err, log.ErrNoSpace) {
-		addsMessages := func(e *raft.Log) bool {
-			return e.Type == raft.LogCommand && (queue.IsPublish(e.Data) || (!leads && !queue.IsControl(e.Data)))
-		}
-		if !slices.ContainsFunc(entries, addsMessages) {
-			err = reserve.StoreInReserve(entries)
-		}
+	if reserve, ok := to.(reserveEntries); ok && errors.Is(err, log.ErrNoSpace) && s.mayUseReserve(reserve, entries, leads) {
+		err = reserve.StoreInReserve(entries)
 	}
 	if err == nil {
 		s.refused.Store(false)
 	}
 	return s.note(err)
+}
+
+// mayUseReserve reports whether entries may be stored in the reserve. Entries without messages always may. A leader also stores messages
+// that come with commands, because the failure of such a proposal stops its engine. A follower stores messages only if the group cannot
+// commit without them. Plain publishes get a limited share, because no alarm blocks them while the other replicas are merely down.
+func (s *diskSpace) mayUseReserve(reserve reserveEntries, entries []*raft.Log, leads bool) bool {
+	var published int64
+	for _, e := range entries {
+		switch {
+		case e.Type != raft.LogCommand || queue.IsControl(e.Data):
+		case leads && queue.IsPublish(e.Data), !leads && e.Index > s.stall.through.Load():
+			return false
+		case queue.IsPublish(e.Data):
+			published += int64(len(e.Data))
+		}
+	}
+	return published == 0 || reserve.BorrowReserve(published)
 }
 
 // note records whether a write failed for lack of space, and returns err.
@@ -114,6 +128,7 @@ func (s *diskSpace) reclaim(ctx context.Context) {
 	if behind {
 		behind, err = s.follower.free(ctx)
 		s.refused.CompareAndSwap(true, behind)
+		err = cmp.Or(err, s.stall.check(ctx))
 	}
 	if !behind {
 		s.follower.asking.Store(false)

@@ -13,7 +13,8 @@
 //   - A corrupt record is never served. It is repaired from another replica (repair.go).
 //   - A replica with more extensive corruption does not vote and serves nothing. The leader removes it from the group. The replica
 //     then deletes its data and resynchronizes from scratch (resync.go).
-//   - A replica with a full disk frees the space of removed messages, and keeps its vote (disk_space.go).
+//   - A replica with a full disk frees the space of removed messages, and keeps its vote (disk_space.go). A full majority
+//     still commits the entries that remove them (full_majority.go).
 //
 // # Snapshots
 //

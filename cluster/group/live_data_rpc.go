@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -76,8 +77,8 @@ func hasSegmentIn(state *queue.State, r *pb.LiveDataSegment) bool {
 	return ok && segment.First <= r.Last
 }
 
-// queryLiveData sends a request to the group's leader.
-func (g *Group) queryLiveData(request *pb.LiveDataRequest) (*pb.LiveDataReply, error) {
+// leaderConn returns a connection to the group's leader, which must be another node.
+func (g *Group) leaderConn() (*grpc.ClientConn, error) {
 	node := g.Leader()
 	switch {
 	case g.host.cfg.Conn == nil:
@@ -85,7 +86,12 @@ func (g *Group) queryLiveData(request *pb.LiveDataRequest) (*pb.LiveDataReply, e
 	case node == "" || node == g.host.cfg.Self:
 		return nil, errors.New("no other node leads the queue group")
 	}
-	conn, err := g.host.cfg.Conn(node)
+	return g.host.cfg.Conn(node)
+}
+
+// queryLiveData sends a request to the group's leader.
+func (g *Group) queryLiveData(request *pb.LiveDataRequest) (*pb.LiveDataReply, error) {
+	conn, err := g.leaderConn()
 	if err != nil {
 		return nil, err
 	}

@@ -290,6 +290,15 @@ func (g *Group) cutLocked(index uint64) {
 	g.log.ahead.remove(g.id, false, index, last)
 }
 
+// EvictCached removes the group's entries from the caches, which can still hold messages that compaction has dropped. Later reads show what
+// is on disk.
+func (g *Group) EvictCached() {
+	for _, ingested := range []bool{false, true} {
+		g.log.recent.remove(g.id, ingested, 0, math.MaxUint64)
+		g.log.ahead.remove(g.id, ingested, 0, math.MaxUint64)
+	}
+}
+
 // markCorrupt makes all operations on the group fail. The first error is kept.
 func (g *Group) markCorrupt(err error) (first bool) {
 	g.mu.Lock()

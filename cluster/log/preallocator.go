@@ -97,6 +97,7 @@ func (k *preallocator) make(ctx context.Context) (offer, error) {
 		}
 		k.next++
 	}
+	k.l.reserve.borrowed.Store(0)
 	if k.l.stats.full.Swap(false) {
 		k.l.cfg.Logger.Info("disk space for the next log segment is available again")
 		k.l.cfg.OnFull()

@@ -23,7 +23,7 @@ const (
 )
 
 // reserve is a file without content that holds one segment's worth of disk space. It is shrunk when work that frees space finds the disk
-// full. The log creates no regular segment until the reserve is complete again, so messages never take the released space.
+// full. The log creates no regular segment until the reserve is complete again, so regular appends never take the released space.
 type reserve struct {
 	fs      FS
 	name    string
@@ -32,6 +32,7 @@ type reserve struct {
 
 	changing chan struct{} // held while the file is resized; not a mutex, because virtual time stops while a goroutine waits for one
 	complete atomic.Bool
+	borrowed atomic.Int64 // bytes granted by BorrowReserve since the last regular segment was created
 }
 
 func (r *reserve) init(disk FS, dir string, cfg Config) {
@@ -135,8 +136,20 @@ func (l *Log) Full() bool {
 // Full is Log.Full.
 func (g *Group) Full() bool { return g.log.Full() }
 
-// StoreInReserve is like StoreLogs, but uses the disk reserve if the disk is full. It is meant for entries that add no messages.
+// StoreInReserve is like StoreLogs, but uses the disk reserve if the disk is full. It is meant for entries that free space, and for
+// the entries that must be stored before those.
 func (g *Group) StoreInReserve(logs []*raft.Log) error { return g.store(logs, true) }
+
+// BorrowReserve reports whether the caller may pass that many bytes of new messages to StoreInReserve, and counts them if so. All groups
+// together get half of the reserve each time the disk is full.
+func (g *Group) BorrowReserve(bytes int64) bool {
+	r := &g.log.reserve
+	if r.borrowed.Add(bytes) > r.size/2 {
+		r.borrowed.Add(-bytes)
+		return false
+	}
+	return true
+}
 
 // ReleaseReserve frees a part of the disk reserve, for a snapshot that did not fit.
 func (g *Group) ReleaseReserve() { g.log.releaseReserve(0) }

@@ -35,8 +35,15 @@ func TestReserveTakesOnlyUrgentEntriesAndIsRefilledFirst(t *testing.T) {
 			must(t, g.StoreInReserve(entries(1, last, last, 1, 1000)))
 			time.Sleep(time.Second)
 		}
+		half := cfg.SegmentBytes / 2
+		if g.BorrowReserve(half+1) || !g.BorrowReserve(half) || l.Group(2).BorrowReserve(1) {
+			t.Error("messages do not get exactly half of the reserve")
+		}
 		disk.Limit(-1)
 		time.Sleep(2 * time.Second)
+		if !g.BorrowReserve(half) {
+			t.Error("free space did not restore the share of messages")
+		}
 		if size := len(peek(t, disk, reserveFile)); l.Full() || int64(size) != cfg.SegmentBytes {
 			t.Fatalf("with free space, full: %t, with a reserve of %d bytes", l.Full(), size)
 		}
