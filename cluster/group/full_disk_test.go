@@ -1,13 +1,17 @@
 package group
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
@@ -267,18 +271,71 @@ func TestForcedRecoveryNeedsNoFreeSpace(t *testing.T) {
 			mustPropose(t, l, marks)
 		}
 		awaitEqual(t, ps)
-		if !survivor.log.Full() {
-			t.Fatal("the survivor's disk is not full")
-		}
-		for _, p := range ps {
+		for _, p := range without(ps, survivor) {
 			p.kill()
 		}
-		disk = w.disks[survivor.id].fs
-		disk.Limit(usedBytes(t, disk))
+		// The survivor keeps running. After a restart, its log would accept any entry until it has noticed that the disk is full.
+		probe := &raft.Log{Index: 1, Term: 1}
+		if err := survivor.log.Group(theGroup + 1).StoreLog(probe); !errors.Is(err, log.ErrNoSpace) {
+			t.Fatalf("a regular append to the survivor's log: %v", err)
+		}
 		w.live(Life{Number: 1, Heir: survivor.id}, survivor)
-		source := w.start(survivor.id)
-		awaitLeading(t, []*process{source})
-		expectBodies(t, source, numbers(1, 10, 1))
+		must(t, survivor.host.Ensure(theGroup, three))
+		awaitLeading(t, []*process{survivor})
+		survivor.group = survivor.reopened()
+		expectBodies(t, survivor, numbers(1, 10, 1))
+	})
+}
+
+// moveToNewEntry returns a batch that replaces message n with a copy, as the release of a scheduled message does.
+func moveToNewEntry(n uint64) []byte {
+	var b queue.Builder
+	body := binary.BigEndian.AppendUint64(nil, n)
+	b.Add([]queue.ID{theQueue}, &queue.Message{Body: append(body, make([]byte, 64<<10)...), TTL: queue.NoTTL})
+	return queue.EncodeMixed(b.SealCarried(), queue.Redelay{Copies: queue.Copies{Queue: theQueue, Numbers: []uint64{n}}})
+}
+
+// A full follower drops the old copy of a moved message only when a majority has the new copy. Each replica of that majority has a longer
+// log, which makes it the better recovery source. If all of them are lost, the recovery counts every dropped message.
+func TestFullFollowerDropsMovedMessagesOnlyWhenAMajorityHasThem(t *testing.T) {
+	const backlog, moved = 100, 14
+	bubble(t, func(t *testing.T) {
+		w := withReserves(t)
+		ps, l := w.startWithQueue()
+		mustPropose(t, l, raiseLevel)
+		follower, other := without(ps, l)[0], without(ps, l)[1]
+		w.disks[follower.id].fs.Limit(smallDisk)
+		overfill(t, l, follower, backlog)
+		stored := bodies(t, follower)
+
+		other.kill()
+		for n := uint64(1); n <= moved; n++ {
+			l.group.Propose(moveToNewEntry(n), func([]queue.Answer, error) {})
+		}
+		time.Sleep(time.Minute)
+		logOf(follower).EvictCached()
+		expectBodies(t, follower, stored) // only the leader has the new copies; reading also caches the old ones
+
+		other = w.start(other.id, three...)
+		time.Sleep(time.Minute)
+		for _, p := range []*process{l, other} {
+			expectBodies(t, p, append(numbers(moved+1, backlog, 1), numbers(1, moved, 1)...))
+			if p.group.raft.LastIndex() <= follower.group.raft.LastIndex() {
+				t.Errorf("the log of %s is not longer than the full follower's", p.id)
+			}
+		}
+		l.kill()
+		other.kill()
+		w.live(Life{Number: 1, Heir: follower.id}, follower)
+		must(t, follower.host.Ensure(theGroup, three))
+		awaitLeading(t, []*process{follower})
+		follower.group = follower.reopened()
+		left := bodies(t, follower)
+		var ledger queue.Ledger
+		follower.group.Locked(func(s *queue.State) { ledger = s.Queue(theQueue).Ledger() })
+		if lost := ledger.Count(queue.DiscardedInRecovery); lost == 0 || lost > moved || !slices.Equal(left, stored[lost:]) {
+			t.Errorf("the recovery counts %d lost messages, and has kept %v of %v", lost, left, stored)
+		}
 	})
 }
 

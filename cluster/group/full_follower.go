@@ -18,7 +18,8 @@ var keyDroppedBodies = []byte("DroppedBodies")
 // leader instead, and lets compaction drop the bodies of the messages that the leader's state no longer lists.
 //
 // That includes the old copies of messages that have moved, such as into a segment file or from a schedule into their queue. Until the
-// follower has caught up, only the other replicas have those messages.
+// follower has caught up, only the other replicas have those messages. The move is committed, so a majority has stored it. A forced
+// recovery prefers any replica with that longer log, and otherwise counts the messages as lost (see settleLost).
 //
 // The follower keeps its Raft log, its vote and the bodies that the leader lists. It is then like the receiver of a snapshot whose payload
 // omitted settled messages: it records the leader's applied index first, and reads no message until it has applied that index. The index is
