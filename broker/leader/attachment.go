@@ -274,7 +274,7 @@ func (e *Engine) settle(at *attachment, r Settle) {
 	}
 	for _, span := range r.Spans {
 		s.q.msgs.EachUnacked(&s.Holder, tracker.Span(span), func(seq uint64) {
-			e.settleOrPostpone(s, outcome{seq, r.Answer, fate, r.Modification}, span.Returned)
+			e.settleOrPostpone(s.q, &s.Holder, outcome{seq, r.Answer, fate, r.Modification}, span.Returned)
 		})
 	}
 	e.delayReport(at, s.q, r)

@@ -103,15 +103,15 @@ func (q *queueRuntime) forwarding() bool {
 	return q.msgs.Moving() || q.deadLetters.Pending() > 0
 }
 
-// mayDeadLetter reports whether an uncommitted settlement may dead-letter a message. Acknowledged and skipped messages are never
-// dead-lettered, and a busy queue always has some that are gathering.
+// mayDeadLetter reports whether a postponed or uncommitted settlement may dead-letter a message. Acknowledged and skipped messages are
+// never dead-lettered, and a busy queue always has some that are gathering.
 func (q *queueRuntime) mayDeadLetter() bool {
-	if !q.settings.DeadLetters || !q.msgs.Leaving() {
+	if !q.settings.DeadLetters {
 		return false
 	}
-	return slices.ContainsFunc(q.e.control.Uncommitted(), func(s control.Settlement) bool {
+	return q.hasPostponed() || (q.msgs.Leaving() && slices.ContainsFunc(q.e.control.Uncommitted(), func(s control.Settlement) bool {
 		return s.Queue == q.id && s.Fate != control.Acked && s.Fate != control.Skipped
-	})
+	}))
 }
 
 // awaitForwarded runs f when the queue has no messages on their way to other queues, or at the deadline.
@@ -165,7 +165,7 @@ func (q *queueRuntime) drainDeleted() {
 	q.msgs.Stalled = false
 	q.forwardDeadLetters()
 	late := !time.Now().Before(q.drainDeadline)
-	if !late && (q.deadLetters.Pending() > 0 || q.msgs.Leaving()) {
+	if !late && (q.deadLetters.Pending() > 0 || q.msgs.Leaving() || q.hasPostponed()) {
 		q.ScheduleBy(q.drainDeadline)
 		return
 	}

@@ -250,3 +250,77 @@ func TestDeadLettersWaitForTheCurrentDeadLetterExchange(t *testing.T) {
 		}
 	})
 }
+
+// A publish can create a queue before its settings arrive.
+func TestRejectionWaitsForTheFirstSettingsOfItsQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const q2 queue.ID = 2
+		r, _ := queueWithContact(t, queue.Settings{})
+		r.sendTo(q2, plain("1"))
+		at, o := r.connect("a", leader.Subscribe{Sub: 1, Queue: q2, Consumer: consumer(1)})
+		want(t, "deliveries", o.take(), "1:subscribed <nil>", "1:1")
+		request(t, at, settle(1, 1, leader.Reject, 1, 1))
+		time.Sleep(time.Second)
+		must(t, r.engine.Configure(t.Context(), q2, queue.Settings{VHost: "/", Name: "q2", DeadLetters: true}))
+		want(t, "dead-lettered", r.router.take(), "q2:1 rejected")
+	})
+}
+
+func TestOutcomeThatFollowsAnAbortedTransactionWaitsForContact(t *testing.T) {
+	for name, test := range map[string]struct {
+		old, current queue.Settings
+		answer       leader.Answer
+		kept         uint64
+		deadLettered int
+	}{
+		"dead-letter exchange added": {current: queue.Settings{DeadLetters: true}, answer: leader.Reject, deadLettered: 1},
+		"no dead-letter exchange":    {answer: leader.Reject},
+		"delivery limit removed":     {old: queue.Settings{DeliveryLimit: limit(0)}, answer: leader.Fail, kept: 1},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			r, c := queueWithContact(t, test.old)
+			r.publish("1")
+			at, o := r.connect("a", subscription(1, consumer(1)))
+			o.take()
+			transact := func(step queue.Tx) queue.TxStatus {
+				step.ID = queue.TxID{Coordinator: r.session, Number: 1}
+				result, err := r.engine.Transact(t.Context(), leader.TxRequest{From: leader.EdgeID{Node: "a", Epoch: 1}, Command: step})
+				must(t, err)
+				return result.Status
+			}
+			ack := []queue.TxSettlement{{Queue: q1, Outcome: queue.TxAck, Ranges: []queue.Range{{First: 1, Last: 1}}}}
+			if got := transact(queue.Tx{Step: queue.TxPrepare, Peers: []queue.TxTarget{{Group: 2}}, Settlements: ack}); got != queue.TxPrepared {
+				t.Fatalf("prepare: %v", got)
+			}
+			request(t, at, settle(1, 1, test.answer, 1, 1))
+			c.lose()
+			transact(queue.Tx{Step: queue.TxAbort, Refusal: queue.TxRefusal{Reason: queue.TxTimedOut}})
+			r.wantMessages(1)
+			r.configure(test.current)
+			c.regain()
+			if got := r.router.take(); len(got) != test.deadLettered || r.messages() != test.kept {
+				t.Errorf("dead-lettered %q and kept %d", got, r.messages())
+			}
+		})
+	}
+}
+
+func TestDeletedQueueDeadLettersItsPostponedOutcomes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c := queueWithContact(t, queue.Settings{DeadLetters: true, DeliveryLimit: limit(0)})
+		r.publish("1")
+		at, o := r.connect("a", subscription(1, consumer(1)))
+		o.take()
+		c.lose()
+		request(t, at, settle(1, 1, leader.Fail, 1, 1))
+		must(t, r.engine.Forget(t.Context(), q1))
+		time.Sleep(time.Second)
+		c.regain()
+		want(t, "dead-lettered", r.router.take(), "q1:1 delivery_limit")
+		r.log.Locked(func(s *queue.State) {
+			if s.Queue(q1) != nil {
+				t.Error("the queue was not removed afterward")
+			}
+		})
+	})
+}

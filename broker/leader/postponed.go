@@ -15,6 +15,7 @@ import (
 
 // reportPatience is how long postponed outcomes keep the leader from reporting an edge's settlements as committed. In that time, the edge
 // resends them to a new leader. The limit lets the edge's other consumers close their channels while the meta group is unreachable.
+// After it, only this leader has the outcomes, so a leader change redelivers their messages, which at-least-once delivery allows.
 const reportPatience = 3 * time.Second
 
 // postponedOutcomes holds the postponed outcomes of one queue.
@@ -49,11 +50,11 @@ func (q *queueRuntime) mayRemove(f control.Fate, requeues uint32) bool {
 	return false
 }
 
-// settleOrPostpone applies an outcome to a delivery of s, unless it must wait until the settings are verified.
-func (e *Engine) settleOrPostpone(s *sub, o outcome, requeues uint32) {
-	q, p := s.q, &e.postponed
+// settleOrPostpone applies an outcome to a delivery, unless it must wait until the settings are verified.
+func (e *Engine) settleOrPostpone(q *queueRuntime, by *tracker.Holder, o outcome, requeues uint32) {
+	p := &e.postponed
 	if !q.mayRemove(o.fate, requeues) || q.msgs.Pinned(o.seq) || q.SettingsCurrent() {
-		e.applyOutcome(q, &s.Holder, o)
+		e.applyOutcome(q, by, o)
 		return
 	}
 	if len(p.queues) == 0 {
@@ -64,7 +65,7 @@ func (e *Engine) settleOrPostpone(s *sub, o outcome, requeues uint32) {
 		p.queues[q] = new(postponedOutcomes)
 	}
 	outcomes := p.queues[q]
-	q.msgs.Transfer(&s.Holder, &outcomes.holder, o.seq)
+	q.msgs.Transfer(by, &outcomes.holder, o.seq)
 	outcomes.list = append(outcomes.list, o)
 }
 
@@ -78,7 +79,7 @@ func (e *Engine) applyOutcome(q *queueRuntime, by *tracker.Holder, o outcome) {
 // delayReport keeps a settlement, and all later ones of its edge, from being reported as committed if it may have been postponed. That
 // includes a settlement that the edge has resent.
 func (e *Engine) delayReport(at *attachment, q *queueRuntime, r Settle) {
-	if at.unreported == 0 && r.Answer.Basic() != Ack && e.postponed.queues[q] != nil && !e.postponed.reported {
+	if at.unreported == 0 && r.Answer.Basic() != Ack && q.hasPostponed() && !e.postponed.reported {
 		at.unreported = r.Number
 	}
 }
@@ -90,6 +91,9 @@ func (at *attachment) reportable() uint64 {
 	}
 	return at.number
 }
+
+// hasPostponed reports whether outcomes of q wait for its settings.
+func (q *queueRuntime) hasPostponed() bool { return q.e.postponed.queues[q] != nil }
 
 // applyPostponed applies the postponed outcomes of q if its settings are current.
 func (q *queueRuntime) applyPostponed() {

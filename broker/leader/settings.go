@@ -42,6 +42,9 @@ const (
 
 // settingsCheck keeps a leader from removing messages under outdated settings. They may be outdated when the leader is new, and whenever
 // Config.CheckSettings says so. Each removal that follows from the settings asks queueRuntime.SettingsCurrent first, and otherwise waits.
+//
+// Decisions about an arriving message are not checked, because the state machine makes them when it applies the publish. They lose nothing:
+// reject-publish refuses the message, and deduplication drops only a message whose ID the queue has already stored.
 type settingsCheck struct {
 	verified <-chan struct{} // closed when the settings are verified; nil if no verification is in progress
 	since    time.Time       // when that verification began
@@ -52,8 +55,11 @@ type settingsCheck struct {
 // SettingsCurrent reports whether the queue's settings may be used to remove a message. If not, the queue is processed again when that may
 // have changed. The caller may hold the state's lock.
 func (q *queueRuntime) SettingsCurrent() bool {
-	c := &q.e.settings
-	if check := q.e.cfg.CheckSettings; c.verified == nil && check != nil {
+	c, check := &q.e.settings, q.e.cfg.CheckSettings
+	if check != nil && q.settings.Name == "" { // a publish has created the queue, and its settings are yet to arrive
+		return false
+	}
+	if c.verified == nil && check != nil {
 		c.verified, c.since = check(), time.Now()
 	}
 	if c.verified == nil {

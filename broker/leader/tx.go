@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/leader/internal/txn"
@@ -85,6 +86,7 @@ func (e *Engine) PreparedParts() (n int) {
 }
 
 // transactWhenVerified delays a step while outdated settings may make its settlements remove messages. See postponed.go.
+// TxFinish needs no check: the settings were current at TxPrepare, so any later change is concurrent with the client's commit.
 func (e *Engine) transactWhenVerified(ctx context.Context, r TxRequest, done func(queue.TxResult, error)) {
 	waits := slices.ContainsFunc(r.Command.Settlements, func(t queue.TxSettlement) bool {
 		q := e.runtimeOf(t.Queue)
@@ -121,7 +123,10 @@ func (h txHost) Queue(id queue.ID) *tracker.Queue {
 
 func (h txHost) Unpin(msgs *tracker.Queue, t *queue.TxSettlement, committed bool) {
 	if q := h.e.queues[t.Queue]; q != nil && q.msgs == msgs {
-		msgs.Unpin(t, committed, h.e.committed)
+		settle := func(by *tracker.Holder, seq uint64, f control.Fate) {
+			h.e.settleOrPostpone(q, by, outcome{seq: seq, fate: f}, t.Returned)
+		}
+		msgs.Unpin(t, committed, settle, h.e.committed)
 	}
 }
 

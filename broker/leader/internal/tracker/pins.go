@@ -82,9 +82,10 @@ func (q *Queue) PinPrepared(t *queue.TxSettlement) {
 	q.host.UnackedChanged()
 }
 
-// Unpin releases the deliveries in t when their transaction ends. After an abort, each delivery stays with its consumer, or gets the
-// outcome that was postponed while it was pinned. After a commit, finish receives them like ordinary committed settlements.
-func (q *Queue) Unpin(t *queue.TxSettlement, committed bool, finish func([]control.Settlement, []queue.Answer)) {
+// Unpin releases the deliveries in t when their transaction ends. After an abort, each delivery stays with its consumer, or settle receives
+// the outcome that was postponed while it was pinned. After a commit, finish receives them like ordinary committed settlements.
+func (q *Queue) Unpin(t *queue.TxSettlement, committed bool, settle func(by *Holder, seq uint64, f control.Fate),
+	finish func([]control.Settlement, []queue.Answer)) {
 	if q.pins == nil {
 		return
 	}
@@ -92,7 +93,7 @@ func (q *Queue) Unpin(t *queue.TxSettlement, committed bool, finish func([]contr
 		postponed := q.pins.pending[seq]
 		delete(q.pins.pending, seq)
 		if !committed && postponed != 0 {
-			q.Settle(&q.pins.orphans, seq, postponed)
+			settle(&q.pins.orphans, seq, postponed)
 		}
 	}
 	if committed {
