@@ -242,3 +242,40 @@ func TestDefaultRetentionKeepsADay(t *testing.T) {
 		t.Errorf("%d rows; update the memory cost in docs/operate/management.md", rows)
 	}
 }
+
+// Leadership moves between newly started nodes. Every known sample must add up to the true queue length, and no move may show as a rate.
+func TestMessagesAreCountedOnceAcrossLeaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, t.Context(), 1)
+		g.publish(1, 1000)
+		synctest.Wait()
+		nodes := []*sampledNode{startNode(t), startNode(t), startNode(t)}
+		check := func(what string, want ...int) {
+			t.Helper()
+			sum := clusterLengths(t, len(want), nodes...)
+			wantSeries(t, what, series(sum, stats.Lengths, 0), want...)
+			if rate := sum.Rate(stats.LengthSchema, 0); rate != 0 {
+				t.Errorf("%s: rate %v, want 0", what, rate)
+			}
+		}
+		time.Sleep(2500 * time.Millisecond)
+		for _, n := range nodes {
+			for _, previous := range nodes {
+				previous.engine.Store(nil)
+			}
+			n.lead(g)
+			time.Sleep(time.Second)
+		}
+		check("after three leaders", gap, gap, 1000, 1000, 1000)
+		nodes[0].lead(g) // the previous leader has not stepped down yet
+		time.Sleep(time.Second)
+		nodes[2].engine.Store(nil)
+		time.Sleep(time.Second)
+		check("after two leaders at once", 1000, gap, 1000)
+		for _, n := range nodes {
+			n.Forget(t.Context())
+		}
+		time.Sleep(2 * time.Second)
+		check("after a reset", gap, 1000, 1000, 1000)
+	})
+}
