@@ -10,14 +10,15 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// This node's definitions can still have a temporary queue whose deletion was acknowledged (see topology.Doubt). So an import does not skip
-// such a queue or its bindings, but sends the commands. They change nothing if the queue exists.
+// This node's definitions can still have a temporary queue whose deletion was acknowledged (see topology.Doubt). They can also have a
+// non-durable or auto-delete queue or exchange that the cluster is about to clean up after a node failure or a restart. So an import does not
+// skip such objects, but sends the commands. A command waits for the cleanup, and changes nothing if the object survives.
 
-// temporaryTimeout limits the wait for the node of a temporary queue.
+// temporaryTimeout limits the wait for the nodes that decide whether an object survives.
 const temporaryTimeout = 30 * time.Second
 
-// redeclareTemporary declares q, whose name belongs to a temporary queue. It returns the existing queue, or nil if it has created q.
-func (i *importer) redeclareTemporary(ctx context.Context, e entry, q topology.Queue) (existing *topology.Queue, err error) {
+// redeclareQueue declares q, whose name belongs to a queue that may be gone. It returns the existing queue, or nil if it has created q.
+func (i *importer) redeclareQueue(ctx context.Context, e entry, q topology.Queue) (existing *topology.Queue, err error) {
 	bounded, cancel := context.WithTimeout(ctx, temporaryTimeout)
 	defer cancel()
 	result, err := i.declareQueue(bounded, e, q)
@@ -27,13 +28,33 @@ func (i *importer) redeclareTemporary(ctx context.Context, e entry, q topology.Q
 	case err == nil:
 		return result.Queue, nil
 	case !isRefusal(err):
-		return nil, unverified(ctx, q.Name, err)
+		return nil, unverified(ctx, "queue", q.Name, err)
 	}
 	i.cfg.Topology.View(func(t *topology.Topology) { existing = t.LiveQueue(q.VHost, q.Name) })
 	if existing == nil {
 		return nil, err
 	}
 	return existing, nil // the queue exists with other properties
+}
+
+// redeclareExchange declares an exchange whose name belongs to an exchange that may be about to be removed.
+func (i *importer) redeclareExchange(ctx context.Context, e entry, c topology.DeclareExchange) error {
+	bounded, cancel := context.WithTimeout(ctx, temporaryTimeout)
+	defer cancel()
+	err := i.declare(bounded, c)
+	if err == nil {
+		return nil
+	}
+	if !isRefusal(err) {
+		return unverified(ctx, "exchange", c.Exchange.Name, err)
+	}
+	var existing *topology.Exchange
+	i.cfg.Topology.View(func(t *topology.Topology) { existing = t.Exchange(c.Exchange.VHost, c.Exchange.Name) })
+	if existing == nil {
+		return err
+	}
+	i.warnOfDifference(e, topology.CheckExchangeEquivalent(existing, &c.Exchange))
+	return nil
 }
 
 // rebindTemporary repeats an existing binding of a temporary queue.
@@ -43,7 +64,7 @@ func (i *importer) rebindTemporary(ctx context.Context, b topology.Binding) erro
 		return nil
 	}
 	if !isRefusal(err) {
-		return unverified(ctx, b.Destination, err)
+		return unverified(ctx, "queue", b.Destination, err)
 	}
 	var bound bool
 	i.cfg.Topology.View(func(t *topology.Topology) { bound = t.Bound(&b) })
@@ -61,9 +82,9 @@ func isRefusal(err error) bool {
 }
 
 // unverified turns a cluster error into the failure of one entry, so that an unresponsive node cannot stop the import of a starting node.
-func unverified(ctx context.Context, queue string, err error) error {
+func unverified(ctx context.Context, kind, name string, err error) error {
 	if ctx.Err() != nil {
 		return err
 	}
-	return spec.Invalid(fmt.Sprintf("cannot verify that the temporary queue %q still exists: %v; import again when its node responds", queue, err))
+	return spec.Invalid(fmt.Sprintf("cannot verify that the %s %q still exists: %v; import again when all nodes respond", kind, name, err))
 }

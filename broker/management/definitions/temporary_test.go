@@ -3,6 +3,7 @@ package definitions
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/topology"
@@ -114,4 +115,62 @@ func TestImportLeavesALiveTemporaryQueueUnchanged(t *testing.T) {
 			}
 		}
 	}
+}
+
+// cleaningStore has an object that awaits cleanup. As in the cluster, a command waits until the cleanup has run.
+type cleaningStore struct {
+	*store
+	cleanup func()
+}
+
+func (s cleaningStore) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
+	s.cleanup()
+	return s.store.Apply(ctx, c)
+}
+
+func TestImportRecreatesAnObjectThatAwaitsCleanup(t *testing.T) {
+	exchange, queue := topology.DeleteExchange{VHost: "/", Name: "x"}, topology.DeleteQueue{VHost: "/", Name: "x"}
+	for file, cleanup := range map[string]topology.Command{
+		`{"exchanges":[{"name":"x","durable":false}]}`:    exchange,
+		`{"exchanges":[{"name":"x","auto_delete":true}]}`: exchange,
+		`{"queues":[{"name":"x","durable":false}]}`:       queue,
+		`{"queues":[{"name":"x","auto_delete":true}]}`:    queue,
+	} {
+		s := &store{top: topology.New()}
+		cfg := config(s, "/")
+		if _, err := Import(t.Context(), cfg, []byte(file)); err != nil {
+			t.Fatal(err)
+		}
+		clean := sync.OnceFunc(func() {
+			if _, err := s.Apply(t.Context(), cleanup); err != nil {
+				t.Error(err)
+			}
+		})
+		cfg.Topology = cleaningStore{s, clean}
+		report, err := Import(t.Context(), cfg, []byte(file))
+		clean()
+		if err != nil || len(report.Warnings) > 0 || (s.top.Exchange("/", "x") == nil && s.top.Queue("/", "x") == nil) {
+			t.Errorf("%s: the object is missing, or the import reported %v and %q", file, err, report.Warnings)
+		}
+	}
+}
+
+func TestImportLeavesALiveTransientExchangeUnchanged(t *testing.T) {
+	s := &store{top: topology.New()}
+	importAs := func(kind string) ImportReport {
+		report, _ := Import(t.Context(), config(s, "/"), []byte(`{"exchanges":[{"name":"x","durable":false,"type":"`+kind+`"}]}`))
+		return report
+	}
+	importAs("fanout")
+	existing := s.top.Exchange("/", "x")
+	for kind, warnings := range map[string][]string{"fanout": nil, "topic": {"left unchanged"}, "x-unknown": {"left unchanged"}} {
+		report := importAs(kind)
+		wantNotes(t, report.Failed)
+		wantNotes(t, report.Warnings, warnings...)
+		if existing == nil || s.top.Exchange("/", "x") != existing {
+			t.Errorf("%s: the exchange was replaced", kind)
+		}
+	}
+	s.err = errors.New("no response")
+	wantNotes(t, importAs("fanout").Failed, "still exists: no response")
 }

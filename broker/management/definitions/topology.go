@@ -92,6 +92,7 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 	var old *topology.Exchange
 	var at uint64
 	i.cfg.Topology.View(func(t *topology.Topology) { old, at = t.Exchange(vhost, x.Name), t.Level() })
+	supported := slices.Contains(topology.ExchangeTypes(), x.Type) || (x.Type == topology.FederationUpstream && at >= level.Third)
 	switch {
 	case reserved(name):
 		if old == nil && name != topology.LogExchange && name != topology.EventExchange {
@@ -100,19 +101,23 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 		return nil
 	case reason != "":
 		return spec.Invalid(reason)
-	case old != nil:
+	case old != nil && (!supported || (old.Durable && !old.AutoDelete)):
 		i.warnOfDifference(e, topology.CheckExchangeEquivalent(old, &x))
 		return nil
-	case x.Type == topology.FederationUpstream && at < level.Third:
+	case !supported && x.Type == topology.FederationUpstream:
 		return skipped("it belongs to a federation link, and needs cluster level 3; the link's queue receives no messages until the link connects")
-	case x.Type != topology.FederationUpstream && !slices.Contains(topology.ExchangeTypes(), x.Type):
+	case !supported:
 		return fmt.Errorf("%w; the supported types are %s", topology.CheckDeclared(&x), strings.Join(topology.ExchangeTypes(), ", "))
 	}
 	legacy, err := i.legacy(e)
 	if err != nil {
 		return err
 	}
-	return i.declare(ctx, topology.DeclareExchange{Exchange: x, Legacy: legacy})
+	c := topology.DeclareExchange{Exchange: x, Legacy: legacy}
+	if old != nil {
+		return i.redeclareExchange(ctx, e, c)
+	}
+	return i.declare(ctx, c)
 }
 
 // queues returns the queue entries, and records in i.full each vhost whose queue limit they would exceed. As in RabbitMQ, such a vhost gets
@@ -185,8 +190,8 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 		return spec.Invalid(i.full[vhost])
 	case old == nil:
 		_, err = i.declareQueue(ctx, e, q)
-	case old.Temporary():
-		old, err = i.redeclareTemporary(ctx, e, q)
+	case old.Temporary() || old.AutoDelete || !old.Durable:
+		old, err = i.redeclareQueue(ctx, e, q)
 	}
 	if err != nil {
 		return err
