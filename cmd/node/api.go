@@ -51,6 +51,16 @@ func (n *Node) Drain(ctx context.Context) error { return n.drainer.Drain(ctx) }
 // Revive takes the node out of maintenance mode.
 func (n *Node) Revive(ctx context.Context) error { return n.drainer.Revive(ctx) }
 
+// Reset makes a drained node leave its cluster and delete its data, like "warrenctl reset", and then restarts the node. If no reset is
+// needed, notNeeded gives the reason.
+func (n *Node) Reset(ctx context.Context) (notNeeded string, err error) {
+	notNeeded, err = n.resetter.Reset(ctx, false)
+	if err == nil && notNeeded == "" {
+		n.halt()
+	}
+	return notNeeded, err
+}
+
 // Close closes the named client connection, and reports whether it existed.
 func (n *Node) Close(name, reason string) bool { return n.clients.Close(name, reason) }
 

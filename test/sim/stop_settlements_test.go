@@ -138,3 +138,27 @@ func TestDrainWarnsAboutSettlementsThatItCannotCommit(t *testing.T) {
 		}
 	})
 }
+
+func TestResetIsRefusedUntilTheSettlementsAreCommitted(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		k := consumeThree(c, singleReplica("q", "quorum"), nil)
+		heal := c.Isolate(0)
+		k.settle(ackThree)
+		n := c.Machines[1].Node()
+		if err := n.Drain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		_, err := n.Reset(t.Context())
+		if err == nil || !strings.Contains(err.Error(), "nothing was deleted") || !strings.Contains(err.Error(), "3 acknowledgements") {
+			t.Fatalf("reset: %v", err)
+		}
+		heal()
+		time.Sleep(10 * time.Second)
+		if got := len(c.Machines[2].Node().Status().Nodes); got != 3 {
+			t.Errorf("the cluster has %d nodes after the refusal", got)
+		}
+		if err := c.Machines[1].stop(); err != nil {
+			t.Errorf("the node did not keep retrying the acknowledgements: %v", err)
+		}
+	})
+}
