@@ -236,7 +236,7 @@ func (c *Client) commit(ctx context.Context, messages []queue.Routed, settlement
 	unwrapped := slices.Clone(settlements)
 	for i, s := range settlements {
 		for w, ok := s.Subscription.(wrapper); ok; w, ok = w.unwrap().(wrapper) {
-			unwrapped[i].Subscription, unwrapped[i].Ranges = w.unwrap(), slices.Clone(s.Ranges)
+			unwrapped[i].Subscription = w.unwrap()
 		}
 	}
 	if err := c.cfg.Committer.Commit(ctx, messages, unwrapped); err != nil {

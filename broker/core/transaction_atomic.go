@@ -18,7 +18,7 @@ import (
 type Committer interface {
 	// Commit returns nil once all messages and settlements are applied. By then, the settled deliveries are removed from their
 	// subscriptions. The possible errors are *leader.TxAbortedError, leader.ErrTxUnknown and leader.ErrTxUnfinished. Commit stops waiting
-	// when the publish timeout expires or the node stops.
+	// when the publish timeout expires or the node stops. It must not modify the ranges of the settlements.
 	Commit(ctx context.Context, messages []queue.Routed, settlements []Settlement) error
 }
 
