@@ -110,7 +110,8 @@ var (
 	ErrNeeded = errors.New("restart it, wait until it is ready, and retire it with remove_node, which loses nothing")
 )
 
-// forgetNode removes a stopped node from the cluster. Its replicas are re-created on other nodes.
+// forgetNode removes a stopped node from the cluster. It responds when the node's replicas have been re-created on other nodes, because
+// callers take the response as permission to stop the next node.
 func (s *nodeAPI) forgetNode(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if err := s.checkNode(p); err != nil {
 		return err
@@ -118,6 +119,9 @@ func (s *nodeAPI) forgetNode(w http.ResponseWriter, r *http.Request, p api.Param
 	force := r.URL.Query().Get("force") == "true"
 	s.audit.Record(r, "node.forget", "node", p["node"], "force", force)
 	err := s.nodes.ForgetNode(r.Context(), p["node"], force)
+	if err == nil && r.URL.Query().Get("wait") != "false" {
+		err = s.removals.awaitRebuild(api.LiftLimits(w, r), p["node"])
+	}
 	switch {
 	case err == nil:
 		return api.Done(w, false)

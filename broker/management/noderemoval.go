@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/topology"
@@ -61,6 +63,12 @@ const (
 // maxListedQueues limits the non-durable queues that a removal report names.
 const maxListedQueues = 100
 
+// The request that forgets a node waits up to maxRebuildWait, as forget_cluster_node does. Each poll queries all nodes.
+const (
+	maxRebuildWait      = time.Hour
+	rebuildPollInterval = 500 * time.Millisecond
+)
+
 type nodeRemovalJSON struct {
 	Node          string   `json:"node"`
 	State         string   `json:"state"`
@@ -95,6 +103,7 @@ type nodeRemovalAPI struct {
 	retirements Retirements
 	queueGroups *groupAPI
 	queues      *queueAPI
+	timeout     time.Duration // of one report
 }
 
 func (s *nodeRemovalAPI) routes() []api.Route {
@@ -147,6 +156,27 @@ func (s *nodeRemovalAPI) cancel(w http.ResponseWriter, r *http.Request, p api.Pa
 	}
 	s.audit.Record(r, "node.remove.cancel", "node", p["node"])
 	return api.Done(w, false)
+}
+
+// awaitRebuild waits until the replicas of a forgotten node have been rebuilt, or a new node has joined under its name.
+func (s *nodeRemovalAPI) awaitRebuild(ctx context.Context, node string) error {
+	if s.retirements == nil {
+		return nil
+	}
+	for began := time.Now(); ; {
+		limited, cancel := context.WithTimeout(ctx, s.timeout)
+		report, err := s.report(limited, node)
+		cancel()
+		switch {
+		case err != nil:
+			return fmt.Errorf("node %s was removed, but the state of its replicas is unknown: %w", node, err)
+		case report.State == removalDone || report.State == removalNotStarted:
+			return nil
+		case time.Since(began) >= maxRebuildWait || !wait.Sleep(ctx, rebuildPollInterval):
+			return fmt.Errorf("node %s was removed, but its replicas are not rebuilt yet; do not stop another node, "+
+				"and run warrenctl remove_node %[1]s to keep waiting", node)
+		}
+	}
 }
 
 func removalError(err error) error {

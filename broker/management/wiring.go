@@ -128,6 +128,9 @@ func (s *Server) wireCluster(defs api.Catalog, peers nodequery.Client) {
 	cfg := &s.cfg
 	s.nodeAPI = &nodeAPI{audit: s.audit, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, settings: cfg.Settings}
 	s.queueGroups = &groupAPI{defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas, health: cfg.Health, mqtt: cfg.MQTT.Store}
+	s.nodeAPI.removals = &nodeRemovalAPI{
+		defs: defs, audit: s.audit, nodes: cfg.Nodes, retirements: cfg.Retirements, queueGroups: s.queueGroups, queues: s.queues, timeout: cfg.Timeout,
+	}
 	s.rebalancer = &rebalanceAPI{
 		defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas,
 		balancer: cfg.Balancer, local: cfg.Local, timeout: cfg.Timeout, queueGroups: s.queueGroups,
@@ -147,9 +150,7 @@ func (s *Server) clusterRoutes(defs api.Catalog) []api.Route {
 			closed: cfg.Restrictions.replicas(),
 		}).routes(),
 		s.rebalancer.routes(),
-		(&nodeRemovalAPI{
-			defs: defs, audit: s.audit, nodes: cfg.Nodes, retirements: cfg.Retirements, queueGroups: s.queueGroups, queues: s.queues,
-		}).routes(),
+		s.nodeAPI.removals.routes(),
 		(&healthAPI{
 			defs: defs, nodes: cfg.Nodes, health: cfg.Health, nodeAPI: s.nodeAPI,
 			queueGroups: s.queueGroups,

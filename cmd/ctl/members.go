@@ -99,9 +99,9 @@ func (c *call) critical() (names []string, err error) {
 
 func forgetNode(c *call, name string, force bool) error {
 	c.banner("Removing node %s from the cluster", name)
-	path := control.Path("warren", "nodes", name)
+	path := control.Path("warren", "nodes", name) + "?wait=false" // the command waits by itself, to show the progress
 	if force {
-		path += "?force=true"
+		path += "&force=true"
 	}
 	err := c.node.Delete(c.ctx, path, "")
 	if err == nil && !c.dryRun {

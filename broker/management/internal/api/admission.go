@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"sync"
 	"time"
 )
 
@@ -43,10 +44,31 @@ func (s *Gate) pace(e *Endpoint, r *http.Request, vhost string, handle func(*htt
 	if err != nil {
 		return err
 	}
-	defer ticket.Leave()
+	leave := sync.OnceFunc(ticket.Leave)
+	defer leave()
 	ctx, cancel := context.WithTimeout(WithCaller(unlimited, caller), limit)
 	defer cancel()
-	return handle(r.WithContext(ctx))
+	lift := liftFunc(func() context.Context { leave(); return unlimited })
+	return handle(r.WithContext(context.WithValue(ctx, liftKey{}, lift)))
+}
+
+// liftKey is the context key of a liftFunc.
+type liftKey struct{}
+
+// liftFunc releases a request's admission slot, and returns the request's context without the time limit.
+type liftFunc func() context.Context
+
+// LiftLimits prepares a request for a long wait after it has made its change. It releases the admission slot and clears the write deadline.
+// The returned context has no time limit, and ends when the client disconnects.
+func LiftLimits(w http.ResponseWriter, r *http.Request) context.Context {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // fails only if there is no connection, and so no deadline
+	ctx := r.Context()
+	if lift, admitted := ctx.Value(liftKey{}).(liftFunc); admitted {
+		ctx = lift()
+	} else if restart, limited := ctx.Value(restartKey{}).(restartFunc); limited {
+		ctx, _ = restart()
+	}
+	return WithCaller(ctx, CallerOf(r.Context()))
 }
 
 // readBodyEarly buffers a small body before the wait for admission, because net/http notices a disconnect only after the body is read. A

@@ -43,6 +43,7 @@ var QueryParameters = map[string]parameter{
 	"node":         {"string", "Applies the change only to this node."},
 
 	"delete_non_durable": {"boolean", "Removes a node even if its non-durable queues have messages."},
+	"wait":               {"boolean", "If false, responds without waiting until the removed node's replicas are rebuilt."},
 
 	"if-empty":  {"boolean", "Deletes the queue only if it has no messages."},
 	"if-unused": {"boolean", "Deletes a queue only if it has no consumers, and an exchange only if it is not the source of any binding."},

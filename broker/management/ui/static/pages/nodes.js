@@ -12,6 +12,7 @@ import { Chart, TimeRange } from "../parts/chart.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Badge, Facts, Meter, Section, Trouble } from "../parts/small.js";
 import { Log } from "../parts/log.js";
+import { removeNode } from "../parts/removal.js";
 import { Table } from "../parts/table.js";
 import { NodeState, healthOf } from "../parts/health.js";
 import { Tolerance } from "../parts/tolerance.js";
@@ -109,8 +110,8 @@ export function OneNode({ name: [name] }) {
 function Gone({ node: { name, ...n }, error }) {
   const forget = () =>
     destroy({
-      title: `Remove ${name} from the cluster`, name, what: "Removal is permanent: the node can rejoin only with an empty data directory. Its replicas are re-created on other nodes.", button: "Remove",
-      command: ctl("forget_cluster_node", name), action: async () => (await del(path("warren", "nodes", name)), go(["nodes"])),
+      title: `Remove ${name} from the cluster`, name, what: "Removal is permanent: the node can rejoin only with an empty data directory. Its replicas are re-created on other nodes. Once started, the removal continues even if you close this dialog.", button: "Remove",
+      command: ctl("remove_node", name), action: async (_, say) => (await removeNode(name, say), go(["nodes"])),
     });
   return html`
     <h1>${name} ${state(n)}</h1>
