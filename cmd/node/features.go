@@ -46,7 +46,8 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 	b.health = health.New(health.Config{
 		MaxConnections: b.cfg.MaxConnections, Expect: b.cfg.Expect, Meta: b.cluster.Meta, View: b.view,
 		Disk: b.disk, Log: b.log, Alarms: b.cluster.Alarms, Conns: b.conns, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
-		CaughtUp: func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
+		CaughtUp:  func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
+		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() },
 	})
 	b.settler = &settling.Settler{Edge: b.edge, Tracker: b.tracker, Liveness: b.cluster.Liveness, View: b.view, Flags: b.cluster.Flags}
 	b.drainer = maintenance.New(maintenance.Config{

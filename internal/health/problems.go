@@ -21,6 +21,7 @@ const (
 	UnderReplicated    = "under_replicated"
 	NoFailureTolerance = "no_failure_tolerance"
 	ClockSkew          = "clock_skew"
+	SecondCluster      = "second_cluster"
 )
 
 // maxSkew is the tolerated difference between the nodes' clocks. The alert WarrenClockSkew has the same threshold.
@@ -77,6 +78,9 @@ func (c *Cluster) nodeProblems(n *Node) (found []Problem) {
 	why := r.Refusal()
 	if explained := c.Meta.Majority == NoMajority && (why.Cause == NoMetaLeader || why.Cause == StaleMetadata); why.Cause != "" && !explained {
 		found = append(found, NotServing(n.Name, why))
+	}
+	if r.ClaimedBy != "" {
+		add(SecondCluster, "", "is in a second cluster: node "+r.ClaimedBy+" runs in another cluster, which is missing a member with this name")
 	}
 	if r.MemoryAlarm {
 		add(ResourceAlarm, "memory", "has a memory alarm")

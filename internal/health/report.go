@@ -20,6 +20,9 @@ type Report struct {
 
 	Relayed []string `json:"relayed,omitempty"` // the peers that the node can reach only through a third node
 
+	// ClaimedBy has the name and address of a running node of another cluster, which is missing a member with this node's name.
+	ClaimedBy string `json:"claimed_by,omitempty"`
+
 	// Partial marks a report that was pieced together for a node of an older release. It covers only maintenance mode, alarms and stalls.
 	Partial bool `json:"-"`
 }

@@ -35,6 +35,7 @@ type Config struct {
 	Endpoints              *endpoints.Set
 	Clients                *clients.Clients
 	CaughtUp               func(context.Context) bool // reports whether the local replicas are up to date
+	ClaimedBy              func() string              // see model.Report
 }
 
 // Checker tracks a node's startup progress and responds to health probes.
@@ -88,6 +89,7 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		Waiting: c.Waiting(), Stopping: c.cfg.Ineligible.Is(nodestate.ShuttingDown), Drained: c.cfg.Ineligible.Is(nodestate.Maintenance),
 		Suspended: c.cfg.Endpoints.Suspended(), NoMetaLeader: s.Leader == "", LeaseFailing: s.LeaseFailing, MetaIndex: s.Last,
 		MemoryAlarm: alarms&alarm.Memory != 0, DiskAlarm: alarms&alarm.Disk != 0, DiskFull: c.cfg.Log.Stats().Full, DiskStalled: c.cfg.Disk.Stalled(),
+		ClaimedBy: c.cfg.ClaimedBy(),
 	}
 	if n, ok := c.cfg.Meta.Node(self); ok {
 		r.Retiring = n.Retiring

@@ -24,6 +24,8 @@ const (
 	establishedNodes = 3
 	// repeatAfter is the minimum interval between log lines about claims that have no effect.
 	repeatAfter = 10 * time.Minute
+	// claimLifetime is how long a declined claim affects the node's health. Claims are repeated, but some may be lost.
+	claimLifetime = 10 * membership.ClaimInterval
 )
 
 // Config holds the dependencies of a Rejoiner.
@@ -45,7 +47,13 @@ type Rejoiner struct {
 	cfg      Config
 	claims   <-chan membership.Claim
 	accepted atomic.Pointer[acceptedClaim]
-	reported time.Time // when a claim without effect was last logged
+	declined atomic.Pointer[declinedClaim] // the most recent one
+	reported time.Time                     // when a claim without effect was last logged
+}
+
+type declinedClaim struct {
+	membership.Claim
+	at time.Time
 }
 
 type acceptedClaim struct {
@@ -122,6 +130,7 @@ func (r *Rejoiner) accept(claim membership.Claim, has string) {
 }
 
 func (r *Rejoiner) decline(claim membership.Claim, reason string) {
+	r.declined.Store(&declinedClaim{claim, time.Now()})
 	if time.Since(r.reported) < repeatAfter {
 		return
 	}
@@ -129,6 +138,15 @@ func (r *Rejoiner) decline(claim membership.Claim, reason string) {
 	r.cfg.Logger.Warn("another cluster is missing a member with this node's name, but this node stays in its own cluster. "+
 		"To rejoin, start this node on an empty data directory. Otherwise, remove its name from the other cluster",
 		"cluster", claim.ClusterID, "peer", claim.From, "address", claim.Addr, "reason", reason)
+}
+
+// ClaimedBy returns the name and address of a node whose claims this node keeps declining, or "". Whatever the reason for declining, two
+// clusters are then running with the same secret and node name, and clients may be using both.
+func (r *Rejoiner) ClaimedBy() string {
+	if claim := r.declined.Load(); claim != nil && time.Since(claim.at) < claimLifetime {
+		return fmt.Sprintf("%s (%s)", claim.From, claim.Addr)
+	}
+	return ""
 }
 
 // Recovered makes the node ignore all claims after a forced recovery, in which an operator has chosen this node's data.

@@ -77,6 +77,9 @@ func TestResponseToAClaim(t *testing.T) {
 				r.Recovered()
 			}
 			r.respond(t.Context(), claim)
+			if by := r.ClaimedBy(); (by == "n5 (10.0.0.5:7946)") != (test.want == serves) {
+				t.Errorf("a node that %s reports a claim by %q", test.want, by)
+			}
 			restart, stopErr := r.Finish()
 			must(t, dir.Close())
 			if halted != (test.want != serves) || restart != (test.want == rejoins || test.want == restarts) || (stopErr != nil) != (test.want == refuses) {
@@ -101,6 +104,23 @@ func TestResponseToAClaim(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDeclinedClaimExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := New(Config{Logger: discard}, nil)
+		for range 2 { // the second claim is not logged, but still counts
+			r.decline(membership.Claim{From: "n5"}, "has data")
+			time.Sleep(claimLifetime - time.Second)
+			if r.ClaimedBy() == "" {
+				t.Error("the claim has expired early")
+			}
+		}
+		time.Sleep(time.Second)
+		if by := r.ClaimedBy(); by != "" {
+			t.Errorf("still claimed by %s", by)
+		}
+	})
 }
 
 func TestMissingMembersAreRememberedUntilTheyAreRemoved(t *testing.T) {
