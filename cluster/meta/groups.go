@@ -177,7 +177,8 @@ func (t *leaderState) preferring(v view) map[string]int {
 }
 
 // newGroups gives every eligible node its share of groups. It takes surplus groups from other nodes before creating new groups. A node can
-// have a surplus after inheriting the groups of a forgotten node.
+// have a surplus after inheriting the groups of a forgotten or retiring node. Groups are never deleted, so newGroups waits for a surplus
+// that is still moving.
 func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.Node) error {
 	have := t.preferring(v)
 	var errs error
@@ -198,7 +199,8 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 			errs = errors.Join(errs, t.reassignLeader(ctx, v, g, n.ID))
 		}
 		missing := t.m.cfg.GroupsPerNode - have[n.ID]
-		if missing <= 0 {
+		pending := func(g GroupInfo) bool { return t.isSurplus(g, have, n.ID) && v.moving(g) && !v.stuck[g.ID] }
+		if missing <= 0 || slices.ContainsFunc(v.groups, pending) {
 			continue
 		}
 		// To be idempotent, the command ignores the first n replica sets if the node already has n groups. Fill those with placeholders.
@@ -223,19 +225,23 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 // "to" is preferred.
 func (t *leaderState) surplus(v view, have map[string]int, to string) (best GroupInfo, ok bool) {
 	for _, g := range v.groups {
-		from := have[g.Preferred]
-		overloaded := from > t.m.cfg.GroupsPerNode && from >= have[to]+2
-		movable := !g.Chosen && g.Size == t.m.cfg.Replicas && slices.Contains(g.Target, g.Preferred)
-		if !overloaded || !movable || !g.settled() {
+		if !t.isSurplus(g, have, to) || !g.settled() {
 			continue
 		}
-		more := from - have[best.Preferred]
+		more := have[g.Preferred] - have[best.Preferred]
 		savesCopy := slices.Contains(g.Target, to) && !slices.Contains(best.Target, to)
 		if !ok || more > 0 || (more == 0 && savesCopy) {
 			best, ok = g, true
 		}
 	}
 	return best, ok
+}
+
+// isSurplus reports whether node "to" may take over a group once the group has settled.
+func (t *leaderState) isSurplus(g GroupInfo, have map[string]int, to string) bool {
+	from := have[g.Preferred]
+	overloaded := from > t.m.cfg.GroupsPerNode && from >= have[to]+2
+	return overloaded && !g.Chosen && g.Size == t.m.cfg.Replicas && slices.Contains(g.Target, g.Preferred)
 }
 
 // reassignLeader makes another node the preferred leader of a group.

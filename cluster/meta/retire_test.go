@@ -110,3 +110,26 @@ func TestOnlyVoterCanRetire(t *testing.T) {
 		}
 	})
 }
+
+// While the node's groups are still moving away, it must wait to get them back instead of getting new ones.
+func TestCanceledRemovalCreatesNoGroups(t *testing.T) {
+	for _, nodes := range []string{"abc", "abcd"} {
+		t.Run(nodes, func(t *testing.T) {
+			simulate(t, func(t *testing.T, c *simCluster) {
+				names := strings.Split(nodes, "")
+				c.simulateMoves(t)
+				c.addAll(nil, names...)
+				c.awaitPlacement(t, 4*len(names), names...)
+				c.lazy.Store(true)
+				m := c.leader().running()
+				leaving := names[(slices.Index(names, m.cfg.Self.Name)+1)%len(names)]
+				must(t, m.Retire(t.Context(), leaving, false))
+				time.Sleep(5 * time.Second)
+				must(t, m.CancelRetirement(t.Context(), leaving))
+				time.Sleep(5 * time.Second)
+				c.lazy.Store(false)
+				c.awaitPlacement(t, 4*len(names), names...)
+			})
+		})
+	}
+}
