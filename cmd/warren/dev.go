@@ -19,6 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -58,6 +59,7 @@ type devNode struct {
 	output         *logTee
 	err            error
 	done           chan struct{}
+	removed        bool // the node has exited because it is no longer a member
 }
 
 func devCommand() *cobra.Command {
@@ -134,8 +136,11 @@ func (d *dev) follow(ctx context.Context) error {
 				}
 			}
 		case n := <-d.ended:
-			fmt.Fprintf(d.out, "%v; restarting it\n", d.failure(n))
 			delete(ended, n)
+			if d.noteRemoval(n) {
+				continue
+			}
+			fmt.Fprintf(d.out, "%v; restarting it\n", d.failure(n))
 			since := time.Now()
 			select {
 			case <-ctx.Done():
@@ -148,6 +153,15 @@ func (d *dev) follow(ctx context.Context) error {
 			ended[d.procs[n.index]] = since
 		}
 	}
+}
+
+// noteRemoval reports whether a node that has exited was removed from the cluster. Such a node cannot start again with its data.
+func (d *dev) noteRemoval(n *devNode) bool {
+	n.removed = n.output.retired || (strings.HasPrefix(n.output.last, "warren: ") && strings.Contains(n.output.last, meta.ErrForgotten.Error()))
+	if n.removed {
+		fmt.Fprintf(d.out, "%s was removed from the cluster and stays down; to add it again, delete %s and restart warren dev\n", n.name, n.dir)
+	}
+	return n.removed
 }
 
 // lockDataDir locks the data directory, and records this process's ID and management UI address (page) in the lock file. If the directory
@@ -192,6 +206,8 @@ type logTee struct {
 	file io.WriteCloser
 	rest []byte
 	last string // the most recent line
+
+	retired bool // the node has logged the end of its removal
 }
 
 func (f *logTee) Write(b []byte) (int, error) {
@@ -204,6 +220,7 @@ func (f *logTee) Write(b []byte) (int, error) {
 		if f.d.following.Load() && (bytes.Contains(line, []byte("level=WARN")) || bytes.Contains(line, []byte("level=ERROR"))) {
 			fmt.Fprintf(f.d.out, "%s: %s\n", f.name, line)
 		}
+		f.retired = f.retired || bytes.Contains(line, []byte(` msg="this node was removed from the cluster`))
 		f.last, f.rest = string(line), rest
 	}
 	return f.file.Write(b)
@@ -255,7 +272,7 @@ func (d *dev) start(i int) error {
 	return nil
 }
 
-// waitReady waits until every node serves clients.
+// waitReady waits until every node serves clients, except the nodes that were removed from the cluster.
 func (d *dev) waitReady(ctx context.Context) error {
 	fmt.Fprintf(d.out, "starting %d nodes, data in %s\n", d.nodes, d.data)
 	tick := time.NewTicker(50 * time.Millisecond)
@@ -264,7 +281,7 @@ func (d *dev) waitReady(ctx context.Context) error {
 	for {
 		ready := 0
 		for _, n := range d.procs {
-			if n.serves(ctx) {
+			if n.removed || n.serves(ctx) {
 				ready++
 			}
 		}
@@ -275,7 +292,9 @@ func (d *dev) waitReady(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case n := <-d.ended:
-			return d.failure(n)
+			if !d.noteRemoval(n) {
+				return d.failure(n)
+			}
 		case <-slow:
 			fmt.Fprintf(d.out, "only %d of %d nodes are ready after 20 s; see the logs in %s\n", ready, d.nodes, d.data)
 		case <-tick.C:
@@ -309,6 +328,9 @@ func (d *dev) table(ctx context.Context) error {
 	w := tabwriter.NewWriter(d.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "\nNODE\tAMQP\tMANAGEMENT\tMETRICS\tROLE\tLEADS\tLOG")
 	for _, n := range d.procs {
+		if n.removed {
+			continue
+		}
 		s, err := control.Get(ctx, n.dir)
 		if err != nil {
 			return err

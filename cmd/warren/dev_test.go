@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 type closer struct{ io.Writer }
@@ -53,6 +56,28 @@ func TestDevReportsWhyANodeExited(t *testing.T) {
 	}
 	if got := d.failure(&devNode{name: "n", log: "n.log", output: &logTee{}}).Error(); got != "n exited (log: n.log)" {
 		t.Errorf("after a clean exit: %s", got)
+	}
+}
+
+func TestDevLeavesARemovedNodeDown(t *testing.T) {
+	for _, wrote := range []string{
+		"level=WARN msg=\"this node was removed from the cluster and is stopping\"\nlevel=INFO msg=stopped\n",
+		"warren: meta group: cannot rejoin as n@1: the node was removed from the cluster; empty the data directory\n",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var out strings.Builder
+			d := dev{out: &out, ended: make(chan *devNode, 1)}
+			n := &devNode{name: "n", output: &logTee{d: &d, file: closer{io.Discard}}}
+			_, err := io.WriteString(n.output, wrote)
+			must(t, err)
+			d.ended <- n
+			ctx, cancel := context.WithTimeout(t.Context(), restartPause-time.Millisecond)
+			defer cancel()
+			must(t, d.follow(ctx))
+			if !strings.HasPrefix(out.String(), "n was removed from the cluster and stays down") || strings.Contains(out.String(), "restarting") {
+				t.Errorf("after %q: %s", wrote, &out)
+			}
+		})
 	}
 }
 

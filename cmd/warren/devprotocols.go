@@ -52,6 +52,9 @@ func (d *dev) unusable(port int) string {
 func (d *dev) protocolTable(w io.Writer) {
 	fmt.Fprintln(w, "\nPROTOCOLS\tSTOMP\tMQTT\tSTREAM\tWEBSOCKET")
 	for _, n := range d.procs {
+		if n.removed {
+			continue
+		}
 		fmt.Fprintf(w, "on %s\t%s\tws://%s/ws/{stomp,mqtt,amqp}\n", n.name, strings.Join(n.protocols, "\t"), d.address(devManagement+n.index))
 	}
 }
