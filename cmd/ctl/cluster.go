@@ -75,9 +75,9 @@ func (s *clusterStatus) verdict() string {
 	case s.health == nil:
 		return ""
 	case s.health.Verdict == "healthy":
-		return "Verdict: all nodes are running and serve clients, and every queue group has a leader and all its replicas\n\n"
+		return "Verdict: healthy. All nodes are running and serve clients, and every queue group has a leader and all its replicas.\n\n"
 	case s.health.Verdict == "degraded":
-		return "Verdict: " + strings.Join(s.health.Reasons, " ") + " For remedies, run warrenctl doctor.\n\n"
+		return "Verdict: degraded. " + strings.Join(s.health.Reasons, " ") + " For remedies, run warrenctl doctor.\n\n"
 	}
 	return "Verdict: unknown. " + strings.Join(s.health.Reasons, " ") + "\n\n"
 }

@@ -73,8 +73,7 @@ func removeNodeCommand() *command {
 			case cancel && discard:
 				return misuse("--cancel and --delete-non-durable cannot be combined")
 			case cancel:
-				c.banner("Canceling the removal of node %s ...", args[0])
-				return c.succeeded(removalFailure(c.node.Delete(c.ctx, removalPath(args[0]), "")))
+				return cancelRemoval(c, args[0])
 			case c.dryRun:
 				return previewRemoval(c, args[0], discard)
 			}
@@ -96,7 +95,7 @@ func removeNode(c *call, name string, discard bool) error {
 	}
 	var r nodeRemoval
 	if err := c.node.Request(c.ctx, http.MethodPut, path, nil, &r); err != nil {
-		return removalFailure(err)
+		return removalFailure(c, err)
 	}
 	if err := r.await(c); err != nil {
 		return err
@@ -111,6 +110,24 @@ func removeNode(c *call, name string, discard bool) error {
 	return c.printResult(fmt.Sprintf("Node %s was removed. The cluster has %d node(s).", r.Node, r.Remaining), row{
 		"result": "ok", "node": c.name, "removed": r.Node, "remaining_nodes": r.Remaining, "critical_nodes": r.CriticalNodes, "non_durable": r.NonDurable,
 	})
+}
+
+func cancelRemoval(c *call, name string) error {
+	var r nodeRemoval
+	if err := c.node.Get(c.ctx, removalPath(name), &r); err != nil {
+		return removalFailure(c, err)
+	}
+	if r.State == "member" {
+		c.banner("Node %s is not being removed, so there is nothing to cancel.", r.Node)
+	} else {
+		c.banner("Canceling the removal of node %s ...", r.Node)
+	}
+	err := c.node.Delete(c.ctx, removalPath(name), "") // also for a member, because the report may predate a removal that has just started
+	if isMissing(err) {
+		return &failure{code: exitUnavailable, text: fmt.Sprintf("Node %s has already been removed.", r.Node),
+			remedy: "to add it again, start it with an empty data directory."}
+	}
+	return c.succeeded(err)
 }
 
 // awaitRebuild waits until the replicas of a forgotten node have been rebuilt.
@@ -227,7 +244,7 @@ func (r *nodeRemoval) warnOfCriticalNodes(c *call) {
 func previewRemoval(c *call, name string, discard bool) error {
 	var r nodeRemoval
 	if err := c.node.Get(c.ctx, removalPath(name), &r); err != nil {
-		return removalFailure(err)
+		return removalFailure(c, err)
 	}
 	switch lost := r.NonDurable.Messages; {
 	case r.State != "member":
@@ -250,12 +267,16 @@ func previewRemoval(c *call, name string, discard bool) error {
 
 const nonDurableRemedy = "consume or move these messages first, or pass --delete-non-durable. --dry-run lists the queues."
 
-func removalFailure(err error) error {
+func removalFailure(c *call, err error) error {
 	r, refused := errors.AsType[*control.Refusal](err)
 	switch {
 	case refused && r.Code == http.StatusNotFound:
-		return &failure{code: exitUnavailable, text: "The node selected is not in the cluster.",
-			remedy: "cluster_status lists the members. If the node is listed, finish upgrading the cluster: remove_node needs Warren 0.4.0 on all nodes."}
+		// An older release lacks the route, and so also responds with 404 for its own name.
+		if self, err := c.nodeName(); err == nil && isMissing(c.node.Get(c.ctx, removalPath(self), new(nodeRemoval))) {
+			return &failure{code: exitUnavailable, text: fmt.Sprintf("Node %s runs an older release, which does not support remove_node.", self),
+				remedy: "upgrade all nodes to Warren 0.4.0, or stop the node that you want to remove and use forget_cluster_node."}
+		}
+		return &failure{code: exitUnavailable, text: "The node selected is not in the cluster.", remedy: "cluster_status lists the members."}
 	case refused && r.Code == http.StatusPreconditionFailed:
 		return &failure{code: exitUnavailable, text: r.Reason, remedy: nonDurableRemedy}
 	}
