@@ -10,7 +10,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Cluster nodes down: {{ $value }}"
-          description: Each queue stays available while a majority of its replicas is running. Start the node, or remove it with forget_cluster_node.
+          description: Each queue stays available while a majority of its replicas is running. Start the node, or remove it with warrenctl remove_node.
       - alert: WarrenNobodyAnswers
         expr: group by (job) (last_over_time(warren_nodes[1d])) unless group by (job) (warren_nodes)
         for: 2m
