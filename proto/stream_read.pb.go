@@ -171,9 +171,10 @@ func (x *StreamChunkHead) GetSize() uint32 {
 type StreamReadReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Chunks        []*StreamChunkHead     `protobuf:"bytes,1,rep,name=chunks,proto3" json:"chunks,omitempty"`
-	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`     // the sequence number at which the next read starts
-	Needed        uint32                 `protobuf:"varint,3,opt,name=needed,proto3" json:"needed,omitempty"` // if not 0, nothing is returned, because the first chunk needs this limit
-	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`      // the only field in the replies after the first
+	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`       // the sequence number at which the next read starts
+	Needed        uint32                 `protobuf:"varint,3,opt,name=needed,proto3" json:"needed,omitempty"`   // if not 0, nothing is returned, because the first chunk needs this limit
+	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`        // the only field in the replies after the first
+	Removed       uint64                 `protobuf:"varint,5,opt,name=removed,proto3" json:"removed,omitempty"` // the messages from the request's position on that retention has removed; older nodes send 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -234,6 +235,13 @@ func (x *StreamReadReply) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *StreamReadReply) GetRemoved() uint64 {
+	if x != nil {
+		return x.Removed
+	}
+	return 0
 }
 
 type StreamSeekRequest struct {
@@ -363,12 +371,13 @@ const file_stream_read_proto_rawDesc = "" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x0e\n" +
 	"\x02at\x18\x03 \x01(\x12R\x02at\x12\x12\n" +
-	"\x04size\x18\x04 \x01(\rR\x04size\"\x85\x01\n" +
+	"\x04size\x18\x04 \x01(\rR\x04size\"\x9f\x01\n" +
 	"\x0fStreamReadReply\x122\n" +
 	"\x06chunks\x18\x01 \x03(\v2\x1a.warren.v1.StreamChunkHeadR\x06chunks\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x16\n" +
 	"\x06needed\x18\x03 \x01(\rR\x06needed\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"e\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\x12\x18\n" +
+	"\aremoved\x18\x05 \x01(\x04R\aremoved\"e\n" +
 	"\x11StreamSeekRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x12\n" +

@@ -58,10 +58,6 @@ type watchedSubscription struct {
 	sink Deliveries
 	k    *Subscriber
 
-	// Used only by Deliver.
-	contiguous bool   // the consumer reads a stream without a filter
-	next       uint64 // the sequence number that such a consumer should get next, or 0 if that is unknown
-
 	mu        sync.Mutex
 	held      uint64
 	refused   uint64
@@ -70,21 +66,17 @@ type watchedSubscription struct {
 	usual     time.Duration
 }
 
-func newWatchedSubscription(k *Subscriber, sink Deliveries) *watchedSubscription {
-	w := &watchedSubscription{sink: sink, k: k, contiguous: k.Queue.Stream() && k.filter == "" && k.streamFilter == nil}
-	if k.start.From == leader.FromSeq && (k.start.Seq > 1 || k.resumed) { // offset 0 usually means "from the oldest message"
-		w.next = k.start.Seq
+// Overtaken is called by the reader of a stream when retention has removed the consumer's next messages. A consumer that asked for the
+// oldest message misses nothing at its start. Offset 0 usually has that meaning too.
+func (w *watchedSubscription) Overtaken(messages uint64, atStart bool) {
+	start := w.k.start
+	fromOldest := start.From == leader.FromFirst || (start.From == leader.FromSeq && start.Seq <= 1 && !w.k.resumed)
+	if !atStart || !fromOldest {
+		w.k.countMissed(messages)
 	}
-	return w
 }
 
 func (w *watchedSubscription) Deliver(ds []leader.Delivery) {
-	for i := 0; w.contiguous && i < len(ds); i++ {
-		if seq := ds[i].Seq; w.next != 0 && seq > w.next {
-			w.k.countMissed(seq - w.next)
-		}
-		w.next = ds[i].Seq + 1
-	}
 	w.mu.Lock()
 	if w.held == 0 {
 		w.since = w.k.session.c.AckTime()
@@ -151,6 +143,9 @@ func (w *watchedSubscription) activity() ConsumerActivity {
 
 // countMissed counts the messages of a stream that were removed before the consumer had read them.
 func (k *Subscriber) countMissed(messages uint64) {
+	if messages == 0 {
+		return
+	}
 	c := k.session.c
 	c.countRefusal(refusal.Key{Kind: refusal.Delivery, Reason: refusal.Retention, Queue: k.Queue.Name, Name: k.StreamName}, messages, "")
 	c.b.missedMessages.Log(c.Logger(), "stream consumer missed messages that were removed before it read them; consume faster or keep more of the stream",

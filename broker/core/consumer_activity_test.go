@@ -2,7 +2,6 @@ package core_test
 
 import (
 	"context"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,31 +38,38 @@ func TestActivityFollowsTheSettlements(t *testing.T) {
 	})
 }
 
-// gappyQueues delivers only every tenth sequence number, as if retention had removed the others.
+// gappyQueues reports that retention removed 5 messages before the first read and 9 before each later one. Its sequence numbers also
+// jump as in a forced recovery.
 type gappyQueues struct{ core.Queues }
 
-type gappySink struct{ core.Deliveries }
+type gappySink struct {
+	core.Deliveries
+	started bool
+}
 
 func (q gappyQueues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
-	return q.Queues.Subscribe(ctx, id, c, gappySink{sink})
+	return q.Queues.Subscribe(ctx, id, c, &gappySink{Deliveries: sink})
 }
 
-func (s gappySink) Deliver(ds []leader.Delivery) {
-	ds = slices.Clone(ds)
-	for i := range ds {
-		ds[i].Seq *= 10
+func (s *gappySink) Deliver(ds []leader.Delivery) {
+	for _, d := range ds {
+		if o, ok := s.Deliveries.(interface{ Overtaken(uint64, bool) }); ok {
+			o.Overtaken(map[bool]uint64{false: 5, true: 9}[s.started], !s.started)
+		}
+		s.started, d.Seq = true, d.Seq<<44
+		s.Deliveries.Deliver([]leader.Delivery{d})
 	}
-	s.Deliveries.Deliver(ds)
 }
 
-func TestGapsOfAStreamConsumerAreCounted(t *testing.T) {
+func TestOnlyRemovedMessagesOfAStreamCountAsMissed(t *testing.T) {
 	for name, tc := range map[string]struct {
 		arguments map[string]any
 		want      uint64
 	}{
-		"from the oldest message": {map[string]any{"x-stream-offset": int64(0)}, 9},
-		"from a removed offset":   {map[string]any{"x-stream-offset": int64(4)}, 5 + 9},
-		"with a filter":           {map[string]any{"x-stream-offset": "first", "x-stream-filter": "a"}, 0},
+		"from offset 0":         {map[string]any{"x-stream-offset": int64(0)}, 9},
+		"from the first":        {map[string]any{"x-stream-offset": "first"}, 9},
+		"from a removed offset": {map[string]any{"x-stream-offset": int64(4)}, 5 + 9},
+		"with a filter":         {map[string]any{"x-stream-offset": "next", "x-stream-filter": "a", "x-stream-match-unfiltered": true}, 5 + 9},
 	} {
 		withQueue(t, func(cfg *core.Config) { cfg.Queues = gappyQueues{cfg.Queues} }, func(f *fixture) {
 			f.backend.SetLevel(4)

@@ -33,8 +33,7 @@ type readMemory struct {
 	buffer    queue.StreamBuffer
 	space     *[maxStreamRead]byte // from streamSpaces, or nil
 
-	reserved, used int64  // of the current read
-	first          uint64 // the first sequence number of the latest read, or 0 if it had no chunk
+	reserved, used int64 // of the current read
 }
 
 func (m *readMemory) read(ctx context.Context, reader leader.StreamReader, encode func([]queue.StreamChunk) (int, error)) error {
@@ -42,7 +41,7 @@ func (m *readMemory) read(ctx context.Context, reader leader.StreamReader, encod
 		m.buffer.Stalled = m.release
 	}
 	defer m.release()
-	m.first = 0
+	m.buffer.Removed = 0
 	if err := m.reserve(ctx, streamCopies*minStreamRead, streamCopies*maxStreamRead); err != nil {
 		return err
 	}
@@ -63,9 +62,6 @@ func (m *readMemory) read(ctx context.Context, reader leader.StreamReader, encod
 	maxBytes := m.reserved / streamCopies * 7 / 8 // a read may exceed its limit by one entry
 	if err := reader.Read(ctx, &m.buffer, int(maxBytes)); err != nil {
 		return err
-	}
-	if len(m.buffer.Chunks) > 0 {
-		m.first = m.buffer.Chunks[0].First
 	}
 	bytes, err := encode(m.buffer.Chunks)
 	if bytes > 0 {

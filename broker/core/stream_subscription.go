@@ -150,8 +150,8 @@ func (k *StreamSubscription) Seek(ctx context.Context, start leader.Start) error
 // checkStart counts the missed messages if the client asked for an offset that the stream no longer has. Offset 0 usually means "from the
 // oldest message".
 func (k *StreamSubscription) checkStart(asked leader.Start) {
-	if at := k.reader.Position(); asked.From == leader.FromSeq && asked.Seq > 1 && at > asked.Seq {
-		k.listed.countMissed(at - asked.Seq)
+	if asked.From == leader.FromSeq && asked.Seq > 1 {
+		k.listed.countMissed(queue.Distance(asked.Seq, k.reader.Position()))
 	}
 }
 
@@ -172,11 +172,8 @@ func (k *StreamSubscription) Read(ctx context.Context, encode func([]queue.Strea
 	if err := k.reader.Await(ctx); err != nil {
 		return err
 	}
-	wanted := k.reader.Position()
 	err := k.memory.read(ctx, k.reader, encode)
-	if k.memory.first > wanted {
-		k.listed.countMissed(k.memory.first - wanted)
-	}
+	k.listed.countMissed(k.memory.buffer.Removed)
 	return err
 }
 

@@ -200,7 +200,7 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	}
 	var watched *watchedSubscription
 	if !k.NoAck && !k.Browse {
-		watched = newWatchedSubscription(k, sink)
+		watched = &watchedSubscription{sink: sink, k: k}
 		sink = watched
 	}
 	sub, err := c.cfg.Queues.Subscribe(k.Memory.Context(ctx), k.Queue.ID, leader.Consumer{

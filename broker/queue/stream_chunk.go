@@ -92,6 +92,8 @@ type StreamBuffer struct {
 	Reserve func(bytes int) error
 	// Stalled, if set, is called before the read waits for a reachable replica. It must free all memory that the read has reserved.
 	Stalled func()
+	// Removed is set by a reader. It counts the messages that the latest read has skipped because retention had removed them.
+	Removed uint64
 
 	space []byte // the current allocation; its length is the part in use
 }

@@ -95,6 +95,7 @@ func (e *Edge) subscribeStream(ctx context.Context, id queue.ID, c leader.Consum
 	}
 	d := h.s.direct
 	p.s, p.records = h.s, streamRecords{cursor: d.cursor, name: name, next: d.cursor.Position()}
+	p.records.overtaken, _ = sink.(overtakenSink)
 	stop, err := e.spawn(p.run)
 	if err != nil {
 		h.Release(leader.Interrupt)

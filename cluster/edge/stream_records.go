@@ -24,7 +24,16 @@ type streamRecords struct {
 	openerBytes int // the part of the buffer's memory that is for the opener
 	lacking     int // memory that the opener needs for the next entry, and did not get
 
+	overtaken overtakenSink // may be nil
+	started   bool          // a read has moved the position
+
 	averageBytes int // stored size of a message in the last read
+}
+
+// overtakenSink is an optional part of Deliveries.
+type overtakenSink interface {
+	// Overtaken reports messages that retention removed before the consumer read them. atStart is true in its first read. It must not block.
+	Overtaken(messages uint64, atStart bool)
 }
 
 func (r *streamRecords) buffered() bool { return len(r.buffer.Chunks) > 0 }
@@ -37,11 +46,17 @@ func (r *streamRecords) read(ctx context.Context, maxBytes int) error {
 		}
 		r.openerBytes, r.lacking, maxBytes = r.lacking, 0, 1
 	}
+	from := r.cursor.Position()
 	err := r.cursor.Read(ctx, &r.buffer.StreamBuffer, maxBytes)
+	if n := r.buffer.Removed; n > 0 && r.overtaken != nil {
+		r.overtaken.Overtaken(n, !r.started)
+	}
+	r.started = r.started || r.cursor.Position() != from
 	if !r.buffered() {
 		r.reset(r.cursor.Position())
 		return err
 	}
+	r.next = max(r.next, r.buffer.Chunks[0].First) // so that a repeated read does not report the removed messages again
 	bytes, count := 0, 0
 	for _, c := range r.buffer.Chunks {
 		bytes, count = bytes+len(c.Data), count+int(c.Count)

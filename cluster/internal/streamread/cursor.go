@@ -94,6 +94,7 @@ func (c *Cursor) Await(ctx context.Context) error {
 // Read is leader.StreamReader.Read. If into.Reserve fails after the first chunk, Read returns the chunks that it has.
 func (c *Cursor) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes int) error {
 	w, from, memory := c.w, c.Position(), &c.memory
+	into.Removed = 0
 	memory.begin(into)
 	defer memory.end(into)
 	for attempt := 0; c.Err() == nil; attempt++ {

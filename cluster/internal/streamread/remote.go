@@ -50,10 +50,11 @@ type request struct {
 
 // response is immutable.
 type response struct {
-	chunks []queue.StreamChunk
-	bytes  int
-	next   uint64
-	needed int // if not 0, the request's limit was too low
+	chunks  []queue.StreamChunk
+	bytes   int
+	next    uint64
+	removed uint64
+	needed  int // if not 0, the request's limit was too low
 }
 
 // sharedRead is one request on behalf of all cursors that want the same messages.
@@ -100,7 +101,7 @@ func (r *remote) read(ctx context.Context, from uint64, into *queue.StreamBuffer
 		if resp.bytes > maxBytes+unreservedBytes {
 			sizes.large = resp.bytes
 		}
-		into.Chunks = append(into.Chunks, resp.chunks...)
+		into.Chunks, into.Removed = append(into.Chunks, resp.chunks...), resp.removed
 		return resp.next, nil
 	}
 }
@@ -164,7 +165,7 @@ func receive(req request, recv func() (*pb.StreamReadReply, error)) (response, e
 		}
 		return response{needed: needed}, nil
 	}
-	resp, data := response{next: first.Next}, first.Data
+	resp, data := response{next: first.Next, removed: first.Removed}, first.Data
 	for _, head := range first.Chunks {
 		resp.bytes += int(head.Size)
 	}

@@ -33,6 +33,15 @@ func endOf(r Replica, id queue.ID) (next uint64) {
 	return next
 }
 
+// removedBetween tells how much of a jump in the sequence numbers is due to retention.
+func removedBetween(r Replica, id queue.ID, from, to uint64) (messages uint64) {
+	if to <= from {
+		return 0
+	}
+	r.Locked(func(s *queue.State) { messages = s.RemovedBetween(id, from, to) })
+	return messages
+}
+
 const (
 	// largeBytes is the message size above which memory is reserved before the read. The log reserves memory only after it has read a message.
 	largeBytes = 256 << 10
@@ -77,10 +86,12 @@ func (s *Streams) readLocal(group uint64, id queue.ID, from uint64, into *queue.
 		err := r.ReadStream(id, from, into, maxBytes)
 		switch n := len(into.Chunks); {
 		case n > before: // if a later chunk has failed, the next read reports that
+			into.Removed = removedBetween(r, id, from, into.Chunks[before].First)
 			return into.Chunks[n-1].Next(), nil
 		case err != nil:
 			return 0, err
 		case next > from:
+			into.Removed = removedBetween(r, id, from, next)
 			return next, nil
 		}
 		// Only a read that starts after this lookup proves that there is no message below next.

@@ -50,7 +50,10 @@ func (s *server) Read(r *pb.StreamReadRequest, stream grpc.ServerStreamingServer
 	case err != nil:
 		return status.Error(codes.Unavailable, err.Error())
 	}
-	return send(buffer.Chunks, next, limit, stream.Send)
+	return send(buffer.Chunks, next, limit, func(reply *pb.StreamReadReply) error {
+		reply.Removed, buffer.Removed = buffer.Removed, 0 // only in the first reply
+		return stream.Send(reply)
+	})
 }
 
 // send sends as many chunks as fit in limit.

@@ -138,7 +138,7 @@ func (t *offsetTable) appendLags(lags []leader.ConsumerLag) []leader.ConsumerLag
 			for _, o := range q.Offsets() {
 				next := leader.ResumeSeq(o.Value)
 				lags = append(lags, leader.ConsumerLag{
-					Queue: id, Name: o.Name, Offset: leader.ListedOffset(o.Value), Lag: q.MessagesFrom(next), Missed: max(q.First(), next) - next,
+					Queue: id, Name: o.Name, Offset: leader.ListedOffset(o.Value), Lag: q.MessagesFrom(next), Missed: s.RemovedBetween(id, next, q.First()),
 				})
 			}
 		})
