@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
@@ -146,6 +147,9 @@ var reasonsByText = [...]struct {
 	{"in exclusive use", refusal.Locked},
 }
 
+// quotedName matches a name in an error's text. Clients choose the names, so they must not decide the reason.
+var quotedName = regexp.MustCompile(`(?s)\B'.*?'\B`)
+
 var reasonsByKind = map[Kind]refusal.Reason{
 	AccessRefused: refusal.AccessRefused, NotFound: refusal.NotFound, ResourceLocked: refusal.Locked, PreconditionFailed: refusal.PreconditionFailed,
 	ResourceError: refusal.Quota, NotAllowed: refusal.NotAllowed, NotImplemented: refusal.NotAllowed, Internal: refusal.Unavailable,
@@ -154,14 +158,13 @@ var reasonsByKind = map[Kind]refusal.Reason{
 // keyOf returns an error's reason, and the queue or exchange that it names. The text is the only part of an error that survives the
 // conversion to every protocol.
 func keyOf(e *Error) (k refusal.Key) {
-	text := e.Text
-	if before, after, ok := strings.Cut(text, "' in vhost '"); ok {
+	if before, _, ok := strings.Cut(e.Text, "' in vhost '"); ok {
 		queueAt, exchangeAt := strings.Index(before, "queue '"), strings.Index(before, "exchange '")
 		switch {
 		case exchangeAt >= 0 && (queueAt < 0 || exchangeAt < queueAt):
-			k.Exchange, text = before[exchangeAt+len("exchange '"):], before[:exchangeAt]+after
+			k.Exchange = before[exchangeAt+len("exchange '"):]
 		case queueAt >= 0:
-			k.Queue, text = before[queueAt+len("queue '"):], before[:queueAt]+after
+			k.Queue = before[queueAt+len("queue '"):]
 		}
 	}
 	k.Reason = cmp.Or(reasonsByKind[e.Kind], refusal.ProtocolError)
@@ -169,7 +172,7 @@ func keyOf(e *Error) (k refusal.Key) {
 		k.Reason = refusal.Quota
 	}
 	for _, r := range reasonsByText {
-		if strings.Contains(text, r.phrase) {
+		if strings.Contains(e.Text, r.phrase) && strings.Contains(quotedName.ReplaceAllString(e.Text, ""), r.phrase) {
 			k.Reason = r.reason
 			break
 		}
