@@ -21,6 +21,7 @@ type command struct {
 	columns          []string
 	offline          bool   // true if the command does not contact a node
 	whileStarting    bool   // true for a health check that also runs on a node that is still starting
+	allVHosts        bool   // true if the command covers all virtual hosts unless --vhost is given
 	format           string // default for --formatter; "" means a table or text
 
 	flags func(f *pflag.FlagSet)

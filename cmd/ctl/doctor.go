@@ -56,7 +56,7 @@ type findingClient struct {
 
 func doctorCommands() []*command {
 	return []*command{{
-		use: "doctor [--vhost <vhost>]", section: healthChecks, whileStarting: true, format: "string",
+		use: "doctor [--vhost <vhost>]", section: healthChecks, whileStarting: true, allVHosts: true, format: "string",
 		short: "Finds problems with queues, clients and nodes, and suggests a remedy for each",
 		long: "Prints the same report as the management UI's page \"Why is it stuck?\", for the virtual hosts that the user may access. " +
 			"With --vhost, it covers the nodes and that virtual host.\n\n" +

@@ -1,12 +1,6 @@
 package ctl
 
-import (
-	"errors"
-	"fmt"
-	"net/http"
-
-	"github.com/warrenmq/warren/cmd/control"
-)
+import "github.com/warrenmq/warren/cmd/control"
 
 // getReport fetches the doctor's report, for one virtual host if --vhost is given.
 func (c *call) getReport(into any) error {
@@ -14,8 +8,12 @@ func (c *call) getReport(into any) error {
 		return c.node.Get(c.ctx, control.Path("warren", "stuck"), into)
 	}
 	err := c.node.Get(c.ctx, control.Path("warren", "stuck", c.vhost), into)
-	if refusal, ok := errors.AsType[*control.Refusal](err); ok && refusal.Code == http.StatusNotFound {
-		return misuse(fmt.Sprintf("virtual host %q does not exist, or the node runs an older release that cannot limit the report to one", c.vhost))
+	if !isMissing(err) {
+		return err
 	}
-	return err
+	// Every virtual host has this exchange. Reading the virtual host itself would need the administrator tag.
+	if err := c.node.Get(c.ctx, control.Path("exchanges", c.vhost, "amq.direct"), new(any)); err != nil {
+		return orMissing(err, noVHost(c.vhost))
+	}
+	return misuse("the node runs an older release that cannot limit the report to one virtual host; omit --vhost, or use an upgraded node")
 }

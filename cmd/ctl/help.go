@@ -99,6 +99,10 @@ func (t *Tool) helpOn(cmd *cobra.Command) string {
 	if c != nil && c.defaultTimeout > 0 {
 		cmd.Flag("timeout").DefValue = strconv.Itoa(c.defaultTimeout)
 	}
+	if c != nil && c.allVHosts {
+		vhost := cmd.Flag("vhost")
+		vhost.DefValue, vhost.Usage = "", vhost.Usage+" (default all)"
+	}
 	b.WriteString("\nGeneral options\n\n" + cmd.InheritedFlags().FlagUsagesWrapped(helpWidth))
 	return b.String()
 }
