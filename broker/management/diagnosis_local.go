@@ -3,7 +3,6 @@ package management
 import (
 	"cmp"
 	"context"
-	"math"
 	"reflect"
 	"slices"
 
@@ -75,16 +74,11 @@ func (s *stuckAPI) suspects(ctx context.Context, req *nodequery.Request, second 
 	for _, v := range s.observer.Rates(ctx, columnOf(stats.QueueSchema, "ack")) {
 		acknowledging[v.Queue] = true
 	}
-	var consumed, unconsumed []leader.Value
-	for _, v := range s.observer.Values(ctx, false, signedBacklog) {
-		if v.Value < 0 {
-			unconsumed = append(unconsumed, leader.Value{Queue: v.Queue, Value: -v.Value})
-		} else if !acknowledging[v.Queue] {
-			consumed = append(consumed, v)
-		}
-	}
+	all := scanBacklogs(ctx, s.observer)
+	consumed := all.values(func(b *backlog) (uint64, bool) { return b.ready + b.unacked, b.consumed && !acknowledging[b.queue] })
+	unconsumed := all.values(func(b *backlog) (uint64, bool) { return b.ready + b.unacked, !b.consumed })
+	letters := all.values(func(b *backlog) (uint64, bool) { return b.deadLetters, true })
 	growth := column(observe.Column{Kind: observe.AverageRate, Samples: stats.Range{Last: second, Step: doctor.Window / 3, Count: 2}})
-	letters := column(observe.Column{Kind: observe.Figure, Of: func(_ uint64, f *leader.Figures) float64 { return float64(f.DeadLetters) }})
 	ids = s.worstQueues(column(observe.Column{Kind: observe.RecentLosses}), req)
 	for _, values := range [][]leader.Value{consumed, unconsumed, growth, letters} {
 		ids = append(ids, s.worstQueues(s.withoutStreams(values), req)...)
@@ -100,11 +94,6 @@ func (s *stuckAPI) suspects(ctx context.Context, req *nodequery.Request, second 
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids), looping
-}
-
-// signedBacklog returns a queue's length, negated if it has no consumers, so that one pass over all queues yields both facts.
-func signedBacklog(_ uint64, f *leader.Figures) float64 {
-	return math.Copysign(float64(f.Ready+f.Unacked), float64(f.Consumers-1))
 }
 
 func (s *stuckAPI) withoutStreams(values []leader.Value) []leader.Value {
@@ -155,7 +144,7 @@ func (s *stuckAPI) queueFacts(q *observe.Queue) (f doctor.Queue, deadLetters boo
 		Consumers: q.Consumers, Delayed: q.Delayed, Discarded: map[string]uint64{}, LostLetters: map[string]uint64{},
 	}
 	if !def.Stream() {
-		f.Samples = samplesOf(q)
+		f.Samples, f.Unknown = samplesOf(q), unknownSamples(q.Sampled.Gaps)
 	}
 	if oldest := q.Oldest(); !oldest.IsZero() {
 		f.Oldest = s.now().Sub(oldest)
@@ -193,6 +182,19 @@ func samplesOf(q *observe.Queue) []doctor.Sample {
 	fill("redeliver", func(s *doctor.Sample) *uint64 { return &s.Redelivered })
 	fill("ack", func(s *doctor.Sample) *uint64 { return &s.Acked })
 	return samples
+}
+
+// unknownSamples returns the number of oldest samples that the rules must not use. A busy node may skip a sample or two. That hides no
+// traffic, because the counters are cumulative, so the history continues beyond such a gap.
+func unknownSamples(gaps stats.Gaps) int {
+	const maxSkipped = 2
+	oldest := 0 // the newest sample holds the current values
+	for i := 1; i <= doctor.Window && i <= oldest+1+maxSkipped; i++ {
+		if !gaps.Has(stats.Lengths, i) && !gaps.Has(stats.Rates, i) {
+			oldest = i
+		}
+	}
+	return doctor.Window - oldest
 }
 
 // rate returns the rate of one of the channel's message_stats.

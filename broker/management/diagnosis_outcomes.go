@@ -183,7 +183,7 @@ func (s *outcomeSource) addTo(ctx context.Context, f *doctor.Facts, parts []node
 		}
 		f.Consumers, f.Overtaken = append(f.Consumers, part.Outcomes.Consumers...), append(f.Overtaken, part.Outcomes.Overtaken...)
 	}
-	f.Overtaken, f.SilencedBy = s.disconnected(ctx, f.Overtaken), s.silencedBy
+	f.Overtaken, f.SilencedBy, f.Policies = s.disconnected(ctx, f.Overtaken), s.silencedBy, s.policies
 	for i := range links {
 		if l, troubled := linkFacts(&links[i]); troubled {
 			if !api.CallerOf(ctx).CanMonitor() {
@@ -239,23 +239,30 @@ func linkFacts(w *worker.Status) (l doctor.Link, troubled bool) {
 	return l, l.Cause != ""
 }
 
-// silencedBy returns the name of the policy that silences a finding, or "". A missing queue or exchange gets the policy that it would have.
-func (s *outcomeSource) silencedBy(f *doctor.Finding) (name string) {
+// policies returns the policies that match a finding's subject, the effective one first. A missing queue or exchange gets the policies that
+// it would have. A finding without either is matched by its cause, and only by operator policies, because it may concern all tenants.
+func (s *outcomeSource) policies(f *doctor.Finding, operator bool) (list []*policy.Policy) {
 	s.defs.View(func(t *topology.Topology) {
-		var user, operator *policy.Policy
 		switch q := t.Queue(f.VHost, f.Queue); {
 		case q != nil:
-			user, operator = t.QueuePolicies(q)
+			list = t.MatchingPolicies(f.VHost, operator, policy.KindOf(q.Arguments), f.Queue)
 		case f.Queue != "":
-			user, operator = t.QueuePoliciesByName(f.VHost, f.Queue)
+			list = t.MatchingPolicies(f.VHost, operator, policy.ClassicQueue, f.Queue)
 		case f.Exchange != "":
-			user, operator = t.ExchangePolicies(&topology.Exchange{VHost: f.VHost, Name: f.Exchange})
-		}
-		for _, p := range [...]*policy.Policy{user, operator} {
-			if p.Silences(f.Kind) {
-				name = p.Name
-			}
+			list = t.MatchingPolicies(f.VHost, operator, policy.Exchange, f.Exchange)
+		case f.Cause != "" && operator:
+			list = t.MatchingPolicies(cmp.Or(f.VHost, "/"), true, policy.ClassicQueue, f.CauseName())
 		}
 	})
-	return name
+	return list
+}
+
+// silencedBy returns the name of the policy that silences a finding, or "".
+func (s *outcomeSource) silencedBy(f *doctor.Finding) string {
+	for _, operator := range [...]bool{true, false} {
+		if list := s.policies(f, operator); len(list) > 0 && list[0].Silences(f.Kind) {
+			return list[0].Name
+		}
+	}
+	return ""
 }

@@ -130,3 +130,84 @@ func TestIntendedPatternsAreNoFindingsAndHideNone(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+// addBacklog adds a queue that has had ready messages and no consumer for an hour.
+func (w *world) addBacklog(name string) *observe.Queue {
+	result, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: name, Durable: true, Group: 1}})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	var q observe.Queue
+	q.Queue, q.Ready, q.OldestReady = result.Queue.ID, 1, time.Now().Add(-time.Hour)
+	for range stats.QueueSchema {
+		q.Sampled.Samples = append(q.Sampled.Samples, make([]uint64, doctor.Window+1))
+	}
+	q.Sampled.Samples[columnOf(stats.QueueSchema, "messages_ready")] = slices.Repeat([]uint64{1}, doctor.Window+1)
+	w.all = append(w.all, q)
+	return &w.all[len(w.all)-1]
+}
+
+func TestUnknownTimeIsNoEvidenceOfAStall(t *testing.T) {
+	for name, tc := range map[string]struct {
+		from, to int // the unknown samples
+		stalled  bool
+	}{
+		"no history":         {0, doctor.Window, false},
+		"new leader":         {9, doctor.Window, false},
+		"long enough":        {11, doctor.Window, true},
+		"paused process":     {2, 30, false},
+		"one skipped second": {10, 10, true},
+	} {
+		w := newWorld(t)
+		w.addUser("boss", "monitoring", "/")
+		q := w.addBacklog("q")
+		for i := tc.from; i <= tc.to; i++ {
+			q.Sampled.Gaps.Mark(stats.Rates, i)
+		}
+		if got, body := w.outcomes("boss", ""); (got != "") != tc.stalled || strings.Contains(body, "too short") == tc.stalled {
+			t.Errorf("%s: %s", name, body)
+		}
+	}
+}
+
+func TestAFindingNamesThePolicyThatWouldHaveHelped(t *testing.T) {
+	w := newWorld(t)
+	w.addUser("boss", "monitoring", "/")
+	q := w.addBacklog("payments")
+	q.Ready, q.RecentLosses = 0, map[queue.Counter]uint64{queue.DiscardedRejected: 9}
+	w.steps([]step{
+		{`PUT /api/policies/%2F/limits {"pattern":"","priority":5,"definition":{"max-length":9}}`, 201, ""},
+		{`PUT /api/policies/%2F/dlx {"pattern":"^pay","definition":{"dead-letter-exchange":"amq.fanout"}}`, 201, ""},
+		{`PUT /api/policies/%2F/unrelated-key {"pattern":"^pay","definition":{"max-length":99}}`, 201, ""},
+		{`PUT /api/policies/%2F/unrelated-name {"pattern":"^x","definition":{"dead-letter-exchange":"amq.fanout"}}`, 201, ""},
+	})
+	want := `Policy \"dlx\" (priority 0) sets dead-letter-exchange, but has no effect here, because policy \"limits\" (priority 5) applies instead.`
+	if _, body := w.outcomes("boss", ""); !strings.Contains(body, want) || strings.Contains(body, "unrelated") {
+		t.Error(body)
+	}
+}
+
+func TestAnOperatorPolicySilencesFailedLogins(t *testing.T) {
+	w := newWorld(t)
+	w.top.SetLevel(level.Fifth)
+	counts := new(stats.Node)
+	w.server.stuck.outcomes.stats = counts
+	w.addUser("boss", "monitoring", "/")
+	for _, user := range []string{"guest", "billing"} {
+		counts.Refusals.Add(refusal.Key{Kind: refusal.Request, Reason: refusal.LoginFailed, User: user}, 3, "", refusal.Client{})
+	}
+	counts.Refusals.Add(refusal.Key{Kind: refusal.Request, Reason: refusal.TLSFailed}, 3, "", refusal.Client{})
+	for _, tc := range []struct {
+		path, pattern string
+		silenced      int
+	}{
+		{"policies", "", 0}, // a tenant's policy must not hide the problems of the whole cluster
+		{"operator-policies", "^login_failed:guest$", 1},
+		{"operator-policies", "^(login|tls)_failed", 3},
+	} {
+		w.do(fmt.Sprintf(`PUT /api/%s/%%2F/scans {"pattern":%q,"apply-to":"queues","definition":{"silence-findings":["clients_refused"]}}`, tc.path, tc.pattern))
+		if got, _ := w.outcomes("boss", ""); strings.Count(got, "scans") != tc.silenced || strings.Count(got, "clients_refused") != 3 {
+			t.Errorf("%+v: %s", tc, got)
+		}
+	}
+}

@@ -307,26 +307,17 @@ func (s *stuckAPI) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequ
 		}
 		return ids
 	}
-	all := func(of func(uint64, *leader.Figures) float64) []leader.Value {
-		return s.observer.Values(ctx, false, of)
-	}
 	find := func(moving map[queue.ID]bool, values []leader.Value) []stuckQueue {
 		values = slices.DeleteFunc(values, func(v leader.Value) bool { return moving[v.Queue] })
 		return s.stuckQueues(ctx, s.largest(values, req.VHosts, req.Limit))
 	}
-	when := func(matches bool, messages uint64) float64 {
-		if !matches {
-			return 0
-		}
-		return float64(messages)
-	}
-	j.Unacknowledged = find(moving("ack"), all(func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers > 0, f.Unacked) }))
-	paused := s.pausedQueues()
-	j.Paused = find(nil, all(func(_ uint64, f *leader.Figures) float64 { return when(paused[f.Queue], f.Ready) }))
+	all, paused := scanBacklogs(ctx, s.observer), s.pausedQueues()
+	j.Unacknowledged = find(moving("ack"), all.values(func(b *backlog) (uint64, bool) { return b.unacked, b.consumed }))
+	j.Paused = find(nil, all.values(func(b *backlog) (uint64, bool) { return b.ready, paused[b.queue] }))
 
 	// A stream's messages stay ready after they are read, so they are no backlog.
-	unconsumed := all(func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers == 0, f.Ready) })
-	consumed := all(func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers > 0 && !paused[f.Queue], f.Ready) })
+	unconsumed := all.values(func(b *backlog) (uint64, bool) { return b.ready, !b.consumed })
+	consumed := all.values(func(b *backlog) (uint64, bool) { return b.ready, b.consumed && !paused[b.queue] })
 	j.Unconsumed, j.Undelivered = find(nil, s.withoutStreams(unconsumed)), find(moving("deliver_get"), s.withoutStreams(consumed))
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// BenchmarkNodeOf100000Queues measures two frequent requests: one page of the queue list, and a metrics scrape. Every
+// BenchmarkNodeOf100000Queues measures frequent requests: a page of the queue list, the doctor's report and a metrics scrape. Every
 // tenth queue holds a message.
 func BenchmarkNodeOf100000Queues(b *testing.B) {
 	n := live.Start(b, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
@@ -43,6 +43,7 @@ func BenchmarkNodeOf100000Queues(b *testing.B) {
 		{"BestServed", api + page + "1&sort=consumer_capacity&sort_reverse=true"},
 		{"ByState", api + page + "1&sort=state"},
 		{"Overview", api + "overview"},
+		{"Doctor", api + "warren/stuck"},
 		{"Scrape", "http://" + listeners(b, n)["http/prometheus"] + "/metrics"},
 	} {
 		b.Run(c.name, func(b *testing.B) {

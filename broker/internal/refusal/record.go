@@ -15,6 +15,9 @@ import (
 // Window is the time after its latest refusal for which an Entry stays in the record.
 const Window = time.Minute
 
+// ackTimeoutWindow replaces Window for an AckTimeout, which happens once and then explains why a queue has no consumers.
+const ackTimeoutWindow = 15 * time.Minute
+
 const (
 	// Beyond these numbers of entries, a refusal is counted under its kind, reason and virtual host alone. One cause therefore cannot hide
 	// the names of another.
@@ -131,7 +134,12 @@ func (r *Record) seriesOf(k Key, now time.Time) *series {
 
 func (r *Record) sweep(now time.Time) {
 	r.sweptAt = now
-	r.drop(func(_ Key, s *series) bool { return now.Sub(s.last) >= Window })
+	r.drop(func(k Key, s *series) bool {
+		if k.Reason == AckTimeout {
+			return now.Sub(s.last) >= ackTimeoutWindow
+		}
+		return now.Sub(s.last) >= Window
+	})
 }
 
 func (r *Record) drop(matches func(Key, *series) bool) {

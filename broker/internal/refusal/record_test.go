@@ -33,6 +33,19 @@ func TestASeriesEndsAfterAQuietWindow(t *testing.T) {
 	})
 }
 
+func TestAnAckTimeoutIsKeptLonger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r Record
+		r.Add(Key{Kind: Request, Reason: AckTimeout}, 1, "", Client{})
+		for _, want := range []int{1, 0} {
+			time.Sleep(ackTimeoutWindow / 2)
+			if got := r.Recent(); len(got) != want {
+				t.Errorf("got %+v, want %d entries", got, want)
+			}
+		}
+	})
+}
+
 func TestAFloodIsCountedWithinTheLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r Record

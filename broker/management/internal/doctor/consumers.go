@@ -11,6 +11,8 @@ const (
 	rejectsInARow = 11
 	// A consumer counts as hung only after paceFactor times the longest recent job of its queue's consumers.
 	paceFactor = 3
+	// batchTime is how long a consumer may be silent if it may be collecting a batch. It covers the common flush interval of 30 s.
+	batchTime = 35 * time.Second
 )
 
 // Consumer holds the facts about one consumer. See core.ConsumerActivity.
@@ -37,8 +39,12 @@ func (all consumers) hung() (hung consumers) {
 		patience = max(patience, c.Usual*paceFactor)
 	}
 	for _, c := range all {
-		waitsForMore := c.Stream && (c.Client.Prefetch == 0 || c.Held < uint64(c.Client.Prefetch)) // readers of streams acknowledge in batches
-		if c.Silent >= max(patience, c.Timeout/2) && !waitsForMore {
+		acceptsMore := c.Client.Prefetch == 0 || c.Held < uint64(c.Client.Prefetch)
+		switch {
+		case c.Silent < max(patience, c.Timeout/2):
+		case c.Silent < batchTime && (acceptsMore || c.Usual == 0): // without a settlement so far, its pace is unknown
+		case c.Stream && acceptsMore: // readers of streams acknowledge after a number of messages
+		default:
 			hung = append(hung, c)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/broker/policy"
 )
 
 // The verdicts of a Report.
@@ -41,6 +43,8 @@ type Facts struct {
 	Unknown   []string // outcomes that could not be checked
 	// SilencedBy returns the name of the policy that silences a finding, or "". It may be nil.
 	SilencedBy func(*Finding) string
+	// Policies returns the policies that match a finding's queue or exchange, the effective one first. It may be nil.
+	Policies func(f *Finding, operator bool) []*policy.Policy
 }
 
 // Report is the result of Diagnose.
@@ -70,14 +74,31 @@ type Finding struct {
 	Clients    []Client `json:"clients,omitempty"` // those whose requests are refused
 	Remedy     string   `json:"remedy"`
 	SilencedBy string   `json:"silenced_by,omitempty"` // the name of a policy
+
+	user    string // whose logins fail
+	history int    // the seconds of a queue's history that the finding relies on
+}
+
+// CauseName returns the name that policies match if the finding has no queue or exchange, such as "tls_failed" or "login_failed:guest".
+func (f *Finding) CauseName() string {
+	if f.user != "" {
+		return f.Cause + ":" + f.user
+	}
+	return f.Cause
 }
 
 // Diagnose applies all rules to the facts.
 func Diagnose(f *Facts) Report {
-	outcomes, silenced := f.splitSilenced(f.outcomeFindings())
+	outcomes, unproven := f.outcomeFindings()
+	outcomes, silenced := f.splitSilenced(outcomes)
+	unproven, _ = f.splitSilenced(unproven)
 	found := slices.Concat(f.Cluster.findings(), blockedPublishers(f.Blocked), starvedConsumers(f.Starved), outcomes)
 	slices.SortStableFunc(found, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) }) // "critical" sorts before "warning"
 	r := Report{Verdict: Healthy, Summary: "No problems found", Findings: limitKinds(found), Unknown: append(f.Cluster.unknowns(), f.Unknown...)}
+	r.Unknown = append(r.Unknown, shortHistories(unproven)...)
+	for i := range r.Findings {
+		f.explainByPolicies(&r.Findings[i])
+	}
 	switch {
 	case len(found) > 0:
 		r.Verdict, r.Summary = HasFindings, count(len(r.Findings), "problem")+" found"

@@ -15,7 +15,8 @@ func (x queueIndex) get(vhost, name string) *Queue {
 }
 
 // outcomeFindings applies the rules for messages, clients and links. It leaves out a finding that is only a symptom of another one.
-func (f *Facts) outcomeFindings() []Finding {
+// It returns separately the findings that need more history than their queue has.
+func (f *Facts) outcomeFindings() (found, unproven []Finding) {
 	queues, byQueue := make(queueIndex), make(map[queueName]consumers)
 	var consumed []queueName
 	for _, c := range f.Consumers {
@@ -30,10 +31,18 @@ func (f *Facts) outcomeFindings() []Finding {
 		q := &f.Queues[i]
 		name := queueName{q.VHost, q.Name}
 		queues[name] = q
-		flows = append(append(flows, q.flowFindings(byQueue[name].busy())...), q.discards()...)
+		for _, x := range q.flowFindings(byQueue[name].busy()) {
+			if q.knows(x.history) {
+				flows = append(flows, x)
+			} else {
+				unproven = append(unproven, x)
+			}
+		}
+		flows = append(flows, q.discards()...)
 	}
 	links, flows := linkFindings(f.Links, flows)
-	found := slices.Concat(links, refusalFindings(f.Refusals, queues), missingTargets(f.Targets, f.Queues), flows)
+	explainByTimeouts(flows, f.Refusals)
+	found = slices.Concat(links, refusalFindings(f.Refusals, queues), missingTargets(f.Targets, f.Queues), flows)
 	for _, u := range f.Unroutable {
 		found = append(found, u.finding())
 	}
@@ -60,7 +69,7 @@ func (f *Facts) outcomeFindings() []Finding {
 	return slices.DeleteFunc(found, func(x Finding) bool {
 		source := queueName{x.VHost, queues.get(x.VHost, x.Queue).DeadLettersOf}
 		return x.Kind == "dead_letters_accumulating" && reported[subject{source, "consumer_rejecting"}]
-	})
+	}), unproven
 }
 
 // linkFindings reports the links, and returns the findings about queues that remain. A shovel's finding replaces those about the backlog of

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,7 +22,7 @@ func TestOutcomeFindings(t *testing.T) {
 	}
 	once := refused(refusal.Request, refusal.NotFound, "q", 1, 0)
 	worker := func(c Consumer) Consumer { c.VHost, c.Queue = "/", "q"; return c }
-	hung, rejecting := worker(Consumer{Held: 50, Silent: 21 * s}), worker(Consumer{Refused: 11})
+	hung, rejecting := worker(Consumer{Held: 50, Silent: 21 * s, Usual: s, Client: Client{Prefetch: 50}}), worker(Consumer{Refused: 11})
 	stuck := history(1, func(uint64) Sample { return Sample{Ready: 3, Unacked: 1} })
 	unserved := history(0, func(uint64) Sample { return Sample{Ready: 3} })
 	parked, filling := unserved, history(0, func(t uint64) Sample { return Sample{Ready: t, Published: t} })
@@ -47,6 +48,11 @@ func TestOutcomeFindings(t *testing.T) {
 		"one hung worker":          {Facts{Consumers: []Consumer{hung}}, "consumers_not_acknowledging"},
 		"all workers hang":         {Facts{Consumers: []Consumer{hung}, Queues: []Queue{stuck}}, "consumers_not_acknowledging"},
 		"long jobs":                {Facts{Consumers: []Consumer{hung, worker(Consumer{Usual: 30 * s})}, Queues: []Queue{stuck}}, ""},
+		"first batch":              {Facts{Consumers: []Consumer{worker(Consumer{Held: 50, Silent: 31 * s, Client: Client{Prefetch: 50}})}, Queues: []Queue{stuck}}, ""},
+		"batch that fills slowly":  {Facts{Consumers: []Consumer{worker(Consumer{Held: 5, Silent: 31 * s, Usual: s})}, Queues: []Queue{stuck}}, ""},
+		"never acknowledges":       {Facts{Consumers: []Consumer{worker(Consumer{Held: 5, Silent: 35 * s})}}, "consumers_not_acknowledging"},
+		"consumer timeout":         {Facts{Refusals: []Refusal{refused(refusal.Request, refusal.AckTimeout, "q", 1, 59*s)}}, "clients_refused:ack_timeout"},
+		"past consumer timeout":    {Facts{Refusals: []Refusal{refused(refusal.Request, refusal.AckTimeout, "q", 1, 60*s)}}, ""},
 		"long consumer timeout":    {Facts{Consumers: []Consumer{worker(Consumer{Held: 1, Silent: 50 * s, Timeout: time.Hour})}, Queues: []Queue{stuck}}, ""},
 		"batched acks of a stream": {Facts{Consumers: []Consumer{worker(Consumer{Held: 5, Silent: time.Hour, Stream: true, Client: Client{Prefetch: 9}})}}, ""},
 		"rejects everything":       {Facts{Consumers: []Consumer{rejecting}, Queues: []Queue{filling}}, "consumer_rejecting"},
@@ -69,6 +75,18 @@ func TestOutcomeFindings(t *testing.T) {
 		tc.facts.SilencedBy = func(*Finding) string { return "quiet" }
 		if silent := Diagnose(&tc.facts); len(silent.Findings) != 0 || len(silent.Silenced) != len(r.Findings) || silent.Verdict != Diagnose(new(Facts)).Verdict {
 			t.Errorf("%s, silenced: %+v", name, silent)
+		}
+	}
+}
+
+func TestAQueueWithoutConsumersNamesTheConsumerTimeout(t *testing.T) {
+	for queue, want := range map[string]bool{"q": true, "other": false} {
+		r := Diagnose(&Facts{
+			Queues:   []Queue{history(0, func(uint64) Sample { return Sample{Ready: 3} })},
+			Refusals: []Refusal{refused(refusal.Request, refusal.AckTimeout, queue, 1, 5*time.Minute)},
+		})
+		if kinds(r) != "no_consumers" || strings.Contains(r.Findings[0].Evidence[0], "consumer timeout 300 s ago") != want {
+			t.Errorf("after a timeout in queue %q: %+v", queue, r)
 		}
 	}
 }

@@ -39,6 +39,7 @@ func (s Sample) length() uint64 { return s.Ready + s.Unacked }
 type Queue struct {
 	VHost, Name string
 	Samples     []Sample // one per second, newest first; Window+1 of them
+	Unknown     int      // the number of oldest Samples that are only placeholders
 	Consumers   int
 	Delayed     uint64        // ready messages that are in a retry delay
 	Oldest      time.Duration // age of the oldest message
@@ -106,6 +107,9 @@ func (q *Queue) growingFor() int {
 // grewInEach reports whether the queue grew in each of the latest periods, and never fell back to the previous period's minimum. A burst
 // fails the first test once it ends, and repeated bursts that drain fail the second.
 func (q *Queue) grewInEach(periods, seconds int) bool {
+	if !q.knows(periods * seconds) {
+		return false
+	}
 	var laterLow uint64
 	for i := range periods {
 		period := q.Samples[i*seconds : (i+1)*seconds+1]
@@ -156,6 +160,7 @@ func (q *Queue) flowFindings(busy bool) (found []Finding) {
 	report := func(kind, predicate, remedy string, more ...string) {
 		found = append(found, q.finding(kind, predicate, remedy, slices.Concat(more, evidence)...))
 	}
+	stall := func(seconds int) { found[len(found)-1].history = seconds } // a placeholder looks like a second without traffic
 	switch {
 	case q.Paused && now.Ready > 0:
 		report("queue_paused", "is paused", "Resume it with warrenctl resume_queue when its consumers are ready.")
@@ -173,14 +178,17 @@ func (q *Queue) flowFindings(busy bool) (found []Finding) {
 		}
 	case q.Consumers == 0 && q.undelivered(unservedFor):
 		report("no_consumers", "has messages but no consumers", "Start the consumer application, and check that it uses this queue name and virtual host.")
+		stall(unservedFor)
 	case q.hung() && busy:
 	case q.hung():
 		report("consumers_not_acknowledging", "has consumers that do not acknowledge", hungRemedy,
 			fmt.Sprintf("No message was acknowledged, rejected or requeued in the last %d s.", stalledFor))
+		stall(stalledFor)
 	case q.Consumers > 0 && !busy && now.Ready > q.Delayed && q.undelivered(stalledFor):
 		report("deliveries_stalled", "does not deliver to its consumers",
 			"Check the consumers' filters, prefetch limits and credit, and whether the waiting messages belong to a busy message group.",
 			fmt.Sprintf("No message was delivered in the last %d s.", stalledFor))
+		stall(stalledFor)
 	case growing > 0 && now.Ready == 0:
 		report("queue_growing", "is growing", "Its consumers hold all its messages. Check that they acknowledge them, and give them a prefetch limit.")
 	case growing > 0:
@@ -190,6 +198,22 @@ func (q *Queue) flowFindings(busy bool) (found []Finding) {
 		found = append(found, q.finding("dead_letters_pending", "cannot pass on its dead letters",
 			"Check that the dead-letter exchange has a matching binding, and that the target queues have a leader and are not full.",
 			fmt.Sprintf("Pending dead letters: %d. Their number has not fallen for %d s.", now.DeadLetters, stalledFor)))
+		stall(stalledFor)
 	}
 	return found
+}
+
+// knows reports whether the queue's history covers the given number of seconds.
+func (q *Queue) knows(seconds int) bool { return seconds == 0 || seconds+q.Unknown <= Window }
+
+// shortHistories describes the stalls that the queues' histories cannot confirm yet.
+func shortHistories(unproven []Finding) []string {
+	if len(unproven) == 0 {
+		return nil
+	}
+	var names []string
+	for _, f := range unproven {
+		names = append(names, fmt.Sprintf("%q in virtual host %q", f.Queue, f.VHost))
+	}
+	return []string{"The history of these queues is too short to tell whether they are stalled, as after a leader change: " + list(slices.Compact(names)) + "."}
 }

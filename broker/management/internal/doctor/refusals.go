@@ -76,7 +76,7 @@ func sameProblem(k refusal.Key) refusal.Key {
 // refusalFindings reports every refused or skipped message, and the requests that are refused repeatedly.
 func refusalFindings(all []Refusal, queues queueIndex) (found []Finding) {
 	all = slices.DeleteFunc(slices.Clone(all), func(r Refusal) bool {
-		return (r.Reason == refusal.Unavailable || r.Reason == refusal.PublisherReplaced) && r.Age >= retriedFor
+		return r.Age >= refusal.Window || ((r.Reason == refusal.Unavailable || r.Reason == refusal.PublisherReplaced) && r.Age >= retriedFor)
 	})
 	repeated := make(map[refusal.Key]bool)
 	var unroutable []Unroutable
@@ -156,6 +156,27 @@ func (g *refusals) finding(kind, summary, event, remedy string) Finding {
 
 func seconds(d time.Duration) int { return int(d / time.Second) }
 
+const timeoutRemedy = "The consumer timeout requeues a consumer's messages and cancels it, so the application must subscribe again. " +
+	"Check whether the consumer hangs. For long jobs, raise the queue's consumer-timeout."
+
+// explainByTimeouts adds the consumer timeout to the findings about queues that have lost a consumer to it.
+func explainByTimeouts(found []Finding, all []Refusal) {
+	latest := make(map[queueName]time.Duration)
+	for _, r := range all {
+		name := queueName{r.VHost, r.Queue}
+		if age, seen := latest[name]; r.Reason == refusal.AckTimeout && (!seen || r.Age < age) {
+			latest[name] = r.Age
+		}
+	}
+	for i := range found {
+		f := &found[i]
+		if age, ok := latest[queueName{f.VHost, f.Queue}]; ok && f.Kind == "no_consumers" {
+			f.Evidence = slices.Insert(f.Evidence, 0, fmt.Sprintf("A consumer exceeded the consumer timeout %d s ago.", seconds(age)))
+			f.Remedy = timeoutRemedy
+		}
+	}
+}
+
 var refusalRemedies = map[refusal.Reason]string{
 	refusal.AccessRefused:      "Grant the permission with warrenctl set_permissions or set_topic_permissions, or correct the application.",
 	refusal.NotFound:           "Declare the queue or exchange, or correct its name in the application.",
@@ -176,7 +197,7 @@ var refusalRemedies = map[refusal.Reason]string{
 	refusal.ChannelLimit:       "Find the application that leaks channels with warrenctl list_channels, or raise the limit.",
 	refusal.QueueLimit:         "Delete unused queues, or raise the limit.",
 	refusal.ClientIDInUse:      "Give each MQTT client its own client ID.",
-	refusal.AckTimeout:         "Check whether the consumer hangs. For long jobs, raise the queue's consumer-timeout.",
+	refusal.AckTimeout:         timeoutRemedy,
 	refusal.Retention:          "Consume faster, or raise the stream's max-age or max-length-bytes.",
 	refusal.SlowClient:         "Let the subscriber read faster, or subscribe with QoS 1, so that a queue holds its messages.",
 	refusal.NoCredit:           "Let the requester grant credit on its reply link before it sends a request.",
@@ -203,8 +224,12 @@ func (g *refusals) requestFinding() Finding {
 	case g.Name != "":
 		subject = fmt.Sprintf("Connections with client ID %q%s", g.Name, g.place())
 	}
-	f := g.finding("clients_refused", fmt.Sprintf("%s keep failing (%s)", subject, g.Reason), "there "+were(g.count, "failure"), g.remedy())
-	f.Clients = busiest(g.clients)
+	summary, event := fmt.Sprintf("%s keep failing (%s)", subject, g.Reason), "failure"
+	if g.Reason == refusal.AckTimeout {
+		summary, event = fmt.Sprintf("Consumers%s exceed the consumer timeout (%s)", g.place(), g.Reason), "timeout"
+	}
+	f := g.finding("clients_refused", summary, "there "+were(g.count, event), g.remedy())
+	f.Clients, f.user = busiest(g.clients), g.User
 	return f
 }
 
