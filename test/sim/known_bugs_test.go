@@ -37,7 +37,8 @@ var knownBugs = []struct {
 		{"broker/protocol/mqtt/source.go", "dup = dup && g.qos > 0", "g.matched = g.matched && !(dup && g.qos == 0)"},
 	}},
 	{"a drained cluster is healthy", "drainall", `wrong-verdict: .* has served no client`, []patch{
-		{"internal/health/report.go", "case r.Drained:", "case false:"},
+		{"internal/health/report.go", "case r.Drained:", "case r.Drained:\nreturn Reason{}\ncase false:"},
+		{"internal/health/report.go", " && !r.Drained }", " }"},
 	}},
 	{"a full follower stays full", "fill", `wrong-verdict: the faults have ended, .* disk alarm`, []patch{
 		{"cluster/group/disk_space.go", "if h.cfg.LowDisk() {", "if false {"},
