@@ -26,8 +26,7 @@ var errDiskFull = fmt.Errorf("%w: the disk of the queue group's leader is full",
 // reserveEntries is implemented by Entries with a disk reserve. See log.Group for the meaning of the methods.
 type reserveEntries interface {
 	Full() bool
-	StoreInReserve([]*raft.Log) error
-	BorrowReserve(bytes int64) bool
+	StoreMessagesInReserve(logs []*raft.Log, bytes int64) error
 	ReleaseReserve()
 	Compact()
 	EvictCached()
@@ -78,8 +77,10 @@ func (s *diskSpace) refuses(batch []byte) bool { return s.full() && queue.IsPubl
 // store appends entries to the given log. If the disk is full, it stores them in the reserve if mayUseReserve allows that.
 func (s *diskSpace) store(to Entries, entries []*raft.Log, leads bool) error {
 	err := to.StoreLogs(entries)
-	if reserve, ok := to.(reserveEntries); ok && errors.Is(err, log.ErrNoSpace) && s.mayUseReserve(reserve, entries, leads) {
-		err = reserve.StoreInReserve(entries)
+	if reserve, ok := to.(reserveEntries); ok && errors.Is(err, log.ErrNoSpace) {
+		if published, may := s.mayUseReserve(entries, leads); may {
+			err = reserve.StoreMessagesInReserve(entries, published)
+		}
 	}
 	if err == nil {
 		s.refused.Store(false)
@@ -90,18 +91,17 @@ func (s *diskSpace) store(to Entries, entries []*raft.Log, leads bool) error {
 // mayUseReserve reports whether entries may be stored in the reserve. Entries without messages always may. A leader also stores messages
 // that come with commands, because the failure of such a proposal stops its engine. A follower stores messages only if the group cannot
 // commit without them. Plain publishes get a limited share, because no alarm blocks them while the other replicas are merely down.
-func (s *diskSpace) mayUseReserve(reserve reserveEntries, entries []*raft.Log, leads bool) bool {
-	var published int64
+func (s *diskSpace) mayUseReserve(entries []*raft.Log, leads bool) (published int64, may bool) {
 	for _, e := range entries {
 		switch {
 		case e.Type != raft.LogCommand || queue.IsControl(e.Data):
 		case leads && queue.IsPublish(e.Data), !leads && e.Index > s.stall.through.Load():
-			return false
+			return 0, false
 		case queue.IsPublish(e.Data):
 			published += int64(len(e.Data))
 		}
 	}
-	return published == 0 || reserve.BorrowReserve(published)
+	return published, true
 }
 
 // note records whether a write failed for lack of space, and returns err.

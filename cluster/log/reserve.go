@@ -32,7 +32,7 @@ type reserve struct {
 
 	changing chan struct{} // held while the file is resized; not a mutex, because virtual time stops while a goroutine waits for one
 	complete atomic.Bool
-	borrowed atomic.Int64 // bytes granted by BorrowReserve since the last regular segment was created
+	borrowed atomic.Int64 // bytes stored by StoreMessagesInReserve since the last regular segment was created
 }
 
 func (r *reserve) init(disk FS, dir string, cfg Config) {
@@ -140,15 +140,17 @@ func (g *Group) Full() bool { return g.log.Full() }
 // the entries that must be stored before those.
 func (g *Group) StoreInReserve(logs []*raft.Log) error { return g.store(logs, true) }
 
-// BorrowReserve reports whether the caller may pass that many bytes of new messages to StoreInReserve, and counts them if so. All groups
-// together get half of the reserve each time the disk is full.
-func (g *Group) BorrowReserve(bytes int64) bool {
-	r := &g.log.reserve
-	if r.borrowed.Add(bytes) > r.size/2 {
-		r.borrowed.Add(-bytes)
-		return false
+// StoreMessagesInReserve is StoreInReserve for entries with that many bytes of new messages. All groups together get half of the reserve
+// for messages each time the disk is full, and then ErrNoSpace.
+func (g *Group) StoreMessagesInReserve(logs []*raft.Log, bytes int64) error {
+	r, err := &g.log.reserve, ErrNoSpace
+	if r.borrowed.Add(bytes) <= r.size/2 || bytes == 0 {
+		err = g.StoreInReserve(logs)
 	}
-	return true
+	if err != nil {
+		r.borrowed.Add(-bytes)
+	}
+	return err
 }
 
 // ReleaseReserve frees a part of the disk reserve, for a snapshot that did not fit.

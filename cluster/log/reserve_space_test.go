@@ -36,12 +36,22 @@ func TestReserveTakesOnlyUrgentEntriesAndIsRefilledFirst(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		half := cfg.SegmentBytes / 2
-		if g.BorrowReserve(half+1) || !g.BorrowReserve(half) || l.Group(2).BorrowReserve(1) {
+		borrow := func(bytes int64) bool {
+			err := g.StoreMessagesInReserve(entries(1, last+1, last+1, 1, 1000), bytes)
+			if err == nil {
+				last++
+			}
+			return err == nil
+		}
+		if g.StoreMessagesInReserve(entries(1, 0, 0, 1, 1000), half) == nil { // a failure must not use up the share
+			t.Error("an entry with index 0 was stored")
+		}
+		if borrow(half+1) || !borrow(half) || borrow(1) || !borrow(0) {
 			t.Error("messages do not get exactly half of the reserve")
 		}
 		disk.Limit(-1)
 		time.Sleep(2 * time.Second)
-		if !g.BorrowReserve(half) {
+		if !borrow(half) {
 			t.Error("free space did not restore the share of messages")
 		}
 		if size := len(peek(t, disk, reserveFile)); l.Full() || int64(size) != cfg.SegmentBytes {
