@@ -42,7 +42,7 @@ func TestIncidentsAreDiagnosed(t *testing.T) {
 
 // A busy machine can make a node truly slow, so one healthy verdict after the observed period is enough. No run may blame a queue.
 func healthyAndBusy(t *testing.T, o operator) {
-	const observed = 30 * time.Second // longer than the periods after which doctor reports growth and hung consumers
+	const observed = 40 * time.Second // longer than the periods after which doctor reports growth and hung consumers
 	var acked []*atomic.Int64
 	for i, n := range o.Nodes {
 		acked = append(acked, keepBusy(t, n, o.Nodes[(i+1)%len(o.Nodes)], "busy-"+n.Name))

@@ -70,6 +70,9 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 			f.Evidence = append(f.Evidence, "Only one node accepts clients.")
 		}
 		f.Remedy = "Do not stop another node. Resolve the other findings, and let the replicas catch up. Use at least 3 nodes and 3 replicas."
+	case health.SecondCluster:
+		set(Warning, "Both clusters have the same secret and this node name, so clients may be using both.",
+			"Stop the cluster that you do not want, and keep its data until you have saved its messages. To keep both, remove this name from the other cluster.")
 	case health.ClockSkew:
 		set(Warning, "Offsets from the cluster time: "+list(c.clockOffsets())+".",
 			"Fix the time synchronization (NTP) on "+p.Node+", which has the largest offset.")
