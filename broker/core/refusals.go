@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -46,6 +47,17 @@ func (c *Client) CountSlowDrop() {
 // CountAckTimeout counts a consumer whose delivery was not acknowledged in time. Any goroutine may call it.
 func (k *Subscriber) CountAckTimeout() {
 	k.session.c.countRefusal(refusal.Key{Kind: refusal.Request, Reason: refusal.AckTimeout, Queue: k.Queue.Name}, 1, "")
+}
+
+// CountAckTimeout is like Subscriber.CountAckTimeout, for a delivery that may have no consumer. The caller must not hold a lock.
+func (s *Session) CountAckTimeout(id queue.ID) {
+	k := refusal.Key{Kind: refusal.Request, Reason: refusal.AckTimeout}
+	s.c.cfg.Definitions.View(func(t *topology.Topology) {
+		if q := t.QueueByID(id); q != nil {
+			k.Queue = q.Name
+		}
+	})
+	s.c.countRefusal(k, 1, "")
 }
 
 // countRefusal adds the client's virtual host and user to the key.

@@ -26,6 +26,9 @@ type channel struct {
 	confirmTag uint64 // tag of the last publish in confirm mode
 	tx         *transaction
 
+	tagAtTimeout     uint64 // the last delivery before a consumer timeout's latest cancel
+	lateSettlementAt int64  // when the client last settled a delivery up to tagAtTimeout, on conn.clock
+
 	// Used only by the writer.
 	window confirmWindow
 

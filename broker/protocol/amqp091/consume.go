@@ -51,6 +51,7 @@ func (ch *channel) consume(ctx context.Context, m *wire.BasicConsume) error {
 		ch.grant()
 		return err
 	}
+	ch.c.timedOut.replace(k)
 	ch.start(k, sub, m.NoWait)
 	return nil
 }
@@ -142,6 +143,8 @@ func (ch *channel) cancel(ctx context.Context, m *wire.BasicCancel) error {
 		ch.stop(ctx, k, false)
 		ch.grant()
 		k.DeleteQueueIfUnused(ctx)
+	} else {
+		ch.c.timedOut.removeFirst(func(t timedOutConsumer) bool { return t.ch == ch && t.tag == m.ConsumerTag })
 	}
 	return ch.respond(nil, m.NoWait, &wire.BasicCancelOk{ConsumerTag: m.ConsumerTag})
 }

@@ -18,6 +18,7 @@ func (ch *channel) get(ctx context.Context, m *wire.BasicGet) error {
 	if err != nil {
 		return err
 	}
+	ch.c.timedOut.removeFirst(func(t timedOutConsumer) bool { return t.ch == ch && t.queue == name })
 	ch.waitingGet = ch.session.NewGet(ctx, name, m.NoAck)
 	return ch.respondToGet(ch.waitingGet.Try(ctx))
 }

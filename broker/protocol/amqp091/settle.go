@@ -60,6 +60,9 @@ func (ch *channel) settle(tag uint64, multiple bool, outcome leader.Answer) erro
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()
 	each := func(d delivery) {
+		if d.Tag <= ch.tagAtTimeout {
+			ch.noteLateSettlement()
+		}
 		if ch.tx == nil {
 			ch.gather(d, outcome)
 			return

@@ -2,6 +2,7 @@ package amqp091
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"time"
 
@@ -11,8 +12,8 @@ import (
 )
 
 // The consumer timeout works as in RabbitMQ 4.3 and applies to all queue types. If a delivery is not acknowledged in time, the broker
-// requeues it and cancels the consumer. If the client does not support basic.cancel, the broker closes the channel. Each connection has a
-// single timer for its earliest deadline.
+// requeues it and cancels the consumer. If the client does not support basic.cancel, the broker closes the channel. It also does so if the
+// client ignores the cancel (timeout_recovery.go). Each connection has a single timer for its earliest deadline.
 
 // clock returns core.Client.AckTime in milliseconds, starting at 1.
 func (c *conn) clock() int64 { return c.client.AckTime().Milliseconds() + 1 }
@@ -70,17 +71,22 @@ func (c *conn) expire(ctx context.Context) {
 			c.fail(ctx, ch.id, err)
 		}
 	}
+	c.timedOut.closeIgnored(ctx, c, now)
 }
 
 func (ch *channel) expire(ctx context.Context, now int64) error {
 	overdue, slow, err := ch.takeOverdue(now)
 	if err != nil {
+		for _, d := range overdue {
+			ch.session.CountAckTimeout(d.Owner.queue)
+		}
 		return err
 	}
 	for _, k := range slow { // stop the slow consumers first, or they would receive the requeued messages again
 		ch.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.timeout)
 		k.CountAckTimeout()
 		ch.stop(ctx, k, true)
+		ch.c.timedOut.add(k)
 		if k.HasGroups() {
 			overdue = append(overdue, ch.takeRemaining(k)...)
 		}
@@ -122,7 +128,8 @@ func (ch *channel) takeRemaining(k *consumer) (taken []delivery) {
 }
 
 // takeOverdue returns the deliveries whose acknowledgement is overdue, and their consumers. It returns an error if the channel must close
-// instead, for example because ch.failure is set or because an overdue basic.get has no consumer to cancel.
+// instead, for example because ch.failure is set or because an overdue basic.get has no consumer to cancel. If a timeout is the
+// cause, overdue holds only that delivery.
 func (ch *channel) takeOverdue(now int64) (overdue []delivery, slow []*consumer, err error) {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()
@@ -140,8 +147,7 @@ func (ch *channel) takeOverdue(now int64) (overdue []delivery, slow []*consumer,
 			continue
 		}
 		if k == nil || !ch.c.cancelNotify || (k.ended && !k.timedOut) || ch.timedOutCount >= core.MaxUnacked {
-			return nil, nil, protocolError(wire.PreconditionFailed, "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
-				"This timeout value can be configured, see consumers doc guide to learn more", ch.id, timeout)
+			return []delivery{*d}, nil, ch.timeoutError(timeout)
 		}
 		if !k.timedOut {
 			k.timedOut = true
@@ -155,4 +161,11 @@ func (ch *channel) takeOverdue(now int64) (overdue []delivery, slow []*consumer,
 		ch.c.setAckTimer(now, next)
 	}
 	return overdue, slow, nil
+}
+
+// timeoutError returns RabbitMQ's error for a consumer timeout. Its cause keeps conn.fail from counting it, because it names no queue.
+func (ch *channel) timeoutError(timeout int64) error {
+	return &wire.Error{Code: wire.PreconditionFailed, Cause: core.ErrAckTimeout, Text: fmt.Sprintf(
+		"delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
+			"This timeout value can be configured, see consumers doc guide to learn more", ch.id, timeout)}
 }
