@@ -51,7 +51,7 @@ func exampleArguments() map[string][]string {
 			`--from https://admin@rabbit:15671 -p shop --queues '^orders\.'`},
 		"move_messages":                {"orders orders.eu --header region=eu"},
 		"peek":                         {"orders 1"},
-		"publish":                      {"orders 'hello'", `--exchange events order.created '{"id":1}'`},
+		"publish":                      {"orders 'hello'", `--exchange events order.created '{"id":1}'`, "orders --lines --file orders.jsonl"},
 		"rebalance":                    {"all", "quorum --vhost-pattern '^shop$'"},
 		"remove_node":                  {"n5", "n5 --dry-run", "n5 --cancel"},
 		"requeue_messages":             {"orders.failed"},

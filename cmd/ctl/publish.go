@@ -25,27 +25,30 @@ import (
 type publishFlags struct {
 	exchange, properties, file string
 	count                      int
-	jsonl, literal, dropUserID bool
+	lines, jsonl               bool
+	literal, dropUserID        bool
 }
 
 func publishCommand() *command {
 	var p publishFlags
 	return &command{
 		use: "publish [--vhost <vhost>] [--exchange <exchange>] [--properties <json>] [--count <count>] " +
-			"[--file <path>] [--jsonl] [<routing key>] [<payload>]",
+			"[--file <path>] [--lines | --jsonl] [<routing key>] [<payload>]",
 		maxArgs: 2, section: messages, tools: 0, defaultTimeout: year,
 		short: "Publishes messages and reports whether they were routed to a queue",
 		long: "The payload is the last argument, the content of --file, or standard input if the argument is -. " +
 			"The command succeeds only if every message is confirmed and routed.\n\n" +
+			"With --lines, each line of --file or standard input is the payload of one message. Blank lines are skipped.\n\n" +
 			"With --jsonl, each input line is a message in the format of consume --jsonl, and goes to its own exchange and routing key. " +
 			"--exchange replaces the exchange. A <routing key> replaces both, so that it names a queue unless you pass --exchange.\n\n" +
 			"For a single message whose payload is an argument, the default timeout is 60 seconds.",
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&p.exchange, "exchange", "amq.default", "exchange to publish to; the default exchange routes to the queue named by the routing key")
 			f.StringVar(&p.properties, "properties", `{"delivery_mode":2}`, "message properties, as a JSON object; with --jsonl, for lines that have none")
-			f.StringVar(&p.file, "file", "", "read the payload or the JSON Lines from this file; - means standard input")
+			f.StringVar(&p.file, "file", "", "read the payload or the lines from this file; - means standard input")
 			f.IntVar(&p.count, "count", 1, "publish each message this many times")
-			f.BoolVar(&p.jsonl, "jsonl", false, "read one message per line, as JSON, from --file or standard input")
+			f.BoolVar(&p.lines, "lines", false, "publish each line of --file or standard input as the payload of one message")
+			f.BoolVar(&p.jsonl, "jsonl", false, "read messages in the format of consume --jsonl from --file or standard input")
 			f.BoolVar(&p.literal, "literal", false, "publish the payload - as a dash instead of reading standard input")
 			f.BoolVar(&p.dropUserID, "drop-user-id", false, "remove the user_id property, which the broker accepts only from that user or an impersonator")
 		},
@@ -84,29 +87,36 @@ func (p *publishFlags) run(c *call, args []string) error {
 	}
 	if p.jsonl {
 		c.banner("Publishing JSON Lines in vhost '%s' ...", c.vhost)
-		return p.publishAll(c, source.lines(in))
+		return p.publishAll(c, source.jsonLines(in))
 	}
 	c.banner("Publishing to exchange '%s' in vhost '%s' ...", p.exchange, c.vhost)
+	if p.lines {
+		return p.publishAll(c, source.textLines(in))
+	}
 	return p.publishAll(c, source.whole(in))
 }
 
 // resolve checks the command line. It sets p.file if the input is standard input, and removes the argument that says so.
 func (p *publishFlags) resolve(c *call, args []string) ([]string, error) {
-	readsInput := c.changed("file") || p.jsonl
+	readsInput := c.changed("file") || p.jsonl || p.lines
 	dash := len(args) > 0 && args[len(args)-1] == "-" && !p.literal && !c.changed("file")
 	switch {
 	case p.count < 1:
 		return nil, misuse("--count must be at least 1")
 	case c.changed("file") && p.file == "":
 		return nil, misuse("--file must not be empty")
+	case p.lines && p.jsonl:
+		return nil, misuse("--lines cannot be combined with --jsonl")
 	case p.literal && readsInput:
-		return nil, misuse("--literal cannot be combined with --file or --jsonl")
+		return nil, misuse("--literal cannot be combined with --file, --lines or --jsonl")
+	case p.lines && (len(args) == 0 || (dash && len(args) == 1)):
+		return nil, misuse("--lines needs a routing key; for an exchange that ignores it, pass ''")
 	case dash && (p.jsonl || len(args) == 2):
 		p.file = "-"
 		return args[:len(args)-1], nil
 	case readsInput && len(args) == 2:
-		return nil, misuse("a payload argument cannot be combined with --file or --jsonl; to read JSON Lines from a file, use --jsonl --file <path>")
-	case p.jsonl:
+		return nil, misuse("a payload argument cannot be combined with --file, --lines or --jsonl; to read lines from a file, use --file <path>")
+	case p.jsonl, p.lines:
 		p.file = cmp.Or(p.file, "-")
 	case len(args) == 0, len(args) == 1 && !readsInput:
 		return nil, misuse("not enough arguments.")
@@ -160,7 +170,7 @@ func (p *publishFlags) publishAll(c *call, next func() (relay.Input, error)) err
 	tally, err := relay.Publish(c.ctx, ch, next, p.count)
 	_ = ch.Conn().Close() // the confirms have already decided the result
 	watching.Wait()
-	single := !p.jsonl && p.count == 1
+	single := !p.jsonl && !p.lines && p.count == 1
 	switch {
 	case err == nil && single:
 		return c.message("Message published")
@@ -205,6 +215,12 @@ func describeTally(t relay.Tally) string {
 	}
 	if t.LastSentLine > 0 {
 		text += fmt.Sprintf(". Nothing after line %d was sent", t.LastSentLine)
+	}
+	if len(t.PublishedLines) > 0 {
+		text += ".\nPublished lines: " + t.PublishedLines.String()
+	}
+	if len(t.UnconfirmedLines) > 0 {
+		text += ".\nLines that may have been published: " + t.UnconfirmedLines.String()
 	}
 	return text + "."
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cmd/ctl/internal/jsonl"
+	"github.com/warrenmq/warren/cmd/ctl/internal/lines"
 	"github.com/warrenmq/warren/cmd/ctl/internal/relay"
 )
 
@@ -39,17 +40,29 @@ func (s publishSource) whole(r io.Reader) func() (relay.Input, error) {
 	}
 }
 
-// lines returns a source of the messages in JSON Lines.
-func (s publishSource) lines(r io.Reader) func() (relay.Input, error) {
-	lines := jsonl.NewReader(r)
+// textLines returns a source of messages whose payloads are the lines of r.
+func (s publishSource) textLines(r io.Reader) func() (relay.Input, error) {
+	reader := lines.NewReader(r, jsonl.MaxLineBytes)
 	return func() (relay.Input, error) {
-		m, err := lines.Next()
+		body, err := reader.Next()
 		if err != nil {
 			return relay.Input{}, err
 		}
-		in, err := s.complete(m, lines.Line())
+		return s.complete(jsonl.Message{Body: body}, reader.Line())
+	}
+}
+
+// jsonLines returns a source of the messages in JSON Lines.
+func (s publishSource) jsonLines(r io.Reader) func() (relay.Input, error) {
+	reader := jsonl.NewReader(r)
+	return func() (relay.Input, error) {
+		m, err := reader.Next()
 		if err != nil {
-			return in, fmt.Errorf("line %d: %w", lines.Line(), err)
+			return relay.Input{}, err
+		}
+		in, err := s.complete(m, reader.Line())
+		if err != nil {
+			return in, fmt.Errorf("line %d: %w", reader.Line(), err)
 		}
 		return in, nil
 	}

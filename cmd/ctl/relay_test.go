@@ -79,6 +79,22 @@ func TestPublishConsumeAndTail(t *testing.T) {
 		expect(t, good+`{"exchange":"none","routing_key":"","payload":""}`, exitData, "Published 1 message; 1 rejected", "publish", "--jsonl")
 	})
 
+	t.Run("each line is a message", func(t *testing.T) {
+		n.do(t, "declare_queue", "lines")
+		expect(t, "\ufeff{\"id\":1}\r\n\r\n b", 0, "Published 2 messages", "publish", "--lines", "lines", "--properties", `{"priority":3.0}`)
+		for _, want := range []string{`{"id":1}`, " b"} {
+			got, _, err := ch.Get("lines", true)
+			if err != nil || string(got.Body) != want || got.Priority != 3 {
+				t.Errorf("%+v, %v, want %s with priority 3", got, err, want)
+			}
+		}
+		expect(t, `{"id":1}`, exitData, "use --lines", "publish", "--jsonl", "lines")
+		expect(t, "a\n", exitUsage, "needs a routing key", "publish", "--lines", "-")
+		expect(t, "a\nb\n\x00\n", exitData, "Published lines: 1-2.", "publish", "--lines", "lines", "-")
+		expect(t, "a\nb\nc\n"+strings.Repeat("x", 16<<20+1)+"\nd\n", exitUnavailable,
+			"Published 3 messages; 1 rejected. The first failure is on line 4. Nothing after line 4 was sent.\nPublished lines: 1-3.", "publish", "--lines", "lines")
+	})
+
 	t.Run("JSON Lines keep the message", func(t *testing.T) {
 		n.do(t, "declare_queue", "from")
 		n.do(t, "declare_queue", "to")

@@ -40,9 +40,9 @@ type line struct {
 	Delivery   map[string]any  `json:"delivery,omitempty"`
 
 	// The HTTP API adds these fields to a message.
-	PayloadBytes *int `json:"payload_bytes,omitempty"`
-	Redelivered  bool `json:"redelivered,omitempty"`
-	MessageCount int  `json:"message_count,omitempty"`
+	PayloadBytes json.Number `json:"payload_bytes,omitempty"`
+	Redelivered  bool        `json:"redelivered,omitempty"`
+	MessageCount json.Number `json:"message_count,omitempty"`
 }
 
 // Encode returns m as a line, without the line feed. All fields of m except Delivery must be set.
@@ -87,11 +87,15 @@ func marshal(v any) ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 }
 
+// formatHint follows the errors that a user's own data causes.
+const formatHint = `With --jsonl, each line describes a message and has the body as a string in "payload": {"routing_key":"orders","payload":"text"}` +
+	"\nTo publish each line as the body of one message, use --lines instead."
+
 // Decode parses one line.
 func Decode(text []byte) (Message, error) {
 	var l line
 	if err := unmarshal(text, &l); err != nil {
-		return Message{}, err
+		return Message{}, fmt.Errorf("%w\n%s", err, formatHint)
 	}
 	body, err := l.body()
 	if err != nil {
@@ -112,7 +116,7 @@ func Decode(text []byte) (Message, error) {
 func (l *line) body() (body []byte, err error) {
 	switch {
 	case l.Payload == nil:
-		return nil, errors.New(`the field "payload" is missing; a line looks like {"routing_key":"orders","payload":"text"}`)
+		return nil, errors.New(`the field "payload" is missing` + "\n" + formatHint)
 	case l.Encoding == "" || l.Encoding == "string":
 		body = []byte(*l.Payload)
 	case l.Encoding == "base64":
@@ -123,8 +127,8 @@ func (l *line) body() (body []byte, err error) {
 	default:
 		return nil, fmt.Errorf("payload_encoding must be string or base64, not %.40q", l.Encoding)
 	}
-	if l.PayloadBytes != nil && *l.PayloadBytes != len(body) {
-		return nil, fmt.Errorf("the payload has %d bytes, but payload_bytes is %d; it may be truncated", len(body), *l.PayloadBytes)
+	if size, whole := parseWhole(string(l.PayloadBytes)); l.PayloadBytes != "" && (!whole || size != int64(len(body))) {
+		return nil, fmt.Errorf("the payload has %d bytes, but payload_bytes is %.40s; it may be truncated", len(body), l.PayloadBytes)
 	}
 	return body, nil
 }
@@ -146,6 +150,8 @@ func unmarshal(text []byte, into any) error {
 		return fmt.Errorf("the field %q cannot be a JSON %s", mismatch.Field, mismatch.Value)
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("the JSON value is incomplete; write each object on one line, as jq -c does")
+	case err != nil && json.Valid(text): // an unknown field
+		return errors.New(strings.TrimPrefix(err.Error(), "json: "))
 	case err != nil:
 		return fmt.Errorf("invalid JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
 	case len(bytes.TrimSpace(text[d.InputOffset():])) > 0:

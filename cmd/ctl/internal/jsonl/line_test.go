@@ -2,7 +2,6 @@ package jsonl
 
 import (
 	"bytes"
-	"errors"
 	"strings"
 	"testing"
 )
@@ -51,7 +50,30 @@ func TestBadLinesAreNamed(t *testing.T) {
 			t.Errorf("%s: %v, want %s", text, err, want)
 		}
 	}
-	if _, err := newReader(strings.NewReader(strings.Repeat("x", 100)), 10).Next(); !errors.Is(err, errTooLong) {
-		t.Errorf("a long line: %v", err)
+}
+
+func TestUsersOwnJSONIsNotCalledInvalid(t *testing.T) {
+	for _, text := range []string{`{"id":1}`, `{}`, `{"payload":{"id":1}}`, `{"payload":"a","id":1}`, `[1]`, `"a"`, `1`, `null`} {
+		_, err := Decode([]byte(text))
+		if err == nil || strings.Contains(err.Error(), "invalid") || !strings.Contains(err.Error(), formatHint) {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestWholeDoublesAreAccepted(t *testing.T) {
+	want, err := DecodeProperties([]byte(`{"delivery_mode":2,"priority":3,"timestamp":9007199254740993,"expiration":"60000"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := Decode([]byte(`{"payload":"a","payload_bytes":1.0,"message_count":0.0,` +
+		`"properties":{"delivery_mode":2.0,"priority":"3.00","timestamp":9007199254740993.0,"expiration":6e4}}`))
+	if err != nil || !bytes.Equal(m.Properties, want) {
+		t.Errorf("%x, %v, want %x", m.Properties, err, want)
+	}
+	for _, number := range []string{"3.5", "3.0000000000000000001", "256.0", "-1.0", "1e999999999", `"6/2"`, `"0x3"`, "true"} {
+		if _, err := DecodeProperties([]byte(`{"priority":` + number + `}`)); err == nil {
+			t.Errorf("the priority %s was accepted", number)
+		}
 	}
 }

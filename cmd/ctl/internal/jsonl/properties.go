@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"math/big"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -186,11 +189,29 @@ func setText(p *wire.Properties, name string, v any) error {
 	return fmt.Errorf(`unknown property %.40q; standard properties have names like content_type, and custom ones belong in "headers"`, name)
 }
 
-// wholeNumber accepts a number or a string of digits.
+// wholeNumber accepts a number, or a string that contains one.
 func wholeNumber(name string, v any, least, most int64) (int64, error) {
-	n, err := strconv.ParseInt(fmt.Sprint(v), 10, 64)
-	if err != nil || n < least || n > most {
+	n, whole := parseWhole(strings.TrimSpace(fmt.Sprint(v)))
+	if !whole || n < least || n > most {
 		return 0, fmt.Errorf("%s must be a whole number from %d to %d", name, least, most)
 	}
 	return n, nil
+}
+
+// decimalNumber limits the digits and the exponent, so that exact arithmetic stays cheap.
+var decimalNumber = regexp.MustCompile(`^[+-]?\d{1,64}(\.\d{1,64})?([eE][+-]?\d{1,3})?$`)
+
+// parseWhole reads a whole number in any decimal notation, such as 3, 3.0 or 3e2. It never rounds.
+func parseWhole(text string) (int64, bool) {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return n, true
+	}
+	if !decimalNumber.MatchString(text) {
+		return 0, false
+	}
+	n, ok := new(big.Rat).SetString(text)
+	if !ok || !n.IsInt() || !n.Num().IsInt64() {
+		return 0, false
+	}
+	return n.Num().Int64(), true
 }

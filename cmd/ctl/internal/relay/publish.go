@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
@@ -44,6 +46,10 @@ type Tally struct {
 
 	FirstFailedLine int `json:"first_failed_line,omitempty"` // the first line with a message that does not count as published
 	LastSentLine    int `json:"last_sent_line,omitempty"`
+
+	// A line that is in neither set was not published, or not as many times as requested.
+	PublishedLines   Ranges `json:"published_lines,omitempty"`
+	UnconfirmedLines Ranges `json:"unconfirmed_lines,omitempty"`
 }
 
 // Publish sends each message from next count times, until next returns io.EOF. It stops sending at the first failure, and then waits for
@@ -82,7 +88,11 @@ type publisher struct {
 	confirms *amqpclient.Inbox[amqpclient.Confirm]
 	pending  map[uint64]int // the line of each unconfirmed message, by sequence number
 	accepted map[permission]bool
+	largest  int // the size of the largest body that was sent
 	tally    Tally
+
+	// Sending stops at the first failure, so maxUnconfirmed bounds these lists.
+	failedLines, returnedLines []int
 }
 
 // permission holds the parts of a message for which the broker most often closes the channel.
@@ -143,10 +153,17 @@ func (p *publisher) sendAll(ctx context.Context, next func() (Input, error), cou
 }
 
 func (p *publisher) send(ctx context.Context, in Input, count int) error {
-	for range count {
-		// A refusal closes the channel and loses the outstanding confirms. So a message with a new exchange or user ID is sent alone.
+	sent := 0
+	defer func() {
+		if sent > 0 && sent < count {
+			p.fail(in.Line)
+		}
+	}()
+	for sent < count {
+		// A refusal closes the channel and loses the outstanding confirms. So a message is sent alone if it has a new exchange or user ID,
+		// or if it is the largest so far and may exceed the broker's size limit.
 		needs := permissionOf(&in.Message)
-		known, window := p.accepted[needs], 0
+		known, window := p.accepted[needs] && len(in.Body) <= p.largest, 0
 		if known {
 			window = maxUnconfirmed - 1
 		}
@@ -158,6 +175,8 @@ func (p *publisher) send(ctx context.Context, in Input, count int) error {
 			return err
 		}
 		p.pending[seq], p.tally.LastSentLine = in.Line, in.Line
+		p.largest = max(p.largest, len(in.Body))
+		sent++
 		p.ch.Conn().StartFlush()
 		if known {
 			continue
@@ -219,6 +238,7 @@ func (p *publisher) record(confirms []amqpclient.Confirm) {
 			p.fail(p.pending[c.Seq])
 		case c.Returned:
 			p.tally.Unroutable++
+			p.returnedLines = append(p.returnedLines, p.pending[c.Seq])
 			p.fail(p.pending[c.Seq])
 		default:
 			p.tally.Published++
@@ -228,6 +248,7 @@ func (p *publisher) record(confirms []amqpclient.Confirm) {
 }
 
 func (p *publisher) fail(line int) {
+	p.failedLines = append(p.failedLines, line)
 	if p.tally.FirstFailedLine == 0 || line < p.tally.FirstFailedLine {
 		p.tally.FirstFailedLine = line
 	}
@@ -241,8 +262,11 @@ func (p *publisher) result() Tally {
 	}
 	t := p.tally
 	t.Unconfirmed = len(p.pending)
+	uncertain := slices.Collect(maps.Values(p.pending))
 	if excess := t.Unroutable - int(p.ch.Returns()); excess > 0 { // one return marks all identical messages in flight
 		t.Unroutable, t.Published = t.Unroutable-excess, t.Published+excess
+		uncertain = append(uncertain, p.returnedLines...)
 	}
+	t.PublishedLines, t.UnconfirmedLines = rangesOf(p.failedLines).complement(t.LastSentLine), rangesOf(uncertain)
 	return t
 }
