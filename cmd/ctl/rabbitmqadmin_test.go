@@ -38,7 +38,7 @@ func TestRabbitmqadmin(t *testing.T) {
 	refused(t, <-closed, amqp.ConnectionForced, "")
 }
 
-func TestRabbitmqadminNamesAnExistingCommandForVersion2Syntax(t *testing.T) {
+func TestRabbitmqadminNamesAnExistingCommandForAnUnknownOption(t *testing.T) {
 	if !IsProgram("rabbitmqadmin") {
 		t.Error("rabbitmqadmin is not a program name")
 	}
@@ -47,7 +47,7 @@ func TestRabbitmqadminNamesAnExistingCommandForVersion2Syntax(t *testing.T) {
 		t.Errorf("the help lists only %d subcommands", len(subcommands))
 	}
 	for _, subcommand := range subcommands {
-		got := runAs(t, "rabbitmqadmin", append(strings.Fields(subcommand[1]), "--name", "x")...)
+		got := runAs(t, "rabbitmqadmin", append(strings.Fields(subcommand[1]), "--unknown", "x")...)
 		_, rest, _ := strings.Cut(got.err, `Use "warrenctl `)
 		name, _, _ := strings.Cut(rest, `"`)
 		if got.code != 1 || name == "help" || !Knows(name) {

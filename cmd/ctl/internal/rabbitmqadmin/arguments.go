@@ -40,8 +40,11 @@ func (v values) has(name string) bool {
 	return ok
 }
 
-// parseArguments checks the name=value arguments and adds the defaults.
+// parseArguments checks the name=value arguments and adds the defaults. For version 2, it returns the values of the options.
 func (c *call) parseArguments() (values, error) {
+	if c.version2 != nil {
+		return c.version2.values, nil
+	}
 	parameters, v := c.command.parameters(), values{}
 	for i, arg := range c.args {
 		name, value, ok := strings.Cut(arg, "=")

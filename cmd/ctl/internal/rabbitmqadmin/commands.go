@@ -100,10 +100,9 @@ func findCommand(words []string) (*command, []string, error) {
 	return nil, nil, unsupported(problem, words)
 }
 
-// unsupported returns the error for a command line that version 1 does not have. Most of these are written for version 2.
+// unsupported returns the error for a command or an option that this tool does not have.
 func unsupported(problem string, words []string) error {
-	return usagef("%s\nWarren's %s has the syntax of version 1, not version 2. Use \"warrenctl %s\", or see \"%[2]s help\".",
-		problem, Name, warrenctlCommand(words))
+	return usagef("%s\nUse \"warrenctl %s\", or see \"%s help\" for the supported commands and options.", problem, warrenctlCommand(words), Name)
 }
 
 // warrenctlCommand returns the warrenctl command that is closest to a command line. Version 2 accepts the verb and the kind of object in
@@ -139,7 +138,7 @@ func singular(word string) string {
 
 func helpText() string {
 	var b strings.Builder
-	b.WriteString("Usage: " + Name + " [options] subcommand\n\nA client of the HTTP API with the syntax of rabbitmqadmin version 1.\n\nSubcommands:\n")
+	b.WriteString("Usage: " + Name + " [options] subcommand\n\nA client of the HTTP API with the syntax of rabbitmqadmin version 1 or 2.\n\nSubcommands:\n")
 	for _, c := range commands() {
 		b.WriteString("  " + c.name() + c.usage() + "\n")
 	}
@@ -147,7 +146,7 @@ func helpText() string {
 		"\nFormats: " + strings.Join(formats, ", ") + "\n\n" +
 		"The configuration file has sections such as [default], with lines such as \"port = 15672\".\n" +
 		"Its keys are the long options with underscores, and hostname, declare_vhost and verbose.\n")
-	return b.String()
+	return b.String() + "\n" + version2Help("")
 }
 
 func (c *command) usage() (text string) {

@@ -26,10 +26,11 @@ const (
 type setting struct {
 	line       int
 	key, value string
+	raw        string // the value before %% is replaced
 }
 
-// readConfig applies the settings of the configuration file, except those that the command line has set.
-func (o *options) readConfig(f *pflag.FlagSet) error {
+// readConfig calls apply for each setting in the selected section of the configuration file.
+func (o *options) readConfig(apply func(setting) error) error {
 	file := o.configFile
 	if home := cmp.Or(os.Getenv("USERPROFILE"), os.Getenv("HOME")); file == "" && home != "" {
 		file = filepath.Join(home, defaultConfigFile)
@@ -52,7 +53,7 @@ func (o *options) readConfig(f *pflag.FlagSet) error {
 		return usagef("Could not read section '%s' in config file '%s'", o.section, file)
 	}
 	for _, s := range slices.Concat(sections[sharedSection], own) {
-		if err := o.apply(f, s); err != nil {
+		if err := apply(s); err != nil {
 			return usagef("config file '%s', line %d: %v", file, s.line, err)
 		}
 	}
@@ -75,7 +76,7 @@ func parseConfig(text string) (map[string][]setting, error) {
 			return nil, fmt.Errorf("line %d: expected a section such as [default], or key = value inside a section", i+1)
 		default:
 			key, value := strings.ToLower(strings.TrimSpace(line[:separator])), strings.TrimSpace(line[separator+1:])
-			sections[section] = append(sections[section], setting{i + 1, key, strings.ReplaceAll(value, "%%", "%")})
+			sections[section] = append(sections[section], setting{i + 1, key, strings.ReplaceAll(value, "%%", "%"), value})
 		}
 	}
 	return sections, nil
@@ -88,7 +89,7 @@ func (o *options) apply(f *pflag.FlagSet, s setting) error {
 	case name != "password" && value == "":
 		return nil
 	case name != "password" && value[0] == '"':
-		return fmt.Errorf("the value of %s is quoted, as in the TOML file of version 2; remove the quotes", s.key)
+		return fmt.Errorf("the value of %s is quoted, as in the TOML file of version 2; remove the quotes, or use the syntax of version 2", s.key)
 	case name != "password" && strings.Contains(value, " #"):
 		return fmt.Errorf("the value of %s contains a comment; move the comment to a line of its own", s.key)
 	case name == "declare-vhost":

@@ -20,6 +20,9 @@ func (c *call) exportDefinitions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if c.usesStandardStream() {
+		return c.print(string(text) + "\n")
+	}
 	if err := os.WriteFile(c.args[0], text, 0o600); err != nil { // the file contains password hashes
 		return err
 	}
@@ -30,7 +33,7 @@ func (c *call) importDefinitions(ctx context.Context) error {
 	if len(c.args) != 1 {
 		return errOneFile
 	}
-	text, err := tlsfiles.ReadText(c.args[0])
+	text, err := c.readDefinitions(ctx)
 	if err != nil {
 		return err
 	}
@@ -42,6 +45,17 @@ func (c *call) importDefinitions(ctx context.Context) error {
 		return err
 	}
 	return c.status(fmt.Sprintf(`Uploaded definitions from "%s" to %s.`, c.args[0], c.host))
+}
+
+// usesStandardStream reports whether the definitions file is standard input or output. In version 1, "-" is an ordinary file name.
+func (c *call) usesStandardStream() bool { return c.version2 != nil && c.args[0] == "-" }
+
+func (c *call) readDefinitions(ctx context.Context) ([]byte, error) {
+	if !c.usesStandardStream() {
+		return tlsfiles.ReadText(c.args[0])
+	}
+	text, err := readPayload(ctx, c.In)
+	return tlsfiles.DecodeText([]byte(text)), err
 }
 
 // warnOfSkipped prints the report that the node sends if it has skipped entries.

@@ -54,10 +54,11 @@ func (c *call) show(response []byte, columns []string) error {
 		return c.print(string(response) + "\n")
 	}
 	var items []map[string]any
-	decoder := json.NewDecoder(bytes.NewReader(response))
-	decoder.UseNumber()
-	if err := decoder.Decode(&items); err != nil {
-		return fmt.Errorf("invalid response from the node: %w", err)
+	if err := decodeResponse(response, &items); err != nil {
+		return err
+	}
+	if c.version2 != nil {
+		return c.printItems(items)
 	}
 	if c.format == "pretty_json" {
 		text, err := encodeJSON(items, "  ")
@@ -85,6 +86,16 @@ func (c *call) show(response []byte, columns []string) error {
 		t.columns = allColumns(t.rows)
 	}
 	return c.print(t.render(c.format, c.quiet))
+}
+
+// decodeResponse decodes JSON, and keeps numbers as text.
+func decodeResponse(response []byte, into any) error {
+	decoder := json.NewDecoder(bytes.NewReader(response))
+	decoder.UseNumber()
+	if err := decoder.Decode(into); err != nil {
+		return fmt.Errorf("invalid response from the node: %w", err)
+	}
+	return nil
 }
 
 // row maps a column, such as "queue_totals.messages", to the text of its cell.

@@ -44,10 +44,17 @@ func (c *call) publish(ctx context.Context) error {
 	if err := json.Unmarshal(response, &result); err != nil {
 		return fmt.Errorf("invalid response from the node: %w", err)
 	}
-	if !result.Routed {
-		return c.status("Message published but NOT routed")
+	text := "Message published"
+	switch {
+	case !result.Routed:
+		text += " but NOT routed"
+	case c.version2 != nil:
+		text += " and routed successfully"
 	}
-	return c.status("Message published")
+	if c.version2 != nil {
+		return c.print(text + "\n")
+	}
+	return c.status(text)
 }
 
 // readPayload reads to the end of the input. If ctx ends first, the read continues until the process exits.

@@ -35,6 +35,10 @@ type options struct {
 	depth              int // 0 if not set
 	sortReverse, quiet bool
 	help, version      bool
+
+	// Only version 2 has these options.
+	nonInteractive, verbose bool
+	tableStyle              string
 }
 
 func (o *options) flags() *pflag.FlagSet {
@@ -95,7 +99,7 @@ func parseOptions(args []string) (*options, []string, error) {
 	if o.help || o.version {
 		return o, nil, nil
 	}
-	if err := o.readConfig(f); err != nil {
+	if err := o.readConfig(func(s setting) error { return o.apply(f, s) }); err != nil {
 		return nil, nil, err
 	}
 	if err := o.applyBaseURI(f); err != nil {

@@ -1,5 +1,8 @@
-// Package rabbitmqadmin implements the command line of rabbitmqadmin version 1, so that existing scripts, Puppet and Testcontainers work
-// with Warren. It is a client of the HTTP API. Its defaults, output and exit codes are those of RabbitMQ's tool.
+// Package rabbitmqadmin implements the command line of rabbitmqadmin, so that existing scripts, Puppet and Testcontainers work with
+// Warren. It is a client of the HTTP API. Its defaults, output and exit codes are those of RabbitMQ's tool.
+//
+// It has all commands of version 1 and the common commands of version 2. The files v2_*.go translate the options of version 2 to the values
+// that the actions of version 1 take.
 package rabbitmqadmin
 
 import (
@@ -41,8 +44,16 @@ func (e requestError) Error() string { return string(e) }
 
 func failf(format string, args ...any) error { return requestError(fmt.Sprintf(format, args...)) }
 
-// Run carries out one command and returns the process's exit code, which is 1 for every failure.
+// notFoundError is a request for an object that does not exist. Its value is the path.
+type notFoundError string
+
+func (e notFoundError) Error() string { return "Not found: " + string(e) }
+
+// Run carries out one command and returns the process's exit code. In version 1, that is 1 for every failure.
 func (t *Tool) Run(ctx context.Context, args []string) int {
+	if words, ok := needsVersion2(args); ok {
+		return t.runVersion2(ctx, words, args)
+	}
 	err := t.run(ctx, args)
 	if err == nil {
 		return 0
@@ -57,6 +68,12 @@ func (t *Tool) Run(ctx context.Context, args []string) int {
 
 func (t *Tool) run(ctx context.Context, args []string) error {
 	o, words, err := parseOptions(args)
+	if shared, sharedWords, sharedErr := sharedOptions(args, err); shared != nil || sharedErr != nil {
+		if sharedErr == nil && (shared.nonInteractive || shared.tableStyle != "") {
+			return t.callVersion2(ctx, sharedWords, args)
+		}
+		o, words, err = shared, sharedWords, sharedErr
+	}
 	switch {
 	case err != nil:
 		return err
@@ -99,11 +116,13 @@ type call struct {
 	command *command
 	args    []string // the arguments after the verb and the kind of object
 	node    *control.Client
+
+	version2 *invocation // nil in version 1
 }
 
-// status prints a line unless --quiet is set.
+// status prints a line unless --quiet is set. Version 2 has no such lines.
 func (c *call) status(line string) error {
-	if c.quiet {
+	if c.quiet || c.version2 != nil {
 		return nil
 	}
 	return c.print(line + "\n")
@@ -113,13 +132,16 @@ func (c *call) status(line string) error {
 func (c *call) send(ctx context.Context, method, path string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(c.timeoutSeconds)*time.Second)
 	defer cancel()
+	if c.verbose {
+		fmt.Fprintln(c.Err, method, c.Escape(c.pathPrefix+path))
+	}
 	response, err := c.node.Exchange(ctx, method, path, http.Header{"Content-Type": {"application/json"}}, bytes.NewReader(body))
 	refusal, refused := errors.AsType[*control.Refusal](err)
 	switch {
 	case refused && refusal.Code == http.StatusUnauthorized:
 		return nil, failf("Access refused: %s\n%v", c.pathPrefix+path, err)
 	case refused && refusal.Code == http.StatusNotFound:
-		return nil, failf("Not found: %s", c.pathPrefix+path)
+		return nil, notFoundError(c.pathPrefix + path)
 	case refused && refusal.Code != http.StatusBadRequest:
 		return nil, failf("Received response %d for path %s: %v", refusal.Code, c.pathPrefix+path, err)
 	case errors.Is(err, context.DeadlineExceeded):
