@@ -135,10 +135,9 @@ func (c *Client) Logger() *slog.Logger {
 // waits for Config.LoginPenalty before closing the connection.
 func (c *Client) Login(ctx context.Context, a auth.Attempt) error {
 	id, err := c.cfg.Authenticator.Login(ctx, a)
-	if err == nil {
+	if c.turnedAway = err != nil; err == nil {
 		c.SetIdentity(id)
 	} else {
-		c.turnedAway = true
 		c.countFailedLogin(err)
 	}
 	if c.reportsEvents() {

@@ -72,11 +72,11 @@ func (c *conn) parseAcknowledgement(f *frame.Frame) (a acknowledgement, err erro
 	}
 	id, ok := f.Header(header)
 	if !ok {
-		return a, errorf("Missing header", "%q must include the %q header\n", f.Command, header)
+		return a, rejectf("Missing header", "%q must include the %q header\n", f.Command, header)
 	}
 	found, err := c.findDelivery(id)
 	if errors.Is(err, errMessageID) {
-		return a, errorf("Invalid header", "%q must include a valid %q header\n", f.Command, header)
+		return a, rejectf("Invalid header", "%q must include a valid %q header\n", f.Command, header)
 	}
 	found.outcome = a.outcome
 	return found, err
@@ -92,10 +92,10 @@ func (c *conn) findDelivery(id []byte) (a acknowledgement, err error) {
 	}
 	candidates := c.subscriptions[subscriptionName(name)]
 	if len(candidates) == 0 {
-		return a, errorf("Subscription not found", "Message with id %.2000q has no subscription", id)
+		return a, rejectf("Subscription not found", "Message with id %.2000q has no subscription", id)
 	}
 	if string(session) != c.sessionID { // a tag from another session would identify the wrong message
-		return a, errorf("Invalid header", "Message with id %.2000q was delivered on another connection, and cannot be acknowledged on this one.\n", id)
+		return a, rejectf("Invalid header", "Message with id %.2000q was delivered on another connection, and cannot be acknowledged on this one.\n", id)
 	}
 	for _, a.s = range candidates {
 		a.tag = tag

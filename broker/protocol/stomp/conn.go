@@ -145,7 +145,7 @@ func (c *conn) handleFrames(ctx context.Context, f *frame.Frame) (err error) {
 			f, err = c.frames.Next()
 		}
 		if err == nil && ctx.Err() == nil {
-			err = c.handle(ctx, f)
+			err = c.reject(f, c.handle(ctx, f))
 		}
 		switch {
 		case err == errDisconnected:
@@ -209,7 +209,7 @@ func (c *conn) handle(ctx context.Context, f *frame.Frame) (err error) {
 	case "CONNECT", "STOMP":
 		err = errorf("Illegal command", "You are already logged in")
 	default:
-		err = errorf("Bad command", "Could not interpret command %.64q\n", f.Command)
+		err = rejectf("Bad command", "Could not interpret command %.64q\n", f.Command)
 	}
 	if err == nil {
 		c.sendReceipt(f)

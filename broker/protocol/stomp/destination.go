@@ -51,7 +51,7 @@ type destination struct {
 // parseDestination parses a destination header. A /topic destination resolves to the exchange named by topicExchange.
 func parseDestination(text, topicExchange string) (destination, error) {
 	if text == "" {
-		return destination{}, errorf("Invalid destination", "Destination cannot be blank")
+		return destination{}, rejectf("Invalid destination", "Destination cannot be blank")
 	}
 	if !strings.Contains(text, "/") {
 		return destination{kind: kindQueue, key: text}.decoded()
@@ -68,7 +68,7 @@ func parseDestination(text, topicExchange string) (destination, error) {
 			valid = d.exchange != ""
 		}
 		if !valid || (d.kind != kindReplyQueue && strings.Contains(d.key, "/")) {
-			return destination{}, errorf("Invalid destination", "'%s' is not a valid %s destination\n", rest, d.kind)
+			return destination{}, rejectf("Invalid destination", "'%s' is not a valid %s destination\n", rest, d.kind)
 		}
 		d, err := d.decoded()
 		if d.kind == kindTopic {
@@ -80,14 +80,14 @@ func parseDestination(text, topicExchange string) (destination, error) {
 	for _, p := range destinationPrefixes {
 		known = append(known, p.prefix)
 	}
-	return destination{}, errorf("Unknown destination", "'%s' is not a valid destination.\nValid destination types are: %s.\n", text, strings.Join(known, ", "))
+	return destination{}, rejectf("Unknown destination", "'%s' is not a valid destination.\nValid destination types are: %s.\n", text, strings.Join(known, ", "))
 }
 
 // decoded returns d with %2F unescaped. RabbitMQ decodes no other escape sequence.
 func (d destination) decoded() (destination, error) {
 	d.exchange, d.key = strings.ReplaceAll(d.exchange, "%2F", "/"), strings.ReplaceAll(d.key, "%2F", "/")
 	if n := max(len(d.exchange), len(d.key)); n > maxNameSize {
-		return d, errorf("Invalid destination", "A name in the destination has %d bytes; the limit is %d.\n", n, maxNameSize)
+		return d, rejectf("Invalid destination", "A name in the destination has %d bytes; the limit is %d.\n", n, maxNameSize)
 	}
 	return d, nil
 }

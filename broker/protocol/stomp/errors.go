@@ -20,6 +20,8 @@ type protocolError struct {
 	// blameless is set if the client did not cause the connection to close. The resulting requeues then do not count toward a delivery
 	// limit.
 	blameless bool
+	// recoverable is set if the connection can stay open. See rejectf.
+	recoverable bool
 }
 
 func (e *protocolError) Error() string {
@@ -55,7 +57,7 @@ func toProtocolError(err error) *protocolError {
 	return p
 }
 
-// countRefusal counts an error that ends the connection. f is nil if the frame could not be read.
+// countRefusal counts an error that is reported with an ERROR frame. f is nil if the frame could not be read.
 func (c *conn) countRefusal(f *frame.Frame, err error) {
 	publish := f != nil && (string(f.Command) == "SEND" || string(f.Command) == "COMMIT")
 	if e, ok := errors.AsType[*frame.Error](err); ok {

@@ -18,7 +18,7 @@ func TestSendExtendsTheConsumerTimeoutUpToItsMaximum(t *testing.T) {
 			a.expect("RECEIPT")
 		}
 		other.send(extend + "||" + id)
-		other.expectLast("ERROR|message:Subscription not found")
+		other.expect("ERROR|message:Subscription not found")
 		time.Sleep(2900 * time.Millisecond)
 		a.expectNothing()
 		time.Sleep(100 * time.Millisecond)

@@ -44,7 +44,7 @@ func parseUint(name string, value []byte, bits int) (uint64, error) {
 	most := int64(min(uint64(math.MaxUint64)>>(64-bits), math.MaxInt64))
 	n, err := typed.IntegerIn(value, 0, most)
 	if err != nil {
-		return 0, errorf("Invalid header", "'%s' must be an integer from 0 to %d, not '%.64s'.\n", name, most, value)
+		return 0, rejectf("Invalid header", "'%s' must be an integer from 0 to %d, not '%.64s'.\n", name, most, value)
 	}
 	return uint64(n), nil
 }

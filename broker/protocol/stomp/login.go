@@ -124,12 +124,12 @@ func (c *conn) login(ctx context.Context, first *frame.Frame) (r connectRequest,
 		return r, err
 	}
 	c.version = r.version
-	a, source := c.attempt(&r)
-	if a.Mechanism == auth.Plain && a.User == "" && !r.hasLogin {
-		return r, errorf("Bad CONNECT", "Missing login or passcode header(s)")
+	a, source, err := c.authenticate(ctx, r)
+	if err != nil {
+		return r, err
 	}
-	if err := c.client.Login(ctx, a); err != nil {
-		return r, loginError(&a, err)
+	if vhost := frame.Unescape(r.vhost); vhost != r.vhost && c.client.Identity().VHostAccess(vhost) == nil {
+		r.vhost = vhost
 	}
 	info := &c.client.Info
 	info.Protocol, info.Mechanism, info.Heartbeat = "STOMP "+r.version.String(), a.Mechanism, r.receiveInterval
@@ -144,6 +144,26 @@ func (c *conn) login(ctx context.Context, first *frame.Frame) (r connectRequest,
 		return r, c.openError(r.vhost, err)
 	}
 	return r, c.server.admit(c)
+}
+
+// authenticate checks the client's credentials. STOMP does not escape the headers of the first frame, but RabbitMQ unescapes them, and
+// stomp.py escapes them. Credentials that can be read both ways are tried in both, beginning with RabbitMQ's.
+func (c *conn) authenticate(ctx context.Context, r connectRequest) (a auth.Attempt, source string, err error) {
+	literal, _ := c.attempt(&r)
+	r.login, r.passcode = frame.Unescape(r.login), frame.Unescape(r.passcode)
+	a, source = c.attempt(&r)
+	if a.Mechanism == auth.Plain && a.User == "" && !r.hasLogin {
+		return a, source, errorf("Bad CONNECT", "Missing login or passcode header(s)")
+	}
+	err = c.client.Login(ctx, a)
+	if errors.Is(err, auth.ErrRefused) && (a.User != literal.User || a.Password != literal.Password) {
+		a = literal
+		err = c.client.Login(ctx, a)
+	}
+	if err != nil {
+		err = loginError(&a, err)
+	}
+	return a, source, err
 }
 
 func loginError(a *auth.Attempt, err error) error {

@@ -35,6 +35,7 @@ type receipts struct {
 
 type receipt struct {
 	id    []byte
+	frame []byte // if not nil, an encoded ERROR to send instead of a RECEIPT
 	ready bool
 	err   error // why the SEND was refused
 }
@@ -55,6 +56,15 @@ func (r *receipts) add(id []byte, ready bool) (tag uint64) {
 	return tag
 }
 
+// addError queues an ERROR that leaves the connection open, so that it follows the receipts of earlier frames.
+func (r *receipts) addError(encoded []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.waiting = append(r.waiting, receipt{frame: encoded, ready: true})
+	r.bytes += receiptBytes + len(encoded)
+	r.advance()
+}
+
 // Confirmed records the outcomes of published SEND frames, which allows their receipts to be sent.
 func (r *receipts) Confirmed(tags []uint64, err error) {
 	r.mu.Lock()
@@ -70,9 +80,10 @@ func (r *receipts) Confirmed(tags []uint64, err error) {
 
 func (r *receipts) advance() {
 	for ; r.first < len(r.waiting) && r.waiting[r.first].ready; r.first++ {
-		id := r.waiting[r.first].id
-		r.writer.Send(output{receiptID: id}, receiptBytes+len(id))
-		r.bytes -= receiptBytes + len(id)
+		e := &r.waiting[r.first]
+		size := receiptBytes + len(e.id) + len(e.frame)
+		r.writer.Send(output{receiptID: e.id, encoded: e.frame}, size)
+		r.bytes -= size
 		r.sent++
 	}
 	if 2*r.first >= len(r.waiting) {

@@ -19,11 +19,11 @@ const maxDeclared = 1024
 func (c *conn) destination(f *frame.Frame) (destination, error) {
 	text, ok := f.Header("destination")
 	if !ok {
-		return destination{}, errorf("Missing destination", "%q must include a 'destination' header\n", f.Command)
+		return destination{}, rejectf("Missing destination", "%q must include a 'destination' header\n", f.Command)
 	}
 	d, err := parseDestination(c.names.String(text), c.server.cfg.DefaultTopicExchange)
 	if err == nil && d.kind == kindTempQueue {
-		err = errorf("Invalid destination", "'%s' is not a valid destination for '%s'\n", text, f.Command)
+		err = rejectf("Invalid destination", "'%s' is not a valid destination for '%s'\n", text, f.Command)
 	}
 	return d, err
 }
@@ -55,7 +55,7 @@ func (c *conn) declareOnce(ctx context.Context, f *frame.Frame, d destination) (
 
 func (c *conn) send(ctx context.Context, f *frame.Frame) error {
 	if _, ok := f.Header("message-id"); ok {
-		return errorf("Invalid header", "'message-id' is not allowed on 'SEND'.\n")
+		return rejectf("Invalid header", "'message-id' is not allowed on 'SEND'.\n")
 	}
 	d, err := c.destination(f)
 	if err != nil {

@@ -21,7 +21,7 @@ type Server struct {
 
 	open, openWeb atomic.Int64 // numbers of logged-in clients
 
-	ignoredHeaders, ineffectiveDurables auth.Refusals // limit the rate of warnings
+	ignoredHeaders, ineffectiveDurables, rejectedFrames auth.Refusals // limit the rate of warnings
 }
 
 // New returns a Server. It starts nothing.

@@ -38,16 +38,16 @@ func parseSubscriptionName(f *frame.Frame) (subscriptionName, error) {
 	id, ok := f.Header("id")
 	switch {
 	case !ok && isDurable(f):
-		return "", errorf("Missing Header", "Header 'id' is required for durable subscriptions")
+		return "", rejectf("Missing Header", "Header 'id' is required for durable subscriptions")
 	case !ok:
 		if destination, ok := f.Header("destination"); ok {
 			return subscriptionName("Q_" + string(destination)), nil
 		}
 		return "", nil
 	case len(id) > maxIDSize:
-		return "", errorf("Invalid id", "%s 'id' has %d bytes; the limit is %d.\n", f.Command, len(id), maxIDSize)
+		return "", rejectf("Invalid id", "%s 'id' has %d bytes; the limit is %d.\n", f.Command, len(id), maxIDSize)
 	case strings.HasPrefix(string(id), tempQueuePrefix):
-		return "", errorf("Invalid id", "%s 'id' may not start with %s\n", f.Command, tempQueuePrefix)
+		return "", rejectf("Invalid id", "%s 'id' may not start with %s\n", f.Command, tempQueuePrefix)
 	}
 	return idName(string(id)), nil
 }
@@ -113,7 +113,7 @@ func (c *conn) consumeOptions(f *frame.Frame, s *subscription) (core.ConsumeOpti
 	case mode == "client":
 		s.cumulative = true
 	case mode != "client-individual":
-		return o, errorf("Invalid header", "'ack' must be auto, client or client-individual, not '%.64s'.\n", ack)
+		return o, rejectf("Invalid header", "'ack' must be auto, client or client-individual, not '%.64s'.\n", ack)
 	}
 	if value, ok := f.Header("prefetch-count"); ok {
 		n, err := parseUint("prefetch-count", value, 16)
@@ -225,11 +225,11 @@ func (c *conn) unsubscribe(ctx context.Context, f *frame.Frame) error {
 		return err
 	}
 	if name == "" {
-		return errorf("Missing destination or id", "UNSUBSCRIBE must include a 'destination' or 'id' header")
+		return rejectf("Missing destination or id", "UNSUBSCRIBE must include a 'destination' or 'id' header")
 	}
 	s := c.active(name)
 	if s == nil {
-		return errorf("No subscription found", "UNSUBSCRIBE must refer to an existing subscription.\nSubscription to %q not found.\n", name.describe())
+		return rejectf("No subscription found", "UNSUBSCRIBE must refer to an existing subscription.\nSubscription to %q not found.\n", name.describe())
 	}
 	s.ended = true
 	s.consumer.Cancel(ctx)

@@ -38,7 +38,7 @@ func TestAckAfterUnsubscribe(t *testing.T) {
 			t.Errorf("%d messages are unacknowledged and %d ready", held, ready)
 		}
 		a.send("ACK|id:" + old)
-		a.expectLast("ERROR|message:Subscription not found")
+		a.expect("ERROR|message:Subscription not found")
 	})
 }
 
@@ -72,7 +72,8 @@ func TestAckNeedsAnOutstandingMessageOfThisSession(t *testing.T) {
 			a := r.connect()
 			a.send("SUBSCRIBE|id:1|destination:q|ack:client", "SEND|destination:q")
 			a.send("ACK|id:" + strings.Replace(a.expect("MESSAGE").Header("ack"), c.old, c.new, 1))
-			a.expectLast("ERROR||" + c.want)
+			a.expect("ERROR||" + c.want)
+			a.Close() // the last case leaves the connection open
 			if n := r.ready("q"); n != 1 {
 				t.Errorf("%s: %d messages were requeued, want 1", c.want, n)
 			}

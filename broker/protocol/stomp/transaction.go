@@ -32,11 +32,11 @@ func (c *conn) transactionOf(f *frame.Frame) (*transaction, error) {
 	if tx := c.transactions[string(name)]; tx != nil {
 		return tx, nil
 	}
-	return nil, errorf("Bad transaction", "Invalid transaction identifier: %.1024q\n", name)
+	return nil, rejectf("Bad transaction", "Invalid transaction identifier: %.1024q\n", name)
 }
 
 func missingTransaction(f *frame.Frame) error {
-	return errorf("Missing transaction", "%q must include a 'transaction' header\n", f.Command)
+	return rejectf("Missing transaction", "%q must include a 'transaction' header\n", f.Command)
 }
 
 func (c *conn) begin(f *frame.Frame) error {

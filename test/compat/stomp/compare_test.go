@@ -7,7 +7,6 @@ import (
 	"flag"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/test/cluster"
@@ -26,9 +25,8 @@ type difference transcript.Difference
 
 var variable = regexp.MustCompile(`(session-|amq\.gen-|subscription-)[\w-]{22}|(RabbitMQ/)[\d.]+|("time"\\c)\d+`)
 
-// accepted is the transcript of a successful SUBSCRIBE, after which both brokers keep the connection open. This text must be exempt from
-// Suite.Adjust, which otherwise rewrites "stays open" to "is closed" because Warren closes the connection after an ERROR frame.
-const accepted = "x-stream-match-unfiltered:true\na < RECEIPT|receipt-id:r||\na stays open\n"
+// closes matches the responses after which RabbitMQ keeps the connection open, or has not closed it yet, and Warren closes it.
+var closes = regexp.MustCompile(`(\|message:(?:Bad CONNECT|Version mismatch|Illegal command|Duplicated subscription|Server cancelled|[a-z]).*\n\w+) stays open\n`)
 
 func TestScenarios(t *testing.T) {
 	var all []transcript.Scenario
@@ -42,8 +40,7 @@ func TestScenarios(t *testing.T) {
 	transcript.Suite{
 		Name: "scenario", File: "testdata/rabbitmq-4.2.txt", Command: "make stomp-record", Record: *record != "", Placeholder: "$",
 		Normalize: func(text string) string { return variable.ReplaceAllString(text, "$1$2$3*") },
-		// RabbitMQ keeps the connection open after some ERROR frames. Warren closes the connection after every ERROR, as STOMP requires.
-		Adjust: strings.NewReplacer(accepted, accepted, " stays open\n", " is closed\n").Replace,
+		Adjust:    func(text string) string { return closes.ReplaceAllString(text, "$1 is closed\n") },
 	}.Run(t, startBroker(t), all)
 }
 

@@ -136,8 +136,8 @@ func messageScenarios() []scenario {
 			a.do("BEGIN|transaction:t")
 			a.fail("BEGIN|transaction:t")
 		}, differences: []difference{{
-			"RabbitMQ silently discards the open transaction", "a < RECEIPT|receipt-id:r||\n",
-			warrenError("Bad transaction", `Transaction "t" has already begun.\n`),
+			"RabbitMQ silently discards the open transaction", "a < RECEIPT|receipt-id:r||\na stays open\n",
+			warrenError("Bad transaction", `Transaction "t" has already begun.\n`) + "a is closed\n",
 		}}},
 	}
 }

@@ -275,6 +275,16 @@ func (r *Reader) header(name []byte) ([]byte, bool) {
 	return nil, false
 }
 
+// Unescape decodes the escape sequences in a header value of CONNECT or STOMP, which the Reader leaves as they are. A value with an
+// undefined sequence was not escaped, and is returned unchanged.
+func Unescape(value string) string {
+	r, s := Reader{buf: []byte(value)}, span{0, len(value)}
+	if !r.unescape(&s) {
+		return value
+	}
+	return string(r.bytes(s))
+}
+
 // unescape decodes s in place and shortens it.
 func (r *Reader) unescape(s *span) bool {
 	b := r.bytes(*s)
