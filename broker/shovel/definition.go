@@ -38,7 +38,7 @@ const (
 
 // Definition is a validated shovel parameter.
 type Definition struct {
-	// Faults describes keys that are invalid or cannot take effect. A new definition with faults must be refused. Earlier releases and
+	// Faults describes keys with invalid values. A new definition with faults must be refused. Earlier releases and
 	// RabbitMQ stored such definitions, so a stored or imported one still runs.
 	Faults []string
 	// Warnings describes the faults, the values that were ignored or adjusted, and publishing to the shovel's own source queue.
@@ -155,10 +155,10 @@ func parseEnd(f *fields, prefix string) end {
 		}
 	}
 	if e.queue != nil && e.key != nil && *e.key != "" {
-		f.fault("%s-exchange-key has no effect with %[1]s-queue; remove it, or use %[1]s-exchange", prefix)
+		f.warn("%s-exchange-key has no effect with %[1]s-queue; remove it, or use %[1]s-exchange", prefix)
 	}
 	if len(e.queueArguments) > 0 && (e.queue == nil || isTrue(e.predeclared)) {
-		f.fault("%s-queue-args has no effect unless the shovel declares %[1]s-queue; remove it, or set %[1]s-queue without %[1]s-predeclared", prefix)
+		f.warn("%s-queue-args has no effect unless the shovel declares %[1]s-queue; remove it, or set %[1]s-queue without %[1]s-predeclared", prefix)
 	}
 	return e
 }

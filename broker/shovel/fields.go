@@ -88,7 +88,7 @@ func (f *fields) either(prefix, old string) string {
 		return old
 	}
 	if value, both := f.take(old); both && !sameValue(value, f.values[prefix+old]) {
-		f.fault("%s has no effect, because %s%[1]s is set to another value; remove one of them", old, prefix)
+		f.warn("%s has no effect, because %s%[1]s is set to another value; remove one of them", old, prefix)
 	}
 	return prefix + old
 }

@@ -80,20 +80,17 @@ func TestDefinitionsWithFaultsStillParse(t *testing.T) {
 		return keys{"dest-protocol": amqp10, "dest-address": "a", key: value}
 	}
 	for want, changes := range map[string]keys{
-		"remove the quotes":               arguments("x-message-ttl", "5000"),
-		"'x-expires' in src-queue-args":   arguments("x-expires", int64(0)),
-		"is not a whole number":           arguments("x-max-length", 1.5),
-		"from 0 to 255":                   arguments("x-max-priority", int64(256)),
-		"is not one of classic":           arguments("x-queue-type", "lazy"),
-		"is not an age":                   arguments("x-max-age", "7 days"),
-		"is not true or false":            arguments("x-single-active-consumer", int64(1)),
-		"needs x-dead-letter-exchange":    arguments("x-dead-letter-routing-key", "k"),
-		"is not first, last, next":        {"src-consumer-args": keys{streamOffset: "oldest"}},
-		"dest-queue-args has no effect":   {"dest-queue-args": keys{"x-max-length": int64(1)}},
-		"dest-exchange-key has no effect": {"dest-queue": "q", "dest-exchange-key": "k"},
-		"prefetch-count has no effect":    {"prefetch-count": int64(1), "src-prefetch-count": int64(2)},
-		"the value is not a time":         to10(propertiesKey, keys{"creation_time": "now"}),
-		"must be a string, a number":      to10(applicationPropertiesKey, keys{"k": []any{}}),
+		"remove the quotes":             arguments("x-message-ttl", "5000"),
+		"'x-expires' in src-queue-args": arguments("x-expires", int64(0)),
+		"is not a whole number":         arguments("x-max-length", 1.5),
+		"from 0 to 255":                 arguments("x-max-priority", int64(256)),
+		"is not one of classic":         arguments("x-queue-type", "lazy"),
+		"is not an age":                 arguments("x-max-age", "7 days"),
+		"is not true or false":          arguments("x-single-active-consumer", int64(1)),
+		"needs x-dead-letter-exchange":  arguments("x-dead-letter-routing-key", "k"),
+		"is not first, last, next":      {"src-consumer-args": keys{streamOffset: "oldest"}},
+		"the value is not a time":       to10(propertiesKey, keys{"creation_time": "now"}),
+		"must be a string, a number":    to10(applicationPropertiesKey, keys{"k": []any{}}),
 	} {
 		d, err := parse(changes)
 		if err != nil || len(d.Faults) != 1 || !strings.Contains(d.Faults[0], want) || d.Warnings[0] != d.Faults[0] || d.NewSyntax {
@@ -103,6 +100,9 @@ func TestDefinitionsWithFaultsStillParse(t *testing.T) {
 	for want, changes := range map[string]keys{
 		"the properties of AMQP 1.0 are":  to10(propertiesKey, keys{"color": "red"}),
 		"must be ASCII and start with x-": to10(annotationsKey, keys{"k": "v"}),
+		"dest-queue-args has no effect":   {"dest-queue-args": keys{"x-max-length": int64(1)}},
+		"dest-exchange-key has no effect": {"dest-queue": "q", "dest-exchange-key": "k"},
+		"prefetch-count has no effect":    {"prefetch-count": int64(1), "src-prefetch-count": int64(2)},
 	} {
 		d, err := parse(changes)
 		if err != nil || len(d.Faults) != 0 || len(d.Warnings) != 1 || !strings.Contains(d.Warnings[0], want) {
