@@ -83,7 +83,7 @@ func (c *Client) checkNewExchange(x *topology.Exchange) error {
 }
 
 // CheckExchange is a passive declare: it fails unless the exchange exists. Clients passively declare built-in exchanges as a health check,
-// so that case works even without a cluster majority. This is safe because built-in exchanges always exist.
+// so that case needs neither a cluster majority nor a permission. This is safe because built-in exchanges always exist.
 func (s *Session) CheckExchange(ctx context.Context, name string) error {
 	c, builtIn := s.c, strings.HasPrefix(name, "amq.")
 	await := c.RequireLease
@@ -94,8 +94,10 @@ func (s *Session) CheckExchange(ctx context.Context, name string) error {
 		return err
 	}
 	if name = topology.CleanName(name); name != "" { // skip the checks for the default exchange, which FindExchange rejects below with its own error
-		if err := c.identity.CheckAnyAccess(c.exchangeResource(name)); err != nil {
-			return err
+		if !builtIn {
+			if err := c.identity.CheckAnyAccess(c.exchangeResource(name)); err != nil {
+				return err
+			}
 		}
 		if err := c.awaitCleanup(ctx, Cleanup.AwaitExchangeCleanup, name); err != nil {
 			return err

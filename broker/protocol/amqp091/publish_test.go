@@ -264,6 +264,9 @@ func TestK11Permissions(t *testing.T) {
 	c.Declare(2, &wire.QueueDeclare{Queue: "ok"})
 	refused("configure access to queue 'q' in vhost '/'", &wire.QueueDeclare{Queue: "q"})
 	refused("configure access to queue 'q' in vhost '/'", &wire.QueueDeclare{Queue: "q", Passive: true})
+	refused("configure access to exchange 'x' in vhost '/'", &wire.ExchangeDeclare{Exchange: "x", Passive: true})
+	c.Send(2, &wire.ExchangeDeclare{Exchange: "amq.direct", Passive: true}) // a common health check
+	amqptest.Expect[*wire.ExchangeDeclareOk](c, 2)
 	refused("configure access to queue 'q' in vhost '/'", &wire.QueueDelete{Queue: "q"})
 	refused("read access to queue 'q' in vhost '/'", &wire.BasicGet{Queue: "q"})
 	refused("read access to queue 'q' in vhost '/'", &wire.BasicConsume{Queue: "q"})
