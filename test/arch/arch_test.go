@@ -23,7 +23,7 @@ var mayImport = map[string][]string{
 	"broker/confirm":  {},
 	"broker/level":    {},
 	"broker/queue":    {"broker/level"},
-	"broker/auth":     {"broker/auth", "broker/pattern", "broker/wire"},
+	"broker/auth":     {"broker/auth", "broker/pattern", "broker/wire", "internal/erlang"},
 	"broker/pattern":  {"broker/pattern"},
 	"broker/events":   {"broker/auth", "broker/policy", "broker/topology"},
 	"broker/stats":    {},
@@ -80,7 +80,7 @@ var mayImport = map[string][]string{
 	"internal":    {"internal"},
 	"cmd/datadir": {"cmd/internal/atomicfile", "cluster/log", "cluster/group", "cluster/meta"},
 	"cmd/process": {},
-	"cmd":         {"cmd", "cluster", "broker", "internal/health"},
+	"cmd":         {"cmd", "cluster", "broker", "internal/erlang", "internal/health"},
 	"test":        {"test", "cmd", "cluster", "broker", "internal"},
 }
 

@@ -9,6 +9,7 @@ import (
 	goldap "github.com/go-ldap/ldap/v3"
 
 	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/internal/erlang"
 )
 
 // searcher is a connection to a directory.
@@ -57,7 +58,7 @@ func CheckTags(s string) error {
 
 // parseQuery parses a RabbitMQ LDAP query, which is written as an Erlang term.
 func parseQuery(s string) (check, error) {
-	t, err := parseTerm(s)
+	t, err := erlang.Parse(s)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +67,7 @@ func parseQuery(s string) (check, error) {
 
 // parseTags parses a list of {Tag, Query} pairs.
 func parseTags(s string) (tags []tagQuery, err error) {
-	t, err := parseTerm(s)
+	t, err := erlang.Parse(s)
 	if err != nil {
 		return nil, err
 	}
