@@ -17,10 +17,13 @@ import (
 // evalCommand returns the eval command. It is no interpreter: it recognizes the complete expressions that provisioning tools send.
 func evalCommand() *command {
 	return &command{
-		use: "eval <expression>", maxArgs: -1, section: partial, tools: inCtl, short: "Answers a few fixed expressions that provisioning tools send",
+		use: "eval <expression>", maxArgs: -1, section: partial, tools: inCtl, short: "Answers a few fixed expressions that provisioning tools and health checks send",
 		long: "Warren has no Erlang runtime, so only these expressions work: `rabbit_nodes:reached_target_cluster_size().` " +
 			"(RabbitMQ's Kubernetes operator), `node().` (Chef), and `application:get_env(rabbit, plugins_dir).` " +
-			"and the password check with `rabbit_access_control:check_user_pass_login` (Puppet).",
+			"and the password check with `rabbit_access_control:check_user_pass_login` (Puppet).\n\n" +
+			"Health checks also work, such as the one that docker-library publishes. They can match and compare the results of " +
+			"`rabbit:is_booted(node())`, `rabbit:is_running()`, `rabbit:alarms()` and `rabbit_networking:active_listeners()`. " +
+			"A node in maintenance mode counts as stopped. A failed match exits with code 69.",
 		run: func(c *call, args []string) error {
 			if len(args) != 1 {
 				return unsupported(noErlang)
@@ -57,6 +60,9 @@ func (c *call) eval(text string) error {
 			return err
 		}
 		return c.printResult(term(nil), nil) // Warren has no plugin directories
+	}
+	if check := parseHealthCheck(text); check != nil {
+		return c.evalHealthCheck(check)
 	}
 	logins := parsePasswordCheck(text)
 	if len(logins) == 0 {
