@@ -48,6 +48,7 @@ func (s *Settings) complete(from conf.Sources) error {
 	s.setLogPath()
 	if s.definitions != "" {
 		c.Definitions, s.definitionsFrom = readDefinitions(s.definitions, s.definitionsTLS, from), from
+		c.DefinitionsOptional = s.erlang.sets(s.row("definitions"))
 	}
 	if err := s.completeTokens(from); err != nil {
 		return err

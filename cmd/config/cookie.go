@@ -14,6 +14,7 @@ import (
 
 // completeSecret uses RabbitMQ's cookie file as the cluster secret if none is set. It warns if the node needs a secret and has none.
 func (s *Settings) completeSecret(from conf.Sources) error {
+	defer s.warnOfUnusedCookieArgument()
 	if s.Node.Secret != "" {
 		return nil
 	}
@@ -23,6 +24,9 @@ func (s *Settings) completeSecret(from conf.Sources) error {
 			s.warn("no cluster secret is set, so %s is used as the secret; the file must be the same on all nodes", file)
 		}
 		return s.row("secret").set(cookie, file, "secret")
+	}
+	if s.cookieArgumentApplies() { // after the file, which earlier releases used even with this argument
+		return s.row("secret").set(s.erlang.cookie, s.erlang.cookieSource, "-setcookie")
 	}
 	if s.seeksOtherHosts() {
 		s.warn("peer discovery is configured, but no cluster secret is set, so this node listens only on loopback and cannot reach nodes on other hosts; " +
@@ -47,12 +51,35 @@ func (s *Settings) readCookie(file string, from conf.Sources) string {
 		s.warn("cannot use the cookie file as the cluster secret: %v", err)
 	case len(cookie) < security.MinSecretBytes:
 		s.warn("%s is too short to be the cluster secret and is ignored; use at least %d bytes", file, security.MinSecretBytes)
-	case s.Node.Expect == 1 && !s.isSet("gossip") && !s.isSet("advertise") && !s.hasNetwork(): // with a secret, the node would fail to start
+	case s.lacksAddress():
 		s.warn("%s is not used, because this machine has only loopback addresses", file)
 	default:
 		return cookie
 	}
 	return ""
+}
+
+// lacksAddress reports whether a secret would keep a standalone node from starting, because it has no address to advertise.
+func (s *Settings) lacksAddress() bool {
+	return s.Node.Expect == 1 && !s.isSet("gossip") && !s.isSet("advertise") && !s.hasNetwork()
+}
+
+// cookieArgumentApplies reports whether the value of -setcookie may become the secret. The rules are those of the cookie file, except that
+// a node that may have peers on loopback never gains the secret.
+func (s *Settings) cookieArgumentApplies() bool {
+	mayHaveLocalPeers := len(s.Node.Seeds) > 0 && !s.findsPods() && !s.seeksOtherHosts()
+	return len(s.erlang.cookie) >= security.MinSecretBytes && s.cookieApplies() && !mayHaveLocalPeers && !s.lacksAddress()
+}
+
+func (s *Settings) warnOfUnusedCookieArgument() {
+	switch e := &s.erlang; {
+	case e.cookie == "" || e.cookie == s.Node.Secret:
+	case s.Node.Secret != "":
+		s.warn("%s: -setcookie is ignored, because %s sets the cluster secret", e.cookieSource, s.row("secret").source)
+	default:
+		s.warn("%s: -setcookie is ignored; to form a cluster across hosts, set WARREN_SECRET to the same secret of at least %d bytes on all nodes",
+			e.cookieSource, security.MinSecretBytes)
+	}
 }
 
 // hasNetwork reports whether this machine has an address that other nodes can reach.

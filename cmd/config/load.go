@@ -29,8 +29,9 @@ func (s *Settings) Load(from conf.Sources) error {
 	lines, errTLS := s.withTLSVariables(lines, from)
 	decoder, rest := s.rows()
 	err = errors.Join(err, errTLS, decoder.apply(lines), decoder.fromVariables(from), decoder.fromFlags(given, from))
-	err = errors.Join(err, s.fromFiles(rest, lines), s.fromRabbitMQsVariables(from),
-		s.fromRabbitMQsPlugins(from), rest.fromVariables(from), rest.fromFlags(given, from))
+	err = errors.Join(err, s.fromFiles(rest, lines))
+	s.fromErlang(from)
+	err = errors.Join(err, s.fromRabbitMQsVariables(from), s.fromRabbitMQsPlugins(from), rest.fromVariables(from), rest.fromFlags(given, from))
 	if err := errors.Join(err, s.completePlugins(), s.locate(from)); err != nil {
 		return err
 	}

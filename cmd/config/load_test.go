@@ -507,12 +507,13 @@ func TestWhichFilesAreRead(t *testing.T) {
 func TestIgnoredRabbitMQFilesCauseAWarning(t *testing.T) {
 	const terms, variables = " is ignored: move its settings to a file in the rabbitmq.conf format",
 		" is ignored: set its variables in the environment instead, with the prefix RABBITMQ_"
+	const advanced = "[{rabbitmq_shovel, [{shovels, [{a, []}]}]}]."
 	m := machine{files: map[string]string{
-		"/etc/rabbitmq/advanced.config": "[].", "/etc/rabbitmq/rabbitmq.config": "[].", "/etc/rabbitmq/rabbitmq-env.conf": "NODENAME=n",
-		"/my/rabbit.conf": "", "/my/advanced.config": "[].", "/other/rabbit.conf": "", "/other/rabbitmq-env.conf": "NODENAME=n",
+		"/etc/rabbitmq/advanced.config": advanced, "/etc/rabbitmq/rabbitmq.config": "[].", "/etc/rabbitmq/rabbitmq-env.conf": "NODENAME=n",
+		"/my/rabbit.conf": "", "/my/advanced.config": advanced, "/other/rabbit.conf": "", "/other/rabbitmq-env.conf": "NODENAME=n",
 	}}
-	const shovels = ", and replace its static shovels with dynamic ones (warrenctl set_parameter shovel)"
-	usual := []string{"/etc/rabbitmq/advanced.config" + terms + shovels, "/etc/rabbitmq/rabbitmq.config" + terms, "/etc/rabbitmq/rabbitmq-env.conf" + variables}
+	const shovels = ": rabbitmq_shovel shovels is ignored; replace static shovels with dynamic ones (warrenctl set_parameter shovel)"
+	usual := []string{"/etc/rabbitmq/rabbitmq.config" + terms, "/etc/rabbitmq/rabbitmq-env.conf" + variables, "/etc/rabbitmq/advanced.config" + shovels}
 	for _, c := range []struct {
 		there string
 		flags []string
@@ -521,12 +522,14 @@ func TestIgnoredRabbitMQFilesCauseAWarning(t *testing.T) {
 		{"/etc/rabbitmq/advanced.config", nil, usual}, // the warnings appear even without a rabbitmq.conf
 		{"/etc/rabbitmq/conf.d/1.conf", nil, usual},
 		{"/etc/rabbitmq/rabbitmq.conf", nil, usual},
-		{"/my/more.conf", []string{"--config", "/my/rabbit.conf,/my/more.conf"}, []string{"/my/advanced.config" + terms + shovels}},
+		{"/my/more.conf", []string{"--config", "/my/rabbit.conf,/my/more.conf"}, []string{"/my/advanced.config" + shovels}},
 		{"/other/rabbit.conf", []string{"--config", "/other"}, []string{"/other/rabbitmq-env.conf" + variables}},
 		{"/other/rabbit.conf", []string{"--config", "none"}, nil},
 		{"/etc/warren/warren.conf", nil, nil}, // /etc/rabbitmq is ignored if /etc/warren has a configuration file
 	} {
-		m.files[c.there] = ""
+		if _, exists := m.files[c.there]; !exists {
+			m.files[c.there] = ""
+		}
 		if s, err := m.load(c.flags...); err != nil || !slices.Equal(s.Warnings, c.want) {
 			t.Errorf("%s, %q: %q, %v; want %q", c.there, c.flags, s.Warnings, err, c.want)
 		}

@@ -18,7 +18,7 @@ func OfLocalServer(from conf.Sources) *Settings {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	s.Flags(flags)
-	_ = flags.Parse(containerFlags(from))
+	_ = flags.Parse(ServerFlags(containerFlags(from)))
 	_ = s.Load(from)
 	return s
 }

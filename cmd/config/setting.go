@@ -2,8 +2,10 @@
 // rabbitmq.conf, its flag, its environment variable, its default and its description. The help topics and docs/reference/configuration.md
 // are generated from that table.
 //
-// From highest to lowest, the order of precedence is: flags, WARREN_* variables, RABBITMQ_* variables, files, defaults. A later file
-// overrides an earlier file. An invalid value causes an error, which names the value's source. A RabbitMQ key with no effect in Warren
+// From highest to lowest, the order of precedence is: flags, WARREN_* variables, RABBITMQ_* variables, Erlang arguments, advanced.config,
+// other files, defaults. A later file overrides an earlier file.
+//
+// An invalid value causes an error, which names the value's source. A RabbitMQ key with no effect in Warren
 // causes only a warning.
 package config
 

@@ -60,6 +60,7 @@ type Settings struct {
 
 	logDir, logFile string
 	data            dataLocator
+	erlang          erlangState
 
 	key encrypted.Key // decrypts values in configuration files
 
@@ -140,6 +141,7 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 	s.flags = f
 	f.StringVar(&s.files, "config", "", configMeaning)
 	f.BoolVar(&s.lenient, "lenient-config", false, lenientMeaning)
+	s.erlang.addFlag(f)
 	for _, row := range s.table {
 		for _, flag := range row.flags() {
 			f.Var(row.Value, flag, row.Meaning)

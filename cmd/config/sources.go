@@ -88,8 +88,6 @@ func defaultFiles(from conf.Sources) ([]string, error) {
 
 // unread lists the RabbitMQ configuration files ignored by Warren, and the replacement for each file.
 var unread = []struct{ name, instead string }{
-	{"advanced.config", "move its settings to a file in the rabbitmq.conf format, " +
-		"and replace its static shovels with dynamic ones (warrenctl set_parameter shovel)"},
 	{"rabbitmq.config", "move its settings to a file in the rabbitmq.conf format"},
 	{"rabbitmq-env.conf", "set its variables in the environment instead, with the prefix RABBITMQ_"},
 }
@@ -103,13 +101,17 @@ func (s *Settings) configDirs() (dirs []string) {
 	return slices.Compact(dirs)
 }
 
+// rabbitmqDirs returns the directories that can have RabbitMQ's other configuration files.
+func (s *Settings) rabbitmqDirs() []string {
+	if len(s.Files) == 0 && s.files == "" {
+		return []string{rabbitmqDir}
+	}
+	return s.configDirs()
+}
+
 // warnOfUnread warns if it finds a RabbitMQ file that Warren ignores. The operator may be relying on that file.
 func (s *Settings) warnOfUnread(from conf.Sources) error {
-	dirs := s.configDirs()
-	if len(dirs) == 0 && s.files == "" {
-		dirs = []string{rabbitmqDir}
-	}
-	for _, dir := range dirs {
+	for _, dir := range s.rabbitmqDirs() {
 		for _, file := range unread {
 			found, err := from.Glob(conf.Literal(filepath.Join(dir, file.name)))
 			if err != nil {

@@ -40,8 +40,8 @@ func (s *Settings) warnOfUnusedVariables(from conf.Sources, used map[string]bool
 
 // ignoredVariables returns the environment variables used by RabbitMQ or its container image but ignored by Warren.
 func ignoredVariables() []string {
-	names := strings.Fields(`ADVANCED_CONFIG_FILE CONF_ENV_FILE DIST_PORT FEATURE_FLAGS FEATURE_FLAGS_FILE
-		KEEP_PID_FILE_ON_EXIT LOAD_DEFINITIONS MOTD_FILE PLUGINS_DIR PLUGINS_EXPAND_DIR QUORUM_DIR SERVER_ADDITIONAL_ERL_ARGS SERVER_ERL_ARGS
+	names := strings.Fields(`CONF_ENV_FILE DIST_PORT FEATURE_FLAGS FEATURE_FLAGS_FILE
+		KEEP_PID_FILE_ON_EXIT LOAD_DEFINITIONS MOTD_FILE PLUGINS_DIR PLUGINS_EXPAND_DIR QUORUM_DIR
 		USE_LONGNAME VM_MEMORY_HIGH_WATERMARK`)
 	for _, option := range tlsOptions {
 		names = append(names, "MANAGEMENT_SSL_"+strings.ToUpper(option))

@@ -17,6 +17,15 @@ type Self struct {
 
 	Waiting string `json:"waiting_for,omitempty"` // what a starting node waits for
 	Drained bool   `json:"drained,omitempty"`     // whether the node is in maintenance mode
+
+	Reloading   bool   `json:"reloading,omitempty"`    // whether the node is stopping to apply a changed configuration
+	ReloadError string `json:"reload_error,omitempty"` // why the node went back to its previous configuration
+}
+
+// Reload is the response of /reload, which rereads the configuration of a node in maintenance mode.
+type Reload struct {
+	Restarting bool     `json:"restarting"`         // whether the configuration has changed, so that the node restarts with it
+	Warnings   []string `json:"warnings,omitempty"` // the warnings that only the changed configuration causes
 }
 
 // Self fetches the node's minimal status.

@@ -74,7 +74,7 @@ func lifecycleCommands() []*command {
 			"Will put node %s back into regular operating mode. The node will again serve client traffic and host primary queue replicas.", revive),
 		adminCommand("stop_app", inCtl, nodes, "Puts the node in maintenance mode (same as drain); the node remains a cluster member",
 			"Stopping rabbit application on node %s ...", drain),
-		adminCommand("start_app", inCtl, nodes, "Takes the node out of maintenance mode (same as revive)", "Starting node %s ...", revive),
+		startAppCommand(),
 	}
 }
 

@@ -17,7 +17,7 @@ func explainingStubs() []*command {
 	const erlang = "Warren has no Erlang runtime"
 	const sources = "source tracking cannot be changed at runtime; set track_auth_attempt_source and restart the node"
 	const mirrors = "Warren has no mirrored classic queues, because every durable queue is replicated"
-	const advanced = "Warren does not read advanced.config; use encrypt_conf_value and decrypt_conf_value for warren.conf and rabbitmq.conf"
+	const advanced = "Warren decrypts no Erlang terms; use encrypt_conf_value and decrypt_conf_value for warren.conf and rabbitmq.conf"
 	refused := func(of programs, use, why string) *command {
 		return &command{
 			use: use, maxArgs: -1, section: notSupported, tools: of, offline: true, short: "Not supported: " + why,

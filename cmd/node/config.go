@@ -70,6 +70,8 @@ type Config struct {
 	// Definitions, if set, returns the definitions files to import before the node serves clients. The files are imported once per cluster,
 	// and again if they change.
 	Definitions func(ctx context.Context) ([]Definitions, error)
+	// DefinitionsOptional lets the node start even if the import of Definitions fails. The node then logs the error.
+	DefinitionsOptional bool
 
 	// Client limits. Zero values select the defaults of broker/core and broker/protocol/amqp091.
 	ChannelMax      uint16
@@ -181,6 +183,8 @@ type Config struct {
 	Traces string
 	// TracesHeaders holds the headers for the collector; see tracing.ParseHeaders.
 	TracesHeaders string
+
+	Reload Reload // lets start_app apply a changed configuration
 
 	StopTimeout time.Duration // time limit for the whole graceful shutdown; default: 18 s
 

@@ -68,7 +68,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 	b.admin = admin.New(admin.Config{
 		Name: b.cfg.Name, Settings: b.cfg.Settings, API: b.API(), Plugins: b.endpoints.Plugins, Replication: b.replication,
 		Health: b.health, Resetter: b.resetter, StandAlone: b.forceRecovery, Halt: b.halt, Logger: b.cfg.Logger,
-		WaitToStop: maintenance.NewStopWait(b.cluster.Flags, b.view).Renew,
+		WaitToStop: maintenance.NewStopWait(b.cluster.Flags, b.view).Renew, Reload: b.rereadConfig, ReloadError: b.cfg.Reload.Failure,
 	})
 	return nil
 }

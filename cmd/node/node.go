@@ -66,6 +66,7 @@ type Node struct {
 const stopReserve = 2 * time.Second
 
 // Run runs a node until ctx ends or a component fails. It restarts the node after a reset or join command, and to rejoin a cluster.
+// It returns ErrReload if the caller must run the node again with a changed configuration.
 //
 // Run also returns an error if the node stopped before the settlements that it had read from its clients were committed.
 //
@@ -77,19 +78,25 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	_, files := process.OpenFiles()
 	cfg = cfg.withDefaults().withinFiles(files)
-	for afterReset := false; ; {
+	for inMaintenance := cfg.Reload.Failure != ""; ; {
 		n := &Node{cfg: cfg}
-		err := n.run(ctx, afterReset)
-		if err != nil || (!n.resetter.Pending() && !n.rejoining) || n.admin.Stopped() || ctx.Err() != nil {
+		err := n.run(ctx, inMaintenance)
+		if err != nil || !n.restarts() || n.admin.Stopped() || ctx.Err() != nil {
 			return err
 		}
-		afterReset = n.resetter.Pending()
+		if n.admin.Reloading() {
+			return ErrReload
+		}
+		inMaintenance = n.resetter.Pending()
 		n.cfg.Logger.Info("restarting the node")
 	}
 }
 
+// restarts reports whether the node is stopping in order to start again.
+func (n *Node) restarts() bool { return n.resetter.Pending() || n.rejoining || n.admin.Reloading() }
+
 // run starts the node once and stops it.
-func (n *Node) run(ctx context.Context, afterReset bool) error {
+func (n *Node) run(ctx context.Context, inMaintenance bool) error {
 	ctx, n.halt = context.WithCancel(ctx)
 	defer n.halt()
 	b := &builder{Node: n, started: time.Now()}
@@ -98,13 +105,16 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 		return errors.Join(n.withRecoveryAdvice(err), n.close())
 	}
 	p := newParts(n.cfg.Logger)
-	err = b.start(ctx, p, afterReset)
+	err = b.start(ctx, p, inMaintenance)
 	if err == nil {
 		select {
 		case <-ctx.Done():
 			n.cfg.Logger.Info("stopping")
 		case err = <-p.failed:
 		}
+	}
+	if err != nil && n.cfg.Reload.Trial && !n.health.Serving() {
+		return n.undoStart(p, err)
 	}
 	if err != nil {
 		// An essential component has failed, possibly because of the disk. Return without waiting for the other components to stop.
@@ -136,7 +146,7 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 	if !n.resetter.Pending() {
 		n.rejoining, err = n.rejoiner.Finish()
 	}
-	if !n.resetter.Pending() && !n.rejoining { // an error would keep the node from restarting
+	if !n.restarts() { // an error would keep the node from restarting
 		err = errors.Join(err, settled())
 	}
 	err = errors.Join(err, n.resetter.Finish(), n.close())

@@ -15,7 +15,7 @@ import (
 )
 
 // start starts the components in order. It returns once the node accepts clients.
-func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
+func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error {
 	if err := b.startMetrics(p); err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 		}
 	}
 	prepare := b.importer.Import
-	if afterReset {
+	if inMaintenance {
 		prepare = b.drainer.StayInMaintenance
 	}
 	if err := b.stores.BoundLoss(b.cluster.Meta.Groups()); err != nil {
@@ -79,6 +79,8 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 	if err := prepare(ctx); err != nil && ctx.Err() != nil { // shut down normally; the next start repeats the import
 		b.cfg.Logger.Info("startup interrupted", "error", err)
 		return nil
+	} else if err != nil && b.cfg.DefinitionsOptional && !inMaintenance {
+		b.cfg.Logger.Error("definitions import failed; starting with the existing definitions", "error", err)
 	} else if err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ func setHelp(cmd *cobra.Command, text string) {
 const serverHelp = `Run a Warren node. Without any settings, it runs as a single-node broker.
 
 Usage:
-  warren server [flags]
+  warren server [flags] [-detached]    -detached runs it in the background, with a log file
 
 Examples:
   # Run a single node. On localhost, log in as guest with the password guest.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/bench"
 	"github.com/warrenmq/warren/cmd/buildinfo"
+	"github.com/warrenmq/warren/cmd/config"
 	"github.com/warrenmq/warren/cmd/ctl"
 )
 
@@ -30,8 +31,8 @@ func main() {
 		os.Exit(tool.Run(ctx, args))
 	}
 	root := command()
-	if filepath.Base(os.Args[0]) == "rabbitmq-server" {
-		root.SetArgs(append([]string{"server"}, os.Args[1:]...))
+	if flags, ok := asServer(os.Args); ok {
+		root.SetArgs(append([]string{"server"}, config.ServerFlags(flags)...))
 	}
 	if err := root.ExecuteContext(ctx); err != nil {
 		err = withSuggestion(err, root, os.Args[1:])
@@ -41,6 +42,17 @@ func main() {
 		}
 		os.Exit(1)
 	}
+}
+
+// asServer reports whether the command line runs a node, and returns the server's arguments.
+func asServer(args []string) (flags []string, ok bool) {
+	switch {
+	case filepath.Base(args[0]) == "rabbitmq-server":
+		return args[1:], true
+	case len(args) > 1 && (args[1] == "server" || args[1] == "rabbitmq-server"):
+		return args[2:], true
+	}
+	return nil, false
 }
 
 // asTool reports whether the binary should act as warrenctl. It should if it was invoked under the name of a RabbitMQ tool, as `warren

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/test/ports"
 )
 
@@ -27,6 +29,9 @@ func TestScripts(t *testing.T) {
 			}
 			env.Setenv(name, address)
 		}
+		env.Defer(func() { // a failed script can leave a detached node running
+			_ = control.NewClient(filepath.Join(env.WorkDir, "data")).Post(context.Background(), "/stop", nil, nil)
+		})
 		return nil
 	}})
 }

@@ -39,6 +39,8 @@ type Config struct {
 	Health       *health.Checker
 	Resetter     *reset.Resetter
 	StandAlone   func(context.Context) error
+	Reload       func() (control.Reload, error) // rereads the configuration
+	ReloadError  string                         // see control.Self
 	WaitToStop   func() (clusterStops bool)
 	Halt         func() // starts a graceful shutdown
 	Logger       *slog.Logger
@@ -46,10 +48,11 @@ type Config struct {
 
 // Server handles the requests on the control socket.
 type Server struct {
-	cfg     Config
-	resetMu sync.Mutex // held while checking a reset or join command; acquired only with TryLock
-	stopped atomic.Bool
-	joined  atomic.Bool
+	cfg       Config
+	resetMu   sync.Mutex // held while checking a reset, join or reload command; acquired only with TryLock
+	stopped   atomic.Bool
+	joined    atomic.Bool
+	reloading atomic.Bool
 }
 
 // New returns a Server.
@@ -111,7 +114,10 @@ func (s *Server) addQueries(mux *http.ServeMux) {
 	})
 	get("/self", func(*http.Request) any {
 		r := s.cfg.Health.Report()
-		return control.Self{Name: s.cfg.Name, Ready: r.Waiting == "", PID: os.Getpid(), Waiting: r.Waiting, Drained: r.Drained}
+		return control.Self{
+			Name: s.cfg.Name, Ready: r.Waiting == "", PID: os.Getpid(), Waiting: r.Waiting, Drained: r.Drained,
+			Reloading: s.Reloading(), ReloadError: s.cfg.ReloadError,
+		}
 	})
 	get("/digests", func(*http.Request) any { return s.cfg.Replication.Digests() })
 	get("/settings", func(*http.Request) any { return append([]control.Setting{}, s.cfg.Settings...) })
@@ -134,6 +140,7 @@ func (s *Server) addCommands(mux *http.ServeMux) {
 		s.stopped.Store(true)
 		s.end(w)
 	})
+	mux.HandleFunc("POST /reload", s.reload)
 	mux.HandleFunc("POST /stopwait", func(w http.ResponseWriter, _ *http.Request) {
 		if err := json.NewEncoder(w).Encode(s.cfg.WaitToStop()); err != nil {
 			s.cfg.Logger.Debug("cannot send the response to an admin command", "error", err)
