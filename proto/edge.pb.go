@@ -916,10 +916,12 @@ func (*Resumed) Descriptor() ([]byte, []int) {
 }
 
 type Get struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sub           uint64                 `protobuf:"varint,1,opt,name=sub,proto3" json:"sub,omitempty"`
-	Queue         uint64                 `protobuf:"varint,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	NoAck         bool                   `protobuf:"varint,3,opt,name=no_ack,json=noAck,proto3" json:"no_ack,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Sub   uint64                 `protobuf:"varint,1,opt,name=sub,proto3" json:"sub,omitempty"`
+	Queue uint64                 `protobuf:"varint,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	NoAck bool                   `protobuf:"varint,3,opt,name=no_ack,json=noAck,proto3" json:"no_ack,omitempty"`
+	// How long the get may wait for its turn under the queue's delivery rate, in nanoseconds. Leaders up to 0.3.0 ignore it.
+	RateWait      int64 `protobuf:"varint,4,opt,name=rate_wait,json=rateWait,proto3" json:"rate_wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -973,6 +975,13 @@ func (x *Get) GetNoAck() bool {
 		return x.NoAck
 	}
 	return false
+}
+
+func (x *Get) GetRateWait() int64 {
+	if x != nil {
+		return x.RateWait
+	}
+	return 0
 }
 
 type Settle struct {
@@ -3457,11 +3466,12 @@ const file_edge_proto_rawDesc = "" +
 	"\x04held\x18\x05 \x03(\v2\x0f.warren.v1.SpanR\x04held\x12\x10\n" +
 	"\x03get\x18\x06 \x01(\bR\x03get\x12\x16\n" +
 	"\x06active\x18\a \x01(\bR\x06active\"\t\n" +
-	"\aResumed\"D\n" +
+	"\aResumed\"a\n" +
 	"\x03Get\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x15\n" +
-	"\x06no_ack\x18\x03 \x01(\bR\x05noAck\"\x88\x02\n" +
+	"\x06no_ack\x18\x03 \x01(\bR\x05noAck\x12\x1b\n" +
+	"\trate_wait\x18\x04 \x01(\x03R\brateWait\"\x88\x02\n" +
 	"\x06Settle\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x16\n" +

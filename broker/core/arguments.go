@@ -39,7 +39,7 @@ func (k *Subscriber) applyArguments() error {
 		return k.invalidArgument(timeoutArgument, fmt.Sprintf("{value_negative,%d}", timeout))
 	}
 	if ok {
-		k.Timeout = milliseconds(timeout)
+		k.Timeout, k.ownTimeout = milliseconds(timeout), true
 	}
 	return err
 }

@@ -32,6 +32,7 @@ type Broker struct {
 
 	refusedPublishes, quotaBlocks, slowCloses, ignoredDueTimes, missedMessages auth.Refusals
 
+	changedSettings  settingsChanges
 	argumentWarnings argumentWarnings
 	namedPublishers  namedPublishers
 
@@ -62,6 +63,8 @@ func New(cfg Config) (*Broker, error) {
 		revoked:  revocations{users: make(map[string]bool), wake: make(chan struct{}, 1)},
 		orphans:  make(chan string, maxOrphans),
 		clients:  make(map[string]*Client),
+
+		changedSettings: settingsChanges{vhosts: make(map[string]bool), wake: make(chan struct{}, 1)},
 	}, nil
 }
 
@@ -73,6 +76,7 @@ func (b *Broker) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { b.deleteOrphans(ctx) })
 	running.Go(func() { b.announceRevocations(ctx) })
+	running.Go(func() { b.announceSettings(ctx) })
 	b.flows.run(ctx)
 	running.Wait()
 	return nil

@@ -91,6 +91,7 @@ type Client struct {
 	dirty              atomic.Bool // the client has been active since its statistics were last sampled
 	flow               flow
 	permissionsChanged atomic.Bool
+	settingsChanged    atomic.Bool
 	woken              atomic.Bool
 	wake               chan struct{} // signaled by Wake, to interrupt a publish that is waiting for a resource alarm to clear
 
@@ -251,6 +252,9 @@ func (c *Client) TakeWake() bool { return c.woken.Swap(false) }
 func (c *Client) Attend(ctx context.Context) {
 	c.flushSettlements()
 	c.unreserveEndedCommits()
+	if c.settingsChanged.Swap(false) {
+		c.refreshSettings()
+	}
 	changed := c.permissionsChanged.Swap(false)
 	if changed {
 		c.CheckConsumers(ctx)

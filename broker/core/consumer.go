@@ -38,6 +38,8 @@ type Consumer struct {
 	gathered []queue.Range // settlements buffered until Client.Flush
 	released bool
 
+	checking sync.Mutex // held by checkTimeout, so that one timeout is not handled twice; taken before events
+
 	events    sync.Mutex // held while the sink is called; taken before mu
 	started   bool
 	early     []leader.Delivery // deliveries that arrived before Start

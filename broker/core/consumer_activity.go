@@ -129,8 +129,8 @@ func (w *watchedSubscription) activity() ConsumerActivity {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	a := ConsumerActivity{Queue: w.k.Queue.ID, Tag: w.k.Tag, Prefetch: w.k.Prefetch, Held: w.held, Usual: w.usual}
-	if w.k.Timeout != w.k.session.c.cfg.ConsumerTimeout {
-		a.Timeout = w.k.Timeout
+	if timeout := w.k.CurrentTimeout(); timeout != w.k.session.c.cfg.ConsumerTimeout {
+		a.Timeout = timeout
 	}
 	if w.held > 0 {
 		a.Silent = max(now-w.since, 0)

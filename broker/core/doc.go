@@ -3,7 +3,7 @@
 // its packets into calls to a Client and its Sessions, and has no other access to queues.
 //
 // A Broker has one Client for each connection. A Client and its Sessions belong to one goroutine, usually the connection's reader.
-// They start no goroutines. Other goroutines may call a method only if its comment allows that. A client is used as follows:
+// They start goroutines only for waits. Other goroutines may call a method only if its comment allows that. A client is used as follows:
 //
 //	c := broker.NewClient(conn, info)
 //	defer c.Close()

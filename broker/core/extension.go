@@ -45,7 +45,7 @@ func (s *Session) NewExtension(id queue.ID, timeout time.Duration) (e Extension,
 
 // Extend restarts the consumer timeout of all unacknowledged deliveries, within the queue's consumer-timeout-max.
 func (k *Consumer) Extend() error {
-	e, err := k.session.NewExtension(k.Queue.ID, k.Timeout)
+	e, err := k.session.NewExtension(k.Queue.ID, k.CurrentTimeout())
 	if err != nil {
 		return err
 	}

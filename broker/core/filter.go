@@ -107,7 +107,7 @@ func (k *Subscriber) applyBrowse() error {
 		}
 	}
 	k.Browse, k.start = true, leader.Start{From: leader.FromFirst}
-	k.Timeout, k.SingleActive = 0, false
+	k.Timeout, k.ownTimeout, k.SingleActive = 0, true, false
 	return nil
 }
 

@@ -233,7 +233,7 @@ func (b *Broker) Consumers() (list []ConsumerInfo) {
 			}
 			list = append(list, ConsumerInfo{
 				Connection: c.infoWithProperties(), Channel: k.session.options.Channel, Queue: k.Queue.ID, Tag: k.Tag, NoAck: k.NoAck || k.Presettled,
-				Exclusive: k.Exclusive, Prefetch: k.Prefetch, Timeout: k.Timeout, Arguments: k.Arguments, Active: k.sub.Active(),
+				Exclusive: k.Exclusive, Prefetch: k.Prefetch, Timeout: k.CurrentTimeout(), Arguments: k.Arguments, Active: k.sub.Active(),
 				Filter: filter, Browse: k.Browse, StreamName: k.StreamName, WaitingForMemory: k.Memory.Waiting(), History: k.session.channelHistory(),
 			})
 			if w, ok := k.sub.(*watchedSubscription); ok {

@@ -98,27 +98,36 @@ type Fetched struct {
 	Memory *inflight.Holder
 }
 
-// fetch makes one attempt to take the next message of a queue. ok is false if none is ready.
-func (s *Session) fetch(ctx context.Context, name string, noAck bool) (f Fetched, ok bool, err error) {
+// getSource finds a queue, and checks that the client may get messages from it.
+func (s *Session) getSource(ctx context.Context, name string) (from Source, err error) {
 	c := s.c
 	if topology.IsReplyQueue(name) {
-		return f, false, errorf(NotImplemented, "basic.get not supported by volatile queue '%s' in vhost '%s'", name, s.vhost())
+		return from, errorf(NotImplemented, "basic.get not supported by volatile queue '%s' in vhost '%s'", name, s.vhost())
 	}
 	q, err := c.readableQueue(ctx, name)
 	if err != nil {
-		return f, false, err
+		return from, err
 	}
 	if q.Stream() {
-		return f, false, errorf(NotImplemented, "basic.get not supported by stream queues queue '%s' in vhost '%s'", q.Name, q.VHost)
+		return from, errorf(NotImplemented, "basic.get not supported by stream queues queue '%s' in vhost '%s'", q.Name, q.VHost)
 	}
-	f.Source = c.source(q)
-	if f.Type == stats.Quorum && f.SingleActive {
-		return f, false, aboutQueue(q.VHost, q.Name, leader.ErrSingleActive)
+	from = c.source(q)
+	if from.Type == stats.Quorum && from.SingleActive {
+		return from, aboutQueue(q.VHost, q.Name, leader.ErrSingleActive)
 	}
-	ctx, cancel := c.CallContext(ctx)
-	defer cancel()
-	s.catchUp(ctx, q.ID)
-	f.Delivery, f.Remaining, f.Subscription, ok, err = c.cfg.Queues.Get(ctx, q.ID, noAck)
+	return from, nil
+}
+
+// take asks the queue for its next message. ok is false if none is ready. Any goroutine may call it.
+func (c *Client) take(ctx context.Context, from Source, noAck bool) (f Fetched, ok bool, err error) {
+	f.Source = from
+	f.Delivery, f.Remaining, f.Subscription, ok, err = c.cfg.Queues.Get(ctx, from.Queue.ID, noAck)
+	return f, ok, err
+}
+
+// finishGet counts the result of take, and prepares the message for the client.
+func (s *Session) finishGet(f Fetched, ok, noAck bool, err error) (Fetched, bool, error) {
+	q := f.Queue
 	switch {
 	case err != nil:
 		return f, false, aboutQueue(q.VHost, q.Name, err)

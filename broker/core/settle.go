@@ -112,13 +112,8 @@ func (k *Consumer) track(ds []Delivery) {
 	if !k.ExplicitCredit {
 		k.granted -= len(ds)
 	}
-	if k.Timeout > 0 && !k.timing {
-		k.timing = true
-		if k.timer == nil {
-			k.timer = time.AfterFunc(k.Timeout, k.checkTimeout)
-		} else {
-			k.timer.Reset(k.Timeout)
-		}
+	if timeout := k.CurrentTimeout(); timeout > 0 && !k.timing {
+		k.setTimer(timeout)
 	}
 	k.mu.Unlock()
 	if k.Prefetch == 0 && !k.ExplicitCredit {
@@ -152,14 +147,45 @@ func (k *Consumer) clock() int64 { return int64(k.session.c.AckTime()) }
 // Sink methods. Call WatchTimeout before Start.
 func (k *Consumer) WatchTimeout(requeue func() bool) { k.requeueOverdue = requeue }
 
+// setTimer makes checkTimeout run after d. The caller holds k.mu.
+func (k *Consumer) setTimer(d time.Duration) {
+	k.timing = true
+	if k.timer == nil {
+		k.timer = time.AfterFunc(d, k.checkTimeout)
+	} else {
+		k.timer.Reset(d)
+	}
+}
+
+// rescheduleTimeout applies a timeout that may have changed to the unacknowledged deliveries.
+func (k *Consumer) rescheduleTimeout() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.timing || k.unacked.Len() > 0 {
+		k.setTimer(0)
+	}
+}
+
 func (k *Consumer) checkTimeout() {
+	k.checking.Lock()
+	defer k.checking.Unlock()
+	k.RefreshSettings() // the client's goroutine may be too busy to have seen a change
+	for k.expireOldest() {
+	}
+}
+
+// expireOldest handles the timeout of the oldest delivery, or sets the timer for it. It returns true if it has requeued deliveries.
+func (k *Consumer) expireOldest() (requeued bool) {
 	overdue := false
 	k.mu.Lock()
 	k.timing = false
+	timeout := k.CurrentTimeout()
 	for oldest := range k.unacked.All() {
-		if left := k.session.c.ackClock.Until(k.extension.Deadline(time.Duration(oldest.At), k.Timeout)); left > 0 {
-			k.timing = true
-			k.timer.Reset(left)
+		if timeout == 0 {
+			break
+		}
+		if left := k.session.c.ackClock.Until(k.extension.Deadline(time.Duration(oldest.At), timeout)); left > 0 {
+			k.setTimer(left)
 		} else {
 			overdue = true
 		}
@@ -170,17 +196,16 @@ func (k *Consumer) checkTimeout() {
 		k.CountAckTimeout()
 	}
 	if overdue && k.requeueOverdue != nil {
-		requeued := false
 		k.notify(func() { requeued = k.requeueOverdue() })
 		if requeued {
-			k.session.Logger().Warn("deliveries requeued: acknowledgement timed out", "consumer", k.Tag, "timeout", k.Timeout.Milliseconds())
-			k.checkTimeout()
-			return
+			k.session.Logger().Warn("deliveries requeued: acknowledgement timed out", "consumer", k.Tag, "timeout", timeout.Milliseconds())
+			return true
 		}
 	}
 	if overdue && k.currentQueue() != nil { // ignore the timeout if the queue was deleted, since there is nothing left to requeue
-		k.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.Timeout.Milliseconds())
+		k.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", timeout.Milliseconds())
 		k.abort(&Error{Kind: PreconditionFailed, Cause: ErrAckTimeout, Text: fmt.Sprintf(
-			"delivery acknowledgement for queue '%s' timed out. Timeout value used: %d ms", k.Queue.Name, k.Timeout.Milliseconds())})
+			"delivery acknowledgement for queue '%s' timed out. Timeout value used: %d ms", k.Queue.Name, timeout.Milliseconds())})
 	}
+	return false
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/inflight"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -21,18 +22,22 @@ type Source struct {
 	Queue        *topology.Queue // must not be changed
 	Type         stats.QueueType
 	SingleActive bool
-	Timeout      time.Duration // acknowledgement timeout; 0: none
+	Timeout      time.Duration // acknowledgement timeout; 0: none. It can change later; see Subscriber.CurrentTimeout
 
+	live             *liveSettings // nil for a get
+	rateLimited      bool
 	countsDeliveries bool
 	amqp10           bool // the consumer uses AMQP 1.0
 	maxPropertyBytes int
 }
 
-func (c *Client) source(q *topology.Queue) Source {
-	settings := c.settings(q)
+func (c *Client) source(q *topology.Queue) Source { return c.sourceWith(q, c.settings(q)) }
+
+func (c *Client) sourceWith(q *topology.Queue, settings queue.Settings) Source {
 	s := Source{
 		Queue: q, Type: stats.Classic, SingleActive: settings.SingleActive, Timeout: max(c.cfg.ConsumerTimeout, 0),
 		countsDeliveries: settings.Quorum || settings.DeliveryLimit.Set, maxPropertyBytes: c.cfg.MaxPropertyBytes,
+		rateLimited: settings.Controls.DeliveryRate > 0,
 	}
 	switch {
 	case settings.Stream:
@@ -53,13 +58,20 @@ func (s *Source) Annotate(d *leader.Delivery) {
 		return
 	}
 	m := &d.Message
-	if s.countsDeliveries && d.Returned > 0 {
+	if d.Returned > 0 && s.showsCounts() {
 		m.Properties = message.WithDeliveryCounts(m.Properties, d.Returned, d.Failed)
 	}
 	if s.Type == stats.Stream {
 		m.Properties = message.WithStreamOffset(m.Properties, d.Seq-1)
 	}
 	format10.To091(m, s.maxPropertyBytes)
+}
+
+func (s *Source) showsCounts() bool {
+	if s.live != nil {
+		return s.live.countsDeliveries.Load()
+	}
+	return s.countsDeliveries
 }
 
 // ConsumeOptions describe a consumer.
@@ -113,6 +125,8 @@ type Subscriber struct {
 	Memory *inflight.Holder
 
 	session      *Session
+	current      liveSettings
+	ownTimeout   bool // Timeout does not depend on the queue's settings
 	start        leader.Start
 	resumed      bool // start follows a stored offset
 	filter       string
@@ -167,8 +181,10 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 		return nil, err
 	}
 	if k.Presettled {
-		k.Timeout = 0
+		k.Timeout, k.ownTimeout = 0, true
 	}
+	k.live = &k.current
+	k.live.store(&k.Source)
 	if k.Exclusive && k.SingleActive {
 		return nil, aboutQueue(q.VHost, q.Name, leader.ErrExclusive)
 	}

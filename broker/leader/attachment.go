@@ -294,6 +294,7 @@ func (e *Engine) get(at *attachment, r Get) {
 	q.upToDate()
 	q.used = time.Now()
 	s := at.holder(r.Sub, q, r.NoAck)
+	s.GetDeadline = q.used.Add(min(r.RateWait, MaxRateWait))
 	if q.awaitsSettlements() {
 		e.control.afterCommit(func() {
 			if at.subs[s.id] == s && !q.Removed() {

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 )
@@ -28,7 +29,9 @@ func (Drained) event() {}
 type pendingDrain struct {
 	s          *sub
 	keepCredit bool
-	unused     int // credit revoked so far
+	unused     int       // credit revoked so far
+	credit     int       // message credit when the drain began
+	deadline   time.Time // how long the drain may wait for a message under the delivery rate
 }
 
 func (at *attachment) requestDrain(r Drain) {
@@ -38,7 +41,7 @@ func (at *attachment) requestDrain(r Drain) {
 	}
 	begin := func() {
 		if s.Active {
-			s.q.drains = append(s.q.drains, pendingDrain{s: s, keepCredit: r.KeepCredit})
+			s.q.drains = append(s.q.drains, pendingDrain{s: s, keepCredit: r.KeepCredit, credit: s.Messages, deadline: time.Now().Add(MaxRateWait)})
 			s.q.Schedule()
 		}
 	}
@@ -74,6 +77,10 @@ func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 	}
 	receiving := s.Bytes > 0 && s.Memory != dispatch.MemoryShort
 	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || receiving) { // a keepCredit drain also ends when the consumer lacks byte credit or memory
+		return false
+	}
+	// A drain without a message would make the queue look empty. It does not wait for more, because clients also drain to stop a consumer.
+	if !d.keepCredit && s.Messages >= d.credit && q.dispatch.AwaitsTurn(&s.Consumer, d.deadline) {
 		return false
 	}
 	if !d.keepCredit && s.Messages > 0 {

@@ -218,6 +218,9 @@ type Get struct {
 	Sub   uint64
 	Queue queue.ID
 	NoAck bool
+	// RateWait is how long the get may wait for its turn under the queue's delivery rate, up to MaxRateWait. If its turn comes later, the
+	// response is empty. Edges up to 0.3.0 do not set it, and leaders up to 0.3.0 ignore it.
+	RateWait time.Duration
 }
 
 // Settle carries the outcome of Sub's deliveries. Number increases with each settlement that the edge sends to this group.

@@ -111,6 +111,9 @@ func (q *queueRuntime) serve() {
 	default:
 		q.msgs.EndDelays()
 		q.dispatch.Elect()
+		if q.dispatch.GetsWait() {
+			q.used = time.Now() // the queue must not expire under a waiting get
+		}
 		q.dispatch.Serve()
 		q.msgs.Expire(e.releaser.Restoring(q.id, q.partlyLoaded))
 		q.msgs.EnforceLimits()

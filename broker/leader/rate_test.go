@@ -2,6 +2,7 @@ package leader_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -99,7 +100,7 @@ func TestGetsAlternateWithConsumersUnderADeliveryRate(t *testing.T) {
 	})
 }
 
-func TestDeliveryRateDelaysNeitherDrainsNorBrowsersNorLengthLimits(t *testing.T) {
+func TestAVeryLowDeliveryRateDelaysNeitherDrainsNorBrowsersNorLengthLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		settings := atRate(0.01)
 		settings.MaxLength = limit(2)
@@ -114,5 +115,37 @@ func TestDeliveryRateDelaysNeitherDrainsNorBrowsersNorLengthLimits(t *testing.T)
 		want(t, "the browser", messagesOnly(o.take()), "2:c", "2:d")
 		request(t, at, leader.Get{Sub: 3, Queue: q1})
 		want(t, "the get", o.take(), "3:got false  left 0")
+	})
+}
+
+func TestGetsWaitInOrderForTheirTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueue(t, atRate(0.25))
+		r.publishDistinct(10)
+		at, o := r.connect("a")
+		for sub := range uint64(4) {
+			request(t, at, leader.Get{Sub: sub + 1, Queue: q1, RateWait: time.Hour})
+		}
+		for i, wanted := range [][]string{{"1:got true"}, {"2:got true"}, {"3:got true", "4:got false"}} {
+			events := o.take()
+			if !slices.EqualFunc(events, wanted, strings.HasPrefix) {
+				t.Errorf("after %d s: %q, want %q", 4*i, events, wanted)
+			}
+			time.Sleep(4010 * time.Millisecond)
+		}
+	})
+}
+
+func TestADrainWaitsForOneMessageUnderADeliveryRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueue(t, atRate(1))
+		at, o := r.connect("a", subscription(1, consumer(5)))
+		synctest.Wait()
+		r.publish("a", "b", "c", "d")
+		synctest.Wait()
+		request(t, at, leader.Drain{Sub: 1})
+		want(t, "before its turn", messagesOnly(o.take()), "1:a")
+		time.Sleep(1100 * time.Millisecond)
+		want(t, "after its turn", messagesOnly(o.take()), "1:b", "1:drained 3, 2 ready")
 	})
 }

@@ -308,7 +308,7 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 	case leader.Resumed:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Resumed{Resumed: &pb.Resumed{}}}
 	case leader.Get:
-		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Get{Get: &pb.Get{Sub: r.Sub, Queue: uint64(r.Queue), NoAck: r.NoAck}}}
+		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Get{Get: &pb.Get{Sub: r.Sub, Queue: uint64(r.Queue), NoAck: r.NoAck, RateWait: int64(r.RateWait)}}}
 	case leader.Settle:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Settle{Settle: &pb.Settle{
 			Sub: r.Sub, Queue: uint64(r.Queue), Number: r.Number, Answer: uint32(r.Answer.Basic()), RefinedAnswer: refinedAnswer(r.Answer),
@@ -343,7 +343,7 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 	case *pb.ConsumeRequest_Resumed:
 		return leader.Resumed{}, true
 	case *pb.ConsumeRequest_Get:
-		return leader.Get{Sub: r.Get.Sub, Queue: queue.ID(r.Get.Queue), NoAck: r.Get.NoAck}, true
+		return leader.Get{Sub: r.Get.Sub, Queue: queue.ID(r.Get.Queue), NoAck: r.Get.NoAck, RateWait: time.Duration(r.Get.RateWait)}, true
 	case *pb.ConsumeRequest_Settle:
 		return leader.Settle{Sub: r.Settle.Sub, Queue: queue.ID(r.Settle.Queue), Number: r.Settle.Number,
 			Answer: leader.Answer(cmp.Or(r.Settle.RefinedAnswer, r.Settle.Answer)), Spans: fromSpans(r.Settle.Spans),

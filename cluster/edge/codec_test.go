@@ -74,7 +74,7 @@ func TestRequestsAndEventsRoundTrip(t *testing.T) {
 		leader.Resume{Sub: 1, Queue: 2, Cancelled: true, Get: true, Held: spans},
 		leader.Resume{Sub: 1, Queue: 2, Consumer: c, Cancelled: true, Held: spans},
 		leader.Resumed{},
-		leader.Get{Sub: 1, Queue: 2, NoAck: true},
+		leader.Get{Sub: 1, Queue: 2, NoAck: true, RateWait: 3},
 		leader.Settle{Sub: 1, Queue: 2, Number: 3, Answer: leader.Requeue, Spans: spans},
 		leader.Settle{Sub: 1, Queue: 2, Number: 3, Answer: leader.Fail, Spans: spans},
 		leader.Credit{Sub: 1, Messages: 2, Bytes: 3},

@@ -60,6 +60,8 @@ type subscription struct {
 	outcome chan error      // result of Subscribe
 	ended   chan struct{}   // closed when Cancel is done
 	got     chan leader.Got // result of Get
+
+	rateDeadline time.Time // see leader.WithRateDeadline; a repeated Get keeps it
 }
 
 type subState uint8
@@ -152,7 +154,7 @@ func (e *Edge) begin(ctx context.Context, id queue.ID, c leader.Consumer, sink D
 	if state == subscribing && e.cfg.VHostOf != nil {
 		s.records.vhost = e.cfg.VHostOf(id)
 	}
-	s.memory = quota.DeliveryMemoryOf(ctx)
+	s.memory, s.rateDeadline = quota.DeliveryMemoryOf(ctx), leader.RateDeadline(ctx)
 	return s, a.add(s)
 }
 
@@ -422,7 +424,7 @@ func (s *subscription) committed() bool {
 func (s *subscription) startRequest() leader.Request {
 	s.requested = true
 	if s.state == getting {
-		return leader.Get{Sub: s.id, Queue: s.queue, NoAck: s.consumer.NoAck}
+		return leader.Get{Sub: s.id, Queue: s.queue, NoAck: s.consumer.NoAck, RateWait: max(time.Until(s.rateDeadline), 0)}
 	}
 	return leader.Subscribe{Sub: s.id, Queue: s.queue, Consumer: s.takeCredit()}
 }

@@ -41,6 +41,7 @@ func (b *builder) startCore(p *parts) (*core.Broker, error) {
 		return nil, err
 	}
 	b.cluster.Meta.WatchPermissions(broker.Revise)
+	b.cluster.Meta.Watch(broker.DefinitionsChanged)
 	p.start("broker core", broker.Run)
 	p.start("MQTT wills", b.mqttJanitor(broker).Run)
 	b.clients.Broker.Store(broker)

@@ -47,7 +47,7 @@ type channel struct {
 	cancelled     []*subscription            // subscriptions canceled by the broker since the last basic.consume
 	failure       error                      // consumer error from a queue's leader; if set, the channel must be closed
 
-	waitingGet *core.PendingGet // a basic.get that waits for memory; used only by the reader
+	waitingGet *core.PendingGet // a basic.get that waits for memory or for its turn; used only by the reader
 }
 
 func newChannel(ctx context.Context, c *conn, id uint16) (ch *channel, err error) {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// get runs basic.get. If the message must wait for memory, the reader continues with the next frames, and responds later.
+// get runs basic.get. If it must wait for memory or for its turn, the reader continues with the next frames, and responds later.
 func (ch *channel) get(ctx context.Context, m *wire.BasicGet) error {
 	if err := ch.heldGets.Check(m.NoAck); err != nil {
 		return err
@@ -23,7 +23,7 @@ func (ch *channel) get(ctx context.Context, m *wire.BasicGet) error {
 	return ch.respondToGet(ch.waitingGet.Try(ctx))
 }
 
-// retryGets responds to the gets whose memory is now reserved.
+// retryGets responds to the gets whose wait is over.
 func (c *conn) retryGets(ctx context.Context) {
 	for _, ch := range c.channels {
 		if ch.waitingGet == nil {
@@ -36,7 +36,7 @@ func (c *conn) retryGets(ctx context.Context) {
 	}
 }
 
-// finishGetBefore keeps a channel's responses in order. If a get is waiting for memory, the reader finishes it before handling next. The
+// finishGetBefore keeps a channel's responses in order. If a get is waiting, the reader finishes it before handling next. The
 // exceptions are settlements, which have no response, and channel.close, which cancels the get.
 func (ch *channel) finishGetBefore(ctx context.Context, next wire.Method) error {
 	if ch.waitingGet == nil {
@@ -58,7 +58,7 @@ func (ch *channel) cancelGet() {
 
 // respondToGet sends the result of an attempt to get a message, unless the get still waits.
 func (ch *channel) respondToGet(got core.Fetched, ok bool, err error) error {
-	if errors.Is(err, core.ErrAwaitsMemory) {
+	if errors.Is(err, core.ErrAwaitsMemory) || errors.Is(err, core.ErrAwaitsTurn) {
 		return nil
 	}
 	ch.waitingGet = nil

@@ -16,9 +16,9 @@ type subscription struct {
 	queue     queue.ID
 	queueType stats.QueueType
 	consumer  *consumer // nil for basic.get
-	timeout   int64     // acknowledgement timeout in milliseconds; 0: none
 
 	// Guarded by the outbox.
+	timeout   int64 // acknowledgement timeout in milliseconds; 0: none. Written only by the reader, which may read it without locking
 	extension core.Extension
 	unacked   int
 	ended     bool // whether deliveries have stopped; if so, the last acknowledgement releases the subscription

@@ -3,7 +3,9 @@ package amqp091
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -47,6 +49,34 @@ func (c *conn) stopTimer() {
 	if c.ackTimer != nil {
 		c.ackTimer.Stop()
 	}
+}
+
+// SettingsChanged applies changed consumer timeouts. As in RabbitMQ, they also apply to the deliveries that are already unacknowledged.
+func (c *conn) SettingsChanged() {
+	for _, ch := range c.channels {
+		ch.out.mu.Lock()
+		subscriptions := slices.Collect(maps.Keys(ch.subscriptions))
+		ch.out.mu.Unlock()
+		for _, s := range subscriptions {
+			s.refreshTimeout()
+		}
+	}
+}
+
+func (s *subscription) refreshTimeout() {
+	timeout, exists := s.ch.session.QueueTimeout(s.queue)
+	if k := s.consumer; k != nil {
+		k.RefreshSettings()
+		timeout = k.CurrentTimeout()
+	}
+	if !exists || timeout.Milliseconds() == s.timeout {
+		return
+	}
+	now := s.ch.c.clock()
+	s.ch.out.mu.Lock()
+	defer s.ch.out.mu.Unlock()
+	s.timeout = timeout.Milliseconds()
+	s.ch.c.setAckTimer(now, now)
 }
 
 // expire requeues overdue deliveries and sets the timer for the next deadline.

@@ -19,7 +19,7 @@ func (k *consumer) timedOut() bool {
 	if k.jms || k.core.HasGroups() {
 		return false
 	}
-	allowed := k.progress.beginRelease(k.core.Timeout)
+	allowed := k.progress.beginRelease(k.core.CurrentTimeout())
 	if !allowed {
 		return false
 	}

@@ -63,6 +63,8 @@ type Consumer struct {
 	Active   bool  // false if the consumer gets no new deliveries and only holds unacknowledged messages
 	Withheld bool  // a delivery went unsent because the Raft lease was lost; with StrictOrder, later ones must not be sent either
 
+	GetDeadline time.Time // how long a basic.get may wait for its turn under the delivery rate
+
 	Memory MemoryState
 	space  []byte // the unused part of the block that messages are copied into during a pass; see Queue.unpin
 

@@ -108,7 +108,7 @@ func (q *Queue) RetryGet(c *Consumer) { q.gets = slices.Insert(q.gets, 0, pendin
 
 // serveGets responds to the pending basic.get requests. It returns false if they must keep waiting.
 func (q *Queue) serveGets() bool {
-	var short []pendingGet // these gets wait for memory, and do not delay the others
+	var short []pendingGet // these gets wait for memory or for their turn, and do not delay the others
 	defer func() { q.gets = slices.Insert(q.gets, 0, short...) }()
 	for ; len(q.gets) > 0; q.gets = q.gets[1:] {
 		g := q.gets[0]
@@ -120,7 +120,12 @@ func (q *Queue) serveGets() bool {
 			continue
 		}
 		if !q.limit.allowsGet() {
-			g.c.Sink.SendEmpty()
+			if q.msgs.ReadyCount() > 0 && q.limit.hasTokenBy(g.c.GetDeadline) {
+				q.limit.getsWait = true
+				short = append(short, g)
+			} else {
+				g.c.Sink.SendEmpty()
+			}
 			continue
 		}
 		d, result := q.dispatcher.get(g.c)

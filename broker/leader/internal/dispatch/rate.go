@@ -21,6 +21,7 @@ type rateLimit struct {
 
 	reached    bool // the latest pass stopped at a consumer with credit because no token was left
 	contended  bool // the latest complete pass left ready messages and a consumer waiting for a token
+	getsWait   bool // the latest pass left a basic.get waiting for a token
 	lastWasGet bool // the latest token went to a basic.get
 }
 
@@ -40,7 +41,7 @@ func (l *rateLimit) withRate(rate float64) *rateLimit {
 func (l *rateLimit) beginPass() {
 	if l != nil {
 		l.refill()
-		l.reached = false
+		l.reached, l.getsWait = false, false
 	}
 }
 
@@ -80,15 +81,34 @@ func (l *rateLimit) take(forGet bool) {
 
 func (l *rateLimit) wasReached() bool { return l != nil && l.reached }
 
-// awaitToken ends a pass. If the rate limit held back a delivery, it schedules a pass for the next token.
+// untilToken returns the time from the latest refill to the next token.
+func (l *rateLimit) untilToken() time.Duration {
+	return time.Duration(math.Ceil(max(1-l.tokens, 0) / l.rate * float64(time.Second)))
+}
+
+func (l *rateLimit) hasTokenBy(t time.Time) bool { return l.at.Add(l.untilToken()).Before(t) }
+
+// GetsWait reports whether the latest pass left a basic.get waiting for its turn under the delivery rate.
+func (q *Queue) GetsWait() bool { return q.limit != nil && q.limit.getsWait }
+
+// AwaitsTurn reports whether the delivery rate holds back messages that c could take, and allows another delivery before the deadline. If
+// so, a pass is scheduled for that time.
+func (q *Queue) AwaitsTurn(c *Consumer, deadline time.Time) bool {
+	l := q.limit
+	return l != nil && l.contended && !q.settings.Paused && !c.Browse && c.HasCredit() && l.hasTokenBy(deadline)
+}
+
+// awaitToken ends a pass. If the rate limit held back a delivery or a get, it schedules a pass for the next token.
 func (q *Queue) awaitToken() {
 	l := q.limit
 	if l == nil {
 		return
 	}
 	l.contended = l.reached && q.msgs.ReadyCount() > 0
-	if l.contended {
-		wait := time.Duration(math.Ceil((1 - l.tokens) / l.rate * float64(time.Second)))
-		q.host.ScheduleIn(max(wait, minRateWait))
+	if l.getsWait && (l.allowsGet() || q.msgs.ReadyCount() == 0) { // the consumers have had their turn, or have taken the last message
+		q.host.ScheduleIn(0)
+	}
+	if l.contended || l.getsWait {
+		q.host.ScheduleIn(max(l.untilToken(), minRateWait))
 	}
 }
