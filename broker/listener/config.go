@@ -16,7 +16,7 @@ type Config struct {
 	TLSTimeout       time.Duration // time limit for the PROXY header and for the TLS handshake; default 5 s
 
 	// MaxConnections is the node's connection limit (default 50,000). The front ends enforce it, because each protocol reports its own
-	// error. This package uses it only to limit the sockets that are waiting for the client's side of a close (see linger).
+	// error. This package uses it only to limit the sockets that are waiting for the client's side of a close (see linger and closeWaiters).
 	MaxConnections int
 	// MaxHandshakes limits the number of pending logins (default 1,000). Further clients wait.
 	MaxHandshakes int

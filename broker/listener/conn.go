@@ -24,9 +24,10 @@ type Conn struct {
 	WebSocket   bool
 	Credentials *auth.Credentials // HTTP Basic credentials of a WebSocket request; usually nil
 
-	server   *Server
-	slot     *slot
-	graceful atomic.Bool
+	server    *Server
+	slot      *slot
+	graceful  atomic.Bool
+	closeWait atomic.Int64 // the time.Duration given to LetClientCloseFirst
 
 	serverTime stopwatch // how long the client has waited for this node during its login
 }
@@ -95,8 +96,34 @@ func (c *Conn) name() string { return fmt.Sprintf("%v -> %v", c.RemoteAddr(), c.
 // the client more time to read the last bytes and close its side.
 func (c *Conn) MarkGraceful() { c.graceful.Store(true) }
 
+// LetClientCloseFirst makes the server keep the socket open after the handler returns, until the client closes it or the timeout passes.
+// Some AMQP clients report an error if the end of the stream arrives before they have processed the last frame. Call it before DiscardUntil.
+func (c *Conn) LetClientCloseFirst(timeout time.Duration) { c.closeWait.Store(int64(timeout)) }
+
+// CloseStatus is the status code of a WebSocket close frame (RFC 6455, section 7.4.1).
+type CloseStatus uint16
+
+// The statuses that a handler can set. The default is 1000, for a normal closure.
+const (
+	CloseGoingAway      CloseStatus = 1001
+	CloseProtocolError  CloseStatus = 1002
+	CloseInvalidPayload CloseStatus = 1007
+)
+
+// SetCloseStatus sets the status of the server's WebSocket close frame. It does nothing on other transports, or if the WebSocket itself
+// has ended, for example with the client's close frame.
+func (c *Conn) SetCloseStatus(status CloseStatus) {
+	if ws, ok := c.Conn.(*wsConn); ok {
+		ws.setHandlerStatus(status)
+	}
+}
+
 // DiscardUntil discards input until the given channel is closed. A client that is blocked in a write might otherwise never read the
 // server's final frames. The connection must not be read during or after the call.
 func (c *Conn) DiscardUntil(written <-chan struct{}) {
-	c.server.longLinger.discardUntil(written, c.slot.socket)
+	input := c.slot.socket
+	if c.closeWait.Load() > 0 {
+		input = c.Conn // TLS and WebSocket must see all input to recognize the client's close
+	}
+	c.server.longLinger.discardUntil(written, input)
 }

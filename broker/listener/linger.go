@@ -18,6 +18,9 @@ type linger struct {
 	bytes   int64
 }
 
+// halfCloser is a TCP socket.
+type halfCloser interface{ CloseWrite() error }
+
 // lingerAtShutdown is the maximum time that a socket lingers after the server stops.
 const lingerAtShutdown = 200 * time.Millisecond
 
@@ -31,7 +34,7 @@ func newLingers(cfg *Config) (graceful, other *linger) {
 // close closes the client connection, which is either the accepted socket or a layer on top of it, such as TLS.
 func (l *linger) close(ctx context.Context, client, socket net.Conn) {
 	defer client.Close()
-	half, ok := socket.(interface{ CloseWrite() error })
+	half, ok := socket.(halfCloser)
 	if !ok {
 		return // not TCP, so there is no reset
 	}

@@ -40,6 +40,7 @@ type Server struct {
 	waitingUpgrades chan struct{} // semaphore with maxWaitingUpgrades slots
 
 	longLinger, shortLinger *linger
+	closeWaiters            *closeWaiters
 	logins, closes          turnstile
 	closeGate               pollGate
 }
@@ -53,6 +54,7 @@ func NewServer(cfg Config) (*Server, error) {
 	cfg.Logger = cfg.Logger.With("category", "connection")
 	s := &Server{cfg: cfg, handshakes: newHandshakeLimiter(&cfg), waitingUpgrades: make(chan struct{}, maxWaitingUpgrades)}
 	s.longLinger, s.shortLinger = newLingers(&cfg)
+	s.closeWaiters = newCloseWaiters(&cfg)
 	s.logins, s.closes = newTurnstile(), newTurnstile()
 	return s, nil
 }
@@ -190,6 +192,9 @@ func (c *Conn) finish(ctx context.Context) {
 		c.server.cfg.Logger.Error("connection failed", "connection", c.name(), "panic", r, "stack", string(debug.Stack()))
 	}
 	c.EndHandshake()
+	if timeout := time.Duration(c.closeWait.Load()); timeout > 0 {
+		c.server.closeWaiters.await(ctx, c.Conn, c.slot.socket, timeout)
+	}
 	linger := c.server.shortLinger
 	if c.graceful.Load() {
 		linger = c.server.longLinger

@@ -44,6 +44,7 @@ type wsConn struct {
 	idleDeadline  time.Time // deadline of the latest read; zero without an idle timeout
 	pongs         []byte    // pending pong frames; nonempty only if sendPongs has been started
 	closeStatus   ws.StatusCode
+	inputEnded    bool // closeStatus is final
 	closing       bool
 }
 
@@ -66,7 +67,7 @@ func (c *wsConn) Read(p []byte) (int, error) {
 		}
 		if end != nil {
 			c.mu.Lock()
-			c.closeStatus = end.status
+			c.closeStatus, c.inputEnded = end.status, true
 			c.mu.Unlock()
 			c.readErr, err = end.err, nil
 		}
@@ -202,6 +203,14 @@ func (c *wsConn) takePongs() (pongs []byte) {
 	}
 	pongs, c.pongs = c.pongs, nil
 	return pongs
+}
+
+func (c *wsConn) setHandlerStatus(status CloseStatus) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.inputEnded {
+		c.closeStatus = ws.StatusCode(status)
+	}
 }
 
 // sendClose sends the close frame after any write in progress. It ignores errors, because the socket is about to be closed.

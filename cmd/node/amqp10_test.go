@@ -56,6 +56,9 @@ func TestAMQP10ClientsHaveTheirOwnMetrics(t *testing.T) {
 	expect("warren_protocol_connections{} 1", "rabbitmq_global_publishers{} 1", "rabbitmq_global_consumers{} 1")
 
 	c.Close()
+	if err := c.Conn.(*net.TCPConn).CloseWrite(); err != nil {
+		t.Fatal(err)
+	}
 	c.ExpectEOF()
 	expect(
 		"rabbitmq_global_messages_received_total{} 4", "rabbitmq_global_messages_routed_total{} 2",

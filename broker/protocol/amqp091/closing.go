@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -78,6 +79,12 @@ func (c *conn) close(ctx context.Context) {
 		c.closeForShutdown()
 		return
 	}
+	// amqp091-go reports an error if the socket is closed before it has processed close-ok. The wait is as long as RabbitMQ's.
+	timeout := socket.ClientCloseTimeout
+	if heartbeat := c.client.Info.Heartbeat; heartbeat > 0 {
+		timeout = min(timeout, heartbeat)
+	}
+	c.socket.LetClientCloseFirst(timeout)
 	c.out.end(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{}))
 }
 

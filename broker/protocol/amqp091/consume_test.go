@@ -465,7 +465,7 @@ func TestE3ExclusiveQueues(t *testing.T) {
 	owner.ExpectChannelClose(1, 404, "NOT_FOUND - no queue 'auto' in vhost '/'")
 	owner.Send(0, &wire.ConnectionClose{ReplyCode: 200})
 	amqptest.Expect[*wire.ConnectionCloseOk](owner, 0)
-	owner.ExpectEOF()
+	owner.HangUp()
 	for range 1000 { // poll, because nothing notifies other connections of the deletion
 		other.Send(1, &wire.QueueDeclare{Queue: name, Passive: true})
 		m := amqptest.Expect[*wire.ChannelClose](other, 1)

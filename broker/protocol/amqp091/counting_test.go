@@ -49,7 +49,7 @@ func TestClientActivityIsCounted(t *testing.T) {
 	}
 	c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
 	amqptest.Expect[*wire.ConnectionCloseOk](c, 0)
-	c.ExpectEOF()
+	c.HangUp()
 
 	want := map[stats.QueueType]stats.Tally{
 		stats.NoQueue: {stats.Publish: 6, stats.PublishConfirm: 5, stats.Routed: 4, stats.Return: 1, stats.Drop: 1, stats.Confirm: 5},

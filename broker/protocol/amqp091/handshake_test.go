@@ -314,7 +314,7 @@ func TestB16ConnectionLimit(t *testing.T) {
 	c.ExpectClose(530, "NOT_ALLOWED - connection refused: node connection limit (1) is reached")
 	first.Send(0, &wire.ConnectionClose{ReplyCode: 200})
 	amqptest.Expect[*wire.ConnectionCloseOk](first, 0)
-	first.ExpectEOF()
+	first.HangUp()
 }
 
 func TestB17ChannelLimit(t *testing.T) {

@@ -59,7 +59,7 @@ func TestB16Admission(t *testing.T) {
 	second.ExpectClose(530, "NOT_ALLOWED - connection refused for user 'guest': user connection limit (1) is reached")
 	first.Send(0, &wire.ConnectionClose{ReplyCode: 200})
 	amqptest.Expect[*wire.ConnectionCloseOk](first, 0)
-	first.ExpectEOF()
+	first.HangUp()
 	amqptest.Open(t, address)
 }
 

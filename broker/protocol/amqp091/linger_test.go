@@ -77,7 +77,7 @@ func TestClosedConnectionDiscardsInputUpToATimeAndByteLimit(t *testing.T) {
 		time  time.Duration
 		bytes int // 0: not checked, to save time
 	}{
-		{"closed by the client", closeNormally, 10 * time.Second, 128 << 20},
+		{"closed by the client", closeNormally, 40 * time.Second, 256 << 20}, // the wait for the client's close comes first
 		{"connection error", func(c *amqptest.Client, _ *core.Broker) {
 			logIn(c)
 			c.Send(5, &wire.TxSelect{})
@@ -175,13 +175,16 @@ func TestWritingAfterCloseOkDoesNotCauseATCPReset(t *testing.T) {
 			c = amqptest.NewClient(t, tls.Client(c.Conn, &tls.Config{RootCAs: ca.Roots(), ServerName: "localhost"}))
 		}
 		closeNormally(c, l)
-		if _, err := c.Frame(); err != io.EOF {
-			t.Errorf("%s: read after close-ok: %v, want EOF", name, err)
-		}
 		for range 64 {
 			if _, err := io.WriteString(c.Conn, strings.Repeat("x", 64<<10)); err != nil {
 				t.Fatalf("%s: write after close-ok: %v", name, err)
 			}
+		}
+		if err := c.Conn.(interface{ CloseWrite() error }).CloseWrite(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Frame(); err != io.EOF {
+			t.Errorf("%s: read after the client's close: %v, want EOF", name, err)
 		}
 	}
 }

@@ -3,9 +3,11 @@ package amqp10
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
@@ -106,6 +108,10 @@ func (c *conn) awaitEnd(channel uint16) {
 	}
 }
 
+// closeResponseTimeout is how long a client has to respond to the server's close frame and close the socket. It is shorter than RabbitMQ's
+// 30 s, so that a client that reconnects only when its socket is closed soon moves to another node.
+const closeResponseTimeout = 2 * time.Second
+
 // close ends an open connection. A nil err means that the client sent a close frame. The returned channel is closed after the last frame is
 // written.
 func (c *conn) close(ctx context.Context, err error) <-chan struct{} {
@@ -135,6 +141,11 @@ func (c *conn) close(ctx context.Context, err error) <-chan struct{} {
 		}
 	}
 	c.nc.MarkGraceful()
+	if why.byClient {
+		c.nc.LetClientCloseFirst(socket.ClientCloseTimeout)
+	} else {
+		c.nc.LetClientCloseFirst(closeResponseTimeout)
+	}
 	return c.writer.Close(output{frame: wire10.AppendFrame(nil, 0, &last)})
 }
 

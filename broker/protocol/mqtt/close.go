@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
@@ -44,6 +45,7 @@ func (c *conn) close(cause error, connected bool) {
 	if reason := c.stopReason(); reason != nil && cause != errDisconnected {
 		cause = reason
 	}
+	c.setCloseStatus(cause)
 	c.box.close()
 	c.nc.BeginClose()
 	c.cancel()
@@ -66,6 +68,20 @@ func (c *conn) close(cause error, connected bool) {
 	unblock := time.AfterFunc(closeTimeout, func() { c.nc.Close() })
 	defer unblock.Stop()
 	c.nc.DiscardUntil(written)
+}
+
+// setCloseStatus chooses the status of a WebSocket's close frame, as RabbitMQ does.
+func (c *conn) setCloseStatus(cause error) {
+	if !c.nc.WebSocket || cause == errDisconnected || errors.Is(cause, errSocket) {
+		return
+	}
+	switch reasonOf(cause) {
+	case packet.KeepAliveTimeout, packet.SessionTakenOver, packet.AdministrativeAction, packet.MaximumConnectTime: // a normal closure
+	case packet.ServerShuttingDown:
+		c.nc.SetCloseStatus(listener.CloseGoingAway)
+	default:
+		c.nc.SetCloseStatus(listener.CloseProtocolError)
+	}
 }
 
 func (c *conn) awaitPublishes() {

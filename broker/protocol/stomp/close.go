@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 )
@@ -17,6 +18,7 @@ func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 	if ctx.Err() != nil {
 		err = endReason(ctx)
 	}
+	c.setCloseStatus(err)
 	if malformed, ok := errors.AsType[*frame.Error](err); ok {
 		err = malformed.WithoutInput()
 	}
@@ -40,6 +42,13 @@ func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 	}
 	if err != nil {
 		c.nc.LogFailure(err, false)
+	}
+}
+
+// setCloseStatus reports a frame that cannot be parsed in a WebSocket's close frame, as RabbitMQ does.
+func (c *conn) setCloseStatus(err error) {
+	if _, malformed := errors.AsType[*frame.Error](err); malformed {
+		c.nc.SetCloseStatus(listener.CloseInvalidPayload)
 	}
 }
 

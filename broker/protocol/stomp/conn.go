@@ -142,7 +142,9 @@ func (c *conn) handleFrames(ctx context.Context, f *frame.Frame) (err error) {
 	for ; ; f = nil {
 		if f == nil {
 			c.input.socket.BeginPacket()
-			f, err = c.frames.Next()
+			if f, err = c.frames.Next(); err != nil {
+				c.setCloseStatus(err)
+			}
 		}
 		if err == nil && ctx.Err() == nil {
 			err = c.reject(f, c.handle(ctx, f))

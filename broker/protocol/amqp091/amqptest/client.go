@@ -218,6 +218,17 @@ func (c *Client) ExpectClose(code uint16, text string) *wire.ConnectionClose {
 	return m
 }
 
+// HangUp closes the client's side of a TCP connection, and waits until the server has closed its side.
+func (c *Client) HangUp() {
+	c.tb.Helper()
+	if socket, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		if err := socket.CloseWrite(); err != nil {
+			c.tb.Fatal(err)
+		}
+	}
+	c.ExpectEOF()
+}
+
 // ExpectEOF waits until the other side has closed the socket.
 func (c *Client) ExpectEOF() {
 	c.tb.Helper()
