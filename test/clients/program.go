@@ -19,6 +19,8 @@ type program struct {
 	argv []string
 	has  string // a command that fails when the client is not installed
 
+	source string // directory of a Go client, which is compiled to argv[0]
+
 	blocked  bool     // supports the blocked phase
 	recovery []string // progress marks expected in the recovery phase; empty if the script lacks that phase
 	returns  bool     // the client recovers only if the killed node restarts
@@ -51,12 +53,14 @@ func (b *toolbox) programs() []program {
 	running := []string{"running"}
 	return []program{
 		{name: "celery", argv: py("celery_client.py"), has: python + " -c 'import celery'", recovery: running},
+		{name: "nestjs", argv: in("node", "node/nestjs.js"), has: "node -e 'require(\"@nestjs/microservices\")'", recovery: running},
+		{name: "watermill", argv: []string{filepath.Join(b.scratch, "watermill")}, has: "go version", source: "watermill", recovery: running, returns: true},
 		{name: "pika-blocking", argv: py("pika_blocking.py"), has: python + " -c 'import pika'", blocked: true, recovery: running},
 		{name: "pika-async", argv: py("pika_async.py"), has: python + " -c 'import pika'", blocked: true, recovery: running},
 		{name: "bunny", argv: in("ruby", "bunny.rb"), has: "ruby -e 'require \"bunny\"'", blocked: true, recovery: running},
 		{name: "php-amqplib", argv: in("php", "amqplib.php"), has: "php -r 'exit(is_dir(\"/usr/share/php/PhpAmqpLib\") ? 0 : 1);'", blocked: true, recovery: running},
 		{name: "py-amqp", argv: py("pyamqp.py"), has: python + " -c 'import amqp'", blocked: true},
-		{name: "amqp091-go", argv: []string{filepath.Join(b.scratch, "amqp091")}, has: "go version", blocked: true, recovery: running},
+		{name: "amqp091-go", argv: []string{filepath.Join(b.scratch, "amqp091")}, has: "go version", source: "amqp091", blocked: true, recovery: running},
 		{name: "amqplib-promises", argv: in("node", "node/promises.js"), has: "node -e 'require(\"amqplib\")'", blocked: true,
 			recovery: []string{"running", "option running"}, returns: true},
 		{name: "amqplib-callbacks", argv: in("node", "node/callbacks.js"), has: "node -e 'require(\"amqplib\")'", blocked: true,
@@ -74,18 +78,18 @@ func (b *toolbox) environment() []string {
 	}
 }
 
-// check verifies that the client is installed. It also compiles the Go client.
+// check verifies that the client is installed. It also compiles a Go client.
 func (b *toolbox) check(p program) error {
 	cmd := exec.Command("sh", "-c", p.has)
 	cmd.Env = append(os.Environ(), b.environment()...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s is not installed, test/deps does it: %w\n%s", p.name, err, out)
 	}
-	if p.name != "amqp091-go" {
+	if p.source == "" {
 		return nil
 	}
-	if out, err := exec.Command("go", "build", "-o", p.argv[0], "./amqp091").CombinedOutput(); err != nil {
-		return fmt.Errorf("build of the script of amqp091-go: %w\n%s", err, out)
+	if out, err := exec.Command("go", "build", "-C", filepath.Join(b.sources, p.source), "-o", p.argv[0], ".").CombinedOutput(); err != nil {
+		return fmt.Errorf("build the script of %s: %w\n%s", p.name, err, out)
 	}
 	return nil
 }
