@@ -135,8 +135,9 @@ func (s *Settings) advancedOptions(from conf.Sources) (options []erlangOption) {
 		files = append(files, filepath.Join(dir, "advanced.config"))
 	}
 	if named, _ := from.Environment("RABBITMQ_ADVANCED_CONFIG_FILE"); named != "" && s.files != "none" {
-		if files = []string{named}; filepath.Ext(named) != ".config" {
-			files = append(files, named+".config")
+		files, _ = find(named, from, "", ".config") // the warning also covers an error
+		if len(files) == 0 {
+			s.warn("RABBITMQ_ADVANCED_CONFIG_FILE is ignored, because it names no file")
 		}
 	}
 	for _, file := range files {

@@ -619,7 +619,7 @@ func TestVariablesWithoutEffectCauseAWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{
-		"RABBITMQ_ADVANCED_CONFIG_FILE has no effect in Warren", "RABBITMQ_CONF_ENV_FILE has no effect in Warren", "RABBITMQ_DIST_PORT has no effect in Warren",
+		"RABBITMQ_ADVANCED_CONFIG_FILE is ignored, because it names no file", "RABBITMQ_CONF_ENV_FILE has no effect in Warren", "RABBITMQ_DIST_PORT has no effect in Warren",
 		"RABBITMQ_FEATURE_FLAGS has no effect in Warren",
 		"RABBITMQ_MOTD_FILE has no effect in Warren", "RABBITMQ_QUORUM_DIR has no effect in Warren",
 		"RABBITMQ_MANAGEMENT_SSL_KEYFILE has no effect in Warren",
