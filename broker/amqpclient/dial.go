@@ -50,6 +50,7 @@ type Config struct {
 	// UncheckedProperties allows 0-9-1 deliveries with malformed properties. By default, they fail the connection.
 	UncheckedProperties bool
 	TLS                 *tls.Config // default settings for amqps; URI parameters override them
+	TLS10               *tls.Config // if set, replaces TLS for AMQP 1.0
 	// Memory is an optional budget for deliveries. The reader waits for room in it, and charges the local virtual host MemoryVHost.
 	Memory      *budget.Budget
 	MemoryVHost string

@@ -23,7 +23,7 @@ type tlsOptions struct {
 	keyPassword                   *string
 	verify                        string
 	serverName                    string // "disable" turns off SNI and the host name check
-	chainMax                      int    // maximum length of a verified chain; 0: unlimited
+	chainMax                      int    // maximum length of a verified chain; 0: not set
 	versionMin, versionMax        uint16 // 0: the default
 }
 
@@ -114,21 +114,28 @@ func (o *tlsOptions) config(base *tls.Config, host string) (*tls.Config, error) 
 	}
 	if !cfg.InsecureSkipVerify && (cfg.ServerName == "" || o.chainMax > 0) {
 		cfg.InsecureSkipVerify = true // verifyChain does the verification, because crypto/tls cannot limit chain length or skip only the name check
-		cfg.VerifyConnection = func(s tls.ConnectionState) error { return o.verifyChain(cfg, s.PeerCertificates) }
+		baseCheck := cfg.VerifyConnection
+		cfg.VerifyConnection = func(s tls.ConnectionState) (err error) {
+			s.VerifiedChains, err = o.verifyChain(cfg, s.PeerCertificates)
+			if err != nil || baseCheck == nil || o.chainMax > 0 { // the URI's depth replaces the limit of base
+				return err
+			}
+			return baseCheck(s)
+		}
 	}
 	return cfg, nil
 }
 
-func (o *tlsOptions) verifyChain(cfg *tls.Config, presented []*x509.Certificate) error {
+func (o *tlsOptions) verifyChain(cfg *tls.Config, presented []*x509.Certificate) ([][]*x509.Certificate, error) {
 	options := x509.VerifyOptions{Roots: cfg.RootCAs, DNSName: cfg.ServerName, Intermediates: x509.NewCertPool()}
 	for _, c := range presented[1:] {
 		options.Intermediates.AddCert(c)
 	}
 	chains, err := presented[0].Verify(options)
 	if err == nil && o.chainMax > 0 && !slices.ContainsFunc(chains, func(c []*x509.Certificate) bool { return len(c) <= o.chainMax }) {
-		return fmt.Errorf("the server's certificate chain has more than %d intermediate certificates; raise depth", o.chainMax-2)
+		return nil, fmt.Errorf("the server's certificate chain has more than %d intermediate certificates; raise depth", o.chainMax-2)
 	}
-	return err
+	return chains, err
 }
 
 func (o *tlsOptions) loadCertificate() (tls.Certificate, error) {

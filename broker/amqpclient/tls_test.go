@@ -2,6 +2,7 @@ package amqpclient
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"os"
 	"path/filepath"
@@ -61,6 +62,20 @@ func TestTLS(t *testing.T) {
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", uri, got, want)
+		}
+	}
+}
+
+func TestDefaultDepthAppliesUnlessTheURISetsOne(t *testing.T) {
+	ca := tlstest.NewCA(t)
+	sub := ca.Sub(t, "intermediate")
+	state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{sub.Sign(t, "server").Leaf, sub.Cert}}
+	base := must(tlsfiles.Client{Depth: new(0)}.Config())
+	base.RootCAs = ca.Roots()
+	for query, accepted := range map[string]bool{"server_name_indication=disable": false, "depth=1": true} {
+		uri := mustParse(t, "amqps://localhost?"+query)
+		if err := must(uri.tls.config(base, uri.host)).VerifyConnection(state); (err == nil) != accepted {
+			t.Errorf("%s: want accepted = %t, got error %v", query, accepted, err)
 		}
 	}
 }

@@ -4,19 +4,30 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"strings"
 )
 
-// Client holds the TLS settings for outgoing connections: trusted CAs and a client certificate.
+// Client holds the TLS settings for outgoing connections: trusted CAs, a client certificate, and limits for the handshake.
 type Client struct {
 	CA         string // PEM file of trusted CAs; "" uses the system roots
 	Unverified bool   // whether to trust any server, like RabbitMQ's verify_none
 	Cert, Key  string // PEM files; "" means no client certificate
 	Password   string // for an encrypted key
+
+	Depth    *int // maximum number of intermediate CAs in the server's chain; nil means 10
+	Versions Versions
+	Ciphers  string // comma-separated names for ParseCiphers; "" allows the suites with authenticated encryption
 }
 
 // Config loads the PEM files and returns a TLS client configuration.
 func (c Client) Config() (*tls.Config, error) {
-	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: c.Unverified}
+	ciphers, err := ParseCiphers(strings.Fields(strings.ReplaceAll(c.Ciphers, ",", " ")))
+	if err != nil {
+		return nil, fmt.Errorf("TLS: %w", err)
+	}
+	config := baseConfig(c.Versions, ciphers)
+	config.InsecureSkipVerify = c.Unverified
+	config.VerifyConnection = func(state tls.ConnectionState) error { return checkDepth(state.VerifiedChains, c.Depth) }
 	if c.CA != "" {
 		authorities, err := ReadText(c.CA)
 		if err != nil {

@@ -18,8 +18,8 @@ type ClientCerts uint8
 
 const (
 	NoClientCerts      ClientCerts = iota // not requested
-	VerifyClientCerts                     // verify a certificate if the client presents one, like RabbitMQ's verify_peer
-	RequireClientCerts                    // required: verify_peer with fail_if_no_peer_cert
+	VerifyClientCerts                     // verify a certificate if the client presents one: verify_peer with fail_if_no_peer_cert = false
+	RequireClientCerts                    // required, like RabbitMQ's verify_peer
 )
 
 // Files holds the PEM files and options of a TLS listener (compatibility row B22).
@@ -28,14 +28,16 @@ type Files struct {
 	Password    string // for an encrypted key
 	CA          string // trusted CAs for client certificates
 	ClientCerts ClientCerts
-	// Depth is the maximum number of intermediate CAs in a client's certificate chain. nil means unlimited.
+	// Depth is the maximum number of intermediate CAs in a client's certificate chain. nil means 10.
 	Depth    *int
 	Versions Versions
-	Ciphers  []uint16     // TLS 1.2 cipher suites; nil uses Go's defaults
+	Ciphers  []uint16     // TLS 1.2 cipher suites; nil selects those with authenticated encryption, and an empty list allows none
 	Logger   *slog.Logger // default slog.Default()
 
 	// NoSessionTickets turns off TLS session resumption.
 	NoSessionTickets bool
+	// AnyKeyUsage accepts client certificates whose key usage does not allow client authentication.
+	AnyKeyUsage bool
 }
 
 // Validate reports missing or inconsistent settings.
@@ -72,8 +74,12 @@ func ParseVersions(names []string) (v Versions, err error) {
 	return v, nil
 }
 
-// ParseCiphers parses OpenSSL or IANA cipher suite names. TLS 1.3 names are valid but have no effect: those suites are always on.
+// ParseCiphers parses OpenSSL or IANA cipher suite names. It returns the TLS 1.2 suites, because those of TLS 1.3 are always on. If all
+// names belong to TLS 1.3, the result is empty but not nil.
 func ParseCiphers(names []string) (ids []uint16, err error) {
+	if len(names) > 0 {
+		ids = []uint16{}
+	}
 	known := slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites())
 	for _, name := range names {
 		i := slices.IndexFunc(known, func(s *tls.CipherSuite) bool { return s.Name == name || OpenSSLName(s.Name) == name })

@@ -76,10 +76,8 @@ func (s *source) load() error {
 	if err != nil {
 		return fmt.Errorf("TLS: load certificate and key: %w", err)
 	}
-	config := &tls.Config{
-		MinVersion: max(f.Versions.Oldest, tls.VersionTLS12), MaxVersion: f.Versions.Newest, CipherSuites: f.Ciphers,
-		Certificates: []tls.Certificate{pair}, SessionTicketsDisabled: f.NoSessionTickets,
-	}
+	config := baseConfig(f.Versions, f.Ciphers)
+	config.Certificates, config.SessionTicketsDisabled = []tls.Certificate{pair}, f.NoSessionTickets
 	if f.ClientCerts != NoClientCerts {
 		authorities, err := ReadText(f.CA)
 		if err != nil {
@@ -93,23 +91,8 @@ func (s *source) load() error {
 		if f.ClientCerts == RequireClientCerts {
 			config.ClientAuth = tls.RequireAndVerifyClientCert
 		}
-		if f.Depth != nil {
-			config.VerifyConnection = f.checkDepth
-		}
+		config.VerifyConnection = f.checkClient
 	}
 	s.config = config
 	return nil
-}
-
-// checkDepth rejects a client certificate with too many intermediate CAs.
-func (f *Files) checkDepth(state tls.ConnectionState) error {
-	for _, chain := range state.VerifiedChains {
-		if len(chain)-2 <= *f.Depth { // subtract the leaf and the root to count the intermediate CAs
-			return nil
-		}
-	}
-	if len(state.VerifiedChains) == 0 {
-		return nil // the client certificate is optional and was not sent
-	}
-	return fmt.Errorf("the certificate chain exceeds the configured depth of %d", *f.Depth)
 }

@@ -27,7 +27,7 @@ func (s *Settings) Check() error {
 	for _, warning := range datadir.CheckFileSystems(s.Node.DataDir) {
 		s.warn("%s", warning)
 	}
-	errs := []error{s.Node.Check(), s.completeSyslog(&syslog), s.unlessOptional(s.checkDefinitions())}
+	errs := []error{s.checkSecurity(), s.Node.Check(), s.completeSyslog(&syslog), s.unlessOptional(s.checkDefinitions())}
 	// Check the data directory only if a setting names it. The built-in default is a relative path, and the server may have a different
 	// working directory.
 	if s.data.setting != "" || s.data.fallback != "" {

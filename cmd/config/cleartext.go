@@ -14,10 +14,7 @@ func (s *Settings) warnOfCleartext() {
 	a := &s.Node.Auth
 	const keys, logins = "replace the signing keys and log in as any user", "read passwords and log in as any user"
 	for _, name := range slices.Sorted(maps.Keys(a.OAuth2.Providers)) {
-		prefix := "auth_oauth2."
-		if name != "" {
-			prefix = tokenProviders + name + "."
-		}
+		prefix := providerPrefix(name)
 		s.warnOfPlainHTTP(prefix+"issuer", a.OAuth2.Providers[name].Issuer, keys)
 		s.warnOfPlainHTTP(prefix+"jwks_uri", a.OAuth2.Providers[name].KeysURL, keys)
 	}
@@ -39,6 +36,14 @@ func (s *Settings) warnOfCleartext() {
 				s.unlessEncrypted(server), logins)
 		}
 	}
+}
+
+// providerPrefix returns the key prefix of an identity provider's settings.
+func providerPrefix(name string) string {
+	if name == "" {
+		return "auth_oauth2."
+	}
+	return tokenProviders + name + "."
 }
 
 // warnOfPlainHTTP warns about a URL without TLS. It prints only the host, because the URL can contain a password.

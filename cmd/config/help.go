@@ -29,7 +29,7 @@ func Topics() []Topic {
 		{"cluster", "Cluster formation, replication and cluster-wide limits",
 			"To form a cluster of three nodes, run this command on each node, with the same secret:\n\n" +
 				"  warren server --seeds n1:7946,n2:7946,n3:7946 --expect 3 --secret-file /etc/warren/secret"},
-		{"tls", "TLS for AMQP clients",
+		{"tls", "TLS for AMQP clients, shovels and federation",
 			"To accept AMQP connections over TLS:\n\n" +
 				"  warren server --tls-listen :5671 --tls-cert server.pem --tls-key server.key\n\n" +
 				"STOMP, MQTT and the stream protocol use the same certificate. For HTTPS, see the management and metrics topics. " +

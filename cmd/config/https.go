@@ -28,15 +28,20 @@ func overHTTPS(flag, listener string, f *tlsfiles.Files, keyPrefixes ...string) 
 			Meaning: "PEM file with the CA certificates that verify client certificates on the " + listener + "."},
 		{Keys: keys("verify", "fail_if_no_peer_cert"), Flag: flag + "-verify", Default: "none", Read: verify, Value: clientCerts(&f.ClientCerts),
 			Meaning: "Verification of client certificates on the " + listener + ": none, peer (verify a certificate if the client presents one) or require. " +
-				"In a configuration file, use verify_none or verify_peer, and set fail_if_no_peer_cert to true to require a certificate."},
+				verifyInFiles},
+		{Keys: keyPrefixes[0] + ".check_key_usage", Default: "true", Value: negated(&f.AnyKeyUsage),
+			Meaning: "Refuse a client certificate on the " + listener + " whose key usage does not allow client authentication."},
 		{Keys: keys("depth"), Flag: flag + "-depth", Value: parsed(&f.Depth, "number", depth),
-			Meaning: "Maximum number of intermediate CA certificates in a client's chain on the " + listener + "."},
+			Meaning: "Maximum number of intermediate CA certificates in a client's chain on the " + listener + " (default: 10)."},
 		{Keys: keys("versions.$"), Flag: flag + "-versions", Read: items, Value: versions(&f.Versions),
 			Meaning: "TLS versions that the " + listener + " accepts (default: tlsv1.2,tlsv1.3)."},
 		{Keys: keys("ciphers.$"), Flag: flag + "-ciphers", Read: items, Value: ciphers(&f.Ciphers),
-			Meaning: "TLS 1.2 cipher suites that the " + listener + " accepts, by their OpenSSL names."},
+			Meaning: "TLS 1.2 cipher suites that the " + listener + " accepts, by their OpenSSL names " + defaultCiphers},
 	}
 }
+
+// defaultCiphers ends the description of each setting for cipher suites.
+const defaultCiphers = "(default: ECDHE with AES-GCM or ChaCha20-Poly1305)."
 
 func versions(to *tlsfiles.Versions) *value[tlsfiles.Versions] {
 	return parsed(to, "list", func(s string) (tlsfiles.Versions, error) { return tlsfiles.ParseVersions(split(s)) })

@@ -59,11 +59,17 @@ var securityKeys = map[string]string{
 	"web_stomp.ssl.crl_check":                "false",
 	"web_mqtt.ssl.crl_check":                 "false",
 	"definitions.tls.crl_check":              "false",
+	"amqp_client.ssl_options.crl_check":      "false",
+	"amqp10_client.ssl_options.crl_check":    "false",
+	"log.syslog.ssl_options.crl_check":       "false",
 	"auth_oauth2.https.crl_check":            "false none",
 	tokenProviders + "$.https.crl_check":     "false none",
 }
 
 func weakensSecurity(line conf.Setting) bool {
+	if isTLSKey(outgoingTLSPrefixes, line.Key, "cacerts.$") { // ignoring these certificates would trust the system's CAs instead
+		return true
+	}
 	for key, harmless := range securityKeys {
 		if conf.Matches(key, line.Key) {
 			return !slices.Contains(strings.Fields(harmless), line.Value)
@@ -75,9 +81,9 @@ func weakensSecurity(line conf.Setting) bool {
 // overTLS lists the key prefixes of the listeners' TLS options.
 var overTLS = []string{"ssl_options", "management.ssl", "management.listener.ssl_opts", "prometheus.ssl", "web_stomp.ssl", "web_mqtt.ssl", "web_amqp.tls"}
 
-// isListenerTLSKey reports whether key is the named TLS option of any listener.
-func isListenerTLSKey(key, name string) bool {
-	return slices.ContainsFunc(overTLS, func(prefix string) bool { return conf.Matches(prefix+"."+name, key) })
+// isTLSKey reports whether key is the named TLS option under one of the prefixes.
+func isTLSKey(prefixes []string, key, name string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return conf.Matches(prefix+"."+name, key) })
 }
 
 // skipUnsupported warns and returns true if RabbitMQ supports a line's value but Warren does not. If the line is one item of a list, the
@@ -89,9 +95,9 @@ func (s *Settings) skipUnsupported(line conf.Setting) bool {
 		why = errors.New("listeners on Unix sockets are not supported")
 	case line.Key == "password_hashing_module" && line.Value == auth.MD5:
 		why = errors.New("MD5 is supported only for the password hashes of imported users")
-	case isListenerTLSKey(line.Key, "ciphers.$"):
+	case isTLSKey(overTLS, line.Key, "ciphers.$"), isTLSKey(outgoingTLSPrefixes, line.Key, "ciphers.$"):
 		_, why = tlsfiles.ParseCiphers([]string{line.Value})
-	case isListenerTLSKey(line.Key, "versions.$"):
+	case isTLSKey(overTLS, line.Key, "versions.$"), isTLSKey(outgoingTLSPrefixes, line.Key, "versions.$"):
 		_, why = tlsfiles.ParseVersions([]string{line.Value})
 	}
 	if why != nil {

@@ -35,6 +35,7 @@ func (s *Settings) Load(from conf.Sources) error {
 	if err := errors.Join(err, s.completePlugins(), s.locate(from)); err != nil {
 		return err
 	}
+	s.completeClientCerts(lines)
 	s.warnOfOptionalClientCerts(lines)
 	s.joins()
 	s.Node.Origins = s.origins()

@@ -200,7 +200,7 @@ func TestRabbitMQConfigKeysKeepTheirMeaning(t *testing.T) {
 		{"the HTTP API behind a proxy, for pages of elsewhere", []string{"management.path_prefix = /rabbit", "management.cors.allow_origins.1 = https://a", "management.cors.allow_origins.2 = https://b", "management.cors.max_age = 60"},
 			func(s *Settings) any { return s.Node.Management.Front },
 			management.Front{Prefix: "/rabbit", Origins: []string{"https://a", "https://b"}, MaxAge: time.Minute}},
-		{"clients' certificates", []string{"ssl_options.verify = verify_peer"}, func(s *Settings) any { return s.Node.TLS.ClientCerts }, tlsfiles.VerifyClientCerts},
+		{"clients' certificates", []string{"ssl_options.verify = verify_peer"}, func(s *Settings) any { return s.Node.TLS.ClientCerts }, tlsfiles.RequireClientCerts},
 		{"required ones", []string{"ssl_options.fail_if_no_peer_cert = true", "ssl_options.verify = verify_peer"}, func(s *Settings) any { return s.Node.TLS.ClientCerts }, tlsfiles.RequireClientCerts},
 		{"SASL mechanisms", []string{"auth_mechanisms.1 = PLAIN", "auth_mechanisms.2 = external"}, func(s *Settings) any { return s.Node.Auth.Mechanisms }, []string{"PLAIN", "EXTERNAL"}},
 		{"users of certificates", []string{"ssl_cert_login_from = subject_alternative_name", "ssl_cert_login_san_type = email", "ssl_cert_login_san_index = 1"},
@@ -295,7 +295,7 @@ func TestRabbitMQConfigKeysKeepTheirMeaning(t *testing.T) {
 		{"longer hashes", []string{"password_hashing_module = rabbit_password_hashing_sha512"}, func(s *Settings) any { return s.Node.Auth.Passwords.Hashing }, auth.SHA512},
 		{"slow hashes", []string{"password_hashing_module = rabbit_password_hashing_pbkdf2_sha256"}, func(s *Settings) any { return s.Node.Auth.Passwords.Hashing }, auth.PBKDF2},
 		{"the usual ones", []string{"password_hashing_module = rabbit_password_hashing_sha256"}, func(s *Settings) any { return s.Node.Auth.Passwords.Hashing }, ""},
-		{"not asked for", []string{"ssl_options.fail_if_no_peer_cert = true"}, func(s *Settings) any { return s.Node.TLS.ClientCerts }, tlsfiles.NoClientCerts},
+		{"a required certificate without verify_peer", []string{"ssl_options.fail_if_no_peer_cert = true"}, func(s *Settings) any { return s.Node.TLS.ClientCerts }, tlsfiles.RequireClientCerts},
 	} {
 		s, err := with(c.lines...).load()
 		if err != nil || !reflect.DeepEqual(c.is(s), c.want) {

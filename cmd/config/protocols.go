@@ -145,7 +145,8 @@ func (s *Settings) webSocket() []Setting {
 				"The management port also allows its own origin and localhost. " +
 				"The Web STOMP, Web MQTT and Web AMQP ports allow all origins if there is no list, as in RabbitMQ. Clients that are not browsers are not affected."},
 		{Keys: "websocket.on_management_port", Flag: "websocket-on-management-port", Default: "true", Value: negated(&p.NoManagementWebSockets),
-			Meaning: "Serve /ws/stomp, /ws/mqtt and /ws/amqp on the management port, each while its protocol is on."},
+			Meaning: "Serve /ws/stomp, /ws/mqtt and /ws/amqp on the management port, each while its protocol is on. " +
+				"Unless you set this to true, a protocol whose own ports all require client certificates is not served there."},
 	}
 }
 

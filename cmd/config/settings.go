@@ -49,6 +49,7 @@ type Settings struct {
 	server             oauth2.Server // defaults for all resource servers
 	provider           tokenProvider // the unnamed default provider
 	servers, providers []conf.Setting
+	plainHTTPProviders bool
 	signsIn            bool
 	login              oauth2.SignInConfig // defaults for all sign-in options
 	logins             []conf.Setting
@@ -102,6 +103,7 @@ func (s *Settings) parts() []part {
 		{"node", "Node", s.node()},
 		{"cluster", "Cluster", s.cluster()},
 		{"tls", "TLS for AMQP clients", s.amqpTLS()},
+		{"tls", "TLS for shovels and federation", s.links()},
 		{"protocols", "Optional protocols", s.plugins()},
 		{"stomp", "STOMP", s.stomp()},
 		{"mqtt", "MQTT", s.mqtt()},
@@ -110,21 +112,21 @@ func (s *Settings) parts() []part {
 		{"websocket", "Web STOMP", s.webSTOMP()},
 		{"websocket", "Web MQTT", s.webMQTT()},
 		{"websocket", "Web AMQP", s.webAMQP()},
-		{"xmpp", "XMPP gateway", s.xmpp()},
+		{"xmpp", "XMPP gateway", append(s.xmpp(), outgoingTLS("xmpp.ssl_options", "the XMPP server", &s.Node.XMPP.TLS)...)},
 		{"events", "Event exchange and message interceptors", s.events()},
 		{"management", "Management UI and HTTP API", s.management()},
 		{"metrics", "Metrics, health probes and tracing", s.monitoring()},
-		{"definitions", "Default user and definitions", s.first()},
+		{"definitions", "Default user and definitions", append(s.first(), outgoingTLS("definitions.tls", "the server of the definitions URL", &s.definitionsTLS)...)},
 		{"definitions", "Defaults for new virtual hosts", s.vhosts()},
 		{"limits", "Client connections and limits", s.clients()},
 		{"auth", "Logins and passwords", s.security()},
 		{"auth", "Authentication backends", s.backends()},
-		{"auth-http", "HTTP authentication backend", s.httpBackend()},
-		{"ldap", "LDAP", s.ldapBackend()},
+		{"auth-http", "HTTP authentication backend", append(s.httpBackend(), outgoingTLS("auth_http.ssl_options", "the authentication service", &s.Node.Auth.HTTPService.TLS)...)},
+		{"ldap", "LDAP", append(s.ldapBackend(), outgoingTLS("auth_ldap.ssl_options", "an LDAP server", &s.Node.Auth.LDAPTLS)...)},
 		{"oauth2", "OAuth 2", s.tokens()},
 		{"oauth2", "OAuth 2 login to the management UI", s.signIn()},
 		{"resources", "Memory and disk", s.resources()},
-		{"logging", "Logging", s.logs()},
+		{"logging", "Logging", append(s.logs(), outgoingTLS("log.syslog.ssl_options", "the syslog server", &s.syslogTLS)...)},
 		{"settings", "Encrypted values", s.decoder()},
 	}
 }
@@ -188,13 +190,15 @@ func (s *Settings) amqpTLS() []Setting {
 		{Keys: "ssl_options.cacertfile", Flag: "tls-ca", Value: text(&c.TLS.CA), Meaning: "PEM file with the CA certificates that verify AMQP client certificates."},
 		{Keys: "ssl_options.verify ssl_options.fail_if_no_peer_cert", Flag: "tls-verify", Default: "none", Read: verify, Value: clientCerts(&c.TLS.ClientCerts),
 			Meaning: "Verification of AMQP client certificates: none, peer (verify a certificate if the client presents one) or require. " +
-				"In a configuration file, use verify_none or verify_peer, and set fail_if_no_peer_cert to true to require a certificate."},
+				verifyInFiles},
+		{Keys: "ssl_options.check_key_usage", Default: "true", Value: negated(&c.TLS.AnyKeyUsage),
+			Meaning: "Refuse an AMQP client certificate whose key usage does not allow client authentication."},
 		{Keys: "ssl_options.depth", Flag: "tls-depth", Value: parsed(&c.TLS.Depth, "number", depth),
-			Meaning: "Maximum number of intermediate CA certificates in an AMQP client's chain (default: no limit)."},
+			Meaning: "Maximum number of intermediate CA certificates in an AMQP client's chain (default: 10)."},
 		{Keys: "ssl_options.versions.$", Flag: "tls-versions", Default: "tlsv1.2,tlsv1.3", Read: items, Value: versions(&c.TLS.Versions),
 			Meaning: "TLS versions that the AMQP listeners accept."},
 		{Keys: "ssl_options.ciphers.$", Flag: "tls-ciphers", Read: items, Value: ciphers(&c.TLS.Ciphers),
-			Meaning: "TLS 1.2 cipher suites that the AMQP listeners accept, by their OpenSSL names (default: all secure suites)."},
+			Meaning: "TLS 1.2 cipher suites that the AMQP listeners accept, by their OpenSSL names " + defaultCiphers},
 		{Keys: "ssl_handshake_timeout", Flag: "tls-handshake-timeout", Default: "5s", Value: duration(&c.TLSTimeout, time.Millisecond),
 			Meaning: "Time limit for an AMQP client to complete the TLS handshake. A number without a unit is in milliseconds."},
 	}
@@ -356,27 +360,6 @@ func (s *Settings) resources() []Setting {
 		{Flag: "scrub-rate", Default: "4MiB", Value: rate(&c.ScrubRate),
 			Meaning: "Maximum bytes per second read by the daily scrub, which checks stored messages for corruption. 0 disables the scrub."},
 	}
-}
-
-func clientCerts(to *tlsfiles.ClientCerts) *value[tlsfiles.ClientCerts] {
-	return oneOf(to, choice[tlsfiles.ClientCerts]{"none", tlsfiles.NoClientCerts},
-		choice[tlsfiles.ClientCerts]{"peer", tlsfiles.VerifyClientCerts}, choice[tlsfiles.ClientCerts]{"require", tlsfiles.RequireClientCerts})
-}
-
-// verify combines RabbitMQ's verify and fail_if_no_peer_cert options into one client certificate mode: none, peer or require.
-func verify(found []conf.Setting) string {
-	how := "none"
-	for _, s := range found {
-		switch {
-		case last(s.Key) == "verify" && s.Value == "verify_peer":
-			how = "peer"
-		case last(s.Key) == "verify" && s.Value != "verify_none":
-			return s.Value // return the invalid value, so that the parser rejects it
-		case s.Value == "true" && how == "peer":
-			how = "require"
-		}
-	}
-	return how
 }
 
 // gossipPort is the default gossip port. It also applies to seeds derived from RabbitMQ node names.

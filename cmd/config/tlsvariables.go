@@ -73,7 +73,7 @@ func (s *Settings) warnOfOptionalClientCerts(lines []conf.Setting) {
 	chosen := setAs == "--tls-verify" || setAs == variableOf("tls-verify") ||
 		tlsLine(lines, "verify").Value == "verify_none" || tlsLine(lines, "fail_if_no_peer_cert").Value == "false"
 	if suggested && !chosen && s.Node.TLS.ClientCerts != tlsfiles.RequireClientCerts {
-		s.warn("the TLS listeners accept clients without a certificate; to require one, set RABBITMQ_SSL_VERIFY=verify_peer and " +
-			"RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=true; to accept such clients without this warning, set RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=false")
+		s.warn("the TLS listeners accept clients without a certificate; to require one, set RABBITMQ_SSL_VERIFY=verify_peer; " +
+			"to accept such clients without this warning, set RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=false")
 	}
 }

@@ -51,8 +51,8 @@ func TestTLSVariablesDoNotWeakenVerificationSilently(t *testing.T) {
 		{"RABBITMQ_SSL_VERIFY=verify_none", mutual, "RABBITMQ_SSL_VERIFY is ignored", tlsfiles.RequireClientCerts},
 		{"RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=no", mutual, "RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT is ignored", tlsfiles.RequireClientCerts},
 		{ca, "", optional, tlsfiles.NoClientCerts},
-		{ca + "RABBITMQ_SSL_VERIFY=verify_peer", "", optional, tlsfiles.VerifyClientCerts},
-		{"RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=true", "ssl_options.cacertfile = /ca", optional, tlsfiles.NoClientCerts},
+		{ca + "RABBITMQ_SSL_VERIFY=verify_peer", "", "", tlsfiles.RequireClientCerts},
+		{"RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=true", "ssl_options.cacertfile = /ca", "although verify is not verify_peer", tlsfiles.RequireClientCerts},
 		{ca + "WARREN_TLS_VERIFY=peer", "", "", tlsfiles.VerifyClientCerts},
 		{"", "", "", tlsfiles.NoClientCerts},
 	} {

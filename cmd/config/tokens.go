@@ -26,6 +26,8 @@ func (s *Settings) tokens() []Setting {
 					"Omitted keys inherit the corresponding auth_oauth2.* setting."},
 			{Keys: keysIn(tokenProviders, provider), Read: lines, Value: parsed(&s.providers, "lines", listed),
 				Meaning: "Additional identity providers, each under a name that you choose."},
+			{Keys: "auth_oauth2.allow_plain_http", Flag: "oauth2-allow-plain-http", Default: "false", Value: boolean(&s.plainHTTPProviders),
+				Meaning: "Allow http:// in the issuer and jwks_uri of identity providers on other hosts. An attacker on the network can then log in as any user."},
 			{Keys: "auth_oauth2.default_oauth_provider", Value: text(&s.server.Provider),
 				Meaning: "Name of the identity provider in auth_oauth2.oauth_providers that signs tokens, unless a resource server sets its own (default: " +
 					"the provider configured by the top-level auth_oauth2 keys)."},
@@ -74,7 +76,7 @@ type tokenProvider struct {
 }
 
 func (p *tokenProvider) rows() []Setting {
-	return []Setting{
+	return append([]Setting{
 		{Keys: "auth_oauth2.issuer", Flag: "oauth2-issuer", Value: text(&p.Issuer),
 			Meaning: "URL of the identity provider. The node finds the signing keys through the provider's OpenID Connect discovery document."},
 		{Keys: "auth_oauth2.discovery_endpoint_path", Flag: "oauth2-discovery-path", Value: text(&p.MetadataPath),
@@ -93,7 +95,7 @@ func (p *tokenProvider) rows() []Setting {
 			Meaning: "PEM file with the CA certificates that verify the identity provider (default: the system's CA certificates)."},
 		{Keys: "auth_oauth2.https.verify auth_oauth2.https.peer_verification", Flag: "oauth2-verify", Default: "verify_peer", Value: unverified(&p.tls.Unverified),
 			Meaning: "Whether to verify the TLS certificate of the identity provider: verify_peer or verify_none."},
-	}
+	}, outgoingTLS("auth_oauth2.https", "the identity provider", &p.tls)...)
 }
 
 // object parses a JSON object of strings.
@@ -200,6 +202,7 @@ func (s *Settings) completeTokens(from conf.Sources) error {
 	add("", "auth_oauth2.", &s.provider)
 	for _, one := range entries(tokenProviders, s.providers) {
 		p := new(tokenProvider)
+		p.tls.Versions, p.tls.Ciphers = s.provider.tls.Versions, s.provider.tls.Ciphers // these have no keys in a named section
 		errs = append(errs, one.apply(p.rows()))
 		add(one.name, one.prefix, p)
 	}

@@ -95,7 +95,8 @@ func (c *Config) checkPathPrefix() error {
 }
 
 func (c *Config) checkCertificates() error {
-	var errs []error
+	_, _, errLinks := c.LinkTLS.configs()
+	errs := []error{errLinks}
 	for _, l := range []struct {
 		flag, address string
 		files         tlsfiles.Files

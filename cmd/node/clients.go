@@ -101,10 +101,15 @@ func (b *builder) serveClients(p *parts) error {
 			Meta: b.cluster.Meta, Definitions: b.definitions, Routes: b.routes, Edge: b.edge, Logger: b.cfg.Logger,
 		}.Run)
 	}
+	linkTLS, linkTLS10, err := b.cfg.LinkTLS.configs()
+	if err != nil {
+		return err
+	}
 	// Start shovels and federation links after the front ends that they connect to. Shutdown runs in reverse, so the links stop first.
 	supervisor := b.links.Open(links.Config{
 		ClusterName: b.cfg.ClusterName, PredeclaredShovels: b.cfg.PredeclaredShovels, Dial: b.cfg.World.Dial, Local: local, Memory: b.memory.Budget,
 		Meta: b.cluster.Meta, View: b.view, Edge: b.edge, Clock: b.clock, Events: b.outboxes.Events, Logger: b.cfg.Logger,
+		TLS: linkTLS, TLS10: linkTLS10,
 	})
 	p.start("shovels and federation links", supervisor.Run)
 	p.start("maintenance", b.drainer.Run)

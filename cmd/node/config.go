@@ -198,6 +198,10 @@ type Config struct {
 	// name. The key is the flag name, which is also the fallback for a setting without an entry.
 	Origins map[string]Origin
 
+	// ClientCertsImplied means that TLS requires client certificates only because that is the default of verify_peer.
+	ClientCertsImplied bool
+	LinkTLS            LinkTLS
+
 	World World
 }
 

@@ -46,7 +46,13 @@ const (
 	managementStopTime    = 2 * time.Second
 )
 
-func (c *Config) managementTLS() tlsfiles.Files { return filesOver(c.Management.TLS, c.TLS) }
+func (c *Config) managementTLS() tlsfiles.Files {
+	amqp := c.TLS
+	if c.ClientCertsImplied { // as in RabbitMQ, verify_peer for messaging clients does not lock out browsers and warrenctl
+		amqp.ClientCerts = min(amqp.ClientCerts, tlsfiles.VerifyClientCerts)
+	}
+	return filesOver(c.Management.TLS, amqp)
+}
 
 // serveManagement serves the HTTP API and the management UI until ctx ends.
 func (b *builder) serveManagement(ctx context.Context) error {

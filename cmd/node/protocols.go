@@ -47,6 +47,11 @@ func (b *builder) openPlugins() (err error) {
 		for _, m := range []struct{ plugin, path, options string }{
 			{plugins.STOMP, "/ws/stomp", plugins.WebSTOMP}, {plugins.MQTT, "/ws/mqtt", plugins.WebMQTT}, {plugins.WebAMQP, "/ws/amqp", plugins.WebAMQP},
 		} {
+			if c.bypassesClientCerts(m.plugin) {
+				c.Logger.Info("WebSocket path not served on the management port, because the protocol requires client certificates; "+
+					"to serve it, set websocket.on_management_port = true", "path", m.path)
+				continue
+			}
 			cfg.Mounts = append(cfg.Mounts, runner.Mount{Plugin: m.plugin, Path: m.path, New: func() (*listener.WebSocket, error) {
 				ws, err := b.newWebSocket(m.plugin)
 				return ws, errors.Join(p.Invalid[m.options], err) // fail if a WebSocket setting is invalid, because that setting may be meant to restrict access

@@ -2,11 +2,26 @@ package node
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
+	"fmt"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cluster/security"
 )
+
+// LinkTLS holds the default TLS settings of shovels and federation links, by protocol. The parameters of a URI override them.
+type LinkTLS struct{ AMQP091, AMQP10 tlsfiles.Client }
+
+func (l LinkTLS) configs() (amqp091, amqp10 *tls.Config, err error) {
+	if amqp091, err = l.AMQP091.Config(); err != nil {
+		return nil, nil, fmt.Errorf("amqp_client.ssl_options: %w", err)
+	}
+	if amqp10, err = l.AMQP10.Config(); err != nil {
+		return nil, nil, fmt.Errorf("amqp10_client.ssl_options: %w", err)
+	}
+	return amqp091, amqp10, nil
+}
 
 // filesOver returns the TLS settings of an HTTP listener. A listener with its own certificate inherits nothing. Any other listener takes
 // the certificate and all unset settings from the AMQP listener, and uses the stricter of their client certificate requirements.
@@ -18,6 +33,7 @@ func filesOver(own, amqp tlsfiles.Files) tlsfiles.Files {
 	own.CA = cmp.Or(own.CA, amqp.CA)
 	own.ClientCerts = max(own.ClientCerts, amqp.ClientCerts)
 	own.Depth = cmp.Or(own.Depth, amqp.Depth)
+	own.AnyKeyUsage = own.AnyKeyUsage || amqp.AnyKeyUsage
 	own.Versions = cmp.Or(own.Versions, amqp.Versions)
 	if own.Ciphers == nil {
 		own.Ciphers = amqp.Ciphers
@@ -31,6 +47,25 @@ func (c *Config) metricsTLS() tlsfiles.Files {
 	amqp := c.TLS
 	amqp.ClientCerts = tlsfiles.NoClientCerts
 	return filesOver(c.MetricsFiles, amqp)
+}
+
+// bypassesClientCerts reports whether serving a protocol on the management port would admit clients without a certificate, although all of
+// the protocol's own ports require one. An operator can still ask for that with websocket.on_management_port.
+func (c *Config) bypassesClientCerts(protocol string) bool {
+	requires := func(f *tlsfiles.Files) bool { return f != nil && f.ClientCerts == tlsfiles.RequireClientCerts }
+	if !c.origin("websocket-on-management-port").Default || (c.Management.Listen == "" && requires(new(c.managementTLS()))) {
+		return false
+	}
+	hasPort := false
+	for _, port := range c.protocolPorts() {
+		if port.of.protocol == protocol && port.Wanted(c.Protocols.Plugins, nil) {
+			if !requires(port.TLS) {
+				return false
+			}
+			hasPort = true
+		}
+	}
+	return hasPort
 }
 
 // clusterKeys derives the cluster's keys from the secret. Without a secret, it returns nil and requires the cluster ports to be on loopback.

@@ -3,6 +3,7 @@ package links
 
 import (
 	"context"
+	"crypto/tls"
 	"log/slog"
 	"net"
 	"strings"
@@ -29,6 +30,7 @@ type Config struct {
 	ClusterName        string
 	PredeclaredShovels bool
 	Dial               func(ctx context.Context, addr string) (net.Conn, error)
+	TLS, TLS10         *tls.Config         // defaults for AMQP 0-9-1 and AMQP 1.0
 	Local              *inprocess.Listener // connects to this node; used for URIs without a host
 	Meta               *meta.Meta
 	View               *view.View
@@ -50,6 +52,8 @@ func (l *Links) Open(cfg Config) *worker.Supervisor {
 		Dialer: amqpclient.DialFunc(func(ctx context.Context, _, address string) (net.Conn, error) { return cfg.Dial(ctx, address) }),
 		Local:  cfg.Local,
 		Memory: cfg.Memory,
+		TLS:    cfg.TLS,
+		TLS10:  cfg.TLS10,
 	}
 	shovels := &shovel.Provider{
 		Client: client, Predeclared: cfg.PredeclaredShovels, Level: cfg.Meta.Level, Clock: cfg.Clock.Now,

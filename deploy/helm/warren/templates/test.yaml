@@ -35,6 +35,14 @@ spec:
     {{- include "warren.command" (set . "root" $root) | nindent 4 }}
     {{- end }}
   containers:
-    {{- /* With a certificate, plain AMQP may be disabled, so use TLS. The test does not verify the certificate. */}}
-    {{- $address := printf "%s://%s" (empty (include "warren.tlsSecret" .) | ternary "amqp" "amqps") (include "warren.name" .) }}
+    {{- /* With a certificate, plain AMQP may be disabled, so use TLS. The test does not verify the certificate.
+    It has no client certificate. If the nodes require one, it uses plain AMQP, or else only checks for alarms. */}}
+    {{- $config := .Values.config | default "" }}
+    {{- $optional := regexMatch "(?m)^ *ssl_options.fail_if_no_peer_cert *= *false" $config }}
+    {{- $mutual := and (regexMatch "(?m)^ *ssl_options.verify *= *verify_peer" $config) (not $optional) }}
+    {{- $address := printf "%s://%s" (or $mutual (empty (include "warren.tlsSecret" .)) | ternary "amqp" "amqps") (include "warren.name" .) }}
+    {{- if and $mutual (regexMatch "(?m)^ *listeners.tcp *= *none" $config) }}
+    {{- include "warren.command" (dict "root" . "name" "alarms" "args" (list "check_alarms")) | nindent 4 }}
+    {{- else }}
     {{- include "warren.command" (dict "root" . "name" "delivery" "args" (list "check_delivery" "--insecure" $address)) | nindent 4 }}
+    {{- end }}
