@@ -14,10 +14,11 @@ type Modification struct {
 }
 
 // modify adds a modification to the same control batch as the delivery's outcome, so that both are applied together.
-// A repeated settlement has no effect, because its Span no longer matches a delivery.
-func (e *Engine) modify(q *queueRuntime, seq uint64, a Answer, m *Modification) {
+// A repeated settlement has no effect, because its Span no longer matches a delivery. The result is true if the modification keeps the
+// requeue from counting as a failed delivery.
+func (e *Engine) modify(q *queueRuntime, seq uint64, a Answer, m *Modification) (uncounted bool) {
 	if (a != Requeue && a != Fail && a != Reject) || q.msgs.Pinned(seq) {
-		return
+		return false
 	}
 	c := queue.Modify{Queue: q.id, Seq: seq, Annotations: m.Annotations, Uncounted: a == Requeue && !q.msgs.CountsReturns()}
 	if a != Reject {
@@ -26,6 +27,7 @@ func (e *Engine) modify(q *queueRuntime, seq uint64, a Answer, m *Modification) 
 	if !e.control.Modify(c) {
 		e.reportDroppedAnnotations(q)
 	}
+	return c.Uncounted
 }
 
 // modified runs after modifications and their requeues are committed. A redelivery time set by a consumer overrides the

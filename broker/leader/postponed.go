@@ -70,8 +70,8 @@ func (e *Engine) settleOrPostpone(q *queueRuntime, by *tracker.Holder, o outcome
 }
 
 func (e *Engine) applyOutcome(q *queueRuntime, by *tracker.Holder, o outcome) {
-	if o.modification != nil {
-		e.modify(q, o.seq, o.answer, o.modification)
+	if o.modification != nil && e.modify(q, o.seq, o.answer, o.modification) {
+		o.fate = control.Released
 	}
 	q.msgs.Settle(by, o.seq, o.fate)
 }

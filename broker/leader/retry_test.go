@@ -205,3 +205,24 @@ func TestSearchReportsAnExponentialRetryDelayAfterALeaderChange(t *testing.T) {
 		}
 	})
 }
+
+// A nack in a classic queue counts as a failure and is a return, so it waits under both retry types.
+func TestNackInAClassicQueueWaitsAcrossALeaderChange(t *testing.T) {
+	for name, which := range map[string]queue.Retry{"failed": queue.RetryFailed, "returned": queue.RetryReturned} {
+		subtest(t, name, func(t *testing.T) {
+			settings := retrying(which)
+			settings.Quorum = false
+			r := newQueue(t, settings)
+			r.publish("1")
+			at, o := r.connect("a", subscription(1, consumer(9)))
+			o.take()
+			request(t, at, settle(1, 1, leader.Requeue, 1, 1))
+			want(t, "after the nack", o.take(), "settled 1")
+			r.changeLeader(resumes)
+			_, o = r.connect("b", subscription(1, consumer(9)))
+			want(t, "after the leader change", o.take(), "1:subscribed <nil>")
+			time.Sleep(time.Second)
+			want(t, "after the delay", o.take(), "1:1*")
+		})
+	}
+}

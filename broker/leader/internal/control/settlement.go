@@ -12,7 +12,8 @@ type Fate uint8
 const (
 	Acked Fate = iota + 1
 	Rejected
-	Requeued
+	Requeued    // counted toward the delivery limit, except in a quorum queue
+	Released    // logged like Requeued, but with a queue.Modify that keeps it from counting
 	Failed      // requeued, and counted toward the delivery limit
 	Interrupted // requeued, and never counted toward the delivery limit
 	Expired
@@ -25,7 +26,9 @@ const (
 )
 
 // Returns reports whether the log command for f requeues the message.
-func (f Fate) Returns() bool { return f == Requeued || f == Failed || f == Interrupted }
+func (f Fate) Returns() bool {
+	return f == Requeued || f == Released || f == Failed || f == Interrupted
+}
 
 // UnknownBytes stands in for the body size when this leader has not read the message.
 const UnknownBytes = -1
@@ -55,7 +58,7 @@ func (s *Settlement) command() queue.Command {
 	switch s.Fate {
 	case Acked: // the order of acks is irrelevant, and sorted ranges are applied faster
 		s.Ranges = seqs.Merge(s.Ranges)
-	case Requeued, Failed:
+	case Requeued, Released, Failed:
 		return queue.Requeue{Queue: s.Queue, Failed: s.Fate == Failed, Ranges: s.Ranges}
 	case Interrupted:
 		return queue.Interrupt{Queue: s.Queue, Ranges: s.Ranges}

@@ -150,7 +150,7 @@ func (q *Queue) RetryAt(it *queue.Item) time.Time {
 	case q.Taken(it.Seq):
 	case m != nil && m.NotBefore > q.env.Since.UnixMilli():
 		at = time.UnixMilli(m.NotBefore)
-	case (it.Failed > 0 && q.postpones(control.Failed)) || (it.Failed != it.Returned && q.postpones(control.Requeued)):
+	case q.mayBeDelayed(it):
 		at = q.env.Since.Add(q.settings.RetryDelay(q.id, it))
 	}
 	if !at.After(q.env.Now()) {

@@ -51,17 +51,26 @@ func (r *retries) over(now time.Time) (list []queue.Range) {
 	return list
 }
 
-// postpones reports whether the retry policy delays requeues of this kind.
+// postpones reports whether the retry policy delays requeues of this kind. In a classic queue, a nack is both: it counts as a failed
+// delivery, and it is a return, as in a quorum queue.
 func (q *Queue) postpones(f control.Fate) bool {
 	switch q.settings.Retry {
 	case queue.RetryAll:
 		return true
 	case queue.RetryFailed:
-		return f == control.Failed
+		return f == control.Failed || (f == control.Requeued && !q.settings.Quorum)
 	case queue.RetryReturned:
-		return f == control.Requeued || f == control.Interrupted
+		return f != control.Failed
 	}
 	return false
+}
+
+// mayBeDelayed reports whether the retry policy may have delayed a message's last requeue. The log has only the counts of requeues and of
+// failures, so the result is true if any of the requeues may have been delayed.
+func (q *Queue) mayBeDelayed(it *queue.Item) bool {
+	nacksFail := !q.settings.Quorum && !q.CountsReturns()
+	return (it.Failed > 0 && (q.postpones(control.Failed) || (nacksFail && q.postpones(control.Requeued)))) ||
+		(it.Failed != it.Returned && q.postpones(control.Released))
 }
 
 // postpone delays requeued messages according to the retry policy.
@@ -85,8 +94,7 @@ func (q *Queue) Postponed(it *queue.Item) bool {
 		}
 		return waits
 	}
-	delayed := (it.Failed > 0 && q.postpones(control.Failed)) || (it.Failed != it.Returned && q.postpones(control.Requeued))
-	if it.Returned == 0 || !delayed {
+	if it.Returned == 0 || !q.mayBeDelayed(it) {
 		return false
 	}
 	until := q.env.Since.Add(q.settings.RetryDelay(q.id, it))
