@@ -162,7 +162,7 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 			return existing, false, err
 		}
 		if existing != nil && wanted == existing {
-			s.warnOfArguments(arguments.Queue, q.Name, queueWarnings(q.Arguments, existing))
+			s.warnOfArguments(arguments.Queue, q.Name, c.queueWarnings(q.Arguments, existing))
 			return existing, false, nil
 		}
 		if err := c.checkDeadLetterAccess(wanted); err != nil {
@@ -177,7 +177,7 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 		}
 		result, err := c.apply(ctx, command)
 		if err == nil {
-			s.warnOfArguments(arguments.Queue, q.Name, queueWarnings(q.Arguments, result.Queue))
+			s.warnOfArguments(arguments.Queue, q.Name, c.queueWarnings(q.Arguments, result.Queue))
 		}
 		// Another client may have created or deleted the queue since the lookup. With ReviseQueues, retry once in that case.
 		raced := (errors.Is(err, topology.ErrNotFound) && existing != nil) || (errors.Is(err, topology.ErrPreconditionFailed) && existing == nil)
@@ -188,8 +188,10 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 }
 
 // queueWarnings describes the probable mistakes in an accepted declaration of the queue stored.
-func queueWarnings(declared topology.Arguments, stored *topology.Queue) []string {
-	return slices.Concat(arguments.Queue.Warnings(declared), arguments.Queue.Ineffective(stored.Arguments), arguments.IgnoredControls(stored, declared))
+func (c *Client) queueWarnings(declared topology.Arguments, stored *topology.Queue) []string {
+	var retries []string
+	c.cfg.Definitions.View(func(t *topology.Topology) { retries = arguments.RetryWarnings(t, stored) })
+	return slices.Concat(arguments.Queue.Warnings(declared), arguments.Queue.Ineffective(stored.Arguments), arguments.IgnoredControls(stored, declared), retries)
 }
 
 // compareQueue returns the queue's definition before and after the declaration. The first result is nil if the queue does not exist. Both
@@ -225,7 +227,10 @@ func prepareQueueArguments(t *topology.Topology, q, existing *topology.Queue) er
 		stored = existing.Arguments
 	}
 	q.Arguments = arguments.Queue.Canonical(q.Arguments, stored)
-	return arguments.CheckQueue(q, stored)
+	if err := arguments.CheckQueue(q, stored); err != nil || existing != nil {
+		return err
+	}
+	return arguments.CheckRetries(t, q)
 }
 
 // checkDeadLetterAccess checks the permissions that a new or changed queue needs for its dead letter exchange.

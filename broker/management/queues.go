@@ -368,6 +368,7 @@ func (s *queueAPI) putQueue(w http.ResponseWriter, r *http.Request, p api.Params
 		info, err := session.DeclareQueue(r.Context(), core.QueueSpec{Name: q.Name, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments})
 		if err == nil {
 			s.operations.WarnOfArguments(w, arguments.Queue, q.VHost, q.Name, q.Arguments)
+			s.operations.WarnOfRetries(w, info.Queue)
 			s.warnOfIgnoredType(w, p, f)
 		}
 		return info.Created, err

@@ -7,7 +7,7 @@ import (
 )
 
 func TestMistypedFieldsCauseWarnings(t *testing.T) {
-	const policy = `"pattern":"","definition":{"max-length":1}`
+	const policy = `"pattern":"","definition":{"max-length-bytes":1}`
 	for request, want := range map[string]string{
 		`PUT /api/policies/%2F/p {` + policy + `,"apply_to":"queues"}`:                     `did you mean \"apply-to\"?`,
 		`PUT /api/policies/%2F/p {` + policy + `,"priorty":5}`:                             `did you mean \"priority\"?`,

@@ -11,8 +11,8 @@ type key struct {
 	level    uint64 // minimum cluster level for this key; 0 if every level supports it
 	// noClassic, noQuorum and noStream mark the queue types that do not support this key in a policy. As in RabbitMQ, such queues ignore
 	// the whole policy if it contains the key. For example, classic queues ignore a catch-all delivery-limit policy, so they do not start
-	// dropping requeued messages. These flags do not restrict queue arguments. target-group-size is not marked noClassic, because Warren,
-	// unlike RabbitMQ, replicates classic queues.
+	// dropping requeued messages (see IncludeClassicKey). These flags do not restrict queue arguments.
+	// target-group-size is not marked noClassic, because Warren, unlike RabbitMQ, replicates classic queues.
 	noClassic, noQuorum, noStream bool
 	check                         func(any) string // returns RabbitMQ's error text, or "" if the value is valid
 }
@@ -76,7 +76,8 @@ var keys = map[string]key{
 	groupKey:         groupKeyKey,
 	GroupKeyArgument: groupKeyKey,
 
-	SilenceKey: silenceKey,
+	SilenceKey:        silenceKey,
+	IncludeClassicKey: includeClassicKey,
 
 	"federation-upstream":         {},
 	"federation-upstream-pattern": {},

@@ -27,11 +27,16 @@ func NewSetAt(cluster uint64, policies []*Policy) Set {
 			s.ranked = append(s.ranked, compiled{p, re})
 		}
 	}
-	slices.SortFunc(s.ranked, func(a, b compiled) int {
-		return cmp.Or(cmp.Compare(b.policy.Priority, a.policy.Priority), cmp.Compare(a.policy.Name, b.policy.Name))
-	})
+	slices.SortFunc(s.ranked, func(a, b compiled) int { return byRank(a.policy, b.policy) })
 	return s
 }
+
+func byRank(a, b *Policy) int {
+	return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
+}
+
+// Outranks reports whether p wins if both policies match a queue or exchange.
+func (p *Policy) Outranks(other *Policy) bool { return byRank(p, other) < 0 }
 
 func compileAt(cluster uint64, expression string) (*pattern.Pattern, error) {
 	if cluster < level.Second {
@@ -56,21 +61,11 @@ func Match(policies []*Policy, k Kind, name string) *Policy { return NewSet(poli
 // appliesTo reports whether p applies to resources of kind k. As in RabbitMQ, a policy applies to a queue type only if that
 // type supports all of the policy's keys.
 func (p *Policy) appliesTo(k Kind) bool {
-	switch p.ApplyTo {
-	case All, "":
-	case Queues:
-		if k == Exchange {
-			return false
-		}
-	case Exchanges:
-		return k == Exchange
-	default:
-		if p.ApplyTo != kindApplyTo[k] {
-			return false
-		}
+	if !p.ApplyTo.Selects(k) {
+		return false
 	}
-	for key := range p.Definition {
-		if known, ok := keys[key]; ok && !known.can(k) {
+	for name := range p.Definition {
+		if !p.allows(name, k) {
 			return false
 		}
 	}

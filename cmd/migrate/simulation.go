@@ -24,7 +24,7 @@ type simulation struct {
 func simulate(ctx context.Context, level uint64, files ...file) (*topology.Topology, definitions.ImportReport, error) {
 	s := &simulation{topology: topology.New()}
 	s.topology.SetLevel(level)
-	cfg := definitions.Config{Topology: s, Users: s, Logger: slog.New(slog.DiscardHandler), Audit: func(string, ...any) {}}
+	cfg := definitions.Config{Topology: s, Users: s, Logger: slog.New(slog.DiscardHandler), Audit: func(string, ...any) {}, NoPolicyReview: true}
 	var report definitions.ImportReport
 	for _, f := range files {
 		text, err := json.Marshal(f)

@@ -33,7 +33,7 @@ var converters = map[string]converter{
 	"hash-property": name, "max-age": name, "member-placement-tag": name, "overflow": name, "queue-leader-locator": name,
 	"queue-master-locator": name, "queue-mode": name, "queue-type": name,
 
-	"single-active-consumer": boolean, "group-key": groupKey,
+	"single-active-consumer": boolean, policy.IncludeClassicKey: boolean, "group-key": groupKey,
 
 	"max-delivery-rate": fractional, "delayed-retry-multiplier": fractional, "delayed-retry-jitter": fractional, "consumer-timeout-max": integer,
 

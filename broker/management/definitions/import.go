@@ -54,6 +54,8 @@ type Config struct {
 	KeepExisting bool   // leaves all existing objects unchanged
 	PauseLinks   bool   // stores new and changed shovels and federation upstreams as paused
 	ServerNamed  bool   // imports server-named queues, which are otherwise ignored
+	// NoPolicyReview omits the warnings about the effect of policies on queues. Those effects are the same in RabbitMQ.
+	NoPolicyReview bool
 }
 
 // importer holds the state of one import.
@@ -69,7 +71,7 @@ type importer struct {
 	links  []entry           // shovels and federation upstreams, deferred until the bindings are imported
 	inline []auth.Permission // permissions found inside user entries
 
-	policies []importedPolicy                // checked after the upstreams are imported
+	policies []importedPolicy                // checked after the upstreams and queues are imported
 	rings    map[objectID][]topology.Binding // bindings marked "reorder", in file order, by exchange
 }
 
@@ -131,6 +133,7 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 		}
 	}
 	i.warnOfMissingUpstreams()
+	i.warnOfPolicyEffects()
 	i.report.sort()
 	if i.report.FailedCount > 0 {
 		return &ImportError{i.report}

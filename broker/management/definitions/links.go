@@ -43,11 +43,12 @@ func (i *importer) storeParameter(ctx context.Context, e entry, c topology.Comma
 	return nil
 }
 
-// importedPolicy is a policy that the import has stored.
+// importedPolicy is a policy or an operator policy that the import has stored.
 type importedPolicy struct {
-	entry      entry
-	vhost      string
-	definition map[string]any
+	entry       entry
+	vhost, name string
+	operator    bool
+	definition  map[string]any
 }
 
 // warnOfMissingUpstreams warns if an imported policy names a nonexistent federation upstream or upstream set.

@@ -130,13 +130,12 @@ func (i *importer) setPolicy(ctx context.Context, e entry, value any) error {
 	if i.copiesBroker() {
 		p.Definition = spec.ObjectOf(f["definition"])
 	}
-	if err := i.change(ctx, topology.SetPolicy{VHost: vhost, Policy: p}); err != nil {
+	set := topology.SetPolicy{VHost: vhost, Policy: p}
+	if err := i.change(ctx, set); err != nil {
 		return fmt.Errorf("%w%s", err, spec.PolicyKeyHint(p.Definition, false))
 	}
 	i.warn(e, spec.PolicyWarnings(p.Definition)...)
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.policies = append(i.policies, importedPolicy{e, vhost, p.Definition})
+	i.notePolicy(e, set)
 	return nil
 }
 
@@ -208,5 +207,8 @@ func (i *importer) setParameter(ctx context.Context, e entry) error {
 		return err
 	}
 	i.warn(e, spec.ParameterWarnings(x)...)
+	if set, ok := c.(topology.SetPolicy); ok {
+		i.notePolicy(e, set)
+	}
 	return nil
 }

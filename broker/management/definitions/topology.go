@@ -196,6 +196,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	if err != nil {
 		return err
 	}
+	i.warnOfRetries(e, &q)
 	if old != nil {
 		i.warnOfDifference(e, topology.CheckQueueEquivalent(old, &q))
 		i.warnOfDeduplication(e, vhost, name, false)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/federation"
+	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
@@ -134,7 +135,12 @@ func (s *Runtime) putParameter(w http.ResponseWriter, r *http.Request, p api.Par
 	}
 	s.Audit.Record(r, "parameter.set", "vhost", p["vhost"], "component", p["component"], "name", p["name"]) // the value may hold a password, so omit it
 	warnings := spec.ParameterWarnings(x)
-	s.Defs.View(func(t *topology.Topology) { warnings = append(warnings, spec.LinkWarnings(t, x)...) })
+	s.Defs.View(func(t *topology.Topology) {
+		warnings = append(warnings, spec.LinkWarnings(t, x)...)
+		if x.Component == spec.OperatorPolicyComponent {
+			warnings = append(warnings, arguments.ReviewPolicies(t, x.VHost).Warnings(true, x.Name)...)
+		}
+	})
 	s.Audit.WarnCaller(w, fmt.Sprintf("%s parameter %q in vhost %q", x.Component, x.Name, x.VHost), warnings)
 	return api.Done(w, !known)
 }

@@ -114,6 +114,7 @@ func (s *Policies) put(w http.ResponseWriter, r *http.Request, p api.Params) err
 	warnings := append(spec.PolicyWarnings(x.Definition), arguments.PolicyWarnings(x.Definition)...)
 	s.Defs.View(func(t *topology.Topology) {
 		warnings = append(warnings, spec.UpstreamWarnings(t, p["vhost"], x.Definition)...)
+		warnings = append(warnings, arguments.ReviewPolicies(t, p["vhost"]).Warnings(s.Operator, x.Name)...)
 	})
 	s.Audit.WarnCaller(w, fmt.Sprintf("policy %q in vhost %q", x.Name, p["vhost"]), warnings)
 	s.Audit.Record(r, audit.PolicyKind(s.Operator)+".set", audit.PolicyAttrs(p["vhost"], &x)...)
