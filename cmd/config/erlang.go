@@ -53,8 +53,14 @@ func (e *erlangState) sets(row *Setting) bool {
 
 // fromErlang applies advanced.config and then the Erlang arguments. As in RabbitMQ, both override rabbitmq.conf, and the last value wins.
 func (s *Settings) fromErlang(from conf.Sources) {
-	for _, o := range append(s.advancedOptions(from), s.argumentOptions(from)...) {
+	options := append(s.advancedOptions(from), s.argumentOptions(from)...)
+	localUsers, noPassword := slices.Clone(s.Node.LoopbackUsers), slices.ContainsFunc(options, isUnusablePassword)
+	for _, o := range options {
 		if slices.Contains(runtimeApps, o.app) {
+			continue
+		}
+		if noPassword && o.app == "rabbit" && (o.name == "default_user" || o.name == "loopback_users") {
+			s.warn("%s: %s is ignored, because it would allow remote logins without the configured default_pass", o.source, o)
 			continue
 		}
 		convert := erlangConverter(o)
@@ -68,6 +74,17 @@ func (s *Settings) fromErlang(from conf.Sources) {
 		}
 		s.applyErlangLines(o, lines, from)
 	}
+	for _, user := range localUsers {
+		if !slices.Contains(s.Node.LoopbackUsers, user) {
+			s.warn("%s: rabbit loopback_users lets the user %q log in from other hosts", s.row("loopback-users").source, user)
+		}
+	}
+}
+
+// isUnusablePassword reports whether o sets default_pass in a form that Warren cannot read, such as an encrypted value.
+func isUnusablePassword(o erlangOption) bool {
+	text, _ := erlang.Text(o.value)
+	return o.app == "rabbit" && o.name == "default_pass" && text == ""
 }
 
 func (s *Settings) applyErlangLines(o erlangOption, lines []conf.Setting, from conf.Sources) {

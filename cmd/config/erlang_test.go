@@ -38,8 +38,7 @@ func TestErlangArgumentsApply(t *testing.T) {
 		{`-rabbitmq_stream advertised_host "a.b" advertised_port 5553`, "stream.advertised_port", "5553"},
 		{"+S 2:2 -rabbit consumer_timeout 36000000 +S2:2 -kernel net_ticktime 5 -noinput", "consumer_timeout", "36000000"},
 		{"-rabbit consumer_timeout undefined", "consumer_timeout", "infinity"},
-		{"-rabbit loopback_users []", "loopback_users", "none"},
-		{`-rabbit loopback_users [<<"a.b">>, <<"none2">>]`, "loopback_users", "a.b,none2"},
+		{`-rabbit loopback_users [<<"a.b">>, <<"guest">>, <<"none2">>]`, "loopback_users", "a.b,guest,none2"},
 		{`-rabbit default_pass <<"a b">>`, "default_pass", "a b"},
 		{`-rabbit default_user_tags [management]`, "default_user_tags.x", "management"},
 		{`-rabbit default_permissions [<<"a">>,<<"b">>,<<"c">>]`, "default_permissions.write", "b"},
@@ -56,6 +55,17 @@ func TestErlangArgumentsApply(t *testing.T) {
 		if s := withArgs(t, m, c[0]); textOf(s, c[1]) != c[2] || len(s.Warnings) > 0 {
 			t.Errorf("%s: %s = %q, want %q; warnings: %q", c[0], c[1], textOf(s, c[1]), c[2], s.Warnings)
 		}
+	}
+}
+
+func TestErlangArgumentsNeverOpenRemoteLoginsSilently(t *testing.T) {
+	s := withArgs(t, machine{}, "-rabbit loopback_users []")
+	if textOf(s, "loopback_users") != "none" || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], `"guest" log in from other hosts`) {
+		t.Errorf("loopback_users = %q; warnings: %q", textOf(s, "loopback_users"), s.Warnings)
+	}
+	s = withArgs(t, machine{}, `-rabbit default_user <<"admin">> default_pass {encrypted,<<"x">>} loopback_users []`)
+	if user, local := textOf(s, "default_user"), textOf(s, "loopback_users"); user != "guest" || local != "guest" || len(s.Warnings) != 3 {
+		t.Errorf("with an unreadable password: default_user = %q, loopback_users = %q; warnings: %q", user, local, s.Warnings)
 	}
 }
 

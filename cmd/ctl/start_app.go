@@ -28,6 +28,7 @@ func startApp(c *call) error {
 	if !reload.Restarting {
 		return revive(c)
 	}
+	c.warn("the configuration has changed, so the node restarts and loses its non-durable queues that are not replicated")
 	for _, w := range reload.Warnings {
 		c.warn(w)
 	}

@@ -52,7 +52,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 	b.settler = &settling.Settler{Edge: b.edge, Tracker: b.tracker, Liveness: b.cluster.Liveness, View: b.view, Flags: b.cluster.Flags}
 	b.drainer = maintenance.New(maintenance.Config{
 		Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
-		DiskStalled: b.disk.Stalled, AwaitLinksMoved: b.links.AwaitMoved, AwaitSettled: b.settler.Await, Import: b.importer.Import, Logger: b.cfg.Logger,
+		DiskStalled: b.disk.Stalled, AwaitLinksMoved: b.links.AwaitMoved, AwaitSettled: b.settler.Await, Import: b.importDefinitions, Logger: b.cfg.Logger,
 	})
 	b.retirement = maintenance.NewRetirement(b.drainer, b.transient.Locked, b.halt)
 	b.resetter = b.newResetter()

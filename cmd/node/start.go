@@ -68,7 +68,7 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 			p.start("seeds", seeds.Run)
 		}
 	}
-	prepare := b.importer.Import
+	prepare := b.importDefinitions
 	if inMaintenance {
 		prepare = b.drainer.StayInMaintenance
 	}
@@ -79,8 +79,6 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 	if err := prepare(ctx); err != nil && ctx.Err() != nil { // shut down normally; the next start repeats the import
 		b.cfg.Logger.Info("startup interrupted", "error", err)
 		return nil
-	} else if err != nil && b.cfg.DefinitionsOptional && !inMaintenance {
-		b.cfg.Logger.Error("definitions import failed; starting with the existing definitions", "error", err)
 	} else if err != nil {
 		return err
 	}
@@ -189,6 +187,17 @@ func (b *builder) stopWhenFenced(ctx context.Context) error {
 	err := datadir.FencedError(b.cfg.DataDir, cause)
 	if b.dir != nil {
 		err = errors.Join(err, b.dir.MarkFenced(cause))
+	}
+	return err
+}
+
+// importDefinitions imports the configured definitions. A failure does not keep clients out if the definitions are optional, or if the node
+// has returned to its previous configuration, because that configuration may name the very file that has failed.
+func (b *builder) importDefinitions(ctx context.Context) error {
+	err := b.importer.Import(ctx)
+	if err != nil && ctx.Err() == nil && (b.cfg.DefinitionsOptional || b.cfg.Reload.Failure != "") {
+		b.cfg.Logger.Error("definitions import failed; continuing with the existing definitions", "error", err)
+		return nil
 	}
 	return err
 }

@@ -105,3 +105,12 @@ func fatalError(log *os.File) error {
 	}
 	return err
 }
+
+// readRepeatable reads a file, unless the background process could not read it again.
+func readRepeatable(file string) ([]byte, error) {
+	info, err := os.Stat(file)
+	if file == "/dev/stdin" || strings.HasPrefix(file, "/dev/fd/") || (err == nil && info.Mode()&os.ModeNamedPipe != 0) {
+		return nil, fmt.Errorf("a detached node cannot read %s; use a regular file", file)
+	}
+	return os.ReadFile(file)
+}

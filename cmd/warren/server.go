@@ -60,7 +60,11 @@ type server struct {
 }
 
 func (s *server) load(settings *config.Settings) error {
-	err := settings.Load(config.Machine())
+	from := config.Machine()
+	if s.background {
+		from.Read = readRepeatable
+	}
+	err := settings.Load(from)
 	if err == nil && s.background {
 		settings.LogToFile()
 	}
