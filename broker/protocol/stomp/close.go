@@ -78,6 +78,9 @@ func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 		return ctx.Err()
 	}
 	c.client.DeleteExclusiveQueues()
+	if _, ok := f.Header("receipt"); ok && c.rejectedWithoutReceipt {
+		return errorf("Not committed", "An earlier SEND, ACK or NACK was rejected with an ERROR. All others are committed.\n")
+	}
 	c.sendReceipt(f)
 	return errDisconnected
 }

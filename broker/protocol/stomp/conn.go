@@ -44,6 +44,8 @@ type conn struct {
 	subscriptions     map[subscriptionName][]*subscription // subscriptions by name; only the last in each list can be active
 	subscriptionCount int
 	transactions      map[string]*transaction
+	// rejectedWithoutReceipt is set once a message or an acknowledgement was rejected whose sender may rely on the receipt of DISCONNECT.
+	rejectedWithoutReceipt bool
 
 	warnedOfHeaders, warnedOfPersistent bool
 

@@ -124,7 +124,7 @@ func (c *conn) login(ctx context.Context, first *frame.Frame) (r connectRequest,
 		return r, err
 	}
 	c.version = r.version
-	a, source, err := c.authenticate(ctx, r)
+	a, source, err := c.authenticate(ctx, r, string(first.Command) == "STOMP")
 	if err != nil {
 		return r, err
 	}
@@ -147,17 +147,21 @@ func (c *conn) login(ctx context.Context, first *frame.Frame) (r connectRequest,
 }
 
 // authenticate checks the client's credentials. STOMP does not escape the headers of the first frame, but RabbitMQ unescapes them, and
-// stomp.py escapes them. Credentials that can be read both ways are tried in both, beginning with RabbitMQ's.
-func (c *conn) authenticate(ctx context.Context, r connectRequest) (a auth.Attempt, source string, err error) {
-	literal, _ := c.attempt(&r)
+// stomp.py escapes them. Credentials that can be read both ways are tried in both. A wrong first guess counts as a failed login, so
+// likelyEscaped selects the order: stomp.py sends STOMP, and most other clients send CONNECT.
+func (c *conn) authenticate(ctx context.Context, r connectRequest, likelyEscaped bool) (a auth.Attempt, source string, err error) {
+	second, _ := c.attempt(&r)
 	r.login, r.passcode = frame.Unescape(r.login), frame.Unescape(r.passcode)
 	a, source = c.attempt(&r)
 	if a.Mechanism == auth.Plain && a.User == "" && !r.hasLogin {
 		return a, source, errorf("Bad CONNECT", "Missing login or passcode header(s)")
 	}
+	if !likelyEscaped {
+		a, second = second, a
+	}
 	err = c.client.Login(ctx, a)
-	if errors.Is(err, auth.ErrRefused) && (a.User != literal.User || a.Password != literal.Password) {
-		a = literal
+	if errors.Is(err, auth.ErrRefused) && (a.User != second.User || a.Password != second.Password) {
+		a = second
 		err = c.client.Login(ctx, a)
 	}
 	if err != nil {

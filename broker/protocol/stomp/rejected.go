@@ -2,6 +2,7 @@ package stomp
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 )
@@ -15,13 +16,16 @@ func rejectf(message, format string, args ...any) *protocolError {
 }
 
 // reject sends the ERROR for a frame that failed with an error from rejectf, and returns nil. It returns any other error, which closes
-// the connection. So does a failed frame of an open transaction, because a COMMIT would apply the transaction without that frame.
+// the connection. So does a failed frame that may belong to an open transaction, because a COMMIT would apply the transaction without it.
 func (c *conn) reject(f *frame.Frame, err error) error {
 	if e, ok := errors.AsType[*protocolError](err); !ok || !e.recoverable {
 		return err
 	}
-	if name, ok := f.Header("transaction"); ok && c.transactions[string(name)] != nil {
+	if _, ok := f.Header("transaction"); ok && len(c.transactions) > 0 {
 		return err
+	}
+	if _, ok := f.Header("receipt"); !ok && slices.Contains([]string{"SEND", "ACK", "NACK"}, string(f.Command)) {
+		c.rejectedWithoutReceipt = true
 	}
 	c.countRefusal(f, err)
 	c.server.rejectedFrames.Log(c.client.Logger(), "STOMP frame rejected with ERROR", "user", c.client.Info.User, "error", err)

@@ -56,13 +56,27 @@ func TestErrorOfARejectedFrameFollowsEarlierReceipts(t *testing.T) {
 }
 
 func TestRejectedFrameOfATransactionPreventsItsCommit(t *testing.T) {
+	for rejected, want := range map[string]string{
+		"SEND|destination:/topic/a/b|transaction:t": "Invalid destination",
+		"SEND|destination:q|transaction:typo":       "Bad transaction",
+	} {
+		run(t, func(t *testing.T, r *rig) {
+			a := r.connect()
+			a.send("BEGIN|transaction:t", "SEND|destination:q|transaction:t", rejected, "COMMIT|transaction:t")
+			a.expectLast("ERROR|message:" + want)
+			if n := r.ready("q"); n != 0 {
+				t.Errorf("%s: %d messages were committed", rejected, n)
+			}
+		})
+	}
+}
+
+func TestReceiptOfDisconnectDoesNotConfirmARejectedMessage(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		a := r.connect()
-		a.send("BEGIN|transaction:t", "SEND|destination:q|transaction:t", "SEND|destination:/topic/a/b|transaction:t", "COMMIT|transaction:t")
-		a.expectLast("ERROR|message:Invalid destination")
-		if n := r.ready("q"); n != 0 {
-			t.Errorf("%d messages were committed", n)
-		}
+		a.send("SEND|destination:q|priority:high", "DISCONNECT|receipt:r")
+		a.expect("ERROR|message:Invalid header")
+		a.expectLast("ERROR|message:Not committed")
 	})
 }
 
