@@ -26,8 +26,7 @@ type channel struct {
 	confirmTag uint64 // tag of the last publish in confirm mode
 	tx         *transaction
 
-	tagAtTimeout     uint64 // the last delivery before a consumer timeout's latest cancel
-	lateSettlementAt int64  // when the client last settled a delivery up to tagAtTimeout, on conn.clock
+	tagAtTimeout uint64 // the last delivery before the latest cancel by a consumer timeout, on any channel of the connection
 
 	// Used only by the writer.
 	window confirmWindow

@@ -32,6 +32,7 @@ type conn struct {
 	channels    map[uint16]*channel
 	closeOks    pendingCloseOks
 	timedOut    timedOutConsumers
+	lateSettle  int64             // when the client last settled a delivery up to channel.tagAtTimeout, on conn.clock
 	settling    []*subscription   // subscriptions with unflushed settlements
 	earlier     []settlement      // older unflushed settlements, moved here when a subscription switches outcome (e.g. ack to nack); sent first
 	publication *core.Publication // scratch; nil until the first publish

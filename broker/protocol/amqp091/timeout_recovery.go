@@ -23,10 +23,9 @@ const (
 type timedOutConsumer struct {
 	ch         *channel
 	tag, queue string
-	temporary  bool   // the queue is exclusive or auto-delete, so its replacement may have another name
-	timeout    int64  // in milliseconds
-	lastTag    uint64 // the channel's last delivery before the cancel
-	at         int64  // time of the cancel, on conn.clock
+	temporary  bool  // the queue is exclusive or auto-delete, so its replacement may have another name
+	timeout    int64 // in milliseconds
+	at         int64 // time of the cancel, on conn.clock
 }
 
 // timedOutConsumers lists a connection's timed-out consumers, oldest first. Only the reader goroutine uses it.
@@ -40,9 +39,11 @@ func (l *timedOutConsumers) add(k *consumer) {
 	ch, now := k.ch, k.ch.c.clock()
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()
-	ch.tagAtTimeout = ch.tag
+	for _, each := range ch.c.channels { // a single-threaded client also works through its other channels first
+		each.tagAtTimeout = each.tag
+	}
 	*l = append(*l, timedOutConsumer{
-		ch: ch, tag: k.Tag, queue: k.Queue.Name, temporary: k.Queue.Exclusive || k.Queue.AutoDelete, timeout: k.timeout, lastTag: ch.tag, at: now,
+		ch: ch, tag: k.Tag, queue: k.Queue.Name, temporary: k.Queue.Exclusive || k.Queue.AutoDelete, timeout: k.timeout, at: now,
 	})
 	ch.c.setAckTimer(now, now+reactionTime)
 }
@@ -78,15 +79,17 @@ func (t timedOutConsumer) channelIsOpen() bool {
 
 // due returns when the client's time to react ends. The caller must hold the outbox lock.
 func (t timedOutConsumer) due() int64 {
-	since := max(t.at, t.ch.lateSettlementAt)
+	since := max(t.at, t.ch.c.lateSettle)
 	if !t.channelIsOpen() {
 		return since + reactionTime + max(t.timeout, minBusyTime)
 	}
-	for oldest := range t.ch.unacked.All() {
-		if oldest.Tag <= t.lastTag {
-			return since + max(t.timeout, minBusyTime)
+	for _, ch := range t.ch.c.channels {
+		for oldest := range ch.unacked.All() {
+			if oldest.Tag <= ch.tagAtTimeout {
+				return since + max(t.timeout, minBusyTime)
+			}
+			break
 		}
-		break
 	}
 	return since + reactionTime
 }
@@ -94,7 +97,7 @@ func (t timedOutConsumer) due() int64 {
 // noteLateSettlement records that the client has settled a delivery that preceded a timeout's cancel. The caller must hold the outbox lock.
 func (ch *channel) noteLateSettlement() {
 	now := ch.c.clock()
-	ch.lateSettlementAt = now
+	ch.c.lateSettle = now
 	ch.c.setAckTimer(now, now+reactionTime)
 }
 

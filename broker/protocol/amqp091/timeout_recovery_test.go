@@ -75,6 +75,24 @@ func TestAClientThatIgnoresTheCancelLosesItsChannel(t *testing.T) {
 	}
 }
 
+func TestAClientThatIsBusyOnAnotherChannelGetsTimeToReact(t *testing.T) {
+	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
+		c.Declare(1, &wire.QueueDeclare{Queue: "other"})
+		fill(c, 1, "other", 0, 1)
+		c.Channel(2)
+		c.Consume(2, &wire.BasicConsume{Queue: "other", Arguments: wire.Table{"x-consumer-timeout": int64(3600_000)}})
+		c.Delivery(2)
+		timeOut(t, c)
+		ackBoth(c)
+		time.Sleep(50 * time.Second)
+		c.Send(2, &wire.BasicAck{DeliveryTag: 1})
+		time.Sleep(5 * time.Second)
+		c.Consume(1, &wire.BasicConsume{Queue: "q"})
+		time.Sleep(time.Hour)
+		c.Counts(1, "q") // the channel is still open
+	}, oneMinuteTimeout)
+}
+
 func TestAClientThatHandlesTheCancelKeepsItsChannel(t *testing.T) {
 	for name, react := range map[string]func(c *amqptest.Client){
 		"consumes again": func(c *amqptest.Client) { c.Consume(1, &wire.BasicConsume{Queue: "q"}) },

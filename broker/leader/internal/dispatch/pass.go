@@ -34,6 +34,7 @@ func (q *Queue) servePaused() {
 		}
 	}
 	q.gets = nil
+	q.limit.beginPass() // no get waits for its turn any longer
 }
 
 // beginDelivery reports whether a pass may deliver: a consumer or basic.get is waiting, the dispatcher has not set blocked, and
