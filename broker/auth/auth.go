@@ -89,6 +89,8 @@ type Config struct {
 	Attempts   *Attempts // counts login attempts; may be nil
 	// AnonymousUser is the user for the ANONYMOUS mechanism. "" disables anonymous logins.
 	AnonymousUser string
+	// AnonymousPassword is checked as the password of AnonymousUser. If it is "", that user logs in without a password.
+	AnonymousPassword string
 }
 
 // DefaultLoopbackUsers returns RabbitMQ's default for loopback_users.

@@ -64,7 +64,7 @@ func (c *Checker) claim(a Attempt) (claim Credentials, err error) {
 	case AMQPlain:
 		return ParseAMQPlain(a.Response)
 	case Anonymous:
-		return Credentials{User: c.cfg.AnonymousUser, Proven: true}, nil
+		return Credentials{User: c.cfg.AnonymousUser, Password: c.cfg.AnonymousPassword, Proven: c.cfg.AnonymousPassword == ""}, nil
 	default:
 		claim.Proven = true
 		if claim.User, err = c.cfg.CertLogin.Name(a.TLS); err != nil {

@@ -45,7 +45,7 @@ var noEffectReasons = map[string]string{
 	"stream.credits_required_for_unblocking": "stream publishers have the same flow control as all other publishers",
 	"stream.ssl_cert_login":                  "to log in with a certificate, a stream client chooses the mechanism EXTERNAL",
 	"stream.data_dir":                        "streams are stored in the node's data directory",
-	"amqp1_0.default_user":                   "to admit clients without credentials, add ANONYMOUS to auth_mechanisms and set anonymous_login_user",
+	"amqp1_0.default_user":                   "use anonymous_login_user and anonymous_login_pass for clients without credentials",
 	"amqp1_0.default_vhost":                  "AMQP 1.0 clients use default_vhost, unless the hostname in their open frame is vhost:NAME",
 	"amqp1_0.protocol_strict_mode":           "protocol violations are never ignored",
 }

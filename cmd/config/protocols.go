@@ -253,7 +253,5 @@ func (s *Settings) completeProtocols() {
 	if s.Node.Protocols.MQTTLimits.RetainedBytes > mqttstate.MaxRetainedBytes {
 		s.warn("%s: the value is above the maximum, so the limit is %d MiB", s.origins()["mqtt-retained-max-size"].Prefix(), mqttstate.MaxRetainedBytes>>20)
 	}
-	if s.isSet("anonymous-login-user") && !s.isSet("mqtt-default-user") {
-		c.DefaultUser = ""
-	}
+	s.completeAnonymous()
 }

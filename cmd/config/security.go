@@ -14,14 +14,17 @@ import (
 func (s *Settings) security() []Setting {
 	c := &s.Node
 	return []Setting{
-		{Keys: "auth_mechanisms.$ auth_mechanisms", Flag: "auth-mechanisms", Default: "PLAIN,AMQPLAIN",
+		{Keys: "auth_mechanisms.$ auth_mechanisms", Flag: "auth-mechanisms", Default: "PLAIN,AMQPLAIN,ANONYMOUS",
 			Value: parsed(&c.Auth.Mechanisms, "list", mechanisms), Read: items,
 			Meaning: "SASL mechanisms offered to clients, comma separated: PLAIN, AMQPLAIN, EXTERNAL or ANONYMOUS."},
 		{Keys: "loopback_users.$ loopback_users", Flag: "loopback-users", Default: "guest", Value: wordsOrNone(&c.LoopbackUsers), Read: switched,
 			Meaning: "Users that can connect only from localhost, comma separated. Use none to let every user connect remotely."},
-		{Keys: "anonymous_login_user", Flag: "anonymous-login-user", Default: "none", Value: parsed(&c.Auth.AnonymousUser, "text", orNone),
+		{Keys: "anonymous_login_user", Flag: "anonymous-login-user", Default: "guest", Value: parsed(&c.Auth.AnonymousUser, "text", orNone),
 			Meaning: "User that clients are logged in as when they use the ANONYMOUS mechanism. Use none to refuse anonymous logins. " +
 				"If you set it, it also applies to MQTT clients without credentials."},
+		{Keys: "anonymous_login_pass", Flag: "anonymous-login-pass", Default: "guest", Secret: true, Value: text(&c.Auth.AnonymousPassword),
+			Meaning: "Password of anonymous_login_user. If it is not set, a user other than guest logs in without a password, " +
+				"and ANONYMOUS is offered only if you list it in auth_mechanisms."},
 		{Keys: "ssl_cert_login_from", Flag: "ssl-cert-login-from", Default: "distinguished_name", Value: certField(&c.Auth.CertLogin.From),
 			Meaning: "Field of the client certificate that provides the username for the EXTERNAL mechanism."},
 		{Keys: "ssl_cert_login_san_type", Flag: "ssl-cert-login-san-type", Default: "dns", Value: sanType(&c.Auth.CertLogin.SANType),

@@ -127,6 +127,8 @@ func (b *builder) assemble(keys *security.Keys, incarnation string) error {
 		AnonymousUser:   b.cfg.Auth.AnonymousUser,
 		CertLogin:       b.cfg.Auth.CertLogin,
 		Attempts:        &b.attempts,
+
+		AnonymousPassword: b.cfg.Auth.AnonymousPassword,
 	}
 	b.logins = adapt.LeasedLogins{Checker: auth.New(users), Meta: b.cluster.Meta, Logger: b.cfg.Logger}
 	users.Backends = api

@@ -222,6 +222,8 @@ type Auth struct {
 	Passwords     auth.PasswordRule // applies to new passwords
 	TrackSources  bool              // also count login attempts by source address
 
+	AnonymousPassword string // see auth.Config
+
 	// Limits on connections that have not logged in yet. Zero values select the defaults of broker/listener.
 	MaxHandshakes           int
 	MaxHandshakesPerAddress int

@@ -12,10 +12,6 @@ var countRestarts = transcript.Difference{
 
 // differences lists Warren's intentional differences from RabbitMQ, by scenario.
 var differences = map[string][]transcript.Difference{
-	"login and virtual hosts": {{
-		Reason:    "ANONYMOUS is off unless the operator enables it",
-		Reference: "anonymous login refused: false", Warren: "anonymous login refused: true",
-	}},
 	"rejected":                  {countRestarts},
 	"RabbitMQ client: consumer": {countRestarts},
 	"unsettled messages are requeued": {{

@@ -11,8 +11,8 @@ authors of client libraries. IDs such as A7 link to the rows of [Compatibility](
 
 - **Ports.** 5672, or 5671 with TLS. Any node serves any client and any queue. If a connection breaks, reconnect to any node (O1).
 - **Handshake.** The client sends the header ` + "`AMQP 0 0 9 1`" + ` (A7), and must send connection.open within 10 seconds (A8).
-- **Authentication.** PLAIN and AMQPLAIN are enabled by default (B7, B8). An operator can enable EXTERNAL, which takes the user name from the
-  client certificate, and ANONYMOUS (B9, B10). An OAuth 2 token is sent as the password (B11).
+- **Authentication.** PLAIN, AMQPLAIN and ANONYMOUS are enabled by default (B7, B8, B10). An operator can enable EXTERNAL, which takes the user name from the
+  client certificate (B9). An OAuth 2 token is sent as the password (B11).
 - **Server properties.** Warren reports RabbitMQ's product name and a RabbitMQ version, because clients check both.
   Its own version is in ` + "`information`" + ` (B2).
 - **Server capabilities.** publisher_confirms, exchange_exchange_bindings, basic.nack, consumer_cancel_notify, connection.blocked,
@@ -27,7 +27,7 @@ authors of client libraries. IDs such as A7 link to the rows of [Compatibility](
 
 const permissionsHead = `
 A missing permission fails with 403. Permissions are checked in the order listed, in the connection's virtual host (K11).
-A passive declare needs any one of configure, write and read. Declaring an exchange with an alternate exchange, or a queue with a
+A passive declare needs any one of configure, write and read, except for a built-in exchange. Declaring an exchange with an alternate exchange, or a queue with a
 dead-letter exchange, also needs read permission on the declared object and write permission on that other exchange.
 Topic permissions can further restrict routing keys (K12).
 `

@@ -20,7 +20,6 @@ var (
 
 // differences lists the deliberate differences from RabbitMQ by scenario.
 var differences = map[string][]transcript.Difference{
-	"handshake": {differs("anonymous logins are off by default, as for AMQP", `"ANONYMOUS" `, "")},
 	"unknown virtual host": {
 		differs("the protocol's grammar has the properties in every response to Open", "OpenResponse 12", "OpenResponse 12 []"),
 	},
