@@ -136,6 +136,23 @@ func TestGetsWaitInOrderForTheirTurn(t *testing.T) {
 	})
 }
 
+func TestAQueueThatIsPausedUnderAWaitingGetExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		settings := atRate(0.25)
+		settings.Expires = limit(60_000)
+		r, _ := queueWithContact(t, settings)
+		r.publishDistinct(10)
+		r.connect("a", leader.Get{Sub: 1, Queue: q1, NoAck: true}, leader.Get{Sub: 2, Queue: q1, NoAck: true, RateWait: time.Hour})
+		synctest.Wait()
+		settings.Paused = true
+		r.configure(settings)
+		time.Sleep(2 * time.Minute)
+		if len(r.expired.list()) == 0 {
+			t.Error("the queue did not expire")
+		}
+	})
+}
+
 func TestADrainWaitsForOneMessageUnderADeliveryRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, atRate(1))
