@@ -14,12 +14,12 @@ func (s *Settings) completeAnonymous() {
 	case hasPassword && a.AnonymousPassword == "": // package auth would skip the password check
 		s.warn("anonymous_login_pass is empty, so anonymous logins are refused; set a password, or set anonymous_login_user to none")
 		a.AnonymousUser = ""
-	case !hasPassword && a.AnonymousUser != "guest":
-		// A user of the operator's choice needs no password. It may be meant for MQTT only, so SASL clients get it only on request.
-		a.AnonymousPassword = ""
-		if !s.isSet("auth-mechanisms") {
-			a.Mechanisms = slices.DeleteFunc(a.Mechanisms, func(name string) bool { return name == auth.Anonymous })
-		}
+	case a.AnonymousUser != "guest" && a.AnonymousUser != "" && !hasPassword:
+		s.warn("anonymous_login_pass is not set, so anonymous logins as %q try the password guest; set it to that user's password", a.AnonymousUser)
+	}
+	// A user of the operator's choice may be meant for MQTT only, so SASL clients get it only on request.
+	if a.AnonymousUser != "guest" && !s.isSet("auth-mechanisms") {
+		a.Mechanisms = slices.DeleteFunc(a.Mechanisms, func(name string) bool { return name == auth.Anonymous })
 	}
 	// An empty DefaultUser makes MQTT clients use the anonymous user.
 	switch {

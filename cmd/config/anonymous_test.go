@@ -22,10 +22,11 @@ func TestAnonymousLogin(t *testing.T) {
 		{"anonymous_login_user = guest" + enabled, "changed", "127.0.0.1", ""},
 		{"anonymous_login_pass = changed", "changed", "127.0.0.1", "guest"},
 		{"anonymous_login_pass = ''", "guest", "127.0.0.1", ""},
-		{"anonymous_login_user = a\nanonymous_login_pass = p", "p", "192.0.2.1", "a"},
-		{"anonymous_login_user = a\nanonymous_login_pass = p", "changed", "192.0.2.1", ""},
+		{"anonymous_login_user = a\nanonymous_login_pass = p", "p", "192.0.2.1", ""},
+		{"anonymous_login_user = a\nanonymous_login_pass = p" + enabled, "p", "192.0.2.1", "a"},
+		{"anonymous_login_user = a\nanonymous_login_pass = p" + enabled, "changed", "192.0.2.1", ""},
 		{"anonymous_login_user = a", "p", "192.0.2.1", ""},
-		{"anonymous_login_user = a" + enabled, "p", "192.0.2.1", "a"},
+		{"anonymous_login_user = a" + enabled, "p", "192.0.2.1", ""},
 	} {
 		s, err := with(c.lines).load()
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 // erlangOption is a parameter of an Erlang application, from advanced.config or from an argument such as "-rabbit heartbeat 30".
-// Earlier releases ignored both sources, so an option that cannot be used causes a warning and never an error.
+// Earlier releases ignored both sources, so an option that cannot be used causes a warning. The only error is in checkErlangVerification.
 type erlangOption struct {
 	app, name string
 	value     any
@@ -27,6 +27,7 @@ func (o erlangOption) String() string { return o.app + " " + o.name }
 type erlangState struct {
 	commandLine          string // the Erlang arguments on the server's command line
 	cookie, cookieSource string // from -setcookie
+	verifyPeerSource     string // the file or variable whose ssl_options ask for client certificates
 	changes              []erlangChange
 }
 
@@ -63,6 +64,9 @@ func (s *Settings) fromErlang(from conf.Sources) {
 			s.warn("%s: %s is ignored, because it would allow remote logins without the configured default_pass", o.source, o)
 			continue
 		}
+		if verifiesPeers(o) {
+			s.erlang.verifyPeerSource = o.source
+		}
 		convert := erlangConverter(o)
 		if convert == nil {
 			s.warn("%s: %s %s", o.source, o, s.erlangAdvice(o))
@@ -79,6 +83,15 @@ func (s *Settings) fromErlang(from conf.Sources) {
 			s.warn("%s: rabbit loopback_users lets the user %q log in from other hosts", s.row("loopback-users").source, user)
 		}
 	}
+}
+
+func verifiesPeers(o erlangOption) bool {
+	list, _ := o.value.(erlang.List)
+	return o.app == "rabbit" && o.name == "ssl_options" && slices.ContainsFunc(list, func(item any) bool {
+		name, value, _ := erlang.Pair(item)
+		text, _ := erlang.Text(value)
+		return name == "verify" && text == "verify_peer"
+	})
 }
 
 // isUnusablePassword reports whether o sets default_pass in a form that Warren cannot read, such as an encrypted value.

@@ -69,6 +69,19 @@ func TestErlangArgumentsNeverOpenRemoteLoginsSilently(t *testing.T) {
 	}
 }
 
+func TestVerifyPeerInErlangOptionsIsNotIgnored(t *testing.T) {
+	m := machine{environment: map[string]string{additionalArgs: "-rabbit ssl_options [{verify,verify_peer}]"}}
+	for flag, refused := range map[string]bool{"--tls-listen=:5671": true, "--heartbeat=30": false} {
+		s, err := m.load(flag, "--tls-cert=/cert", "--tls-key=/key")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := s.checkSecurity(); (err != nil) != refused {
+			t.Errorf("%s: %v", flag, err)
+		}
+	}
+}
+
 func TestEveryPlainErlangOptionHasASetting(t *testing.T) {
 	rows := New().table
 	for app, names := range plainOptions {

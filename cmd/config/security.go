@@ -23,8 +23,7 @@ func (s *Settings) security() []Setting {
 			Meaning: "User that clients are logged in as when they use the ANONYMOUS mechanism. Use none to refuse anonymous logins. " +
 				"If you set it, it also applies to MQTT clients without credentials."},
 		{Keys: "anonymous_login_pass", Flag: "anonymous-login-pass", Default: "guest", Secret: true, Value: text(&c.Auth.AnonymousPassword),
-			Meaning: "Password of anonymous_login_user. If it is not set, a user other than guest logs in without a password, " +
-				"and ANONYMOUS is offered only if you list it in auth_mechanisms."},
+			Meaning: "Password of anonymous_login_user. For a user other than guest, ANONYMOUS is offered only if you list it in auth_mechanisms."},
 		{Keys: "ssl_cert_login_from", Flag: "ssl-cert-login-from", Default: "distinguished_name", Value: certField(&c.Auth.CertLogin.From),
 			Meaning: "Field of the client certificate that provides the username for the EXTERNAL mechanism."},
 		{Keys: "ssl_cert_login_san_type", Flag: "ssl-cert-login-san-type", Default: "dns", Value: sanType(&c.Auth.CertLogin.SANType),

@@ -36,7 +36,11 @@ func (s *Settings) withTLSVariables(lines []conf.Setting, from conf.Sources) (_ 
 			}
 		}
 		line := conf.Setting{Key: "ssl_options." + option, Value: value, File: name}
-		if old := tlsLine(lines, option); relaxes(old.Value, value) {
+		old := tlsLine(lines, option)
+		if verify := tlsLine(lines, "verify"); option == "fail_if_no_peer_cert" && old.Key == "" && verify.Value == "verify_peer" && verify.File != tlsVariable("verify") {
+			old = verify // it implies fail_if_no_peer_cert = true
+		}
+		if relaxes(old.Value, value) {
 			s.warn("%s is ignored, because it would weaken %s = %s in %s; remove one of them", name, old.Key, old.Value, old.Place())
 			continue
 		}
@@ -60,7 +64,7 @@ func tlsLine(lines []conf.Setting, option string) conf.Setting {
 
 // relaxes reports whether a new value of verify or fail_if_no_peer_cert admits clients that the old value rejects.
 func relaxes(old, value string) bool {
-	return (old == "verify_peer" && value == "verify_none") || (old == "true" && value == "false")
+	return (old == "verify_peer" || old == "true") && (value == "verify_none" || value == "false")
 }
 
 // warnOfOptionalClientCerts warns if the variables suggest mutual TLS, but leave client certificates optional by omission. With the same

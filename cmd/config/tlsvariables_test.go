@@ -50,6 +50,7 @@ func TestTLSVariablesDoNotWeakenVerificationSilently(t *testing.T) {
 	}{
 		{"RABBITMQ_SSL_VERIFY=verify_none", mutual, "RABBITMQ_SSL_VERIFY is ignored", tlsfiles.RequireClientCerts},
 		{"RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=no", mutual, "RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT is ignored", tlsfiles.RequireClientCerts},
+		{ca + "RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=no", "ssl_options.verify = verify_peer", "RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT is ignored", tlsfiles.RequireClientCerts},
 		{ca, "", optional, tlsfiles.NoClientCerts},
 		{ca + "RABBITMQ_SSL_VERIFY=verify_peer", "", "", tlsfiles.RequireClientCerts},
 		{"RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT=true", "ssl_options.cacertfile = /ca", "although verify is not verify_peer", tlsfiles.RequireClientCerts},

@@ -14,14 +14,32 @@ import (
 
 // checkSecurity refuses settings with which Warren would admit clients that RabbitMQ keeps out.
 func (s *Settings) checkSecurity() error {
-	return errors.Join(s.checkTrustStore(), s.checkProviderURLs())
+	for prefix, c := range map[string]tlsfiles.Client{"amqp_client": s.Node.LinkTLS.AMQP091, "amqp10_client": s.Node.LinkTLS.AMQP10} {
+		if c.Unverified {
+			s.warn("%s.ssl_options.verify = verify_none lets links accept any server's certificate, unless their URI sets verify", prefix)
+		}
+	}
+	return errors.Join(s.checkTrustStore(), s.checkErlangVerification(), s.checkProviderURLs())
+}
+
+// usesTLS reports whether a listener uses ssl_options.
+func (s *Settings) usesTLS() bool {
+	p := &s.Node.Protocols
+	return s.Node.TLSListen+p.STOMP.TLSListen+p.MQTT.TLSListen+p.Stream.TLSListen != ""
+}
+
+// checkErlangVerification covers verify_peer in the Erlang form of ssl_options, which Warren does not apply.
+func (s *Settings) checkErlangVerification() error {
+	if s.erlang.verifyPeerSource == "" || !s.usesTLS() || s.Node.TLS.ClientCerts != tlsfiles.NoClientCerts {
+		return nil
+	}
+	return fmt.Errorf("%s: rabbit ssl_options has verify_peer, which Warren does not read there, so clients would need no certificate; "+
+		"set ssl_options.verify and ssl_options.cacertfile in the configuration file, or remove the option", s.erlang.verifyPeerSource)
 }
 
 // checkTrustStore covers RabbitMQ's trust store plugin, which makes the listeners require client certificates whatever ssl_options says.
 func (s *Settings) checkTrustStore() error {
-	c, p := &s.Node, &s.Node.Protocols
-	usesTLS := c.TLSListen+p.STOMP.TLSListen+p.MQTT.TLSListen+p.Stream.TLSListen != ""
-	if !usesTLS || c.TLS.ClientCerts == tlsfiles.RequireClientCerts || !slices.Contains(s.pluginNames, "rabbitmq_trust_store") {
+	if !s.usesTLS() || s.Node.TLS.ClientCerts == tlsfiles.RequireClientCerts || !slices.Contains(s.pluginNames, "rabbitmq_trust_store") {
 		return nil
 	}
 	return errors.New("plugin rabbitmq_trust_store is not available, and without it the TLS listeners would accept clients without a certificate; " +

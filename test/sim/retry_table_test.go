@@ -201,7 +201,15 @@ func (r *retryCell) configure() (said string) {
 		return err.Error()
 	}
 	if r.source == "arguments" {
-		return ""
+		for line := range strings.Lines(r.c.log.String()) {
+			if strings.Contains(line, "arguments accepted with a warning") && strings.Contains(line, r.queue) {
+				if r.queueType != "transient" && r.queueType != "exclusive" {
+					r.t.Errorf("%s: want a refusal, not only this warning: %s", r.id, line)
+				}
+				_, said, _ = strings.Cut(line, "reason")
+			}
+		}
+		return said
 	}
 	if _, limits := r.keys["delivery-limit"]; !limits {
 		return r.setPolicy(r.keys)

@@ -8,8 +8,12 @@ import (
 )
 
 // CheckRetries refuses a new queue whose arguments for delayed retries cannot work, unless its policies supply what is missing. A policy
-// alone never causes a refusal, because the client cannot correct it.
+// alone never causes a refusal, because the client cannot correct it. A queue that running clients create again at each reconnect only gets
+// RetryWarnings, or an upgrade would stop those clients.
 func CheckRetries(t *topology.Topology, declared *topology.Queue) error {
+	if declared.Exclusive || declared.AutoDelete || !declared.Durable {
+		return nil
+	}
 	q := *declared
 	t.Complete(&q) // the virtual host's default may make it a stream
 	if _, fault := policy.RetryFault(q.Arguments, nil, nil); fault == "" {

@@ -113,7 +113,7 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 		return err
 	}
 	for _, k := range slow { // stop the slow consumers first, or they would receive the requeued messages again
-		ch.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.timeout)
+		ch.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "queue", k.Queue.Name, "timeout", k.timeout)
 		k.CountAckTimeout()
 		ch.stop(ctx, k, true)
 		ch.c.timedOut.add(k)
