@@ -82,9 +82,18 @@ func (c *Client) checkNewExchange(x *topology.Exchange) error {
 	return c.CheckExchangeAccess(auth.Write, topology.CleanName(alternate))
 }
 
-// CheckExchange is a passive declare: it fails unless the exchange exists. Clients passively declare built-in exchanges as a health check,
-// so that case needs neither a cluster majority nor a permission. This is safe because built-in exchanges always exist.
+// CheckExchange fails unless the exchange exists and the user has some permission for it. A built-in exchange needs no cluster majority,
+// because it always exists.
 func (s *Session) CheckExchange(ctx context.Context, name string) error {
+	return s.checkExchange(ctx, name, true)
+}
+
+// DeclareExchangePassively is like CheckExchange, but a built-in exchange needs no permission. Clients declare those as a health check.
+func (s *Session) DeclareExchangePassively(ctx context.Context, name string) error {
+	return s.checkExchange(ctx, name, !strings.HasPrefix(name, "amq."))
+}
+
+func (s *Session) checkExchange(ctx context.Context, name string, needsPermission bool) error {
 	c, builtIn := s.c, strings.HasPrefix(name, "amq.")
 	await := c.RequireLease
 	if builtIn {
@@ -94,7 +103,7 @@ func (s *Session) CheckExchange(ctx context.Context, name string) error {
 		return err
 	}
 	if name = topology.CleanName(name); name != "" { // skip the checks for the default exchange, which FindExchange rejects below with its own error
-		if !builtIn {
+		if needsPermission {
 			if err := c.identity.CheckAnyAccess(c.exchangeResource(name)); err != nil {
 				return err
 			}

@@ -14,7 +14,7 @@ func (ch *channel) exchangeMethod(ctx context.Context, m wire.Method) (err error
 	switch m := m.(type) {
 	case *wire.ExchangeDeclare:
 		if m.Passive {
-			err = s.CheckExchange(ctx, m.Exchange)
+			err = s.DeclareExchangePassively(ctx, m.Exchange)
 		} else {
 			_, err = s.DeclareExchange(ctx, topology.Exchange{
 				Name: m.Exchange, Type: m.Type, Durable: m.Durable, AutoDelete: m.AutoDelete, Internal: m.Internal, Arguments: m.Arguments,
