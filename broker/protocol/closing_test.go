@@ -119,9 +119,9 @@ func (c *closingClient) read() {
 		io.Copy(io.Discard, c.conn)
 		return
 	}
-	for f, err := ws.ReadFrame(c.conn); err == nil; f, err = ws.ReadFrame(c.conn) {
-		if f.Header.OpCode == ws.OpClose {
-			c.status, _ = ws.ParseCloseFrameData(f.Payload)
+	for h, err := ws.ReadHeader(c.conn); err == nil; h, err = ws.ReadHeader(c.conn) {
+		if payload, err := io.ReadAll(io.LimitReader(c.conn, h.Length)); err == nil && h.OpCode == ws.OpClose {
+			c.status, _ = ws.ParseCloseFrameData(payload)
 		}
 	}
 }

@@ -116,7 +116,7 @@ func Decode(text []byte) (Message, error) {
 func (l *line) body() (body []byte, err error) {
 	switch {
 	case l.Payload == nil:
-		return nil, errors.New(`the field "payload" is missing` + "\n" + formatHint)
+		return nil, fmt.Errorf("the field \"payload\" is missing\n%s", formatHint)
 	case l.Encoding == "" || l.Encoding == "string":
 		body = []byte(*l.Payload)
 	case l.Encoding == "base64":
