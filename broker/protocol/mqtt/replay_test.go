@@ -114,10 +114,13 @@ func TestReplayWaitsForValuesThatAreStoredButNotRouted(t *testing.T) {
 
 func TestReplayWaitsForAStuckPublisherWhileLiveMessagesContinue(t *testing.T) {
 	forEachSubscriberKind(t, func(r *rig, connect packet.Connect, qos packet.Options) {
-		routed := make(chan error)
+		routed, latestRouted := make(chan error), make(chan error)
 		r.OnPublish = func(_ context.Context, m *queue.Message) error {
-			if string(m.Body) == "stuck" {
+			switch string(m.Body) {
+			case "stuck":
 				return <-routed
+			case "2":
+				return <-latestRouted
 			}
 			return nil
 		}
@@ -133,8 +136,11 @@ func TestReplayWaitsForAStuckPublisherWhileLiveMessagesContinue(t *testing.T) {
 		if held := r.replayBytes(); held != 0 {
 			r.t.Errorf("the waiting replay holds %d bytes", held)
 		}
+		// The replay waits for the replaced value, but not for the latest one.
 		close(routed)
-		c.expectValues("1 2 2*")
+		c.expectValues("1 2*")
+		close(latestRouted)
+		c.expectValues("2")
 	})
 }
 
