@@ -24,7 +24,7 @@ func (s *Settings) locate(from conf.Sources) error {
 		}
 		s.deriveDefault("name", host)
 	}
-	err := s.locateData(from)
+	err := s.keepExistingNode(s.locateData(from))
 	if slices.ContainsFunc(s.table, func(row *Setting) bool { return row.Flag == "name" && row.encrypted }) {
 		s.conceal("data")
 	}

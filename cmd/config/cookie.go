@@ -67,8 +67,11 @@ func (s *Settings) lacksAddress() bool {
 // cookieArgumentApplies reports whether the value of -setcookie may become the secret. The rules are those of the cookie file, except that
 // a node that may have peers on loopback never gains the secret.
 func (s *Settings) cookieArgumentApplies() bool {
-	mayHaveLocalPeers := len(s.Node.Seeds) > 0 && !s.findsPods() && !s.seeksOtherHosts()
-	return len(s.erlang.cookie) >= security.MinSecretBytes && s.cookieApplies() && !mayHaveLocalPeers && !s.lacksAddress()
+	return len(s.erlang.cookie) >= security.MinSecretBytes && s.cookieApplies() && !s.mayHaveLocalPeers() && !s.lacksAddress()
+}
+
+func (s *Settings) mayHaveLocalPeers() bool {
+	return len(s.Node.Seeds) > 0 && !s.findsPods() && !s.seeksOtherHosts()
 }
 
 func (s *Settings) warnOfUnusedCookieArgument() {

@@ -50,7 +50,7 @@ func (s *Settings) locateData(from conf.Sources) error {
 	}
 	dir, err := l.choose(wanted)
 	if dir != wanted && l.setting != "" {
-		s.warn("%s is not applied, because this node's data is in %s; to use the configured directory, stop the node and move the data there", l.setting, dir)
+		s.warnOfKeptData(dir)
 	}
 	if dir != s.Node.DataDir {
 		setAs := ""
@@ -60,6 +60,15 @@ func (s *Settings) locateData(from conf.Sources) error {
 		err = errors.Join(err, row.set(dir, cmp.Or(setAs, "default"), setAs))
 	}
 	return err
+}
+
+func (s *Settings) warnOfKeptData(dir string) {
+	s.warn("%s is not applied, because this node's data is in %s; to use the configured directory, stop the node and move the data there", s.data.setting, dir)
+}
+
+func ambiguousData(dirs ...string) error {
+	return fmt.Errorf("found Warren's data in more than one directory: %s; nothing was changed. "+
+		"Set WARREN_DATA to the directory that this node must use, or move the other data away", strings.Join(dirs, " and "))
 }
 
 // choose returns the only candidate directory that has Warren's data. For a new node, and on error, it returns wanted.
@@ -79,8 +88,7 @@ func (l *dataLocator) choose(wanted string) (string, error) {
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return wanted, fmt.Errorf("found Warren's data in more than one directory: %s; nothing was changed. "+
-			"Set WARREN_DATA to the directory that this node must use, or move the other data away", strings.Join(found, " and "))
+		return wanted, ambiguousData(found...)
 	case unreadable != nil:
 		return wanted, fmt.Errorf("cannot check whether this node already has data: %w; correct the permissions, or set WARREN_DATA", unreadable)
 	}
@@ -200,8 +208,14 @@ func (s *Settings) warnOfVolume() {
 	if !strings.HasPrefix(l.fallback, l.rabbitmqHome+"/") { // the image with a shell always has a volume there
 		usual = append(usual, l.rabbitmqHome)
 	}
+	if holdsData(l.rabbitmqHome) {
+		usual = nil
+	}
+	if !holdsData("/bitnami") {
+		usual = append(usual, "/bitnami", "/bitnami/rabbitmq/mnesia")
+	}
 	for _, mount := range usual {
-		if slices.Contains(l.mounts, mount) && !holdsData(l.rabbitmqHome) {
+		if slices.Contains(l.mounts, mount) {
 			s.warn("the volume at %s is not used, because the data directory is %s; "+
 				"mount a volume there, or the data will be lost when the container is removed", mount, s.Node.DataDir)
 			return

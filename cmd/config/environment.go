@@ -41,12 +41,8 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 		}
 		switch v.name {
 		case "RABBITMQ_NODENAME":
-			if !strings.Contains(value, "@") { // "rabbit" means rabbit@<host name>
-				host, err := HostName()
-				if err != nil {
-					return nil, fmt.Errorf("%s: %w", name, err)
-				}
-				value += "@" + host
+			if value, one = fullNodeName(value); one != nil {
+				return nil, fmt.Errorf("%s: %w", name, one)
 			}
 		case "RABBITMQ_LOGS":
 			if value == "-" {
@@ -79,6 +75,15 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 		add("listeners.tcp.default", ip+":"+cmp.Or(port, "5672"), "RABBITMQ_NODE_PORT")
 	}
 	return settings, err
+}
+
+// fullNodeName completes one of RabbitMQ's node names: "rabbit" means rabbit@<host name>.
+func fullNodeName(name string) (string, error) {
+	if strings.Contains(name, "@") {
+		return name, nil
+	}
+	host, err := HostName()
+	return name + "@" + host, err
 }
 
 // variable reads an environment variable or its _FILE variant. The second result is the name of the variable actually used.

@@ -15,9 +15,21 @@ import (
 // Load reads the files, the environment and the flags, and then derives the dependent values. It joins all errors. The node name and data
 // directory are set even on error, because warrenctl needs them and may lack access to the server's secret files.
 func (s *Settings) Load(from conf.Sources) error {
-	used := make(map[string]bool)
+	if s.files == "" || !s.changed("config") {
+		s.files, _ = from.Environment("WARREN_CONFIG")
+	}
+	s.Files, _ = configFiles(s.files, from) // to find rabbitmq-env.conf; readFiles reports the error
+	file, used := s.readEnvFile(from), map[string]bool{"RABBITMQ_CONF_ENV_FILE": s.files != "none"}
 	defer s.warnOfUnusedVariables(from, used)
-	from = recordLookups(from, used)
+	defer s.warnOfUnusedAssignments(file, used)
+	if len(file.variables) > 0 || usesBitnami(from) {
+		from = s.loadPlain(from)
+		s.dropUnsafeVariables(file, from)
+	}
+	return s.load(recordLookups(file.over(from), used))
+}
+
+func (s *Settings) load(from conf.Sources) error {
 	given := make(map[string]string) // save the flag values, to reapply them after files and variables are loaded
 	if s.flags != nil {
 		s.flags.Visit(func(f *pflag.Flag) { given[f.Name] = f.Value.String() })
@@ -32,7 +44,7 @@ func (s *Settings) Load(from conf.Sources) error {
 	err = errors.Join(err, s.fromFiles(rest, lines))
 	s.fromErlang(from)
 	err = errors.Join(err, s.fromRabbitMQsVariables(from), s.fromRabbitMQsPlugins(from), rest.fromVariables(from), rest.fromFlags(given, from))
-	if err := errors.Join(err, s.completePlugins(), s.locate(from)); err != nil {
+	if err := errors.Join(err, s.fromBitnami(from), s.completePlugins(), s.locate(from), s.joinAsBitnami(from)); err != nil {
 		return err
 	}
 	s.completeClientCerts(lines)
@@ -47,9 +59,6 @@ const imageDefaults = "/usr/share/warren/defaults.conf"
 
 // readFiles finds the configuration files and returns their effective lines.
 func (s *Settings) readFiles(from conf.Sources) (lines []conf.Setting, err error) {
-	if s.files == "" || !s.changed("config") {
-		s.files, _ = from.Environment("WARREN_CONFIG")
-	}
 	if v, ok := from.Environment("WARREN_LENIENT_CONFIG"); ok && !s.changed("lenient-config") {
 		s.lenient = v == "true" || v == "1"
 	}

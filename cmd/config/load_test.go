@@ -505,15 +505,14 @@ func TestWhichFilesAreRead(t *testing.T) {
 }
 
 func TestIgnoredRabbitMQFilesCauseAWarning(t *testing.T) {
-	const terms, variables = " is ignored: move its settings to a file in the rabbitmq.conf format",
-		" is ignored: set its variables in the environment instead, with the prefix RABBITMQ_"
+	const terms, variables = " is ignored: move its settings to a file in the rabbitmq.conf format", ":1: DIST_PORT has no effect in Warren"
 	const advanced = "[{rabbitmq_shovel, [{shovels, [{a, []}]}]}]."
 	m := machine{files: map[string]string{
-		"/etc/rabbitmq/advanced.config": advanced, "/etc/rabbitmq/rabbitmq.config": "[].", "/etc/rabbitmq/rabbitmq-env.conf": "NODENAME=n",
-		"/my/rabbit.conf": "", "/my/advanced.config": advanced, "/other/rabbit.conf": "", "/other/rabbitmq-env.conf": "NODENAME=n",
+		"/etc/rabbitmq/advanced.config": advanced, "/etc/rabbitmq/rabbitmq.config": "[].", "/etc/rabbitmq/rabbitmq-env.conf": "DIST_PORT=1",
+		"/my/rabbit.conf": "", "/my/advanced.config": advanced, "/other/rabbit.conf": "", "/other/rabbitmq-env.conf": "DIST_PORT=1",
 	}}
 	const shovels = ": rabbitmq_shovel shovels is ignored; replace static shovels with dynamic ones (warrenctl set_parameter shovel)"
-	usual := []string{"/etc/rabbitmq/rabbitmq.config" + terms, "/etc/rabbitmq/rabbitmq-env.conf" + variables, "/etc/rabbitmq/advanced.config" + shovels}
+	usual := []string{"/etc/rabbitmq/rabbitmq.config" + terms, "/etc/rabbitmq/advanced.config" + shovels, "/etc/rabbitmq/rabbitmq-env.conf" + variables}
 	for _, c := range []struct {
 		there string
 		flags []string
@@ -610,7 +609,7 @@ func TestAutoAddressMeansAllInterfaces(t *testing.T) {
 
 func TestVariablesWithoutEffectCauseAWarning(t *testing.T) {
 	m := machine{environment: map[string]string{
-		"RABBITMQ_ADVANCED_CONFIG_FILE": "/a.config", "RABBITMQ_CONF_ENV_FILE": "/e", "RABBITMQ_MOTD_FILE": "/m", "RABBITMQ_MANAGEMENT_SSL_KEYFILE": "/k", "RABBITMQ_USE_LONGNAME": "",
+		"RABBITMQ_ADVANCED_CONFIG_FILE": "/a.config", "RABBITMQ_MOTD_FILE": "/m", "RABBITMQ_MANAGEMENT_SSL_KEYFILE": "/k", "RABBITMQ_USE_LONGNAME": "",
 		"RABBITMQ_DIST_PORT": "25672", "RABBITMQ_FEATURE_FLAGS": "f", "RABBITMQ_QUORUM_DIR": "/q",
 		"RABBITMQ_SERVICE_HOST": "10.0.0.1", // Kubernetes injects this variable for a Service named rabbitmq
 	}}
@@ -619,10 +618,10 @@ func TestVariablesWithoutEffectCauseAWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{
-		"RABBITMQ_ADVANCED_CONFIG_FILE is ignored, because it names no file", "RABBITMQ_CONF_ENV_FILE has no effect in Warren", "RABBITMQ_DIST_PORT has no effect in Warren",
+		"RABBITMQ_ADVANCED_CONFIG_FILE is ignored, because it names no file", "RABBITMQ_DIST_PORT has no effect in Warren",
 		"RABBITMQ_FEATURE_FLAGS has no effect in Warren",
 		"RABBITMQ_MOTD_FILE has no effect in Warren", "RABBITMQ_QUORUM_DIR has no effect in Warren",
-		"RABBITMQ_MANAGEMENT_SSL_KEYFILE has no effect in Warren",
+		"RABBITMQ_MANAGEMENT_SSL_KEYFILE has no effect in Warren; use the management.ssl keys in the configuration file",
 	}
 	if !slices.Equal(s.Warnings, want) {
 		t.Errorf("%q, want %q", s.Warnings, want)

@@ -62,6 +62,7 @@ type Settings struct {
 	logDir, logFile string
 	data            dataLocator
 	erlang          erlangState
+	plain           *Settings // the settings without rabbitmq-env.conf and Bitnami's variables; nil if neither is used
 
 	key encrypted.Key // decrypts values in configuration files
 

@@ -86,12 +86,6 @@ func defaultFiles(from conf.Sources) ([]string, error) {
 	return append(first, rest...), nil
 }
 
-// unread lists the RabbitMQ configuration files ignored by Warren, and the replacement for each file.
-var unread = []struct{ name, instead string }{
-	{"rabbitmq.config", "move its settings to a file in the rabbitmq.conf format"},
-	{"rabbitmq-env.conf", "set its variables in the environment instead, with the prefix RABBITMQ_"},
-}
-
 // configDirs returns the directories of the configuration files. For a file in conf.d, it returns conf.d's parent.
 func (s *Settings) configDirs() (dirs []string) {
 	for _, file := range s.Files {
@@ -112,14 +106,12 @@ func (s *Settings) rabbitmqDirs() []string {
 // warnOfUnread warns if it finds a RabbitMQ file that Warren ignores. The operator may be relying on that file.
 func (s *Settings) warnOfUnread(from conf.Sources) error {
 	for _, dir := range s.rabbitmqDirs() {
-		for _, file := range unread {
-			found, err := from.Glob(conf.Literal(filepath.Join(dir, file.name)))
-			if err != nil {
-				return err
-			}
-			for _, name := range found {
-				s.warn("%s is ignored: %s", name, file.instead)
-			}
+		found, err := from.Glob(conf.Literal(filepath.Join(dir, "rabbitmq.config")))
+		if err != nil {
+			return err
+		}
+		for _, name := range found {
+			s.warn("%s is ignored: move its settings to a file in the rabbitmq.conf format", name)
 		}
 	}
 	return nil

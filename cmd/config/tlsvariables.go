@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
@@ -26,13 +27,10 @@ func (s *Settings) withTLSVariables(lines []conf.Setting, from conf.Sources) (_ 
 			continue
 		}
 		if option == "fail_if_no_peer_cert" {
-			switch strings.ToLower(value) {
-			case "true", "yes", "on", "1":
-				value = "true"
-			case "false", "no", "off", "0":
-				value = "false"
-			default:
-				errs = errors.Join(errs, fmt.Errorf("%s: invalid value %q; use true or false", name, value))
+			if required, err := yesOrNo(value); err != nil {
+				errs = errors.Join(errs, fmt.Errorf("%s: %w", name, err))
+			} else {
+				value = strconv.FormatBool(required)
 			}
 		}
 		line := conf.Setting{Key: "ssl_options." + option, Value: value, File: name}

@@ -40,9 +40,8 @@ func (s *Settings) warnOfUnusedVariables(from conf.Sources, used map[string]bool
 
 // ignoredVariables returns the environment variables used by RabbitMQ or its container image but ignored by Warren.
 func ignoredVariables() []string {
-	names := strings.Fields(`CONF_ENV_FILE DIST_PORT FEATURE_FLAGS FEATURE_FLAGS_FILE
-		KEEP_PID_FILE_ON_EXIT LOAD_DEFINITIONS MOTD_FILE PLUGINS_DIR PLUGINS_EXPAND_DIR QUORUM_DIR
-		USE_LONGNAME VM_MEMORY_HIGH_WATERMARK`)
+	names := strings.Fields(`DIST_PORT FEATURE_FLAGS FEATURE_FLAGS_FILE KEEP_PID_FILE_ON_EXIT MOTD_FILE PLUGINS_DIR PLUGINS_EXPAND_DIR
+		QUORUM_DIR USE_LONGNAME`)
 	for _, option := range tlsOptions {
 		names = append(names, "MANAGEMENT_SSL_"+strings.ToUpper(option))
 	}
@@ -62,21 +61,19 @@ func isServiceLink(name, value string) bool {
 	return serviceLinkName.MatchString(name) || (strings.HasSuffix(name, "_PORT") && serviceLinkURL.MatchString(value))
 }
 
-// replacements says what to use instead of ignored variables, mostly from Bitnami's image. They stay ignored because honoring them could
-// change the name, secret or cluster of an existing node. The prefixes match a variable's name without the leading RABBITMQ_.
+// replacements has advice on ignored variables, mostly from Bitnami's image. The prefixes match a variable's name without the leading RABBITMQ_.
 var replacements = []struct{ prefixes, advice string }{
-	{"CLUSTER_NODE_NAME NODE_TYPE", "to join a cluster, set WARREN_SEEDS to the hosts of the other nodes and WARREN_SECRET to the same secret on all nodes"},
+	{"CLUSTER_NODE_NAME", "to join a cluster, set WARREN_SEEDS to the hosts of the other nodes and WARREN_SECRET to the same secret on all nodes"},
 	{"ERL_COOKIE", "use WARREN_SECRET"},
-	{"NODE_NAME", "use WARREN_NAME"},
-	{"NODE_PORT_NUMBER", "use WARREN_LISTEN"},
 	{"NODE_SSL_PORT_NUMBER", "use WARREN_TLS_LISTEN"},
-	{"MANAGEMENT_PORT_NUMBER MANAGER_PORT_NUMBER MANAGEMENT_BIND_IP", "use WARREN_MANAGEMENT"},
-	{"MANAGEMENT_SSL_PORT_NUMBER", "use WARREN_MANAGEMENT_TLS"},
+	{"MANAGEMENT_SSL_", "use the management.ssl keys in the configuration file"},
 	{"SSL_", "use the ssl_options keys in the configuration file"},
-	{"ENABLE_LDAP LDAP_", "use auth_backends and the auth_ldap keys in the configuration file"},
-	{"DISK_FREE_", "use WARREN_DISK_FREE_LIMIT"},
-	{"VM_MEMORY_HIGH_WATERMARK", "use WARREN_MEMORY_WATERMARK"},
-	{"LOAD_DEFINITIONS DEFINITIONS_FILE", "use WARREN_DEFINITIONS"},
+	{"ENABLE_LDAP LDAP_", "to use LDAP, set auth_backends and the auth_ldap keys in the configuration file"},
+	{"ULIMIT_NOFILES", "set the open file limit in the container runtime or the service manager"},
+	{"SECURE_PASSWORD", "it is not needed, because Warren never writes the password to a configuration file"},
+	{"NODE_TYPE", "it is not needed, because all nodes have the same type"},
+	{"FORCE_BOOT CLUSTER_PARTITION_HANDLING", "it is not needed, because a cluster works whenever a majority of its nodes is connected"},
+	{"USE_LONGNAME", "it is not needed, because a node name can always include a domain"},
 }
 
 func replacement(name string) string {

@@ -9,7 +9,7 @@ import (
 func TestEveryRabbitMQVariableIsUsedOrCausesAWarning(t *testing.T) {
 	const secret = "a-value-that-must-not-be-logged"
 	unused := strings.Fields(`RABBITMQ_CLUSTER_NODE_NAME RABBITMQ_CTL_ERL_ARGS RABBITMQ_ENABLE_LDAP RABBITMQ_ERL_COOKIE RABBITMQ_LDAP_SERVER_PORT
-		RABBITMQ_NODE_NAME RABBITMQ_NODE_TYPE RABBITMQ_SECURE_PASSWORD RABBITMQ_SOMETHING_NEW RABBITMQ_SSL_CA_FILE`)
+		RABBITMQ_NODE_TYPE RABBITMQ_SECURE_PASSWORD RABBITMQ_SOMETHING_NEW RABBITMQ_SSL_CA_FILE`)
 	m := with("cluster_name = $(RABBITMQ_REGION)")
 	m.files["/password"] = secret
 	m.environment = map[string]string{

@@ -1,0 +1,141 @@
+package config
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/conf"
+)
+
+// envFile holds the assignments of rabbitmq-env.conf.
+type envFile struct {
+	variables map[string]conf.Setting // by the name of the equivalent environment variable
+	expanded  map[string]bool         // the names that other lines refer to
+}
+
+// readEnvFile finds and evaluates rabbitmq-env.conf. Problems cause only warnings, because earlier releases started with any such file.
+func (s *Settings) readEnvFile(from conf.Sources) envFile {
+	named, _ := from.Environment("RABBITMQ_CONF_ENV_FILE")
+	for _, file := range s.envFiles(named) {
+		script, err := from.Read(file)
+		if named == "" && errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			s.warn("cannot read rabbitmq-env.conf, so its variables do not apply: %v", err)
+			break
+		}
+		shell := shellFile{environment: from.Environment, hostname: hostnameOutput}
+		for _, e := range shell.parse(file, script) {
+			s.warn("%s:%d: this line is ignored, because Warren does not run a shell: %v", e.File, e.Line, e.Err)
+		}
+		f := envFile{variables: make(map[string]conf.Setting), expanded: shell.expanded}
+		for key, a := range shell.assigned {
+			name := "RABBITMQ_" + strings.TrimPrefix(key, "RABBITMQ_")
+			if a.Value == "" || (key != name && shell.assigned[name].Value != "") || isGiven(name, from) {
+				continue
+			}
+			if name == "RABBITMQ_ERLANG_COOKIE" { // an existing node must not gain a secret; see joinAsBitnami
+				name = bitnamiCookie
+			}
+			f.variables[name] = a
+		}
+		return f
+	}
+	return envFile{}
+}
+
+// envFiles returns the possible paths of rabbitmq-env.conf.
+func (s *Settings) envFiles(named string) (files []string) {
+	if named != "" && s.files != "none" {
+		return []string{named}
+	}
+	dirs := s.configDirs()
+	if s.files == "" && !slices.Contains(dirs, warrenDir) {
+		dirs = slices.Insert(dirs, 0, rabbitmqDir)
+	}
+	for _, dir := range dirs {
+		files = append(files, filepath.Join(dir, "rabbitmq-env.conf"))
+	}
+	return files
+}
+
+// isGiven reports whether the environment has a value for a variable or for its _FILE variant.
+func isGiven(name string, from conf.Sources) bool {
+	value, _ := from.Environment(name)
+	file, _ := from.Environment(name + "_FILE")
+	return (value != "" && !isServiceLink(name, value)) || file != ""
+}
+
+// over returns sources whose environment includes the file's variables.
+func (f envFile) over(from conf.Sources) conf.Sources {
+	lookup := from.Environment
+	from.Environment = func(name string) (string, bool) {
+		if a, ok := f.variables[name]; ok {
+			return a.Value, true
+		}
+		return lookup(name)
+	}
+	return from
+}
+
+// dropUnsafeVariables removes the variables that would undo the configuration that applies without the file.
+func (s *Settings) dropUnsafeVariables(f envFile, from conf.Sources) {
+	drop := func(reason string, names ...string) {
+		for _, name := range names {
+			if a, ok := f.variables[name]; ok {
+				s.warn("%s: %s is ignored, because %s", a.Place(), a.Key, reason)
+				delete(f.variables, name)
+			}
+		}
+	}
+	files, err := configFiles(s.files, f.over(from))
+	if err != nil {
+		drop(err.Error(), "RABBITMQ_CONFIG_FILE", "RABBITMQ_CONFIG_FILES")
+	}
+	for _, file := range s.plain.Files {
+		if !slices.Contains(files, file) {
+			drop("the node would no longer read "+file+"; remove that file, or set the variable in the environment", "RABBITMQ_CONFIG_FILE", "RABBITMQ_CONFIG_FILES")
+		}
+	}
+	if row := s.plain.row("listen"); strings.HasPrefix(row.setAs, "listeners.") && !strings.HasPrefix(s.plain.Node.Listen, ":") {
+		drop(row.source+" restricts the AMQP listener; remove one of them", "RABBITMQ_NODE_IP_ADDRESS", "RABBITMQ_NODE_PORT")
+	}
+}
+
+// warnOfUnusedAssignments warns about each variable of the file that nothing has read.
+func (s *Settings) warnOfUnusedAssignments(f envFile, used map[string]bool) {
+	for _, name := range slices.Sorted(maps.Keys(f.variables)) {
+		if a := f.variables[name]; !used[name] && !f.expanded[a.Key] {
+			s.warn("%s: %s has no effect in Warren%s", a.Place(), a.Key, replacement(name))
+		}
+	}
+}
+
+// hostnameOutput returns what the command hostname prints with the option "", "-s" or "-f".
+func hostnameOutput(option string) (string, error) {
+	if option == "-s" {
+		return HostName()
+	}
+	host, err := os.Hostname()
+	if err != nil || option == "" || strings.Contains(host, ".") {
+		return host, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	full, err := net.DefaultResolver.LookupCNAME(ctx, host)
+	if err != nil {
+		return "", fmt.Errorf("cannot find the full host name: %w", err)
+	}
+	return cmp.Or(strings.TrimSuffix(full, "."), host), nil
+}
