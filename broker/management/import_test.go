@@ -87,10 +87,9 @@ func unexpected(notes []definitions.ImportNote, known ...string) []definitions.I
 // super stream, MQTT and STOMP subscribers, limits, unusual names and every argument type.
 func TestEveryEntryOfARealExportIsImportedOrReported(t *testing.T) {
 	file := read(t, "definitions-plugins-http-4.2.5.json")
-	unsupported := []string{
-		`invalid JMS selector`, `key "#.a.#.b.#"`,
-		`queue "lax-timeout"`, `queue "lax-tag"`, // these have invalid arguments, which RabbitMQ 4.2 ignores
-	}
+	unsupported := []string{`invalid JMS selector`, `key "#.a.#.b.#"`}
+	// The queues lax-timeout and lax-tag have invalid arguments, which RabbitMQ 4.2 ignores and the import repairs.
+	repaired := []byte(strings.NewReplacer(`"x-consumer-timeout":"60000"`, `"x-consumer-timeout":60000`, `"x-member-placement-tag":1,`, "").Replace(string(file)))
 	w := newWorld(t)
 	for range 2 {
 		code, report := w.post("/api/definitions", string(file))
@@ -100,7 +99,7 @@ func TestEveryEntryOfARealExportIsImportedOrReported(t *testing.T) {
 		wantNotes(t, "failed", unexpected(report.Failed, unsupported...))
 		wantNotes(t, "skipped", report.Skipped)
 		_, exported := w.do("GET /api/definitions")
-		sameDefinitions(t, withoutReported(t, file, report), []byte(exported), map[string][]string{"vhosts": {"limits"}, "queues": {"type"}})
+		sameDefinitions(t, withoutReported(t, repaired, report), []byte(exported), map[string][]string{"vhosts": {"limits"}, "queues": {"type"}})
 	}
 	for _, name := range []string{"app", "md5", "sha512"} {
 		if u := w.users[name]; !u.CheckPassword(name) {

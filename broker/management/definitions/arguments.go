@@ -27,6 +27,11 @@ func (i *importer) prepareArguments(e entry, vhost, name string, kind arguments.
 		}
 		declared = kind.Canonical(declared, stored)
 	})
+	if kind == arguments.Queue {
+		var warnings []string
+		declared, warnings = arguments.RepairImported(declared)
+		i.warn(e, warnings...)
+	}
 	i.warn(e, kind.Warnings(declared)...)
 	i.warn(e, kind.Ineffective(declared)...)
 	return declared

@@ -31,3 +31,38 @@ func TestImportConvertsWrittenValuesButNotStoredOnes(t *testing.T) {
 		}
 	}
 }
+
+// RabbitMQ 4.2 stores these values without validation, so its exports can contain them.
+func TestImportKeepsAQueueWithArgumentsThatRabbitMQDoesNotValidate(t *testing.T) {
+	for _, c := range []struct {
+		name, value string
+		want        any
+		warning     string
+	}{
+		{"x-consumer-timeout", `"7200000"`, int64(7200000), `argument x-consumer-timeout is imported as 7200000`},
+		{"x-consumer-timeout", `7200000.0`, int64(7200000), `argument x-consumer-timeout is imported as 7200000`},
+		{"x-consumer-timeout", `""`, nil, "argument x-consumer-timeout is not imported"},
+		{"x-consumer-timeout", `"undefined"`, nil, "argument x-consumer-timeout is not imported"},
+		{"x-consumer-timeout", `null`, nil, "argument x-consumer-timeout is not imported"},
+		{"x-consumer-timeout", `-1`, nil, "argument x-consumer-timeout is not imported"},
+		{"x-consumer-timeout", `"-1"`, nil, "argument x-consumer-timeout is not imported"},
+		{"x-consumer-disconnected-timeout", `"1m"`, nil, "argument x-consumer-disconnected-timeout is not imported"},
+		{"x-stream-filter-size-bytes", `true`, nil, "argument x-stream-filter-size-bytes is not imported"},
+		{"x-member-placement-tag", `""`, nil, "argument x-member-placement-tag is not imported"},
+		{"x-member-placement-tag", `7`, nil, "argument x-member-placement-tag is not imported"},
+		{"x-delivery-limit", `""`, "", "argument x-delivery-limit has no effect"},
+	} {
+		s := &store{top: topology.New()}
+		file := `{"product_name":"RabbitMQ","queues":[{"name":"q","arguments":{"x-max-length":9,"` + c.name + `":` + c.value + `}}]}`
+		report, err := Import(t.Context(), config(s, "/"), []byte(file))
+		q := s.top.Queue("/", "q")
+		if err != nil || q == nil {
+			t.Errorf("%s = %s: the queue was not imported: %v %v", c.name, c.value, err, report.Failed)
+			continue
+		}
+		if got, has := q.Arguments[c.name]; got != c.want || has != (c.want != nil) || q.Arguments["x-max-length"] == nil {
+			t.Errorf("%s = %s: the arguments are %#v", c.name, c.value, q.Arguments)
+		}
+		wantNotes(t, report.Warnings, c.warning)
+	}
+}
