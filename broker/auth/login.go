@@ -23,6 +23,9 @@ type Attempt struct {
 	// PLAIN takes the credentials from User and Password instead of Response.
 	WithoutSASL    bool
 	User, Password string
+	// Alternative is a second reading of User and Password, for a protocol in which their encoding is ambiguous. It is tried if the first
+	// reading is refused, and both count as one attempt. Only its User and Password are used.
+	Alternative *Credentials
 	// ClientID and VHost are set only for MQTT clients. See Credentials.
 	ClientID, VHost string
 }
@@ -32,7 +35,12 @@ func (c *Checker) Login(ctx context.Context, a Attempt) (id *Identity, err error
 	claim, err := c.claim(a)
 	if err == nil {
 		claim.Peer, claim.ClientID, claim.VHost = a.Peer, a.ClientID, a.VHost
-		if id, err = c.identify(ctx, claim); err != nil {
+		id, err = c.identify(ctx, claim)
+		if err != nil && a.Alternative != nil && !errors.Is(err, ErrLoopbackOnly) {
+			claim.User, claim.Password = a.Alternative.User, a.Alternative.Password
+			id, err = c.identify(ctx, claim)
+		}
+		if err != nil {
 			err = refusedLogin(a.Mechanism, err)
 		}
 	}

@@ -147,8 +147,8 @@ func (c *conn) login(ctx context.Context, first *frame.Frame) (r connectRequest,
 }
 
 // authenticate checks the client's credentials. STOMP does not escape the headers of the first frame, but RabbitMQ unescapes them, and
-// stomp.py escapes them. Credentials that can be read both ways are tried in both. A wrong first guess counts as a failed login, so
-// likelyEscaped selects the order: stomp.py sends STOMP, and most other clients send CONNECT.
+// stomp.py escapes them. Credentials that can be read both ways are tried in both. An external backend such as LDAP sees a wrong first
+// guess as a failed login, so likelyEscaped selects the order: stomp.py sends STOMP, and most other clients send CONNECT.
 func (c *conn) authenticate(ctx context.Context, r connectRequest, likelyEscaped bool) (a auth.Attempt, source string, err error) {
 	second, _ := c.attempt(&r)
 	r.login, r.passcode = frame.Unescape(r.login), frame.Unescape(r.passcode)
@@ -159,12 +159,10 @@ func (c *conn) authenticate(ctx context.Context, r connectRequest, likelyEscaped
 	if !likelyEscaped {
 		a, second = second, a
 	}
-	err = c.client.Login(ctx, a)
-	if errors.Is(err, auth.ErrRefused) && (a.User != second.User || a.Password != second.Password) {
-		a = second
-		err = c.client.Login(ctx, a)
+	if a.User != second.User || a.Password != second.Password {
+		a.Alternative = &auth.Credentials{User: second.User, Password: second.Password}
 	}
-	if err != nil {
+	if err = c.client.Login(ctx, a); err != nil {
 		err = loginError(&a, err)
 	}
 	return a, source, err

@@ -228,3 +228,33 @@ func TestHeartbeats(t *testing.T) {
 		}
 	})
 }
+
+func TestALoginWithTwoReadingsCountsOnce(t *testing.T) {
+	for _, c := range []struct {
+		frame, reply string
+		want         auth.Tally
+	}{
+		{`CONNECT|passcode:a:b`, "CONNECTED", auth.Tally{Succeeded: 1}},
+		{`CONNECT|passcode:a\cb`, "CONNECTED", auth.Tally{Succeeded: 1}},
+		{`STOMP|passcode:a\cb`, "CONNECTED", auth.Tally{Succeeded: 1}},
+		{`CONNECT|passcode:wrong\c`, "ERROR", auth.Tally{Failed: 1}},
+	} {
+		run(t, func(t *testing.T, r *rig) {
+			attempts := new(auth.Attempts)
+			r.coreCfg.Authenticator = auth.New(auth.Config{
+				User: func(name string) (auth.User, bool) {
+					return auth.User{Name: name, PasswordHash: auth.HashPassword("a:b", [4]byte{})}, name == "alice"
+				},
+				Permission: func(string, string) (auth.Permission, bool) { return r.Permission, true },
+				VHost:      func(name string) bool { return name == "/" },
+				Attempts:   attempts,
+			})
+			client := r.dial()
+			client.send(c.frame + "|login:alice|accept-version:1.2")
+			client.expect(c.reply)
+			if got := attempts.Protocols(); len(got) != 1 || got[0].Tally != c.want {
+				t.Errorf("%s: counted %+v, want %+v", c.frame, got, c.want)
+			}
+		})
+	}
+}
