@@ -2,6 +2,7 @@ package rabbitmqadmin
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -102,6 +103,9 @@ func findCommand(words []string) (*command, []string, error) {
 
 // unsupported returns the error for a command or an option that this tool does not have.
 func unsupported(problem string, words []string) error {
+	if name := similarVersion2(words); name != "" {
+		problem += fmt.Sprintf("\nDid you mean \"%s %s\"?", Name, name)
+	}
 	return usagef("%s\nUse \"warrenctl %s\", or see \"%s help\" for the supported commands and options.", problem, warrenctlCommand(words), Name)
 }
 

@@ -107,7 +107,11 @@ func (in *invocation) set(name, text string) error {
 		typed, text = n, strconv.FormatInt(n, 10)
 	case slices.Contains(jsonOptions, option):
 		if !json.Valid([]byte(text)) {
-			return fmt.Errorf("--%s is not valid JSON; check its quotes, which the shell may have removed", option)
+			hint := "check its quotes, which the shell may have removed"
+			if strings.HasSuffix(option, "value") && !strings.ContainsAny(text, "{[") {
+				hint = `text needs double quotes, as in '"text"'`
+			}
+			return fmt.Errorf("--%s is not valid JSON; %s", option, hint)
 		}
 		typed = json.RawMessage(text)
 	}

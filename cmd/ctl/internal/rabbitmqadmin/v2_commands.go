@@ -180,6 +180,23 @@ func findVersion2(words []string) *version2Command {
 	return nil
 }
 
+// similarVersion2 returns the name of a command that differs from the first two words only in plurals and hyphens. It returns "" if there is
+// none, or if the words already name a command.
+func similarVersion2(words []string) string {
+	if len(words) < 2 || findVersion2(words) != nil {
+		return ""
+	}
+	alike := func(typed, word string) bool { return singular(strings.ReplaceAll(typed, "-", "_")) == singular(word) }
+	for _, c := range allVersion2() {
+		for name := range strings.SplitSeq(c.names, ", ") {
+			if first, second, _ := strings.Cut(name, " "); alike(words[0], first) && alike(words[1], second) {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
 // resolveAction returns the command that makes the request.
 func (c *version2Command) resolveAction() (*command, error) {
 	method, route, _ := strings.Cut(c.action, " ")
