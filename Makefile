@@ -183,12 +183,12 @@ proto: tools
 
 tools: $(TOOLS)/.made
 
-$(TOOLS)/.made: tools/go.mod tools/go.sum
+$(TOOLS)/.made: test/tools/go.mod test/tools/go.sum
 	@mkdir -p $(TOOLS)
-	cd tools && GOBIN=$(TOOLS) $(GO) install tool
+	cd test/tools && GOBIN=$(TOOLS) $(GO) install tool
 	@touch $@
 
-# These tools are not in tools/go.mod, because their dependencies conflict.
+# These tools are not in test/tools/go.mod, because their dependencies conflict.
 release-tools: $(TOOLS)/cyclonedx-gomod $(TOOLS)/kube-score $(TOOLS)/kubectl-validate
 
 $(TOOLS)/cyclonedx-gomod:

@@ -1,9 +1,9 @@
-// Package broker exports only the server and the client of the stream protocol. Its folders implement the message broker, and none imports package cluster.
+// Package broker exports only deprecated names. Its folders implement the message broker, and none imports package cluster.
 // They fall into six families, and test/arch checks that every folder is listed here.
 //
 // # Front ends and codecs
 //
-//   - protocol: the front ends for AMQP 0-9-1, AMQP 1.0, MQTT, STOMP and XMPP; the stream protocol is in internal/stream
+//   - protocol: the front ends for AMQP 0-9-1, AMQP 1.0, MQTT, STOMP, XMPP and the stream protocol
 //   - wire, wire10: the codecs of AMQP 0-9-1 and AMQP 1.0
 //   - message, format10: stored messages and their conversion between protocols
 //   - listener, tlsfiles: client listeners and their TLS configuration
@@ -19,7 +19,7 @@
 //
 // # Definitions
 //
-//   - topology: virtual hosts, users, exchanges, queues and bindings
+//   - topology: virtual hosts, exchanges, queues and bindings
 //   - policy, pattern: effective settings and the regular expressions that select them
 //   - level: state machine versions
 //

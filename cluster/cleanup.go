@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/edge"
-	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // When a node fails, its clients reconnect and redeclare their queues and exchanges. Often the cluster has not yet cleaned up the failed

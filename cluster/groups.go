@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/group"
-	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (

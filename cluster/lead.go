@@ -9,10 +9,10 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cluster/edge"
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Leading holds the dependencies that a node needs to lead groups.
@@ -36,7 +36,7 @@ type Leading struct {
 
 	DroppedAnnotations *atomic.Uint64       // as in leader.Config
 	Ledger             queue.LedgerObserver // as in leader.Config
-	Memory             *quota.Memory        // as in leader.Config
+	Memory             *budget.Budget       // as in leader.Config
 
 	// Lease is the node's metadata lease. If it is nil, an engine verifies its settings only when it starts.
 	Lease Lease

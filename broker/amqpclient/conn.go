@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // closeTimeout limits the connection.close handshake, whichever side starts it.

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // Dialer opens network connections. It is implemented by *net.Dialer.

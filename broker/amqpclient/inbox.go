@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Inbox holds the deliveries or confirms that have arrived. One goroutine reads it, a batch at a time.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 const (

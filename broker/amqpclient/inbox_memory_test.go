@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 func TestADeliveryWaitsForMemory(t *testing.T) {

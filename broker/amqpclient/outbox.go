@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (

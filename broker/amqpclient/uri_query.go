@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 var (

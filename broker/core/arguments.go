@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/arguments"
-	"github.com/warrenmq/warren/broker/internal/typed"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 const (

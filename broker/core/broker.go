@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/internal/budget"
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Broker holds the state shared by the clients of one node. Any goroutine may call its methods.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // bufferUse counts the bytes of a client's partial messages and open transactions.

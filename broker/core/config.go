@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/internal/removal"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/removal"
 )
 
 // Config holds a Broker's dependencies and limits. Publisher, Definitions, Queues, Authenticator and Routes are required. The other fields
@@ -39,7 +40,7 @@ type Config struct {
 	Lease     Lease           // nil: Definitions are always current
 	Alarms    Alarms          // nil: there are no alarms
 	Quotas    *quota.Limiter  // nil: there are no quotas
-	Memory    *quota.Memory   // nil: memory is unlimited
+	Memory    *budget.Budget  // nil: memory is unlimited
 	Admission Admission       // nil: virtual hosts and users have no limits
 	Cleanup   Cleanup         // nil: declares do not wait for pending removals
 	Events    Events          // nil: there are no events

@@ -6,12 +6,12 @@ import (
 	"math"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // checkDurationHeaders refuses a routed message whose x-delay or x-cache-ttl header cannot be read, but only if the header would have an

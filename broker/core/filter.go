@@ -4,10 +4,10 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/broker/filter"
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // The consumer arguments that select messages.

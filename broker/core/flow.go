@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (

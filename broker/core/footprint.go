@@ -3,7 +3,7 @@ package core
 import (
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // Estimates of the memory that an idle client needs, in bytes.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/inflight"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // ErrAwaitsMemory means that a queue has a message, but the node's memory budget has no room for it yet.

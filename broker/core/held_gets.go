@@ -1,6 +1,6 @@
 package core
 
-import "github.com/warrenmq/warren/broker/internal/budget"
+import "github.com/warrenmq/warren/internal/budget"
 
 const (
 	// heldGetBytes is the memory for one unacknowledged message from Session.Get. Each such message has its own subscription.

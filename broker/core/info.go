@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // Info describes a connection to operators and to Admission.

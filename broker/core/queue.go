@@ -5,10 +5,10 @@ import (
 	"errors"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/internal/inflight"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // readableQueue looks up a queue and checks that the client may consume from it.

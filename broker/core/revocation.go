@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // revocations tracks users whose permissions have changed, so that their consumers can be rechecked. Without the recheck, a consumer would

@@ -1,6 +1,6 @@
 package core
 
-import "github.com/warrenmq/warren/broker/internal/budget"
+import "github.com/warrenmq/warren/internal/budget"
 
 // ResizeReadAhead reports whether the connection may fill a read buffer of the given size with input that it does not need yet.
 // The front end must also call it after the buffer has shrunk, so that other connections can use the memory.

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/arguments"
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 const streamOffset = message.StreamOffset

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // SuperStreams manages super streams. A super stream is an exchange, and its partitions are the streams that are bound to that exchange.

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 type committerFunc func() error

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/internal/inflight"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // Client is a connection with one session. It is not safe for concurrent use. After an error, only Close may be called.

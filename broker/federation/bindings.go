@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // boundFrom is the binding argument that records which links propagated a binding, most recent first.

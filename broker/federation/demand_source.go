@@ -9,8 +9,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // minConsumeTime is how long an upstream consumer that has received no messages stays subscribed before it may be canceled. Each local

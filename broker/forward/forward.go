@@ -19,7 +19,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // Message is a message in the encoding of AMQP 0-9-1, unless AMQP10 is set.

@@ -13,11 +13,11 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/core/coretest"
 	"github.com/warrenmq/warren/broker/inprocess"
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/amqp091"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 func must[T any](v T, err error) T {

@@ -1,6 +1,6 @@
 package leader
 
-import "github.com/warrenmq/warren/broker/internal/budget"
+import "github.com/warrenmq/warren/internal/budget"
 
 // moveMemory charges the messages that one operation is moving to the node's budget. Like dead-lettered messages, they count as
 // budget.Publishing.

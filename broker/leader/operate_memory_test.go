@@ -4,8 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 func TestMovesWaitForMemory(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 func TestRecordsOfUnackedMessagesStayWithinTheBudget(t *testing.T) {

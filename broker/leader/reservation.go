@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // Byte credit limits the deliveries in flight to one consumer. No memory is reserved for that credit, because most consumers are idle. The

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // closeWaiters holds the sockets that the server keeps open so that their clients can close them first. See Conn.LetClientCloseFirst.

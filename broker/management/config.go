@@ -11,7 +11,6 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/direct"
-	"github.com/warrenmq/warren/broker/internal/removal"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/messages"
 	"github.com/warrenmq/warren/broker/mqttstate"
@@ -19,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/removal"
 )
 
 // Definitions holds the cluster's virtual hosts, exchanges, queues and bindings. It is shared with broker/core.

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/internal/removal"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/removal"
 )
 
 // findWorld is a ledWorld whose nodes can search. Node n2 leads the queue "orders".

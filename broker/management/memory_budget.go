@@ -1,6 +1,8 @@
 package management
 
-import "github.com/warrenmq/warren/broker/quota"
+import (
+	"github.com/warrenmq/warren/internal/budget"
+)
 
 // MemoryBudget is the state of a node's memory budget.
 type MemoryBudget struct {
@@ -17,7 +19,7 @@ type MemoryUse struct {
 }
 
 // DescribeMemoryBudget returns the current state of b.
-func DescribeMemoryBudget(b *quota.Memory) *MemoryBudget {
+func DescribeMemoryBudget(b *budget.Budget) *MemoryBudget {
 	s := b.Status()
 	described := &MemoryBudget{Limit: s.Limit}
 	for _, u := range s.Uses {

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/internal/mqtt"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/mqttstate/memstore"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 func testMQTT() MQTT {

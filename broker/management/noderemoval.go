@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Retirements removes running or dead nodes from the cluster, after moving their replicas.

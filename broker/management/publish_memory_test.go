@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget/budgettest"
+	"github.com/warrenmq/warren/internal/budget/budgettest"
 )
 
 func TestAPublishOverHTTPWaitsForMemory(t *testing.T) {

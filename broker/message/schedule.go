@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/format10"
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // DeliverAt is the header that holds a message's earliest delivery time, in Unix milliseconds.

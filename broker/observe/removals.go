@@ -3,10 +3,12 @@ package observe
 import (
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/removal"
+	"github.com/warrenmq/warren/internal/removal"
 )
 
-// These aliases expose a node's record of recent removals to code outside the broker directory. See package removal for details.
+// A node's record of recent removals.
+//
+// Deprecated: Warren uses internal/removal.
 type (
 	// RemovalRecord is a node's record of recent removals.
 	RemovalRecord = removal.Record

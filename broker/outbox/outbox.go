@@ -12,8 +12,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/jmstopic"
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // tailProgressInterval is how often a node tells each tail how many copies it has made.

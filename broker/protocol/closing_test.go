@@ -15,17 +15,17 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/core/coretest"
-	"github.com/warrenmq/warren/broker/internal/stream/frame"
-	streamserver "github.com/warrenmq/warren/broker/internal/stream/server"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/mqttstate/memstore"
 	"github.com/warrenmq/warren/broker/protocol/amqp091"
 	"github.com/warrenmq/warren/broker/protocol/amqp10"
 	"github.com/warrenmq/warren/broker/protocol/mqtt"
 	"github.com/warrenmq/warren/broker/protocol/stomp"
+	streamserver "github.com/warrenmq/warren/broker/protocol/stream"
 	"github.com/warrenmq/warren/broker/tlsfiles/tlstest"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/stream/frame"
 )
 
 // closingClient is a client on any transport. It discards what it reads, and records how the server ends the connection.

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // ExtensionAMQP10 marks a message published over AMQP 1.0. It requires level 3. Package format10 encodes the value as:

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // This file extracts the deduplication ID from a message's stored properties. The result becomes part of the replicated state, so it must

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // account is the state of one tenant's quotas on this node.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Limiter holds the quotas of all tenants on one node. It is safe for concurrent use, and runs no goroutine.

@@ -5,8 +5,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // Headers used by the exchange types that have hidden queues.

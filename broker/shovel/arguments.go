@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/arguments"
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // argumentRule checks an argument as RabbitMQ does, and returns the value to send. The rules are stricter than Warren's own declarations,

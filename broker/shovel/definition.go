@@ -11,9 +11,9 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // fields reads the keys of a JSON object and collects validation errors. It never changes the object.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 const (

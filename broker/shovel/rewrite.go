@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/forward"
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // property is one entry of dest-publish-properties, encoded as on the wire.

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient/spill"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/workerstate"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // maxBatch limits the commands per log entry. With maximum-size checkpoints, a full entry is about 0.5 MiB.

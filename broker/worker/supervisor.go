@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/events"
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (

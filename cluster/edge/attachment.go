@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // attachment holds this node's consumer state for one Target: the subscriptions, their unacknowledged messages and the link to the current

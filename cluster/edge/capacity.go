@@ -10,7 +10,7 @@ import (
 func (e *Edge) HasCapacity(to []queue.ID, m *queue.Message) bool {
 	size := messageBytes(m)
 	for _, id := range to {
-		if s := e.sessionOf(id); s != nil && !s.budget.available(size) {
+		if s := e.sessionOf(id); s != nil && !s.unconfirmed.available(size) {
 			return false
 		}
 	}
@@ -23,10 +23,10 @@ func (e *Edge) HasCapacity(to []queue.ID, m *queue.Message) bool {
 func (e *Edge) AwaitCapacity(ctx context.Context, to []queue.ID, size int, mayFail bool) error {
 	for _, id := range to {
 		if s := e.sessionOf(id); s != nil {
-			if err := s.budget.acquire(ctx, size, mayFail); err != nil {
+			if err := s.unconfirmed.acquire(ctx, size, mayFail); err != nil {
 				return err
 			}
-			s.budget.release(size)
+			s.unconfirmed.release(size)
 		}
 	}
 	return nil
@@ -44,14 +44,14 @@ func (e *Edge) sessionOf(id queue.ID) *session {
 }
 
 // available reports whether n bytes can be acquired without blocking.
-func (b *budget) available(n int) bool {
+func (b *unconfirmedLimit) available(n int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.waiters) == 0 && b.fits(n)
 }
 
 // overdraw acquires n bytes without waiting, even if that exceeds the limit.
-func (b *budget) overdraw(n int) {
+func (b *unconfirmedLimit) overdraw(n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used += n

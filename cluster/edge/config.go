@@ -12,10 +12,10 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/internal/streamread"
-	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Target identifies where a queue is served: a replicated group, or the transient queues of one node.
@@ -50,7 +50,7 @@ type Config struct {
 	Session queue.Session // identifies this process as a publisher
 	Local   Local
 	Conns   Conns
-	Memory  *quota.Memory // nil: memory is unlimited
+	Memory  *budget.Budget // nil: memory is unlimited
 	// Locate returns the target that serves a queue, or false if the queue is unknown.
 	Locate func(queue.ID) (Target, bool)
 	// VHostOf returns a queue's virtual host, which selects the queue's share of Memory. If VHostOf is nil, all queues use one share.

@@ -114,7 +114,7 @@ func TestBlockedPublisherIsReleasedWhenItsSessionEnds(t *testing.T) {
 		time.Sleep(time.Second)
 		<-done
 		wantOutcomes(t, "at the end", o, "ack", "ack", "ack", "ack", "ack")
-		if n := s.budget.taken(); n != 0 {
+		if n := s.unconfirmed.taken(); n != 0 {
 			t.Errorf("%d bytes are kept", n)
 		}
 		l.set(engine)

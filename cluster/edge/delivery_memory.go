@@ -2,7 +2,8 @@ package edge
 
 import (
 	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // This file is the edge's side of the protocol that leader/reservation.go describes.
@@ -22,7 +23,7 @@ type deliveryWindow struct {
 	responses []leader.Request // unsent leader.Reserved responses
 }
 
-func newDeliveryWindow(memory *quota.Memory) deliveryWindow {
+func newDeliveryWindow(memory *budget.Budget) deliveryWindow {
 	if memory == nil {
 		return deliveryWindow{}
 	}
@@ -89,7 +90,7 @@ func (a *attachment) reserve(link *consumeLink, ev leader.Reserve) {
 	switch {
 	case bytes > 0:
 	case s.state == getting: // fail the get; its caller waits for memory and retries
-		s.gotten(leader.Got{Sub: s.id, Err: &quota.DeliveryShortage{Cost: ev.Least}}, nil)
+		s.gotten(leader.Got{Sub: s.id, Err: &inflight.Shortage{Cost: ev.Least}}, nil)
 	default:
 		s.memory.Reserve(ev.Least, func() {
 			a.mu.Lock()

@@ -11,18 +11,19 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // memoryRig is a consumerRig whose engine and consuming edge share a budget of 2 MiB.
 type memoryRig struct {
 	*consumerRig
-	memory    *quota.Memory
+	memory    *budget.Budget
 	consuming *Edge
 }
 
 func newMemoryRig(t *testing.T, remote bool) *memoryRig {
-	r := &memoryRig{consumerRig: newConsumerRig(t), memory: quota.NewMemory(2 << 20)}
+	r := &memoryRig{consumerRig: newConsumerRig(t), memory: budget.New(2 << 20)}
 	r.consuming = r.edge
 	if remote {
 		r.consuming = remoteEdge(t, r.edge)
@@ -49,7 +50,7 @@ func (r *memoryRig) changeLeader() {
 func (r *memoryRig) wantNoMemoryHeld() {
 	r.t.Helper()
 	time.Sleep(time.Second)
-	for _, use := range []quota.MemoryUse{quota.MemoryReading, quota.MemoryDelivering} {
+	for _, use := range []budget.Use{budget.Reading, budget.Delivering} {
 		if u := r.memory.Status().Uses[use]; u.Bytes != 0 || u.Waiting != 0 {
 			r.t.Errorf("memory is still in use: %+v", u)
 		}
@@ -60,11 +61,11 @@ func (r *memoryRig) wantNoMemoryHeld() {
 type stalledConsumer struct {
 	hold
 	sub    *Subscription
-	memory *quota.DeliveryMemory
+	memory *inflight.Holder
 }
 
 func (r *memoryRig) consume(c leader.Consumer) *stalledConsumer {
-	k := &stalledConsumer{memory: quota.NewDeliveryMemory(r.memory, "/")}
+	k := &stalledConsumer{memory: inflight.NewHolder(r.memory, "/", 1)}
 	c.Messages, c.Bytes = -1, 1<<30
 	var err error
 	k.sub, err = r.consuming.Subscribe(k.memory.Context(r.t.Context()), rigQueue, c, k)
@@ -113,7 +114,7 @@ func TestDeliveriesStayWithinTheMemoryBudget(t *testing.T) {
 				for step := 0; missing > 0 && step < 500; step++ {
 					time.Sleep(50 * time.Millisecond)
 					synctest.Wait()
-					if held := r.memory.Status().Uses[quota.MemoryDelivering].Bytes; held > 2<<20 {
+					if held := r.memory.Status().Uses[budget.Delivering].Bytes; held > 2<<20 {
 						t.Fatalf("deliveries hold %d bytes", held)
 					}
 					[]func(){r.changeLeader, func() { r.breakLink() }, func() {}}[step%3]()
@@ -125,7 +126,7 @@ func TestDeliveriesStayWithinTheMemoryBudget(t *testing.T) {
 						last[k], missing = d.Seq, missing-1
 					}
 				}
-				if waits := r.memory.Status().Uses[quota.MemoryDelivering].Waits; missing != 0 || waits == 0 {
+				if waits := r.memory.Status().Uses[budget.Delivering].Waits; missing != 0 || waits == 0 {
 					t.Errorf("%d deliveries are missing after %d waits for memory", missing, waits)
 				}
 				r.wantNoMemoryHeld()
@@ -137,13 +138,13 @@ func TestDeliveriesStayWithinTheMemoryBudget(t *testing.T) {
 func TestAGetWithoutMemoryLeavesItsMessageInTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, body := newMemoryRig(t, true), strings.Repeat("x", 300<<10)
-		other, memory := quota.NewDeliveryMemory(r.memory, "/"), quota.NewDeliveryMemory(r.memory, "/")
+		other, memory := inflight.NewHolder(r.memory, "/", 1), inflight.NewHolder(r.memory, "/", 1)
 		other.TryReserve(2<<20, 2<<20)
 		r.publish(body, "second")
 		synctest.Wait()
 		r.consume(leader.Consumer{NoAck: true}).sub.Release(leader.Interrupt) // a waiting consumer leaves
 		_, _, err := r.consuming.Get(memory.Context(t.Context()), rigQueue, true)
-		short, ok := errors.AsType[*quota.DeliveryShortage](err)
+		short, ok := errors.AsType[*inflight.Shortage](err)
 		if !ok {
 			t.Fatalf("Get returned %v, want a shortage", err)
 		}

@@ -20,9 +20,10 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // logReplica serves a stream from an in-memory log.
@@ -83,13 +84,13 @@ type streamRig struct {
 	*consumerRig
 	far           *Edge
 	leaders, own  *logReplica
-	serving, used *quota.Memory
+	serving, used *budget.Budget
 	level         atomic.Uint64
 	filters       stats.Filtered
 }
 
 func newStreamRig(t *testing.T) *streamRig {
-	r := &streamRig{consumerRig: newConsumerRig(t), serving: quota.NewMemory(2 << 20), used: quota.NewMemory(2 << 20)}
+	r := &streamRig{consumerRig: newConsumerRig(t), serving: budget.New(2 << 20), used: budget.New(2 << 20)}
 	r.leaders, r.own = &logReplica{Log: r.log}, &logReplica{Log: r.log}
 	r.level.Store(level.Fourth)
 	r.configure(false)
@@ -99,7 +100,7 @@ func newStreamRig(t *testing.T) *streamRig {
 	return r
 }
 
-func (r *streamRig) enable(e *Edge, replica *logReplica, memory *quota.Memory) {
+func (r *streamRig) enable(e *Edge, replica *logReplica, memory *budget.Budget) {
 	synctest.Wait()
 	e.cfg.Memory, e.cfg.Replicas = memory, func(uint64) []string { return []string{"self"} }
 	e.cfg.Streams = StreamConfig{
@@ -142,7 +143,7 @@ func (r *streamRig) publishSubBatch(filterValue string, records ...string) {
 }
 
 func (r *streamRig) consume(c leader.Consumer) *stalledConsumer {
-	k := &stalledConsumer{memory: quota.NewDeliveryMemory(r.used, "")}
+	k := &stalledConsumer{memory: inflight.NewHolder(r.used, "", 1)}
 	c.Bytes = 1 << 30
 	var err error
 	k.sub, err = r.far.Subscribe(k.memory.Context(r.t.Context()), rigQueue, c, k)
@@ -167,8 +168,8 @@ func (r *streamRig) figures() leader.Figures {
 func (r *streamRig) wantNoMemoryHeld() {
 	r.t.Helper()
 	time.Sleep(2 * bufferTime)
-	for _, memory := range []*quota.Memory{r.serving, r.used} {
-		for _, use := range []quota.MemoryUse{quota.MemoryReading, quota.MemoryDelivering} {
+	for _, memory := range []*budget.Budget{r.serving, r.used} {
+		for _, use := range []budget.Use{budget.Reading, budget.Delivering} {
 			if u := memory.Status().Uses[use]; u.Bytes != 0 || u.Waiting != 0 {
 				r.t.Errorf("memory is still in use: %+v", u)
 			}
@@ -351,7 +352,7 @@ func TestALargeMessageIsReadOnceAndOnlyWhenThereIsMemory(t *testing.T) {
 			r := newStreamRig(t)
 			r.own.absent.Store(remote)
 			r.publishNumbered(1, 3<<20)
-			other := r.used.Account(quota.MemoryReading, "")
+			other := r.used.Account(budget.Reading, "")
 			other.Charge(1 << 20)
 			k := r.consume(leader.Consumer{Start: fromFirst, Messages: 1})
 			time.Sleep(10 * time.Second)
@@ -460,7 +461,7 @@ func TestASubBatchWaitsForMemoryToDecompress(t *testing.T) {
 		r.publish("1")
 		r.publishSubBatch("", "2", large, "4")
 		r.publish("5")
-		other := r.used.Account(quota.MemoryReading, "")
+		other := r.used.Account(budget.Reading, "")
 		other.Charge(900 << 10)
 		k := r.consume(leader.Consumer{Start: fromFirst, Messages: 10})
 		wantBodies(t, "without memory", k.read(), "1")
@@ -553,7 +554,7 @@ func TestALargeSubBatchIsReadOnlyWhenThereIsMemory(t *testing.T) {
 			body := bytes.Repeat(append(binary.BigEndian.AppendUint32(nil, size), make([]byte, size)...), records)
 			entry := queue.StreamEntry{Records: records, Uncompressed: uint32(len(body))}
 			r.publishMessage(queue.Message{Body: body, Extensions: entry.AppendTo(nil)})
-			other := r.used.Account(quota.MemoryReading, "")
+			other := r.used.Account(budget.Reading, "")
 			other.Charge(1 << 20)
 			k := r.consume(leader.Consumer{Start: leader.Start{From: leader.FromSeq, Seq: records}, Messages: 1})
 			time.Sleep(10 * time.Second)

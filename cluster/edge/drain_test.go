@@ -104,8 +104,8 @@ func TestAwaitCapacity(t *testing.T) {
 		r.lead()
 		err := r.edge.AwaitCapacity(t.Context(), to, 1000, false)
 		synctest.Wait()
-		if err != nil || r.edge.sessionOf(rigQueue).budget.taken() != 0 {
-			t.Errorf("with a leader: %v, and %d bytes are taken", err, r.edge.sessionOf(rigQueue).budget.taken())
+		if err != nil || r.edge.sessionOf(rigQueue).unconfirmed.taken() != 0 {
+			t.Errorf("with a leader: %v, and %d bytes are taken", err, r.edge.sessionOf(rigQueue).unconfirmed.taken())
 		}
 	})
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // pauseCounter is a confirm.Clock that counts its calls.
@@ -19,7 +19,7 @@ func (c *pauseCounter) Resume() { c.resumes++ }
 func TestAPublishTakesOverOrReplacesItsEarlyReservation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := newSlowRig(t)
-		r.edge.publishing = newPublishMemory(quota.NewMemory(1))
+		r.edge.publishing = newPublishMemory(budget.New(1))
 		to := []queue.ID{rigQueue}
 		for key, wantPauses := range map[string]int{"": 0, "a key that changes the size": 1} {
 			m := queue.Message{Body: make([]byte, scarceBytes), TTL: queue.NoTTL}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/internal/overdraft"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // scarceBytes limits a session's unconfirmed bytes while the node's memory budget is exhausted.
@@ -27,7 +27,7 @@ type reservation struct {
 	endTurn func() // ends the overdraft turn and releases the reservations on other nodes; nil if there is neither
 }
 
-func newPublishMemory(m *quota.Memory) publishMemory { return publishMemory{overdraft.NewGate(m)} }
+func newPublishMemory(m *budget.Budget) publishMemory { return publishMemory{overdraft.NewGate(m)} }
 
 // charge unconditionally charges n bytes to the budget, and reports whether they fit.
 func (m *publishMemory) charge(n int) (fits bool) { return m.gate.Charge(n) }

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/internal/overdraft"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 func TestUnconfirmedBatchesStayWithinTheMemoryBudget(t *testing.T) {
@@ -20,7 +20,7 @@ func TestUnconfirmedBatchesStayWithinTheMemoryBudget(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r, _ := newSlowRig(t)
 				r.stop()
-				r.edge.publishing = newPublishMemory(quota.NewMemory(limit))
+				r.edge.publishing = newPublishMemory(budget.New(limit))
 				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 				defer cancel()
 				m := queue.Message{Body: make([]byte, size), TTL: queue.NoTTL}
@@ -43,7 +43,7 @@ func TestUnconfirmedBatchesStayWithinTheMemoryBudget(t *testing.T) {
 
 func TestLargePublishesTakeTurnsWhenTheMemoryBudgetIsUsedUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newPublishMemory(quota.NewMemory(1 << 20))
+		m := newPublishMemory(budget.New(1 << 20))
 		m.charge(1 << 20)
 		reserve := func(wantWait time.Duration) reservation {
 			began := time.Now()
@@ -64,7 +64,7 @@ func TestAGroupWithoutALeaderDoesNotKeepTheTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := newSlowRig(t)
 		r.stop()
-		r.edge.publishing = newPublishMemory(quota.NewMemory(1))
+		r.edge.publishing = newPublishMemory(budget.New(1))
 		m := queue.Message{Body: make([]byte, scarceBytes), TTL: queue.NoTTL}
 		if err := r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{}); err != nil {
 			t.Fatal(err)

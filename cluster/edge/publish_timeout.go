@@ -57,8 +57,8 @@ func (s *session) failTimedOut(before time.Time) {
 	if news {
 		s.e.logger.Warn("queue group has no reachable leader; nacking publishes", "group", s.target.Group, "after", s.e.cfg.PublishTimeout)
 	}
-	s.budget.failWaiters(before)
-	s.budget.release(dropped)
+	s.unconfirmed.failWaiters(before)
+	s.unconfirmed.release(dropped)
 	complete(failed, nil, ErrUnanswered)
 }
 

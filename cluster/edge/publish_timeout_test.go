@@ -49,7 +49,7 @@ func TestQ7PublishesTimeOutWithoutALeader(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n := s.budget.taken(); n != 0 {
+		if n := s.unconfirmed.taken(); n != 0 {
 			t.Errorf("%d bytes are still taken", n)
 		}
 	})
@@ -64,7 +64,7 @@ func TestQ7BlockedPublishesTimeOutWithoutALeader(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.budget.limit = 1000
+		s.unconfirmed.limit = 1000
 		o := &confirmRecorder{results: make(map[uint64]error)}
 		for tag, may := range []bool{false, true, true} {
 			m := queue.Message{Body: make([]byte, 900), TTL: queue.NoTTL}
@@ -153,7 +153,7 @@ func TestBlockedPublishersStayInOrderWithASlowLeader(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.budget.limit = 1000
+		s.unconfirmed.limit = 1000
 		o := &confirmRecorder{results: make(map[uint64]error)}
 		var publishers sync.WaitGroup
 		for tag := range uint64(3) {

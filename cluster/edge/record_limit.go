@@ -2,7 +2,7 @@ package edge
 
 import (
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // recordBytes is charged for each unacknowledged message. It covers the records of the subscription and of the front end,
@@ -16,7 +16,7 @@ const recordBytes = 96
 // memory is reserved. The attachment's mu guards the fields.
 type recordLimit struct {
 	vhost     string
-	allowance quota.MemoryAllowance
+	allowance budget.Allowance
 	read      int  // number of unacknowledged stream or browse deliveries, which are not in subscription.unacked
 	enforced  bool // credit is limited to reserved memory; set by a wait for memory, cleared once few messages are held
 	withheld  int  // the part of subscription.messages that the leader may not use
@@ -69,8 +69,8 @@ func (s *subscription) revokeWithheld() (credit int) {
 }
 
 // OpenRecordAccount implements budget.AllowanceOwner.
-func (s *subscription) OpenRecordAccount() (*quota.MemoryAccount, int64) {
-	return s.a.e.cfg.Memory.Account(quota.MemoryUnacked, s.records.vhost), recordBytes
+func (s *subscription) OpenRecordAccount() (*budget.Account, int64) {
+	return s.a.e.cfg.Memory.Account(budget.Unacked, s.records.vhost), recordBytes
 }
 
 // RecordsGranted implements budget.AllowanceOwner.

@@ -8,20 +8,21 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/inflight"
 	pb "github.com/warrenmq/warren/proto"
 )
 
-func unackedUse(m *quota.Memory) (bytes int64, waiting int) {
+func unackedUse(m *budget.Budget) (bytes int64, waiting int) {
 	synctest.Wait()
-	u := m.Status().Uses[quota.MemoryUnacked]
+	u := m.Status().Uses[budget.Unacked]
 	return u.Bytes, u.Waiting
 }
 
 // exhaust returns a budget whose memory is all held by the returned account.
-func exhaust() (*quota.Memory, *quota.MemoryAccount) {
-	m := quota.NewMemory(1 << 20)
-	hog := m.Account(quota.MemoryUnacked, "")
+func exhaust() (*budget.Budget, *budget.Account) {
+	m := budget.New(1 << 20)
+	hog := m.Account(budget.Unacked, "")
 	hog.Charge(1 << 20)
 	return m, hog
 }
@@ -34,7 +35,7 @@ func TestEdgeWithholdsCreditWhileRecordsDoNotFit(t *testing.T) {
 				memory, hog := exhaust()
 				r.edge.cfg.Memory = memory
 				c.Messages, c.Bytes = 1000, 1<<20
-				deliveries := quota.NewDeliveryMemory(quota.NewMemory(1<<30), "/")
+				deliveries := inflight.NewHolder(budget.New(1<<30), "/", 1)
 				s, err := r.edge.Subscribe(deliveries.Context(t.Context()), rigQueue, c, h)
 				must(t, err)
 				expect := func(when string, want int) {

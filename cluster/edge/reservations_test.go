@@ -13,16 +13,16 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 const largeReservation = 1 << 20
 
 // reservingEdges returns two edges with tiny memory budgets. The leader has the only replica of every group.
 func reservingEdges(t *testing.T) (sender, leader *Edge) {
-	leader = New(Config{Memory: quota.NewMemory(1)})
+	leader = New(Config{Memory: budget.New(1)})
 	cfg := remoteEdge(t, leader).cfg
-	cfg.Memory, cfg.Replicas = quota.NewMemory(1), func(uint64) []string { return []string{"self"} }
+	cfg.Memory, cfg.Replicas = budget.New(1), func(uint64) []string { return []string{"self"} }
 	return New(cfg), leader
 }
 
@@ -90,7 +90,7 @@ func TestALargeTransactionNeedsMemoryForOnlyOnePart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTxRig(t)
 		e := r.newEdge(2)
-		e.cfg.Memory = quota.NewMemory(1)
+		e.cfg.Memory = budget.New(1)
 		body := strings.Repeat("x", scarceBytes/2)
 		messages := []queue.Routed{routed(body, txLocal, txLeft, txRight)}
 		memory, _, err := e.reserveCommit(t.Context(), messages)

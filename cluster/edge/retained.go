@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -90,7 +90,7 @@ func (s *retainedServer) Call(ctx context.Context, r *pb.RetainedRequest) (*pb.R
 	r.Body = nil // The decoded request has its own copy, so r.Body can be freed during the commit.
 	if q := request.Query; q != nil && q.MaxBytes > LargeRetainedPage {
 		const copies = 3 // the log entry, the encoded reply and gRPC's buffer
-		memory := s.retained.Edge.cfg.Memory.Account(quota.MemoryReading, q.VHost)
+		memory := s.retained.Edge.cfg.Memory.Account(budget.Reading, q.VHost)
 		context.AfterFunc(ctx, memory.Close)
 		err = memory.Acquire(ctx, copies*min(q.MaxBytes, queue.MaxBatchBytes))
 		if err != nil {

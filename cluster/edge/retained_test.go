@@ -9,14 +9,14 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 func TestTheTimeoutOfARetainedRequestExcludesTheWaitForMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const memoryWait, timeout = 4 * time.Second, time.Second
 		e := newTxRig(t).newEdge(2)
-		e.publishing = newPublishMemory(quota.NewMemory(1))
+		e.publishing = newPublishMemory(budget.New(1))
 		other, err := e.publishing.reserve(t.Context(), largeReservation)
 		must(t, err)
 		time.AfterFunc(memoryWait, func() { e.publishing.release(other) })

@@ -9,7 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -38,12 +38,12 @@ type flight struct {
 
 // session batches this node's publishes to one Target, and keeps each batch until the leader responds.
 type session struct {
-	e      *Edge
-	target Target
-	id     queue.Session
-	budget budget
-	wake   chan struct{}
-	stop   context.CancelFunc // stops the run goroutine; guarded by e.mu until that goroutine starts
+	e           *Edge
+	target      Target
+	id          queue.Session
+	unconfirmed unconfirmedLimit
+	wake        chan struct{}
+	stop        context.CancelFunc // stops the run goroutine; guarded by e.mu until that goroutine starts
 
 	mu             sync.Mutex
 	over           bool // set once the node that hosted the target's transient queues is gone; nothing more is sent
@@ -73,7 +73,7 @@ func newSession(e *Edge, t Target) *session {
 		id.Incarnation = ^id.Incarnation
 	}
 	id.Incarnation ^= uint64(t.Hops) << 56 // give each hop count's session its own ID; using the top byte avoids clashes with other epochs' IDs
-	s := &session{e: e, target: t, id: id, budget: budget{limit: e.cfg.UnconfirmedBytes}, wake: make(chan struct{}, 1)}
+	s := &session{e: e, target: t, id: id, unconfirmed: unconfirmedLimit{limit: e.cfg.UnconfirmedBytes}, wake: make(chan struct{}, 1)}
 	s.linger.wake = s.signal
 	return s
 }
@@ -98,8 +98,8 @@ func messageBytes(m *queue.Message) int {
 func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
 	size := messageBytes(m)
 	if r.Admitted {
-		s.budget.overdraw(size)
-	} else if err := s.budget.acquire(ctx, size, r.MayFail); errors.Is(err, ErrUnanswered) {
+		s.unconfirmed.overdraw(size)
+	} else if err := s.unconfirmed.acquire(ctx, size, r.MayFail); errors.Is(err, ErrUnanswered) {
 		r.Tell(err)
 		return nil
 	} else if err != nil {
@@ -110,7 +110,7 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 		var err error
 		memory, err = s.e.reserveMessage(ctx, size, s.target)
 		if err != nil {
-			s.budget.release(size)
+			s.unconfirmed.release(size)
 			return err
 		}
 	}
@@ -118,7 +118,7 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	if s.over {
 		s.mu.Unlock()
 		s.e.publishing.release(memory)
-		s.budget.release(size)
+		s.unconfirmed.release(size)
 		s.e.deletions.completeUnstored(r)
 		return nil
 	}
@@ -152,7 +152,7 @@ func (s *session) seal() {
 	s.seq++
 	f := &flight{seq: s.seq, receipts: s.receipts, bytes: s.bytes, begun: s.begun}
 	fits := s.e.publishing.charge(s.bytes - s.memory.bytes)
-	s.budget.scarce.Store(!fits || s.memory.endTurn != nil)
+	s.unconfirmed.scarce.Store(!fits || s.memory.endTurn != nil)
 	f.memory, s.memory = reservation{s.bytes, s.memory.endTurn}, reservation{}
 	f.batch = s.builder.Seal(s.id, s.seq)
 	f.arrival = arrivals(&s.builder, ordinals)
@@ -164,7 +164,7 @@ func (s *session) seal() {
 // release gives a finished batch's memory back to the budget.
 func (s *session) release(f *flight) {
 	s.e.publishing.release(f.memory)
-	s.budget.release(f.bytes)
+	s.unconfirmed.release(f.bytes)
 }
 
 // ready reports whether there is something to send now. The caller holds mu.

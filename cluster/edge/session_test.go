@@ -258,7 +258,7 @@ func TestPublishBlocksAtTheUnconfirmedLimit(t *testing.T) {
 // A message as large as the limit is not starved by a steady flow of smaller ones.
 func TestLargeMessageIsNotStarved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &budget{limit: 1_000}
+		b := &unconfirmedLimit{limit: 1_000}
 		ctx, cancel := context.WithCancel(t.Context())
 		var streams sync.WaitGroup
 		defer streams.Wait()

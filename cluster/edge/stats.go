@@ -57,7 +57,7 @@ func (e *Edge) UnansweredBytes() (sum int) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	for _, s := range e.sessions {
-		sum += s.budget.taken()
+		sum += s.unconfirmed.taken()
 	}
 	return sum
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // Deliveries receives a subscription's messages. Deliver is called by one goroutine at a time, in order, and must not
@@ -48,7 +48,7 @@ type subscription struct {
 	activeChanged func(bool)      // may be nil
 
 	records recordLimit
-	memory  *quota.DeliveryMemory // nil if it is unlimited, or once deliveries have ended
+	memory  *inflight.Holder // nil if it is unlimited, or once deliveries have ended
 
 	// closing is set once s is released, or is about to be.
 	closing bool
@@ -117,7 +117,7 @@ func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got
 		select {
 		case late := <-s.got: // the message arrived just before the release, and is dropped here
 			_, cost := leader.CostOf(late)
-			quota.DeliveryMemoryOf(ctx).Release(cost)
+			inflight.HolderOf(ctx).Release(cost)
 		default:
 		}
 		return got, nil, errors.Join(leader.ErrUnavailable, ctx.Err())
@@ -154,7 +154,7 @@ func (e *Edge) begin(ctx context.Context, id queue.ID, c leader.Consumer, sink D
 	if state == subscribing && e.cfg.VHostOf != nil {
 		s.records.vhost = e.cfg.VHostOf(id)
 	}
-	s.memory, s.rateDeadline = quota.DeliveryMemoryOf(ctx), leader.RateDeadline(ctx)
+	s.memory, s.rateDeadline = inflight.HolderOf(ctx), leader.RateDeadline(ctx)
 	return s, a.add(s)
 }
 

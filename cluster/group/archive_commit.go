@@ -10,7 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // stragglerWait is how long the leader waits for the other healthy voters once a majority has synced a file. A voter that misses the commit

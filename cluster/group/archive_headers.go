@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // headerMeter closes a segment early if its messages have large headers. The state knows only the size of bodies, so the leader reads the
@@ -94,7 +94,7 @@ func (m *headerMeter) measure(ctx context.Context, id queue.ID, last uint64, t *
 	const perLock = 1024
 	g := m.group
 	limits := &g.host.cfg.Streams.Limits
-	memory := g.host.cfg.Streams.Memory.Account(quota.MemoryReading, "")
+	memory := g.host.cfg.Streams.Memory.Account(budget.Reading, "")
 	defer memory.Close()
 	buffer := queue.StreamBuffer{Reserve: func(bytes int) error {
 		if bytes <= 4*copyBytes {

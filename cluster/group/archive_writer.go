@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -256,7 +256,7 @@ func (w *segmentWriter) check(segment *queue.Segment, copied int64) error {
 
 func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, runs []queue.StreamRun, file *streamfile.Writer) error {
 	g := w.group
-	memory := g.host.cfg.Streams.Memory.Account(quota.MemoryReading, "")
+	memory := g.host.cfg.Streams.Memory.Account(budget.Reading, "")
 	defer memory.Close()
 	buffer := queue.StreamBuffer{Reserve: func(bytes int) error {
 		if bytes <= 4*copyBytes { // small reads do not wait, because archiving is what frees the memory of runs

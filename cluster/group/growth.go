@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // growth tracks the growth of a group's log since the last snapshot, and samples the byte offsets of entries. It decides when a snapshot is

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
-	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // A forced recovery can lose the commit of a segment although its file exists, and is the only copy of its messages. The recovery source

@@ -12,7 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // segmentGrace is how long the file of a stream's newest segment may be absent after the commit, before it counts as missing. A segment is

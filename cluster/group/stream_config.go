@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
-	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // StreamConfig configures the segment files of streams.
@@ -18,7 +18,7 @@ type StreamConfig struct {
 	Limits SegmentLimits
 	// CheckSpace fails if writing the given number of bytes would raise the disk alarm. Nil means that there is always space.
 	CheckSpace func(bytes int64) error
-	Memory     *quota.Memory // the budget for large messages that are being copied; nil means unlimited
+	Memory     *budget.Budget // the budget for large messages that are being copied; nil means unlimited
 }
 
 // SegmentLimits control when a stream's messages move from the log to a segment file. Zero fields select the defaults.

@@ -2,7 +2,7 @@ package group
 
 import (
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // streamEvents wakes the goroutines that depend on the state of streams, so that none of them polls. It is guarded by the state lock.

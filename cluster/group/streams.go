@@ -7,7 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // streams connects a replica to the node's segment files. The leader's archiver closes a segment, the segmentWriter of each replica copies

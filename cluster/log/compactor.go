@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/log/stall"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Config configures a Log. Zero fields select the defaults.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // corruptRecordsMax limits a group's list of corrupt records. Leaving further records off the list is safe, because every read verifies its

@@ -7,8 +7,8 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // writeMax is the maximum number of bytes written between syncs. A larger request is synced in parts, because one huge sync on a slow but

@@ -27,7 +27,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Membership is this node's view of the cluster's members. It is safe for concurrent use. Until Run is called, the view

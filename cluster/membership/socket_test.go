@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/internal/testkit"
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // socketNode runs a member on 127.0.0.1.

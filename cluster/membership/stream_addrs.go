@@ -3,7 +3,7 @@ package membership
 import (
 	"strings"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // SetStreamAddrs announces where this node accepts clients of the stream protocol, without and with TLS. Each address is host:port, or ""

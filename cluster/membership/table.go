@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Size limits of the member table. Only nodes that have the gossip key can be added.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // All nodes of a cluster must agree on leaseTerm and leaseBound, so these values are not configurable.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // visibility tracks the applied index of each other node.

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc/connectivity"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // A refused connection does not prove that a process has died, because firewalls and restarting proxies refuse connections too. This file

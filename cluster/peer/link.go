@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/warrenmq/warren/cluster/internal/clustertime"
-	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 

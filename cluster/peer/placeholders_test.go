@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // uncachedLog acts like a log that has all its entries only on disk.
@@ -27,7 +27,7 @@ func TestALaggingFollowerGetsLargeEntriesWithinTheMemoryBudget(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		join := func(id string) *member {
-			n := startNode(t, network, id, 1, func(_ *Identity, _ *ServerConfig, _ *ConnsConfig, c *TransportsConfig) { c.Memory = quota.NewMemory(1) })
+			n := startNode(t, network, id, 1, func(_ *Identity, _ *ServerConfig, _ *ConnsConfig, c *TransportsConfig) { c.Memory = budget.New(1) })
 			return startMember(t, n, 1, voters, raft.NewInmemStore())
 		}
 		leader := awaitLeader(t, []*member{join(voters[0]), join(voters[1])})

@@ -6,15 +6,15 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/internal/overdraft"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
+	"github.com/warrenmq/warren/internal/budget"
 	pb "github.com/warrenmq/warren/proto"
 )
 
 func TestOneSnapshotBodyAtATimeOverdrawsTheBudget(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		gate, part := overdraft.NewGate(quota.NewMemory(1)), bytes.Repeat([]byte{1}, snapshotChunkBytes)
+		gate, part := overdraft.NewGate(budget.New(1)), bytes.Repeat([]byte{1}, snapshotChunkBytes)
 		received := make(chan *bodyAssembler, 2)
 		for range 2 {
 			go func() {

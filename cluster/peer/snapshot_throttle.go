@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // throttle limits the total rate of this node's outgoing snapshots, to leave bandwidth for client traffic.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // When a node's disk stalls, Raft's main loop blocks in a write, but heartbeats continue. Raft can then neither transfer leadership nor

@@ -9,10 +9,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/internal/testtier"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 func TestKilledLeaderFailsOverImmediately(t *testing.T) {

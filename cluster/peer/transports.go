@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/internal/overdraft"
+	"github.com/warrenmq/warren/internal/budget"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -40,7 +40,7 @@ type TransportsConfig struct {
 	SnapshotRate int64
 	Logger       *slog.Logger // default slog.Default()
 	// Memory, if set, is the budget that limits how many large entries are replicated at once.
-	Memory *quota.Memory
+	Memory *budget.Budget
 }
 
 // Transports holds a node's Raft transports, one per group. ServerIDs serve as Raft addresses.

@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqpclient"
+	streamclient "github.com/warrenmq/warren/internal/stream/client"
 )
 
 // endpoint is a parsed URL.
@@ -19,10 +19,10 @@ type endpoint struct {
 // parseEndpoint parses amqp[s]://user:password@host:port/vhost?parameters, or the same with a scheme of the stream protocol. Its errors
 // never quote the password.
 func parseEndpoint(raw string) (endpoint, error) {
-	stream := broker.IsStreamURI(raw)
+	stream := streamclient.IsURI(raw)
 	parse := func(s string) (amqpclient.URI, error) { return amqpclient.ParseClientURI(s, "", false) }
 	if stream {
-		parse = broker.ParseStreamURI
+		parse = streamclient.ParseURI
 	}
 	uri, err := parse(raw)
 	switch {
@@ -42,7 +42,7 @@ func parseEndpoint(raw string) (endpoint, error) {
 func (e endpoint) String() string {
 	scheme := "amqp://"
 	if e.stream {
-		scheme = broker.StreamScheme(e.uri)
+		scheme = streamclient.Scheme(e.uri)
 	} else if e.uri.Secure() {
 		scheme = "amqps://"
 	}

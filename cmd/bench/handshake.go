@@ -9,9 +9,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/wire"
+	streamclient "github.com/warrenmq/warren/internal/stream/client"
+	"github.com/warrenmq/warren/internal/stream/frame"
 )
 
 const (
@@ -56,9 +57,9 @@ func remedy(err error) string {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
-	case amqpclient.HasCode(err, wire.AccessRefused), broker.HasStreamCode(err, broker.StreamLoginFailed):
+	case amqpclient.HasCode(err, wire.AccessRefused), streamclient.HasCode(err, frame.AuthenticationFailed):
 		return "; check the user and password in the URL"
-	case amqpclient.HasCode(err, wire.NotAllowed), broker.HasStreamCode(err, broker.StreamNoVHost):
+	case amqpclient.HasCode(err, wire.NotAllowed), streamclient.HasCode(err, frame.VHostRefused):
 		return "; check the virtual host in the URL, and the user's permissions and limits"
 	case untrusted:
 		return "; check the host name, or pass the broker's certificate authority with --cacert"

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (

@@ -8,8 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqpclient"
+	streamclient "github.com/warrenmq/warren/internal/stream/client"
+	"github.com/warrenmq/warren/internal/stream/frame"
 )
 
 // streamCredit is the number of chunks that the broker may send ahead of a consumer.
@@ -21,18 +22,18 @@ const (
 	dataHeaderBytes = len(dataSection) + 4
 )
 
-func (r *run) streamConfig(e endpoint, name string) broker.StreamClientConfig {
-	return broker.StreamClientConfig{URI: e.uri, TLS: r.cfg.TLS, Dialer: amqpclient.DialFunc(r.dial), Name: "warren bench " + name, Timeout: r.cfg.Timeout}
+func (r *run) streamConfig(e endpoint, name string) streamclient.Config {
+	return streamclient.Config{URI: e.uri, TLS: r.cfg.TLS, Dialer: amqpclient.DialFunc(r.dial), Name: "warren bench " + name, Timeout: r.cfg.Timeout}
 }
 
 // streamAdmin creates and deletes streams. Its requests are not interrupted, because an abandoned one could create a stream after the cleanup.
 type streamAdmin struct {
 	run    *run
-	client *broker.StreamClient
+	client *streamclient.Conn
 }
 
 func (r *run) connectStreamAdmin(ctx context.Context, e endpoint, name string) (admin, error) {
-	client, err := broker.DialStreams(ctx, r.streamConfig(e, name))
+	client, err := streamclient.Dial(ctx, r.streamConfig(e, name))
 	if err != nil {
 		return nil, fmt.Errorf("cannot connect to %v: %w%s", e, err, remedy(err))
 	}
@@ -54,7 +55,7 @@ func (a streamAdmin) declare(q createdQueue) error {
 		return errors.New("--replay reads existing messages, but the stream does not exist; name an existing stream with --queue")
 	}
 	err := a.client.Create(context.Background(), q.name, nil)
-	_, refused := errors.AsType[*broker.StreamRefusal](err)
+	_, refused := errors.AsType[*streamclient.Error](err)
 	if err == nil || (!refused && !named) { // an unanswered request counts too, but only for a name that this run generated
 		r.created = append(r.created, q)
 	}
@@ -67,7 +68,7 @@ func (a streamAdmin) close()                   { a.client.Close() }
 // streamConn is the connection of a publisher or consumer that uses the stream protocol.
 type streamConn struct {
 	*link
-	client *broker.StreamClient
+	client *streamclient.Conn
 	name   string
 	stream string
 }
@@ -76,11 +77,11 @@ type streamConn struct {
 func (r *run) connectStreamClient(ctx context.Context, e endpoint, name string, i int) (err error) {
 	c := &streamConn{link: &link{run: r, endpoint: e, ended: make(chan struct{})}, name: name, stream: r.queues[i%len(r.queues)]}
 	c.disconnect = c.shutdown
-	dial, consumerIndex := broker.DialStreamLeader, i-r.cfg.Publishers
+	role, consumerIndex := streamclient.ForPublishing, i-r.cfg.Publishers
 	if consumerIndex >= 0 {
-		dial = broker.DialStreamMember
+		role = streamclient.ForReading
 	}
-	if c.client, err = dial(ctx, r.streamConfig(e, name), c.stream); err != nil {
+	if c.client, err = streamclient.DialStream(ctx, r.streamConfig(e, name), c.stream, role); err != nil {
 		return fmt.Errorf("%s: cannot connect to %v: %w%s", name, e, err, remedy(err))
 	}
 	if consumerIndex >= 0 {
@@ -156,9 +157,9 @@ func (c *streamConn) readOutcome(p *publisher) error {
 	}
 	var n int64
 	for _, id := range ids {
-		n += p.settle(id, code == broker.StreamOK, now)
+		n += p.settle(id, code == frame.OK, now)
 	}
-	p.countSettled(n, code == broker.StreamOK, now)
+	p.countSettled(n, code == frame.OK, now)
 	return nil
 }
 
@@ -186,9 +187,9 @@ func (c *streamConn) startConsumer() *subscriber {
 }
 
 func (c *streamConn) consume(ctx context.Context) error {
-	start := broker.StreamStart{Type: broker.StreamNext}
+	start := frame.OffsetSpec{Type: frame.OffsetNext}
 	if c.run.cfg.Replay {
-		start.Type = broker.StreamFirst
+		start.Type = frame.OffsetFirst
 	}
 	if err := c.client.Subscribe(ctx, c.stream, start, streamCredit, nil); err != nil {
 		return err
@@ -206,9 +207,9 @@ func (c *streamConn) consume(ctx context.Context) error {
 }
 
 // count records a chunk's messages. It counts the messages of a sub-batch without decompressing them.
-func (c *streamConn) count(chunk *broker.StreamChunk) error {
+func (c *streamConn) count(chunk *frame.Deliver) error {
 	cfg, s, now := &c.run.cfg, &c.run.stats, c.run.now()
-	var entry broker.StreamEntry
+	var entry frame.Entry
 	var recognized int64
 	for rest, ok := chunk.Data, true; len(rest) > 0; {
 		if rest, ok = entry.Cut(rest); !ok {

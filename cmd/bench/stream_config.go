@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/warrenmq/warren/broker"
+	streamclient "github.com/warrenmq/warren/internal/stream/client"
 )
 
 // The defaults for the stream protocol are those of RabbitMQ's Stream PerfTest.
@@ -20,7 +20,7 @@ const (
 const batchSizeMax = 65535
 
 // UsesStreamProtocol reports whether a URL selects the stream protocol.
-func (c *Config) UsesStreamProtocol() bool { return slices.ContainsFunc(c.URLs, broker.IsStreamURI) }
+func (c *Config) UsesStreamProtocol() bool { return slices.ContainsFunc(c.URLs, streamclient.IsURI) }
 
 func (c *Config) batchSize() int { return cmp.Or(c.BatchSize, DefaultBatchSize) }
 
@@ -34,7 +34,7 @@ func (c *Config) checkProtocol() error {
 	}
 	streams := max(c.Queues, len(c.QueueNames))
 	switch {
-	case slices.ContainsFunc(c.URLs, func(url string) bool { return !broker.IsStreamURI(url) }):
+	case slices.ContainsFunc(c.URLs, func(url string) bool { return !streamclient.IsURI(url) }):
 		return errors.New("the URLs mix AMQP and the stream protocol; use one protocol")
 	case c.AutoAck || c.AckEvery > 1:
 		return errors.New("the stream protocol has no acknowledgements; remove --autoack and --multi-ack-every")

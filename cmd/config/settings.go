@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 	"github.com/warrenmq/warren/broker/protocol/mqtt"
 	"github.com/warrenmq/warren/broker/protocol/stomp"
+	"github.com/warrenmq/warren/broker/protocol/stream"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cmd/conf"
@@ -77,7 +77,7 @@ func New() *Settings {
 	s := &Settings{log: logs.Config{Categories: make(map[string]slog.Level)}, hasNetwork: hasNetwork}
 	s.data = dataLocator{warrenHome: "/var/lib/warren", rabbitmqHome: "/var/lib/rabbitmq"}
 	s.Node.Protocols.STOMPSettings, s.Node.Protocols.MQTTSettings = stomp.DefaultConfig(), mqtt.DefaultConfig()
-	s.Node.Protocols.Stream.Settings = broker.DefaultStreamConfig()
+	s.Node.Protocols.Stream.Settings = stream.DefaultConfig()
 	for _, part := range s.parts() {
 		for i := range part.rows {
 			s.table = append(s.table, &part.rows[i])

@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/internal/stream/frame"
 )
 
 func (s *Settings) stream() []Setting {
@@ -26,7 +26,7 @@ func (s *Settings) stream() []Setting {
 			Meaning: "Maximum size of a frame from a stream client before its connection is open."},
 		Setting{Keys: "stream.heartbeat", Default: "60s", Value: duration(&c.Heartbeat, time.Second),
 			Meaning: "Heartbeat interval proposed to stream clients. A number without a unit is in seconds. 0 proposes no heartbeats."},
-		Setting{Keys: "stream.max_super_stream_partitions", Default: "1000", Value: number(&c.MaxPartitions, broker.MaxStreamPartitions),
+		Setting{Keys: "stream.max_super_stream_partitions", Default: "1000", Value: number(&c.MaxPartitions, frame.MaxElements),
 			Meaning: "Maximum number of partitions of a super stream that a stream client creates."},
 		Setting{Keys: "stream.max_uncompressed_sub_entry_batch_size", Flag: "stream-max-uncompressed-batch-size",
 			Default: "64MiB", Value: size(&c.MaxUncompressedBytes),

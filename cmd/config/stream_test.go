@@ -6,12 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/protocol/stream"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/internal/stream/frame"
 )
 
 func TestStreamKeys(t *testing.T) {
-	want := node.StreamProtocol{Settings: broker.DefaultStreamConfig()}
+	want := node.StreamProtocol{Settings: stream.DefaultConfig()}
 	s, err := machine{}.load()
 	if err != nil || s.Node.Protocols.Stream != want {
 		t.Errorf("defaults: %+v, %v", s.Node.Protocols.Stream, err)
@@ -23,7 +24,7 @@ func TestStreamKeys(t *testing.T) {
 	want.AdvertisedHost, want.AdvertisedPort, want.AdvertisedTLSHost, want.AdvertisedTLSPort = "a", 1, "::1", 2
 	c := &want.Settings
 	c.FrameMax, c.InitialFrameMax, c.Heartbeat, c.MaxConnections = 2<<20, 4096, 30*time.Second, 5
-	c.MaxPartitions, c.MaxUncompressedBytes = broker.MaxStreamPartitions, 1000
+	c.MaxPartitions, c.MaxUncompressedBytes = frame.MaxElements, 1000
 	if err != nil || s.Node.Protocols.Stream != want || len(s.Warnings) > 0 || s.CheckPlugins() != nil {
 		t.Errorf("got %+v, %v, %q, %v", s.Node.Protocols.Stream, err, s.Warnings, s.CheckPlugins())
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/management/definitions"
-	"github.com/warrenmq/warren/cmd/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const pollInterval = 250 * time.Millisecond

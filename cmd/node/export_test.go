@@ -1,6 +1,8 @@
 package node
 
-import "github.com/warrenmq/warren/broker/observe"
+import (
+	"github.com/warrenmq/warren/internal/removal"
+)
 
 // RemovalRecord returns the node's record of recent removals.
-func (n *Node) RemovalRecord() *observe.RemovalRecord { return n.removed }
+func (n *Node) RemovalRecord() *removal.Record { return n.removed }

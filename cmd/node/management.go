@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/management/ui"
+	"github.com/warrenmq/warren/broker/protocol/stream"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/control"
@@ -75,7 +75,7 @@ func (b *builder) serveManagement(ctx context.Context) error {
 func (b *builder) streamManagement() management.Streams {
 	return management.Streams{
 		Tracking: b.tracker.Tracking, Groups: b.tracker.Groups, Connections: b.clients.StreamConnections, Lags: b.tracker.Lags,
-		MaxPartitions: validOr(b.cfg.Protocols.Stream.Settings, broker.DefaultStreamConfig()).MaxPartitions,
+		MaxPartitions: validOr(b.cfg.Protocols.Stream.Settings, stream.DefaultConfig()).MaxPartitions,
 	}
 }
 

@@ -2,10 +2,10 @@ package node
 
 import (
 	"github.com/warrenmq/warren/broker/mqttstate"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/node/internal/memory"
 	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // newMemory creates the memory budget. Nearly every component needs the budget, so the budget is created first. It uses closures to access
@@ -15,12 +15,12 @@ func (b *builder) newMemory() *memory.Monitor {
 		Topology: func(read func(*topology.Topology)) { b.cluster.Meta.View(read) },
 		MQTT:     func(read func(*mqttstate.State)) { b.cluster.Meta.MQTT().Read(read) },
 	}, b.cfg.Logger)
-	m.Measure(quota.MemoryCaches, func() int64 { return b.log.Stats().CacheBytes })
-	m.Measure(quota.MemoryCaches, func() int64 { return b.cluster.Host.SegmentUsage().CacheBytes })
-	m.Measure(quota.MemoryCaches, b.removed.Bytes)
-	m.Measure(quota.MemoryQueued, func() int64 { return int64(b.spiller.Stats().MemoryBytes) })
-	m.Measure(quota.MemoryQueued, func() int64 { return mqttflows.Memory(b.cluster.Host.Groups()) })
-	m.Measure(quota.MemoryQueued, func() int64 { return b.retained.Memory() })
+	m.Measure(budget.Caches, func() int64 { return b.log.Stats().CacheBytes })
+	m.Measure(budget.Caches, func() int64 { return b.cluster.Host.SegmentUsage().CacheBytes })
+	m.Measure(budget.Caches, b.removed.Bytes)
+	m.Measure(budget.Queued, func() int64 { return int64(b.spiller.Stats().MemoryBytes) })
+	m.Measure(budget.Queued, func() int64 { return mqttflows.Memory(b.cluster.Host.Groups()) })
+	m.Measure(budget.Queued, func() int64 { return b.retained.Memory() })
 	return m
 }
 

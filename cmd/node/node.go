@@ -14,7 +14,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/inprocess"
 	"github.com/warrenmq/warren/broker/management"
-	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cmd/node/internal/abort"
 	"github.com/warrenmq/warren/cmd/node/internal/admin"
@@ -32,6 +31,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/settling"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/cmd/process"
+	"github.com/warrenmq/warren/internal/removal"
 )
 
 // Node is a running node. It connects the components and implements no feature itself.
@@ -58,7 +58,7 @@ type Node struct {
 	management  *management.Server
 	admin       *admin.Server
 	log         *log.Log
-	removed     *observe.RemovalRecord
+	removed     *removal.Record
 	settler     *settling.Settler
 }
 

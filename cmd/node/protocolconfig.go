@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt"
 	"github.com/warrenmq/warren/broker/protocol/stomp"
+	"github.com/warrenmq/warren/broker/protocol/stream"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/plugins"
 	"github.com/warrenmq/warren/cmd/plugins/runner"
@@ -124,7 +124,7 @@ func (p *Protocols) UsesTLS() bool {
 func (p Protocols) withDefaults() Protocols {
 	p.STOMPSettings = cmp.Or(p.STOMPSettings, stomp.DefaultConfig())
 	p.MQTTSettings = cmp.Or(p.MQTTSettings, mqtt.DefaultConfig())
-	p.Stream.Settings = cmp.Or(p.Stream.Settings, broker.DefaultStreamConfig())
+	p.Stream.Settings = cmp.Or(p.Stream.Settings, stream.DefaultConfig())
 	return p
 }
 

@@ -12,8 +12,8 @@ import (
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/internal/removal"
 	"github.com/warrenmq/warren/test/live"
 )
 
@@ -21,7 +21,7 @@ import (
 type recordingNode struct {
 	live.Node
 	t       *testing.T
-	record  *observe.RemovalRecord
+	record  *removal.Record
 	channel *amqp.Channel
 }
 
@@ -83,7 +83,7 @@ func (n *recordingNode) reject(name string, requeue bool) {
 // causes returns one line for each entry of a message.
 func (n *recordingNode) causes(vhost, id string) (lines []string) {
 	n.t.Helper()
-	result, err := n.record.Search(n.t.Context(), observe.RemovalQuery{VHost: vhost, MessageID: id}, 10, nil)
+	result, err := n.record.Search(n.t.Context(), removal.Query{VHost: vhost, MessageID: id}, 10, nil)
 	n.check(err)
 	for _, e := range result.Entries {
 		lines = append(lines, strings.Join(strings.Fields(fmt.Sprintln(e.Queue, e.UnroutedBy, e.Action, e.Reason, e.DeadLetterExchange, e.Outcome)), " "))

@@ -6,16 +6,16 @@ import (
 	"net/netip"
 	"regexp"
 
-	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/protocol/stream"
 	"github.com/warrenmq/warren/cmd/node/internal/endpoints"
 )
 
 // StreamProtocol configures RabbitMQ's stream protocol.
 type StreamProtocol struct {
 	Listeners
-	Settings broker.StreamConfig // zero: broker.DefaultStreamConfig
+	Settings stream.Config // zero: stream.DefaultConfig
 
 	// The addresses that the node advertises. Without a host, the node uses the address that a client connected to. Without a
 	// port, it uses the listener's. The TLS host defaults to the plain host.
@@ -47,9 +47,9 @@ func (b *builder) startStreamProtocol(clients *core.Broker) (listener.Handler, e
 		TLS:   endpoints.Address{Host: s.AdvertisedTLSHost, Port: int(s.AdvertisedTLSPort)},
 	}
 	b.endpoints.AdvertiseStreams(addresses)
-	settings := validOr(s.Settings, broker.DefaultStreamConfig())
+	settings := validOr(s.Settings, stream.DefaultConfig())
 	settings.Product, settings.Version, settings.ClusterName = b.cfg.Product, b.cfg.ProductVersion, b.cfg.ClusterName
-	server, err := broker.NewStreamServer(clients, settings, addresses.Advertise)
+	server, err := stream.New(clients, settings, addresses.Advertise)
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ var mayImport = map[string][]string{
 	"broker/pattern":  {"broker/pattern"},
 	"broker/events":   {"broker/auth", "broker/policy", "broker/topology"},
 	"broker/stats":    {},
-	"broker/quota":    {"broker/topology", "broker/internal/inflight"},
+	"broker/quota":    {"broker/topology", "internal/inflight"},
 	"broker/selector": {"broker/selector", "broker/pattern"},
 	"broker/topology": {"broker/queue", "broker/policy", "broker/level", "broker/selector"},
 	"broker/routing":  {"broker/topology", "broker/queue", "broker/selector", "broker/internal/jmstopic"},
@@ -53,7 +53,7 @@ var mayImport = map[string][]string{
 	"broker/management/definitions": {"broker/auth", "broker/internal/arguments", "broker/level", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
 
 	"broker/internal/jmstopic":  {"broker/filter", "broker/queue", "broker/topology"},
-	"broker/internal/typed":     {"broker/wire10"},
+	"internal/typed":            {"broker/wire10"},
 	"broker/internal/arguments": {"broker/policy", "broker/queue", "broker/topology"},
 
 	"broker/protocol/xmpp/stanza": {},
@@ -68,7 +68,7 @@ var mayImport = map[string][]string{
 		"broker/auth", "broker/confirm", "broker/leader", "broker/queue", "broker/tlsfiles/tlstest", "broker/topology", "broker/wire",
 	},
 
-	"broker":             {"broker", "internal/health"},
+	"broker":             {"broker", "internal/health", "internal/inflight", "internal/removal", "internal/stream"},
 	"cluster/log":        {"cluster/log", "cluster/tick"},
 	"cluster/tick":       {},
 	"cluster/security":   {"broker/tlsfiles"},
@@ -76,12 +76,16 @@ var mayImport = map[string][]string{
 	"cluster/placement":  {},
 	"cluster": {
 		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/events", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/backup", "broker/mqttstate", "broker/quota", "broker/workerstate",
+		"internal/inflight",
 	},
-	"internal":    {"internal"},
-	"cmd/datadir": {"cmd/internal/atomicfile", "cluster/log", "cluster/group", "cluster/meta"},
-	"cmd/process": {},
-	"cmd":         {"cmd", "cluster", "broker", "internal/erlang", "internal/health"},
-	"test":        {"test", "cmd", "cluster", "broker", "internal"},
+	"internal":               {"internal"},
+	"internal/removal":       {"broker/format10", "broker/level", "broker/queue", "broker/topology", "broker/wire", "broker/wire10"},
+	"internal/stream/frame":  {},
+	"internal/stream/client": {"broker/amqpclient", "broker/tlsfiles/tlstest", "internal/stream/frame"},
+	"cmd/datadir":            {"cmd/internal/atomicfile", "cluster/log", "cluster/group", "cluster/meta"},
+	"cmd/process":            {},
+	"cmd":                    {"cmd", "cluster", "broker", "internal"},
+	"test":                   {"test", "cmd", "cluster", "broker", "internal"},
 }
 
 // alsoInTests lists extra imports allowed in _test.go files, so that an engine can be tested with a real log.
@@ -155,12 +159,11 @@ func checkFile(t *testing.T, rel, path string) {
 
 // rule returns the allowed imports of pkg: the mayImport entry with the longest matching prefix, that prefix's
 // internal packages, the memory budget, admission control, the reader of typed values, the record of refusals, and the wait
-// package in pkg's top-level directory.
+// package.
 func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {
-			top, _, _ := strings.Cut(p, "/")
-			shared := []string{top + "/internal/wait", "broker/internal/budget", "broker/internal/admission", "broker/internal/typed", "broker/internal/refusal"}
+			shared := []string{"internal/wait", "internal/budget", "broker/internal/admission", "internal/typed", "broker/internal/refusal"}
 			return slices.Concat(allowed, []string{p + "/internal"}, shared), true
 		}
 	}
@@ -173,7 +176,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "broker/internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf", "internal/health"}
+	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf", "internal/health"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

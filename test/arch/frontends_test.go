@@ -20,7 +20,9 @@ func layeringError(pkg, imported string) string {
 	switch {
 	case under(pkg, "broker/core") && (imported == "broker/wire" || under(imported, "broker/listener")):
 		return "the core knows no frames and no sockets"
-	case under(pkg, "cmd"), under(pkg, "test"), under(pkg, "broker/connection"):
+	case imported == "broker":
+		return "it holds only deprecated names"
+	case under(pkg, "cmd"), under(pkg, "test"), under(pkg, "broker/connection"), pkg == "broker":
 		return ""
 	case under(imported, "broker/connection"):
 		return "it holds only deprecated names"

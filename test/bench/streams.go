@@ -15,8 +15,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/queue"
+	streamclient "github.com/warrenmq/warren/internal/stream/client"
+	"github.com/warrenmq/warren/internal/stream/frame"
 	"github.com/warrenmq/warren/test/internal/wait"
 )
 
@@ -60,9 +61,9 @@ type filledStream struct {
 	digest streamDigest
 }
 
-func (s *session) streamConfig() (broker.StreamClientConfig, error) {
-	uri, err := broker.ParseStreamURI("rabbitmq-stream://guest:guest@" + s.Processes().Nodes[0].Stream)
-	return broker.StreamClientConfig{URI: uri, Name: "bench"}, err
+func (s *session) streamConfig() (streamclient.Config, error) {
+	uri, err := streamclient.ParseURI("rabbitmq-stream://guest:guest@" + s.Processes().Nodes[0].Stream)
+	return streamclient.Config{URI: uri, Name: "bench"}, err
 }
 
 // meterStream measures a load that returns its number of messages. The CPU time lasts until settled() returns and the cluster is quiet.
@@ -113,12 +114,12 @@ func measureStreamPublish(ctx context.Context, s *session, w Workload, r *Result
 }
 
 // createStream creates a stream with a replica on every node, and returns a connection to its leader.
-func (s *session) createStream(ctx context.Context, name string) (*broker.StreamClient, error) {
+func (s *session) createStream(ctx context.Context, name string) (*streamclient.Conn, error) {
 	cfg, err := s.streamConfig()
 	if err != nil {
 		return nil, err
 	}
-	c, err := broker.DialStreams(ctx, cfg)
+	c, err := streamclient.Dial(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +128,7 @@ func (s *session) createStream(ctx context.Context, name string) (*broker.Stream
 		return nil, err
 	}
 	for deadline := time.Now().Add(leaderLimit); ; {
-		leader, err := broker.DialStreamLeader(ctx, cfg, name)
+		leader, err := streamclient.DialStream(ctx, cfg, name, streamclient.ForPublishing)
 		if err == nil || time.Now().After(deadline) || wait.Sleep(ctx, 50*time.Millisecond) != nil {
 			return leader, err
 		}
@@ -135,7 +136,7 @@ func (s *session) createStream(ctx context.Context, name string) (*broker.Stream
 }
 
 // fillStream publishes distinct messages of the given size, and waits for their confirms. Each is an AMQP 1.0 data section.
-func fillStream(c *broker.StreamClient, p *broker.StreamClientPublisher, size int, count int64) (d streamDigest, err error) {
+func fillStream(c *streamclient.Conn, p *streamclient.Publisher, size int, count int64) (d streamDigest, err error) {
 	const header = 8
 	message := make([]byte, size)
 	rand.Read(message)
@@ -156,7 +157,7 @@ func fillStream(c *broker.StreamClient, p *broker.StreamClientPublisher, size in
 		if err != nil {
 			return d, err
 		}
-		if code != broker.StreamOK {
+		if code != frame.OK {
 			return d, fmt.Errorf("the broker rejected %d messages: %v", len(ids), code)
 		}
 		confirmed += int64(len(ids))
@@ -224,16 +225,16 @@ func (s *session) replay(ctx context.Context, stream filledStream) error {
 	if err != nil {
 		return err
 	}
-	c, err := broker.DialStreamMember(ctx, cfg, stream.name)
+	c, err := streamclient.DialStream(ctx, cfg, stream.name, streamclient.ForReading)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	if err := c.Subscribe(ctx, stream.name, broker.StreamStart{Type: broker.StreamFirst}, streamCredit, nil); err != nil {
+	if err := c.Subscribe(ctx, stream.name, frame.OffsetSpec{Type: frame.OffsetFirst}, streamCredit, nil); err != nil {
 		return err
 	}
 	var got streamDigest
-	var entry broker.StreamEntry
+	var entry frame.Entry
 	for got.count < stream.digest.count {
 		chunk, err := c.NextChunk()
 		if err != nil {

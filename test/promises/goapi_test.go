@@ -30,7 +30,7 @@ func TestReleasedGoAPIIsCompatible(t *testing.T) {
 	}
 	apidiff := filepath.Join(source, "bin", "tools", "apidiff") // built by `make tools`
 	if _, err := os.Stat(apidiff); err != nil {
-		apidiff = runIn(t, filepath.Join(source, "tools"), "", "go", "tool", "-n", "apidiff")
+		apidiff = runIn(t, filepath.Join(source, "test", "tools"), "", "go", "tool", "-n", "apidiff")
 	}
 	currentAPI := exportAPI(t, apidiff, source, wholeGoAPI)
 	runReleases(t, releases, func(t *testing.T, released, _ build) {

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/internal/inflight"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // mailbox is a queue. The broker's mutex guards it.

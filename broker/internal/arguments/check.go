@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // unchecked lists the queue arguments that take effect but that the state machine stores without validation, as RabbitMQ does.

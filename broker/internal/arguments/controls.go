@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // fractional converts a number that may have a fraction. Integers and doubles are canonical.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // Kind is a kind of object that has arguments.

@@ -11,10 +11,10 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // A converter returns the canonical form of a value. It returns false if the value is canonical already or cannot be read.

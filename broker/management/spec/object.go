@@ -10,8 +10,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // Object is a decoded JSON object. Its numbers are int64 or float64.

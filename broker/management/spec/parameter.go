@@ -9,10 +9,10 @@ import (
 
 	"github.com/warrenmq/warren/broker/federation"
 	"github.com/warrenmq/warren/broker/internal/arguments"
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // RabbitMQ's runtime parameter components for operator policies and vhost limits. Warren stores these as policies and limits instead.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // knownTags lists the user tags that have an effect.

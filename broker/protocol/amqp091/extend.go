@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // A publish to core.ExtendTimeout extends the consumer timeout. Its body is a delivery tag of the same channel. It is not a message: it

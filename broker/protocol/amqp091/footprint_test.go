@@ -3,9 +3,9 @@ package amqp091_test
 import (
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 func TestClosingAChannelReleasesChannelAndConsumerMemory(t *testing.T) {

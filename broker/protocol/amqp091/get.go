@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/internal/inflight"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // get runs basic.get. If it must wait for memory or for its turn, the reader continues with the next frames, and responds later.

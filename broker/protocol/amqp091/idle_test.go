@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 
 	"github.com/warrenmq/warren/broker/core/coretest"
-	"github.com/warrenmq/warren/broker/internal/budget/budgettest"
 	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/budget/budgettest"
 )
 
 func TestIdleConnectionsReleaseTheirBuffers(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // outbox holds a connection's pending output: responses, deliveries and confirms. Each kind is bounded. Deliveries are limited by consumer

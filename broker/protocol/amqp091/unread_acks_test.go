@@ -8,10 +8,10 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/core/coretest"
-	"github.com/warrenmq/warren/broker/internal/budget"
-	"github.com/warrenmq/warren/broker/internal/budget/budgettest"
 	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/budget/budgettest"
 )
 
 func TestAWorkerDoesNotTimeOutWhileItsPublishWaitsForMemory(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core/coretest"
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 func TestUnreadReturnsOfAllConnectionsShareOneLimit(t *testing.T) {

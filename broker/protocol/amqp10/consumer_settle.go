@@ -4,13 +4,13 @@ import (
 	"context"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 func (k *consumer) settle(_ context.Context, tags []uint64, state wire10.DeliveryState) error {

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/budget/budgettest"
 	"github.com/warrenmq/warren/broker/protocol/amqp10/amqp10test"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/budget/budgettest"
 )
 
 func TestIdleConnectionsReleaseTheirBuffers(t *testing.T) {

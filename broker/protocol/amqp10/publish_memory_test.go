@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
-	"github.com/warrenmq/warren/broker/internal/budget/budgettest"
 	"github.com/warrenmq/warren/broker/protocol/amqp10/amqp10test"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/budget/budgettest"
 )
 
 func TestAMessageOfSeveralFramesWaitsForMemory(t *testing.T) {

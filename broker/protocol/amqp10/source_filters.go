@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // sourceFilter is a type of filter in a source's filter set.

@@ -3,8 +3,8 @@ package mqtt
 import (
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/internal/budget"
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 

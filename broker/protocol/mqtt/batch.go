@@ -6,10 +6,10 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // batch holds packets that are committed together (see commit.go). Once a message is in a batch, later messages are also batched so that

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // A commit costs about the same whatever its size. A connection therefore keeps reading while one batch is being committed,

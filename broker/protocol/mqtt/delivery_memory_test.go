@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/internal/budget"
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 

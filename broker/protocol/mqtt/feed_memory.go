@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"sync/atomic"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // The feed cannot wait for memory, because one slow client would then delay all others. It drops a QoS 0 message that does

@@ -3,7 +3,7 @@ package mqtt
 import (
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 func TestFeedMessagesOfStalledClientsStayWithinTheBudget(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
-	"github.com/warrenmq/warren/broker/internal/budget/budgettest"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/budget/budgettest"
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 

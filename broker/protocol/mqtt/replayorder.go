@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // A retained message reaches a subscriber in two ways: live through a queue, and from the store in a page. Two rules keep an old value from

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/internal/budget"
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 

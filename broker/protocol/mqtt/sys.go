@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/topicfilter"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // sysInterval is how often a subscriber gets the $SYS values that have changed. It is Mosquitto's default.

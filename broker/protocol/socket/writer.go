@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // Encoder turns a front end's queued items into bytes. Its methods run on the writing goroutine, without the

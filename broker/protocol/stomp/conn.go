@@ -9,11 +9,11 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/internal/admission"
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // channelNumber is the channel number shown in listings, where each connection has a single channel.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // subscribeHeaders lists the headers of SUBSCRIBE, except queue and consumer arguments, whose names package core checks.

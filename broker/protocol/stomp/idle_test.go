@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/internal/budget/budgettest"
+	"github.com/warrenmq/warren/internal/budget/budgettest"
 )
 
 func TestIdleConnectionsReleaseTheirBuffers(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
-	"github.com/warrenmq/warren/broker/internal/budget/budgettest"
 	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/budget/budgettest"
 )
 
 // The publish must not wait for consumers to free memory, because their acknowledgements can be behind it in the socket.

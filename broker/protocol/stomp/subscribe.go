@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 const (

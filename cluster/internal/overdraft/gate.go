@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 const (
@@ -22,14 +22,14 @@ const (
 // Gate limits the memory of one stage of storing a message, such as publishing or replication. A stage keeps its turn to overdraw until the
 // later stages finish, so stages that shared a Gate would block each other.
 type Gate struct {
-	memory  *quota.Memory
-	account *quota.MemoryAccount
+	memory  *budget.Budget
+	account *budget.Account
 	turn    chan struct{} // holds a value while the turn is taken
 }
 
 // NewGate returns a gate that counts its memory as publishing. With a nil budget, the gate admits everything at once.
-func NewGate(m *quota.Memory) Gate {
-	return Gate{memory: m, account: m.Account(quota.MemoryPublishing, ""), turn: make(chan struct{}, 1)}
+func NewGate(m *budget.Budget) Gate {
+	return Gate{memory: m, account: m.Account(budget.Publishing, ""), turn: make(chan struct{}, 1)}
 }
 
 // Charge counts n bytes without waiting, and reports whether the budget had room for them.

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 func TestOnlyAHugeEntryWaitsForRoomInTheHeap(t *testing.T) {
@@ -17,7 +17,7 @@ func TestOnlyAHugeEntryWaitsForRoomInTheHeap(t *testing.T) {
 			want                time.Duration
 		}{{1024, 200, 0}, {64, 60, 0}, {64, 200, roomTimeout}} {
 			began := time.Now()
-			NewGate(quota.NewMemory(int64(tt.budgetMiB)<<20)).AwaitRoom(t.Context(), tt.entryMiB<<20)
+			NewGate(budget.New(int64(tt.budgetMiB)<<20)).AwaitRoom(t.Context(), tt.entryMiB<<20)
 			if got := time.Since(began); got != tt.want {
 				t.Errorf("%+v: waited %v", tt, got)
 			}

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 var errBufferFull = errors.New("the memory budget has no room for more chunks")
@@ -14,13 +14,13 @@ var errBufferFull = errors.New("the memory budget has no room for more chunks")
 // cannot deadlock each other. Its owner must empty it within a bounded time, whatever the client does.
 type Buffer struct {
 	queue.StreamBuffer
-	account *quota.MemoryAccount
+	account *budget.Account
 	used    int // the bytes in the account
 }
 
 // NewBuffer returns an empty buffer for a stream's chunks, which the caller must close. Reads into it wait for memory until ctx ends.
 func (s *Streams) NewBuffer(ctx context.Context, id queue.ID) *Buffer {
-	b := &Buffer{account: s.cfg.Memory.Account(quota.MemoryReading, s.cfg.VHostOf(id))}
+	b := &Buffer{account: s.cfg.Memory.Account(budget.Reading, s.cfg.VHostOf(id))}
 	b.Reserve = func(bytes int) error {
 		if b.TryUse(bytes) {
 			return nil

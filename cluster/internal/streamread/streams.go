@@ -14,7 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/internal/budget"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -24,7 +24,7 @@ type Config struct {
 	Replica  func(group uint64) (Replica, bool)
 	Replicas func(group uint64) []string
 	Conn     func(serverID string) (*grpc.ClientConn, error)
-	Memory   *quota.Memory // nil: memory is unlimited
+	Memory   *budget.Budget // nil: memory is unlimited
 	VHostOf  func(queue.ID) string
 	// Go runs a function on a new goroutine, with a context that ends when the node stops or stop is called.
 	Go     func(run func(context.Context)) (stop context.CancelFunc, err error)

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/warrenmq/warren/cluster/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Network is a set of hosts that can reach each other. Its methods may be

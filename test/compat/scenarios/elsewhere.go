@@ -45,7 +45,7 @@ func Elsewhere() map[string][]string {
 		"E34": {"broker/leader TestRetention"},
 		"H8":  {"cluster/edge TestStreamConsumersSurviveALeaderChange", "test/sim TestStreamsSurviveLeaderFailover"},
 		"H9":  {"broker/filter TestStreamFilters", "test/sim TestFilteredStreamConsumersSurviveLeaderFailover"},
-		"H10": {"broker/internal/stream/server TestB16CreateAndDeleteSuperStream", "broker/internal/stream/server TestB15SuperStreamMembersHaveTheirPartitionsIndex"},
+		"H10": {"broker/protocol/stream TestB16CreateAndDeleteSuperStream", "broker/protocol/stream TestB15SuperStreamMembersHaveTheirPartitionsIndex"},
 		"H11": {"broker/protocol/amqp091 TestH11ConsumerTimeout", "broker/protocol/amqp091 TestH11ChannelIsClosedAfterTheMostSpecificConsumerTimeout"},
 		"H15": {"broker/protocol/amqp091 TestH15ConsumersThatNeverAcknowledge", "broker/protocol/amqp091 TestH3ConsumerLimitAndDefaultPrefetch"},
 		"H21": {"broker/management TestConsumers", "cmd/ctl TestConsumersOfAllNodes"},

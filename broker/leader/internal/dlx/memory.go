@@ -1,6 +1,6 @@
 package dlx
 
-import "github.com/warrenmq/warren/broker/internal/budget"
+import "github.com/warrenmq/warren/internal/budget"
 
 // floorBytes is how much a queue may have in flight without waiting for memory.
 const floorBytes = 8 << 10

@@ -1,6 +1,6 @@
 package tracker
 
-import "github.com/warrenmq/warren/broker/internal/budget"
+import "github.com/warrenmq/warren/internal/budget"
 
 const (
 	// recordBytes is charged for each unacknowledged message. The record takes 32 bytes. The rest covers a later requeue in advance,

@@ -3,11 +3,11 @@ package tracker
 import (
 	"iter"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/seqmap"
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // Edge mirrors leader.EdgeID.

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/jmstopic"
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // trace follows one message from its first exchange. Like real routing, it visits each exchange once, and once more after a delay.

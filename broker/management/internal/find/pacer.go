@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/removal"
-	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/removal"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/warrenmq/warren/broker/internal/removal"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/internal/removal"
 )
 
 // Holder identifies a consumer, as far as a queue's leader knows it.

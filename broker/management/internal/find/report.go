@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/removal"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/internal/removal"
 )
 
 const (

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
-	"github.com/warrenmq/warren/broker/internal/removal"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/removal"
 )
 
 const (

@@ -8,10 +8,10 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // ofShovel lets a runtime parameter handler serve a shovel route, by supplying the {component} that shovel paths lack.

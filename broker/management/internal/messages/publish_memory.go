@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 const (

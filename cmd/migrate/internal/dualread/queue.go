@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/forward"
-	"github.com/warrenmq/warren/cmd/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // maxHeldBytes limits the messages buffered while a batch is being read. Above the limit, they are forwarded before the batch is complete.

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/datadir"
-	"github.com/warrenmq/warren/cmd/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Plan describes how a node finds its cluster. It is derived from the node's settings and data directory.

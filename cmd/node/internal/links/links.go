@@ -15,7 +15,6 @@ import (
 	"github.com/warrenmq/warren/broker/federation"
 	"github.com/warrenmq/warren/broker/inprocess"
 	"github.com/warrenmq/warren/broker/metrics"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/shovel"
 	"github.com/warrenmq/warren/broker/worker"
 	"github.com/warrenmq/warren/broker/workerstate"
@@ -23,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // Config holds the settings and dependencies of the links.
@@ -37,7 +37,7 @@ type Config struct {
 	Edge               *edge.Edge
 	Clock              *cluster.Clock
 	Events             events.Publisher
-	Memory             *quota.Memory
+	Memory             *budget.Budget
 	Logger             *slog.Logger
 }
 

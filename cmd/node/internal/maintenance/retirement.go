@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
-	"github.com/warrenmq/warren/cmd/internal/wait"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 var errRetiring = errors.New("the node is being removed from the cluster; to keep it, run remove_node --cancel")

@@ -8,8 +8,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // smallWillBytes is a size limit for MQTT Last Will messages. Up to this size, an existing session can reconnect despite a full budget.
@@ -24,7 +24,7 @@ type State struct {
 // Definitions counts queues, exchanges, bindings and MQTT sessions against the memory budget. It refuses a new object if the budget is too
 // small. Every node stores all these objects, but only the node handling the request checks its budget.
 type Definitions struct {
-	budget *quota.Memory
+	budget *budget.Budget
 	state  State
 
 	mu     sync.Mutex
@@ -33,9 +33,9 @@ type Definitions struct {
 }
 
 // accounts holds the two memory accounts of one virtual host. Both accounts belong to the same pool.
-type accounts struct{ topology, sessions *quota.MemoryAccount }
+type accounts struct{ topology, sessions *budget.Account }
 
-func newDefinitions(b *quota.Memory, state State) *Definitions {
+func newDefinitions(b *budget.Budget, state State) *Definitions {
 	return &Definitions{budget: b, state: state, vhosts: map[string]accounts{}, queues: map[queue.ID]int64{}}
 }
 
@@ -52,7 +52,7 @@ func (d *Definitions) Changed(changes []topology.Change) {
 			}
 			clear(d.queues)
 		case topology.VHostAdded:
-			d.vhosts[c.VHost] = accounts{d.budget.Account(quota.MemoryDefinitions, c.VHost), d.budget.Account(quota.MemoryDefinitions, c.VHost)}
+			d.vhosts[c.VHost] = accounts{d.budget.Account(budget.Definitions, c.VHost), d.budget.Account(budget.Definitions, c.VHost)}
 		case topology.VHostRemoved:
 			d.removeVHost(c.VHost)
 		case topology.ExchangeAdded:

@@ -3,8 +3,8 @@ package memory
 import (
 	"strings"
 
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // Estimated memory per definition on one node, in bytes. Names and arguments are counted separately.
@@ -31,7 +31,7 @@ func bindingBytes(b *topology.Binding) int64 {
 
 func textBytes(nameBytes int, arguments topology.Arguments) int64 {
 	const smallTable = 512 // a table's first 512 bytes are mostly map overhead, which exists only once
-	table := quota.MemorySizeOf(arguments)
+	table := budget.SizeOf(arguments)
 	return textCopies*(int64(nameBytes)+max(table-smallTable, 0)) + min(table, smallTable)
 }
 

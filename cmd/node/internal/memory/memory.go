@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/metrics"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 const (
@@ -16,7 +16,7 @@ const (
 	baseBytes = 64 << 20
 	// minLimit keeps a node usable with a tiny watermark.
 	minLimit = 64 << 20
-	// warnInterval is the minimum interval between warnings about the same quota.MemoryUse.
+	// warnInterval is the minimum interval between warnings about the same budget.Use.
 	warnInterval = time.Minute
 )
 
@@ -28,7 +28,7 @@ func limitFor(watermark, total uint64) int64 {
 
 // Monitor owns a node's memory budget.
 type Monitor struct {
-	Budget      *quota.Memory
+	Budget      *budget.Budget
 	Definitions *Definitions
 
 	total  uint64
@@ -38,13 +38,13 @@ type Monitor struct {
 
 // gauge measures the memory of a component with its own limit. The budget counts that memory but does not limit it.
 type gauge struct {
-	account *quota.MemoryAccount
+	account *budget.Account
 	bytes   func() int64
 }
 
 // New returns a Monitor. total is the node's memory in bytes. The budget has its minimum size until FollowWatermark is called.
 func New(total uint64, state State, logger *slog.Logger) *Monitor {
-	b := quota.NewMemory(minLimit)
+	b := budget.New(minLimit)
 	return &Monitor{Budget: b, Definitions: newDefinitions(b, state), total: total, logger: logger}
 }
 
@@ -55,7 +55,7 @@ func (m *Monitor) FollowWatermark(watermark uint64) {
 }
 
 // Measure registers a callback that reports memory usage. Run charges the result to the budget. Call Measure before Run.
-func (m *Monitor) Measure(use quota.MemoryUse, bytes func() int64) {
+func (m *Monitor) Measure(use budget.Use, bytes func() int64) {
 	m.gauges = append(m.gauges, gauge{m.Budget.Account(use, ""), bytes})
 }
 

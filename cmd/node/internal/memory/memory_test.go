@@ -10,9 +10,9 @@ import (
 
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // fixture is a Monitor with the state that it watches.
@@ -55,7 +55,7 @@ func (f *fixture) mustApply(c topology.Command) {
 	}
 }
 
-func (f *fixture) used() int64 { return f.Budget.Status().Uses[quota.MemoryDefinitions].Bytes }
+func (f *fixture) used() int64 { return f.Budget.Status().Uses[budget.Definitions].Bytes }
 
 func declare(vhost, name string) topology.Command {
 	return topology.DeclareQueue{Queue: topology.Queue{VHost: vhost, Name: name, Durable: true, Group: 1}}

@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/warrenmq/warren/broker/management"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cmd/node/internal/clients"
 	"github.com/warrenmq/warren/cmd/node/internal/endpoints"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/process"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // Process describes the node's process and its resource use.
@@ -24,7 +24,7 @@ type Process struct {
 	ConfigFiles            []string
 	Started                time.Time
 	Alarms                 *alarm.Alarms
-	Budget                 *quota.Memory
+	Budget                 *budget.Budget
 	Clients                *clients.Clients
 	Endpoints              *endpoints.Set
 	Ineligible             *nodestate.Ineligibility

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/cmd/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (

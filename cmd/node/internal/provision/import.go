@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/definitions"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
-	"github.com/warrenmq/warren/cmd/internal/wait"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // File is a definitions file.

@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
-	"github.com/warrenmq/warren/cmd/internal/wait"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -29,7 +29,7 @@ var errStopped = errors.New("this node is shutting down")
 // commits. Its queue needs no limit, because a connection stops reading until its changes are stored.
 type sender struct {
 	store  *Store
-	memory *quota.MemoryAccount
+	memory *budget.Account
 	wake   chan struct{}
 
 	// Only run uses these fields.
@@ -55,7 +55,7 @@ func (r *request) finish(o mqttstate.Outcome) {
 }
 
 func newSender(s *Store) *sender {
-	return &sender{store: s, memory: s.cfg.Memory.Account(quota.MemoryPublishing, ""), wake: make(chan struct{}, 1)}
+	return &sender{store: s, memory: s.cfg.Memory.Account(budget.Publishing, ""), wake: make(chan struct{}, 1)}
 }
 
 func (s *sender) enqueue(r request) error {

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 var errOvertaken = errors.New("a later change of retained messages was committed first")
@@ -17,8 +17,8 @@ var errOvertaken = errors.New("a later change of retained messages was committed
 // server handles the requests of all nodes while this node leads the queue group.
 type server struct {
 	cfg        Config
-	index      *quota.MemoryAccount // only used to check whether new topics fit
-	publishing *quota.MemoryAccount
+	index      *budget.Account // only used to check whether new topics fit
+	publishing *budget.Account
 	// turn holds a value while a request prepares and proposes its entry. Entries therefore reach the log in the order in
 	// which they were checked against the meta group's state.
 	turn chan struct{}
@@ -27,7 +27,7 @@ type server struct {
 func newServer(cfg Config) *server {
 	return &server{
 		cfg: cfg, turn: make(chan struct{}, 1),
-		index: cfg.Memory.Account(quota.MemoryQueued, ""), publishing: cfg.Memory.Account(quota.MemoryPublishing, ""),
+		index: cfg.Memory.Account(budget.Queued, ""), publishing: cfg.Memory.Account(budget.Publishing, ""),
 	}
 }
 

@@ -22,11 +22,11 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/warrenmq/warren/broker/mqttstate"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/meta"
-	"github.com/warrenmq/warren/cmd/internal/wait"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -44,7 +44,7 @@ type Config struct {
 	Edge       *edge.Edge
 	Engines    edge.Local
 	Replica    func(id uint64) (*group.Group, bool)
-	Memory     *quota.Memory
+	Memory     *budget.Budget
 	Now        func() time.Time
 	ClockReady <-chan struct{} // closed once Now returns the cluster's time
 	Logger     *slog.Logger

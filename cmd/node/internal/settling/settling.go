@@ -12,9 +12,9 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/edge"
-	"github.com/warrenmq/warren/cmd/internal/wait"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (

@@ -1,0 +1,138 @@
+package stream
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/internal/stream/frame"
+	"github.com/warrenmq/warren/internal/wait"
+)
+
+// seekRetry is the pause before an activated member tries again to find its start in an unavailable stream.
+const seekRetry = 250 * time.Millisecond
+
+// member is a subscription's membership in a group of single active consumers.
+type member struct {
+	s          *subscription
+	membership leader.GroupMembership
+	activated  chan struct{}
+
+	mu    sync.Mutex
+	turns []*turn // the activations that have not been finished, oldest first
+}
+
+// turn is the period from an activation to the next deactivation.
+type turn struct {
+	ended bool
+	end   context.CancelFunc // set once the turn has begun
+}
+
+func join(ctx context.Context, s *subscription) (m *member, err error) {
+	m = &member{s: s, activated: make(chan struct{}, 1)}
+	m.membership, err = s.stream.Join(ctx, leader.GroupMember{
+		Group: s.properties["name"], SuperStream: s.properties["super-stream"], Subscription: s.id, Changed: m.changed,
+	})
+	return m, err
+}
+
+func (m *member) changed(active bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if active {
+		m.turns = append(m.turns, new(turn))
+		wait.Signal(m.activated)
+		return
+	}
+	t := m.turns[len(m.turns)-1]
+	t.ended = true
+	if t.end != nil {
+		t.end()
+	}
+}
+
+// run serves the member's turns on the subscription's goroutine.
+func (m *member) run(ctx context.Context) error {
+	for {
+		turnCtx, end := context.WithCancel(ctx)
+		err := m.awaitTurn(ctx, end)
+		if err == nil && turnCtx.Err() == nil { // the client does not learn of a turn that is already over
+			err = m.serveTurn(ctx, turnCtx)
+		}
+		end()
+		if err != nil {
+			return err
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		m.mu.Lock()
+		m.turns = slices.Delete(m.turns, 0, 1)
+		m.mu.Unlock()
+		m.membership.Deactivated()
+	}
+}
+
+// awaitTurn waits for an activation, and arranges for the deactivation to call end.
+func (m *member) awaitTurn(ctx context.Context, end context.CancelFunc) error {
+	for !m.beginTurn(end) {
+		select {
+		case <-m.activated:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (m *member) beginTurn(end context.CancelFunc) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.turns) == 0 {
+		return false
+	}
+	m.turns[0].end = end
+	if m.turns[0].ended {
+		end()
+	}
+	return true
+}
+
+// serveTurn activates the client, delivers until turnCtx ends, and deactivates the client. The client responds to the deactivation before
+// the next member is activated, so it can store its offset for that member.
+func (m *member) serveTurn(ctx, turnCtx context.Context) error {
+	s := m.s
+	spec, err := s.c.updates.request(ctx, s, true)
+	if err != nil {
+		return err
+	}
+	if spec.Type == frame.OffsetNone {
+		spec = s.subscribed
+	}
+	err = m.seek(turnCtx, spec)
+	if err == nil {
+		err = s.deliver(turnCtx)
+	}
+	if turnCtx.Err() == nil || ctx.Err() != nil {
+		return err
+	}
+	s.stream.SetActive(false)
+	_, err = s.c.updates.request(ctx, s, false)
+	return err
+}
+
+func (m *member) seek(ctx context.Context, spec frame.OffsetSpec) error {
+	start, err := startOf(spec)
+	if err != nil {
+		return err
+	}
+	err = m.s.stream.Seek(ctx, start)
+	for temporary(err) && wait.Sleep(ctx, seekRetry) {
+		err = m.s.stream.Seek(ctx, start)
+	}
+	m.s.wanted = spec.Offset
+	m.s.notePosition()
+	return err
+}

@@ -1,0 +1,69 @@
+package stream
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/stream/frame"
+	"github.com/warrenmq/warren/internal/wait"
+)
+
+// outputBytes is the approximate memory of an output in the writer's queue.
+const outputBytes = 64
+
+// output is one or more encoded frames.
+type output struct {
+	frames  []byte
+	pooled  *buffer         // if set, it holds the frames, and is freed after the write
+	written chan<- struct{} // set for deliveries; signaled after the write
+}
+
+// outbox writes a connection's frames in order. Any goroutine may use it. It implements socket.Encoder.
+type outbox struct {
+	writer socket.Writer[output]
+	failed func(error)
+	counts *stats.Protocol
+	wrote  atomic.Bool // something was written since the last heartbeat check
+	closed atomic.Bool
+}
+
+func (o *outbox) send(correlation uint32, command frame.Command) bool {
+	countError(o.counts, command)
+	encoded := frame.Append(nil, correlation, command)
+	return o.writer.Send(output{frames: encoded}, outputBytes+cap(encoded))
+}
+
+func (o *outbox) sendConfirm(publisher uint8, ids []uint64) {
+	const headerBytes = 16
+	b := newBuffer(headerBytes + 8*len(ids))
+	b.bytes = frame.AppendConfirm(b.bytes, publisher, ids)
+	o.writer.Send(output{frames: b.bytes, pooled: b}, outputBytes+cap(b.bytes))
+}
+
+// close drops the queued deliveries. The channel is closed when the other frames are written.
+func (o *outbox) close() <-chan struct{} {
+	o.closed.Store(true)
+	return o.writer.Close()
+}
+
+func (o *outbox) Encode(out *socket.Output, item *output) {
+	if item.written == nil || !o.closed.Load() {
+		out.Packets(item.frames)
+	}
+}
+
+func (o *outbox) Written(items []output) {
+	o.wrote.Store(true)
+	for _, item := range items {
+		item.pooled.free()
+		wait.Signal(item.written)
+	}
+}
+
+func (o *outbox) Failed(err error) { o.failed(err) }
+
+func (o *outbox) sendHeartbeats(interval time.Duration) (stop func()) {
+	return socket.SendHeartbeats(interval, &o.wrote, func() bool { return o.send(0, new(frame.Heartbeat)) })
+}

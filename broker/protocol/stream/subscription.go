@@ -1,0 +1,221 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/stream/frame"
+)
+
+// holdTime limits how long encoded chunks wait for credit. They are then dropped, and read again later.
+const holdTime = time.Second
+
+var (
+	errStopped = errors.New("the subscription has been removed")
+	errHeld    = errors.New("no credit within the hold time")
+)
+
+// subscription sends a stream to the client. Its goroutine reads and encodes some chunks, and waits until they are written before it reads
+// more. A client that does not read its socket therefore holds the memory of one read.
+type subscription struct {
+	// Constant once the goroutine runs.
+	c          *conn
+	id         uint8
+	stream     *core.StreamSubscription
+	subscribed frame.OffsetSpec
+	properties map[string]string
+	member     *member // nil unless the subscription is a single active consumer
+	cancel     context.CancelFunc
+
+	// Used only by the subscription's goroutine.
+	chunks  chunkEncoder
+	wanted  uint64 // the offset that the client asked for, or 0
+	written chan struct{}
+
+	credit    credit
+	consumed  atomic.Uint64
+	next, end atomic.Uint64 // sequence numbers, for listings
+	failed    atomic.Bool   // the connection's goroutine must drop the stream
+
+	mu      sync.Mutex
+	stopped bool // nothing more may be sent, because the client can give the ID to another subscription
+}
+
+func newSubscription(c *conn, stream *core.StreamSubscription, m *frame.Subscribe) *subscription {
+	s := &subscription{
+		c: c, id: m.Subscription, stream: stream, subscribed: m.Start, properties: m.Properties,
+		wanted: m.Start.Offset, written: make(chan struct{}, 1),
+	}
+	s.chunks.filter = newValueFilter(m.Properties)
+	s.credit.init(int(m.Credit))
+	s.notePosition()
+	return s
+}
+
+func (s *subscription) run(ctx context.Context) {
+	defer s.stream.Finish()
+	var err error
+	if s.member != nil {
+		err = s.member.run(ctx)
+	} else {
+		err = s.deliver(ctx)
+	}
+	if ctx.Err() != nil || err == errStopped {
+		return
+	}
+	if !errors.Is(err, leader.ErrNoQueue) {
+		s.c.server.refusals.Log(s.c.client.Logger(), "stream subscription failed", "stream", s.stream.Queue.Name, "error", err)
+	}
+	s.failed.Store(true)
+	s.c.client.Wake()
+}
+
+// stop does not wait for the goroutine, which may be waiting for a client that is not reading.
+func (s *subscription) stop() {
+	s.cancel()
+	s.mu.Lock()
+	s.stopped = true
+	s.mu.Unlock()
+	if s.member != nil {
+		s.member.membership.Leave()
+	}
+	s.stream.Close()
+}
+
+// send queues frames unless the subscription has been removed.
+func (s *subscription) send(o output, responseBytes int) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped || !s.c.out.writer.Send(o, responseBytes) {
+		return errStopped
+	}
+	return nil
+}
+
+// deliver sends chunks until ctx ends or reading fails.
+func (s *subscription) deliver(ctx context.Context) error {
+	encode := s.encode
+	for {
+		if err := s.awaitPermit(ctx, nil); err != nil {
+			return err
+		}
+		err := s.stream.Read(ctx, encode)
+		unsent := s.chunks.frames
+		if err == nil {
+			unsent, err = s.sendChunks(ctx, unsent)
+		}
+		s.chunks.reset()
+		s.stream.Release()
+		if err == errHeld {
+			err = s.stream.Rewind(ctx, unsent[0].first+1)
+		}
+		if err != nil {
+			return err
+		}
+		s.notePosition()
+	}
+}
+
+func (s *subscription) encode(chunks []queue.StreamChunk) (bytes int, err error) {
+	header := frame.Deliver{Version: 1, Subscription: s.id}
+	if s.c.subscriptions.deliverVersion2.Load() {
+		header.Version = 2
+	}
+	end := s.stream.End()
+	if len(chunks) > 0 {
+		end = max(end, chunks[len(chunks)-1].Next())
+		header.Committed = end - 2 // the offset of the last message
+	}
+	s.end.Store(end)
+	return s.chunks.encode(header, chunks)
+}
+
+// sendChunks writes the frames as credit allows, and returns those that it did not write.
+func (s *subscription) sendChunks(ctx context.Context, frames []encodedChunk) ([]encodedChunk, error) {
+	if len(frames) == 0 {
+		runtime.Gosched() // a filter can skip a long backlog without ever blocking
+	}
+	var timeout <-chan time.Time
+	for len(frames) > 0 {
+		if err := s.awaitPermit(ctx, &timeout); err != nil {
+			return frames, err
+		}
+		n, records := 0, 0
+		for n < len(frames) && s.credit.take(frames[n].next() <= s.wanted) {
+			records += int(frames[n].records)
+			n++
+		}
+		if n == 0 {
+			continue
+		}
+		if err := s.write(s.chunks.buffer.bytes[frames[0].start:frames[n-1].end]); err != nil {
+			return frames, err
+		}
+		s.stream.Delivered(records)
+		s.consumed.Add(uint64(records))
+		s.next.Store(frames[n-1].next() + 1)
+		frames = frames[n:]
+	}
+	return nil, nil
+}
+
+func (s *subscription) write(frames []byte) error {
+	if err := s.send(output{frames: frames, written: s.written}, 0); err != nil {
+		return err
+	}
+	select {
+	case <-s.written:
+		return nil
+	case <-s.c.subscriptions.closing:
+		s.chunks.buffer = nil // the writer may still use the buffer
+		return errStopped
+	}
+}
+
+// awaitPermit waits until the subscription has credit and, in a group, is certain to be the only active member. If timeout is not nil, the
+// waits that share it end with errHeld after holdTime.
+func (s *subscription) awaitPermit(ctx context.Context, timeout *<-chan time.Time) error {
+	for ctx.Err() == nil {
+		permitted, changed := s.credit.available()
+		if permitted && s.member != nil {
+			permitted, changed = s.member.membership.MayDeliver()
+		}
+		if permitted {
+			return nil
+		}
+		var expired <-chan time.Time
+		if timeout != nil {
+			if *timeout == nil {
+				*timeout = time.After(holdTime)
+			}
+			expired = *timeout
+		}
+		select {
+		case <-changed:
+		case <-expired:
+			return errHeld
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+func (s *subscription) notePosition() {
+	s.next.Store(s.stream.Position())
+	s.end.Store(s.stream.End())
+}
+
+func (s *subscription) describe() core.StreamSubscriptionInfo {
+	next := max(s.next.Load(), 1)
+	return core.StreamSubscriptionInfo{
+		ID: s.id, Stream: s.stream.Queue.Name, Queue: s.stream.Queue.ID, Properties: s.properties, SingleActive: s.member != nil, Active: s.stream.Active(),
+		Credits: s.credit.count(), Consumed: s.consumed.Load(), Next: next - 1, Lag: max(s.end.Load(), next) - next,
+	}
+}
