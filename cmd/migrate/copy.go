@@ -13,12 +13,13 @@ import (
 	"net/http"
 	"time"
 
-	streams "github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/cmd/control"
+	streamclient "github.com/warrenmq/warren/internal/stream/client"
+	"github.com/warrenmq/warren/internal/stream/frame"
 )
 
 // copyCredit is the number of chunks that the source may send ahead.
@@ -80,8 +81,8 @@ func (c copier) count(ctx context.Context) error {
 		return err
 	}
 	j.streamLength, j.source.messages, j.trackingLeft = j.source.messages, 0, false
-	return c.read(ctx, func(chunk *streams.StreamChunk, lastChunk uint64) (more bool, err error) {
-		if chunk.Type != streams.StreamChunkMessages {
+	return c.read(ctx, func(chunk *frame.Deliver, lastChunk uint64) (more bool, err error) {
+		if chunk.Type != frame.ChunkMessages {
 			j.trackingLeft = true
 			return true, nil
 		}
@@ -92,9 +93,9 @@ func (c copier) count(ctx context.Context) error {
 
 // read visits the chunks that are not copied yet, including those with tracking data. It ends with the chunk that was the last committed
 // one when it began, or when visit returns false.
-func (c copier) read(ctx context.Context, visit func(chunk *streams.StreamChunk, lastChunk uint64) (more bool, err error)) error {
+func (c copier) read(ctx context.Context, visit func(chunk *frame.Deliver, lastChunk uint64) (more bool, err error)) error {
 	j := c.job
-	conn, err := streams.DialStreamMember(ctx, c.streamConfig(j.vhost), j.name)
+	conn, err := streamclient.DialStream(ctx, c.streamConfig(j.vhost), j.name, streamclient.ForReading)
 	if err != nil {
 		return fmt.Errorf("cannot read it over the stream protocol; remove the cause, or set --from-stream, and migrate again: %w", err)
 	}
@@ -116,7 +117,7 @@ func (c copier) read(ctx context.Context, visit func(chunk *streams.StreamChunk,
 	}
 	// If everything is copied, read the last chunk anyway, to check that it ends where the copy does.
 	next, lastChunk := uint64(j.NextOffset), uint64(committed)
-	start := streams.StreamStart{Type: streams.StreamOffset, Offset: min(next, lastChunk)}
+	start := frame.OffsetSpec{Type: frame.OffsetAbsolute, Offset: min(next, lastChunk)}
 	if err := conn.Subscribe(ctx, j.name, start, copyCredit, map[string]string{"chunk_selector": "all"}); err != nil {
 		return fmt.Errorf("cannot read it over the stream protocol: %w", err)
 	}
@@ -140,7 +141,7 @@ func (c copier) read(ctx context.Context, visit func(chunk *streams.StreamChunk,
 }
 
 // nextChunk waits for a chunk that the source has already committed.
-func nextChunk(conn *streams.StreamClient) (*streams.StreamChunk, error) {
+func nextChunk(conn *streamclient.Conn) (*frame.Deliver, error) {
 	timeout := time.AfterFunc(stopTimeout, conn.Abort)
 	chunk, err := conn.NextChunk()
 	if !timeout.Stop() {
@@ -158,7 +159,7 @@ func (c copier) copy(ctx context.Context) error {
 	}
 	start := uint64(j.NextOffset)
 	step := newCopyStep(start)
-	err := c.read(ctx, func(chunk *streams.StreamChunk, _ uint64) (more bool, err error) {
+	err := c.read(ctx, func(chunk *frame.Deliver, _ uint64) (more bool, err error) {
 		if err := c.recordRemoved(step.next, chunk.First); err != nil {
 			return false, err
 		}

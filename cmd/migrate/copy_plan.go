@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strconv"
 
-	streams "github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/level"
+	streamclient "github.com/warrenmq/warren/internal/stream/client"
 )
 
 // NoStreamProtocol is the value of Config.SourceStream that reads streams over AMQP.
@@ -22,8 +22,8 @@ type streamAccess struct {
 	obstacle string // "" if they can
 }
 
-func (m *Migration) streamConfig(vhost string) streams.StreamClientConfig {
-	return streams.StreamClientConfig{URI: m.streams.uri.WithVHost(vhost), TLS: m.source.TLS, Name: "warrenctl migrate", Timeout: dialTimeout}
+func (m *Migration) streamConfig(vhost string) streamclient.Config {
+	return streamclient.Config{URI: m.streams.uri.WithVHost(vhost), TLS: m.source.TLS, Name: "warrenctl migrate", Timeout: dialTimeout}
 }
 
 // findStreamProtocol sets m.streams. It logs in to a virtual host in which the source's user may read.
@@ -60,7 +60,7 @@ func (m *Migration) findStreamProtocol(ctx context.Context, vhost string) (err e
 
 // explicitStreamURI parses Config.SourceStream. The credentials default to those for AMQP.
 func (m *Migration) explicitStreamURI() (amqpclient.URI, error) {
-	uri, err := streams.ParseStreamURI(m.cfg.SourceStream)
+	uri, err := streamclient.ParseURI(m.cfg.SourceStream)
 	switch {
 	case err != nil:
 		return uri, fmt.Errorf("invalid --from-stream: %w", err)
@@ -91,7 +91,7 @@ func (b *broker) streamListenerURI() (uri amqpclient.URI, obstacle string) {
 
 // checkStreamListener also checks the cluster's name. A source in a container reports its internal port, which may lead to another broker.
 func (m *Migration) checkStreamListener(ctx context.Context, vhost string) error {
-	conn, err := streams.DialStreams(ctx, m.streamConfig(vhost))
+	conn, err := streamclient.Dial(ctx, m.streamConfig(vhost))
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (m *Migration) checkStreamListener(ctx context.Context, vhost string) error
 	return m.checkStreamCluster(conn)
 }
 
-func (m *Migration) checkStreamCluster(conn *streams.StreamClient) error {
+func (m *Migration) checkStreamCluster(conn *streamclient.Conn) error {
 	if name := conn.ClusterName(); name != m.source.overview.ClusterName {
 		return fmt.Errorf("the address belongs to cluster %q, but the source is cluster %q", name, m.source.overview.ClusterName)
 	}

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	streams "github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/stream/frame"
 )
 
 // A step ends with the chunk that reaches one of these limits.
@@ -44,15 +44,15 @@ var (
 )
 
 // add adds a whole chunk, or nothing if it fails.
-func (s *copyStep) add(chunk *streams.StreamChunk, maxMessageSize uint64) error {
+func (s *copyStep) add(chunk *frame.Deliver, maxMessageSize uint64) error {
 	var messages []backup.Message
-	if chunk.Type == streams.StreamChunkMessages {
+	if chunk.Type == frame.ChunkMessages {
 		var err error
 		if messages, err = messagesOf(chunk, maxMessageSize); err != nil {
 			return err
 		}
 	}
-	if err := chunk.Tracking(func(streams.StreamTrackingKind, string, uint64) {}); err != nil {
+	if err := chunk.Tracking(func(frame.TrackingKind, string, uint64) {}); err != nil {
 		return err
 	}
 	if len(messages) > 0 {
@@ -62,20 +62,20 @@ func (s *copyStep) add(chunk *streams.StreamChunk, maxMessageSize uint64) error 
 	return chunk.Tracking(s.track)
 }
 
-func (s *copyStep) track(kind streams.StreamTrackingKind, name string, value uint64) {
+func (s *copyStep) track(kind frame.TrackingKind, name string, value uint64) {
 	switch {
 	case name == "": // Warren stores no offset without a name
-	case kind == streams.StreamTrackedOffset:
+	case kind == frame.TrackedOffset:
 		s.offsets[name] = value
-	case kind == streams.StreamTrackedSequence:
+	case kind == frame.TrackedSequence:
 		s.publishers[name] = value
 	}
 }
 
 // messagesOf copies the entries of a chunk.
-func messagesOf(chunk *streams.StreamChunk, maxMessageSize uint64) (messages []backup.Message, err error) {
+func messagesOf(chunk *frame.Deliver, maxMessageSize uint64) (messages []backup.Message, err error) {
 	offset := chunk.First
-	var entry streams.StreamEntry
+	var entry frame.Entry
 	for rest, ok := bytes.Clone(chunk.Data), true; len(rest) > 0; offset += uint64(max(entry.Records, 1)) {
 		if rest, ok = entry.Cut(rest); !ok || (entry.Batch && entry.Records == 0) {
 			return nil, fmt.Errorf("the source sent an invalid entry at offset %d", offset)

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"math"
 
-	"github.com/warrenmq/warren/broker/internal/typed"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/typed"
 )
 
 // repairable lists the queue arguments that the state machine validates although RabbitMQ 4.2 stores any value for them. None of them
