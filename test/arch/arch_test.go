@@ -164,7 +164,7 @@ func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {
 			shared := []string{
-				"internal/wait", "internal/varint", "internal/budget", "broker/internal/admission", "internal/typed", "broker/internal/refusal",
+				"internal/wait", "internal/backoff", "internal/varint", "internal/budget", "broker/internal/admission", "internal/typed", "broker/internal/refusal",
 			}
 			return slices.Concat(allowed, []string{p + "/internal"}, shared), true
 		}
@@ -178,7 +178,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf", "internal/health", "internal/varint"}
+	pure := []string{"internal/backoff", "broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf", "internal/health", "internal/varint"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))
