@@ -117,7 +117,7 @@ func (b *Broker) NewClient(conn Conn, info Info) *Client {
 	}
 	c := &Client{Info: info, b: b, cfg: &b.cfg, conn: conn, receivedAt: now, wake: make(chan struct{}, 1)}
 	c.flow.queue.First = c.flushSettlements // send acks before blocking: they may free the space that the publish needs
-	c.flow.metadata.First, c.flow.memory.First = c.flow.queue.First, c.flow.queue.First
+	c.flow.memory.First = c.flow.queue.First
 	c.ackClock = inflight.NewAckClock()
 	c.flow.queue.Memory, c.flow.queue.Clock = &c.flow.memory, c.ackClock
 	c.readAhead = b.cfg.Memory.Share(budget.ReadAhead, c.startedVHost)

@@ -3,7 +3,6 @@ package core
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -58,23 +57,13 @@ func (p *Publication) needsCertainRoute() bool {
 	return p.Mandatory || (p.Reliable && p.Message.Exchange != "")
 }
 
-// awaitCertainRoute waits until none of p's queues is in doubt. The caller must then route p again. A timeout is reported as ErrNoLease,
-// because this node cannot confirm that the route is current.
-func (c *Client) awaitCertainRoute(ctx context.Context, p *Publication, received time.Time) (err error) {
-	to := slices.Clone(p.Route.Queues)
-	await := func(ctx context.Context, _ time.Time) error {
-		return c.awaitCertain(ctx, func(d topology.Doubt) bool { return d.Any(to) })
+// awaitCertainRoute waits until none of p's queues is in doubt. The caller must then route p again.
+func (s *Session) awaitCertainRoute(ctx context.Context, p *Publication, received time.Time) error {
+	w, to := p.Waiter, slices.Clone(p.Route.Queues)
+	if w != nil && w.waits[doubtCheck] != nil && w.waits[doubtCheck].err == nil {
+		w.waits[doubtCheck] = nil // that wait was for an earlier route
 	}
-	if w := p.Waiter; w == nil {
-		err = c.awaitMetadata(ctx, received, true, await)
-	} else {
-		if w.doubt != nil && w.doubt.err == nil {
-			w.doubt = nil // that wait was for an earlier route
-		}
-		err = w.awaitMetadata(&w.doubt, received, true, await)
-	}
-	if err == nil || errors.Is(err, ErrWouldWait) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", ErrNoLease, err)
+	return s.awaitMetadata(ctx, w, doubtCheck, received, true, func(ctx context.Context, _ time.Time) error {
+		return s.c.awaitCertain(ctx, func(d topology.Doubt) bool { return d.Any(to) })
+	})
 }

@@ -48,25 +48,26 @@ func (s *Session) Check(ctx context.Context, p *Publication) error {
 	return s.Route(ctx, p)
 }
 
-// awaitQuotas delays a routed message until the quotas admit it. The socket is not read during the wait. If the user has a storage quota,
-// awaitQuotas also tags the message so that its size counts against that quota.
-func (s *Session) awaitQuotas(ctx context.Context, p *Publication) error {
-	q, m := &s.c.quotas, &p.Message
-	if !q.Limited() || q.checking {
+// checkQuotas delays a routed message until the quotas admit it. If the user has a storage quota, checkQuotas also tags the message so that
+// its size counts against that quota.
+func (s *Session) checkQuotas(ctx context.Context, p *Publication) error {
+	c, w, q := s.c, p.Waiter, &s.c.quotas.Publisher
+	if w != nil {
+		q = &w.quota
+	}
+	if !q.Limited() || c.quotas.checking {
 		return nil
 	}
-	queues := len(p.Route.Queues) + len(p.Route.Delayed)
-	if w := q.Admit(len(m.Body), queues); w.Cause != nil {
-		if err := s.c.waitForQuotas(ctx, p, queues, w); err != nil {
-			q.Cancel()
-			return err
-		}
-		if s.stopped.Load() {
-			return ErrSessionStopped
+	if w == nil || w.waits[quotaCheck] == nil {
+		queues := len(p.Route.Queues) + len(p.Route.Delayed)
+		if turn := q.Admit(len(p.Message.Body), queues); turn.Cause != nil {
+			if err := s.awaitQuotas(ctx, p, queues, turn); err != nil {
+				return err
+			}
 		}
 	}
 	if q.UserStorageLimited() {
-		s.c.setOwner(m)
+		c.setOwner(&p.Message)
 	}
 	return nil
 }
@@ -81,50 +82,82 @@ func (c *Client) setOwner(m *queue.Message) {
 	m.Extensions = q.extensions
 }
 
-// waitForQuotas waits until the quotas admit the message. If a storage quota is full, the client gets a "blocked" notification. The
-// "unblocked" notification follows only when all quotas have admitted the message.
-func (c *Client) waitForQuotas(ctx context.Context, p *Publication, queues int, w quota.Wait) error {
-	f, began := &c.flow.quota, time.Now()
+// awaitQuotas waits in line until the quotas admit the message. If a storage quota is full, an inline wait sends the client a "blocked"
+// notification. The "unblocked" notification follows only when all quotas have admitted the message.
+func (s *Session) awaitQuotas(ctx context.Context, p *Publication, queues int, turn quota.Wait) error {
+	c, w, f, began := s.c, p.Waiter, &s.c.flow.quota, time.Now()
+	size, inline, place := len(p.Message.Body), w == nil, &c.quotas.Publisher
+	failAlways, failIfFull := inline && p.FailOnAlarm, inline && p.FailOnQuota
 	var giveUp <-chan time.Time
-	if p.FailOnQuota {
+	if failIfFull {
 		giveUp = time.After(quotaPatience)
 	}
-	c.Flush() // send pending acknowledgements, which may free space under the quota
-	f.last.Store(w.Cause)
-	f.throttled.Begin(&began)
-	defer f.throttled.End()
-	defer f.full.Store(nil)
-	for ; w.Cause != nil; w = c.quotas.Admit(len(p.Message.Body), queues) {
-		if p.FailOnAlarm || (p.FailOnQuota && w.Cause.Full) {
-			return quotaError(w.Cause)
-		}
-		f.last.Store(w.Cause)
-		if w.Cause.Full && f.full.Swap(w.Cause) == nil {
-			f.throttled.End()
-			c.b.quotaBlocks.Log(c.Logger(), "publisher blocked", "user", c.Info.User, "reason", w.Cause.Reason)
-			c.conn.Blocked(w.Cause.Reason)
-		}
-		var retry <-chan time.Time
-		if w.Retry > 0 {
-			retry = time.After(w.Retry)
-		}
-		select {
-		case <-w.Ready:
-		case <-retry:
-		case <-giveUp:
-			return quotaError(w.Cause)
-		case <-c.wake:
-			if c.TakeWake() {
-				c.Attend(ctx)
+	if !inline {
+		// The wait's goroutine takes over the place in line. The connection's goroutine may be busy when its turn comes, which would
+		// stall other publishers. It could also deadlock by lining up behind itself for another publish.
+		place, w.quota = new(w.quota), c.cfg.Quotas.Publisher(c.Info.VHost, c.Info.User)
+	}
+	return s.afterAttend(s.await(ctx, w, quotaCheck, func(ctx context.Context) (err error) {
+		defer func() {
+			if err != nil || !inline {
+				place.Cancel()
 			}
-		case <-ctx.Done():
-			return ctx.Err()
+		}()
+		if inline {
+			c.flushCounts()
+			f.last.Store(turn.Cause)
+			f.throttled.Mark(&began)
+			defer f.throttled.End()
+			defer f.full.Store(nil)
 		}
+		for ; turn.Cause != nil; turn = place.Admit(size, queues) {
+			if failAlways || (failIfFull && turn.Cause.Full) {
+				return quotaError(turn.Cause)
+			}
+			if err := c.awaitTurn(ctx, inline, turn, giveUp); err != nil {
+				return err
+			}
+		}
+		if inline && f.full.Load() != nil {
+			c.conn.Blocked("")
+		}
+		return nil
+	}))
+}
+
+// awaitTurn blocks until the quotas should be checked again, and shows the cause in the connection's state.
+func (c *Client) awaitTurn(ctx context.Context, inline bool, turn quota.Wait, giveUp <-chan time.Time) error {
+	f, cause := &c.flow.quota, turn.Cause
+	f.last.Store(cause)
+	switch {
+	case inline && cause.Full && f.full.Swap(cause) == nil:
+		f.throttled.End()
+		c.b.quotaBlocks.Log(c.Logger(), "publisher blocked", "user", c.Info.User, "reason", cause.Reason)
+		c.conn.Blocked(cause.Reason)
+	case !inline && cause.Full && f.full.CompareAndSwap(nil, cause):
+		defer f.full.Store(nil)
+		c.b.quotaBlocks.Log(c.Logger(), "publisher blocked", "user", c.Info.User, "reason", cause.Reason)
+	case !inline && !cause.Full:
+		f.throttled.Mark(new(time.Now()))
+		defer f.throttled.End()
 	}
-	if f.full.Load() != nil {
-		c.conn.Blocked("")
+	var retry <-chan time.Time
+	if turn.Retry > 0 {
+		retry = time.After(turn.Retry)
 	}
-	return nil
+	select {
+	case <-turn.Ready:
+	case <-retry:
+	case <-giveUp:
+		return quotaError(cause)
+	case <-c.wakeups(inline):
+		if c.TakeWake() {
+			c.Attend(ctx)
+		}
+		return nil
+	case <-ctx.Done():
+	}
+	return ctx.Err()
 }
 
 func quotaError(cause *quota.Cause) error {

@@ -2,7 +2,6 @@ package core
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/warrenmq/warren/broker/format10"
@@ -82,14 +81,8 @@ func (s *Session) route(ctx context.Context, p *Publication) error {
 	received := c.requestTime()
 	if !c.cfg.Lease.Covers(received) {
 		s.writable.valid = false // the cached write permissions may be stale without the lease
-		var err error
-		if p.Waiter == nil {
-			err = c.awaitPublishLease(ctx, received, p.Reliable)
-		} else if err = p.Waiter.awaitLease(received, p.Reliable); errors.Is(err, ErrWouldWait) {
+		if err := s.awaitPublishLease(ctx, p.Waiter, received, p.Reliable); err != nil {
 			return err
-		}
-		if err != nil {
-			return fmt.Errorf("%w: %w", ErrNoLease, err)
 		}
 	}
 	if err := s.checkWritable(m.Exchange, received); err != nil {
@@ -118,7 +111,7 @@ func (s *Session) route(ctx context.Context, p *Publication) error {
 		}
 	}
 	for doubt.Any(p.Route.Queues) && p.needsCertainRoute() {
-		if err := c.awaitCertainRoute(ctx, p, received); err != nil {
+		if err := s.awaitCertainRoute(ctx, p, received); err != nil {
 			return err
 		}
 		doubt = c.inDoubt()
@@ -128,16 +121,7 @@ func (s *Session) route(ctx context.Context, p *Publication) error {
 		return topology.ExchangeNotFound(s.vhost(), m.Exchange)
 	}
 	p.Unselected = p.Route.Select(m, p.Origin, &s.selected)
-	if p.Waiter != nil {
-		return p.Waiter.admit(p)
-	}
-	if err := s.awaitAlarms(ctx, p.Route.Queues, p.FailOnAlarm); err != nil {
-		return err
-	}
-	if err := s.awaitAlarms(ctx, p.Route.Delayed, p.FailOnAlarm); err != nil {
-		return err
-	}
-	return s.awaitQuotas(ctx, p)
+	return s.admit(ctx, p)
 }
 
 func (s *Session) findQueues(p *Publication, moreKeys []string) {

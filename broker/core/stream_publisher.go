@@ -2,7 +2,6 @@ package core
 
 import (
 	"context"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -85,7 +84,7 @@ func (c *Client) NewStreamPublisher(ctx context.Context, stream string, o Stream
 	if err != nil {
 		return nil, err
 	}
-	if err := sp.s.awaitAlarms(ctx, sp.p.Route.Queues, true); err != nil {
+	if err := sp.s.checkAlarms(ctx, nil, sp.p.Route.Queues, true); err != nil {
 		sp.s.Close()
 		return nil, err
 	}
@@ -118,8 +117,8 @@ func (sp *StreamPublisher) Admit(ctx context.Context) error {
 	received := c.requestTime()
 	if !c.cfg.Lease.Covers(received) {
 		sp.checkedAt = time.Time{}
-		if err := c.awaitPublishLease(ctx, received, true); err != nil {
-			return fmt.Errorf("%w: %w", ErrNoLease, err)
+		if err := sp.s.awaitPublishLease(ctx, nil, received, true); err != nil {
+			return err
 		}
 	}
 	if sp.checkedAt != received {
@@ -128,7 +127,7 @@ func (sp *StreamPublisher) Admit(ctx context.Context) error {
 		}
 		sp.checkedAt = received
 	}
-	return sp.s.awaitAlarms(ctx, sp.p.Route.Queues, false)
+	return sp.s.checkAlarms(ctx, nil, sp.p.Route.Queues, false)
 }
 
 // Publish publishes one message. The caller sets e's ID and filter value. Publish blocks while a quota applies or too many bytes are in
@@ -144,7 +143,7 @@ func (sp *StreamPublisher) Publish(ctx context.Context, e *queue.StreamEntry, da
 	}
 	sp.extensions = e.AppendTo(sp.extensions[:0])
 	m.Body, m.Extensions = data, sp.extensions
-	err := s.awaitQuotas(ctx, &sp.p)
+	err := s.checkQuotas(ctx, &sp.p)
 	if err == nil {
 		sp.highest = max(sp.highest, e.ID)
 		sp.count(len(data))
@@ -184,7 +183,7 @@ func (sp *StreamPublisher) PublishBatch(ctx context.Context, e *queue.StreamEntr
 	if sp.s.c.quotas.Limited() {
 		empty := Publication{Message: queue.Message{Body: recordOverhead[:]}}
 		for range e.Records - 1 { // rate quotas count every record
-			if err := sp.s.awaitQuotas(ctx, &empty); err != nil {
+			if err := sp.s.checkQuotas(ctx, &empty); err != nil {
 				return err
 			}
 			empty.Message.Extensions = nil
