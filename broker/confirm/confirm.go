@@ -19,6 +19,8 @@ var (
 type Receipt struct {
 	Confirms Hearer // nil if no confirm is needed
 	Tag      uint64
+	// Memory, if set, was acquired for this message, and the publish may take it over. It is valid only until the publish returns.
+	Memory *Memory
 	// MayFail makes the publish fail instead of waiting when the queue has no reachable leader. Set it only for a publisher that will learn
 	// of the failure and can retry.
 	MayFail bool
@@ -51,7 +53,7 @@ func (r Receipt) Split(publishes int) Receipt {
 	}
 	p := &parts{whole: r.Confirms, tag: [1]uint64{r.Tag}}
 	p.left.Store(int32(publishes))
-	return Receipt{Confirms: p, Tag: r.Tag, MayFail: r.MayFail, Admitted: r.Admitted}
+	return Receipt{Confirms: p, Tag: r.Tag, Memory: r.Memory, MayFail: r.MayFail, Admitted: r.Admitted}
 }
 
 // parts collects the outcomes of a message that was split into several publishes.

@@ -14,3 +14,11 @@ type Reservation interface {
 	// Release returns the memory, unless a publish has taken it over.
 	Release()
 }
+
+// Transferable is a Reservation that a publish takes over through Receipt.Memory.
+type Transferable interface {
+	Memory() *Memory
+}
+
+// Memory refers to an acquired Reservation. A pointer to it is half the size of the interface, and every message in flight has a Receipt.
+type Memory struct{ Reservation Reservation }

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -50,11 +51,73 @@ func (m *publishMemory) reserve(ctx context.Context, n int) (reservation, error)
 
 func (m *publishMemory) release(r reservation) { m.gate.Release(r.bytes, r.endTurn) }
 
+// earlyReservation is memory that a publisher acquires before it calls Publish. It implements confirm.Reservation and
+// confirm.Transferable.
+type earlyReservation struct {
+	e      *Edge
+	target Target
+	size   int
+	held   reservation // zero before the memory is acquired, and after it is taken over or released
+}
+
+// NewReservation returns a reservation for publishing m, which the caller must acquire. It returns nil if Publish never waits for memory
+// for m. The reservation covers only the first target, because each target gets its own copy of m, and all copies together may exceed the
+// node's memory.
+func (e *Edge) NewReservation(to []queue.ID, m *queue.Message) confirm.Reservation {
+	size := messageBytes(m)
+	if size <= scarceBytes {
+		return nil
+	}
+	for _, id := range to {
+		if t, ok := e.target(id); ok {
+			return &earlyReservation{e: e, target: t, size: size}
+		}
+	}
+	return nil
+}
+
+func (r *earlyReservation) TryAcquire() bool {
+	acquired := !r.e.isLarge(r.size) && r.e.publishing.gate.TryReserve(r.size)
+	if acquired {
+		r.held.bytes = r.size
+	}
+	return acquired
+}
+
+func (r *earlyReservation) Acquire(ctx context.Context) (err error) {
+	r.held, err = r.e.reserve(ctx, r.size, r.target)
+	return err
+}
+
+func (r *earlyReservation) Memory() *confirm.Memory { return &confirm.Memory{Reservation: r} }
+
+func (r *earlyReservation) Release() {
+	r.e.publishing.release(r.held)
+	r.held = reservation{}
+}
+
+// takeEarlyReservation takes over the memory for a message of n bytes to t. If the memory was reserved for another size or target, it is
+// released, so that the publish does not wait for its own turn to overdraw the budget.
+func takeEarlyReservation(memory *confirm.Memory, n int, t Target) (taken reservation, ok bool) {
+	if memory == nil {
+		return reservation{}, false
+	}
+	r, ok := memory.Reservation.(*earlyReservation)
+	if !ok {
+		return reservation{}, false
+	}
+	if r.held.bytes != n || r.target != t {
+		r.Release()
+		return reservation{}, false
+	}
+	taken, r.held = r.held, reservation{}
+	return taken, true
+}
+
 // reserveMessage is like Edge.reserve, and reports the wait to the publisher's connection. It must run on the publisher's goroutine.
-func (e *Edge) reserveMessage(ctx context.Context, n int, t Target) (reservation, error) {
-	early, ok := takeEarlyReservation(ctx, n, t)
-	if ok {
-		return early, nil
+func (e *Edge) reserveMessage(ctx context.Context, early *confirm.Memory, n int, t Target) (reservation, error) {
+	if taken, ok := takeEarlyReservation(cmp.Or(early, memoryInContext(ctx)), n, t); ok {
+		return taken, nil
 	}
 	if wait := confirm.WaitOf(ctx); wait != nil {
 		wait.Memory.Begin(new(time.Now()))

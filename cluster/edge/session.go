@@ -108,12 +108,13 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	var memory reservation // only for large messages; small messages are charged when their batch is closed
 	if size > scarceBytes {
 		var err error
-		memory, err = s.e.reserveMessage(ctx, size, s.target)
+		memory, err = s.e.reserveMessage(ctx, r.Memory, size, s.target)
 		if err != nil {
 			s.unconfirmed.release(size)
 			return err
 		}
 	}
+	r.Memory = nil // the receipt outlives this call
 	s.mu.Lock()
 	if s.over {
 		s.mu.Unlock()
