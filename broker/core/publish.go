@@ -25,7 +25,11 @@ func (s *Session) Publish(ctx context.Context, p *Publication, tag uint64) error
 			return nil
 		}
 		if w.memory != nil {
-			ctx = w.memory.Context(ctx)
+			if reserved, ok := w.memory.(confirm.Transferable); ok {
+				r.Memory = reserved.Memory()
+			} else {
+				ctx = reservationInContext(ctx, w.memory)
+			}
 			defer w.releaseMemory()
 		}
 	}

@@ -39,9 +39,11 @@ func (s *scarceMemory) Acquire(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (s *scarceMemory) Context(ctx context.Context) context.Context {
+func (s *scarceMemory) Context(ctx context.Context) context.Context { return ctx }
+
+func (s *scarceMemory) Memory() *confirm.Memory {
 	s.used.Add(1)
-	return ctx
+	return &confirm.Memory{Reservation: s}
 }
 
 func TestADispositionPassesAMessageThatWaitsForPublishingMemory(t *testing.T) {
