@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// check is a condition that can delay a publish. Session.Route runs the checks in this order. Each one passes, fails, or gives its wait to
-// Session.await. The wait runs on a Waiter's goroutine if the publish has a Waiter, and otherwise inline, on the client's goroutine:
+// publishCheck is a condition that can delay a publish. Session.Route runs the checks in this order. Each one passes, fails, or gives its
+// wait to Session.await. The wait runs on the goroutine of the publish's Waiter, or, without one, inline on the client's goroutine:
 //
 //	                            Inline                                    With a Waiter
 //	Flush before a wait         settlements; for a quota, also counts     settlements and counts
@@ -22,10 +22,10 @@ import (
 //	Delayed queues' alarms      a second wait                             the same wait
 //	Quota                       the connection's place in line; one wait  the Waiter's own place; one wait per turn
 //	Capacity, memory            Publisher.Publish waits                   checked here
-type check uint8
+type publishCheck uint8
 
 const (
-	leaseCheck check = iota
+	leaseCheck publishCheck = iota
 	doubtCheck
 	alarmCheck
 	capacityCheck
@@ -38,7 +38,7 @@ const (
 //
 // Variables that a wait captures may be allocated on entry to their function. The checks that every publish runs therefore build their
 // waits in separate functions.
-func (s *Session) await(ctx context.Context, w *Waiter, k check, wait func(context.Context) error) error {
+func (s *Session) await(ctx context.Context, w *Waiter, k publishCheck, wait func(context.Context) error) error {
 	s.c.flushSettlements() // pending acknowledgements may free the space that the publish needs
 	if w == nil {
 		return wait(ctx)
@@ -103,7 +103,7 @@ func (s *Session) awaitPublishLease(ctx context.Context, w *Waiter, received tim
 
 // awaitMetadata delays a publish until await returns, and shows the wait as backpressure in the connection's state. With mayFail,
 // PublishTimeout limits the wait. A failure is reported as ErrNoLease, because this node cannot confirm that the route is current.
-func (s *Session) awaitMetadata(ctx context.Context, w *Waiter, k check, received time.Time, mayFail bool,
+func (s *Session) awaitMetadata(ctx context.Context, w *Waiter, k publishCheck, received time.Time, mayFail bool,
 	await func(context.Context, time.Time) error,
 ) error {
 	c, began := s.c, time.Now()

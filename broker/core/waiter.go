@@ -116,7 +116,7 @@ func (w *Waiter) route(ctx context.Context, p *Publication) error {
 }
 
 // start runs the wait of a check on a new goroutine. When the wait ends, that goroutine wakes the front end.
-func (w *Waiter) start(k check, wait func(context.Context) error) {
+func (w *Waiter) start(k publishCheck, wait func(context.Context) error) {
 	w.releaseMemory() // other publishers may need the memory during this wait
 	ctx, cancel := context.WithCancel(context.Background())
 	t := &pendingWait{cancel: cancel, done: make(chan struct{})}

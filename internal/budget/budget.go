@@ -14,6 +14,15 @@
 // Accounts can deadlock if they wait while holding more than SmallBytes. To avoid this, acquire a whole message at once,
 // release the held memory independently of the wait, or use a Buffer.
 //
+// To get memory, hold a handle, acquire through it before allocating, and pass it as an argument or a field, never in a context.
+// Wait with Account.Acquire, or with Account.Request on a goroutine that must not block. Use Account.Charge only for memory that is
+// already allocated. The handle is an Account, unless one of these types adds the rule that keeps the wait from deadlocking:
+//
+//   - Buffer, for partial messages and open transactions. Call Resize, and wait for Ready.
+//   - overdraft.Gate, for messages on their way into a log. Reserve waits for a turn to overdraw, not for free memory. A publisher
+//     that must not block uses it through a confirm.Reservation, and passes the memory in confirm.Receipt.Memory.
+//   - inflight.Holder, for a consumer's deliveries, and Allowance, for the records of its unacknowledged messages.
+//
 // A nil Budget is unlimited, and its accounts are nil. All methods are safe for concurrent use. They take only the
 // budget's own lock, so callers may hold any other lock.
 package budget
