@@ -32,7 +32,8 @@ func TestAPublishTakesOverOrReplacesItsEarlyReservation(t *testing.T) {
 			m.RoutingKey = key
 			clock, began := new(pauseCounter), time.Now()
 			wait := confirm.Wait{Clock: clock}
-			err = r.edge.Publish(wait.Context(t.Context()), to, &m, confirm.Receipt{Admitted: true, Memory: early.(confirm.Transferable).Memory()})
+			receipt := confirm.Receipt{Admitted: true, Memory: early.(confirm.Transferable).Memory()}
+			err = r.edge.Publish(wait.Context(t.Context()), to, &m, receipt)
 			early.Release()
 			if err != nil || time.Since(began) != 0 || *clock != (pauseCounter{wantPauses, wantPauses}) {
 				t.Errorf("key %q: Publish returned %v after %v, with %+v", key, err, time.Since(began), *clock)
