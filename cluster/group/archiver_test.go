@@ -120,7 +120,7 @@ func (c *streamCluster) awaitFiles(n int, ps ...*process) {
 	for _, p := range ps {
 		await(c, "the segment files of "+p.id, 2*time.Minute, func() bool {
 			segments := committedSegments(p)
-			lacks := func(s queue.Segment) bool { return !p.host.files.Has(streamfile.IDOf(theGroup, &s)) }
+			lacks := func(s queue.Segment) bool { return !p.host.archives.Files.Has(streamfile.IDOf(theGroup, &s)) }
 			return len(segments) == n && len(c.filesOn(p)) == n && !slices.ContainsFunc(segments, lacks)
 		})
 	}
@@ -309,11 +309,11 @@ func TestAFileThatDiffersIsNotCounted(t *testing.T) {
 		l := c.leader()
 		l.host.cfg.Streams.CheckSpace = func(int64) error { return errNoRoom }
 		c.publish(10)
-		await(t, "a file", time.Minute, func() bool { return len(c.follower().host.files.List(theGroup)) == 1 })
-		file := c.follower().host.files.List(theGroup)[0]
-		must(t, l.group.awaitMajority(t.Context(), 1, file))
+		await(t, "a file", time.Minute, func() bool { return len(c.follower().host.archives.Files.List(theGroup)) == 1 })
+		file := c.follower().host.archives.Files.List(theGroup)[0]
+		must(t, l.group.archive.AwaitMajority(t.Context(), 1, file))
 		file.Checksum++
-		if l.group.awaitMajority(t.Context(), 1, file) == nil {
+		if l.group.archive.AwaitMajority(t.Context(), 1, file) == nil {
 			t.Fatal("files with another checksum were counted")
 		}
 	})
@@ -348,7 +348,7 @@ func TestArchivingSurvivesAPowerFailureAtEachStep(t *testing.T) {
 				for _, s := range committedSegments(c.leader()) {
 					copies := 0
 					for _, p := range c.ps {
-						if p.host.files.Verify(streamfile.IDOf(theGroup, &s), nil) != nil {
+						if p.host.archives.Files.Verify(streamfile.IDOf(theGroup, &s), nil) != nil {
 							continue
 						}
 						copies++

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
@@ -25,7 +25,7 @@ const (
 )
 
 var (
-	errReplicaStopped = errors.New("the replica has stopped")
+	errReplicaStopped = streamarchive.ErrStopped
 	errReplaced       = errors.New("the replica fell behind and installed a snapshot")
 	errChanged        = errors.New("the group did not stay paused, because its leader changed or the cluster was too slow")
 )
@@ -113,7 +113,7 @@ type Capture struct {
 // StartCapture protects the log and the segment files for a backup, and starts recording the dead letters that leave the given queues.
 func (g *Group) StartCapture(queues []queue.ID) *Capture {
 	c := &Capture{group: g, hold: g.entries.Hold(), waiting: make(map[queue.ID][]queue.DeadLetter, len(queues))}
-	c.releaseFiles = g.streams.keepFiles()
+	c.releaseFiles = g.archive.KeepFiles()
 	for _, id := range queues {
 		c.waiting[id] = nil
 	}
@@ -233,12 +233,7 @@ func (c *Capture) Payload(index uint64) ([]byte, error) {
 // ReadSegment appends about maxBytes of a captured segment to into, starting at a sequence number. Retention does not affect it. If the
 // file is missing or corrupt, it waits briefly for a repair.
 func (c *Capture) ReadSegment(s queue.Segment, from uint64, into *queue.StreamBuffer, maxBytes int) error {
-	streams, id := c.group.streams, streamfile.IDOf(c.group.id, &s)
-	err := streams.reader.Read(id, from, into, maxBytes)
-	if streams.repairer.await(&s, err) {
-		err = streams.reader.Read(id, from, into, maxBytes)
-	}
-	return err
+	return c.group.archive.ReadRepaired(&s, from, into, maxBytes)
 }
 
 // Release lets compaction and the deletion of segment files continue. It may be called more than once, and from any goroutine.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -64,10 +63,6 @@ func (h *Host) reclaimSpace(ctx context.Context) {
 	}
 }
 
-func isNoSpace(err error) bool {
-	return errors.Is(err, log.ErrNoSpace) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}
-
 func (s *diskSpace) full() bool { return s.entries != nil && s.entries.Full() }
 
 // refuses reports whether the leader must refuse a proposal, to keep the rest of the log for the entries that remove messages. Only a plain
@@ -106,7 +101,7 @@ func (s *diskSpace) mayUseReserve(entries []*raft.Log, leads bool) (published in
 
 // note records whether a write failed for lack of space, and returns err.
 func (s *diskSpace) note(err error) error {
-	if isNoSpace(err) && !s.refused.Swap(true) && s.full() {
+	if log.NoSpace(err) && !s.refused.Swap(true) && s.full() {
 		wait.Signal(s.due) // take a snapshot now: after a restart, the replica would not know which of its entries are committed
 	}
 	return err
@@ -114,7 +109,7 @@ func (s *diskSpace) note(err error) error {
 
 // snapshotFailed makes room for the next attempt to write a snapshot.
 func (s *diskSpace) snapshotFailed(err error) {
-	if s.entries != nil && isNoSpace(err) {
+	if s.entries != nil && log.NoSpace(err) {
 		s.refused.Store(true)
 		s.entries.ReleaseReserve()
 	}

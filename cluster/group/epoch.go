@@ -126,7 +126,7 @@ func (g *Group) settleLost(ctx context.Context) error {
 	if err != nil || by != lostSettled {
 		return err
 	}
-	if err := g.recommitSegments(ctx); err != nil {
+	if err := g.archive.Recommit(ctx, g.settleBodiless); err != nil {
 		return err
 	}
 	commands, err := g.settleBodiless(ctx)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
@@ -35,7 +36,7 @@ type fsm struct {
 	halted  error // error that stopped the state machine, such as level.ErrUnknown or errCorruptReplica
 
 	captures []*Capture // captures that have not copied their queues yet; guarded by mu
-	streams  streamEvents
+	streams  streamarchive.Events
 }
 
 // awaited tracks the message bodies that a restored snapshot refers to but that the log lacks. Bodies can be missing legitimately if the
@@ -92,7 +93,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		answers[i] = list
 		touched = append(touched, changed...)
 	}
-	f.streams.applied(f.state, touched)
+	f.streams.Applied(f.state, touched)
 	err := f.checkAwaited()
 	totals, retained := f.state.Totals(), f.state.Retained().Ledger()
 	f.mu.Unlock()
@@ -125,7 +126,7 @@ func (f *fsm) decode(l *raft.Log) ([]queue.Command, error) {
 func (f *fsm) halt(err error) {
 	if f.halted == nil {
 		f.halted = fmt.Errorf("group %d: %w", f.group, err)
-		f.streams.wakeReaders()
+		f.streams.WakeReaders()
 		f.onTooNew(f.halted)
 	}
 }
@@ -136,7 +137,7 @@ func (f *fsm) stop(cause error) {
 	defer f.mu.Unlock()
 	if f.halted == nil {
 		f.halted = fmt.Errorf("group %d: %w", f.group, cause)
-		f.streams.wakeReaders()
+		f.streams.WakeReaders()
 	}
 }
 
@@ -308,7 +309,7 @@ func (f *fsm) restore(r io.Reader) error {
 	}
 	f.state, f.last, f.awaited.entries = state, last, missing
 	f.growth.restored(last, size)
-	f.streams.restored(state)
+	f.streams.Restored(state)
 	return f.checkAwaited()
 }
 

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/log"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -102,13 +100,7 @@ func (f *fullFollower) free(ctx context.Context) (behind bool, err error) {
 // removeFiles deletes the files of the segments that this replica lists and the leader no longer does.
 func (f *fullFollower) removeFiles() error {
 	g := f.group
-	if g.host.files == nil {
-		return nil
-	}
-	var segments []queue.Segment
-	g.Locked(func(s *queue.State) { segments = s.Segments() })
-	files := slices.DeleteFunc(fileIDs(g.id, segments), func(id streamfile.ID) bool { return !g.host.files.Has(id) })
-	for part := range slices.Chunk(files, liveDataSegments) {
+	for part := range slices.Chunk(g.archive.StoredFiles(), liveDataSegments) {
 		request := new(pb.LiveDataRequest)
 		for _, id := range part {
 			request.Segments = append(request.Segments, &pb.LiveDataSegment{Queue: uint64(id.Queue), First: id.First, Last: id.Last})
@@ -121,13 +113,7 @@ func (f *fullFollower) removeFiles() error {
 			if _, removed := slices.BinarySearch(reply.RemovedSegments, uint32(i)); !removed {
 				continue
 			}
-			err := g.streams.change(func() error {
-				if g.streams.keepers.Load() > 0 {
-					return nil
-				}
-				return g.host.files.Remove(id)
-			})
-			if err != nil {
+			if err := g.archive.RemoveFile(id); err != nil {
 				return err
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/firstelection"
+	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -44,7 +45,7 @@ type Group struct {
 	space            diskSpace
 	settling         chan struct{} // held while keySettledBy is raised
 	repairer         *repairer     // nil if repair of corrupt records is disabled
-	streams          *streams
+	archive          *streamarchive.Archive
 	entries          Entries
 	stable           raft.StableStore
 	transport        Transport
@@ -251,7 +252,7 @@ func (g *Group) run(ctx context.Context) {
 		g.logger.Warn("cannot start the first election early", "error", err)
 	}
 	parts.Go(g.deliverResults)
-	parts.Go(func() { g.streams.run(ctx) })
+	parts.Go(func() { g.archive.Run(ctx) })
 	parts.Go(func() { g.takeSnapshots(ctx) })
 	if g.repairer != nil {
 		parts.Go(func() { g.repairer.run(ctx) })
@@ -325,7 +326,7 @@ func (g *Group) lead(ctx context.Context) {
 	var rebalancing sync.WaitGroup
 	defer rebalancing.Wait()
 	rebalancing.Go(func() { g.rebalance(ctx) })
-	rebalancing.Go(func() { g.streams.lead(ctx) })
+	rebalancing.Go(func() { g.archive.Lead(ctx) })
 	g.serve(ctx, term)
 }
 
@@ -349,7 +350,7 @@ func (g *Group) stop() error {
 	if retire != nil {
 		retire()
 	}
-	g.streams.close()
+	g.archive.Close()
 	// A leader with a corrupt log may be unable to replicate, yet its heartbeats prevent an election, so its pending calls would never
 	// complete. Disconnect it, so that it steps down and the calls fail.
 	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) || (g.repairer != nil && len(g.repairer.records.CorruptRecords()) > 0) {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/peer"
 )
@@ -141,12 +141,9 @@ const errNotFound = "not found"
 
 // Host holds the queue groups that have a replica on this node.
 type Host struct {
-	cfg    Config
-	logger *slog.Logger
-	files  *streamfile.Store // the segment files of all groups; nil if Config.Streams has no file system
-
-	copying        chan struct{} // holds one element for each segment file that is being written
-	segmentRepairs segmentRepairs
+	cfg      Config
+	logger   *slog.Logger
+	archives *streamarchive.Node // the stream segment files of all groups
 
 	mu         sync.Mutex
 	groups     map[uint64]*Group
@@ -216,7 +213,7 @@ func NewHost(cfg Config) (*Host, error) {
 		failed: make(chan error, 1),
 	}
 	h.opened.L = &h.mu
-	if err := h.openSegmentFiles(); err != nil {
+	if err := h.openArchives(); err != nil {
 		return nil, err
 	}
 	return h, nil
@@ -254,9 +251,7 @@ func (h *Host) Run(ctx context.Context) error {
 	go func() {
 		stopping.Wait()
 		h.running.Wait()
-		if h.files != nil {
-			h.files.Close()
-		}
+		h.archives.Close()
 		stopped <- errors.Join(errs...)
 	}()
 	if failure == nil {
@@ -478,9 +473,11 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	h.mu.Unlock()
 	g.growth = newGrowth(h.cfg.SnapshotLimits, g.trail)
 	g.fsm = newFSM(id, entries, g.growth, &h.applied, h.cfg.Applied, func(err error) { go h.reportCorrupt(g, err) }, func(err error) { go h.close(id, err) })
-	g.streams = newStreams(g)
 	g.repairer = newRepairer(g)
-	g.streams.repairer = newSegmentRepairer(g)
+	g.archive = h.archives.NewArchive(archivedGroup{g}, streamarchive.Replica{
+		ID: id, Epoch: g.epoch, Entries: entries, Stable: stable, Events: &g.fsm.streams, Closed: g.closed, Logger: g.logger,
+		Repairs: g.repairer != nil,
+	})
 	if g.repairer != nil {
 		if err := g.repairer.prepareReplay(ctx, snapshots, begins); err != nil {
 			return nil, err

@@ -2,47 +2,39 @@ package group
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/dataloss"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
 // loss asks the leader to remove messages of which no replica has an intact copy.
 type loss struct {
-	describe func(*queue.State) lossReport
+	describe func(*queue.State) dataloss.Report
 	done     chan error
 }
 
-// lossReport has the commands that remove lost messages, and the log lines that name the messages.
-type lossReport struct {
-	commands []queue.Command
-	text     string
-	lines    [][]any // slog attributes
-}
-
 // entryLoss describes the loss of a log entry's messages.
-func entryLoss(s *queue.State, index uint64) lossReport {
-	report := lossReport{commands: s.SettlingCorrupt(map[uint64][]uint32{index: nil}), text: "messages lost: their log entry is corrupt on every replica"}
-	for _, c := range report.commands {
+func entryLoss(s *queue.State, index uint64) dataloss.Report {
+	report := dataloss.Report{Commands: s.SettlingCorrupt(map[uint64][]uint32{index: nil}), Text: "messages lost: their log entry is corrupt on every replica"}
+	for _, c := range report.Commands {
 		for _, attrs := range describeLoss(s, c) {
-			report.lines = append(report.lines, append(attrs, "index", index))
+			report.Lines = append(report.Lines, append(attrs, "index", index))
 		}
 	}
 	return report
 }
 
-func (r *repairer) requestLoss(ctx context.Context, describe func(*queue.State) lossReport) error {
+func (r *repairer) requestLoss(ctx context.Context, describe func(*queue.State) dataloss.Report) error {
 	l := loss{describe, make(chan error, 1)}
 	select {
 	case r.losses <- l:
 		return <-l.done // on success, the messages are gone, so the next repair attempt has nothing left to repair
 	case <-time.After(repairRetry): // the request was not picked up, because only a serving leader reads r.losses
-		return errNoCopy
+		return dataloss.ErrNoCopy
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -76,23 +68,23 @@ func (g *Group) serve(ctx context.Context, term uint64) {
 }
 
 // lose removes lost messages from their queues and logs which messages they were.
-func (g *Group) lose(ctx context.Context, describe func(*queue.State) lossReport) error {
+func (g *Group) lose(ctx context.Context, describe func(*queue.State) dataloss.Report) error {
 	for g.barrier(ctx) != nil { // the stopped engine's proposals must be applied before the next engine starts
 		if !wait.Sleep(ctx, barrierPause) {
 			return ctx.Err()
 		}
 	}
-	var report lossReport
+	var report dataloss.Report
 	g.Locked(func(s *queue.State) { report = describe(s) })
-	if len(report.commands) == 0 {
+	if len(report.Commands) == 0 {
 		return nil
 	}
 	// Log the loss before proposing the removal. This node may never learn that the removal committed, and would then log nothing.
-	for _, attrs := range report.lines {
-		g.logger.Error(report.text, attrs...)
+	for _, attrs := range report.Lines {
+		g.logger.Error(report.Text, attrs...)
 	}
 	return g.callRaft(func() raft.Future {
-		return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(report.commands...)}, proposeTimeout)
+		return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(report.Commands...)}, proposeTimeout)
 	})
 }
 
@@ -105,11 +97,11 @@ func describeLoss(s *queue.State, command queue.Command) (reports [][]any) {
 	}
 	switch c := queue.WithoutReason(command).(type) {
 	case queue.Settle:
-		report(c.Queue, "queued", describeRanges(c.Ranges)...)
+		report(c.Queue, "queued", dataloss.DescribeRanges(c.Ranges)...)
 	case queue.CancelScheduled:
-		report(c.Queue, "scheduled", describeRanges(c.Ranges)...)
+		report(c.Queue, "scheduled", dataloss.DescribeRanges(c.Ranges)...)
 	case queue.DeadLettered:
-		report(c.Queue, "pending dead letter", describeRanges(c.Ranges)...)
+		report(c.Queue, "pending dead letter", dataloss.DescribeRanges(c.Ranges)...)
 	case queue.LoseRetained:
 		for vhost, topics := range s.Retained().TopicsAt(c.Refs) {
 			reports = append(reports, []any{"vhost", vhost, "state", "retained", "count", len(topics), "topics", topics})
@@ -122,22 +114,4 @@ func describeLoss(s *queue.State, command queue.Command) (reports [][]any) {
 		}
 	}
 	return reports
-}
-
-func describeRanges(ranges []queue.Range) []any {
-	return describeMessages(ranges, func(r queue.Range) uint64 { return r.Last - r.First + 1 })
-}
-
-// describeMessages is describeRanges for ranges that may include unused sequence numbers.
-func describeMessages(ranges []queue.Range, messagesIn func(queue.Range) uint64) []any {
-	var count uint64
-	numbers := make([]string, len(ranges))
-	for i, r := range ranges {
-		count += messagesIn(r)
-		numbers[i] = fmt.Sprint(r.First)
-		if r.Last > r.First {
-			numbers[i] += fmt.Sprint("-", r.Last)
-		}
-	}
-	return []any{"count", count, "sequence_numbers", strings.Join(numbers, ",")}
 }

@@ -47,11 +47,11 @@ func (g *Group) rebalance(ctx context.Context) {
 			if preferred := g.host.cfg.Preferred(g.id); !g.host.avoids(preferred) {
 				target = preferred
 			}
-			target, lacked = g.copies().leader(ctx, target, lacked)
+			target, lacked = g.archive.ChooseLeader(ctx, target, lacked, g.host.cfg.Yields)
 			target = cmp.Or(blocked, target)
 		case target = <-g.transferRequests: // an operator may request a transfer even to a flapping node
 			if target == "" {
-				target, _ = g.copies().leader(ctx, g.host.cfg.Preferred(g.id), false)
+				target, _ = g.archive.ChooseLeader(ctx, g.host.cfg.Preferred(g.id), false, g.host.cfg.Yields)
 			}
 		}
 		timer.Reset(tick.Until(rebalanceInterval))
@@ -172,7 +172,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 			return g.change("add", id, func(id raft.ServerID) raft.Future {
 				return g.raft.AddNonvoter(id, raft.ServerAddress(id), 0, changeTimeout)
 			})
-		case g.learned(id) && g.copies().mayPromote(ctx, id):
+		case g.learned(id) && g.archive.MayPromote(ctx, id):
 			return g.change("promote", id, func(id raft.ServerID) raft.Future { return peer.AddVoter(g.raft, id, changeTimeout) })
 		default:
 			waits = true
@@ -188,7 +188,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 		case id == g.host.cfg.Self: // transfer leadership instead of removing this node; the next leader will remove it
 			to := slices.DeleteFunc(slices.Clone(s.Replicas), func(id string) bool { return !slices.Contains(target, id) })
 			return errors.Join(ErrMoving, g.transfer(ctx, to...))
-		case slices.Contains(s.Replicas, id) && !(g.hasMajorityWithout(id, &s) && g.copies().mayRemove(ctx, id)):
+		case slices.Contains(s.Replicas, id) && !(g.hasMajorityWithout(id, &s) && g.archive.MayRemove(ctx, id)):
 			return ErrMoving
 		default:
 			return g.remove(id)

@@ -52,7 +52,7 @@ func (g *Group) archivedEntry(ref queue.Ref) (entry streamfile.Entry, seq uint64
 	g.fsm.mu.Unlock()
 	seq, err = segment.First+uint64(ref.Ordinal), raft.ErrLogNotFound
 	if listed {
-		entry, err = g.streams.reader.Entry(streamfile.IDOf(g.id, &segment), seq)
+		entry, err = g.archive.Entry(&segment, seq)
 	}
 	if err != nil {
 		return entry, 0, fmt.Errorf("group %d segment %d: %w: %w", g.id, number, leader.ErrAwaitsRepair, err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/dataloss"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
@@ -149,7 +150,6 @@ func (r *repairer) find(index uint64) *log.CorruptRecord {
 }
 
 var (
-	errNoCopy     = errors.New("no replica has an intact copy")
 	errNotApplied = errors.New("no identical copy is available, and the entry is not applied yet")
 	errCopyAhead  = errors.New("the other replicas have removed messages that this replica still holds")
 
@@ -184,13 +184,13 @@ func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error 
 	case found.unusable != nil:
 		return r.resynchronize(found, found.unusable)
 	case len(found.unreachable) > 0:
-		return found.waiting()
+		return dataloss.Waiting(found.unreachable)
 	}
-	r.fail(record, errNoCopy)
+	r.fail(record, dataloss.ErrNoCopy)
 	if g.raft.State() != raft.Leader { // leave removing the messages to the leader, which found its own copy corrupt when this node requested it
 		return nil
 	}
-	return r.requestLoss(ctx, func(s *queue.State) lossReport { return entryLoss(s, index) })
+	return r.requestLoss(ctx, func(s *queue.State) dataloss.Report { return entryLoss(s, index) })
 }
 
 // search is the result of asking the other replicas for an entry.
@@ -202,11 +202,6 @@ type search struct {
 	responded   []string
 	corrupt     int  // number of nodes with a corrupt copy, or with a log that ends before the entry
 	leader      bool // whether the group's leader responded
-}
-
-func (s search) waiting() error {
-	slices.Sort(s.unreachable)
-	return fmt.Errorf("waiting for unreachable nodes %v, which may have an intact copy; start them or remove them from the cluster", s.unreachable)
 }
 
 // restore tries to repair a record from an identical copy. It asks the given members and the nodes assigned to the group.

@@ -27,8 +27,7 @@ const (
 func (h *Host) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterRepairServer(r, repairServer{host: h})
 	pb.RegisterLiveDataServer(r, liveDataServer{host: h})
-	pb.RegisterSegmentsServer(r, segmentsServer{host: h})
-	pb.RegisterSegmentRepairServer(r, segmentRepairServer{host: h})
+	h.archives.Register(r)
 }
 
 type repairServer struct {

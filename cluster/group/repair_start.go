@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/dataloss"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
@@ -70,7 +71,7 @@ func (r *repairer) prepareEntry(ctx context.Context, record *log.CorruptRecord, 
 		return nil
 	case forced:
 	case len(found.unreachable) > 0 && !found.leader:
-		return fmt.Errorf("%w: %w", errAwaitsCopy, found.waiting())
+		return fmt.Errorf("%w: %w", errAwaitsCopy, dataloss.Waiting(found.unreachable))
 	case len(found.unreachable) > 0 || found.corrupt < len(found.responded):
 		return log.ErrCorruptRecord // the replica is resynchronized
 	}

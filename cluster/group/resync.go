@@ -258,6 +258,11 @@ func (h *Host) runDiscard(id uint64, l *discardState) {
 	})
 }
 
+// removeSegmentFiles deletes the files of a group that has no replica on this node.
+func (h *Host) removeSegmentFiles(id uint64) error {
+	return h.archives.RemoveGroup(id, h.cfg.Life(id).Number)
+}
+
 // discardSegmentFiles deletes the segment files of a discarded replica, unless it will be reopened. It reports whether they are gone.
 func (h *Host) discardSegmentFiles(id uint64, l *discardState) bool {
 	h.mu.Lock()
@@ -366,13 +371,13 @@ func (h *Host) Damaged() map[uint64]error {
 // removeReplica removes a replica from the group and waits for the new configuration to commit. This node must be the leader. The
 // replica then deletes its data, so removeReplica fails while the other voters need the replica's segment files.
 func (g *Group) removeReplica(serverID string) error {
-	if err := g.copies().checkSpare(context.Background(), serverID); err != nil {
+	if err := g.archive.CheckSpare(context.Background(), serverID); err != nil {
 		return err
 	}
 	if err := g.commitRemoval(serverID); err != nil {
 		return err
 	}
-	return g.copies().checkSpare(context.Background(), serverID) // covers the segments that were committed before the removal
+	return g.archive.CheckSpare(context.Background(), serverID) // covers the segments that were committed before the removal
 }
 
 func (g *Group) commitRemoval(serverID string) error {

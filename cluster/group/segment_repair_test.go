@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/peer"
 )
@@ -39,12 +40,14 @@ func awaitFiles(t *testing.T, files int, ps ...*process) {
 	for _, p := range ps {
 		await(t, "the files of "+p.id, 5*time.Minute, func() bool {
 			p.group = p.reopened()
-			return p.group != nil && len(p.group.segments()) == files && len(p.group.streams.repairer.scan(true)) == 0
+			return p.group != nil && len(p.group.archive.Segments()) == files && len(p.group.archive.Repairer.Scan(true)) == 0
 		})
 	}
 }
 
-func fileOf(p *process, i int) streamfile.ID { return fileIDs(theGroup, p.group.segments())[i] }
+func fileOf(p *process, i int) streamfile.ID {
+	return streamarchive.FileIDs(theGroup, p.group.archive.Segments())[i]
+}
 
 func fileName(id streamfile.ID) string { return "streams/" + id.String() + ".stream" }
 
@@ -62,7 +65,7 @@ func inMessage(n int64) int64 { return n*64<<10 + 32<<10 }
 
 func notice(t *testing.T, p *process, id streamfile.ID) {
 	t.Helper()
-	if err := p.host.files.Verify(id, nil); !isDamage(err) {
+	if err := p.host.archives.Files.Verify(id, nil); !streamfile.IsDamage(err) {
 		t.Fatalf("%s verified %s: %v", p.id, id, err)
 	}
 }
@@ -91,7 +94,7 @@ func TestScrubFindsAFlippedBitAndOneFileIsFetched(t *testing.T) {
 		p := without(ps, l)[0]
 		id, before := fileOf(p, 1), repairStats(p)
 		flipBit(t, p, id, inMessage(3))
-		must(t, p.group.streams.repairer.scrubOnce(t.Context(), segmentScrubRate))
+		must(t, p.group.archive.Repairer.ScrubOnce(t.Context(), streamarchive.DefaultScrubRate))
 		awaitFiles(t, 3, p)
 		after := repairStats(p)
 		if after.Repaired-before.Repaired != 1 || after.FetchedBytes-before.FetchedBytes != id.Size || p.host.Figures().Rebuilt != 0 {
@@ -155,7 +158,7 @@ func TestFetchEndsWhenRetentionRemovesTheSegment(t *testing.T) {
 		await(t, "the first bytes", time.Minute, func() bool { return repairStats(p).FetchedBytes > before })
 		mustPropose(t, l, queue.EncodeCommands(queue.Purge{Queue: theQueue, Through: messagesPerFile}))
 		time.Sleep(time.Minute)
-		if fetched, left := repairStats(p).FetchedBytes-before, p.host.files.List(theGroup); fetched >= id.Size || len(left) > 0 {
+		if fetched, left := repairStats(p).FetchedBytes-before, p.host.archives.Files.List(theGroup); fetched >= id.Size || len(left) > 0 {
 			t.Errorf("%d of %d bytes were fetched, and the node has %v", fetched, id.Size, left)
 		}
 	})
@@ -229,7 +232,7 @@ func TestOnlyReplicaWaitsForAnAbsentFile(t *testing.T) {
 		must(t, disk.Remove(fileName(id)))
 		notice(t, p, id)
 		time.Sleep(time.Minute)
-		if listed, missing := len(p.group.segments()), p.group.MissingSegments(); listed != 2 || missing != 1 {
+		if listed, missing := len(p.group.archive.Segments()), p.group.MissingSegments(); listed != 2 || missing != 1 {
 			t.Errorf("%d segments are listed and %d missing, want 2 and 1", listed, missing)
 		}
 		p.stop()
@@ -248,7 +251,7 @@ func TestBackupWaitsForTheRepairOfAFile(t *testing.T) {
 		_, _, l := archived(t, 0, 1, three...)
 		flipBit(t, l, fileOf(l, 0), inMessage(0))
 		var buffer queue.StreamBuffer
-		must(t, (&Capture{group: l.group}).ReadSegment(l.group.segments()[0], 1, &buffer, 1))
+		must(t, (&Capture{group: l.group}).ReadSegment(l.group.archive.Segments()[0], 1, &buffer, 1))
 		if len(buffer.Chunks) != 1 || buffer.Chunks[0].First != 1 {
 			t.Errorf("read %d chunks, want the first one", len(buffer.Chunks))
 		}
@@ -271,7 +274,7 @@ func TestMoveKeepsTheLastCopiesOfAFile(t *testing.T) {
 		await(t, "a leader that has the file", 15*time.Second, func() bool { return leaving.leads.Load() > 0 })
 		reconcile(t, ps, rest[0].id, rest[1].id)
 		for _, p := range rest {
-			if !p.host.files.Has(id) {
+			if !p.host.archives.Files.Has(id) {
 				t.Errorf("the last copy was removed before %s had the file", p.id)
 			}
 		}
@@ -312,11 +315,11 @@ func TestOnlyANewlyCommittedSegmentHasAGracePeriod(t *testing.T) {
 		p := without(ps, l)[0]
 		w.disks[p.id].fs.FailOpens(errors.New("no new files"))
 		pacedRange(t, l, large, messagesPerFile+1, 2*messagesPerFile)
-		await(t, "the commit", time.Minute, func() bool { return len(p.group.segments()) == 2 })
+		await(t, "the commit", time.Minute, func() bool { return len(p.group.archive.Segments()) == 2 })
 		if missing := p.group.MissingSegments(); missing != 0 {
 			t.Errorf("%d files are missing right after the commit", missing)
 		}
-		time.Sleep(segmentGrace)
+		time.Sleep(streamarchive.Grace)
 		if missing := p.group.MissingSegments(); missing != 1 {
 			t.Errorf("%d files are missing after the grace period", missing)
 		}

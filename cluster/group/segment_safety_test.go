@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 )
 
 // snapshotBeforeArchiving starts a cluster whose disks are too full for segment files, and publishes a number of batches. The follower
@@ -120,7 +121,7 @@ func TestTheKeptPartsOfALostSegmentSurviveTheLeader(t *testing.T) {
 		for _, p := range followers {
 			g := p.group // awaitFiles assigns the field while the replica runs
 			p.host.cfg.Streams.CheckSpace = func(int64) error {
-				if l.leads.Load() > 0 || len(g.segments()) == 1 {
+				if l.leads.Load() > 0 || len(g.archive.Segments()) == 1 {
 					return errNoRoom
 				}
 				return nil
@@ -128,8 +129,8 @@ func TestTheKeptPartsOfALostSegmentSurviveTheLeader(t *testing.T) {
 			notice(t, p, id)
 		}
 		notice(t, l, id)
-		await(t, "the loss", time.Minute, func() bool { return len(followers[0].group.segments()) == 2 })
-		for _, part := range fileIDs(theGroup, l.group.segments()) {
+		await(t, "the loss", time.Minute, func() bool { return len(followers[0].group.archive.Segments()) == 2 })
+		for _, part := range streamarchive.FileIDs(theGroup, l.group.archive.Segments()) {
 			must(t, w.disks[l.id].fs.Remove(fileName(part)))
 		}
 		time.Sleep(10 * time.Second)
@@ -137,7 +138,7 @@ func TestTheKeptPartsOfALostSegmentSurviveTheLeader(t *testing.T) {
 		awaitFiles(t, 2, followers...)
 		expectMessages(t, followers, messagesPerFile, 5)
 		for _, p := range followers {
-			await(t, "the deletion of the corrupt file", time.Minute, func() bool { return len(p.host.files.List(theGroup)) == 2 })
+			await(t, "the deletion of the corrupt file", time.Minute, func() bool { return len(p.host.archives.Files.List(theGroup)) == 2 })
 		}
 	})
 }
@@ -155,7 +156,7 @@ func TestAwaitOutcomeWaitsForTheStateMachine(t *testing.T) {
 			time.Sleep(10 * time.Second)
 		}
 		go func() {
-			g.streams.repairer.awaitOutcome(t.Context())
+			g.archive.Repairer.AwaitOutcome(t.Context())
 			close(returned)
 		}()
 		select {
@@ -217,7 +218,7 @@ func TestStalledSegmentsDoNotStopOtherStreams(t *testing.T) {
 		})
 		c.propose(raiseLevel)
 		var b queue.Builder
-		for i := range queue.ID(maxPending) {
+		for i := range queue.ID(streamarchive.MaxPending) {
 			id := theQueue + 1 + i
 			c.propose(queue.EncodeCommands(queue.Configure{Queue: id, Settings: queue.Settings{VHost: "/", Name: string(rune('a' + i)), Stream: true}}))
 			b.Add([]queue.ID{id}, &queue.Message{Body: make([]byte, 3*messagesPerSegment<<10), TTL: queue.NoTTL})
@@ -277,21 +278,21 @@ func TestForcedRecoveryIgnoresAFileWithRemovedMessages(t *testing.T) {
 		c.propose(raiseLevel)
 		c.publish(5)
 		g := c.leader().group
-		w, err := g.host.files.Create(theGroup, theQueue, 1)
+		w, err := g.host.archives.Files.Create(theGroup, theQueue, 1)
 		must(t, err)
 		var buffer queue.StreamBuffer
 		must(t, g.ReadStream(theQueue, 1, &buffer, 1<<20))
 		for i := range buffer.Chunks {
 			must(t, w.Append(&buffer.Chunks[i]))
 		}
-		release := g.streams.keepFiles()
+		release := g.archive.KeepFiles()
 		defer release()
 		_, err = w.Finish()
 		must(t, err)
 		must(t, w.Close())
 		c.full.Store(true)
 		c.propose(queue.EncodeCommands(queue.Settle{Queue: theQueue, Kind: queue.Corrupt, Ranges: []queue.Range{{First: 5, Last: 6}}}))
-		must(t, g.recommitSegments(t.Context()))
+		must(t, g.archive.Recommit(t.Context(), g.settleBodiless))
 		if got := committedSegments(c.leader()); len(got) > 0 {
 			t.Errorf("a file with 20 messages was committed for a segment with %d", got[0].Messages())
 		}
@@ -308,7 +309,7 @@ func TestTheReportOfALossDoesNotCountGaps(t *testing.T) {
 		c.awaitFiles(1, c.ps...)
 		var line []any
 		c.leader().group.Locked(func(s *queue.State) {
-			line = segmentLoss(s, []queue.LoseSegment{{Queue: theQueue, Number: s.Segments()[0].Number}}).lines[0]
+			line = streamarchive.DescribeLoss(s, []queue.LoseSegment{{Queue: theQueue, Number: s.Segments()[0].Number}}).Lines[0]
 		})
 		if count := line[slices.Index(line, any("count"))+1]; count != uint64(messagesPerSegment) {
 			t.Errorf("the report is %v, want a count of %d", line, messagesPerSegment)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
@@ -34,15 +35,15 @@ func TestANewSegmentDoesNotMakeTheRepairerListAllSegments(t *testing.T) {
 		must(t, err)
 		must(t, f.Close())
 	}
-	files, err := streamfile.Open(disk, "streams", streamfile.Config{})
+	node, err := streamarchive.Open(streamarchive.Config{Storage: &StreamConfig{FS: disk, Dir: "streams"}})
 	must(t, err)
-	r := &segmentRepairer{group: g, files: files}
-	r.scan(false)
+	r := node.NewArchive(archivedGroup{g}, streamarchive.Replica{ID: g.id, Events: &g.fsm.streams, Repairs: true}).Repairer
+	r.Scan(false)
 
 	check := func(after string, want int) {
 		var start, end runtime.MemStats
 		runtime.ReadMemStats(&start)
-		missing := r.scan(false)
+		missing := r.Scan(false)
 		runtime.ReadMemStats(&end)
 		if allocated := end.TotalAlloc - start.TotalAlloc; len(missing) != want || allocated > limit {
 			t.Errorf("after %s, a scan allocated %d bytes and found %d missing files, want at most %d and %d", after, allocated, len(missing), limit, want)

@@ -103,6 +103,6 @@ type HostFigures struct {
 func (h *Host) Figures() HostFigures {
 	return HostFigures{
 		Damaged: len(h.Damaged()), Rebuilt: h.rebuilt.Load(), Answers: h.answers.Histogram(), Applied: h.applied.Histogram(),
-		Segments: h.segmentRepairs.stats(),
+		Segments: h.archives.RepairStats(),
 	}
 }

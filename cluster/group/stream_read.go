@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 )
 
 var (
@@ -91,7 +91,7 @@ func (r *streamRead) read() error {
 		if len(runs) > 0 {
 			err = r.readRuns(runs)
 		} else {
-			err = r.group.streams.reader.Read(streamfile.IDOf(r.group.id, &segment), max(r.next, segment.First), r.into, r.left)
+			err = r.group.archive.Read(&segment, max(r.next, segment.First), r.into, r.left)
 		}
 		_, refused := errors.AsType[reserveError](err)
 		if refused || (err != nil && r.appended()) || (err == nil && len(runs) < runsPerLock) {
@@ -115,7 +115,7 @@ func (r *streamRead) locate(runs []queue.StreamRun) (queue.Segment, []queue.Stre
 		return segment, nil, nil
 	}
 	if f.last < f.awaited.omittedUntil {
-		return queue.Segment{}, nil, r.group.cannotServe(errBehind)
+		return queue.Segment{}, nil, r.group.cannotServe(streamarchive.ErrBehind)
 	}
 	left := r.left
 	for run := range q.Runs(r.next) {
@@ -166,7 +166,7 @@ func (g *Group) SeekStream(id queue.ID, t time.Time) (uint64, error) {
 		case segment.Number == failedAt: // retention has not removed the file
 			return 0, g.cannotServe(failure)
 		}
-		seq, found, err := g.streams.reader.Seek(streamfile.IDOf(g.id, &segment), segment.First, t.UnixNano())
+		seq, found, err := g.archive.SeekTime(&segment, t.UnixNano())
 		if found {
 			return seq, g.checkServes()
 		}
@@ -198,7 +198,7 @@ func (g *Group) AwaitStream(ctx context.Context, id queue.ID, seq uint64) error 
 		g.fsm.mu.Lock()
 		q, err := g.streamLocked(id)
 		if err == nil && q.NextSeq() <= seq {
-			changed = g.fsm.streams.nextChange(id)
+			changed = g.fsm.streams.NextChange(id)
 		}
 		g.fsm.mu.Unlock()
 		if changed == nil {

@@ -90,7 +90,7 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	if g.steppedDown() {
 		return errNoTransferTarget // the transport has given up leadership, and Raft may be blocked
 	}
-	candidates = g.copies().completeFirst(ctx, candidates)
+	candidates = g.archive.CompleteFirst(ctx, candidates)
 	term := g.raft.CurrentTerm()
 	for _, onlyCaughtUp := range []bool{true, false} { // prefer a follower that is caught up
 		for _, to := range candidates {

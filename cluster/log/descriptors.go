@@ -20,6 +20,11 @@ func NoDescriptor(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
+// NoSpace reports whether err means that the disk is full, or that a disk quota is used up.
+func NoSpace(err error) bool {
+	return errors.Is(err, ErrNoSpace) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
 // retryOpen runs an open operation, retrying for as long as no file descriptor is available. It returns ErrStopped if ctx ends first.
 func (l *Log) retryOpen(ctx context.Context, do func() error) error {
 	for {

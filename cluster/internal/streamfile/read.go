@@ -7,18 +7,6 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Reader reads messages from segment files, wherever they are stored. Its methods fail with ErrMissing or ErrCorrupt if they cannot
-// return verified data.
-type Reader interface {
-	// Read appends the chunks from a sequence number on to into. It reads whole blocks: at least one, and more if they fit in maxBytes. The
-	// first chunk starts before from only if from is inside a sub-batch. After an error, into has no new chunks.
-	Read(id ID, from uint64, into *queue.StreamBuffer, maxBytes int) error
-	// Seek returns the first sequence number, not below from, whose message was appended at or after a time in Unix nanoseconds.
-	Seek(id ID, from uint64, at int64) (seq uint64, found bool, err error)
-	// Entry returns the entry that holds a sequence number.
-	Entry(id ID, seq uint64) (Entry, error)
-}
-
 // Entry is one message or sub-batch of a file.
 type Entry struct {
 	Encoded   []byte // immutable, in the form of queue.EncodedMessage
@@ -35,7 +23,10 @@ func (s *Store) openAt(id ID, seq uint64) (*file, *index, error) {
 	return s.open(id)
 }
 
-// Read implements Reader.
+// Read appends the chunks from a sequence number on to into. It reads whole blocks: at least one, and more if they fit in maxBytes. The
+// first chunk starts before from only if from is inside a sub-batch. After an error, into has no new chunks.
+//
+// Read, Seek and Entry fail with ErrMissing or ErrCorrupt if they cannot return verified data.
 func (s *Store) Read(id ID, from uint64, into *queue.StreamBuffer, maxBytes int) error {
 	f, x, err := s.openAt(id, from)
 	if err != nil {
@@ -84,7 +75,8 @@ func (s *Store) Read(id ID, from uint64, into *queue.StreamBuffer, maxBytes int)
 	return nil
 }
 
-// Seek implements Reader. It scans the index, because clock skew between leaders can put times out of order.
+// Seek returns the first sequence number, not below from, whose message was appended at or after a time in Unix nanoseconds.
+// It scans the index, because clock skew between leaders can put times out of order.
 func (s *Store) Seek(id ID, from uint64, at int64) (seq uint64, found bool, err error) {
 	f, x, err := s.open(id)
 	if err != nil {
@@ -134,7 +126,8 @@ type parsedBlock struct{ entries []queue.StreamChunk }
 // parsedEntryBytes is the size of a queue.StreamChunk.
 const parsedEntryBytes = 48
 
-// Entry implements Reader. It caches the block, so that reading consecutive messages reads and parses each block once.
+// Entry returns the entry that holds a sequence number.
+// It caches the block, so that reading consecutive messages reads and parses each block once.
 func (s *Store) Entry(id ID, seq uint64) (Entry, error) {
 	f, x, err := s.openAt(id, seq)
 	if err != nil {

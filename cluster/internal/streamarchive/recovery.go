@@ -1,4 +1,4 @@
-package group
+package streamarchive
 
 import (
 	"cmp"
@@ -9,8 +9,11 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/dataloss"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/internal/wait"
@@ -22,32 +25,40 @@ import (
 // keyOrphansKept is the stable store key for the last recovery epoch in which the replica has set its unlisted files aside.
 var keyOrphansKept = []byte("OrphansKept")
 
-// recommitSegments commits each intact file whose messages the state has as runs. The replica must be the only voter, so that its files
-// are on a majority.
-func (g *Group) recommitSegments(ctx context.Context) error {
-	if g.host.files == nil {
+func orphansKept(stable raft.StableStore) (epoch uint64, err error) {
+	epoch, err = stable.GetUint64(keyOrphansKept)
+	if err != nil && err.Error() != "not found" { // the text that hashicorp/raft requires for a missing key
+		return 0, err
+	}
+	return epoch, nil
+}
+
+// Recommit commits each intact file whose messages the state has as runs. The replica must be the only voter, so that its files
+// are on a majority. settleBodiless returns the commands that remove the messages whose bodies are gone from the log.
+func (a *Archive) Recommit(ctx context.Context, settleBodiless func(context.Context) ([]queue.Command, error)) error {
+	if a.node.Files == nil {
 		return nil
 	}
-	files := g.host.files.List(g.id)
+	files := a.node.Files.List(a.ID)
 	slices.SortFunc(files, func(a, b streamfile.ID) int {
 		return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last))
 	})
-	bodiless := sync.OnceValues(func() ([]queue.Command, error) { return g.settleBodiless(ctx) })
+	bodiless := sync.OnceValues(func() ([]queue.Command, error) { return settleBodiless(ctx) })
 	for _, id := range files {
-		first := g.nextToArchive(id.Queue)
+		first := a.nextToArchive(id.Queue)
 		if first == 0 || first > id.First {
 			continue
 		}
-		err := g.host.files.Verify(id, func(int) error { return ctx.Err() })
+		err := a.node.Files.Verify(id, func(int) error { return ctx.Err() })
 		if err == nil && first < id.First {
-			if err := g.clearBefore(ctx, id, first, bodiless); err != nil {
+			if err := a.clearBefore(ctx, id, first, bodiless); err != nil {
 				return err
 			}
 		}
-		if err == nil && g.nextToArchive(id.Queue) == id.First {
-			err = g.recommit(ctx, id)
+		if err == nil && a.nextToArchive(id.Queue) == id.First {
+			err = a.recommit(ctx, id)
 		}
-		if err != nil && !isDamage(err) {
+		if err != nil && !streamfile.IsDamage(err) {
 			return err
 		}
 	}
@@ -55,20 +66,20 @@ func (g *Group) recommitSegments(ctx context.Context) error {
 }
 
 // clearBefore removes or archives a stream's runs from first up to a file.
-func (g *Group) clearBefore(ctx context.Context, id streamfile.ID, first uint64, bodiless func() ([]queue.Command, error)) error {
+func (a *Archive) clearBefore(ctx context.Context, id streamfile.ID, first uint64, bodiless func() ([]queue.Command, error)) error {
 	commands, err := bodiless()
 	if err != nil {
 		return err
 	}
-	if err := g.settleWithin(ctx, commands, id.Queue, queue.Range{First: first, Last: id.First - 1}); err != nil {
+	if err := a.settleWithin(ctx, commands, id.Queue, queue.Range{First: first, Last: id.First - 1}); err != nil {
 		return err
 	}
-	return g.archiveBefore(ctx, id)
+	return a.archiveBefore(ctx, id)
 }
 
 // nextToArchive returns the sequence number at which a stream's next segment would begin, or 0 if it cannot have one.
-func (g *Group) nextToArchive(stream queue.ID) (seq uint64) {
-	g.Locked(func(s *queue.State) {
+func (a *Archive) nextToArchive(stream queue.ID) (seq uint64) {
+	a.group.Locked(func(s *queue.State) {
 		if q := s.Queue(stream); q != nil && s.Level() >= level.Fourth {
 			seq = firstInLog(q)
 		}
@@ -78,7 +89,7 @@ func (g *Group) nextToArchive(stream queue.ID) (seq uint64) {
 
 // settleWithin applies the part of the commands of settleBodiless that concerns one range of a stream. If the recovery has lost a Purge,
 // the purged messages would otherwise keep all later files from being committed.
-func (g *Group) settleWithin(ctx context.Context, commands []queue.Command, stream queue.ID, within queue.Range) error {
+func (a *Archive) settleWithin(ctx context.Context, commands []queue.Command, stream queue.ID, within queue.Range) error {
 	for _, command := range commands {
 		settle, ok := command.(queue.Settle)
 		if !ok || settle.Queue != stream {
@@ -91,10 +102,10 @@ func (g *Group) settleWithin(ctx context.Context, commands []queue.Command, stre
 			}
 		}
 		if len(ranges) > 0 {
-			g.logger.Warn("completing recovery: removing stream messages that are neither in the log nor in a usable segment file",
+			a.Logger.Warn("completing recovery: removing stream messages that are neither in the log nor in a usable segment file",
 				"queue", stream, "first_offset", ranges[0].First-1, "last_offset", ranges[len(ranges)-1].Last-1)
 			settle.Ranges = ranges
-			return g.proposeAndWait(ctx, settle)
+			return a.proposeAndWait(ctx, settle)
 		}
 	}
 	return nil
@@ -102,25 +113,25 @@ func (g *Group) settleWithin(ctx context.Context, commands []queue.Command, stre
 
 // archiveBefore copies the runs that precede a file to new segments, because a segment can begin only at the stream's oldest run. Such runs
 // remain if their own file is missing or corrupt, or if the recovery has lost their Purge.
-func (g *Group) archiveBefore(ctx context.Context, id streamfile.ID) error {
-	limits := &g.host.cfg.Streams.Limits
+func (a *Archive) archiveBefore(ctx context.Context, id streamfile.ID) error {
+	limits := &a.node.cfg.Storage.Limits
 	for {
 		var last uint64
-		g.Locked(func(s *queue.State) { last = boundaryBefore(s.Queue(id.Queue), id, limits) })
+		a.group.Locked(func(s *queue.State) { last = boundaryBefore(s.Queue(id.Queue), id, limits) })
 		if last == 0 {
 			return nil
 		}
-		pending, err := g.closeSegment(ctx, id.Queue, last)
+		pending, err := a.closeSegment(ctx, id.Queue, last)
 		if err != nil || pending.Number == 0 || pending.Last >= id.First {
 			return err
 		}
-		file, err := g.awaitCopy(ctx, &pending)
+		file, err := a.awaitCopy(ctx, &pending)
 		if err != nil {
-			g.logger.Warn("completing recovery: cannot copy earlier stream messages from the log, so a segment file is not used",
+			a.Logger.Warn("completing recovery: cannot copy earlier stream messages from the log, so a segment file is not used",
 				"file", id.String(), "error", err)
 			return ctx.Err()
 		}
-		err = g.proposeAndWait(ctx, queue.CommitSegment{Queue: id.Queue, Number: pending.Number, Size: file.Size, Checksum: file.Checksum})
+		err = a.proposeAndWait(ctx, queue.CommitSegment{Queue: id.Queue, Number: pending.Number, Size: file.Size, Checksum: file.Checksum})
 		if err != nil {
 			return err
 		}
@@ -129,7 +140,7 @@ func (g *Group) archiveBefore(ctx context.Context, id streamfile.ID) error {
 
 // boundaryBefore returns the end of the stream's next segment before a file. It returns 0 if no run precedes the file, or if the stream
 // ends too early to use the file.
-func boundaryBefore(q *queue.Queue, id streamfile.ID, limits *SegmentLimits) (last uint64) {
+func boundaryBefore(q *queue.Queue, id streamfile.ID, limits *Limits) (last uint64) {
 	if q == nil || q.MessagesFrom(id.Last) == 0 {
 		return 0
 	}
@@ -144,11 +155,11 @@ func boundaryBefore(q *queue.Queue, id streamfile.ID, limits *SegmentLimits) (la
 }
 
 // closeSegment proposes a segment, and returns the stream's pending segment. That can be an earlier one, or the zero value.
-func (g *Group) closeSegment(ctx context.Context, stream queue.ID, last uint64) (pending queue.Segment, err error) {
-	if err := g.proposeAndWait(ctx, queue.CloseSegment{Queue: stream, Last: last}); err != nil {
+func (a *Archive) closeSegment(ctx context.Context, stream queue.ID, last uint64) (pending queue.Segment, err error) {
+	if err := a.proposeAndWait(ctx, queue.CloseSegment{Queue: stream, Last: last}); err != nil {
 		return pending, err
 	}
-	g.Locked(func(s *queue.State) {
+	a.group.Locked(func(s *queue.State) {
 		if q := s.Queue(stream); q != nil {
 			pending, _ = q.PendingSegment()
 		}
@@ -158,14 +169,14 @@ func (g *Group) closeSegment(ctx context.Context, stream queue.ID, last uint64) 
 
 // awaitCopy returns the file of a pending segment. It waits until the disk accepts the file, because giving up would drop the messages of
 // later files.
-func (g *Group) awaitCopy(ctx context.Context, pending *queue.Segment) (streamfile.ID, error) {
+func (a *Archive) awaitCopy(ctx context.Context, pending *queue.Segment) (streamfile.ID, error) {
 	for warned := false; ; warned = true {
-		file, err := g.streams.writer.await(ctx, pending.Number)
+		file, err := a.writer.await(ctx, pending.Number)
 		if !blocksCopy(err) {
 			return file, err
 		}
 		if !warned {
-			g.logger.Warn("forced recovery is waiting to write a stream segment file; free some disk space, lower the disk limit, or repair the disk",
+			a.Logger.Warn("forced recovery is waiting to write a stream segment file; free some disk space, lower the disk limit, or repair the disk",
 				"queue", pending.Queue, "error", err)
 		}
 		if !wait.Sleep(ctx, archiveRetry) {
@@ -181,14 +192,14 @@ func blocksCopy(err error) bool {
 }
 
 // recommit closes and commits the segment of a file. It does nothing if the state lacks some of the file's messages.
-func (g *Group) recommit(ctx context.Context, id streamfile.ID) error {
-	gaps, messages, err := g.readGaps(ctx, id)
+func (a *Archive) recommit(ctx context.Context, id streamfile.ID) error {
+	gaps, messages, err := a.readGaps(ctx, id)
 	if err != nil {
 		return err
 	}
 	var removed []queue.Range
 	var shared uint64
-	g.Locked(func(s *queue.State) {
+	a.group.Locked(func(s *queue.State) {
 		if q := s.Queue(id.Queue); q != nil {
 			removed, shared = compareWithFile(q, id, gaps)
 		}
@@ -197,27 +208,27 @@ func (g *Group) recommit(ctx context.Context, id streamfile.ID) error {
 		return nil
 	}
 	if len(removed) > 0 { // the recovery has lost their removal too, and the segment's record must have the same gaps as its file
-		g.logger.Warn("completing recovery: removing corrupt stream messages that the lost replicas had already removed",
-			append([]any{"file", id.String()}, describeRanges(removed)...)...)
-		if err := g.proposeAndWait(ctx, queue.Settle{Queue: id.Queue, Kind: queue.Corrupt, Ranges: removed}); err != nil {
+		a.Logger.Warn("completing recovery: removing corrupt stream messages that the lost replicas had already removed",
+			append([]any{"file", id.String()}, dataloss.DescribeRanges(removed)...)...)
+		if err := a.proposeAndWait(ctx, queue.Settle{Queue: id.Queue, Kind: queue.Corrupt, Ranges: removed}); err != nil {
 			return err
 		}
 	}
-	pending, err := g.closeSegment(ctx, id.Queue, id.Last)
+	pending, err := a.closeSegment(ctx, id.Queue, id.Last)
 	if err != nil || pending.First != id.First || pending.Last != id.Last {
 		return err
 	}
-	g.logger.Info("completing recovery: using a stream segment file whose commit was lost", "file", id.String())
-	return g.proposeAndWait(ctx, queue.CommitSegment{Queue: id.Queue, Number: pending.Number, Size: id.Size, Checksum: id.Checksum})
+	a.Logger.Info("completing recovery: using a stream segment file whose commit was lost", "file", id.String())
+	return a.proposeAndWait(ctx, queue.CommitSegment{Queue: id.Queue, Number: pending.Number, Size: id.Size, Checksum: id.Checksum})
 }
 
 // readGaps returns the unused sequence numbers of a file, and the number of its messages.
-func (g *Group) readGaps(ctx context.Context, id streamfile.ID) (gaps []queue.Range, messages uint64, err error) {
+func (a *Archive) readGaps(ctx context.Context, id streamfile.ID) (gaps []queue.Range, messages uint64, err error) {
 	var buffer queue.StreamBuffer
 	space := make([]byte, 0, 2*copyBytes)
 	for next := id.First; next <= id.Last && ctx.Err() == nil; {
 		buffer.Reuse(space)
-		if err := g.host.files.Read(id, next, &buffer, copyBytes); err != nil {
+		if err := a.node.Files.Read(id, next, &buffer, copyBytes); err != nil {
 			return nil, 0, err
 		}
 		for _, c := range buffer.Chunks {
@@ -252,71 +263,70 @@ func firstInLog(q *queue.Queue) uint64 {
 
 // keepOrphans sets the unlisted files aside, once per recovery epoch. The sweeper deletes nothing until it has succeeded.
 func (s *sweeper) keepOrphans(ctx context.Context) error {
-	g := s.group
-	if g.epoch == 0 {
+	a := s.archive
+	if a.Epoch == 0 {
 		return nil
 	}
-	kept, err := storedNumber(g.stable, keyOrphansKept)
-	if err != nil || kept >= g.epoch {
+	kept, err := orphansKept(a.Stable)
+	if err != nil || kept >= a.Epoch {
 		return err
 	}
-	files := g.host.files.List(g.id)
+	files := a.node.Files.List(a.ID)
 	if len(files) > 0 {
 		if err := s.checkRecovered(ctx); err != nil {
 			return err
 		}
 	}
 	for _, id := range files {
-		err := g.streams.change(func() error {
+		err := a.change(func() error {
 			listed := false
-			g.Locked(func(state *queue.State) { listed = listsFile(state, id) })
+			a.group.Locked(func(state *queue.State) { listed = listsFile(state, id) })
 			if listed {
 				return nil
 			}
-			return g.host.setAside(id)
+			return a.node.setAside(id)
 		})
 		if err != nil {
 			return err
 		}
 	}
-	return g.streams.change(func() error { return g.stable.SetUint64(keyOrphansKept, g.epoch) })
+	return a.change(func() error { return a.Stable.SetUint64(keyOrphansKept, a.Epoch) })
 }
 
 // checkRecovered fails until the replica has caught up and, if it is the recovery source, has committed the files that it can use.
 func (s *sweeper) checkRecovered(ctx context.Context) error {
-	g := s.group
-	by, err := storedNumber(g.stable, keySettledBy)
+	recovering, err := s.archive.group.Recovering()
 	if err != nil {
 		return err
 	}
-	if by == lostSettled && g.host.cfg.Life(g.id).Heir == g.host.cfg.Self {
-		return errBehind
+	if recovering {
+		return ErrBehind
 	}
 	return s.checkCaughtUp(ctx)
 }
 
 // keepStaleFiles sets the files of a removed replica aside if it never caught up with the last forced recovery. It cannot tell which of
 // their messages the recovery lost.
-func (h *Host) keepStaleFiles(group uint64) error {
-	epoch, files := h.cfg.Life(group).Number, h.files.List(group)
+func (n *Node) keepStaleFiles(group, epoch uint64) error {
+	files := n.Files.List(group)
 	if epoch == 0 || len(files) == 0 {
 		return nil
 	}
-	stable, err := h.cfg.Stable(group)
+	stable, err := n.cfg.Stable(group)
 	if err != nil {
 		return err
 	}
-	kept, err := storedNumber(stable, keyOrphansKept)
+	kept, err := orphansKept(stable)
 	for i := 0; err == nil && kept < epoch && i < len(files); i++ {
-		err = h.setAside(files[i])
+		err = n.setAside(files[i])
 	}
 	return err
 }
 
-func (h *Host) setAside(id streamfile.ID) error {
-	name, err := h.files.SetAside(id)
+func (n *Node) setAside(id streamfile.ID) error {
+	name, err := n.Files.SetAside(id)
 	if name != "" {
-		h.logger.Warn("stream segment file set aside after a forced recovery; it may hold lost messages, so delete it only if you do not need them",
+		n.cfg.Logger.Warn("stream segment file set aside after a forced recovery; it may hold lost messages, so delete it only if you do not need them",
 			"group", id.Group, "file", name, "first_offset", id.First-1, "last_offset", id.Last-1)
 	}
 	return err

@@ -1,8 +1,7 @@
-package group
+package streamarchive
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -20,16 +19,14 @@ const (
 	deleteRate = 1 << 30
 )
 
-var errBehind = errors.New("the replica has not caught up with its leader")
-
 // sweeper deletes the files that a replica's state does not list.
 //
 // The state only moves forward, and holds only committed changes. But a replica that has just been opened may have files from a later state:
 // it starts from a snapshot, or from nothing if it is resynchronizing. The sweeper therefore deletes nothing until the replica has applied
 // a read index from the leader once.
 type sweeper struct {
-	group *Group
-	wake  chan struct{}
+	archive *Archive
+	wake    chan struct{}
 
 	readIndex    uint64
 	hasReadIndex bool
@@ -41,35 +38,35 @@ func (s *sweeper) run(ctx context.Context) {
 
 // sweep returns false if it has to be repeated.
 func (s *sweeper) sweep(ctx context.Context) (done bool) {
-	g := s.group
+	a := s.archive
 	if err := s.keepOrphans(ctx); err != nil {
-		g.logger.Debug("deletion of stream segment files postponed", "error", err)
+		a.Logger.Debug("deletion of stream segment files postponed", "error", err)
 		return false
 	}
 	var unused []streamfile.ID
-	for part := range slices.Chunk(g.host.files.List(g.id), filesPerLock) {
+	for part := range slices.Chunk(a.node.Files.List(a.ID), filesPerLock) {
 		unused = append(unused, s.unused(part)...)
 	}
 	if len(unused) == 0 {
 		return true
 	}
 	if err := s.checkCaughtUp(ctx); err != nil {
-		g.logger.Debug("deletion of stream segment files postponed", "error", err)
+		a.Logger.Debug("deletion of stream segment files postponed", "error", err)
 		return false
 	}
 	done = true
 	for _, id := range unused {
-		err := g.streams.change(func() error {
+		err := a.change(func() error {
 			if len(s.unused([]streamfile.ID{id})) == 0 {
 				return nil
 			}
-			return g.host.files.Remove(id)
+			return a.node.Files.Remove(id)
 		})
 		if !wait.Sleep(ctx, time.Duration(float64(id.Size)/deleteRate*float64(time.Second))) {
 			return true
 		}
 		if err != nil && done {
-			g.logger.Warn("cannot delete stream segment file; retrying", "file", id.String(), "error", err)
+			a.Logger.Warn("cannot delete stream segment file; retrying", "file", id.String(), "error", err)
 			done = false
 		}
 	}
@@ -77,16 +74,17 @@ func (s *sweeper) sweep(ctx context.Context) (done bool) {
 }
 
 // unused filters files in place, and keeps those that may be deleted.
-func (s *sweeper) unused(files []streamfile.ID) []streamfile.ID {
-	f := s.group.fsm
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.halted != nil || s.group.streams.keepers.Load() > 0 {
-		return nil
-	}
-	return slices.DeleteFunc(files, func(id streamfile.ID) bool {
-		return listsFile(f.state, id) || holdsMissingPart(f.state, s.group.host.files, id)
+func (s *sweeper) unused(files []streamfile.ID) (unused []streamfile.ID) {
+	a := s.archive
+	a.group.Locked(func(state *queue.State) {
+		if a.group.ProgressLocked().Halted || a.keepers.Load() > 0 {
+			return
+		}
+		unused = slices.DeleteFunc(files, func(id streamfile.ID) bool {
+			return listsFile(state, id) || holdsMissingPart(state, a.node.Files, id)
+		})
 	})
+	return unused
 }
 
 // listsFile reports whether a file belongs to a committed or pending segment. A pending segment keeps every file of its range, because the
@@ -106,14 +104,14 @@ func listsFile(s *queue.State, id streamfile.ID) bool {
 // checkCaughtUp fails unless the replica's state is at least as new as any state that this node had before the replica was opened.
 func (s *sweeper) checkCaughtUp(ctx context.Context) error {
 	if !s.hasReadIndex {
-		index, err := s.group.leaderReadIndex(ctx)
+		index, err := s.archive.leaderReadIndex(ctx)
 		if err != nil {
 			return err
 		}
 		s.readIndex, s.hasReadIndex = index, true
 	}
-	if s.group.fsm.position() < s.readIndex {
-		return errBehind
+	if s.archive.progress().Applied < s.readIndex {
+		return ErrBehind
 	}
 	return nil
 }

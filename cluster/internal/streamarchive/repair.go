@@ -1,4 +1,4 @@
-package group
+package streamarchive
 
 import (
 	"cmp"
@@ -11,16 +11,19 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/dataloss"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
-// segmentGrace is how long the file of a stream's newest segment may be absent after the commit, before it counts as missing. A segment is
+// Grace is how long the file of a stream's newest segment may be absent after the commit, before it counts as missing. A segment is
 // committed when a majority has its file, so the other replicas are often a little late.
-const segmentGrace = 10 * time.Second
+const Grace = 10 * time.Second
 
 const (
 	segmentRepairWait = 10 * time.Second // how long a backup waits for the repair of a file
+	repairRetry       = time.Second      // delay between attempts to repair the missing files
 	segmentPoll       = 100 * time.Millisecond
 	// A change of the segments makes a scan check all files after fullScanEvery, or if the numbers have advanced by more than maxNewSegments.
 	// A forced recovery skips many numbers.
@@ -28,8 +31,8 @@ const (
 	maxNewSegments = 1024
 )
 
-// SegmentRepairConfig configures the repair of segment files. All fields are optional.
-type SegmentRepairConfig struct {
+// RepairConfig configures the repair of segment files. All fields are optional.
+type RepairConfig struct {
 	// Nodes lists the running nodes of the cluster. A node can have files although it is no member of their group, for example after a
 	// forced recovery.
 	Nodes func() []string
@@ -39,37 +42,39 @@ type SegmentRepairConfig struct {
 	ScrubRate int64
 }
 
-// SegmentRepairStats counts the repairs of segment files on a node since it started.
-type SegmentRepairStats struct{ Repaired, Lost, FetchedBytes, ScrubbedBytes uint64 }
+// RepairStats counts the repairs of segment files on a node since it started.
+type RepairStats struct{ Repaired, Lost, FetchedBytes, ScrubbedBytes uint64 }
 
-// segmentRepairs is the state that the segment repairers of a node share.
-type segmentRepairs struct {
+// nodeRepairs is the state that the repairers of a node share.
+type nodeRepairs struct {
 	repaired, lost, fetched, scrubbed atomic.Uint64
 
 	scrubbing sync.Mutex
 	scrubNext time.Time // earliest time of the scrub's next read; guarded by scrubbing
 }
 
-func (s *segmentRepairs) stats() SegmentRepairStats {
-	return SegmentRepairStats{Repaired: s.repaired.Load(), Lost: s.lost.Load(), FetchedBytes: s.fetched.Load(), ScrubbedBytes: s.scrubbed.Load()}
+// RepairStats returns the node's counters.
+func (n *Node) RepairStats() RepairStats {
+	s := &n.repairs
+	return RepairStats{Repaired: s.repaired.Load(), Lost: s.lost.Load(), FetchedBytes: s.fetched.Load(), ScrubbedBytes: s.scrubbed.Load()}
 }
 
-// segmentRepairer gets the segment files that a replica's state lists and its disk lacks. It works on one file at a time, independently of
+// Repairer gets the segment files that a replica's state lists and its disk lacks. It works on one file at a time, independently of
 // Raft, and tries these remedies in order:
 //
-//  1. Fetch the file from any node that has an intact copy (segment_fetch.go).
-//  2. Combine the intact blocks of the corrupt copies (segment_salvage.go), or of the file that it was cut from (segment_parts.go).
+//  1. Fetch the file from any node that has an intact copy.
+//  2. Combine the intact blocks of the corrupt copies, or of the file that it was cut from (salvage.go).
 //  3. If every replica confirms that it has no intact copy, the leader keeps the intact blocks and commits the loss of the others.
 //
 // If no remedy applies, it tries again later.
-type segmentRepairer struct {
-	group  *Group
-	files  *streamfile.Store
-	checks moveChecks
+type Repairer struct {
+	archive *Archive
+	files   *streamfile.Store
+	checks  moveChecks
 
 	lacksSpace atomic.Bool // whether the last attempt left a file missing for lack of disk space
 
-	mu         sync.Mutex // taken before fsm.mu
+	mu         sync.Mutex // taken before the state lock
 	version    scanVersion
 	scannedAll time.Time
 	missing    []*missingSegment // ascending by number
@@ -93,28 +98,20 @@ type missingSegment struct {
 	queue.Segment
 	id         streamfile.ID
 	applied    uint64    // a log index at which the state lists the segment
-	countsFrom time.Time // the end of segmentGrace, or zero
+	countsFrom time.Time // the end of Grace, or zero
 
 	combined []string // the nodes whose corrupt copies were not enough at the last attempt; nil before the first one; owned by run
 }
 
-// newSegmentRepairer returns a repairer for g, or nil if the host has no segment files or does not support repairs.
-func newSegmentRepairer(g *Group) *segmentRepairer {
-	if g.host.files == nil || g.repairer == nil {
-		return nil
-	}
-	return &segmentRepairer{group: g, files: g.host.files, checks: make(moveChecks)}
-}
-
 // MissingSegments returns the number of segment files that this replica lacks or has found corrupt. A replica that lacks files votes, but
 // it is not a complete copy of its group.
-func (g *Group) MissingSegments() (n uint64) {
-	if g.streams.repairer == nil {
+func (a *Archive) MissingSegments() (n uint64) {
+	if a.Repairer == nil {
 		return 0
 	}
 	now := time.Now()
-	for _, m := range g.streams.repairer.scan(false) {
-		if !now.Before(m.countsFrom) || !g.isNewest(&m.Segment) {
+	for _, m := range a.Repairer.Scan(false) {
+		if !now.Before(m.countsFrom) || !a.isNewest(&m.Segment) {
 			n++
 		}
 	}
@@ -122,9 +119,9 @@ func (g *Group) MissingSegments() (n uint64) {
 }
 
 // isNewest reports whether a segment's stream has no later segment.
-func (g *Group) isNewest(segment *queue.Segment) bool {
+func (a *Archive) isNewest(segment *queue.Segment) bool {
 	later := false
-	g.Locked(func(s *queue.State) {
+	a.group.Locked(func(s *queue.State) {
 		if q := s.Queue(segment.Queue); q != nil {
 			_, later = q.SegmentFrom(segment.Last + 1)
 		}
@@ -132,17 +129,17 @@ func (g *Group) isNewest(segment *queue.Segment) bool {
 	return !later
 }
 
-// scan returns the missing segments. Listing all segments holds the state lock for long, so a change of the state usually checks only the
+// Scan returns the missing segments. Listing all segments holds the state lock for long, so a change of the state usually checks only the
 // new and the missing ones, unless "all" is set.
-func (r *segmentRepairer) scan(all bool) []*missingSegment {
+func (r *Repairer) Scan(all bool) []*missingSegment {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before, now := &r.version, scanVersion{damaged: r.files.Usage().Damaged}
 	var segments []queue.Segment
 	var applied uint64
 	changed := false
-	r.group.Locked(func(s *queue.State) {
-		now.state, now.changes, now.last, applied = s, s.SegmentChanges(), s.LastSegment(), r.group.fsm.last
+	r.archive.group.Locked(func(s *queue.State) {
+		now.state, now.changes, now.last, applied = s, s.SegmentChanges(), s.LastSegment(), r.archive.group.ProgressLocked().Applied
 		all = all || now.state != before.state || now.damaged != before.damaged
 		changed = all || now.changes != before.changes
 		if !changed {
@@ -164,7 +161,7 @@ func (r *segmentRepairer) scan(all bool) []*missingSegment {
 }
 
 // newAndMissingLocked lists, by number, the segments that were missing at the last scan or have been committed since.
-func (r *segmentRepairer) newAndMissingLocked(s *queue.State) (segments []queue.Segment) {
+func (r *Repairer) newAndMissingLocked(s *queue.State) (segments []queue.Segment) {
 	var numbers []uint64
 	for _, m := range r.missing {
 		numbers = append(numbers, m.Number)
@@ -184,11 +181,11 @@ func (r *segmentRepairer) newAndMissingLocked(s *queue.State) (segments []queue.
 	return segments
 }
 
-// compareLocked finds the segments without a file. sameState is false after a restart or a snapshot, when no segment gets segmentGrace.
-func (r *segmentRepairer) compareLocked(segments []queue.Segment, applied uint64, sameState bool) {
+// compareLocked finds the segments without a file. sameState is false after a restart or a snapshot, when no segment gets Grace.
+func (r *Repairer) compareLocked(segments []queue.Segment, applied uint64, sameState bool) {
 	var missing []*missingSegment
 	for _, s := range segments {
-		id := streamfile.IDOf(r.group.id, &s)
+		id := streamfile.IDOf(r.archive.ID, &s)
 		if r.files.Has(id) {
 			continue
 		}
@@ -199,7 +196,7 @@ func (r *segmentRepairer) compareLocked(segments []queue.Segment, applied uint64
 		}
 		m := &missingSegment{Segment: s, id: id, applied: applied}
 		if sameState && r.version.precedesCommit(s.Number) {
-			m.countsFrom = time.Now().Add(segmentGrace)
+			m.countsFrom = time.Now().Add(Grace)
 		}
 		missing = append(missing, m)
 	}
@@ -207,14 +204,14 @@ func (r *segmentRepairer) compareLocked(segments []queue.Segment, applied uint64
 }
 
 // run repairs and scrubs files until ctx ends.
-func (r *segmentRepairer) run(ctx context.Context) {
+func (r *Repairer) run(ctx context.Context) {
 	var scrubbing sync.WaitGroup
 	defer scrubbing.Wait()
 	scrubbing.Go(func() { r.scrub(ctx) })
 	logged := ""
 	for {
 		var retry <-chan time.Time
-		missing := r.scan(false)
+		missing := r.Scan(false)
 		err := r.repairAll(ctx, missing)
 		switch {
 		case ctx.Err() != nil:
@@ -223,7 +220,7 @@ func (r *segmentRepairer) run(ctx context.Context) {
 			logged = ""
 		case err.Error() != logged:
 			logged = err.Error()
-			r.group.logger.Warn("cannot repair stream segment files yet; retrying", "missing", len(r.scan(false)), "error", err)
+			r.archive.Logger.Warn("cannot repair stream segment files yet; retrying", "missing", len(r.Scan(false)), "error", err)
 		}
 		if len(missing) > 0 {
 			retry = time.After(repairRetry)
@@ -232,20 +229,20 @@ func (r *segmentRepairer) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-retry:
-		case <-r.group.streams.wanted:
+		case <-r.archive.wanted:
 		}
 	}
 }
 
 // repairAll makes one attempt for each file, and returns the first error. It starts with the newest files, which have the most readers and
 // are the last that retention removes.
-func (r *segmentRepairer) repairAll(ctx context.Context, missing []*missingSegment) (first error) {
+func (r *Repairer) repairAll(ctx context.Context, missing []*missingSegment) (first error) {
 	lacksSpace := false
 	defer func() { r.lacksSpace.Store(lacksSpace) }()
 	slices.Reverse(missing)
-	missing = slices.DeleteFunc(missing, func(m *missingSegment) bool { return r.group.streams.isWriting(m.Queue, m.First) })
+	missing = slices.DeleteFunc(missing, func(m *missingSegment) bool { return r.archive.isWriting(m.Queue, m.First) })
 	for batch := range slices.Chunk(missing, inventoryMax) {
-		c := r.group.host.takeCensus(ctx, r.group.id, r.group.possibleHolders(), idsOf(batch))
+		c := r.archive.node.takeCensus(ctx, r.archive.ID, r.archive.possibleHolders(), idsOf(batch))
 		var hopeless []damagedSegment
 		for i, m := range batch {
 			if ctx.Err() != nil {
@@ -256,17 +253,17 @@ func (r *segmentRepairer) repairAll(ctx context.Context, missing []*missingSegme
 			}
 			err := r.repair(ctx, m, c, i)
 			if err == nil {
-				wait.Signal(r.group.streams.sweeper.wake) // the sweeper may have kept the file's corrupt original
+				wait.Signal(r.archive.sweeper.wake) // the sweeper may have kept the file's corrupt original
 			}
 			if !r.isListed(&m.Segment) {
-				wait.Signal(r.group.streams.sweeper.wake) // the sweeper could not delete the download while it was open
+				wait.Signal(r.archive.sweeper.wake) // the sweeper could not delete the download while it was open
 				continue
 			}
-			if errors.Is(err, errNoCopySpace) || isNoSpace(err) {
+			if errors.Is(err, errNoCopySpace) || log.NoSpace(err) {
 				lacksSpace = true
 				r.lacksSpace.Store(true)
 			}
-			if errors.Is(err, errNoCopy) {
+			if errors.Is(err, dataloss.ErrNoCopy) {
 				hopeless = append(hopeless, damagedSegment{m, c.holders(i, copyCorrupt)})
 			} else {
 				first = cmp.Or(first, err)
@@ -279,8 +276,8 @@ func (r *segmentRepairer) repairAll(ctx context.Context, missing []*missingSegme
 	return first
 }
 
-// repair repairs file i of a census. It returns errNoCopy if it is certain that no replica has an intact copy.
-func (r *segmentRepairer) repair(ctx context.Context, m *missingSegment, c census, i int) error {
+// repair repairs file i of a census. It returns dataloss.ErrNoCopy if it is certain that no replica has an intact copy.
+func (r *Repairer) repair(ctx context.Context, m *missingSegment, c census, i int) error {
 	if sources := c.holders(i, copyIntact); len(sources) > 0 {
 		return r.fetch(ctx, m, sources)
 	}
@@ -296,31 +293,31 @@ func (r *segmentRepairer) repair(ctx context.Context, m *missingSegment, c censu
 		m.combined = append([]string{}, corrupt...)
 	}
 	if unknown := r.undecided(c, m); len(unknown) > 0 {
-		return search{unreachable: unknown}.waiting()
+		return dataloss.Waiting(unknown)
 	}
 	if done, err := r.extractPart(ctx, m.id); err != nil || done { // more copies of the original may be reachable by now
 		return err
 	}
-	if g := r.group; g.epoch == 0 && len(g.Status().Replicas) == 1 && len(corrupt) == 0 && copyOf(r.files, m.id) == copyAbsent {
+	if a := r.archive; a.Epoch == 0 && len(a.voters()) == 1 && len(corrupt) == 0 && copyOf(r.files, m.id) == copyAbsent {
 		// The directory may merely be unmounted or incompletely copied. After a committed loss, the file would be deleted when it returns.
 		return fmt.Errorf("the only replica lacks the file %s.stream; restore it and restart the node, "+
 			"or give up its messages by creating an empty file with that name before the restart", m.id)
 	}
-	return errNoCopy
+	return dataloss.ErrNoCopy
 }
 
 // await waits for a repair if err reports a missing or corrupt file. It returns true if the read should be repeated.
-func (r *segmentRepairer) await(segment *queue.Segment, err error) bool {
-	if r == nil || !isDamage(err) {
+func (r *Repairer) await(segment *queue.Segment, err error) bool {
+	if r == nil || !streamfile.IsDamage(err) {
 		return false
 	}
-	id := streamfile.IDOf(r.group.id, segment)
+	id := streamfile.IDOf(r.archive.ID, segment)
 	for began := time.Now(); !r.files.Has(id); {
 		if time.Since(began) >= segmentRepairWait || !r.isListed(segment) {
 			return false
 		}
 		select {
-		case <-r.group.closed:
+		case <-r.archive.Closed:
 			return false
 		case <-time.After(segmentPoll):
 		}
@@ -329,8 +326,8 @@ func (r *segmentRepairer) await(segment *queue.Segment, err error) bool {
 }
 
 // isListed reports whether the replica still needs a file. Retention may have removed its segment.
-func (r *segmentRepairer) isListed(segment *queue.Segment) (yes bool) {
-	r.group.Locked(func(s *queue.State) { _, yes = s.Segment(segment.Number) })
+func (r *Repairer) isListed(segment *queue.Segment) (yes bool) {
+	r.archive.group.Locked(func(s *queue.State) { _, yes = s.Segment(segment.Number) })
 	return yes
 }
 
@@ -340,4 +337,65 @@ func idsOf(missing []*missingSegment) []streamfile.ID {
 		ids[i] = m.id
 	}
 	return ids
+}
+
+var errSegmentRemoved = errors.New("the segment was removed from its stream")
+
+// fetch downloads a file from the given nodes. All copies have the same bytes, so it continues where any earlier attempt stopped.
+func (r *Repairer) fetch(ctx context.Context, m *missingSegment, sources []string) (err error) {
+	first := int(m.Number % uint64(len(sources))) // spreads a rebuild over the sources
+	for _, node := range slices.Concat(sources[first:], sources[:first]) {
+		err = r.fetchFrom(ctx, m, node)
+		if err == nil || errors.Is(err, errSegmentRemoved) {
+			return nil
+		}
+		err = fmt.Errorf("fetch from %s: %w", node, err)
+	}
+	return err
+}
+
+func (r *Repairer) fetchFrom(ctx context.Context, m *missingSegment, node string) (err error) {
+	n := r.archive.node
+	if err := n.cfg.Storage.CheckSpace(int64(m.Size)); err != nil {
+		return fmt.Errorf("%w: %w", errNoCopySpace, err)
+	}
+	d, err := r.files.Download(m.id)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, d.Close()) }()
+	err = r.receive(ctx, node, m.id, d.Offset(), int64(m.Size)-d.Offset(), func(data []byte) error {
+		if !r.isListed(&m.Segment) {
+			return errSegmentRemoved
+		}
+		return d.Append(data)
+	})
+	if err != nil {
+		return err
+	}
+	replaces := copyOf(r.files, m.id) == copyCorrupt
+	err = d.Install(func(int) error { return ctx.Err() })
+	if errors.Is(err, streamfile.ErrCorrupt) {
+		return errors.Join(err, n.requestVerification(ctx, node, m.id)) // or the source would keep offering its corrupt copy
+	}
+	if err != nil {
+		return err
+	}
+	n.repairs.repaired.Add(1)
+	if replaces {
+		r.archive.Logger.Warn("corrupt stream segment file repaired from another replica", "file", m.id.String(), "source", node)
+	} else { // not a warning, because a new or late replica also gets its files this way
+		r.archive.Logger.Info("missing stream segment file fetched from another replica", "file", m.id.String(), "source", node)
+	}
+	return nil
+}
+
+// receive passes a range of another node's file to "to", and counts the bytes.
+func (r *Repairer) receive(ctx context.Context, node string, id streamfile.ID, offset, size int64, to func([]byte) error) error {
+	a := r.archive
+	return a.node.readSegment(ctx, node, id, offset, size, func(data []byte) error {
+		a.node.repairs.fetched.Add(uint64(len(data)))
+		a.group.CountReceived(len(data))
+		return to(data)
+	})
 }

@@ -1,4 +1,4 @@
-package group
+package streamarchive
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -39,7 +40,7 @@ var (
 // It remembers its files only in memory, and writes them again after a restart. A failed read is never a reason to distrust the replica:
 // while it replays its log, it can apply the closing of a segment whose messages were archived and compacted long ago.
 type segmentWriter struct {
-	group   *Group
+	archive *Archive
 	wake    chan struct{}
 	current atomic.Pointer[queue.Segment] // the segment that is being copied, or nil
 	pacer   copyPacer
@@ -77,9 +78,9 @@ func retryUntilDone(ctx context.Context, wake <-chan struct{}, step func() (done
 
 // writePending makes one attempt for each pending segment without a file, oldest first. It reports whether all attempts succeeded.
 func (w *segmentWriter) writePending(ctx context.Context) (done bool) {
-	g := w.group
+	a := w.archive
 	var pending []queue.Segment
-	g.Locked(func(s *queue.State) { pending = s.PendingSegments() })
+	a.group.Locked(func(s *queue.State) { pending = s.PendingSegments() })
 	w.mu.Lock()
 	maps.DeleteFunc(w.results, func(number uint64, _ copyResult) bool {
 		return !slices.ContainsFunc(pending, func(s queue.Segment) bool { return s.Number == number })
@@ -89,7 +90,7 @@ func (w *segmentWriter) writePending(ctx context.Context) (done bool) {
 	done = true
 	for _, segment := range pending {
 		last := earlier[segment.Number]
-		if g.host.files.Has(last.file) {
+		if a.node.Files.Has(last.file) {
 			continue
 		}
 		file, err := w.write(ctx, &segment)
@@ -97,24 +98,17 @@ func (w *segmentWriter) writePending(ctx context.Context) (done bool) {
 			return true
 		}
 		w.record(segment.Number, copyResult{file, err})
-		wait.Signal(g.streams.wanted)       // the segment may be committed by now, and a failed copy must then be fetched
-		wait.Signal(g.streams.sweeper.wake) // or it may be abandoned
+		wait.Signal(a.wanted)       // the segment may be committed by now, and a failed copy must then be fetched
+		wait.Signal(a.sweeper.wake) // or it may be abandoned
 		if err == nil || errors.Is(err, errNotPending) {
 			continue
 		}
 		done = false
-		if last.err == nil && !g.fsm.awaitsBodies() {
-			g.logger.Warn("cannot write stream segment file; retrying", "queue", segment.Queue, "segment", segment.Number, "error", err)
+		if last.err == nil && !a.progress().AwaitsBodies {
+			a.Logger.Warn("cannot write stream segment file; retrying", "queue", segment.Queue, "segment", segment.Number, "error", err)
 		}
 	}
 	return done
-}
-
-// awaitsBodies reports whether the log may lack messages that the state lists, because a later entry removes or archives them.
-func (f *fsm) awaitsBodies() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.last < f.awaited.settledBy && (len(f.awaited.entries) > 0 || f.entries.Adopted())
 }
 
 func (w *segmentWriter) record(number uint64, r copyResult) {
@@ -130,6 +124,18 @@ func (w *segmentWriter) record(number uint64, r copyResult) {
 	}
 }
 
+// lacksSpace reports whether a pending segment could not be written for lack of disk space.
+func (w *segmentWriter) lacksSpace() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, r := range w.results {
+		if errors.Is(r.err, errNoCopySpace) || log.NoSpace(r.err) {
+			return true
+		}
+	}
+	return false
+}
+
 // await returns the synced file of a pending segment, or the error of the last attempt to write it.
 func (w *segmentWriter) await(ctx context.Context, number uint64) (streamfile.ID, error) {
 	for {
@@ -140,7 +146,7 @@ func (w *segmentWriter) await(ctx context.Context, number uint64) (streamfile.ID
 		}
 		changed := w.changed
 		w.mu.Unlock()
-		if attempted && (r.err != nil || w.group.host.files.Has(r.file)) {
+		if attempted && (r.err != nil || w.archive.node.Files.Has(r.file)) {
 			return r.file, r.err
 		}
 		if attempted { // the file has turned out to be corrupt
@@ -148,8 +154,8 @@ func (w *segmentWriter) await(ctx context.Context, number uint64) (streamfile.ID
 		}
 		select {
 		case <-changed:
-		case <-w.group.closed:
-			return r.file, errReplicaStopped
+		case <-w.archive.Closed:
+			return r.file, ErrStopped
 		case <-ctx.Done():
 			return r.file, context.Cause(ctx)
 		}
@@ -158,7 +164,7 @@ func (w *segmentWriter) await(ctx context.Context, number uint64) (streamfile.ID
 
 // write copies one segment. It continues if the segment is committed meanwhile, because the log usually still has the messages.
 func (w *segmentWriter) write(ctx context.Context, segment *queue.Segment) (id streamfile.ID, err error) {
-	g := w.group
+	a := w.archive
 	runs := w.listRuns(segment)
 	if len(runs) == 0 {
 		return id, errNotPending
@@ -166,15 +172,15 @@ func (w *segmentWriter) write(ctx context.Context, segment *queue.Segment) (id s
 	w.current.Store(segment)
 	defer w.current.Store(nil)
 	select {
-	case g.host.copying <- struct{}{}:
-		defer func() { <-g.host.copying }()
+	case a.node.copying <- struct{}{}:
+		defer func() { <-a.node.copying }()
 	case <-ctx.Done():
 		return id, context.Cause(ctx)
 	}
 	if err := w.check(segment, 0); err != nil {
 		return id, err
 	}
-	file, err := g.host.files.Create(g.id, segment.Queue, segment.First)
+	file, err := a.node.Files.Create(a.ID, segment.Queue, segment.First)
 	if err != nil {
 		return id, err
 	}
@@ -186,7 +192,7 @@ func (w *segmentWriter) write(ctx context.Context, segment *queue.Segment) (id s
 		return id, err
 	}
 	var written queue.Segment
-	err = g.streams.change(func() (err error) {
+	err = a.change(func() (err error) {
 		written, err = file.Finish()
 		return err
 	})
@@ -196,14 +202,14 @@ func (w *segmentWriter) write(ctx context.Context, segment *queue.Segment) (id s
 	if written.Last != segment.Last {
 		return id, errors.New("the segment ends inside a sub-batch")
 	}
-	return streamfile.IDOf(g.id, &written), nil
+	return streamfile.IDOf(a.ID, &written), nil
 }
 
 // listRuns returns the runs of a segment, or nil if it is no longer pending.
 func (w *segmentWriter) listRuns(segment *queue.Segment) (runs []queue.StreamRun) {
 	const perLock = 4096
 	for next, pending := segment.First, true; next <= segment.Last; {
-		w.group.Locked(func(s *queue.State) {
+		w.archive.group.Locked(func(s *queue.State) {
 			pending = isPending(s, segment)
 			if !pending {
 				return
@@ -234,11 +240,11 @@ func isPending(s *queue.State, segment *queue.Segment) bool {
 // status reports whether the replica still needs a segment's file, and whether the segment is still pending.
 func (w *segmentWriter) status(segment *queue.Segment) (needed, pending bool) {
 	var committed queue.Segment
-	w.group.Locked(func(s *queue.State) {
+	w.archive.group.Locked(func(s *queue.State) {
 		committed, needed = s.Segment(segment.Number)
 		pending = isPending(s, segment)
 	})
-	return pending || (needed && !w.group.host.files.Has(streamfile.IDOf(w.group.id, &committed))), pending
+	return pending || (needed && !w.archive.node.Files.Has(streamfile.IDOf(w.archive.ID, &committed))), pending
 }
 
 // check fails if the copy is no longer needed, or if the rest of it would leave too little disk space. The copy frees no space until the
@@ -247,7 +253,7 @@ func (w *segmentWriter) check(segment *queue.Segment, copied int64) error {
 	if needed, _ := w.status(segment); !needed {
 		return errNotPending
 	}
-	cfg := &w.group.host.cfg.Streams
+	cfg := w.archive.node.cfg.Storage
 	if err := cfg.CheckSpace(max(int64(segment.Bytes)-copied, 0) + int64(cfg.Limits.Bytes)); err != nil {
 		return fmt.Errorf("%w: %w", errNoCopySpace, err)
 	}
@@ -255,8 +261,8 @@ func (w *segmentWriter) check(segment *queue.Segment, copied int64) error {
 }
 
 func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, runs []queue.StreamRun, file *streamfile.Writer) error {
-	g := w.group
-	memory := g.host.cfg.Streams.Memory.Account(budget.Reading, "")
+	a := w.archive
+	memory := a.node.cfg.Storage.Memory.Account(budget.Reading, "")
 	defer memory.Close()
 	buffer := queue.StreamBuffer{Reserve: func(bytes int) error {
 		if bytes <= 4*copyBytes { // small reads do not wait, because archiving is what frees the memory of runs
@@ -269,7 +275,7 @@ func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, ru
 	for _, run := range runs {
 		file.SkipTo(run.First)
 		for run.Count > 0 {
-			n, err := g.readRunOnce(run, &buffer, space)
+			n, err := a.readRunOnce(run, &buffer, space)
 			if err != nil {
 				return fmt.Errorf("%w: %w", errLogRead, err)
 			}
@@ -282,7 +288,7 @@ func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, ru
 			run = run.From(run.First + uint64(n))
 			if copied-paced >= copyBytes {
 				memory.Set(0)
-				if !w.pacer.wait(ctx, g, copied-paced) {
+				if !w.pacer.wait(ctx, a, copied-paced) {
 					return context.Cause(ctx)
 				}
 				paced = copied
@@ -303,12 +309,12 @@ type bufferedEntries interface {
 	PayloadInto(index uint64, buf []byte) (payload []byte, ok bool)
 }
 
-// readRunOnce is like readRun, but first empties the buffer, and may overwrite space. It reads a large run that makes up most of its entry
+// readRunOnce is like Group.ReadRun, but first empties the buffer, and may overwrite space. It reads a large run that makes up most of its entry
 // directly into space. That saves an allocation, and leaves the log's cache to the consumers.
-func (g *Group) readRunOnce(run queue.StreamRun, into *queue.StreamBuffer, space []byte) (uint32, error) {
+func (a *Archive) readRunOnce(run queue.StreamRun, into *queue.StreamBuffer, space []byte) (uint32, error) {
 	const leastBytes = 16 << 10 // smaller entries are cheaper to read together
 	into.Reuse(space)
-	entries, buffered := g.entries.(bufferedEntries)
+	entries, buffered := a.Entries.(bufferedEntries)
 	if size := int(run.Bytes); buffered && size >= leastBytes && size <= cap(space) {
 		if batch, ok := entries.PayloadInto(run.Ref.Index, space[:min(2*size, cap(space))]); ok {
 			chunk, err := queue.ReadChunk(batch, run.Ref.Ordinal, run.First, run.Count, len(batch))
@@ -320,19 +326,19 @@ func (g *Group) readRunOnce(run queue.StreamRun, into *queue.StreamBuffer, space
 			return min(run.Count, uint32(chunk.Next()-run.First)), nil
 		}
 	}
-	return g.readRun(run.Ref, run.First, run.Count, run.At, into, copyBytes)
+	return a.group.ReadRun(run.Ref, run.First, run.Count, run.At, into, copyBytes)
 }
 
 // copyPacer limits the rate of a replica's copies. Each byte that the group applies earns two bytes of copying, so the copies keep up with
-// publishers at any rate. Only a backlog is limited to SegmentLimits.Rate.
+// publishers at any rate. Only a backlog is limited to Limits.Rate.
 type copyPacer struct {
 	applied int64 // the group's applied bytes at the last call
 	credit  int64
 }
 
 // wait accounts for copied bytes, and sleeps if they exceed the credit. It returns false if ctx has ended.
-func (p *copyPacer) wait(ctx context.Context, g *Group, bytes int64) bool {
-	limits, applied := &g.host.cfg.Streams.Limits, g.growth.now().bytes
+func (p *copyPacer) wait(ctx context.Context, a *Archive, bytes int64) bool {
+	limits, applied := &a.node.cfg.Storage.Limits, a.group.AppliedBytes()
 	p.credit = min(p.credit+2*(applied-p.applied), int64(limits.Bytes)) - bytes
 	p.applied = applied
 	if p.credit >= 0 {

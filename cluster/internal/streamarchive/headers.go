@@ -1,4 +1,4 @@
-package group
+package streamarchive
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 // rest from its log. It reads a run at most once: when a segment is due, or when the group has applied enough bytes to reach the limit.
 // It is owned by the archiver's goroutine.
 type headerMeter struct {
-	group   *Group
+	archive *Archive
 	tallies map[queue.ID]headerTally
 }
 
@@ -34,8 +34,8 @@ type boundary struct {
 
 // adjust returns an earlier boundary if the headers reach their limit before b.
 func (m *headerMeter) adjust(ctx context.Context, b boundary, now time.Time) boundary {
-	g := m.group
-	limits, applied := &g.host.cfg.Streams.Limits, g.growth.now().bytes
+	a := m.archive
+	limits, applied := &a.node.cfg.Storage.Limits, a.group.AppliedBytes()
 	t, known := m.tallies[b.Queue]
 	delete(m.tallies, b.Queue)
 	if b.first == 0 { // the stream is deleted, or has no message in the log
@@ -56,7 +56,7 @@ func (m *headerMeter) adjust(ctx context.Context, b boundary, now time.Time) bou
 		t.applied = applied
 	}
 	if t.bytes >= limits.Headers && (!b.due || t.next <= b.Last) {
-		g.Locked(func(s *queue.State) {
+		a.group.Locked(func(s *queue.State) {
 			if q := s.Queue(b.Queue); q != nil {
 				byRuns := queue.SegmentLimits{Bytes: limits.Bytes, MinBytes: limits.Bytes, Runs: t.runs, Age: limits.Age}
 				if c, due := q.NextBoundary(byRuns, now); due {
@@ -78,7 +78,7 @@ type sizedEntries interface {
 // reading the large runs of a busy stream. The estimated headers are at most half of the bodies.
 func (m *headerMeter) bound(run queue.StreamRun) (size uint64, ok bool) {
 	const leastBytes = 16 << 10 // smaller entries are cheaper to read together than to measure one by one
-	entries, sized := m.group.entries.(sizedEntries)
+	entries, sized := m.archive.Entries.(sizedEntries)
 	if !sized || run.Bytes < leastBytes {
 		return 0, false
 	}
@@ -92,9 +92,9 @@ func (m *headerMeter) bound(run queue.StreamRun) (size uint64, ok bool) {
 // measure adds the runs up to a sequence number to a tally, until the tally reaches a limit.
 func (m *headerMeter) measure(ctx context.Context, id queue.ID, last uint64, t *headerTally) {
 	const perLock = 1024
-	g := m.group
-	limits := &g.host.cfg.Streams.Limits
-	memory := g.host.cfg.Streams.Memory.Account(budget.Reading, "")
+	a := m.archive
+	limits := &a.node.cfg.Storage.Limits
+	memory := a.node.cfg.Storage.Memory.Account(budget.Reading, "")
 	defer memory.Close()
 	buffer := queue.StreamBuffer{Reserve: func(bytes int) error {
 		if bytes <= 4*copyBytes {
@@ -105,7 +105,7 @@ func (m *headerMeter) measure(ctx context.Context, id queue.ID, last uint64, t *
 	var space []byte
 	for more := true; more; {
 		var runs []queue.StreamRun
-		g.Locked(func(s *queue.State) {
+		a.group.Locked(func(s *queue.State) {
 			if q := s.Queue(id); q != nil {
 				for run := range q.Runs(t.next) {
 					if run.First > last || len(runs) == perLock {
@@ -126,7 +126,7 @@ func (m *headerMeter) measure(ctx context.Context, id queue.ID, last uint64, t *
 					space = make([]byte, 0, copyBytes)
 				}
 				buffer.Reuse(space)
-				n, err := g.readRun(rest.Ref, rest.First, rest.Count, rest.At, &buffer, copyBytes)
+				n, err := a.group.ReadRun(rest.Ref, rest.First, rest.Count, rest.At, &buffer, copyBytes)
 				memory.Set(0)
 				if err != nil { // the segment's writer reports the error, and retries
 					break

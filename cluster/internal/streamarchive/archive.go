@@ -1,0 +1,301 @@
+// Package streamarchive moves the older messages of streams from a queue group's log to segment files, and takes care of those files.
+// Package streamfile has their format.
+//
+// A Node holds what a node's replicas share. Each replica has an Archive, which reaches the replica through the Group interface:
+//
+//   - The leader's archiver closes a segment, and commits it once a majority has the same file (archiver.go, headers.go).
+//   - The writer of each replica copies a closed segment from the log to a file (writer.go).
+//   - The sweeper deletes the files that the state no longer lists (sweeper.go).
+//   - The Repairer replaces missing and corrupt files (repair.go, salvage.go), which its scrub helps to find (scrub.go).
+//   - The leader checks who has which files before it promotes or removes a member, or transfers leadership (copies.go).
+//   - A forced recovery commits files again, or sets them aside (recovery.go).
+//
+// The tests need real groups, so they are in package group.
+//
+// # Lock order
+//
+// Archive.changing and Repairer.mu are taken before the group's state lock, and before the locks of the streamfile.Store.
+package streamarchive
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/dataloss"
+	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/internal/wait"
+)
+
+// These errors describe the replica.
+var (
+	ErrStopped = errors.New("the replica has stopped")
+	ErrBehind  = errors.New("the replica has not caught up with its leader")
+)
+
+// Group is the replica of a queue group that an Archive belongs to.
+type Group interface {
+	// Locked calls f with the state lock held. ProgressLocked may be called only from f.
+	Locked(f func(*queue.State))
+	ProgressLocked() Progress
+	// AppliedBytes returns the size of the entries that the replica has applied since it was opened.
+	AppliedBytes() int64
+	AwaitApplied(ctx context.Context, index uint64) error
+	// ReadRun appends one chunk with a prefix of a run from the log. It returns how many of the count messages the chunk covers.
+	ReadRun(ref queue.Ref, first uint64, count uint32, at int64, into *queue.StreamBuffer, maxBytes int) (uint32, error)
+	// Recovering reports whether the replica is the source of a forced recovery that it has yet to complete.
+	Recovering() (bool, error)
+
+	Leader() string
+	// Leadership reports whether the replica is Raft's leader, and whether it has applied its whole log and serves as the leader.
+	Leadership() (elected, serving bool)
+	Members() (voters, learners []string)
+	HealthyFollowers() []string
+	// Responded reports whether a node has responded to this leader. The local node always counts as recent.
+	Responded(serverID string) (recently, ever bool)
+	// CountReceived counts bytes of fetched files as the replica's progress.
+	CountReceived(bytes int)
+
+	Propose(batch []byte, done func([]queue.Answer, error))
+	// ReadIndex commits a barrier, and returns an index that covers every entry committed before the call. It works only on the leader.
+	ReadIndex(ctx context.Context, forFollower bool) (uint64, error)
+	// RequestLoss makes the leader stop its engine, log a loss and commit it.
+	RequestLoss(ctx context.Context, describe func(*queue.State) dataloss.Report) error
+}
+
+// Progress describes a replica's state machine.
+type Progress struct {
+	Applied      uint64 // index of the last applied entry
+	Halted       bool   // whether it has stopped for good
+	AwaitsBodies bool   // whether the log may lack messages that the state lists, because a later entry removes or archives them
+}
+
+// Replica has the properties of a replica that do not change while it is open.
+type Replica struct {
+	ID, Epoch uint64        // of the group; Epoch is the recovery epoch
+	Entries   raft.LogStore // may also implement sizedEntries and bufferedEntries
+	Stable    raft.StableStore
+	Events    *Events
+	Closed    <-chan struct{}
+	Logger    *slog.Logger
+	Repairs   bool // whether the replica repairs its data from other replicas
+}
+
+// Archive writes, reads, repairs and deletes the segment files of one replica.
+type Archive struct {
+	Replica
+	Repairer *Repairer // nil if repairs are disabled
+
+	node    *Node
+	group   Group
+	writer  segmentWriter
+	sweeper sweeper
+	wanted  chan struct{} // signaled when the replica may lack a file that its state lists
+	keepers atomic.Int64  // number of KeepFiles calls that are not released
+
+	// changing is held while the writer adds a file, and while the sweeper checks and deletes one.
+	// It is a channel, because virtual time stops while a goroutine waits for a mutex.
+	changing chan struct{}
+	frozen   bool // whether Close was called, so that the files may belong to a later replica; guarded by changing
+}
+
+// NewArchive returns the archive of a replica that is being opened, and has applied no entry yet.
+func (n *Node) NewArchive(g Group, r Replica) *Archive {
+	a := &Archive{Replica: r, node: n, group: g, wanted: make(chan struct{}, 1), changing: make(chan struct{}, 1)}
+	a.writer.archive, a.writer.wake = a, make(chan struct{}, 1)
+	a.sweeper.archive, a.sweeper.wake = a, make(chan struct{}, 1)
+	a.Events.onSegments = []chan<- struct{}{a.writer.wake, a.sweeper.wake, a.wanted}
+	if n.Files != nil && r.Repairs {
+		a.Repairer = &Repairer{archive: a, files: n.Files, checks: make(moveChecks)}
+	}
+	return a
+}
+
+// Run writes, repairs and deletes the replica's files until ctx ends.
+func (a *Archive) Run(ctx context.Context) {
+	if a.node.Files == nil {
+		return
+	}
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	parts.Go(func() { a.sweeper.run(ctx) })
+	if a.Repairer != nil {
+		parts.Go(func() { a.Repairer.run(ctx) })
+	}
+	a.writer.run(ctx)
+}
+
+// Lead closes and commits segments until ctx ends.
+func (a *Archive) Lead(ctx context.Context) {
+	if a.node.Files != nil {
+		newArchiver(a).run(ctx)
+	}
+}
+
+// Close stops this replica from adding and deleting files.
+func (a *Archive) Close() {
+	a.changing <- struct{}{}
+	defer func() { <-a.changing }()
+	a.frozen = true
+}
+
+// change calls f with the changing lock held, unless the replica is closed.
+func (a *Archive) change(f func() error) error {
+	a.changing <- struct{}{}
+	defer func() { <-a.changing }()
+	if a.frozen {
+		return ErrStopped
+	}
+	return f()
+}
+
+// KeepFiles protects every file that the state lists now or later from deletion, until release is called. Release may be called repeatedly.
+func (a *Archive) KeepFiles() (release func()) {
+	a.keepers.Add(1)
+	return sync.OnceFunc(func() {
+		a.keepers.Add(-1)
+		wait.Signal(a.sweeper.wake)
+	})
+}
+
+// isWriting reports whether the replica is copying the segment that starts at the given sequence number from its log.
+func (a *Archive) isWriting(stream queue.ID, first uint64) bool {
+	current := a.writer.current.Load()
+	return current != nil && current.Queue == stream && current.First == first
+}
+
+// StoredFiles lists the files of the committed segments that this node has.
+func (a *Archive) StoredFiles() []streamfile.ID {
+	if a.node.Files == nil {
+		return nil
+	}
+	return slices.DeleteFunc(FileIDs(a.ID, a.Segments()), func(id streamfile.ID) bool { return !a.node.Files.Has(id) })
+}
+
+// RemoveFile deletes a file although the state lists it. It does nothing while KeepFiles protects the files.
+func (a *Archive) RemoveFile(id streamfile.ID) error {
+	return a.change(func() error {
+		if a.keepers.Load() > 0 {
+			return nil
+		}
+		return a.node.Files.Remove(id)
+	})
+}
+
+// LacksSpace reports whether the replica lacks the file of a committed segment because the disk has no room for it.
+func (a *Archive) LacksSpace() bool { return a.Repairer != nil && a.Repairer.lacksSpace.Load() }
+
+// Incomplete reports whether the replica lacks files, or the disk space for the next one.
+func (a *Archive) Incomplete() bool {
+	return a.LacksSpace() || a.writer.lacksSpace() || a.MissingSegments() > 0
+}
+
+// Read appends about maxBytes of a segment to into, starting at a sequence number.
+func (a *Archive) Read(s *queue.Segment, from uint64, into *queue.StreamBuffer, maxBytes int) error {
+	if a.node.Files == nil {
+		return streamfile.ErrMissing
+	}
+	return a.node.Files.Read(streamfile.IDOf(a.ID, s), from, into, maxBytes)
+}
+
+// ReadRepaired is like Read, but waits briefly for a repair if the file is missing or corrupt.
+func (a *Archive) ReadRepaired(s *queue.Segment, from uint64, into *queue.StreamBuffer, maxBytes int) error {
+	err := a.Read(s, from, into, maxBytes)
+	if a.Repairer.await(s, err) {
+		err = a.Read(s, from, into, maxBytes)
+	}
+	return err
+}
+
+// SeekTime finds a segment's first message that was appended at or after a time, in Unix nanoseconds.
+func (a *Archive) SeekTime(s *queue.Segment, at int64) (seq uint64, found bool, err error) {
+	if a.node.Files == nil {
+		return 0, false, streamfile.ErrMissing
+	}
+	return a.node.Files.Seek(streamfile.IDOf(a.ID, s), s.First, at)
+}
+
+// Entry reads the entry of a segment that holds a sequence number.
+func (a *Archive) Entry(s *queue.Segment, seq uint64) (streamfile.Entry, error) {
+	if a.node.Files == nil {
+		return streamfile.Entry{}, streamfile.ErrMissing
+	}
+	return a.node.Files.Entry(streamfile.IDOf(a.ID, s), seq)
+}
+
+func (a *Archive) progress() (p Progress) {
+	a.group.Locked(func(*queue.State) { p = a.group.ProgressLocked() })
+	return p
+}
+
+func (a *Archive) voters() []string {
+	voters, _ := a.group.Members()
+	return voters
+}
+
+// Events wakes the goroutines that depend on the state of streams, so that none of them polls. The group's state machine
+// owns it, and calls its methods with the state lock held. The zero value is ready for use.
+type Events struct {
+	readers map[queue.ID]chan struct{} // closed when the stream changes
+
+	onSegments []chan<- struct{} // signaled when a segment is closed, committed or removed
+	segments   uint64            // the last result of State.SegmentChanges
+
+	archiver *archiver // nil unless this replica leads
+}
+
+// Applied is called after a batch of entries.
+func (e *Events) Applied(s *queue.State, touched []queue.ID) {
+	if len(e.readers) > 0 {
+		for _, id := range touched {
+			if changed := e.readers[id]; changed != nil {
+				close(changed)
+				delete(e.readers, id)
+			}
+		}
+	}
+	if e.archiver != nil {
+		e.archiver.appliedLocked(s, touched)
+	}
+	if e.segments != s.SegmentChanges() {
+		e.segmentsChanged(s)
+	}
+}
+
+// Restored is called after a snapshot has replaced the state.
+func (e *Events) Restored(s *queue.State) {
+	e.WakeReaders()
+	e.segmentsChanged(s)
+}
+
+func (e *Events) segmentsChanged(s *queue.State) {
+	e.segments = s.SegmentChanges()
+	for _, c := range e.onSegments {
+		wait.Signal(c)
+	}
+}
+
+// NextChange returns a channel that is closed when the stream may have changed.
+func (e *Events) NextChange(id queue.ID) <-chan struct{} {
+	if e.readers == nil {
+		e.readers = make(map[queue.ID]chan struct{})
+	}
+	if e.readers[id] == nil {
+		e.readers[id] = make(chan struct{})
+	}
+	return e.readers[id]
+}
+
+// WakeReaders closes every channel that NextChange has returned.
+func (e *Events) WakeReaders() {
+	for _, changed := range e.readers {
+		close(changed)
+	}
+	e.readers = nil
+}

@@ -1,0 +1,112 @@
+package streamarchive
+
+import (
+	"cmp"
+	"log/slog"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
+)
+
+// StorageConfig configures the segment files of streams.
+type StorageConfig struct {
+	FS     log.FS // if nil, streams stay in the log
+	Dir    string
+	Limits Limits
+	// CheckSpace fails if writing the given number of bytes would raise the disk alarm. Nil means that there is always space.
+	CheckSpace func(bytes int64) error
+	Memory     *budget.Budget // the budget for large messages that are being copied; nil means unlimited
+}
+
+// Limits control when a stream's messages move from the log to a segment file. Zero fields select the defaults.
+type Limits struct {
+	Bytes    uint64        // size at which a segment is closed, unless the stream's own segment size is smaller; default 64 MiB
+	MinBytes uint64        // lower limit for a stream's own segment size, and for closing a segment by age; default 1 MiB
+	Runs     int           // number of runs at which a segment is closed; default 65,536
+	Age      time.Duration // age of the oldest message at which a segment is closed; default 1 hour
+	Headers  uint64        // size of everything but the bodies at which a segment is closed; default 64 MiB
+	Rate     int64         // bytes per second that a node copies in addition to keeping up with publishers; default 64 MiB
+}
+
+func (l Limits) withDefaults() Limits {
+	defaults := queue.DefaultSegmentLimits()
+	l.Bytes = cmp.Or(l.Bytes, defaults.Bytes)
+	l.MinBytes = min(cmp.Or(l.MinBytes, defaults.MinBytes), l.Bytes)
+	l.Runs = cmp.Or(l.Runs, defaults.Runs)
+	l.Age = cmp.Or(l.Age, defaults.Age)
+	l.Headers = cmp.Or(l.Headers, defaults.Bytes)
+	l.Rate = cmp.Or(l.Rate, 64<<20)
+	return l
+}
+
+// Config configures a Node. All fields are required, except for Clock.
+type Config struct {
+	Self    string         // ServerID
+	Storage *StorageConfig // Open fills in its defaults
+	Repair  RepairConfig
+	Clock   leader.TimeSource
+	Logger  *slog.Logger
+
+	Conn     func(serverID string) (*grpc.ClientConn, error)
+	Replicas func(group uint64) []string         // the nodes that are assigned to a group
+	Archive  func(group uint64) (*Archive, bool) // finds the archive of an open replica
+	// Segments lists the committed segments of the local replica, even if it is closed.
+	Segments func(group uint64) ([]queue.Segment, error)
+	Stable   func(group uint64) (raft.StableStore, error)
+}
+
+// Node holds what the archives of a node share: the files, the limit on concurrent copies, and the gRPC services.
+type Node struct {
+	Files *streamfile.Store // nil if StorageConfig has no file system
+
+	cfg     Config
+	copying chan struct{} // holds one element for each segment file that is being written
+	repairs nodeRepairs
+}
+
+// Open opens the node's segment files, if it is configured to have any.
+func Open(cfg Config) (n *Node, err error) {
+	n, c := &Node{cfg: cfg, copying: make(chan struct{}, maxCopies)}, cfg.Storage
+	c.Limits = c.Limits.withDefaults()
+	if c.CheckSpace == nil {
+		c.CheckSpace = func(int64) error { return nil }
+	}
+	if c.FS != nil {
+		n.Files, err = streamfile.Open(c.FS, c.Dir, streamfile.Config{OnDamage: n.segmentDamaged})
+	}
+	return n, err
+}
+
+// Close closes the files. Every archive must have stopped.
+func (n *Node) Close() {
+	if n.Files != nil {
+		n.Files.Close()
+	}
+}
+
+// segmentDamaged is called when a read finds that a segment file is missing or corrupt.
+func (n *Node) segmentDamaged(id streamfile.ID, cause error) {
+	n.cfg.Logger.Error("cannot read stream segment file", "group", id.Group, "error", cause)
+	if a, open := n.cfg.Archive(id.Group); open {
+		wait.Signal(a.wanted)
+	}
+}
+
+// RemoveGroup deletes the files of a group that has no replica on this node. epoch is the group's current recovery epoch.
+func (n *Node) RemoveGroup(group, epoch uint64) error {
+	if n.Files == nil {
+		return nil
+	}
+	if err := n.keepStaleFiles(group, epoch); err != nil {
+		return err
+	}
+	return n.Files.RemoveGroup(group)
+}
