@@ -3,7 +3,7 @@
 //
 // The FSM adapter decodes a batch, applies it and returns the results. Only broker/queue knows what a batch means.
 // The engine in broker/leader uses a Group as its log, to propose batches and read messages. The Host runs
-// Config.Lead for as long as this node leads a group.
+// Config.Lead for as long as this node leads a group. Package streamarchive takes care of the segment files of streams.
 //
 // # Guarantees
 //
@@ -14,7 +14,7 @@
 //   - A replica with more extensive corruption does not vote and serves nothing. The leader removes it from the group. The replica
 //     then deletes its data and resynchronizes from scratch (resync.go).
 //   - A replica with a full disk frees the space of removed messages, and keeps its vote (disk_space.go). A full majority
-//     still commits the entries that remove them (full_majority.go).
+//     still commits the entries that remove them (full_follower.go).
 //
 // # Snapshots
 //

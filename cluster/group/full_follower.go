@@ -2,9 +2,17 @@ package group
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
+	"time"
 
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/log"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -119,4 +127,133 @@ func (f *fullFollower) removeFiles() error {
 		}
 	}
 	return nil
+}
+
+// commitStallTime is how long the leader's commit index must stand still before a full follower concludes that no other replica will
+// store the next entry.
+const commitStallTime = time.Second
+
+// commitStall detects that a group cannot commit without the entries that this follower refuses for lack of space. The commands that
+// would free space come after those entries, so the follower must then store them in its reserve.
+//
+// The permission covers only the entries that the leader has at that time. A disk alarm on a majority keeps publishers from adding more.
+type commitStall struct {
+	group   *Group
+	through atomic.Uint64 // the last entry that may use the reserve although it has messages
+
+	// Owned by the goroutine that calls check.
+	committed uint64    // the leader's commit index at the previous check
+	since     time.Time // when that index was first seen with uncommitted entries after it; zero if there were none
+}
+
+// check asks the leader how far the group has committed. Call it after this follower has refused an entry.
+func (c *commitStall) check(ctx context.Context) error {
+	g := c.group
+	conn, err := g.leaderConn()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, liveDataTimeout)
+	defer cancel()
+	at, err := pb.NewRaftClient(conn).Position(ctx, &pb.RaftPositionRequest{Group: g.id})
+	if err != nil {
+		return err
+	}
+	last := g.raft.LastIndex()
+	switch {
+	case at.Committed > last || at.LastLogIndex <= last: // a majority is ahead of this follower, or the leader has nothing for it
+		c.since = time.Time{}
+	case c.since.IsZero() || at.Committed != c.committed:
+		c.committed, c.since = at.Committed, time.Now()
+	case time.Since(c.since) >= commitStallTime:
+		c.through.Store(at.LastLogIndex)
+	}
+	return nil
+}
+
+const (
+	liveDataTimeout = time.Second
+	// liveDataWeight limits a reply, and so the time that the state stays locked. Each entry and each message counts as 1.
+	liveDataWeight = 16 << 10
+	// liveDataSegments is the maximum number of segments in a request.
+	liveDataSegments = 1024
+)
+
+type liveDataServer struct {
+	pb.UnimplementedLiveDataServer
+	host *Host
+}
+
+func (s liveDataServer) Query(_ context.Context, request *pb.LiveDataRequest) (*pb.LiveDataReply, error) {
+	g, open := s.host.Group(request.Group)
+	if !open || g.epoch != request.Epoch {
+		return nil, status.Errorf(codes.FailedPrecondition, "this node has no open replica of group %d in recovery epoch %d", request.Group, request.Epoch)
+	}
+	if len(request.Segments) > liveDataSegments {
+		return nil, status.Errorf(codes.InvalidArgument, "the request has %d segments, but the limit is %d", len(request.Segments), liveDataSegments)
+	}
+	reply := new(pb.LiveDataReply)
+	term, led := g.raft.CurrentTerm(), g.raft.State() == raft.Leader
+	g.Locked(func(state *queue.State) {
+		reply.Applied, reply.Through = g.fsm.last, min(request.Last, g.fsm.last)
+		listLiveEntries(state, request.First, reply)
+		for i, segment := range request.Segments {
+			if !hasSegmentIn(state, segment) {
+				reply.RemovedSegments = append(reply.RemovedSegments, uint32(i))
+			}
+		}
+	})
+	if led && g.raft.CurrentTerm() == term {
+		reply.LeaderTerm = term
+	}
+	return reply, nil
+}
+
+// listLiveEntries lists the live entries from first to reply.Through. It lowers reply.Through if there are too many.
+func listLiveEntries(state *queue.State, first uint64, reply *pb.LiveDataReply) {
+	if reply.Through == 0 || first > reply.Through {
+		return
+	}
+	weight := 0
+	state.LiveEntries(first, reply.Through, func(index uint64, ordinals []uint32) bool {
+		reply.Entries = append(reply.Entries, &pb.LiveDataEntry{Index: index, Ordinals: append([]uint32{}, ordinals...)})
+		if weight += 1 + len(ordinals); weight >= liveDataWeight {
+			reply.Through = index
+		}
+		return weight < liveDataWeight
+	})
+}
+
+// hasSegmentIn reports whether any committed segment overlaps a range of a stream.
+func hasSegmentIn(state *queue.State, r *pb.LiveDataSegment) bool {
+	q := state.Queue(queue.ID(r.Queue))
+	if q == nil {
+		return false
+	}
+	segment, ok := q.SegmentFrom(r.First)
+	return ok && segment.First <= r.Last
+}
+
+// leaderConn returns a connection to the group's leader, which must be another node.
+func (g *Group) leaderConn() (*grpc.ClientConn, error) {
+	node := g.Leader()
+	switch {
+	case g.host.cfg.Conn == nil:
+		return nil, errNoConn
+	case node == "" || node == g.host.cfg.Self:
+		return nil, errors.New("no other node leads the queue group")
+	}
+	return g.host.cfg.Conn(node)
+}
+
+// queryLiveData sends a request to the group's leader.
+func (g *Group) queryLiveData(request *pb.LiveDataRequest) (*pb.LiveDataReply, error) {
+	conn, err := g.leaderConn()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), liveDataTimeout)
+	defer cancel()
+	request.Group, request.Epoch = g.id, g.epoch
+	return pb.NewLiveDataClient(conn).Query(ctx, request)
 }

@@ -251,7 +251,9 @@ func (h *Host) Run(ctx context.Context) error {
 	go func() {
 		stopping.Wait()
 		h.running.Wait()
-		h.archives.Close()
+		if h.archives.Files != nil {
+			h.archives.Files.Close()
+		}
 		stopped <- errors.Join(errs...)
 	}()
 	if failure == nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/log"
 )
 
 // Message reads a message from its log entry or its segment file.
@@ -75,4 +76,110 @@ func (g *Group) retryIfArchived(ref queue.Ref, err error) error {
 		return fmt.Errorf("%w: %w", leader.ErrAwaitsRepair, err)
 	}
 	return err
+}
+
+// partialEntries is implemented by Entries that can read parts of an entry.
+type partialEntries interface {
+	OpenPayload(index uint64) (whole []byte, parts *log.Parts, fromDisk bool, err error)
+	Consumed(index uint64, used, size int)
+}
+
+// messageFraming is about how many bytes a message takes in a batch besides its payload, exchange and routing key.
+const messageFraming = 12
+
+// readBatch calls read with either the whole batch of an entry or its parts. read returns how many of the batch's bytes it has used.
+//
+// If reading parts fails for any reason, read is called again with the whole batch. Only that read reports corruption and awaits a repair.
+func (g *Group) readBatch(index uint64, read func(whole []byte, parts *log.Parts) (used int, err error)) (fromDisk bool, err error) {
+	if entries, ok := g.entries.(partialEntries); ok {
+		whole, parts, fromDisk, err := entries.OpenPayload(index)
+		used, size := 0, len(whole)
+		if parts != nil {
+			size = parts.Size()
+		}
+		if err == nil {
+			used, err = read(whole, parts)
+		}
+		if err == nil {
+			if fromDisk {
+				entries.Consumed(index, used, size)
+			}
+			return fromDisk, nil
+		}
+	}
+	whole, fromDisk, err := g.payload(index)
+	if err != nil {
+		return false, fmt.Errorf("group %d: %w", g.id, err)
+	}
+	_, err = read(whole, nil)
+	return fromDisk, err
+}
+
+// logMessage reads a message from its log entry.
+func (g *Group) logMessage(ref queue.Ref) (m queue.Message, fromDisk bool, err error) {
+	fromDisk, err = g.readBatch(ref.Index, func(whole []byte, parts *log.Parts) (used int, err error) {
+		if parts != nil {
+			m, err = g.reader.ReadPart(parts, ref.Ordinal)
+		} else {
+			m, err = g.reader.Read(whole, ref.Ordinal)
+			m.SetEntrySize(len(whole))
+		}
+		return m.PayloadSize()/m.Ordinals() + len(m.Exchange) + len(m.RoutingKey) + messageFraming, err
+	})
+	return m, fromDisk, err
+}
+
+// logEncoded reads an encoded message from its log entry.
+func (g *Group) logEncoded(ref queue.Ref) (encoded []byte, err error) {
+	_, err = g.readBatch(ref.Index, func(whole []byte, parts *log.Parts) (used int, err error) {
+		if parts != nil {
+			encoded, err = queue.EncodedPart(parts, ref.Ordinal)
+		} else {
+			encoded, err = queue.EncodedMessage(whole, ref.Ordinal)
+		}
+		return len(encoded), err
+	})
+	return encoded, err
+}
+
+// readRun appends one chunk with a prefix of a run. The run has count messages that were appended at the given time. Its first message is
+// at ref and has the sequence number first. If that message is inside a sub-batch, the chunk starts at the sub-batch's first record. The
+// chunk has at least one entry, and more only up to maxBytes. readRun returns how many of the count messages the chunk covers.
+func (g *Group) readRun(ref queue.Ref, first uint64, count uint32, at int64, into *queue.StreamBuffer, maxBytes int) (uint32, error) {
+	var chunk queue.StreamChunk
+	var pinned int
+	_, err := g.readBatch(ref.Index, func(whole []byte, parts *log.Parts) (used int, err error) {
+		if parts != nil {
+			chunk, pinned, err = queue.ReadChunkPart(parts, ref.Ordinal, first, count, maxBytes)
+		} else {
+			chunk, err = queue.ReadChunk(whole, ref.Ordinal, first, count, maxBytes)
+			pinned = len(whole)
+		}
+		return len(chunk.Data) + 4*int(chunk.Count), err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("read entry %d: %w", ref.Index, err)
+	}
+	chunk.At = at
+	if err := appendChunk(into, chunk, pinned); err != nil {
+		return 0, err
+	}
+	return min(count, uint32(chunk.Next()-first)), nil
+}
+
+// appendChunk adds a chunk that points into a cached buffer of the given size. It copies a chunk that is a small part of that buffer, so
+// that the reader does not keep the rest in memory.
+func appendChunk(into *queue.StreamBuffer, chunk queue.StreamChunk, pinned int) error {
+	if pinned > 2*len(chunk.Data) {
+		data, err := into.Alloc(len(chunk.Data))
+		if err != nil {
+			return err
+		}
+		copy(data, chunk.Data)
+		chunk.Data = data
+	} else if err := into.Retain(pinned); err != nil {
+		return err
+	}
+	into.Chunks = append(into.Chunks, chunk)
+	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/dataloss"
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -36,7 +37,7 @@ type recordLog interface {
 //     messages, replace the record with a differently compacted copy from another node.
 //  3. If a copy may exist but is unusable, resynchronize the whole replica. This has to wait until the group can run without
 //     the replica. The replica avoids leadership while it waits.
-//  4. If all other replicas confirm that they have no copy, the leader removes the entry's messages (loss.go).
+//  4. If all other replicas confirm that they have no copy, the leader removes the entry's messages.
 //
 // If no remedy applies, the repairer tries again later.
 type repairer struct {
@@ -313,4 +314,200 @@ func (g *Group) payload(index uint64) (payload []byte, fromDisk bool, err error)
 		err = fmt.Errorf("%w: %w", leader.ErrAwaitsRepair, err)
 	}
 	return payload, fromDisk, err
+}
+
+// errAwaitsCopy means that a replica cannot open until a peer supplies an intact copy of an entry. The replica keeps its data.
+var errAwaitsCopy = errors.New("a corrupt log entry must be repaired first")
+
+// prepareReplay repairs the entries that Raft will replay at startup, from the newest snapshot onward. If this replica is the source of a
+// forced recovery ("forced"), prepareReplay truncates the log at the first entry that it cannot repair.
+func (r *repairer) prepareReplay(ctx context.Context, snapshots raft.SnapshotStore, forced bool) error {
+	g := r.group
+	snapshot, first, last, err := replayRange(g.entries, snapshots)
+	if err != nil {
+		return wrapCorruption(err)
+	}
+	for index := first; index <= last; index++ {
+		err := g.entries.GetLog(index, new(raft.Log))
+		if err == nil {
+			continue
+		}
+		record := r.find(index)
+		switch {
+		case record == nil:
+		case index == snapshot.Index && (record.Term() == snapshot.Term || forced):
+			err = g.entries.DeleteRange(0, index)
+		default:
+			err = r.prepareEntry(ctx, record, forced)
+			if forced && errors.Is(err, log.ErrCorrupt) {
+				g.logger.Error("forced recovery erases the log from a corrupt entry on", "first_index", index, "last_index", last)
+				return g.entries.DeleteRange(index, last)
+			}
+		}
+		if err != nil {
+			return wrapCorruption(fmt.Errorf("entry %d: %w", index, err))
+		}
+	}
+	return nil
+}
+
+// replayRange returns the newest snapshot (or the zero value), and the range of log indexes from that snapshot onward.
+func replayRange(entries Entries, snapshots raft.SnapshotStore) (snapshot raft.SnapshotMeta, first, last uint64, err error) {
+	taken, errList := snapshots.List()
+	if len(taken) > 0 {
+		snapshot = *taken[0]
+	}
+	first, errFirst := entries.FirstIndex()
+	last, errLast := entries.LastIndex()
+	return snapshot, max(first, snapshot.Index, 1), last, errors.Join(errList, errFirst, errLast)
+}
+
+// prepareEntry makes a corrupt entry available for replay. Skipping the entry would shift the sequence numbers of later messages, so later
+// settlements would remove the wrong ones.
+//
+// If all copies are corrupt, Raft replays a best guess at the content (CorruptRecord.Reconstruct). Normally the guessed messages are never
+// served: the stored record stays corrupt, and the next leader removes them. However, Raft may send the guess to a follower that lacks the
+// entry. That follower stores the guess as an intact entry, and the other replicas then repair their records from it.
+func (r *repairer) prepareEntry(ctx context.Context, record *log.CorruptRecord, forced bool) error {
+	found := r.restore(ctx, record, nil)
+	switch {
+	case found.restored:
+		return nil
+	case forced:
+	case len(found.unreachable) > 0 && !found.leader:
+		return fmt.Errorf("%w: %w", errAwaitsCopy, dataloss.Waiting(found.unreachable))
+	case len(found.unreachable) > 0 || found.corrupt < len(found.responded):
+		return log.ErrCorruptRecord // the replica is resynchronized
+	}
+	entry, err := reconstruct(record)
+	if err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.reconstructed[entry.Index] = entry
+	return nil
+}
+
+func reconstruct(record *log.CorruptRecord) (raft.Log, error) {
+	entry, err := record.Reconstruct()
+	if err == nil && entry.Type == raft.LogCommand && queue.Verify(entry.Data) != nil {
+		return raft.Log{}, log.ErrCorruptRecord
+	}
+	return entry, err
+}
+
+// reconstruction returns the guessed content of an entry that could not be repaired. The guess is kept only until the entry is applied.
+func (r *repairer) reconstruction(index uint64) (raft.Log, bool) {
+	record := r.find(index)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	entry, ok := r.reconstructed[index]
+	return entry, ok && record != nil && record.Term() == entry.Term
+}
+
+// loss asks the leader to remove messages of which no replica has an intact copy.
+type loss struct {
+	describe func(*queue.State) dataloss.Report
+	done     chan error
+}
+
+// entryLoss describes the loss of a log entry's messages.
+func entryLoss(s *queue.State, index uint64) dataloss.Report {
+	report := dataloss.Report{Text: "messages lost: their log entry is corrupt on every replica"}
+	report.Commands = s.SettlingCorrupt(map[uint64][]uint32{index: nil})
+	for _, c := range report.Commands {
+		for _, attrs := range describeLoss(s, c) {
+			report.Lines = append(report.Lines, append(attrs, "index", index))
+		}
+	}
+	return report
+}
+
+func (r *repairer) requestLoss(ctx context.Context, describe func(*queue.State) dataloss.Report) error {
+	l := loss{describe, make(chan error, 1)}
+	select {
+	case r.losses <- l:
+		return <-l.done // on success, the messages are gone, so the next repair attempt has nothing left to repair
+	case <-time.After(repairRetry): // the request was not picked up, because only a serving leader reads r.losses
+		return dataloss.ErrNoCopy
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// serve runs Config.Lead until ctx ends. It also removes messages lost to corruption. Lead is stopped during each removal, because a
+// running engine assumes that nothing else removes messages.
+func (g *Group) serve(ctx context.Context, term uint64) {
+	var losses <-chan loss
+	if g.repairer != nil {
+		losses = g.repairer.losses
+	}
+	for ctx.Err() == nil {
+		serving, stop := context.WithCancel(ctx)
+		stopped := make(chan struct{})
+		go func() {
+			defer close(stopped)
+			g.host.cfg.Lead(serving, g, term)
+		}()
+		select {
+		case <-stopped:
+			stop()
+			return
+		case l := <-losses:
+			g.host.cfg.Resign(ctx, g.id) // commit the delivery positions, or the next engine would flag undelivered messages as redelivered
+			stop()
+			<-stopped
+			l.done <- g.lose(ctx, l.describe)
+		}
+	}
+}
+
+// lose removes lost messages from their queues and logs which messages they were.
+func (g *Group) lose(ctx context.Context, describe func(*queue.State) dataloss.Report) error {
+	for g.barrier(ctx) != nil { // the stopped engine's proposals must be applied before the next engine starts
+		if !wait.Sleep(ctx, barrierPause) {
+			return ctx.Err()
+		}
+	}
+	var report dataloss.Report
+	g.Locked(func(s *queue.State) { report = describe(s) })
+	if len(report.Commands) == 0 {
+		return nil
+	}
+	// Log the loss before proposing the removal. This node may never learn that the removal committed, and would then log nothing.
+	for _, attrs := range report.Lines {
+		g.logger.Error(report.Text, attrs...)
+	}
+	return g.callRaft(func() raft.Future {
+		return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(report.Commands...)}, proposeTimeout)
+	})
+}
+
+// describeLoss returns one set of slog attributes for each queue from which the command removes messages.
+func describeLoss(s *queue.State, command queue.Command) (reports [][]any) {
+	report := func(id queue.ID, state string, attrs ...any) {
+		if q := s.Queue(id); q != nil {
+			reports = append(reports, append([]any{"vhost", q.Settings().VHost, "queue", q.Settings().Name, "state", state}, attrs...))
+		}
+	}
+	switch c := queue.WithoutReason(command).(type) {
+	case queue.Settle:
+		report(c.Queue, "queued", dataloss.DescribeRanges(c.Ranges)...)
+	case queue.CancelScheduled:
+		report(c.Queue, "scheduled", dataloss.DescribeRanges(c.Ranges)...)
+	case queue.DeadLettered:
+		report(c.Queue, "pending dead letter", dataloss.DescribeRanges(c.Ranges)...)
+	case queue.LoseRetained:
+		for vhost, topics := range s.Retained().TopicsAt(c.Refs) {
+			reports = append(reports, []any{"vhost", vhost, "state", "retained", "count", len(topics), "topics", topics})
+		}
+	case queue.Tx:
+		for _, section := range s.PreparedPart(c.ID).Sections {
+			for _, id := range section.Queues {
+				report(id, "prepared transaction", "count", section.Count)
+			}
+		}
+	}
+	return reports
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/internal/backoff"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // A replica with a corrupt log must not vote, because it may have lost acknowledged entries. The replica is
@@ -317,7 +319,7 @@ func (h *Host) discardSteps(ctx context.Context, id uint64) error {
 
 // retryStep repeats a step until it succeeds or ctx ends. It logs a failure whenever the error changes.
 func (h *Host) retryStep(ctx context.Context, id uint64, notYet string, step func() error) error {
-	pause, said := stepPause, ""
+	pauses, said := backoff.Exponential{First: stepPause, Limit: stepPauseMax}, ""
 	for {
 		err := step()
 		if err == nil || ctx.Err() != nil {
@@ -327,14 +329,9 @@ func (h *Host) retryStep(ctx context.Context, id uint64, notYet string, step fun
 			said = text
 			h.logger.Warn(notYet, "group", id, "error", err)
 		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-ctx.Done():
-			timer.Stop()
+		if !wait.Sleep(ctx, pauses.Next()) {
 			return ctx.Err()
-		case <-timer.C:
 		}
-		pause = min(2*pause, stepPauseMax)
 	}
 }
 
@@ -403,4 +400,29 @@ func (g *Group) commitRemoval(serverID string) error {
 		return fmt.Errorf("group %d: %s was added again while it was being removed", g.id, serverID)
 	}
 	return nil
+}
+
+// reopen closes a replica and opens it again from disk.
+func (h *Host) reopen(g *Group, why string) {
+	h.mu.Lock()
+	for h.opening[g.id] == g { // g is still being opened, so wait before closing it
+		h.opened.Wait()
+	}
+	if h.groups[g.id] != g || h.stopping() {
+		h.mu.Unlock()
+		return // the replica is already being closed
+	}
+	h.opening[g.id] = g // block other opens until g is closed
+	h.mu.Unlock()
+	g.logger.Warn("reopening replica", "reason", why)
+	err := h.Retire(g.id)
+	h.mu.Lock()
+	h.endOpening(g.id)
+	h.mu.Unlock()
+	if err != nil {
+		g.logger.Error("replica did not stop cleanly", "error", err)
+	}
+	if err := h.Ensure(g.id, nil); err != nil {
+		g.logger.Error("cannot reopen replica", "error", err)
+	}
 }

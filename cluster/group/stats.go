@@ -1,10 +1,12 @@
 package group
 
 import (
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
@@ -105,4 +107,61 @@ func (h *Host) Figures() HostFigures {
 		Damaged: len(h.Damaged()), Rebuilt: h.rebuilt.Load(), Answers: h.answers.Histogram(), Applied: h.applied.Histogram(),
 		Segments: h.archives.RepairStats(),
 	}
+}
+
+// Digest summarizes the state of one replica. Replicas that have applied the same entries have equal digests.
+type Digest struct {
+	ID      uint64 `json:"id"`
+	Last    uint64 `json:"last"` // last applied index
+	Level   uint64 `json:"level"`
+	Hash    uint64 `json:"hash,string"`
+	Batches uint64 `json:"batches"` // publish batches applied since the cluster level that introduced this counter
+}
+
+// Digest hashes the whole state. No entry is applied meanwhile.
+func (g *Group) Digest() Digest {
+	d := Digest{ID: g.id}
+	g.fsm.locked(func(s *queue.State) {
+		d.Last, d.Level, d.Hash, d.Batches = g.fsm.last, s.Level(), s.Hash(), s.Batches()
+	})
+	return d
+}
+
+// elections counts the elections of the last hour, in one bucket per minute.
+type elections struct {
+	mu      sync.Mutex
+	term    uint64 // term of the last known leader; 0 if none was seen yet
+	minutes [60]struct {
+		number int64 // minutes since the Unix epoch
+		held   uint64
+	}
+}
+
+// recordLeader records that a term has a leader. The first observed leader does not count as an election, because that leader may have been
+// elected long ago.
+func (e *elections) recordLeader(term uint64, now time.Time) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.term != 0 && term > e.term {
+		number := now.Unix() / 60
+		m := &e.minutes[number%int64(len(e.minutes))]
+		if m.number != number {
+			m.number, m.held = number, 0
+		}
+		m.held++
+	}
+	e.term = max(e.term, term)
+}
+
+// lastHour returns the number of elections in the last hour.
+func (e *elections) lastHour(now time.Time) (n uint64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	before := now.Unix()/60 - int64(len(e.minutes))
+	for i := range e.minutes {
+		if e.minutes[i].number > before {
+			n += e.minutes[i].held
+		}
+	}
+	return n
 }

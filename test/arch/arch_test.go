@@ -74,6 +74,10 @@ var mayImport = map[string][]string{
 	"cluster/security":   {"broker/tlsfiles"},
 	"cluster/membership": {"cluster/membership", "cluster/security", "cluster/tick", "broker/tlsfiles"},
 	"cluster/placement":  {},
+	"cluster/internal/streamarchive": {
+		"cluster/internal/dataloss", "cluster/internal/streamfile", "cluster/log", "cluster/peer", "proto",
+		"broker/leader", "broker/level", "broker/queue",
+	},
 	"cluster": {
 		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/events", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/backup", "broker/mqttstate", "broker/quota", "broker/workerstate",
 		"internal/inflight",
@@ -178,7 +182,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"internal/backoff", "broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf", "internal/health", "internal/varint"}
+	pure := []string{"internal/backoff", "broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cluster/internal/dataloss", "cmd/conf", "internal/health", "internal/varint"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

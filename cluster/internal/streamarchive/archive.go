@@ -6,7 +6,7 @@
 //   - The leader's archiver closes a segment, and commits it once a majority has the same file (archiver.go, headers.go).
 //   - The writer of each replica copies a closed segment from the log to a file (writer.go).
 //   - The sweeper deletes the files that the state no longer lists (sweeper.go).
-//   - The Repairer replaces missing and corrupt files (repair.go, salvage.go), which its scrub helps to find (scrub.go).
+//   - The Repairer replaces missing and corrupt files, and scrubs the others (repair.go, salvage.go).
 //   - The leader checks who has which files before it promotes or removes a member, or transfers leadership (copies.go).
 //   - A forced recovery commits files again, or sets them aside (recovery.go).
 //
@@ -198,9 +198,6 @@ func (a *Archive) Incomplete() bool {
 
 // Read appends about maxBytes of a segment to into, starting at a sequence number.
 func (a *Archive) Read(s *queue.Segment, from uint64, into *queue.StreamBuffer, maxBytes int) error {
-	if a.node.Files == nil {
-		return streamfile.ErrMissing
-	}
 	return a.node.Files.Read(streamfile.IDOf(a.ID, s), from, into, maxBytes)
 }
 
@@ -215,17 +212,11 @@ func (a *Archive) ReadRepaired(s *queue.Segment, from uint64, into *queue.Stream
 
 // SeekTime finds a segment's first message that was appended at or after a time, in Unix nanoseconds.
 func (a *Archive) SeekTime(s *queue.Segment, at int64) (seq uint64, found bool, err error) {
-	if a.node.Files == nil {
-		return 0, false, streamfile.ErrMissing
-	}
 	return a.node.Files.Seek(streamfile.IDOf(a.ID, s), s.First, at)
 }
 
 // Entry reads the entry of a segment that holds a sequence number.
 func (a *Archive) Entry(s *queue.Segment, seq uint64) (streamfile.Entry, error) {
-	if a.node.Files == nil {
-		return streamfile.Entry{}, streamfile.ErrMissing
-	}
 	return a.node.Files.Entry(streamfile.IDOf(a.ID, s), seq)
 }
 

@@ -256,7 +256,7 @@ const stragglerWait = time.Second
 // commitSegment commits a pending segment once the leader and a majority of the voters have synced the same file. It retries until ctx ends.
 // It calls stalled once if it keeps failing.
 func (a *Archive) commitSegment(ctx context.Context, segment queue.Segment, stalled func()) {
-	for pause, warned := archiveRetry, false; ; pause = min(2*pause, archiveRetryMax) {
+	for pause, warned := archiveRetry, false; ; pause = archiveBackoff.After(pause) {
 		file, err := a.writer.await(ctx, segment.Number)
 		if err == nil {
 			err = a.AwaitMajority(ctx, segment.Number, file)

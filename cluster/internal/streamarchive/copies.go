@@ -277,9 +277,9 @@ func (a *Archive) CompleteFirst(ctx context.Context, candidates []string) []stri
 	return append(complete, others...)
 }
 
-// ChooseLeader returns the node that should lead instead of this one, or "". That is the preferred node, unless it lacks files. If this replica
-// lacks files, and also did at the previous call ("lacked"), it is any eligible, healthy follower that has them all.
-func (a *Archive) ChooseLeader(ctx context.Context, preferred string, lacked bool, ineligible func(string) bool) (target string, lacks bool) {
+// ChooseLeader returns the node that should lead instead of this one, or "". That is the preferred node, unless it lacks files. If this
+// replica lacks files, and also did at the previous call ("lacked"), it is any healthy follower that has them all and does not yield.
+func (a *Archive) ChooseLeader(ctx context.Context, preferred string, lacked bool, yields func(string) bool) (target string, lacks bool) {
 	if !a.hasSegments() {
 		return preferred, false
 	}
@@ -289,7 +289,7 @@ func (a *Archive) ChooseLeader(ctx context.Context, preferred string, lacked boo
 		candidates = append(candidates, preferred)
 	}
 	if lacks && lacked {
-		candidates = append(candidates, slices.DeleteFunc(a.group.HealthyFollowers(), ineligible)...)
+		candidates = append(candidates, slices.DeleteFunc(a.group.HealthyFollowers(), yields)...)
 	}
 	c := a.survey(ctx, candidates)
 	if i := slices.IndexFunc(candidates, c.complete); i >= 0 {

@@ -96,12 +96,7 @@ func (m *headerMeter) measure(ctx context.Context, id queue.ID, last uint64, t *
 	limits := &a.node.cfg.Storage.Limits
 	memory := a.node.cfg.Storage.Memory.Account(budget.Reading, "")
 	defer memory.Close()
-	buffer := queue.StreamBuffer{Reserve: func(bytes int) error {
-		if bytes <= 4*copyBytes {
-			return nil
-		}
-		return memory.Acquire(ctx, int64(bytes))
-	}}
+	buffer := logBuffer(ctx, memory)
 	var space []byte
 	for more := true; more; {
 		var runs []queue.StreamRun

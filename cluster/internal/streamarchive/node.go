@@ -85,13 +85,6 @@ func Open(cfg Config) (n *Node, err error) {
 	return n, err
 }
 
-// Close closes the files. Every archive must have stopped.
-func (n *Node) Close() {
-	if n.Files != nil {
-		n.Files.Close()
-	}
-}
-
 // segmentDamaged is called when a read finds that a segment file is missing or corrupt.
 func (n *Node) segmentDamaged(id streamfile.ID, cause error) {
 	n.cfg.Logger.Error("cannot read stream segment file", "group", id.Group, "error", cause)

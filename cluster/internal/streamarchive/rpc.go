@@ -169,7 +169,8 @@ func (n *Node) readSegment(ctx context.Context, node string, id streamfile.ID, o
 	defer cancel()
 	timeout := time.AfterFunc(segmentTimeout, cancel)
 	defer timeout.Stop()
-	stream, err := pb.NewSegmentRepairClient(conn).Read(ctx, &pb.SegmentReadRequest{Group: id.Group, File: fileKey(id), Offset: uint64(offset), Size: uint64(size)})
+	request := &pb.SegmentReadRequest{Group: id.Group, File: fileKey(id), Offset: uint64(offset), Size: uint64(size)}
+	stream, err := pb.NewSegmentRepairClient(conn).Read(ctx, request)
 	for err == nil && size > 0 {
 		var chunk *pb.SegmentReadChunk
 		chunk, err = stream.Recv()

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -30,6 +31,8 @@ const (
 )
 
 var (
+	archiveBackoff = backoff.Exponential{First: archiveRetry, Limit: archiveRetryMax}
+
 	errNotPending  = errors.New("the segment is no longer pending")
 	errNoCopySpace = errors.New("not enough disk space")
 	errLogRead     = errors.New("cannot read the messages from the log")
@@ -61,12 +64,12 @@ func (w *segmentWriter) run(ctx context.Context) {
 
 // retryUntilDone calls step at once, and then whenever wake is signaled. It repeats a step that returns false, with a growing delay.
 func retryUntilDone(ctx context.Context, wake <-chan struct{}, step func() (done bool)) {
-	for pause := archiveRetry; ctx.Err() == nil; {
+	for pauses := archiveBackoff; ctx.Err() == nil; {
 		var retry <-chan time.Time
 		if step() {
-			pause = archiveRetry
+			pauses.Reset()
 		} else {
-			retry, pause = time.After(pause), min(2*pause, archiveRetryMax)
+			retry = time.After(pauses.Next())
 		}
 		select {
 		case <-ctx.Done():
@@ -264,12 +267,7 @@ func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, ru
 	a := w.archive
 	memory := a.node.cfg.Storage.Memory.Account(budget.Reading, "")
 	defer memory.Close()
-	buffer := queue.StreamBuffer{Reserve: func(bytes int) error {
-		if bytes <= 4*copyBytes { // small reads do not wait, because archiving is what frees the memory of runs
-			return nil
-		}
-		return memory.Acquire(ctx, int64(bytes))
-	}}
+	buffer := logBuffer(ctx, memory)
 	space := make([]byte, 0, 2*copyBytes)
 	var copied, paced, checked int64
 	for _, run := range runs {
@@ -304,13 +302,23 @@ func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, ru
 	return ctx.Err()
 }
 
+// logBuffer returns a buffer for reading runs. Small reads do not wait for memory, because archiving is what frees the memory of runs.
+func logBuffer(ctx context.Context, memory *budget.Account) queue.StreamBuffer {
+	return queue.StreamBuffer{Reserve: func(bytes int) error {
+		if bytes <= 4*copyBytes {
+			return nil
+		}
+		return memory.Acquire(ctx, int64(bytes))
+	}}
+}
+
 // bufferedEntries is implemented by Entries that can read an entry into the caller's buffer.
 type bufferedEntries interface {
 	PayloadInto(index uint64, buf []byte) (payload []byte, ok bool)
 }
 
-// readRunOnce is like Group.ReadRun, but first empties the buffer, and may overwrite space. It reads a large run that makes up most of its entry
-// directly into space. That saves an allocation, and leaves the log's cache to the consumers.
+// readRunOnce is like Group.ReadRun, but first empties the buffer, and may overwrite space. It reads a large run that makes up most of
+// its entry directly into space. That saves an allocation, and leaves the log's cache to the consumers.
 func (a *Archive) readRunOnce(run queue.StreamRun, into *queue.StreamBuffer, space []byte) (uint32, error) {
 	const leastBytes = 16 << 10 // smaller entries are cheaper to read together
 	into.Reuse(space)

@@ -26,7 +26,7 @@ func (s *Store) openAt(id ID, seq uint64) (*file, *index, error) {
 // Read appends the chunks from a sequence number on to into. It reads whole blocks: at least one, and more if they fit in maxBytes. The
 // first chunk starts before from only if from is inside a sub-batch. After an error, into has no new chunks.
 //
-// Read, Seek and Entry fail with ErrMissing or ErrCorrupt if they cannot return verified data.
+// Read, Seek and Entry fail with ErrMissing or ErrCorrupt if they cannot return verified data. A nil Store has no files.
 func (s *Store) Read(id ID, from uint64, into *queue.StreamBuffer, maxBytes int) error {
 	f, x, err := s.openAt(id, from)
 	if err != nil {
