@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -73,14 +74,15 @@ func (d *Definitions) AwaitExchangeCleanup(ctx context.Context, vhost, name stri
 }
 
 func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pending func() bool) error {
-	for pause := firstCleanupPause; ; pause = min(2*pause, lastCleanupPause) {
+	retry := backoff.Exponential{First: firstCleanupPause, Limit: lastCleanupPause}
+	for {
 		// Without a majority, the declaration should fail as quickly as any other definition change. The probes in pending can be slow, so
 		// start the read barrier's timeout before them.
 		deadline := time.Now().Add(metadataTimeout * 9 / 10)
 		if !pending() {
 			return nil
 		}
-		if !wait.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, retry.Next()) {
 			return fmt.Errorf("%s %q is about to be removed, or the node that holds it does not respond: %w", kind, name, leader.ErrUnavailable)
 		}
 		bounded, cancel := context.WithDeadline(ctx, deadline)
@@ -171,7 +173,8 @@ func (d *Definitions) renewExpiry(ctx context.Context, q *topology.Queue) (renew
 
 // redeclareQueue declares a queue and ensures that the returned queue is not about to be removed.
 func (d *Definitions) redeclareQueue(ctx context.Context, q *topology.Queue, declare func() (topology.Result, error)) (topology.Result, error) {
-	for pause := firstCleanupPause; ; pause = min(2*pause, lastCleanupPause) {
+	retry := backoff.Exponential{First: firstCleanupPause, Limit: lastCleanupPause}
+	for {
 		if err := d.AwaitQueueCleanup(ctx, q.VHost, q.Name); err != nil {
 			return topology.Result{}, err
 		}
@@ -182,7 +185,7 @@ func (d *Definitions) redeclareQueue(ctx context.Context, q *topology.Queue, dec
 		if renewed, err := d.renewExpiry(ctx, r.Queue); renewed || err != nil {
 			return r, err
 		}
-		if !wait.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, retry.Next()) {
 			return topology.Result{}, fmt.Errorf("queue %q has expired and is still being deleted: %w", q.Name, leader.ErrUnavailable)
 		}
 	}

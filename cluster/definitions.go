@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -272,6 +273,7 @@ func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size 
 // Leaderless groups are skipped, because they may have permanently lost their majority.
 func (d *Definitions) placeReplicated(ctx context.Context, locator string, size int, partitions partitionCounts) (group uint64, err error) {
 	anywhere := locator != "" && locator != "client-local"
+	retry := backoff.Exponential{First: 10 * time.Millisecond, Limit: 100 * time.Millisecond}
 	for tries := 0; ; tries++ {
 		var all, served, led []uint64
 		own := false
@@ -302,7 +304,7 @@ func (d *Definitions) placeReplicated(ctx context.Context, locator string, size 
 			return group, nil
 		}
 		// Retry, because a new cluster has no groups yet and elections take time.
-		if !wait.Sleep(ctx, min(10*time.Millisecond<<min(tries, 4), 100*time.Millisecond)) {
+		if !wait.Sleep(ctx, retry.Delay(tries)) {
 			return 0, fmt.Errorf("no queue group has a leader: %w", leader.ErrUnavailable)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -133,7 +134,7 @@ func (u *unused) process(ctx context.Context, id queue.ID) {
 		delete(u.known, id)
 		return
 	}
-	pause := min(firstUnusedPause<<min(d.failures, 10), lastUnusedPause)
+	pause := backoff.Exponential{First: firstUnusedPause, Limit: lastUnusedPause}.Delay(d.failures)
 	*d = deletion{failures: d.failures + 1, expired: d.expired}
 	u.logger.Debug("failed to delete an unused queue; will retry", "queue", id, "error", err)
 	time.AfterFunc(pause, func() { u.push(id) })

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -39,8 +40,8 @@ func Run(ctx context.Context, from OpenSource, to OpenDestination, cfg Config) (
 		demand:         make(chan struct{}, 1),
 		window:         window{inFlight: make(map[uint64]*entry)},
 		pacer:          pacer{messageRate: cfg.MessageRate, byteRate: cfg.ByteRate},
-		retryDelay:     backoff{first: firstRetryDelay, limit: maxRetryDelay},
-		reconnectDelay: backoff{first: cfg.ReconnectDelay, limit: maxReconnectDelay},
+		retryDelay:     backoff.Exponential{First: firstRetryDelay, Limit: maxRetryDelay},
+		reconnectDelay: backoff.Exponential{First: cfg.ReconnectDelay, Limit: maxReconnectDelay},
 	}
 	defer f.memory.Close()
 	destination, err := to(ctx)
@@ -111,8 +112,8 @@ type forwarder struct {
 	outlet         *outlet // nil while reconnecting
 	destinationErr error
 	refusal        string // reason for the most recent refusal of a message
-	retryDelay     backoff
-	reconnectDelay backoff
+	retryDelay     backoff.Exponential
+	reconnectDelay backoff.Exponential
 	retryDue       <-chan time.Time
 }
 
@@ -306,7 +307,7 @@ func (f *forwarder) confirm(confirms []Confirm) {
 			continue // ignore a duplicate confirm
 		}
 		delete(f.window.inFlight, c.Seq)
-		f.reconnectDelay.reset()
+		f.reconnectDelay.Reset()
 		switch {
 		case c.Outcome == Accepted:
 			f.stats.Forwarded++
@@ -318,7 +319,7 @@ func (f *forwarder) confirm(confirms []Confirm) {
 			continue
 		}
 		if e.attempts > 1 {
-			f.retryDelay.reset()
+			f.retryDelay.Reset()
 		}
 		f.window.bytes -= e.size()
 		f.settle(e)
@@ -330,7 +331,7 @@ func (f *forwarder) hold(e *entry, outcome Outcome) {
 	if f.retryDue != nil {
 		return
 	}
-	f.retryDue = time.After(f.retryDelay.next())
+	f.retryDue = time.After(f.retryDelay.Next())
 	f.refusal = "the destination nacked a message; a queue there may be full or unavailable"
 	if outcome == Unroutable && e.AMQP10 {
 		f.refusal = "the destination released a message, because its address routes to no queue"
@@ -374,14 +375,14 @@ func (f *forwarder) reconnect(ctx context.Context, failure error) error {
 			return f.destinationErr
 		}
 		f.report()
-		if !wait.Sleep(ctx, f.reconnectDelay.next()) {
+		if !wait.Sleep(ctx, f.reconnectDelay.Next()) {
 			return f.destinationErr
 		}
 		var destination Destination
 		if destination, failure = f.open(ctx); failure == nil {
 			f.outlet, f.destinationErr = newOutlet(ctx, destination), nil
 			if f.window.len() == 0 {
-				f.reconnectDelay.reset()
+				f.reconnectDelay.Reset()
 			}
 			return nil
 		}

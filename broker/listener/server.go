@@ -18,6 +18,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	refused "github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/internal/backoff"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Endpoint is a listening socket and the layers, such as TLS, that wrap its connections.
@@ -80,14 +82,9 @@ func (s *Server) Serve(ctx context.Context, handle Handler, endpoints ...Endpoin
 	return errors.Join(errs...)
 }
 
-const (
-	acceptPauseMin = 5 * time.Millisecond
-	acceptPauseMax = time.Second
-)
-
 // accept starts a goroutine for each client of e, until ctx ends or the listener is closed.
 func (s *Server) accept(ctx context.Context, e *Endpoint, handle Handler, running *sync.WaitGroup) error {
-	pause := acceptPauseMin
+	retry := backoff.Exponential{First: 5 * time.Millisecond, Limit: time.Second}
 	for accepted := 1; ; accepted++ {
 		if accepted%cap(s.logins) == 0 {
 			runtime.Gosched() // as at a turnstile, let other work run before more handshakes start
@@ -102,15 +99,12 @@ func (s *Server) accept(ctx context.Context, e *Endpoint, handle Handler, runnin
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("accept on %s: %w", e.Listener.Addr(), err)
 		case err != nil: // out of file descriptors, or the client is already gone
+			pause := retry.Next()
 			s.cfg.Logger.Warn("cannot accept a connection", "address", e.Listener.Addr(), "error", err, "pause", pause)
-			select {
-			case <-ctx.Done():
-			case <-time.After(pause):
-			}
-			pause = min(2*pause, acceptPauseMax)
+			wait.Sleep(ctx, pause)
 			continue
 		}
-		pause = acceptPauseMin
+		retry.Reset()
 		slot := s.handshakes.acquire(ctx, socket)
 		if slot == nil {
 			socket.Close()

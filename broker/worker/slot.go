@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -87,7 +88,8 @@ func (sl *slot) start() {
 // supervise runs the worker until ctx is done, and retries after failures. The state stays Failed during a retry, to keep the failure
 // reason visible while the worker is down.
 func (sl *slot) supervise(ctx context.Context, r *run) {
-	for delay := r.ReconnectDelay; ctx.Err() == nil; delay = max(r.ReconnectDelay, min(2*delay, maxBackoff)) {
+	retry := backoff.Exponential{First: r.ReconnectDelay, Limit: maxBackoff}
+	for ctx.Err() == nil {
 		ranFor, err := sl.try(ctx, r)
 		if errors.Is(err, ErrFinished) {
 			sl.finish(ctx, r)
@@ -101,8 +103,9 @@ func (sl *slot) supervise(ctx context.Context, r *run) {
 			break
 		}
 		if ranFor >= stableAfter {
-			delay = r.ReconnectDelay
+			retry.Reset()
 		}
+		delay := retry.Next()
 		wait.Sleep(ctx, delay+rand.N(delay/4+1)) // jitter, so that links do not all reconnect at once
 	}
 	<-ctx.Done()

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -26,7 +27,6 @@ const (
 	// retryPeriod is the time limit for retrying a cut. Cuts fail while a deleted queue still has pending dead letters. That can last for
 	// 30 s, so retryPeriod must be longer.
 	retryPeriod = 45 * time.Second
-	maxBackoff  = 2 * time.Second
 )
 
 var (
@@ -68,7 +68,8 @@ type cutter struct {
 
 func (k *cutter) run(ctx context.Context) (*Capture, error) {
 	began, failures := time.Now(), 0
-	for backoff := retryPause; ; backoff = min(2*backoff, maxBackoff) {
+	retry := backoff.Exponential{First: retryPause, Limit: 2 * time.Second}
+	for {
 		a := &attempt{cutter: k, id: rand.Uint64() | 1, limit: shortPause}
 		if failures >= shortAttempts {
 			a.limit = group.MaxPause
@@ -89,7 +90,7 @@ func (k *cutter) run(ctx context.Context) (*Capture, error) {
 		case failures == maxAttempts || time.Since(began) > retryPeriod:
 			return nil, fmt.Errorf("cannot capture all queues at one instant; run the backup again. The last attempt failed: %w", err)
 		}
-		if !wait.Sleep(ctx, backoff) {
+		if !wait.Sleep(ctx, retry.Next()) {
 			return nil, context.Cause(ctx)
 		}
 	}

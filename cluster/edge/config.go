@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamread"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -288,5 +289,5 @@ func (e *Edge) leaderOf(ctx context.Context, t Target) (string, error) {
 
 // pause waits before a retry, with exponential backoff. It returns false if ctx is canceled.
 func pause(ctx context.Context, tries int) bool {
-	return wait.Sleep(ctx, min(10*time.Millisecond<<min(tries, 5), 200*time.Millisecond))
+	return wait.Sleep(ctx, backoff.Exponential{First: 10 * time.Millisecond, Limit: 200 * time.Millisecond}.Delay(tries))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -59,7 +60,7 @@ func (m *Meta) errSelfForgotten() error {
 // retryJoin sends join requests until done reports true or the node is permanently refused.
 func (m *Meta) retryJoin(ctx context.Context, done func() bool) error {
 	reported := time.Now()
-	pause := pollInterval / 64 // short at first, because the first election of a new cluster takes only milliseconds
+	retry := backoff.Exponential{First: pollInterval / 64, Limit: pollInterval} // a new cluster's first election takes only milliseconds
 	for !done() {
 		if ctx.Err() != nil {
 			return nil
@@ -79,8 +80,7 @@ func (m *Meta) retryJoin(ctx context.Context, done func() bool) error {
 			m.log.Warn("this node has not joined the cluster yet; still trying", "error", err)
 			reported = time.Now()
 		}
-		wait.Sleep(ctx, pause)
-		pause = min(2*pause, pollInterval)
+		wait.Sleep(ctx, retry.Next())
 	}
 	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/connectivity"
+
+	"github.com/warrenmq/warren/internal/backoff"
 )
 
 const (
@@ -28,16 +30,17 @@ type router struct {
 // route runs the connection's router until ctx ends.
 func (c *conn) route(ctx context.Context) {
 	r := &router{conn: c}
-	for backoff := retryPause; ctx.Err() == nil; {
+	retry := backoff.Exponential{First: retryPause, Limit: maxSurveyPause}
+	for pause := retry.First; ctx.Err() == nil; {
 		var next <-chan time.Time
 		switch {
 		case !c.link.healthy():
 			// Search for a working path. On retries, skip the search if gRPC is connected but the link is down. That means that the peer
 			// has refused this node, which no other path would change.
-			if backoff == retryPause || c.link.isUp() || c.grpc.GetState() != connectivity.Ready {
+			if pause == retry.First || c.link.isUp() || c.grpc.GetState() != connectivity.Ready {
 				r.findPath(ctx)
 			}
-			next, backoff = time.After(backoff), min(2*backoff, maxSurveyPause)
+			next, pause = time.After(pause), retry.After(pause)
 		case c.relayID() != direct:
 			r.probeDirect(ctx)
 			next = time.After(directProbeInterval)
@@ -45,7 +48,7 @@ func (c *conn) route(ctx context.Context) {
 		select {
 		case <-next:
 		case <-c.link.trouble:
-			backoff = retryPause
+			pause = retry.First
 		case <-ctx.Done():
 		}
 	}

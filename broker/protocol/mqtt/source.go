@@ -12,6 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/backoff"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -81,7 +83,8 @@ func (b *outbox) add(ctx context.Context, s *source, wait bool) {
 // previous connection's consumer is gone. The leader delivers nothing until that consumer's messages are requeued, so they come first.
 func (s *source) attach(ctx context.Context) {
 	deadline := time.Now().Add(attachTimeout)
-	for pause := attachRetry; ; pause = min(2*pause, 10*attachRetry) {
+	retry := backoff.Exponential{First: attachRetry, Limit: 10 * attachRetry}
+	for {
 		err := s.tryAttach(ctx)
 		if err == nil || ctx.Err() != nil {
 			return
@@ -91,7 +94,7 @@ func (s *source) attach(ctx context.Context) {
 			s.fail(fmt.Errorf("consume from the subscription's queue: %w", err))
 			return
 		}
-		core.Sleep(ctx, pause)
+		wait.Sleep(ctx, retry.Next())
 	}
 }
 

@@ -13,14 +13,14 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
+	"github.com/warrenmq/warren/internal/backoff"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const protocolLabel = "xmpp"
 
 const (
 	connectTimeout = 10 * time.Second // covers both dialing and the handshake
-	minBackoff     = 250 * time.Millisecond
-	maxBackoff     = 5 * time.Second
 	// repeatWarning is the minimum interval between log lines for the same connection failure.
 	repeatWarning = time.Minute
 )
@@ -52,7 +52,8 @@ func New(cfg Config, host Host) *Gateway {
 // Run participates in the election until ctx is done. It connects to the XMPP server whenever this node is elected.
 func (g *Gateway) Run(ctx context.Context) error {
 	var warnedAt time.Time
-	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	retry := backoff.Exponential{First: 250 * time.Millisecond, Limit: 5 * time.Second}
+	for {
 		g.awaitTurn(ctx)
 		if ctx.Err() != nil {
 			return nil
@@ -61,15 +62,15 @@ func (g *Gateway) Run(ctx context.Context) error {
 		if err == nil {
 			began := time.Now()
 			g.serve(ctx, c)
-			if time.Since(began) > maxBackoff {
-				backoff = minBackoff
+			if time.Since(began) > retry.Limit {
+				retry.Reset()
 			}
 			warnedAt = time.Time{}
 		} else if ctx.Err() == nil && time.Since(warnedAt) >= repeatWarning {
 			warnedAt = time.Now()
 			g.logger.Warn("XMPP gateway cannot connect, and keeps trying", "error", withRemedy(err))
 		}
-		core.Sleep(ctx, backoff)
+		wait.Sleep(ctx, retry.Next())
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/backoff"
 )
 
 const (
@@ -159,7 +160,7 @@ func (c *Cursor) backOff(ctx context.Context, attempt int, cause error) error {
 			"group", c.w.group, "queue", c.w.id, "seq", c.Position(), "error", cause)
 	}
 	select {
-	case <-time.After(min(minRetryPause<<min(attempt, 8), maxRetryPause)):
+	case <-time.After(backoff.Exponential{First: minRetryPause, Limit: maxRetryPause}.Delay(attempt)):
 	case <-c.closed:
 	case <-ctx.Done():
 		return errors.Join(leader.ErrUnavailable, ctx.Err(), cause)

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/leader/internal/store"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/budget"
 )
 
@@ -17,12 +18,12 @@ const (
 	// maxRetryQueueBytes limits the memory of one queue's retry queues. Below the limit, a full target does not delay
 	// messages for other targets. Above it, all messages wait.
 	maxRetryQueueBytes = 32 << 20
-	// The shortest and longest delay before a failed dead-lettered message is retried.
-	minBackoff = 100 * time.Millisecond
-	maxBackoff = 5 * time.Second
 	// warnInterval is the minimum time between warnings about one queue's dead-lettering failures.
 	warnInterval = time.Minute
 )
+
+// retryBackoff is the delay before a failed dead-lettered message is retried.
+var retryBackoff = backoff.Exponential{First: 100 * time.Millisecond, Limit: 5 * time.Second}
 
 // Env is shared by all queues of an engine.
 type Env struct {
@@ -167,10 +168,6 @@ func (f *Forwarder) Forward() {
 	}
 }
 
-func backoff(tries int) time.Duration {
-	return min(minBackoff<<min(tries, 10), maxBackoff)
-}
-
 func (f *Forwarder) hasCapacity() bool {
 	return f.inFlight+len(f.failing) < maxInFlight && f.bytes < MaxBytesInFlight
 }
@@ -219,7 +216,7 @@ func (f *Forwarder) Lookup(number uint64) (dead queue.DeadLetter, ok bool) {
 
 // sendLater schedules a retry of m after a backoff.
 func (f *Forwarder) sendLater(m *attempt) {
-	m.due = time.Now().Add(backoff(m.tries))
+	m.due = time.Now().Add(retryBackoff.Delay(m.tries))
 	m.tries++
 	f.failing = append(f.failing, m)
 	f.host.ScheduleBy(m.due)

@@ -90,7 +90,7 @@ func (f *Forwarder) park(m *attempt, safe []queue.ID, to retryTarget) {
 	first := rq.first() == m.Number && !slices.Contains(m.skipped, to)
 	if now := time.Now(); rq.allowed == 0 || (!rq.due.After(now) && first) {
 		rq.allowed = 1
-		rq.due = now.Add(backoff(rq.tries))
+		rq.due = now.Add(retryBackoff.Delay(rq.tries))
 		rq.tries++
 	}
 	f.host.ScheduleBy(rq.due)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/warrenmq/warren/internal/backoff"
 )
 
 // Linux has no event for a pipe that has become empty, so awaitDrained polls with pauses in this range.
@@ -18,9 +20,10 @@ const (
 // awaitDrained waits until a pipe is empty. It fails if the reader closes the pipe first.
 func awaitDrained(ctx context.Context, pipe *os.File) error {
 	fd := int(pipe.Fd())
-	for pause := minPipePause; ; pause = min(2*pause, maxPipePause) {
+	pauses := backoff.Exponential{First: minPipePause, Limit: maxPipePause}
+	for {
 		events := []unix.PollFd{{Fd: int32(fd)}}
-		_, err := unix.Ppoll(events, new(unix.NsecToTimespec(int64(pause))), nil) // returns early if the reader has gone
+		_, err := unix.Ppoll(events, new(unix.NsecToTimespec(int64(pauses.Next()))), nil) // returns early if the reader has gone
 		if err != nil && !errors.Is(err, unix.EINTR) {
 			return OutputError{err}
 		}

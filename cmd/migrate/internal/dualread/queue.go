@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -205,10 +206,11 @@ func (q *Queue) detach(ctx context.Context) error {
 
 // awaitReady waits until the source has requeued a closed consumer's messages, which happens only after the source has confirmed the close.
 func (q *Queue) awaitReady(ctx context.Context, want int) error {
-	for deadline, delay := time.Now().Add(patience), time.Millisecond; ; delay *= 2 {
+	retry := backoff.Exponential{First: time.Millisecond, Limit: pollInterval}
+	for deadline := time.Now().Add(patience); ; {
 		if ready, err := q.cfg.countReady(ctx); err != nil || ready >= want || time.Now().After(deadline) {
 			return err
 		}
-		time.Sleep(min(delay, pollInterval))
+		time.Sleep(retry.Next())
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/backoff"
 )
 
 const (
@@ -34,7 +35,7 @@ type detector struct {
 	suspect bool                       // whether this node was slower than its peers in the previous comparison
 	cause   string                     // the name of the slow resource, or "" if this node is not slow
 	delay   time.Duration              // the median delay of the slow resource
-	backoff backoff
+	backoff probation
 }
 
 // observe adds a sample, and compares this node with the reachable peers. nodes is the size of the cluster.
@@ -96,4 +97,49 @@ func (d *detector) sorted(r resource) (delays [windowSamples]time.Duration) {
 	}
 	slices.Sort(delays[:])
 	return delays
+}
+
+const (
+	minBackoff = 10 * time.Second
+	maxBackoff = 5 * time.Minute
+	// forgetAfter is the failure-free time after which a node's earlier failures no longer count.
+	forgetAfter = 10 * time.Minute
+)
+
+// probation computes the delay before a recovered node gets its leaderships back.
+type probation struct {
+	delay time.Duration
+	since time.Time // the end of the latest failure
+}
+
+// recordFailure starts the next delay. After a recent failure, the delay doubles. Otherwise it starts again at the given initial value.
+func (p *probation) recordFailure(now time.Time, first time.Duration) {
+	p.delay = backoff.Exponential{First: minBackoff, Limit: maxBackoff}.After(p.delay)
+	if now.Sub(p.since) >= forgetAfter {
+		p.delay = first
+	}
+	p.since = now
+}
+
+func (p *probation) remaining(now time.Time) time.Duration {
+	return max(0, p.since.Add(p.delay).Sub(now))
+}
+
+// outages tracks the failures of one peer.
+type outages struct {
+	probation
+	up      bool
+	counted bool // set while the peer is in an outage that counts as a failure
+}
+
+// observe records the peer's state and reports whether the peer has just recovered from a failure. An outage is not a failure if any call
+// marks it as excused. The first failure starts no backoff, so a single crash is treated like a normal restart.
+func (o *outages) observe(now time.Time, up, excused bool) (recovered bool) {
+	recovered = up && o.counted
+	if recovered {
+		o.recordFailure(now, 0)
+	}
+	o.counted = !up && !excused && (o.up || o.counted)
+	o.up = up
+	return recovered
 }
