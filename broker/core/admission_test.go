@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/core/coretest"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // contendedDefinitions simulates an overloaded CPU: each change gets slower as more changes run at once.
@@ -22,7 +23,7 @@ type contendedDefinitions struct {
 
 func (d *contendedDefinitions) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
 	defer d.running.Add(-1)
-	core.Sleep(ctx, time.Duration(d.running.Add(1))*15*time.Millisecond)
+	wait.Sleep(ctx, time.Duration(d.running.Add(1))*15*time.Millisecond)
 	if ctx.Err() != nil {
 		d.timeouts.Add(1)
 		return topology.Result{}, ctx.Err()

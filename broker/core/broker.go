@@ -128,11 +128,8 @@ func (b *Broker) deleteOrphans(ctx context.Context) {
 			return
 		case owner := <-b.orphans:
 			for ctx.Err() == nil && b.deleteOwned(ctx, owner) != nil {
-				Sleep(ctx, orphanRetry)
+				wait.Sleep(ctx, orphanRetry)
 			}
 		}
 	}
 }
-
-// Sleep waits for d, or until ctx ends.
-func Sleep(ctx context.Context, d time.Duration) { wait.Sleep(ctx, d) }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -47,7 +48,7 @@ func (c *Client) stillLeased(ctx context.Context, attempt time.Time) bool {
 // awaitDeletion pauses a declare that found its queue being deleted, and reports whether to retry. Once the deletion is complete, the retry
 // creates a new queue. This race occurs when the only client of an auto-delete queue reconnects.
 func (c *Client) awaitDeletion(ctx context.Context) bool {
-	Sleep(ctx, deletionPause)
+	wait.Sleep(ctx, deletionPause)
 	if ctx.Err() == nil {
 		c.readBarrier(ctx) // best effort: the metadata lease already ensures that this node has every acknowledged change
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 var errInDoubt = errors.New("a temporary queue may have been deleted, and the node that hosts it does not respond")
@@ -25,7 +26,7 @@ func (c *Client) awaitCertain(ctx context.Context, affected func(topology.Doubt)
 		if ctx.Err() != nil {
 			return errInDoubt
 		}
-		Sleep(ctx, deletionPause)
+		wait.Sleep(ctx, deletionPause)
 	}
 	return nil
 }

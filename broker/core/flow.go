@@ -123,7 +123,7 @@ func (m *flowMonitor) run(ctx context.Context) {
 			}
 		}
 		began := time.Now()
-		Sleep(ctx, flowAfter)
+		wait.Sleep(ctx, flowAfter)
 		if ctx.Err() != nil {
 			for c, s := range m.states {
 				s.change(c, stats.NotWaiting)

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/typed"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // StreamConsumerName is the consumer argument under whose value the broker stores a stream consumer's offset.
@@ -97,7 +98,7 @@ func (k *Subscriber) checkStartIsInStream(ctx context.Context) error {
 	}
 	b, err := k.session.c.cfg.Streams.Tracking.Bounds(ctx, k.Queue.ID)
 	if err == nil && k.start.Seq > b.Next {
-		Sleep(ctx, staleBoundsTime)
+		wait.Sleep(ctx, staleBoundsTime)
 		b, err = k.session.c.cfg.Streams.Tracking.Bounds(ctx, k.Queue.ID)
 	}
 	if err != nil || k.start.Seq <= b.Next {

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // demandRetryDelay is the pause after the local queue's leader could not be reached.
@@ -93,10 +94,7 @@ func (q *queueLink) awaitDemand(ctx context.Context, want bool) {
 		}
 		if err != nil {
 			q.handle.Logger().Debug("cannot check whether the federated queue needs messages", "error", err)
-			select {
-			case <-time.After(demandRetryDelay):
-			case <-ctx.Done():
-			}
+			wait.Sleep(ctx, demandRetryDelay)
 		}
 	}
 }

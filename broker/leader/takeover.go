@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // takeover tracks the first phase of a leader's term. During this phase, the edges report their consumers and deliveries.
@@ -96,10 +97,7 @@ func (e *Engine) announceTo(ctx context.Context, edge EdgeID) {
 			e.loop.Post(func() { e.arrived(edge) })
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(50 * time.Millisecond):
-		}
+		wait.Sleep(ctx, 50*time.Millisecond)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // rebalanceAPI spreads the leaders of queue groups across the nodes.
@@ -193,10 +194,8 @@ func (s *rebalanceAPI) rebalance(r *http.Request, x queueSelection) (rebalanceJS
 		if !slices.ContainsFunc(report.Pending, func(p pendingMoveJSON) bool { return p.Target != "" }) {
 			return report, nil
 		}
-		select {
-		case <-waiting.Done():
+		if !wait.Sleep(waiting, rebalancePoll) {
 			return report, nil
-		case <-time.After(rebalancePoll):
 		}
 	}
 }

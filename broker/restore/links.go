@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/shovel"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -166,7 +167,7 @@ func (l *checkpointLoader) flush(ctx context.Context) error {
 			err = l.apply(ctx, batch)
 		}
 		if err == nil && len(l.pending) > 0 {
-			core.Sleep(ctx, assignmentPoll)
+			wait.Sleep(ctx, assignmentPoll)
 			err = ctx.Err()
 		}
 		if err != nil {

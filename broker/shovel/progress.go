@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -140,14 +141,12 @@ func (p *progress) savePeriodically(ctx context.Context, prefetch int64) {
 	for ctx.Err() == nil {
 		// Count only the acks that have certainly reached the source. The source never has more unacknowledged deliveries than the prefetch
 		// count, so at most that many acks can still be in transit.
-		acked, wait := max(0, p.acked()-prefetch), ackDurableAfter
+		acked, interval := max(0, p.acked()-prefetch), ackDurableAfter
 		if p.deleteAfter != queueLength {
-			wait = countSaveInterval
+			interval = countSaveInterval
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, interval) {
 			return
-		case <-time.After(wait):
 		}
 		if p.deleteAfter != queueLength {
 			acked = p.acked()

@@ -105,7 +105,7 @@ func (r *router) useRelay(relayID string, directErr error) {
 	r.needsRelay.Store(true)
 	if r.relayID() == direct {
 		if time.Since(r.restored) < maxStableTime {
-			r.stableTime = min(2*r.stableTime, maxStableTime)
+			r.stableTime = backoff.Exponential{First: minStableTime, Limit: maxStableTime}.After(r.stableTime)
 		} else {
 			r.stableTime = minStableTime
 		}

@@ -16,6 +16,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -95,10 +97,7 @@ func (b *Balancer) Run(ctx context.Context, ln net.Listener) error {
 		case err != nil: // possibly out of file descriptors; keep serving the open connections
 			<-b.slots
 			b.cfg.Logger.Warn("cannot accept a client connection", "error", err)
-			select {
-			case <-time.After(acceptPause):
-			case <-ctx.Done():
-			}
+			wait.Sleep(ctx, acceptPause)
 			continue
 		}
 		open.Go(func() {

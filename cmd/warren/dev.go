@@ -21,6 +21,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -142,10 +143,8 @@ func (d *dev) follow(ctx context.Context) error {
 			}
 			fmt.Fprintf(d.out, "%v; restarting it\n", d.failure(n))
 			since := time.Now()
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, restartPause) {
 				return nil
-			case <-time.After(restartPause):
 			}
 			if err := d.start(n.index); err != nil {
 				return err

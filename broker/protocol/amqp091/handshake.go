@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // handshake runs the connection handshake, from the protocol header to connection.open-ok. It runs entirely on the reader goroutine and
@@ -159,7 +159,7 @@ func (c *conn) refuseLogin(ctx context.Context, mechanism string, notify bool) (
 			c.awaitCloseOk()
 		}
 	}
-	core.Sleep(ctx, time.Until(penaltyEnd))
+	wait.Sleep(ctx, time.Until(penaltyEnd))
 	return err
 }
 

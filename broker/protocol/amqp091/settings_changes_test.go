@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 func putPolicyOfQ(t *testing.T, b *coretest.Broker, l *core.Broker, key string, value int64) {
@@ -57,7 +58,7 @@ func TestAChangedTimeoutAppliesToConsumersAndGets(t *testing.T) {
 type slowTurns struct{ core.Queues }
 
 func (q slowTurns) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delivery, uint64, core.Subscription, bool, error) {
-	core.Sleep(ctx, min(time.Until(leader.RateDeadline(ctx)), 8*time.Second))
+	wait.Sleep(ctx, min(time.Until(leader.RateDeadline(ctx)), 8*time.Second))
 	if err := ctx.Err(); err != nil {
 		return leader.Delivery{}, 0, nil, false, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/budget/budgettest"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 func TestAWorkerDoesNotTimeOutWhileItsPublishWaitsForMemory(t *testing.T) {
@@ -41,7 +42,7 @@ func occupyAdmission(t *testing.T, l *core.Broker, d time.Duration) {
 	other, ctx := coretest.Connect(t, l, coretest.Conn{})
 	go func() {
 		err := other.PaceChanges(ctx, 10_000, func(ctx context.Context) error {
-			core.Sleep(ctx, d)
+			wait.Sleep(ctx, d)
 			return nil
 		})
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -134,7 +135,7 @@ func (c *conn) login(ctx context.Context) error {
 // penalize delays the rejection of a handshake, to slow down brute-force attempts.
 func (c *conn) penalize(ctx context.Context) {
 	defer c.nc.BeginPenalty()()
-	core.Sleep(ctx, c.limits.LoginPenalty)
+	wait.Sleep(ctx, c.limits.LoginPenalty)
 }
 
 func (c *conn) serverOpen() *wire10.Open {

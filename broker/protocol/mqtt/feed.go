@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -180,7 +181,7 @@ func (f *feed) catchUp(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		core.Sleep(ctx, feedPoll)
+		wait.Sleep(ctx, feedPoll)
 	}
 }
 

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
-	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // A QoS 2 handshake must stay with one session, but after a node failure a shared queue redelivers messages to other members. A member with
@@ -80,7 +80,7 @@ func (s *source) startHandover() {
 	c.spawn(func(ctx context.Context) {
 		err := s.handOver(ctx, share, transfers)
 		if errors.Is(err, confirm.ErrRefused) {
-			core.Sleep(ctx, refusedPause)
+			wait.Sleep(ctx, refusedPause)
 			err = nil
 		}
 		s.finishHandover(transfers)

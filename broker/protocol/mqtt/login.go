@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // tokenMethod is the only supported Authentication Method. The Authentication Data is an access token, which the client can renew with
@@ -40,7 +41,7 @@ func (c *conn) login(ctx context.Context, p *packet.Connect) error {
 	}
 	if err != nil {
 		defer c.nc.BeginPenalty()()
-		core.Sleep(ctx, c.server.node.LoginPenalty)
+		wait.Sleep(ctx, c.server.node.LoginPenalty)
 		return fmt.Errorf("%w: %w", errBadCredentials, err)
 	}
 	c.key.VHost, c.client.Info.Mechanism = attempt.VHost, attempt.Mechanism

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -188,7 +188,7 @@ func (r *replay) awaitStore(ctx context.Context, memory *budget.Account, err err
 	r.update(func() { r.phase, r.page = replayWaiting, nil })
 	for err != nil && ctx.Err() == nil && reasonOf(err) == packet.ServerUnavailable {
 		c.server.replayLog.Log(c.client.Logger(), "retained MQTT messages are delayed; retrying", "client_id", c.key.ClientID, "error", err)
-		core.Sleep(ctx, replayRetry)
+		wait.Sleep(ctx, replayRetry)
 		_, err = r.readPage(ctx, memory, replayWaiting)
 		memory.Set(0)
 	}

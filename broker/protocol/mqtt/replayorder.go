@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // A retained message reaches a subscriber in two ways: live through a queue, and from the store in a page. Two rules keep an old value from
@@ -121,7 +121,7 @@ func (r *replay) awaitPublishers(ctx context.Context, p *replayPage, memory *bud
 		}
 		c.server.replayLog.Log(c.client.Logger(), "retained MQTT messages are delayed until earlier updates of their topics reach their queues",
 			"client_id", c.key.ClientID)
-		core.Sleep(ctx, min(time.Since(readAt)/4, maxRoutedPause))
+		wait.Sleep(ctx, min(time.Since(readAt)/4, maxRoutedPause))
 	}
 	if ctx.Err() != nil {
 		return released, ctx.Err()

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // sweepDelay delays the removal of acknowledged messages from the session record, so that one update covers many messages.
@@ -217,7 +218,7 @@ func (q *sessionQueue) scheduleSweep() {
 	}
 	q.sweeping = true
 	b.conn.spawn(func(ctx context.Context) {
-		core.Sleep(ctx, sweepDelay)
+		wait.Sleep(ctx, sweepDelay)
 		if err := q.sweep(ctx); err != nil {
 			q.fail(err)
 			return

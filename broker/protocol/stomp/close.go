@@ -6,11 +6,11 @@ import (
 	"io"
 	"time"
 
-	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // refuse ends a connection before login. Its frame argument is nil if the client has not sent a frame.
@@ -35,7 +35,7 @@ func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 	// limit. The sleep is deferred so that the client gets its ERROR immediately.
 	if errors.Is(err, errLoginRefused) {
 		defer c.nc.BeginPenalty()()
-		defer core.Sleep(ctx, c.server.broker.Config().LoginPenalty)
+		defer wait.Sleep(ctx, c.server.broker.Config().LoginPenalty)
 	}
 	if err = c.nc.SetWriteDeadline(time.Now().Add(socket.LastFramesTimeout)); err == nil {
 		_, err = c.nc.Write(e.append(nil, c.version))

@@ -62,7 +62,7 @@ func (c *conn) serve(ctx context.Context) {
 	written := c.out.close()
 	if errors.Is(err, errLoginRefused) { // the open socket counts toward the limit per address, which slows down password guessing
 		defer c.nc.BeginPenalty()()
-		defer core.Sleep(ctx, c.server.broker.Config().LoginPenalty)
+		defer wait.Sleep(ctx, c.server.broker.Config().LoginPenalty)
 	}
 	socket.Linger(ctx, c.nc, written)
 }

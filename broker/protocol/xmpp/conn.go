@@ -139,7 +139,7 @@ func (c *conn) serve(ctx context.Context) error {
 		select {
 		case reason := <-c.stop:
 			stopping <- reason
-			core.Sleep(ctx, closeTimeout)
+			wait.Sleep(ctx, closeTimeout)
 			c.abort(reason)
 		case <-ctx.Done():
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // The election picks the node that connects to the XMPP server, and needs no consensus. Nodes take turns in rank order. On its turn, a node
@@ -39,7 +40,7 @@ type Standing struct {
 
 // awaitTurn blocks until it is this node's turn to connect or ctx is done.
 func (g *Gateway) awaitTurn(ctx context.Context) {
-	for vacant := time.Duration(0); ctx.Err() == nil; core.Sleep(ctx, electionPoll) {
+	for vacant := time.Duration(0); ctx.Err() == nil; wait.Sleep(ctx, electionPoll) {
 		switch s := g.host.Cluster.Standing(); {
 		case !s.Eligible || !s.Majority || s.PeerConnected:
 			vacant = 0
@@ -53,7 +54,7 @@ func (g *Gateway) awaitTurn(ctx context.Context) {
 
 // awaitResignation blocks until this node must disconnect, and then returns the reason. It returns nil if ctx is done first.
 func (g *Gateway) awaitResignation(ctx context.Context) *core.Error {
-	for majorityAt := time.Now(); ctx.Err() == nil; core.Sleep(ctx, electionPoll) {
+	for majorityAt := time.Now(); ctx.Err() == nil; wait.Sleep(ctx, electionPoll) {
 		switch s := g.host.Cluster.Standing(); {
 		case !s.Eligible:
 			return &core.Error{Kind: core.Forced, Text: "this node is in maintenance mode or stopping"}

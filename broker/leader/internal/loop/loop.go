@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // Loop passes work to the engine's goroutine. Post, Touch, Wake, Ended and Done are safe for concurrent use.
@@ -116,12 +117,7 @@ func (l *Loop) Touch(ids []queue.ID) {
 }
 
 // Wake makes the engine run another iteration.
-func (l *Loop) Wake() {
-	select {
-	case l.ready <- struct{}{}:
-	default:
-	}
-}
+func (l *Loop) Wake() { wait.Signal(l.ready) }
 
 // Take empties the inbox and returns its contents.
 func (l *Loop) Take() (posted []func(), touched []queue.ID) {

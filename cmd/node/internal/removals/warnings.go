@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const (
@@ -77,10 +78,7 @@ func (w *warnings) add(s *queue.Settings, c queue.Counter, n uint64) {
 	t := w.subjects[key]
 	t.messages += n
 	w.subjects[key] = t
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(w.wake)
 }
 
 func (w *warnings) run(ctx context.Context) {
