@@ -66,12 +66,22 @@ func (s *Session) Consume(ctx context.Context, name string, o ConsumeOptions, si
 	return s.consume(ctx, name, 0, o, sink)
 }
 
-// consume implements Consume. Unless id is 0, it refuses a queue with another ID, which may have other settings and bindings.
-func (s *Session) consume(ctx context.Context, name string, id queue.ID, o ConsumeOptions, sink Sink) (*Consumer, error) {
+// CheckConsume runs the same checks as Consume but does not subscribe. It skips any check that needs the queue's leader.
+func (s *Session) CheckConsume(ctx context.Context, name string, o ConsumeOptions) error {
+	_, err := s.checkConsume(ctx, name, o)
+	return err
+}
+
+func (s *Session) checkConsume(ctx context.Context, name string, o ConsumeOptions) (*Subscriber, error) {
 	if err := s.CheckConsumerCount(len(s.consumers)); err != nil {
 		return nil, err
 	}
-	subscriber, err := s.NewSubscriber(ctx, name, o)
+	return s.NewSubscriber(ctx, name, o)
+}
+
+// consume implements Consume. Unless id is 0, it refuses a queue with another ID, which may have other settings and bindings.
+func (s *Session) consume(ctx context.Context, name string, id queue.ID, o ConsumeOptions, sink Sink) (*Consumer, error) {
+	subscriber, err := s.checkConsume(ctx, name, o)
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package core
 
 import (
 	"context"
-	"time"
 
 	"github.com/warrenmq/warren/broker/internal/origin"
 	"github.com/warrenmq/warren/broker/leader"
@@ -36,7 +35,7 @@ func (k *Subscriber) firstSeq(ctx context.Context) (uint64, error) {
 	c := k.session.c
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
-	sub, err := c.cfg.Queues.Subscribe(ctx, k.Queue.ID, leader.Consumer{Since: time.Now(), Start: k.start}, noDeliveries{})
+	sub, err := c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{Start: k.start}, noDeliveries{})
 	if err != nil {
 		return 0, err
 	}

@@ -34,35 +34,20 @@ type StreamSubscription struct {
 
 // NewStreamSubscription checks the read permission and starts reading.
 func (s *Session) NewStreamSubscription(ctx context.Context, stream string, o StreamSubscriptionOptions) (*StreamSubscription, error) {
-	c := s.c
-	q, err := c.usableStream(ctx, stream, auth.Read)
+	q, err := s.c.usableStream(ctx, stream, auth.Read)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.footprint.CheckFit(streamSubscriptionBytes(o.Arguments)); err != nil {
-		return nil, &Error{Kind: PreconditionFailed, Text: "cannot add the consumer: " + err.Error(), Cause: budget.ErrFull}
-	}
-	ctx, cancel := c.CallContext(ctx)
-	defer cancel()
-	reader, err := c.openStreamReader(ctx, q.ID, o.Tag, o.Start)
+	listed, err := s.newSubscriber(ConsumeOptions{Tag: o.Tag, NoAck: true, Arguments: o.Arguments}, streamSubscriptionBytes(o.Arguments))
 	if err != nil {
-		return nil, aboutQueue(q.VHost, q.Name, err)
+		return nil, err
 	}
-	listed := &Subscriber{
-		ConsumeOptions: ConsumeOptions{Tag: o.Tag, NoAck: true, Arguments: o.Arguments}, Source: Source{Queue: q, Type: stats.Stream},
-		Memory: c.deliveries.Holder(1), session: s,
-	}
-	listed.StreamName, _ = o.Arguments["name"].(string)
-	k := &StreamSubscription{Queue: q, listed: listed, reader: reader, memory: readMemory{holder: listed.Memory}}
+	k := &StreamSubscription{Queue: q, listed: listed, memory: readMemory{holder: listed.Memory}}
 	k.active.Store(true)
-	k.checkStart(o.Start)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.streamSubscriptions = append(c.streamSubscriptions, k)
-	c.footprint.Charge(streamSubscriptionBytes(o.Arguments))
-	c.protocolStats.Consumers.Add(1)
-	if c.reportsEvents() {
-		c.cfg.Events.ConsumerAdded(&c.Info, 0, listed)
+	listed.Source, listed.start, listed.chunks = Source{Queue: q, Type: stats.Stream}, o.Start, k
+	listed.StreamName, _ = o.Arguments["name"].(string)
+	if _, err := listed.Subscribe(ctx, 0, 0, nil); err != nil {
+		return nil, err
 	}
 	return k, nil
 }
@@ -195,15 +180,7 @@ func (k *StreamSubscription) Finish() {
 // Close removes the subscription. It must be called once.
 func (k *StreamSubscription) Close() {
 	k.reader.Close()
-	c := k.listed.session.c
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.streamSubscriptions = without(c.streamSubscriptions, k)
-	c.footprint.Release(streamSubscriptionBytes(k.listed.Arguments))
-	c.protocolStats.Consumers.Add(-1)
-	if c.reportsEvents() {
-		c.cfg.Events.ConsumerRemoved(&c.Info, 0, k.listed)
-	}
+	k.listed.Unlist()
 }
 
 func (k *StreamSubscription) describe() ConsumerInfo {

@@ -125,6 +125,10 @@ type Subscriber struct {
 	Memory *inflight.Holder
 
 	session      *Session
+	channel      uint16              // for events
+	footprint    int64               // the memory that is charged while the consumer is listed
+	chunks       *StreamSubscription // nil unless the consumer reads chunks for the stream protocol
+	listed       bool                // guarded by Client.mu
 	current      liveSettings
 	ownTimeout   bool // Timeout does not depend on the queue's settings
 	start        leader.Start
@@ -158,12 +162,12 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 		return nil, err
 	}
 	c := s.c
-	if err := c.footprint.CheckFit(consumerBytes); err != nil {
-		return nil, &Error{Kind: PreconditionFailed, Text: "cannot add the consumer: " + err.Error(), Cause: budget.ErrFull}
+	k, err := s.newSubscriber(o, consumerBytes)
+	if err != nil {
+		return nil, err
 	}
-	k := &Subscriber{ConsumeOptions: o, session: s, Replies: name == topology.ReplyTo, Memory: c.deliveries.Holder(1)}
+	k.channel, k.Replies = s.options.Channel, name == topology.ReplyTo
 	var q *topology.Queue
-	var err error
 	if k.Replies {
 		q, err = s.declareReplyQueue(ctx)
 	} else {
@@ -203,12 +207,55 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 	return k, nil
 }
 
+// newSubscriber checks that the connection has memory for another consumer, and creates the account for its deliveries.
+func (s *Session) newSubscriber(o ConsumeOptions, footprint int64) (*Subscriber, error) {
+	if err := s.c.footprint.CheckFit(footprint); err != nil {
+		return nil, &Error{Kind: PreconditionFailed, Text: "cannot add the consumer: " + err.Error(), Cause: budget.ErrFull}
+	}
+	return &Subscriber{ConsumeOptions: o, Memory: s.c.deliveries.Holder(1), session: s, footprint: footprint}, nil
+}
+
 // Subscribe starts deliveries with the given credit. Negative message credit is unlimited. Messages may reach
 // sink before Subscribe returns. The consumer is listed until Unlist.
-func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, sink Deliveries) (Subscription, error) {
+//
+// Every consumer of a client starts here, including those of Session.Consume and Session.NewStreamSubscription.
+func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, sink Deliveries) (sub Subscription, err error) {
 	c := k.session.c
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
+	if k.chunks == nil {
+		sub, err = k.open(ctx, messages, bytes, sink)
+	} else if k.chunks.reader, err = c.openStreamReader(ctx, k.Queue.ID, k.Tag, k.start); err == nil {
+		k.chunks.checkStart(k.start)
+	}
+	if err != nil {
+		k.Memory.ReleaseAll() // the front end drops any deliveries that arrived before the error
+		return nil, aboutQueue(k.Queue.VHost, k.Queue.Name, err)
+	}
+	if k.Replies {
+		k.session.replyQueue = k.Queue.Name
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k.sub, k.listed = sub, true
+	switch {
+	case k.chunks != nil:
+		c.streamSubscriptions = append(c.streamSubscriptions, k.chunks)
+	case c.subscribers == nil:
+		c.subscribers = map[*Subscriber]struct{}{k: {}}
+	default:
+		c.subscribers[k] = struct{}{}
+	}
+	c.footprint.Charge(k.footprint)
+	c.protocolStats.Consumers.Add(1)
+	if !k.Replies && c.reportsEvents() {
+		c.cfg.Events.ConsumerAdded(&c.Info, k.channel, k)
+	}
+	return sub, nil
+}
+
+// open adds the consumer to its queue, behind the wrappers that observe its deliveries and settlements.
+func (k *Subscriber) open(ctx context.Context, messages int, bytes int64, sink Deliveries) (Subscription, error) {
 	var named *namedSubscription
 	if k.StreamName != "" {
 		named = newNamedSubscription(k, sink)
@@ -219,14 +266,12 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 		watched = &watchedSubscription{sink: sink, k: k}
 		sink = watched
 	}
-	sub, err := c.cfg.Queues.Subscribe(k.Memory.Context(ctx), k.Queue.ID, leader.Consumer{
+	sub, err := k.session.c.b.Subscribe(k.Memory.Context(ctx), k.Queue.ID, leader.Consumer{
 		Tag: k.Tag, NoAck: k.NoAck && k.localFilter == nil, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
-		Messages: messages, Bytes: bytes, Since: c.cfg.Clock.Now(), Start: k.start,
-		Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse,
+		Messages: messages, Bytes: bytes, Start: k.start, Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse,
 	}, sink)
 	if err != nil {
-		k.Memory.ReleaseAll() // the front end drops any deliveries that arrived before the error
-		return nil, aboutQueue(k.Queue.VHost, k.Queue.Name, err)
+		return nil, err
 	}
 	if named != nil {
 		named.Subscription, sub = sub, named
@@ -234,21 +279,13 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	if watched != nil {
 		watched.Subscription, sub = sub, watched
 	}
-	if k.Replies {
-		k.session.replyQueue = k.Queue.Name
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.subscribers == nil {
-		c.subscribers = make(map[*Subscriber]struct{})
-	}
-	k.sub, c.subscribers[k] = sub, struct{}{}
-	c.footprint.Charge(consumerBytes)
-	c.protocolStats.Consumers.Add(1)
-	if !k.Replies && c.reportsEvents() {
-		c.cfg.Events.ConsumerAdded(&c.Info, k.session.options.Channel, k)
-	}
 	return sub, nil
+}
+
+// Subscribe adds a consumer to a queue without checking or listing it. Call it directly only for a consumer that belongs to no client.
+func (b *Broker) Subscribe(ctx context.Context, q queue.ID, c leader.Consumer, sink Deliveries) (Subscription, error) {
+	c.Since = b.cfg.Clock.Now()
+	return b.cfg.Queues.Subscribe(ctx, q, c, sink)
 }
 
 // Unlist removes an ended consumer from listings. It is idempotent, and any goroutine may call it.
@@ -256,13 +293,18 @@ func (k *Subscriber) Unlist() {
 	c := k.session.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if _, listed := c.subscribers[k]; listed {
-		delete(c.subscribers, k)
-		c.footprint.Release(consumerBytes)
-		c.protocolStats.Consumers.Add(-1)
-		if !k.Replies && c.reportsEvents() {
-			c.cfg.Events.ConsumerRemoved(&c.Info, k.session.options.Channel, k)
-		}
+	if !k.listed {
+		return
+	}
+	k.listed = false
+	if k.chunks != nil {
+		c.streamSubscriptions = without(c.streamSubscriptions, k.chunks)
+	}
+	delete(c.subscribers, k)
+	c.footprint.Release(k.footprint)
+	c.protocolStats.Consumers.Add(-1)
+	if !k.Replies && c.reportsEvents() {
+		c.cfg.Events.ConsumerRemoved(&c.Info, k.channel, k)
 	}
 }
 

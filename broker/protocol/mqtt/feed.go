@@ -76,8 +76,8 @@ func (f *feed) open() {
 	f.queue = result.Queue
 	f.mu.Lock() // keeps Deliver from running before f.sub is set; no deadlock, since the queue has no bindings or messages yet
 	defer f.mu.Unlock()
-	consumer := leader.Consumer{Tag: consumerTag, NoAck: true, Messages: -1, Bytes: feedCredit, Since: time.Now()}
-	if f.sub, err = s.node.Queues.Subscribe(ctx, f.queue.ID, consumer, f); err != nil {
+	consumer := leader.Consumer{Tag: consumerTag, NoAck: true, Messages: -1, Bytes: feedCredit}
+	if f.sub, err = s.broker.Subscribe(ctx, f.queue.ID, consumer, f); err != nil {
 		f.err = fmt.Errorf("consume from this node's queue for QoS 0 subscriptions: %w", err)
 	}
 }
