@@ -27,12 +27,12 @@ type Broker struct {
 	dirty    dirtySet
 	flows    flowMonitor
 	channels channelCounts
-	revoked  revocations
+	revoked  *changeSet  // users whose permissions have changed
 	orphans  chan string // IDs of closed connections whose exclusive queues could not be deleted yet
 
 	refusedPublishes, quotaBlocks, slowCloses, ignoredDueTimes, missedMessages auth.Refusals
 
-	changedSettings  settingsChanges
+	changedSettings  *changeSet // virtual hosts whose queue settings have changed
 	argumentWarnings argumentWarnings
 	namedPublishers  namedPublishers
 
@@ -60,11 +60,11 @@ func New(cfg Config) (*Broker, error) {
 		windows:  newWindows(&cfg),
 		flows:    flowMonitor{wake: make(chan struct{}, 1)},
 		channels: channelCounts{byUser: make(map[string]int)},
-		revoked:  revocations{users: make(map[string]bool), wake: make(chan struct{}, 1)},
+		revoked:  newChangeSet(),
 		orphans:  make(chan string, maxOrphans),
 		clients:  make(map[string]*Client),
 
-		changedSettings: settingsChanges{vhosts: make(map[string]bool), wake: make(chan struct{}, 1)},
+		changedSettings: newChangeSet(),
 	}, nil
 }
 
@@ -75,8 +75,8 @@ func (b *Broker) Config() *Config { return &b.cfg }
 func (b *Broker) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { b.deleteOrphans(ctx) })
-	running.Go(func() { b.announceRevocations(ctx) })
-	running.Go(func() { b.announceSettings(ctx) })
+	running.Go(func() { b.revoked.run(ctx, b, watchPermissions) })
+	running.Go(func() { b.changedSettings.run(ctx, b, watchSettings) })
 	b.flows.run(ctx)
 	running.Wait()
 	return nil

@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,45 +12,34 @@ import (
 	"github.com/warrenmq/warren/internal/wait"
 )
 
-// A policy or a redeclaration can change a queue's settings while it has consumers. Deliveries do not look the settings up. Instead, a
-// change wakes the clients of the virtual host, which refresh their copies.
+// Permissions and queue settings can change while a consumer runs. Deliveries do not look them up. Instead, a change wakes the affected
+// clients, which check their consumers again.
 
-// SettingsWatcher is an optional interface of a Conn that tracks consumer timeouts itself.
-type SettingsWatcher interface {
-	// SettingsChanged is called on the client's goroutine, before Attend, if the settings of a queue may have changed.
-	SettingsChanged()
-}
-
-// settingsChanges collects the virtual hosts whose clients have to be woken.
-type settingsChanges struct {
+// changeSet collects the names of changed users or virtual hosts, and wakes their clients in the background.
+type changeSet struct {
 	wake chan struct{}
 
-	mu     sync.Mutex
-	vhosts map[string]bool // "" stands for all virtual hosts
+	mu    sync.Mutex
+	names map[string]bool // "" stands for all names
 }
 
-// DefinitionsChanged makes changed queue settings reach the running consumers. Call it with every change of this node's definitions. It
-// does not block.
-func (b *Broker) DefinitionsChanged(changes []topology.Change) {
-	s := &b.changedSettings
-	for _, change := range changes {
-		var vhost string
-		switch change.Kind {
-		case topology.QueueChanged:
-			vhost = change.Queue.VHost
-		case topology.Reset:
-		default:
-			continue
-		}
-		s.mu.Lock()
-		s.vhosts[vhost] = true
-		s.mu.Unlock()
-		wait.Signal(s.wake)
+func newChangeSet() *changeSet {
+	return &changeSet{names: make(map[string]bool), wake: make(chan struct{}, 1)}
+}
+
+// add records a change without blocking. If the set already has limit names, the change applies to all clients.
+func (s *changeSet) add(name string, limit int) {
+	s.mu.Lock()
+	if len(s.names) >= limit {
+		name = ""
 	}
+	s.names[name] = true
+	s.mu.Unlock()
+	wait.Signal(s.wake)
 }
 
-func (b *Broker) announceSettings(ctx context.Context) {
-	s := &b.changedSettings
+// run wakes the affected clients until ctx ends. watch returns a client's name in the set, and the flag to set before waking it.
+func (s *changeSet) run(ctx context.Context, b *Broker, watch func(*Client) (name string, changed *atomic.Bool)) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -57,14 +47,44 @@ func (b *Broker) announceSettings(ctx context.Context) {
 		case <-s.wake:
 		}
 		s.mu.Lock()
-		vhosts := s.vhosts
-		s.vhosts = make(map[string]bool)
+		names := s.names
+		s.names = make(map[string]bool)
 		s.mu.Unlock()
 		for _, c := range b.named("") {
-			if vhosts[""] || vhosts[c.Info.VHost] {
-				c.settingsChanged.Store(true)
+			if name, changed := watch(c); names[""] || names[name] {
+				changed.Store(true)
 				c.Wake()
 			}
+		}
+	}
+}
+
+func watchPermissions(c *Client) (string, *atomic.Bool) { return c.Info.User, &c.permissionsChanged }
+func watchSettings(c *Client) (string, *atomic.Bool)    { return c.Info.VHost, &c.settingsChanged }
+
+// maxRevokedUsers limits the number of users tracked by name. Above this limit, all clients are rechecked.
+const maxRevokedUsers = 1000
+
+// Revise cancels a user's consumers that have lost a read permission. An empty user name means all users. Call Revise after
+// a permission change. It does not block. RabbitMQ, in contrast, rechecks consumers only when a client renews its secret.
+func (b *Broker) Revise(user string) { b.revoked.add(user, maxRevokedUsers) }
+
+// SettingsWatcher is an optional interface of a Conn that tracks consumer timeouts itself.
+type SettingsWatcher interface {
+	// SettingsChanged is called on the client's goroutine, before Attend, if the settings of a queue may have changed.
+	SettingsChanged()
+}
+
+// DefinitionsChanged makes changed queue settings reach the running consumers. Call it with every change of this node's definitions. It
+// does not block.
+func (b *Broker) DefinitionsChanged(changes []topology.Change) {
+	for _, change := range changes {
+		switch change.Kind {
+		case topology.QueueChanged:
+			b.changedSettings.add(change.Queue.VHost, math.MaxInt)
+		case topology.Reset:
+			b.changedSettings.add("", math.MaxInt)
+		default:
 		}
 	}
 }
