@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -119,7 +120,8 @@ func (d *Definitions) readHistory(ctx context.Context, history queue.ID) ([]queu
 
 func (d *Definitions) readReady(ctx context.Context, history queue.ID, n int) ([]queue.Message, error) {
 	r := &historyReader{left: n, done: make(chan struct{})}
-	s, err := d.cfg.Edge.Subscribe(ctx, history, leader.Consumer{Tag: "history", Exclusive: true, Messages: n, Bytes: 1 << 40}, r)
+	consumer := leader.Consumer{Tag: "history", Exclusive: true, Messages: n, Bytes: 1 << 40}
+	s, err := d.cfg.Edge.Consume(ctx, history, consumer, inflight.Unlimited, r)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // counter counts confirms and deliveries without allocating. Read it after synctest.Wait.
@@ -75,7 +76,7 @@ func TestAllocationsFromPublishToAcknowledgement(t *testing.T) {
 		check("publish", publish(1))
 		check("publish to ten queues", publish(2, 3, 4, 5, 6, 7, 8, 9, 10, 11))
 
-		sub, err := e.Subscribe(t.Context(), 1, leader.Consumer{Bytes: 1 << 30}, &count)
+		sub, err := e.Consume(t.Context(), 1, leader.Consumer{Bytes: 1 << 30}, inflight.Unlimited, &count)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // homeRig returns an edge with access to transient queue 1. The test can declare the queue's host process dead.
@@ -48,7 +49,7 @@ func TestEdgeFreesItsTransientQueueSessionsWhenTheHostNodeDies(t *testing.T) {
 			t.Fatal(err)
 		}
 		publishTo(t, s, o, 0)
-		if _, err = e.Subscribe(t.Context(), 1, leader.Consumer{Messages: -1, Bytes: 1 << 20}, h); err != nil {
+		if _, err = e.Consume(t.Context(), 1, leader.Consumer{Messages: -1, Bytes: 1 << 20}, inflight.Unlimited, h); err != nil {
 			t.Fatal(err)
 		}
 		a, err := e.attachment(home)

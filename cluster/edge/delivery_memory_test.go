@@ -68,7 +68,7 @@ func (r *memoryRig) consume(c leader.Consumer) *stalledConsumer {
 	k := &stalledConsumer{memory: inflight.NewHolder(r.memory, "/", 1)}
 	c.Messages, c.Bytes = -1, 1<<30
 	var err error
-	k.sub, err = r.consuming.Subscribe(k.memory.Context(r.t.Context()), rigQueue, c, k)
+	k.sub, err = r.consuming.Consume(r.t.Context(), rigQueue, c, k.memory, k)
 	must(r.t, err)
 	return k
 }
@@ -143,7 +143,7 @@ func TestAGetWithoutMemoryLeavesItsMessageInTheQueue(t *testing.T) {
 		r.publish(body, "second")
 		synctest.Wait()
 		r.consume(leader.Consumer{NoAck: true}).sub.Release(leader.Interrupt) // a waiting consumer leaves
-		_, _, err := r.consuming.Get(memory.Context(t.Context()), rigQueue, true)
+		_, _, err := r.consuming.Fetch(t.Context(), rigQueue, inflight.Get{NoAck: true, Memory: memory})
 		short, ok := errors.AsType[*inflight.Shortage](err)
 		if !ok {
 			t.Fatalf("Get returned %v, want a shortage", err)
@@ -152,7 +152,7 @@ func TestAGetWithoutMemoryLeavesItsMessageInTheQueue(t *testing.T) {
 		memory.Reserve(short.Cost, func() { close(granted) })
 		other.End()
 		<-granted
-		got, _, err := r.consuming.Get(memory.Context(t.Context()), rigQueue, true)
+		got, _, err := r.consuming.Fetch(t.Context(), rigQueue, inflight.Get{NoAck: true, Memory: memory})
 		if err != nil || string(got.Delivery.Message.Body) != body || got.Delivery.Redelivered || got.Remaining != 1 {
 			t.Fatalf("Get returned %d bytes, %d remaining messages and the error %v", len(got.Delivery.Message.Body), got.Remaining, err)
 		}

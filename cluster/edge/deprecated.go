@@ -4,6 +4,9 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 type memoryKey struct{}
@@ -17,4 +20,18 @@ func (r *earlyReservation) Context(ctx context.Context) context.Context {
 func memoryInContext(ctx context.Context) *confirm.Memory {
 	memory, _ := ctx.Value(memoryKey{}).(*confirm.Memory)
 	return memory
+}
+
+// Subscribe is like Consume, but takes the memory from ctx. Without one, the deliveries are unlimited.
+//
+// Deprecated: Use Consume.
+func (e *Edge) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries) (*Subscription, error) {
+	return e.Consume(ctx, id, c, inflight.HolderOf(ctx), sink)
+}
+
+// Get is like Fetch, but takes the memory from ctx.
+//
+// Deprecated: Use Fetch.
+func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got, held *Subscription, err error) {
+	return e.Fetch(ctx, id, inflight.Get{NoAck: noAck, Memory: inflight.HolderOf(ctx)})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cluster/internal/streamread"
+	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -94,7 +95,9 @@ func (d *directRead) stop(cause error) {
 }
 
 // subscribeDirect registers a direct consumer at the stream's leader, and positions its cursor.
-func (e *Edge) subscribeDirect(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries) (*Subscription, error) {
+func (e *Edge) subscribeDirect(
+	ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, sink Deliveries,
+) (*Subscription, error) {
 	t, ok := e.target(id)
 	if !ok {
 		return nil, leader.ErrNoQueue
@@ -108,7 +111,8 @@ func (e *Edge) subscribeDirect(ctx context.Context, id queue.ID, c leader.Consum
 		if err != nil {
 			return nil, err
 		}
-		h, err := e.subscribe(ctx, id, c, sink, &directRead{cursor: cursor, wake: make(chan struct{}, 1)})
+		direct := &directRead{cursor: cursor, wake: make(chan struct{}, 1)}
+		h, err := e.subscribe(ctx, &subscription{queue: id, consumer: c, memory: m, sink: sink, direct: direct})
 		if err == nil {
 			return h.positioned(ctx, start)
 		}

@@ -146,7 +146,7 @@ func (r *streamRig) consume(c leader.Consumer) *stalledConsumer {
 	k := &stalledConsumer{memory: inflight.NewHolder(r.used, "", 1)}
 	c.Bytes = 1 << 30
 	var err error
-	k.sub, err = r.far.Subscribe(k.memory.Context(r.t.Context()), rigQueue, c, k)
+	k.sub, err = r.far.Consume(r.t.Context(), rigQueue, c, k.memory, k)
 	must(r.t, err)
 	return k
 }

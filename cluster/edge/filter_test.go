@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/inflight"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -38,7 +39,7 @@ func TestFilteredReaderResumesAfterSkippedMessages(t *testing.T) {
 		r.publish(slices.Repeat([]string{"skipped"}, skipped)...)
 		synctest.Wait()
 		c := leader.Consumer{Messages: 1, Bytes: 1 << 20, Start: leader.Start{From: leader.FromFirst}, Filter: "FALSE"}
-		h, err := r.edge.Subscribe(t.Context(), rigQueue, c, &hold{})
+		h, err := r.edge.Consume(t.Context(), rigQueue, c, inflight.Unlimited, &hold{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/internal/inflight"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -38,12 +39,12 @@ func TestDeliveryLeaseIsRenewedUntilTheLeaderIsDeposed(t *testing.T) {
 				r, log, e := leaseRig(t, remote)
 				r.publish("1", "2")
 				synctest.Wait()
-				got, _, err := e.Get(t.Context(), rigQueue, false)
+				got, _, err := e.Fetch(t.Context(), rigQueue, inflight.Get{})
 				if err != nil || !got.OK {
 					t.Fatalf("Get = %+v, %v", got, err)
 				}
 				h := &hold{}
-				if _, err := e.Subscribe(t.Context(), rigQueue, leader.Consumer{Messages: 1, Bytes: 1 << 20}, h); err != nil {
+				if _, err := e.Consume(t.Context(), rigQueue, leader.Consumer{Messages: 1, Bytes: 1 << 20}, inflight.Unlimited, h); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(time.Minute) // a slow client alone does not set the redelivered flag
@@ -72,7 +73,7 @@ func TestDeliveryLeaseIsRenewedUntilTheLeaderIsDeposed(t *testing.T) {
 func TestRequestRenewsAnExpiredLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log, e := leaseRig(t, true)
-		if _, _, err := e.Get(t.Context(), rigQueue, false); err != nil { // opens the link
+		if _, _, err := e.Fetch(t.Context(), rigQueue, inflight.Get{}); err != nil { // opens the link
 			t.Fatal(err)
 		}
 		r.publish("1")
@@ -81,7 +82,7 @@ func TestRequestRenewsAnExpiredLease(t *testing.T) {
 		time.Sleep(4*leader.PingInterval + leader.PingInterval/2)
 		log.deposed.Store(false)
 		h := &hold{}
-		if _, err := e.Subscribe(t.Context(), rigQueue, leader.Consumer{Messages: 1, Bytes: 1 << 20}, h); err != nil {
+		if _, err := e.Consume(t.Context(), rigQueue, leader.Consumer{Messages: 1, Bytes: 1 << 20}, inflight.Unlimited, h); err != nil {
 			t.Fatal(err)
 		}
 		deliveries := h.take()
@@ -97,7 +98,7 @@ func TestNoAckDeliveriesNeedNoLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log, e := leaseRig(t, true)
 		h := &hold{}
-		if _, err := e.Subscribe(t.Context(), rigQueue, leader.Consumer{NoAck: true, Messages: -1, Bytes: 1 << 20}, h); err != nil {
+		if _, err := e.Consume(t.Context(), rigQueue, leader.Consumer{NoAck: true, Messages: -1, Bytes: 1 << 20}, inflight.Unlimited, h); err != nil {
 			t.Fatal(err)
 		}
 		r.publish("1")

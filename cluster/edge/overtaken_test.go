@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 type overtake struct {
@@ -33,7 +34,7 @@ func TestReadersLearnOfRetentionButNotOfUnusedOffsets(t *testing.T) {
 				r.change()
 			}
 			k := overtakenConsumer{got: make(chan overtake, 10)}
-			sub, err := r.far.Subscribe(t.Context(), rigQueue, leader.Consumer{Start: fromFirst, Messages: -1, Bytes: 1 << 30, Filter: "FALSE"}, k)
+			sub, err := r.far.Consume(t.Context(), rigQueue, leader.Consumer{Start: fromFirst, Messages: -1, Bytes: 1 << 30, Filter: "FALSE"}, inflight.Unlimited, k)
 			must(t, err)
 			defer sub.Release(leader.Interrupt)
 			reader := r.open(fromFirst)

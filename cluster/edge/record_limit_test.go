@@ -36,7 +36,7 @@ func TestEdgeWithholdsCreditWhileRecordsDoNotFit(t *testing.T) {
 				r.edge.cfg.Memory = memory
 				c.Messages, c.Bytes = 1000, 1<<20
 				deliveries := inflight.NewHolder(budget.New(1<<30), "/", 1)
-				s, err := r.edge.Subscribe(deliveries.Context(t.Context()), rigQueue, c, h)
+				s, err := r.edge.Consume(t.Context(), rigQueue, c, deliveries, h)
 				must(t, err)
 				expect := func(when string, want int) {
 					t.Helper()

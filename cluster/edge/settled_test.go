@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // Settled waits until earlier settlements are committed, even across a leader change.
@@ -62,7 +63,7 @@ func TestGatheredAcknowledgementOfAGetSurvivesAReconnect(t *testing.T) {
 			r := newConsumerRig(t)
 			r.publish("1")
 			synctest.Wait()
-			got, held, err := r.edge.Get(t.Context(), rigQueue, false)
+			got, held, err := r.edge.Fetch(t.Context(), rigQueue, inflight.Get{})
 			must(t, err)
 			_, other := r.subscribe(1)
 			held.Settle(leader.Ack, one(got.Delivery.Seq))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // The next single active consumer starts with its predecessor's unacknowledged messages. This works because the edge sends the requeue
@@ -80,7 +81,7 @@ func TestSuccessorWaitsForDeliveriesInFlight(t *testing.T) {
 				}
 				must(t, r.edge.Configure(t.Context(), rigQueue, settings))
 				held, next := &hold{}, &hold{}
-				first, err := r.edge.Subscribe(t.Context(), rigQueue, leader.Consumer{Exclusive: c.exclusive, Messages: 2, Bytes: 1 << 20}, held)
+				first, err := r.edge.Consume(t.Context(), rigQueue, leader.Consumer{Exclusive: c.exclusive, Messages: 2, Bytes: 1 << 20}, inflight.Unlimited, held)
 				must(t, err)
 				r.publish("1")
 				wantBodies(t, "the first consumer", held.take(), "1")
@@ -89,7 +90,7 @@ func TestSuccessorWaitsForDeliveriesInFlight(t *testing.T) {
 				delayRequests(t, first.s.a, delay)
 				first.Release(c.outcome)
 				time.AfterFunc(delay/2, func() { r.publish("2", "3") })
-				_, err = r.edge.Subscribe(t.Context(), rigQueue, leader.Consumer{Exclusive: c.exclusive, Messages: 10, Bytes: 1 << 20}, next)
+				_, err = r.edge.Consume(t.Context(), rigQueue, leader.Consumer{Exclusive: c.exclusive, Messages: 10, Bytes: 1 << 20}, inflight.Unlimited, next)
 				must(t, err)
 				time.Sleep(time.Second)
 				wantBodies(t, "the successor", next.take(), c.want...)
@@ -133,7 +134,7 @@ func TestSingleActiveConsumerSurvivesALeaderChange(t *testing.T) {
 		wantBodies(t, "and there", holds[1].take(), "2")
 		must(t, subs[1].Cancel(t.Context()))
 		active("cancelled", 2)
-		if _, _, err := r.edge.Get(t.Context(), rigQueue, true); !errors.Is(err, leader.ErrSingleActive) {
+		if _, _, err := r.edge.Fetch(t.Context(), rigQueue, inflight.Get{NoAck: true}); !errors.Is(err, leader.ErrSingleActive) {
 			t.Errorf("Get: %v", err)
 		}
 		c, err := r.edge.Observe(t.Context(), rigQueue)

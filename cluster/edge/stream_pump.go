@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -79,7 +80,9 @@ type drainTarget struct {
 }
 
 // subscribeStream adds a direct consumer, and starts its pump.
-func (e *Edge) subscribeStream(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries) (h *Subscription, err error) {
+func (e *Edge) subscribeStream(
+	ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, sink Deliveries,
+) (h *Subscription, err error) {
 	p := &streamPump{minRead: usualRead / 2}
 	if c.Filter != "" || c.StreamFilter != nil {
 		if p.filter, err = filter.Load(c.Filter, c.StreamFilter, e.cfg.Streams.Clock.Now); err != nil {
@@ -90,7 +93,7 @@ func (e *Edge) subscribeStream(ctx context.Context, id queue.ID, c leader.Consum
 	if !ok {
 		return nil, leader.ErrNoQueue
 	}
-	if h, err = e.subscribeDirect(ctx, id, c, sink); err != nil {
+	if h, err = e.subscribeDirect(ctx, id, c, m, sink); err != nil {
 		return nil, err
 	}
 	d := h.s.direct

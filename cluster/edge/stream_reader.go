@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamread"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // streamReader implements leader.StreamReader: a cursor that is registered as a direct consumer.
@@ -29,7 +30,7 @@ func (e *Edge) OpenReader(ctx context.Context, id queue.ID, c leader.Consumer) (
 	if c.Start.From == 0 {
 		c.Start.From = leader.FromNext
 	}
-	h, err := e.subscribeDirect(ctx, id, leader.Consumer{Tag: c.Tag, Start: c.Start}, noDeliveries{})
+	h, err := e.subscribeDirect(ctx, id, leader.Consumer{Tag: c.Tag, Start: c.Start}, inflight.Unlimited, noDeliveries{})
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // After a leader change, a stream consumer resumes without duplicates or gaps. This holds even before its first delivery.
@@ -17,7 +18,7 @@ func TestStreamConsumersSurviveALeaderChange(t *testing.T) {
 		must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Stream: true}))
 		read := func(messages int, from leader.From) (*Subscription, *hold) {
 			h := &hold{}
-			s, err := r.edge.Subscribe(t.Context(), rigQueue, leader.Consumer{Messages: messages, Bytes: 1 << 20, Start: leader.Start{From: from}}, h)
+			s, err := r.edge.Consume(t.Context(), rigQueue, leader.Consumer{Messages: messages, Bytes: 1 << 20, Start: leader.Start{From: from}}, inflight.Unlimited, h)
 			if err != nil {
 				t.Fatal(err)
 			}

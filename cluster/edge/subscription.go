@@ -61,7 +61,7 @@ type subscription struct {
 	ended   chan struct{}   // closed when Cancel is done
 	got     chan leader.Got // result of Get
 
-	rateDeadline time.Time // see leader.WithRateDeadline; a repeated Get keeps it
+	rateDeadline time.Time // see inflight.Get; a repeated Get keeps it
 }
 
 type subState uint8
@@ -76,18 +76,17 @@ const (
 	released                        // finished
 )
 
-// Subscribe starts deliveries of a queue to sink.
-func (e *Edge) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries) (*Subscription, error) {
+// Consume starts deliveries of a queue to sink, and charges them to m.
+func (e *Edge) Consume(ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, sink Deliveries) (*Subscription, error) {
 	if c.Start.From != 0 && !c.Browse && e.readsReplicas() {
-		return e.subscribeStream(ctx, id, c, sink)
+		return e.subscribeStream(ctx, id, c, m, sink)
 	}
-	return e.subscribe(ctx, id, c, sink, nil)
+	return e.subscribe(ctx, &subscription{queue: id, consumer: c, memory: m, sink: sink})
 }
 
 // subscribe registers a consumer at the queue's leader.
-func (e *Edge) subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries, direct *directRead) (*Subscription, error) {
-	s, err := e.begin(ctx, id, c, sink, direct, subscribing)
-	if err != nil {
+func (e *Edge) subscribe(ctx context.Context, s *subscription) (*Subscription, error) {
+	if err := e.begin(s, subscribing); err != nil {
 		return nil, err
 	}
 	select {
@@ -102,11 +101,11 @@ func (e *Edge) subscribe(ctx context.Context, id queue.ID, c leader.Consumer, si
 	}
 }
 
-// Get fetches one message from a queue. If no message is ready, got.OK is false. Unless noAck is set, the caller must settle the message
+// Fetch gets one message from a queue. If no message is ready, got.OK is false. Unless r.NoAck is set, the caller must settle the message
 // through the returned Subscription.
-func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got, held *Subscription, err error) {
-	s, err := e.begin(ctx, id, leader.Consumer{NoAck: noAck}, nil, nil, getting)
-	if err != nil {
+func (e *Edge) Fetch(ctx context.Context, id queue.ID, r inflight.Get) (got leader.Got, held *Subscription, err error) {
+	s := &subscription{queue: id, consumer: leader.Consumer{NoAck: r.NoAck}, memory: r.Memory, rateDeadline: r.RateDeadline}
+	if err := e.begin(s, getting); err != nil {
 		return got, nil, err
 	}
 	held = &Subscription{s}
@@ -117,45 +116,40 @@ func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got
 		select {
 		case late := <-s.got: // the message arrived just before the release, and is dropped here
 			_, cost := leader.CostOf(late)
-			inflight.HolderOf(ctx).Release(cost)
+			r.Memory.Release(cost)
 		default:
 		}
 		return got, nil, errors.Join(leader.ErrUnavailable, ctx.Err())
 	}
-	if got.Err != nil || !got.OK || noAck {
+	if got.Err != nil || !got.OK || r.NoAck {
 		held.Release(leader.Interrupt)
 		held = nil
 	}
 	return got, held, got.Err
 }
 
-// begin creates a subscription and registers it with the attachment for the queue's Target.
-func (e *Edge) begin(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries, direct *directRead, state subState) (*subscription, error) {
-	t, ok := e.target(id)
+// begin completes a new subscription and registers it with the attachment for the queue's Target.
+func (e *Edge) begin(s *subscription, state subState) (err error) {
+	t, ok := e.target(s.queue)
 	if !ok {
-		return nil, leader.ErrNoQueue
+		return leader.ErrNoQueue
 	}
-	a, err := e.attachment(t)
-	if err != nil {
-		return nil, errors.Join(leader.ErrUnavailable, err)
+	if s.a, err = e.attachment(t); err != nil {
+		return errors.Join(leader.ErrUnavailable, err)
 	}
 	e.mu.Lock()
 	e.subs++
-	n := e.subs
+	s.id = e.subs
 	e.mu.Unlock()
 	if state == subscribing {
-		c.Since = time.Now()
+		s.consumer.Since = time.Now()
 	}
-	s := &subscription{
-		a: a, id: n, queue: id, consumer: c, sink: sink, direct: direct, state: state,
-		messages: c.Messages, bytes: c.Bytes,
-		outcome: make(chan error, 1), ended: make(chan struct{}), got: make(chan leader.Got, 1),
-	}
+	s.state, s.messages, s.bytes = state, s.consumer.Messages, s.consumer.Bytes
+	s.outcome, s.ended, s.got = make(chan error, 1), make(chan struct{}), make(chan leader.Got, 1)
 	if state == subscribing && e.cfg.VHostOf != nil {
-		s.records.vhost = e.cfg.VHostOf(id)
+		s.records.vhost = e.cfg.VHostOf(s.queue)
 	}
-	s.memory, s.rateDeadline = inflight.HolderOf(ctx), leader.RateDeadline(ctx)
-	return s, a.add(s)
+	return s.a.add(s)
 }
 
 // Subscription is a channel's handle on a consumer, or on a message from basic.get.

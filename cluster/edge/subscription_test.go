@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // hold is a consumer that records its deliveries.
@@ -117,7 +118,7 @@ func (r *consumerRig) publish(list ...string) {
 
 func (r *consumerRig) subscribe(messages int) (*Subscription, *hold) {
 	h := &hold{}
-	s, err := r.edge.Subscribe(r.t.Context(), rigQueue, leader.Consumer{Messages: messages, Bytes: 1 << 20}, h)
+	s, err := r.edge.Consume(r.t.Context(), rigQueue, leader.Consumer{Messages: messages, Bytes: 1 << 20}, inflight.Unlimited, h)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -203,19 +204,19 @@ func TestMessageFetchedByBasicGetStaysUnackedUntilSettled(t *testing.T) {
 		r := newConsumerRig(t)
 		r.publish("1", "2")
 		synctest.Wait()
-		got, held, err := r.edge.Get(t.Context(), rigQueue, false)
+		got, held, err := r.edge.Fetch(t.Context(), rigQueue, inflight.Get{})
 		if err != nil || !got.OK || string(got.Delivery.Message.Body) != "1" || got.Remaining != 1 {
 			t.Fatalf("Get = %+v, %v", got, err)
 		}
-		if again, _, err := r.edge.Get(t.Context(), rigQueue, true); err != nil || string(again.Delivery.Message.Body) != "2" {
+		if again, _, err := r.edge.Fetch(t.Context(), rigQueue, inflight.Get{NoAck: true}); err != nil || string(again.Delivery.Message.Body) != "2" {
 			t.Fatalf("Get(noAck) = %+v, %v", again, err)
 		}
 		held.Settle(leader.Requeue, one(got.Delivery.Seq))
 		synctest.Wait()
-		if again, _, err := r.edge.Get(t.Context(), rigQueue, true); err != nil || !again.Delivery.Redelivered {
+		if again, _, err := r.edge.Fetch(t.Context(), rigQueue, inflight.Get{NoAck: true}); err != nil || !again.Delivery.Redelivered {
 			t.Fatalf("Get after the requeue = %+v, %v", again, err)
 		}
-		if none, held, err := r.edge.Get(t.Context(), rigQueue, false); err != nil || none.OK || held != nil {
+		if none, held, err := r.edge.Fetch(t.Context(), rigQueue, inflight.Get{}); err != nil || none.OK || held != nil {
 			t.Fatalf("Get of an empty queue = %+v, %v, %v", none, held, err)
 		}
 		synctest.Wait()

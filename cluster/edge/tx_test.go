@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/testtier"
 )
 
@@ -242,7 +243,7 @@ func (r *txRig) leftovers() (prepared, decisions, records int) {
 
 // take gets a message from the input queue. The returned transaction settles that message and copies it to the given queues.
 func (r *txRig) take(e *Edge, outcome leader.Answer, to ...queue.ID) (tx Transaction, ok bool) {
-	got, held, err := e.Get(e.ctx, txInput, false)
+	got, held, err := e.Fetch(e.ctx, txInput, inflight.Get{})
 	if err != nil || !got.OK {
 		return tx, false
 	}

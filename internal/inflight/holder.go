@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/internal/budget"
 )
@@ -53,15 +54,28 @@ func (s *Shortage) Error() string {
 	return fmt.Sprintf("the node's memory budget for deliveries has no room for a message of %d bytes; try again later", s.Cost)
 }
 
+// Unlimited is the Holder of a consumer whose deliveries are not charged to the memory budget.
+var Unlimited *Holder
+
+// Get is a request for one message.
+type Get struct {
+	NoAck        bool
+	Memory       *Holder   // charged for the message
+	RateDeadline time.Time // how long the get may wait for its turn under the queue's delivery rate; zero: no wait
+}
+
 type holderKey struct{}
 
-// Context returns a context that passes h to the edge's Subscribe or Get.
-func (h *Holder) Context(ctx context.Context) context.Context {
+// WithHolder returns a context that carries h. It serves only released methods that have no parameter for a Holder.
+func WithHolder(ctx context.Context, h *Holder) context.Context {
 	if h == nil {
 		return ctx
 	}
 	return context.WithValue(ctx, holderKey{}, h)
 }
+
+// Context returns a context that passes h to the edge's Subscribe or Get.
+func (h *Holder) Context(ctx context.Context) context.Context { return WithHolder(ctx, h) }
 
 // HolderOf returns the Holder of a context, or nil.
 func HolderOf(ctx context.Context) *Holder {

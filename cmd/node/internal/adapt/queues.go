@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // Queues implements core.Queues over the edge and the definitions.
@@ -23,7 +24,7 @@ type Queues struct {
 }
 
 func (q Queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
-	s, err := addConsumer(ctx, q.Definitions, id, func() (*edge.Subscription, error) { return q.Edge.Subscribe(ctx, id, c, sink) })
+	s, err := addConsumer(ctx, q.Definitions, id, func() (*edge.Subscription, error) { return q.Edge.Consume(ctx, id, c, inflight.HolderOf(ctx), sink) })
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +57,7 @@ func addConsumer[T any](ctx context.Context, definitions *cluster.Definitions, i
 }
 
 func (q Queues) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delivery, uint64, core.Subscription, bool, error) {
-	got, held, err := q.Edge.Get(ctx, id, noAck)
+	got, held, err := q.Edge.Fetch(ctx, id, inflight.Get{NoAck: noAck, Memory: inflight.HolderOf(ctx), RateDeadline: leader.RateDeadline(ctx)})
 	if err != nil || held == nil {
 		return got.Delivery, got.Remaining, nil, got.OK, err
 	}
