@@ -47,7 +47,7 @@ func (g *PendingGet) Try(ctx context.Context) (f Fetched, ok bool, err error) {
 			return f, false, ErrAwaitsMemory
 		}
 	}
-	f, ok, err = g.fetch(g.memory.Context(ctx))
+	f, ok, err = g.fetch(ctx)
 	if errors.Is(err, ErrAwaitsTurn) {
 		return f, false, err
 	}
@@ -86,14 +86,16 @@ func (g *PendingGet) fetch(ctx context.Context) (f Fetched, ok bool, err error) 
 	call, cancel := s.c.CallContext(ctx)
 	defer cancel()
 	s.catchUp(call, from.Queue.ID)
+	request := inflight.Get{NoAck: g.noAck, Memory: g.memory}
 	if from.rateLimited {
 		if g.until.IsZero() {
 			g.until = s.c.turnDeadline(ctx)
 		}
-		g.turn = s.c.startRateLimitedGet(ctx, from, g.noAck, g.until)
+		request.RateDeadline = g.until
+		g.turn = s.c.startRateLimitedGet(ctx, from, request)
 		return f, false, ErrAwaitsTurn
 	}
-	f, ok, err = s.c.take(call, from, g.noAck)
+	f, ok, err = s.c.take(call, from, request)
 	return s.finishGet(f, ok, g.noAck, err)
 }
 

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // ErrAwaitsTurn means that a get is waiting for its turn under the queue's delivery rate.
 var ErrAwaitsTurn = errors.New("the get is waiting for its turn under the queue's delivery rate")
 
-// rateLimitedGet is a call of Queues.Get that the queue's leader may hold until the get's turn. It has its own goroutine, so that the
+// rateLimitedGet is a Consumption.Fetch that the queue's leader may hold until the get's turn. It has its own goroutine, so that the
 // client's other channels keep working.
 type rateLimitedGet struct {
 	cancel context.CancelFunc
@@ -34,12 +35,12 @@ func (c *Client) turnDeadline(ctx context.Context) time.Time {
 }
 
 // startRateLimitedGet starts the call, and wakes the client when the call has returned.
-func (c *Client) startRateLimitedGet(ctx context.Context, from Source, noAck bool, until time.Time) *rateLimitedGet {
-	ctx, cancel := context.WithTimeout(leader.WithRateDeadline(ctx, until), max(time.Until(until), 0)+c.cfg.CallTimeout)
+func (c *Client) startRateLimitedGet(ctx context.Context, from Source, r inflight.Get) *rateLimitedGet {
+	ctx, cancel := context.WithTimeout(ctx, max(time.Until(r.RateDeadline), 0)+c.cfg.CallTimeout)
 	g := &rateLimitedGet{cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer cancel()
-		g.fetched, g.ok, g.err = c.take(ctx, from, noAck)
+		g.fetched, g.ok, g.err = c.take(ctx, from, r)
 		close(g.done)
 		c.Wake()
 	}()

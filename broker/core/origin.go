@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/origin"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // resolveOrigin sets k.Origin, which tells a shovel, federation link or migration where its consumer starts. For a stream, it first
@@ -35,7 +36,7 @@ func (k *Subscriber) firstSeq(ctx context.Context) (uint64, error) {
 	c := k.session.c
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
-	sub, err := c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{Start: k.start}, noDeliveries{})
+	sub, err := c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{Start: k.start}, inflight.Unlimited, noDeliveries{})
 	if err != nil {
 		return 0, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // Publisher sends messages to queues anywhere in the cluster.
@@ -41,6 +42,33 @@ type Queues interface {
 	Get(ctx context.Context, q queue.ID, noAck bool) (d leader.Delivery, remaining uint64, sub Subscription, ok bool, err error)
 	// Counts returns the number of ready messages and consumers.
 	Counts(ctx context.Context, q queue.ID) (ready uint64, consumers int, err error)
+}
+
+// Consumption is the part of Queues that delivers messages, with explicit memory accounts. The broker calls it in place of Queues.Subscribe
+// and Queues.Get.
+type Consumption interface {
+	// Consume is like Queues.Subscribe. A consumer without a memory limit must pass inflight.Unlimited.
+	Consume(ctx context.Context, q queue.ID, c leader.Consumer, memory *inflight.Holder, sink Deliveries) (Subscription, error)
+	// Fetch is like Queues.Get.
+	Fetch(ctx context.Context, q queue.ID, r inflight.Get) (d leader.Delivery, remaining uint64, sub Subscription, ok bool, err error)
+}
+
+// ConsumptionOf returns q if it implements Consumption. Other implementations of Queues find the memory account in the context.
+func ConsumptionOf(q Queues) Consumption {
+	if c, ok := q.(Consumption); ok {
+		return c
+	}
+	return contextQueues{q}
+}
+
+type contextQueues struct{ Queues }
+
+func (q contextQueues) Consume(ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, d Deliveries) (Subscription, error) {
+	return q.Subscribe(inflight.WithHolder(ctx, m), id, c, d)
+}
+
+func (q contextQueues) Fetch(ctx context.Context, id queue.ID, r inflight.Get) (leader.Delivery, uint64, Subscription, bool, error) {
+	return q.Get(inflight.WithHolder(ctx, r.Memory), id, r.NoAck)
 }
 
 // QueueAdmin purges and deletes queues.

@@ -119,9 +119,9 @@ func (s *Session) getSource(ctx context.Context, name string) (from Source, err 
 }
 
 // take asks the queue for its next message. ok is false if none is ready. Any goroutine may call it.
-func (c *Client) take(ctx context.Context, from Source, noAck bool) (f Fetched, ok bool, err error) {
+func (c *Client) take(ctx context.Context, from Source, r inflight.Get) (f Fetched, ok bool, err error) {
 	f.Source = from
-	f.Delivery, f.Remaining, f.Subscription, ok, err = c.cfg.Queues.Get(ctx, from.Queue.ID, noAck)
+	f.Delivery, f.Remaining, f.Subscription, ok, err = ConsumptionOf(c.cfg.Queues).Fetch(ctx, from.Queue.ID, r)
 	return f, ok, err
 }
 

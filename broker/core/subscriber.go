@@ -266,10 +266,10 @@ func (k *Subscriber) open(ctx context.Context, messages int, bytes int64, sink D
 		watched = &watchedSubscription{sink: sink, k: k}
 		sink = watched
 	}
-	sub, err := k.session.c.b.Subscribe(k.Memory.Context(ctx), k.Queue.ID, leader.Consumer{
+	sub, err := k.session.c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{
 		Tag: k.Tag, NoAck: k.NoAck && k.localFilter == nil, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
 		Messages: messages, Bytes: bytes, Start: k.start, Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse,
-	}, sink)
+	}, k.Memory, sink)
 	if err != nil {
 		return nil, err
 	}
@@ -283,9 +283,9 @@ func (k *Subscriber) open(ctx context.Context, messages int, bytes int64, sink D
 }
 
 // Subscribe adds a consumer to a queue without checking or listing it. Call it directly only for a consumer that belongs to no client.
-func (b *Broker) Subscribe(ctx context.Context, q queue.ID, c leader.Consumer, sink Deliveries) (Subscription, error) {
+func (b *Broker) Subscribe(ctx context.Context, q queue.ID, c leader.Consumer, m *inflight.Holder, sink Deliveries) (Subscription, error) {
 	c.Since = b.cfg.Clock.Now()
-	return b.cfg.Queues.Subscribe(ctx, q, c, sink)
+	return ConsumptionOf(b.cfg.Queues).Consume(ctx, q, c, m, sink)
 }
 
 // Unlist removes an ended consumer from listings. It is idempotent, and any goroutine may call it.

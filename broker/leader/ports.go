@@ -213,6 +213,10 @@ type Resume struct {
 // when Resumed arrives.
 type Resumed struct{}
 
+// MaxRateWait limits how long a get or a drain waits for its turn under a queue's delivery rate. It is shorter than the time for which
+// common clients wait for a response, such as Bunny's 15 s.
+const MaxRateWait = 10 * time.Second
+
 // Get requests one message for basic.get. Subscription Sub holds the message until it is settled.
 type Get struct {
 	Sub   uint64

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/inflight"
 )
 
 // begin makes a span that starts now.
@@ -88,12 +89,24 @@ type queues struct {
 	t *Tracer
 }
 
+var _ core.Consumption = queues{}
+
 func (q queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
-	return q.Queues.Subscribe(ctx, id, c, &deliveries{sink, q.t, id})
+	return q.Consume(ctx, id, c, inflight.HolderOf(ctx), sink)
 }
 
 func (q queues) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delivery, uint64, core.Subscription, bool, error) {
-	d, remaining, held, ok, err := q.Queues.Get(ctx, id, noAck)
+	return q.Fetch(ctx, id, inflight.Get{NoAck: noAck, Memory: inflight.HolderOf(ctx)})
+}
+
+func (q queues) Consume(
+	ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, sink core.Deliveries,
+) (core.Subscription, error) {
+	return core.ConsumptionOf(q.Queues).Consume(ctx, id, c, m, &deliveries{sink, q.t, id})
+}
+
+func (q queues) Fetch(ctx context.Context, id queue.ID, r inflight.Get) (leader.Delivery, uint64, core.Subscription, bool, error) {
+	d, remaining, held, ok, err := core.ConsumptionOf(q.Queues).Fetch(ctx, id, r)
 	if ok && err == nil {
 		q.t.delivered(id, &d)
 	}

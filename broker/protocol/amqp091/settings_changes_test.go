@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -55,14 +56,17 @@ func TestAChangedTimeoutAppliesToConsumersAndGets(t *testing.T) {
 }
 
 // slowTurns holds each get that may wait for its turn for 8 s, which is longer than the call timeout.
-type slowTurns struct{ core.Queues }
+type slowTurns struct {
+	core.Queues
+	core.Consumption
+}
 
-func (q slowTurns) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delivery, uint64, core.Subscription, bool, error) {
-	wait.Sleep(ctx, min(time.Until(leader.RateDeadline(ctx)), 8*time.Second))
+func (q slowTurns) Fetch(ctx context.Context, id queue.ID, r inflight.Get) (leader.Delivery, uint64, core.Subscription, bool, error) {
+	wait.Sleep(ctx, min(time.Until(r.RateDeadline), 8*time.Second))
 	if err := ctx.Err(); err != nil {
 		return leader.Delivery{}, 0, nil, false, err
 	}
-	return q.Queues.Get(ctx, id, noAck)
+	return q.Consumption.Fetch(ctx, id, r)
 }
 
 func TestAGetThatWaitsForItsTurnBlocksNoOtherChannel(t *testing.T) {
@@ -87,5 +91,7 @@ func TestAGetThatWaitsForItsTurnBlocksNoOtherChannel(t *testing.T) {
 		if ready, _ := c.Counts(1, "q"); ready != 1 {
 			t.Errorf("%d messages are ready, want the one that the closed channel did not get", ready)
 		}
-	}, func(c *amqptest.Config) { c.Config.Queues = slowTurns{c.Config.Queues} })
+	}, func(c *amqptest.Config) {
+		c.Config.Queues = slowTurns{c.Config.Queues, core.ConsumptionOf(c.Config.Queues)}
+	})
 }

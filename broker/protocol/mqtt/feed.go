@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -77,7 +78,7 @@ func (f *feed) open() {
 	f.mu.Lock() // keeps Deliver from running before f.sub is set; no deadlock, since the queue has no bindings or messages yet
 	defer f.mu.Unlock()
 	consumer := leader.Consumer{Tag: consumerTag, NoAck: true, Messages: -1, Bytes: feedCredit}
-	if f.sub, err = s.broker.Subscribe(ctx, f.queue.ID, consumer, f); err != nil {
+	if f.sub, err = s.broker.Subscribe(ctx, f.queue.ID, consumer, inflight.Unlimited, f); err != nil { // Deliver charges each payload
 		f.err = fmt.Errorf("consume from this node's queue for QoS 0 subscriptions: %w", err)
 	}
 }

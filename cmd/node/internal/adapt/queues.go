@@ -23,8 +23,20 @@ type Queues struct {
 	Definitions *cluster.Definitions
 }
 
+var _ core.Consumption = Queues{}
+
 func (q Queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
-	s, err := addConsumer(ctx, q.Definitions, id, func() (*edge.Subscription, error) { return q.Edge.Consume(ctx, id, c, inflight.HolderOf(ctx), sink) })
+	return q.Consume(ctx, id, c, inflight.HolderOf(ctx), sink)
+}
+
+func (q Queues) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delivery, uint64, core.Subscription, bool, error) {
+	return q.Fetch(ctx, id, inflight.Get{NoAck: noAck, Memory: inflight.HolderOf(ctx)})
+}
+
+func (q Queues) Consume(
+	ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, sink core.Deliveries,
+) (core.Subscription, error) {
+	s, err := addConsumer(ctx, q.Definitions, id, func() (*edge.Subscription, error) { return q.Edge.Consume(ctx, id, c, m, sink) })
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +68,8 @@ func addConsumer[T any](ctx context.Context, definitions *cluster.Definitions, i
 	return s, err
 }
 
-func (q Queues) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delivery, uint64, core.Subscription, bool, error) {
-	got, held, err := q.Edge.Fetch(ctx, id, inflight.Get{NoAck: noAck, Memory: inflight.HolderOf(ctx), RateDeadline: leader.RateDeadline(ctx)})
+func (q Queues) Fetch(ctx context.Context, id queue.ID, r inflight.Get) (leader.Delivery, uint64, core.Subscription, bool, error) {
+	got, held, err := q.Edge.Fetch(ctx, id, r)
 	if err != nil || held == nil {
 		return got.Delivery, got.Remaining, nil, got.OK, err
 	}
