@@ -23,18 +23,12 @@ type PendingGet struct {
 	turn     *rateLimitedGet // nil unless the get waits for its turn
 }
 
-// NewGet prepares a get. The message is charged to the inflight.Holder of ctx if there is one, and otherwise to the connection.
-func (s *Session) NewGet(ctx context.Context, name string, noAck bool) *PendingGet {
-	g := &PendingGet{s: s, name: name, noAck: noAck, memory: inflight.HolderOf(ctx)}
-	if g.memory == nil {
-		g.memory = s.c.deliveries.Holder(1)
+// PrepareGet prepares a get. The message is charged to memory, or to the connection if memory is nil.
+func (s *Session) PrepareGet(name string, noAck bool, memory *inflight.Holder) *PendingGet {
+	if memory == nil {
+		memory = s.c.deliveries.Holder(1)
 	}
-	return g
-}
-
-// Get takes the next message of a queue, and waits for memory if necessary. ok is false if no message is ready.
-func (s *Session) Get(ctx context.Context, name string, noAck bool) (f Fetched, ok bool, err error) {
-	return s.NewGet(ctx, name, noAck).Await(ctx, nil)
+	return &PendingGet{s: s, name: name, noAck: noAck, memory: memory}
 }
 
 // Try takes the next message. ok is false if none is ready. After ErrAwaitsMemory or ErrAwaitsTurn, the client is woken once

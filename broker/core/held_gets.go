@@ -3,13 +3,13 @@ package core
 import "github.com/warrenmq/warren/internal/budget"
 
 const (
-	// heldGetBytes is the memory for one unacknowledged message from Session.Get. Each such message has its own subscription.
+	// heldGetBytes is the memory for one unacknowledged message from a get. Each such message has its own subscription.
 	heldGetBytes = 2 << 10
 	// freeGets is the number of unacknowledged gets that a session may hold even if the memory budget is exhausted.
 	freeGets = 8
 )
 
-// HeldGets charges a session's unacknowledged messages from Session.Get to the memory budget. The zero value is ready.
+// HeldGets charges a session's unacknowledged messages from gets to the memory budget. The zero value is ready.
 // Only the client's goroutine may use it.
 type HeldGets struct {
 	broker  *Broker

@@ -21,7 +21,8 @@ type Client struct {
 	cancel  context.CancelCauseFunc
 	client  *core.Client
 	session *core.Session
-	outcome chan error // result of the publish in flight
+	outcome chan error       // result of the publish in flight
+	memory  *inflight.Holder // see ChargeTo; may be nil
 	gets    core.HeldGets
 	unacked []core.Fetched // indexed by tag-1; message contents are not kept
 }
@@ -86,12 +87,15 @@ func (c *Client) Close() {
 	c.client.AwaitClosed(ctx, released, c.session)
 }
 
+// ChargeTo charges later gets to memory, which the caller must release. By default, a message counts only until its get returns.
+func (c *Client) ChargeTo(memory *inflight.Holder) { c.memory = memory }
+
 // Get takes the next message of a queue. ok is false if no message is ready.
 func (c *Client) Get(queue string, noAck bool) (m Message, ok bool, err error) {
 	if err := c.gets.Check(noAck); err != nil {
 		return m, false, c.explain(err)
 	}
-	return c.fetched(c.session.Get(c.ctx, queue, noAck))
+	return c.fetched(c.session.PrepareGet(queue, noAck, c.memory).Await(c.ctx, nil))
 }
 
 // GetWithin is like Get, but limits the wait for the node's memory budget. If the time runs out, it returns core.ErrAwaitsMemory.
@@ -101,7 +105,7 @@ func (c *Client) GetWithin(wait time.Duration, queue string, noAck bool) (m Mess
 	if err != nil {
 		return m, false, errors.Join(core.ErrAwaitsMemory, err)
 	}
-	f, ok, err := c.session.NewGet(c.ctx, queue, noAck).Await(c.ctx, time.After(wait))
+	f, ok, err := c.session.PrepareGet(queue, noAck, c.memory).Await(c.ctx, time.After(wait))
 	if errors.Is(err, core.ErrAwaitsMemory) {
 		return m, false, err
 	}
@@ -116,7 +120,7 @@ func (c *Client) fetched(f core.Fetched, ok bool, err error) (m Message, _ bool,
 	if !ok {
 		return m, false, nil
 	}
-	if inflight.HolderOf(c.ctx) == nil { // a caller without a Holder never releases the memory, which would block later gets
+	if c.memory == nil { // a caller without a Holder never releases the memory, which would block later gets
 		f.Memory.ReleaseAll()
 	}
 	d := f.Delivery

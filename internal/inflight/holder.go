@@ -75,6 +75,8 @@ func WithHolder(ctx context.Context, h *Holder) context.Context {
 }
 
 // Context returns a context that passes h to the edge's Subscribe or Get.
+//
+// Deprecated: Pass h as an argument, for example to the edge's Consume.
 func (h *Holder) Context(ctx context.Context) context.Context { return WithHolder(ctx, h) }
 
 // HolderOf returns the Holder of a context, or nil.

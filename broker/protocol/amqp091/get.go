@@ -19,7 +19,7 @@ func (ch *channel) get(ctx context.Context, m *wire.BasicGet) error {
 		return err
 	}
 	ch.c.timedOut.removeFirst(func(t timedOutConsumer) bool { return t.ch == ch && t.queue == name })
-	ch.waitingGet = ch.session.NewGet(ctx, name, m.NoAck)
+	ch.waitingGet = ch.session.PrepareGet(name, m.NoAck, nil)
 	return ch.respondToGet(ch.waitingGet.Try(ctx))
 }
 

@@ -178,7 +178,8 @@ func (s *Client) getMessages(w http.ResponseWriter, r *http.Request, p api.Param
 	memory := inflight.NewHolder(s.Memory, p["vhost"], responseCopies)
 	defer memory.End()
 	defer memory.ReleaseAll()
-	return s.withChannel(w, r.WithContext(memory.Context(r.Context())), p["vhost"], func(c *direct.Client) (any, error) {
+	return s.withChannel(w, r, p["vhost"], func(c *direct.Client) (any, error) {
+		c.ChargeTo(memory)
 		return take(c, p["queue"], count, mode, func(m *direct.Message) content {
 			memory.Release(max(int64(len(m.Body))-most, 0)) // the response keeps only the truncated payload
 			return contentOf(bytes.Clone(m.Properties), m.Body, most, encoding)
