@@ -58,16 +58,16 @@ func ConsumptionOf(q Queues) Consumption {
 	if c, ok := q.(Consumption); ok {
 		return c
 	}
-	return contextQueues{q}
+	return viaContext{q}
 }
 
-type contextQueues struct{ Queues }
+type viaContext struct{ Queues }
 
-func (q contextQueues) Consume(ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, d Deliveries) (Subscription, error) {
+func (q viaContext) Consume(ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, d Deliveries) (Subscription, error) {
 	return q.Subscribe(inflight.WithHolder(ctx, m), id, c, d)
 }
 
-func (q contextQueues) Fetch(ctx context.Context, id queue.ID, r inflight.Get) (leader.Delivery, uint64, Subscription, bool, error) {
+func (q viaContext) Fetch(ctx context.Context, id queue.ID, r inflight.Get) (leader.Delivery, uint64, Subscription, bool, error) {
 	return q.Get(inflight.WithHolder(ctx, r.Memory), id, r.NoAck)
 }
 

@@ -44,7 +44,8 @@ func TestDeliveryLeaseIsRenewedUntilTheLeaderIsDeposed(t *testing.T) {
 					t.Fatalf("Get = %+v, %v", got, err)
 				}
 				h := &hold{}
-				if _, err := e.Consume(t.Context(), rigQueue, leader.Consumer{Messages: 1, Bytes: 1 << 20}, inflight.Unlimited, h); err != nil {
+				consumer := leader.Consumer{Messages: 1, Bytes: 1 << 20}
+				if _, err := e.Consume(t.Context(), rigQueue, consumer, inflight.Unlimited, h); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(time.Minute) // a slow client alone does not set the redelivered flag
@@ -98,7 +99,8 @@ func TestNoAckDeliveriesNeedNoLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log, e := leaseRig(t, true)
 		h := &hold{}
-		if _, err := e.Consume(t.Context(), rigQueue, leader.Consumer{NoAck: true, Messages: -1, Bytes: 1 << 20}, inflight.Unlimited, h); err != nil {
+		consumer := leader.Consumer{NoAck: true, Messages: -1, Bytes: 1 << 20}
+		if _, err := e.Consume(t.Context(), rigQueue, consumer, inflight.Unlimited, h); err != nil {
 			t.Fatal(err)
 		}
 		r.publish("1")

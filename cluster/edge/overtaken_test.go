@@ -34,7 +34,8 @@ func TestReadersLearnOfRetentionButNotOfUnusedOffsets(t *testing.T) {
 				r.change()
 			}
 			k := overtakenConsumer{got: make(chan overtake, 10)}
-			sub, err := r.far.Consume(t.Context(), rigQueue, leader.Consumer{Start: fromFirst, Messages: -1, Bytes: 1 << 30, Filter: "FALSE"}, inflight.Unlimited, k)
+			consumer := leader.Consumer{Start: fromFirst, Messages: -1, Bytes: 1 << 30, Filter: "FALSE"}
+			sub, err := r.far.Consume(t.Context(), rigQueue, consumer, inflight.Unlimited, k)
 			must(t, err)
 			defer sub.Release(leader.Interrupt)
 			reader := r.open(fromFirst)

@@ -81,7 +81,8 @@ func TestSuccessorWaitsForDeliveriesInFlight(t *testing.T) {
 				}
 				must(t, r.edge.Configure(t.Context(), rigQueue, settings))
 				held, next := &hold{}, &hold{}
-				first, err := r.edge.Consume(t.Context(), rigQueue, leader.Consumer{Exclusive: c.exclusive, Messages: 2, Bytes: 1 << 20}, inflight.Unlimited, held)
+				consumer := leader.Consumer{Exclusive: c.exclusive, Messages: 2, Bytes: 1 << 20}
+				first, err := r.edge.Consume(t.Context(), rigQueue, consumer, inflight.Unlimited, held)
 				must(t, err)
 				r.publish("1")
 				wantBodies(t, "the first consumer", held.take(), "1")
@@ -90,7 +91,8 @@ func TestSuccessorWaitsForDeliveriesInFlight(t *testing.T) {
 				delayRequests(t, first.s.a, delay)
 				first.Release(c.outcome)
 				time.AfterFunc(delay/2, func() { r.publish("2", "3") })
-				_, err = r.edge.Consume(t.Context(), rigQueue, leader.Consumer{Exclusive: c.exclusive, Messages: 10, Bytes: 1 << 20}, inflight.Unlimited, next)
+				standby := leader.Consumer{Exclusive: c.exclusive, Messages: 10, Bytes: 1 << 20}
+				_, err = r.edge.Consume(t.Context(), rigQueue, standby, inflight.Unlimited, next)
 				must(t, err)
 				time.Sleep(time.Second)
 				wantBodies(t, "the successor", next.take(), c.want...)

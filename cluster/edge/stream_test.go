@@ -18,7 +18,8 @@ func TestStreamConsumersSurviveALeaderChange(t *testing.T) {
 		must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Stream: true}))
 		read := func(messages int, from leader.From) (*Subscription, *hold) {
 			h := &hold{}
-			s, err := r.edge.Consume(t.Context(), rigQueue, leader.Consumer{Messages: messages, Bytes: 1 << 20, Start: leader.Start{From: from}}, inflight.Unlimited, h)
+			consumer := leader.Consumer{Messages: messages, Bytes: 1 << 20, Start: leader.Start{From: from}}
+			s, err := r.edge.Consume(t.Context(), rigQueue, consumer, inflight.Unlimited, h)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -208,7 +208,8 @@ func TestMessageFetchedByBasicGetStaysUnackedUntilSettled(t *testing.T) {
 		if err != nil || !got.OK || string(got.Delivery.Message.Body) != "1" || got.Remaining != 1 {
 			t.Fatalf("Get = %+v, %v", got, err)
 		}
-		if again, _, err := r.edge.Fetch(t.Context(), rigQueue, inflight.Get{NoAck: true}); err != nil || string(again.Delivery.Message.Body) != "2" {
+		if again, _, err := r.edge.Fetch(t.Context(), rigQueue, inflight.Get{NoAck: true}); err != nil ||
+			string(again.Delivery.Message.Body) != "2" {
 			t.Fatalf("Get(noAck) = %+v, %v", again, err)
 		}
 		held.Settle(leader.Requeue, one(got.Delivery.Seq))
