@@ -117,60 +117,67 @@ func (s *state) setUserLimits(l *pb.MetaUserLimits) error {
 // ErrInvalid means that a command has an invalid argument.
 var ErrInvalid = errors.New("invalid")
 
+// userStore reads and changes users, their permissions and their limits.
+type userStore struct {
+	fsm      *fsm
+	local    *localState
+	proposer *proposer
+}
+
 // PutUser creates or replaces a user. The user's limits are unchanged.
-func (m *Meta) PutUser(ctx context.Context, u auth.User) error {
+func (us *userStore) PutUser(ctx context.Context, u auth.User) error {
 	if u.Name == "" {
 		return fmt.Errorf("the user name must not be empty: %w", ErrInvalid)
 	}
-	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_PutUser{PutUser: userToProto(u)}})
+	return us.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_PutUser{PutUser: userToProto(u)}})
 }
 
 // DeleteUser removes a user with all its permissions and limits.
-func (m *Meta) DeleteUser(ctx context.Context, name string) error {
-	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_DeleteUser{DeleteUser: name}})
+func (us *userStore) DeleteUser(ctx context.Context, name string) error {
+	return us.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_DeleteUser{DeleteUser: name}})
 }
 
 // SetPermission sets a user's permissions in a vhost.
-func (m *Meta) SetPermission(ctx context.Context, p auth.Permission) error {
+func (us *userStore) SetPermission(ctx context.Context, p auth.Permission) error {
 	if err := checkExpressions(p.Configure, p.Write, p.Read); err != nil {
 		return err
 	}
-	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_PutPermission{PutPermission: permissionToProto(p)}})
+	return us.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_PutPermission{PutPermission: permissionToProto(p)}})
 }
 
 // ClearPermission revokes a user's access to a vhost.
-func (m *Meta) ClearPermission(ctx context.Context, user, vhost string) error {
-	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_DeletePermission{
+func (us *userStore) ClearPermission(ctx context.Context, user, vhost string) error {
+	return us.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_DeletePermission{
 		DeletePermission: &pb.MetaPermission{User: user, Vhost: vhost}}})
 }
 
 // SetTopicPermission confines a user to some routing keys of an exchange.
-func (m *Meta) SetTopicPermission(ctx context.Context, p auth.TopicPermission) error {
+func (us *userStore) SetTopicPermission(ctx context.Context, p auth.TopicPermission) error {
 	if err := checkExpressions(p.Write, p.Read); err != nil {
 		return err
 	}
-	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_PutTopicPermission{PutTopicPermission: topicToProto(p)}})
+	return us.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_PutTopicPermission{PutTopicPermission: topicToProto(p)}})
 }
 
 // ClearTopicPermission removes a user's topic permission for one exchange, or for the whole vhost if exchange is empty.
-func (m *Meta) ClearTopicPermission(ctx context.Context, user, vhost, exchange string) error {
-	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_DeleteTopicPermission{
+func (us *userStore) ClearTopicPermission(ctx context.Context, user, vhost, exchange string) error {
+	return us.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_DeleteTopicPermission{
 		DeleteTopicPermission: &pb.MetaTopicPermission{User: user, Vhost: vhost, Exchange: exchange}}})
 }
 
 // SetUserLimits replaces a user's limits. A missing or negative value means unlimited.
-func (m *Meta) SetUserLimits(ctx context.Context, user string, limits map[string]int64) error {
+func (us *userStore) SetUserLimits(ctx context.Context, user string, limits map[string]int64) error {
 	for name := range limits {
 		if name != MaxConnections && name != MaxChannels && !slices.Contains(topology.Quotas(), name) {
 			return fmt.Errorf("unknown user limit %q (use max-connections, max-channels, %s): %w", name, strings.Join(topology.Quotas(), ", "), ErrInvalid)
 		}
 	}
 	var err error
-	m.View(func(t *topology.Topology) { err = t.RequireQuotas(limits) })
+	us.local.View(func(t *topology.Topology) { err = t.RequireQuotas(limits) })
 	if err != nil {
 		return err // refuse quotas until all nodes support them, because an older node would store one without enforcing it
 	}
-	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetUserLimits{
+	return us.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetUserLimits{
 		SetUserLimits: &pb.MetaUserLimits{User: user, Limits: limits}}})
 }
 
@@ -186,56 +193,60 @@ func checkExpressions(expressions ...string) error {
 
 // change executes a command and waits until the result is visible on every node (see AwaitVisible). The wait ensures that no node still
 // grants a revoked permission.
-func (m *Meta) change(ctx context.Context, c *pb.MetaCommand) error {
-	out := m.propose(ctx, c)
-	return cmp.Or(m.AwaitVisible(ctx, out.index), out.err)
+func (pr *proposer) change(ctx context.Context, c *pb.MetaCommand) error {
+	out := pr.propose(ctx, c)
+	return cmp.Or(pr.visibility.AwaitVisible(ctx, out.index), out.err)
 }
 
 // User finds a user.
-func (m *Meta) User(name string) (u auth.User, ok bool) {
-	m.fsm.view(func(s *state) { u, ok = s.users[name] })
+func (us *userStore) User(name string) (u auth.User, ok bool) {
+	us.fsm.view(func(s *state) { u, ok = s.users[name] })
 	return u, ok
 }
 
 // Users lists the users by name.
-func (m *Meta) Users() (list []auth.User) {
-	m.fsm.view(func(s *state) { list = s.sortedUsers() })
+func (us *userStore) Users() (list []auth.User) {
+	us.fsm.view(func(s *state) { list = s.sortedUsers() })
 	return list
 }
 
 // Permission returns a user's permissions in a vhost.
-func (m *Meta) Permission(user, vhost string) (p auth.Permission, ok bool) {
-	m.fsm.view(func(s *state) { p, ok = s.permissions[permissionKey{user, vhost}] })
+func (us *userStore) Permission(user, vhost string) (p auth.Permission, ok bool) {
+	us.fsm.view(func(s *state) { p, ok = s.permissions[permissionKey{user, vhost}] })
 	return p, ok
 }
 
 // Permissions lists the permissions by user and vhost.
-func (m *Meta) Permissions() (list []auth.Permission) {
-	m.fsm.view(func(s *state) { list = s.sortedPermissions() })
+func (us *userStore) Permissions() (list []auth.Permission) {
+	us.fsm.view(func(s *state) { list = s.sortedPermissions() })
 	return list
 }
 
 // TopicPermission finds a user's topic permission for an exchange.
-func (m *Meta) TopicPermission(user, vhost, exchange string) (p auth.TopicPermission, ok bool) {
-	m.fsm.view(func(s *state) { p, ok = s.topics[topicKey{user, vhost, exchange}] })
+func (us *userStore) TopicPermission(user, vhost, exchange string) (p auth.TopicPermission, ok bool) {
+	us.fsm.view(func(s *state) { p, ok = s.topics[topicKey{user, vhost, exchange}] })
 	return p, ok
 }
 
 // TopicPermissions returns the topic permissions, sorted by user, vhost and exchange.
-func (m *Meta) TopicPermissions() (list []auth.TopicPermission) {
-	m.fsm.view(func(s *state) { list = s.sortedTopics() })
+func (us *userStore) TopicPermissions() (list []auth.TopicPermission) {
+	us.fsm.view(func(s *state) { list = s.sortedTopics() })
 	return list
 }
 
 // UserLimits returns a user's limits. The caller must not modify the map.
-func (m *Meta) UserLimits(user string) (limits map[string]int64) {
-	m.fsm.view(func(s *state) { limits = s.limits[user] })
+func (us *userStore) UserLimits(user string) (limits map[string]int64) {
+	us.fsm.view(func(s *state) { limits = s.limits[user] })
 	return limits
 }
 
 // WatchPermissions calls w whenever a user may have lost a permission, a topic permission or a tag. The argument is the user's name, or "" if all
 // users may be affected. w must not block and must not call WatchPermissions.
-func (m *Meta) WatchPermissions(w func(user string)) { m.fsm.watchPermissions(w) }
+func (us *userStore) WatchPermissions(w func(user string)) {
+	us.fsm.order.Lock()
+	defer us.fsm.order.Unlock()
+	us.fsm.permitted = append(us.fsm.permitted, w)
+}
 
 func (s *state) sortedUsers() []auth.User {
 	return sorted(s.users, func(a, b auth.User) int { return strings.Compare(a.Name, b.Name) })

@@ -3,6 +3,7 @@ package meta
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -24,8 +25,16 @@ const announceTimeout = time.Second
 // there later is refused, unless it was sent to the new process too. See doubt.go.
 type announcer struct {
 	pb.UnimplementedMetaDeletionsServer
-	m    *Meta
-	wake chan struct{}
+	cfg        *Config
+	log        *slog.Logger
+	fsm        *fsm
+	local      *localState
+	deletions  *deletions
+	doubts     *doubts
+	lease      *Lease
+	proposer   *proposer
+	visibility *visibility
+	wake       chan struct{}
 
 	mu   sync.Mutex
 	next *announcement // collects deletions while another announcement is in flight
@@ -46,8 +55,8 @@ func (a *announcer) await(ctx context.Context, deleted []*deletion) error {
 			if round.accepted {
 				continue
 			}
-			if a.m.deletions.has(deleted[i].queue) {
-				if err := a.m.commitDeletions(ctx); err != nil {
+			if a.deletions.has(deleted[i].queue) {
+				if err := a.proposer.commitDeletions(ctx); err != nil {
 					return err
 				}
 			}
@@ -55,11 +64,11 @@ func (a *announcer) await(ctx context.Context, deleted []*deletion) error {
 		case <-ctx.Done():
 			return fmt.Errorf("%w: not all nodes know that the queue is deleted (%w)", ErrUnavailable, ctx.Err())
 		}
-		if err := a.m.lease.AwaitVisible(ctx); err != nil {
+		if err := a.lease.AwaitVisible(ctx); err != nil {
 			return err
 		}
 	}
-	return a.m.awaitForgottenLeases(ctx)
+	return a.visibility.awaitForgottenLeases(ctx)
 }
 
 // join returns the announcement of each deletion. New deletions are added to the next announcement.
@@ -101,12 +110,12 @@ func (a *announcer) broadcast(ctx context.Context, queues []uint64) bool {
 	req := &pb.MetaAnnounceRequest{Queues: queues, Processes: a.processes()}
 	var others []string
 	for _, p := range req.Processes {
-		if p.GetId() != a.m.cfg.Self.ID {
+		if p.GetId() != a.cfg.Self.ID {
 			others = append(others, p.GetId())
 		}
 	}
-	live := a.m.liveOthers()
-	if slices.ContainsFunc(others, func(id string) bool { return !slices.Contains(live, id) || a.m.slow(id) }) {
+	live := a.cfg.liveOthers()
+	if slices.ContainsFunc(others, func(id string) bool { return !slices.Contains(live, id) || a.cfg.slow(id) }) {
 		return false
 	}
 	var calls sync.WaitGroup
@@ -127,18 +136,18 @@ func (a *announcer) broadcast(ctx context.Context, queues []uint64) bool {
 
 func (a *announcer) send(ctx context.Context, id string, req *pb.MetaAnnounceRequest) (accepted bool) {
 	var resp *pb.MetaAnnounceResponse
-	conn, err := a.m.cfg.Conns.Conn(id)
+	conn, err := a.cfg.Conns.Conn(id)
 	if err == nil {
 		resp, err = pb.NewMetaDeletionsClient(conn).Announce(ctx, req)
 	}
 	if err != nil {
-		a.m.log.Debug("failed to announce the deletion of temporary queues; committing it instead", "node", id, "error", err)
+		a.log.Debug("failed to announce the deletion of temporary queues; committing it instead", "node", id, "error", err)
 	}
 	return resp.GetAccepted()
 }
 
 func (a *announcer) processes() (list []*pb.MetaProcess) {
-	for _, n := range a.m.Nodes() {
+	for _, n := range a.local.Nodes() {
 		list = append(list, &pb.MetaProcess{Id: n.ID, Epoch: n.Epoch})
 	}
 	return list
@@ -147,7 +156,7 @@ func (a *announcer) processes() (list []*pb.MetaProcess) {
 // accepts records the deletions, and reports whether they may be acknowledged. It compares the processes last, so a new process either
 // inherits the deletions or makes the comparison fail.
 func (a *announcer) accepts(req *pb.MetaAnnounceRequest) bool {
-	return a.m.deletions.receive(req.GetQueues()) && slices.EqualFunc(a.processes(), req.GetProcesses(), func(p, q *pb.MetaProcess) bool {
+	return a.deletions.receive(req.GetQueues()) && slices.EqualFunc(a.processes(), req.GetProcesses(), func(p, q *pb.MetaProcess) bool {
 		return p.GetId() == q.GetId() && p.GetEpoch() == q.GetEpoch()
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,77 +17,102 @@ import (
 
 const leaderPollInterval = 100 * time.Millisecond
 
+// definitionStore changes the definitions: virtual hosts, exchanges, queues, bindings, policies and parameters.
+type definitionStore struct {
+	cfg        *Config
+	log        *slog.Logger
+	local      *localState
+	announcer  *announcer
+	commits    *barriers // barriers that commit the announced deletions
+	deletions  *deletions
+	doubts     *doubts
+	lease      *Lease
+	proposer   *proposer
+	visibility *visibility
+}
+
 // Apply executes a topology command and waits until the outcome is visible on every node (see AwaitVisible). If the command is rejected,
 // Apply returns an error from package topology. After ErrUnavailable or ErrNoQuorum, the command may or may not take effect.
-func (m *Meta) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
-	result, index, err := m.Propose(ctx, c)
-	return result, cmp.Or(m.AwaitVisible(ctx, index), err)
+func (ds *definitionStore) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
+	result, index, err := ds.Propose(ctx, c)
+	return result, cmp.Or(ds.visibility.AwaitVisible(ctx, index), err)
 }
 
 // Propose is like Apply, but waits only for this node to apply the command. It also returns the log index.
-func (m *Meta) Propose(ctx context.Context, c topology.Command) (topology.Result, uint64, error) {
-	if err := m.cfg.guard().CheckDefinition(c); err != nil {
+func (ds *definitionStore) Propose(ctx context.Context, c topology.Command) (topology.Result, uint64, error) {
+	if err := ds.cfg.guard().CheckDefinition(c); err != nil {
 		return topology.Result{}, 0, err
 	}
-	m.visibility.prepare(ctx)
-	out := m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Topology{Topology: topology.EncodeCommand(m.cfg.Limits.Attach(c))}})
+	ds.visibility.prepare(ctx)
+	out := ds.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Topology{Topology: topology.EncodeCommand(ds.cfg.Limits.Attach(c))}})
 	return out.result, out.index, out.err
 }
 
 // SetReplicas records a queue group's current replicas, as reported by its leader. term and index say how recent the report is, as a
 // position in that group's log, so that an outdated report does not overwrite a newer one.
-func (m *Meta) SetReplicas(ctx context.Context, group uint64, replicas []string, term, index uint64) error {
-	return m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetReplicas{
+func (ga *groupAdmin) SetReplicas(ctx context.Context, group uint64, replicas []string, term, index uint64) error {
+	return ga.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetReplicas{
 		SetReplicas: &pb.MetaSetReplicas{Group: group, Replicas: replicas, Term: term, Index: index}}}).err
 }
 
+// proposer sends this node's commands to the leader and waits for their outcomes.
+type proposer struct {
+	cfg        *Config
+	fsm        *fsm
+	node       *raftNode
+	deletions  *deletions
+	visibility *visibility
+	proposals  *proposals
+	appender   *appender
+}
+
 // propose submits a command and waits until this node has applied it.
-func (m *Meta) propose(ctx context.Context, c *pb.MetaCommand) outcome {
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.ApplyTimeout)
+func (pr *proposer) propose(ctx context.Context, c *pb.MetaCommand) outcome {
+	ctx, cancel := context.WithTimeout(ctx, pr.cfg.ApplyTimeout)
 	defer cancel()
-	prop, err := m.proposals.add(events.Actor(ctx), c)
+	prop, err := pr.proposals.add(events.Actor(ctx), c)
 	if err != nil {
 		return outcome{err: err}
 	}
-	return m.await(ctx, prop)
+	return pr.await(ctx, prop)
 }
 
 // await waits for the outcome of a proposal. It abandons the proposal if ctx ends first.
-func (m *Meta) await(ctx context.Context, prop *proposal) outcome {
+func (pr *proposer) await(ctx context.Context, prop *proposal) outcome {
 	select {
 	case out := <-prop.done:
 		return out
 	case <-ctx.Done():
 	}
-	m.proposals.abandon(prop)
+	pr.proposals.abandon(prop)
 	select {
 	case out := <-prop.done: // the proposal completed just as ctx ended
 		return out
 	default:
 	}
-	if m.Leader() == "" {
+	if pr.node.Leader() == "" {
 		return outcome{err: fmt.Errorf("%w (%w)", ErrNoQuorum, ctx.Err())}
 	}
 	return outcome{err: fmt.Errorf("%w: the meta group leader is not responding (%w)", ErrUnavailable, ctx.Err())}
 }
 
 // send passes a batch to the leader, which may be this node.
-func (m *Meta) send(ctx context.Context, b *pb.MetaBatch) error {
+func (pr *proposer) send(ctx context.Context, b *pb.MetaBatch) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	b.DeletedQueues = m.deletions.carry()
-	leader := m.Leader()
+	b.DeletedQueues = pr.deletions.carry()
+	leader := pr.node.Leader()
 	switch leader {
 	case "":
 		return ErrNoQuorum
-	case m.cfg.Self.ID:
-		return m.appender.append(ctx, b)
+	case pr.cfg.Self.ID:
+		return pr.appender.append(ctx, b)
 	}
-	conn, err := m.cfg.Conns.Conn(leader)
+	conn, err := pr.cfg.Conns.Conn(leader)
 	if err != nil {
 		return err
 	}
-	go m.cancelWhenDeposed(ctx, cancel, leader)
+	go pr.node.cancelWhenDeposed(ctx, cancel, leader)
 	resp, err := pb.NewMetaClient(conn).Forward(ctx, &pb.MetaForwardRequest{Batch: b})
 	if err == nil && !resp.GetCommitted() {
 		err = errNotLeader
@@ -95,7 +121,7 @@ func (m *Meta) send(ctx context.Context, b *pb.MetaBatch) error {
 }
 
 // cancelWhenDeposed aborts a call to the given leader, using cancel, once this node learns of another leader. It blocks until ctx ends.
-func (m *Meta) cancelWhenDeposed(ctx context.Context, cancel context.CancelFunc, leader string) {
+func (rn *raftNode) cancelWhenDeposed(ctx context.Context, cancel context.CancelFunc, leader string) {
 	tick := time.NewTicker(leaderPollInterval)
 	defer tick.Stop()
 	for {
@@ -104,7 +130,7 @@ func (m *Meta) cancelWhenDeposed(ctx context.Context, cancel context.CancelFunc,
 		case <-ctx.Done():
 			return
 		}
-		if now := m.Leader(); now != leader && now != "" {
+		if now := rn.Leader(); now != leader && now != "" {
 			cancel()
 		}
 	}
@@ -112,9 +138,9 @@ func (m *Meta) cancelWhenDeposed(ctx context.Context, cancel context.CancelFunc,
 
 // leads returns the Raft instance if this node is the leader. It fails on any other node, and on a leader that has stepped down after a
 // disk stall.
-func (m *Meta) leads() (*raft.Raft, error) {
-	r := m.raft.Load()
-	if r == nil || r.State() != raft.Leader || m.Leader() != m.cfg.Self.ID {
+func (rn *raftNode) leads() (*raft.Raft, error) {
+	r := rn.raft.Load()
+	if r == nil || r.State() != raft.Leader || rn.Leader() != rn.cfg.Self.ID {
 		return nil, errNotLeader
 	}
 	return r, nil

@@ -174,7 +174,7 @@ func TestReplicaCountFollowsQueuePolicies(t *testing.T) {
 
 // When a node leads too many groups, only unpinned groups get a new leader.
 func TestPinnedGroupsAreNotReassigned(t *testing.T) {
-	leading := &leaderState{m: &Meta{cfg: Config{Replicas: 1, GroupsPerNode: 1}}}
+	leading := &placer{cfg: &Config{Replicas: 1, GroupsPerNode: 1}}
 	var v view
 	for id := uint64(1); id <= 3; id++ {
 		v.groups = append(v.groups, GroupInfo{ID: id, Replicas: []string{"a"}, Target: []string{"a"}, Preferred: "a", Size: 1, Chosen: id != 2})

@@ -14,9 +14,9 @@ func (n *simNode) deletionIsCommitted(t *testing.T, beforeDeletion func()) bool 
 	t.Helper()
 	m := n.running()
 	proposed := func() uint64 {
-		m.proposals.mu.Lock()
-		defer m.proposals.mu.Unlock()
-		return m.proposals.last
+		m.proposer.proposals.mu.Lock()
+		defer m.proposer.proposals.mu.Unlock()
+		return m.proposer.proposals.last
 	}
 	r, err := m.Change(t.Context(), topology.DeclareQueue{Queue: topology.Queue{
 		VHost: "/", Name: "reply", AutoDelete: true, Home: n.id(), HomeEpoch: n.process(),

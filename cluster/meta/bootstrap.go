@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
+	"log/slog"
 	mathrand "math/rand/v2"
 	"slices"
 	"strings"
@@ -22,25 +23,34 @@ const (
 	discoveryTime        = 5 * time.Second // time allowed for gossip to find other nodes through the seeds
 )
 
+// bootstrapper finds an existing cluster for a new node, or forms one.
+type bootstrapper struct {
+	cfg       *Config
+	log       *slog.Logger
+	bootstrap *bootstrapState
+	began     time.Time     // when the node began to look for a cluster
+	formed    chan struct{} // closed when the node belongs to a cluster
+}
+
 // bind returns once the node has joined an existing cluster or formed a new one.
-func (m *Meta) bind(ctx context.Context) error {
+func (bs *bootstrapper) bind(ctx context.Context) error {
 	var reported time.Time
-	m.began = time.Now()
-	for m.bootstrap.clusterID() == "" {
+	bs.began = time.Now()
+	for bs.bootstrap.clusterID() == "" {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		seen := m.survey(ctx)
+		seen := survey(ctx, bs.cfg)
 		if time.Since(reported) >= waitReport {
-			if m.cfg.Expect == 0 {
-				m.log.Info("waiting for an existing cluster to join; set --expect to form a new cluster", "visible_nodes", len(seen)+1)
+			if bs.cfg.Expect == 0 {
+				bs.log.Info("waiting for an existing cluster to join; set --expect to form a new cluster", "visible_nodes", len(seen)+1)
 			} else {
-				m.log.Info("waiting for other nodes to form or join a cluster", "visible_nodes", len(seen)+1,
-					"expected_nodes", m.cfg.Expect, "bootstrap_candidate", m.bootstrap.promisedTo())
+				bs.log.Info("waiting for other nodes to form or join a cluster", "visible_nodes", len(seen)+1,
+					"expected_nodes", bs.cfg.Expect, "bootstrap_candidate", bs.bootstrap.promisedTo())
 			}
 			reported = time.Now()
 		}
-		done, err := m.bindOnce(ctx, seen)
+		done, err := bs.bindOnce(ctx, seen)
 		if err != nil {
 			return err
 		}
@@ -60,41 +70,41 @@ func newClusterID() string {
 
 // bindOnce makes one attempt to join or form a cluster. If any discovered node (seen) belongs to a cluster, this node joins it. If none
 // does, and this node is the one chosen to form the cluster (see candidacy), it tries to form one.
-func (m *Meta) bindOnce(ctx context.Context, seen []*pb.MetaStatusResponse) (bool, error) {
+func (bs *bootstrapper) bindOnce(ctx context.Context, seen []*pb.MetaStatusResponse) (bool, error) {
 	if id, err := formedCluster(seen); id != "" || err != nil {
 		if err != nil {
-			m.log.Error("cannot join a cluster", "error", err)
+			bs.log.Error("cannot join a cluster", "error", err)
 			return false, nil
 		}
-		m.log.Info("joining the cluster", "cluster", id)
-		return true, m.bootstrap.join(id)
+		bs.log.Info("joining the cluster", "cluster", id)
+		return true, bs.bootstrap.join(id)
 	}
 	for _, s := range seen {
-		if err := m.bootstrap.release(s); err != nil {
+		if err := bs.bootstrap.release(s); err != nil {
 			return false, err
 		}
 	}
-	others, ok := m.candidacy(seen)
+	others, ok := bs.candidacy(seen)
 	if !ok {
 		return false, nil
 	}
-	attempt, ok := m.bootstrap.try()
+	attempt, ok := bs.bootstrap.try()
 	if !ok {
 		return false, nil
 	}
-	if !m.promised(ctx, others, attempt) {
-		m.bootstrap.stop()
+	if !bs.promised(ctx, others, attempt) {
+		bs.bootstrap.stop()
 		return false, nil
 	}
-	if err := m.bootstrap.form(newClusterID()); err != nil {
+	if err := bs.bootstrap.form(newClusterID()); err != nil {
 		return false, err
 	}
-	m.log.Info("formed a cluster", "cluster", m.bootstrap.clusterID(), "nodes", len(others)+1)
+	bs.log.Info("formed a cluster", "cluster", bs.bootstrap.clusterID(), "nodes", len(others)+1)
 	return true, nil
 }
 
 // survey requests the bootstrap status of every other live member.
-func (m *Meta) survey(ctx context.Context) []*pb.MetaStatusResponse {
+func survey(ctx context.Context, cfg *Config) []*pb.MetaStatusResponse {
 	ctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
 	defer cancel()
 	var (
@@ -102,9 +112,9 @@ func (m *Meta) survey(ctx context.Context) []*pb.MetaStatusResponse {
 		mu   sync.Mutex
 		seen []*pb.MetaStatusResponse
 	)
-	for _, id := range m.liveOthers() {
+	for _, id := range cfg.liveOthers() {
 		asks.Go(func() {
-			conn, err := m.cfg.Conns.Conn(id)
+			conn, err := cfg.Conns.Conn(id)
 			if err != nil {
 				return
 			}
@@ -121,9 +131,10 @@ func (m *Meta) survey(ctx context.Context) []*pb.MetaStatusResponse {
 	return seen
 }
 
-func (m *Meta) liveOthers() (ids []string) {
-	for _, mem := range m.cfg.Members() {
-		if mem.Alive && mem.ID != m.cfg.Self.ID {
+// liveOthers returns the ServerIDs of the other nodes that gossip reports as running.
+func (c *Config) liveOthers() (ids []string) {
+	for _, mem := range c.Members() {
+		if mem.Alive && mem.ID != c.Self.ID {
 			ids = append(ids, mem.ID)
 		}
 	}
@@ -143,13 +154,13 @@ func formedCluster(seen []*pb.MetaStatusResponse) (string, error) {
 
 // candidacy reports whether this node is the bootstrap candidate, which forms the cluster. The candidate is the node with the smallest name
 // among the expected new nodes. candidacy also returns the ServerIDs of the other expected nodes.
-func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
-	expect, late := m.cfg.Expect, false
-	if expect == 1 && m.cfg.Seeded {
-		if time.Since(m.began) < discoveryTime {
+func (bs *bootstrapper) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
+	expect, late := bs.cfg.Expect, false
+	if expect == 1 && bs.cfg.Seeded {
+		if time.Since(bs.began) < discoveryTime {
 			return nil, false
 		}
-		expect, late = len(seen)+1, time.Since(m.began) >= 2*discoveryTime
+		expect, late = len(seen)+1, time.Since(bs.began) >= 2*discoveryTime
 	}
 	if expect == 0 || len(seen)+1 < expect {
 		return nil, false
@@ -159,7 +170,7 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	})
 	var others []string
 	for _, s := range seen[:expect-1] {
-		if s.GetName() < m.cfg.Self.Name && !late { // defer to a node with a smaller name, but only for a while: it may be configured never to form a cluster
+		if s.GetName() < bs.cfg.Self.Name && !late { // defer to a node with a smaller name, but only for a while: it may be configured never to form a cluster
 			return nil, false
 		}
 		others = append(others, s.GetServerId())
@@ -168,14 +179,14 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 }
 
 // promised asks the other nodes to promise that they will let only this node form the cluster. It reports whether all agreed.
-func (m *Meta) promised(ctx context.Context, others []string, attempt *pb.MetaAttempt) bool {
+func (bs *bootstrapper) promised(ctx context.Context, others []string, attempt *pb.MetaAttempt) bool {
 	ctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
 	defer cancel()
-	req := &pb.MetaPromiseRequest{Candidate: m.cfg.Self.ID, Attempt: attempt}
+	req := &pb.MetaPromiseRequest{Candidate: bs.cfg.Self.ID, Attempt: attempt}
 	granted := make(chan bool, len(others))
 	for _, id := range others {
 		go func() {
-			conn, err := m.cfg.Conns.Conn(id)
+			conn, err := bs.cfg.Conns.Conn(id)
 			if err != nil {
 				granted <- false
 				return

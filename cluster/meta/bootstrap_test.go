@@ -134,7 +134,7 @@ func TestNodesOfAnotherClusterAreRefused(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(func(cfg *Config) { cfg.Expect = 1 }, "a")
 		c.awaitReady(10 * time.Second)
-		_, err := bootstrapService{m: nodes[0].running()}.Join(t.Context(), &pb.MetaJoinRequest{
+		_, err := bootstrapService{m: nodes[0].running().membership}.Join(t.Context(), &pb.MetaJoinRequest{
 			Node: &pb.MetaNode{Id: "x@1", Name: "x", Epoch: 1}, ClusterId: "another"})
 		if err == nil {
 			t.Fatal("a node of another cluster was let in")

@@ -137,9 +137,9 @@ func TestReadBarriersShareTheCommitOfAnnouncedDeletions(t *testing.T) {
 		n := c.follower()
 		m := n.running()
 		proposed := func() uint64 {
-			m.proposals.mu.Lock()
-			defer m.proposals.mu.Unlock()
-			return m.proposals.last
+			m.proposer.proposals.mu.Lock()
+			defer m.proposer.proposals.mu.Unlock()
+			return m.proposer.proposals.last
 		}
 		c.setLatency(time.Millisecond)
 		n.declareTemporary(t)

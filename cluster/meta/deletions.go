@@ -53,11 +53,10 @@ func newDeletions(self process, f *fsm) *deletions {
 
 // WatchRoutes is like Watch, but reports the removal of a queue and its bindings as soon as the queue's deletion is announced.
 // Call it before Run.
-func (m *Meta) WatchRoutes(w func([]topology.Change)) {
-	d := m.deletions
+func (d *deletions) WatchRoutes(w func([]topology.Change)) {
 	d.routes = append(d.routes, w)
 	reported := func(c topology.Change) bool { return c.Queue != nil && c.Queue.Temporary() && d.has(c.Queue.ID) }
-	m.Watch(func(changes []topology.Change) {
+	d.fsm.watch(func(changes []topology.Change) {
 		if slices.ContainsFunc(changes, reported) {
 			changes = slices.DeleteFunc(slices.Clone(changes), reported)
 		}

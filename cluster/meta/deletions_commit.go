@@ -19,8 +19,8 @@ const (
 
 // AwaitDeletions commits the announced deletions, so that a following View does not list their queues. Listings must work without a
 // majority, so it gives up when all the deletions are overdue.
-func (m *Meta) AwaitDeletions(ctx context.Context) {
-	pending := m.deletions.list()
+func (ds *definitionStore) AwaitDeletions(ctx context.Context) {
+	pending := ds.deletions.list()
 	if len(pending) == 0 {
 		return
 	}
@@ -28,29 +28,29 @@ func (m *Meta) AwaitDeletions(ctx context.Context) {
 	ctx, cancel := context.WithDeadline(ctx, newest.since.Add(deletionOverdue))
 	defer cancel()
 	if ctx.Err() == nil {
-		m.tryCommitDeletions(ctx)
+		ds.tryCommitDeletions(ctx)
 	}
 }
 
 // commitDeletions returns when this node has applied the deletions that were announced to it before the call.
-func (m *Meta) commitDeletions(ctx context.Context) error {
+func (pr *proposer) commitDeletions(ctx context.Context) error {
 	// Any command carries the deletions. This one does nothing else, because no connection has an empty ID.
-	return m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Topology{Topology: topology.EncodeCommand(topology.DeleteOwned{})}}).err
+	return pr.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Topology{Topology: topology.EncodeCommand(topology.DeleteOwned{})}}).err
 }
 
-func (m *Meta) tryCommitDeletions(ctx context.Context) {
-	if err := m.commits.await(ctx); err != nil {
-		m.log.Debug("failed to commit the deletion of temporary queues; will retry", "error", err)
+func (ds *definitionStore) tryCommitDeletions(ctx context.Context) {
+	if err := ds.commits.await(ctx); err != nil {
+		ds.log.Debug("failed to commit the deletion of temporary queues; will retry", "error", err)
 	}
 }
 
 // commitDueDeletions commits the deletions that no other command has carried in time, until ctx ends.
-func (m *Meta) commitDueDeletions(ctx context.Context) {
+func (ds *definitionStore) commitDueDeletions(ctx context.Context) {
 	for ctx.Err() == nil {
-		pending := m.deletions.list()
+		pending := ds.deletions.list()
 		if len(pending) == 0 {
 			select {
-			case <-m.deletions.added:
+			case <-ds.deletions.added:
 			case <-ctx.Done():
 			}
 			continue
@@ -59,7 +59,7 @@ func (m *Meta) commitDueDeletions(ctx context.Context) {
 		if left := time.Until(slices.MinFunc(pending, func(a, b *deletion) int { return a.due().Compare(b.due()) }).due()); left > 0 {
 			pause = min(pause, left)
 		} else {
-			m.tryCommitDeletions(ctx)
+			ds.tryCommitDeletions(ctx)
 		}
 		wait.Sleep(ctx, pause)
 	}

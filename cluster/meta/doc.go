@@ -12,6 +12,19 @@
 //   - Change is as linearizable as Apply, but waits for no commit if the command changes nothing or deletes a
 //     temporary queue (change.go, announcer.go).
 //
+// # Parts
+//
+// Meta constructs, starts and stops the following parts, and promotes their exported methods. No part refers back to Meta.
+//
+//   - Replication: fsm and state (the state machine), localState (local reads), raftNode (the Raft instance), stallDetector (its disk),
+//     and proposer (commands).
+//   - Consistency: readBarrier, Lease and grants (linearizable reads), visibility (waiting for other nodes to apply a change), and
+//     deletions, announcer and doubts (deleting temporary queues without waiting for a commit).
+//   - Contents: definitionStore, userStore, MQTTStore and WorkerStore.
+//   - Nodes: bootstrapper (finding or forming a cluster), membership (joining and voting), and nodeRemover (maintenance and removal).
+//   - Queue groups: groupAdmin (requested changes), placer (automatic placement), and groupRecovery (forced recovery).
+//   - The leader's periodic work: housekeeper.
+//
 // # Entries
 //
 // A log entry is a version byte followed by a MetaEntry. A MetaEntry holds the ID of the appending leader and batches of commands from
@@ -26,7 +39,21 @@
 //
 // # Goroutines and locks
 //
-// Run owns all goroutines. Only Raft's FSM goroutine changes the state. It makes the change under fsm.mu, then calls the watchers, and then
-// wakes the waiting callers. No lock is held during a call to Raft, a peer or a watcher. The one exception is fsm.order, which keeps the
-// calls to watchers in log order.
+// Run owns all goroutines. Only Raft's FSM goroutine changes the state. It makes the change under fsm.mu (the state lock), then calls the
+// watchers, and then wakes the waiting callers. No lock is held during a call to Raft, a peer or a watcher. The one exception is fsm.order,
+// which keeps the calls to watchers in log order.
+//
+// The lock order is:
+//
+//   - fsm.order is taken before fsm.mu. Watchers run under fsm.order, so it is also taken before the locks of routing.Table,
+//     cluster.Definitions, cluster.Engines and memory.Definitions, and before removal.Record.mu and quota.Limiter.mu.
+//   - fsm.mu is taken before proposals.mu, deletions.mu, pendingBinds.mu and bootstrapState.mu, and before the lock of the queue index in
+//     package management.
+//   - bootstrapState.writing is taken before bootstrapState.mu and stallDetector.mu.
+//   - visibility.mu is taken before remote.mu.
+//   - Callers may hold these locks when they read the state, which takes fsm.mu: core.Consumer.checking, core.namedSubscription.mu,
+//     worker.catalog.mu, rejoin.Members.mu, management.targetScanner.mu, and the turn of retained.server.
+//
+// View runs its callback under a read lock on fsm.mu. Never call View inside another View, even indirectly: a writer that arrives between
+// the two deadlocks the node.
 package meta

@@ -32,7 +32,7 @@ func (c *simCluster) simulateMoves(t *testing.T) {
 			if m == nil || c.lazy.Load() {
 				continue
 			}
-			v := view{alive: m.living()}
+			v := view{alive: m.cfg.living()}
 			for _, g := range m.Groups() {
 				if v.hasMajority(g) && (!g.settled() || g.Term == 0) {
 					m.SetReplicas(ctx, g.ID, slices.Sorted(slices.Values(g.Target)), max(g.Term, 1), index)

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/topology"
+	pb "github.com/warrenmq/warren/proto"
 )
 
 // history counts how often each queue was added, as observed on one node.
@@ -249,7 +250,7 @@ func TestCommitNotificationAdvancesTheCommitIndexOnlyToTheGivenEntry(t *testing.
 	_, inmem := raft.NewInmemTransport("a@1")
 	trans := &recordingTransport{Transport: inmem}
 	n := newNotifier("a@1")
-	n.committed(41, 7)
+	n.committed(&pb.MetaEntry{Proposer: "a@1"}, 41, 7)
 	tests := []struct {
 		name string
 		resp raft.AppendEntriesResponse

@@ -22,6 +22,19 @@ var ErrAlive = errors.New("the node is running")
 // back.
 var ErrNeeded = errors.New("removing the node would leave queue groups without a majority of their replicas")
 
+// nodeRemover takes nodes out of service, temporarily (Maintain) or permanently (Forget, Leave and Retire).
+type nodeRemover struct {
+	cfg        *Config
+	fsm        *fsm
+	local      *localState
+	node       *raftNode
+	admin      *groupAdmin
+	membership *membership
+	proposer   *proposer
+	reads      *readBarrier
+	recovery   *groupRecovery
+}
+
 // needed returns the groups that need the given server's replica for a live majority.
 func needed(groups []GroupInfo, id string, alive map[string]bool) (ids []uint64) {
 	for _, g := range groups {
@@ -42,8 +55,8 @@ func needed(groups []GroupInfo, id string, alive map[string]bool) (ids []uint64)
 }
 
 // Forgotten returns the ServerIDs of the most recently forgotten servers.
-func (m *Meta) Forgotten() (ids []string) {
-	m.fsm.view(func(s *state) { ids = s.forgotten })
+func (ls *localState) Forgotten() (ids []string) {
+	ls.fsm.view(func(s *state) { ids = s.forgotten })
 	return ids
 }
 
@@ -95,26 +108,26 @@ func (s *state) maintain(c *pb.MetaMaintain) error {
 //
 // Unless force is set, Forget returns ErrAlive if the node is running, and ErrNeeded if messages could be lost. It returns ErrNotFound if
 // the name is unknown.
-func (m *Meta) Forget(ctx context.Context, name string, force bool) error {
-	alive := m.living()
+func (nr *nodeRemover) Forget(ctx context.Context, name string, force bool) error {
+	alive := nr.cfg.living()
 	found := false
-	for _, n := range m.Nodes() {
+	for _, n := range nr.local.Nodes() {
 		if n.Name != name {
 			continue
 		}
 		found = true
-		if n.ID == m.cfg.Self.ID || (alive[n.ID] && !force) {
+		if n.ID == nr.cfg.Self.ID || (alive[n.ID] && !force) {
 			return fmt.Errorf("%s: %w", name, ErrAlive)
 		}
-		if groups := needed(m.Groups(), n.ID, alive); len(groups) > 0 && !force {
+		if groups := needed(nr.local.Groups(), n.ID, alive); len(groups) > 0 && !force {
 			return fmt.Errorf("%s: %w: groups %v", name, ErrNeeded, groups)
 		}
 		if !force {
-			if groups := m.neededForSegments(ctx, m.Groups(), n.ID, alive); len(groups) > 0 {
+			if groups := nr.recovery.neededForSegments(ctx, nr.local.Groups(), n.ID, alive); len(groups) > 0 {
 				return fmt.Errorf("%s: %w: groups %v lack stream segment files that only this node may have", name, ErrNeeded, groups)
 			}
 		}
-		if err := m.forget(ctx, n.ID); err != nil {
+		if err := nr.forget(ctx, n.ID); err != nil {
 			return fmt.Errorf("remove node %s: %w", name, err)
 		}
 	}
@@ -124,26 +137,26 @@ func (m *Meta) Forget(ctx context.Context, name string, force bool) error {
 	return nil
 }
 
-func (m *Meta) forget(ctx context.Context, id string) error {
-	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Forget{Forget: id}})
+func (nr *nodeRemover) forget(ctx context.Context, id string) error {
+	return nr.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Forget{Forget: id}})
 }
 
 // Maintain turns maintenance mode on or off for this process. The mode does not survive a restart. A node in maintenance mode gets no new
 // replicas and is not chosen as a leader.
-func (m *Meta) Maintain(ctx context.Context, drained bool) error {
-	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Maintain{Maintain: &pb.MetaMaintain{
-		Process: &pb.MetaProcess{Id: m.cfg.Self.ID, Epoch: m.cfg.Self.Epoch}, Drained: drained}}})
+func (nr *nodeRemover) Maintain(ctx context.Context, drained bool) error {
+	return nr.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Maintain{Maintain: &pb.MetaMaintain{
+		Process: &pb.MetaProcess{Id: nr.cfg.Self.ID, Epoch: nr.cfg.Self.Epoch}, Drained: drained}}})
 }
 
 // Node finds a registered node by its ServerID.
-func (m *Meta) Node(id string) (n Node, ok bool) {
-	m.fsm.view(func(s *state) { n, ok = s.nodes[id] })
+func (ls *localState) Node(id string) (n Node, ok bool) {
+	ls.fsm.view(func(s *state) { n, ok = s.nodes[id] })
 	return n, ok
 }
 
 // HandOver transfers the leadership of the meta group to another voter, if this node is the leader.
-func (m *Meta) HandOver() error {
-	r, err := m.leads()
+func (m *membership) HandOver() error {
+	r, err := m.node.leads()
 	if err != nil {
 		return nil // this node is not the leader
 	}
@@ -155,7 +168,7 @@ func (m *Meta) HandOver() error {
 	if term := r.CurrentTerm(); m.transferTerm.Swap(term) == term {
 		return nil
 	}
-	if err := m.calls.do(r.LeadershipTransfer); err != nil {
+	if err := m.node.calls.do(r.LeadershipTransfer); err != nil {
 		return fmt.Errorf("transfer meta group leadership: %w", err)
 	}
 	return nil

@@ -228,19 +228,6 @@ func (f *fsm) watch(w func([]topology.Change)) {
 	f.watchers = append(f.watchers, w)
 }
 
-func (f *fsm) watchGroups(w func([]GroupInfo)) {
-	f.order.Lock()
-	defer f.order.Unlock()
-	w(f.groupList())
-	f.groups = append(f.groups, w)
-}
-
-func (f *fsm) watchPermissions(w func(user string)) {
-	f.order.Lock()
-	defer f.order.Unlock()
-	f.permitted = append(f.permitted, w)
-}
-
 func (f *fsm) groupList() (list []GroupInfo) {
 	f.view(func(s *state) { list = s.sortedGroups() })
 	return list

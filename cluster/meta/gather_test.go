@@ -72,9 +72,9 @@ func TestManyClientsShareEntriesAndALaterClientDoesNotWait(t *testing.T) {
 		}
 		c.setLatency(0)
 		time.Sleep(clientsGoneAfter)
-		m.proposals.mu.Lock()
-		m.proposals.clients = clients // as if all of them had shared the last entry
-		m.proposals.mu.Unlock()
+		m.proposer.proposals.mu.Lock()
+		m.proposer.proposals.clients = clients // as if all of them had shared the last entry
+		m.proposer.proposals.mu.Unlock()
 		began := time.Now()
 		if _, err := m.Apply(t.Context(), declare("alone")); err != nil || time.Since(began) >= maxBatchWindow {
 			t.Errorf("a single declare returned %v after %v", err, time.Since(began))

@@ -17,6 +17,10 @@ import (
 // lease, and this record shows which nodes hold no lease to begin with. It is only an optimization: without it, a node that is down would
 // delay every change by leaseBound.
 type grants struct {
+	pb.UnimplementedMetaLeasesServer
+	cfg  *Config
+	node *raftNode
+
 	mu     sync.Mutex
 	term   uint64
 	since  time.Time            // start of tracking in this term; all leases of earlier terms were granted before this time
@@ -67,8 +71,8 @@ func (g *grants) remaining(term uint64) *pb.MetaLeasesResponse {
 }
 
 // leaderTerm returns the Raft instance and the current term, or an error if this node is not the leader.
-func (m *Meta) leaderTerm() (*raft.Raft, uint64, error) {
-	r := m.raft.Load()
+func (rn *raftNode) leaderTerm() (*raft.Raft, uint64, error) {
+	r := rn.raft.Load()
 	if r == nil {
 		return nil, 0, errNotLeader
 	}
@@ -82,14 +86,14 @@ func (m *Meta) leaderTerm() (*raft.Raft, uint64, error) {
 // watchElections starts tracking lease grants as soon as this node is elected. A new leader does not know which leases its predecessors
 // granted, so for the first leaseBound of tracking it assumes that every node holds one. Starting early lets that period pass before the
 // first change has to wait for it.
-func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
+func (g *grants) watchElections(ctx context.Context, r *raft.Raft) {
 	events := make(chan raft.Observation, 1)
 	observer := raft.NewObserver(events, false, func(o *raft.Observation) bool { return o.Data == raft.Leader })
 	r.RegisterObserver(observer)
 	defer r.DeregisterObserver(observer)
 	for {
-		if _, term, err := m.leaderTerm(); err == nil {
-			m.grants.record(term, "")
+		if _, term, err := g.node.leaderTerm(); err == nil {
+			g.record(term, "")
 		}
 		select {
 		case <-events:
@@ -102,15 +106,15 @@ func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 // grantedLeases runs on the leader. It returns the maximum remaining time of the leases granted before index was committed. A deposed
 // leader may safely answer too. It does not know its successor's leases, but those were granted after index was committed, so their holders
 // must apply that entry before using them.
-func (m *Meta) grantedLeases(index uint64) (*pb.MetaLeasesResponse, error) {
-	r, term, err := m.leaderTerm()
+func (g *grants) grantedLeases(index uint64) (*pb.MetaLeasesResponse, error) {
+	r, term, err := g.node.leaderTerm()
 	if err != nil {
 		return nil, err
 	}
 	if r.CommitIndex() < index || r.CurrentTerm() != term {
 		return nil, errNotLeader
 	}
-	return m.grants.remaining(term), nil
+	return g.remaining(term), nil
 }
 
 // leaseExpiries holds the expiry times of the leases granted before an index was committed.
@@ -124,20 +128,20 @@ func (e leaseExpiries) of(id string) time.Time {
 }
 
 // leaseExpiries queries the meta leader for the expiry times of the leases granted before index was committed.
-func (m *Meta) leaseExpiries(ctx context.Context, index uint64) (leaseExpiries, error) {
-	leases, err := m.requestLeases(ctx, index)
+func (g *grants) leaseExpiries(ctx context.Context, index uint64) (leaseExpiries, error) {
+	leases, err := g.requestLeases(ctx, index)
 	return leaseExpiries{time.Now(), leases}, err
 }
 
-func (m *Meta) requestLeases(ctx context.Context, index uint64) (*pb.MetaLeasesResponse, error) {
-	leader := m.Leader()
+func (g *grants) requestLeases(ctx context.Context, index uint64) (*pb.MetaLeasesResponse, error) {
+	leader := g.node.Leader()
 	switch leader {
 	case "":
 		return nil, ErrNoQuorum
-	case m.cfg.Self.ID:
-		return m.grantedLeases(index)
+	case g.cfg.Self.ID:
+		return g.grantedLeases(index)
 	}
-	conn, err := m.cfg.Conns.Conn(leader)
+	conn, err := g.cfg.Conns.Conn(leader)
 	if err != nil {
 		return nil, err
 	}
@@ -150,13 +154,9 @@ func (m *Meta) requestLeases(ctx context.Context, index uint64) (*pb.MetaLeasesR
 	return resp, err
 }
 
-type leasesService struct {
-	pb.UnimplementedMetaLeasesServer
-	m *Meta
-}
-
-func (s leasesService) Remaining(_ context.Context, req *pb.MetaLeasesRequest) (*pb.MetaLeasesResponse, error) {
-	resp, err := s.m.grantedLeases(req.GetIndex())
+// Remaining serves grantedLeases to other nodes.
+func (g *grants) Remaining(_ context.Context, req *pb.MetaLeasesRequest) (*pb.MetaLeasesResponse, error) {
+	resp, err := g.grantedLeases(req.GetIndex())
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}

@@ -3,6 +3,8 @@ package meta
 import (
 	"errors"
 	"fmt"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,44 +26,57 @@ type attacher interface {
 	Attach(*raft.Raft, raft.LogStore)
 }
 
+// raftNode owns this node's Raft instance. It opens the instance, reports the leader, and compacts the log.
+type raftNode struct {
+	cfg       *Config
+	log       *slog.Logger
+	fsm       *fsm
+	bootstrap *bootstrapState
+	stalls    *stallDetector
+
+	raft    atomic.Pointer[raft.Raft] // nil until the instance is open
+	calls   calls
+	refused chan error // receives an error if this Warren version cannot continue; the error stops Run
+}
+
 // openRaft starts this node's Raft instance. The node that forms the cluster starts as the only voter. Other nodes have no Raft
 // configuration until the leader adds them.
-func (m *Meta) openRaft() (*raft.Raft, error) {
+func (rn *raftNode) openRaft() (*raft.Raft, error) {
 	conf := raft.DefaultConfig()
-	conf.LocalID = raft.ServerID(m.cfg.Self.ID)
+	conf.LocalID = raft.ServerID(rn.cfg.Self.ID)
 	conf.HeartbeatTimeout, conf.ElectionTimeout = heartbeatTimeout, heartbeatTimeout
 	conf.LeaderLeaseTimeout, conf.CommitTimeout = leaseTimeout, commitTimeout
 	conf.MaxAppendEntries = maxAppend
 	conf.ShutdownOnRemove = false
-	conf.TrailingLogs = m.cfg.TrailingEntries
-	conf.SnapshotThreshold = 1 << 40 // effectively disabled; Meta.snapshots triggers snapshots by log size
+	conf.TrailingLogs = rn.cfg.TrailingEntries
+	conf.SnapshotThreshold = 1 << 40 // effectively disabled; raftNode.snapshots triggers snapshots by log size
 	conf.SnapshotInterval = time.Hour
 	conf.NoLegacyTelemetry = true
-	conf.Logger = peer.RaftLogger(m.log)
+	conf.Logger = peer.RaftLogger(rn.log)
 
-	st := m.cfg.Stores
-	if m.bootstrap.forming() {
-		if err := m.firstConfiguration(conf); err != nil {
+	st := rn.cfg.Stores
+	if rn.bootstrap.forming() {
+		if err := rn.firstConfiguration(conf); err != nil {
 			return nil, fmt.Errorf("form the meta group: %w", err)
 		}
 	}
-	if m.bootstrap.standalonePending() {
-		if err := m.onlyVoter(conf.LocalID); err != nil {
+	if rn.bootstrap.standalonePending() {
+		if err := rn.onlyVoter(conf.LocalID); err != nil {
 			return nil, fmt.Errorf("force recovery as a single-node cluster: %w", err)
 		}
 	}
-	stable := &termguard.Store{StableStore: st.Stable, Failed: m.stalls.fail}
-	r, err := raft.NewRaft(conf, replacing{m.fsm, st}, withEarlySend(st.Log, m.cfg.Transport), stable, st.Snapshots, m.cfg.Transport)
+	stable := &termguard.Store{StableStore: st.Stable, Failed: rn.stalls.fail}
+	r, err := raft.NewRaft(conf, replacing{rn.fsm, st}, withEarlySend(st.Log, rn.cfg.Transport), stable, st.Snapshots, rn.cfg.Transport)
 	stable.Arm()
 	if err != nil {
 		select {
-		case err = <-m.refused: // prefer the FSM's error, because Raft reports only that it could not load a snapshot
+		case err = <-rn.refused: // prefer the FSM's error, because Raft reports only that it could not load a snapshot
 		default:
 			err = errors.Join(err, unreadable(st.Snapshots))
 		}
 		return nil, fmt.Errorf("open the meta group: %w", err)
 	}
-	if t, ok := m.cfg.Transport.(attacher); ok {
+	if t, ok := rn.cfg.Transport.(attacher); ok {
 		t.Attach(r, st.Log)
 	}
 	return r, nil
@@ -82,8 +97,8 @@ func unreadable(s raft.SnapshotStore) error {
 
 // firstConfiguration writes the group's first entry if it is missing, and is safe to repeat after a crash. It replaces
 // raft.BootstrapCluster, which refuses to run again after a crash between storing the term and storing the entry.
-func (m *Meta) firstConfiguration(conf *raft.Config) error {
-	st := m.cfg.Stores
+func (rn *raftNode) firstConfiguration(conf *raft.Config) error {
+	st := rn.cfg.Stores
 	last, err := st.Log.LastIndex()
 	if err != nil || last > 0 {
 		return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -13,11 +14,25 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
+// placer creates queue groups and balances their replicas and leaders. The meta group leader has one placer per term.
+type placer struct {
+	cfg      *Config
+	log      *slog.Logger
+	proposer *proposer
+	since    time.Time // when this node began to lead
+	dead     deadSince // updated by leaderState.inspect
+
+	moves           map[uint64]moveProgress // progress of the groups whose replicas are moving
+	polled          time.Time               // when the progress of the moves was last polled
+	uneven          time.Time               // when queue leadership became unbalanced; zero if it is balanced
+	underReplicated map[uint64]int          // replica count requested by policy, for each under-replicated group
+}
+
 // groups assigns groups to every live node and chooses each group's target replicas. It does not move replicas. The leader of each group
 // does that (cluster/groups.go).
-func (t *leaderState) groups(ctx context.Context, v view) error {
+func (p *placer) groups(ctx context.Context, v view) error {
 	nodes := placeable(v.nodes, v.groups, v.alive)
-	if early := open(nodes) < min(v.expect, t.m.cfg.Replicas); early && len(v.groups) == 0 && time.Since(t.since) < firstWait {
+	if early := open(nodes) < min(v.expect, p.cfg.Replicas); early && len(v.groups) == 0 && time.Since(p.since) < firstWait {
 		return nil
 	}
 	if v.replacing() {
@@ -27,9 +42,9 @@ func (t *leaderState) groups(ctx context.Context, v view) error {
 		v.groups = slices.DeleteFunc(slices.Clone(v.groups), func(g GroupInfo) bool {
 			return slices.ContainsFunc(g.Target, func(id string) bool { return superseded(v.nodes, id) })
 		})
-		return t.targets(ctx, v, nodes)
+		return p.targets(ctx, v, nodes)
 	}
-	return errors.Join(t.newGroups(ctx, v, nodes), t.targets(ctx, v, nodes), t.balance(ctx, v, nodes))
+	return errors.Join(p.newGroups(ctx, v, nodes), p.targets(ctx, v, nodes), p.balance(ctx, v, nodes))
 }
 
 const (
@@ -58,24 +73,24 @@ type moveProgress struct {
 }
 
 // stuck returns the moving groups that have made no progress for moveTime.
-func (t *leaderState) stuck(ctx context.Context, v view) map[uint64]bool {
+func (p *placer) stuck(ctx context.Context, v view) map[uint64]bool {
 	came := map[uint64]uint64{}
-	if time.Since(t.polled) >= movePollInterval {
-		came, t.polled = t.receivedByGroup(ctx, v), time.Now()
+	if time.Since(p.polled) >= movePollInterval {
+		came, p.polled = p.receivedByGroup(ctx, v), time.Now()
 	}
 	stuck := make(map[uint64]bool)
 	for _, g := range v.groups {
-		last, known := t.moves[g.ID]
+		last, known := p.moves[g.ID]
 		now, heard := came[g.ID]
 		switch {
 		case !v.moving(g):
-			delete(t.moves, g.ID)
+			delete(p.moves, g.ID)
 		case !known || !slices.Equal(last.Replicas, g.Replicas) || !slices.Equal(last.Target, g.Target):
-			t.moves[g.ID] = moveProgress{GroupInfo: g, received: now, since: time.Now()}
+			p.moves[g.ID] = moveProgress{GroupInfo: g, received: now, since: time.Now()}
 		case heard && now > last.received:
-			t.moves[g.ID] = moveProgress{g, now, last.restarts, time.Now()}
+			p.moves[g.ID] = moveProgress{g, now, last.restarts, time.Now()}
 		case heard && now < last.received && last.restarts < maxMoveRestarts:
-			t.moves[g.ID] = moveProgress{g, now, last.restarts + 1, time.Now()}
+			p.moves[g.ID] = moveProgress{g, now, last.restarts + 1, time.Now()}
 		case time.Since(last.since) >= moveTime:
 			stuck[g.ID] = true
 		}
@@ -85,7 +100,7 @@ func (t *leaderState) stuck(ctx context.Context, v view) map[uint64]bool {
 
 // receivedByGroup returns a progress counter for each moving group. The counter is the number of log entries plus the number of snapshot
 // bytes received by the new replicas. A node's byte count resets when the node restarts.
-func (t *leaderState) receivedByGroup(ctx context.Context, v view) map[uint64]uint64 {
+func (p *placer) receivedByGroup(ctx context.Context, v view) map[uint64]uint64 {
 	ctx, cancel := context.WithTimeout(ctx, replicaStatusTimeout)
 	defer cancel()
 	var (
@@ -99,7 +114,7 @@ func (t *leaderState) receivedByGroup(ctx context.Context, v view) map[uint64]ui
 				continue
 			}
 			asking.Go(func() {
-				r, err := t.m.cfg.Replica(ctx, id, g.ID)
+				r, err := p.cfg.Replica(ctx, id, g.ID)
 				if err != nil {
 					return // the replica is not open, so it has made no progress
 				}
@@ -166,10 +181,10 @@ func open(nodes []placement.Node) (count int) {
 }
 
 // preferring returns the number of groups per preferred leader. It counts only groups with the default replica count.
-func (t *leaderState) preferring(v view) map[string]int {
+func (p *placer) preferring(v view) map[string]int {
 	have := make(map[string]int)
 	for _, g := range v.groups {
-		if g.Size == t.m.cfg.Replicas {
+		if g.Size == p.cfg.Replicas {
 			have[g.Preferred]++
 		}
 	}
@@ -179,15 +194,15 @@ func (t *leaderState) preferring(v view) map[string]int {
 // newGroups gives every eligible node its share of groups. It takes surplus groups from other nodes before creating new groups. A node can
 // have a surplus after inheriting the groups of a forgotten or retiring node. Groups are never deleted, so newGroups waits for a surplus
 // that is still moving.
-func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.Node) error {
-	have := t.preferring(v)
+func (p *placer) newGroups(ctx context.Context, v view, nodes []placement.Node) error {
+	have := p.preferring(v)
 	var errs error
 	for _, n := range nodes {
 		if n.Closed {
 			continue
 		}
-		for have[n.ID] < t.m.cfg.GroupsPerNode {
-			g, ok := t.surplus(v, have, n.ID)
+		for have[n.ID] < p.cfg.GroupsPerNode {
+			g, ok := p.surplus(v, have, n.ID)
 			if !ok {
 				break
 			}
@@ -196,23 +211,23 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 			if !slices.Contains(g.Target, n.ID) {
 				placement.Hold(nodes, []string{n.ID})
 			}
-			errs = errors.Join(errs, t.reassignLeader(ctx, v, g, n.ID))
+			errs = errors.Join(errs, p.reassignLeader(ctx, v, g, n.ID))
 		}
-		missing := t.m.cfg.GroupsPerNode - have[n.ID]
-		pending := func(g GroupInfo) bool { return t.isSurplus(g, have, n.ID) && v.moving(g) && !v.stuck[g.ID] }
+		missing := p.cfg.GroupsPerNode - have[n.ID]
+		pending := func(g GroupInfo) bool { return p.isSurplus(g, have, n.ID) && v.moving(g) && !v.stuck[g.ID] }
 		if missing <= 0 || slices.ContainsFunc(v.groups, pending) {
 			continue
 		}
 		// To be idempotent, the command ignores the first n replica sets if the node already has n groups. Fill those with placeholders.
-		c := &pb.MetaEnsureGroups{Node: n.ID, Size: uint32(t.m.cfg.Replicas)}
+		c := &pb.MetaEnsureGroups{Node: n.ID, Size: uint32(p.cfg.Replicas)}
 		for range have[n.ID] {
 			c.Sets = append(c.Sets, &pb.MetaReplicas{})
 		}
-		for _, set := range placement.Groups(nodes, n.ID, missing, t.m.cfg.Replicas) {
+		for _, set := range placement.Groups(nodes, n.ID, missing, p.cfg.Replicas) {
 			c.Sets = append(c.Sets, &pb.MetaReplicas{Ids: set})
 			placement.Hold(nodes, set)
 		}
-		out := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: c}})
+		out := p.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: c}})
 		if out.err != nil {
 			errs = errors.Join(errs, fmt.Errorf("create queue groups for node %s: %w", n.ID, out.err))
 		}
@@ -223,9 +238,9 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 // surplus picks a group that node "to" should take over as preferred leader. The donor is the node with the most groups, provided that it
 // has more than its share and at least two more than "to". Moving and pinned groups are skipped, and a group that already has a replica on
 // "to" is preferred.
-func (t *leaderState) surplus(v view, have map[string]int, to string) (best GroupInfo, ok bool) {
+func (p *placer) surplus(v view, have map[string]int, to string) (best GroupInfo, ok bool) {
 	for _, g := range v.groups {
-		if !t.isSurplus(g, have, to) || !g.settled() {
+		if !p.isSurplus(g, have, to) || !g.settled() {
 			continue
 		}
 		more := have[g.Preferred] - have[best.Preferred]
@@ -238,15 +253,15 @@ func (t *leaderState) surplus(v view, have map[string]int, to string) (best Grou
 }
 
 // isSurplus reports whether node "to" may take over a group once the group has settled.
-func (t *leaderState) isSurplus(g GroupInfo, have map[string]int, to string) bool {
+func (p *placer) isSurplus(g GroupInfo, have map[string]int, to string) bool {
 	from := have[g.Preferred]
-	overloaded := from > t.m.cfg.GroupsPerNode && from >= have[to]+2
-	return overloaded && !g.Chosen && g.Size == t.m.cfg.Replicas && slices.Contains(g.Target, g.Preferred)
+	overloaded := from > p.cfg.GroupsPerNode && from >= have[to]+2
+	return overloaded && !g.Chosen && g.Size == p.cfg.Replicas && slices.Contains(g.Target, g.Preferred)
 }
 
 // reassignLeader makes another node the preferred leader of a group.
-func (t *leaderState) reassignLeader(ctx context.Context, v view, g GroupInfo, to string) error {
-	return t.setTarget(ctx, v, g, v.targetWith(g, to), to)
+func (p *placer) reassignLeader(ctx context.Context, v view, g GroupInfo, to string) error {
+	return p.setTarget(ctx, v, g, v.targetWith(g, to), to)
 }
 
 // targetWith returns g's target replicas, adjusted to include the new leader. If the new leader has no replica, it takes the place of a
@@ -272,11 +287,11 @@ func (g GroupInfo) settled() bool {
 
 // targets adds replicas to under-replicated groups and replaces missing preferred leaders. A group can be under-replicated because the
 // cluster used to be smaller, or because a node is forgotten or has been dead for a long time.
-func (t *leaderState) targets(ctx context.Context, v view, nodes []placement.Node) error {
-	have := t.preferring(v)
+func (p *placer) targets(ctx context.Context, v view, nodes []placement.Node) error {
+	have := p.preferring(v)
 	var errs error
 	for _, g := range v.groups {
-		target := t.target(v, g, nodes)
+		target := p.target(v, g, nodes)
 		if len(target) == 0 {
 			continue // all the group's replicas were on removed nodes, and no other node is available
 		}
@@ -293,14 +308,14 @@ func (t *leaderState) targets(ctx context.Context, v view, nodes []placement.Nod
 				nodes[i].Load++
 			}
 		}
-		errs = errors.Join(errs, t.setTarget(ctx, v, g, target, preferred))
+		errs = errors.Join(errs, p.setTarget(ctx, v, g, target, preferred))
 	}
 	return errs
 }
 
 // target computes a group's new target replicas. It always removes forgotten nodes. It replaces long-dead nodes only if other nodes are
 // available. A retiring node is replaced, or simply removed if the cluster is becoming smaller than the group.
-func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []string {
+func (p *placer) target(v view, g GroupInfo, nodes []placement.Node) []string {
 	var kept, lost, retiring []string
 	size := v.size(g)
 	for _, id := range g.Target {
@@ -309,8 +324,8 @@ func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []stri
 		// A new replica can be a voter before g.Replicas lists it. Let it arrive first, or the node could exit while it is still a voter.
 		case v.node(id).Retiring && (slices.Contains(g.Replicas, id) || !v.alive[id] || v.stuck[g.ID]):
 			retiring = append(retiring, id)
-		case t.m.cfg.RebuildAfter > 0 && t.deadFor(id, t.m.cfg.RebuildAfter),
-			!slices.Contains(g.Replicas, id) && t.deadFor(id, t.m.cfg.ReplaceAfter): // replace a dead node sooner if it had not received its replica yet, since it has no data to wait for
+		case p.cfg.RebuildAfter > 0 && p.dead.atLeast(id, p.cfg.RebuildAfter),
+			!slices.Contains(g.Replicas, id) && p.dead.atLeast(id, p.cfg.ReplaceAfter): // replace a dead node sooner if it had not received its replica yet, since it has no data to wait for
 			lost = append(lost, id)
 		default:
 			kept = append(kept, id)
@@ -327,7 +342,7 @@ func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []stri
 			target = append(target, id)
 		}
 	}
-	t.warnUnderReplicated(g.ID, v.sizes[g.ID], len(target))
+	p.warnUnderReplicated(g.ID, v.sizes[g.ID], len(target))
 	return target
 }
 
@@ -335,13 +350,13 @@ func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []stri
 func (v *view) size(g GroupInfo) int { return max(g.Size, min(v.sizes[g.ID], MaxReplicas)) }
 
 // warnUnderReplicated logs a warning, once, when a policy requests more replicas than the group can have.
-func (t *leaderState) warnUnderReplicated(group uint64, want, have int) {
+func (p *placer) warnUnderReplicated(group uint64, want, have int) {
 	switch {
 	case want <= have:
-		delete(t.underReplicated, group)
-	case t.underReplicated[group] != want:
-		t.underReplicated[group] = want
-		t.m.log.Warn("queue group has fewer replicas than a policy's target-group-size; add nodes, or lower the value if it exceeds max_replicas",
+		delete(p.underReplicated, group)
+	case p.underReplicated[group] != want:
+		p.underReplicated[group] = want
+		p.log.Warn("queue group has fewer replicas than a policy's target-group-size; add nodes, or lower the value if it exceeds max_replicas",
 			"queue_group", group, "target_group_size", want, "replicas", have, "max_replicas", MaxReplicas)
 	}
 }
@@ -352,7 +367,7 @@ const unevenTime = 20 * time.Second
 
 // balance evens out leadership, zone spread and replica counts by moving one group or replica at a time. It does nothing while another
 // group is moving, unless that group is stuck or has lost its majority.
-func (t *leaderState) balance(ctx context.Context, v view, nodes []placement.Node) error {
+func (p *placer) balance(ctx context.Context, v view, nodes []placement.Node) error {
 	groups := make([]placement.Group, 0, len(v.groups))
 	for _, g := range v.groups {
 		if v.moving(g) && !v.stuck[g.ID] {
@@ -362,35 +377,35 @@ func (t *leaderState) balance(ctx context.Context, v view, nodes []placement.Nod
 			groups = append(groups, placement.Group{ID: g.ID, Replicas: g.Target, Preferred: g.Preferred, Queues: v.queues[g.ID], Chosen: g.Chosen})
 		}
 	}
-	have := t.preferring(v)
+	have := p.preferring(v)
 	for _, n := range nodes {
-		if g, ok := t.surplus(v, have, n.ID); ok && !n.Closed {
-			return t.reassignLeader(ctx, v, g, n.ID)
+		if g, ok := p.surplus(v, have, n.ID); ok && !n.Closed {
+			return p.reassignLeader(ctx, v, g, n.ID)
 		}
 	}
 	move, ok := placement.Balance(nodes, groups)
 	if !ok {
-		return t.even(ctx, v, nodes, groups)
+		return p.even(ctx, v, nodes, groups)
 	}
 	g := v.group(move.Group)
 	target := slices.Clone(g.Target)
 	target[slices.Index(target, move.From)] = move.To
-	return t.setTarget(ctx, v, g, target, g.Preferred)
+	return p.setTarget(ctx, v, g, target, g.Preferred)
 }
 
 // even balances queue leadership: if one node leads many more queues than another, the two nodes swap groups.
-func (t *leaderState) even(ctx context.Context, v view, nodes []placement.Node, groups []placement.Group) error {
+func (p *placer) even(ctx context.Context, v view, nodes []placement.Node, groups []placement.Group) error {
 	// A group with a non-default replica count stays on the node where a client requested it.
-	groups = slices.DeleteFunc(groups, func(g placement.Group) bool { return v.group(g.ID).Size != t.m.cfg.Replicas })
+	groups = slices.DeleteFunc(groups, func(g placement.Group) bool { return v.group(g.ID).Size != p.cfg.Replicas })
 	more, less, ok := placement.Exchange(nodes, groups)
 	switch {
 	case !ok:
-		t.uneven = time.Time{}
-	case t.uneven.IsZero():
-		t.uneven = time.Now()
-	case time.Since(t.uneven) >= unevenTime:
+		p.uneven = time.Time{}
+	case p.uneven.IsZero():
+		p.uneven = time.Now()
+	case time.Since(p.uneven) >= unevenTime:
 		a, b := v.group(more), v.group(less)
-		return errors.Join(t.reassignLeader(ctx, v, a, b.Preferred), t.reassignLeader(ctx, v, b, a.Preferred))
+		return errors.Join(p.reassignLeader(ctx, v, a, b.Preferred), p.reassignLeader(ctx, v, b, a.Preferred))
 	}
 	return nil
 }
@@ -401,12 +416,12 @@ func (v *view) group(id uint64) GroupInfo {
 
 // setTarget proposes a group's target replicas and records them in v. If the change adds a replica while too many moves are running
 // (movesAtOnce), it does nothing, and a later housekeeping round tries again.
-func (t *leaderState) setTarget(ctx context.Context, v view, g GroupInfo, target []string, preferred string) error {
+func (p *placer) setTarget(ctx context.Context, v view, g GroupInfo, target []string, preferred string) error {
 	if slices.ContainsFunc(target, func(id string) bool { return !slices.Contains(g.Replicas, id) }) && !v.growing(g) && v.full() {
 		return nil
 	}
-	t.m.log.Info("updating queue group placement", "queue_group", g.ID, "replicas", target, "previous_replicas", g.Target, "preferred_leader", preferred)
-	out := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetTarget{
+	p.log.Info("updating queue group placement", "queue_group", g.ID, "replicas", target, "previous_replicas", g.Target, "preferred_leader", preferred)
+	out := p.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetTarget{
 		SetTarget: &pb.MetaSetTarget{Group: g.ID, From: g.Target, Target: target, Preferred: preferred}}})
 	if out.err != nil {
 		return fmt.Errorf("set the replicas of queue group %d: %w", g.ID, out.err)
@@ -418,12 +433,12 @@ func (t *leaderState) setTarget(ctx context.Context, v view, g GroupInfo, target
 
 // EnsureGroup ensures that some group has the given replica count and has this node as its preferred leader. Queues with a non-default
 // replica count need such a group. EnsureGroup returns once the group is in the local state.
-func (m *Meta) EnsureGroup(ctx context.Context, size int) error {
+func (ga *groupAdmin) EnsureGroup(ctx context.Context, size int) error {
 	size = min(size, MaxReplicas)
-	set := placement.Groups(m.placeable(), m.cfg.Self.ID, 1, size)[0]
-	return m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: &pb.MetaEnsureGroups{
-		Node: m.cfg.Self.ID, Size: uint32(size), Sets: []*pb.MetaReplicas{{Ids: set}}}}}).err
+	set := placement.Groups(ga.placeable(), ga.cfg.Self.ID, 1, size)[0]
+	return ga.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: &pb.MetaEnsureGroups{
+		Node: ga.cfg.Self.ID, Size: uint32(size), Sets: []*pb.MetaReplicas{{Ids: set}}}}}).err
 }
 
 // Replicas returns the default number of replicas per group.
-func (m *Meta) Replicas() int { return m.cfg.Replicas }
+func (ga *groupAdmin) Replicas() int { return ga.cfg.Replicas }

@@ -3,8 +3,11 @@ package meta
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/internal/wait"
 
 	"github.com/hashicorp/raft"
 
@@ -20,47 +23,64 @@ const (
 	firstWait = 15 * time.Second
 )
 
+// housekeeper runs the meta group leader's periodic work.
+type housekeeper struct {
+	cfg          *Config
+	log          *slog.Logger
+	fsm          *fsm
+	local        *localState
+	node         *raftNode
+	bootstrap    *bootstrapState
+	definitions  *definitionStore
+	grants       *grants
+	membership   *membership
+	mqtt         *MQTTStore
+	proposer     *proposer
+	recovery     *groupRecovery
+	remover      *nodeRemover
+	workerStore  *WorkerStore
+	housekeeping chan struct{} // starts a round of housekeeping
+}
+
 // leaderState holds the meta group leader's observations from its current term.
 type leaderState struct {
-	m     *Meta
+	*housekeeper
 	raft  *raft.Raft
 	term  uint64
 	since time.Time
-	dead  map[string]time.Time // time at which each dead node was first seen dead
+	dead  deadSince
 
-	moves           map[uint64]moveProgress // progress of the groups whose replicas are moving
-	polled          time.Time               // when the progress of the moves was last polled
-	uneven          time.Time               // when queue leadership became unbalanced; zero if it is balanced
-	underReplicated map[uint64]int          // replica count requested by policy, for each under-replicated group
-	warnedOfOptIns  bool
-	workers         workerTimers
+	placer         *placer
+	warnedOfOptIns bool
+	workers        workerTimers
 }
 
 // lead runs housekeeping while this node leads the meta group.
-func (m *Meta) lead(ctx context.Context, r *raft.Raft) {
+func (h *housekeeper) lead(ctx context.Context, r *raft.Raft) {
 	var t *leaderState
 	for {
 		select {
 		case <-tick.Next(housekeepingInterval):
-		case <-m.wake:
+		case <-h.housekeeping:
 		case <-r.LeaderCh():
 		case <-ctx.Done():
 			return
 		}
-		if _, err := m.leads(); err != nil {
+		if _, err := h.node.leads(); err != nil {
 			t = nil
 			continue
 		}
 		if term := r.CurrentTerm(); t == nil || t.term != term {
-			if m.calls.do(func() raft.Future { return r.Barrier(enqueueTimeout) }) != nil {
+			if h.node.calls.do(func() raft.Future { return r.Barrier(enqueueTimeout) }) != nil {
 				continue
 			}
-			m.log.Info("this node is now the meta group leader", "term", term)
-			t = &leaderState{m: m, raft: r, term: term, since: time.Now(), dead: make(map[string]time.Time),
+			h.log.Info("this node is now the meta group leader", "term", term)
+			t = &leaderState{housekeeper: h, raft: r, term: term, since: time.Now(), dead: make(deadSince)}
+			t.placer = &placer{cfg: h.cfg, log: h.log, proposer: h.proposer, since: t.since, dead: t.dead,
 				underReplicated: make(map[uint64]int), moves: make(map[uint64]moveProgress)}
 		}
 		if err := t.housekeep(ctx); err != nil && ctx.Err() == nil && !isNotLeader(err) && !errors.Is(err, raft.ErrLeadershipLost) {
-			m.log.Warn("cluster housekeeping failed; will retry", "error", err)
+			h.log.Warn("cluster housekeeping failed; will retry", "error", err)
 		}
 	}
 }
@@ -70,7 +90,7 @@ func (t *leaderState) housekeep(ctx context.Context) error {
 	v := t.inspect(ctx)
 	if v.clusterID == "" {
 		// The cluster is new. Raise its level before writing the initial definitions, so that they are applied under the newest rules.
-		v.expect = t.m.cfg.Expect
+		v.expect = t.cfg.Expect
 		if t.awaitsNodes(v) {
 			return nil
 		}
@@ -80,10 +100,10 @@ func (t *leaderState) housekeep(ctx context.Context) error {
 		if err := t.form(ctx); err != nil {
 			return err
 		}
-		t.m.wakeHousekeeping()
+		wait.Signal(t.housekeeping)
 		return nil
 	}
-	if t.m.bootstrap.standalonePending() {
+	if t.bootstrap.standalonePending() {
 		return t.standAlone(ctx)
 	}
 	t.warnOfOptIns(v)
@@ -93,7 +113,7 @@ func (t *leaderState) housekeep(ctx context.Context) error {
 		t.finishRetirements(ctx, v),
 		t.raise(ctx, v),
 		t.recoverLostGroups(ctx, v),
-		t.groups(ctx, v),
+		t.placer.groups(ctx, v),
 		t.transients(ctx, v),
 		t.mqttSessions(ctx, v),
 		t.assignWorkers(ctx, v),
@@ -118,14 +138,14 @@ type view struct {
 }
 
 func (t *leaderState) inspect(ctx context.Context) view {
-	v := view{queues: make(map[uint64]int), alive: map[string]bool{t.m.cfg.Self.ID: true}, ended: make(map[string]uint64)}
-	for _, mem := range t.m.cfg.Members() {
+	v := view{queues: make(map[uint64]int), alive: map[string]bool{t.cfg.Self.ID: true}, ended: make(map[string]uint64)}
+	for _, mem := range t.cfg.Members() {
 		if mem.Ended {
 			v.ended[mem.ID] = max(v.ended[mem.ID], mem.Epoch)
 		}
 		v.alive[mem.ID] = v.alive[mem.ID] || mem.Alive
 	}
-	t.m.fsm.view(func(s *state) {
+	t.fsm.view(func(s *state) {
 		v.clusterID, v.expect, v.nodes, v.groups = s.clusterID, s.expect, s.sortedNodes(), s.sortedGroups()
 		v.forgotten, v.level, v.sizes = s.forgotten, s.level, s.topology.GroupSizes()
 		for _, g := range v.groups {
@@ -139,13 +159,16 @@ func (t *leaderState) inspect(ctx context.Context) view {
 			t.dead[n.ID] = time.Now()
 		}
 	}
-	v.stuck = t.stuck(ctx, v)
+	v.stuck = t.placer.stuck(ctx, v)
 	return v
 }
 
-// deadFor reports whether the leader has considered the node dead for at least d.
-func (t *leaderState) deadFor(id string, d time.Duration) bool {
-	since, dead := t.dead[id]
+// deadSince holds the time at which the leader first saw each dead node as dead.
+type deadSince map[string]time.Time
+
+// atLeast reports whether the leader has considered the node dead for at least d.
+func (s deadSince) atLeast(id string, d time.Duration) bool {
+	since, dead := s[id]
 	return dead && time.Since(since) >= d
 }
 
@@ -153,31 +176,31 @@ func (t *leaderState) deadFor(id string, d time.Duration) bool {
 func (t *leaderState) forget(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
-		after, lost := t.m.cfg.ForgetAfter, superseded(v.nodes, n.ID)
-		late := after > 0 && t.deadFor(n.ID, after) && len(needed(v.groups, n.ID, v.alive)) == 0
+		after, lost := t.cfg.ForgetAfter, superseded(v.nodes, n.ID)
+		late := after > 0 && t.dead.atLeast(n.ID, after) && len(needed(v.groups, n.ID, v.alive)) == 0
 		if v.alive[n.ID] || (!lost && !late) {
 			continue
 		}
-		if !lost && len(t.m.neededForSegments(ctx, v.groups, n.ID, v.alive)) > 0 {
+		if !lost && len(t.recovery.neededForSegments(ctx, v.groups, n.ID, v.alive)) > 0 {
 			continue
 		}
-		t.m.log.Warn("removing a node that was replaced or has been down for too long", "node", n.ID, "replaced", lost)
-		errs = errors.Join(errs, t.m.forget(ctx, n.ID))
+		t.log.Warn("removing a node that was replaced or has been down for too long", "node", n.ID, "replaced", lost)
+		errs = errors.Join(errs, t.remover.forget(ctx, n.ID))
 	}
 	return errs
 }
 
 func (t *leaderState) form(ctx context.Context) error {
-	f := &pb.MetaForm{ClusterId: t.m.ClusterID(), Expect: uint32(t.m.cfg.Expect)}
-	users, permissions := t.m.cfg.Users, t.m.cfg.Permissions
+	f := &pb.MetaForm{ClusterId: t.bootstrap.clusterID(), Expect: uint32(t.cfg.Expect)}
+	users, permissions := t.cfg.Users, t.cfg.Permissions
 	if users == nil {
 		var err error
 		if users, permissions, err = firstUsers(); err != nil {
 			return err
 		}
 	}
-	for _, c := range t.m.cfg.Definitions {
-		f.Topology = append(f.Topology, topology.EncodeCommand(t.m.cfg.Limits.Attach(c)))
+	for _, c := range t.cfg.Definitions {
+		f.Topology = append(f.Topology, topology.EncodeCommand(t.cfg.Limits.Attach(c)))
 	}
 	for _, u := range users {
 		f.Users = append(f.Users, userToProto(u))
@@ -185,9 +208,9 @@ func (t *leaderState) form(ctx context.Context) error {
 	for _, p := range permissions {
 		f.Permissions = append(f.Permissions, permissionToProto(p))
 	}
-	err := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Form{Form: f}}).err
-	if err == nil && t.m.cfg.Began != nil {
-		t.m.cfg.Began()
+	err := t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Form{Form: f}}).err
+	if err == nil && t.cfg.Began != nil {
+		t.cfg.Began()
 	}
 	return err
 }
@@ -198,16 +221,16 @@ func (t *leaderState) form(ctx context.Context) error {
 func (t *leaderState) transients(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
-		if v.ended[n.ID] < n.Epoch && !t.deadFor(n.ID, t.m.cfg.DropAfter) {
+		if v.ended[n.ID] < n.Epoch && !t.dead.atLeast(n.ID, t.cfg.DropAfter) {
 			continue
 		}
 		var left int
-		t.m.View(func(defs *topology.Topology) { left = len(defs.QueuesAt(n.ID)) })
+		t.local.View(func(defs *topology.Topology) { left = len(defs.QueuesAt(n.ID)) })
 		if left == 0 {
 			continue
 		}
-		t.m.log.Info("deleting the transient queues of a node that is down", "node", n.ID, "queues", left)
-		_, _, err := t.m.Propose(ctx, topology.DropTransient{Home: n.ID, BeforeEpoch: n.Epoch + 1})
+		t.log.Info("deleting the transient queues of a node that is down", "node", n.ID, "queues", left)
+		_, _, err := t.definitions.Propose(ctx, topology.DropTransient{Home: n.ID, BeforeEpoch: n.Epoch + 1})
 		errs = errors.Join(errs, err)
 	}
 	return errs
@@ -218,14 +241,14 @@ func (t *leaderState) transients(ctx context.Context, v view) error {
 func (t *leaderState) lifetimes(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
-		if n.Ended || !t.deadFor(n.ID, t.m.cfg.DropAfter) {
+		if n.Ended || !t.dead.atLeast(n.ID, t.cfg.DropAfter) {
 			continue
 		}
-		errs = errors.Join(errs, t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_End{
+		errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_End{
 			End: &pb.MetaProcess{Id: n.ID, Epoch: n.Epoch}}}).err)
 	}
 	met, first, differ := &pb.MetaOverlap{}, uint64(0), false
-	for _, p := range t.m.alive() {
+	for _, p := range t.cfg.alive() {
 		i := slices.IndexFunc(v.nodes, func(n Node) bool { return n.ID == p.GetId() && n.Epoch == p.GetEpoch() })
 		if i < 0 {
 			continue // the process has not registered yet
@@ -237,7 +260,7 @@ func (t *leaderState) lifetimes(ctx context.Context, v view) error {
 		met.Processes = append(met.Processes, p)
 	}
 	if differ {
-		errs = errors.Join(errs, t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Overlap{Overlap: met}}).err)
+		errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Overlap{Overlap: met}}).err)
 	}
 	return errs
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,28 +24,46 @@ const (
 	waitReport  = 10 * time.Second // interval between log messages while a node is waiting
 )
 
+// membership manages this node's role in the meta group: it joins the group, admits other nodes, and gives up the leadership or the vote.
+type membership struct {
+	cfg          *Config
+	log          *slog.Logger
+	fsm          *fsm
+	local        *localState
+	node         *raftNode
+	bootstrap    *bootstrapState
+	doubts       *doubts
+	lease        *Lease
+	proposer     *proposer
+	housekeeping chan struct{} // starts a round of housekeeping
+	ready        chan struct{} // closed when the node is registered and up to date
+
+	transferTerm atomic.Uint64 // the last term in which this node attempted a leadership transfer
+}
+
 // register registers this process with the cluster and waits until the registration is applied locally. At that point the node has caught
 // up with the log.
-func (m *Meta) register(ctx context.Context) error {
-	if err := m.retryJoin(ctx, m.registered); err != nil || ctx.Err() != nil {
+func (m *membership) register(ctx context.Context) error {
+	if err := m.retryJoin(ctx, m.node.registered); err != nil || ctx.Err() != nil {
 		return err
 	}
 	var id string
 	m.fsm.view(func(s *state) { id = s.clusterID })
-	if id != m.ClusterID() {
-		return fmt.Errorf("cluster ID mismatch: this node belongs to cluster %s, but its meta group log belongs to cluster %s", m.ClusterID(), id)
+	if id != m.bootstrap.clusterID() {
+		return fmt.Errorf("cluster ID mismatch: this node belongs to cluster %s, but its meta group log belongs to cluster %s",
+			m.bootstrap.clusterID(), id)
 	}
-	m.beginDoubt()
+	m.doubts.beginDoubt()
 	close(m.ready)
 	return m.watchRemoval(ctx)
 }
 
 // watchRemoval polls for this node's removal from the cluster, and returns an error once it is removed. Polling is needed because a node
 // removed during a partition never receives that log entry, and would keep serving stale users and definitions.
-func (m *Meta) watchRemoval(ctx context.Context) error {
+func (m *membership) watchRemoval(ctx context.Context) error {
 	for ctx.Err() == nil {
 		wait.Sleep(ctx, waitReport)
-		if m.Leader() != "" {
+		if m.node.Leader() != "" {
 			continue
 		}
 		if err := m.joinOnce(ctx); errors.Is(err, ErrForgotten) {
@@ -53,12 +73,12 @@ func (m *Meta) watchRemoval(ctx context.Context) error {
 	return nil
 }
 
-func (m *Meta) errSelfForgotten() error {
+func (m *membership) errSelfForgotten() error {
 	return fmt.Errorf("cannot rejoin as %s: %w; empty the data directory to join as a new node", m.cfg.Self.ID, ErrForgotten)
 }
 
 // retryJoin sends join requests until done reports true or the node is permanently refused.
-func (m *Meta) retryJoin(ctx context.Context, done func() bool) error {
+func (m *membership) retryJoin(ctx context.Context, done func() bool) error {
 	reported := time.Now()
 	retry := backoff.Exponential{First: pollInterval / 64, Limit: pollInterval} // a new cluster's first election takes only milliseconds
 	for !done() {
@@ -87,7 +107,7 @@ func (m *Meta) retryJoin(ctx context.Context, done func() bool) error {
 
 // awaitFormed waits for the initial definitions of a new cluster. The leader writes them once the expected nodes have
 // registered.
-func (m *Meta) awaitFormed(ctx context.Context) {
+func (m *membership) awaitFormed(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	for ctx.Err() == nil {
@@ -100,17 +120,17 @@ func (m *Meta) awaitFormed(ctx context.Context) {
 	}
 }
 
-func (m *Meta) registered() (ok bool) {
-	m.fsm.view(func(s *state) {
-		ok = s.clusterID != "" && !m.bootstrap.standalonePending() && s.nodes[m.cfg.Self.ID].Epoch == m.cfg.Self.Epoch
+func (rn *raftNode) registered() (ok bool) {
+	rn.fsm.view(func(s *state) {
+		ok = s.clusterID != "" && !rn.bootstrap.standalonePending() && s.nodes[rn.cfg.Self.ID].Epoch == rn.cfg.Self.Epoch
 	})
 	return ok
 }
 
-func (m *Meta) joinOnce(ctx context.Context) error {
+func (m *membership) joinOnce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	req := &pb.MetaJoinRequest{Node: nodeToProto(m.cfg.Self), ClusterId: m.ClusterID(), Lost: m.bootstrap.lost()}
+	req := &pb.MetaJoinRequest{Node: nodeToProto(m.cfg.Self), ClusterId: m.bootstrap.clusterID(), Lost: m.bootstrap.lost()}
 	resp, err := m.join(ctx, req)
 	if err != nil {
 		return err
@@ -132,18 +152,18 @@ func (m *Meta) joinOnce(ctx context.Context) error {
 }
 
 // join passes a join request to the leader.
-func (m *Meta) join(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinResponse, error) {
-	switch leader := m.Leader(); leader {
+func (m *membership) join(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinResponse, error) {
+	switch leader := m.node.Leader(); leader {
 	case m.cfg.Self.ID:
 		return m.admit(ctx, req)
 	case "":
-		return m.joinThrough(ctx, req, m.liveOthers())
+		return m.joinThrough(ctx, req, m.cfg.liveOthers())
 	default:
 		return m.joinThrough(ctx, req, []string{leader})
 	}
 }
 
-func (m *Meta) joinThrough(ctx context.Context, req *pb.MetaJoinRequest, ids []string) (*pb.MetaJoinResponse, error) {
+func (m *membership) joinThrough(ctx context.Context, req *pb.MetaJoinRequest, ids []string) (*pb.MetaJoinResponse, error) {
 	err := errors.New("no other node has been discovered")
 	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 	for _, id := range ids {
@@ -163,8 +183,8 @@ func (m *Meta) joinThrough(ctx context.Context, req *pb.MetaJoinRequest, ids []s
 
 // admit runs on the leader. It registers the joining node and adds it as a non-voter, to be promoted once it has caught up. If the node
 // became a voter at once and then crashed, the enlarged group could be left without a majority.
-func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinResponse, error) {
-	r, err := m.leads()
+func (m *membership) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinResponse, error) {
+	r, err := m.node.leads()
 	if err != nil {
 		return nil, err
 	}
@@ -175,8 +195,8 @@ func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoin
 	if req.GetLost() {
 		return m.demoteNode(r, req.GetNode().GetId())
 	}
-	out := m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Register{
-		Register: &pb.MetaRegister{Node: req.GetNode(), Alive: m.alive()}}})
+	out := m.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Register{
+		Register: &pb.MetaRegister{Node: req.GetNode(), Alive: m.cfg.alive()}}})
 	if errors.Is(out.err, ErrForgotten) {
 		m.log.Warn("refused a join request from a node that was removed from the cluster", "node", req.GetNode().GetId())
 		return &pb.MetaJoinResponse{Forgotten: true}, nil
@@ -184,7 +204,7 @@ func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoin
 	if errors.Is(out.err, level.ErrUnknown) {
 		m.log.Warn("refused a join request from a node whose version is too old; upgrade that node",
 			"node", req.GetNode().GetId(), "version", req.GetNode().GetVersion(), "reason", out.err)
-		return &pb.MetaJoinResponse{Level: m.Level()}, nil
+		return &pb.MetaJoinResponse{Level: m.local.Level()}, nil
 	}
 	if out.err != nil {
 		return nil, fmt.Errorf("register node %s: %w", req.GetNode().GetId(), out.err)
@@ -192,22 +212,22 @@ func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoin
 	if err := m.addMember(r, req.GetNode().GetId()); err != nil {
 		return nil, err
 	}
-	m.wakeHousekeeping()
+	wait.Signal(m.housekeeping)
 	return &pb.MetaJoinResponse{Index: out.index}, nil
 }
 
 // alive returns the live processes as seen by this node, including the local process.
-func (m *Meta) alive() []*pb.MetaProcess {
-	list := []*pb.MetaProcess{{Id: m.cfg.Self.ID, Epoch: m.cfg.Self.Epoch}}
-	for _, mem := range m.cfg.Members() {
-		if mem.Alive && mem.ID != m.cfg.Self.ID {
+func (c *Config) alive() []*pb.MetaProcess {
+	list := []*pb.MetaProcess{{Id: c.Self.ID, Epoch: c.Self.Epoch}}
+	for _, mem := range c.Members() {
+		if mem.Alive && mem.ID != c.Self.ID {
 			list = append(list, &pb.MetaProcess{Id: mem.ID, Epoch: mem.Epoch})
 		}
 	}
 	return list
 }
 
-func (m *Meta) addMember(r *raft.Raft, id string) error {
+func (m *membership) addMember(r *raft.Raft, id string) error {
 	conf := r.GetConfiguration()
 	if err := conf.Error(); err != nil {
 		return fmt.Errorf("read the configuration of the meta group: %w", err)
@@ -217,14 +237,11 @@ func (m *Meta) addMember(r *raft.Raft, id string) error {
 		return nil
 	}
 	add := func() raft.Future { return r.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, enqueueTimeout) }
-	if err := m.calls.do(add); err != nil {
+	if err := m.node.calls.do(add); err != nil {
 		return fmt.Errorf("add %s to the meta group: %w", id, err)
 	}
 	return nil
 }
 
 // Look starts a round of housekeeping now. Call it when the membership has changed.
-func (m *Meta) Look() { m.wakeHousekeeping() }
-
-// wakeHousekeeping starts a round of housekeeping now.
-func (m *Meta) wakeHousekeeping() { wait.Signal(m.wake) }
+func (h *housekeeper) Look() { wait.Signal(h.housekeeping) }

@@ -39,7 +39,7 @@ type Lease struct {
 	used     atomic.Bool  // whether the lease was used since the last renewal
 	waiters  atomic.Int32
 	failing  atomic.Bool // the last renewal failed
-	declined atomic.Bool // set if the last read barrier did not request a lease; see Meta.declinesLease
+	declined atomic.Bool // set if the last read barrier did not request a lease; see readBarrier.declinesLease
 	wake     chan struct{}
 	visible  func(context.Context) error
 
@@ -53,7 +53,7 @@ func newLease(visible func(context.Context) error) *Lease {
 }
 
 // Lease returns this node's metadata lease.
-func (m *Meta) Lease() *Lease { return m.lease }
+func (rb *readBarrier) Lease() *Lease { return rb.lease }
 
 // Covers reports whether this node has applied every change that any node acknowledged
 // before t. It takes no lock and reads no clock.

@@ -207,7 +207,7 @@ func TestAChangeWaitsForTheLeaseOfAForgottenNode(t *testing.T) {
 		leader, forgotten := c.leader().running(), c.follower()
 		defer useLease(t, forgotten)()
 		c.cutOff(forgotten)
-		if out := leader.propose(t.Context(), &pb.MetaCommand{Body: &pb.MetaCommand_Forget{Forget: forgotten.id()}}); out.err != nil {
+		if out := leader.proposer.propose(t.Context(), &pb.MetaCommand{Body: &pb.MetaCommand_Forget{Forget: forgotten.id()}}); out.err != nil {
 			t.Fatal(out.err)
 		}
 		if _, err := leader.Apply(t.Context(), declare("q")); err != nil {

@@ -27,12 +27,12 @@ const removalTimeout = 8 * time.Second
 // Leave removes this node from its cluster. The node must be in maintenance mode. Leave first moves the local replicas to other nodes and
 // waits until no group depends on this node. If Leave returns nil, the node's data is no longer needed. If it fails, completed moves are
 // not undone, and it may be called again.
-func (m *Meta) Leave(ctx context.Context) error {
-	for well := time.Now(); !slices.Contains(m.Forgotten(), m.cfg.Self.ID); {
-		if err := m.Current(ctx); err != nil {
+func (nr *nodeRemover) Leave(ctx context.Context) error {
+	for well := time.Now(); !slices.Contains(nr.local.Forgotten(), nr.cfg.Self.ID); {
+		if err := nr.reads.Current(ctx); err != nil {
 			return err
 		}
-		held, err := m.moveReplicasAway(ctx)
+		held, err := nr.moveReplicasAway(ctx)
 		if errors.Is(err, ErrStays) && time.Since(well) < leaveRetryTime {
 			wait.Sleep(ctx, pollInterval)
 			continue
@@ -42,10 +42,10 @@ func (m *Meta) Leave(ctx context.Context) error {
 		}
 		well = time.Now()
 		// A leader cannot remove itself, so wait until another node leads the meta group. Maintenance mode transfers the leadership.
-		if leader := m.Leader(); held == 0 && leader != "" && leader != m.cfg.Self.ID {
+		if leader := nr.node.Leader(); held == 0 && leader != "" && leader != nr.cfg.Self.ID {
 			// Become a non-voter before being removed from the cluster. A removed node cannot rejoin, so if it crashed while it was still
 			// one of two voters, the other voter would never regain a majority.
-			if _, err := m.demoteSelf(ctx); err != nil {
+			if _, err := nr.membership.demoteSelf(ctx); err != nil {
 				return fmt.Errorf("%w: %w", ErrUnavailable, err)
 			}
 			break
@@ -55,7 +55,7 @@ func (m *Meta) Leave(ctx context.Context) error {
 			return fmt.Errorf("%d queue groups still have a replica on this node: %w", held, ctx.Err())
 		}
 	}
-	if err := m.removeSelf(context.WithoutCancel(ctx)); err != nil {
+	if err := nr.removeSelf(context.WithoutCancel(ctx)); err != nil {
 		return fmt.Errorf("%w: %w", ErrParting, err)
 	}
 	return nil
@@ -63,21 +63,21 @@ func (m *Meta) Leave(ctx context.Context) error {
 
 // moveReplicasAway removes this node from every group's target replicas. It changes nothing if any group still needs this node. held is the
 // number of groups that still have a local replica.
-func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
-	self, alive := m.cfg.Self.ID, m.responsive(ctx)
-	nodes := placeable(m.Nodes(), m.Groups(), alive)
-	if n, _ := m.Node(self); !n.Drained {
+func (nr *nodeRemover) moveReplicasAway(ctx context.Context) (held int, err error) {
+	self, alive := nr.cfg.Self.ID, nr.responsive(ctx)
+	nodes := placeable(nr.local.Nodes(), nr.local.Groups(), alive)
+	if n, _ := nr.local.Node(self); !n.Drained {
 		return 0, errors.New("the node is not in maintenance mode")
 	}
 	others := func(ids []string) []string {
-		return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { _, known := m.Node(id); return id == self || !known })
+		return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { _, known := nr.local.Node(id); return id == self || !known })
 	}
-	if s := m.Status(); open(nodes) == 0 {
+	if s := nr.membership.Status(); open(nodes) == 0 {
 		return 0, fmt.Errorf("%w: all other nodes are down or in maintenance mode", ErrStays)
 	} else if voters := others(s.Voters); len(voters) > 0 && !mostLive(voters, alive) {
 		return 0, fmt.Errorf("%w: too few other nodes are running to form a majority", ErrStays)
 	}
-	groups := slices.DeleteFunc(slices.Clone(m.Groups()), func(g GroupInfo) bool { return !g.Hosts(self) })
+	groups := slices.DeleteFunc(slices.Clone(nr.local.Groups()), func(g GroupInfo) bool { return !g.Hosts(self) })
 	targets := make([][]string, len(groups))
 	for i, g := range groups {
 		kept := others(g.Target)
@@ -94,7 +94,7 @@ func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
 			continue
 		}
 		// Pass g.Preferred unchanged even if it is this node. The meta leader replaces a preferred leader that is not in the target.
-		if err := m.retarget(ctx, g, targets[i], g.Preferred, false); err != nil && !errors.Is(err, errChanged) {
+		if err := nr.admin.retarget(ctx, g, targets[i], g.Preferred, false); err != nil && !errors.Is(err, errChanged) {
 			return 0, err
 		}
 	}
@@ -102,9 +102,9 @@ func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
 }
 
 // responsive returns the nodes that respond right now, including this node. Gossip alone would take seconds to detect a failure.
-func (m *Meta) responsive(ctx context.Context) map[string]bool {
-	alive := map[string]bool{m.cfg.Self.ID: true}
-	for _, s := range m.survey(ctx) {
+func (nr *nodeRemover) responsive(ctx context.Context) map[string]bool {
+	alive := map[string]bool{nr.cfg.Self.ID: true}
+	for _, s := range survey(ctx, nr.cfg) {
 		alive[s.GetServerId()] = true
 	}
 	return alive
@@ -116,32 +116,32 @@ func mostLive(ids []string, alive map[string]bool) bool {
 
 // removeSelf removes this node from the cluster. The node is normally a non-voter by now, but a leader running an older version may have
 // promoted it. In that case removeSelf demotes the node again.
-func (m *Meta) removeSelf(ctx context.Context) error {
+func (nr *nodeRemover) removeSelf(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
-	if _, known := m.Node(m.cfg.Self.ID); known {
-		if err := m.forget(ctx, m.cfg.Self.ID); err != nil {
+	if _, known := nr.local.Node(nr.cfg.Self.ID); known {
+		if err := nr.forget(ctx, nr.cfg.Self.ID); err != nil {
 			// The removal may have committed unnoticed. To find out, request a demotion, whose reply says if this node was removed.
-			if resp, demoteErr := m.demoteSelf(ctx); demoteErr != nil || !resp.GetForgotten() {
+			if resp, demoteErr := nr.membership.demoteSelf(ctx); demoteErr != nil || !resp.GetForgotten() {
 				return fmt.Errorf("remove this node from the cluster: %w", err)
 			}
 			return nil
 		}
 	}
-	if slices.Contains(m.Status().Voters, m.cfg.Self.ID) {
-		_, err := m.demoteSelf(ctx)
+	if slices.Contains(nr.membership.Status().Voters, nr.cfg.Self.ID) {
+		_, err := nr.membership.demoteSelf(ctx)
 		return err
 	}
 	return nil
 }
 
 // demoteSelf asks the leader to demote this node to a non-voter, and waits until the change is committed.
-func (m *Meta) demoteSelf(ctx context.Context) (*pb.MetaJoinResponse, error) {
+func (m *membership) demoteSelf(ctx context.Context) (*pb.MetaJoinResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
-	req := &pb.MetaJoinRequest{Node: nodeToProto(m.cfg.Self), ClusterId: m.ClusterID(), Lost: true}
+	req := &pb.MetaJoinRequest{Node: nodeToProto(m.cfg.Self), ClusterId: m.bootstrap.clusterID(), Lost: true}
 	for {
-		resp, err := m.joinThrough(ctx, req, m.liveOthers())
+		resp, err := m.joinThrough(ctx, req, m.cfg.liveOthers())
 		if err == nil && resp.GetVoteless() {
 			return resp, nil
 		}

@@ -59,12 +59,12 @@ func (t *leaderState) raise(ctx context.Context, v view) error {
 		return nil
 	}
 	to := slices.MinFunc(v.nodes, func(a, b Node) int { return cmp.Compare(a.Level, b.Level) }).Level
-	if to <= v.level || to > t.m.cfg.Self.Level {
+	if to <= v.level || to > t.cfg.Self.Level {
 		return nil
 	}
-	t.m.log.Info("raising the cluster level because all nodes support it; "+
+	t.log.Info("raising the cluster level because all nodes support it; "+
 		"after this, nodes cannot be downgraded to a version that supports only a lower level", "from", v.level, "to", to)
-	out := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Raise{Raise: to}})
+	out := t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Raise{Raise: to}})
 	if out.err != nil {
 		return fmt.Errorf("raise the cluster level to %d: %w", to, out.err)
 	}
@@ -73,14 +73,14 @@ func (t *leaderState) raise(ctx context.Context, v view) error {
 		switch c.Kind {
 		case topology.QueueChanged:
 			if key := policy.ParseGroupKey(c.Queue.Arguments[policy.GroupKeyArgument]); key != "" && v.level < level.Third && to >= level.Third {
-				t.m.log.Warn("message groups enabled because the queue's x-group-key is now supported", "vhost", c.VHost, "queue", c.Queue.Name, "group_key", key)
+				t.log.Warn("message groups enabled because the queue's x-group-key is now supported", "vhost", c.VHost, "queue", c.Queue.Name, "group_key", key)
 				continue
 			}
-			t.m.log.Warn(changed, "vhost", c.VHost, "queue", c.Queue.Name)
+			t.log.Warn(changed, "vhost", c.VHost, "queue", c.Queue.Name)
 		case topology.ParametersChanged:
-			t.m.warnOfPausedLinks(c.VHost)
+			t.warnOfPausedLinks(c.VHost)
 		case topology.ExchangeChanged:
-			t.m.log.Warn(changed, "vhost", c.VHost, "exchange", c.Exchange.Name)
+			t.log.Warn(changed, "vhost", c.VHost, "exchange", c.Exchange.Name)
 		}
 	}
 	return nil
@@ -92,23 +92,23 @@ func (t *leaderState) awaitsNodes(v view) bool {
 }
 
 // Level returns the cluster level according to this node's applied state.
-func (m *Meta) Level() (n uint64) {
-	m.fsm.view(func(s *state) { n = s.level })
+func (ls *localState) Level() (n uint64) {
+	ls.fsm.view(func(s *state) { n = s.level })
 	return n
 }
 
 // reached records the cluster level in the data directory.
-func (m *Meta) reached(n uint64) error {
-	if err := m.bootstrap.storeLevel(n); err != nil {
+func (rn *raftNode) reached(n uint64) error {
+	if err := rn.bootstrap.storeLevel(n); err != nil {
 		return fmt.Errorf("store the cluster level: %w", err)
 	}
 	return nil
 }
 
 // refuse makes Run return err.
-func (m *Meta) refuse(err error) {
+func (rn *raftNode) refuse(err error) {
 	select {
-	case m.refused <- err:
+	case rn.refused <- err:
 	default:
 	}
 }

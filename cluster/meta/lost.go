@@ -40,7 +40,7 @@ func Known(st Stores) (bool, error) {
 }
 
 // awaitDemotion waits for the leader to demote this node. It does nothing unless the node has lost its hard state.
-func (m *Meta) awaitDemotion(ctx context.Context) error {
+func (m *membership) awaitDemotion(ctx context.Context) error {
 	if !m.bootstrap.lost() {
 		return nil
 	}
@@ -49,7 +49,7 @@ func (m *Meta) awaitDemotion(ctx context.Context) error {
 }
 
 // demoteNode runs on the leader. It demotes a node to a non-voter and waits until the demotion is committed.
-func (m *Meta) demoteNode(r *raft.Raft, id string) (*pb.MetaJoinResponse, error) {
+func (m *membership) demoteNode(r *raft.Raft, id string) (*pb.MetaJoinResponse, error) {
 	var known, forgotten bool
 	m.fsm.view(func(s *state) { _, known = s.nodes[id]; forgotten = slices.Contains(s.forgotten, id) })
 	switch {
@@ -60,13 +60,13 @@ func (m *Meta) demoteNode(r *raft.Raft, id string) (*pb.MetaJoinResponse, error)
 	}
 	// Demote the node even if it is already listed as a non-voter, because that earlier demotion may not be committed yet.
 	change := func() raft.Future { return r.DemoteVoter(raft.ServerID(id), 0, enqueueTimeout) }
-	if err := m.calls.do(change); err != nil {
+	if err := m.node.calls.do(change); err != nil {
 		return nil, fmt.Errorf("demote node %s to non-voter: %w", id, err)
 	}
 	if forgotten { // this response tells a leaving node that its removal has succeeded
 		return &pb.MetaJoinResponse{Forgotten: true, Voteless: true}, nil
 	}
-	if n, _ := m.Node(id); n.Drained {
+	if n, _ := m.local.Node(id); n.Drained {
 		m.log.Info("node in maintenance mode demoted to non-voter", "node", id)
 		return &pb.MetaJoinResponse{Voteless: true}, nil
 	}

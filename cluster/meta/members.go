@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/internal/wait"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/peer"
@@ -23,11 +25,11 @@ func (t *leaderState) members(ctx context.Context, v view) error {
 	if err != nil || step == nil {
 		return err
 	}
-	t.m.log.Info("changing meta group membership", "node", step.node, "change", step.what)
-	if err := t.m.calls.do(step.change); err != nil {
+	t.log.Info("changing meta group membership", "node", step.node, "change", step.what)
+	if err := t.node.calls.do(step.change); err != nil {
 		return fmt.Errorf("node %s: %s: %w", step.node, step.what, err)
 	}
-	t.m.wakeHousekeeping()
+	wait.Signal(t.housekeeping)
 	return nil
 }
 
@@ -57,16 +59,16 @@ func (t *leaderState) nextChange(ctx context.Context, v view) (*memberChange, er
 		}
 	}
 	for _, id := range slices.Concat(others, voters) {
-		if slices.Contains(v.forgotten, id) && id != t.m.cfg.Self.ID {
+		if slices.Contains(v.forgotten, id) && id != t.cfg.Self.ID {
 			return t.remove(id), nil
 		}
 	}
 	staying := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return v.node(id).Retiring })
-	if len(staying) > t.m.cfg.MaxVoters {
-		return t.demote(v.surplusVoter(staying, t.m.cfg.Self.ID), "demote to non-voter (too many voters)"), nil
+	if len(staying) > t.cfg.MaxVoters {
+		return t.demote(v.surplusVoter(staying, t.cfg.Self.ID), "demote to non-voter (too many voters)"), nil
 	}
 	spare, ok := t.spare(ctx, v, voters, others)
-	if ok && len(staying) < t.m.cfg.MaxVoters {
+	if ok && len(staying) < t.cfg.MaxVoters {
 		return t.promote(spare), nil
 	}
 	if id, found := t.retiringVoter(ctx, v, voters); found {
@@ -76,7 +78,7 @@ func (t *leaderState) nextChange(ctx context.Context, v view) (*memberChange, er
 		return nil, nil
 	}
 	for _, id := range voters {
-		if t.deadFor(id, t.m.cfg.ReplaceAfter) {
+		if t.dead.atLeast(id, t.cfg.ReplaceAfter) {
 			return t.demote(id, "demote to non-voter (node is down)"), nil
 		}
 	}
@@ -126,10 +128,10 @@ func (t *leaderState) spare(ctx context.Context, v view, voters, others []string
 
 // caughtUp reports whether another node responds and has applied as much of the log as the leader.
 func (t *leaderState) caughtUp(ctx context.Context, id string) bool {
-	applied := t.m.fsm.progress.now()
-	ctx, cancel := context.WithTimeout(ctx, t.m.cfg.VisibleTimeout)
+	applied := t.fsm.progress.now()
+	ctx, cancel := context.WithTimeout(ctx, t.cfg.VisibleTimeout)
 	defer cancel()
-	has, err := awaitApplied(ctx, t.m.cfg.Conns, id, applied)
+	has, err := awaitApplied(ctx, t.cfg.Conns, id, applied)
 	return err == nil && has >= applied
 }
 

@@ -3,47 +3,42 @@ package meta
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/internal/firstelection"
-	pb "github.com/warrenmq/warren/proto"
 )
 
-// Meta is this node's member of the meta group.
+// Meta is this node's member of the meta group. It constructs, starts and stops its parts, and promotes their exported methods.
 type Meta struct {
-	cfg          Config
-	log          *slog.Logger
-	bootstrap    *bootstrapState
-	stalls       *stallDetector
-	fsm          *fsm
-	proposals    *proposals
-	appender     *appender
-	notifier     *notifier
-	visibility   *visibility
-	barriers     *barriers
-	commits      *barriers // barriers that commit the announced deletions
-	lease        *Lease
-	deletions    *deletions
-	announcer    *announcer
-	doubt        atomic.Pointer[topology.Doubt]
-	mqtt         *MQTTStore
-	workers      WorkerStore
-	grants       grants
-	calls        calls
-	began        time.Time     // when the node began to look for a cluster
-	wake         chan struct{} // signals that housekeeping should run now
-	formed       chan struct{} // closed when the node belongs to a cluster
-	ready        chan struct{} // closed when the node is registered and up to date
-	raft         atomic.Pointer[raft.Raft]
-	refused      chan error    // receives an error if this Warren version cannot continue; the error stops Run
-	transferTerm atomic.Uint64 // the last term in which this node attempted a leadership transfer
+	*localState
+	*raftNode
+	*stallDetector
+	*visibility
+	*readBarrier
+	*deletions
+	*doubts
+	*definitionStore
+	*userStore
+	*bootstrapper
+	*membership
+	*groupAdmin
+	*groupRecovery
+	*nodeRemover
+	*housekeeper
+
+	cfg       *Config // shared by all parts; read-only after New
+	fsm       *fsm
+	notifier  *notifier
+	grants    *grants
+	proposer  *proposer
+	announcer *announcer
+	mqtt      *MQTTStore
+	workers   *WorkerStore
 }
 
 // New creates this node's member of the meta group. Call Run to start it.
@@ -52,43 +47,74 @@ func New(cfg Config) (*Meta, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	m := &Meta{
-		cfg:        cfg,
-		log:        cfg.Logger,
-		stalls:     newStallDetector(cfg.StallTimeout),
-		proposals:  newProposals(cfg.Self.ID, cfg.Self.Epoch),
-		notifier:   newNotifier(cfg.Self.ID),
-		visibility: newVisibility(cfg.Conns, cfg.VisibleTimeout),
-		barriers:   newBarriers(),
-		commits:    newBarriers(),
-		wake:       make(chan struct{}, 1),
-		formed:     make(chan struct{}),
-		ready:      make(chan struct{}),
-		refused:    make(chan error, 1),
-	}
-	m.lease = newLease(m.awaitDefinitionsVisible)
-	m.appender = newAppender(cfg.Self.ID, &m.calls)
-	m.mqtt = newMQTTStore(m)
-	m.workers.m = m
-	m.fsm = &fsm{
-		state: newState(), committed: m.committed, finish: m.proposals.finish, restored: m.proposals.restored,
-		reached: m.reached, refused: m.refuse, self: m.mqtt.process,
-		events: &eventSource{to: cfg.Events, proposals: m.proposals},
-	}
-	m.deletions = newDeletions(process{cfg.Self.ID, cfg.Self.Epoch}, m.fsm)
-	m.announcer = &announcer{m: m, wake: make(chan struct{}, 1)}
-	m.fsm.deletions, m.fsm.events.deletions = m.deletions, m.deletions
-	m.fsm.state.topology.SetAnnouncedDeletions(m.deletions.has)
-	m.fsm.state.known = cfg.Self.Level
-	m.cfg.Stores.Stable = monitoredStable{cfg.Stores.Stable, m.stalls}
+	m := &Meta{cfg: &cfg, stallDetector: newStallDetector(cfg.StallTimeout)}
+	cfg.Stores.Stable = monitoredStable{cfg.Stores.Stable, m.stallDetector}
 	var err error
-	if m.cfg.Stores.Log, err = raft.NewLogCache(cachedEntries, monitoredLog{cfg.Stores.Log, m.stalls}); err != nil {
+	if cfg.Stores.Log, err = raft.NewLogCache(cachedEntries, monitoredLog{cfg.Stores.Log, m.stallDetector}); err != nil {
 		return nil, fmt.Errorf("create the cache of the meta group's log: %w", err)
 	}
-	if m.bootstrap, err = openBootstrapState(m.cfg.Stores.Stable, cfg.Self.Epoch, cfg.Self.Level); err != nil {
+	bootstrap, err := openBootstrapState(cfg.Stores.Stable, cfg.Self.Epoch, cfg.Self.Level)
+	if err != nil {
 		return nil, err
 	}
+	m.buildReplication(bootstrap)
+	m.buildServices(bootstrap)
 	return m, nil
+}
+
+// buildReplication creates the state machine, and the parts that commit commands and make reads linearizable.
+func (m *Meta) buildReplication(bootstrap *bootstrapState) {
+	cfg, self := m.cfg, m.cfg.Self
+	proposals := newProposals(self.ID, self.Epoch)
+	m.notifier = newNotifier(self.ID)
+	f := &fsm{
+		state: newState(), committed: m.notifier.committed, finish: proposals.finish, restored: proposals.restored,
+		self: mqttstate.Process{Node: self.ID, Epoch: self.Epoch}, events: &eventSource{to: cfg.Events, proposals: proposals},
+	}
+	node := &raftNode{cfg: cfg, log: cfg.Logger, fsm: f, bootstrap: bootstrap, stalls: m.stallDetector, refused: make(chan error, 1)}
+	f.reached, f.refused = node.reached, node.refuse
+	m.deletions = newDeletions(process{self.ID, self.Epoch}, f)
+	f.deletions, f.events.deletions = m.deletions, m.deletions
+	f.state.topology.SetAnnouncedDeletions(m.deletions.has)
+	f.state.known = self.Level
+	m.fsm, m.localState, m.raftNode = f, &localState{f}, node
+
+	m.grants = &grants{cfg: cfg, node: node}
+	m.visibility = &visibility{cfg: cfg, fsm: f, grants: m.grants,
+		watches: make(chan *remote), stopped: make(chan struct{}), nodes: make(map[process]*remote)}
+	m.proposer = &proposer{cfg: cfg, fsm: f, node: node, deletions: m.deletions, visibility: m.visibility,
+		proposals: proposals, appender: newAppender(self.ID, &node.calls)}
+	m.readBarrier = &readBarrier{cfg: cfg, fsm: f, node: node, deletions: m.deletions, grants: m.grants,
+		barriers: newBarriers(), commits: newBarriers(), lease: newLease(m.visibility.awaitDefinitionsVisible)}
+}
+
+// buildServices creates the parts that use replication. A part depends only on the parts created before it.
+func (m *Meta) buildServices(bootstrap *bootstrapState) {
+	cfg, log, f, local, node, lease := m.cfg, m.cfg.Logger, m.fsm, m.localState, m.raftNode, m.Lease()
+	ready, housekeeping := make(chan struct{}), make(chan struct{}, 1)
+
+	m.doubts = &doubts{cfg: cfg, log: log, fsm: f, local: local, deletions: m.deletions, ready: ready}
+	m.announcer = &announcer{cfg: cfg, log: log, fsm: f, local: local, deletions: m.deletions, doubts: m.doubts, lease: lease,
+		proposer: m.proposer, visibility: m.visibility, wake: make(chan struct{}, 1)}
+	m.definitionStore = &definitionStore{cfg: cfg, log: log, local: local, announcer: m.announcer, commits: m.readBarrier.commits,
+		deletions: m.deletions, doubts: m.doubts, lease: lease, proposer: m.proposer, visibility: m.visibility}
+	m.userStore = &userStore{fsm: f, local: local, proposer: m.proposer}
+	m.workers = &WorkerStore{fsm: f, local: local, lease: lease, proposer: m.proposer, housekeeping: housekeeping}
+	m.mqtt = &MQTTStore{fsm: f, node: node, lease: lease, mqttPipeline: &mqttPipeline{
+		cfg: cfg, local: local, proposer: m.proposer, visibility: m.visibility, process: f.self,
+		wake: make(chan struct{}, 1), applied: make(chan appliedMQTT, maxAwaitingVisibility),
+	}}
+
+	m.bootstrapper = &bootstrapper{cfg: cfg, log: log, bootstrap: bootstrap, formed: make(chan struct{})}
+	m.membership = &membership{cfg: cfg, log: log, fsm: f, local: local, node: node, bootstrap: bootstrap, doubts: m.doubts, lease: lease,
+		proposer: m.proposer, housekeeping: housekeeping, ready: ready}
+	m.groupAdmin = &groupAdmin{cfg: cfg, fsm: f, local: local, proposer: m.proposer}
+	m.groupRecovery = &groupRecovery{cfg: cfg, local: local, proposer: m.proposer}
+	m.nodeRemover = &nodeRemover{cfg: cfg, fsm: f, local: local, node: node, admin: m.groupAdmin, membership: m.membership,
+		proposer: m.proposer, reads: m.readBarrier, recovery: m.groupRecovery}
+	m.housekeeper = &housekeeper{cfg: cfg, log: log, fsm: f, local: local, node: node, bootstrap: bootstrap, definitions: m.definitionStore,
+		grants: m.grants, membership: m.membership, mqtt: m.mqtt, proposer: m.proposer, recovery: m.groupRecovery, remover: m.nodeRemover,
+		workerStore: m.workers, housekeeping: housekeeping}
 }
 
 // Run joins or forms a cluster, joins the meta group and serves until ctx is canceled. If Run returns an error, the process must stop.
@@ -99,7 +125,7 @@ func (m *Meta) Run(ctx context.Context) error {
 	ended := make(chan error, 1)
 	go func() { ended <- m.run(ctx) }()
 	guarded := make(chan error, 1)
-	go func() { guarded <- m.stalls.run(ctx) }()
+	go func() { guarded <- m.stallDetector.run(ctx) }()
 	select {
 	case err := <-ended:
 		cancel(nil)
@@ -115,53 +141,53 @@ func (m *Meta) Run(ctx context.Context) error {
 }
 
 func (m *Meta) run(ctx context.Context) error {
-	if err := m.bind(ctx); err != nil {
+	if err := m.bootstrapper.bind(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil
 		}
 		return err
 	}
-	close(m.formed)
-	if err := m.awaitDemotion(ctx); err != nil || ctx.Err() != nil {
+	close(m.bootstrapper.formed)
+	if err := m.membership.awaitDemotion(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
-	r, err := m.openRaft()
+	r, err := m.raftNode.openRaft()
 	if err != nil {
 		return err
 	}
-	m.raft.Store(r)
+	m.raftNode.raft.Store(r)
 	if err := firstelection.Start(r); err != nil {
-		m.log.Warn("cannot start the first election early", "error", err)
+		m.cfg.Logger.Warn("cannot start the first election early", "error", err)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var parts sync.WaitGroup
-	parts.Go(func() { m.proposals.run(ctx, m.send) })
-	parts.Go(func() { m.appender.run(ctx, r) })
+	parts.Go(func() { m.proposer.proposals.run(ctx, m.proposer.send) })
+	parts.Go(func() { m.proposer.appender.run(ctx, r) })
 	parts.Go(func() { m.notifier.run(ctx, r, m.cfg.Transport) })
 	parts.Go(func() { m.visibility.run(ctx) })
-	parts.Go(func() { m.barriers.run(ctx, m.catchUp) })
-	parts.Go(func() { m.lease.run(ctx, m.barriers.await, m.log) })
-	parts.Go(func() { m.commits.run(ctx, m.commitDeletions) })
+	parts.Go(func() { m.readBarrier.barriers.run(ctx, m.readBarrier.catchUp) })
+	parts.Go(func() { m.readBarrier.lease.run(ctx, m.readBarrier.barriers.await, m.cfg.Logger) })
+	parts.Go(func() { m.readBarrier.commits.run(ctx, m.proposer.commitDeletions) })
 	parts.Go(func() { m.announcer.run(ctx) })
-	parts.Go(func() { m.commitDueDeletions(ctx) })
-	parts.Go(func() { m.resolveDoubt(ctx) })
+	parts.Go(func() { m.definitionStore.commitDueDeletions(ctx) })
+	parts.Go(func() { m.doubts.resolveDoubt(ctx) })
 	parts.Go(func() { m.mqtt.run(ctx) })
-	parts.Go(func() { m.watchElections(ctx, r) })
-	parts.Go(func() { m.snapshots(ctx, r) })
-	parts.Go(func() { m.lead(ctx, r) })
+	parts.Go(func() { m.grants.watchElections(ctx, r) })
+	parts.Go(func() { m.raftNode.snapshots(ctx, r) })
+	parts.Go(func() { m.housekeeper.lead(ctx, r) })
 	parts.Go(func() {
-		if err := m.register(ctx); err != nil {
+		if err := m.membership.register(ctx); err != nil {
 			cancel(err)
 		}
 	})
 	select {
 	case <-ctx.Done():
-	case err := <-m.refused:
+	case err := <-m.raftNode.refused:
 		cancel(err)
 	}
 	err = context.Cause(ctx)
 	cancel(nil)
-	m.calls.end()
+	m.raftNode.calls.end()
 	shutdown := r.Shutdown().Error()
 	parts.Wait()
 	switch {
@@ -173,48 +199,49 @@ func (m *Meta) run(ctx context.Context) error {
 	return nil
 }
 
-// committed runs before each committed entry is applied. If this node appended the entry, it tells the followers of the commit.
-func (m *Meta) committed(e *pb.MetaEntry, index, term uint64) {
-	if e.GetProposer() == m.cfg.Self.ID {
-		m.notifier.committed(index, term)
-	}
-}
-
 // ClusterID returns the ID of the node's cluster, or "" if it has none yet.
-func (m *Meta) ClusterID() string { return m.bootstrap.clusterID() }
+func (bs *bootstrapper) ClusterID() string { return bs.bootstrap.clusterID() }
 
 // Formed returns a channel that is closed once the node belongs to a cluster.
-func (m *Meta) Formed() <-chan struct{} { return m.formed }
+func (bs *bootstrapper) Formed() <-chan struct{} { return bs.formed }
 
 // Ready returns a channel that is closed once the node has registered and has applied the log up to its registration.
-func (m *Meta) Ready() <-chan struct{} { return m.ready }
+func (m *membership) Ready() <-chan struct{} { return m.ready }
+
+// localState reads this node's copy of the replicated state. The copy may be stale; see readBarrier.
+type localState struct {
+	fsm *fsm
+}
 
 // View calls read with the locally applied definitions. The callback must not retain the Topology or call back into Meta.
-func (m *Meta) View(read func(*topology.Topology)) {
-	m.fsm.view(func(s *state) { read(s.topology) })
+func (ls *localState) View(read func(*topology.Topology)) {
+	ls.fsm.view(func(s *state) { read(s.topology) })
 }
 
 // Watch calls w with the whole state and then with every change, in log order and one call at a time. After a snapshot
 // is restored, w gets a Reset followed by the whole state. w must not block or call Watch.
-func (m *Meta) Watch(w func([]topology.Change)) { m.fsm.watch(w) }
+func (ls *localState) Watch(w func([]topology.Change)) { ls.fsm.watch(w) }
 
 // WatchGroups calls w with the current groups, and again after every change to a group or node. w must not block or call WatchGroups.
-func (m *Meta) WatchGroups(w func([]GroupInfo)) { m.fsm.watchGroups(w) }
+func (ls *localState) WatchGroups(w func([]GroupInfo)) {
+	ls.fsm.order.Lock()
+	defer ls.fsm.order.Unlock()
+	w(ls.fsm.groupList())
+	ls.fsm.groups = append(ls.fsm.groups, w)
+}
 
 // Groups lists the queue groups by id.
-func (m *Meta) Groups() []GroupInfo { return m.fsm.groupList() }
+func (ls *localState) Groups() []GroupInfo { return ls.fsm.groupList() }
 
 // Group finds a queue group.
-func (m *Meta) Group(id uint64) (g GroupInfo, ok bool) {
-	m.fsm.view(func(s *state) {
-		g, ok = s.groups[id]
-	})
+func (ls *localState) Group(id uint64) (g GroupInfo, ok bool) {
+	ls.fsm.view(func(s *state) { g, ok = s.groups[id] })
 	return g, ok
 }
 
 // existing returns the record of a queue group, or ErrNotFound if there is no such group.
-func (m *Meta) existing(id uint64) (GroupInfo, error) {
-	g, ok := m.Group(id)
+func (ls *localState) existing(id uint64) (GroupInfo, error) {
+	g, ok := ls.Group(id)
 	if !ok {
 		return g, fmt.Errorf("queue group %d: %w", id, ErrNotFound)
 	}
@@ -222,18 +249,18 @@ func (m *Meta) existing(id uint64) (GroupInfo, error) {
 }
 
 // Nodes lists the registered nodes by ServerID.
-func (m *Meta) Nodes() (nodes []Node) {
-	m.fsm.view(func(s *state) { nodes = s.sortedNodes() })
+func (ls *localState) Nodes() (nodes []Node) {
+	ls.fsm.view(func(s *state) { nodes = s.sortedNodes() })
 	return nodes
 }
 
 // Leader returns the ServerID of the meta leader, or "" if this node knows of no leader.
-func (m *Meta) Leader() string {
-	r := m.raft.Load()
+func (rn *raftNode) Leader() string {
+	r := rn.raft.Load()
 	if r == nil {
 		return ""
 	}
-	if t, ok := m.cfg.Transport.(interface{ Leader() string }); ok {
+	if t, ok := rn.cfg.Transport.(interface{ Leader() string }); ok {
 		return t.Leader() // ask the transport, because Raft's view of the leader goes stale during a disk stall
 	}
 	_, id := r.LeaderWithID()
@@ -258,10 +285,10 @@ type Status struct {
 }
 
 // Status returns this node's view of the group.
-func (m *Meta) Status() Status {
-	s := Status{ClusterID: m.ClusterID(), Level: m.Level(), Leader: m.Leader(), Applied: m.fsm.progress.now(), Lost: m.bootstrap.lost()}
-	s.LeaseFailing = m.lease.failing.Load()
-	r := m.raft.Load()
+func (m *membership) Status() Status {
+	s := Status{ClusterID: m.bootstrap.clusterID(), Level: m.local.Level(), Leader: m.node.Leader(),
+		Applied: m.fsm.progress.now(), Lost: m.bootstrap.lost(), LeaseFailing: m.lease.failing.Load()}
+	r := m.node.raft.Load()
 	if r == nil {
 		return s
 	}

@@ -58,7 +58,7 @@ func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r t
 // mqttSessions disconnects the MQTT sessions of dead processes and expires MQTT state that is due. A process counts as dead at once if it
 // is known to have exited, and otherwise after DropAfter. An idle round reads only one record per process and a single deadline.
 func (t *leaderState) mqttSessions(ctx context.Context, v view) error {
-	if ready := t.m.cfg.ClockReady; ready != nil {
+	if ready := t.cfg.ClockReady; ready != nil {
 		select {
 		case <-ready:
 		default:
@@ -66,27 +66,27 @@ func (t *leaderState) mqttSessions(ctx context.Context, v view) error {
 		}
 	}
 	var gone []mqttstate.Process
-	t.m.fsm.view(func(s *state) {
+	t.fsm.view(func(s *state) {
 		for _, p := range s.mqtt.Processes() {
 			n, known := s.nodes[p.Node]
-			if !known || p.Epoch < n.Epoch || p.Epoch <= v.ended[p.Node] || t.deadFor(p.Node, t.m.cfg.DropAfter) {
+			if !known || p.Epoch < n.Epoch || p.Epoch <= v.ended[p.Node] || t.dead.atLeast(p.Node, t.cfg.DropAfter) {
 				gone = append(gone, p)
 			}
 		}
 	})
 	for _, p := range gone {
-		t.m.log.Info("disconnecting the MQTT sessions of a node that is down or has restarted", "node", p.Node, "epoch", p.Epoch)
-		if _, err := t.m.mqtt.Apply(ctx, mqttstate.Abandon{Process: p}); err != nil {
+		t.log.Info("disconnecting the MQTT sessions of a node that is down or has restarted", "node", p.Node, "epoch", p.Epoch)
+		if _, err := t.mqtt.Apply(ctx, mqttstate.Abandon{Process: p}); err != nil {
 			return fmt.Errorf("disconnect the MQTT sessions of node %s: %w", p.Node, err)
 		}
 	}
 	for range expireRounds {
 		var due bool
-		t.m.mqtt.Read(func(s *mqttstate.State) { due = s.Due(t.m.cfg.Clock.Now()) })
+		t.mqtt.Read(func(s *mqttstate.State) { due = s.Due(t.cfg.Clock.Now()) })
 		if !due {
 			break
 		}
-		if _, err := t.m.mqtt.Apply(ctx, mqttstate.Expire{}); err != nil {
+		if _, err := t.mqtt.Apply(ctx, mqttstate.Expire{}); err != nil {
 			return fmt.Errorf("expire MQTT sessions and retained messages: %w", err)
 		}
 	}

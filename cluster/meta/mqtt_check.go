@@ -6,7 +6,7 @@ import "github.com/warrenmq/warren/broker/mqttstate"
 // this node's copy of the state.
 func (s *MQTTStore) CheckOpen(o mqttstate.Open) (err error) {
 	var ends bool
-	level := s.m.Level()
+	level := s.local.Level()
 	s.Read(func(state *mqttstate.State) { ends, err = state.CheckOpen(o, s.Limits(), level) })
 	if err != nil {
 		return err
@@ -14,5 +14,5 @@ func (s *MQTTStore) CheckOpen(o mqttstate.Open) (err error) {
 	if ends {
 		o.ClientID = "" // no record has this ID, so the guard requires memory for a new record
 	}
-	return s.m.cfg.guard().CheckSession(o)
+	return s.cfg.guard().CheckSession(o)
 }

@@ -32,10 +32,13 @@ var errMQTTStopped = errors.New("this node is shutting down")
 // mqttPipeline sends a node's MQTT commands to the meta group. It combines all queued commands into one batch, so sessions share commits.
 // To preserve order, only one batch is in flight at a time. applyMQTT rejects a timed-out batch if a later batch has overtaken it.
 type mqttPipeline struct {
-	m       *Meta
-	process mqttstate.Process
-	wake    chan struct{} // signals that requests are queued
-	applied chan appliedMQTT
+	cfg        *Config
+	local      *localState
+	proposer   *proposer
+	visibility *visibility
+	process    mqttstate.Process
+	wake       chan struct{} // signals that requests are queued
+	applied    chan appliedMQTT
 
 	mu      sync.Mutex
 	queue   []mqttRequest
@@ -154,17 +157,17 @@ func (p *mqttPipeline) take() []mqttRequest {
 }
 
 func (p *mqttPipeline) send(ctx context.Context, requests []mqttRequest) {
-	if p.m.Level() < level.Second { // below this level, some nodes may not understand MQTT commands
+	if p.local.Level() < level.Second { // below this level, some nodes may not understand MQTT commands
 		failAll(requests, mqttstate.ErrUnsupported)
 		return
 	}
-	header := mqttstate.Header{Now: p.m.cfg.Clock.Now(), Process: p.process, Limits: p.m.cfg.MQTTLimits.WithDefaults()}
+	header := mqttstate.Header{Now: p.cfg.Clock.Now(), Process: p.process, Limits: p.cfg.MQTTLimits.WithDefaults()}
 	rand.Read(header.Seed[:])
 	batch := mqttstate.AppendHeader(nil, header)
 	for _, r := range requests {
 		batch = append(batch, r.encoded...)
 	}
-	out := p.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Mqtt{Mqtt: batch}})
+	out := p.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Mqtt{Mqtt: batch}})
 	if out.err != nil {
 		failAll(p.requeue(requests), mqttUnavailable(out.err))
 		wait.Sleep(ctx, retryPause)
@@ -199,7 +202,7 @@ func (p *mqttPipeline) requeue(sent []mqttRequest) (failed []mqttRequest) {
 			queue = append(queue, newMQTTRequest(*r.abort, nil))
 		}
 	}
-	oldest := time.Now().Add(-p.m.cfg.ApplyTimeout)
+	oldest := time.Now().Add(-p.cfg.ApplyTimeout)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range p.queue {
@@ -224,7 +227,7 @@ func (p *mqttPipeline) awaitVisibility(ctx context.Context) {
 			next := <-p.applied
 			waiting = appliedMQTT{next.index, append(waiting.requests, next.requests...), append(waiting.outcomes, next.outcomes...)}
 		}
-		err := mqttUnavailable(cmp.Or(ctx.Err(), p.m.AwaitVisible(ctx, waiting.index)))
+		err := mqttUnavailable(cmp.Or(ctx.Err(), p.visibility.AwaitVisible(ctx, waiting.index)))
 		for i, r := range waiting.requests {
 			r.finish(waiting.outcomes[i].Result, err)
 		}

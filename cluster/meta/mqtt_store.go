@@ -12,16 +12,12 @@ import (
 // MQTTStore implements mqttstate.Store on the meta group.
 type MQTTStore struct {
 	*mqttPipeline
+	fsm   *fsm
+	node  *raftNode
+	lease *Lease
 }
 
 var _ mqttstate.Store = (*MQTTStore)(nil)
-
-func newMQTTStore(m *Meta) *MQTTStore {
-	return &MQTTStore{&mqttPipeline{
-		m: m, process: mqttstate.Process{Node: m.cfg.Self.ID, Epoch: m.cfg.Self.Epoch},
-		wake: make(chan struct{}, 1), applied: make(chan appliedMQTT, maxAwaitingVisibility),
-	}}
-}
 
 // MQTT returns the store for the replicated MQTT state. The store is usable only while Run is running.
 func (m *Meta) MQTT() *MQTTStore { return m.mqtt }
@@ -32,7 +28,7 @@ func (s *MQTTStore) Apply(ctx context.Context, c mqttstate.Command) (mqttstate.R
 	done := make(chan mqttstate.Outcome, 1)
 	open, isOpen := c.(mqttstate.Open)
 	if isOpen {
-		if err := s.m.cfg.guard().CheckSession(open); err != nil {
+		if err := s.cfg.guard().CheckSession(open); err != nil {
 			return mqttstate.Result{}, err
 		}
 	}
@@ -58,22 +54,22 @@ func (s *MQTTStore) Apply(ctx context.Context, c mqttstate.Command) (mqttstate.R
 // Sync implements mqttstate.Store. It waits until this node has applied every change acknowledged before the call.
 func (s *MQTTStore) Sync(ctx context.Context) error {
 	now := time.Now()
-	if s.m.lease.Covers(now) {
+	if s.lease.Covers(now) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.m.cfg.ApplyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.ApplyTimeout)
 	defer cancel()
-	return mqttUnavailable(s.m.lease.Await(ctx, now))
+	return mqttUnavailable(s.lease.Await(ctx, now))
 }
 
 // Read implements mqttstate.Store.
 func (s *MQTTStore) Read(read func(*mqttstate.State)) {
-	s.m.fsm.view(func(s *state) { read(s.mqtt) })
+	s.fsm.view(func(s *state) { read(s.mqtt) })
 }
 
 // Watch implements mqttstate.Store.
 func (s *MQTTStore) Watch(evicted func(mqttstate.Eviction)) {
-	f := s.m.fsm
+	f := s.fsm
 	f.order.Lock()
 	defer f.order.Unlock()
 	f.evicted = append(f.evicted, evicted)
@@ -83,12 +79,12 @@ func (s *MQTTStore) Watch(evicted func(mqttstate.Eviction)) {
 func (s *MQTTStore) Await(ctx context.Context, condition func(*mqttstate.State) bool) error {
 	for {
 		var met bool
-		applied := s.m.fsm.progress.now()
+		applied := s.fsm.progress.now()
 		s.Read(func(state *mqttstate.State) { met = condition(state) })
 		if met {
 			return nil
 		}
-		if s.m.fsm.progress.await(ctx, applied+1) <= applied {
+		if s.fsm.progress.await(ctx, applied+1) <= applied {
 			return ctx.Err()
 		}
 	}
@@ -100,11 +96,11 @@ func (s *MQTTStore) AwaitWills(ctx context.Context, k mqttstate.Key) error {
 }
 
 // Limits returns the effective limits for this node's commands.
-func (s *MQTTStore) Limits() mqttstate.Limits { return s.m.cfg.MQTTLimits.WithDefaults() }
+func (s *MQTTStore) Limits() mqttstate.Limits { return s.cfg.MQTTLimits.WithDefaults() }
 
 // Leads reports whether this node is the meta leader.
 func (s *MQTTStore) Leads() bool {
-	_, err := s.m.leads()
+	_, err := s.node.leads()
 	return err == nil
 }
 

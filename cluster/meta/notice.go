@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/internal/wait"
+	pb "github.com/warrenmq/warren/proto"
 )
 
 const (
@@ -41,8 +42,11 @@ func newNotifier(self string) *notifier {
 	return &notifier{self: raft.ServerID(self), wake: make(chan struct{}, 1)}
 }
 
-// committed schedules a commit notice to all followers, for an entry that this node appended as leader.
-func (n *notifier) committed(index, term uint64) {
+// committed runs before each committed entry is applied. If this node appended the entry, it schedules a commit notice to all followers.
+func (n *notifier) committed(e *pb.MetaEntry, index, term uint64) {
+	if e.GetProposer() != string(n.self) {
+		return
+	}
 	n.mu.Lock()
 	n.index, n.term = index, term
 	n.mu.Unlock()

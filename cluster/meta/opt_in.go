@@ -16,7 +16,7 @@ func (t *leaderState) warnOfOptIns(v view) {
 	}
 	t.warnedOfOptIns = true
 	var found [][]any
-	t.m.View(func(top *topology.Topology) {
+	t.local.View(func(top *topology.Topology) {
 		for _, vhost := range top.VHosts() {
 			for _, q := range top.Queues(vhost) {
 				if top.AwaitsOptIn(q) {
@@ -31,7 +31,7 @@ func (t *leaderState) warnOfOptIns(v view) {
 		}
 	})
 	for _, attributes := range found[:min(len(found), maxOptInWarnings)] {
-		t.m.log.Warn("x-message-deduplication has no effect because it was declared below cluster level 3; "+
+		t.log.Warn("x-message-deduplication has no effect because it was declared below cluster level 3; "+
 			"to drop duplicates, set a policy with message-deduplication: true",
 			append(attributes, "total", len(found))...)
 	}

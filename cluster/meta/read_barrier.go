@@ -20,9 +20,7 @@ const barrierEvery = 5 * time.Millisecond
 // barriers batches read barriers, which make reads linearizable. Callers that arrive while a barrier is in flight all share the next one.
 // They cannot use the one in flight, because it may miss a change made just before their call.
 type barriers struct {
-	wake      chan struct{}
-	index     uint64    // commit index in the leader's latest response; owned by run
-	changedAt time.Time // time of the last change to the index field; owned by run
+	wake chan struct{}
 
 	mu   sync.Mutex
 	next *barrier // the next barrier to send, shared by new callers; nil if there are no such callers
@@ -72,14 +70,29 @@ func (b *barriers) run(ctx context.Context, pass func(context.Context) error) {
 	}
 }
 
+// readBarrier makes reads linearizable. It sends read barriers, serves them on the leader, and renews the lease with them.
+type readBarrier struct {
+	cfg       *Config
+	fsm       *fsm
+	node      *raftNode
+	commits   *barriers // barriers that commit the announced deletions
+	deletions *deletions
+	grants    *grants
+	lease     *Lease
+
+	barriers  *barriers
+	index     uint64    // commit index in the leader's latest response; owned by the goroutine of barriers.run
+	changedAt time.Time // time of the last change to index; same owner
+}
+
 // Current is a read barrier, which makes a following View linearizable. If any node applied a change before the call, this node has applied
 // it too when Current returns. Current writes nothing to the log, except for announced deletions. If the leader is unreachable, Current
 // returns ErrUnavailable, at the latest when ctx ends.
-func (m *Meta) Current(ctx context.Context) error {
-	if len(m.deletions.list()) > 0 {
-		return m.commits.await(ctx) // the new entry follows every committed one, so it serves as the barrier
+func (rb *readBarrier) Current(ctx context.Context) error {
+	if len(rb.deletions.list()) > 0 {
+		return rb.commits.await(ctx) // the new entry follows every committed one, so it serves as the barrier
 	}
-	return m.barriers.await(ctx)
+	return rb.barriers.await(ctx)
 }
 
 // await waits for a barrier that starts after the call.
@@ -94,35 +107,35 @@ func (b *barriers) await(ctx context.Context) error {
 }
 
 // catchUp gets the commit index from the leader, waits until this node has applied that index, and extends the lease.
-func (m *Meta) catchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.ApplyTimeout)
+func (rb *readBarrier) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, rb.cfg.ApplyTimeout)
 	defer cancel()
 	var err error
 	for ctx.Err() == nil {
-		holder, sent := m.leaseHolder(), time.Now()
-		declined := m.declinesLease()
+		holder, sent := rb.leaseHolder(), time.Now()
+		declined := rb.declinesLease()
 		if declined {
 			holder = ""
 		}
 		var index uint64
-		if index, err = m.requestReadIndex(ctx, holder); err != nil {
+		if index, err = rb.requestReadIndex(ctx, holder); err != nil {
 			wait.Sleep(ctx, retryPause)
-			m.lease.leaderFailed(time.Since(sent))
+			rb.lease.leaderFailed(time.Since(sent))
 			continue
 		}
-		m.lease.leaderResponded()
-		if index != m.barriers.index {
-			m.barriers.index, m.barriers.changedAt = index, time.Now()
+		rb.lease.leaderResponded()
+		if index != rb.index {
+			rb.index, rb.changedAt = index, time.Now()
 		}
-		if m.fsm.progress.await(ctx, index) < index {
+		if rb.fsm.progress.await(ctx, index) < index {
 			break
 		}
-		if holder != "" && m.registered() {
-			m.lease.extend(sent)
-		} else if declined && m.registered() {
-			m.lease.coverUntil(sent) // a barrier without a lease still covers the requests that arrived before it
+		if holder != "" && rb.node.registered() {
+			rb.lease.extend(sent)
+		} else if declined && rb.node.registered() {
+			rb.lease.coverUntil(sent) // a barrier without a lease still covers the requests that arrived before it
 		}
-		m.lease.declined.Store(declined)
+		rb.lease.declined.Store(declined)
 		return nil
 	}
 	switch {
@@ -139,41 +152,41 @@ func (m *Meta) catchUp(ctx context.Context) error {
 // The node is not registered. Changes would not wait for it, so its lease would guarantee nothing.
 //
 // The node has not caught up to the last barrier, as in a disk stall. It could not use a lease, yet every change would wait for it.
-func (m *Meta) leaseHolder() string {
-	if !m.registered() || m.fsm.progress.now() < m.barriers.index {
+func (rb *readBarrier) leaseHolder() string {
+	if !rb.node.registered() || rb.fsm.progress.now() < rb.index {
 		return ""
 	}
-	return m.cfg.Self.ID
+	return rb.cfg.Self.ID
 }
 
 // requestReadIndex gets the commit index from the leader, which may be this node.
-func (m *Meta) requestReadIndex(ctx context.Context, leaseHolder string) (uint64, error) {
+func (rb *readBarrier) requestReadIndex(ctx context.Context, leaseHolder string) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	leader := m.Leader()
+	leader := rb.node.Leader()
 	switch leader {
 	case "":
 		return 0, ErrNoQuorum
-	case m.cfg.Self.ID:
-		return m.readIndex(ctx, leaseHolder)
+	case rb.cfg.Self.ID:
+		return rb.readIndex(ctx, leaseHolder)
 	}
-	conn, err := m.cfg.Conns.Conn(leader)
+	conn, err := rb.cfg.Conns.Conn(leader)
 	if err != nil {
 		return 0, err
 	}
-	go m.cancelWhenDeposed(ctx, cancel, leader)
+	go rb.node.cancelWhenDeposed(ctx, cancel, leader)
 	resp, err := pb.NewMetaClient(conn).ReadIndex(ctx, &pb.MetaReadIndexRequest{LeaseHolder: leaseHolder})
 	return resp.GetIndex(), err
 }
 
 // readIndex serves a read barrier on the leader and records the lease granted to leaseHolder.
-func (m *Meta) readIndex(ctx context.Context, leaseHolder string) (uint64, error) {
-	r, term, err := m.leaderTerm()
+func (rb *readBarrier) readIndex(ctx context.Context, leaseHolder string) (uint64, error) {
+	r, term, err := rb.node.leaderTerm()
 	if err != nil {
 		return 0, err
 	}
-	m.grants.record(term, leaseHolder)
-	index, err := m.committedIndex(ctx)
+	rb.grants.record(term, leaseHolder)
+	index, err := rb.committedIndex(ctx)
 	if err == nil && r.CurrentTerm() != term {
 		return 0, errNotLeader
 	}
@@ -184,34 +197,34 @@ func (m *Meta) readIndex(ctx context.Context, leaseHolder string) (uint64, error
 // in its own term, which ensures that it knows all earlier commits. Second, a majority must still follow the leader.
 //
 // The second check cannot use hashicorp/raft's VerifyLeader. That call may hang forever if Raft shuts down.
-func (m *Meta) committedIndex(ctx context.Context) (uint64, error) {
-	r, err := m.leads()
+func (rb *readBarrier) committedIndex(ctx context.Context) (uint64, error) {
+	r, err := rb.node.leads()
 	if err != nil {
 		return 0, err
 	}
 	term, index := r.CurrentTerm(), r.CommitIndex()
-	committedTerm, err := m.committedTerm(index)
+	committedTerm, err := rb.committedTerm(index)
 	if err != nil {
 		return 0, fmt.Errorf("read the term of entry %d: %w", index, err)
 	}
 	if committedTerm != term {
 		return 0, errNotLeader // the leader has not committed an entry in its term yet
 	}
-	if err := m.verifyTerm(ctx, r, term); err != nil {
+	if err := rb.verifyTerm(ctx, r, term); err != nil {
 		return 0, err
 	}
-	return m.lastChange(index), nil
+	return rb.lastChange(index), nil
 }
 
 // committedTerm returns the term of the committed entry at index. Compaction deletes even the last committed entry if enough uncommitted
 // entries follow it. In that case, the term comes from the snapshot that ends with the entry.
-func (m *Meta) committedTerm(index uint64) (uint64, error) {
+func (rb *readBarrier) committedTerm(index uint64) (uint64, error) {
 	var e raft.Log
-	err := m.cfg.Stores.Log.GetLog(index, &e)
+	err := rb.cfg.Stores.Log.GetLog(index, &e)
 	if !errors.Is(err, raft.ErrLogNotFound) {
 		return e.Term, err
 	}
-	snapshots, err := m.cfg.Stores.Snapshots.List()
+	snapshots, err := rb.cfg.Stores.Snapshots.List()
 	if err != nil {
 		return 0, fmt.Errorf("list snapshots: %w", err)
 	}
@@ -225,7 +238,7 @@ func (m *Meta) committedTerm(index uint64) (uint64, error) {
 
 // verifyTerm returns an error unless a majority of the voters is still in the given term. Success proves that no newer leader was elected
 // before the call, because an election would have moved at least one of those voters to a later term.
-func (m *Meta) verifyTerm(ctx context.Context, r *raft.Raft, term uint64) error {
+func (rb *readBarrier) verifyTerm(ctx context.Context, r *raft.Raft, term uint64) error {
 	conf := r.GetConfiguration()
 	if err := conf.Error(); err != nil {
 		return err
@@ -239,11 +252,11 @@ func (m *Meta) verifyTerm(ctx context.Context, r *raft.Raft, term uint64) error 
 			continue
 		}
 		voters++
-		if s.ID == raft.ServerID(m.cfg.Self.ID) {
+		if s.ID == raft.ServerID(rb.cfg.Self.ID) {
 			terms <- r.CurrentTerm()
 			continue
 		}
-		go func() { terms <- m.termOf(ctx, string(s.ID)) }()
+		go func() { terms <- rb.termOf(ctx, string(s.ID)) }()
 	}
 	agree := 0
 	for range voters {
@@ -263,8 +276,8 @@ func (m *Meta) verifyTerm(ctx context.Context, r *raft.Raft, term uint64) error 
 }
 
 // termOf returns another node's current term, or 0 if the request fails.
-func (m *Meta) termOf(ctx context.Context, id string) uint64 {
-	conn, err := m.cfg.Conns.Conn(id)
+func (rb *readBarrier) termOf(ctx context.Context, id string) uint64 {
+	conn, err := rb.cfg.Conns.Conn(id)
 	if err != nil {
 		return 0
 	}
@@ -278,11 +291,11 @@ func (m *Meta) termOf(ctx context.Context, id string) uint64 {
 // lastChange returns the index of the last command entry at or before index. A read barrier needs to wait only for that entry, because
 // later ones, such as no-ops, change no state. Waiting for them would also be slow: the leader sends no commit notice for them (notice.go),
 // so followers apply them late.
-func (m *Meta) lastChange(index uint64) uint64 {
+func (rb *readBarrier) lastChange(index uint64) uint64 {
 	var e raft.Log
-	for applied := m.fsm.changed.Load(); index > applied; index-- {
-		if err := m.cfg.Stores.Log.GetLog(index, &e); err != nil {
-			return m.fsm.changed.Load() // a snapshot covers the entry, so it has been applied, possibly after this loop began
+	for applied := rb.fsm.changed.Load(); index > applied; index-- {
+		if err := rb.cfg.Stores.Log.GetLog(index, &e); err != nil {
+			return rb.fsm.changed.Load() // a snapshot covers the entry, so it has been applied, possibly after this loop began
 		}
 		if e.Type == raft.LogCommand {
 			break

@@ -21,15 +21,16 @@ type GroupLoad struct {
 //
 // Normally the planned leader becomes the group's preferred leader, which triggers a leadership transfer. But a preferred leader that is
 // currently ineligible is kept, so that leadership returns to it later. For such a group, the caller must request the transfer.
-func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, eligible func(serverID string) bool) (map[uint64]string, error) {
-	v := view{alive: m.living(), queues: make(map[uint64]int)}
-	m.fsm.view(func(s *state) {
+func (ga *groupAdmin) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad,
+	eligible func(serverID string) bool) (map[uint64]string, error) {
+	v := view{alive: ga.cfg.living(), queues: make(map[uint64]int)}
+	ga.fsm.view(func(s *state) {
 		v.nodes, v.groups = s.sortedNodes(), s.sortedGroups()
 		for _, g := range v.groups {
 			v.queues[g.ID] = s.topology.CountIn(g.ID)
 		}
 	})
-	plan := leaderPlan{view: v, loads: loads, usualSize: m.cfg.Replicas}
+	plan := leaderPlan{view: v, loads: loads, usualSize: ga.cfg.Replicas}
 	for _, n := range v.nodes {
 		if v.alive[n.ID] && !n.closed() && eligible(n.ID) {
 			plan.eligible = append(plan.eligible, n.ID)
@@ -45,7 +46,7 @@ func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, el
 				SetTarget: &pb.MetaSetTarget{Group: g.ID, From: old.Target, Target: g.Target, Preferred: g.Preferred, Chosen: g.Chosen}}})
 		}
 	}
-	if err := m.changeTogether(ctx, commands); err != nil {
+	if err := ga.proposer.changeTogether(ctx, commands); err != nil {
 		return nil, fmt.Errorf("assign the leaders of queue groups: %w", err)
 	}
 	return leaders, nil
@@ -53,16 +54,16 @@ func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, el
 
 // changeTogether proposes commands in one batch, if they fit, and waits until they are visible on every node. This makes it atomic for two
 // nodes to swap groups. If the meta leader saw only half of a swap, it would find one node a group short and assign it another.
-func (m *Meta) changeTogether(ctx context.Context, commands []*pb.MetaCommand) error {
+func (pr *proposer) changeTogether(ctx context.Context, commands []*pb.MetaCommand) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.ApplyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, pr.cfg.ApplyTimeout)
 	defer cancel()
-	props, err := m.proposals.addAll(commands)
+	props, err := pr.proposals.addAll(commands)
 	var last uint64
 	for _, prop := range props {
-		out := m.await(ctx, prop)
+		out := pr.await(ctx, prop)
 		if last = max(last, out.index); err == nil {
 			err = out.err
 		}
@@ -70,7 +71,7 @@ func (m *Meta) changeTogether(ctx context.Context, commands []*pb.MetaCommand) e
 	if err != nil {
 		return err
 	}
-	return m.AwaitVisible(ctx, last)
+	return pr.visibility.AwaitVisible(ctx, last)
 }
 
 // leaderPlan plans a rebalance by editing the groups in its own view of the cluster.
@@ -134,7 +135,7 @@ func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
 	return l, true
 }
 
-// pin keeps automatic balancing (leaderState.even) from undoing the operator's rebalance. Automatic balancing may want other leaders,
+// pin keeps automatic balancing (placer.even) from undoing the operator's rebalance. Automatic balancing may want other leaders,
 // because it ignores queue name patterns, groups with a non-default replica count, and the groups of unavailable nodes. pin simulates it,
 // and pins the leader of each group that it would move, if that group has selected queues.
 func (p *leaderPlan) pin() {

@@ -44,13 +44,20 @@ type Remains struct {
 	epoch uint64
 }
 
+// groupRecovery inspects the surviving replicas of queue groups, and forces the recovery of a group that has lost its majority.
+type groupRecovery struct {
+	cfg      *Config
+	local    *localState
+	proposer *proposer
+}
+
 // Lost returns a recovery plan for each group without a majority. The result reflects this node's view of the cluster.
-func (m *Meta) Lost(ctx context.Context) (lost []Remains, err error) {
-	groups := m.Groups()
+func (gr *groupRecovery) Lost(ctx context.Context) (lost []Remains, err error) {
+	groups := gr.local.Groups()
 	all, errs := make([]Remains, len(groups)), make([]error, len(groups))
 	var asking sync.WaitGroup
 	for i, g := range groups {
-		asking.Go(func() { all[i], errs[i] = m.planRecovery(ctx, g) })
+		asking.Go(func() { all[i], errs[i] = gr.planRecovery(ctx, g) })
 	}
 	asking.Wait()
 	for i, err := range errs {
@@ -66,26 +73,26 @@ func (m *Meta) Lost(ctx context.Context) (lost []Remains, err error) {
 
 // Renew forces the recovery of a group that has lost its majority. The group continues from the longest surviving log. Data held only by
 // the missing replicas is lost permanently, even if those replicas come back.
-func (m *Meta) Renew(ctx context.Context, group uint64) (Remains, error) {
-	g, err := m.existing(group)
+func (gr *groupRecovery) Renew(ctx context.Context, group uint64) (Remains, error) {
+	g, err := gr.local.existing(group)
 	if err != nil {
 		return Remains{}, err
 	}
-	r, err := m.planRecovery(ctx, g)
+	r, err := gr.planRecovery(ctx, g)
 	if err != nil {
 		return r, err
 	}
-	return r, m.forceRecovery(ctx, r)
+	return r, gr.forceRecovery(ctx, r)
 }
 
-func (m *Meta) forceRecovery(ctx context.Context, r Remains) error {
-	source := cmp.Or(r.Heir, m.cfg.Self.ID)
-	err := m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Renew{Renew: &pb.MetaRenew{
+func (gr *groupRecovery) forceRecovery(ctx context.Context, r Remains) error {
+	source := cmp.Or(r.Heir, gr.cfg.Self.ID)
+	err := gr.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Renew{Renew: &pb.MetaRenew{
 		Group: r.Group, Life: r.epoch + 1, Heir: source, Empty: r.Heir == ""}}})
 	if err != nil {
 		return fmt.Errorf("force recovery of queue group %d: %w", r.Group, err)
 	}
-	if now, _ := m.Group(r.Group); now.Life != r.epoch+1 || now.Heir != source {
+	if now, _ := gr.local.Group(r.Group); now.Life != r.epoch+1 || now.Heir != source {
 		return errChanged
 	}
 	return nil
@@ -93,11 +100,11 @@ func (m *Meta) forceRecovery(ctx context.Context, r Remains) error {
 
 // planRecovery inspects a group's surviving replicas. It returns ErrNotLost if the group has a leader or can
 // elect one.
-func (m *Meta) planRecovery(ctx context.Context, g GroupInfo) (Remains, error) {
+func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (Remains, error) {
 	r := Remains{Group: g.ID, epoch: g.Life}
 	var most peer.Replica
 	var closed, longest []string
-	for id, e := range m.replicaStatuses(ctx, g) {
+	for id, e := range gr.replicaStatuses(ctx, g) {
 		gone := errors.Is(e.err, ErrNotRunning) || status.Code(e.err) == codes.NotFound
 		switch {
 		case e.err != nil && !gone:
@@ -118,26 +125,26 @@ func (m *Meta) planRecovery(ctx context.Context, g GroupInfo) (Remains, error) {
 	if len(r.Missing) < (len(g.Replicas)+1)/2 {
 		return r, ErrNotLost
 	}
-	r, err := m.considerClosed(ctx, r, most, closed)
+	r, err := gr.considerClosed(ctx, r, most, closed)
 	if err != nil || r.Heir == "" {
 		return r, err
 	}
 	if !slices.Contains(longest, r.Heir) { // a corrupt replica has the longest log
 		longest = []string{r.Heir}
 	}
-	return m.considerSegments(ctx, r, longest)
+	return gr.considerSegments(ctx, r, longest)
 }
 
 // considerClosed adds the corrupt replicas on the given nodes to a recovery plan. A corrupt replica becomes the recovery
 // source if the readable part of its log is longer than every log seen so far.
-func (m *Meta) considerClosed(ctx context.Context, r Remains, most peer.Replica, nodes []string) (Remains, error) {
-	if m.cfg.ClosedReplica == nil {
+func (gr *groupRecovery) considerClosed(ctx context.Context, r Remains, most peer.Replica, nodes []string) (Remains, error) {
+	if gr.cfg.ClosedReplica == nil {
 		return r, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, closedReplicaTimeout)
 	defer cancel()
 	for _, id := range nodes {
-		c, err := m.cfg.ClosedReplica(ctx, id, r.Group)
+		c, err := gr.cfg.ClosedReplica(ctx, id, r.Group)
 		if err != nil && status.Code(err) != codes.Unimplemented { // Unimplemented means that the node's version cannot recover corrupt replicas
 			return r, fmt.Errorf("node %s did not report what is readable of its replica of queue group %d: %w", id, r.Group, err)
 		}
@@ -162,12 +169,12 @@ type replicaStatus struct {
 }
 
 // replicaStatuses yields each node's ServerID and replica status. It queries all nodes, because former replicas may still have data.
-func (m *Meta) replicaStatuses(ctx context.Context, g GroupInfo) iter.Seq2[string, replicaStatus] {
+func (gr *groupRecovery) replicaStatuses(ctx context.Context, g GroupInfo) iter.Seq2[string, replicaStatus] {
 	ctx, cancel := context.WithTimeout(ctx, replicaStatusTimeout)
 	defer cancel()
-	alive := m.living()
+	alive := gr.cfg.living()
 	hosts := slices.Clone(g.Replicas)
-	for _, n := range m.Nodes() {
+	for _, n := range gr.local.Nodes() {
 		hosts = append(hosts, n.ID)
 	}
 	slices.Sort(hosts)
@@ -179,7 +186,7 @@ func (m *Meta) replicaStatuses(ctx context.Context, g GroupInfo) iter.Seq2[strin
 			statuses[i].err = ErrNotRunning
 			continue
 		}
-		asking.Go(func() { statuses[i].Replica, statuses[i].err = m.cfg.Replica(ctx, id, g.ID) })
+		asking.Go(func() { statuses[i].Replica, statuses[i].err = gr.cfg.Replica(ctx, id, g.ID) })
 	}
 	asking.Wait()
 	return func(yield func(string, replicaStatus) bool) {
@@ -226,17 +233,17 @@ func (t *leaderState) recoverLostGroups(ctx context.Context, v view) error {
 		if slices.ContainsFunc(g.Replicas, func(id string) bool { return !slices.Contains(v.forgotten, id) }) {
 			continue
 		}
-		r, err := t.m.planRecovery(ctx, g)
+		r, err := t.recovery.planRecovery(ctx, g)
 		if errors.Is(err, ErrNotLost) || r.Heir != "" { // if data survives, such as on a non-voter, leave the recovery to an operator
 			continue
 		}
 		if err == nil {
-			err = t.m.forceRecovery(ctx, r)
+			err = t.recovery.forceRecovery(ctx, r)
 		}
 		if err == nil {
-			t.m.log.Error("queue group re-created empty and its messages are lost: every node that had a replica was removed from the cluster",
+			t.log.Error("queue group re-created empty and its messages are lost: every node that had a replica was removed from the cluster",
 				"queue_group", g.ID, "lost_replicas", g.Replicas)
-			t.m.log.Info("audit", "who", "cluster", "what", "group.renewed", "id", g.ID, "lost", g.Replicas)
+			t.log.Info("audit", "who", "cluster", "what", "group.renewed", "id", g.ID, "lost", g.Replicas)
 		}
 		errs = errors.Join(errs, err)
 	}

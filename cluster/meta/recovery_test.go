@@ -101,7 +101,7 @@ func TestGroupRecoveryIsIdempotent(t *testing.T) {
 }
 
 func TestForcedRecoveryChoosesACorruptReplicaIfItHasTheMostReadableEntries(t *testing.T) {
-	m := &Meta{cfg: Config{ClosedReplica: func(_ context.Context, id string, _ uint64) (peer.ClosedReplica, error) {
+	m := &groupRecovery{cfg: &Config{ClosedReplica: func(_ context.Context, id string, _ uint64) (peer.ClosedReplica, error) {
 		switch id {
 		case "older":
 			return peer.ClosedReplica{}, status.Error(codes.Unimplemented, "")

@@ -8,17 +8,17 @@ import (
 
 // Replaced reports whether a server can never come back, because it was removed or its node has rejoined with a new ServerID. A group still
 // lists such a server until the group's leader removes it.
-func (m *Meta) Replaced(id string) bool {
-	return slices.Contains(m.Forgotten(), id) || superseded(m.Nodes(), id)
+func (ls *localState) Replaced(id string) bool {
+	return slices.Contains(ls.Forgotten(), id) || superseded(ls.Nodes(), id)
 }
 
 // AwaitsVote reports whether this node is waiting to become a voter in the meta group. It also reports true while an old ServerID of this
 // node is still a voter.
-func (m *Meta) AwaitsVote() bool {
+func (m *membership) AwaitsVote() bool {
 	s, intact := m.Status(), 0
 	for _, id := range s.Voters {
 		switch {
-		case !m.Replaced(id):
+		case !m.local.Replaced(id):
 			intact++
 		case security.NodeName(id) == security.NodeName(m.cfg.Self.ID):
 			return true

@@ -67,11 +67,11 @@ func hosted(groups []GroupInfo, id string) []GroupInfo {
 // Retire starts the removal of a running or dead node, unless it has started or finished already. It returns ErrCannotRetire if the removal
 // could not finish without losing a majority or a replica, and ErrNotFound if the name is unknown. deleteNonDurable also applies to a
 // removal that has started.
-func (m *Meta) Retire(ctx context.Context, name string, deleteNonDurable bool) error {
-	if err := m.Current(ctx); err != nil {
+func (nr *nodeRemover) Retire(ctx context.Context, name string, deleteNonDurable bool) error {
+	if err := nr.reads.Current(ctx); err != nil {
 		return err
 	}
-	r, err := m.Retirement(ctx, name)
+	r, err := nr.Retirement(ctx, name)
 	switch {
 	case err != nil || r.ID == "" || (r.Started && (r.DeleteNonDurable || !deleteNonDurable)):
 		return err
@@ -80,22 +80,22 @@ func (m *Meta) Retire(ctx context.Context, name string, deleteNonDurable bool) e
 	}
 	start := retireCommand(r.ID, pb.MetaRetire_START)
 	start.GetRetire().DeleteNonDurable = deleteNonDurable
-	return m.change(ctx, start)
+	return nr.proposer.change(ctx, start)
 }
 
 // CancelRetirement keeps a node in the cluster. Replicas that have moved are not moved back, except by automatic balancing.
-func (m *Meta) CancelRetirement(ctx context.Context, name string) error {
-	if err := m.Current(ctx); err != nil {
+func (nr *nodeRemover) CancelRetirement(ctx context.Context, name string) error {
+	if err := nr.reads.Current(ctx); err != nil {
 		return err
 	}
-	n, known := newest(m.Nodes(), name)
+	n, known := newest(nr.local.Nodes(), name)
 	switch {
 	case !known:
 		return fmt.Errorf("node %s: %w", name, ErrNotFound)
 	case !n.Retiring:
 		return nil
 	}
-	return m.change(ctx, retireCommand(n.ID, pb.MetaRetire_CANCEL))
+	return nr.proposer.change(ctx, retireCommand(n.ID, pb.MetaRetire_CANCEL))
 }
 
 // newest finds a node by name. If the node has rejoined with an empty disk, it returns the new server.
@@ -110,20 +110,21 @@ func newest(nodes []Node, name string) (found Node, ok bool) {
 
 // FinishRetirement removes this node from the cluster if it is retiring and nothing depends on it anymore. It reports whether the node has
 // been removed. After an error, the node may have been removed, and the next call finds out.
-func (m *Meta) FinishRetirement(ctx context.Context) (removed bool, err error) {
-	self := m.cfg.Self.ID
-	if slices.Contains(m.Forgotten(), self) {
+func (nr *nodeRemover) FinishRetirement(ctx context.Context) (removed bool, err error) {
+	self := nr.cfg.Self.ID
+	if slices.Contains(nr.local.Forgotten(), self) {
 		return true, nil
 	}
-	if n, _ := m.Node(self); !n.Retiring || len(hosted(m.Groups(), self)) > 0 || slices.Contains(m.Status().Voters, self) {
+	if n, _ := nr.local.Node(self); !n.Retiring || len(hosted(nr.local.Groups(), self)) > 0 ||
+		slices.Contains(nr.membership.Status().Voters, self) {
 		return false, nil
 	}
 	// The local Raft configuration may be uncommitted. The leader responds only when the demotion is committed.
-	resp, err := m.demoteSelf(ctx)
+	resp, err := nr.membership.demoteSelf(ctx)
 	if err != nil || resp.GetForgotten() {
 		return err == nil, err
 	}
-	err = m.propose(ctx, retireCommand(self, pb.MetaRetire_FINISH)).err
+	err = nr.proposer.propose(ctx, retireCommand(self, pb.MetaRetire_FINISH)).err
 	return err == nil, err
 }
 
@@ -131,11 +132,11 @@ func (m *Meta) FinishRetirement(ctx context.Context) (removed bool, err error) {
 func (t *leaderState) finishRetirements(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
-		if !n.Retiring || v.alive[n.ID] || len(hosted(v.groups, n.ID)) > 0 || slices.Contains(t.m.Status().Voters, n.ID) {
+		if !n.Retiring || v.alive[n.ID] || len(hosted(v.groups, n.ID)) > 0 || slices.Contains(t.membership.Status().Voters, n.ID) {
 			continue
 		}
-		t.m.log.Info("removing a retired node that is down", "node", n.ID)
-		errs = errors.Join(errs, t.m.propose(ctx, retireCommand(n.ID, pb.MetaRetire_FINISH)).err)
+		t.log.Info("removing a retired node that is down", "node", n.ID)
+		errs = errors.Join(errs, t.proposer.propose(ctx, retireCommand(n.ID, pb.MetaRetire_FINISH)).err)
 	}
 	return errs
 }
@@ -143,7 +144,7 @@ func (t *leaderState) finishRetirements(ctx context.Context, v view) error {
 // retiringVoter picks a retiring voter whose demotion leaves a majority of responding voters. It never picks the leader, which transfers
 // its leadership when it enters maintenance mode.
 func (t *leaderState) retiringVoter(ctx context.Context, v view, voters []string) (string, bool) {
-	self := t.m.cfg.Self.ID
+	self := t.cfg.Self.ID
 	retiring := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return id == self || !v.node(id).Retiring })
 	if len(retiring) == 0 {
 		return "", false

@@ -27,9 +27,9 @@ type Retirement struct {
 
 // Retirement reports on the removal of the named node, whether by Retire or by Forget. If the removal has not started, Obstacle tells
 // whether it could. Retirement returns ErrNotFound if the name belongs to neither a member nor a removed node.
-func (m *Meta) Retirement(ctx context.Context, name string) (Retirement, error) {
-	v, status := view{alive: m.living()}, m.Status()
-	m.fsm.view(func(s *state) {
+func (nr *nodeRemover) Retirement(ctx context.Context, name string) (Retirement, error) {
+	v, status := view{alive: nr.cfg.living()}, nr.membership.Status()
+	nr.fsm.view(func(s *state) {
 		v.nodes, v.groups, v.forgotten, v.level, v.sizes = s.sortedNodes(), s.sortedGroups(), s.forgotten, s.level, s.topology.GroupSizes()
 	})
 	n, member := newest(v.nodes, name)
@@ -52,7 +52,7 @@ func (m *Meta) Retirement(ctx context.Context, name string) (Retirement, error) 
 			r.Rebuilding = append(r.Rebuilding, g.ID)
 		}
 	}
-	r.Voting = v.incomplete(nodes, status.Voters, m.cfg.MaxVoters)
+	r.Voting = v.incomplete(nodes, status.Voters, nr.cfg.MaxVoters)
 	switch {
 	case status.Leader == "":
 		r.Obstacle = ErrNoQuorum
@@ -63,7 +63,7 @@ func (m *Meta) Retirement(ctx context.Context, name string) (Retirement, error) 
 		r.Obstacle = v.obstacle(n.ID, status.Voters)
 	}
 	if r.Obstacle == nil && member && !v.alive[n.ID] {
-		if groups := m.neededForSegments(ctx, v.groups, n.ID, v.alive); len(groups) > 0 {
+		if groups := nr.recovery.neededForSegments(ctx, v.groups, n.ID, v.alive); len(groups) > 0 {
 			r.Obstacle = fmt.Errorf("queue groups %v lack stream segment files that only %s may have; start that node", groups, name)
 		}
 	}

@@ -16,9 +16,9 @@ func (t *leaderState) reinstate(ctx context.Context, v view) error {
 		if !n.Ended {
 			continue
 		}
-		alive := t.m.alive()
+		alive := t.cfg.alive()
 		if slices.ContainsFunc(alive, func(p *pb.MetaProcess) bool { return p.GetId() == n.ID && p.GetEpoch() == n.Epoch }) {
-			errs = errors.Join(errs, t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Register{
+			errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Register{
 				Register: &pb.MetaRegister{Node: nodeToProto(n), Alive: alive}}}).err)
 		}
 	}

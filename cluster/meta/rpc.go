@@ -12,21 +12,21 @@ import (
 
 // Register adds the meta group's services to the node's server. Nodes without a cluster may call Bootstrap too.
 func (m *Meta) Register(s grpc.ServiceRegistrar) {
-	pb.RegisterBootstrapServer(s, bootstrapService{m: m})
-	pb.RegisterMetaServer(s, metaService{m: m})
-	pb.RegisterMetaLeasesServer(s, leasesService{m: m})
+	pb.RegisterBootstrapServer(s, bootstrapService{m: m.membership})
+	pb.RegisterMetaServer(s, metaService{fsm: m.fsm, node: m.raftNode, appender: m.proposer.appender, reads: m.readBarrier})
+	pb.RegisterMetaLeasesServer(s, m.grants)
 	pb.RegisterMetaProgressServer(s, progressService{applied: &m.fsm.progress})
 	pb.RegisterMetaDeletionsServer(s, m.announcer)
 }
 
 type bootstrapService struct {
 	pb.UnimplementedBootstrapServer
-	m *Meta
+	m *membership
 }
 
 func (b bootstrapService) Status(context.Context, *pb.MetaStatusRequest) (*pb.MetaStatusResponse, error) {
 	self := b.m.cfg.Self
-	s := &pb.MetaStatusResponse{ServerId: self.ID, Name: self.Name, Leader: b.m.Leader(), Applied: b.m.fsm.progress.now()}
+	s := &pb.MetaStatusResponse{ServerId: self.ID, Name: self.Name, Leader: b.m.node.Leader(), Applied: b.m.fsm.progress.now()}
 	b.m.bootstrap.status(s)
 	return s, nil
 }
@@ -44,7 +44,7 @@ func (b bootstrapService) Join(ctx context.Context, req *pb.MetaJoinRequest) (*p
 	if n.GetId() == "" || n.GetName() == "" || n.GetEpoch() == 0 {
 		return nil, status.Error(codes.InvalidArgument, "a join request must include a ServerID, a node name and an epoch")
 	}
-	own := b.m.ClusterID()
+	own := b.m.bootstrap.clusterID()
 	if own == "" { // this node agreed to the formation of the cluster, but has not learned its ID yet
 		return nil, status.Error(codes.Unavailable, "this node does not belong to a cluster yet")
 	}
@@ -52,7 +52,7 @@ func (b bootstrapService) Join(ctx context.Context, req *pb.MetaJoinRequest) (*p
 		b.m.log.Warn("refused a join request from a node that belongs to another cluster", "node", n.GetId(), "cluster", req.GetClusterId())
 		return nil, status.Errorf(codes.FailedPrecondition, "this node belongs to cluster %q, not %q", own, req.GetClusterId())
 	}
-	leader := b.m.Leader()
+	leader := b.m.node.Leader()
 	if leader != b.m.cfg.Self.ID && (req.GetHandedOn() || leader == "") {
 		return nil, status.Error(codes.Unavailable, "this node is not the meta group leader")
 	}
@@ -66,14 +66,17 @@ func (b bootstrapService) Join(ctx context.Context, req *pb.MetaJoinRequest) (*p
 
 type metaService struct {
 	pb.UnimplementedMetaServer
-	m *Meta
+	fsm      *fsm
+	node     *raftNode
+	appender *appender
+	reads    *readBarrier
 }
 
 func (s metaService) Forward(ctx context.Context, req *pb.MetaForwardRequest) (*pb.MetaForwardResponse, error) {
-	if _, err := s.m.leads(); err != nil {
+	if _, err := s.node.leads(); err != nil {
 		return &pb.MetaForwardResponse{}, nil
 	}
-	err := s.m.appender.append(ctx, req.GetBatch())
+	err := s.appender.append(ctx, req.GetBatch())
 	switch {
 	case err == nil:
 		return &pb.MetaForwardResponse{Committed: true}, nil
@@ -84,7 +87,7 @@ func (s metaService) Forward(ctx context.Context, req *pb.MetaForwardRequest) (*
 }
 
 func (s metaService) ReadIndex(ctx context.Context, req *pb.MetaReadIndexRequest) (*pb.MetaReadIndexResponse, error) {
-	index, err := s.m.readIndex(ctx, req.GetLeaseHolder())
+	index, err := s.reads.readIndex(ctx, req.GetLeaseHolder())
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
@@ -92,7 +95,7 @@ func (s metaService) ReadIndex(ctx context.Context, req *pb.MetaReadIndexRequest
 }
 
 func (s metaService) Term(context.Context, *pb.MetaTermRequest) (*pb.MetaTermResponse, error) {
-	r := s.m.raft.Load()
+	r := s.node.raft.Load()
 	if r == nil {
 		return nil, status.Error(codes.Unavailable, "the meta group has not started on this node yet")
 	}
@@ -106,5 +109,5 @@ func (s metaService) AwaitApplied(ctx context.Context, req *pb.MetaAwaitAppliedR
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-awaitMargin))
 		defer cancel()
 	}
-	return &pb.MetaAwaitAppliedResponse{Applied: s.m.fsm.progress.await(ctx, req.GetIndex())}, nil
+	return &pb.MetaAwaitAppliedResponse{Applied: s.fsm.progress.await(ctx, req.GetIndex())}, nil
 }

@@ -14,13 +14,13 @@ import (
 const segmentGapsTimeout = 20 * time.Second
 
 // segmentGaps asks a node which segment files its replica lacks. Below level 4, there are no such files.
-func (m *Meta) segmentGaps(ctx context.Context, serverID string, group uint64) (peer.SegmentGaps, error) {
-	if m.cfg.SegmentGaps == nil || m.Level() < level.Fourth {
+func (gr *groupRecovery) segmentGaps(ctx context.Context, serverID string, group uint64) (peer.SegmentGaps, error) {
+	if gr.cfg.SegmentGaps == nil || gr.local.Level() < level.Fourth {
 		return peer.SegmentGaps{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, segmentGapsTimeout)
 	defer cancel()
-	gaps, err := m.cfg.SegmentGaps(ctx, serverID, group)
+	gaps, err := gr.cfg.SegmentGaps(ctx, serverID, group)
 	if err != nil {
 		return gaps, fmt.Errorf("node %s did not report the segment files of queue group %d: %w", serverID, group, err)
 	}
@@ -30,9 +30,9 @@ func (m *Meta) segmentGaps(ctx context.Context, serverID string, group uint64) (
 // considerSegments completes a recovery plan. Of the candidates, whose logs are equally long, it chooses the one that lacks the fewest
 // segment files. A longer log always wins over more files, because the source fetches files from the other survivors before they discard
 // their replicas.
-func (m *Meta) considerSegments(ctx context.Context, r Remains, candidates []string) (Remains, error) {
+func (gr *groupRecovery) considerSegments(ctx context.Context, r Remains, candidates []string) (Remains, error) {
 	for i, id := range candidates {
-		gaps, err := m.segmentGaps(ctx, id, r.Group)
+		gaps, err := gr.segmentGaps(ctx, id, r.Group)
 		if err != nil {
 			return r, err
 		}
@@ -45,7 +45,7 @@ func (m *Meta) considerSegments(ctx context.Context, r Remains, candidates []str
 
 // neededForSegments returns the groups for which the given server may hold the last intact copy of a segment file. A group also counts if
 // none of its other running replicas can tell.
-func (m *Meta) neededForSegments(ctx context.Context, groups []GroupInfo, id string, alive map[string]bool) (ids []uint64) {
+func (gr *groupRecovery) neededForSegments(ctx context.Context, groups []GroupInfo, id string, alive map[string]bool) (ids []uint64) {
 	for _, g := range groups {
 		if !slices.Contains(g.Replicas, id) {
 			continue
@@ -54,7 +54,7 @@ func (m *Meta) neededForSegments(ctx context.Context, groups []GroupInfo, id str
 			if other == id || !alive[other] {
 				return false
 			}
-			gaps, err := m.segmentGaps(ctx, other, g.ID)
+			gaps, err := gr.segmentGaps(ctx, other, g.ID)
 			return err == nil && gaps.Unavailable == 0
 		})
 		if !dispensable {

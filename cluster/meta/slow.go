@@ -12,11 +12,11 @@ const quietTime = 10 * time.Second
 // declinesLease reports whether this node should work without a lease. Every change waits for all lease holders, so a slow node declines
 // the lease while the metadata is changing. That node's clients wait for read barriers instead. Only the read barrier goroutine may call
 // declinesLease.
-func (m *Meta) declinesLease() bool {
-	return m.slow(m.cfg.Self.ID) && m.Leader() != m.cfg.Self.ID && time.Since(m.barriers.changedAt) < quietTime
+func (rb *readBarrier) declinesLease() bool {
+	return rb.cfg.slow(rb.cfg.Self.ID) && rb.node.Leader() != rb.cfg.Self.ID && time.Since(rb.changedAt) < quietTime
 }
 
-func (m *Meta) slow(serverID string) bool { return m.cfg.Slow != nil && m.cfg.Slow(serverID) }
+func (c *Config) slow(serverID string) bool { return c.Slow != nil && c.Slow(serverID) }
 
 // WriteTimes returns the durations of the meta group's disk writes.
-func (m *Meta) WriteTimes() log.Histogram { return m.stalls.times.Histogram() }
+func (g *stallDetector) WriteTimes() log.Histogram { return g.times.Histogram() }

@@ -20,29 +20,31 @@ const (
 
 // logLimit returns a byte limit for both the log's growth between snapshots and the entries kept after a snapshot. The limit is at least
 // the size of the state, so that snapshots never write more than the log does.
-func (m *Meta) logLimit() int64 { return max(int64(m.cfg.SnapshotBytes), m.fsm.lastBytes.Load()) }
+func (rn *raftNode) logLimit() int64 {
+	return max(int64(rn.cfg.SnapshotBytes), rn.fsm.lastBytes.Load())
+}
 
 // snapshots takes a snapshot whenever the log has grown by logLimit. It checks after every entry, because a late snapshot would enlarge the
 // database file, which never shrinks.
-func (m *Meta) snapshots(ctx context.Context, r *raft.Raft) {
+func (rn *raftNode) snapshots(ctx context.Context, r *raft.Raft) {
 	for ctx.Err() == nil {
-		applied := m.fsm.progress.now()
-		if m.fsm.logBytes.Load() >= m.logLimit() {
-			err := m.compact(r)
+		applied := rn.fsm.progress.now()
+		if rn.fsm.logBytes.Load() >= rn.logLimit() {
+			err := rn.compact(r)
 			if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && ctx.Err() == nil {
-				m.log.Error("failed to take a snapshot of the meta group; will retry", "error", err)
+				rn.log.Error("failed to take a snapshot of the meta group; will retry", "error", err)
 				wait.Sleep(ctx, snapshotRetry)
 				continue
 			}
 		}
-		m.fsm.progress.await(ctx, applied+1)
+		rn.fsm.progress.await(ctx, applied+1)
 	}
 }
 
 // compact takes a snapshot, after which Raft deletes all but the trailing entries.
-func (m *Meta) compact(r *raft.Raft) error {
+func (rn *raftNode) compact(r *raft.Raft) error {
 	conf := r.ReloadableConfig()
-	conf.TrailingLogs = min(m.cfg.TrailingEntries, max(minTrailingEntries, m.entriesWithinLimit(r.LastIndex())))
+	conf.TrailingLogs = min(rn.cfg.TrailingEntries, max(minTrailingEntries, rn.entriesWithinLimit(r.LastIndex())))
 	if err := r.ReloadConfig(conf); err != nil {
 		return fmt.Errorf("set the number of log entries to keep: %w", err)
 	}
@@ -51,12 +53,12 @@ func (m *Meta) compact(r *raft.Raft) error {
 
 // entriesWithinLimit counts backward from index last, and returns how many entries fit in logLimit. It stops at an unreadable entry, which
 // is not worth keeping because it cannot be sent to a follower.
-func (m *Meta) entriesWithinLimit(last uint64) (count uint64) {
-	for free := m.logLimit(); count < min(last, m.cfg.TrailingEntries); count++ {
+func (rn *raftNode) entriesWithinLimit(last uint64) (count uint64) {
+	for free := rn.logLimit(); count < min(last, rn.cfg.TrailingEntries); count++ {
 		var entry raft.Log
-		err := m.cfg.Stores.Log.GetLog(last-count, &entry)
+		err := rn.cfg.Stores.Log.GetLog(last-count, &entry)
 		if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
-			m.log.Warn("cannot read an entry of the meta group's log; a snapshot will replace it", "index", last-count, "error", err)
+			rn.log.Warn("cannot read an entry of the meta group's log; a snapshot will replace it", "index", last-count, "error", err)
 		}
 		free -= int64(len(entry.Data))
 		if err != nil || free < 0 {

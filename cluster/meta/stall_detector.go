@@ -36,7 +36,7 @@ func newStallDetector(limit time.Duration) *stallDetector {
 
 // WriteProgress reports the progress of writes to the group's log, stable store and bootstrap state. See
 // stall.Source.Progress.
-func (m *Meta) WriteProgress() (completed uint64, pending bool) { return m.stalls.writes.Progress() }
+func (g *stallDetector) WriteProgress() (completed uint64, pending bool) { return g.writes.Progress() }
 
 // do runs and monitors a write.
 func (g *stallDetector) do(write func() error) error {

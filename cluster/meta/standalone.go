@@ -28,11 +28,11 @@ var ErrNotAlone = errors.New("force recovery is not needed because a majority of
 const leaderlessWait = 5 * time.Second
 
 // StandAlone turns this node into a single-node cluster at its next start. Data stored only on the other nodes is lost.
-func (m *Meta) StandAlone(ctx context.Context) error {
+func (m *membership) StandAlone(ctx context.Context) error {
 	for began := time.Now(); time.Since(began) < leaderlessWait; wait.Sleep(ctx, pollInterval) {
-		voters, living := m.Status().Voters, m.living()
+		voters, living := m.Status().Voters, m.cfg.living()
 		seen := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return !living[id] })
-		if m.Leader() != "" || len(seen) > len(voters)/2 {
+		if m.node.Leader() != "" || len(seen) > len(voters)/2 {
 			return ErrNotAlone
 		}
 		if ctx.Err() != nil {
@@ -48,8 +48,8 @@ func (m *Meta) StandAlone(ctx context.Context) error {
 }
 
 // onlyVoter makes this node the only member of the group.
-func (m *Meta) onlyVoter(self raft.ServerID) error {
-	st := m.cfg.Stores
+func (rn *raftNode) onlyVoter(self raft.ServerID) error {
+	st := rn.cfg.Stores
 	last, err := lastToKeep(st)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (m *Meta) onlyVoter(self raft.ServerID) error {
 	if err != nil {
 		return err
 	}
-	m.log.Error("force recovery: this node is restarting as a single-node cluster; data stored only on the other nodes is lost, " +
+	rn.log.Error("force recovery: this node is restarting as a single-node cluster; data stored only on the other nodes is lost, " +
 		"including all retained MQTT messages if this node has no replica of their queue group")
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: self, Address: raft.ServerAddress(self)}}}
 	return st.Log.StoreLog(&raft.Log{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)})
@@ -89,12 +89,13 @@ func lastToKeep(st Stores) (uint64, error) {
 
 // standAlone records the forced recovery in the log.
 func (t *leaderState) standAlone(ctx context.Context) error {
-	out := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Stand{Stand: &pb.MetaStand{ClusterId: t.m.ClusterID(), Server: t.m.cfg.Self.ID}}})
+	out := t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Stand{
+		Stand: &pb.MetaStand{ClusterId: t.bootstrap.clusterID(), Server: t.cfg.Self.ID}}})
 	if out.err != nil {
 		return fmt.Errorf("force recovery as a single-node cluster: %w", out.err)
 	}
-	t.m.wakeHousekeeping()
-	return t.m.bootstrap.finishStandalone()
+	wait.Signal(t.housekeeping)
+	return t.bootstrap.finishStandalone()
 }
 
 // standAlone applies a forced recovery: it removes all other nodes and recovers every queue group.

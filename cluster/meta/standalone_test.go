@@ -68,9 +68,9 @@ func TestNewNodesWaitForAPendingForcedRecovery(t *testing.T) {
 		joiner := m.cfg.Self
 		joiner.ID, joiner.Name = "b@1", "b"
 		request := &pb.MetaJoinRequest{Node: nodeToProto(joiner)}
-		must(t, m.bootstrap.beginStandalone(newClusterID()))
+		must(t, m.bootstrapper.bootstrap.beginStandalone(newClusterID()))
 		m.admit(t.Context(), request) // ignore the result: the request is refused while the recovery is pending
-		eventually(t, time.Minute, "the recovery is complete", func() bool { return !m.bootstrap.standalonePending() })
+		eventually(t, time.Minute, "the recovery is complete", func() bool { return !m.bootstrapper.bootstrap.standalonePending() })
 		if resp, err := m.admit(t.Context(), request); err != nil || resp.GetForgotten() {
 			t.Errorf("the new node's next request: %v, %v", resp, err)
 		}

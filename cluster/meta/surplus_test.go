@@ -23,7 +23,7 @@ func TestSurplusGroupsAreSpreadEvenlyAcrossNodes(t *testing.T) {
 		{"an existing replica is preferred", map[string]int{"a": 6, "d": 4}, []GroupInfo{group(1, "a", "b", "c"), group(2, "a", "b", "d")}, 2},
 		{"moving groups are skipped", map[string]int{"a": 6, "d": 4}, []GroupInfo{moving}, 0},
 	}
-	ten := &leaderState{m: &Meta{cfg: Config{GroupsPerNode: 4, Replicas: 3}}}
+	ten := &placer{cfg: &Config{GroupsPerNode: 4, Replicas: 3}}
 	for _, tt := range tests {
 		if g, ok := ten.surplus(view{groups: tt.groups}, tt.have, "d"); g.ID != tt.want || ok != (tt.want > 0) {
 			t.Errorf("%s: group %d, %v, want %d", tt.name, g.ID, ok, tt.want)

@@ -7,8 +7,8 @@ import (
 
 // WatchUserLimits calls w for each user who has limits, and again whenever a user's limits change. The map is empty if all of
 // the user's limits were removed. w must not modify the map, block, or call WatchUserLimits.
-func (m *Meta) WatchUserLimits(w func(user string, limits map[string]int64)) {
-	f := m.fsm
+func (us *userStore) WatchUserLimits(w func(user string, limits map[string]int64)) {
+	f := us.fsm
 	f.order.Lock()
 	defer f.order.Unlock()
 	var all map[string]map[string]int64

@@ -13,8 +13,9 @@ import (
 
 // visibility tracks the applied index of each other node.
 type visibility struct {
-	timeout    time.Duration
-	conns      Conns
+	cfg        *Config
+	fsm        *fsm
+	grants     *grants
 	watches    chan *remote  // processes for which run must start a watch
 	stopped    chan struct{} // closed when run starts no more watches
 	everywhere progress      // index up to which every lease holder has applied the log
@@ -29,29 +30,24 @@ type process struct {
 	epoch uint64
 }
 
-func newVisibility(conns Conns, timeout time.Duration) *visibility {
-	return &visibility{timeout: timeout, conns: conns, watches: make(chan *remote), stopped: make(chan struct{}), nodes: make(map[process]*remote)}
-}
-
 // AwaitVisible waits until every other registered node has either applied the given committed index or lost any lease that it got before
 // the commit. Such leases expire within VisibleTimeout, which bounds the wait (see Lease). AwaitVisible returns ErrUnavailable if ctx ends
 // first.
-func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
-	v := m.visibility
+func (v *visibility) AwaitVisible(ctx context.Context, index uint64) error {
 	if index <= v.everywhere.now() {
 		return nil
 	}
-	expired := time.Now().Add(v.timeout)
+	expired := time.Now().Add(v.cfg.VisibleTimeout)
 	bounded, cancel := context.WithDeadline(ctx, expired)
 	defer cancel()
-	others, running := m.otherProcesses()
+	others, running := v.otherProcesses()
 	remotes := v.remotes(others)
 	for _, r := range remotes {
 		if running[r.id] && r.need(index) {
 			v.startWatch(bounded, r) // watch all nodes in parallel
 		}
 	}
-	expiries := sync.OnceValues(func() (leaseExpiries, error) { return m.leaseExpiries(bounded, index) })
+	expiries := sync.OnceValues(func() (leaseExpiries, error) { return v.grants.leaseExpiries(bounded, index) })
 	for _, r := range remotes {
 		id := r.id
 		applied, silent, _ := r.state()
@@ -61,7 +57,7 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 		// Wait for a responsive node even if it has no lease, so that listings served by that node show the change. Wait for
 		// an unresponsive or slow node only until its lease expires.
 		deadline := expired
-		if silent || !running[id] || m.slow(id) {
+		if silent || !running[id] || v.cfg.slow(id) {
 			if e, err := expiries(); err == nil { // on error, wait for the full timeout, which is always safe
 				deadline = e.of(id)
 			}
@@ -73,7 +69,7 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 			r.missed(index)
 		}
 	}
-	if err := m.awaitForgottenLeases(ctx); err != nil {
+	if err := v.awaitForgottenLeases(ctx); err != nil {
 		return err
 	}
 	v.everywhere.reach(index)
@@ -82,24 +78,24 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 
 // awaitDefinitionsVisible waits until the definitions that View shows are in effect on every node. That includes this node, because View
 // shows an entry before the watchers, such as the routing table, have it.
-func (m *Meta) awaitDefinitionsVisible(ctx context.Context) error {
-	index := m.fsm.defined.Load()
-	if m.fsm.progress.now() < index {
-		bounded, cancel := context.WithTimeout(ctx, m.cfg.ApplyTimeout)
+func (v *visibility) awaitDefinitionsVisible(ctx context.Context) error {
+	index := v.fsm.defined.Load()
+	if v.fsm.progress.now() < index {
+		bounded, cancel := context.WithTimeout(ctx, v.cfg.ApplyTimeout)
 		defer cancel()
-		applied := m.fsm.progress.await(bounded, index)
+		applied := v.fsm.progress.await(bounded, index)
 		if applied < index {
 			return fmt.Errorf("%w: this node has not finished applying a change (%w)", ErrUnavailable, bounded.Err())
 		}
 	}
-	return m.AwaitVisible(ctx, index)
+	return v.AwaitVisible(ctx, index)
 }
 
 // awaitForgottenLeases waits for the lease of a recently removed node to expire. The node may still be running and using that lease, but it
 // cannot renew it.
-func (m *Meta) awaitForgottenLeases(ctx context.Context) error {
+func (v *visibility) awaitForgottenLeases(ctx context.Context) error {
 	var expiry time.Time
-	m.fsm.view(func(*state) { expiry = m.fsm.shrunk.Add(leaseBound) })
+	v.fsm.view(func(*state) { expiry = v.fsm.shrunk.Add(leaseBound) })
 	if !time.Now().Before(expiry) {
 		return nil
 	}
@@ -111,14 +107,14 @@ func (m *Meta) awaitForgottenLeases(ctx context.Context) error {
 }
 
 // otherProcesses returns the processes of the other registered nodes, and the set of nodes that appear to be running.
-func (m *Meta) otherProcesses() (others []process, running map[string]bool) {
+func (v *visibility) otherProcesses() (others []process, running map[string]bool) {
 	running = make(map[string]bool)
-	for _, mem := range m.cfg.Members() {
+	for _, mem := range v.cfg.Members() {
 		running[mem.ID] = running[mem.ID] || (mem.Alive && !mem.Ended)
 	}
-	m.fsm.view(func(s *state) {
+	v.fsm.view(func(s *state) {
 		for id, n := range s.nodes {
-			if id != m.cfg.Self.ID {
+			if id != v.cfg.Self.ID {
 				others = append(others, process{id, n.Epoch})
 			}
 		}
@@ -200,9 +196,9 @@ func (v *visibility) run(ctx context.Context) {
 		select {
 		case r := <-v.watches:
 			watches.Go(func() {
-				ctx, cancel := context.WithTimeout(ctx, v.timeout)
+				ctx, cancel := context.WithTimeout(ctx, v.cfg.VisibleTimeout)
 				defer cancel()
-				r.watch(ctx, v.conns)
+				r.watch(ctx, v.cfg.Conns)
 			})
 		case <-ctx.Done():
 			return

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/internal/wait"
+
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
@@ -53,12 +55,16 @@ func (s *state) applyWorkers(encoded []byte, eff *effects) (topology.Result, []b
 
 // WorkerStore provides access to the replicated state of shovels and federation links.
 type WorkerStore struct {
-	m      *Meta
-	wanted atomic.Pointer[func() []workerstate.Wanted]
+	fsm          *fsm
+	local        *localState
+	lease        *Lease
+	proposer     *proposer
+	housekeeping chan struct{} // starts a round of housekeeping
+	wanted       atomic.Pointer[func() []workerstate.Wanted]
 }
 
 // Workers returns the store of shovels and federation links.
-func (m *Meta) Workers() *WorkerStore { return &m.workers }
+func (m *Meta) Workers() *WorkerStore { return m.workers }
 
 // Manage sets the function that lists the defined workers. The meta leader assigns those workers to nodes.
 func (w *WorkerStore) Manage(wanted func() []workerstate.Wanted) {
@@ -67,11 +73,11 @@ func (w *WorkerStore) Manage(wanted func() []workerstate.Wanted) {
 }
 
 // Replan triggers an immediate check of the assignments, which are otherwise checked every second. It works only on the meta leader.
-func (w *WorkerStore) Replan() { w.m.wakeHousekeeping() }
+func (w *WorkerStore) Replan() { wait.Signal(w.housekeeping) }
 
 // Watch registers a callback that runs after assignments change. The callback must not block.
 func (w *WorkerStore) Watch(changed func()) {
-	f := w.m.fsm
+	f := w.fsm
 	f.order.Lock()
 	defer f.order.Unlock()
 	f.reassigned = append(f.reassigned, changed)
@@ -79,25 +85,25 @@ func (w *WorkerStore) Watch(changed func()) {
 
 // Read calls read with the locally applied state. The callback must not retain the state or call back into Meta.
 func (w *WorkerStore) Read(read func(*workerstate.State)) {
-	w.m.fsm.view(func(s *state) { read(s.workers) })
+	w.fsm.view(func(s *state) { read(s.workers) })
 }
 
 // Current reports whether this node holds the metadata lease. It marks the lease as used, so that renewal continues. It does not block.
 func (w *WorkerStore) Current() bool {
-	if w.m.lease.Covers(time.Now()) {
+	if w.lease.Covers(time.Now()) {
 		return true
 	}
-	w.m.lease.resume()
+	w.lease.resume()
 	return false
 }
 
 // Apply replicates a batch and waits until this node has applied it. The result reports which commands were accepted. After
 // an error, the batch may or may not be applied.
 func (w *WorkerStore) Apply(ctx context.Context, batch []workerstate.Command) ([]bool, error) {
-	if err := level.Require("running shovels and federation links", level.Third, w.m.Level()); err != nil {
+	if err := level.Require("running shovels and federation links", level.Third, w.local.Level()); err != nil {
 		return nil, err // an older node cannot decode the command
 	}
-	out := w.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Workers{Workers: workerstate.EncodeBatch(batch)}})
+	out := w.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Workers{Workers: workerstate.EncodeBatch(batch)}})
 	if out.err == nil && len(out.accepted) != len(batch) { // the results are missing if this node received the batch as part of a snapshot
 		return nil, fmt.Errorf("%w: the result of the change is unknown", ErrUnavailable)
 	}
@@ -115,7 +121,7 @@ type workerTimers struct {
 
 // assignWorkers updates the worker assignments to match the current definitions and nodes.
 func (t *leaderState) assignWorkers(ctx context.Context, v view) error {
-	store := &t.m.workers
+	store := t.workerStore
 	list := store.wanted.Load()
 	if list == nil {
 		return nil
@@ -149,20 +155,20 @@ func (t *leaderState) checkLeases(s *workerstate.State, wanted []workerstate.Wan
 		timers.excluded = make(map[workerstate.Process]time.Time)
 	}
 	maps.DeleteFunc(timers.excluded, func(p workerstate.Process, since time.Time) bool {
-		return now.Sub(since) >= workerExclusion || t.m.grants.lastRequest(t.term, p.Node).After(since)
+		return now.Sub(since) >= workerExclusion || t.grants.lastRequest(t.term, p.Node).After(since)
 	})
 	runnable := make(map[workerstate.Process]time.Time)
 	for _, w := range wanted {
 		r, _ := s.Record(w.Key)
-		if p := r.Owner.Process; w.Runnable && p.Node != "" && p.Node != t.m.cfg.Self.ID {
+		if p := r.Owner.Process; w.Runnable && p.Node != "" && p.Node != t.cfg.Self.ID {
 			runnable[p] = cmp.Or(timers.runnable[p], now)
 		}
 	}
 	timers.runnable = runnable
 	for p, since := range runnable {
-		if !timers.isExcluded(p) && min(now.Sub(since), now.Sub(t.m.grants.lastRequest(t.term, p.Node))) >= workerLeaseWait {
+		if !timers.isExcluded(p) && min(now.Sub(since), now.Sub(t.grants.lastRequest(t.term, p.Node))) >= workerLeaseWait {
 			timers.excluded[p] = now
-			t.m.log.Warn("node does not renew its metadata lease; moving its shovels and federation links", "node", p.Node)
+			t.log.Warn("node does not renew its metadata lease; moving its shovels and federation links", "node", p.Node)
 		}
 	}
 }
@@ -196,7 +202,7 @@ func (t *leaderState) workerCluster(v view) workerstate.Cluster {
 		Balance:  now.Sub(timers.eligibleSince) >= workerBalanceAfter,
 		Keeps: func(p workerstate.Process) bool {
 			n, known := nodes[p.Node]
-			return known && !n.Drained && !exited(p) && !excluded(p) && !t.deadFor(p.Node, workerFailover)
+			return known && !n.Drained && !exited(p) && !excluded(p) && !t.dead.atLeast(p.Node, workerFailover)
 		},
 		Stopped: func(a workerstate.Assignment) bool {
 			since, seen := earlier[a]
@@ -214,12 +220,12 @@ func (t *leaderState) workerCluster(v view) workerstate.Cluster {
 }
 
 // warnOfPausedLinks logs the shovels and federation upstreams that were paused by the upgrade to level 3.
-func (m *Meta) warnOfPausedLinks(vhost string) {
+func (h *housekeeper) warnOfPausedLinks(vhost string) {
 	var parameters []topology.Parameter
-	m.View(func(t *topology.Topology) { parameters = t.Parameters() })
+	h.local.View(func(t *topology.Topology) { parameters = t.Parameters() })
 	for _, p := range parameters {
 		if p.VHost == vhost && topology.IsLink(p.Component) {
-			m.log.Warn("shovel or federation upstream starts paused because it was stored while it had no effect; "+
+			h.log.Warn("shovel or federation upstream starts paused because it was stored while it had no effect; "+
 				"resume it with warrenctl resume_shovel or resume_federation_upstream",
 				"vhost", vhost, "component", p.Component, "name", p.Name)
 		}
