@@ -131,16 +131,6 @@ func survey(ctx context.Context, cfg *Config) []*pb.MetaStatusResponse {
 	return seen
 }
 
-// liveOthers returns the ServerIDs of the other nodes that gossip reports as running.
-func (c *Config) liveOthers() (ids []string) {
-	for _, mem := range c.Members() {
-		if mem.Alive && mem.ID != c.Self.ID {
-			ids = append(ids, mem.ID)
-		}
-	}
-	return ids
-}
-
 func formedCluster(seen []*pb.MetaStatusResponse) (string, error) {
 	id := ""
 	for _, s := range seen {
@@ -201,3 +191,9 @@ func (bs *bootstrapper) promised(ctx context.Context, others []string, attempt *
 	}
 	return all
 }
+
+// ClusterID returns the ID of the node's cluster, or "" if it has none yet.
+func (bs *bootstrapper) ClusterID() string { return bs.bootstrap.clusterID() }
+
+// Formed returns a channel that is closed once the node belongs to a cluster.
+func (bs *bootstrapper) Formed() <-chan struct{} { return bs.formed }

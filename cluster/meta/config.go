@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/peer"
+	pb "github.com/warrenmq/warren/proto"
 )
 
 // ErrUnavailable means that a command timed out. It may have been applied, or may be applied later.
@@ -165,3 +166,53 @@ func orElse[T comparable](field *T, value T) {
 		*field = value
 	}
 }
+
+// Guard can refuse a command before this node proposes it. No meta group lock is held during calls to a Guard.
+type Guard interface {
+	CheckDefinition(topology.Command) error
+	CheckSession(mqttstate.Open) error
+}
+
+type allowAll struct{}
+
+func (allowAll) CheckDefinition(topology.Command) error { return nil }
+func (allowAll) CheckSession(mqttstate.Open) error      { return nil }
+
+func (c *Config) guard() Guard {
+	if c.Guard == nil {
+		return allowAll{}
+	}
+	return c.Guard
+}
+
+// liveOthers returns the ServerIDs of the other nodes that gossip reports as running.
+func (c *Config) liveOthers() (ids []string) {
+	for _, mem := range c.Members() {
+		if mem.Alive && mem.ID != c.Self.ID {
+			ids = append(ids, mem.ID)
+		}
+	}
+	return ids
+}
+
+// living returns the set of running nodes, including this node.
+func (c *Config) living() map[string]bool {
+	alive := map[string]bool{c.Self.ID: true}
+	for _, mem := range c.Members() {
+		alive[mem.ID] = alive[mem.ID] || mem.Alive
+	}
+	return alive
+}
+
+// alive returns the live processes as seen by this node, including the local process.
+func (c *Config) alive() []*pb.MetaProcess {
+	list := []*pb.MetaProcess{{Id: c.Self.ID, Epoch: c.Self.Epoch}}
+	for _, mem := range c.Members() {
+		if mem.Alive && mem.ID != c.Self.ID {
+			list = append(list, &pb.MetaProcess{Id: mem.ID, Epoch: mem.Epoch})
+		}
+	}
+	return list
+}
+
+func (c *Config) slow(serverID string) bool { return c.Slow != nil && c.Slow(serverID) }

@@ -6,11 +6,11 @@
 //   - Only one cluster ID is ever created. To form a cluster, a node needs the consent of every expected node.
 //     Each node stores its consent on disk as a promise (bootstrap.go, bootstrap_state.go).
 //   - A command is applied at most once, even if it is retried. The state machine detects duplicates by the
-//     command's origin, epoch and number (sessions.go, proposals.go).
+//     command's origin, epoch and number (see sessions and proposals).
 //   - Apply returns only when every node has either applied the command or lost its lease (lease.go). Without a
 //     majority, Apply fails within five seconds.
 //   - Change is as linearizable as Apply, but waits for no commit if the command changes nothing or deletes a
-//     temporary queue (change.go, announcer.go).
+//     temporary queue (definitions.go, announcer.go).
 //
 // # Parts
 //

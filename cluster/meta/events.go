@@ -149,13 +149,3 @@ func (n eventNodes) names(ids ...string) (names []string) {
 	}
 	return names
 }
-
-// actor returns the user who requested a command. It returns "" if there is no such user or the proposer has stopped waiting.
-func (p *proposals) actor(number uint64) string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if prop := p.waiting[number]; prop != nil {
-		return prop.actor
-	}
-	return ""
-}

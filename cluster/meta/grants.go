@@ -70,19 +70,6 @@ func (g *grants) remaining(term uint64) *pb.MetaLeasesResponse {
 	return resp
 }
 
-// leaderTerm returns the Raft instance and the current term, or an error if this node is not the leader.
-func (rn *raftNode) leaderTerm() (*raft.Raft, uint64, error) {
-	r := rn.raft.Load()
-	if r == nil {
-		return nil, 0, errNotLeader
-	}
-	term := r.CurrentTerm()
-	if r.State() != raft.Leader || r.CurrentTerm() != term {
-		return nil, 0, errNotLeader
-	}
-	return r, term, nil
-}
-
 // watchElections starts tracking lease grants as soon as this node is elected. A new leader does not know which leases its predecessors
 // granted, so for the first leaseBound of tracking it assumes that every node holds one. Starting early lets that period pass before the
 // first change has to wait for it.

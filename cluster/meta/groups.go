@@ -430,15 +430,3 @@ func (p *placer) setTarget(ctx context.Context, v view, g GroupInfo, target []st
 	v.groups[i].Target, v.groups[i].Preferred = target, preferred
 	return nil
 }
-
-// EnsureGroup ensures that some group has the given replica count and has this node as its preferred leader. Queues with a non-default
-// replica count need such a group. EnsureGroup returns once the group is in the local state.
-func (ga *groupAdmin) EnsureGroup(ctx context.Context, size int) error {
-	size = min(size, MaxReplicas)
-	set := placement.Groups(ga.placeable(), ga.cfg.Self.ID, 1, size)[0]
-	return ga.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: &pb.MetaEnsureGroups{
-		Node: ga.cfg.Self.ID, Size: uint32(size), Sets: []*pb.MetaReplicas{{Ids: set}}}}}).err
-}
-
-// Replicas returns the default number of replicas per group.
-func (ga *groupAdmin) Replicas() int { return ga.cfg.Replicas }

@@ -7,12 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/internal/wait"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -215,52 +214,10 @@ func (t *leaderState) form(ctx context.Context) error {
 	return err
 }
 
-// transients deletes the transient queues of dead nodes. It normally waits DropAfter, in case the node is only unreachable. If the process
-// is known to have exited, it does not wait, because clients are about to redeclare the queues, and a publish to an old queue blocks until
-// that queue is deleted.
-func (t *leaderState) transients(ctx context.Context, v view) error {
-	var errs error
-	for _, n := range v.nodes {
-		if v.ended[n.ID] < n.Epoch && !t.dead.atLeast(n.ID, t.cfg.DropAfter) {
-			continue
-		}
-		var left int
-		t.local.View(func(defs *topology.Topology) { left = len(defs.QueuesAt(n.ID)) })
-		if left == 0 {
-			continue
-		}
-		t.log.Info("deleting the transient queues of a node that is down", "node", n.ID, "queues", left)
-		_, _, err := t.definitions.Propose(ctx, topology.DropTransient{Home: n.ID, BeforeEpoch: n.Epoch + 1})
-		errs = errors.Join(errs, err)
-	}
-	return errs
-}
+// Look starts a round of housekeeping now. Call it when the membership has changed.
+func (h *housekeeper) Look() { wait.Signal(h.housekeeping) }
 
-// lifetimes records which processes overlap in time and which processes have exited. These records determine the lifetime of non-durable
-// exchanges (lifetime.go).
-func (t *leaderState) lifetimes(ctx context.Context, v view) error {
-	var errs error
-	for _, n := range v.nodes {
-		if n.Ended || !t.dead.atLeast(n.ID, t.cfg.DropAfter) {
-			continue
-		}
-		errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_End{
-			End: &pb.MetaProcess{Id: n.ID, Epoch: n.Epoch}}}).err)
-	}
-	met, first, differ := &pb.MetaOverlap{}, uint64(0), false
-	for _, p := range t.cfg.alive() {
-		i := slices.IndexFunc(v.nodes, func(n Node) bool { return n.ID == p.GetId() && n.Epoch == p.GetEpoch() })
-		if i < 0 {
-			continue // the process has not registered yet
-		}
-		if len(met.Processes) == 0 {
-			first = v.nodes[i].Since
-		}
-		differ = differ || v.nodes[i].Since != first
-		met.Processes = append(met.Processes, p)
-	}
-	if differ {
-		errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Overlap{Overlap: met}}).err)
-	}
-	return errs
+// replacing reports whether any node has rejoined with a new ServerID while its old ServerID is still registered.
+func (v *view) replacing() bool {
+	return slices.ContainsFunc(v.nodes, func(n Node) bool { return superseded(v.nodes, n.ID) })
 }

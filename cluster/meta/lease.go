@@ -52,9 +52,6 @@ func newLease(visible func(context.Context) error) *Lease {
 	return &Lease{origin: time.Now(), visible: visible, wake: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
-// Lease returns this node's metadata lease.
-func (rb *readBarrier) Lease() *Lease { return rb.lease }
-
 // Covers reports whether this node has applied every change that any node acknowledged
 // before t. It takes no lock and reads no clock.
 func (l *Lease) Covers(t time.Time) bool {

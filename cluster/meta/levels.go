@@ -91,24 +91,34 @@ func (t *leaderState) awaitsNodes(v view) bool {
 	return len(v.nodes) == 0 || (len(v.nodes) < v.expect && time.Since(t.since) < firstWait)
 }
 
-// Level returns the cluster level according to this node's applied state.
-func (ls *localState) Level() (n uint64) {
-	ls.fsm.view(func(s *state) { n = s.level })
-	return n
-}
+// maxOptInWarnings is the maximum number of queues and exchanges logged by warnOfOptIns.
+const maxOptInWarnings = 100
 
-// reached records the cluster level in the data directory.
-func (rn *raftNode) reached(n uint64) error {
-	if err := rn.bootstrap.storeLevel(n); err != nil {
-		return fmt.Errorf("store the cluster level: %w", err)
+// warnOfOptIns warns about queues and exchanges with an ignored deduplication argument. The argument is ignored if the object was declared
+// before cluster level 3. Each meta leader logs the warnings once, after the cluster has reached level 3.
+func (t *leaderState) warnOfOptIns(v view) {
+	if t.warnedOfOptIns || v.level < level.Third {
+		return
 	}
-	return nil
-}
-
-// refuse makes Run return err.
-func (rn *raftNode) refuse(err error) {
-	select {
-	case rn.refused <- err:
-	default:
+	t.warnedOfOptIns = true
+	var found [][]any
+	t.local.View(func(top *topology.Topology) {
+		for _, vhost := range top.VHosts() {
+			for _, q := range top.Queues(vhost) {
+				if top.AwaitsOptIn(q) {
+					found = append(found, []any{"vhost", vhost, "queue", q.Name})
+				}
+			}
+			for _, x := range top.Exchanges(vhost) {
+				if top.ExchangeAwaitsOptIn(x) {
+					found = append(found, []any{"vhost", vhost, "exchange", x.Name})
+				}
+			}
+		}
+	})
+	for _, attributes := range found[:min(len(found), maxOptInWarnings)] {
+		t.log.Warn("x-message-deduplication has no effect because it was declared below cluster level 3; "+
+			"to drop duplicates, set a policy with message-deduplication: true",
+			append(attributes, "total", len(found))...)
 	}
 }

@@ -1,7 +1,10 @@
 package meta
 
 import (
+	"context"
+	"errors"
 	"math"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/topology"
 	pb "github.com/warrenmq/warren/proto"
@@ -55,4 +58,83 @@ func (s *state) dropVolatile() (topology.Result, error) {
 		return topology.Result{}, nil
 	}
 	return s.topology.Apply(topology.DropVolatile{Through: since})
+}
+
+// dropEnded drops the transient queues of a node's processes with an epoch below "before". It also drops the non-durable exchanges that no
+// process keeps alive.
+func (s *state) dropEnded(node string, before uint64) (topology.Result, error) {
+	r, err := s.topology.Apply(topology.DropTransient{Home: node, BeforeEpoch: before})
+	if err != nil {
+		return r, err
+	}
+	gone, err := s.dropVolatile()
+	r.Changes = append(r.Changes, gone.Changes...)
+	return r, err
+}
+
+// transients deletes the transient queues of dead nodes. It normally waits DropAfter, in case the node is only unreachable. If the process
+// is known to have exited, it does not wait, because clients are about to redeclare the queues, and a publish to an old queue blocks until
+// that queue is deleted.
+func (t *leaderState) transients(ctx context.Context, v view) error {
+	var errs error
+	for _, n := range v.nodes {
+		if v.ended[n.ID] < n.Epoch && !t.dead.atLeast(n.ID, t.cfg.DropAfter) {
+			continue
+		}
+		var left int
+		t.local.View(func(defs *topology.Topology) { left = len(defs.QueuesAt(n.ID)) })
+		if left == 0 {
+			continue
+		}
+		t.log.Info("deleting the transient queues of a node that is down", "node", n.ID, "queues", left)
+		_, _, err := t.definitions.Propose(ctx, topology.DropTransient{Home: n.ID, BeforeEpoch: n.Epoch + 1})
+		errs = errors.Join(errs, err)
+	}
+	return errs
+}
+
+// lifetimes records which processes overlap in time and which processes have exited. These records determine the lifetime of non-durable
+// exchanges.
+func (t *leaderState) lifetimes(ctx context.Context, v view) error {
+	var errs error
+	for _, n := range v.nodes {
+		if n.Ended || !t.dead.atLeast(n.ID, t.cfg.DropAfter) {
+			continue
+		}
+		errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_End{
+			End: &pb.MetaProcess{Id: n.ID, Epoch: n.Epoch}}}).err)
+	}
+	met, first, differ := &pb.MetaOverlap{}, uint64(0), false
+	for _, p := range t.cfg.alive() {
+		i := slices.IndexFunc(v.nodes, func(n Node) bool { return n.ID == p.GetId() && n.Epoch == p.GetEpoch() })
+		if i < 0 {
+			continue // the process has not registered yet
+		}
+		if len(met.Processes) == 0 {
+			first = v.nodes[i].Since
+		}
+		differ = differ || v.nodes[i].Since != first
+		met.Processes = append(met.Processes, p)
+	}
+	if differ {
+		errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Overlap{Overlap: met}}).err)
+	}
+	return errs
+}
+
+// reinstate clears Node.Ended for a process that was declared dead but has come back, by registering the process again. If the flag stayed
+// set, a new queue leader might not wait for the process to resume its consumers.
+func (t *leaderState) reinstate(ctx context.Context, v view) error {
+	var errs error
+	for _, n := range v.nodes {
+		if !n.Ended {
+			continue
+		}
+		alive := t.cfg.alive()
+		if slices.ContainsFunc(alive, func(p *pb.MetaProcess) bool { return p.GetId() == n.ID && p.GetEpoch() == n.Epoch }) {
+			errs = errors.Join(errs, t.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Register{
+				Register: &pb.MetaRegister{Node: nodeToProto(n), Alive: alive}}}).err)
+		}
+	}
+	return errs
 }

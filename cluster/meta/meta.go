@@ -3,14 +3,16 @@ package meta
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/warrenmq/warren/broker/mqttstate"
-	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/internal/firstelection"
+	pb "github.com/warrenmq/warren/proto"
 )
 
 // Meta is this node's member of the meta group. It constructs, starts and stops its parts, and promotes their exported methods.
@@ -199,112 +201,110 @@ func (m *Meta) run(ctx context.Context) error {
 	return nil
 }
 
-// ClusterID returns the ID of the node's cluster, or "" if it has none yet.
-func (bs *bootstrapper) ClusterID() string { return bs.bootstrap.clusterID() }
+// MQTT returns the store for the replicated MQTT state. The store is usable only while Run is running.
+func (m *Meta) MQTT() *MQTTStore { return m.mqtt }
 
-// Formed returns a channel that is closed once the node belongs to a cluster.
-func (bs *bootstrapper) Formed() <-chan struct{} { return bs.formed }
+// Workers returns the store of shovels and federation links.
+func (m *Meta) Workers() *WorkerStore { return m.workers }
 
-// Ready returns a channel that is closed once the node has registered and has applied the log up to its registration.
-func (m *membership) Ready() <-chan struct{} { return m.ready }
-
-// localState reads this node's copy of the replicated state. The copy may be stale; see readBarrier.
-type localState struct {
-	fsm *fsm
+// Register adds the meta group's services to the node's server. Nodes without a cluster may call Bootstrap too.
+func (m *Meta) Register(s grpc.ServiceRegistrar) {
+	pb.RegisterBootstrapServer(s, bootstrapService{m: m.membership})
+	pb.RegisterMetaServer(s, metaService{fsm: m.fsm, node: m.raftNode, appender: m.proposer.appender, reads: m.readBarrier})
+	pb.RegisterMetaLeasesServer(s, m.grants)
+	pb.RegisterMetaProgressServer(s, progressService{applied: &m.fsm.progress})
+	pb.RegisterMetaDeletionsServer(s, m.announcer)
 }
 
-// View calls read with the locally applied definitions. The callback must not retain the Topology or call back into Meta.
-func (ls *localState) View(read func(*topology.Topology)) {
-	ls.fsm.view(func(s *state) { read(s.topology) })
+type bootstrapService struct {
+	pb.UnimplementedBootstrapServer
+	m *membership
 }
 
-// Watch calls w with the whole state and then with every change, in log order and one call at a time. After a snapshot
-// is restored, w gets a Reset followed by the whole state. w must not block or call Watch.
-func (ls *localState) Watch(w func([]topology.Change)) { ls.fsm.watch(w) }
-
-// WatchGroups calls w with the current groups, and again after every change to a group or node. w must not block or call WatchGroups.
-func (ls *localState) WatchGroups(w func([]GroupInfo)) {
-	ls.fsm.order.Lock()
-	defer ls.fsm.order.Unlock()
-	w(ls.fsm.groupList())
-	ls.fsm.groups = append(ls.fsm.groups, w)
+func (b bootstrapService) Status(context.Context, *pb.MetaStatusRequest) (*pb.MetaStatusResponse, error) {
+	self := b.m.cfg.Self
+	s := &pb.MetaStatusResponse{ServerId: self.ID, Name: self.Name, Leader: b.m.node.Leader(), Applied: b.m.fsm.progress.now()}
+	b.m.bootstrap.status(s)
+	return s, nil
 }
 
-// Groups lists the queue groups by id.
-func (ls *localState) Groups() []GroupInfo { return ls.fsm.groupList() }
-
-// Group finds a queue group.
-func (ls *localState) Group(id uint64) (g GroupInfo, ok bool) {
-	ls.fsm.view(func(s *state) { g, ok = s.groups[id] })
-	return g, ok
-}
-
-// existing returns the record of a queue group, or ErrNotFound if there is no such group.
-func (ls *localState) existing(id uint64) (GroupInfo, error) {
-	g, ok := ls.Group(id)
-	if !ok {
-		return g, fmt.Errorf("queue group %d: %w", id, ErrNotFound)
+func (b bootstrapService) Promise(_ context.Context, req *pb.MetaPromiseRequest) (*pb.MetaPromiseResponse, error) {
+	resp, err := b.m.bootstrap.promise(req.GetCandidate(), req.GetAttempt())
+	if err != nil {
+		return nil, status.Error(codes.Internal, err.Error())
 	}
-	return g, nil
+	return resp, nil
 }
 
-// Nodes lists the registered nodes by ServerID.
-func (ls *localState) Nodes() (nodes []Node) {
-	ls.fsm.view(func(s *state) { nodes = s.sortedNodes() })
-	return nodes
+func (b bootstrapService) Join(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinResponse, error) {
+	n := req.GetNode()
+	if n.GetId() == "" || n.GetName() == "" || n.GetEpoch() == 0 {
+		return nil, status.Error(codes.InvalidArgument, "a join request must include a ServerID, a node name and an epoch")
+	}
+	own := b.m.bootstrap.clusterID()
+	if own == "" { // this node agreed to the formation of the cluster, but has not learned its ID yet
+		return nil, status.Error(codes.Unavailable, "this node does not belong to a cluster yet")
+	}
+	if own != req.GetClusterId() {
+		b.m.log.Warn("refused a join request from a node that belongs to another cluster", "node", n.GetId(), "cluster", req.GetClusterId())
+		return nil, status.Errorf(codes.FailedPrecondition, "this node belongs to cluster %q, not %q", own, req.GetClusterId())
+	}
+	leader := b.m.node.Leader()
+	if leader != b.m.cfg.Self.ID && (req.GetHandedOn() || leader == "") {
+		return nil, status.Error(codes.Unavailable, "this node is not the meta group leader")
+	}
+	req.HandedOn = true
+	resp, err := b.m.join(ctx, req)
+	if err != nil {
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	return resp, nil
 }
 
-// Leader returns the ServerID of the meta leader, or "" if this node knows of no leader.
-func (rn *raftNode) Leader() string {
-	r := rn.raft.Load()
+type metaService struct {
+	pb.UnimplementedMetaServer
+	fsm      *fsm
+	node     *raftNode
+	appender *appender
+	reads    *readBarrier
+}
+
+func (s metaService) Forward(ctx context.Context, req *pb.MetaForwardRequest) (*pb.MetaForwardResponse, error) {
+	if _, err := s.node.leads(); err != nil {
+		return &pb.MetaForwardResponse{}, nil
+	}
+	err := s.appender.append(ctx, req.GetBatch())
+	switch {
+	case err == nil:
+		return &pb.MetaForwardResponse{Committed: true}, nil
+	case isNotLeader(err):
+		return &pb.MetaForwardResponse{}, nil
+	}
+	return nil, status.Error(codes.Unavailable, err.Error())
+}
+
+func (s metaService) ReadIndex(ctx context.Context, req *pb.MetaReadIndexRequest) (*pb.MetaReadIndexResponse, error) {
+	index, err := s.reads.readIndex(ctx, req.GetLeaseHolder())
+	if err != nil {
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	return &pb.MetaReadIndexResponse{Index: index}, nil
+}
+
+func (s metaService) Term(context.Context, *pb.MetaTermRequest) (*pb.MetaTermResponse, error) {
+	r := s.node.raft.Load()
 	if r == nil {
-		return ""
+		return nil, status.Error(codes.Unavailable, "the meta group has not started on this node yet")
 	}
-	if t, ok := rn.cfg.Transport.(interface{ Leader() string }); ok {
-		return t.Leader() // ask the transport, because Raft's view of the leader goes stale during a disk stall
-	}
-	_, id := r.LeaderWithID()
-	return string(id)
+	return &pb.MetaTermResponse{Term: r.CurrentTerm()}, nil
 }
 
-// Status describes the meta group for operators.
-type Status struct {
-	ClusterID string
-	Level     uint64 // cluster level
-	State     string // follower, candidate or leader; "" while the node has no cluster
-	Leader    string
-	Term      uint64
-	Last      uint64 // last log index
-	Committed uint64
-	Applied   uint64
-	Voters    []string
-	NonVoters []string
-	Lost      bool // whether the node has lost its meta group store and is waiting to be demoted
-
-	LeaseFailing bool // whether the node needs the metadata lease but cannot renew it
-}
-
-// Status returns this node's view of the group.
-func (m *membership) Status() Status {
-	s := Status{ClusterID: m.bootstrap.clusterID(), Level: m.local.Level(), Leader: m.node.Leader(),
-		Applied: m.fsm.progress.now(), Lost: m.bootstrap.lost(), LeaseFailing: m.lease.failing.Load()}
-	r := m.node.raft.Load()
-	if r == nil {
-		return s
+func (s metaService) AwaitApplied(ctx context.Context, req *pb.MetaAwaitAppliedRequest) (*pb.MetaAwaitAppliedResponse, error) {
+	// Stop a little before the caller's deadline, so that the response arrives in time.
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-awaitMargin))
+		defer cancel()
 	}
-	s.State, s.Term, s.Last, s.Committed = r.State().String(), r.CurrentTerm(), r.LastIndex(), r.CommitIndex()
-	conf := r.GetConfiguration()
-	if conf.Error() != nil {
-		return s
-	}
-	for _, srv := range conf.Configuration().Servers {
-		if srv.Suffrage == raft.Voter {
-			s.Voters = append(s.Voters, string(srv.ID))
-		} else {
-			s.NonVoters = append(s.NonVoters, string(srv.ID))
-		}
-	}
-	slices.Sort(s.Voters)
-	slices.Sort(s.NonVoters)
-	return s
+	return &pb.MetaAwaitAppliedResponse{Applied: s.fsm.progress.await(ctx, req.GetIndex())}, nil
 }

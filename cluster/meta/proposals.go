@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -9,9 +10,123 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/warrenmq/warren/broker/events"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
+
+// proposer sends this node's commands to the leader and waits for their outcomes.
+type proposer struct {
+	cfg        *Config
+	fsm        *fsm
+	node       *raftNode
+	deletions  *deletions
+	visibility *visibility
+	proposals  *proposals
+	appender   *appender
+}
+
+// propose submits a command and waits until this node has applied it.
+func (pr *proposer) propose(ctx context.Context, c *pb.MetaCommand) outcome {
+	ctx, cancel := context.WithTimeout(ctx, pr.cfg.ApplyTimeout)
+	defer cancel()
+	prop, err := pr.proposals.add(events.Actor(ctx), c)
+	if err != nil {
+		return outcome{err: err}
+	}
+	return pr.await(ctx, prop)
+}
+
+// await waits for the outcome of a proposal. It abandons the proposal if ctx ends first.
+func (pr *proposer) await(ctx context.Context, prop *proposal) outcome {
+	select {
+	case out := <-prop.done:
+		return out
+	case <-ctx.Done():
+	}
+	pr.proposals.abandon(prop)
+	select {
+	case out := <-prop.done: // the proposal completed just as ctx ended
+		return out
+	default:
+	}
+	if pr.node.Leader() == "" {
+		return outcome{err: fmt.Errorf("%w (%w)", ErrNoQuorum, ctx.Err())}
+	}
+	return outcome{err: fmt.Errorf("%w: the meta group leader is not responding (%w)", ErrUnavailable, ctx.Err())}
+}
+
+// change executes a command and waits until the result is visible on every node (see AwaitVisible). The wait ensures that no node still
+// grants a revoked permission.
+func (pr *proposer) change(ctx context.Context, c *pb.MetaCommand) error {
+	out := pr.propose(ctx, c)
+	return cmp.Or(pr.visibility.AwaitVisible(ctx, out.index), out.err)
+}
+
+// changeTogether proposes commands in one batch, if they fit, and waits until they are visible on every node. This makes it atomic for two
+// nodes to swap groups. If the meta leader saw only half of a swap, it would find one node a group short and assign it another.
+func (pr *proposer) changeTogether(ctx context.Context, commands []*pb.MetaCommand) error {
+	if len(commands) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, pr.cfg.ApplyTimeout)
+	defer cancel()
+	props, err := pr.proposals.addAll(commands)
+	var last uint64
+	for _, prop := range props {
+		out := pr.await(ctx, prop)
+		if last = max(last, out.index); err == nil {
+			err = out.err
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return pr.visibility.AwaitVisible(ctx, last)
+}
+
+// commitDeletions returns when this node has applied the deletions that were announced to it before the call.
+func (pr *proposer) commitDeletions(ctx context.Context) error {
+	// Any command carries the deletions. This one does nothing else, because no connection has an empty ID.
+	return pr.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Topology{Topology: topology.EncodeCommand(topology.DeleteOwned{})}}).err
+}
+
+// send passes a batch to the leader, which may be this node.
+func (pr *proposer) send(ctx context.Context, b *pb.MetaBatch) error {
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	b.DeletedQueues = pr.deletions.carry()
+	leader := pr.node.Leader()
+	switch leader {
+	case "":
+		return ErrNoQuorum
+	case pr.cfg.Self.ID:
+		return pr.appender.append(ctx, b)
+	}
+	conn, err := pr.cfg.Conns.Conn(leader)
+	if err != nil {
+		return err
+	}
+	go pr.node.cancelWhenDeposed(ctx, cancel, leader)
+	resp, err := pb.NewMetaClient(conn).Forward(ctx, &pb.MetaForwardRequest{Batch: b})
+	if err == nil && !resp.GetCommitted() {
+		err = errNotLeader
+	}
+	return err
+}
+
+// mayApplyAbandoned reports whether the state machine would still accept a command that this process has stopped waiting for.
+func (pr *proposer) mayApplyAbandoned() bool {
+	number := pr.proposals.abandoned.Load()
+	return number != 0 && number >= pr.sessionFloor()
+}
+
+// sessionFloor returns the number below which the state machine refuses this process's commands.
+func (pr *proposer) sessionFloor() (floor uint64) {
+	pr.fsm.view(func(s *state) { floor = s.sessions.floor(process{pr.cfg.Self.ID, pr.cfg.Self.Epoch}) })
+	return floor
+}
 
 const (
 	maxWaiting      = 4096      // maximum commands in flight per node; further commands fail immediately
@@ -204,3 +319,13 @@ func (p *proposals) again(props []*proposal) {
 }
 
 func (p *proposals) signal() { wait.Signal(p.wake) }
+
+// actor returns the user who requested a command. It returns "" if there is no such user or the proposer has stopped waiting.
+func (p *proposals) actor(number uint64) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if prop := p.waiting[number]; prop != nil {
+		return prop.actor
+	}
+	return ""
+}

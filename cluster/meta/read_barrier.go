@@ -303,3 +303,16 @@ func (rb *readBarrier) lastChange(index uint64) uint64 {
 	}
 	return index
 }
+
+// Lease returns this node's metadata lease.
+func (rb *readBarrier) Lease() *Lease { return rb.lease }
+
+// quietTime is how long the metadata must stay unchanged before a slow node requests a lease again.
+const quietTime = 10 * time.Second
+
+// declinesLease reports whether this node should work without a lease. Every change waits for all lease holders, so a slow node declines
+// the lease while the metadata is changing. That node's clients wait for read barriers instead. Only the read barrier goroutine may call
+// declinesLease.
+func (rb *readBarrier) declinesLease() bool {
+	return rb.cfg.slow(rb.cfg.Self.ID) && rb.node.Leader() != rb.cfg.Self.ID && time.Since(rb.changedAt) < quietTime
+}

@@ -137,3 +137,6 @@ func (s monitoredStable) Set(key, value []byte) error {
 func (s monitoredStable) SetUint64(key []byte, value uint64) error {
 	return s.stalls.do(func() error { return s.StableStore.SetUint64(key, value) })
 }
+
+// WriteTimes returns the durations of the meta group's disk writes.
+func (g *stallDetector) WriteTimes() log.Histogram { return g.times.Histogram() }

@@ -9,11 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/internal/wait"
-
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
+	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -62,9 +61,6 @@ type WorkerStore struct {
 	housekeeping chan struct{} // starts a round of housekeeping
 	wanted       atomic.Pointer[func() []workerstate.Wanted]
 }
-
-// Workers returns the store of shovels and federation links.
-func (m *Meta) Workers() *WorkerStore { return m.workers }
 
 // Manage sets the function that lists the defined workers. The meta leader assigns those workers to nodes.
 func (w *WorkerStore) Manage(wanted func() []workerstate.Wanted) {

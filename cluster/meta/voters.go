@@ -7,11 +7,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/warrenmq/warren/internal/wait"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // members makes at most one membership change per call, because Raft allows only one change at a time. The goal is to make every node a

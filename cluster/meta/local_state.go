@@ -1,11 +1,89 @@
 package meta
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/topology"
 	pb "github.com/warrenmq/warren/proto"
 )
+
+// localState reads this node's copy of the replicated state. The copy may be stale; see readBarrier.
+type localState struct {
+	fsm *fsm
+}
+
+// View calls read with the locally applied definitions. The callback must not retain the Topology or call back into Meta.
+func (ls *localState) View(read func(*topology.Topology)) {
+	ls.fsm.view(func(s *state) { read(s.topology) })
+}
+
+// Watch calls w with the whole state and then with every change, in log order and one call at a time. After a snapshot
+// is restored, w gets a Reset followed by the whole state. w must not block or call Watch.
+func (ls *localState) Watch(w func([]topology.Change)) { ls.fsm.watch(w) }
+
+// WatchGroups calls w with the current groups, and again after every change to a group or node. w must not block or call WatchGroups.
+func (ls *localState) WatchGroups(w func([]GroupInfo)) {
+	ls.fsm.order.Lock()
+	defer ls.fsm.order.Unlock()
+	w(ls.fsm.groupList())
+	ls.fsm.groups = append(ls.fsm.groups, w)
+}
+
+// Groups lists the queue groups by id.
+func (ls *localState) Groups() []GroupInfo { return ls.fsm.groupList() }
+
+// Group finds a queue group.
+func (ls *localState) Group(id uint64) (g GroupInfo, ok bool) {
+	ls.fsm.view(func(s *state) { g, ok = s.groups[id] })
+	return g, ok
+}
+
+// existing returns the record of a queue group, or ErrNotFound if there is no such group.
+func (ls *localState) existing(id uint64) (GroupInfo, error) {
+	g, ok := ls.Group(id)
+	if !ok {
+		return g, fmt.Errorf("queue group %d: %w", id, ErrNotFound)
+	}
+	return g, nil
+}
+
+// Nodes lists the registered nodes by ServerID.
+func (ls *localState) Nodes() (nodes []Node) {
+	ls.fsm.view(func(s *state) { nodes = s.sortedNodes() })
+	return nodes
+}
+
+// Node finds a registered node by its ServerID.
+func (ls *localState) Node(id string) (n Node, ok bool) {
+	ls.fsm.view(func(s *state) { n, ok = s.nodes[id] })
+	return n, ok
+}
+
+// Forgotten returns the ServerIDs of the most recently forgotten servers.
+func (ls *localState) Forgotten() (ids []string) {
+	ls.fsm.view(func(s *state) { ids = s.forgotten })
+	return ids
+}
+
+// Replaced reports whether a server can never come back, because it was removed or its node has rejoined with a new ServerID. A group still
+// lists such a server until the group's leader removes it.
+func (ls *localState) Replaced(id string) bool {
+	return slices.Contains(ls.Forgotten(), id) || superseded(ls.Nodes(), id)
+}
+
+// Level returns the cluster level according to this node's applied state.
+func (ls *localState) Level() (n uint64) {
+	ls.fsm.view(func(s *state) { n = s.level })
+	return n
+}
+
+// Imported returns the digest of the latest definitions imported at startup by any node, or "" if there was no import.
+func (ls *localState) Imported() (digest string) {
+	ls.fsm.view(func(s *state) { digest = s.imported })
+	return digest
+}
 
 // Node is a registered node.
 type Node struct {

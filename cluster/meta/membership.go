@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/internal/backoff"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
@@ -120,13 +121,6 @@ func (m *membership) awaitFormed(ctx context.Context) {
 	}
 }
 
-func (rn *raftNode) registered() (ok bool) {
-	rn.fsm.view(func(s *state) {
-		ok = s.clusterID != "" && !rn.bootstrap.standalonePending() && s.nodes[rn.cfg.Self.ID].Epoch == rn.cfg.Self.Epoch
-	})
-	return ok
-}
-
 func (m *membership) joinOnce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
@@ -216,17 +210,6 @@ func (m *membership) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.Me
 	return &pb.MetaJoinResponse{Index: out.index}, nil
 }
 
-// alive returns the live processes as seen by this node, including the local process.
-func (c *Config) alive() []*pb.MetaProcess {
-	list := []*pb.MetaProcess{{Id: c.Self.ID, Epoch: c.Self.Epoch}}
-	for _, mem := range c.Members() {
-		if mem.Alive && mem.ID != c.Self.ID {
-			list = append(list, &pb.MetaProcess{Id: mem.ID, Epoch: mem.Epoch})
-		}
-	}
-	return list
-}
-
 func (m *membership) addMember(r *raft.Raft, id string) error {
 	conf := r.GetConfiguration()
 	if err := conf.Error(); err != nil {
@@ -243,5 +226,163 @@ func (m *membership) addMember(r *raft.Raft, id string) error {
 	return nil
 }
 
-// Look starts a round of housekeeping now. Call it when the membership has changed.
-func (h *housekeeper) Look() { wait.Signal(h.housekeeping) }
+// If a node's meta group store is corrupt, the node has lost the record of its votes and acknowledged entries. Its vote could elect a
+// leader that lacks those entries. It therefore starts with empty stores, and stays out of Raft until the other voters have committed its
+// demotion to non-voter. It then catches up and is promoted like a new member. The node may still vote twice in one term, once before the
+// loss and once after. group.VotesLost explains why that is harmless.
+
+// Lose records that the node has lost its meta group stores and must not vote until it is demoted. st must be the new, empty stores.
+func Lose(st Stores) error {
+	if kept, err := Known(st); kept || err != nil {
+		return err
+	}
+	b, err := encode(&pb.MetaLedger{Lost: true})
+	if err != nil {
+		return err
+	}
+	return st.Stable.Set([]byte(bootstrapStateKey), b)
+}
+
+// Released reports whether a node that lost its stores (see Lose) has since been demoted, and so may take part in Raft again.
+func Released(st Stores) (bool, error) {
+	kept, err := readBootstrapState(st.Stable)
+	return kept != nil && !kept.GetLost(), err
+}
+
+// Known reports whether the stores contain a bootstrap state.
+func Known(st Stores) (bool, error) {
+	kept, err := readBootstrapState(st.Stable)
+	return kept != nil, err
+}
+
+// awaitDemotion waits for the leader to demote this node. It does nothing unless the node has lost its hard state.
+func (m *membership) awaitDemotion(ctx context.Context) error {
+	if !m.bootstrap.lost() {
+		return nil
+	}
+	m.log.Error("this node's meta group replica is lost; it will resynchronize from the other nodes after the leader demotes it to a non-voter")
+	return m.retryJoin(ctx, func() bool { return !m.bootstrap.lost() })
+}
+
+// demoteNode runs on the leader. It demotes a node to a non-voter and waits until the demotion is committed.
+func (m *membership) demoteNode(r *raft.Raft, id string) (*pb.MetaJoinResponse, error) {
+	var known, forgotten bool
+	m.fsm.view(func(s *state) { _, known = s.nodes[id]; forgotten = slices.Contains(s.forgotten, id) })
+	switch {
+	case forgotten && id == m.cfg.Self.ID:
+		return &pb.MetaJoinResponse{Forgotten: true}, nil
+	case !known && !forgotten: // the node lost its metadata and contacted the wrong cluster; its queue data belongs to another one
+		return nil, fmt.Errorf("node %s is not a member of this cluster", id)
+	}
+	// Demote the node even if it is already listed as a non-voter, because that earlier demotion may not be committed yet.
+	change := func() raft.Future { return r.DemoteVoter(raft.ServerID(id), 0, enqueueTimeout) }
+	if err := m.node.calls.do(change); err != nil {
+		return nil, fmt.Errorf("demote node %s to non-voter: %w", id, err)
+	}
+	if forgotten { // this response tells a leaving node that its removal has succeeded
+		return &pb.MetaJoinResponse{Forgotten: true, Voteless: true}, nil
+	}
+	if n, _ := m.local.Node(id); n.Drained {
+		m.log.Info("node in maintenance mode demoted to non-voter", "node", id)
+		return &pb.MetaJoinResponse{Voteless: true}, nil
+	}
+	m.log.Warn("node lost its meta group replica; demoted to non-voter until it has resynchronized", "node", id)
+	return &pb.MetaJoinResponse{Voteless: true}, nil
+}
+
+// demoteSelf asks the leader to demote this node to a non-voter, and waits until the change is committed.
+func (m *membership) demoteSelf(ctx context.Context) (*pb.MetaJoinResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+	req := &pb.MetaJoinRequest{Node: nodeToProto(m.cfg.Self), ClusterId: m.bootstrap.clusterID(), Lost: true}
+	for {
+		resp, err := m.joinThrough(ctx, req, m.cfg.liveOthers())
+		if err == nil && resp.GetVoteless() {
+			return resp, nil
+		}
+		wait.Sleep(ctx, pollInterval)
+		if ctx.Err() != nil {
+			return nil, fmt.Errorf("this node is still a voter of the meta group: %w", errors.Join(err, ctx.Err()))
+		}
+	}
+}
+
+// HandOver transfers the leadership of the meta group to another voter, if this node is the leader.
+func (m *membership) HandOver() error {
+	r, err := m.node.leads()
+	if err != nil {
+		return nil // this node is not the leader
+	}
+	if len(m.Status().Voters) < 2 {
+		return nil
+	}
+	// Request at most one leadership transfer per term. If a follower never answered the first, a second one would hang forever inside
+	// hashicorp/raft, which refuses all proposals while a transfer is in progress.
+	if term := r.CurrentTerm(); m.transferTerm.Swap(term) == term {
+		return nil
+	}
+	if err := m.node.calls.do(r.LeadershipTransfer); err != nil {
+		return fmt.Errorf("transfer meta group leadership: %w", err)
+	}
+	return nil
+}
+
+// AwaitsVote reports whether this node is waiting to become a voter in the meta group. It also reports true while an old ServerID of this
+// node is still a voter.
+func (m *membership) AwaitsVote() bool {
+	s, intact := m.Status(), 0
+	for _, id := range s.Voters {
+		switch {
+		case !m.local.Replaced(id):
+			intact++
+		case security.NodeName(id) == security.NodeName(m.cfg.Self.ID):
+			return true
+		}
+	}
+	return s.Lost || (intact < m.cfg.MaxVoters && !slices.Contains(s.Voters, m.cfg.Self.ID))
+}
+
+// Ready returns a channel that is closed once the node has registered and has applied the log up to its registration.
+func (m *membership) Ready() <-chan struct{} { return m.ready }
+
+// Status describes the meta group for operators.
+type Status struct {
+	ClusterID string
+	Level     uint64 // cluster level
+	State     string // follower, candidate or leader; "" while the node has no cluster
+	Leader    string
+	Term      uint64
+	Last      uint64 // last log index
+	Committed uint64
+	Applied   uint64
+	Voters    []string
+	NonVoters []string
+	Lost      bool // whether the node has lost its meta group store and is waiting to be demoted
+
+	LeaseFailing bool // whether the node needs the metadata lease but cannot renew it
+}
+
+// Status returns this node's view of the group.
+func (m *membership) Status() Status {
+	s := Status{ClusterID: m.bootstrap.clusterID(), Level: m.local.Level(), Leader: m.node.Leader(),
+		Applied: m.fsm.progress.now(), Lost: m.bootstrap.lost(), LeaseFailing: m.lease.failing.Load()}
+	r := m.node.raft.Load()
+	if r == nil {
+		return s
+	}
+	s.State, s.Term, s.Last, s.Committed = r.State().String(), r.CurrentTerm(), r.LastIndex(), r.CommitIndex()
+	conf := r.GetConfiguration()
+	if conf.Error() != nil {
+		return s
+	}
+	for _, srv := range conf.Configuration().Servers {
+		if srv.Suffrage == raft.Voter {
+			s.Voters = append(s.Voters, string(srv.ID))
+		} else {
+			s.NonVoters = append(s.NonVoters, string(srv.ID))
+		}
+	}
+	slices.Sort(s.Voters)
+	slices.Sort(s.NonVoters)
+	return s
+}
