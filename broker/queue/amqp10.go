@@ -24,23 +24,23 @@ func (e Extensions) AMQP10() (form uint8, parts [5][]byte, ok bool) {
 	if !ok {
 		return 0, parts, false
 	}
-	r := reader{b: value}
-	form = r.u8()
-	for i, size := range [...]uint64{r.uvarint(), r.uvarint(), r.uvarint(), r.uvarint()} {
+	r := newReader(value)
+	form = r.Byte()
+	for i, size := range [...]uint64{r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()} {
 		if size > 0 {
-			parts[i] = r.take(size)
+			parts[i] = r.Take(size)
 		}
 	}
-	if len(r.b) > 0 {
-		parts[4] = r.b
+	if r.Len() > 0 {
+		parts[4] = r.Rest()
 	}
-	return form, parts, !r.bad
+	return form, parts, !r.Failed()
 }
 
 // Without returns a copy of e with the given tag removed.
 func (e Extensions) Without(tag ExtensionTag) (others Extensions) {
-	for r := (reader{b: e}); len(r.b) > 0; {
-		if t, value := r.extension(); t != tag && !r.bad {
+	for r := newReader(e); r.Len() > 0; {
+		if t, value := r.extension(); t != tag && !r.Failed() {
 			others = others.Append(t, value)
 		}
 	}
@@ -57,9 +57,9 @@ func readMessageID10(parts *[5][]byte, header string, at uint64) (id messageID) 
 		header = DeduplicationHeader
 	}
 	for i, entries := range [...]reader{elements10(parts[0]), elements10(parts[2])} {
-		for len(entries.b) > 0 {
+		for entries.Len() > 0 {
 			switch name, v := entries.value10(), entries.value10(); {
-			case entries.bad:
+			case entries.Failed():
 			case !id.found && string(name.data) == header && (i > 0 || strings.HasPrefix(header, "x-")):
 				id.setID(v.fieldAt(at), at)
 			case id.ttl == 0 && string(name.data) == ttlHeader:
@@ -67,7 +67,7 @@ func readMessageID10(parts *[5][]byte, header string, at uint64) (id messageID) 
 			}
 		}
 	}
-	if properties := elements10(parts[1]); !id.found && len(properties.b) > 0 {
+	if properties := elements10(parts[1]); !id.found && len(properties.Rest()) > 0 {
 		f := properties.value10().field()
 		if n, ok := f.integer(); ok {
 			f = headerField{'S', strconv.AppendUint(nil, uint64(n), 10)}
@@ -84,9 +84,9 @@ type value10 struct {
 }
 
 func (r *reader) value10() (v value10) {
-	for pending := 1; pending > 0 && !r.bad; pending-- {
+	for pending := 1; pending > 0 && !r.Failed(); pending-- {
 		var size uint64
-		v.code = r.u8()
+		v.code = r.Byte()
 		switch v.code >> 4 {
 		case 0: // a described type, which consists of two more values: the descriptor and the value itself
 			pending += 2
@@ -98,23 +98,23 @@ func (r *reader) value10() (v value10) {
 		case 0xb, 0xd, 0xf:
 			size = r.bigEndian(4)
 		default:
-			r.fail()
+			r.Fail()
 		}
-		v.data = r.take(size)
+		v.data = r.Take(size)
 	}
 	return v
 }
 
 // elements10 returns a reader of the elements of an encoded list or map.
 func elements10(encoded []byte) reader {
-	outer := reader{b: encoded}
+	outer := newReader(encoded)
 	v := outer.value10()
-	r := reader{b: v.data}
+	r := newReader(v.data)
 	switch v.code {
 	case 0xc0, 0xc1:
-		r.take(1)
+		r.Take(1)
 	case 0xd0, 0xd1:
-		r.take(4)
+		r.Take(4)
 	default:
 		return reader{}
 	}

@@ -26,10 +26,10 @@ func (a Annotations) Append(key, value []byte) Annotations {
 // All yields the keys and values without copying them. It stops at a malformed pair.
 func (a Annotations) All() iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
-		for r := (reader{b: a}); len(r.b) > 0; {
-			key := r.take(r.uvarint())
-			value := r.take(r.uvarint())
-			if r.bad || !yield(key, value) {
+		for r := newReader(a); r.Len() > 0; {
+			key := r.Bytes()
+			value := r.Bytes()
+			if r.Failed() || !yield(key, value) {
 				return
 			}
 		}
@@ -66,8 +66,8 @@ func (e Extensions) WithAnnotations(a Annotations) Extensions {
 		return e
 	}
 	rest := make(Extensions, 0, len(e)+len(a)+1+binary.MaxVarintLen32)
-	for r := (reader{b: e}); len(r.b) > 0; {
-		if tag, value := r.extension(); tag != ExtensionAnnotations && !r.bad {
+	for r := newReader(e); r.Len() > 0; {
+		if tag, value := r.extension(); tag != ExtensionAnnotations && !r.Failed() {
 			rest = rest.Append(tag, value)
 		}
 	}

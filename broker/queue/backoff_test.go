@@ -49,14 +49,14 @@ func TestJitterSpreadsRetriesEvenlyBelowTheDelay(t *testing.T) {
 
 func TestControlsAreEncodedAndNeedLevel4(t *testing.T) {
 	s := Settings{Controls: Controls{DeliveryRate: 0.5, RetryMultiplier: 2, RetryJitter: 0.25, ConsumerTimeoutMax: Limit{true, 9}}}
-	r := reader{b: s.append(nil)}
+	r := newReader(s.append(nil))
 	if got := r.settings(); got != s || s.level() != 4 {
 		t.Errorf("decoded %+v, level %d", got, s.level())
 	}
 	for _, bad := range []float64{math.NaN(), math.Inf(1), -1} {
 		s.Controls.DeliveryRate = bad
-		r = reader{b: s.append(nil)}
-		if got := r.settings(); !r.bad {
+		r = newReader(s.append(nil))
+		if got := r.settings(); !r.Failed() {
 			t.Errorf("decoded %+v", got.Controls)
 		}
 	}

@@ -1,9 +1,10 @@
 package queue
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
+
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // A batch is the payload of a log entry. All fixed-width numbers are little-endian; uv is a minimal unsigned varint.
@@ -103,128 +104,10 @@ func kindOf(batch []byte) (byte, error) {
 	return batch[1], nil
 }
 
-// reader decodes values from the front of b. After a truncated value, r.bad is true and all reads return zero. Callers must check r.bad
-// when they finish, and before allocating memory based on a decoded count.
+// reader adds the decoders of this package to a strict varint.Reader. Callers must check Failed when they finish.
 type reader struct {
-	b       []byte
-	bad     bool
-	missing uint64 // if the input ended too early, a lower bound for the number of missing bytes
-	vhost   string // the last virtual host name read, reused to save allocations
+	varint.Reader
+	vhost string // the last virtual host name read, reused to save allocations
 }
 
-func (r *reader) fail() { r.b, r.bad = nil, true }
-
-// truncated fails because the input lacks at least n bytes.
-func (r *reader) truncated(n uint64) {
-	if !r.bad {
-		r.missing = n
-	}
-	r.fail()
-}
-
-func (r *reader) take(n uint64) []byte {
-	if n > uint64(len(r.b)) {
-		r.truncated(n - uint64(len(r.b)))
-		return nil
-	}
-	v := r.b[:n:n]
-	r.b = r.b[n:]
-	return v
-}
-
-func (r *reader) u8() uint8 {
-	if len(r.b) < 1 {
-		r.truncated(1)
-		return 0
-	}
-	v := r.b[0]
-	r.b = r.b[1:]
-	return v
-}
-
-func (r *reader) u16() uint16 {
-	if len(r.b) < 2 {
-		r.fail()
-		return 0
-	}
-	v := binary.LittleEndian.Uint16(r.b)
-	r.b = r.b[2:]
-	return v
-}
-
-func (r *reader) u32() uint32 {
-	if len(r.b) < 4 {
-		r.fail()
-		return 0
-	}
-	v := binary.LittleEndian.Uint32(r.b)
-	r.b = r.b[4:]
-	return v
-}
-
-func (r *reader) u64() uint64 {
-	if len(r.b) < 8 {
-		r.fail()
-		return 0
-	}
-	v := binary.LittleEndian.Uint64(r.b)
-	r.b = r.b[8:]
-	return v
-}
-
-// uvarint reads an unsigned varint. It rejects non-minimal forms, so that each value has one encoding.
-func (r *reader) uvarint() uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n == 0 {
-		r.truncated(1)
-		return 0
-	}
-	if n < 0 || (n > 1 && r.b[n-1] == 0) {
-		r.fail()
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-// varint reads a zigzag-encoded signed varint.
-func (r *reader) varint() int64 {
-	u := r.uvarint()
-	return int64(u>>1) ^ -int64(u&1)
-}
-
-// uvarint32 reads a uvarint that must fit in 32 bits.
-func (r *reader) uvarint32() uint32 {
-	v := r.uvarint()
-	if v > 1<<32-1 {
-		r.fail()
-		return 0
-	}
-	return uint32(v)
-}
-
-// count32 reads a u32 element count. It checks that the remaining input can hold that many elements of the given size.
-func (r *reader) count32(size int) int {
-	n := r.u32()
-	if uint64(n)*uint64(size) > uint64(len(r.b)) {
-		r.fail()
-		return 0
-	}
-	return int(n)
-}
-
-// boolean reads one byte, which must be 0 or 1.
-func (r *reader) boolean() bool {
-	v := r.u8()
-	if v > 1 {
-		r.fail()
-	}
-	return v == 1
-}
-
-func appendBool(dst []byte, v bool) []byte {
-	if v {
-		return append(dst, 1)
-	}
-	return append(dst, 0)
-}
+func newReader(b []byte) reader { return reader{Reader: varint.NewStrictReader(b)} }

@@ -48,7 +48,7 @@ func (q *Queue) Capture(completed []DeadLetter) *Capture {
 		deduplication: q.captureDeduplication(),
 	}
 	if q.stream != nil {
-		c.Segments, c.Offsets, c.Publishers = slices.Collect(q.Segments(0)), q.Offsets(), q.stream.publishers.byUse()
+		c.Segments, c.Offsets, c.Publishers = slices.Collect(q.Segments(0)), q.Offsets(), q.stream.publishers.ByUse()
 	}
 	slices.SortFunc(completed, func(a, b DeadLetter) int { return cmp.Compare(a.Number, b.Number) })
 	if q.schedule != nil {
@@ -81,7 +81,7 @@ func (l *list) encodeChunks(dead bool) []encodedChunk {
 func eachEncoded(chunks []encodedChunk, dead bool, visit func(c *chunk, number uint64) bool) {
 	c := chunk{runs: make([]run, 1), extras: make([]*extra, 1)}
 	for _, encoded := range chunks {
-		r, before := reader{b: encoded.runs}, run{}
+		r, before := newReader(encoded.runs), run{}
 		for range encoded.count {
 			var err error
 			if c.runs[0], c.extras[0], err = r.run(&before, dead); err != nil {

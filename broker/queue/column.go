@@ -69,3 +69,11 @@ func (c column[T]) each(n uint32) column[T] {
 func (c column[T]) like(d column[T]) bool {
 	return len(c) <= 1 && len(c) == len(d) && c.get(0) == d.get(0)
 }
+
+// fill sets elements [i, j) in a column of n messages.
+func (c column[T]) fill(n, i, j uint32, v T) column[T] {
+	for c = c.each(n); i < j; i++ {
+		c[i] = v
+	}
+	return c
+}

@@ -170,9 +170,9 @@ func appendFlags(dst []byte, set bool, flag uint32) []byte {
 }
 
 func (r *reader) flag(flag uint32) bool {
-	flags := r.u32()
+	flags := r.Uint32()
 	if flags&^flag != 0 {
-		r.fail()
+		r.Fail()
 	}
 	return flags == flag
 }
@@ -196,20 +196,20 @@ func appendRanges(dst []byte, rs []Range) []byte {
 }
 
 func (r *reader) ranges() []Range {
-	n := r.count32(rangeBytes)
+	n := r.Count32(rangeBytes)
 	if n == 0 {
 		return nil
 	}
 	rs := make([]Range, n)
 	last := uint64(0)
 	for i := range rs {
-		if gap := r.u16(); gap < farGap {
+		if gap := r.Uint16(); gap < farGap {
 			first := last + uint64(gap)
-			rs[i] = Range{first, first + uint64(r.u16())}
+			rs[i] = Range{first, first + uint64(r.Uint16())}
 		} else {
-			rs[i] = Range{r.u64(), r.u64()}
+			rs[i] = Range{r.Uint64(), r.Uint64()}
 			if rs[i].First-last < farGap && rs[i].Last-rs[i].First <= 0xffff {
-				r.fail() // not the minimal encoding
+				r.Fail() // not the minimal encoding
 			}
 		}
 		last = rs[i].Last
@@ -236,7 +236,7 @@ func Decode(batch []byte) ([]Command, error) {
 		}
 		return []Command{c}, nil
 	case kind == kindControl:
-		return decodeControl(reader{b: batch[2:]})
+		return decodeControl(newReader(batch[2:]))
 	case kind == kindMixed:
 		return decodeMixed(batch)
 	default:
@@ -245,8 +245,8 @@ func Decode(batch []byte) ([]Command, error) {
 }
 
 func decodeControl(r reader) ([]Command, error) {
-	n := r.count32(commandBytes)
-	if r.bad {
+	n := r.Count32(commandBytes)
+	if r.Failed() {
 		return nil, malformed("count of commands")
 	}
 	cs := make([]Command, n)
@@ -257,7 +257,7 @@ func decodeControl(r reader) ([]Command, error) {
 		}
 		cs[i] = c
 	}
-	if len(r.b) != 0 {
+	if r.Len() != 0 {
 		return nil, malformed("bytes behind the last command")
 	}
 	return cs, nil
@@ -265,10 +265,10 @@ func decodeControl(r reader) ([]Command, error) {
 
 func (r *reader) command() (Command, error) {
 	var c Command
-	tag, q := r.u8(), ID(r.u64())
+	tag, q := r.Byte(), ID(r.Uint64())
 	switch tag {
 	case tagSettle:
-		c = Settle{Queue: q, Kind: SettleKind(r.u8()), Bytes: r.u64(), Ranges: r.ranges()}
+		c = Settle{Queue: q, Kind: SettleKind(r.Byte()), Bytes: r.Uint64(), Ranges: r.ranges()}
 	case tagRequeue:
 		c = Requeue{Queue: q, Failed: r.flag(asFailed), Ranges: r.ranges()}
 	case tagConfigure:
@@ -276,7 +276,7 @@ func (r *reader) command() (Command, error) {
 	case tagInterrupt:
 		c = Interrupt{Queue: q, Ranges: r.ranges()}
 	case tagRevise:
-		c = Revise{Queue: q, Revision: r.u64(), Settings: r.settings()}
+		c = Revise{Queue: q, Revision: r.Uint64(), Settings: r.settings()}
 	case tagDropDeadLetters:
 		c = DropDeadLetters{Queue: q, As: r.counter(ClassDeadLetterOutcome), Ranges: r.ranges()}
 	case tagSeal:
@@ -284,15 +284,15 @@ func (r *reader) command() (Command, error) {
 	case tagForget:
 		c = Forget{Queue: q}
 	case tagPurge:
-		c = Purge{Queue: q, Through: r.u64(), Keep: r.ranges()}
+		c = Purge{Queue: q, Through: r.Uint64(), Keep: r.ranges()}
 	case tagMark:
-		c = Mark{Queue: q, Seq: r.u64(), Term: r.u64()}
+		c = Mark{Queue: q, Seq: r.Uint64(), Term: r.Uint64()}
 	case tagUnseal:
 		c = Unseal{Queue: q}
 	case tagDeadLettered:
 		c = DeadLettered{Queue: q, Ranges: r.ranges()}
 	case tagHeld:
-		c = Held{Queue: q, Messages: r.u64(), Bytes: r.u64()}
+		c = Held{Queue: q, Messages: r.Uint64(), Bytes: r.Uint64()}
 	case tagLevel:
 		c = Level{Level: uint64(q)}
 		if err := level.Check("a log entry", uint64(q), level.Known); err != nil {
@@ -301,7 +301,7 @@ func (r *reader) command() (Command, error) {
 	case tagSchedule:
 		c = r.scheduleCommand(q)
 	case tagTrimWindows:
-		c = TrimWindows{Queue: q, Exchange: r.u64()}
+		c = TrimWindows{Queue: q, Exchange: r.Uint64()}
 	case tagChangeFlows:
 		c = r.changeFlows(uint64(q))
 	case tagChangeRetained:
@@ -319,14 +319,16 @@ func (r *reader) command() (Command, error) {
 	case tagModify:
 		c = r.modify(q)
 	case tagRenew:
-		c = Renew{Queue: q, Life: r.u64()}
-		r.bad = r.bad || c.(Renew).Life > maxEpoch
+		c = Renew{Queue: q, Life: r.Uint64()}
+		if c.(Renew).Life > maxEpoch {
+			r.Fail()
+		}
 	default:
 		return nil, fmt.Errorf("%w: command %d", ErrMalformed, tag)
 	}
 	s, isSettle := c.(Settle)
 	badKind := isSettle && (s.Kind < Ack || s.Kind > lostInRecovery)
-	if r.bad || q == 0 || badKind {
+	if r.Failed() || q == 0 || badKind {
 		return nil, fmt.Errorf("%w: %T", ErrMalformed, c)
 	}
 	return c, nil

@@ -30,9 +30,9 @@ func appendNumber(dst []byte, tag byte, v float64) []byte {
 
 // positive reads a finite number above 0. It must refuse NaN, because settings that contain one would not equal themselves.
 func (r *reader) positive() float64 {
-	v := math.Float64frombits(r.u64())
+	v := math.Float64frombits(r.Uint64())
 	if v <= 0 || math.IsNaN(v) || math.IsInf(v, 0) {
-		r.fail()
+		r.Fail()
 	}
 	return v
 }

@@ -181,3 +181,6 @@ func (q *Queue) overLimit(r Range) (over []Range) {
 	})
 	return over
 }
+
+// LastDeadLetter returns the number assigned to the most recent dead letter, or 0.
+func (q *Queue) LastDeadLetter() uint64 { return q.died }

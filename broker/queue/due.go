@@ -43,8 +43,8 @@ func (e Extensions) WithoutDue() (rest Extensions) {
 	if _, ok := e.Get(ExtensionSchedule); !ok {
 		return e
 	}
-	for r := (reader{b: e}); len(r.b) > 0; {
-		if tag, value := r.extension(); tag != ExtensionSchedule && !r.bad {
+	for r := newReader(e); r.Len() > 0; {
+		if tag, value := r.extension(); tag != ExtensionSchedule && !r.Failed() {
 			rest = rest.Append(tag, value)
 		}
 	}

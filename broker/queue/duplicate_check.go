@@ -78,17 +78,17 @@ func decodeDuplicateCheck(encoded []byte, previous *DuplicateCheck) *DuplicateCh
 		return previous
 	}
 	c := &DuplicateCheck{encoded: encoded}
-	for r := (reader{b: encoded}); len(r.b) > 0; {
-		w := ExchangeWindow{Exchange: r.uvarint(), Settings: r.deduplication()}
+	for r := newReader(encoded); r.Len() > 0; {
+		w := ExchangeWindow{Exchange: r.Uvarint(), Settings: r.deduplication()}
 		id := ID(0)
-		for range r.countUvarint(1) {
-			next := id + ID(r.uvarint())
+		for range r.Count(1) {
+			next := id + ID(r.Uvarint())
 			if next <= id {
 				return nil
 			}
 			id, w.Queues = next, append(w.Queues, next)
 		}
-		if r.bad || w.Exchange == 0 {
+		if r.Failed() || w.Exchange == 0 {
 			return nil
 		}
 		c.windows = append(c.windows, w)

@@ -72,7 +72,10 @@ func (s *State) removing(lost map[uint64][]uint32, kind SettleKind, outcome Coun
 		}
 		return ranges
 	}
-	cs = s.retained.appendLoss(s.txs.abortLost(lost, abort), lost)
+	cs = s.txs.abortLost(lost, abort)
+	if refs := s.retained.RefsIn(lost); len(refs) > 0 {
+		cs = append(cs, LoseRetained{refs})
+	}
 	cs = append(cs, s.losingSegments(lost, kind == lostInRecovery)...)
 	for _, id := range slices.Sorted(maps.Keys(s.queues)) {
 		q := s.queues[id]

@@ -41,8 +41,8 @@ func (e Extensions) Get(tag ExtensionTag) (value []byte, ok bool) {
 	if len(e) == 0 {
 		return nil, false
 	}
-	for r := (reader{b: e}); len(r.b) > 0; {
-		if t, value := r.extension(); t == tag && !r.bad {
+	for r := newReader(e); r.Len() > 0; {
+		if t, value := r.extension(); t == tag && !r.Failed() {
 			return value, true
 		}
 	}
@@ -51,17 +51,17 @@ func (e Extensions) Get(tag ExtensionTag) (value []byte, ok bool) {
 
 // valid reports whether e is a well-formed list without reserved tags.
 func (e Extensions) valid() bool {
-	r := reader{b: e}
-	for len(r.b) > 0 {
+	r := newReader(e)
+	for r.Len() > 0 {
 		if tag, _ := r.extension(); tag <= extensionStamp || tag == extensionCheck {
 			return false
 		}
 	}
-	return !r.bad
+	return !r.Failed()
 }
 
 func (r *reader) extension() (ExtensionTag, []byte) {
-	return ExtensionTag(r.u8()), r.take(r.uvarint())
+	return ExtensionTag(r.Byte()), r.Bytes()
 }
 
 // appendExtensions encodes a message's extensions field: the total length, the stamp, the duplicate check and the other values.
@@ -70,7 +70,7 @@ func appendExtensions(dst []byte, m *Message) []byte {
 	var head Extensions
 	var check []byte
 	if m.Stamp != nil {
-		head = m.Stamp.appendExtension(buf[:0])
+		head = appendStamp(buf[:0], m.Stamp)
 	}
 	if m.DuplicateCheck.isExtension() {
 		check = m.DuplicateCheck.encoded
@@ -82,25 +82,25 @@ func appendExtensions(dst []byte, m *Message) []byte {
 
 // extensions decodes the output of appendExtensions. It returns the encoded stamp and duplicate check separately from the other values.
 func (r *reader) extensions() (stamp, check []byte, others Extensions) {
-	field := reader{b: r.take(r.uvarint())}
-	if len(field.b) == 0 {
-		r.fail()
+	field := newReader(r.Bytes())
+	if field.Len() == 0 {
+		r.Fail()
 		return nil, nil, nil
 	}
-	if ExtensionTag(field.b[0]) == extensionStamp {
+	if ExtensionTag(field.Rest()[0]) == extensionStamp {
 		_, stamp = field.extension()
 		if _, ok := parseStamp(stamp); !ok {
-			r.fail()
+			r.Fail()
 		}
 	}
-	if len(field.b) > 0 && ExtensionTag(field.b[0]) == extensionCheck {
+	if field.Len() > 0 && ExtensionTag(field.Rest()[0]) == extensionCheck {
 		_, check = field.extension()
 	}
-	if len(field.b) > 0 {
-		others = field.b
+	if field.Len() > 0 {
+		others = field.Rest()
 	}
-	if field.bad || !others.valid() {
-		r.fail()
+	if field.Failed() || !others.valid() {
+		r.Fail()
 	}
 	return stamp, check, others
 }

@@ -51,13 +51,15 @@ func TestQoS2StateIgnoresDuplicateAndStaleUpdates(t *testing.T) {
 	}
 	flow := func(k FlowKey, value uint64) Flow {
 		if k.Kind == FlowReplay {
-			return Flow{k, value, "some data"[value%9:]}
+			return Flow{FlowKey: k, Value: value, Data: "some data"[value%9:]}
 		}
-		return Flow{k, value, ""}
+		return Flow{FlowKey: k, Value: value, Data: ""}
 	}
 	for seed := range testtier.Size[uint64](5, 20) {
 		rng, g := rand.New(rand.NewPCG(seed, 0)), newFlowGroup(t)
-		key := func() FlowKey { return FlowKey{FlowKind(1 + rng.IntN(4)), ID(1 + rng.IntN(2)), rng.Uint64N(4)} }
+		key := func() FlowKey {
+			return FlowKey{Kind: FlowKind(1 + rng.IntN(4)), Queue: ID(1 + rng.IntN(2)), ID: rng.Uint64N(4)}
+		}
 		var owners [3]owner
 		var sent []FlowChange
 		for step := range uint64(300) {
@@ -66,7 +68,8 @@ func TestQoS2StateIgnoresDuplicateAndStaleUpdates(t *testing.T) {
 			c := FlowChange{Action: FlowUpdate, Session: o.session, Number: o.updates + 1, Remove: []FlowKey{key()}, Add: []Flow{flow(key(), step)}}
 			switch choice := rng.IntN(12); {
 			case choice < 2 || o.flows == nil: // a new connection
-				o.session, o.epoch, o.updates = FlowSession{ProducerID{byte(i + 1)}, step + 2, "/", "c"}, g.epoch, 0
+				o.session = FlowSession{Producer: ProducerID{byte(i + 1)}, Generation: step + 2, VHost: "/", ClientID: "c"}
+				o.epoch, o.updates = g.epoch, 0
 				c.Action, c.Session = FlowResume, o.session
 				if choice == 0 || o.flows == nil {
 					c.Action, o.flows = FlowCreate, map[FlowKey]uint64{c.Add[0].FlowKey: step}
@@ -157,40 +160,12 @@ func TestRepeatedClaimsOnAMessageGetTheSameProducerSequenceNumber(t *testing.T) 
 	}
 }
 
-func TestAbandonedClaimDoesNotStallTheDeduplicationLowWaterMark(t *testing.T) {
-	table, q := make(claims), newQueue(1)
-	table.claim(q, &FlowChange{Queue: 1, Seq: 1}, 0)
-	for range claimsPerProducer + 1 {
-		stamp := table.claim(q, &FlowChange{Queue: 1, Seq: 2}, 0).Claim.Stamp
-		if stamp.Number-stamp.Floor >= claimsPerProducer {
-			t.Fatalf("the stamp is %+v", stamp)
-		}
-		table.unclaim(&FlowChange{Queue: 1, Seq: 2, Number: stamp.Number})
-	}
-	q.next = 2 // message 1 has left the queue
-	table.claim(q, &FlowChange{Queue: 1, Seq: 2}, 0)
-	if open := table[1].open; len(open) != 1 {
-		t.Errorf("the open claims are %+v", open)
-	}
-}
-
-// After a partition, a member can hold a second delivery of a message that has just been moved and acknowledged. A new claim would give
-// that message a new stamp, and the session would receive it twice.
-func TestAMessageThatHasLeftItsQueueCannotBeClaimedAgain(t *testing.T) {
-	table, q := make(claims), newQueue(1)
-	first := table.claim(q, &FlowChange{Queue: 1, Seq: 1}, 0).Claim
-	q.next = 2 // message 1 has left the queue
-	table.unclaim(&FlowChange{Queue: 1, Seq: 1, Number: first.Stamp.Number})
-	if r := table.claim(q, &FlowChange{Queue: 1, Seq: 1}, 0); r.Status != FlowApplied || r.Claim != nil {
-		t.Errorf("the second claim has status %v and the stamp of %+v, want no claim", r.Status, r.Claim)
-	}
-}
-
 func FuzzFlowDecoders(f *testing.F) {
-	g, session, key := newFlowGroup(f), FlowSession{ProducerID{1}, 2, "/", "c"}, FlowKey{FlowReleased, 1, 7}
+	g, session := newFlowGroup(f), FlowSession{Producer: ProducerID{1}, Generation: 2, VHost: "/", ClientID: "c"}
+	key, inbound := FlowKey{Kind: FlowReleased, Queue: 1, ID: 7}, FlowKey{Kind: FlowInbound, ID: 5}
 	changes := FlowChanges{
-		{Action: FlowCreate, Session: session, Add: []Flow{{key, 0, ""}, {FlowKey{FlowReplay, 0, 1}, 0, "note"}}},
-		{Action: FlowUpdate, Session: session, Number: 1, Remove: []FlowKey{key}, Add: []Flow{{FlowKey{FlowInbound, 0, 5}, 9, ""}}},
+		{Action: FlowCreate, Session: session, Add: []Flow{{FlowKey: key}, {FlowKey: FlowKey{Kind: FlowReplay, ID: 1}, Data: "note"}}},
+		{Action: FlowUpdate, Session: session, Number: 1, Remove: []FlowKey{key}, Add: []Flow{{FlowKey: inbound, Value: 9}}},
 		{Action: FlowClaim, Session: session, Queue: 1, Seq: 3},
 	}
 	g.apply(Configure{Queue: 1})
@@ -216,9 +191,9 @@ func FuzzFlowDecoders(f *testing.F) {
 		if page, err := DecodeFlowPage(in); err == nil {
 			check("page", page.Encode())
 		}
-		s, r := NewState(), reader{b: in}
+		s, r := NewState(), newReader(in)
 		s.restoreFlows(&r)
-		if !r.bad {
+		if !r.Failed() {
 			check("snapshot", s.appendFlows(nil))
 		}
 	})

@@ -41,9 +41,9 @@ func extendedBatch() []byte {
 	extensions := Extensions(nil).Append(ExtensionMQTT, []byte("a/b")).Append(200, nil)
 	var b Builder
 	b.Add([]ID{1}, &Message{Body: []byte("extensions"), TTL: NoTTL, Extensions: extensions})
-	b.Add([]ID{2, 4}, &Message{Body: []byte("stamp"), TTL: NoTTL, Stamp: &Stamp{ProducerID{1}, 300, 7}})
+	b.Add([]ID{2, 4}, &Message{Body: []byte("stamp"), TTL: NoTTL, Stamp: &Stamp{Producer: ProducerID{1}, Number: 300, Floor: 7}})
 	for range 2 {
-		b.Add([]ID{2, 4}, &Message{Blind: []string{"k"}, TTL: 5, Extensions: extensions, Stamp: &Stamp{ProducerID{15: 2}, 0, 0}})
+		b.Add([]ID{2, 4}, &Message{Blind: []string{"k"}, TTL: 5, Extensions: extensions, Stamp: &Stamp{Producer: ProducerID{15: 2}}})
 	}
 	return b.Seal(Session{77, 1}, 1)
 }

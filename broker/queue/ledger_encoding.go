@@ -20,14 +20,14 @@ func (q *Queue) appendLedger(dst []byte) []byte {
 }
 
 func (q *Queue) restoreLedger(r *reader) {
-	q.revision = r.uvarint()
-	present := r.uvarint()
+	q.revision = r.Uvarint()
+	present := r.Uvarint()
 	q.counts = r.counts(present &^ hasStream)
 	if present&hasStream != 0 {
 		q.restoreStream(r)
 	}
 	if !q.hasLedger() {
-		r.fail()
+		r.Fail()
 	}
 }
 
@@ -54,9 +54,9 @@ func (c *counts) append(dst []byte, flags uint64) []byte {
 // counts decodes the ledger counters in the bitmask. It returns nil if all of them are zero.
 func (r *reader) counts(present uint64) *counts {
 	if present>>counterCount != 0 {
-		r.fail()
+		r.Fail()
 	}
-	if present == 0 || r.bad {
+	if present == 0 || r.Failed() {
 		return nil
 	}
 	c := new(counts)
@@ -64,9 +64,9 @@ func (r *reader) counts(present uint64) *counts {
 		if present&(1<<i) == 0 {
 			continue
 		}
-		c[i] = r.uvarint()
+		c[i] = r.Uvarint()
 		if c[i] == 0 {
-			r.fail()
+			r.Fail()
 		}
 	}
 	return c
@@ -74,9 +74,9 @@ func (r *reader) counts(present uint64) *counts {
 
 // counter reads a counter that must be of the given class.
 func (r *reader) counter(class CounterClass) Counter {
-	c := Counter(r.u8())
+	c := Counter(r.Byte())
 	if c.Class() != class {
-		r.fail()
+		r.Fail()
 	}
 	return c
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/ident"
 )
 
 // leveled is implemented by commands that may require a cluster level above 1.
@@ -57,14 +58,14 @@ func (s *State) appendLevel(dst []byte) []byte {
 
 // restoreLevel decodes the output of appendLevel. It rejects levels that this version does not support.
 func (s *State) restoreLevel(r *reader) error {
-	s.level = r.uvarint()
+	s.level = r.Uvarint()
 	if s.level&hasSegments != 0 && s.level&^hasSegments >= level.Fourth {
-		s.level, s.segments.last = s.level&^hasSegments, r.uvarint()
-		if s.segments.last == 0 || s.segments.last >= inSegment>>1 {
+		s.level, s.segments.last = s.level&^hasSegments, r.Uvarint()
+		if s.segments.last == 0 || s.segments.last >= ident.InSegment>>1 {
 			return malformed("last segment number")
 		}
 	}
-	if r.bad || s.level < level.First {
+	if r.Failed() || s.level < level.First {
 		return malformed("level of a snapshot")
 	}
 	if err := level.Check("a snapshot", s.level, level.Known); err != nil {

@@ -5,6 +5,8 @@ import (
 	byIndex "container/heap"
 	"slices"
 	"sort"
+
+	"github.com/warrenmq/warren/broker/queue/internal/retained"
 )
 
 // LiveEntries calls yield, in index order, for each entry in [first, last] that holds an unsettled message, a scheduled
@@ -73,14 +75,14 @@ type stretch struct {
 	chunk *chunk
 	index uint64
 
-	schedule *schedule      // set for a cursor over scheduled messages; "at" then indexes the schedule's pages, and list and chunk are nil
-	retained *retainedIndex // set for retained messages; only index is then used
+	schedule *schedule       // set for a cursor over scheduled messages; "at" then indexes the schedule's pages, and list and chunk are nil
+	retained *retained.Index // set for retained messages; only index is then used
 }
 
 // stretches returns cursors over the messages in log entries [first, last]. A cursor must advance in log order, so one cursor can cover a
 // queue's list or schedule. Dead letters are not in log order, so each run of them needs its own cursor.
 func (s *State) stretches(first, last uint64) stretches {
-	found := s.retained.appendStretches(s.txs.stretches(first, last), first, last)
+	found := s.retainedStretches(s.txs.stretches(first, last), first, last)
 	for _, q := range s.holding {
 		if at, ok := q.list.from(first); ok && at.index <= last {
 			found = append(found, at)
@@ -113,7 +115,7 @@ func (l *list) from(first uint64) (stretch, bool) {
 // next advances to the queue's next run. It does not go beyond the given entry index.
 func (s *stretch) next(last uint64) (ok bool) {
 	if s.retained != nil && s.index < last {
-		s.index, ok = s.retained.firstLive(s.index+1, last)
+		s.index, ok = s.retained.FirstLive(s.index+1, last)
 		return ok
 	}
 	if s.schedule != nil {
@@ -134,7 +136,7 @@ func (s *stretch) next(last uint64) (ok bool) {
 // ordinals appends the ordinals of the run's unsettled messages.
 func (s *stretch) ordinals(ordinals []uint32) []uint32 {
 	if s.retained != nil {
-		return s.retained.appendOrdinals(ordinals, s.index)
+		return s.retained.AppendOrdinals(ordinals, s.index)
 	}
 	if s.schedule != nil {
 		return append(ordinals, s.scheduledRecord().ordinal)

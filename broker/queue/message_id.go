@@ -57,9 +57,9 @@ func readMessageID(properties []byte, header string, at uint64) (id messageID) {
 		header = DeduplicationHeader
 	}
 	headers, property := splitProperties(properties)
-	for r := (reader{b: headers}); len(r.b) > 0; {
+	for r := newReader(headers); r.Len() > 0; {
 		switch name, f := r.shortString(), r.headerField(); {
-		case r.bad:
+		case r.Failed():
 		case !id.found && string(name) == header:
 			id.setID(f, at)
 		case id.ttl == 0 && string(name) == ttlHeader:
@@ -76,15 +76,15 @@ func readMessageID(properties []byte, header string, at uint64) (id messageID) {
 func splitProperties(properties []byte) (headers, messageID []byte) {
 	// Types of the properties up to message_id, in wire order: s = short string, t = table, o = octet.
 	const layout = "sstoossss"
-	r := reader{b: properties}
+	r := newReader(properties)
 	flags := r.bigEndian(2)
 	for i := range len(layout) {
 		switch {
 		case flags&(1<<(15-i)) == 0:
 		case layout[i] == 't':
-			headers = r.take(r.bigEndian(4))
+			headers = r.Take(r.bigEndian(4))
 		case layout[i] == 'o':
-			r.u8()
+			r.Byte()
 		case i == len(layout)-1:
 			messageID = r.shortString()
 		default:
@@ -94,10 +94,10 @@ func splitProperties(properties []byte) (headers, messageID []byte) {
 	return headers, messageID
 }
 
-func (r *reader) shortString() []byte { return r.take(uint64(r.u8())) }
+func (r *reader) shortString() []byte { return r.Take(uint64(r.Byte())) }
 
 func (r *reader) bigEndian(size uint64) (n uint64) {
-	for _, b := range r.take(size) {
+	for _, b := range r.Take(size) {
 		n = n<<8 | uint64(b)
 	}
 	return n
@@ -110,7 +110,7 @@ type headerField struct {
 }
 
 func (r *reader) headerField() headerField {
-	kind, size := r.u8(), uint64(0)
+	kind, size := r.Byte(), uint64(0)
 	switch kind {
 	case 'V':
 	case 't', 'b', 'B':
@@ -126,15 +126,15 @@ func (r *reader) headerField() headerField {
 	case 'S', 'x', 'A', 'F':
 		size = r.bigEndian(4)
 	default:
-		r.fail()
+		r.Fail()
 	}
-	return headerField{kind, r.take(size)}
+	return headerField{kind, r.Take(size)}
 }
 
 func (f headerField) typed() typed.Field { return typed.Field{Kind: f.kind, Value: f.value} }
 
 func (f headerField) integer() (n int64, ok bool) {
-	r, size := reader{b: f.value}, uint64(len(f.value))
+	r, size := newReader(f.value), uint64(len(f.value))
 	switch f.kind {
 	case 'B', 'u', 'i':
 		return int64(r.bigEndian(size)), true

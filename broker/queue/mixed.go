@@ -63,8 +63,8 @@ func hasSession(batch []byte) bool {
 	if !isKind(batch, kindPublish) || len(batch) < publishHead {
 		return false
 	}
-	head := reader{b: batch[2:publishHead]}
-	return Session{Incarnation: head.u64(), Epoch: head.u64()} != Session{}
+	head := newReader(batch[2:publishHead])
+	return Session{Incarnation: head.Uint64(), Epoch: head.Uint64()} != Session{}
 }
 
 func joinBatches(control, messages []byte) []byte {
@@ -75,12 +75,12 @@ func joinBatches(control, messages []byte) []byte {
 
 // splitMixed returns the control batch and the publish batch of a mixed batch.
 func splitMixed(batch []byte) (control, messages []byte, err error) {
-	r := reader{b: batch[2:]}
-	control = r.take(uint64(r.u32()))
-	if r.bad || len(batch) > MaxBatchBytes || !isKind(control, kindControl) || !isKind(r.b, kindPublish) {
+	r := newReader(batch[2:])
+	control = r.Take(uint64(r.Uint32()))
+	if r.Failed() || len(batch) > MaxBatchBytes || !isKind(control, kindControl) || !isKind(r.Rest(), kindPublish) {
 		return nil, nil, malformed("parts of a mixed batch")
 	}
-	return control, r.b, nil
+	return control, r.Rest(), nil
 }
 
 func isKind(batch []byte, want byte) bool {
@@ -109,7 +109,7 @@ func decodeMixed(batch []byte) ([]Command, error) {
 	if err != nil {
 		return nil, err
 	}
-	commands, err := decodeControl(reader{b: control[2:]})
+	commands, err := decodeControl(newReader(control[2:]))
 	if err != nil {
 		return nil, err
 	}

@@ -139,7 +139,7 @@ func (m *model) publish(index uint64, at time.Time, s Session, seq uint64, sent 
 				taken = false
 				continue
 			}
-			taken = m.queue(id).take(sm, Ref{index, ordinals[i]}, at) && taken
+			taken = m.queue(id).take(sm, Ref{Index: index, Ordinal: ordinals[i]}, at) && taken
 		}
 		if !taken {
 			refused = append(refused, ordinals[i])

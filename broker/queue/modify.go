@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // Modify records a consumer's changes to an unsettled message. The delivery's Requeue or Settle follows in the same log entry. If the new
@@ -163,7 +164,7 @@ func (s *State) modify(c Modify) Answer {
 
 func (c Modify) append(dst []byte) []byte {
 	dst = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, c.Seq), uint64(c.NotBefore))
-	return c.Annotations.appendTo(appendBool(dst, c.Uncounted))
+	return c.Annotations.appendTo(varint.AppendBool(dst, c.Uncounted))
 }
 
 func (a Annotations) appendTo(dst []byte) []byte {
@@ -171,25 +172,25 @@ func (a Annotations) appendTo(dst []byte) []byte {
 }
 
 func (r *reader) modify(q ID) Modify {
-	return Modify{Queue: q, Seq: r.u64(), NotBefore: r.notBefore(r.u64()), Uncounted: r.boolean(), Annotations: r.annotations()}
+	return Modify{Queue: q, Seq: r.Uint64(), NotBefore: r.notBefore(r.Uint64()), Uncounted: r.Bool(), Annotations: r.annotations()}
 }
 
 func (r *reader) notBefore(ms uint64) int64 {
 	if ms > MaxNotBefore {
-		r.fail()
+		r.Fail()
 	}
 	return int64(ms)
 }
 
 func (r *reader) annotations() Annotations {
-	n := r.uvarint()
+	n := r.Uvarint()
 	if n > MaxAnnotationBytes {
-		r.fail()
+		r.Fail()
 	}
-	if n == 0 || r.bad {
+	if n == 0 || r.Failed() {
 		return nil
 	}
-	return bytes.Clone(r.take(n))
+	return bytes.Clone(r.Take(n))
 }
 
 func (ms *modifications) append(dst []byte) []byte {
@@ -211,16 +212,18 @@ func (ms *modifications) append(dst []byte) []byte {
 func (q *Queue) restoreModifications(r *reader) error {
 	const least = 4
 	seq := uint64(0)
-	for range r.countUvarint(least) {
-		step := r.uvarint()
+	for range r.Count(least) {
+		step := r.Uvarint()
 		if seq+step <= seq {
 			return malformed("order of modifications")
 		}
 		seq += step
 		_, live := q.Lookup(seq)
-		q.modified.set(seq, &Modification{NotBefore: r.notBefore(r.uvarint()), Uncounted: r.uvarint32(), Annotations: r.annotations(), dead: !live})
+		q.modified.set(seq, &Modification{
+			NotBefore: r.notBefore(r.Uvarint()), Uncounted: r.Uvarint32(), Annotations: r.annotations(), dead: !live,
+		})
 	}
-	if r.bad || q.modified.bySeq == nil || q.modified.bytes > MaxQueueAnnotationBytes {
+	if r.Failed() || q.modified.bySeq == nil || q.modified.bytes > MaxQueueAnnotationBytes {
 		return malformed("modifications")
 	}
 	return nil

@@ -29,7 +29,7 @@ func (m *model) noteOwners(index uint64, sent []sentMessage, ordinals []uint32) 
 		m.owners = make(map[Ref]Owner)
 	}
 	for i := range sent {
-		m.owners[Ref{index, ordinals[i]}] = sent[i].owner
+		m.owners[Ref{Index: index, Ordinal: ordinals[i]}] = sent[i].owner
 	}
 }
 

@@ -81,7 +81,7 @@ func (c *chunk) pack() {
 
 // unpack undoes pack.
 func (c *chunk) unpack() {
-	r := reader{b: c.packed.runs}
+	r := newReader(c.packed.runs)
 	c.runs = make([]run, c.packed.size)
 	var before run
 	for i := range c.runs {
@@ -102,9 +102,9 @@ func (r *reader) packedRun(before *run) run {
 
 // append appends the runs to a snapshot. Each run is encoded relative to the previous one, so only the first must be re-encoded.
 func (p *packed) append(dst []byte, before *run) []byte {
-	r := reader{b: p.runs}
+	r := newReader(p.runs)
 	first := r.packedRun(&run{})
-	return append(appendRun(dst, &first, before, nil, false), r.b...)
+	return append(appendRun(dst, &first, before, nil, false), r.Rest()...)
 }
 
 // size returns the number of runs.

@@ -32,7 +32,7 @@ func TestUnbatchedMessagesUseLittleMemory(t *testing.T) {
 	}
 	for _, seq := range []uint64{1, 2, 64, 65, n / 2, n - 1, n, 3} {
 		it, ok := q.Lookup(seq)
-		if !ok || it.Ref != (Ref{3 * seq, 0}) || !it.At.Equal(time.Unix(1_700_000_000, int64(seq-1)*1_234_567)) {
+		if !ok || it.Ref != (Ref{Index: 3 * seq, Ordinal: 0}) || !it.At.Equal(time.Unix(1_700_000_000, int64(seq-1)*1_234_567)) {
 			t.Errorf("message %d is %+v, %v", seq, it, ok)
 		}
 	}

@@ -5,13 +5,15 @@ import (
 	"encoding/binary"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/broker/queue/internal/ident"
 )
 
 // These limits bound a queue's memory for duplicate detection. They are part of the state machine, so any change requires a new level.
 // Exceeding a limit can let a duplicate through, but never drops a new message.
 const (
 	// MaxStampsPerProducer limits how many stamp numbers a queue keeps per producer. The lowest number is evicted first.
-	MaxStampsPerProducer = 1 << 16
+	MaxStampsPerProducer = ident.MaxStampsPerProducer
 	// MaxStampsPerQueue limits how many stamp numbers a queue keeps in total. The least recently used producer is evicted first.
 	MaxStampsPerQueue = 1 << 22
 	// MaxProducersPerQueue limits how many producers a queue tracks. The least recently used producer is evicted first.
@@ -140,14 +142,14 @@ func (t *producers) append(dst []byte) []byte {
 
 // producers decodes what producers.append wrote.
 func (r *reader) producers() (*producers, error) {
-	const leastProducer = uint64(len(ProducerID{})) + 3
+	const leastProducer = len(ProducerID{}) + 3
 	t, used := newProducers(), int64(0)
-	for i := range r.countUvarint(leastProducer) {
+	for i := range r.Count(leastProducer) {
 		p := &producer{}
-		copy(p.id[:], r.take(uint64(len(p.id))))
-		p.used, p.floor = used+r.varint(), r.uvarint()
+		copy(p.id[:], r.Take(uint64(len(p.id))))
+		p.used, p.floor = used+r.Varint(), r.Uvarint()
 		p.numbers = r.stampNumbers(p.floor)
-		if r.bad || t.byID[p.id] != nil || (i > 0 && p.used < used) {
+		if r.Failed() || t.byID[p.id] != nil || (i > 0 && p.used < used) {
 			return nil, malformed("producer")
 		}
 		t.add(p)
@@ -163,16 +165,16 @@ func (r *reader) producers() (*producers, error) {
 }
 
 func (r *reader) stampNumbers(floor uint64) []uint64 {
-	count := r.countUvarint(1)
+	count := r.Count(1)
 	if count > MaxStampsPerProducer {
-		r.fail()
+		r.Fail()
 		return nil
 	}
 	numbers, previous := make([]uint64, count), floor
 	for i := range numbers {
-		numbers[i] = previous + r.uvarint()
+		numbers[i] = previous + r.Uvarint()
 		if numbers[i] < previous || (i > 0 && numbers[i] == previous) {
-			r.fail()
+			r.Fail()
 		}
 		previous = numbers[i]
 	}

@@ -60,7 +60,10 @@ func TestEveryQueueTypeDeduplicatesByProducerSequenceNumber(t *testing.T) {
 		for _, it := range s.state.Queue(1).List(nil, 0, 100) {
 			got = append(got, it.Ref)
 		}
-		if want := []Ref{{1, 0}, {1, 2}, {1, 3}, {1, 4}, {2, 1}, {2, 4}}; !slices.Equal(got, want) || a.Count != 3 || a.Refused != nil {
+		if want := []Ref{
+			{Index: 1, Ordinal: 0}, {Index: 1, Ordinal: 2}, {Index: 1, Ordinal: 3}, {Index: 1, Ordinal: 4},
+			{Index: 2, Ordinal: 1}, {Index: 2, Ordinal: 4},
+		}; !slices.Equal(got, want) || a.Count != 3 || a.Refused != nil {
 			t.Errorf("%s: stored %v, want %v; result %+v", name, got, want, a)
 		}
 	}

@@ -36,10 +36,10 @@ func openPublish(batch []byte) (publishBatch, error) {
 	if trailer < publishHead || uint64(trailer) > uint64(end-8) {
 		return publishBatch{}, malformed("offset of the trailer")
 	}
-	r := reader{b: batch[trailer:end]}
-	count := r.count32(4)
-	offsets := r.take(4 * uint64(count))
-	if r.bad {
+	r := newReader(batch[trailer:end])
+	count := r.Count32(4)
+	offsets := r.Take(4 * uint64(count))
+	if r.Failed() {
 		return publishBatch{}, malformed("count of messages")
 	}
 	return publishBatch{batch: batch, trailer: int(trailer), offsets: offsets, sections: r}, nil
@@ -53,18 +53,18 @@ func (p *publishBatch) offset(ordinal uint32) int {
 
 // command decodes the header and trailer into a Publish, without reading the messages.
 func (p *publishBatch) command() (Publish, error) {
-	head := reader{b: p.batch[2:publishHead]}
-	c := Publish{Session: Session{Incarnation: head.u64(), Epoch: head.u64()}, Seq: head.u64(), batch: p.batch}
+	head := newReader(p.batch[2:publishHead])
+	c := Publish{Session: Session{Incarnation: head.Uint64(), Epoch: head.Uint64()}, Seq: head.Uint64(), batch: p.batch}
 	if c.Seq == 0 {
 		return Publish{}, malformed("batch number 0")
 	}
 	r := p.sections
-	n := r.count32(sectionBytes + 8)
-	if r.bad || (len(r.b)-n*sectionBytes)%8 != 0 {
+	n := r.Count32(sectionBytes + 8)
+	if r.Failed() || (r.Len()-n*sectionBytes)%8 != 0 {
 		return Publish{}, malformed("count of sections")
 	}
 	c.Sections = make([]Section, n)
-	ids := make([]ID, 0, (len(r.b)-n*sectionBytes)/8)
+	ids := make([]ID, 0, (r.Len()-n*sectionBytes)/8)
 	first := uint64(0)
 	for i := range c.Sections {
 		s := &c.Sections[i]
@@ -74,13 +74,13 @@ func (p *publishBatch) command() (Publish, error) {
 			return Publish{}, err
 		}
 		s.Queues = ids[from:len(ids):len(ids)]
-		s.First, s.Count, s.Bytes = uint32(first), r.u32(), r.u64()
-		flags := r.u8()
+		s.First, s.Count, s.Bytes = uint32(first), r.Uint32(), r.Uint64()
+		flags := r.Byte()
 		s.setFlags(flags)
 		first += uint64(s.Count)
 		needsExtended := s.Stamped || s.Scheduled || s.Checked || s.Sequenced
 		badFlags := flags&^sectionFlags != 0 || (needsExtended && !s.Extended)
-		if r.bad || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || badFlags {
+		if r.Failed() || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || badFlags {
 			return Publish{}, malformed("section")
 		}
 		s.SubBatches = s.Extended && p.repeatsOffset(s)
@@ -88,7 +88,7 @@ func (p *publishBatch) command() (Publish, error) {
 			return Publish{}, malformed("sub-batch for several queues")
 		}
 	}
-	if len(r.b) != 0 || first != uint64(p.count()) {
+	if r.Len() != 0 || first != uint64(p.count()) {
 		return Publish{}, malformed("sections do not cover the batch")
 	}
 	return c, nil
@@ -103,13 +103,13 @@ func (s *Section) setFlags(flags byte) {
 // queueIDs appends one section's queue IDs to ids. A valid section has at least one ID, and its IDs are nonzero and strictly ascending. The
 // slice never grows, so the caller must allocate enough capacity for all sections.
 func (r *reader) queueIDs(ids []ID) ([]ID, error) {
-	n := r.count32(8)
-	if r.bad || n == 0 || n > cap(ids)-len(ids) {
+	n := r.Count32(8)
+	if r.Failed() || n == 0 || n > cap(ids)-len(ids) {
 		return nil, malformed("queues of a section")
 	}
 	last := ID(0)
 	for range n {
-		id := ID(r.u64())
+		id := ID(r.Uint64())
 		if id <= last {
 			return nil, malformed("order of a section's queues")
 		}
@@ -226,20 +226,20 @@ func (p *publishBatch) message(ordinal uint32) (m rawMessage, err error) {
 // parse decodes the message at the start of b into m. The receiver must be the zero value. Decoding in place avoids copying the large
 // struct.
 func (m *rawMessage) parse(b []byte) (ok bool) {
-	r := reader{b: b}
-	m.flags, m.TTL = r.u8(), NoTTL
+	r := newReader(b)
+	m.flags, m.TTL = r.Byte(), NoTTL
 	if m.flags&hasTTL != 0 {
-		ttl := r.uvarint()
+		ttl := r.Uvarint()
 		if ttl > math.MaxInt64 {
-			r.fail()
+			r.Fail()
 		}
 		m.TTL = time.Duration(ttl)
 	}
 	if m.flags&hasPriority != 0 {
-		m.Priority, m.HasPriority = r.u8(), true
+		m.Priority, m.HasPriority = r.Byte(), true
 	}
 	if m.flags&hasHops != 0 {
-		m.Hops = r.u8()
+		m.Hops = r.Byte()
 	}
 	m.Died = m.flags&hasDied != 0
 	if m.flags&hasBCC != 0 {
@@ -248,29 +248,29 @@ func (m *rawMessage) parse(b []byte) (ok bool) {
 	if m.flags&hasExtensions != 0 {
 		m.stamp, m.check, m.Extensions = r.extensions()
 	}
-	m.exchange = r.take(r.uvarint())
-	m.key = r.take(r.uvarint())
-	m.Properties = r.take(r.uvarint())
-	m.Body = r.take(r.uvarint())
-	m.end, m.missing = len(b)-len(r.b), int(min(r.missing, math.MaxInt32))
-	return !r.bad
+	m.exchange = r.Bytes()
+	m.key = r.Bytes()
+	m.Properties = r.Bytes()
+	m.Body = r.Bytes()
+	m.end, m.missing = len(b)-r.Len(), int(min(r.Missing(), math.MaxInt32))
+	return !r.Failed()
 }
 
 // keys reads a count and that many routing keys. Each key takes at least one byte, so a count above the remaining length is malformed.
 func (r *reader) keys() []string {
-	n := r.uvarint()
-	if n > uint64(len(r.b)) {
-		r.truncated(n - uint64(len(r.b)))
+	n := r.Uvarint()
+	if n > uint64(r.Len()) {
+		r.FailShort(n - uint64(r.Len()))
 		return nil
 	}
 	if n == 0 {
-		r.fail()
+		r.Fail()
 		return nil
 	}
 	var keys []string
 	for range n {
-		keys = append(keys, string(r.take(r.uvarint())))
-		if r.bad {
+		keys = append(keys, string(r.Bytes()))
+		if r.Failed() {
 			return nil
 		}
 	}

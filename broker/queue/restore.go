@@ -189,14 +189,6 @@ func (q *Queue) loadQueued(m moment, span *RestoreSpan, l *load, i, j uint32) {
 	})
 }
 
-// fill sets elements [i, j) in a column of n messages.
-func (c column[T]) fill(n, i, j uint32, v T) column[T] {
-	for c = c.each(n); i < j; i++ {
-		c[i] = v
-	}
-	return c
-}
-
 // loadDeadLetters restores pending dead letters. Their sequence number is 0, as for a message rejected on publish.
 func (q *Queue) loadDeadLetters(m moment, span *RestoreSpan, l *load, i, j uint32) {
 	for ; i < j; i++ {

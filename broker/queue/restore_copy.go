@@ -2,6 +2,8 @@ package queue
 
 import (
 	"fmt"
+
+	"github.com/warrenmq/warren/broker/queue/internal/tracking"
 )
 
 // StreamCopy turns a Restore into one step of copying a stream from another broker, which may still be appending to it. It requires level 4.
@@ -41,7 +43,7 @@ func (c *Restore) validCopy() bool {
 	}
 	for _, list := range [][]NamedValue{c.Copy.Offsets, c.Copy.Publishers} {
 		for _, v := range list {
-			valid = valid && validStreamName(v.Name)
+			valid = valid && tracking.ValidName(v.Name)
 		}
 	}
 	return valid && next <= c.Next
@@ -80,7 +82,7 @@ func (s *State) copyStream(m moment, q *Queue, c *Restore) Answer {
 
 func (q *Queue) copyTracking(c *StreamCopy) {
 	for _, offset := range c.Offsets {
-		if !q.storeOffset(offset) {
+		if !q.needStream().offsets.Store(offset) {
 			q.restored.DroppedOffsets++
 		}
 	}

@@ -33,7 +33,9 @@ func (g *group) streamOffsets() (offsets []uint64) {
 
 func TestACopyStoresEachMessageOnce(t *testing.T) {
 	g := newLevel4Stream(t)
-	tracked := func(n uint64) StreamCopy { return StreamCopy{[]NamedValue{{"c", n}}, []NamedValue{{"p", n}}} }
+	tracked := func(n uint64) StreamCopy {
+		return StreamCopy{[]NamedValue{{Name: "c", Value: n}}, []NamedValue{{Name: "p", Value: n}}}
+	}
 	first, second := copyStep(t, 0, 8, tracked(1), 3, 4, 6), copyStep(t, 8, 10, tracked(2), 9)
 	for i, step := range []struct {
 		batch []byte

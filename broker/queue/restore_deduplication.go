@@ -80,34 +80,6 @@ func (q *Queue) loadWindow(m moment, part *WindowPart) {
 	q.windows.ids += uint64(n)
 }
 
-// prepend inserts entries at the oldest end of the window. A snapshot may share the first block, so prepend modifies a copy of that block.
-func (w *window) prepend(entries []byte) {
-	var oldest []byte
-	var later [][]byte
-	if len(w.blocks) > 0 {
-		oldest, later = w.blocks[0][int(w.first-w.base)*entryBytes:], w.blocks[1:]
-	}
-	padding := 0
-	if len(later) > 0 { // pad the front, because every block but the last must be full
-		padding = (blockBytes - (len(entries)+len(oldest))%blockBytes) % blockBytes
-	}
-	var front [][]byte
-	for block := range slices.Chunk(slices.Concat(make([]byte, padding), entries, oldest), blockBytes) {
-		front = append(front, slices.Clone(block)) // copy, so that each block can be garbage collected separately
-	}
-	w.blocks = slices.Replace(w.blocks, 0, len(w.blocks)-len(later), front...)
-	if w.newest == nil {
-		w.newest = make(map[digest]uint32)
-	}
-	for at := len(entries) - entryBytes; at >= 0; at -= entryBytes {
-		w.first--
-		if _, newer := w.newest[digest(entries[at:])]; !newer {
-			w.newest[digest(entries[at:])] = w.first
-		}
-	}
-	w.base = w.first - uint32(padding/entryBytes)
-}
-
 func (q *Queue) loadStamps(m moment, stamps []StoredStamp) {
 	for _, stored := range stamps {
 		if q.producers == nil {
@@ -139,18 +111,18 @@ func (c RestoreDeduplication) append(dst []byte) []byte {
 
 func (r *reader) restoreDeduplication(q ID) RestoreDeduplication {
 	const producerBytes = uint64(len(ProducerID{}))
-	c := RestoreDeduplication{Queue: q, Backup: r.u64(), From: r.u64()}
-	entries := uint64(r.u32())
+	c := RestoreDeduplication{Queue: q, Backup: r.Uint64(), From: r.Uint64()}
+	entries := uint64(r.Uint32())
 	if entries > 0 {
-		c.Window = WindowPart{r.u64(), r.deduplication(), slices.Clone(r.take(entries * uint64(entryBytes)))}
+		c.Window = WindowPart{r.Uint64(), r.deduplication(), slices.Clone(r.Take(entries * uint64(entryBytes)))}
 	}
-	c.Stamps = make([]StoredStamp, r.count32(int(producerBytes)+8))
+	c.Stamps = make([]StoredStamp, r.Count32(int(producerBytes)+8))
 	for i := range c.Stamps {
-		copy(c.Stamps[i].Producer[:], r.take(producerBytes))
-		c.Stamps[i].Number = r.u64()
+		copy(c.Stamps[i].Producer[:], r.Take(producerBytes))
+		c.Stamps[i].Number = r.Uint64()
 	}
 	if c.Backup == 0 {
-		r.fail()
+		r.Fail()
 	}
 	return c
 }

@@ -1,6 +1,11 @@
 package queue
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/warrenmq/warren/broker/queue/internal/tracking"
+	"github.com/warrenmq/warren/internal/varint"
+)
 
 // In a control batch, these fields follow the queue ID of a Restore:
 //
@@ -18,7 +23,7 @@ const (
 
 // appendTwoFlags encodes two flags in one byte. The second one needs level 4.
 func appendTwoFlags(dst []byte, first, second bool) []byte {
-	dst = appendBool(dst, first)
+	dst = varint.AppendBool(dst, first)
 	if second {
 		dst[len(dst)-1] |= 2
 	}
@@ -26,9 +31,9 @@ func appendTwoFlags(dst []byte, first, second bool) []byte {
 }
 
 func (r *reader) twoFlags() (first, second bool) {
-	b := r.u8()
+	b := r.Byte()
 	if b > 3 {
-		r.fail()
+		r.Fail()
 	}
 	return b&1 != 0, b&2 != 0
 }
@@ -39,36 +44,36 @@ func (c Restore) append(dst []byte) []byte {
 	dst = le.AppendUint32(appendTwoFlags(dst, c.Last, c.Copy != nil), uint32(len(c.Spans)))
 	for _, s := range c.Spans {
 		dst = le.AppendUint32(le.AppendUint32(le.AppendUint32(dst, s.Count), s.Returned), s.Failed)
-		dst = le.AppendUint64(appendBool(append(dst, byte(s.Reason)), s.Delivered), s.Seq)
+		dst = le.AppendUint64(varint.AppendBool(append(dst, byte(s.Reason)), s.Delivered), s.Seq)
 		dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, uint64(s.At)), uint64(s.Died)), uint64(s.Due))
 	}
 	if c.Copy != nil {
-		dst = appendNamedValues(appendNamedValues(dst, c.Copy.Offsets), c.Copy.Publishers)
+		dst = tracking.AppendValues(tracking.AppendValues(dst, c.Copy.Offsets), c.Copy.Publishers)
 	}
 	return dst
 }
 
 func (r *reader) restoreCommand(q ID) Restore {
-	c := Restore{Queue: q, Backup: r.u64(), From: r.u64(), Next: r.u64()}
+	c := Restore{Queue: q, Backup: r.Uint64(), From: r.Uint64(), Next: r.Uint64()}
 	last, isCopy := r.twoFlags()
 	c.Last = last
-	if n := r.count32(restoreSpanBytes); n > 0 {
+	if n := r.Count32(restoreSpanBytes); n > 0 {
 		c.Spans = make([]RestoreSpan, n)
 	}
 	valid := c.Backup != 0 && c.Next <= MaxRestoredSeq
 	for i := range c.Spans {
 		c.Spans[i] = RestoreSpan{
-			Count: r.u32(), Returned: r.u32(), Failed: r.u32(), Reason: Reason(r.u8()), Delivered: r.boolean(),
-			Seq: r.u64(), At: int64(r.u64()), Died: int64(r.u64()), Due: int64(r.u64()),
+			Count: r.Uint32(), Returned: r.Uint32(), Failed: r.Uint32(), Reason: Reason(r.Byte()), Delivered: r.Bool(),
+			Seq: r.Uint64(), At: int64(r.Uint64()), Died: int64(r.Uint64()), Due: int64(r.Uint64()),
 		}
 		valid = valid && c.Spans[i].valid()
 	}
 	if isCopy {
-		c.Copy = &StreamCopy{Offsets: r.namedValues(), Publishers: r.namedValues()}
+		c.Copy = &StreamCopy{Offsets: tracking.ReadValues(&r.Reader), Publishers: tracking.ReadValues(&r.Reader)}
 		valid = valid && c.validCopy()
 	}
 	if !valid {
-		r.fail()
+		r.Fail()
 	}
 	return c
 }
@@ -84,7 +89,7 @@ func (p *RestoreProgress) append(dst []byte) []byte {
 	}
 	dst = binary.AppendUvarint(binary.LittleEndian.AppendUint64(dst, p.Backup), p.Messages)
 	counts := p.Copied > 0 || p.DroppedOffsets > 0
-	dst = binary.AppendUvarint(appendTwoFlags(appendBool(dst, p.Complete), p.Numbered, counts), p.delivered)
+	dst = binary.AppendUvarint(appendTwoFlags(varint.AppendBool(dst, p.Complete), p.Numbered, counts), p.delivered)
 	if counts {
 		dst = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(dst, p.Copied), p.DroppedOffsets), p.copiedAt)
 	}
@@ -92,14 +97,14 @@ func (p *RestoreProgress) append(dst []byte) []byte {
 }
 
 func (r *reader) restoreProgress() *RestoreProgress {
-	p := &RestoreProgress{Backup: r.u64(), Messages: r.uvarint(), Complete: r.boolean()}
+	p := &RestoreProgress{Backup: r.Uint64(), Messages: r.Uvarint(), Complete: r.Bool()}
 	numbered, counts := r.twoFlags()
-	p.Numbered, p.delivered = numbered, r.uvarint()
+	p.Numbered, p.delivered = numbered, r.Uvarint()
 	if counts {
-		p.Copied, p.DroppedOffsets, p.copiedAt = r.uvarint(), r.uvarint(), r.varint()
+		p.Copied, p.DroppedOffsets, p.copiedAt = r.Uvarint(), r.Uvarint(), r.Varint()
 	}
 	if p.Backup == 0 || (counts && p.Copied == 0 && p.DroppedOffsets == 0) {
-		r.fail()
+		r.Fail()
 	}
 	return p
 }

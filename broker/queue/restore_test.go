@@ -171,7 +171,7 @@ func TestRestoreKeepsTheHistoryOfEveryMessageOnAllReplicas(t *testing.T) {
 			}
 			for n := range scheduled {
 				r := q.schedule.find(n + 1)
-				got[g.body(Ref{r.index, r.ordinal})] = RestoreSpan{Due: r.tag.due()}
+				got[g.body(Ref{Index: r.index, Ordinal: r.ordinal})] = RestoreSpan{Due: r.tag.due()}
 			}
 			if fmt.Sprint(got) != fmt.Sprint(want) || g.state.Totals() != expectedTotals(g.state) || !q.RestoreProgress().Complete {
 				rt.Fatalf("restored %v\nwant %v\ntotals %+v", got, want, g.state.Totals())

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/tracking"
 )
 
 // RestoreTracking loads stored offsets and publishing IDs from a backup. Like RestoreDeduplication, it continues a Restore, counts as one
@@ -47,7 +48,7 @@ func (c RestoreTracking) applyToStream(q *Queue, _ moment) Answer {
 		if _, known := q.Offset(offset.Name); known {
 			continue
 		}
-		stored := q.storeOffset(offset)
+		stored := q.needStream().offsets.Store(offset)
 		if !stored {
 			answer.Refused = append(answer.Refused, uint32(i))
 			p.DroppedOffsets++
@@ -64,17 +65,18 @@ func (c RestoreTracking) applyToStream(q *Queue, _ moment) Answer {
 func (c RestoreTracking) appendTo(dst []byte) []byte {
 	le := binary.LittleEndian
 	dst = le.AppendUint64(le.AppendUint64(appendTag(dst, tagRestoreTracking, c.Queue), c.Backup), c.From)
-	return appendNamedValues(appendNamedValues(dst, c.Offsets), c.Publishers)
+	return tracking.AppendValues(tracking.AppendValues(dst, c.Offsets), c.Publishers)
 }
 
 func (r *reader) restoreTracking(q ID) RestoreTracking {
-	c := RestoreTracking{Queue: q, Backup: r.u64(), From: r.u64(), Offsets: r.namedValues(), Publishers: r.namedValues()}
+	c := RestoreTracking{Queue: q, Backup: r.Uint64(), From: r.Uint64()}
+	c.Offsets, c.Publishers = tracking.ReadValues(&r.Reader), tracking.ReadValues(&r.Reader)
 	valid := c.Backup != 0
 	for _, publisher := range c.Publishers {
-		valid = valid && validStreamName(publisher.Name)
+		valid = valid && tracking.ValidName(publisher.Name)
 	}
 	if !valid {
-		r.fail()
+		r.Fail()
 	}
 	return c
 }

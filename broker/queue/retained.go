@@ -1,270 +1,168 @@
 package queue
 
 import (
-	"cmp"
-	"iter"
-	"maps"
-	"slices"
-	"strings"
+	"math"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/retained"
 )
 
-// maxRetainedExpiries limits the messages that one command expires.
-const maxRetainedExpiries = 4096
+// The types of retained MQTT messages. Package internal/retained has the details.
+type (
+	RetainedStore  = retained.View   // the index of a group's retained messages
+	RetainedEntry  = retained.Entry  // describes a message, whose body is in the log
+	RetainedLedger = retained.Ledger // accounts for every message that a group has stored
+	RetainedChange = retained.Change // changes the message of a topic
+	RetainedAction = retained.Action // the kind of a RetainedChange
+	RetainedStatus = retained.Status // the result of a RetainedChange
+	RetainedSender = retained.Sender // identifies a batch of changes
+)
 
-// RetainedLedger accounts for every retained message that a group has stored. Stored equals Messages plus the four counts of
-// removed messages.
-type RetainedLedger struct {
-	Messages, Bytes                  uint64 // the current contents
-	Stored                           uint64
-	Replaced, Deleted, Expired, Lost uint64
+// The values of RetainedAction and RetainedStatus.
+const (
+	RetainedPut           = retained.Put
+	RetainedOverwrite     = retained.Overwrite
+	RetainedPutIfAbsent   = retained.PutIfAbsent
+	RetainedMigrate       = retained.Migrate
+	RetainedDelete        = retained.Delete
+	RetainedDeleteVHost   = retained.DeleteVHost
+	RetainedRejectFenced  = retained.RejectFenced
+	RetainedRejectNoVHost = retained.RejectNoVHost
+
+	RetainedDone     = retained.Done
+	RetainedRemoved  = retained.Removed
+	RetainedExists   = retained.Exists
+	RetainedTooMany  = retained.TooMany
+	RetainedTooLarge = retained.TooLarge
+	RetainedNoMemory = retained.NoMemory
+	RetainedFenced   = retained.Fenced
+	RetainedNoVHost  = retained.NoVHost
+)
+
+// retainedID fills the places where the encoding of a command or a message requires a queue ID.
+const retainedID ID = math.MaxUint64
+
+// ChangeRetained applies the changes in Forwarded and then those in Changes. Each change that stores a message uses the next
+// message of the mixed batch. Answer.Retained has one status for each change, in the same order.
+//
+// A change takes effect only once, however often it is sent.
+type ChangeRetained struct {
+	// Serial is the meta group's MQTT serial number when the leader prepared the command. If Serial is lower than in an earlier command,
+	// the leader used outdated state, and this command is rejected as Stale.
+	Serial    uint64
+	Forwarded []RetainedChange // changes that originate in the meta group, in the order of their serial numbers
+	Sender    RetainedSender
+	Changes   []RetainedChange
+
+	MaxMessages, MaxBytes uint64
+	NoMemory              bool   // the leader has no memory for new topics
+	ExpireAt              uint64 // if nonzero, some of the messages that have expired by this time are removed first
+
+	messages Carried
 }
 
-// RetainedStore is the index of the retained MQTT messages in a group. As in a queue, the bodies stay in the log.
-type RetainedStore struct {
-	vhosts  []*retainedIndex // sorted by name
-	batches []retainedBatch  // each node's latest batch, sorted by node
-	serial  uint64
-	version uint64
-	ledger  RetainedLedger
+// LoseRetained removes retained messages whose bodies are lost.
+type LoseRetained struct{ Refs []Ref }
+
+func (ChangeRetained) command() {}
+func (LoseRetained) command()   {}
+
+// Level returns the lowest level that supports the command.
+func (ChangeRetained) Level() uint64 { return level.Fourth }
+
+// Level returns the lowest level that supports the command.
+func (LoseRetained) Level() uint64 { return level.Fourth }
+
+func (c ChangeRetained) carried() Carried { return c.messages }
+
+func (c ChangeRetained) carry(messages Carried) Command {
+	c.messages = messages
+	return c
 }
 
-// retainedBatch records the results of a batch, so that a resent batch gets the same results.
-type retainedBatch struct {
-	RetainedSender
-	statuses []RetainedStatus
+// Encode returns the batch that consists of the command and its messages.
+func (c ChangeRetained) Encode(messages []Message) []byte {
+	if len(messages) == 0 {
+		return EncodeCommands(c)
+	}
+	var b Builder
+	for i := range messages {
+		b.Add([]ID{retainedID}, &messages[i])
+	}
+	return EncodeMixed(b.SealCarried(), c)
+}
+
+// hasAllMessages reports whether the batch has exactly one message for each change that needs one.
+func (c *ChangeRetained) hasAllMessages() bool {
+	missing := 0
+	for _, changes := range [...][]RetainedChange{c.Forwarded, c.Changes} {
+		for i := range changes {
+			if changes[i].Action.Stores() {
+				missing++
+			}
+		}
+	}
+	for _, section := range c.messages.Sections {
+		missing -= int(section.Count)
+	}
+	return missing == 0
 }
 
 // Retained returns the group's retained messages.
-func (s *State) Retained() *RetainedStore { return &s.retained }
+func (s *State) Retained() *RetainedStore { return &s.retained.View }
 
-// Serial returns the Serial of the latest command. All forwarded changes up to this number have been applied.
-func (s *RetainedStore) Serial() uint64 { return s.serial }
-
-// Version returns the log index of the latest ChangeRetained command.
-func (s *RetainedStore) Version() uint64 { return s.version }
-
-// Ledger returns the counts of the messages.
-func (s *RetainedStore) Ledger() RetainedLedger { return s.ledger }
-
-// Memory estimates the bytes of the index.
-func (s *RetainedStore) Memory() (bytes int64) {
-	for _, x := range s.vhosts {
-		bytes += x.topics.Memory() + x.refs.Memory() + x.deadlines.Memory()
-	}
-	return bytes
-}
-
-// HasExpired reports whether any message has expired by a time in Unix milliseconds.
-func (s *RetainedStore) HasExpired(now uint64) bool {
-	return slices.ContainsFunc(s.vhosts, func(x *retainedIndex) bool {
-		_, expired := x.firstExpired(now)
-		return expired
-	})
-}
-
-// Get returns the message of a topic, even if it has expired.
-func (s *RetainedStore) Get(vhost, topic string) (RetainedEntry, bool) {
-	if i, found := s.find(vhost); found {
-		return s.vhosts[i].get(topic)
-	}
-	return RetainedEntry{}, false
-}
-
-// From iterates in topic order over the messages of a virtual host, including expired ones. It starts at the given topic.
-func (s *RetainedStore) From(vhost, from string) iter.Seq2[string, RetainedEntry] {
-	return func(yield func(string, RetainedEntry) bool) {
-		i, found := s.find(vhost)
-		if !found {
-			return
-		}
-		for topic, value := range s.vhosts[i].topics.From(from) {
-			if !yield(string(topic), decodeRetainedEntry(value)) {
-				return
-			}
-		}
+func (c *ChangeRetained) batch() retained.Batch {
+	return retained.Batch{
+		Serial: c.Serial, MaxMessages: c.MaxMessages, MaxBytes: c.MaxBytes, ExpireAt: c.ExpireAt, NoMemory: c.NoMemory,
+		Sender: c.Sender, Forwarded: c.Forwarded, Changes: c.Changes,
 	}
 }
 
-func (s *RetainedStore) find(vhost string) (i int, found bool) {
-	return slices.BinarySearchFunc(s.vhosts, vhost, func(x *retainedIndex, name string) int { return strings.Compare(x.vhost, name) })
-}
-
-func (s *RetainedStore) apply(index uint64, c *ChangeRetained) Answer {
-	at, known := slices.BinarySearchFunc(s.batches, c.Sender.Node, func(b retainedBatch, node string) int { return strings.Compare(b.Node, node) })
-	order := 1 // positive for a new batch, 0 for a resent batch, and negative for a batch that a later one has overtaken
-	if known {
-		order = cmp.Or(cmp.Compare(c.Sender.Epoch, s.batches[at].Epoch), cmp.Compare(c.Sender.Number, s.batches[at].Number))
-	}
-	if order < 0 || c.Serial < s.serial || index <= s.version || !c.hasAllMessages() {
+func (s *State) changeRetained(index uint64, c *ChangeRetained) Answer {
+	if !c.hasAllMessages() {
 		return Answer{Status: Stale}
 	}
-	s.expire(c.ExpireAt)
-	next := Ref{Index: index}
-	forwarded := s.applyChanges(c, c.Forwarded, &next)
-	s.serial, s.version = c.Serial, index
-	if len(c.Changes) == 0 {
-		return Answer{Status: Applied, Retained: forwarded}
+	b := c.batch()
+	statuses, ok := s.retained.Apply(index, &b)
+	if !ok {
+		return Answer{Status: Stale}
 	}
-	if !known {
-		s.batches = slices.Insert(s.batches, at, retainedBatch{})
-	}
-	if order > 0 {
-		s.batches[at] = retainedBatch{c.Sender, s.applyChanges(c, c.Changes, &next)}
-	}
-	return Answer{Status: Applied, Retained: append(forwarded, s.batches[at].statuses...)}
+	return Answer{Status: Applied, Retained: statuses}
 }
 
-// applyChanges applies changes, but skips already applied forwards. It advances next even past the message of a skipped change.
-func (s *RetainedStore) applyChanges(c *ChangeRetained, changes []RetainedChange, next *Ref) []RetainedStatus {
-	statuses := make([]RetainedStatus, len(changes))
-	for i := range changes {
-		change := &changes[i]
-		statuses[i] = RetainedDone
-		if change.Serial == 0 || change.Serial > s.serial {
-			statuses[i] = s.applyChange(c, change, *next)
-		}
-		if change.Action.Stores() {
-			next.Ordinal++
-		}
-	}
-	return statuses
-}
-
-func (s *RetainedStore) applyChange(c *ChangeRetained, change *RetainedChange, ref Ref) RetainedStatus {
-	i, found := s.find(change.VHost)
-	switch action := change.Action; {
-	case action == RetainedRejectFenced:
-		return RetainedFenced
-	case action == RetainedRejectNoVHost:
-		return RetainedNoVHost
-	case action.Stores():
-		if !found {
-			s.vhosts = slices.Insert(s.vhosts, i, &retainedIndex{vhost: change.VHost})
-		}
-		return s.put(s.vhosts[i], c, change, ref)
-	case found && action == RetainedDelete:
-		return s.remove(s.vhosts[i], change.Topic, &s.ledger.Deleted)
-	case found && action == RetainedDeleteVHost:
-		s.countRemoved(s.vhosts[i].messages, s.vhosts[i].bytes, &s.ledger.Deleted)
-		s.vhosts = slices.Delete(s.vhosts, i, i+1)
-	}
-	return RetainedDone
-}
-
-// put stores a message. The limits never prevent replacing a message with one that is no larger.
-func (s *RetainedStore) put(x *retainedIndex, c *ChangeRetained, change *RetainedChange, ref Ref) RetainedStatus {
-	old, exists := x.get(change.Topic)
-	switch {
-	case change.Action == RetainedMigrate:
-	case exists && change.Action == RetainedPutIfAbsent:
-		return RetainedExists
-	case !exists && s.ledger.Messages >= c.MaxMessages:
-		return RetainedTooMany
-	case !exists && c.NoMemory:
-		return RetainedNoMemory
-	case change.Size > old.Size && s.ledger.Bytes+uint64(change.Size-old.Size) > c.MaxBytes:
-		if change.Action == RetainedPut {
-			s.remove(x, change.Topic, &s.ledger.Deleted)
-		}
-		return RetainedTooLarge
-	}
-	if exists {
-		x.unlink(change.Topic, old)
-		s.countRemoved(1, uint64(old.Size), &s.ledger.Replaced)
-	}
-	x.set(change.Topic, RetainedEntry{ref, change.Size, change.ExpiresAt})
-	s.ledger.Stored++
-	s.ledger.Messages++
-	s.ledger.Bytes += uint64(change.Size)
-	return RetainedDone
-}
-
-// remove removes the message of a topic, if there is one, and adds it to a counter of the ledger.
-func (s *RetainedStore) remove(x *retainedIndex, topic string, counter *uint64) RetainedStatus {
-	old, exists := x.get(topic)
-	if !exists {
-		return RetainedDone
-	}
-	x.unlink(topic, old)
-	x.topics.Delete(topic)
-	s.countRemoved(1, uint64(old.Size), counter)
-	return RetainedRemoved
-}
-
-func (s *RetainedStore) countRemoved(messages, bytes uint64, counter *uint64) {
-	s.ledger.Messages -= messages
-	s.ledger.Bytes -= bytes
-	*counter += messages
-}
-
-func (s *RetainedStore) expire(now uint64) {
-	if now == 0 {
-		return
-	}
-	left := maxRetainedExpiries
-	for _, x := range s.vhosts {
-		for ; left > 0; left-- {
-			topic, expired := x.firstExpired(now)
-			if !expired {
-				break
-			}
-			s.remove(x, topic, &s.ledger.Expired)
-		}
-	}
-}
-
-// appendStretches appends a cursor for each virtual host that has a message in the log entries [first, last].
-func (s *RetainedStore) appendStretches(found stretches, first, last uint64) stretches {
-	for _, x := range s.vhosts {
-		if index, ok := x.firstLive(first, last); ok {
+// retainedStretches appends a cursor for each virtual host that has a retained message in the log entries [first, last].
+func (s *State) retainedStretches(found stretches, first, last uint64) stretches {
+	for _, x := range s.retained.Indexes() {
+		if index, ok := x.FirstLive(first, last); ok {
 			found = append(found, stretch{retained: x, index: index})
 		}
 	}
 	return found
 }
 
-// appendLoss appends a LoseRetained command if lost includes any retained messages. See State.Settling for the format of lost.
-func (s *RetainedStore) appendLoss(commands []Command, lost map[uint64][]uint32) []Command {
-	var c LoseRetained
-	for _, index := range slices.Sorted(maps.Keys(lost)) {
-		for _, x := range s.vhosts {
-			for _, ordinal := range x.appendOrdinals(nil, index) {
-				if lost[index] == nil || slices.Contains(lost[index], ordinal) {
-					c.Refs = append(c.Refs, Ref{index, ordinal})
-				}
-			}
-		}
-	}
-	if len(c.Refs) == 0 {
-		return commands
-	}
-	return append(commands, c)
+func (c ChangeRetained) append(dst []byte) []byte {
+	b := c.batch()
+	return b.Append(appendTag(dst, tagChangeRetained, retainedID))
 }
 
-// TopicsAt returns the topics of the given messages, by virtual host. It examines every topic, which is acceptable because
-// it is only needed when messages are lost.
-func (s *RetainedStore) TopicsAt(refs []Ref) map[string][]string {
-	wanted := make(map[Ref]bool, len(refs))
-	for _, ref := range refs {
-		wanted[ref] = true
+func (r *reader) changeRetained(id ID) ChangeRetained {
+	if id != retainedID {
+		r.Fail()
 	}
-	topics := make(map[string][]string)
-	for _, x := range s.vhosts {
-		for topic, value := range x.topics.From("") {
-			if wanted[decodeRetainedEntry(value).Ref] {
-				topics[x.vhost] = append(topics[x.vhost], string(topic))
-			}
-		}
+	b := retained.ReadBatch(&r.Reader)
+	return ChangeRetained{
+		Serial: b.Serial, MaxMessages: b.MaxMessages, MaxBytes: b.MaxBytes, ExpireAt: b.ExpireAt, NoMemory: b.NoMemory,
+		Sender: b.Sender, Forwarded: b.Forwarded, Changes: b.Changes,
 	}
-	return topics
 }
 
-func (s *RetainedStore) lose(c LoseRetained) Answer {
-	topics, before := s.TopicsAt(c.Refs), s.ledger.Lost
-	for _, x := range s.vhosts {
-		for _, topic := range topics[x.vhost] {
-			s.remove(x, topic, &s.ledger.Lost)
-		}
+func (c LoseRetained) append(dst []byte) []byte {
+	return retained.AppendRefs(appendTag(dst, tagLoseRetained, retainedID), c.Refs)
+}
+
+func (r *reader) loseRetained(id ID) LoseRetained {
+	if id != retainedID {
+		r.Fail()
 	}
-	return Answer{Status: Applied, Count: s.ledger.Lost - before}
+	return LoseRetained{retained.ReadRefs(&r.Reader)}
 }

@@ -58,7 +58,7 @@ func (l *retainedLog) check() {
 	l.LiveEntries(0, highest, func(index uint64, ordinals []uint32) bool {
 		compacted[index] = Thin(l.entries[index-1], ordinals)
 		for _, ordinal := range ordinals {
-			live[Ref{index, ordinal}] = true
+			live[Ref{Index: index, Ordinal: ordinal}] = true
 		}
 		return true
 	})
@@ -157,7 +157,7 @@ func FuzzRetained(f *testing.F) {
 		l.changeRandomly(rng)
 		f.Add(before, l.entries[i])
 	}
-	f.Add(l.AppendSnapshot(nil), EncodeCommands(LoseRetained{[]Ref{{1, 0}}}))
+	f.Add(l.AppendSnapshot(nil), EncodeCommands(LoseRetained{[]Ref{{Index: 1, Ordinal: 0}}}))
 	f.Fuzz(func(t *testing.T, snapshot, batch []byte) {
 		s, restoreErr := RestoreState(snapshot)
 		commands, decodeErr := Decode(batch)

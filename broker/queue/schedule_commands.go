@@ -110,13 +110,13 @@ func (c Copies) append(dst []byte) []byte {
 }
 
 func (r *reader) scheduleCommand(q ID) Command {
-	switch r.u8() {
+	switch r.Byte() {
 	case kindRelease:
 		return Release{r.copies(q)}
 	case kindRedelay:
 		return Redelay{r.copies(q)}
 	case kindReschedule:
-		if due := r.u64(); due <= MaxDue {
+		if due := r.Uint64(); due <= MaxDue {
 			return Reschedule{Queue: q, Due: int64(due), Ranges: r.ranges()}
 		}
 	case kindDropScheduled:
@@ -124,15 +124,15 @@ func (r *reader) scheduleCommand(q ID) Command {
 	case kindCancelScheduled:
 		return CancelScheduled{Queue: q, Ranges: r.ranges()}
 	}
-	r.fail()
+	r.Fail()
 	return nil
 }
 
 func (r *reader) copies(q ID) Copies {
-	c := Copies{Queue: q, Section: r.u32()}
-	c.Numbers = make([]uint64, r.count32(8))
+	c := Copies{Queue: q, Section: r.Uint32()}
+	c.Numbers = make([]uint64, r.Count32(8))
 	for i := range c.Numbers {
-		c.Numbers[i] = r.u64()
+		c.Numbers[i] = r.Uint64()
 	}
 	return c
 }

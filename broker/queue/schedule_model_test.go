@@ -89,7 +89,8 @@ func (s *script) scheduleEntry(at time.Time) (batch []byte, want Answer) {
 		}
 		s.builder.Add([]ID{id}, &Message{Body: make([]byte, size), TTL: time.Second})
 		if found {
-			copies = append(copies, modelMessage{ref: Ref{s.index, uint32(i)}, body: size, at: at, ttl: time.Second, sized: q.settings.MaxLengthBytes.Set})
+			copies = append(copies, modelMessage{ref: Ref{Index: s.index, Ordinal: uint32(i)},
+				body: size, at: at, ttl: time.Second, sized: q.settings.MaxLengthBytes.Set})
 		}
 	}
 	for _, msg := range copies {
@@ -122,7 +123,7 @@ func (want *modelSchedule) check(t rapid.TB, s *State, q *Queue) {
 	live := map[Ref]bool{}
 	s.LiveEntries(0, math.MaxUint64, func(index uint64, ordinals []uint32) bool {
 		for _, o := range ordinals {
-			live[Ref{index, o}] = true
+			live[Ref{Index: index, Ordinal: o}] = true
 		}
 		return true
 	})

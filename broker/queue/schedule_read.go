@@ -14,7 +14,7 @@ type ScheduledItem struct {
 }
 
 func (r *scheduledRecord) item() ScheduledItem {
-	return ScheduledItem{r.key(), Ref{r.index, r.ordinal}, r.size}
+	return ScheduledItem{r.key(), Ref{Index: r.index, Ordinal: r.ordinal}, r.size}
 }
 
 // Scheduled returns the number of scheduled messages, which Queue.Messages does not count.

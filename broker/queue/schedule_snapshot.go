@@ -58,18 +58,18 @@ func (s *schedule) restore(r *reader) error {
 	if s == nil {
 		return nil
 	}
-	s.last = r.uvarint()
+	s.last = r.Uvarint()
 	var before scheduledRecord
-	for range r.countUvarint(leastScheduled) {
-		record := scheduledRecord{number: before.number + r.uvarint(), index: before.index + r.uvarint()}
-		record.tag, record.ordinal, record.size = dueTag(r.u64()), r.uvarint32(), r.uvarint32()
-		if r.bad || record.number <= before.number || record.number > s.last || record.index < before.index {
+	for range r.Count(leastScheduled) {
+		record := scheduledRecord{number: before.number + r.Uvarint(), index: before.index + r.Uvarint()}
+		record.tag, record.ordinal, record.size = dueTag(r.Uint64()), r.Uvarint32(), r.Uvarint32()
+		if r.Failed() || record.number <= before.number || record.number > s.last || record.index < before.index {
 			return malformed("scheduled message")
 		}
 		s.push(record)
 		before = record
 	}
-	if r.bad || s.last == 0 || s.last > highest {
+	if r.Failed() || s.last == 0 || s.last > highest {
 		return malformed("scheduled messages")
 	}
 	return nil

@@ -17,6 +17,3 @@ func (q *Queue) ScheduledAfter(after uint64, limit int) (list []ScheduledItem) {
 	}
 	return list
 }
-
-// LastDeadLetter returns the number assigned to the most recent dead letter, or 0.
-func (q *Queue) LastDeadLetter() uint64 { return q.died }

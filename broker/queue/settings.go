@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // Settings are a queue's effective settings, derived from its arguments and matching policies. They are stored in the group's log, because
@@ -275,38 +276,38 @@ func appendLimit(dst []byte, tag byte, v Limit) []byte {
 	if v == (Limit{}) {
 		return dst
 	}
-	return binary.LittleEndian.AppendUint64(appendBool(append(dst, tag, 9, 0, 0, 0), v.Set), uint64(v.N))
+	return binary.LittleEndian.AppendUint64(varint.AppendBool(append(dst, tag, 9, 0, 0, 0), v.Set), uint64(v.N))
 }
 
 func (r *reader) settings() Settings {
-	vhost := r.take(uint64(r.u32()))
-	s := Settings{Name: string(r.take(uint64(r.u32())))}
+	vhost := r.Take(uint64(r.Uint32()))
+	s := Settings{Name: string(r.Take(uint64(r.Uint32())))}
 	if string(vhost) != r.vhost { // most queues share a vhost, so reuse the previous string to save an allocation
 		r.vhost = string(vhost)
 	}
 	s.VHost = r.vhost
-	fields := reader{b: r.take(uint64(r.u32()))}
-	for before := byte(0); len(fields.b) > 0 && !fields.bad; {
-		rest := fields.b
-		tag := fields.u8()
-		value := reader{b: fields.take(uint64(fields.u32()))}
+	fields := newReader(r.Take(uint64(r.Uint32())))
+	for before := byte(0); fields.Len() > 0 && !fields.Failed(); {
+		rest := fields.Rest()
+		tag := fields.Byte()
+		value := newReader(fields.Take(uint64(fields.Uint32())))
 		switch {
-		case fields.bad, tag <= before:
-			fields.fail()
+		case fields.Failed(), tag <= before:
+			fields.Fail()
 		case tag >= fieldsKnown:
-			s.unknown += string(rest[:len(rest)-len(fields.b)])
+			s.unknown += string(rest[:len(rest)-fields.Len()])
 		default:
 			s.field(tag, &value)
-			if value.bad || len(value.b) > 0 {
-				fields.fail()
+			if !value.Done() {
+				fields.Fail()
 			}
 		}
 		before = tag
 	}
-	if fields.bad {
-		r.fail()
+	if fields.Failed() {
+		r.Fail()
 	}
-	if r.bad {
+	if r.Failed() {
 		return Settings{}
 	}
 	return s
@@ -328,7 +329,7 @@ func (s *Settings) field(tag byte, v *reader) {
 	case fieldOverflow:
 		s.Overflow = Overflow(v.nonzero())
 		if s.Overflow > RejectPublishDLX {
-			v.fail()
+			v.Fail()
 		}
 	case fieldDeadLetters:
 		s.DeadLetters = true
@@ -359,7 +360,7 @@ func (s *Settings) field(tag byte, v *reader) {
 	case fieldRetry:
 		s.Retry = Retry(v.nonzero())
 		if s.Retry > RetryReturned {
-			v.fail()
+			v.Fail()
 		}
 	case fieldRetryMin:
 		s.RetryMin = v.limit()
@@ -386,32 +387,32 @@ func (s *Settings) field(tag byte, v *reader) {
 	case fieldCounting:
 		s.Counting = Counting(v.nonzero())
 		if s.Counting > CountReturns {
-			v.fail()
+			v.Fail()
 		}
 	}
 }
 
 func (r *reader) nonzero() uint8 {
-	v := r.u8()
+	v := r.Byte()
 	if v == 0 {
-		r.fail()
+		r.Fail()
 	}
 	return v
 }
 
 func (r *reader) limit() Limit {
-	v := Limit{Set: r.boolean(), N: int64(r.u64())}
+	v := Limit{Set: r.Bool(), N: int64(r.Uint64())}
 	if v == (Limit{}) {
-		r.fail()
+		r.Fail()
 	}
 	return v
 }
 
 // name reads the remaining bytes as a string, which must not be empty.
 func (r *reader) name() string {
-	v := r.take(uint64(len(r.b)))
+	v := r.Take(uint64(r.Len()))
 	if len(v) == 0 {
-		r.fail()
+		r.Fail()
 	}
 	return string(v)
 }

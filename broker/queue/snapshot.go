@@ -74,7 +74,7 @@ func (s *State) AppendSnapshot(dst []byte) []byte {
 		}
 		before = id
 	}
-	for part := range s.retained.parts {
+	for part := range s.retained.Parts {
 		dst = append(dst, part...)
 	}
 	return dst
@@ -96,7 +96,7 @@ func (s *State) Hash() uint64 {
 			h.Write(part)
 		}
 	}
-	for part := range s.retained.parts {
+	for part := range s.retained.Parts {
 		h.Write(part)
 	}
 	return h.Sum64()
@@ -288,8 +288,8 @@ func (x *extra) settledAt(o uint32) bool { return x.settled != nil && x.settled.
 // RestoreState decodes and validates the output of AppendSnapshot. It returns level.ErrUnknown for a snapshot written
 // at an unsupported level.
 func RestoreState(snapshot []byte) (*State, error) {
-	r := reader{b: snapshot}
-	switch v := r.u8(); {
+	r := newReader(snapshot)
+	switch v := r.Byte(); {
 	case v > snapshotVersion:
 		return nil, fmt.Errorf("%w: snapshot version %d, supported up to %d", ErrVersion, v, snapshotVersion)
 	case v != snapshotVersion:
@@ -303,8 +303,8 @@ func RestoreState(snapshot []byte) (*State, error) {
 		return nil, err
 	}
 	id := ID(0)
-	for range r.countUvarint(leastQueue) {
-		step := ID(r.uvarint())
+	for range r.Count(leastQueue) {
+		step := ID(r.Uvarint())
 		if id+step <= id {
 			return nil, malformed("order of queues")
 		}
@@ -327,10 +327,10 @@ func RestoreState(snapshot []byte) (*State, error) {
 		s.queues[id] = q
 		s.count(q)
 	}
-	if s.level >= level.Fourth && len(r.b) > 0 {
-		s.retained.restore(&r)
+	if s.level >= level.Fourth && r.Len() > 0 {
+		s.retained.Restore(&r.Reader)
 	}
-	if r.bad || len(r.b) != 0 {
+	if !r.Done() {
 		return nil, malformed("queues of a snapshot")
 	}
 	return s, nil
@@ -338,12 +338,12 @@ func RestoreState(snapshot []byte) (*State, error) {
 
 func (s *State) restoreSessions(r *reader) error {
 	before := uint64(0)
-	for i := range r.countUvarint(leastSession) {
-		incarnation := r.u64()
+	for i := range r.Count(leastSession) {
+		incarnation := r.Uint64()
 		if i > 0 && incarnation <= before {
 			return malformed("order of sessions")
 		}
-		p := progress{epoch: r.uvarint(), seq: r.uvarint()}
+		p := progress{epoch: r.Uvarint(), seq: r.Uvarint()}
 		if p.seq == 0 {
 			return malformed("session without a batch")
 		}
@@ -353,7 +353,7 @@ func (s *State) restoreSessions(r *reader) error {
 		s.sessions[incarnation] = p
 		before = incarnation
 	}
-	if r.bad {
+	if r.Failed() {
 		return malformed("sessions")
 	}
 	return nil
@@ -361,7 +361,7 @@ func (s *State) restoreSessions(r *reader) error {
 
 // restore decodes the part of appendSnapshot's output that follows the settings.
 func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
-	flags := r.u8()
+	flags := r.Byte()
 	if q.settings.level() > stateLevel {
 		return malformed("settings above the level of the snapshot")
 	}
@@ -402,14 +402,14 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	if ledger {
 		q.restoreLedger(r)
 	}
-	q.next, q.mark, q.bytes = r.uvarint(), r.uvarint(), r.uvarint()
-	q.heldMessages, q.heldBytes = r.uvarint(), r.uvarint()
+	q.next, q.mark, q.bytes = r.Uvarint(), r.Uvarint(), r.Uvarint()
+	q.heldMessages, q.heldBytes = r.Uvarint(), r.Uvarint()
 	end, err := q.list.restore(r, false)
 	if err != nil {
 		return err
 	}
-	q.died = r.uvarint()
-	q.deadBytes = r.uvarint()
+	q.died = r.Uvarint()
+	q.deadBytes = r.Uvarint()
 	deadEnd, err := q.dead.restore(r, true)
 	if err == nil && modified {
 		err = q.restoreModifications(r)
@@ -422,7 +422,7 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	}
 	badNumbers := q.next < end || q.died < deadEnd-1 || q.next > highest || q.died > highest
 	strayBytes := (q.messages == 0 && q.bytes > 0) || (q.dead.messages == 0 && q.deadBytes > 0)
-	if r.bad || badNumbers || strayBytes {
+	if r.Failed() || badNumbers || strayBytes {
 		return malformed("queue of a snapshot")
 	}
 	return nil
@@ -431,7 +431,7 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 // restore decodes the list and returns its last message number plus 1.
 func (l *list) restore(r *reader, dead bool) (end uint64, err error) {
 	var before run
-	for range r.countUvarint(leastRun) {
+	for range r.Count(leastRun) {
 		run, x, err := r.run(&before, dead)
 		if err != nil {
 			return 0, err
@@ -443,17 +443,17 @@ func (l *list) restore(r *reader, dead bool) (end uint64, err error) {
 }
 
 func (r *reader) run(before *run, dead bool) (run, *extra, error) {
-	flags := r.u8()
+	flags := r.Byte()
 	v := run{
-		index: before.index + uint64(r.varint()),
-		at:    before.at + r.varint(),
-		first: before.end() + r.uvarint(),
+		index: before.index + uint64(r.Varint()),
+		at:    before.at + r.Varint(),
+		first: before.end() + r.Uvarint(),
 	}
-	v.ordinal, v.count, v.bytes = r.uvarint32(), r.uvarint32(), r.uvarint32()
+	v.ordinal, v.count, v.bytes = r.Uvarint32(), r.Uvarint32(), r.Uvarint32()
 	v.live = v.count
 	sameEntry := v.index == before.index && before.count > 0
 	switch {
-	case r.bad, flags > allRunFlags, v.count == 0, v.first < before.end(),
+	case r.Failed(), flags > allRunFlags, v.count == 0, v.first < before.end(),
 		v.first > highest-uint64(v.count),
 		uint64(v.ordinal)+uint64(v.count) > math.MaxUint32,
 		!dead && v.index < before.index, // entry indexes must not decrease, except among dead letters
@@ -466,7 +466,7 @@ func (r *reader) run(before *run, dead bool) (run, *extra, error) {
 	x, d := &extra{base: v.first}, details{}
 	if dead {
 		x.death = r.death(&v)
-		if r.bad {
+		if r.Failed() {
 			return run{}, nil, malformed("dead letters of a run")
 		}
 	}
@@ -479,12 +479,12 @@ func (r *reader) run(before *run, dead bool) (run, *extra, error) {
 	d.priorities = readColumn[uint16](r, flags&hasPriorities, &v, x)
 	d.sizes = readColumn[uint32](r, flags&hasSizes, &v, x)
 	if flags&hasOwner != 0 {
-		d.owner = r.u64()
+		d.owner = r.Uint64()
 		if d.owner == 0 {
-			r.fail()
+			r.Fail()
 		}
 	}
-	if r.bad {
+	if r.Failed() {
 		return run{}, nil, malformed("columns of a run")
 	}
 	if flags > hasSettled|hasReturned {
@@ -494,23 +494,23 @@ func (r *reader) run(before *run, dead bool) (run, *extra, error) {
 }
 
 func (r *reader) death(v *run) *death {
-	d := &death{reason: Reason(r.u8()), at: v.at + r.varint()}
-	seq := r.uvarint()
+	d := &death{reason: Reason(r.Byte()), at: v.at + r.Varint()}
+	seq := r.Uvarint()
 	if seq == 0 {
 		d.refused = true
 	} else {
 		d.shift = seq - v.first
 	}
 	if d.reason < Rejected || d.reason > DeliveryLimited || seq > highest-uint64(v.count) {
-		r.fail()
+		r.Fail()
 	}
 	return d
 }
 
 // bitmap reads a run's bitmap of settled messages. At least one bit must be set, and the first and last bits must be clear.
 func (r *reader) bitmap(v *run, x *extra) bool {
-	words := r.take((uint64(v.count) + 63) / 64 * 8)
-	if r.bad {
+	words := r.Take((uint64(v.count) + 63) / 64 * 8)
+	if r.Failed() {
 		return false
 	}
 	x.settled = newBitmap(v.count)
@@ -526,66 +526,56 @@ func (r *reader) bitmap(v *run, x *extra) bool {
 
 // readColumn decodes the output of appendColumn. A flag of 0 means that the column was omitted.
 func readColumn[T number](r *reader, flag byte, v *run, x *extra) column[T] {
-	if flag == 0 || r.bad {
+	if flag == 0 || r.Failed() {
 		return nil
 	}
-	switch form := r.u8(); {
+	switch form := r.Byte(); {
 	case form == same:
-		value := r.uvarint()
+		value := r.Uvarint()
 		if value == 0 || value > uint64(^T(0)) {
-			r.fail()
+			r.Fail()
 		}
 		return column[T]{T(value)}
-	case form != differ, uint64(v.count) > uint64(len(r.b)):
-		r.fail()
+	case form != differ, uint64(v.count) > uint64(r.Len()):
+		r.Fail()
 		return nil
 	}
 	c := make(column[T], v.count)
 	differs := false
 	for i := range c {
-		value := r.uvarint()
+		value := r.Uvarint()
 		settled := x.settledAt(uint32(i))
 		if value > uint64(^T(0)) || (settled && value > 0) {
-			r.fail()
+			r.Fail()
 			return nil
 		}
 		c[i] = T(value)
 		differs = differs || (!settled && c[i] != c[0])
 	}
 	if !differs {
-		r.fail()
+		r.Fail()
 	}
 	return c
-}
-
-// countUvarint reads an element count. It checks that the remaining input can hold that many elements of the given size.
-func (r *reader) countUvarint(size uint64) uint64 {
-	n := r.uvarint()
-	if n > uint64(len(r.b))/size {
-		r.fail()
-		return 0
-	}
-	return n
 }
 
 // refusals reads the rejections recorded for a session's recent batches.
 func (r *reader) refusals(p *progress) error {
 	before := uint64(0)
-	for range r.countUvarint(3) {
-		f := refusal{seq: r.uvarint()}
+	for range r.Count(3) {
+		f := refusal{seq: r.Uvarint()}
 		if f.seq <= before || f.seq > p.seq || f.seq+refusalsKept <= p.seq {
 			return malformed("order of refusals")
 		}
 		before = f.seq
-		for range r.countUvarint(1) {
-			o := r.uvarint32()
+		for range r.Count(1) {
+			o := r.Uvarint32()
 			if n := len(f.ordinals); n > 0 && o <= f.ordinals[n-1] {
 				return malformed("order of refused ordinals")
 			}
 			f.ordinals = append(f.ordinals, o)
 		}
-		for range r.countUvarint(1) {
-			id := ID(r.uvarint())
+		for range r.Count(1) {
+			id := ID(r.Uvarint())
 			if n := len(f.sealed); id == 0 || (n > 0 && id <= f.sealed[n-1]) {
 				return malformed("order of sealed queues")
 			}

@@ -3,6 +3,8 @@ package queue
 import (
 	"encoding/binary"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/queue/internal/retained"
 )
 
 // Frozen is a copy-on-write snapshot of a State. Its queues are encoded a few at a time, between calls to Apply. If Apply is about to
@@ -16,12 +18,12 @@ type Frozen struct {
 
 	schedules map[ID]*schedule // immutable copies, taken when each queue is encoded; Parts encodes them later
 	windows   map[ID][][]byte  // encoded deduplication windows; the bytes are immutable and shared with the state
-	retained  RetainedStore    // an immutable copy, which Parts encodes
+	retained  retained.Store   // an immutable copy, which Parts encodes
 }
 
 // Freeze starts a copy-on-write snapshot of the current state. The previous snapshot must have ended.
 func (s *State) Freeze() *Frozen {
-	f := &Frozen{state: s, head: s.appendHead(nil), ids: s.ids(), retained: s.retained.freeze()}
+	f := &Frozen{state: s, head: s.appendHead(nil), ids: s.ids(), retained: s.retained.Freeze()}
 	f.parts = make([][]byte, len(f.ids))
 	f.head = binary.AppendUvarint(f.head, uint64(len(f.ids)))
 	s.snapshot = f
@@ -105,5 +107,5 @@ func (f *Frozen) Parts(yield func([]byte) bool) {
 		}
 		before = id
 	}
-	f.retained.parts(yield)
+	f.retained.Parts(yield)
 }

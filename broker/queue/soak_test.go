@@ -179,7 +179,7 @@ func (h *history) add(rng *rand.Rand, b *Builder, index uint64, n int) {
 	}
 	for o := range n {
 		b.Add([]ID{1}, &Message{Body: make([]byte, 3), TTL: ttl})
-		h.refs = append(h.refs, Ref{index, uint32(o)})
+		h.refs = append(h.refs, Ref{Index: index, Ordinal: uint32(o)})
 		h.ttls = append(h.ttls, ttl)
 		ttl += step
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/flow"
+	"github.com/warrenmq/warren/broker/queue/internal/retained"
 )
 
 // State is the state machine of one queue group. It holds the group's queues and publishing sessions, and is not safe for concurrent use.
@@ -27,10 +29,10 @@ type State struct {
 	accounting accounting
 	settings   sharedSettings
 
-	flows  flowRecords
-	claims claims
+	flows  flow.Records
+	claims flow.Claims
 
-	retained RetainedStore
+	retained retained.Store
 	segments segmentIndex
 
 	snapshot *Frozen // the snapshot that is being encoded, or nil
@@ -87,7 +89,8 @@ func (p *progress) advance(seq uint64, ordinals []uint32, sealed []ID) {
 // NewState returns the state of a group before its first entry.
 func NewState() *State {
 	return &State{
-		queues: make(map[ID]*Queue), sessions: make(map[uint64]progress), settings: make(sharedSettings), claims: make(claims), level: level.First,
+		queues: make(map[ID]*Queue), sessions: make(map[uint64]progress), settings: make(sharedSettings), claims: make(flow.Claims),
+		level: level.First,
 	}
 }
 
@@ -163,10 +166,10 @@ func (s *State) apply(m moment, c Command) Answer {
 		return s.changeFlows(c)
 	case ChangeRetained:
 		s.level = max(s.level, c.Level())
-		return s.retained.apply(m.index, &c)
+		return s.changeRetained(m.index, &c)
 	case LoseRetained:
 		s.level = max(s.level, c.Level())
-		return s.retained.lose(c)
+		return Answer{Status: Applied, Count: s.retained.Lose(c.Refs)}
 	case Mark:
 		return s.on(c.Queue, func(q *Queue) uint64 { q.markTo(m, c); return 0 })
 	default:
@@ -432,7 +435,7 @@ func (s *State) ids() []ID { return slices.Sorted(maps.Keys(s.queues)) }
 // letter runs). Only dead letters need a full scan, because they are not in log order.
 func (s *State) OldestLive() (index uint64, ok bool) {
 	index, ok = s.txs.oldest()
-	for _, first := range s.retained.appendStretches(nil, 0, highest) {
+	for _, first := range s.retainedStretches(nil, 0, highest) {
 		if !ok || first.index < index {
 			index, ok = first.index, true
 		}

@@ -107,7 +107,7 @@ func (q *Queue) measure(enough func(*file) bool) file {
 		} else if r.Next()-f.First > maxSegmentMessages {
 			break
 		} else if r.First > f.Last+1 {
-			f.gaps = f.gaps.add(f.Last+1-f.First, r.First-f.First)
+			f.gaps = f.gaps.Add(f.Last+1-f.First, r.First-f.First)
 		}
 		f.Last, f.lastChunk = r.Next()-1, r.First
 		f.Oldest, f.Newest = min(f.Oldest, r.At), max(f.Newest, r.At)

@@ -4,14 +4,11 @@ import (
 	"encoding/binary"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/tracking"
 )
 
-// Declaration is the latest declaration of a publisher reference. A stream refuses the reference's entries of any other generation.
-type Declaration struct {
-	Generation uint64 // 0 if the reference was never declared
-	Node       string // the ServerID of the publisher's node, or empty if no publisher has this generation
-	Epoch      uint64 // that node's process epoch
-}
+// Declaration is the latest declaration of a publisher reference: its Generation, and the Node and process Epoch of its publisher.
+type Declaration = tracking.Declaration
 
 // DeclarePublisher starts a new generation of a publisher reference, which fences the earlier ones. Answer.Count is the new generation,
 // or 0 if the command had no effect.
@@ -32,26 +29,28 @@ func (c DeclarePublisher) stream() ID { return c.Queue }
 
 func (c DeclarePublisher) appendTo(dst []byte) []byte {
 	le := binary.LittleEndian
-	dst = appendStreamName(appendStreamName(appendTag(dst, tagDeclarePublisher, c.Queue), c.Reference), c.Node)
+	dst = tracking.AppendName(tracking.AppendName(appendTag(dst, tagDeclarePublisher, c.Queue), c.Reference), c.Node)
 	return le.AppendUint64(le.AppendUint64(dst, c.Epoch), c.Replaces)
 }
 
 func (r *reader) declarePublisher(q ID) DeclarePublisher {
-	return DeclarePublisher{Queue: q, Reference: r.streamName(), Node: r.streamName(), Epoch: r.u64(), Replaces: r.u64()}
+	return DeclarePublisher{
+		Queue: q, Reference: tracking.ReadName(&r.Reader), Node: tracking.ReadName(&r.Reader), Epoch: r.Uint64(), Replaces: r.Uint64(),
+	}
 }
 
 func (c DeclarePublisher) applyToStream(q *Queue, m moment) Answer {
 	current := q.Declaration(c.Reference).Generation
-	if !validStreamName(c.Reference) || (c.Replaces != 0 && c.Replaces != current) {
+	if !tracking.ValidName(c.Reference) || (c.Replaces != 0 && c.Replaces != current) {
 		return Answer{Status: Applied}
 	}
 	// With the log index, a reference that was evicted does not repeat a generation.
 	d := Declaration{Generation: max(current+1, m.index), Node: c.Node, Epoch: c.Epoch}
-	q.needStream().publishers.need(c.Reference).Declaration = d
+	q.needStream().publishers.Need(c.Reference).Declaration = d
 	return Answer{Status: Applied, Count: d.Generation}
 }
 
 // Declaration returns the latest declaration of a publisher reference.
 func (q *Queue) Declaration(reference string) Declaration {
-	return q.streamOrEmpty().publishers.get(reference).Declaration
+	return q.streamOrEmpty().publishers.Get(reference).Declaration
 }

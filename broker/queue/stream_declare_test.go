@@ -32,7 +32,7 @@ func TestADeclarationFencesTheEarlierOnes(t *testing.T) {
 		t.Error("a delayed fence has replaced a later declaration")
 	}
 	g.state = restored(t, g.state)
-	if got, want := g.state.Queue(1).Declaration("p"), (Declaration{second, "a", 7}); got != want {
+	if got, want := g.state.Queue(1).Declaration("p"), (Declaration{Generation: second, Node: "a", Epoch: 7}); got != want {
 		t.Errorf("the declaration is %+v, want %+v", got, want)
 	}
 	g.expectEntry(0, first, false) // not even as a duplicate
@@ -45,7 +45,7 @@ func TestADeclarationFencesTheEarlierOnes(t *testing.T) {
 
 // A declared publisher may have queried its ID already, and would lose the messages that it numbers from there.
 func TestImportedIDsSkipDeclaredPublishers(t *testing.T) {
-	ids := []NamedValue{{"p", 150}, {"undeclared", 150}}
+	ids := []NamedValue{{Name: "p", Value: 150}, {Name: "undeclared", Value: 150}}
 	restore, err := NewRestoreBuilder(Restore{Queue: 1, Backup: 5, Next: 1})
 	if err != nil {
 		t.Fatal(err)

@@ -3,6 +3,9 @@ package queue
 import (
 	"encoding/binary"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/queue/internal/gaps"
+	"github.com/warrenmq/warren/broker/queue/internal/tracking"
 )
 
 // In a control batch, these fields follow the queue ID:
@@ -25,8 +28,6 @@ import (
 //	offsets as named values, by name
 //	publishers uv, least recently used first, each: name, ID uv, stored u8, generation uv, node as a name, epoch uv
 const (
-	leastNamedValue = 4 + 8
-	leastPublisher  = 4 + 3 + 4 + 1
 	leastSegment    = 10 + 8
 	leastOwnerShare = 8 + 1
 
@@ -35,33 +36,6 @@ const (
 	// hasSegments is set in a snapshot's level if the last segment number follows.
 	hasSegments = 1 << 32
 )
-
-func appendStreamName(dst []byte, name string) []byte {
-	return append(binary.LittleEndian.AppendUint32(dst, uint32(len(name))), name...)
-}
-
-func (r *reader) streamName() string { return string(r.take(uint64(r.u32()))) }
-
-func appendNamedValues(dst []byte, list []NamedValue) []byte {
-	le := binary.LittleEndian
-	dst = le.AppendUint32(dst, uint32(len(list)))
-	for _, v := range list {
-		dst = le.AppendUint64(appendStreamName(dst, v.Name), v.Value)
-	}
-	return dst
-}
-
-func (r *reader) namedValues() []NamedValue {
-	n := r.count32(leastNamedValue)
-	if n == 0 {
-		return nil
-	}
-	list := make([]NamedValue, n)
-	for i := range list {
-		list[i] = NamedValue{Name: r.streamName(), Value: r.u64()}
-	}
-	return list
-}
 
 func (q *Queue) appendStream(dst []byte) []byte {
 	a := &q.stream.archive
@@ -74,20 +48,7 @@ func (q *Queue) appendStream(dst []byte) []byte {
 	} else {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, a.pending.Number), a.pending.Last)
 	}
-	return q.stream.publishers.append(appendNamedValues(dst, q.Offsets()))
-}
-
-func (p *publishers) append(dst []byte) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(p.byName)))
-	for e := p.order.Front(); e != nil; e = e.Next() {
-		r, stored := e.Value.(*publisherRecord), byte(0)
-		if r.stored {
-			stored = 1
-		}
-		dst = append(binary.AppendUvarint(appendStreamName(dst, r.Name), r.Value), stored)
-		dst = binary.AppendUvarint(appendStreamName(binary.AppendUvarint(dst, r.Generation), r.Node), r.Epoch)
-	}
-	return dst
+	return q.stream.publishers.Append(tracking.AppendValues(dst, q.Offsets()))
 }
 
 func (f *file) append(dst []byte) []byte {
@@ -102,60 +63,50 @@ func (f *file) append(dst []byte) []byte {
 	for _, share := range f.owners {
 		dst = binary.AppendUvarint(binary.LittleEndian.AppendUint64(dst, uint64(share.owner)), share.bytes)
 	}
-	return f.gaps.append(dst)
+	return f.gaps.Append(dst)
 }
 
 // restoreStream decodes the output of appendStream. Once the queue has its runs, restoreSegments must complete the result.
 func (q *Queue) restoreStream(r *reader) {
 	s := q.needStream()
 	var before file
-	for range r.countUvarint(leastSegment) {
+	for range r.Count(leastSegment) {
 		f := r.file(q.id)
-		if r.bad || f.Number == 0 || f.First <= before.Last {
-			r.fail()
+		if r.Failed() || f.Number == 0 || f.First <= before.Last {
+			r.Fail()
 			return
 		}
 		s.archive.insert(len(s.archive.files), f)
 		before = f
 	}
-	if number := r.uvarint(); number != 0 {
-		s.archive.pending = &file{Segment: Segment{Number: number, Last: r.uvarint()}}
+	if number := r.Uvarint(); number != 0 {
+		s.archive.pending = &file{Segment: Segment{Number: number, Last: r.Uvarint()}}
 	}
-	valid, name := true, ""
-	for _, offset := range r.namedValues() {
-		stored := q.storeOffset(offset)
-		valid, name = valid && stored && offset.Name > name, offset.Name
-	}
-	for i := range r.countUvarint(leastPublisher) {
-		p := publisherRecord{NamedValue{r.streamName(), r.uvarint()}, r.boolean(), Declaration{r.uvarint(), r.streamName(), r.uvarint()}}
-		valid = valid && i < MaxStreamPublishers && validStreamName(p.Name) && s.publishers.byName[p.Name] == nil
-		if valid {
-			*s.publishers.need(p.Name) = p
-		}
-	}
-	if !valid || s.empty() {
-		r.fail()
+	s.offsets.Restore(&r.Reader)
+	s.publishers.Restore(&r.Reader)
+	if s.empty() {
+		r.Fail()
 	}
 }
 
 func (r *reader) file(q ID) file {
-	f := file{Segment: Segment{Queue: q, Number: r.uvarint(), First: r.uvarint()}}
-	extent := r.uvarint()
-	f.Last, f.Bytes, f.Oldest, f.Newest = f.First+extent, r.uvarint(), r.varint(), r.varint()
-	f.Size, f.Checksum, f.runs = r.uvarint(), r.u64(), r.uvarint()
-	lastRun := r.uvarint()
+	f := file{Segment: Segment{Queue: q, Number: r.Uvarint(), First: r.Uvarint()}}
+	extent := r.Uvarint()
+	f.Last, f.Bytes, f.Oldest, f.Newest = f.First+extent, r.Uvarint(), r.Varint(), r.Varint()
+	f.Size, f.Checksum, f.runs = r.Uvarint(), r.Uint64(), r.Uvarint()
+	lastRun := r.Uvarint()
 	f.lastChunk = f.Last - lastRun
 	valid := extent < maxSegmentMessages && f.First < highest-extent && f.Oldest <= f.Newest && f.runs > 0 && f.runs <= extent+1 && lastRun <= extent
 	before, unowned := Owner(0), f.Bytes
-	for range r.countUvarint(leastOwnerShare) {
-		share := ownerShare{Owner(r.u64()), r.uvarint()}
+	for range r.Count(leastOwnerShare) {
+		share := ownerShare{Owner(r.Uint64()), r.Uvarint()}
 		valid = valid && share.owner > before && share.bytes > 0 && share.bytes <= unowned
 		f.owners, before, unowned = append(f.owners, share), share.owner, unowned-share.bytes
 	}
 	if !valid {
-		r.fail()
+		r.Fail()
 	}
-	f.gaps = r.gaps(extent)
+	f.gaps = gaps.Read(&r.Reader, extent)
 	return f
 }
 

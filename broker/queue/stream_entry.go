@@ -1,6 +1,10 @@
 package queue
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/warrenmq/warren/broker/queue/internal/tracking"
+)
 
 // ExtensionStreamEntry marks a message that was published with the stream protocol, and requires level 4. The message's Body holds the
 // entry's bytes exactly as they were published. The value is:
@@ -25,7 +29,7 @@ const (
 )
 
 // MaxStreamName is the maximum length, in bytes, of a publisher's reference and of a consumer's name.
-const MaxStreamName = 255
+const MaxStreamName = tracking.MaxName
 
 // StreamEntry describes one entry of the stream protocol: a single message, or a sub-batch of messages.
 type StreamEntry struct {
@@ -111,33 +115,33 @@ func (e *StreamEntry) parse(value []byte) bool {
 	if len(value) == 1 && value[0] == 0 {
 		return true
 	}
-	r := reader{b: value}
-	flags := r.u8()
+	r := newReader(value)
+	flags := r.Byte()
 	valid := flags&^entryFlags == 0
 	if flags&entryHasFilter != 0 {
-		e.Filter, e.HasFilter = r.take(r.uvarint()), true
+		e.Filter, e.HasFilter = r.Bytes(), true
 	}
 	if flags&entryHasPublisher != 0 {
-		e.Publisher, e.ID = r.take(r.uvarint()), r.uvarint()
+		e.Publisher, e.ID = r.Bytes(), r.Uvarint()
 		valid = valid && len(e.Publisher) > 0 && len(e.Publisher) <= MaxStreamName
 	}
 	if flags&entryHasPrevious != 0 {
-		e.Previous, e.HasPrevious = r.uvarint(), true
+		e.Previous, e.HasPrevious = r.Uvarint(), true
 		valid = valid && flags&entryHasPublisher != 0
 	}
 	if flags&entryHasGeneration != 0 {
-		e.Generation = r.uvarint()
+		e.Generation = r.Uvarint()
 		valid = valid && e.Generation > 0 && flags&entryHasPublisher != 0
 	}
 	if flags&entryIsBatch != 0 {
-		records := r.uvarint()
-		e.Records, e.Codec, e.Uncompressed = uint16(records), r.u8(), r.uvarint32()
+		records := r.Uvarint()
+		e.Records, e.Codec, e.Uncompressed = uint16(records), r.Byte(), r.Uvarint32()
 		valid = valid && records > 0 && records == uint64(e.Records)
 	}
 	if flags&entryHasPosition != 0 {
-		position := r.uvarint()
+		position := r.Uvarint()
 		e.Position, e.HasPosition = uint16(position), true
 		valid = valid && position < uint64(e.Records)
 	}
-	return valid && !r.bad && len(r.b) == 0
+	return valid && r.Done()
 }

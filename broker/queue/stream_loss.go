@@ -5,6 +5,7 @@ import (
 	"math/bits"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // MaxKeptSegments is the maximum length of LoseSegment.Keep.
@@ -40,7 +41,7 @@ func (c LoseSegment) applyToStream(q *Queue, m moment) Answer {
 	m.segments.remove(old.Number)
 	for i, kept := range c.Keep {
 		kept.Queue, kept.Number = q.id, m.segments.nextNumber()
-		kept.gaps = old.gaps.within(kept.First-old.First, kept.Last-old.First)
+		kept.gaps = old.gaps.Within(kept.First-old.First, kept.Last-old.First)
 		a.insert(at+i, old.part(kept))
 		m.segments.add(q, &kept)
 		answer.Count -= kept.Messages()
@@ -92,7 +93,7 @@ const keptSegmentBytes = 7 * 8
 
 func (c LoseSegment) appendTo(dst []byte) []byte {
 	le := binary.LittleEndian
-	dst = appendBool(le.AppendUint64(appendTag(dst, tagLoseSegment, c.Queue), c.Number), c.InRecovery)
+	dst = varint.AppendBool(le.AppendUint64(appendTag(dst, tagLoseSegment, c.Queue), c.Number), c.InRecovery)
 	dst = le.AppendUint32(dst, uint32(len(c.Keep)))
 	for _, s := range c.Keep {
 		for _, v := range [...]uint64{s.First, s.Last, s.Bytes, uint64(s.Oldest), uint64(s.Newest), s.Size, s.Checksum} {
@@ -103,14 +104,15 @@ func (c LoseSegment) appendTo(dst []byte) []byte {
 }
 
 func (r *reader) keptSegments(q ID) []Segment {
-	n := r.count32(keptSegmentBytes)
+	n := r.Count32(keptSegmentBytes)
 	if n == 0 {
 		return nil
 	}
 	list := make([]Segment, n)
 	for i := range list {
 		list[i] = Segment{
-			Queue: q, First: r.u64(), Last: r.u64(), Bytes: r.u64(), Oldest: int64(r.u64()), Newest: int64(r.u64()), Size: r.u64(), Checksum: r.u64(),
+			Queue: q, First: r.Uint64(), Last: r.Uint64(), Bytes: r.Uint64(),
+			Oldest: int64(r.Uint64()), Newest: int64(r.Uint64()), Size: r.Uint64(), Checksum: r.Uint64(),
 		}
 	}
 	return list

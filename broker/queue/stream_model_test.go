@@ -92,7 +92,7 @@ func (m *streamModel) step() {
 		m.loseSegment()
 	case n < 93:
 		m.offsets[name] = m.rng.Uint64()
-		m.do(StoreOffsets{1, []NamedValue{{name, 0}, {name, m.offsets[name]}}})
+		m.do(StoreOffsets{1, []NamedValue{{Name: name, Value: 0}, {Name: name, Value: m.offsets[name]}}})
 	case n < 96:
 		delete(m.offsets, name)
 		m.do(DeleteOffset{1, name})
@@ -350,7 +350,7 @@ func (m *streamModel) check(state *State) {
 
 func sortedValues(values map[string]uint64) (list []NamedValue) {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		list = append(list, NamedValue{name, values[name]})
+		list = append(list, NamedValue{Name: name, Value: values[name]})
 	}
 	return list
 }

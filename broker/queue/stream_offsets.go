@@ -1,15 +1,15 @@
 package queue
 
 import (
-	"encoding/binary"
-	"maps"
-	"slices"
-
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/tracking"
 )
 
+// NamedValue is a consumer's Name with the Value of its stored offset, or a publisher's Name with its highest stored publishing ID.
+type NamedValue = tracking.NamedValue
+
 // MaxStoredOffsets is the number of consumer names for which one stream stores an offset. Further names are refused, and none is evicted.
-const MaxStoredOffsets = 10_000
+const MaxStoredOffsets = tracking.MaxOffsets
 
 // StoreOffsets stores the offsets of named consumers, in order. The latest store wins, even if it is lower or past the end of the stream.
 // The state does not interpret the values. They stay until they or the stream are deleted, regardless of retention and forced recovery.
@@ -40,36 +40,23 @@ func (c StoreOffsets) stream() ID { return c.Queue }
 func (c DeleteOffset) stream() ID { return c.Queue }
 
 func (c StoreOffsets) appendTo(dst []byte) []byte {
-	return appendNamedValues(appendTag(dst, tagStoreOffsets, c.Queue), c.Offsets)
+	return tracking.AppendValues(appendTag(dst, tagStoreOffsets, c.Queue), c.Offsets)
 }
 
 func (c DeleteOffset) appendTo(dst []byte) []byte {
-	return append(binary.LittleEndian.AppendUint32(appendTag(dst, tagDeleteOffset, c.Queue), uint32(len(c.Name))), c.Name...)
+	return tracking.AppendName(appendTag(dst, tagDeleteOffset, c.Queue), c.Name)
 }
 
 func (c StoreOffsets) applyToStream(q *Queue, _ moment) Answer {
 	answer := Answer{Status: Applied}
 	for i, offset := range c.Offsets {
-		if q.storeOffset(offset) {
+		if q.needStream().offsets.Store(offset) {
 			answer.Count++
 		} else {
 			answer.Refused = append(answer.Refused, uint32(i))
 		}
 	}
 	return answer
-}
-
-func (q *Queue) storeOffset(offset NamedValue) (stored bool) {
-	s := q.needStream()
-	_, known := s.offsets[offset.Name]
-	if !validStreamName(offset.Name) || (!known && len(s.offsets) >= MaxStoredOffsets) {
-		return false
-	}
-	if s.offsets == nil {
-		s.offsets = make(map[string]uint64)
-	}
-	s.offsets[offset.Name] = offset.Value
-	return true
 }
 
 func (c DeleteOffset) applyToStream(q *Queue, _ moment) Answer {
@@ -90,13 +77,4 @@ func (q *Queue) Offset(name string) (offset uint64, ok bool) {
 func (q *Queue) OffsetCount() int { return len(q.streamOrEmpty().offsets) }
 
 // Offsets lists the stored offsets, sorted by name.
-func (q *Queue) Offsets() (list []NamedValue) {
-	offsets := q.streamOrEmpty().offsets
-	if len(offsets) == 0 {
-		return nil
-	}
-	for _, name := range slices.Sorted(maps.Keys(offsets)) {
-		list = append(list, NamedValue{name, offsets[name]})
-	}
-	return list
-}
+func (q *Queue) Offsets() []NamedValue { return q.streamOrEmpty().offsets.Sorted() }

@@ -39,7 +39,7 @@ func archivedStream(t testing.TB) *group {
 	g.publish(q1, "m8")
 	g.archive(4)
 	g.archive(6)
-	g.do(CloseSegment{1, 7}, StoreOffsets{1, []NamedValue{{"c", 3}}})
+	g.do(CloseSegment{1, 7}, StoreOffsets{1, []NamedValue{{Name: "c", Value: 3}}})
 	return g
 }
 
@@ -50,11 +50,12 @@ func streamSeeds() [][]byte {
 	b.Add(q1, entryMessage("new", named("p", 6)))
 	return [][]byte{
 		b.Seal(Session{2, 1}, 1),
-		EncodeCommands(Restore{Queue: 1, Backup: 7, Next: 3, Copy: &StreamCopy{Offsets: []NamedValue{{"a", 1}}}}),
+		EncodeCommands(Restore{Queue: 1, Backup: 7, Next: 3, Copy: &StreamCopy{Offsets: []NamedValue{{Name: "a", Value: 1}}}}),
 		EncodeCommands(CommitSegment{1, 3, 10, 11}, CloseSegment{1, 8}),
 		EncodeCommands(LoseSegment{Queue: 1, Number: 1, Keep: []Segment{{First: 1, Last: 1, Bytes: 2}, {First: 3, Last: 4, Bytes: 4}}}),
-		EncodeCommands(StoreOffsets{1, []NamedValue{{"a", 1}, {"", 2}}}, DeleteOffset{1, "c"}),
-		EncodeCommands(Restore{Queue: 1, Backup: 5}, RestoreTracking{1, 5, 0, []NamedValue{{"a", 1}}, []NamedValue{{"q", 2}}}),
+		EncodeCommands(StoreOffsets{1, []NamedValue{{Name: "a", Value: 1}, {Name: "", Value: 2}}}, DeleteOffset{1, "c"}),
+		EncodeCommands(Restore{Queue: 1, Backup: 5},
+			RestoreTracking{1, 5, 0, []NamedValue{{Name: "a", Value: 1}}, []NamedValue{{Name: "q", Value: 2}}}),
 	}
 }
 

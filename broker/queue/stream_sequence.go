@@ -1,5 +1,7 @@
 package queue
 
+import "github.com/warrenmq/warren/broker/queue/internal/tracking"
+
 // incoming steps through the published messages of a section. A sub-batch is one step, so that it is stored, dropped or refused whole.
 type incoming struct {
 	ordinals uint32 // how many ordinals the current message has
@@ -55,7 +57,7 @@ const (
 )
 
 // checkEntry applies the rules for stream entries. It also returns the record of the entry's publisher, if the stream has one.
-func (q *Queue) checkEntry(in *incoming) (verdict, *publisherRecord) {
+func (q *Queue) checkEntry(in *incoming) (verdict, *tracking.Publisher) {
 	e := &in.entry
 	switch {
 	case e.Records > 0 && !q.mayBeStream():
@@ -63,15 +65,15 @@ func (q *Queue) checkEntry(in *incoming) (verdict, *publisherRecord) {
 	case !q.tracksPublisher(e):
 		return store, nil
 	}
-	var publisher *publisherRecord
+	var publisher *tracking.Publisher
 	if q.stream != nil {
-		publisher = q.stream.publishers.use(e.Publisher)
+		publisher = q.stream.publishers.Use(e.Publisher)
 	}
 	var generation uint64
 	if publisher != nil {
 		generation = publisher.Generation
 	}
-	switch stored := publisher != nil && publisher.stored; {
+	switch stored := publisher != nil && publisher.Stored; {
 	case e.Generation != generation:
 		return refuseEntry, publisher
 	case stored && e.ID <= publisher.Value:
@@ -85,11 +87,11 @@ func (q *Queue) checkEntry(in *incoming) (verdict, *publisherRecord) {
 func (q *Queue) tracksPublisher(e *StreamEntry) bool { return len(e.Publisher) > 0 && q.mayBeStream() }
 
 // recordEntry makes the ID of a confirmed entry its publisher's highest one. The publisher argument comes from checkEntry.
-func (q *Queue) recordEntry(e *StreamEntry, publisher *publisherRecord) {
+func (q *Queue) recordEntry(e *StreamEntry, publisher *tracking.Publisher) {
 	switch {
 	case publisher != nil:
-		publisher.store(e.ID)
+		publisher.Store(e.ID)
 	case q.tracksPublisher(e):
-		q.needStream().publishers.need(string(e.Publisher)).store(e.ID)
+		q.needStream().publishers.Need(string(e.Publisher)).Store(e.ID)
 	}
 }

@@ -136,7 +136,7 @@ func TestRestoreKeepsSubBatchesAndDoesNotDeduplicate(t *testing.T) {
 		t.Error("a sub-batch past the stream's end was accepted")
 	}
 	messages := b.Seal(false)
-	tracking := b.SealTracking([]NamedValue{{"c", 11}}, []NamedValue{{"p", 5}})
+	tracking := b.SealTracking([]NamedValue{{Name: "c", Value: 11}}, []NamedValue{{Name: "p", Value: 5}})
 	var statuses []Status
 	for _, batch := range [][]byte{messages, messages, tracking, tracking} {
 		statuses = append(statuses, g.entry(batch)[0].Status)

@@ -4,13 +4,14 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/tracking"
 )
 
 // streamState is the part of a queue that only streams have. It requires level 4.
 type streamState struct {
 	archive    archive
-	offsets    map[string]uint64 // stored offsets, by consumer name
-	publishers publishers
+	offsets    tracking.Offsets
+	publishers tracking.Publishers
 }
 
 // noStream stands in for a missing streamState. It is never modified.
@@ -33,19 +34,11 @@ func (q *Queue) needStream() *streamState {
 }
 
 func (s *streamState) empty() bool {
-	return s == nil || (len(s.archive.files) == 0 && s.archive.pending == nil && len(s.offsets) == 0 && len(s.publishers.byName) == 0)
+	return s == nil || (len(s.archive.files) == 0 && s.archive.pending == nil && len(s.offsets) == 0 && s.publishers.Len() == 0)
 }
 
 // mayBeStream reports whether the queue is a stream, or has no settings yet.
 func (q *Queue) mayBeStream() bool { return q.settings.Stream || q.unconfigured() }
-
-// NamedValue is a consumer's stored offset, or the highest publishing ID that is stored for a named publisher.
-type NamedValue struct {
-	Name  string
-	Value uint64
-}
-
-func validStreamName(name string) bool { return name != "" && len(name) <= MaxStreamName }
 
 // streamCommand is a command that changes a stream's segments, offsets or publishers. It never creates a queue.
 type streamCommand interface {
@@ -76,15 +69,15 @@ func (s *State) applyStreamCommand(m moment, c streamCommand) Answer {
 func (r *reader) streamCommand(tag byte, q ID) Command {
 	switch tag {
 	case tagCloseSegment:
-		return CloseSegment{Queue: q, Last: r.u64()}
+		return CloseSegment{Queue: q, Last: r.Uint64()}
 	case tagCommitSegment:
-		return CommitSegment{Queue: q, Number: r.u64(), Size: r.u64(), Checksum: r.u64()}
+		return CommitSegment{Queue: q, Number: r.Uint64(), Size: r.Uint64(), Checksum: r.Uint64()}
 	case tagLoseSegment:
-		return LoseSegment{Queue: q, Number: r.u64(), InRecovery: r.boolean(), Keep: r.keptSegments(q)}
+		return LoseSegment{Queue: q, Number: r.Uint64(), InRecovery: r.Bool(), Keep: r.keptSegments(q)}
 	case tagStoreOffsets:
-		return StoreOffsets{Queue: q, Offsets: r.namedValues()}
+		return StoreOffsets{Queue: q, Offsets: tracking.ReadValues(&r.Reader)}
 	case tagDeleteOffset:
-		return DeleteOffset{Queue: q, Name: r.streamName()}
+		return DeleteOffset{Queue: q, Name: tracking.ReadName(&r.Reader)}
 	case tagDeclarePublisher:
 		return r.declarePublisher(q)
 	case tagRestoreTracking:

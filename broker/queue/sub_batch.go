@@ -47,7 +47,7 @@ func (e Extensions) withPosition(position uint16, set bool) Extensions {
 	}
 	entry.Position, entry.HasPosition = position, set
 	out := make(Extensions, 0, len(e)+4)
-	for r := (reader{b: e}); len(r.b) > 0; {
+	for r := newReader(e); r.Len() > 0; {
 		tag, value := r.extension()
 		if tag == ExtensionStreamEntry {
 			out = entry.AppendTo(out)

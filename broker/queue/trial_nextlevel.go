@@ -14,7 +14,7 @@ func (t *trial) published() { t.batches++ }
 
 func (t *trial) append(dst []byte) []byte { return binary.AppendUvarint(dst, t.batches) }
 
-func (t *trial) restore(r *reader) { t.batches = r.uvarint() }
+func (t *trial) restore(r *reader) { t.batches = r.Uvarint() }
 
 // Batches counts the batches that were published since the trial level was turned on.
 func (s *State) Batches() uint64 { return s.trial.batches }

@@ -47,13 +47,13 @@ func (c *Tx) append(dst []byte) []byte {
 }
 
 func (r *reader) tx(number uint64) Tx {
-	c := Tx{Step: TxStep(r.u8()), ID: TxID{Session{r.u64(), r.u64()}, number}, Floor: r.u64(), Refusal: r.txRefusal()}
-	for range r.count32(8) {
-		c.Finished = append(c.Finished, r.u64())
+	c := Tx{Step: TxStep(r.Byte()), ID: TxID{Session{r.Uint64(), r.Uint64()}, number}, Floor: r.Uint64(), Refusal: r.txRefusal()}
+	for range r.Count32(8) {
+		c.Finished = append(c.Finished, r.Uint64())
 	}
 	c.Peers, c.Settlements = r.txTargets(), r.txSettlements()
 	if c.Step < TxCommit || c.Step > txAbortInRecovery || (c.Step == TxPrepare && len(c.Peers) != 1) || c.Step.aborts() != (c.Refusal.Reason != 0) {
-		r.fail()
+		r.Fail()
 	}
 	return c
 }
@@ -63,9 +63,9 @@ func (f TxRefusal) append(dst []byte) []byte {
 }
 
 func (r *reader) txRefusal() TxRefusal {
-	f := TxRefusal{TxReason(r.u8()), ID(r.u64())}
+	f := TxRefusal{TxReason(r.Byte()), ID(r.Uint64())}
 	if f.Reason >= TxReasons || (f.Reason == 0 && f.Queue != 0) {
-		r.fail()
+		r.Fail()
 	}
 	return f
 }
@@ -79,8 +79,8 @@ func appendTxTargets(dst []byte, targets ...TxTarget) []byte {
 }
 
 func (r *reader) txTargets() (targets []TxTarget) {
-	for range r.count32(leastTxTarget) {
-		targets = append(targets, TxTarget{Group: r.u64(), Epoch: r.u64(), Home: string(r.take(r.uvarint()))})
+	for range r.Count32(leastTxTarget) {
+		targets = append(targets, TxTarget{Group: r.Uint64(), Epoch: r.Uint64(), Home: string(r.Bytes())})
 	}
 	return targets
 }
@@ -95,11 +95,11 @@ func appendTxSettlements(dst []byte, settlements []TxSettlement) []byte {
 }
 
 func (r *reader) txSettlements() (settlements []TxSettlement) {
-	for range r.count32(leastTxSettlement) {
-		t := TxSettlement{Queue: ID(r.u64()), Outcome: TxOutcome(r.u8()), Returned: r.u32(), Bytes: r.u64(), Ranges: r.ranges()}
+	for range r.Count32(leastTxSettlement) {
+		t := TxSettlement{Queue: ID(r.Uint64()), Outcome: TxOutcome(r.Byte()), Returned: r.Uint32(), Bytes: r.Uint64(), Ranges: r.ranges()}
 		invalid := slices.ContainsFunc(t.Ranges, func(r Range) bool { return r.First > r.Last || r.Last > highest })
 		if invalid || t.Queue == 0 || t.Outcome < TxAck || t.Outcome > TxFail || len(t.Ranges) == 0 {
-			r.fail()
+			r.Fail()
 			return nil
 		}
 		settlements = append(settlements, t)
@@ -113,9 +113,9 @@ func (id TxID) append(dst []byte) []byte {
 
 // txID reads a transaction ID and checks that it is greater than the previous ID.
 func (r *reader) txID(previous TxID) TxID {
-	id := TxID{Session{r.u64(), r.u64()}, r.u64()}
+	id := TxID{Session{r.Uint64(), r.Uint64()}, r.Uint64()}
 	if id.Number == 0 || id.compare(previous) <= 0 {
-		r.fail()
+		r.Fail()
 	}
 	return id
 }
@@ -158,30 +158,30 @@ func (p *PreparedPart) append(dst []byte) []byte {
 func (s *State) restoreTransactions(r *reader) {
 	t := &s.txs
 	previous := uint64(0)
-	for i := range r.count32(3*8 + 4) {
-		incarnation := r.u64()
+	for i := range r.Count32(3*8 + 4) {
+		incarnation := r.Uint64()
 		if i > 0 && incarnation <= previous {
-			r.fail()
+			r.Fail()
 			return
 		}
 		put(&t.coordinators, incarnation, r.coordinator())
 		previous = incarnation
 	}
 	var id TxID
-	for range r.count32(txIDBytes + 4 + leastTxTarget) {
+	for range r.Count32(txIDBytes + 4 + leastTxTarget) {
 		id = r.txID(id)
 		participants := r.txTargets()
-		if r.bad || participants == nil {
-			r.fail()
+		if r.Failed() || participants == nil {
+			r.Fail()
 			return
 		}
 		put(&t.decisions, id, participants)
 	}
 	id = TxID{}
-	for range r.count32(txIDBytes + 4 + leastTxTarget) {
+	for range r.Count32(txIDBytes + 4 + leastTxTarget) {
 		id = r.txID(id)
 		p := r.preparedPart(id)
-		if r.bad {
+		if r.Failed() {
 			return
 		}
 		s.holdPart(p)
@@ -189,14 +189,14 @@ func (s *State) restoreTransactions(r *reader) {
 }
 
 func (r *reader) coordinator() *coordinator {
-	c := &coordinator{epoch: r.u64(), floor: r.u64()}
-	for i := range r.count32(txRecordBytes) {
-		record := txRecord{r.u64(), TxResult{TxCommitted, r.txRefusal()}}
+	c := &coordinator{epoch: r.Uint64(), floor: r.Uint64()}
+	for i := range r.Count32(txRecordBytes) {
+		record := txRecord{r.Uint64(), TxResult{TxCommitted, r.txRefusal()}}
 		if record.result.Refusal.Reason != 0 {
 			record.result.Status = TxAborted
 		}
 		if record.number < c.floor || (i > 0 && record.number <= c.records[i-1].number) {
-			r.fail()
+			r.Fail()
 			break
 		}
 		c.records = append(c.records, record)
@@ -207,20 +207,20 @@ func (r *reader) coordinator() *coordinator {
 func (r *reader) preparedPart(id TxID) *PreparedPart {
 	primary := r.txTargets()
 	if len(primary) != 1 {
-		r.fail()
+		r.Fail()
 		return nil
 	}
-	p := &PreparedPart{ID: id, Primary: primary[0], Index: r.u64(), Owner: Owner(r.u64()), Settlements: r.txSettlements()}
+	p := &PreparedPart{ID: id, Primary: primary[0], Index: r.Uint64(), Owner: Owner(r.Uint64()), Settlements: r.txSettlements()}
 	first := uint64(0)
-	for range r.count32(4 + 8 + 4 + 8) {
+	for range r.Count32(4 + 8 + 4 + 8) {
 		s := Section{First: uint32(first)}
-		for range r.count32(8) {
-			s.Queues = append(s.Queues, ID(r.u64()))
+		for range r.Count32(8) {
+			s.Queues = append(s.Queues, ID(r.Uint64()))
 		}
-		s.Count, s.Bytes = r.u32(), r.u64()
+		s.Count, s.Bytes = r.Uint32(), r.Uint64()
 		first += uint64(s.Count)
 		if len(s.Queues) == 0 || s.Count == 0 || first > math.MaxUint32 {
-			r.fail()
+			r.Fail()
 			return nil
 		}
 		p.Sections = append(p.Sections, s)

@@ -156,7 +156,7 @@ func (m *txModel) commit(p *modelPart, index uint64, at time.Time) {
 			if q := m.queues[id]; q != nil {
 				overflow := q.settings.Overflow
 				q.settings.Overflow = DropHead // use drop-head temporarily, so that the length limit does not refuse the message
-				q.take(sm, Ref{index, uint32(ordinal)}, at)
+				q.take(sm, Ref{Index: index, Ordinal: uint32(ordinal)}, at)
 				q.settings.Overflow = overflow
 			}
 		}
@@ -286,7 +286,7 @@ func (m *txModel) check(t *rapid.T, s *State) {
 	}
 	for _, p := range m.prepared {
 		for ordinal := range p.sent {
-			want[Ref{p.index, uint32(ordinal)}] = true
+			want[Ref{Index: p.index, Ordinal: uint32(ordinal)}] = true
 		}
 	}
 	got, first := map[Ref]bool{}, uint64(0)
@@ -295,7 +295,7 @@ func (m *txModel) check(t *rapid.T, s *State) {
 			first = index
 		}
 		for _, ordinal := range ordinals {
-			got[Ref{index, ordinal}] = true
+			got[Ref{Index: index, Ordinal: ordinal}] = true
 		}
 		return true
 	})

@@ -43,9 +43,9 @@ func (d Deduplication) append(dst []byte) []byte {
 }
 
 func (r *reader) deduplication() Deduplication {
-	d := Deduplication{TTL: r.uvarint32(), Size: r.uvarint32(), Header: string(r.take(r.uvarint()))}
+	d := Deduplication{TTL: r.Uvarint32(), Size: r.Uvarint32(), Header: string(r.Bytes())}
 	if d.TTL == 0 || d.TTL > MaxDeduplicationTTL || d.Size == 0 || d.Size > MaxDeduplicationSize {
-		r.fail()
+		r.Fail()
 	}
 	return d
 }
@@ -166,15 +166,43 @@ func (w *window) appendParts(parts [][]byte) [][]byte {
 
 // window decodes what appendParts wrote.
 func (r *reader) window() *window {
-	w := &window{exchange: r.uvarint(), settings: r.deduplication()}
-	count := r.countUvarint(uint64(entryBytes))
+	w := &window{exchange: r.Uvarint(), settings: r.deduplication()}
+	count := r.Count(entryBytes)
 	if count == 0 || count > MaxDeduplicationSize {
-		r.fail()
+		r.Fail()
 		return w
 	}
 	w.newest = make(map[digest]uint32, count)
-	for entry := range slices.Chunk(r.take(count*uint64(entryBytes)), entryBytes) {
+	for entry := range slices.Chunk(r.Take(uint64(count)*uint64(entryBytes)), entryBytes) {
 		w.push(entry)
 	}
 	return w
+}
+
+// prepend inserts entries at the oldest end of the window. A snapshot may share the first block, so prepend modifies a copy of that block.
+func (w *window) prepend(entries []byte) {
+	var oldest []byte
+	var later [][]byte
+	if len(w.blocks) > 0 {
+		oldest, later = w.blocks[0][int(w.first-w.base)*entryBytes:], w.blocks[1:]
+	}
+	padding := 0
+	if len(later) > 0 { // pad the front, because every block but the last must be full
+		padding = (blockBytes - (len(entries)+len(oldest))%blockBytes) % blockBytes
+	}
+	var front [][]byte
+	for block := range slices.Chunk(slices.Concat(make([]byte, padding), entries, oldest), blockBytes) {
+		front = append(front, slices.Clone(block)) // copy, so that each block can be garbage collected separately
+	}
+	w.blocks = slices.Replace(w.blocks, 0, len(w.blocks)-len(later), front...)
+	if w.newest == nil {
+		w.newest = make(map[digest]uint32)
+	}
+	for at := len(entries) - entryBytes; at >= 0; at -= entryBytes {
+		w.first--
+		if _, newer := w.newest[digest(entries[at:])]; !newer {
+			w.newest[digest(entries[at:])] = w.first
+		}
+	}
+	w.base = w.first - uint32(padding/entryBytes)
 }

@@ -163,10 +163,10 @@ func (ws *windows) restore(r *reader) error {
 	if ws == nil {
 		return nil
 	}
-	ws.dropped = r.uvarint()
-	for i := range r.countUvarint(uint64(entryBytes)) {
+	ws.dropped = r.Uvarint()
+	for i := range r.Count(entryBytes) {
 		w := r.window()
-		if r.bad || (i > 0 && w.exchange <= ws.list[i-1].exchange) {
+		if r.Failed() || (i > 0 && w.exchange <= ws.list[i-1].exchange) {
 			return malformed("deduplication window")
 		}
 		ws.list, ws.ids = append(ws.list, w), ws.ids+uint64(w.len())

@@ -161,3 +161,13 @@ func (r *Reader) Count(size int) int {
 	}
 	return int(n)
 }
+
+// Count32 is like Count for a count that is a little-endian integer of 4 bytes.
+func (r *Reader) Count32(size int) int {
+	n := r.Uint32()
+	if uint64(n)*uint64(size) > uint64(len(r.rest)) {
+		r.Fail()
+		return 0
+	}
+	return int(n)
+}
