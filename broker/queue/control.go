@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/tracking"
 )
 
 // A control batch consists of version, kind = 2, count u32, and count commands. Commands start with fixed-width fields,
@@ -25,15 +26,15 @@ import (
 //	schedule  13, queue u64, see scheduleCommand
 //	trim windows 14, queue u64, exchange u64
 //	tx        15, see tx_encoding.go
-//	restore   16, queue u64, see restore_encoding.go
+//	restore   16, queue u64, see restore.go
 //	modify    17, queue u64, see modify.go
 //	revise    18, queue u64, revision u64, settings
 //	drop dead letters 19, queue u64, counter u8, ranges
 //	interrupt 20, queue u64, ranges
-//	restore deduplication 21, queue u64, see restore_deduplication.go
-//	change flows 24, see flow_encoding.go
-//	change retained 30 and lose retained 31, see retained_encoding.go
-//	stream commands 40 to 45, queue u64, see stream_encoding.go
+//	restore deduplication 21, queue u64, see restore_steps.go
+//	change flows 24, see flows.go
+//	change retained 30 and lose retained 31, see retained.go
+//	stream commands 40 to 45, queue u64, see stream_state.go
 //
 // Ranges are a count u32, then gap u16 and extent u16 for each range. The gap is First minus the previous Last, and the
 // extent is Last minus First. A range that does not fit is written as a gap of 0xffff, First u64, Last u64.
@@ -308,8 +309,20 @@ func (r *reader) command() (Command, error) {
 		c = r.changeRetained(q)
 	case tagLoseRetained:
 		c = r.loseRetained(q)
-	case tagCloseSegment, tagCommitSegment, tagLoseSegment, tagStoreOffsets, tagDeleteOffset, tagDeclarePublisher, tagRestoreTracking:
-		c = r.streamCommand(tag, q)
+	case tagCloseSegment:
+		c = CloseSegment{Queue: q, Last: r.Uint64()}
+	case tagCommitSegment:
+		c = CommitSegment{Queue: q, Number: r.Uint64(), Size: r.Uint64(), Checksum: r.Uint64()}
+	case tagLoseSegment:
+		c = LoseSegment{Queue: q, Number: r.Uint64(), InRecovery: r.Bool(), Keep: r.keptSegments(q)}
+	case tagStoreOffsets:
+		c = StoreOffsets{Queue: q, Offsets: tracking.ReadValues(&r.Reader)}
+	case tagDeleteOffset:
+		c = DeleteOffset{Queue: q, Name: tracking.ReadName(&r.Reader)}
+	case tagDeclarePublisher:
+		c = r.declarePublisher(q)
+	case tagRestoreTracking:
+		c = r.restoreTracking(q)
 	case tagTx:
 		c = r.tx(uint64(q))
 	case tagRestore:

@@ -1,6 +1,10 @@
 package queue
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"hash/fnv"
+	"slices"
+)
 
 // Extensions is a list of tagged values stored with a message. Each value is encoded as
 //
@@ -17,7 +21,7 @@ const (
 	extensionStamp ExtensionTag = 1
 	// ExtensionMQTT is the original form of a message that was published with MQTT. This package does not interpret it.
 	ExtensionMQTT ExtensionTag = 2
-	// ExtensionSchedule holds a message's earliest delivery time (due.go). It requires level 3.
+	// ExtensionSchedule holds a message's earliest delivery time (see dueTag). It requires level 3.
 	ExtensionSchedule ExtensionTag = 3
 	// extensionCheck holds Message.DuplicateCheck in a batch and requires level 3. It follows the stamp and never appears in
 	// Message.Extensions.
@@ -61,7 +65,7 @@ func (e Extensions) valid() bool {
 }
 
 func (r *reader) extension() (ExtensionTag, []byte) {
-	return ExtensionTag(r.Byte()), r.Bytes()
+	return ExtensionTag(r.Byte()), r.Take(r.Uvarint())
 }
 
 // appendExtensions encodes a message's extensions field: the total length, the stamp, the duplicate check and the other values.
@@ -82,7 +86,7 @@ func appendExtensions(dst []byte, m *Message) []byte {
 
 // extensions decodes the output of appendExtensions. It returns the encoded stamp and duplicate check separately from the other values.
 func (r *reader) extensions() (stamp, check []byte, others Extensions) {
-	field := newReader(r.Bytes())
+	field := newReader(r.Take(r.Uvarint()))
 	if field.Len() == 0 {
 		r.Fail()
 		return nil, nil, nil
@@ -103,4 +107,76 @@ func (r *reader) extensions() (stamp, check []byte, others Extensions) {
 		r.Fail()
 	}
 	return stamp, check, others
+}
+
+const (
+	digestBits = 20
+	// MaxDue is the latest due time that can be stored, in Unix milliseconds. It is in the year 2527.
+	MaxDue = 1<<(64-digestBits) - 1
+)
+
+// dueTag is the value of ExtensionSchedule. The high bits hold the due time in Unix milliseconds, and the low bits hold a digest of the
+// message ID. A search by ID uses the digest as a filter, with a false positive rate of about one in a million.
+type dueTag uint64
+
+func (t dueTag) due() int64     { return int64(t >> digestBits) }
+func (t dueTag) digest() uint32 { return uint32(t & (1<<digestBits - 1)) }
+
+func (t dueTag) withDue(due int64) dueTag { return dueTag(due)<<digestBits | dueTag(t.digest()) }
+
+// dueBy reports whether t is due at the given time, in Unix nanoseconds.
+func (t dueTag) dueBy(at int64) bool { return t.due() <= at/1e6 }
+
+func digestOf(messageID string) uint32 {
+	h := fnv.New32a()
+	h.Write([]byte(messageID))
+	sum := h.Sum32()
+	return dueTag(sum ^ sum>>digestBits).digest()
+}
+
+// WithDue appends a due time in Unix milliseconds, between 0 and MaxDue. Queues do not deliver the message before that time. Due times
+// require level 3.
+func (e Extensions) WithDue(due int64, messageID string) Extensions {
+	var value [8]byte
+	binary.LittleEndian.PutUint64(value[:], uint64(dueTag(digestOf(messageID)).withDue(due)))
+	return e.Append(ExtensionSchedule, value[:])
+}
+
+// WithoutDue returns the extensions without the scheduled delivery time. It does not change e.
+func (e Extensions) WithoutDue() (rest Extensions) {
+	if _, ok := e.Get(ExtensionSchedule); !ok {
+		return e
+	}
+	for r := newReader(e); r.Len() > 0; {
+		if tag, value := r.extension(); tag != ExtensionSchedule && !r.Failed() {
+			rest = rest.Append(tag, value)
+		}
+	}
+	return rest
+}
+
+// dueTag returns the value of ExtensionSchedule. If the extension is absent, it returns 0, which means due immediately.
+func (e Extensions) dueTag() dueTag {
+	if value, _ := e.Get(ExtensionSchedule); len(value) == 8 {
+		return dueTag(binary.LittleEndian.Uint64(value))
+	}
+	return 0
+}
+
+// extensionMoved marks a dead-lettered message that an operator has moved (level 4 and later). The one-byte value is the number of x-death
+// entries added since the move, so that cycle detection can ignore the older entries. Apply does not read it.
+const extensionMoved ExtensionTag = 9
+
+// DeathsSinceMove returns the number of x-death entries written since an operator last moved the message. These entries come first in
+// x-death.
+func (e Extensions) DeathsSinceMove() (n uint8, moved bool) {
+	if value, _ := e.Get(extensionMoved); len(value) == 1 {
+		return value[0], true
+	}
+	return 0, false
+}
+
+// WithDeathsSinceMove returns a copy of e that records n x-death entries since an operator last moved the message.
+func (e Extensions) WithDeathsSinceMove(n uint8) Extensions {
+	return slices.Clip(e.Without(extensionMoved)).Append(extensionMoved, []byte{n})
 }

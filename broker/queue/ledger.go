@@ -1,6 +1,11 @@
 package queue
 
-import "slices"
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+)
 
 // Counter identifies one count in a queue's Ledger. Counter values are stored in snapshots and log entries. A new counter must therefore
 // use the next free value, and requires a new level.
@@ -162,4 +167,183 @@ func (q *Queue) Ledger() Ledger {
 		l.Counts = slices.Clone(q.counts[:])
 	}
 	return l
+}
+
+// lossCounters are the counters of messages that are gone although no consumer processed them and no operator removed them.
+var lossCounters = [...]Counter{
+	DiscardedRejected, DiscardedExpired, DiscardedMaxLen, DiscardedDeliveryLimit, DiscardedCorrupt, DiscardedInRecovery,
+	DeadLetterNoTarget, DeadLetterCycle, DeadLetterCorrupt, DeadLetterInRecovery,
+}
+
+// LossCounts holds the values of a ledger's counters of lost messages.
+type LossCounts [len(lossCounters)]uint64
+
+// LossCounts returns the queue's counts of lost messages. Unlike Ledger, it does not allocate.
+func (q *Queue) LossCounts() (l LossCounts) {
+	if q.counts == nil {
+		return l
+	}
+	for i, c := range lossCounters {
+		l[i] = q.counts[c]
+	}
+	return l
+}
+
+// Since returns the increase of each counter that has grown, or nil if none has.
+func (l *LossCounts) Since(earlier *LossCounts) (increase map[Counter]uint64) {
+	for i, c := range lossCounters {
+		if l[i] <= earlier[i] {
+			continue
+		}
+		if increase == nil {
+			increase = make(map[Counter]uint64)
+		}
+		increase[c] = l[i] - earlier[i]
+	}
+	return increase
+}
+
+// A LedgerObserver is called when one of a queue's counters increases by n. It runs during Apply, so it must not block or retain the
+// settings.
+type LedgerObserver func(settings *Settings, c Counter, n uint64)
+
+// accounting maintains the ledgers of a State's queues. A ledger counts a queue's messages by outcome.
+type accounting struct {
+	enabled bool // whether queues keep ledgers, which they do from level 4
+
+	// The observer is local to this replica and is not part of the replicated state.
+	observer LedgerObserver
+	term     uint64
+	settings Settings // passed to the observer; a local variable would be allocated for every call
+
+	removals removalReports
+}
+
+// KeepsLedgers reports whether the group's level is high enough for ledgers, which count each queue's messages by outcome.
+func (s *State) KeepsLedgers() bool { return s.accounting.enabled }
+
+// ObserveLedgers sets the observer for all counters except CountStored and CountAcknowledged. The observer sees only entries from the given
+// Raft term. Pass a term in which this node is the leader, so that each event is counted on one replica only, although all replicas apply
+// it. Below level 4, dead-lettering outcomes are neither recorded nor reported to the observer.
+func (s *State) ObserveLedgers(term uint64, observer LedgerObserver) {
+	s.accounting.term, s.accounting.observer = term, observer
+}
+
+// account adds n to one of the queue's per-outcome message counters, and notifies the observer where applicable.
+func (q *Queue) account(m moment, c Counter, n uint64) {
+	a := m.accounting
+	if n == 0 || a == nil || (!a.enabled && c == DeadLetterConfirmed) {
+		return
+	}
+	if a.enabled {
+		q.addCount(c, n)
+	}
+	if c != CountStored && c != CountAcknowledged && a.observer != nil && a.term == m.term {
+		a.settings = q.Settings()
+		a.observer(&a.settings, c, n)
+	}
+}
+
+func (q *Queue) addCount(c Counter, n uint64) {
+	if n == 0 {
+		return
+	}
+	if q.counts == nil {
+		q.counts = new(counts)
+	}
+	q.counts[c] += n
+}
+
+// openLedgers initializes each queue's ledger from its current contents, if the state has just reached level 4.
+func (s *State) openLedgers() {
+	if s.accounting.enabled || s.level < level.Fourth {
+		return
+	}
+	s.accounting.enabled = true
+	for _, q := range s.holding {
+		s.snapshot.keep(q)
+		q.addCount(CountStored, q.messages+q.Scheduled()+q.dead.messages)
+		q.dead.runsIn(Range{0, highest}, func(c *chunk, i int, _, _ uint64) {
+			q.addCount(c.extra(i).death.reason.deadLettered(), uint64(c.runs[i].live))
+		})
+	}
+}
+
+// hasLedger is the snapshot flag for a queue that has ledger counts, a settings revision or stream state (from level 4). The encoding is:
+// revision uv, bitmask of nonzero counters and hasStream uv, each nonzero counter uv, [stream state: see stream_state.go].
+const hasLedger = 128
+
+func (q *Queue) hasLedger() bool { return q.counts != nil || q.revision != 0 || !q.stream.empty() }
+
+func (q *Queue) appendLedger(dst []byte) []byte {
+	if !q.hasLedger() {
+		return dst
+	}
+	dst = binary.AppendUvarint(dst, q.revision)
+	if q.stream.empty() {
+		return q.counts.append(dst, 0)
+	}
+	return q.appendStream(q.counts.append(dst, hasStream))
+}
+
+func (q *Queue) restoreLedger(r *reader) {
+	q.revision = r.Uvarint()
+	present := r.Uvarint()
+	q.counts = r.counts(present &^ hasStream)
+	if present&hasStream != 0 {
+		q.restoreStream(r)
+	}
+	if !q.hasLedger() {
+		r.Fail()
+	}
+}
+
+// append encodes the counters for a snapshot, adding flags to their bitmask. The receiver may be nil.
+func (c *counts) append(dst []byte, flags uint64) []byte {
+	if c == nil {
+		return binary.AppendUvarint(dst, flags)
+	}
+	present := flags
+	for i, n := range c {
+		if n != 0 {
+			present |= 1 << i
+		}
+	}
+	dst = binary.AppendUvarint(dst, present)
+	for _, n := range c {
+		if n != 0 {
+			dst = binary.AppendUvarint(dst, n)
+		}
+	}
+	return dst
+}
+
+// counts decodes the ledger counters in the bitmask. It returns nil if all of them are zero.
+func (r *reader) counts(present uint64) *counts {
+	if present>>counterCount != 0 {
+		r.Fail()
+	}
+	if present == 0 || r.Failed() {
+		return nil
+	}
+	c := new(counts)
+	for i := range c {
+		if present&(1<<i) == 0 {
+			continue
+		}
+		c[i] = r.Uvarint()
+		if c[i] == 0 {
+			r.Fail()
+		}
+	}
+	return c
+}
+
+// counter reads a counter that must be of the given class.
+func (r *reader) counter(class CounterClass) Counter {
+	c := Counter(r.Byte())
+	if c.Class() != class {
+		r.Fail()
+	}
+	return c
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue/internal/ident"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // These limits bound a queue's memory for duplicate detection. They are part of the state machine, so any change requires a new level.
@@ -128,8 +129,7 @@ func (t *producers) append(dst []byte) []byte {
 	for e := t.order.Front(); e != nil; e = e.Next() {
 		p := e.Value.(*producer)
 		dst = binary.AppendVarint(append(dst, p.id[:]...), p.used-used)
-		dst = binary.AppendUvarint(dst, p.floor)
-		dst = binary.AppendUvarint(dst, uint64(len(p.numbers)))
+		dst = varint.AppendUvarints(dst, p.floor, uint64(len(p.numbers)))
 		previous := p.floor
 		for _, n := range p.numbers {
 			dst = binary.AppendUvarint(dst, n-previous)
@@ -179,4 +179,30 @@ func (r *reader) stampNumbers(floor uint64) []uint64 {
 		previous = numbers[i]
 	}
 	return numbers
+}
+
+// ProducerID is the 16-byte identifier of a producer that numbers its messages.
+type ProducerID = ident.ProducerID
+
+// A Stamp makes a publish idempotent. Each queue stores at most one message per Producer and Number, and treats numbers below Floor as
+// duplicates.
+type Stamp = ident.Stamp
+
+// maxStampBytes is the maximum encoded size of a stamp in a message's extensions.
+const maxStampBytes = 2 + len(ProducerID{}) + 2*binary.MaxVarintLen64
+
+// appendStamp appends the stamp as a tagged value: producer, floor uv, number minus floor uv.
+func appendStamp(dst Extensions, s *Stamp) Extensions {
+	var buf [maxStampBytes]byte
+	value := binary.AppendUvarint(append(buf[:0], s.Producer[:]...), s.Floor)
+	return dst.Append(extensionStamp, binary.AppendUvarint(value, s.Number-s.Floor))
+}
+
+// parseStamp decodes the value that appendStamp wrote.
+func parseStamp(value []byte) (s Stamp, ok bool) {
+	r := newReader(value)
+	copy(s.Producer[:], r.Take(uint64(len(s.Producer))))
+	s.Floor = r.Uvarint()
+	s.Number = s.Floor + r.Uvarint()
+	return s, r.Done() && s.Number >= s.Floor
 }

@@ -248,10 +248,10 @@ func (m *rawMessage) parse(b []byte) (ok bool) {
 	if m.flags&hasExtensions != 0 {
 		m.stamp, m.check, m.Extensions = r.extensions()
 	}
-	m.exchange = r.Bytes()
-	m.key = r.Bytes()
-	m.Properties = r.Bytes()
-	m.Body = r.Bytes()
+	m.exchange = r.Take(r.Uvarint())
+	m.key = r.Take(r.Uvarint())
+	m.Properties = r.Take(r.Uvarint())
+	m.Body = r.Take(r.Uvarint())
 	m.end, m.missing = len(b)-r.Len(), int(min(r.Missing(), math.MaxInt32))
 	return !r.Failed()
 }
@@ -269,7 +269,7 @@ func (r *reader) keys() []string {
 	}
 	var keys []string
 	for range n {
-		keys = append(keys, string(r.Bytes()))
+		keys = append(keys, string(r.Take(r.Uvarint())))
 		if r.Failed() {
 			return nil
 		}

@@ -1,6 +1,13 @@
 package queue
 
-import "github.com/warrenmq/warren/broker/level"
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/tracking"
+	"github.com/warrenmq/warren/internal/varint"
+)
 
 // Restore loads part of a backup into a queue. It is encoded in a mixed batch with one section, or in a control batch if it has no
 // messages. The messages bypass deduplication and length limits. They keep their timestamps and delivery counts.
@@ -207,4 +214,175 @@ func (q *Queue) loadDeadLetters(m moment, span *RestoreSpan, l *load, i, j uint3
 		r := run{index: m.index, at: m.at, ordinal: l.section.First + i, count: 1, bytes: size}
 		q.appendDeadLetters(m, r, x.withOwner(l.readOwners().get(i), 0), 0)
 	}
+}
+
+// RestoreBuilder encodes one queue's backed-up messages as batches of Restore commands.
+type RestoreBuilder struct {
+	command  Restore
+	to       []ID
+	messages Builder
+}
+
+// NewRestoreBuilder returns a builder that takes its initial Queue, Backup, From and Next from the given command.
+func NewRestoreBuilder(first Restore) (*RestoreBuilder, error) {
+	if first.Queue == 0 || first.Backup == 0 || first.Next > MaxRestoredSeq {
+		return nil, fmt.Errorf("%w: restore of queue %d from backup %x with next sequence number %d", ErrMalformed, first.Queue, first.Backup, first.Next)
+	}
+	first.Spans = nil
+	return &RestoreBuilder{command: first, to: []ID{first.Queue}}, nil
+}
+
+// Add copies m into the batch, with the timestamps and delivery counts in history. It ignores history.Count, and uses history.Seq only if
+// sequence numbers are preserved. A sub-batch is added once, with the sequence number of its first record.
+func (b *RestoreBuilder) Add(m *Message, history RestoreSpan) error {
+	if err := m.Validate(); err != nil {
+		return err
+	}
+	history.Count = uint32(m.Ordinals())
+	if b.command.Next == 0 || history.Due != 0 || history.Reason != 0 {
+		history.Seq = 0
+	}
+	if history.Seq == 0 && m.IsSubBatch() {
+		return fmt.Errorf("%w: a sub-batch can be restored only into a stream, at its offset", ErrMalformed)
+	}
+	if !history.valid() || (history.Seq != 0 && history.Seq+uint64(history.Count) > b.command.Next) || m.PayloadSize() > MaxBatchBytes/2 {
+		return fmt.Errorf("%w: restored message of %d bytes with the history %+v", ErrMalformed, m.PayloadSize(), history)
+	}
+	b.messages.Add(b.to, m)
+	if n := len(b.command.Spans); n > 0 && b.command.Spans[n-1].continuesWith(history) {
+		b.command.Spans[n-1].Count += history.Count
+	} else {
+		b.command.Spans = append(b.command.Spans, history)
+	}
+	return nil
+}
+
+// continuesWith reports whether the given span can be merged into s.
+func (s RestoreSpan) continuesWith(next RestoreSpan) bool {
+	if s.Seq != 0 {
+		s.Seq += uint64(s.Count)
+	}
+	s.Count = next.Count
+	return s == next
+}
+
+// Bytes returns the approximate size of the batch if it were sealed now.
+func (b *RestoreBuilder) Bytes() int {
+	return b.messages.Bytes() + restoreSpanBytes*len(b.command.Spans)
+}
+
+// Seal returns the batch, which may be empty, and starts a new one. If last is true, the batch completes the restore.
+func (b *RestoreBuilder) Seal(last bool) []byte {
+	var messages []byte
+	n := b.messages.Ordinals()
+	if n > 0 {
+		messages = b.messages.SealCarried()
+	}
+	b.command.Last = last
+	batch := EncodeMixed(messages, b.command)
+	b.command.From += uint64(n)
+	b.command.Spans = b.command.Spans[:0]
+	return batch
+}
+
+// In a control batch, these fields follow the queue ID of a Restore:
+//
+//	backup u64, from u64, next u64, flags u8 (1: last, 2: copy), spans u32
+//	span: count u32, returned u32, failed u32, reason u8, delivered u8, seq u64, at u64, died u64, due u64
+//	[if copy: offsets and publishers as named values]
+//
+// In a snapshot, these fields follow a queue's producers if hasRestore is set:
+//
+//	backup u64, messages uv, complete u8, flags u8 (1: numbered, 2: counts), delivered uv, [if counts: copied uv, dropped offsets uv, copied at zigzag uv]
+const (
+	restoreSpanBytes = 3*4 + 2 + 4*8
+	hasRestore       = 16
+)
+
+// appendTwoFlags encodes two flags in one byte. The second one needs level 4.
+func appendTwoFlags(dst []byte, first, second bool) []byte {
+	dst = varint.AppendBool(dst, first)
+	if second {
+		dst[len(dst)-1] |= 2
+	}
+	return dst
+}
+
+func (r *reader) twoFlags() (first, second bool) {
+	b := r.Byte()
+	if b > 3 {
+		r.Fail()
+	}
+	return b&1 != 0, b&2 != 0
+}
+
+func (c Restore) append(dst []byte) []byte {
+	le := binary.LittleEndian
+	dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, c.Backup), c.From), c.Next)
+	dst = le.AppendUint32(appendTwoFlags(dst, c.Last, c.Copy != nil), uint32(len(c.Spans)))
+	for _, s := range c.Spans {
+		dst = le.AppendUint32(le.AppendUint32(le.AppendUint32(dst, s.Count), s.Returned), s.Failed)
+		dst = le.AppendUint64(varint.AppendBool(append(dst, byte(s.Reason)), s.Delivered), s.Seq)
+		dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, uint64(s.At)), uint64(s.Died)), uint64(s.Due))
+	}
+	if c.Copy != nil {
+		dst = tracking.AppendValues(tracking.AppendValues(dst, c.Copy.Offsets), c.Copy.Publishers)
+	}
+	return dst
+}
+
+func (r *reader) restoreCommand(q ID) Restore {
+	c := Restore{Queue: q, Backup: r.Uint64(), From: r.Uint64(), Next: r.Uint64()}
+	last, isCopy := r.twoFlags()
+	c.Last = last
+	if n := r.Count32(restoreSpanBytes); n > 0 {
+		c.Spans = make([]RestoreSpan, n)
+	}
+	valid := c.Backup != 0 && c.Next <= MaxRestoredSeq
+	for i := range c.Spans {
+		c.Spans[i] = RestoreSpan{
+			Count: r.Uint32(), Returned: r.Uint32(), Failed: r.Uint32(), Reason: Reason(r.Byte()), Delivered: r.Bool(),
+			Seq: r.Uint64(), At: int64(r.Uint64()), Died: int64(r.Uint64()), Due: int64(r.Uint64()),
+		}
+		valid = valid && c.Spans[i].valid()
+	}
+	if isCopy {
+		c.Copy = &StreamCopy{Offsets: tracking.ReadValues(&r.Reader), Publishers: tracking.ReadValues(&r.Reader)}
+		valid = valid && c.validCopy()
+	}
+	if !valid {
+		r.Fail()
+	}
+	return c
+}
+
+func (s *RestoreSpan) valid() bool {
+	return s.Count > 0 && s.Seq <= MaxRestoredSeq && s.Reason <= DeliveryLimited && s.Due >= 0 && s.Due <= MaxDue && (s.Due == 0 || s.Reason == 0)
+}
+
+// append encodes the progress for a snapshot. The receiver may be nil.
+func (p *RestoreProgress) append(dst []byte) []byte {
+	if p == nil {
+		return dst
+	}
+	dst = binary.AppendUvarint(binary.LittleEndian.AppendUint64(dst, p.Backup), p.Messages)
+	counts := p.Copied > 0 || p.DroppedOffsets > 0
+	dst = binary.AppendUvarint(appendTwoFlags(varint.AppendBool(dst, p.Complete), p.Numbered, counts), p.delivered)
+	if counts {
+		dst = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(dst, p.Copied), p.DroppedOffsets), p.copiedAt)
+	}
+	return dst
+}
+
+func (r *reader) restoreProgress() *RestoreProgress {
+	p := &RestoreProgress{Backup: r.Uint64(), Messages: r.Uvarint(), Complete: r.Bool()}
+	numbered, counts := r.twoFlags()
+	p.Numbered, p.delivered = numbered, r.Uvarint()
+	if counts {
+		p.Copied, p.DroppedOffsets, p.copiedAt = r.Uvarint(), r.Uvarint(), r.Varint()
+	}
+	if p.Backup == 0 || (counts && p.Copied == 0 && p.DroppedOffsets == 0) {
+		r.Fail()
+	}
+	return p
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // A snapshot holds the whole state except message bodies. Equal states have equal snapshots. uv is a minimal unsigned
@@ -19,11 +20,11 @@ import (
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
 //	queues uv, by id: id uv as a delta, settings,
 //	    flags u8 (1: sealed, 2: producers, 4: windows, 8: schedule, 16: restore, 64: modifications, 128: ledger),
-//	    [producers, from level 2: see producers.append], [restore, from level 3: see restore_encoding.go],
-//	    [ledger and stream state, from level 4: see ledger_encoding.go],
+//	    [producers, from level 2: see producers.append], [restore, from level 3: see restore.go],
+//	    [ledger and stream state, from level 4: see ledger.go],
 //	    next uv, mark uv, bytes uv, held messages uv, held bytes uv, runs uv, last dead letter uv,
 //	    bytes of dead letters uv, runs of dead letters uv, [modifications, from level 3: see modify.go],
-//	    [flag 32: runs of schedule.owners uv], [schedule, from level 3: see schedule_snapshot.go],
+//	    [flag 32: runs of schedule.owners uv], [schedule, from level 3: see schedule.go],
 //	    [deduplication windows, from level 3: see windows.parts]
 //	[retained MQTT messages, from level 4: see RetainedStore.parts]
 //	run: flags u8, index as a delta, zigzag uv, appended-at as a delta, zigzag uv,
@@ -107,12 +108,9 @@ func (s *State) appendSessions(dst []byte) []byte {
 	for _, incarnation := range slices.Sorted(maps.Keys(s.sessions)) {
 		p := s.sessions[incarnation]
 		dst = binary.LittleEndian.AppendUint64(dst, incarnation)
-		dst = binary.AppendUvarint(dst, p.epoch)
-		dst = binary.AppendUvarint(dst, p.seq)
-		dst = binary.AppendUvarint(dst, uint64(len(p.refused)))
+		dst = varint.AppendUvarints(dst, p.epoch, p.seq, uint64(len(p.refused)))
 		for _, r := range p.refused {
-			dst = binary.AppendUvarint(dst, r.seq)
-			dst = binary.AppendUvarint(dst, uint64(len(r.ordinals)))
+			dst = varint.AppendUvarints(dst, r.seq, uint64(len(r.ordinals)))
 			for _, o := range r.ordinals {
 				dst = binary.AppendUvarint(dst, uint64(o))
 			}
@@ -157,13 +155,9 @@ func (q *Queue) appendSnapshot(dst []byte) []byte {
 		dst = q.producers.append(append(dst, flags|hasProducers))
 	}
 	dst = binary.AppendUvarint(q.appendLedger(q.restored.append(dst)), q.next)
-	dst = binary.AppendUvarint(dst, q.mark)
-	dst = binary.AppendUvarint(dst, q.bytes)
-	dst = binary.AppendUvarint(dst, q.heldMessages)
-	dst = binary.AppendUvarint(dst, q.heldBytes)
+	dst = varint.AppendUvarints(dst, q.mark, q.bytes, q.heldMessages, q.heldBytes)
 	dst = q.list.append(dst, false)
-	dst = binary.AppendUvarint(dst, q.died)
-	dst = binary.AppendUvarint(dst, q.deadBytes)
+	dst = varint.AppendUvarints(dst, q.died, q.deadBytes)
 	dst = q.modified.append(q.dead.append(dst, true))
 	if q.schedule.hasOwners() {
 		dst = q.schedule.owners.append(dst, false)

@@ -146,3 +146,31 @@ func TestStreamReplicasAgree(t *testing.T) {
 		}
 	}
 }
+
+func TestBackwardClockJumpDoesNotMakeAStreamSegmentLookOlder(t *testing.T) {
+	g := newStream(t, Settings{})
+	g.publish(q1, "aaaa")
+	newest := g.now
+	g.now = g.now.Add(-48 * time.Hour)
+	g.publish(q1, "bbbb")
+	g.publish(q1, "cccc")
+	if h, ok := g.state.Queue(1).Head(8); !ok || h.Last != 2 || !h.Newest.Equal(newest) {
+		t.Errorf("Head = %+v, %v; want the time %v", h, ok, newest)
+	}
+}
+
+func TestUnusedOffsetsAreNotRemovedMessages(t *testing.T) {
+	g := newLevel4Stream(t)
+	g.entry(copyStep(t, 0, 110, StreamCopy{}, 100, 101, 102, 109))
+	expect := func(name string, from, to, want uint64) {
+		t.Helper()
+		if got := g.state.RemovedBetween(1, from, to); got != want {
+			t.Errorf("%s: %d messages were removed, want %d", name, got, want)
+		}
+	}
+	expect("before the first offset", 1, 101, 0)
+	g.do(Purge{Queue: 1, Through: 102})
+	expect("from the start", 1, 103, 2)
+	expect("from a removed message", 102, 103, 1)
+	expect("in a gap", 104, 110, 0)
+}

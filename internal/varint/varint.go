@@ -4,7 +4,7 @@
 // therefore reads all of its fields and checks for failure once, at the end, and returns its own error. Element counts are checked against
 // the remaining input, so corrupt data cannot cause a large allocation.
 //
-// The package is pure, does not allocate, and takes no locks.
+// The package is pure and takes no locks. The methods of Reader do not allocate.
 package varint
 
 import (

@@ -3,6 +3,7 @@ package varint
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"testing"
 )
 
@@ -10,6 +11,8 @@ func TestReader(t *testing.T) {
 	uvarint := (*Reader).Uvarint
 	length := func(r *Reader) uint64 { return uint64(len(r.Bytes())) }
 	pairs := func(r *Reader) uint64 { return uint64(r.Count(2)) }
+	pairs32 := func(r *Reader) uint64 { return uint64(r.Count32(2)) }
+	enum := func(r *Reader) uint64 { return uint64(ReadEnum[uint8](r, 3)) }
 	narrow := func(r *Reader) uint64 { return uint64(r.Uvarint32()) }
 	boolean := func(r *Reader) uint64 { return map[bool]uint64{true: 1}[r.Bool()] }
 	for _, c := range []struct {
@@ -28,6 +31,10 @@ func TestReader(t *testing.T) {
 		{name: "truncated bytes", input: "\x05ab", read: length, fails: true, missing: 3},
 		{name: "count", input: "\x02abcd", read: pairs, want: 2},
 		{name: "excessive count", input: "\x02abc", read: pairs, fails: true},
+		{name: "count32", input: "\x02\x00\x00\x00abcd", read: pairs32, want: 2},
+		{name: "excessive count32", input: "\x02\x00\x00\x00abc", read: pairs32, fails: true},
+		{name: "enum", input: "\x03", read: enum, want: 3},
+		{name: "zero enum", input: "\x00", read: enum, fails: true},
 		{name: "true", input: "\x01", read: boolean, want: 1},
 		{name: "invalid boolean", input: "\x02", read: boolean, fails: true},
 		{name: "uint16", input: "\x01\x02", read: func(r *Reader) uint64 { return uint64(r.Uint16()) }, want: 0x0201},
@@ -42,6 +49,17 @@ func TestReader(t *testing.T) {
 		if c.fails && (r.Byte() != 0 || r.Len() != 0 || r.Done() || r.Missing() != c.missing) {
 			t.Errorf("%s: the first failure is not sticky: %+v", c.name, r)
 		}
+	}
+}
+
+func TestFieldsRoundTrip(t *testing.T) {
+	names := []string{"a", "", "bc"}
+	b := AppendList(AppendBool(AppendUvarints(nil, 1, 300), true), names, func(s *string, dst []byte) []byte { return AppendString(dst, *s) })
+	r := NewStrictReader(b)
+	first, second, flag := r.Uvarint(), r.Uvarint(), r.Bool()
+	got := ReadList(&r, 1, func(r *Reader) string { return string(r.Bytes()) })
+	if first != 1 || second != 300 || !flag || !slices.Equal(got, names) || !r.Done() {
+		t.Errorf("%x came back as %d, %d, %t, %q", b, first, second, flag, got)
 	}
 }
 

@@ -26,7 +26,7 @@ var knownBugs = []struct {
 	patches     []patch
 }{
 	{"a returning leader applies a removed limit", "metalag", `lost: .* sent to seam1-backlog.*nothing allowed a discard`, []patch{
-		{"broker/queue/revision.go", "if c.Revision < q.revision {", "if false {"},
+		{"broker/queue/configure.go", "if c.Revision < q.revision {", "if false {"},
 		{"cluster/settings.go", "r.meta.Current(ctx)", "ctx.Err()"},
 		{"cluster/lead.go", "if l.Lease != nil {", "if false {"},
 	}},
