@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // maxListItems limits the length of a list. A decoded item takes more memory than its encoding, so a record within the size limit could
@@ -16,23 +17,16 @@ const maxListItems = 1 << 20
 // coder encodes or decodes the fields of a record. Each record lists its fields once for both directions, so encoding
 // and decoding cannot diverge. Encoding never modifies the record.
 type coder struct {
-	buf      []byte // when encoding, the output so far; when decoding, the remaining input
-	rest     []byte // when encoding: the record's last field, kept out of buf to avoid a copy
+	in       varint.Reader // when decoding: the remaining input. It also records an invalid field in either direction.
+	buf      []byte        // when encoding: the output so far
+	rest     []byte        // when encoding: the record's last field, kept out of buf to avoid a copy
 	version  uint32
 	decoding bool
-	invalid  bool
-}
-
-func (c *coder) fail() {
-	c.invalid = true
-	if c.decoding {
-		c.buf = nil
-	}
 }
 
 func (c *coder) require(ok bool) {
 	if !ok {
-		c.fail()
+		c.in.Fail()
 	}
 }
 
@@ -41,13 +35,12 @@ func number[T ~uint8 | ~uint16 | ~uint32 | ~uint64](c *coder, v *T) {
 		c.buf = binary.AppendUvarint(c.buf, uint64(*v))
 		return
 	}
-	u, n := binary.Uvarint(c.buf)
-	if n <= 0 || (n > 1 && c.buf[n-1] == 0) || uint64(T(u)) != u {
-		c.fail()
-		*v = 0
-		return
+	u := c.in.Uvarint()
+	if uint64(T(u)) != u {
+		c.in.Fail()
+		u = 0
 	}
-	*v, c.buf = T(u), c.buf[n:]
+	*v = T(u)
 }
 
 func signed[T ~int64](c *coder, v *T) {
@@ -84,21 +77,17 @@ func (c *coder) time(v *time.Time) {
 	}
 }
 
-// take returns the next length-prefixed value of the input. It returns nil for an empty value.
-func (c *coder) take() (v []byte) {
-	var n uint64
-	number(c, &n)
-	if n > uint64(len(c.buf)) {
-		c.fail()
-	} else if n > 0 {
-		v, c.buf = c.buf[:n:n], c.buf[n:]
+// take returns the next n bytes of the input, or nil if n is 0.
+func (c *coder) take(n uint64) []byte {
+	if n == 0 {
+		return nil
 	}
-	return v
+	return c.in.Take(n)
 }
 
 func (c *coder) bytes(v *[]byte) {
 	if c.decoding {
-		*v = c.take()
+		*v = c.take(c.in.Uvarint())
 	} else {
 		c.buf = append(binary.AppendUvarint(c.buf, uint64(len(*v))), *v...)
 	}
@@ -117,20 +106,17 @@ func (c *coder) fixed(v []byte) {
 func (c *coder) text(v *string) {
 	if !c.decoding {
 		c.buf = append(binary.AppendUvarint(c.buf, uint64(len(*v))), *v...)
-	} else if b := c.take(); *v != string(b) { // reuse the previous string if it is equal, as exchange names and routing keys often are, to save an allocation
+	} else if b := c.in.Bytes(); *v != string(b) { // exchange names and routing keys often repeat, so reuse saves an allocation
 		*v = string(b)
 	}
 }
 
 // remainder encodes or decodes a field that extends to the end of the record.
 func (c *coder) remainder(v *[]byte) {
-	if !c.decoding {
+	if c.decoding {
+		*v = c.take(uint64(c.in.Len()))
+	} else {
 		c.rest = *v
-		return
-	}
-	*v, c.buf = c.buf[:len(c.buf):len(c.buf)], nil
-	if len(*v) == 0 {
-		*v = nil
 	}
 }
 
@@ -139,9 +125,9 @@ func list[T any](c *coder, v *[]T, item func(*coder, *T)) {
 	number(c, &n)
 	c.require(n <= maxListItems)
 	if c.decoding {
-		c.require(n <= uint64(len(c.buf)))
+		c.require(n <= uint64(c.in.Len()))
 		*v = nil
-		if n > 0 && !c.invalid {
+		if n > 0 && !c.in.Failed() {
 			*v = make([]T, n)
 		}
 	}
@@ -194,7 +180,7 @@ func (m *Message) code(c *coder) {
 		c.time(&m.DeadLetteredAt)
 		c.require(queue.Rejected <= m.Reason && m.Reason <= queue.DeliveryLimited)
 	default:
-		c.fail()
+		c.in.Fail()
 	}
 	c.time(&m.Enqueued)
 	number(c, &m.Returned)

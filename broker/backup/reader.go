@@ -3,6 +3,8 @@ package backup
 import (
 	"bytes"
 	"io"
+
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // Reader reads a backup. All its errors except io.EOF have the type *Error.
@@ -94,9 +96,9 @@ func (r *Reader) decode() (Record, error) {
 	if t == typeHeader || t == typeRetained || t == typeWindow || t == typeCheckpoint { // the caller may keep records of these types, so copy their data out of the reused read buffer
 		data = bytes.Clone(data)
 	}
-	r.coder = coder{buf: data, version: r.Version(), decoding: true}
+	r.coder = coder{in: varint.NewStrictReader(data), version: r.Version(), decoding: true}
 	record.code(&r.coder)
-	if r.coder.invalid || len(r.coder.buf) > 0 {
+	if !r.coder.in.Done() {
 		return nil, errorAt(ErrCorrupt, r.start, "a record of type %d has an invalid field", t)
 	}
 	return record, nil

@@ -55,7 +55,7 @@ func (w *Writer) encode(r Record) error {
 	length, rest := len(c.buf)-recordHeaderBytes+len(c.rest), c.rest
 	c.rest = nil
 	switch {
-	case c.invalid:
+	case c.in.Failed():
 		return fmt.Errorf("a record of type %d has an invalid field", r.recordType())
 	case length > MaxRecordBytes:
 		return fmt.Errorf("a record of %d bytes exceeds the limit of %d bytes", length, MaxRecordBytes)

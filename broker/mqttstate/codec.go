@@ -1,6 +1,10 @@
 package mqttstate
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/warrenmq/warren/internal/varint"
+)
 
 // formatVersion is written at the start of every encoded batch and snapshot.
 const formatVersion = 1
@@ -46,8 +50,8 @@ func AppendCommand(buf []byte, command Command) []byte {
 
 // DecodeBatch decodes a header and the commands that follow it. The result does not alias buf.
 func DecodeBatch(buf []byte) (*Batch, error) {
-	c, b := coder{buf: buf, decoding: true}, new(Batch)
-	for c.header(&b.Header); len(c.buf) > 0; {
+	c, b := coder{in: varint.NewReader(buf), decoding: true}, new(Batch)
+	for c.header(&b.Header); c.in.Len() > 0; {
 		var kind uint8
 		number(&c, &kind)
 		b.Commands = append(b.Commands, c.command(kind, nil))

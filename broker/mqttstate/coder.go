@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 var errEncoding = errors.New("malformed MQTT state; it is corrupt or was written by a newer version of Warren")
@@ -12,16 +14,19 @@ var errEncoding = errors.New("malformed MQTT state; it is corrupt or was written
 // coder is either an encoder or a decoder, so each type needs only one function for both directions. Numbers are varints. Strings and lists
 // have a length prefix. Encoding never modifies the value. After a decoding error, all further values decode as zero.
 type coder struct {
-	buf      []byte // the output when encoding; the remaining input when decoding
+	in       varint.Reader // the remaining input when decoding; it also records a failure in either direction
+	buf      []byte        // the output when encoding
 	decoding bool
-	failed   bool
 }
 
-func (c *coder) fail() { c.buf, c.failed = nil, true }
+func (c *coder) fail() {
+	c.buf = nil
+	c.in.Fail()
+}
 
 // finish reports a decoding error or trailing bytes.
 func (c *coder) finish() error {
-	if c.failed || len(c.buf) > 0 {
+	if !c.in.Done() {
 		return errEncoding
 	}
 	return nil
@@ -32,19 +37,18 @@ func number[T ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~int64 | ~int](c *coder, v 
 		c.buf = binary.AppendUvarint(c.buf, uint64(*v))
 		return
 	}
-	n, size := binary.Uvarint(c.buf)
-	if size <= 0 || uint64(T(n)) != n {
+	if n := c.in.Uvarint(); uint64(T(n)) != n {
 		c.fail()
-		return
+	} else if !c.in.Failed() {
+		*v = T(n)
 	}
-	*v, c.buf = T(n), c.buf[size:]
 }
 
 // length encodes or decodes the length of a string or list. A decoded length never exceeds the remaining input.
 func (c *coder) length(n int) int {
 	v := uint64(n)
 	number(c, &v)
-	if c.failed || (c.decoding && v > uint64(len(c.buf))) {
+	if c.in.Failed() || (c.decoding && v > uint64(c.in.Len())) {
 		c.fail()
 		return 0
 	}
@@ -76,18 +80,15 @@ func text[T string | []byte](c *coder, v *T) {
 	case !c.decoding:
 		c.buf = append(c.buf, *v...)
 	case n > 0:
-		*v, c.buf = T(slices.Clone(c.buf[:n])), c.buf[n:]
+		*v = T(slices.Clone(c.in.Take(uint64(n))))
 	}
 }
 
 func (c *coder) id(v *[16]byte) {
-	switch {
-	case !c.decoding:
+	if c.decoding {
+		copy(v[:], c.in.Take(uint64(len(v))))
+	} else {
 		c.buf = append(c.buf, v[:]...)
-	case len(c.buf) < len(v):
-		c.fail()
-	default:
-		c.buf = c.buf[copy(v[:], c.buf):]
 	}
 }
 
@@ -105,7 +106,7 @@ func (c *coder) time(v *time.Time) {
 // list encodes or decodes a slice. Decoding does not preallocate, so a corrupt length cannot cause a large allocation.
 func list[T any](c *coder, v *[]T, element func(*coder, *T)) {
 	n := c.length(len(*v))
-	for i := 0; i < n && !c.failed; i++ {
+	for i := 0; i < n && !c.in.Failed(); i++ {
 		if c.decoding {
 			*v = append(*v, *new(T))
 		}

@@ -146,7 +146,7 @@ func (s *State) Fences(r *Retain) bool {
 // retainedMove encodes or decodes the last section of a snapshot. The section is absent until MoveRetained is applied, so that earlier
 // releases can read the snapshot.
 func (c *coder) retainedMove(v *retainedMove) {
-	if (c.decoding && len(c.buf) == 0) || (!c.decoding && v.group == 0) {
+	if (c.decoding && c.in.Len() == 0) || (!c.decoding && v.group == 0) {
 		return
 	}
 	number(c, &v.group)

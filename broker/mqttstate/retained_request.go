@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // RetainedRequest is a node's request to the leader of the queue group that stores the retained messages. It is safe to resend. It has
@@ -106,7 +107,7 @@ func encode[T any](v *T, layout func(*coder, *T)) []byte {
 }
 
 func decode[T any](buf []byte, layout func(*coder, *T)) (*T, error) {
-	c, v := coder{buf: buf, decoding: true}, new(T)
+	c, v := coder{in: varint.NewReader(buf), decoding: true}, new(T)
 	layout(&c, v)
 	if err := c.finish(); err != nil {
 		return nil, err

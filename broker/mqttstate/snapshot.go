@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // snapshot is the state without its indexes. All lists are sorted.
@@ -71,7 +72,7 @@ func Restore(buf []byte) (*State, error) {
 		return s, nil
 	}
 	var snap snapshot
-	c := coder{buf: buf, decoding: true}
+	c := coder{in: varint.NewReader(buf), decoding: true}
 	c.snapshot(&snap)
 	if err := c.finish(); err != nil {
 		return nil, err

@@ -8,6 +8,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // maxDepth limits the nesting of tables and arrays. It is twice the wire decoder's limit.
@@ -141,9 +143,9 @@ func valid(v any, depth int) bool {
 	return FieldType(v) != ""
 }
 
-// reader decodes values from the front of buf. It stores the first error in err, and all later reads return zero values.
+// reader decodes values from the front of its input. It stores the first error in err, and all later reads return zero values.
 type reader struct {
-	buf []byte
+	in  varint.Reader
 	err error
 }
 
@@ -151,16 +153,14 @@ func (r *reader) fail(what string) {
 	if r.err == nil {
 		r.err = fmt.Errorf("%w: %s", errCorrupt, what)
 	}
-	r.buf = nil
+	r.in.Fail()
 }
 
 func (r *reader) take(n int) []byte {
-	if n > len(r.buf) {
+	b := r.in.Take(uint64(n))
+	if r.in.Failed() {
 		r.fail("cut short")
-		return nil
 	}
-	b := r.buf[:n]
-	r.buf = r.buf[n:]
 	return b
 }
 
@@ -172,12 +172,11 @@ func (r *reader) byte() byte {
 }
 
 func (r *reader) uint(limit uint64) uint64 {
-	n, size := binary.Uvarint(r.buf)
-	if size <= 0 || n > limit {
+	n := r.in.Uvarint()
+	if r.in.Failed() || n > limit {
 		r.fail("number out of range")
 		return 0
 	}
-	r.buf = r.buf[size:]
 	return n
 }
 
@@ -197,7 +196,7 @@ func (r *reader) bool() bool {
 }
 
 // count reads an element count, which cannot exceed the number of remaining bytes.
-func (r *reader) count() int { return int(r.uint(uint64(len(r.buf)))) }
+func (r *reader) count() int { return int(r.uint(uint64(r.in.Len()))) }
 
 func (r *reader) string() string { return string(r.take(r.count())) }
 
@@ -283,7 +282,7 @@ func (r *reader) array(depth int) []any {
 
 // end returns the first decoding error, or an error if there are trailing bytes.
 func (r *reader) end() error {
-	if r.err == nil && len(r.buf) > 0 {
+	if r.err == nil && r.in.Len() > 0 {
 		r.fail("bytes behind the end")
 	}
 	return r.err

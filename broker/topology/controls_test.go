@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 func TestControlArgumentsFromBelowLevel4StayIgnoredUntilRevised(t *testing.T) {
@@ -17,7 +18,7 @@ func TestControlArgumentsFromBelowLevel4StayIgnoredUntilRevised(t *testing.T) {
 		t.Helper()
 		var w writer
 		w.queue(q)
-		r := reader{buf: w.buf}
+		r := reader{in: varint.NewReader(w.buf)}
 		restored := r.queue(q.VHost)
 		if got := top.Settings(&restored).Controls.DeliveryRate; got != rate || q.HasLegacyArguments() != (rate == 0) {
 			t.Errorf("%s: rate %v, want %v; legacy: %t", q.Name, got, rate, q.HasLegacyArguments())

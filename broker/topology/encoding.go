@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // commandVersion is the first byte of an encoded command. A decoder refuses versions it does not know.
@@ -135,7 +136,7 @@ func (w *writer) begin(kind byte, names ...string) {
 
 // DecodeCommand decodes the output of EncodeCommand. Byte array arguments alias b.
 func DecodeCommand(b []byte) (Command, error) {
-	r := &reader{buf: b}
+	r := &reader{in: varint.NewReader(b)}
 	if v := r.byte(); r.err == nil && v != commandVersion {
 		return nil, fmt.Errorf("topology: command has format version %d, but this node supports version %d", v, commandVersion)
 	}

@@ -41,7 +41,7 @@ func (w *writer) trailingFlag(set bool) {
 }
 
 func (r *reader) trailingFlag() bool {
-	if len(r.buf) == 0 {
+	if r.in.Len() == 0 {
 		return false
 	}
 	if !r.bool() {

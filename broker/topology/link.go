@@ -159,7 +159,7 @@ func (t *Topology) appendLinks(w *writer, parameters []Parameter) {
 }
 
 func (t *Topology) restoreLinks(r *reader) {
-	if len(r.buf) == 0 {
+	if r.in.Len() == 0 {
 		return
 	}
 	t.linkRevision = r.uint(math.MaxUint64)

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/google/btree"
+
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // snapshotVersion is the first byte of a snapshot.
@@ -93,7 +95,7 @@ func (t *Topology) outline() (s snapshotOutline) {
 
 // RestoreTopology builds a Topology from a snapshot. It rejects malformed or inconsistent snapshots.
 func RestoreTopology(snapshot []byte) (*Topology, error) {
-	r := &reader{buf: snapshot}
+	r := &reader{in: varint.NewReader(snapshot)}
 	if v := r.byte(); r.err == nil && v != snapshotVersion {
 		return nil, fmt.Errorf("topology: snapshot has format version %d, but this node supports version %d", v, snapshotVersion)
 	}

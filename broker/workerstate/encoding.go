@@ -3,6 +3,8 @@ package workerstate
 import (
 	"encoding/binary"
 	"errors"
+
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // formatVersion is written at the start of every batch and snapshot.
@@ -28,14 +30,14 @@ func EncodeBatch(batch []Command) []byte {
 // DecodeBatch reverses EncodeBatch.
 func DecodeBatch(b []byte) (batch []Command, err error) {
 	r := newReader(b)
-	for n := r.uint(); n > 0 && !r.failed; n-- {
-		action := r.uint()
+	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+		action := r.Uvarint()
 		r.require(action >= uint64(Assign) && action <= uint64(Finish))
-		batch = append(batch, Command{Action: Action(action), Revision: r.uint(), Sequence: r.uint(), Key: r.key(),
-			Assignment: r.assignment(), KeepCheckpoint: r.bool(), Checkpoint: r.bytes(), Parameter: r.string()})
+		batch = append(batch, Command{Action: Action(action), Revision: r.Uvarint(), Sequence: r.Uvarint(), Key: r.key(),
+			Assignment: r.assignment(), KeepCheckpoint: r.bool(), Checkpoint: r.clone(), Parameter: r.string()})
 	}
-	if err := r.end(); err != nil {
-		return nil, err
+	if !r.Done() {
+		return nil, errFormat
 	}
 	return batch, nil
 }
@@ -68,19 +70,19 @@ func Restore(snapshot []byte) (*State, error) {
 		return s, nil
 	}
 	r := newReader(snapshot)
-	s.generation = r.uint()
-	for n := r.uint(); n > 0 && !r.failed; n-- {
-		rec := Record{Key: r.key(), Owner: r.assignment(), Revision: r.uint(), savedGeneration: r.uint(), savedSequence: r.uint(),
-			Removed: r.bool(), Checkpoint: r.bytes()}
-		for n := r.uint(); n > 0 && !r.failed; n-- {
+	s.generation = r.Uvarint()
+	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+		rec := Record{Key: r.key(), Owner: r.assignment(), Revision: r.Uvarint(), savedGeneration: r.Uvarint(),
+			savedSequence: r.Uvarint(), Removed: r.bool(), Checkpoint: r.clone()}
+		for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
 			rec.Stopping = append(rec.Stopping, r.assignment())
 		}
 		_, duplicate := s.records[rec.Key]
 		r.require(!duplicate && rec.Owner.Generation > 0 && rec.Owner.Generation <= s.generation)
 		s.records[rec.Key] = rec
 	}
-	if err := r.end(); err != nil {
-		return nil, err
+	if !r.Done() {
+		return nil, errFormat
 	}
 	return s, nil
 }
@@ -116,54 +118,29 @@ func (w *writer) assignment(a Assignment) {
 }
 
 // reader decodes batches and snapshots. After the first failure, all reads return zero values.
-type reader struct {
-	rest   []byte
-	failed bool
-}
+type reader struct{ varint.Reader }
 
 func newReader(b []byte) *reader {
-	r := &reader{rest: b}
-	r.require(r.uint() == formatVersion)
+	r := &reader{varint.NewReader(b)}
+	r.require(r.Uvarint() == formatVersion)
 	return r
 }
 
-func (r *reader) require(ok bool) bool {
+func (r *reader) require(ok bool) {
 	if !ok {
-		r.rest, r.failed = nil, true
+		r.Fail()
 	}
-	return ok
 }
 
-func (r *reader) uint() uint64 {
-	n, size := binary.Uvarint(r.rest)
-	if !r.require(size > 0) {
-		return 0
-	}
-	r.rest = r.rest[size:]
-	return n
-}
+func (r *reader) bool() bool { return r.Uvarint() != 0 }
 
-func (r *reader) bool() bool { return r.uint() != 0 }
+// clone reads a byte string and copies it. It returns nil for an empty one.
+func (r *reader) clone() []byte { return append([]byte(nil), r.Bytes()...) }
 
-func (r *reader) bytes() []byte {
-	n := r.uint()
-	if !r.require(n <= uint64(len(r.rest))) {
-		return nil
-	}
-	b := append([]byte(nil), r.rest[:n]...)
-	r.rest = r.rest[n:]
-	return b
-}
-
-func (r *reader) string() string { return string(r.bytes()) }
+func (r *reader) string() string { return string(r.Bytes()) }
 
 func (r *reader) key() Key { return Key{Kind(r.string()), r.string(), r.string()} }
 
-func (r *reader) assignment() Assignment { return Assignment{Process{r.string(), r.uint()}, r.uint()} }
-
-func (r *reader) end() error {
-	if r.failed || len(r.rest) > 0 {
-		return errFormat
-	}
-	return nil
+func (r *reader) assignment() Assignment {
+	return Assignment{Process{r.string(), r.Uvarint()}, r.Uvarint()}
 }

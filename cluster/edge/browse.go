@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/varint"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -90,7 +91,7 @@ func toBrowsed(m *leader.Browsed) *pb.Browsed {
 }
 
 func fromBrowsed(m *pb.Browsed) (leader.Browsed, error) {
-	r := reader{b: m.Delivery}
+	r := reader{Reader: varint.NewReader(m.Delivery)}
 	d, err := r.delivery()
 	if err != nil {
 		return leader.Browsed{}, err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"math"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -12,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/varint"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -76,35 +76,8 @@ func deliverySize(d *leader.Delivery) int {
 
 // reader decodes deliveries. It reuses the strings of repeated names.
 type reader struct {
-	b             []byte
+	varint.Reader
 	exchange, key string
-}
-
-func (r *reader) uvarint() (uint64, error) {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 {
-		return 0, errDeliveries
-	}
-	r.b = r.b[n:]
-	return v, nil
-}
-
-func (r *reader) uvarint32() (uint32, error) {
-	v, err := r.uvarint()
-	if err != nil || v > math.MaxUint32 {
-		return 0, errDeliveries
-	}
-	return uint32(v), nil
-}
-
-func (r *reader) bytes() ([]byte, error) {
-	n, err := r.uvarint()
-	if err != nil || n > uint64(len(r.b)) {
-		return nil, errDeliveries
-	}
-	v := r.b[:n:n]
-	r.b = r.b[n:]
-	return v, nil
 }
 
 func intern(last *string, b []byte) string {
@@ -115,38 +88,25 @@ func intern(last *string, b []byte) string {
 }
 
 func (r *reader) delivery() (d leader.Delivery, err error) {
-	if d.Seq, err = r.uvarint(); err != nil {
-		return d, err
-	}
-	if len(r.b) == 0 {
-		return d, errDeliveries
-	}
-	flags := r.b[0]
+	d.Seq = r.Uvarint()
+	flags := r.Byte()
 	d.Redelivered = flags&flagRedelivered != 0
-	r.b = r.b[1:]
-	if d.Returned, err = r.uvarint32(); err != nil {
-		return d, err
-	}
-	if d.Failed, err = r.uvarint32(); err != nil {
-		return d, err
-	}
+	d.Returned, d.Failed = r.Uvarint32(), r.Uvarint32()
 	var extensions queue.Extensions
 	if flags&flagExtensions != 0 {
-		if extensions, err = r.bytes(); err != nil || len(extensions) == 0 {
+		if extensions = r.Bytes(); len(extensions) == 0 {
 			return d, errDeliveries
 		}
 	}
-	var parts [4][]byte
-	for i := range parts {
-		if parts[i], err = r.bytes(); err != nil {
-			return d, err
-		}
+	exchange, key, properties, body := r.Bytes(), r.Bytes(), r.Bytes(), r.Bytes()
+	if r.Failed() {
+		return d, errDeliveries
 	}
 	d.Message = queue.Message{
-		Exchange:   intern(&r.exchange, parts[0]),
-		RoutingKey: intern(&r.key, parts[1]),
-		Properties: parts[2],
-		Body:       parts[3],
+		Exchange:   intern(&r.exchange, exchange),
+		RoutingKey: intern(&r.key, key),
+		Properties: properties,
+		Body:       body,
 		Extensions: extensions,
 		TTL:        queue.NoTTL,
 		Died:       flags&flagDied != 0,
@@ -159,15 +119,15 @@ const maxExpectedDeliveries = 1024
 
 // decodeDeliveries decodes b. The deliveries alias b.
 func decodeDeliveries(b []byte) ([]leader.Delivery, error) {
-	r := reader{b: b}
+	r := reader{Reader: varint.NewReader(b)}
 	var list []leader.Delivery
-	for len(r.b) > 0 {
+	for r.Len() > 0 {
 		d, err := r.delivery()
 		if err != nil {
 			return nil, err
 		}
 		if list == nil { // estimate the capacity from the size of the first delivery
-			first := len(b) - len(r.b)
+			first := len(b) - r.Len()
 			list = make([]leader.Delivery, 0, min((len(b)+first-1)/first, maxExpectedDeliveries))
 		}
 		list = append(list, d)

@@ -8,6 +8,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 const trailerBytes = 40
@@ -114,44 +116,18 @@ func parseTrailer(b []byte) (trailer, bool) {
 
 var errDirectory = errors.New("malformed index in segment footer")
 
-// directoryReader reads varints and records whether any read failed.
-type directoryReader struct {
-	b   []byte
-	bad bool
-}
-
-func (r *directoryReader) uvarint() uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 {
-		r.bad = true
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-// count reads an element count. It fails if the remaining input is too short for that many elements of the given size.
-func (r *directoryReader) count(size int) int {
-	n := r.uvarint()
-	if n > uint64(len(r.b)/size) {
-		r.bad = true
-		return 0
-	}
-	return int(n)
-}
-
 // parseDirectory decodes a footer's directory. Every listed section must lie within the file offsets [from, to).
 func parseDirectory(b []byte, from, to int64) (index, error) {
-	r := directoryReader{b: b}
-	groups := r.count(3)
+	r := varint.NewReader(b)
+	groups := r.Count(3)
 	x := make(index, groups)
 	var before uint64
 	for i := range groups {
-		id := r.uvarint()
-		g := &groupIndex{bytes: r.uvarint()}
-		g.events = make([]event, 0, r.count(2))
+		id := r.Uvarint()
+		g := &groupIndex{bytes: r.Uvarint()}
+		g.events = make([]event, 0, r.Count(2))
 		for range cap(g.events) {
-			e, err := r.event(from, to)
+			e, err := parseEvent(&r, from, to)
 			switch {
 			case err != nil:
 				return nil, err
@@ -163,25 +139,23 @@ func parseDirectory(b []byte, from, to int64) (index, error) {
 				g.events = append(g.events, e)
 			}
 		}
-		if r.bad || (i > 0 && id <= before) {
+		if r.Failed() || (i > 0 && id <= before) {
 			return nil, errDirectory
 		}
 		before = id
 		x[id] = g
 	}
-	if r.bad || len(r.b) > 0 {
+	if !r.Done() {
 		return nil, errDirectory
 	}
 	return x, nil
 }
 
-func (r *directoryReader) event(from, to int64) (event, error) {
-	if r.bad || len(r.b) == 0 {
+func parseEvent(r *varint.Reader, from, to int64) (event, error) {
+	if r.Len() == 0 {
 		return event{}, errDirectory
 	}
-	e := event{kind: kind(r.b[0])}
-	r.b = r.b[1:]
-	e.first = r.uvarint()
+	e := event{kind: kind(r.Byte()), first: r.Uvarint()}
 	switch e.kind {
 	case kindTruncate, kindRelease, kindDrop:
 		return e, nil
@@ -191,16 +165,16 @@ func (r *directoryReader) event(from, to int64) (event, error) {
 	}
 	size, more := uint64(4), uint64(0)
 	if e.kind != kindEntry {
-		size, more = pairBytes, r.uvarint()
+		size, more = pairBytes, r.Uvarint()
 	}
-	count, section := r.uvarint(), r.uvarint()
+	count, section := r.Uvarint(), r.Uvarint()
 	if e.kind == kindEntry {
 		more = count - 1
 	}
 	badRange := e.first == 0 || more >= math.MaxUint64-e.first
 	badCount := (count == 0 && e.kind != kindSpan) || (count > 0 && count-1 > more)
 	badSection := section < uint64(from) || section > uint64(to) || count > (uint64(to)-section)/size
-	if r.bad || badRange || badCount || badSection {
+	if r.Failed() || badRange || badCount || badSection {
 		return event{}, errDirectory
 	}
 	e.last, e.count, e.section = e.first+more, uint32(count), uint32(section)

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 const (
@@ -176,16 +177,15 @@ func (b *Block) AppendChunks(dst []queue.StreamChunk, data []byte) ([]queue.Stre
 		if gap >= b.Next-next {
 			return dst, corrupt("invalid gap in the block at offset %d", b.Offset)
 		}
-		data, next = data[n:], next+gap
-		count, i := binary.Uvarint(data)
-		delta, j := binary.Varint(data[max(i, 0):])
-		length, k := binary.Uvarint(data[max(i, 0)+max(j, 0):])
-		if i <= 0 || j <= 0 || k <= 0 || count == 0 || count > min(b.Next-next, math.MaxUint32) || length > uint64(len(data)-i-j-k) {
+		next += gap
+		r := varint.NewReader(data[n:])
+		count, delta, messages := r.Uvarint(), r.Varint(), r.Bytes()
+		if r.Failed() || count == 0 || count > min(b.Next-next, math.MaxUint32) {
 			return dst, corrupt("invalid chunk in the block at offset %d", b.Offset)
 		}
-		data, at = data[i+j+k:], at+delta
-		chunks = append(chunks, queue.StreamChunk{First: next, Count: uint32(count), At: at, Data: data[:length:length]})
-		data, next = data[length:], next+count
+		at += delta
+		chunks = append(chunks, queue.StreamChunk{First: next, Count: uint32(count), At: at, Data: messages})
+		data, next = r.Rest(), next+count
 	}
 	if next != b.Next {
 		return dst, corrupt("the block at offset %d has too few messages", b.Offset)

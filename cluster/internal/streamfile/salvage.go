@@ -2,13 +2,13 @@ package streamfile
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"hash/crc32"
 	"math"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // ReadFunc fills p with the bytes of one copy of a file at an offset. It fails with ErrCorrupt or ErrMissing if they are unreadable.
@@ -155,16 +155,15 @@ func readNextChunk(c *queue.StreamChunk, segment *queue.Segment, offset int64, r
 		c.First, c.Count = c.Next()+gap, 0
 		return readNextChunk(c, segment, offset+int64(n), read)
 	}
-	count, i := binary.Uvarint(head)
-	at, j := binary.Varint(head[max(i, 0):])
-	length, k := binary.Uvarint(head[max(i, 0)+max(j, 0):])
-	if i <= 0 || j <= 0 || k <= 0 || count == 0 || count > min(segment.Last+1-c.Next(), math.MaxUint32) || length > uint64(min(rest, maxBlockBytes)) {
+	r := varint.NewReader(head)
+	count, at, length := r.Uvarint(), r.Varint(), r.Uvarint()
+	if r.Failed() || count == 0 || count > min(segment.Last+1-c.Next(), math.MaxUint32) || length > uint64(min(rest, maxBlockBytes)) {
 		return 0, corrupt("invalid chunk at offset %d", offset)
 	}
 	if at < segment.Oldest || at > segment.Newest { // only the first chunk of a block has an absolute time
 		at += c.At
 	}
-	offset += int64(i + j + k)
+	offset += int64(len(head) - r.Len())
 	*c = queue.StreamChunk{First: c.Next(), Count: uint32(count), At: at, Data: slices.Grow(c.Data[:0], int(length))[:length]}
 	if err := read(c.Data, offset); err != nil {
 		return 0, err

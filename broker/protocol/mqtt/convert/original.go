@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topicfilter"
+	"github.com/warrenmq/warren/internal/varint"
 )
 
 // The value of the extension queue.ExtensionMQTT. uv is an unsigned varint.
@@ -55,53 +56,20 @@ func parseOriginal(b []byte, m *Message) (topic, clientID []byte, ok bool) {
 	if len(b) == 0 || b[0] > knownFlags || b[0]&maskQoS == 3 {
 		return nil, nil, false
 	}
-	flags, r := b[0], fieldReader{b: b[1:]}
+	flags, r := b[0], varint.NewReader(b[1:])
 	if flags&flagLongTopic != 0 {
-		topic = r.take(r.uvarint())
+		topic = r.Bytes()
 	} else {
-		topic = r.bytes()
+		topic = r.Take(uint64(r.Byte()))
 	}
-	clientID = r.bytes()
+	clientID = r.Take(uint64(r.Byte()))
 	m.QoS, m.Retain = flags&maskQoS, flags&flagRetain != 0
 	if flags&flagExpires != 0 {
-		m.ExpiresAt = time.UnixMilli(int64(r.uvarint()))
+		m.ExpiresAt = time.UnixMilli(int64(r.Uvarint()))
 	}
 	if flags&flagDirect != 0 {
-		m.Direct.Queue, m.Direct.SubscriptionID = queue.ID(r.uvarint()), uint32(r.uvarint())
+		m.Direct.Queue, m.Direct.SubscriptionID = queue.ID(r.Uvarint()), uint32(r.Uvarint())
 	}
-	m.Properties = r.b
-	return topic, clientID, !r.short && len(topic) > 0 && len(topic) <= topicfilter.MaxTopicLength
-}
-
-type fieldReader struct {
-	b     []byte
-	short bool
-}
-
-func (r *fieldReader) bytes() []byte {
-	length := r.take(1)
-	if r.short {
-		return nil
-	}
-	return r.take(uint64(length[0]))
-}
-
-func (r *fieldReader) take(n uint64) []byte {
-	if n > uint64(len(r.b)) {
-		r.short = true
-		return nil
-	}
-	v := r.b[:n]
-	r.b = r.b[n:]
-	return v
-}
-
-func (r *fieldReader) uvarint() uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 {
-		r.short = true
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
+	m.Properties = r.Rest()
+	return topic, clientID, !r.Failed() && len(topic) > 0 && len(topic) <= topicfilter.MaxTopicLength
 }
