@@ -127,27 +127,48 @@ func (s *Settings) bitnamiWebAccess(from conf.Sources) error {
 // joinAsBitnami applies the cookie and the node to join. Earlier releases ignored them, and an existing node must not gain a secret or
 // seeds. So they apply only if the node's name comes from a source that those releases ignored too, which proves that the node is newer.
 func (s *Settings) joinAsBitnami(from conf.Sources) error {
-	if s.plain == nil || s.Node.Name == s.plain.Node.Name {
-		return nil
-	}
-	if s.Node.Secret == "" && !s.mayHaveLocalPeers() && !s.lacksAddress() {
-		switch cookie, name, err := variable(bitnamiCookie, "secret", from); {
-		case err != nil:
+	isNewer := s.plain != nil && s.Node.Name != s.plain.Node.Name
+	if isNewer {
+		if err := s.bitnamiSecret(from); err != nil {
 			return err
-		case len(cookie) >= security.MinSecretBytes:
-			if err := s.row("secret").set(cookie, name, "secret"); err != nil {
-				return err
-			}
-		case cookie != "":
-			s.warn("%s is too short to be the cluster secret and is ignored; use at least %d bytes", name, security.MinSecretBytes)
 		}
 	}
-	if s.Node.Secret == "" { // the node could not reach the other node, and would wait forever
+	target, name, err := variable("RABBITMQ_CLUSTER_NODE_NAME", "seeds", from)
+	if target == "" || target == s.Node.Name {
+		return err
+	}
+	if s.isSet("seeds") {
+		s.warn("%s is ignored, because %s takes precedence", name, s.row("seeds").source)
 		return nil
 	}
-	return s.applyBitnami(bitnamiVariable{"CLUSTER_NODE_NAME", "seeds", func(v []string) (string, error) {
-		return seeds([]conf.Setting{{Value: v[0]}}), nil
-	}}, from)
+	advice := "set WARREN_SEEDS to the hosts of the other nodes and WARREN_SECRET to the same secret on all nodes"
+	if isNewer {
+		if s.Node.Secret != "" {
+			return s.row("seeds").set(seeds([]conf.Setting{{Value: target}}), name, "seeds")
+		}
+		advice = fmt.Sprintf("set %s on all nodes to the same secret of at least %d bytes", bitnamiCookie, security.MinSecretBytes)
+	}
+	if has, err := hasWarrenData(s.Node.DataDir); has || err != nil || s.isSet("expect") { // Check reports an unusable directory
+		s.warn("%s is ignored; for a new node to join a cluster, %s", name, advice)
+		return nil
+	}
+	// A separate cluster would pass every health check, and its clients would not see the queues of the other nodes.
+	return fmt.Errorf("%s: this node cannot join the other node, and would form a separate cluster; %s, or remove %s", name, advice, name)
+}
+
+// bitnamiSecret makes the cookie the cluster secret, if none is set.
+func (s *Settings) bitnamiSecret(from conf.Sources) error {
+	if s.Node.Secret != "" || s.mayHaveLocalPeers() || s.lacksAddress() {
+		return nil
+	}
+	cookie, name, err := variable(bitnamiCookie, "secret", from)
+	if len(cookie) >= security.MinSecretBytes {
+		return s.row("secret").set(cookie, name, "secret")
+	}
+	if cookie != "" {
+		s.warn("%s is too short to be the cluster secret and is ignored; use at least %d bytes", name, security.MinSecretBytes)
+	}
+	return err
 }
 
 // usesBitnami reports whether the environment has a variable that fromBitnami reads.

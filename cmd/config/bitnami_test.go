@@ -36,8 +36,9 @@ func TestBitnamiVariables(t *testing.T) {
 		{"SECURE_PASSWORD=yes", "", "listen", ":5672", "not needed"},
 		{join + long, "", "seeds", "a:7946", ""},
 		{join + "ERL_COOKIE_FILE=/cookie", "", "seeds", "a:7946", ""},
-		{join + "ERL_COOKIE=short", "", "seeds", "", "too short"},
-		{long + "CLUSTER_NODE_NAME=rabbit@a", "", "seeds", "", "RABBITMQ_ERL_COOKIE has no effect"},
+		{"NODE_NAME=rabbit@a ERL_COOKIE=short", "", "seeds", "", "too short"},
+		{"NODE_NAME=rabbit@a CLUSTER_NODE_NAME=rabbit@a", "", "seeds", "", ""},
+		{long, "", "seeds", "", "RABBITMQ_ERL_COOKIE has no effect"},
 	} {
 		m := withEnvFile("", c.conf, "RABBITMQ_"+strings.Join(strings.Fields(c.variables), " RABBITMQ_"))
 		m.files["/cookie"] = "0123456789abcdef\n"
@@ -62,6 +63,42 @@ func TestBitnamiVariables(t *testing.T) {
 		if _, err := withEnvFile("", "", "RABBITMQ_"+name+"=x%").load(); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("invalid %s: %v", name, err)
 		}
+	}
+}
+
+func TestANodeThatCannotJoinDoesNotFormItsOwnCluster(t *testing.T) {
+	const join, named, long = "RABBITMQ_CLUSTER_NODE_NAME=rabbit@a ", "RABBITMQ_NODE_NAME=rabbit@b ", "RABBITMQ_ERL_COOKIE=0123456789abcdef "
+	for _, c := range []struct {
+		variables, problem string
+		hasData, fails     bool
+	}{
+		{named + "RABBITMQ_ERL_COOKIE=s3cr3tc00ki3", "at least 16 bytes", false, true}, // Bitnami's example
+		{named, "RABBITMQ_ERL_COOKIE", false, true},
+		{long, "set WARREN_SEEDS", false, true},
+		{named, "RABBITMQ_CLUSTER_NODE_NAME is ignored", true, false},
+		{long, "RABBITMQ_CLUSTER_NODE_NAME is ignored", true, false},
+		{named + "WARREN_EXPECT=1", "RABBITMQ_CLUSTER_NODE_NAME is ignored", false, false},
+		{"WARREN_SEEDS=127.0.0.1:7946", "RABBITMQ_CLUSTER_NODE_NAME is ignored", false, false},
+	} {
+		dir := t.TempDir()
+		if c.hasData {
+			storeNode(t, dir, "rabbit@b")
+		}
+		s, err := withEnvFile("", "", join+c.variables).load("--data", dir)
+		problems := warnings(s)
+		if err != nil {
+			problems = err.Error()
+		}
+		if (err != nil) != c.fails || !mentions(problems, c.problem) {
+			t.Errorf("%+v: %q, %v", c, s.Warnings, err)
+		}
+	}
+}
+
+func TestTheFirstNodeDoesNotWaitForItself(t *testing.T) {
+	s, err := withEnvFile("", "", "RABBITMQ_NODE_NAME=r@a RABBITMQ_CLUSTER_NODE_NAME=r@a WARREN_SECRET=0123456789abcdef").load()
+	if err != nil || s.Node.Expect != 1 {
+		t.Errorf("expects %d nodes, %v", s.Node.Expect, err)
 	}
 }
 

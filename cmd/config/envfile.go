@@ -21,6 +21,7 @@ import (
 type envFile struct {
 	variables map[string]conf.Setting // by the name of the equivalent environment variable
 	expanded  map[string]bool         // the names that other lines refer to
+	partial   bool                    // some lines were skipped
 }
 
 // readEnvFile finds and evaluates rabbitmq-env.conf. Problems cause only warnings, because earlier releases started with any such file.
@@ -36,10 +37,11 @@ func (s *Settings) readEnvFile(from conf.Sources) envFile {
 			break
 		}
 		shell := shellFile{environment: from.Environment, hostname: hostnameOutput}
-		for _, e := range shell.parse(file, script) {
+		skipped := shell.parse(file, script)
+		for _, e := range skipped {
 			s.warn("%s:%d: this line is ignored, because Warren does not run a shell: %v", e.File, e.Line, e.Err)
 		}
-		f := envFile{variables: make(map[string]conf.Setting), expanded: shell.expanded}
+		f := envFile{variables: make(map[string]conf.Setting), expanded: shell.expanded, partial: len(skipped) > 0}
 		for key, a := range shell.assigned {
 			name := "RABBITMQ_" + strings.TrimPrefix(key, "RABBITMQ_")
 			if a.Value == "" || (key != name && shell.assigned[name].Value != "") || isGiven(name, from) {
@@ -108,8 +110,13 @@ func (s *Settings) dropUnsafeVariables(f envFile, from conf.Sources) {
 			drop("the node would no longer read "+file+"; remove that file, or set the variable in the environment", "RABBITMQ_CONFIG_FILE", "RABBITMQ_CONFIG_FILES")
 		}
 	}
-	if row := s.plain.row("listen"); strings.HasPrefix(row.setAs, "listeners.") && !strings.HasPrefix(s.plain.Node.Listen, ":") {
+	if row := s.plain.row("listen"); strings.HasPrefix(row.setAs, "listeners.") && row.source != "RABBITMQ_NODE_PORT" && !strings.HasPrefix(s.plain.Node.Listen, ":") {
 		drop(row.source+" restricts the AMQP listener; remove one of them", "RABBITMQ_NODE_IP_ADDRESS", "RABBITMQ_NODE_PORT")
+	}
+	hasPassword := isGiven("RABBITMQ_DEFAULT_PASS", f.over(from)) || isGiven("RABBITMQ_PASSWORD", f.over(from)) || s.plain.Node.First.Password != "guest"
+	if f.partial && !hasPassword { // unlike guest, the user could log in from other hosts with the default password
+		drop("the user's password may be in an ignored line; set DEFAULT_PASS or DEFAULT_PASS_FILE",
+			"RABBITMQ_DEFAULT_USER", "RABBITMQ_DEFAULT_USER_FILE", "RABBITMQ_USERNAME", "RABBITMQ_USERNAME_FILE")
 	}
 }
 

@@ -47,6 +47,7 @@ func TestEnvFileSetsVariables(t *testing.T) {
 		{"NODE_PORT=5673", "", "RABBITMQ_CONF_ENV_FILE=/missing", ":5672", "/missing"},
 		{"NODE_PORT=5673", "listeners.tcp.default = 5000", "", ":5673", ""},
 		{"NODE_PORT=5673", "listeners.tcp.default = 127.0.0.1:5000", "", "127.0.0.1:5000", ":1: NODE_PORT is ignored"},
+		{"NODE_PORT=5673", "", "RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", "127.0.0.1:5673", ""},
 		{"\nDIST_PORT=25673", "", "", ":5672", envFilePath + ":2: DIST_PORT has no effect"},
 		{". /etc/profile\nNODE_PORT=5673", "", "", ":5673", envFilePath + ":1: "},
 		{"CONFIG_FILE=/my/rabbit", "", "", ":5676", ""},
@@ -108,6 +109,23 @@ func TestExistingNodeKeepsItsNameAndData(t *testing.T) {
 				t.Errorf("the tools look in %q", dir)
 			}
 		})
+	}
+}
+
+// Only guest is restricted to loopback, so another user with the default password would be open to everyone.
+func TestEnvFileDoesNotSetAUserWithoutItsPassword(t *testing.T) {
+	for _, c := range []struct{ text, variables, user string }{
+		{"DEFAULT_USER=admin\nDEFAULT_PASS=$(cat /secret)", "", "guest"},
+		{"RABBITMQ_USERNAME=admin\nexport RABBITMQ_PASSWORD=`cat /secret`", "", "guest"},
+		{"DEFAULT_USER=admin\n. /secrets\nDEFAULT_PASS=$SECRET", "", "guest"},
+		{"DEFAULT_USER=admin\n. /secrets", "", "guest"},
+		{"DEFAULT_USER=admin\n. /secrets\nDEFAULT_PASS=p", "", "admin"},
+		{"DEFAULT_USER=admin\nDEFAULT_PASS=$(cat /secret)", "WARREN_DEFAULT_PASS=p", "admin"},
+	} {
+		s, err := withEnvFile(c.text, "", c.variables).load()
+		if err != nil || s.Node.First.User != c.user || mentions(warnings(s), "password may be") != (c.user == "guest") {
+			t.Errorf("%+v: user %q, %q, %v", c, s.Node.First.User, s.Warnings, err)
+		}
 	}
 }
 

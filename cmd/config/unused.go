@@ -63,7 +63,6 @@ func isServiceLink(name, value string) bool {
 
 // replacements has advice on ignored variables, mostly from Bitnami's image. The prefixes match a variable's name without the leading RABBITMQ_.
 var replacements = []struct{ prefixes, advice string }{
-	{"CLUSTER_NODE_NAME", "to join a cluster, set WARREN_SEEDS to the hosts of the other nodes and WARREN_SECRET to the same secret on all nodes"},
 	{"ERL_COOKIE", "use WARREN_SECRET"},
 	{"NODE_SSL_PORT_NUMBER", "use WARREN_TLS_LISTEN"},
 	{"MANAGEMENT_SSL_", "use the management.ssl keys in the configuration file"},

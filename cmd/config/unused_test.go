@@ -8,7 +8,7 @@ import (
 
 func TestEveryRabbitMQVariableIsUsedOrCausesAWarning(t *testing.T) {
 	const secret = "a-value-that-must-not-be-logged"
-	unused := strings.Fields(`RABBITMQ_CLUSTER_NODE_NAME RABBITMQ_CTL_ERL_ARGS RABBITMQ_ENABLE_LDAP RABBITMQ_ERL_COOKIE RABBITMQ_LDAP_SERVER_PORT
+	unused := strings.Fields(`RABBITMQ_CTL_ERL_ARGS RABBITMQ_ENABLE_LDAP RABBITMQ_ERL_COOKIE RABBITMQ_LDAP_SERVER_PORT
 		RABBITMQ_NODE_TYPE RABBITMQ_SECURE_PASSWORD RABBITMQ_SOMETHING_NEW RABBITMQ_SSL_CA_FILE`)
 	m := with("cluster_name = $(RABBITMQ_REGION)")
 	m.files["/password"] = secret
@@ -42,7 +42,7 @@ func TestEveryRabbitMQVariableIsUsedOrCausesAWarning(t *testing.T) {
 	if !slices.Equal(named, unused) {
 		t.Errorf("warnings name %v, want %v", named, unused)
 	}
-	if all := strings.Join(s.Warnings, "\n"); strings.Contains(all, secret) || !strings.Contains(all, "set WARREN_SEEDS") {
+	if all := strings.Join(s.Warnings, "\n"); strings.Contains(all, secret) || !strings.Contains(all, "use WARREN_SECRET") {
 		t.Errorf("want advice and no values:\n%s", all)
 	}
 }
