@@ -22,6 +22,18 @@ type envFile struct {
 	variables map[string]conf.Setting // by the name of the equivalent environment variable
 	expanded  map[string]bool         // the names that other lines refer to
 	partial   bool                    // some lines were skipped
+	failure   error                   // why the file or the host name could not be read; an earlier start may have read it
+}
+
+// checkFailure refuses to start a node without data after a failure, because the missing values may be its name and its data directory.
+func (f envFile) checkFailure(dataDir string) error {
+	if f.failure == nil {
+		return nil
+	}
+	if has, err := hasWarrenData(dataDir); has || err != nil { // Check reports an unusable directory
+		return nil
+	}
+	return fmt.Errorf("cannot evaluate rabbitmq-env.conf, so this node could start empty in %s although its data is elsewhere: %w", dataDir, f.failure)
 }
 
 // readEnvFile finds and evaluates rabbitmq-env.conf. Problems cause only warnings, because earlier releases started with any such file.
@@ -34,14 +46,22 @@ func (s *Settings) readEnvFile(from conf.Sources) envFile {
 		}
 		if err != nil {
 			s.warn("cannot read rabbitmq-env.conf, so its variables do not apply: %v", err)
-			break
+			if errors.Is(err, fs.ErrNotExist) {
+				break
+			}
+			return envFile{failure: err}
 		}
-		shell := shellFile{environment: from.Environment, hostname: hostnameOutput}
+		var failure error
+		shell := shellFile{environment: from.Environment, hostname: func(option string) (string, error) {
+			host, err := hostnameOutput(option)
+			failure = cmp.Or(failure, err)
+			return host, err
+		}}
 		skipped := shell.parse(file, script)
 		for _, e := range skipped {
 			s.warn("%s:%d: this line is ignored, because Warren does not run a shell: %v", e.File, e.Line, e.Err)
 		}
-		f := envFile{variables: make(map[string]conf.Setting), expanded: shell.expanded, partial: len(skipped) > 0}
+		f := envFile{variables: make(map[string]conf.Setting), expanded: shell.expanded, partial: len(skipped) > 0, failure: failure}
 		for key, a := range shell.assigned {
 			name := "RABBITMQ_" + strings.TrimPrefix(key, "RABBITMQ_")
 			if a.Value == "" || (key != name && shell.assigned[name].Value != "") || isGiven(name, from) {

@@ -144,3 +144,27 @@ func TestEnvFileDoesNotRepeatReads(t *testing.T) {
 		t.Errorf("password %q, listener %q", s.Node.First.Password, s.Node.Listen)
 	}
 }
+
+// The file may name the node and its data directory, so without it the node could start empty beside its data.
+func TestUnreadableEnvFileStopsANodeWithoutData(t *testing.T) {
+	dir := t.TempDir()
+	load := func() (*Settings, error) {
+		from := withEnvFile("", "", "WARREN_DATA="+dir).sources()
+		read := from.Read
+		from.Read = func(file string) ([]byte, error) {
+			if file == envFilePath {
+				return nil, os.ErrPermission
+			}
+			return read(file)
+		}
+		s := New()
+		return s, s.Load(from)
+	}
+	if _, err := load(); err == nil || !strings.Contains(err.Error(), "could start empty") {
+		t.Errorf("without data: got %v", err)
+	}
+	storeNode(t, dir, "a")
+	if s, err := load(); err != nil || !strings.Contains(warnings(s), "cannot read rabbitmq-env.conf") {
+		t.Errorf("with data: got %v and the warnings %q", err, warnings(s))
+	}
+}

@@ -26,7 +26,8 @@ func (s *Settings) Load(from conf.Sources) error {
 		from = s.loadPlain(from)
 		s.dropUnsafeVariables(file, from)
 	}
-	return s.load(recordLookups(file.over(from), used))
+	err := s.load(recordLookups(file.over(from), used))
+	return errors.Join(err, file.checkFailure(s.Node.DataDir))
 }
 
 func (s *Settings) load(from conf.Sources) error {
