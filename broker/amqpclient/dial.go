@@ -9,6 +9,7 @@ import (
 	"net"
 
 	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -51,6 +52,8 @@ type Config struct {
 	UncheckedProperties bool
 	TLS                 *tls.Config // default settings for amqps; URI parameters override them
 	TLS10               *tls.Config // if set, replaces TLS for AMQP 1.0
+	// TLSCheck and TLSCheck10 are the checks that tlsfiles.Client.Load returned with TLS and TLS10. They are optional.
+	TLSCheck, TLSCheck10 *tlsfiles.PeerCheck
 	// Memory is an optional budget for deliveries. The reader waits for room in it, and charges the local virtual host MemoryVHost.
 	Memory      *budget.Budget
 	MemoryVHost string
@@ -121,7 +124,7 @@ func OpenTransport(ctx context.Context, u URI, cfg Config) (socket, stream net.C
 	}
 	var secured *tls.Config
 	if u.secure {
-		if secured, err = u.tls.config(cfg.TLS, u.host); err != nil {
+		if secured, err = u.tls.config(cfg.TLS, cfg.TLSCheck, u.host); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -46,7 +46,7 @@ func dialLink(ctx context.Context, u URI, cfg Config, attach *wire10.Attach) (l 
 			err = fmt.Errorf("cannot connect to %v: %w", u, u.hideIn(cmp.Or(context.Cause(ctx), err)))
 		}
 	}()
-	cfg.TLS = cmp.Or(cfg.TLS10, cfg.TLS)
+	cfg.TLS, cfg.TLSCheck = cmp.Or(cfg.TLS10, cfg.TLS), cmp.Or(cfg.TLSCheck10, cfg.TLSCheck)
 	socket, stream, err := OpenTransport(ctx, u, cfg)
 	if err != nil {
 		return nil, nil, err

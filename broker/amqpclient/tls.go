@@ -23,6 +23,7 @@ type tlsOptions struct {
 	keyPassword                   *string
 	verify                        string
 	serverName                    string // "disable" turns off SNI and the host name check
+	wildcards                     bool
 	chainMax                      int    // maximum length of a verified chain; 0: not set
 	versionMin, versionMax        uint16 // 0: the default
 }
@@ -53,7 +54,8 @@ func (p *uriParser) setTLSParameter(q parameter) error {
 		intermediates, err := p.integer(q)
 		o.chainMax = int(p.clamp(q, intermediates, 0, math.MaxUint8)) + 2
 		return err
-	case "customize_hostname_check": // crypto/tls always matches names by the rules of HTTPS
+	case "customize_hostname_check":
+		o.wildcards = true
 		if value != "https" {
 			return errors.New("customize_hostname_check must be https")
 		}
@@ -84,19 +86,29 @@ func (o *tlsOptions) setVersions(list string) error {
 }
 
 // config reads the PEM files and returns the TLS settings for host. The server is verified unless the URI or base
-// disables verification.
+// disables verification. check, if not nil, replaces the VerifyConnection of base, with the URI's parameters applied to it.
 //
 // Errors do not say whether a file is missing, unreadable or invalid. Otherwise a user without access to the node's
 // file system could use URIs to probe it.
-func (o *tlsOptions) config(base *tls.Config, host string) (*tls.Config, error) {
+func (o *tlsOptions) config(base *tls.Config, check *tlsfiles.PeerCheck, host string) (*tls.Config, error) {
 	cfg := cmp.Or(base, &tls.Config{}).Clone()
 	cfg.ServerName = cmp.Or(o.serverName, cfg.ServerName, host)
 	cfg.MinVersion, cfg.MaxVersion = max(o.versionMin, cfg.MinVersion), cmp.Or(o.versionMax, cfg.MaxVersion)
+	var authorities *tlsfiles.Authorities
 	if o.caCertFile != "" {
-		cfg.RootCAs = x509.NewCertPool()
-		if pem, err := readPEMFile(o.caCertFile); err != nil || !cfg.RootCAs.AppendCertsFromPEM(pem) {
+		pem, err := readPEMFile(o.caCertFile)
+		if authorities = tlsfiles.ParseAuthorities(pem); err != nil || authorities == nil {
 			return nil, errors.New("cannot load cacertfile; it must be a readable PEM file with CA certificates on every node")
 		}
+		cfg.RootCAs = authorities.Pool()
+	}
+	if check != nil {
+		own := *check
+		own.Authorities, own.Wildcards = cmp.Or(authorities, own.Authorities), own.Wildcards || o.wildcards
+		if o.chainMax > 0 {
+			own.Depth = new(o.chainMax - 2)
+		}
+		cfg.VerifyConnection = own.Verify
 	}
 	if o.certFile != "" {
 		certificate, err := o.loadCertificate()
@@ -117,7 +129,7 @@ func (o *tlsOptions) config(base *tls.Config, host string) (*tls.Config, error) 
 		baseCheck := cfg.VerifyConnection
 		cfg.VerifyConnection = func(s tls.ConnectionState) (err error) {
 			s.VerifiedChains, err = o.verifyChain(cfg, s.PeerCertificates)
-			if err != nil || baseCheck == nil || o.chainMax > 0 { // the URI's depth replaces the limit of base
+			if err != nil || baseCheck == nil || (check == nil && o.chainMax > 0) { // the URI's depth replaces the limit of base
 				return err
 			}
 			return baseCheck(s)

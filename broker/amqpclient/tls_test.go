@@ -74,8 +74,37 @@ func TestDefaultDepthAppliesUnlessTheURISetsOne(t *testing.T) {
 	base.RootCAs = ca.Roots()
 	for query, accepted := range map[string]bool{"server_name_indication=disable": false, "depth=1": true} {
 		uri := mustParse(t, "amqps://localhost?"+query)
-		if err := must(uri.tls.config(base, uri.host)).VerifyConnection(state); (err == nil) != accepted {
+		if err := must(uri.tls.config(base, nil, uri.host)).VerifyConnection(state); (err == nil) != accepted {
 			t.Errorf("%s: want accepted = %t, got error %v", query, accepted, err)
+		}
+	}
+}
+
+func TestURIParametersApplyToTheChecksOfALink(t *testing.T) {
+	ca, dir := tlstest.NewCA(t), t.TempDir()
+	sub := ca.Sub(t, "intermediate")
+	root, partial := filepath.Join(dir, "root"), filepath.Join(dir, "partial")
+	ca.Write(t, tlsfiles.Files{CA: root, Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key")}, "unused", time.Now())
+	sub.Write(t, tlsfiles.Files{CA: partial, Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key")}, "unused", time.Now())
+	leaf := sub.Sign(t, "server", func(c *x509.Certificate) { c.DNSNames = []string{"*.example.test"} }).Leaf
+	base, check, err := tlsfiles.Client{CA: partial, Depth: new(0)}.Load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const wildcards = "&customize_hostname_check=https"
+	for query, want := range map[string]string{
+		"depth=1" + wildcards:                                       "root CA",
+		"depth=1&cacertfile=" + partial + wildcards:                 "root CA",
+		"depth=1&cacertfile=" + root:                                "wildcard",
+		"depth=1&cacertfile=" + root + wildcards:                    "",
+		"depth=1&server_name_indication=disable&cacertfile=" + root: "",
+		"server_name_indication=disable&cacertfile=" + root:         "raise depth",
+	} {
+		uri := mustParse(t, "amqps://a.example.test?"+query)
+		cfg := must(uri.tls.config(base, check, uri.host))
+		err := cfg.VerifyConnection(tls.ConnectionState{ServerName: cfg.ServerName, PeerCertificates: []*x509.Certificate{leaf, sub.Cert}})
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
+			t.Errorf("%s: got %v, want %q", query, err, want)
 		}
 	}
 }

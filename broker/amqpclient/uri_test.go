@@ -144,7 +144,7 @@ func TestIgnoredAndAdjustedParametersCauseWarnings(t *testing.T) {
 
 func TestVersionsParameterLimitsTLS(t *testing.T) {
 	u := mustParse(t, "amqps://h?versions=tlsv1.1,tlsv1.3")
-	cfg, err := u.tls.config(nil, u.host)
+	cfg, err := u.tls.config(nil, nil, u.host)
 	if err != nil || cfg.MinVersion != tls.VersionTLS13 || cfg.MaxVersion != tls.VersionTLS13 {
 		t.Errorf("got %+v, %v", cfg, err)
 	}

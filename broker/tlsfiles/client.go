@@ -2,7 +2,6 @@ package tlsfiles
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"strings"
 )
@@ -17,33 +16,41 @@ type Client struct {
 	Depth    *int // maximum number of intermediate CAs in the server's chain; nil means 10
 	Versions Versions
 	Ciphers  string // comma-separated names for ParseCiphers; "" allows the suites with authenticated encryption
+
+	PartialChain bool // trust every certificate in CA, and not only its root CAs
+	Wildcards    bool // let a wildcard in the server's certificate match its host name
+	AnyKeyUsage  bool // accept a certificate whose key usage does not allow server authentication
 }
 
 // Config loads the PEM files and returns a TLS client configuration.
 func (c Client) Config() (*tls.Config, error) {
+	config, _, err := c.Load()
+	return config, err
+}
+
+// Load is like Config, but also returns the checks of the configuration's VerifyConnection, for callers that override some of them.
+func (c Client) Load() (*tls.Config, *PeerCheck, error) {
 	ciphers, err := ParseCiphers(strings.Fields(strings.ReplaceAll(c.Ciphers, ",", " ")))
 	if err != nil {
-		return nil, fmt.Errorf("TLS: %w", err)
+		return nil, nil, fmt.Errorf("TLS: %w", err)
 	}
-	config := baseConfig(c.Versions, ciphers)
-	config.InsecureSkipVerify = c.Unverified
-	config.VerifyConnection = func(state tls.ConnectionState) error { return checkDepth(state.VerifiedChains, c.Depth) }
+	config, suites := baseConfig(c.Versions, ciphers)
+	// crypto/tls offers all TLS 1.3 suites, and most servers select one of these two.
+	fallBackToTLS12(config, suites.excludes(tls.TLS_AES_128_GCM_SHA256) || suites.excludes(tls.TLS_AES_256_GCM_SHA384))
+	check := &PeerCheck{PartialChain: c.PartialChain, Depth: c.Depth, Wildcards: c.Wildcards, AnyKeyUsage: c.AnyKeyUsage, suites: suites}
 	if c.CA != "" {
-		authorities, err := ReadText(c.CA)
-		if err != nil {
-			return nil, fmt.Errorf("TLS: read CA file: %w", err)
+		if check.Authorities, err = ReadAuthorities(c.CA); err != nil {
+			return nil, nil, err
 		}
-		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(authorities) {
-			return nil, fmt.Errorf("TLS: no PEM certificate found in %s", c.CA)
-		}
+		config.RootCAs = check.Authorities.Pool()
 	}
+	config.InsecureSkipVerify, config.VerifyConnection = c.Unverified, check.Verify
 	if c.Cert != "" || c.Key != "" {
 		pair, err := (&Files{Cert: c.Cert, Key: c.Key, Password: c.Password}).pair()
 		if err != nil {
-			return nil, fmt.Errorf("TLS: load certificate and key: %w", err)
+			return nil, nil, fmt.Errorf("TLS: load certificate and key: %w", err)
 		}
 		config.Certificates = []tls.Certificate{pair}
 	}
-	return config, nil
+	return config, check, nil
 }

@@ -31,13 +31,15 @@ type Files struct {
 	// Depth is the maximum number of intermediate CAs in a client's certificate chain. nil means 10.
 	Depth    *int
 	Versions Versions
-	Ciphers  []uint16     // TLS 1.2 cipher suites; nil selects those with authenticated encryption, and an empty list allows none
+	Ciphers  []uint16     // cipher suites of both versions; nil selects those with authenticated encryption
 	Logger   *slog.Logger // default slog.Default()
 
 	// NoSessionTickets turns off TLS session resumption.
 	NoSessionTickets bool
 	// AnyKeyUsage accepts client certificates whose key usage does not allow client authentication.
 	AnyKeyUsage bool
+	// PartialChain trusts every certificate in CA, and not only its root CAs.
+	PartialChain bool
 }
 
 // Validate reports missing or inconsistent settings.
@@ -74,12 +76,8 @@ func ParseVersions(names []string) (v Versions, err error) {
 	return v, nil
 }
 
-// ParseCiphers parses OpenSSL or IANA cipher suite names. It returns the TLS 1.2 suites, because those of TLS 1.3 are always on. If all
-// names belong to TLS 1.3, the result is empty but not nil.
+// ParseCiphers parses OpenSSL or IANA cipher suite names.
 func ParseCiphers(names []string) (ids []uint16, err error) {
-	if len(names) > 0 {
-		ids = []uint16{}
-	}
 	known := slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites())
 	for _, name := range names {
 		i := slices.IndexFunc(known, func(s *tls.CipherSuite) bool { return s.Name == name || OpenSSLName(s.Name) == name })
@@ -88,9 +86,8 @@ func ParseCiphers(names []string) (ids []uint16, err error) {
 			return nil, fmt.Errorf("unknown TLS cipher suite %q", name)
 		case known[i].Insecure:
 			return nil, fmt.Errorf("TLS cipher suite %q is insecure; remove it from the list", name)
-		case known[i].SupportedVersions[0] < tls.VersionTLS13:
-			ids = append(ids, known[i].ID)
 		}
+		ids = append(ids, known[i].ID)
 	}
 	return ids, nil
 }

@@ -65,7 +65,7 @@ func TestVersionsAndCiphers(t *testing.T) {
 		t.Fatal(err)
 	}
 	names := []string{"ECDHE-ECDSA-AES256-GCM-SHA384", "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256", "TLS_AES_128_GCM_SHA256"}
-	if files.Ciphers, err = tlsfiles.ParseCiphers(names); err != nil || len(files.Ciphers) != 2 {
+	if files.Ciphers, err = tlsfiles.ParseCiphers(names); err != nil || len(files.Ciphers) != 3 {
 		t.Fatalf("ParseCiphers: %v, %v", files.Ciphers, err)
 	}
 	state, err := shake(t, files, &tls.Config{})

@@ -2,7 +2,6 @@ package tlsfiles
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"os"
@@ -18,6 +17,7 @@ type source struct {
 	mu     sync.Mutex
 	seen   [3]stamp // versions of the Cert, Key and CA files at the last load attempt
 	config *tls.Config
+	suites suiteList
 }
 
 // stamp identifies a version of a file.
@@ -40,7 +40,7 @@ func (f Files) Config() (*tls.Config, error) {
 	}
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.current(), nil },
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) { return s.current(hello), nil },
 	}, nil
 }
 
@@ -54,18 +54,17 @@ func (s *source) stamps() (now [3]stamp) {
 }
 
 // current returns the configuration to use for a new handshake.
-func (s *source) current() *tls.Config {
+func (s *source) current(hello *tls.ClientHelloInfo) *tls.Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stamps() == s.seen {
-		return s.config
+	if s.stamps() != s.seen {
+		if err := s.load(); err != nil { // the files may be half written; the next change triggers a retry
+			s.files.Logger.Error("cannot reload TLS files; keeping the previous certificate", "error", err)
+		} else {
+			s.files.Logger.Info("TLS files reloaded", "certificate", s.files.Cert)
+		}
 	}
-	if err := s.load(); err != nil { // the files may be half written; the next change triggers a retry
-		s.files.Logger.Error("cannot reload TLS files; keeping the previous certificate", "error", err)
-		return s.config
-	}
-	s.files.Logger.Info("TLS files reloaded", "certificate", s.files.Cert)
-	return s.config
+	return s.suites.steer(s.config, hello)
 }
 
 // load reads the files. The caller must hold the mutex, unless s is not shared yet.
@@ -76,23 +75,20 @@ func (s *source) load() error {
 	if err != nil {
 		return fmt.Errorf("TLS: load certificate and key: %w", err)
 	}
-	config := baseConfig(f.Versions, f.Ciphers)
+	config, suites := baseConfig(f.Versions, f.Ciphers)
+	check := PeerCheck{PartialChain: f.PartialChain, Depth: f.Depth, AnyKeyUsage: f.AnyKeyUsage, ofClient: true, suites: suites}
 	config.Certificates, config.SessionTicketsDisabled = []tls.Certificate{pair}, f.NoSessionTickets
 	if f.ClientCerts != NoClientCerts {
-		authorities, err := ReadText(f.CA)
-		if err != nil {
-			return fmt.Errorf("TLS: read CA file: %w", err)
+		if check.Authorities, err = ReadAuthorities(f.CA); err != nil {
+			return err
 		}
-		config.ClientCAs = x509.NewCertPool()
-		if !config.ClientCAs.AppendCertsFromPEM(authorities) {
-			return fmt.Errorf("TLS: no PEM certificate found in %s", f.CA)
-		}
+		config.ClientCAs = check.Authorities.Pool()
 		config.ClientAuth = tls.VerifyClientCertIfGiven
 		if f.ClientCerts == RequireClientCerts {
 			config.ClientAuth = tls.RequireAndVerifyClientCert
 		}
-		config.VerifyConnection = f.checkClient
 	}
-	s.config = config
+	config.VerifyConnection = check.Verify
+	s.config, s.suites = config, suites
 	return nil
 }

@@ -3,67 +3,99 @@ package tlsfiles
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"slices"
+	"strings"
 )
-
-// This file holds the checks that Erlang makes by default and crypto/tls does not.
 
 // defaultDepth is the default limit for intermediate CAs in a peer's certificate chain.
 const defaultDepth = 10
 
-// defaultCiphers returns the TLS 1.2 suites with forward secrecy and authenticated encryption. Go's defaults also include CBC with SHA-1.
-func defaultCiphers() []uint16 {
-	return []uint16{
-		tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
-		tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
-		tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
-	}
+// PeerCheck holds the checks that Erlang makes by default and crypto/tls does not.
+type PeerCheck struct {
+	Authorities  *Authorities // nil for the system's CAs, which are all trusted
+	PartialChain bool         // trust every certificate in Authorities
+	Depth        *int         // maximum number of intermediate CAs; nil means 10
+	Wildcards    bool         // let a wildcard in a server's certificate match its host name
+	AnyKeyUsage  bool         // skip the check of the key usage
+
+	ofClient bool // whether the peer is a client
+	suites   suiteList
 }
 
-// baseConfig returns a configuration with the given versions and TLS 1.2 cipher suites. A nil list selects the default suites.
-func baseConfig(v Versions, ciphers []uint16) *tls.Config {
-	if ciphers == nil {
-		ciphers = defaultCiphers()
+// Verify is a VerifyConnection callback. It checks only the cipher suite if no certificate was verified.
+func (p PeerCheck) Verify(state tls.ConnectionState) (err error) {
+	chains := state.VerifiedChains
+	if err := p.suites.check(state); err != nil || len(chains) == 0 {
+		return err
 	}
-	return &tls.Config{MinVersion: max(v.Oldest, tls.VersionTLS12), MaxVersion: v.Newest, CipherSuites: ciphers}
+	usage := x509.ExtKeyUsageServerAuth
+	if p.ofClient {
+		usage = x509.ExtKeyUsageClientAuth
+	}
+	if p.Authorities != nil && !p.PartialChain {
+		if chains, err = p.Authorities.rootedChains(state, usage); err != nil {
+			return err
+		}
+	}
+	if err := checkDepth(chains, p.Depth); err != nil {
+		return err
+	}
+	leaf := state.PeerCertificates[0]
+	if !p.ofClient && !p.Wildcards {
+		if err := checkExactName(leaf, state.ServerName); err != nil {
+			return err
+		}
+	}
+	if p.AnyKeyUsage {
+		return nil
+	}
+	return checkKeyUsage(leaf, usage)
 }
 
-// checkDepth rejects a verified certificate with too many intermediate CAs. It passes if no certificate was verified.
+// checkDepth rejects a certificate with too many intermediate CAs.
 func checkDepth(chains [][]*x509.Certificate, limit *int) error {
 	depth := defaultDepth
 	if limit != nil {
 		depth = *limit
 	}
 	// Subtract the leaf and the root to count the intermediate CAs.
-	if len(chains) == 0 || slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return len(chain)-2 <= depth }) {
+	if slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return len(chain)-2 <= depth }) {
 		return nil
 	}
-	return fmt.Errorf("the certificate chain exceeds the configured depth of %d", depth)
+	return fmt.Errorf("the certificate chain exceeds the configured depth of %d; raise depth", depth)
 }
 
-// checkClientKeyUsage rejects a certificate that was not issued for client authentication. As in Erlang, a certificate without the
-// extended key usage extension passes.
-func checkClientKeyUsage(cert *x509.Certificate) error {
-	const remedy = "; reissue it, or set the listener's TLS option check_key_usage to false"
+// checkExactName rejects a certificate that matches host only through a wildcard. host is empty for an IP address, and if the host name
+// check is off.
+func checkExactName(cert *x509.Certificate, host string) error {
+	if host == "" || slices.ContainsFunc(cert.DNSNames, func(name string) bool { return strings.EqualFold(name, host) }) {
+		return nil
+	}
+	return fmt.Errorf("the server's certificate matches %s only through a wildcard; set the TLS option hostname_verification to wildcard", host)
+}
+
+// checkKeyUsage rejects a certificate that was not issued for the peer's role. As in Erlang, a certificate without the extended key usage
+// extension passes, and the key usage must suit both roles if the certificate names both.
+func checkKeyUsage(cert *x509.Certificate, usage x509.ExtKeyUsage) error {
+	const remedy = "; reissue it, or set the TLS option check_key_usage to false"
+	peer := "server"
+	if usage == x509.ExtKeyUsageClientAuth {
+		peer = "client"
+	}
+	suitable := x509.KeyUsageDigitalSignature | x509.KeyUsageKeyAgreement
+	if !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
+		suitable |= x509.KeyUsageKeyEncipherment
+	}
 	switch {
 	case len(cert.ExtKeyUsage) == 0:
 		return nil
-	case !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth):
-		return errors.New("the client certificate's extended key usage lacks clientAuth" + remedy)
+	case !slices.Contains(cert.ExtKeyUsage, usage):
+		return fmt.Errorf("the %s certificate's extended key usage lacks %[1]sAuth"+remedy, peer)
 	case slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny):
 		return nil
-	case cert.KeyUsage != 0 && cert.KeyUsage&(x509.KeyUsageDigitalSignature|x509.KeyUsageKeyAgreement) == 0:
-		return errors.New("the client certificate's key usage lacks digitalSignature" + remedy)
+	case cert.KeyUsage != 0 && cert.KeyUsage&suitable == 0:
+		return fmt.Errorf("the %s certificate's key usage lacks digitalSignature"+remedy, peer)
 	}
 	return nil
-}
-
-// checkClient runs after crypto/tls has verified a client's certificate, or has accepted a client without one.
-func (f *Files) checkClient(state tls.ConnectionState) error {
-	if err := checkDepth(state.VerifiedChains, f.Depth); err != nil || f.AnyKeyUsage || len(state.PeerCertificates) == 0 {
-		return err
-	}
-	return checkClientKeyUsage(state.PeerCertificates[0])
 }

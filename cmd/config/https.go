@@ -31,17 +31,23 @@ func overHTTPS(flag, listener string, f *tlsfiles.Files, keyPrefixes ...string) 
 				verifyInFiles},
 		{Keys: keyPrefixes[0] + ".check_key_usage", Default: "true", Value: negated(&f.AnyKeyUsage),
 			Meaning: "Refuse a client certificate on the " + listener + " whose key usage does not allow client authentication."},
+		partialChain(keyPrefixes[0], &f.PartialChain),
 		{Keys: keys("depth"), Flag: flag + "-depth", Value: parsed(&f.Depth, "number", depth),
 			Meaning: "Maximum number of intermediate CA certificates in a client's chain on the " + listener + " (default: 10)."},
 		{Keys: keys("versions.$"), Flag: flag + "-versions", Read: items, Value: versions(&f.Versions),
 			Meaning: "TLS versions that the " + listener + " accepts (default: tlsv1.2,tlsv1.3)."},
 		{Keys: keys("ciphers.$"), Flag: flag + "-ciphers", Read: items, Value: ciphers(&f.Ciphers),
-			Meaning: "TLS 1.2 cipher suites that the " + listener + " accepts, by their OpenSSL names " + defaultCiphers},
+			Meaning: "Cipher suites that the " + listener + " accepts, by their OpenSSL names " + defaultCiphers},
 	}
 }
 
+func partialChain(prefix string, to *bool) Setting {
+	return Setting{Keys: prefix + ".allow_partial_chain", Default: "false", Value: boolean(to),
+		Meaning: "Trust every certificate in " + prefix + ".cacertfile, including an intermediate CA without its root and a self-signed peer."}
+}
+
 // defaultCiphers ends the description of each setting for cipher suites.
-const defaultCiphers = "(default: ECDHE with AES-GCM or ChaCha20-Poly1305)."
+const defaultCiphers = "(default: all of TLS 1.3, and ECDHE with AES-GCM or ChaCha20-Poly1305)."
 
 func versions(to *tlsfiles.Versions) *value[tlsfiles.Versions] {
 	return parsed(to, "list", func(s string) (tlsfiles.Versions, error) { return tlsfiles.ParseVersions(split(s)) })

@@ -49,6 +49,7 @@ func (s *Settings) load(from conf.Sources) error {
 		return err
 	}
 	s.completeClientCerts(lines)
+	s.completeWildcards(lines)
 	s.warnOfOptionalClientCerts(lines)
 	s.joins()
 	s.Node.Origins = s.origins()

@@ -1,7 +1,11 @@
 package config
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/cmd/conf"
 )
 
 // outgoingTLSPrefixes lists the key prefixes of the TLS options for outgoing connections.
@@ -12,13 +16,39 @@ var outgoingTLSPrefixes = []string{
 
 // outgoingTLS returns the settings that restrict the TLS handshake with a server. They have no flags.
 func outgoingTLS(prefix, server string, c *tlsfiles.Client) []Setting {
+	byDefault := "none"
+	if prefix == httpBackendTLS {
+		byDefault = "wildcard if no other " + prefix + " key is set, and otherwise none"
+	}
+	return append(outgoingTLSWithWildcards(prefix, server, c), Setting{
+		Keys:  prefix + ".hostname_verification",
+		Value: oneOf(&c.Wildcards, choice[bool]{"", false}, choice[bool]{"none", false}, choice[bool]{"wildcard", true}),
+		Meaning: "Whether a wildcard in the certificate of " + server + " matches its host name: wildcard, or none to require the exact name (default: " +
+			byDefault + ")."})
+}
+
+const httpBackendTLS = "auth_http.ssl_options"
+
+// completeWildcards follows RabbitMQ, whose HTTP backend accepts wildcard certificates as long as it has no TLS options.
+func (s *Settings) completeWildcards(lines []conf.Setting) {
+	c := &s.Node.Auth.HTTPService.TLS
+	if *c == (tlsfiles.Client{}) && !slices.ContainsFunc(lines, func(l conf.Setting) bool { return strings.HasPrefix(l.Key, httpBackendTLS+".") }) {
+		c.Wildcards = true
+	}
+}
+
+// outgoingTLSWithWildcards is outgoingTLS for a connection that always accepts wildcard certificates.
+func outgoingTLSWithWildcards(prefix, server string, c *tlsfiles.Client) []Setting {
 	return []Setting{
+		partialChain(prefix, &c.PartialChain),
+		{Keys: prefix + ".check_key_usage", Default: "true", Value: negated(&c.AnyKeyUsage),
+			Meaning: "Refuse the certificate of " + server + " if its key usage does not allow server authentication."},
 		{Keys: prefix + ".depth", Value: parsed(&c.Depth, "number", depth),
 			Meaning: "Maximum number of intermediate CA certificates in the chain of " + server + " (default: 10)."},
 		{Keys: prefix + ".versions.$", Read: items, Value: versions(&c.Versions),
 			Meaning: "TLS versions offered to " + server + " (default: tlsv1.2,tlsv1.3)."},
 		{Keys: prefix + ".ciphers.$", Read: items, Value: parsed(&c.Ciphers, "list", cipherNames),
-			Meaning: "TLS 1.2 cipher suites offered to " + server + ", by their OpenSSL names " + defaultCiphers},
+			Meaning: "Cipher suites allowed for " + server + ", by their OpenSSL names " + defaultCiphers},
 	}
 }
 

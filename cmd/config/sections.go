@@ -24,7 +24,9 @@ func keysIn(prefix string, rows []Setting) string {
 	var keys []string
 	for _, row := range rows {
 		for _, key := range row.patterns() {
-			if key = prefix + "$." + strings.TrimPrefix(key, globalPrefix(prefix)); slices.Contains(conf.RabbitMQ(), key) {
+			key = prefix + "$." + strings.TrimPrefix(key, globalPrefix(prefix))
+			// The two TLS options are Warren's own.
+			if slices.Contains(conf.RabbitMQ(), key) || last(key) == "allow_partial_chain" || last(key) == "check_key_usage" {
 				keys = append(keys, key)
 			}
 		}

@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"fmt"
+	"io"
 	"net"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,7 +25,7 @@ import (
 func handshake(server, client *tls.Config) error {
 	here, there := net.Pipe()
 	client = client.Clone()
-	client.ServerName = "localhost"
+	client.ServerName = cmp.Or(server.ServerName, "localhost") // a test server's ServerName is the host that its clients dial
 	result := make(chan error)
 	go func() {
 		_, err := tls.Client(there, client).Read(make([]byte, 1))
@@ -29,6 +33,7 @@ func handshake(server, client *tls.Config) error {
 		result <- err
 	}()
 	_, err := tls.Server(&asyncWriter{Conn: here}, server).Write([]byte{0})
+	go io.Copy(io.Discard, here) // the client may still be writing after the server has refused it
 	return cmp.Or(<-result, err, here.Close())
 }
 
@@ -63,6 +68,31 @@ func behind(t *testing.T, ca *tlstest.CA, n int) tls.Certificate {
 	return leaf
 }
 
+// caFile writes certificates to a file, and returns the option that names it.
+func caFile(t *testing.T, certs ...*x509.Certificate) string {
+	var text []byte
+	for _, c := range certs {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+	}
+	path := filepath.Join(t.TempDir(), "ca")
+	if err := os.WriteFile(path, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return "; cacertfile = " + path
+}
+
+// agreeingOn returns a copy of peer that refuses every cipher suite but the given ones.
+func agreeingOn(peer *tls.Config, suites ...uint16) *tls.Config {
+	peer = peer.Clone()
+	peer.VerifyConnection = func(state tls.ConnectionState) error {
+		if !slices.Contains(suites, state.CipherSuite) {
+			return fmt.Errorf("negotiated %s", tls.CipherSuiteName(state.CipherSuite))
+		}
+		return nil
+	}
+	return peer
+}
+
 func TestTLSIsAsStrictAsInRabbitMQ(t *testing.T) {
 	ca, dir := tlstest.NewCA(t), t.TempDir()
 	pem := tlsfiles.Files{Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key"), CA: filepath.Join(dir, "ca")}
@@ -93,6 +123,24 @@ func TestTLSIsAsStrictAsInRabbitMQ(t *testing.T) {
 		forServers     = peer(ca.Sign(t, "a", func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }))
 		withoutPurpose = peer(ca.Sign(t, "a", func(c *x509.Certificate) { c.KeyUsage, c.ExtKeyUsage = x509.KeyUsageKeyEncipherment, nil }))
 	)
+	sub := ca.Sub(t, "intermediate")
+	var (
+		belowSub     = peer(sub.Sign(t, "a")) // does not send the intermediate CA
+		selfSigned   = peer(new(tlstest.CA).Sign(t, "a"))
+		onlySub      = caFile(t, sub.Cert)
+		rootAndSub   = caFile(t, ca.Cert, sub.Cert)
+		otherAndSub  = caFile(t, tlstest.NewCA(t).Cert, sub.Cert)
+		rootAndSelf  = caFile(t, ca.Cert, selfSigned.Certificates[0].Leaf)
+		onlyLeaf     = caFile(t, valid.Certificates[0].Leaf)
+		wildcard     = peer(ca.Sign(t, "a", func(c *x509.Certificate) { c.DNSNames = []string{"*.example.test"} }))
+		alsoExact    = peer(ca.Sign(t, "a", func(c *x509.Certificate) { c.DNSNames = []string{"*.example.test", "A.example.test"} }))
+		tls13        = peer(ca.Sign(t, "a"))
+		serverUsedAs = func(usage x509.KeyUsage) *tls.Config {
+			return peer(ca.Sign(t, "a", func(c *x509.Certificate) { c.KeyUsage, c.ExtKeyUsage = usage, c.ExtKeyUsage[:1] }))
+		}
+	)
+	wildcard.ServerName, alsoExact.ServerName, tls13.MinVersion = "a.example.test", "a.example.test", tls.VersionTLS13
+	const aes256, suite12 = "; ciphers.1 = TLS_AES_256_GCM_SHA384", "; ciphers.2 = ECDHE-ECDSA-AES256-GCM-SHA384"
 	const listeners, outgoing, both = 1, 2, 3
 	const verify = "; verify = verify_peer"
 	cases := []struct {
@@ -111,11 +159,11 @@ func TestTLSIsAsStrictAsInRabbitMQ(t *testing.T) {
 		{"fail_if_no_peer_cert alone", listeners, "; fail_if_no_peer_cert = true", anonymous, false},
 		{"fail_if_no_peer_cert with verify_none", listeners, "; verify = verify_none; fail_if_no_peer_cert = true", anonymous, false},
 		{"verify_none", listeners, "; verify = verify_none; fail_if_no_peer_cert = false", anonymous, true},
-		{"certificate for encryption only", listeners, verify, forEncryption, false},
-		{"certificate for any purpose", listeners, verify, forAnything, false},
+		{"certificate for encryption only", both, verify, forEncryption, false},
+		{"certificate for any purpose", both, verify, forAnything, false},
 		{"certificate for servers only", listeners, verify, forServers, false},
-		{"certificate without extended key usage", listeners, verify, withoutPurpose, true},
-		{"key usage check turned off", listeners, verify + "; check_key_usage = false", forEncryption, true},
+		{"certificate without extended key usage", both, verify, withoutPurpose, true},
+		{"key usage check turned off", both, verify + "; check_key_usage = false", forEncryption, true},
 		{"untrusted server", outgoing, "", untrusted, false},
 		{"wrong host name", outgoing, "", misnamed, false},
 		{"10 intermediates", both, verify, deep, true},
@@ -126,7 +174,29 @@ func TestTLSIsAsStrictAsInRabbitMQ(t *testing.T) {
 		{"TLS 1.2", both, "", tls12, true},
 		{"TLS 1.3 only", both, "; versions.1 = tlsv1.3", tls12, false},
 		{"TLS 1.3 suites only", both, "; ciphers.1 = TLS_AES_256_GCM_SHA384", tls12, false},
-		{"TLS 1.3 suites only, with TLS 1.3", both, "; ciphers.1 = TLS_AES_256_GCM_SHA384", valid, true},
+		{"all TLS 1.3 suites", both, aes256 + "; ciphers.2 = TLS_AES_128_GCM_SHA256; ciphers.3 = TLS_CHACHA20_POLY1305_SHA256", tls13, true},
+		{"one TLS 1.3 suite", listeners, aes256, agreeingOn(valid, tls.TLS_AES_256_GCM_SHA384), true},
+		{"server selects an unlisted TLS 1.3 suite", outgoing, aes256, valid, false},
+		{"one suite for each version", both, aes256 + suite12,
+			agreeingOn(valid, tls.TLS_AES_256_GCM_SHA384, tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384), true},
+		{"TLS 1.2 suites only", both, suite12, agreeingOn(valid, tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384), true},
+		{"TLS 1.2 suites only, with a TLS 1.3 peer", both, suite12, tls13, false},
+		{"TLS 1.2 suites do not restrict TLS 1.3 alone", both, suite12 + "; versions.1 = tlsv1.3", tls13, true},
+		{"intermediate CA without its root", both, verify + onlySub, belowSub, false},
+		{"intermediate CA with another root", both, verify + otherAndSub, belowSub, false},
+		{"intermediate CA completes the chain", both, verify + rootAndSub, belowSub, true},
+		{"depth counts the file's intermediate CA", both, verify + rootAndSub + "; depth = 0", belowSub, false},
+		{"depth allows the file's intermediate CA", both, verify + rootAndSub + "; depth = 1", belowSub, true},
+		{"self-signed peer in the file", both, verify + rootAndSelf, selfSigned, false},
+		{"peer in the file without its root", both, verify + onlyLeaf, valid, false},
+		{"partial chain allowed", both, verify + onlySub + "; allow_partial_chain = true", belowSub, true},
+		{"self-signed peer allowed", both, verify + rootAndSelf + "; allow_partial_chain = true", selfSigned, true},
+		{"wildcard", outgoing, "", wildcard, false},
+		{"wildcard beside the exact name", outgoing, "", alsoExact, true},
+		{"wildcard allowed", outgoing, "; hostname_verification = wildcard", wildcard, true},
+		{"server key for signatures", outgoing, "", serverUsedAs(x509.KeyUsageDigitalSignature), true},
+		{"server key for encryption", outgoing, "", serverUsedAs(x509.KeyUsageKeyEncipherment), true},
+		{"server key for neither", outgoing, "", serverUsedAs(x509.KeyUsageContentCommitment), false},
 		{"CBC suite", both, "", cbc, false},
 		{"listed CBC suite", both, "; ciphers.1 = ECDHE-ECDSA-AES128-SHA", cbc, true},
 	}
@@ -141,7 +211,7 @@ func TestTLSIsAsStrictAsInRabbitMQ(t *testing.T) {
 	} {
 		for _, c := range cases {
 			if c.on&listeners != 0 {
-				if prefix == "management.listener.ssl_opts" && strings.Contains(c.lines, "check_key_usage") {
+				if prefix == "management.listener.ssl_opts" && (strings.Contains(c.lines, "check_key_usage") || strings.Contains(c.lines, "partial_chain")) {
 					continue // the older prefix has only RabbitMQ's keys
 				}
 				t.Run(prefix+"/"+c.name, func(t *testing.T) {
@@ -167,6 +237,9 @@ func TestTLSIsAsStrictAsInRabbitMQ(t *testing.T) {
 		"xmpp.ssl_options":          func(s *Settings) tlsfiles.Client { return s.Node.XMPP.TLS },
 	} {
 		for _, c := range cases {
+			if prefix == "xmpp.ssl_options" && c.peer == wildcard {
+				continue // RabbitMQ has no XMPP gateway, and Warren's always accepts wildcards
+			}
 			if c.on&outgoing != 0 {
 				t.Run(prefix+"/"+c.name, func(t *testing.T) {
 					lines := strings.TrimPrefix(c.lines, verify) // outgoing connections verify by default
@@ -197,6 +270,9 @@ func TestAuthenticationIsAsStrictAsInRabbitMQ(t *testing.T) {
 		{"", func(s *Settings) any {
 			return []any{s.Node.Protocols.MQTTSettings.CertLogin, s.Node.Protocols.STOMPSettings.SSLCertLogin, s.Node.Auth.Proxy.On}
 		}, "[false false false]"},
+		{"", func(s *Settings) any { return s.Node.Auth.HTTPService.TLS.Wildcards }, "true"},
+		{"auth_http.ssl_options.verify = verify_peer", func(s *Settings) any { return s.Node.Auth.HTTPService.TLS.Wildcards }, "false"},
+		{provider + "https.hostname_verification = wildcard", func(s *Settings) any { return s.Node.Auth.ProviderTLS["p"].Wildcards }, "true"},
 		{provider + "https.depth = 1", func(s *Settings) any { return *s.Node.Auth.ProviderTLS["p"].Depth }, "1"},
 		{provider + "issuer = https://a\nauth_oauth2.https.ciphers.1 = ECDHE-RSA-AES128-SHA",
 			func(s *Settings) any { return s.Node.Auth.ProviderTLS["p"].Ciphers }, "ECDHE-RSA-AES128-SHA"},
@@ -212,6 +288,27 @@ func TestAuthenticationIsAsStrictAsInRabbitMQ(t *testing.T) {
 	}
 }
 
+func TestCAFileWithoutARootCausesAWarning(t *testing.T) {
+	ca := tlstest.NewCA(t)
+	sub := ca.Sub(t, "intermediate")
+	leaf := new(tlstest.CA).Sign(t, "self-signed", func(c *x509.Certificate) { c.IsCA = false }).Leaf
+	for _, prefix := range []string{"ssl_options", "web_mqtt.ssl", "auth_ldap.ssl_options", "auth_oauth2.oauth_providers.p.https"} {
+		for lines, want := range map[string]int{
+			caFile(t, sub.Cert): 1, caFile(t, leaf): 1, caFile(t, sub.Cert, ca.Cert): 0,
+			caFile(t, sub.Cert) + "; allow_partial_chain = true": 0, caFile(t, sub.Cert) + "; verify = verify_none": 0,
+		} {
+			s, err := with(strings.ReplaceAll("; verify = verify_peer"+lines, "; ", "\n"+prefix+".")).load()
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.Warnings = nil
+			if err := s.checkSecurity(); err != nil || len(s.Warnings) != want || (want == 1 && !strings.Contains(s.Warnings[0], prefix+".allow_partial_chain")) {
+				t.Errorf("%s%s: %q, %v", prefix, lines, s.Warnings, err)
+			}
+		}
+	}
+}
+
 func TestNodeDoesNotStartWithLessSecurityThanRabbitMQ(t *testing.T) {
 	const (
 		oauth2     = "auth_backends.1 = oauth2\nauth_oauth2.resource_server_id = a\n"
@@ -223,7 +320,8 @@ func TestNodeDoesNotStartWithLessSecurityThanRabbitMQ(t *testing.T) {
 		oauth2 + "auth_oauth2.jwks_url = HTTP://idp.test/keys":                    plainHTTP,
 		oauth2 + "auth_oauth2.oauth_providers.p.jwks_uri = http://idp.test":       plainHTTP,
 		oauth2 + "auth_oauth2.issuer = http://idp.test\n" + plainHTTP + " = true": "",
-		oauth2 + "auth_oauth2.issuer = http://localhost:8080":                     "",
+		oauth2 + "auth_oauth2.issuer = http://localhost:8080":                     plainHTTP,
+		oauth2 + "auth_oauth2.jwks_uri = http://127.0.0.1/keys":                   plainHTTP,
 		oauth2 + "auth_oauth2.issuer = https://idp.test":                          "",
 		"auth_oauth2.issuer = http://idp.test":                                    "", // the backend is not in use
 		trustStore + "listeners.ssl.1 = 5671":                                     "rabbitmq_trust_store",

@@ -27,7 +27,7 @@ func (s *Settings) tokens() []Setting {
 			{Keys: keysIn(tokenProviders, provider), Read: lines, Value: parsed(&s.providers, "lines", listed),
 				Meaning: "Additional identity providers, each under a name that you choose."},
 			{Keys: "auth_oauth2.allow_plain_http", Flag: "oauth2-allow-plain-http", Default: "false", Value: boolean(&s.plainHTTPProviders),
-				Meaning: "Allow http:// in the issuer and jwks_uri of identity providers on other hosts. An attacker on the network can then log in as any user."},
+				Meaning: "Allow http:// in the issuer and jwks_uri of identity providers, including those on loopback. An attacker on the network can then log in as any user."},
 			{Keys: "auth_oauth2.default_oauth_provider", Value: text(&s.server.Provider),
 				Meaning: "Name of the identity provider in auth_oauth2.oauth_providers that signs tokens, unless a resource server sets its own (default: " +
 					"the provider configured by the top-level auth_oauth2 keys)."},

@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/node"
 )
@@ -19,7 +18,37 @@ func (s *Settings) checkSecurity() error {
 			s.warn("%s.ssl_options.verify = verify_none lets links accept any server's certificate, unless their URI sets verify", prefix)
 		}
 	}
+	s.warnOfMissingRoots()
 	return errors.Join(s.checkTrustStore(), s.checkErlangVerification(), s.checkProviderURLs())
+}
+
+// warnOfMissingRoots warns about each CA file that cannot verify any peer. This is not an error, because RabbitMQ also starts, and a
+// listener can still serve clients without a certificate.
+func (s *Settings) warnOfMissingRoots() {
+	n := &s.Node
+	files := map[string]tlsfiles.Client{
+		"amqp_client.ssl_options.": n.LinkTLS.AMQP091, "amqp10_client.ssl_options.": n.LinkTLS.AMQP10,
+		"auth_http.ssl_options.": n.Auth.HTTPService.TLS, "auth_ldap.ssl_options.": n.Auth.LDAPTLS,
+		"definitions.tls.": s.definitionsTLS, "log.syslog.ssl_options.": s.syslogTLS, "xmpp.ssl_options.": n.XMPP.TLS,
+	}
+	for name, c := range n.Auth.ProviderTLS {
+		files[providerPrefix(name)+"https."] = c
+	}
+	for prefix, f := range map[string]tlsfiles.Files{
+		"ssl_options.": n.TLS, "management.ssl.": n.Management.TLS, "prometheus.ssl.": n.MetricsFiles,
+		"web_stomp.ssl.": n.Protocols.WebSTOMP.TLS, "web_mqtt.ssl.": n.Protocols.WebMQTT.TLS, "web_amqp.tls.": n.Protocols.WebAMQP.TLS,
+	} {
+		files[prefix] = tlsfiles.Client{CA: f.CA, PartialChain: f.PartialChain, Unverified: f.ClientCerts == tlsfiles.NoClientCerts}
+	}
+	for _, prefix := range slices.Sorted(maps.Keys(files)) {
+		if c := files[prefix]; c.CA != "" && !c.Unverified && !c.PartialChain {
+			// An unreadable file is reported by the component that loads it.
+			if authorities, err := tlsfiles.ReadAuthorities(c.CA); err == nil && !authorities.HasRoot() {
+				s.warn("%scacertfile has no self-signed root CA, so every peer's certificate is refused; "+
+					"add the root CA to the file, or set %sallow_partial_chain = true", prefix, prefix)
+			}
+		}
+	}
 }
 
 // usesTLS reports whether a listener uses ssl_options.
@@ -46,7 +75,7 @@ func (s *Settings) checkTrustStore() error {
 		"put the trusted certificates in ssl_options.cacertfile and set ssl_options.verify = verify_peer, or remove the plugin from enabled_plugins")
 }
 
-// checkProviderURLs refuses to fetch token signing keys from another host without TLS.
+// checkProviderURLs refuses to fetch token signing keys without TLS. RabbitMQ makes no exception for loopback.
 func (s *Settings) checkProviderURLs() (errs error) {
 	a := &s.Node.Auth
 	inUse := slices.ContainsFunc(slices.Concat(a.Backends, a.APIBackends, []node.Step{a.Cache.Of}), func(step node.Step) bool {
@@ -58,7 +87,7 @@ func (s *Settings) checkProviderURLs() (errs error) {
 	for _, name := range slices.Sorted(maps.Keys(a.OAuth2.Providers)) {
 		p := a.OAuth2.Providers[name]
 		for _, setting := range [][2]string{{"issuer", p.Issuer}, {"jwks_uri", p.KeysURL}} {
-			if u, err := url.Parse(setting[1]); err == nil && auth.IsCleartext(u) {
+			if u, err := url.Parse(setting[1]); err == nil && u.Scheme == "http" {
 				errs = errors.Join(errs, fmt.Errorf("%s%s must be an https URL; to accept the risk of plain HTTP, set auth_oauth2.allow_plain_http = true",
 					providerPrefix(name), setting[0]))
 			}

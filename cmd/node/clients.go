@@ -109,7 +109,7 @@ func (b *builder) serveClients(p *parts) error {
 	supervisor := b.links.Open(links.Config{
 		ClusterName: b.cfg.ClusterName, PredeclaredShovels: b.cfg.PredeclaredShovels, Dial: b.cfg.World.Dial, Local: local, Memory: b.memory.Budget,
 		Meta: b.cluster.Meta, View: b.view, Edge: b.edge, Clock: b.clock, Events: b.outboxes.Events, Logger: b.cfg.Logger,
-		TLS: linkTLS, TLS10: linkTLS10,
+		TLS: linkTLS.config, TLSCheck: linkTLS.check, TLS10: linkTLS10.config, TLSCheck10: linkTLS10.check,
 	})
 	p.start("shovels and federation links", supervisor.Run)
 	p.start("maintenance", b.drainer.Run)

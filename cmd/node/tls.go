@@ -13,12 +13,18 @@ import (
 // LinkTLS holds the default TLS settings of shovels and federation links, by protocol. The parameters of a URI override them.
 type LinkTLS struct{ AMQP091, AMQP10 tlsfiles.Client }
 
-func (l LinkTLS) configs() (amqp091, amqp10 *tls.Config, err error) {
-	if amqp091, err = l.AMQP091.Config(); err != nil {
-		return nil, nil, fmt.Errorf("amqp_client.ssl_options: %w", err)
+// loadedTLS holds the results of tlsfiles.Client.Load.
+type loadedTLS struct {
+	config *tls.Config
+	check  *tlsfiles.PeerCheck
+}
+
+func (l LinkTLS) configs() (amqp091, amqp10 loadedTLS, err error) {
+	if amqp091.config, amqp091.check, err = l.AMQP091.Load(); err != nil {
+		return amqp091, amqp10, fmt.Errorf("amqp_client.ssl_options: %w", err)
 	}
-	if amqp10, err = l.AMQP10.Config(); err != nil {
-		return nil, nil, fmt.Errorf("amqp10_client.ssl_options: %w", err)
+	if amqp10.config, amqp10.check, err = l.AMQP10.Load(); err != nil {
+		return amqp091, amqp10, fmt.Errorf("amqp10_client.ssl_options: %w", err)
 	}
 	return amqp091, amqp10, nil
 }
@@ -34,6 +40,7 @@ func filesOver(own, amqp tlsfiles.Files) tlsfiles.Files {
 	own.ClientCerts = max(own.ClientCerts, amqp.ClientCerts)
 	own.Depth = cmp.Or(own.Depth, amqp.Depth)
 	own.AnyKeyUsage = own.AnyKeyUsage || amqp.AnyKeyUsage
+	own.PartialChain = own.PartialChain || amqp.PartialChain
 	own.Versions = cmp.Or(own.Versions, amqp.Versions)
 	if own.Ciphers == nil {
 		own.Ciphers = amqp.Ciphers

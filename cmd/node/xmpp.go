@@ -21,7 +21,9 @@ type XMPP struct {
 }
 
 func (x *XMPP) tlsConfig() (*tls.Config, error) {
-	cfg, err := x.TLS.Config()
+	files := x.TLS
+	files.Wildcards = true // as XMPP clients do
+	cfg, err := files.Config()
 	if err != nil {
 		return nil, err
 	}

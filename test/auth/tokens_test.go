@@ -41,7 +41,7 @@ func TestB11SigningKeyRotation(t *testing.T) {
 	n := live.Start(t, node.Config{Auth: node.Auth{
 		Backends:    []node.Step{{Authenticates: node.OAuth2, Authorizes: node.OAuth2}},
 		OAuth2:      tokensOf(p),
-		ProviderTLS: map[string]tlsfiles.Client{"": {CA: ca}},
+		ProviderTLS: map[string]tlsfiles.Client{"": {CA: ca, PartialChain: true}},
 	}}, "n1")[0]
 	dial := func(token string) (*amqp.Connection, error) {
 		return amqp.DialConfig("amqp://"+n.AMQP, amqp.Config{SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "any", Password: token}}, Vhost: "/"})

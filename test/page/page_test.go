@@ -44,6 +44,7 @@ func TestManagementUIInABrowser(t *testing.T) {
 	w := cluster.RunForTest(ctx, t, cluster.Options{Protocols: true, Args: []string{
 		"--zone", "eu-1a",
 		"--auth-backends", "internal,oauth2", "--oauth2-issuer", p.URL, "--oauth2-resource-server-id", idp.Audience,
+		"--oauth2-allow-plain-http", "true",
 		"--management-oauth", "true", "--management-oauth-client-id", "page", "--management-oauth-only", "false",
 	}})
 	commands := t.TempDir() // directory for warrenctl, which runs the commands shown in the UI

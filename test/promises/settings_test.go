@@ -119,7 +119,7 @@ const probeValue = "probe-probe-probe-probe-probe-probe"
 
 // probeValues lists the dummy values that the test tries until a setting accepts one. A valid value matters for the settings of a disabled
 // plugin, because `config show` omits such a setting if its value is invalid.
-var probeValues = []string{probeValue, "true", "5", "20000", "amqp_1_0", "quorum", "distinguished_name", "dns", "verify_peer", "binary"}
+var probeValues = []string{probeValue, "true", "5", "20000", "amqp_1_0", "quorum", "distinguished_name", "dns", "verify_peer", "binary", "wildcard"}
 
 // valueFor returns the dummy value to try for a setting. A few settings silently ignore invalid values, which would make them look
 // unsupported, so valueFor substitutes a valid value for them.

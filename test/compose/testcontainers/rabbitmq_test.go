@@ -28,23 +28,24 @@ func TestPlainAMQP(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
-	cert, key, config := certificate(t)
+	ca, cert, key, config := certificate(t)
 	settings := rabbitmq.SSLSettings{
-		CACertFile: cert, CertFile: cert, KeyFile: key, VerificationMode: rabbitmq.SSLVerificationModePeer, FailIfNoCert: true, VerificationDepth: 1,
+		CACertFile: ca, CertFile: cert, KeyFile: key, VerificationMode: rabbitmq.SSLVerificationModePeer, FailIfNoCert: true, VerificationDepth: 1,
 	}
 	checkMutualTLS(t, start(t, rabbitmq.WithSSL(settings)), config)
 }
 
 // The Java module configures TLS with these variables.
 func TestTLSFromVariables(t *testing.T) {
-	cert, key, config := certificate(t)
-	const certPath, keyPath = "/etc/rabbitmq/rabbitmq_cert.pem", "/etc/rabbitmq/rabbitmq_key.pem"
+	ca, cert, key, config := certificate(t)
+	const caPath, certPath, keyPath = "/etc/rabbitmq/ca_cert.pem", "/etc/rabbitmq/rabbitmq_cert.pem", "/etc/rabbitmq/rabbitmq_key.pem"
 	files := tc.WithFiles(
+		tc.ContainerFile{HostFilePath: ca, ContainerFilePath: caPath, FileMode: 0o644},
 		tc.ContainerFile{HostFilePath: cert, ContainerFilePath: certPath, FileMode: 0o644},
 		tc.ContainerFile{HostFilePath: key, ContainerFilePath: keyPath, FileMode: 0o644},
 	)
 	checkMutualTLS(t, start(t, files, tc.WithEnv(map[string]string{
-		"RABBITMQ_SSL_CACERTFILE": certPath, "RABBITMQ_SSL_CERTFILE": certPath, "RABBITMQ_SSL_KEYFILE": keyPath,
+		"RABBITMQ_SSL_CACERTFILE": caPath, "RABBITMQ_SSL_CERTFILE": certPath, "RABBITMQ_SSL_KEYFILE": keyPath,
 		"RABBITMQ_SSL_VERIFY": "verify_peer", "RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT": "true", "RABBITMQ_SSL_DEPTH": "1",
 	})), config)
 }
@@ -65,18 +66,23 @@ func start(t *testing.T, options ...tc.ContainerCustomizer) *rabbitmq.RabbitMQCo
 	return container
 }
 
-// certificate creates a self-signed certificate for both the server and the client. It returns the files and the client's configuration.
-func certificate(t *testing.T) (cert, key string, config *tls.Config) {
+// certificate creates a CA, and a certificate for both the server and the client. It returns the files and the client's configuration.
+func certificate(t *testing.T) (ca, cert, key string, config *tls.Config) {
 	t.Helper()
 	dir := t.TempDir()
 	cert, key = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+	ca, caKey := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key")
 	must(t, exec.Command("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
+		"-subj", "/CN=ca", "-keyout", caKey, "-out", ca).Run())
+	must(t, exec.Command("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-CA", ca, "-CAkey", caKey,
 		"-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost", "-keyout", key, "-out", cert).Run())
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	must(t, err)
 	config = &tls.Config{ServerName: "localhost", RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
-	config.RootCAs.AddCert(pair.Leaf)
-	return cert, key, config
+	root, err := os.ReadFile(ca)
+	must(t, err)
+	config.RootCAs.AppendCertsFromPEM(root)
+	return ca, cert, key, config
 }
 
 func checkMutualTLS(t *testing.T, container *rabbitmq.RabbitMQContainer, config *tls.Config) {

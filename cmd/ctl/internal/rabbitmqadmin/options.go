@@ -176,7 +176,8 @@ func (o *options) client(warn func(string)) (*control.Client, error) {
 
 func (o *options) tlsConfig() (*tls.Config, error) {
 	files := o.tls
-	files.Key = cmp.Or(files.Key, files.Cert) // one file can hold both
+	files.Key = cmp.Or(files.Key, files.Cert)                                 // one file can hold both
+	files.PartialChain, files.Wildcards, files.AnyKeyUsage = true, true, true // the original tools do not use Erlang's stricter checks
 	config, err := files.Config()
 	if err != nil || files.Unverified || !o.skipHostname {
 		return config, err

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/shovel"
+	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/broker/worker"
 	"github.com/warrenmq/warren/broker/workerstate"
 	"github.com/warrenmq/warren/cluster"
@@ -27,18 +28,19 @@ import (
 
 // Config holds the settings and dependencies of the links.
 type Config struct {
-	ClusterName        string
-	PredeclaredShovels bool
-	Dial               func(ctx context.Context, addr string) (net.Conn, error)
-	TLS, TLS10         *tls.Config         // defaults for AMQP 0-9-1 and AMQP 1.0
-	Local              *inprocess.Listener // connects to this node; used for URIs without a host
-	Meta               *meta.Meta
-	View               *view.View
-	Edge               *edge.Edge
-	Clock              *cluster.Clock
-	Events             events.Publisher
-	Memory             *quota.Memory
-	Logger             *slog.Logger
+	ClusterName          string
+	PredeclaredShovels   bool
+	Dial                 func(ctx context.Context, addr string) (net.Conn, error)
+	TLS, TLS10           *tls.Config         // defaults for AMQP 0-9-1 and AMQP 1.0
+	TLSCheck, TLSCheck10 *tlsfiles.PeerCheck // the checks of TLS and TLS10
+	Local                *inprocess.Listener // connects to this node; used for URIs without a host
+	Meta                 *meta.Meta
+	View                 *view.View
+	Edge                 *edge.Edge
+	Clock                *cluster.Clock
+	Events               events.Publisher
+	Memory               *quota.Memory
+	Logger               *slog.Logger
 }
 
 // Links holds the supervisor of shovels and federation links. Its metrics and admin methods may be called before Open.
@@ -54,6 +56,8 @@ func (l *Links) Open(cfg Config) *worker.Supervisor {
 		Memory: cfg.Memory,
 		TLS:    cfg.TLS,
 		TLS10:  cfg.TLS10,
+
+		TLSCheck: cfg.TLSCheck, TLSCheck10: cfg.TLSCheck10,
 	}
 	shovels := &shovel.Provider{
 		Client: client, Predeclared: cfg.PredeclaredShovels, Level: cfg.Meta.Level, Clock: cfg.Clock.Now,
