@@ -57,6 +57,8 @@ func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
 	r.mu.Unlock()
 
 	old.displace(ctx)
+	// A connection on an unreachable node is not closed here. If it has a clean session without a will or a shared subscription, it has no
+	// session record, and stays open even after its node is reachable again.
 	won := generated || s.cluster.TakeOver == nil || s.cluster.TakeOver(ctx, c.key.VHost, c.key.ClientID, rank)
 	r.mu.Lock()
 	c.registration.rank = 0

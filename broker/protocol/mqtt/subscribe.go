@@ -223,6 +223,9 @@ func (c *conn) subscribeQueue(ctx context.Context, s *subscription) error {
 }
 
 // ensureQueue declares the session's queue and starts consuming from it. It does nothing if the queue is already open.
+//
+// If the session is discarded during its first SUBSCRIBE, the queue can stay behind. It then collects messages until the next clean start
+// or until an operator deletes it. The queue of a shared subscription can stay behind too, but without bindings.
 func (c *conn) ensureQueue(ctx context.Context) error {
 	if c.box.queue != nil {
 		return nil
