@@ -1,5 +1,5 @@
 // Package doctor turns facts about a cluster into findings, each with its evidence and a remedy. It is pure: the caller gathers the facts.
-// docs/operate/doctor.md lists the findings and their thresholds.
+// docs/operate/doctor.md lists the findings, and docs/reference/limits.md their main thresholds.
 package doctor
 
 import (

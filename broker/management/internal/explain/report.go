@@ -5,7 +5,7 @@
 // A report names only the exchanges, queues and bindings that the virtual host's listings show.
 package explain
 
-// The limits of one report. docs/operate/explain-route.md lists them.
+// The limits of one report. docs/reference/limits.md lists the main ones.
 const (
 	MaxPropertyBytes = 128 << 10 // the encoded properties, including the headers
 	MaxCopyKeys      = 100       // CC and BCC keys
