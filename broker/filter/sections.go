@@ -159,7 +159,7 @@ func setValue(f *selector.Fields, i int, v wire10.Raw) {
 		f.SetInteger(i, n)
 	} else if n, ok := v.Uint(); ok && n <= math.MaxInt64 {
 		f.SetInteger(i, int64(n))
-	} else if ok {
+	} else if ok { // a ulong of 2^63 or more is compared as a float
 		f.SetFloat(i, float64(n))
 	} else if b, ok := v.Bool(); ok {
 		f.SetBool(i, b)

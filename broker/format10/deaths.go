@@ -12,7 +12,7 @@ import (
 )
 
 // An x-death entry normally has one timestamp, in seconds. The entry of an AMQP 1.0 message also has these two timestamps, in milliseconds.
-// They are hidden from 0-9-1 consumers.
+// They are hidden from 0-9-1 consumers. For a message of another protocol, an AMQP 1.0 consumer gets the single timestamp as both.
 const (
 	firstTime = "first-time"
 	lastTime  = "last-time"

@@ -224,6 +224,7 @@ func (q *Queue) delivered(r Range, returned uint32) bool {
 // checkRoom checks that each target queue has capacity for all its messages. A missing or unconfigured queue may be new, or may have just
 // been deleted. Below level 4, checkRoom assumes that it is new and creates it if needed, like an ordinary publish. From level 4, it
 // refuses the transaction, and the coordinator retries until the queue is configured or disappears from the definitions.
+// A duplicate needs capacity too, because deduplication runs only when the messages are appended.
 func (s *State) checkRoom(m moment, sections []Section) TxRefusal {
 	sums := make(map[ID]waiting)
 	for _, section := range sections {

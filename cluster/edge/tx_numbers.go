@@ -85,7 +85,8 @@ func (c *coordinator) command(step queue.TxStep, id queue.TxID, t Target) queue.
 	return queue.Tx{Step: step, ID: id, Floor: c.open[t][0], Finished: done}
 }
 
-// count adds the result of one Edge.Commit call to the statistics.
+// count adds the result of one Edge.Commit call to the statistics. An abort counts even if the core then repeats the commit
+// without a deleted exclusive or auto-delete queue.
 func (c *coordinator) count(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

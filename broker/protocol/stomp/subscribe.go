@@ -175,6 +175,7 @@ func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscript
 		return errorf("Invalid header", "The value of 'x-queue-name' has %d bytes; the limit is %d.\n", len(name), maxNameSize)
 	}
 	s.randomQueue, o.Bindings = !chosen, core.BoundBy(d.exchange, d.key)
+	// Unlike a JMS subscription, a durable one stores unselected messages while offline. Its next SUBSCRIBE may have another selector.
 	named, _ := f.Header("x-queue-name")
 	o.DiscardUnselected = len(named) == 0 // with x-queue-name, keep the messages that fail the selector, since another subscriber may want them
 	var q core.QueueInfo

@@ -87,7 +87,7 @@ func quoted(text string) (t syntax.Token, size int, problem string) {
 func parseNumber(text string) (any, error) {
 	text = strings.ToLower(text)
 	switch {
-	case strings.Contains(text, "x") || !strings.ContainsAny(text, ".efd"):
+	case strings.Contains(text, "x") || !strings.ContainsAny(text, ".efd"): // as in Java, a leading 0 means octal
 		return strconv.ParseInt(strings.TrimSuffix(text, "l"), 0, 64)
 	case strings.HasSuffix(text, "f"):
 		return strconv.ParseFloat(strings.TrimSuffix(text, "f"), 32)
