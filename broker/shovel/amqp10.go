@@ -53,6 +53,7 @@ func (a *attempt) connectSender(ctx context.Context) (*amqpclient.Sender, error)
 
 // rewrite10 prepares an AMQP 0-9-1 or 1.0 message for an AMQP 1.0 destination. For AMQP 1.0 input, it preserves the footer and, without
 // overrides, the bare message byte for byte. It removes fields specific to the delivery from the source.
+// After an override, a signature in the footer does not match the message.
 func (a *attempt) rewrite10(m *forward.Message) error {
 	payload := m.Body
 	if !m.AMQP10 {

@@ -34,7 +34,7 @@ func (p *plan) checkLimits(c cluster) error {
 }
 
 // checkClusterLimits checks the cluster-wide limits on virtual hosts, exchanges and queues. An already exceeded limit is an error only if
-// the restore declares an object of the limited kind.
+// the restore declares an object of the limited kind. A log or event exchange that the import creates for a binding is not counted.
 func (p *plan) checkClusterLimits(c cluster) error {
 	removed, existing := p.removed(c), make(map[string]bool)
 	for _, d := range c.definitions {

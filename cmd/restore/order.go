@@ -23,6 +23,7 @@ func loadPasses(m *model, queues []restore.Queue) (passes [][]restore.Queue) {
 	}
 	// Queues should be loaded after their dead-letter targets, but in a cycle that is guaranteed only for the first queue visited. So start
 	// with the queues that have a TTL or a delay, because they forward messages even without a consumer.
+	// Dead letters that enter such a queue before it is loaded can overtake its backlog.
 	for _, q := range queues {
 		if q.Exchange || m.settings(q.Name).MessageTTL.Set {
 			o.passOf(q.Name)

@@ -11,6 +11,7 @@ const indexPiece = 32 * indexEntry
 
 // IntactBlocks collects the blocks that are intact in some copy of a file, even if no copy has an intact index. It leaves them in the file's
 // download for Extract. A block counts only if it matches the CRC and the range of sequence numbers of an index entry.
+// If a block and the index are both corrupt in every copy, each corrupt index entry costs up to two more blocks.
 func (s *Store) IntactBlocks(id ID, copies []ReadFunc) (intact []Block, err error) {
 	candidates, err := candidateBlocks(id, copies)
 	if err != nil || len(candidates) == 0 {

@@ -1,4 +1,5 @@
 // Package diskwatch detects disk stalls and moves leadership to other nodes while the disk is stalled.
+// An idle node does not notice a stall until its next read or write.
 package diskwatch
 
 import (
