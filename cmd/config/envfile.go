@@ -21,6 +21,19 @@ import (
 type envFile struct {
 	variables map[string]conf.Setting // by the name of the equivalent environment variable
 	expanded  map[string]bool         // the names that other lines refer to
+	partial   bool                    // some lines were skipped
+	failure   error                   // why the file or the host name could not be read; an earlier start may have read it
+}
+
+// checkFailure refuses to start a node without data after a failure, because the missing values may be its name and its data directory.
+func (f envFile) checkFailure(dataDir string) error {
+	if f.failure == nil {
+		return nil
+	}
+	if has, err := hasWarrenData(dataDir); has || err != nil { // Check reports an unusable directory
+		return nil
+	}
+	return fmt.Errorf("cannot evaluate rabbitmq-env.conf, so this node could start empty in %s although its data is elsewhere: %w", dataDir, f.failure)
 }
 
 // readEnvFile finds and evaluates rabbitmq-env.conf. Problems cause only warnings, because earlier releases started with any such file.
@@ -33,13 +46,22 @@ func (s *Settings) readEnvFile(from conf.Sources) envFile {
 		}
 		if err != nil {
 			s.warn("cannot read rabbitmq-env.conf, so its variables do not apply: %v", err)
-			break
+			if errors.Is(err, fs.ErrNotExist) {
+				break
+			}
+			return envFile{failure: err}
 		}
-		shell := shellFile{environment: from.Environment, hostname: hostnameOutput}
-		for _, e := range shell.parse(file, script) {
+		var failure error
+		shell := shellFile{environment: from.Environment, hostname: func(option string) (string, error) {
+			host, err := hostnameOutput(option)
+			failure = cmp.Or(failure, err)
+			return host, err
+		}}
+		skipped := shell.parse(file, script)
+		for _, e := range skipped {
 			s.warn("%s:%d: this line is ignored, because Warren does not run a shell: %v", e.File, e.Line, e.Err)
 		}
-		f := envFile{variables: make(map[string]conf.Setting), expanded: shell.expanded}
+		f := envFile{variables: make(map[string]conf.Setting), expanded: shell.expanded, partial: len(skipped) > 0, failure: failure}
 		for key, a := range shell.assigned {
 			name := "RABBITMQ_" + strings.TrimPrefix(key, "RABBITMQ_")
 			if a.Value == "" || (key != name && shell.assigned[name].Value != "") || isGiven(name, from) {
@@ -108,8 +130,13 @@ func (s *Settings) dropUnsafeVariables(f envFile, from conf.Sources) {
 			drop("the node would no longer read "+file+"; remove that file, or set the variable in the environment", "RABBITMQ_CONFIG_FILE", "RABBITMQ_CONFIG_FILES")
 		}
 	}
-	if row := s.plain.row("listen"); strings.HasPrefix(row.setAs, "listeners.") && !strings.HasPrefix(s.plain.Node.Listen, ":") {
+	if row := s.plain.row("listen"); strings.HasPrefix(row.setAs, "listeners.") && row.source != "RABBITMQ_NODE_PORT" && !strings.HasPrefix(s.plain.Node.Listen, ":") {
 		drop(row.source+" restricts the AMQP listener; remove one of them", "RABBITMQ_NODE_IP_ADDRESS", "RABBITMQ_NODE_PORT")
+	}
+	hasPassword := isGiven("RABBITMQ_DEFAULT_PASS", f.over(from)) || isGiven("RABBITMQ_PASSWORD", f.over(from)) || s.plain.Node.First.Password != "guest"
+	if f.partial && !hasPassword { // unlike guest, the user could log in from other hosts with the default password
+		drop("the user's password may be in an ignored line; set DEFAULT_PASS or DEFAULT_PASS_FILE",
+			"RABBITMQ_DEFAULT_USER", "RABBITMQ_DEFAULT_USER_FILE", "RABBITMQ_USERNAME", "RABBITMQ_USERNAME_FILE")
 	}
 }
 
