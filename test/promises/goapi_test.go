@@ -20,6 +20,9 @@ import (
 // levelChange matches apidiff's reports that level.Known or level.Trial changed. Such changes are expected with every new cluster level.
 var levelChange = regexp.MustCompile(`(?m)^- \./broker/level\.(Known|Trial): value changed from \d+ to \d+\n?`)
 
+// typeChange matches apidiff's reports of changed types. changedDeclarations checks types instead, because it can follow aliases.
+var typeChange = regexp.MustCompile(`(?m)^- \S+: changed from .*\n?`)
+
 func TestReleasedGoAPIIsCompatible(t *testing.T) {
 	t.Parallel()
 	source := currentBuild(t).source
@@ -32,15 +35,18 @@ func TestReleasedGoAPIIsCompatible(t *testing.T) {
 	if _, err := os.Stat(apidiff); err != nil {
 		apidiff = runIn(t, filepath.Join(source, "test", "tools"), "", "go", "tool", "-n", "apidiff")
 	}
-	currentAPI := exportAPI(t, apidiff, source, wholeGoAPI)
+	currentAPI, currentPackages := exportAPI(t, apidiff, source, wholeGoAPI), loadGoPackages(t, source, wholeGoAPI)
 	runReleases(t, releases, func(t *testing.T, released, _ build) {
 		// apidiff ignores internal packages, and treats a package that only the current build has as a compatible change.
 		report := runIn(t, source, "", apidiff, "-m", "-incompatible", exportAPI(t, apidiff, released.source, released.goAPI), currentAPI)
 		if slices.Contains(released.goAPI, "broker") && released.level < level.Known && !levelChange.MatchString(report) {
 			t.Errorf("apidiff missed the change of level.Known, so it may not have compared the packages")
 		}
-		if report = levelChange.ReplaceAllString(report, ""); report != "" {
+		if report = typeChange.ReplaceAllString(levelChange.ReplaceAllString(report, ""), ""); report != "" {
 			t.Errorf("the Go API has incompatible changes:\n%s", report)
+		}
+		if changed := changedDeclarations(loadGoPackages(t, released.source, released.goAPI), currentPackages); len(changed) > 0 {
+			t.Errorf("these facts about the released Go API are no longer true:\n%s", strings.Join(changed, "\n"))
 		}
 	})
 }
