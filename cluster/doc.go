@@ -3,6 +3,10 @@
 //
 // The package holds no durable state. The meta group stores the definitions, and the queue groups store the messages. All state in this
 // package can be rebuilt from those groups.
+//
+// # Locks
+//
+// Definitions.mu is taken before edge.Edge.mu. Engines.mu is taken before reconciler.mu and settingsGuard.mu.
 package cluster
 
 import (

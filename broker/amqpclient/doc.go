@@ -5,4 +5,8 @@
 //
 // Each connection has a reader goroutine and a writer goroutine. The reader never waits for the writer. No other goroutine uses the socket,
 // so a server cannot block Close or a canceled call. All buffers are bounded. Errors never contain a password.
+//
+// # Locks
+//
+// Channel.mu is taken before outbox.mu or Inbox.mu, and Inbox.mu before inboxMemory.mu.
 package amqpclient

@@ -17,4 +17,10 @@
 //   - Permissions are checked on every use, in RabbitMQ's order and with RabbitMQ's error texts.
 //   - A publish is confirmed only after it is committed in every target queue.
 //   - A request is served from local definitions only while the metadata lease covers it.
+//
+// # Locks
+//
+// Consumer.checking is taken before Consumer.events and meta's state lock. Consumer.events is taken before Consumer.mu, Client.mu and the
+// locks of the consumer's sink, such as amqp10.session.mu. namedSubscription.mu is taken before meta's state lock, edge.Edge.mu or
+// streamtrack.stores.mu. changeSet.mu and watchedSubscription.mu may be taken under any lock.
 package core

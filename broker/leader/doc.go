@@ -38,4 +38,22 @@
 //
 // Exported types must be declared here, because an alias would change the released API. A few exported types therefore have
 // a counterpart in an internal package.
+//
+// # Leader changes
+//
+// A new leader sends Announce to every process that may hold unacknowledged messages (Liveness.Holders). It skips a process that has
+// exited, or that the meta group has declared dead and with which it has no contact. A report from gossip is never enough. It delivers
+// nothing until each process has sent Resume or exited. It waits 1.8 s for a silent node, and up to 5 s if the node has responded or links
+// are recovering from a partition. Every message at or below the previous leader's mark is then flagged as redelivered. In an orderly
+// transfer, the old leader first lowers its mark to exclude the messages that it has not delivered.
+//
+// An edge resends its uncommitted settlements, and the leader processes them in one step with the edge's Resume requests. A Span identifies
+// a delivery by sequence number and requeue count. Each logged requeue raises the count, so a repeated settlement has no effect.
+//
+// # Eviction
+//
+// After 4 s without a request, the leader evicts an edge: it requeues the edge's messages, ignores late acknowledgements, and replaces a
+// single active consumer. The subscriptions stay registered for another 10 s, so a short outage does not delete an auto-delete queue. A
+// Ping (see Lease) is encoded as a Cancel of subscription 0, so that leaders running 0.1.0 respond to it. An edge running 0.1.0 sends no
+// pings, and is evicted 5 s after its gRPC stream breaks.
 package leader

@@ -2,6 +2,10 @@
 // TLS, WebSocket, the limits that apply before login, and closing a socket without a TCP reset.
 //
 // It is independent of the messaging protocols. Unauthenticated clients cannot lock out other clients.
+//
+// # Locks
+//
+// wsConn.writeMu is taken before wsConn.mu.
 package listener
 
 import (

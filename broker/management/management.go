@@ -9,6 +9,13 @@
 //
 // New resources go under internal/. Some resources remain in this package because they use its exported types. Those types are part of a
 // released API and cannot move.
+//
+// The OpenAPI document is generated from the routes. For each request, api.Gate checks the login, the tag, the virtual host and the input,
+// waits for the read barrier, and calls the handler. Handlers return errors instead of writing them.
+//
+// # Locks
+//
+// targetScanner.mu is taken before meta's state lock, and that lock before queueIndex.mu.
 package management
 
 import (

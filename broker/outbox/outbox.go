@@ -2,6 +2,10 @@
 //
 // These messages are delivered at most once and never block the operation that caused them. They wait in a bounded buffer. When the buffer
 // is full, new messages are dropped and counted. No messages are built for an exchange without bindings.
+//
+// # Locks
+//
+// Callers may hold any lock. tail.mu is taken before buffer.mu.
 package outbox
 
 import (

@@ -12,6 +12,10 @@
 //   - Routing terminates even if bindings form a cycle.
 //   - The cost of a topic match is at most the number of words in the routing key times the number of nodes in the
 //     trie.
+//
+// # Locks
+//
+// Table.mu is taken before cluster.Definitions.mu and cluster.Engines.mu, for x-local-random exchanges.
 package routing
 
 import (

@@ -2,6 +2,10 @@
 //
 // Each goroutine counts its own work, in batches and without locks. Any goroutine may read the counters at any time. A counter never
 // decreases during the lifetime of its object. The package reads no clock, starts no goroutines and does not format its statistics.
+//
+// # Locks
+//
+// registry.mu is taken before the History.mu of its entries.
 package stats
 
 import "sync/atomic"

@@ -15,6 +15,10 @@
 //   - Both bounds rise by limit/stepParts each time the message is dead-lettered. Without this headroom, two full nodes could
 //     refuse each other's dead letters forever. An accepted message either waits for a consumer, or is dead-lettered again
 //     and gets more headroom.
+//
+// # Locks
+//
+// Log.proposing is taken before Log.mu, and Log.mu before removal.Record.mu.
 package transient
 
 import (

@@ -12,6 +12,11 @@
 //
 // catalog.mu is held while the definitions are read. Supervisor.mu is taken before slot.mu. Neither of those two locks is held during a
 // call to the Store.
+//
+// # Locks
+//
+// catalog.mu is taken before meta's state lock. Supervisor.mu is taken before slot.mu, and slot.mu before the locks of a worker's
+// statistics.
 package worker
 
 import (

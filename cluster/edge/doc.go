@@ -10,4 +10,9 @@
 // the client with the redelivered flag set.
 //
 // The package also contains the server side. The server handles other edges' requests for the groups led by this node.
+//
+// # Locks
+//
+// Edge.mu is taken before Flows.mu. attachment.events is taken before attachment.mu and core.namedSubscription.mu. attachment.mu is taken
+// before streamread.Streams.mu or streamread.watch.mu.
 package edge

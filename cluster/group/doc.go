@@ -28,4 +28,9 @@
 // Life is a recovery epoch, and its Heir is the recovery source (epoch.go). Adopt ingests a snapshot payload.
 // Damaged means corrupt, and Rebuild resynchronizes a replica. Expel removes a replica from its group. Yield makes
 // a node ineligible for leadership, and HandOver transfers leadership. Figures are statistics.
+//
+// # Locks
+//
+// Group.proposing is taken before any lock of Raft. The group's state lock, fsm.mu, is taken before cluster.settingsGuard.mu and
+// removal.Record.mu. snapshotPayload.storing is taken before snapshotPayload.mu.
 package group

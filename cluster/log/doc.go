@@ -227,4 +227,8 @@
 // store an entry later at the index of an ingested body. This must be the same entry, because a replica with the snapshot can no
 // longer follow a leader without that entry. The ingested body may hold fewer messages than the entry, but it is sufficient for
 // every state at or after the snapshot.
+//
+// # Locks
+//
+// Log.repairing is taken before any other lock of the log. Parts.mu is taken before cache.mu.
 package log

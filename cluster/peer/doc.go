@@ -16,4 +16,8 @@
 //   - If two processes run as the same node, one of them is fenced (fence.go).
 //
 // The package knows nothing about queues, definitions or AMQP. Other services register themselves on Server and dial through Conns.
+//
+// # Locks
+//
+// conn.reporting is taken before Conns.mu and the locks of the watchers. Conns.mu is taken before conn.mu and link.mu.
 package peer

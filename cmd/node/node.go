@@ -1,6 +1,9 @@
 // Package node assembles a node from its components, starts them in order, and stops them in reverse order. It is the only package that
 // knows all of the components.
 //
+// Node has only the exported API and the shutdown. A builder opens the stores, creates the components and starts them. A stop that times
+// out returns an error, and leaves the stores open while Raft still runs.
+//
 // Features live in the packages under internal/, and each feature receives only its own dependencies. To add a feature, create it in
 // features.go. Then register its Run method in start.go and its Collect method in metrics.go.
 package node

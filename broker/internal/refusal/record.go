@@ -1,6 +1,10 @@
 // Package refusal counts the messages and requests that a node has refused or skipped, and keeps the recent ones for warrenctl doctor.
 //
 // Only failure paths call this package. The record lives in the memory of one node, and its size is limited.
+//
+// # Locks
+//
+// Record.mu may be taken under any lock.
 package refusal
 
 import (

@@ -11,4 +11,8 @@
 //   - Client input cannot make memory use exceed the limits in Config and core.Config.
 //   - A publisher confirm is sent only after the core has reported the outcome, and after any basic.return
 //     for the same message.
+//
+// # Locks
+//
+// outbox.mu is taken before core.Client.mu.
 package amqp091

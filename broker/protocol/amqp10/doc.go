@@ -6,6 +6,9 @@
 // A writer goroutine runs only while there is output. It takes transfers from each session's send queue while the client's window is open.
 // It encodes each delivery and assigns the delivery ID immediately before writing.
 //
+// # Locks
+//
 // session.mu guards a session's windows, output and link table, and the flow state of its links. Methods with the suffix Locked require
 // that mutex. The lock order is conn.mu, session.mu, and then the writer's lock. No lock is held during a call that may block.
+// session.mu is also taken after core.Consumer.events, and before core.Consumer.mu and core.namedSubscription.mu.
 package amqp10

@@ -21,5 +21,5 @@
 //   - The packet ID of a retained message is recorded before the message is sent (replayjournal.go).
 //
 // A connection has one goroutine, which reads packets and makes all blocking calls for them. Locks are taken in
-// this order: feed.mu, outbox.mu, flowWriter.mu, acks.mu, the writer's lock.
+// this order: feed.mu, outbox.mu, flowWriter.mu, acks.mu, the writer's lock. flowWriter.mu is also taken before edge.Edge.mu.
 package mqtt

@@ -3,4 +3,8 @@
 //
 // A RECEIPT for a SEND is written only after the message is committed. Receipts are written in request order. An ERROR frame is always the
 // last frame on its connection.
+//
+// # Locks
+//
+// receipts.mu is taken before socket.Writer.mu.
 package stomp

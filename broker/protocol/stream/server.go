@@ -3,6 +3,10 @@
 //
 // One goroutine reads and handles a connection's frames. Each subscription has a goroutine that reads its stream, and a writer goroutine
 // runs while there is output. Every node serves every stream, so the addresses in Metadata only steer clients to the cheapest node.
+//
+// # Locks
+//
+// publisher.mu and subscription.mu are taken before socket.Writer.mu.
 package stream
 
 import (

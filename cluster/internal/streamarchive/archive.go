@@ -12,7 +12,7 @@
 //
 // The tests need real groups, so they are in package group.
 //
-// # Lock order
+// # Locks
 //
 // Archive.changing and Repairer.mu are taken before the group's state lock, and before the locks of the streamfile.Store.
 package streamarchive

@@ -29,4 +29,8 @@
 //
 // The content depends only on the messages and their times, so all replicas write the same bytes. Consecutive entries with the same time
 // form one chunk. A block ends before the entry that would take it past 32 KiB, so a larger entry has a block of its own.
+//
+// # Locks
+//
+// Store.naming is taken before Store.mu.
 package streamfile

@@ -1,5 +1,10 @@
 // Package streamtrack implements core.StreamTracking and core.StreamGroups. Both work on any node, by sending requests to the leader of the
 // stream's queue group. Offsets and publishing IDs are in that group's state machine. Consumer groups exist only in memory: see streamgroup.
+//
+// # Locks
+//
+// stores.mu and reporter.mu are taken before workers.mu. offsetTable.mu is taken before a queue group's state lock or
+// group.Group.proposing. elections.mu is taken before cluster.Liveness.mu and membership.table.mu.
 package streamtrack
 
 import (

@@ -1,4 +1,8 @@
 // Package endpoints holds a node's listeners, lists them for operators, and suspends and resumes the client listeners.
+//
+// # Locks
+//
+// StreamAddresses.mu is taken before runner.Runner.mu or membership.table.mu.
 package endpoints
 
 import (

@@ -1,4 +1,8 @@
 // Package maintenance drains, revives and retires a node. It also transfers leaderships away from a node that should not lead.
+//
+// # Locks
+//
+// StopWait.mu is taken before nodestate.Flags.mu and membership.table.mu.
 package maintenance
 
 import (

@@ -2,6 +2,10 @@
 //
 // Without seeds, such a node looks like a new single-node cluster, and only its former peers know better. Members lists the members that
 // they are missing, and gossip sends a claim to a node that has the name of one (membership.Claim). Rejoiner responds to a claim.
+//
+// # Locks
+//
+// Members.mu is taken before meta's state lock, membership.table.mu or peer.Conns.mu.
 package rejoin
 
 import (

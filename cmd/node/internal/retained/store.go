@@ -8,6 +8,10 @@
 // host. The meta group keeps each of them as a numbered mqttstate.Forward until the queue group has committed it. The leader
 // applies the waiting forwards before it serves a request, and the group skips a number that it has already applied. A
 // forward therefore takes effect once and before all later requests, whichever node fails.
+//
+// # Locks
+//
+// The server's turn is taken before meta's state lock, a queue group's state lock, or group.Group.proposing.
 package retained
 
 import (
