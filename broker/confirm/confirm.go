@@ -21,6 +21,7 @@ type Receipt struct {
 	Confirms Hearer // nil if no confirm is needed
 	Tag      uint64
 	// Memory, if set, was acquired for this message, and the publish may take it over. It is valid only until the publish returns.
+	// A Publisher that wraps another one must pass it on.
 	Memory *Memory
 	// MayFail makes the publish fail instead of waiting when the queue has no reachable leader. Set it only for a publisher that will learn
 	// of the failure and can retry.

@@ -53,7 +53,8 @@ type Consumption interface {
 	Fetch(ctx context.Context, q queue.ID, r inflight.Get) (d leader.Delivery, remaining uint64, sub Subscription, ok bool, err error)
 }
 
-// ConsumptionOf returns q if it implements Consumption. Other implementations of Queues find the memory account in the context.
+// ConsumptionOf returns q if it implements Consumption. Other implementations of Queues find the memory account in the context, and
+// their gets do not wait for a turn under a delivery rate.
 func ConsumptionOf(q Queues) Consumption {
 	if c, ok := q.(Consumption); ok {
 		return c

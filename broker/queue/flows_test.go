@@ -160,6 +160,17 @@ func TestRepeatedClaimsOnAMessageGetTheSameProducerSequenceNumber(t *testing.T) 
 	}
 }
 
+func TestOnlyAMessageThatHasLeftItsQueueIsRefusedAClaim(t *testing.T) {
+	s := NewState()
+	s.queues[1] = newQueue(1)
+	s.queues[1].next = 2 // message 1 has left the queue, and message 2 has not arrived
+	for seq, want := range map[uint64]bool{1: false, 2: true} {
+		if r := s.claim(&FlowChange{Queue: 1, Seq: seq}, 0); r.Status != FlowApplied || (r.Claim != nil) != want {
+			t.Errorf("message %d: got the status %v and the claim %+v", seq, r.Status, r.Claim)
+		}
+	}
+}
+
 func FuzzFlowDecoders(f *testing.F) {
 	g, session := newFlowGroup(f), FlowSession{Producer: ProducerID{1}, Generation: 2, VHost: "/", ClientID: "c"}
 	key, inbound := FlowKey{Kind: FlowReleased, Queue: 1, ID: 7}, FlowKey{Kind: FlowInbound, ID: 5}

@@ -17,6 +17,11 @@ func (c *pauseCounter) Pause()  { c.pauses++ }
 func (c *pauseCounter) Resume() { c.resumes++ }
 
 func TestAPublishTakesOverOrReplacesItsEarlyReservation(t *testing.T) {
+	t.Run("receipt", func(t *testing.T) { testEarlyReservation(t, false) })
+	t.Run("deprecated context", func(t *testing.T) { testEarlyReservation(t, true) })
+}
+
+func testEarlyReservation(t *testing.T, inContext bool) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := newSlowRig(t)
 		r.edge.publishing = newPublishMemory(budget.New(1))
@@ -32,8 +37,11 @@ func TestAPublishTakesOverOrReplacesItsEarlyReservation(t *testing.T) {
 			m.RoutingKey = key
 			clock, began := new(pauseCounter), time.Now()
 			wait := confirm.Wait{Clock: clock}
-			receipt := confirm.Receipt{Admitted: true, Memory: early.(confirm.Transferable).Memory()}
-			err = r.edge.Publish(wait.Context(t.Context()), to, &m, receipt)
+			ctx, receipt := wait.Context(t.Context()), confirm.Receipt{Admitted: true, Memory: early.(confirm.Transferable).Memory()}
+			if inContext {
+				ctx, receipt.Memory = early.(*earlyReservation).Context(ctx), nil
+			}
+			err = r.edge.Publish(ctx, to, &m, receipt)
 			early.Release()
 			if err != nil || time.Since(began) != 0 || *clock != (pauseCounter{wantPauses, wantPauses}) {
 				t.Errorf("key %q: Publish returned %v after %v, with %+v", key, err, time.Since(began), *clock)
