@@ -50,7 +50,7 @@ func TestAllocationsOfABatch(t *testing.T) {
 	})
 	first := uint64(1)
 	check("encode and apply a settlement", 12, func() {
-		settle := Settle{Queue: 1, Kind: Ack, Ranges: []Range{{first, first + messages - 1}}, Bytes: 100 * messages}
+		settle := Settle{Queue: 1, Kind: Ack, Ranges: []Range{{First: first, Last: first + messages - 1}}, Bytes: 100 * messages}
 		first += messages
 		if a := apply(EncodeCommands(settle)); a.Count != messages {
 			t.Fatalf("%d messages were settled, want %d", a.Count, messages)

@@ -1,6 +1,10 @@
 package queue
 
-import "time"
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue/internal/archive"
+)
 
 // moment is the context for applying a log entry. It includes the entry's position and time, and the state's level.
 type moment struct {
@@ -13,7 +17,7 @@ type moment struct {
 	totals *Totals // the state's totals, excluding the queue being changed
 
 	accounting *accounting // nil if the entry's effects are not counted
-	segments   *segmentIndex
+	segments   *archive.Index
 
 	admitted     bool // skip the queue's length limits, because capacity for the messages is already reserved
 	refusesMoved bool // see State.refusesMoved
@@ -138,7 +142,7 @@ func (q *Queue) waiting(m moment) waiting {
 // takenBytes cover messages that the caller has accepted but not yet appended.
 func (q *Queue) fit(w waiting, taken, takenBytes, messages, bytes uint64) bool {
 	s := q.settings
-	if q.restored.rejectsPublishes() {
+	if q.restored.RejectsPublishes() {
 		return false
 	}
 	if s.Stream {

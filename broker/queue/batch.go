@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/queue/internal/entryinfo"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -74,7 +75,7 @@ func sectionFlagsOf(messageFlags byte, stamped, checked bool, e Extensions) byte
 	if e.dueTag() != 0 {
 		flags |= hasDueTimes
 	}
-	if e.entryFlags()&entryHasPublisher != 0 {
+	if e.entryFlags()&entryinfo.HasPublisher != 0 {
 		flags |= hasSequences
 	}
 	return flags

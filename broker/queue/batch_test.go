@@ -195,7 +195,9 @@ func TestSmallBatchDoesNotRetainALargeBuffer(t *testing.T) {
 func TestControlBatchRoundTrip(t *testing.T) {
 	id := rapid.Custom(func(t *rapid.T) ID { return ID(rapid.Uint64Range(1, math.MaxUint64).Draw(t, "id")) })
 	number := rapid.OneOf(rapid.Uint64(), rapid.Uint64Range(0, 70_000))
-	ranges := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) Range { return Range{number.Draw(t, "first"), number.Draw(t, "last")} }), 0, 6)
+	ranges := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) Range {
+		return Range{First: number.Draw(t, "first"), Last: number.Draw(t, "last")}
+	}), 0, 6)
 	drawRanges := func(t *rapid.T) []Range {
 		if rs := ranges.Draw(t, "ranges"); len(rs) > 0 {
 			return rs

@@ -86,7 +86,7 @@ func BenchmarkPublishOf100Messages(b *testing.B) {
 		for b.Loop() {
 			p.Seq++
 			s.Apply(Entry{Index: p.Seq, Commands: []Command{p}})
-			settle.Ranges[0] = Range{100*p.Seq - 199, 100*p.Seq - 100}
+			settle.Ranges[0] = Range{First: 100*p.Seq - 199, Last: 100*p.Seq - 100}
 			s.Apply(Entry{Index: p.Seq, Commands: []Command{settle}})
 		}
 	})
@@ -125,7 +125,7 @@ func BenchmarkSettle(b *testing.B) {
 					b.StartTimer()
 				}
 				seq := c.seq(i % n)
-				rs[0] = Range{seq, seq}
+				rs[0] = Range{First: seq, Last: seq}
 				s.Apply(Entry{Commands: cs})
 			}
 		})
@@ -141,7 +141,7 @@ func BenchmarkSettle(b *testing.B) {
 				b.StartTimer()
 			}
 			first := i%(n/100)*100 + 1
-			rs[0] = Range{first, first + 99}
+			rs[0] = Range{First: first, Last: first + 99}
 			s.Apply(Entry{Commands: cs})
 		}
 	})
@@ -217,7 +217,7 @@ func TestABacklogCostsLittleMemory(t *testing.T) {
 		if c.spoil {
 			var rs []Range
 			for seq := uint64(1); seq < uint64(c.n); seq += 2 {
-				rs = append(rs, Range{seq, seq})
+				rs = append(rs, Range{First: seq, Last: seq})
 			}
 			s.Apply(Entry{Commands: []Command{Settle{Queue: 1, Kind: Ack, Ranges: rs}}})
 		}
@@ -262,8 +262,8 @@ func BenchmarkPublishOf100WithTraits(b *testing.B) {
 			b.ReportAllocs()
 			for p.Seq = 1; b.Loop(); p.Seq++ {
 				s.Apply(Entry{Index: p.Seq, Commands: []Command{p}})
-				settle[0].(Settle).Ranges[0] = Range{100*p.Seq - 99, 100 * p.Seq}
-				settle[1].(DeadLettered).Ranges[0] = Range{100*p.Seq - 99, 100 * p.Seq}
+				settle[0].(Settle).Ranges[0] = Range{First: 100*p.Seq - 99, Last: 100 * p.Seq}
+				settle[1].(DeadLettered).Ranges[0] = Range{First: 100*p.Seq - 99, Last: 100 * p.Seq}
 				s.Apply(Entry{Commands: settle})
 			}
 		})
@@ -286,10 +286,10 @@ func BenchmarkDeath(b *testing.B) {
 					s.Apply(Entry{Commands: []Command{Configure{1, Settings{Name: "q", DeadLetters: true}}}})
 					b.StartTimer()
 				}
-				rs[0] = Range{i%n + 1, i%n + size}
+				rs[0] = Range{First: i%n + 1, Last: i%n + size}
 				s.Apply(Entry{Commands: reject})
 				letters := s.Queue(1).DeadLetters(0, int(size))
-				rs[0] = Range{letters[0].Number, letters[size-1].Number}
+				rs[0] = Range{First: letters[0].Number, Last: letters[size-1].Number}
 				s.Apply(Entry{Commands: safe})
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(uint64(b.N)*size), "ns/message")

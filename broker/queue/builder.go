@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/queue/internal/entryinfo"
 )
 
 // Builder collects one session's messages into a publish batch. The zero value is ready to use.
@@ -248,7 +250,7 @@ func (b *Builder) AddEncoded(to []ID, encoded []byte) error {
 	if !raw.parse(encoded) || raw.end != len(encoded) {
 		return malformed("encoded message")
 	}
-	if raw.Extensions.entryFlags()&entryIsBatch != 0 {
+	if raw.Extensions.entryFlags()&entryinfo.IsBatch != 0 {
 		return errSubBatchCopy
 	}
 	m := raw.asPublished()

@@ -36,7 +36,7 @@ func TestBuilderAllocatesEachBodyOnce(t *testing.T) {
 func TestJoinedBatchEqualsItsParts(t *testing.T) {
 	var b Builder
 	b.Add([]ID{1}, &Message{Body: []byte("body"), TTL: NoTTL})
-	control, publish := EncodeCommands(Settle{Queue: 1, Kind: Ack, Ranges: []Range{{1, 2}}}), b.Seal(Session{1, 1}, 7)
+	control, publish := EncodeCommands(Settle{Queue: 1, Kind: Ack, Ranges: []Range{{First: 1, Last: 2}}}), b.Seal(Session{1, 1}, 7)
 	var want []Command
 	for _, part := range [][]byte{control, publish} {
 		commands, err := Decode(part)

@@ -5,6 +5,8 @@ import (
 	"iter"
 	"maps"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/queue/internal/restoring"
 )
 
 // Capture is an immutable copy of a queue's message index, taken for a backup. It shares packed runs and schedule pages with the queue, so
@@ -22,7 +24,7 @@ type Capture struct {
 	Offsets, Publishers []NamedValue
 
 	settings     Settings
-	restored     RestoreProgress
+	restored     restoring.Record
 	queued, dead []encodedChunk
 	schedule     *schedule
 	completed    []DeadLetter
@@ -41,10 +43,10 @@ type encodedChunk struct {
 // backup was starting. The copy records them as still pending, because a target queue may have been captured before they arrived.
 func (q *Queue) Capture(completed []DeadLetter) *Capture {
 	c := &Capture{
-		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.Bytes() + q.deadBytes + q.ScheduledBytes(),
+		NextSeq: q.next, Mark: max(q.mark, q.restoreRecord().Delivered), Bytes: q.Bytes() + q.deadBytes + q.ScheduledBytes(),
 		QueuedCount: q.Messages(), ScheduledCount: q.Scheduled(), DeadLetterCount: q.dead.messages + uint64(len(completed)),
 		settings: q.Settings(), queued: q.list.encodeChunks(false), dead: q.dead.encodeChunks(true), completed: completed,
-		restored: q.RestoreProgress(), modified: modifications{bySeq: maps.Clone(q.modified.bySeq)},
+		restored: q.restoreRecord(), modified: modifications{bySeq: maps.Clone(q.modified.bySeq)},
 		deduplication: q.captureDeduplication(),
 	}
 	if q.stream != nil {
@@ -105,7 +107,7 @@ func (c *Capture) Queued() iter.Seq[Item] {
 			s := &c.Segments[i]
 			for seq := s.First; seq <= s.Last; seq++ {
 				seq = s.Next(seq)
-				if !yield(s.item(seq)) {
+				if !yield(segmentItem(s, seq)) {
 					return
 				}
 			}

@@ -34,7 +34,7 @@ func (m *model) checkCaptures(t rapid.TB, s *State) {
 		}
 		slices.SortFunc(c.scheduled, func(a, b ScheduledItem) int { return int(a.Number - b.Number) })
 		if n := len(c.dead); n > 2 {
-			if got := q.AppendDeadLetters(nil, Range{c.dead[0].Number + 1, c.dead[n-1].Number - 1}); !slices.Equal(got, c.dead[1:n-1]) {
+			if got := q.AppendDeadLetters(nil, Range{First: c.dead[0].Number + 1, Last: c.dead[n-1].Number - 1}); !slices.Equal(got, c.dead[1:n-1]) {
 				t.Fatalf("AppendDeadLetters gave %v, want %v", got, c.dead[1:n-1])
 			}
 		}

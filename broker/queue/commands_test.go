@@ -16,7 +16,7 @@ func TestInterruptedDeliveriesDoNotCountAsFailures(t *testing.T) {
 		var returned, failed [6]uint32
 		for step := range 200 {
 			first := 1 + rng.Uint64N(5)
-			r, fails := Range{first, first + rng.Uint64N(6-first)}, rng.IntN(5) == 0
+			r, fails := Range{First: first, Last: first + rng.Uint64N(6-first)}, rng.IntN(5) == 0
 			if fails {
 				g.do(Requeue{1, true, []Range{r}})
 			} else {

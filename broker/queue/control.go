@@ -206,9 +206,9 @@ func (r *reader) ranges() []Range {
 	for i := range rs {
 		if gap := r.Uint16(); gap < farGap {
 			first := last + uint64(gap)
-			rs[i] = Range{first, first + uint64(r.Uint16())}
+			rs[i] = Range{First: first, Last: first + uint64(r.Uint16())}
 		} else {
-			rs[i] = Range{r.Uint64(), r.Uint64()}
+			rs[i] = Range{First: r.Uint64(), Last: r.Uint64()}
 			if rs[i].First-last < farGap && rs[i].Last-rs[i].First <= 0xffff {
 				r.Fail() // not the minimal encoding
 			}

@@ -1,36 +1,21 @@
 package queue
 
 import (
-	"fmt"
 	"time"
+
+	"github.com/warrenmq/warren/broker/queue/internal/ident"
 )
 
-// Reason is why a message was dead-lettered.
-type Reason uint8
+// Reason is why a message was dead-lettered. Its String method returns the reason as it appears in the x-death header.
+type Reason = ident.Reason
 
 // Dead-lettering reasons.
 const (
-	Rejected        Reason = iota + 1 // a consumer rejected the message without requeuing it
-	Expired                           // its TTL expired
-	MaxLen                            // the queue was full
-	DeliveryLimited                   // the message exceeded the delivery limit
+	Rejected        = ident.Rejected        // a consumer rejected the message without requeuing it
+	Expired         = ident.Expired         // its TTL expired
+	MaxLen          = ident.MaxLen          // the queue was full
+	DeliveryLimited = ident.DeliveryLimited // the message exceeded the delivery limit
 )
-
-// String returns the reason as it appears in the x-death header.
-func (r Reason) String() string {
-	switch r {
-	case Rejected:
-		return "rejected"
-	case Expired:
-		return "expired"
-	case MaxLen:
-		return "maxlen"
-	case DeliveryLimited:
-		return "delivery_limit"
-	default:
-		return fmt.Sprintf("Reason(%d)", uint8(r))
-	}
-}
 
 // DeadLetter is a dead-lettered message not yet confirmed by its target queues. The body stays readable until a DeadLettered command
 // removes the message. Item.Priority and Item.Deadline are not preserved. Seq is 0 if the queue rejected the message on publish.
@@ -82,9 +67,9 @@ func (q *Queue) deadLetterAt(c *chunk, i int, number uint64) DeadLetter {
 
 // kill removes the messages in r for the given reason. If dead-lettering applies to that reason, they become pending dead letters.
 func (q *Queue) kill(m moment, r Range, why Reason, total *removed) {
-	as := why.discarded()
+	as := discardedFor(why)
 	if q.settings.deadLetters(why) {
-		as = why.deadLettered()
+		as = deadLetteredFor(why)
 		q.runsIn(r, func(c *chunk, i int, first, last uint64) { q.deadLetterRange(m, c, i, first, last, why) })
 	}
 	q.remove(m, r, as, total)
@@ -175,7 +160,7 @@ func (q *Queue) overLimit(r Range) (over []Range) {
 			if n := len(over); n > 0 && over[n-1].Last == seq-1 {
 				over[n-1].Last = seq
 			} else {
-				over = append(over, Range{seq, seq})
+				over = append(over, Range{First: seq, Last: seq})
 			}
 		}
 	})

@@ -112,7 +112,7 @@ func TestDeadLetterReasons(t *testing.T) {
 			g := newGroup(t)
 			g.do(Configure{1, c.settings})
 			g.publish(q1, "a", "b", "c")
-			a := g.do(Settle{1, c.kind, []Range{{2, 2}}, 1})
+			a := g.do(Settle{1, c.kind, []Range{{First: 2, Last: 2}}, 1})
 			if a[0].Count != 1 || g.state.Queue(1).Bytes() != 2 {
 				t.Errorf("answer %+v, %d bytes left", a[0], g.state.Queue(1).Bytes())
 			}
@@ -129,13 +129,14 @@ func TestPendingDeadLettersRetainTheirLogEntries(t *testing.T) {
 	for i := range 4 {
 		g.publish(q1, fmt.Sprint("a", i), fmt.Sprint("b", i))
 	}
-	g.do(Settle{1, Reject, []Range{{5, 6}}, 4}, Settle{1, Reject, []Range{{3, 3}}, 2}, Settle{1, Ack, []Range{{1, 8}}, 10})
+	g.do(Settle{1, Reject, []Range{{First: 5, Last: 6}}, 4}, Settle{1, Reject, []Range{{First: 3, Last: 3}}, 2},
+		Settle{1, Ack, []Range{{First: 1, Last: 8}}, 10})
 	g.expect("dead", g.dead(1), "a2 rejected", "b2 rejected", "a1 rejected")
 	for _, c := range []struct {
 		safe uint64
 		want uint64
 	}{{1, 3}, {3, 4}, {2, 0}} {
-		if a := g.do(DeadLettered{1, []Range{{c.safe, c.safe}}}); a[0].Count != 1 {
+		if a := g.do(DeadLettered{1, []Range{{First: c.safe, Last: c.safe}}}); a[0].Count != 1 {
 			t.Errorf("DeadLettered %d: %+v", c.safe, a[0])
 		}
 		g.state = restored(t, g.state)
@@ -144,7 +145,7 @@ func TestPendingDeadLettersRetainTheirLogEntries(t *testing.T) {
 		}
 	}
 	g.publish(q1, "later")
-	g.do(Settle{1, Expire, []Range{{9, 9}}, 5})
+	g.do(Settle{1, Expire, []Range{{First: 9, Last: 9}}, 5})
 	if d := g.state.Queue(1).DeadLetters(0, 9); len(d) != 1 || d[0].Number != 4 || d[0].Seq != 9 || !d[0].Died.Equal(g.now) {
 		t.Errorf("dead letters %+v: numbers go on from 4", d)
 	}
@@ -175,7 +176,7 @@ func TestTheDeliveryLimit(t *testing.T) {
 			g.do(Configure{1, c.settings})
 			g.publish(q1, "a", "b", "c")
 			for i := 1; i <= c.survives; i++ {
-				if a := g.do(Requeue{1, c.failed, []Range{{1, 2}}}); a[0].Count != 2 {
+				if a := g.do(Requeue{1, c.failed, []Range{{First: 1, Last: 2}}}); a[0].Count != 2 {
 					t.Fatalf("return %d: %+v", i, a[0])
 				}
 				it, _ := g.state.Queue(1).Lookup(1)
@@ -186,8 +187,8 @@ func TestTheDeliveryLimit(t *testing.T) {
 			if c.survives > 2 {
 				return
 			}
-			g.do(Requeue{1, c.failed, []Range{{3, 3}}})
-			if a := g.do(Requeue{1, c.failed, []Range{{1, 3}}}); a[0].Count != 1 {
+			g.do(Requeue{1, c.failed, []Range{{First: 3, Last: 3}}})
+			if a := g.do(Requeue{1, c.failed, []Range{{First: 1, Last: 3}}}); a[0].Count != 1 {
 				t.Fatalf("the last return: %+v", a[0])
 			}
 			g.expect("live", g.live(1), "c")
@@ -258,7 +259,7 @@ func TestPendingDeadLettersCountTowardLimits(t *testing.T) {
 			g := newGroup(t)
 			g.do(Configure{1, s})
 			g.publish(q1, "aa", "bb", "cc")
-			g.do(Settle{1, Reject, []Range{{1, 2}}, 4})
+			g.do(Settle{1, Reject, []Range{{First: 1, Last: 2}}, 4})
 			g.now = g.now.Add(-time.Second) // still within the grace period
 			if a := g.publish(q1, "dd"); len(a.Refused) > 0 {
 				t.Errorf("a recent dead letter counts toward the limit: %+v", a)
@@ -272,7 +273,7 @@ func TestPendingDeadLettersCountTowardLimits(t *testing.T) {
 			if a := g.seal(); !slices.Equal(a.Refused, []uint32{1}) {
 				t.Errorf("dead letters of another queue wait for those of this one: %+v", a)
 			}
-			g.do(DeadLettered{1, []Range{{1, 1}}}, Settle{1, Ack, []Range{{3, 4}}, 4})
+			g.do(DeadLettered{1, []Range{{First: 1, Last: 1}}}, Settle{1, Ack, []Range{{First: 3, Last: 4}}, 4})
 			if a := g.publish(q1, "hh", "ii"); !slices.Equal(a.Refused, []uint32{1}) {
 				t.Errorf("with one dead letter and one message: %+v", a)
 			}
@@ -298,7 +299,7 @@ func TestPendingDeadLettersAreBoundedWithDropHead(t *testing.T) {
 			for range 5 {
 				a := g.publish(q1, make([]string, deadLettersFloor/3)...)
 				taken += deadLettersFloor/3 - len(a.Refused)
-				g.do(Settle{1, Drop, []Range{{1, 1 << 30}}, 0})
+				g.do(Settle{1, Drop, []Range{{First: 1, Last: 1 << 30}}, 0})
 			}
 			want := 5 * (deadLettersFloor / 3)
 			for n := 0; n < want; n += deadLettersFloor / 3 { // round the capacity up to whole batches, because a batch is never partly accepted here
@@ -328,7 +329,7 @@ func TestDeadLetterChainsAreBounded(t *testing.T) {
 						g.b.Add(q1, &Message{TTL: NoTTL, Passed: hops > 0, Hops: hops})
 					}
 					g.seal()
-					g.do(Settle{1, Expire, []Range{{1, 1 << 30}}, 0})
+					g.do(Settle{1, Expire, []Range{{First: 1, Last: 1 << 30}}, 0})
 				}
 				if n, want := g.state.Queue(1).PendingDeadLetters(), deadLettersFloor*(uint64(hops)+1); n != want {
 					t.Errorf("%d pending dead letters with at most %d hops, want %d", n, hops, want)
@@ -471,10 +472,10 @@ func TestByteCountIsExactWithAByteLimit(t *testing.T) {
 		command Command
 		want    uint64
 	}{
-		{Settle{1, Drop, []Range{{2, 2}}, UnknownBytes}, 12},
-		{Requeue{1, true, []Range{{4, 4}}}, 7},
-		{Purge{1, 5, []Range{{1, 1}, {5, 5}}}, 5},
-		{Settle{1, Ack, []Range{{1, 1}}, 1}, 4},
+		{Settle{1, Drop, []Range{{First: 2, Last: 2}}, UnknownBytes}, 12},
+		{Requeue{1, true, []Range{{First: 4, Last: 4}}}, 7},
+		{Purge{1, 5, []Range{{First: 1, Last: 1}, {First: 5, Last: 5}}}, 5},
+		{Settle{1, Ack, []Range{{First: 1, Last: 1}}, 1}, 4},
 	} {
 		g.do(c.command)
 		g.state = restored(t, g.state)
@@ -490,7 +491,8 @@ func TestIndividualDeadLettersUseLittleMemory(t *testing.T) {
 	s.Apply(Entry{Commands: []Command{Configure{1, withDead}}})
 	before := heap()
 	for seq := uint64(1); seq <= n; seq++ {
-		s.Apply(Entry{Index: seq, AppendedAt: time.Unix(0, int64(seq)), Commands: []Command{Settle{1, Reject, []Range{{seq, seq}}, 100}}})
+		s.Apply(Entry{Index: seq, AppendedAt: time.Unix(0, int64(seq)),
+			Commands: []Command{Settle{1, Reject, []Range{{First: seq, Last: seq}}, 100}}})
 	}
 	perLetter := float64(heap()-before) / n
 	t.Logf("%.1f bytes a dead letter", perLetter)
@@ -524,7 +526,7 @@ func TestDeadLetterBacklogUsesLittleMemory(t *testing.T) {
 		}
 		g.log = map[uint64][]byte{}
 		live := float64(heap()-before) / float64(n)
-		g.do(Settle{1, Expire, []Range{{1, n}}, 0})
+		g.do(Settle{1, Expire, []Range{{First: 1, Last: n}}, 0})
 		g.log = map[uint64][]byte{}
 		dead := float64(heap()-before) / float64(n)
 		if got := g.state.Queue(1).PendingDeadLetters(); got != n {

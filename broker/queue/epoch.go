@@ -23,9 +23,9 @@ func (s *State) enterEpoch(c Renew) Answer {
 		epoch = max(epoch, min(q.next>>epochShift+1, maxEpoch))
 	}
 	q.next = max(q.next, epoch<<epochShift|withoutEpoch(q.next))
-	q.abandonSegment(&s.segments, Range{0, highest})
+	q.abandonSegment(&s.segments, Range{First: 0, Last: highest})
 	if s.level >= level.Fourth { // the lost entries may have closed segments, whose numbers must not name different files now
-		s.segments.last = max(s.segments.last, c.Life<<epochShift)
+		s.segments.Last = max(s.segments.Last, c.Life<<epochShift)
 	}
 	s.touch(q)
 	return Answer{Status: Applied}
@@ -59,12 +59,12 @@ func (s *State) removing(lost map[uint64][]uint32, kind SettleKind, outcome Coun
 				switch {
 				case !found:
 				case ordinals == nil:
-					ranges = append(ranges, Range{r.first, r.last()})
+					ranges = append(ranges, Range{First: r.first, Last: r.last()})
 				default:
 					for _, o := range ordinals {
 						if o >= r.ordinal && o-r.ordinal < r.count {
 							seq := r.first + uint64(o-r.ordinal)
-							ranges = append(ranges, Range{seq, seq})
+							ranges = append(ranges, Range{First: seq, Last: seq})
 						}
 					}
 				}

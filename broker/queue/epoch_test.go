@@ -56,7 +56,7 @@ func TestMessagesInLostLogEntriesAreRemovedFromTheirQueues(t *testing.T) {
 		}
 		s.Apply(decoded(t, index, time.Unix(1, 0), b.Seal(Session{1, 1}, index-1)))
 	}
-	s.Apply(decoded(t, 6, time.Unix(2, 0), EncodeCommands(Settle{7, Reject, []Range{{2, 2}, {5, 5}}, 2})))
+	s.Apply(decoded(t, 6, time.Unix(2, 0), EncodeCommands(Settle{7, Reject, []Range{{First: 2, Last: 2}, {First: 5, Last: 5}}, 2})))
 	s.Apply(decoded(t, 7, time.Unix(3, 0), EncodeCommands(s.Settling(map[uint64][]uint32{3: nil, 5: nil})...)))
 	var left []uint64
 	s.LiveEntries(1, 9, func(index uint64, _ []uint32) bool {

@@ -24,10 +24,11 @@ func seedBatches() [][]byte {
 			Configure{1, Settings{VHost: "/", Name: "q"}},
 			Configure{1, everySetting()},
 			Configure{1, Settings{VHost: "/", Name: "q", unknown: "\xc8\x01\x00\x00\x00z"}},
-			Settle{1, Ack, []Range{{1, 100}, {102, 102}, {5, 4}, {0, math.MaxUint64}}, 1000},
-			Requeue{1, true, []Range{{101, 101}}}, Seal{1, true, []Range{{7, 9}}}, Unseal{1},
-			Purge{1, 200, []Range{{101, 101}}}, Mark{1, 4096, 7}, Forget{1},
-			Settle{1, Expire, []Range{{1, 9}}, UnknownBytes}, DeadLettered{1, []Range{{1, 2}, {9, 9}}}, Held{1, 7, 700}, Level{level.First}),
+			Settle{1, Ack, []Range{{First: 1, Last: 100}, {First: 102, Last: 102}, {First: 5, Last: 4}, {First: 0, Last: math.MaxUint64}}, 1000},
+			Requeue{1, true, []Range{{First: 101, Last: 101}}}, Seal{1, true, []Range{{First: 7, Last: 9}}}, Unseal{1},
+			Purge{1, 200, []Range{{First: 101, Last: 101}}}, Mark{1, 4096, 7}, Forget{1},
+			Settle{1, Expire, []Range{{First: 1, Last: 9}}, UnknownBytes}, DeadLettered{1, []Range{{First: 1, Last: 2}, {First: 9, Last: 9}}},
+			Held{1, 7, 700}, Level{level.First}),
 		EncodeCommands(Renew{1, 2}),
 		EncodeCommands(Modify{Queue: 1, Seq: 1, Annotations: annotations("x-a", "b"), NotBefore: 2, Uncounted: true}),
 		extendedBatch(),
@@ -230,8 +231,9 @@ func FuzzRestore(f *testing.F) {
 				t.Fatalf("queue %d: %d messages found, %d counted", id, n, q.Messages())
 			}
 			s.Apply(Entry{Index: math.MaxUint64, Commands: []Command{
-				Requeue{id, true, []Range{{2, 300}}}, Settle{id, Ack, []Range{{3, 5}, {9, 9}}, 5}, Settle{id, Reject, []Range{{5, 30}}, UnknownBytes},
-				DeadLettered{id, []Range{{2, 3}, {7, 80}}}, Purge{id, math.MaxUint64, []Range{{10, 20}}},
+				Requeue{id, true, []Range{{First: 2, Last: 300}}}, Settle{id, Ack, []Range{{First: 3, Last: 5}, {First: 9, Last: 9}}, 5},
+				Settle{id, Reject, []Range{{First: 5, Last: 30}}, UnknownBytes},
+				DeadLettered{id, []Range{{First: 2, Last: 3}, {First: 7, Last: 80}}}, Purge{id, math.MaxUint64, []Range{{First: 10, Last: 20}}},
 			}})
 		}
 		restored(t, s)
@@ -252,7 +254,8 @@ func seedState(t testing.TB) *State {
 	}
 	s.Apply(decoded(t, 3, time.Unix(3, 4), b.Seal(Session{5, 1}, 1)))
 	s.Apply(Entry{Index: 4, Commands: []Command{
-		Settle{2, Ack, []Range{{1, 2}, {7, 7}, {90, 120}}, 160}, Requeue{2, false, []Range{{80, 100}}}, Mark{2, 4096, 0}, Seal{9, false, nil},
+		Settle{2, Ack, []Range{{First: 1, Last: 2}, {First: 7, Last: 7}, {First: 90, Last: 120}}, 160},
+		Requeue{2, false, []Range{{First: 80, Last: 100}}}, Mark{2, 4096, 0}, Seal{9, false, nil},
 		Configure{3, asQueue(everySetting())}, Configure{3, withoutLimit(asQueue(everySetting()))}, Held{3, 2, 20},
 	}})
 	for i := range 20 {
@@ -260,8 +263,9 @@ func seedState(t testing.TB) *State {
 	}
 	s.Apply(decoded(t, 5, time.Unix(5, 6), b.Seal(Session{5, 1}, 2)))
 	s.Apply(Entry{Index: 6, AppendedAt: time.Unix(7, 8), Commands: []Command{
-		Requeue{3, true, []Range{{3, 4}, {12, 12}}}, Requeue{3, false, []Range{{4, 6}}},
-		Settle{3, Reject, []Range{{4, 4}, {8, 9}}, 3}, Settle{3, Expire, []Range{{10, 10}, {1, 1}}, 3}, Settle{3, Ack, []Range{{14, 14}}, 2},
+		Requeue{3, true, []Range{{First: 3, Last: 4}, {First: 12, Last: 12}}}, Requeue{3, false, []Range{{First: 4, Last: 6}}},
+		Settle{3, Reject, []Range{{First: 4, Last: 4}, {First: 8, Last: 9}}, 3},
+		Settle{3, Expire, []Range{{First: 10, Last: 10}, {First: 1, Last: 1}}, 3}, Settle{3, Ack, []Range{{First: 14, Last: 14}}, 2},
 		Configure{3, asQueue(everySetting())},
 	}})
 	b.Add([]ID{3, 9}, &Message{TTL: NoTTL})

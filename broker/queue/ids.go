@@ -13,8 +13,8 @@ type ID = ident.ID
 // Ref locates a message in the group's log by the Index of an entry and the message's Ordinal in the entry's batch.
 type Ref = ident.Ref
 
-// Range is an inclusive range of sequence numbers. It is empty if Last is less than First.
-type Range struct{ First, Last uint64 }
+// Range is an inclusive range of sequence numbers, from First to Last. It is empty if Last is less than First.
+type Range = ident.Range
 
 // Session identifies an edge node that publishes to a group. Incarnation identifies the node's data directory, and Epoch counts the node's
 // starts. For a given Incarnation, a higher Epoch supersedes all lower epochs.

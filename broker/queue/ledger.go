@@ -112,11 +112,11 @@ func (class CounterClass) Counters(yield func(Counter) bool) {
 	}
 }
 
-// discarded returns the counter for messages dropped for reason r without dead-lettering.
-func (r Reason) discarded() Counter { return DiscardedRejected + Counter(r-Rejected) }
+// discardedFor returns the counter for messages dropped for reason r without dead-lettering.
+func discardedFor(r Reason) Counter { return DiscardedRejected + Counter(r-Rejected) }
 
-// deadLettered returns the counter for messages dead-lettered for reason r.
-func (r Reason) deadLettered() Counter { return DeadLetteredRejected + Counter(r-Rejected) }
+// deadLetteredFor returns the counter for messages dead-lettered for reason r.
+func deadLetteredFor(r Reason) Counter { return DeadLetteredRejected + Counter(r-Rejected) }
 
 // Ledger accounts for every message stored by a queue. Counting starts when the queue is created or its group reaches level 4. The ledger
 // is part of the replicated state, so these equations hold after every command on every replica:
@@ -263,8 +263,8 @@ func (s *State) openLedgers() {
 	for _, q := range s.holding {
 		s.snapshot.keep(q)
 		q.addCount(CountStored, q.messages+q.Scheduled()+q.dead.messages)
-		q.dead.runsIn(Range{0, highest}, func(c *chunk, i int, _, _ uint64) {
-			q.addCount(c.extra(i).death.reason.deadLettered(), uint64(c.runs[i].live))
+		q.dead.runsIn(Range{First: 0, Last: highest}, func(c *chunk, i int, _, _ uint64) {
+			q.addCount(deadLetteredFor(c.extra(i).death.reason), uint64(c.runs[i].live))
 		})
 	}
 }

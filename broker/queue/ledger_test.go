@@ -31,7 +31,7 @@ func tallyOf(q *Queue) tally {
 }
 
 func TestEachRemovalIsCountedOnceUnderItsReason(t *testing.T) {
-	two := []Range{{1, 2}}
+	two := []Range{{First: 1, Last: 2}}
 	settle := func(k SettleKind) Command { return Settle{Queue: 1, Kind: k, Ranges: two, Bytes: UnknownBytes} }
 	dlx, limit := Settings{DeadLetters: true}, Limit{Set: true}
 	for name, c := range map[string]struct {
@@ -52,7 +52,7 @@ func TestEachRemovalIsCountedOnceUnderItsReason(t *testing.T) {
 		"delivery limit": {Settings{DeliveryLimit: limit}, []Command{Requeue{1, true, two}}, tally{DiscardedDeliveryLimit: 2}},
 		"refused":        {Settings{DeadLetters: true, MaxLength: limit, Overflow: RejectPublishDLX}, nil, tally{DeadLetteredMaxLen: 3}},
 		"dead-lettered": {
-			dlx, []Command{settle(Expire), DropDeadLetters{1, DeadLetterNoTarget, []Range{{1, 1}}}, DeadLettered{1, two}},
+			dlx, []Command{settle(Expire), DropDeadLetters{1, DeadLetterNoTarget, []Range{{First: 1, Last: 1}}}, DeadLettered{1, two}},
 			tally{DeadLetteredExpired: 2, DeadLetterNoTarget: 1, DeadLetterConfirmed: 1},
 		},
 	} {
@@ -75,7 +75,8 @@ func TestNewLedgerCountsExistingMessages(t *testing.T) {
 	g := newGroup(t)
 	g.do(Level{level.Third}, Configure{1, Settings{Name: "q", DeadLetters: true}})
 	g.publish([]ID{1}, "a", "b", "c", "d")
-	g.do(Settle{Queue: 1, Kind: Ack, Ranges: []Range{{1, 1}}}, Settle{Queue: 1, Kind: Reject, Ranges: []Range{{2, 2}}})
+	g.do(Settle{Queue: 1, Kind: Ack, Ranges: []Range{{First: 1, Last: 1}}},
+		Settle{Queue: 1, Kind: Reject, Ranges: []Range{{First: 2, Last: 2}}})
 	if got := tallyOf(g.state.Queue(1)); len(got) > 0 {
 		t.Fatalf("level 3 has the counts %v, which its release cannot read", got)
 	}
@@ -89,7 +90,7 @@ func TestRestoredMessagesAreCountedAsStored(t *testing.T) {
 	g := newGroup(t)
 	g.do(Level{level.Fourth}, Configure{1, Settings{Name: "q"}})
 	g.restore(Applied, Restore{Queue: 1, Backup: 1, Last: true}, RestoreSpan{}, RestoreSpan{Due: MaxDue}, RestoreSpan{Reason: Expired})
-	g.do(DropScheduled{1, DiscardedPurged, []Range{{1, 9}}})
+	g.do(DropScheduled{1, DiscardedPurged, []Range{{First: 1, Last: 9}}})
 	want := tally{CountStored: 3, DeadLetteredExpired: 1, DiscardedPurged: 1}
 	if got := tallyOf(restored(t, g.state).Queue(1)); !maps.Equal(got, want) {
 		t.Errorf("counts are %v, want %v", got, want)
@@ -105,7 +106,7 @@ func TestMessageRemovalsAreReportedOnlyToTheObserverForTheSameRaftTerm(t *testin
 		g.state.ObserveLedgers(term, func(_ *Settings, c Counter, n uint64) { got[c] += n })
 		g.do(Configure{1, Settings{Name: "q", DeadLetters: true}})
 		g.publish([]ID{1}, "a", "b", "c")
-		g.do(Settle{Queue: 1, Kind: Reject, Ranges: []Range{{1, 1}}}, Forget{1})
+		g.do(Settle{Queue: 1, Kind: Reject, Ranges: []Range{{First: 1, Last: 1}}}, Forget{1})
 		if !maps.Equal(got, want) {
 			t.Errorf("the observer of term %d saw %v, want %v", term, got, want)
 		}
@@ -126,7 +127,7 @@ func TestOlderSettingsNeverOverwriteNewerOnes(t *testing.T) {
 
 // ledgerSeed returns a fuzz seed batch that contains every ledger-related command.
 func ledgerSeed() []byte {
-	one := []Range{{1, 1}}
+	one := []Range{{First: 1, Last: 1}}
 	return EncodeCommands(Revise{1, 7, Settings{Name: "q"}}, Settle{Queue: 1, Kind: Skip, Ranges: one},
 		DropScheduled{1, DiscardedPurged, one}, DropDeadLetters{1, DeadLetterCycle, one})
 }
@@ -147,7 +148,8 @@ func BenchmarkLedger(b *testing.B) {
 			p := Publish{Session: Session{1, 1}, Sections: []Section{{Queues: one, Count: 1, Bytes: 100}}}
 			for b.Loop() {
 				p.Seq++
-				s.Apply(Entry{Index: p.Seq, Commands: []Command{p, Settle{Queue: 1, Kind: Ack, Ranges: []Range{{p.Seq, p.Seq}}, Bytes: 100}}})
+				s.Apply(Entry{Index: p.Seq, Commands: []Command{p,
+					Settle{Queue: 1, Kind: Ack, Ranges: []Range{{First: p.Seq, Last: p.Seq}}, Bytes: 100}}})
 			}
 		})
 	}

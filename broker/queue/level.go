@@ -39,10 +39,10 @@ func (s *State) appendHead(dst []byte) []byte {
 }
 
 func (s *State) appendLevel(dst []byte) []byte {
-	if s.segments.last == 0 {
+	if s.segments.Last == 0 {
 		dst = binary.AppendUvarint(dst, s.level)
 	} else {
-		dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.level|hasSegments), s.segments.last)
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.level|hasSegments), s.segments.Last)
 	}
 	if s.level >= level.Third {
 		dst = s.txs.append(dst)
@@ -60,8 +60,8 @@ func (s *State) appendLevel(dst []byte) []byte {
 func (s *State) restoreLevel(r *reader) error {
 	s.level = r.Uvarint()
 	if s.level&hasSegments != 0 && s.level&^hasSegments >= level.Fourth {
-		s.level, s.segments.last = s.level&^hasSegments, r.Uvarint()
-		if s.segments.last == 0 || s.segments.last >= ident.InSegment>>1 {
+		s.level, s.segments.Last = s.level&^hasSegments, r.Uvarint()
+		if s.segments.Last == 0 || s.segments.Last >= ident.InSegment>>1 {
 			return malformed("last segment number")
 		}
 	}

@@ -191,7 +191,7 @@ func (l *list) live(r Range) (n uint64) {
 		if p := l.chunks[at].packed; p != nil && r.First <= p.first && p.tail.last() <= r.Last {
 			n += p.messages
 		} else {
-			l.runsIn(Range{r.First, last}, func(c *chunk, i int, first, last uint64) { n += uint64(c.liveIn(i, first, last)) })
+			l.runsIn(Range{First: r.First, Last: last}, func(c *chunk, i int, first, last uint64) { n += uint64(c.liveIn(i, first, last)) })
 		}
 		if last == r.Last {
 			break

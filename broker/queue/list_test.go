@@ -44,7 +44,7 @@ func TestRangeQueriesWorkOnPackedChunks(t *testing.T) {
 	q := backlog(t, 100, 1).Queue(1)
 	for first := uint64(0); first < 103; first += 3 {
 		for last := first; last < 110; last += 5 {
-			if n, want := q.live(Range{first, last}), min(last, 100)+1-min(max(first, 1), min(last, 100)+1); n != want {
+			if n, want := q.live(Range{First: first, Last: last}), min(last, 100)+1-min(max(first, 1), min(last, 100)+1); n != want {
 				t.Fatalf("%d messages from %d to %d, want %d", n, first, last, want)
 			}
 		}
@@ -76,10 +76,10 @@ func TestRequeuedRunsShareTheirCounts(t *testing.T) {
 		q := s.Queue(1)
 		for _, first := range []uint64{1, 2} {
 			for seq := first; seq < q.NextSeq(); seq += 2 {
-				q.requeue(Range{seq, seq}, true)
+				q.requeue(Range{First: seq, Last: seq}, true)
 			}
 		}
-		q.requeue(Range{7, 7}, true)
+		q.requeue(Range{First: 7, Last: 7}, true)
 		distinct := map[*extra]bool{}
 		for _, x := range q.at(0).extras {
 			distinct[x] = true

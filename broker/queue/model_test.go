@@ -327,7 +327,7 @@ func (q *modelQueue) requeue(c Requeue, at time.Time) (n uint64) {
 
 func (q *modelQueue) purge(c Purge) uint64 {
 	keep := q.in(c.Keep)
-	gone := slices.DeleteFunc(q.in([]Range{{0, c.Through}}), func(seq uint64) bool { return slices.Contains(keep, seq) })
+	gone := slices.DeleteFunc(q.in([]Range{{First: 0, Last: c.Through}}), func(seq uint64) bool { return slices.Contains(keep, seq) })
 	if len(gone) > 0 {
 		q.guess()
 	}

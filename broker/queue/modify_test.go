@@ -113,7 +113,7 @@ func TestAnnotationsAreBounded(t *testing.T) {
 	if it, _ := s.Queue(1).Lookup(last.Seq); applied != 0 || it.Modification.Annotations != nil || it.Modification.NotBefore != 5 || s.Level() != level.Third {
 		t.Errorf("beyond the limit: count %d, time %d, level %d", applied, it.Modification.NotBefore, s.Level())
 	}
-	apply(Settle{Queue: 1, Kind: Ack, Ranges: []Range{{1, 1}}})
+	apply(Settle{Queue: 1, Kind: Ack, Ranges: []Range{{First: 1, Last: 1}}})
 	if apply(last) != 1 {
 		t.Error("an acknowledgement did not free its annotations")
 	}

@@ -75,7 +75,7 @@ func TestUserStorageUsageReturnsToZeroAfterAcks(t *testing.T) {
 		t.Errorf("usage: %v", u)
 	}
 	s.Apply(Entry{Index: 2, Commands: []Command{
-		Forget{Queue: 2}, Settle{Queue: 1, Kind: Ack, Ranges: []Range{{2, 2}, {1, 1}, {3, 3}}, Bytes: 111},
+		Forget{Queue: 2}, Settle{Queue: 1, Kind: Ack, Ranges: []Range{{First: 2, Last: 2}, {First: 1, Last: 1}, {First: 3, Last: 3}}, Bytes: 111},
 	}})
 	if u := s.Usage(); u.VHosts["v"] != 1000 || !maps.Equal(u.Owners, map[Owner]uint64{2: 1000}) {
 		t.Errorf("usage after acknowledgements: %v", u)

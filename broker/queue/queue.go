@@ -3,6 +3,8 @@ package queue
 import (
 	"math"
 	"time"
+
+	"github.com/warrenmq/warren/broker/queue/internal/restoring"
 )
 
 // Queue is one queue in a State. It tracks the unsettled messages and their log positions. Like State, it is not safe for concurrent use.
@@ -31,7 +33,7 @@ type Queue struct {
 
 	stream *streamState // nil unless the queue has had segments, stored offsets or named publishers
 
-	restored *RestoreProgress // nil if the queue was never restored from a backup
+	restored *restoring.Record // nil if the queue was never restored from a backup
 
 	modified modifications
 	counts   *counts // ledger counters; nil while all are zero
@@ -74,12 +76,12 @@ func (q *Queue) markTo(m moment, c Mark) {
 func (q *Queue) Mark() uint64 { return q.mark }
 
 // Messages returns the number of unsettled messages.
-func (q *Queue) Messages() uint64 { return q.messages + q.streamOrEmpty().archive.messages }
+func (q *Queue) Messages() uint64 { return q.messages + q.streamOrEmpty().archive.Messages() }
 
 // Bytes returns the total body size of the unsettled messages. The result is always exact if the queue has a byte limit. Otherwise it
 // becomes an estimate after a partial purge or after a message exceeds the delivery limit. It is exact again once the queue has been
 // emptied.
-func (q *Queue) Bytes() uint64 { return q.bytes + q.streamOrEmpty().archive.bytes }
+func (q *Queue) Bytes() uint64 { return q.bytes + q.streamOrEmpty().archive.Bytes() }
 
 // Timed reports whether any message in the queue has its own TTL. It may stay true for a while after the last such
 // message is removed.
@@ -98,8 +100,8 @@ func (q *Queue) After(seq uint64) (it Item, ok bool) {
 	if seq == math.MaxUint64 {
 		return it, false
 	}
-	if files := q.streamOrEmpty().archive.from(seq + 1); len(files) > 0 {
-		return files[0].item(files[0].Next(seq + 1)), true
+	if files := q.streamOrEmpty().archive.From(seq + 1); len(files) > 0 {
+		return segmentItem(&files[0].Segment, files[0].Next(seq+1)), true
 	}
 	if !q.seek(seq+1, &q.read) {
 		return it, false
@@ -111,8 +113,8 @@ func (q *Queue) After(seq uint64) (it Item, ok bool) {
 
 // Lookup returns the unsettled message with the given sequence number.
 func (q *Queue) Lookup(seq uint64) (it Item, ok bool) {
-	if files := q.streamOrEmpty().archive.from(seq); len(files) > 0 && files[0].Next(seq) == seq {
-		return files[0].item(seq), true
+	if files := q.streamOrEmpty().archive.From(seq); len(files) > 0 && files[0].Next(seq) == seq {
+		return segmentItem(&files[0].Segment, seq), true
 	}
 	if !q.seek(seq, &q.read) {
 		return it, false
@@ -135,7 +137,7 @@ func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
 		return // streams ignore TTLs and priorities, though some may have been stored before the settings arrived
 	}
 	it.Modification = q.modified.bySeq[seq]
-	it.Delivered = q.restored != nil && seq <= q.restored.delivered
+	it.Delivered = q.restored != nil && seq <= q.restored.Delivered
 	if x := c.extra(i); x != nil {
 		o, d := uint32(seq-x.base), x.detail()
 		it.Returned = x.returned.get(o)

@@ -24,19 +24,19 @@ func (q *Queue) remove(m moment, r Range, as Counter, total *removed) {
 // removeSegments removes the segments that lie entirely in r, and returns the number of their messages.
 func (q *Queue) removeSegments(m moment, r Range, as Counter) (n uint64) {
 	a := &q.streamOrEmpty().archive
-	i := a.search(r.First)
-	if i < len(a.files) && a.files[i].First < r.First {
+	i := a.Search(r.First)
+	if i < len(a.Files()) && a.Files()[i].First < r.First {
 		i++
 	}
 	j := i
-	for ; j < len(a.files) && a.files[j].Last <= r.Last; j++ {
-		n += a.files[j].Messages()
-		m.segments.remove(a.files[j].Number)
+	for ; j < len(a.Files()) && a.Files()[j].Last <= r.Last; j++ {
+		n += a.Files()[j].Messages()
+		m.segments.Remove(a.Files()[j].Number)
 	}
 	if n == 0 {
 		return 0
 	}
-	a.delete(i, j)
+	a.Delete(i, j)
 	q.countArchivedRemoval(m, as, n)
 	return n
 }
@@ -81,7 +81,7 @@ func (s *State) forget(m moment, q *Queue) uint64 {
 	delete(s.claims, q.id)
 	s.holding.remove(q)
 	s.setUnfinished(q.id, false)
-	all := Range{0, highest}
+	all := Range{First: 0, Last: highest}
 	q.abandonSegment(m.segments, all)
 	archived := q.removeSegments(m, all, DiscardedWithQueue)
 	q.reportListed(m, &q.list, all, DiscardedWithQueue)

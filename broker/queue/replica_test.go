@@ -37,7 +37,7 @@ func (s *script) ranges(id ID) []Range {
 	rs := make([]Range, rapid.IntRange(0, 4).Draw(s.t, "ranges"))
 	for i := range rs {
 		first := s.number(id, "first")
-		rs[i] = Range{first, first + rapid.Uint64Range(0, 12).Draw(s.t, "extent")}
+		rs[i] = Range{First: first, Last: first + rapid.Uint64Range(0, 12).Draw(s.t, "extent")}
 		switch rapid.IntRange(0, 30).Draw(s.t, "odd") {
 		case 0:
 			rs[i].Last = math.MaxUint64
@@ -123,7 +123,7 @@ func (s *script) command() Command {
 		c := DeadLettered{Queue: id}
 		for range rapid.IntRange(0, 3).Draw(s.t, "ranges") {
 			first := rapid.Uint64Range(0, 60).Draw(s.t, "first")
-			c.Ranges = append(c.Ranges, Range{first, first + rapid.Uint64Range(0, 8).Draw(s.t, "extent")})
+			c.Ranges = append(c.Ranges, Range{First: first, Last: first + rapid.Uint64Range(0, 8).Draw(s.t, "extent")})
 		}
 		return c
 	case 25, 26, 27, 28, 29, 30:

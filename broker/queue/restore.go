@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/restoring"
 	"github.com/warrenmq/warren/broker/queue/internal/tracking"
-	"github.com/warrenmq/warren/internal/varint"
 )
 
 // Restore loads part of a backup into a queue. It is encoded in a mixed batch with one section, or in a control batch if it has no
@@ -33,18 +33,7 @@ type Restore struct {
 }
 
 // RestoreSpan describes consecutive messages with equal timestamps and delivery counts. Due and Reason must not both be set.
-type RestoreSpan struct {
-	Count    uint32
-	Returned uint32
-	Failed   uint32
-	Reason   Reason // nonzero for pending dead letters
-	// Delivered marks messages that may have been delivered but were never requeued. Such messages are at the head of their queue.
-	Delivered bool
-	Seq       uint64 // first sequence number, if Restore.Next is set; unused for scheduled messages and dead letters
-	At        int64  // enqueue time, in Unix nanoseconds
-	Died      int64  // dead-lettering time, in Unix nanoseconds
-	Due       int64  // due time of scheduled messages, in Unix milliseconds; otherwise 0
-}
+type RestoreSpan = restoring.Span
 
 // MaxRestoredSeq is the highest sequence number allowed in a Restore.
 const MaxRestoredSeq = (maxEpoch+1)<<epochShift - 1<<32
@@ -63,37 +52,25 @@ func (c Restore) carry(m Carried) Command { c.messages = m; return c }
 func (c Restore) carried() Carried        { return c.messages }
 
 // RestoreProgress tracks the loading of a backup into a queue. It is zero if the queue was never restored.
-type RestoreProgress struct {
-	Backup   uint64
-	Messages uint64 // number of messages loaded; each RestoreDeduplication counts as one message. For a copy, the source's next offset
-	Complete bool
-	Numbered bool // sequence numbers are preserved: see Restore.Next
-
-	// These fields need level 4.
-	Copied         uint64 // number of messages that a copy has stored
-	DroppedOffsets uint64 // number of times that a consumer's offset was not stored, because the stream had MaxStoredOffsets
-
-	delivered uint64 // sequence number of the last restored message that may have been delivered before the backup
-	copiedAt  int64  // when a copy last stored messages, in Unix nanoseconds
-}
+type RestoreProgress = restoring.Progress
 
 // RestoreProgress returns the progress of the queue's latest restore.
-func (q *Queue) RestoreProgress() RestoreProgress {
+func (q *Queue) RestoreProgress() RestoreProgress { return q.restoreRecord().Progress }
+
+// restoreRecord returns a copy of the record of the queue's latest restore.
+func (q *Queue) restoreRecord() restoring.Record {
 	if q.restored == nil {
-		return RestoreProgress{}
+		return restoring.Record{}
 	}
 	return *q.restored
 }
-
-// rejectsPublishes reports whether a restore that preserves sequence numbers is in progress. The receiver may be nil.
-func (p *RestoreProgress) rejectsPublishes() bool { return p != nil && p.Numbered && !p.Complete }
 
 // acceptsRestore reports whether c may start a new restore. It returns false while another restore is in progress. If c preserves sequence
 // numbers, the queue must also never have held a message.
 func (q *Queue) acceptsRestore(c *Restore) bool {
 	reserved, _ := q.tx.reserved()
 	unused := q.next == 1 && q.Scheduled() == 0 && reserved == 0
-	return (q.restored == nil || q.restored.Complete) && (c.Next == 0 || unused)
+	return !q.restored.InProgress() && (c.Next == 0 || unused)
 }
 
 // count returns the number of messages in the command. It returns false if the spans do not match the batch.
@@ -114,19 +91,18 @@ func (s *State) restoreBackup(m moment, c Restore) Answer {
 	if c.Copy != nil {
 		return s.copyStream(m, q, &c)
 	}
-	p := q.RestoreProgress()
+	p := q.restoreRecord()
 	if p.Backup != c.Backup {
 		if !q.acceptsRestore(&c) {
 			return Answer{Status: Stale}
 		}
-		p.Backup, p.Messages, p.Complete, p.Numbered = c.Backup, 0, false, c.Next != 0
-		p.Copied, p.DroppedOffsets, p.copiedAt = 0, 0, 0
+		p.Start(c.Backup, c.Next != 0)
 	}
 	n, ok := c.count()
 	switch {
-	case ok && c.From <= p.Messages && n <= p.Messages-c.From && (p.Complete || (n > 0 && !c.Last) || c.From+n < p.Messages):
+	case ok && p.HasMessages(c.From, n, c.Last):
 		return Answer{Status: Repeated}
-	case !ok || c.From != p.Messages || p.Complete:
+	case !ok || !p.Expects(c.Backup, c.From):
 		return Answer{Status: Gap}
 	}
 	return s.on(c.Queue, func(q *Queue) uint64 {
@@ -159,7 +135,7 @@ func (q *Queue) loadSpans(m moment, c *Restore, l *load) {
 		switch j := i + span.Count; {
 		case span.Reason != 0:
 			q.loadDeadLetters(m, span, l, i, j)
-			q.account(m, span.Reason.deadLettered(), uint64(span.Count))
+			q.account(m, deadLetteredFor(span.Reason), uint64(span.Count))
 		case span.Due != 0:
 			q.next = max(q.next, c.Next) // move q.next past the backup's sequence numbers, so that a message that becomes due mid-restore cannot take one
 			for k := i; k < j; k++ {
@@ -177,12 +153,12 @@ func (q *Queue) loadQueued(m moment, span *RestoreSpan, l *load, i, j uint32) {
 	first := q.next
 	q.appendUnless(m, l, i, j, func(uint32) bool { return false })
 	if span.Delivered {
-		q.restored.delivered = q.next - 1
+		q.restored.Delivered = q.next - 1
 	}
 	if span.Returned == 0 && span.Failed == 0 {
 		return
 	}
-	q.runsIn(Range{first, q.next - 1}, func(c *chunk, run int, first, last uint64) {
+	q.runsIn(Range{First: first, Last: q.next - 1}, func(c *chunk, run int, first, last uint64) {
 		x := c.needExtra(run)
 		size := uint32(c.runs[run].last()-x.base) + 1
 		from, to := uint32(first-x.base), uint32(last-x.base)+1
@@ -245,30 +221,17 @@ func (b *RestoreBuilder) Add(m *Message, history RestoreSpan) error {
 	if history.Seq == 0 && m.IsSubBatch() {
 		return fmt.Errorf("%w: a sub-batch can be restored only into a stream, at its offset", ErrMalformed)
 	}
-	if !history.valid() || (history.Seq != 0 && history.Seq+uint64(history.Count) > b.command.Next) || m.PayloadSize() > MaxBatchBytes/2 {
+	if !validSpan(&history) || (history.Seq != 0 && history.Seq+uint64(history.Count) > b.command.Next) || m.PayloadSize() > MaxBatchBytes/2 {
 		return fmt.Errorf("%w: restored message of %d bytes with the history %+v", ErrMalformed, m.PayloadSize(), history)
 	}
 	b.messages.Add(b.to, m)
-	if n := len(b.command.Spans); n > 0 && b.command.Spans[n-1].continuesWith(history) {
-		b.command.Spans[n-1].Count += history.Count
-	} else {
-		b.command.Spans = append(b.command.Spans, history)
-	}
+	b.command.Spans = restoring.AddSpan(b.command.Spans, history)
 	return nil
-}
-
-// continuesWith reports whether the given span can be merged into s.
-func (s RestoreSpan) continuesWith(next RestoreSpan) bool {
-	if s.Seq != 0 {
-		s.Seq += uint64(s.Count)
-	}
-	s.Count = next.Count
-	return s == next
 }
 
 // Bytes returns the approximate size of the batch if it were sealed now.
 func (b *RestoreBuilder) Bytes() int {
-	return b.messages.Bytes() + restoreSpanBytes*len(b.command.Spans)
+	return b.messages.Bytes() + restoring.SpanBytes*len(b.command.Spans)
 }
 
 // Seal returns the batch, which may be empty, and starts a new one. If last is true, the batch completes the restore.
@@ -285,46 +248,16 @@ func (b *RestoreBuilder) Seal(last bool) []byte {
 	return batch
 }
 
-// In a control batch, these fields follow the queue ID of a Restore:
-//
-//	backup u64, from u64, next u64, flags u8 (1: last, 2: copy), spans u32
-//	span: count u32, returned u32, failed u32, reason u8, delivered u8, seq u64, at u64, died u64, due u64
-//	[if copy: offsets and publishers as named values]
-//
-// In a snapshot, these fields follow a queue's producers if hasRestore is set:
-//
-//	backup u64, messages uv, complete u8, flags u8 (1: numbered, 2: counts), delivered uv, [if counts: copied uv, dropped offsets uv, copied at zigzag uv]
-const (
-	restoreSpanBytes = 3*4 + 2 + 4*8
-	hasRestore       = 16
-)
+// hasRestore is set in a snapshot if a restoring.Record follows a queue's producers.
+const hasRestore = 16
 
-// appendTwoFlags encodes two flags in one byte. The second one needs level 4.
-func appendTwoFlags(dst []byte, first, second bool) []byte {
-	dst = varint.AppendBool(dst, first)
-	if second {
-		dst[len(dst)-1] |= 2
-	}
-	return dst
-}
-
-func (r *reader) twoFlags() (first, second bool) {
-	b := r.Byte()
-	if b > 3 {
-		r.Fail()
-	}
-	return b&1 != 0, b&2 != 0
-}
-
+// append encodes the fields that follow the queue ID in a control batch:
+//
+//	backup u64, from u64, next u64, flags u8 (1: last, 2: copy), spans, [if copy: offsets and publishers as named values]
 func (c Restore) append(dst []byte) []byte {
 	le := binary.LittleEndian
 	dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, c.Backup), c.From), c.Next)
-	dst = le.AppendUint32(appendTwoFlags(dst, c.Last, c.Copy != nil), uint32(len(c.Spans)))
-	for _, s := range c.Spans {
-		dst = le.AppendUint32(le.AppendUint32(le.AppendUint32(dst, s.Count), s.Returned), s.Failed)
-		dst = le.AppendUint64(varint.AppendBool(append(dst, byte(s.Reason)), s.Delivered), s.Seq)
-		dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, uint64(s.At)), uint64(s.Died)), uint64(s.Due))
-	}
+	dst = restoring.AppendSpans(restoring.AppendFlags(dst, c.Last, c.Copy != nil), c.Spans)
 	if c.Copy != nil {
 		dst = tracking.AppendValues(tracking.AppendValues(dst, c.Copy.Offsets), c.Copy.Publishers)
 	}
@@ -333,18 +266,11 @@ func (c Restore) append(dst []byte) []byte {
 
 func (r *reader) restoreCommand(q ID) Restore {
 	c := Restore{Queue: q, Backup: r.Uint64(), From: r.Uint64(), Next: r.Uint64()}
-	last, isCopy := r.twoFlags()
-	c.Last = last
-	if n := r.Count32(restoreSpanBytes); n > 0 {
-		c.Spans = make([]RestoreSpan, n)
-	}
+	last, isCopy := restoring.ReadFlags(&r.Reader)
+	c.Last, c.Spans = last, restoring.ReadSpans(&r.Reader)
 	valid := c.Backup != 0 && c.Next <= MaxRestoredSeq
 	for i := range c.Spans {
-		c.Spans[i] = RestoreSpan{
-			Count: r.Uint32(), Returned: r.Uint32(), Failed: r.Uint32(), Reason: Reason(r.Byte()), Delivered: r.Bool(),
-			Seq: r.Uint64(), At: int64(r.Uint64()), Died: int64(r.Uint64()), Due: int64(r.Uint64()),
-		}
-		valid = valid && c.Spans[i].valid()
+		valid = valid && validSpan(&c.Spans[i])
 	}
 	if isCopy {
 		c.Copy = &StreamCopy{Offsets: tracking.ReadValues(&r.Reader), Publishers: tracking.ReadValues(&r.Reader)}
@@ -356,33 +282,6 @@ func (r *reader) restoreCommand(q ID) Restore {
 	return c
 }
 
-func (s *RestoreSpan) valid() bool {
+func validSpan(s *RestoreSpan) bool {
 	return s.Count > 0 && s.Seq <= MaxRestoredSeq && s.Reason <= DeliveryLimited && s.Due >= 0 && s.Due <= MaxDue && (s.Due == 0 || s.Reason == 0)
-}
-
-// append encodes the progress for a snapshot. The receiver may be nil.
-func (p *RestoreProgress) append(dst []byte) []byte {
-	if p == nil {
-		return dst
-	}
-	dst = binary.AppendUvarint(binary.LittleEndian.AppendUint64(dst, p.Backup), p.Messages)
-	counts := p.Copied > 0 || p.DroppedOffsets > 0
-	dst = binary.AppendUvarint(appendTwoFlags(varint.AppendBool(dst, p.Complete), p.Numbered, counts), p.delivered)
-	if counts {
-		dst = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(dst, p.Copied), p.DroppedOffsets), p.copiedAt)
-	}
-	return dst
-}
-
-func (r *reader) restoreProgress() *RestoreProgress {
-	p := &RestoreProgress{Backup: r.Uint64(), Messages: r.Uvarint(), Complete: r.Bool()}
-	numbered, counts := r.twoFlags()
-	p.Numbered, p.delivered = numbered, r.Uvarint()
-	if counts {
-		p.Copied, p.DroppedOffsets, p.copiedAt = r.Uvarint(), r.Uvarint(), r.Varint()
-	}
-	if p.Backup == 0 || (counts && p.Copied == 0 && p.DroppedOffsets == 0) {
-		r.Fail()
-	}
-	return p
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/restoring"
 	"github.com/warrenmq/warren/broker/queue/internal/tracking"
 )
 
@@ -53,12 +54,12 @@ func (c *Restore) validCopy() bool {
 }
 
 func (s *State) copyStream(m moment, q *Queue, c *Restore) Answer {
-	p := q.RestoreProgress()
-	if !q.settings.Stream || (p.Backup != 0 && !p.Complete) {
+	p := q.restoreRecord()
+	if !q.settings.Stream || p.InProgress() {
 		return Answer{Status: Stale}
 	}
 	if p.Backup != c.Backup {
-		p = RestoreProgress{Backup: c.Backup, Complete: true, Numbered: true}
+		p = restoring.Record{Progress: RestoreProgress{Backup: c.Backup, Complete: true, Numbered: true}}
 	}
 	n, ok := c.count()
 	switch {
@@ -69,7 +70,7 @@ func (s *State) copyStream(m moment, q *Queue, c *Restore) Answer {
 	}
 	p.Messages, p.Copied, p.Numbered = c.Next-1, p.Copied+n, p.Numbered && q.next == c.From+1
 	if n > 0 {
-		p.copiedAt = m.at
+		p.CopiedAt = m.at
 	}
 	return s.on(c.Queue, func(q *Queue) uint64 {
 		q.restored = &p
@@ -122,11 +123,11 @@ func (s *State) restoreDeduplication(m moment, c RestoreDeduplication) Answer {
 	if q == nil || q.sealed {
 		return Answer{Status: NoQueue}
 	}
-	p := q.RestoreProgress()
+	p := q.restoreRecord()
 	switch {
-	case p.Backup == c.Backup && c.From < p.Messages:
+	case p.HasStep(c.Backup, c.From):
 		return Answer{Status: Repeated}
-	case p.Backup != c.Backup || c.From > p.Messages || p.Complete:
+	case !p.Expects(c.Backup, c.From):
 		return Answer{Status: Gap}
 	}
 	return s.on(c.Queue, func(q *Queue) uint64 {
@@ -239,13 +240,13 @@ func (b *RestoreBuilder) SealTracking(offsets, publishers []NamedValue) []byte {
 }
 
 func (c RestoreTracking) applyToStream(q *Queue, _ moment) Answer {
-	p := q.RestoreProgress()
+	p := q.restoreRecord()
 	switch {
 	case q.sealed:
 		return Answer{Status: NoQueue}
-	case p.Backup == c.Backup && c.From < p.Messages:
+	case p.HasStep(c.Backup, c.From):
 		return Answer{Status: Repeated}
-	case p.Backup != c.Backup || c.From > p.Messages || p.Complete:
+	case !p.Expects(c.Backup, c.From):
 		return Answer{Status: Gap}
 	}
 	p.Messages++

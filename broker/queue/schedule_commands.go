@@ -154,15 +154,15 @@ func (c Release) applyTo(q *Queue, m moment, l *load) uint64 {
 		if r == nil || (!r.tag.dueBy(m.at) && !q.defersDueTimes()) {
 			return false
 		}
-		return q.schedule.remove(Range{number, number}) > 0
+		return q.schedule.remove(Range{First: number, Last: number}) > 0
 	})
 }
 
 func (c Redelay) applyTo(q *Queue, m moment, l *load) uint64 {
 	return c.replace(q, m, l, func(seq uint64, size uint32) bool {
 		var total removed
-		q.modified.settle(Range{seq, seq}, false)
-		q.list.settle(Range{seq, seq}, &total)
+		q.modified.settle(Range{First: seq, Last: seq}, false)
+		q.list.settle(Range{First: seq, Last: seq}, &total)
 		if total.messages == 0 {
 			return false
 		}

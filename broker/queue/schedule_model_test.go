@@ -54,7 +54,7 @@ func (s *script) scheduleEntry(at time.Time) (batch []byte, want Answer) {
 	number := rapid.SampledFrom(append(slices.Sorted(maps.Keys(scheduled)), 0, q.scheduled.last+1))
 	kind := rapid.IntRange(0, 4).Draw(s.t, "schedule command")
 	if kind < 2 {
-		r, due := Range{number.Draw(s.t, "first"), number.Draw(s.t, "last")}, s.due()
+		r, due := Range{First: number.Draw(s.t, "first"), Last: number.Draw(s.t, "last")}, s.due()
 		for n, it := range scheduled {
 			if r.First <= n && n <= r.Last {
 				want.Count++

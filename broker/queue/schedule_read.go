@@ -140,7 +140,7 @@ func (q *Queue) FindScheduled(messageID string, r Range, scan, limit int) (found
 			case record.number > r.Last:
 				return found, done
 			case scan <= 0 || len(found) >= limit:
-				return found, Range{record.number, r.Last}
+				return found, Range{First: record.number, Last: r.Last}
 			case record.tag.digest() == digest:
 				found = append(found, record.item())
 			}
@@ -191,7 +191,7 @@ func (s *schedule) inEntries(entries map[uint64][]uint32) (numbers []Range) {
 		for _, r := range p.records {
 			ordinals, found := entries[r.index]
 			if _, named := slices.BinarySearch(ordinals, r.ordinal); named || (found && ordinals == nil) {
-				numbers = append(numbers, Range{r.number, r.number})
+				numbers = append(numbers, Range{First: r.number, Last: r.number})
 			}
 		}
 	}

@@ -37,7 +37,8 @@ func scheduleSeeds() [][]byte {
 	return [][]byte{
 		b.Seal(Session{2, 1}, 1),
 		EncodeMixed(carriedBodies("body"), Release{copies}, Redelay{copies}),
-		EncodeCommands(Release{copies}, Reschedule{Queue: 1, Due: 5, Ranges: []Range{{1, 2}}}, CancelScheduled{Queue: 1, Ranges: []Range{{2, 9}}}),
+		EncodeCommands(Release{copies}, Reschedule{Queue: 1, Due: 5, Ranges: []Range{{First: 1, Last: 2}}},
+			CancelScheduled{Queue: 1, Ranges: []Range{{First: 2, Last: 9}}}),
 	}
 }
 
@@ -59,7 +60,7 @@ func TestMemoryOfScheduledMessages(t *testing.T) {
 			t.Errorf("that is more than %.0f bytes", most)
 		}
 		for _, it := range q.EarliestScheduled(ScheduleKey{}, 1_800_000, n) {
-			q.schedule.remove(Range{it.Number, it.Number})
+			q.schedule.remove(Range{First: it.Number, Last: it.Number})
 		}
 	}
 }
@@ -81,7 +82,8 @@ func TestSnapshotExcludesLaterChangesToScheduledMessages(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Apply(Entry{Index: 1001, AppendedAt: time.Unix(0, 0), Commands: append(publish,
-		CancelScheduled{Queue: 1, Ranges: []Range{{3, 400}}}, Reschedule{Queue: 1, Due: 7, Ranges: []Range{{500, 2000}}})})
+		CancelScheduled{Queue: 1, Ranges: []Range{{First: 3, Last: 400}}},
+		Reschedule{Queue: 1, Due: 7, Ranges: []Range{{First: 500, Last: 2000}}})})
 	for frozen.Encode(1) {
 	}
 	if got := bytes.Join(slices.Collect(frozen.Parts), nil); !bytes.Equal(got, want) || frozen.Size() != len(want) {
@@ -96,7 +98,7 @@ func TestScheduledMessagesAreSearchedIncrementally(t *testing.T) {
 	q := scheduledState(t, 1000).Queue(1)
 	var numbers []uint64
 	steps := 0
-	for rest := (Range{1, math.MaxUint64}); rest.First <= rest.Last; steps++ {
+	for rest := (Range{First: 1, Last: math.MaxUint64}); rest.First <= rest.Last; steps++ {
 		var found []ScheduledItem
 		found, rest = q.FindScheduled("600", rest, 300, 10)
 		for _, it := range found {
@@ -110,7 +112,7 @@ func TestScheduledMessagesAreSearchedIncrementally(t *testing.T) {
 
 func TestScheduledMessagesInLostLogEntriesAreCanceled(t *testing.T) {
 	got := scheduledState(t, 5).Settling(map[uint64][]uint32{2: nil, 3: {1}, 4: {0}})
-	if want := []Command{CancelScheduled{Queue: 1, Ranges: []Range{{2, 2}, {4, 4}}}}; !reflect.DeepEqual(got, want) {
+	if want := []Command{CancelScheduled{Queue: 1, Ranges: []Range{{First: 2, Last: 2}, {First: 4, Last: 4}}}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/restoring"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -154,7 +155,7 @@ func (q *Queue) appendSnapshot(dst []byte) []byte {
 	} else {
 		dst = q.producers.append(append(dst, flags|hasProducers))
 	}
-	dst = binary.AppendUvarint(q.appendLedger(q.restored.append(dst)), q.next)
+	dst = binary.AppendUvarint(q.appendLedger(q.restored.Append(dst)), q.next)
 	dst = varint.AppendUvarints(dst, q.mark, q.bytes, q.heldMessages, q.heldBytes)
 	dst = q.list.append(dst, false)
 	dst = varint.AppendUvarints(dst, q.died, q.deadBytes)
@@ -315,7 +316,7 @@ func RestoreState(snapshot []byte) (*State, error) {
 		if err := q.windows.restore(&r); err != nil {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}
-		if err := s.segments.restoreSegments(q); err != nil {
+		if err := q.restoreSegments(&s.segments); err != nil {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}
 		s.queues[id] = q
@@ -391,7 +392,7 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 		}
 	}
 	if restored {
-		q.restored = r.restoreProgress()
+		q.restored = restoring.ReadRecord(&r.Reader)
 	}
 	if ledger {
 		q.restoreLedger(r)

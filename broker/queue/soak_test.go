@@ -64,7 +64,7 @@ func (h *history) settle(r Range, why Reason) (n uint64) {
 func (h *history) check(t *testing.T, q *Queue) {
 	t.Helper()
 	at := uint64(0)
-	for i := range h.each(Range{1, math.MaxUint64}) {
+	for i := range h.each(Range{First: 1, Last: math.MaxUint64}) {
 		seq := uint64(i) + 1
 		got, ok := q.After(at)
 		want := Item{Seq: seq, Ref: h.refs[i], Returned: h.returned[i], Failed: h.failed[i], At: got.At}
@@ -94,16 +94,16 @@ func ranges(rng *rand.Rand, front, n uint64) (rs []Range) {
 	for range 1 + rng.IntN(5) {
 		switch rng.IntN(8) {
 		case 0, 1, 2:
-			rs = append(rs, Range{front, front + rng.Uint64N(400)})
+			rs = append(rs, Range{First: front, Last: front + rng.Uint64N(400)})
 		case 3, 4:
 			first := front + rng.Uint64N(300)
-			rs = append(rs, Range{first, first})
+			rs = append(rs, Range{First: first, Last: first})
 		case 5, 6:
 			first := front + rng.Uint64N(2000)
-			rs = append(rs, Range{first, first + rng.Uint64N(100)})
+			rs = append(rs, Range{First: first, Last: first + rng.Uint64N(100)})
 		default:
 			first := 1 + rng.Uint64N(n+1)
-			rs = append(rs, Range{first, first + rng.Uint64N(n/4+1)})
+			rs = append(rs, Range{First: first, Last: first + rng.Uint64N(n/4+1)})
 		}
 	}
 	return rs
@@ -166,7 +166,7 @@ func (h *history) requeue(r Range, failed bool) (back uint64) {
 		}
 	}
 	for _, i := range over {
-		h.settle(Range{uint64(i) + 1, uint64(i) + 1}, DeliveryLimited)
+		h.settle(Range{First: uint64(i) + 1, Last: uint64(i) + 1}, DeliveryLimited)
 	}
 	return back
 }
@@ -251,7 +251,8 @@ func longHistory(t *testing.T, settings Settings) {
 		t.Fatal("snapshots differ")
 	}
 	a.Apply(Entry{Commands: []Command{
-		Settle{Queue: 1, Kind: Ack, Ranges: []Range{{0, 1 << 62}}, Bytes: 1}, DeadLettered{Queue: 1, Ranges: []Range{{0, 1 << 62}}},
+		Settle{Queue: 1, Kind: Ack, Ranges: []Range{{First: 0, Last: 1 << 62}}, Bytes: 1},
+		DeadLettered{Queue: 1, Ranges: []Range{{First: 0, Last: 1 << 62}}},
 	}})
 	if q := a.Queue(1); q.Messages() != 0 || q.Bytes() != 0 || len(q.chunks) != 0 || q.PendingDeadLetters() != 0 || len(q.dead.chunks) != 0 {
 		t.Fatalf("after all: %d messages, %d bytes, %d chunks, %d dead letters", q.Messages(), q.Bytes(), len(q.chunks), q.PendingDeadLetters())

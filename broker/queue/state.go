@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/archive"
 	"github.com/warrenmq/warren/broker/queue/internal/flow"
 	"github.com/warrenmq/warren/broker/queue/internal/retained"
 )
@@ -33,7 +34,7 @@ type State struct {
 	claims flow.Claims
 
 	retained retained.Store
-	segments segmentIndex
+	segments archive.Index
 
 	snapshot *Frozen // the snapshot that is being encoded, or nil
 
@@ -342,7 +343,7 @@ func (s *State) requeue(m moment, q *Queue, c Requeue) (n uint64) {
 func (s *State) seal(q *Queue, c Seal) (n uint64) {
 	n = q.Scheduled()
 	for r := range between(c.Held, q.next-1) {
-		n += q.live(r) + q.streamOrEmpty().archive.live(r)
+		n += q.live(r) + q.streamOrEmpty().archive.Live(r)
 	}
 	if prepared, _ := q.tx.reserved(); c.IfEmpty { // count prepared messages too, because their transaction may already have committed in another log
 		n += prepared
@@ -394,7 +395,7 @@ func between(rs []Range, through uint64) iter.Seq[Range] {
 			if r.First > through {
 				break
 			}
-			if r.First > from && !yield(Range{from, r.First - 1}) {
+			if r.First > from && !yield(Range{First: from, Last: r.First - 1}) {
 				return
 			}
 			if r.Last >= through { // r reaches the end, so no gap remains; r.Last+1 below could also overflow
@@ -402,7 +403,7 @@ func between(rs []Range, through uint64) iter.Seq[Range] {
 			}
 			from = max(from, r.Last+1)
 		}
-		yield(Range{from, through})
+		yield(Range{First: from, Last: through})
 	}
 }
 

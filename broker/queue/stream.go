@@ -21,14 +21,14 @@ const headRuns = 256_000
 // as incomplete. The cost is O(files and runs in the part), or O(1) if the stream is too short to fill one.
 func (q *Queue) Head(bytes uint64) (h Head, ok bool) {
 	a := &q.streamOrEmpty().archive
-	if q.Bytes() <= bytes && a.runs+uint64(q.runCount()) <= headRuns {
+	if q.Bytes() <= bytes && a.Runs()+uint64(q.runCount()) <= headRuns {
 		return h, false
 	}
 	runs, last := uint64(0), q.Last()
-	for i := range a.files {
-		f := &a.files[i]
+	for i := range a.Files() {
+		f := &a.Files()[i]
 		h.add(f.Last, f.Bytes, f.Newest)
-		runs += f.runs
+		runs += f.Runs
 		if h.Bytes >= bytes || runs >= headRuns {
 			return h, h.Last < last
 		}
@@ -56,7 +56,7 @@ func (h *Head) add(last, bytes uint64, newest int64) {
 
 // First returns the sequence number of the oldest message, or NextSeq if the queue is empty.
 func (q *Queue) First() uint64 {
-	if files := q.streamOrEmpty().archive.files; len(files) > 0 {
+	if files := q.streamOrEmpty().archive.Files(); len(files) > 0 {
 		return files[0].First
 	}
 	return q.firstInLog()
@@ -67,7 +67,7 @@ func (q *Queue) Last() uint64 {
 	if len(q.chunks) > 0 {
 		return q.lastRun().last()
 	}
-	if files := q.streamOrEmpty().archive.files; len(files) > 0 {
+	if files := q.streamOrEmpty().archive.Files(); len(files) > 0 {
 		return files[len(files)-1].Last
 	}
 	return 0
@@ -176,11 +176,11 @@ func (r *run) intactPart(x *extra, seq uint64) StreamRun {
 // Bounds returns the sequence numbers of the stream's oldest message, of the first message of its newest chunk, and of the next message. If
 // the stream is empty, first equals next, and lastChunk is 0.
 func (q *Queue) Bounds() (first, lastChunk, next uint64) {
-	switch files := q.streamOrEmpty().archive.files; {
+	switch files := q.streamOrEmpty().archive.Files(); {
 	case len(q.chunks) > 0:
 		lastChunk = q.lastRun().first
 	case len(files) > 0:
-		lastChunk = files[len(files)-1].lastChunk
+		lastChunk = files[len(files)-1].LastChunk
 	}
 	return q.First(), lastChunk, q.next
 }
@@ -191,8 +191,8 @@ func (q *Queue) MessagesFrom(seq uint64) uint64 {
 	if q.Messages() == q.next-first {
 		return q.next - min(max(seq, first), q.next)
 	}
-	rest := Range{seq, q.next - 1}
-	return q.streamOrEmpty().archive.live(rest) + q.live(rest)
+	rest := Range{First: seq, Last: q.next - 1}
+	return q.streamOrEmpty().archive.Live(rest) + q.live(rest)
 }
 
 // runCount returns the number of runs in O(1). It is too high if runs were removed from the middle of the list.

@@ -235,7 +235,7 @@ func (m *streamModel) retain() {
 
 // entryAt returns the sequence numbers of the message or sub-batch that includes s.
 func (m *streamModel) entryAt(s streamMessage) Range {
-	r := Range{s.seq - uint64(s.position), s.seq}
+	r := Range{First: s.seq - uint64(s.position), Last: s.seq}
 	for next, _ := m.find(r.Last + 1); next.position > 0; next, _ = m.find(r.Last + 1) {
 		r.Last++
 	}
@@ -257,7 +257,7 @@ func (m *streamModel) loseSegment() {
 	}
 	c, r := LoseSegment{Queue: 1, Number: old.Number}, m.entryAt(lost)
 	owned := slices.ContainsFunc(m.messages, func(s streamMessage) bool { return s.segment == old.Number && s.owner != 0 })
-	for _, part := range []Range{{old.First, r.First - 1}, {r.Last + 1, old.Last}} {
+	for _, part := range []Range{{First: old.First, Last: r.First - 1}, {First: r.Last + 1, Last: old.Last}} {
 		kept := Segment{Oldest: old.Oldest, Newest: old.Newest}
 		for _, s := range m.messages {
 			if s.seq >= part.First && s.seq <= part.Last {

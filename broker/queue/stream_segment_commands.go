@@ -4,12 +4,11 @@ import (
 	"encoding/binary"
 	"iter"
 	"maps"
-	"math"
-	"math/bits"
 	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/archive"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -52,9 +51,6 @@ func (c CommitSegment) appendTo(dst []byte) []byte {
 	return le.AppendUint64(le.AppendUint64(le.AppendUint64(appendTag(dst, tagCommitSegment, c.Queue), c.Number), c.Size), c.Checksum)
 }
 
-// maxSegmentMessages is the most sequence numbers in one segment, so that Ref.Ordinal can address each of them.
-const maxSegmentMessages = math.MaxUint32
-
 // SegmentLimits determine when a stream's oldest runs are copied to a segment file. Sizes count message bodies.
 type SegmentLimits struct {
 	Bytes    uint64        // a segment ends with the run that reaches this size, or the stream's own segment size if that is lower
@@ -83,39 +79,28 @@ func (s *State) DueSegments(limits SegmentLimits, now time.Time) iter.Seq[CloseS
 // NextBoundary returns the command that closes the stream's next segment, if one is due. The cost is O(1) if no
 // segment is due, and O(runs in the segment) otherwise. The caller must check that the cluster is at level 4.
 func (q *Queue) NextBoundary(limits SegmentLimits, now time.Time) (c CloseSegment, due bool) {
-	if !q.settings.Stream || q.sealed || len(q.chunks) == 0 || q.streamOrEmpty().archive.pending != nil {
+	if !q.settings.Stream || q.sealed || len(q.chunks) == 0 || q.streamOrEmpty().archive.Pending != nil {
 		return c, false
 	}
 	if own, set := q.settings.SegmentBytes.get(); set {
 		limits.Bytes = min(limits.Bytes, max(own, limits.MinBytes))
 	}
 	// Restored and copied messages are old when they arrive, but each batch must not become a file.
-	restoring, since := q.restored != nil && !q.restored.Complete, max(q.at(0).runs[0].at, q.RestoreProgress().copiedAt)
-	old := !restoring && q.bytes >= limits.MinBytes && now.Sub(time.Unix(0, since)) >= limits.Age
+	loading, since := q.restored.InProgress(), max(q.at(0).runs[0].at, q.restoreRecord().CopiedAt)
+	old := !loading && q.bytes >= limits.MinBytes && now.Sub(time.Unix(0, since)) >= limits.Age
 	if !old && q.bytes < limits.Bytes && q.runCount() < limits.Runs {
 		return c, false
 	}
-	f := q.measure(func(f *file) bool { return f.Bytes >= limits.Bytes || f.runs >= uint64(limits.Runs) })
+	f := q.measure(func(f *archive.File) bool { return f.Bytes >= limits.Bytes || f.Runs >= uint64(limits.Runs) })
 	return CloseSegment{Queue: q.id, Last: f.Last}, true
 }
 
 // measure describes the oldest runs, until enough returns true or the range would be too long for one segment, as it is across a forced
 // recovery. The result has no runs if the list is empty.
-func (q *Queue) measure(enough func(*file) bool) file {
-	f := file{Segment: Segment{Queue: q.id}}
+func (q *Queue) measure(enough func(*archive.File) bool) archive.File {
+	f := archive.File{Segment: Segment{Queue: q.id}}
 	for r := range q.Runs(0) {
-		if f.runs == 0 {
-			f.First, f.Oldest, f.Newest = r.First, r.At, r.At
-		} else if r.Next()-f.First > maxSegmentMessages {
-			break
-		} else if r.First > f.Last+1 {
-			f.gaps = f.gaps.Add(f.Last+1-f.First, r.First-f.First)
-		}
-		f.Last, f.lastChunk = r.Next()-1, r.First
-		f.Oldest, f.Newest = min(f.Oldest, r.At), max(f.Newest, r.At)
-		f.Bytes += uint64(r.Bytes)
-		f.runs++
-		if enough(&f) {
+		if !f.Extend(r.First, r.Next(), uint64(r.Bytes), r.At) || enough(&f) {
 			break
 		}
 	}
@@ -123,59 +108,57 @@ func (q *Queue) measure(enough func(*file) bool) file {
 }
 
 func (c CloseSegment) applyToStream(q *Queue, m moment) Answer {
-	switch pending := q.streamOrEmpty().archive.pending; {
+	switch pending := q.streamOrEmpty().archive.Pending; {
 	case pending != nil && pending.Last == c.Last:
 		return Answer{Status: Repeated, Seq: pending.Number}
 	case pending != nil, !q.settings.Stream:
 		return Answer{Status: Stale}
 	}
-	f := q.measure(func(f *file) bool { return f.Last >= c.Last })
-	if f.runs == 0 || f.Last != c.Last {
+	f := q.measure(func(f *archive.File) bool { return f.Last >= c.Last })
+	if f.Runs == 0 || f.Last != c.Last {
 		return Answer{Status: Stale}
 	}
-	f.Number = m.segments.nextNumber()
-	q.needStream().archive.pending = &f
-	m.segments.add(q, &f.Segment)
+	f.Number = m.segments.NextNumber()
+	q.needStream().archive.Pending = &f
+	m.segments.Add(&q.stream.archive, &f.Segment)
 	return Answer{Status: Applied, Seq: f.Number, Count: f.Messages()}
 }
 
 func (c CommitSegment) applyToStream(q *Queue, m moment) Answer {
 	a := &q.streamOrEmpty().archive
-	if f := m.segments.committed(c.Number); f != nil && f.Queue == q.id {
+	if f := m.segments.Committed(c.Number); f != nil && f.Queue == q.id {
 		return Answer{Status: Repeated, Seq: c.Number}
 	}
-	if a.pending == nil || a.pending.Number != c.Number {
+	if a.Pending == nil || a.Pending.Number != c.Number {
 		return Answer{Status: Stale}
 	}
-	f, owned := *a.pending, maps.Clone(q.owned)
+	f, owned := *a.Pending, maps.Clone(q.owned)
 	var moved removed
-	q.modified.settle(Range{f.First, f.Last}, false)
-	q.list.settle(Range{f.First, f.Last}, &moved) // not q.remove, because the messages stay in the stream
+	q.modified.settle(Range{First: f.First, Last: f.Last}, false)
+	q.list.settle(Range{First: f.First, Last: f.Last}, &moved) // not q.remove, because the messages stay in the stream
 	q.subtractBytes(moved.bytes)
 	f.Bytes, f.Size, f.Checksum = moved.bytes, c.Size, c.Checksum
 	for _, owner := range slices.Sorted(maps.Keys(owned)) {
 		if bytes := owned[owner] - q.owned[owner]; bytes > 0 {
-			f.owners = append(f.owners, ownerShare{owner, bytes})
+			f.Owners = append(f.Owners, archive.Share{Owner: owner, Bytes: bytes})
 		}
 	}
-	a.pending = nil
-	a.insert(len(a.files), f)
-	m.segments.changes++
+	m.segments.Commit(a, f)
 	return Answer{Status: Applied, Seq: f.Number, Count: f.Messages()}
 }
 
 // abandonSegment drops the pending segment if it overlaps r. Its number is never used again.
-func (q *Queue) abandonSegment(index *segmentIndex, r Range) {
+func (q *Queue) abandonSegment(index *archive.Index, r Range) {
 	a := &q.streamOrEmpty().archive
-	if a.pending != nil && a.pending.Overlap(r) > 0 {
-		index.remove(a.pending.Number)
-		a.pending = nil
+	if a.Pending != nil && a.Pending.Overlap(r) > 0 {
+		index.Remove(a.Pending.Number)
+		a.Pending = nil
 	}
 }
 
 // PendingSegment returns the segment that is closed but not committed. Its Size and Checksum are 0, and its messages still have runs.
 func (q *Queue) PendingSegment() (s Segment, ok bool) {
-	if pending := q.streamOrEmpty().archive.pending; pending != nil {
+	if pending := q.streamOrEmpty().archive.Pending; pending != nil {
 		return pending.Segment, true
 	}
 	return s, false
@@ -204,20 +187,20 @@ func (LoseSegment) Level() uint64 { return level.Fourth }
 func (c LoseSegment) stream() ID { return c.Queue }
 
 func (c LoseSegment) applyToStream(q *Queue, m moment) Answer {
-	committed := m.segments.committed(c.Number)
-	if committed == nil || committed.Queue != q.id || !committed.canKeep(c.Keep) {
+	committed := m.segments.Committed(c.Number)
+	if committed == nil || committed.Queue != q.id || len(c.Keep) > MaxKeptSegments || !committed.CanKeep(c.Keep) {
 		return Answer{Status: Stale}
 	}
 	old, a := *committed, &q.stream.archive
-	answer, at := Answer{Status: Applied, Count: old.Messages()}, a.search(old.First)
-	a.delete(at, at+1)
-	m.segments.remove(old.Number)
+	answer, at := Answer{Status: Applied, Count: old.Messages()}, a.Search(old.First)
+	a.Delete(at, at+1)
+	m.segments.Remove(old.Number)
 	for i, kept := range c.Keep {
-		kept.Queue, kept.Number = q.id, m.segments.nextNumber()
-		kept.gaps = old.gaps.Within(kept.First-old.First, kept.Last-old.First)
-		a.insert(at+i, old.part(kept))
-		m.segments.add(q, &kept)
-		answer.Count -= kept.Messages()
+		kept.Queue, kept.Number = q.id, m.segments.NextNumber()
+		part := old.Part(kept)
+		a.Insert(at+i, part)
+		m.segments.Add(a, &part.Segment)
+		answer.Count -= part.Messages()
 		if i == 0 {
 			answer.Seq = kept.Number
 		}
@@ -228,38 +211,6 @@ func (c LoseSegment) applyToStream(q *Queue, m moment) Answer {
 	}
 	q.countArchivedRemoval(m, as, answer.Count)
 	return answer
-}
-
-func (s *Segment) canKeep(parts []Segment) bool {
-	next := s.First
-	for _, part := range parts {
-		if part.First < next || part.Last < part.First || part.Last > s.Last || part.Oldest > part.Newest {
-			return false
-		}
-		if s.Next(part.First) != part.First || s.Next(part.Last) != part.Last {
-			return false
-		}
-		next = part.Last + 1
-	}
-	return len(parts) <= MaxKeptSegments
-}
-
-// part returns the record for a new file with some of f's messages. It estimates the runs and the owners' shares.
-func (f *file) part(s Segment) file {
-	part := file{Segment: s, runs: max(scale(f.runs, s.Messages(), f.Messages()), 1), lastChunk: min(max(f.lastChunk, s.First), s.Last)}
-	for _, share := range f.owners {
-		if bytes := scale(share.bytes, min(s.Bytes, f.Bytes), f.Bytes); bytes > 0 {
-			part.owners = append(part.owners, ownerShare{share.owner, bytes})
-		}
-	}
-	return part
-}
-
-// scale returns n * part / whole, for 0 < whole and part <= whole.
-func scale(n, part, whole uint64) uint64 {
-	high, low := bits.Mul64(n, part)
-	quotient, _ := bits.Div64(high, low, whole)
-	return quotient
 }
 
 const keptSegmentBytes = 7 * 8

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue/internal/archive"
 )
 
 var streamSettings = Settings{VHost: "/", Name: "s", Stream: true}
@@ -62,7 +63,7 @@ func streamSeeds() [][]byte {
 func TestCommitSegmentDoesNothingAfterTheRangeChanged(t *testing.T) {
 	for name, change := range map[string]Command{
 		"retention":       Purge{Queue: 1, Through: 7},
-		"loss":            Settle{1, Corrupt, []Range{{7, 7}}, UnknownBytes},
+		"loss":            Settle{1, Corrupt, []Range{{First: 7, Last: 7}}, UnknownBytes},
 		"forced recovery": Renew{1, 1},
 		"deletion":        Forget{1},
 	} {
@@ -188,13 +189,13 @@ func TestArchivedMessagesTakeNoMemory(t *testing.T) {
 }
 
 func TestMalformedSegmentsInASnapshotAreRejected(t *testing.T) {
-	for name, damage := range map[string]func(*State, *archive){
-		"overlapping segments":     func(_ *State, a *archive) { a.files[1].First = 4 },
-		"a segment overlaps runs":  func(_ *State, a *archive) { a.files[1].Last = 7 },
-		"a repeated number":        func(_ *State, a *archive) { a.files[1].Number = 1 },
-		"a number above the last":  func(s *State, _ *archive) { s.segments.last = 2 },
-		"a pending end out of log": func(_ *State, a *archive) { a.pending.Last = 9 },
-		"too many owned bytes":     func(_ *State, a *archive) { a.files[0].owners = []ownerShare{{9, 100}} },
+	for name, damage := range map[string]func(*State, *archive.List){
+		"overlapping segments":     func(_ *State, a *archive.List) { a.Files()[1].First = 4 },
+		"a segment overlaps runs":  func(_ *State, a *archive.List) { a.Files()[1].Last = 7 },
+		"a repeated number":        func(_ *State, a *archive.List) { a.Files()[1].Number = 1 },
+		"a number above the last":  func(s *State, _ *archive.List) { s.segments.Last = 2 },
+		"a pending end out of log": func(_ *State, a *archive.List) { a.Pending.Last = 9 },
+		"too many owned bytes":     func(_ *State, a *archive.List) { a.Files()[0].Owners = []archive.Share{{Owner: 9, Bytes: 100}} },
 	} {
 		s := archivedStream(t).state
 		damage(s, &s.Queue(1).stream.archive)

@@ -44,7 +44,7 @@ func (m *txModel) free(id ID, ranges []Range) (free []Range) {
 	for _, r := range ranges {
 		for _, seq := range m.queues[id].in([]Range{r}) {
 			if !m.locked(id, seq) {
-				free = append(free, Range{seq, seq})
+				free = append(free, Range{First: seq, Last: seq})
 			}
 		}
 	}
@@ -69,7 +69,7 @@ func (m *txModel) other(c Command, at time.Time) Answer {
 			o.Keep = slices.Clone(o.Keep)
 			for seq := range q.live {
 				if m.locked(o.Queue, seq) {
-					o.Keep = append(o.Keep, Range{seq, seq})
+					o.Keep = append(o.Keep, Range{First: seq, Last: seq})
 				}
 			}
 			c = o
@@ -266,7 +266,7 @@ func (s *script) drawSettlement(id ID) TxSettlement {
 	}
 	return TxSettlement{
 		Queue: id, Outcome: TxOutcome(rapid.IntRange(1, 4).Draw(s.t, "outcome")), Returned: rapid.Uint32Range(0, 1).Draw(s.t, "returned"),
-		Bytes: UnknownBytes, Ranges: []Range{{first, first + rapid.Uint64Range(0, 1).Draw(s.t, "extent")}},
+		Bytes: UnknownBytes, Ranges: []Range{{First: first, Last: first + rapid.Uint64Range(0, 1).Draw(s.t, "extent")}},
 	}
 }
 

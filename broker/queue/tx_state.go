@@ -314,7 +314,7 @@ func (h *txHold) unlocked(ranges []Range) []Range {
 		}
 		for _, l := range h.locksIn(r) {
 			if l.First > r.First {
-				free = append(free, Range{r.First, l.First - 1})
+				free = append(free, Range{First: r.First, Last: l.First - 1})
 			}
 			r.First = l.Last + 1 // cannot overflow, because sequence numbers are at most math.MaxInt64
 		}
@@ -328,7 +328,7 @@ func (h *txHold) unlocked(ranges []Range) []Range {
 // withLocked returns the given ranges plus the messages that prepared transactions have locked.
 func (h *txHold) withLocked(ranges []Range) []Range {
 	ranges = slices.Clip(ranges)
-	for _, l := range h.locksIn(Range{0, highest}) {
+	for _, l := range h.locksIn(Range{First: 0, Last: highest}) {
 		ranges = append(ranges, l.Range)
 	}
 	return ranges
@@ -452,7 +452,7 @@ func (s *State) TxDecisions() iter.Seq2[TxID, []TxTarget] { return maps.All(s.tx
 func (s *State) TxRecords() iter.Seq2[Session, Range] {
 	return func(yield func(Session, Range) bool) {
 		for incarnation, c := range s.txs.coordinators {
-			if n := len(c.records); n > 0 && !yield(Session{incarnation, c.epoch}, Range{c.records[0].number, c.records[n-1].number}) {
+			if n := len(c.records); n > 0 && !yield(Session{incarnation, c.epoch}, Range{First: c.records[0].number, Last: c.records[n-1].number}) {
 				return
 			}
 		}

@@ -12,7 +12,7 @@ import (
 var (
 	txFirst   = TxID{Session{7, 1}, 1}
 	txPrimary = []TxTarget{{Group: 2}}
-	txAckOne  = []TxSettlement{{Queue: 1, Outcome: TxAck, Ranges: []Range{{1, 1}}, Bytes: 1}}
+	txAckOne  = []TxSettlement{{Queue: 1, Outcome: TxAck, Ranges: []Range{{First: 1, Last: 1}}, Bytes: 1}}
 )
 
 // preparedState returns a state whose queue has a length limit of 3. A transaction in entry 3 has locked one message and prepared two more.
@@ -126,7 +126,7 @@ func TestPreparedTransactionsCountTowardPerUserStorageUsage(t *testing.T) {
 // would lose them.
 func TestAQueueWithPreparedMessagesIsNotEmpty(t *testing.T) {
 	s := preparedState(t)
-	seal := Seal{Queue: 1, IfEmpty: true, Held: []Range{{1, 1}}}
+	seal := Seal{Queue: 1, IfEmpty: true, Held: []Range{{First: 1, Last: 1}}}
 	if a, _ := s.Apply(decoded(t, 4, time.Unix(1, 0), EncodeCommands(seal))); a[0].Count != 2 || s.Queue(1).sealed {
 		t.Errorf("sealed: %v, with %d messages", s.Queue(1).sealed, a[0].Count)
 	}

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/queue/internal/ident"
 )
 
 // Usage is the size of the message bodies that a group stores. A message counts once for each queue that holds it.
@@ -20,7 +22,7 @@ func (s *State) Usage() Usage {
 		u.VHosts[q.settings.VHost] += q.Bytes() + q.deadBytes + q.ScheduledBytes()
 		u.addOwned(q.list.owned)
 		u.addOwned(q.dead.owned)
-		u.addOwned(q.streamOrEmpty().archive.owned)
+		u.addOwned(q.streamOrEmpty().archive.Owned())
 		if q.schedule.hasOwners() {
 			u.addOwned(q.schedule.owners.owned)
 		}
@@ -50,7 +52,7 @@ func (u *Usage) addOwned(owned ownedBytes) {
 //
 // All messages in a run have the same owner, so an owner's usage is the total size of that owner's runs. The total is not persisted, but
 // rebuilt from the runs. It drops to zero when the owner's last message is removed.
-type Owner uint64
+type Owner = ident.Owner
 
 // extensionOwner holds an Owner as a u64. It requires level 3.
 const extensionOwner ExtensionTag = 5

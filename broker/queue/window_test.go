@@ -137,7 +137,7 @@ func TestDeduplicationRemembersRemovedMessagesButNotRefusedOnes(t *testing.T) {
 	if a := p.send(withID("a"), withID("b"), withID("c"), withID("a")); !slices.Equal(a.Refused, []uint32{2}) || a.Count != 1 {
 		t.Errorf("a full queue must refuse c and confirm the duplicate: %+v", a)
 	}
-	p.apply(Settle{Queue: 1, Kind: Ack, Ranges: []Range{{1, 1}}}, Purge{Queue: 1, Through: 2}, Renew{1, 1})
+	p.apply(Settle{Queue: 1, Kind: Ack, Ranges: []Range{{First: 1, Last: 1}}}, Purge{Queue: 1, Through: 2}, Renew{1, 1})
 	p.expect("a b c", "c")
 }
 

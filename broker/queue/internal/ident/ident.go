@@ -1,6 +1,8 @@
-// Package ident defines the identifiers of queues, messages and producers that package queue shares with its internal packages. All other
+// Package ident defines the identifiers and basic values that package queue shares with its internal packages. All other
 // code uses them through the aliases in package queue.
 package ident
+
+import "fmt"
 
 // ID identifies a queue. The meta group assigns an ID when a queue is declared. IDs are nonzero and never reused.
 type ID uint64
@@ -36,3 +38,36 @@ type Stamp struct {
 
 // MaxStampsPerProducer limits how many stamp numbers a queue keeps per producer.
 const MaxStampsPerProducer = 1 << 16
+
+// Range is an inclusive range of sequence numbers. It is empty if Last is less than First.
+type Range struct{ First, Last uint64 }
+
+// Owner identifies the user who published a message. Zero means no owner.
+type Owner uint64
+
+// Reason is why a message was dead-lettered.
+type Reason uint8
+
+// Dead-lettering reasons.
+const (
+	Rejected        Reason = iota + 1 // a consumer rejected the message without requeuing it
+	Expired                           // its TTL expired
+	MaxLen                            // the queue was full
+	DeliveryLimited                   // the message exceeded the delivery limit
+)
+
+// String returns the reason as it appears in the x-death header.
+func (r Reason) String() string {
+	switch r {
+	case Rejected:
+		return "rejected"
+	case Expired:
+		return "expired"
+	case MaxLen:
+		return "maxlen"
+	case DeliveryLimited:
+		return "delivery_limit"
+	default:
+		return fmt.Sprintf("Reason(%d)", uint8(r))
+	}
+}
