@@ -54,18 +54,18 @@ func backupCommand() *command {
 			case verify && (force || len(query) > 0):
 				return misuse("--verify cannot be combined with --force, --vhost or --queue.")
 			case verify:
-				return c.verifyBackupFile(args[0])
+				return verifyBackupFile(c, args[0])
 			}
-			return c.takeBackup(args[0], query, force)
+			return takeBackup(c, args[0], query, force)
 		},
 	}
 }
 
-func (c *call) takeBackup(path string, query url.Values, force bool) (err error) {
-	if path == "-" && isTerminal(c.Out) {
+func takeBackup(c *call, path string, query url.Values, force bool) (err error) {
+	if path == "-" && isTerminal(c.out.stdout) {
 		return misuse("a backup is binary; redirect standard output to a file or a pipe.")
 	}
-	if c.node, err = c.find(); err != nil {
+	if c.node.Client, err = c.find(); err != nil {
 		return err
 	}
 	request := control.Path("warren", "backup")
@@ -73,13 +73,13 @@ func (c *call) takeBackup(path string, query url.Values, force bool) (err error)
 		request += "?" + query.Encode()
 	}
 	if c.dryRun {
-		fmt.Fprintln(c.Err, printable(fmt.Sprintf("Dry run: would write GET %s to %s", request, path)))
+		fmt.Fprintln(c.out.stderr, printable(fmt.Sprintf("Dry run: would write GET %s to %s", request, path)))
 		return nil
 	}
 	if path == "-" {
-		s, err := c.downloadBackup(request, c.Out)
-		if err == nil && !c.terse() {
-			fmt.Fprintln(c.Err, "Backed up", backupTotals(s))
+		s, err := downloadBackup(c, request, c.out.stdout)
+		if err == nil && !c.out.terse() {
+			fmt.Fprintln(c.out.stderr, "Backed up", backupTotals(s))
 		}
 		return err
 	}
@@ -88,22 +88,22 @@ func (c *call) takeBackup(path string, query url.Values, force bool) (err error)
 		return &failure{code: exitData, text: fmt.Sprintf("Could not write to file %s: %v", path, err)}
 	}
 	defer file.discard()
-	c.banner("Writing a backup to %q ...", path)
-	s, err := c.downloadBackup(request, file)
+	c.out.banner("Writing a backup to %q ...", path)
+	s, err := downloadBackup(c, request, file)
 	if err != nil {
 		return err
 	}
 	if err := file.commit(); err != nil {
 		return &failure{code: exitData, text: fmt.Sprintf("Could not write to file %s: %v", path, err)}
 	}
-	if c.terse() && !c.machineReadable() {
+	if c.out.terse() && !c.out.machineReadable() {
 		return nil
 	}
-	return c.printResult("Backed up "+backupTotals(s), backupJSON(s))
+	return c.out.print("Backed up "+backupTotals(s), backupJSON(s))
 }
 
 // downloadBackup streams a backup from the node to w, and verifies the backup during the copy.
-func (c *call) downloadBackup(request string, w io.Writer) (*backup.Summary, error) {
+func downloadBackup(c *call, request string, w io.Writer) (*backup.Summary, error) {
 	body, err := c.node.Download(c.ctx, request)
 	if r, ok := errors.AsType[*control.Refusal](err); ok && isMissing(err) {
 		if r.Reason == "Not Found" {
@@ -114,7 +114,7 @@ func (c *call) downloadBackup(request string, w io.Writer) (*backup.Summary, err
 		return nil, err
 	}
 	defer body.Close()
-	s, err := c.scanBackup("backing up", io.TeeReader(body, w))
+	s, err := scanBackup(c, "backing up", io.TeeReader(body, w))
 	if write, ok := errors.AsType[*os.PathError](err); ok {
 		err = write // TeeReader reports a failed write as a failed read, so unwrap the error to show the real cause
 	}
@@ -125,19 +125,19 @@ func (c *call) downloadBackup(request string, w io.Writer) (*backup.Summary, err
 		return nil, &failure{code: exitUnavailable, text: "The backup is incomplete and must not be used: " + err.Error()}
 	}
 	if s.Version < backup.Version2 {
-		c.warn(restore.Format1Warning)
+		c.out.warn(restore.Format1Warning)
 	}
 	for _, o := range s.Omitted[:min(len(s.Omitted), omittedWarnings)] {
-		c.warn(fmt.Sprintf("left out queue %q in virtual host %q: it is %s", o.Name, o.VHost, o.Reason))
+		c.out.warn(fmt.Sprintf("left out queue %q in virtual host %q: it is %s", o.Name, o.VHost, o.Reason))
 	}
 	if more := len(s.Omitted) - omittedWarnings; more > 0 {
-		c.warn(fmt.Sprintf("left out %d more queues; backup --verify lists them", more))
+		c.out.warn(fmt.Sprintf("left out %d more queues; backup --verify lists them", more))
 	}
 	return s, nil
 }
 
-func (c *call) verifyBackupFile(path string) error {
-	in := c.In
+func verifyBackupFile(c *call, path string) error {
+	in := c.tool.In
 	if path == "-" && isTerminal(in) {
 		return errBackupFromTerminal
 	}
@@ -149,37 +149,37 @@ func (c *call) verifyBackupFile(path string) error {
 		defer file.Close()
 		in = file
 	}
-	s, err := c.scanBackup("verifying", in)
+	s, err := scanBackup(c, "verifying", in)
 	switch {
 	case err != nil && c.ctx.Err() != nil:
 		return c.ctx.Err()
 	case err != nil:
 		return &failure{code: exitData, text: "Invalid backup: " + err.Error()}
 	case c.formatter == "csv":
-		return c.rows(backupColumns(), backupRows(s))
-	case c.terse() && !c.machineReadable():
+		return c.out.rows(backupColumns(), backupRows(s))
+	case c.out.terse() && !c.out.machineReadable():
 		return nil
 	}
-	return c.printResult(describeBackup(s), backupJSON(s))
+	return c.out.print(describeBackup(s), backupJSON(s))
 }
 
 // scanBackup verifies a backup and shows the progress on standard error.
-func (c *call) scanBackup(what string, in io.Reader) (*backup.Summary, error) {
+func scanBackup(c *call, what string, in io.Reader) (*backup.Summary, error) {
 	var r *backup.Reader
 	every, format := backupLogEvery, "%s\n"
-	if isTerminal(c.Err) && !c.terse() {
+	if isTerminal(c.out.stderr) && !c.out.terse() {
 		every, format = progressEvery, "\r%s\x1b[K"
-		defer fmt.Fprintf(c.Err, format, "")
+		defer fmt.Fprintf(c.out.stderr, format, "")
 	}
 	shown := time.Now()
 	r, err := backup.NewReader(readerFunc(func(p []byte) (int, error) {
 		if err := c.ctx.Err(); err != nil {
 			return 0, err
 		}
-		if r != nil && !c.terse() && time.Since(shown) >= every {
+		if r != nil && !c.out.terse() && time.Since(shown) >= every {
 			shown = time.Now()
 			progress := bar(what, int(r.Totals().Messages), max(1, int(r.Header().EstimatedMessages)))
-			fmt.Fprintf(c.Err, format, fmt.Sprintf("%s messages, %d MB", progress, r.Offset()/1e6))
+			fmt.Fprintf(c.out.stderr, format, fmt.Sprintf("%s messages, %d MB", progress, r.Offset()/1e6))
 		}
 		return in.Read(p)
 	}))

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -17,12 +16,12 @@ func checkCommands() []*command {
 		{
 			use: "ping", section: healthChecks, whileStarting: true, tools: inBoth, short: "Checks that the node's process responds",
 			run: func(c *call, _ []string) error {
-				name, err := c.nodeName()
+				name, err := c.node.name()
 				if err != nil {
 					return err
 				}
-				c.banner("Will ping %s. This only checks if the OS process is running and registered with epmd. Timeout: %.0f ms.", name, c.timeout*1000)
-				return c.message("Ping succeeded")
+				c.out.banner("Will ping %s. This only checks if the OS process is running and registered with epmd. Timeout: %.0f ms.", name, c.timeout*1000)
+				return c.out.message("Ping succeeded")
 			},
 		},
 		{
@@ -33,11 +32,11 @@ func checkCommands() []*command {
 				if err != nil {
 					return err
 				}
-				c.banner("Checking if RabbitMQ is running on node %s ...", self.Name)
+				c.out.banner("Checking if RabbitMQ is running on node %s ...", self.Name)
 				if !self.Ready {
 					return &failure{code: exitUnavailable, text: notRunning(self)}
 				}
-				return c.message(fmt.Sprintf("RabbitMQ on node %s is fully booted and running", self.Name))
+				return c.out.message(fmt.Sprintf("RabbitMQ on node %s is fully booted and running", self.Name))
 			},
 		},
 		{
@@ -45,13 +44,13 @@ func checkCommands() []*command {
 			short: "Checks that the node is serving clients and its replicas have caught up (same as /healthz/ready)",
 			run: func(c *call, _ []string) error {
 				_, err := c.node.Read(c.ctx, "/ready")
-				if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusServiceUnavailable {
+				if r := refusedWith(err, http.StatusServiceUnavailable); r != nil {
 					return &failure{code: exitUnavailable, text: "Node is not ready: " + r.Reason}
 				}
 				if err != nil {
 					return err
 				}
-				return c.message("Node is ready")
+				return c.out.message("Node is ready")
 			},
 		},
 		isCommand("is_running", "Reports whether the node has started and is serving clients", "Asking node %s for its status ...",
@@ -73,27 +72,26 @@ func checkCommands() []*command {
 		{
 			use: "alarms", section: observability, tools: inDiagnostics, short: "Lists the memory and disk alarms in the cluster",
 			run: func(c *call, _ []string) error {
-				name, list, err := c.alarms(false)
+				name, list, err := c.node.alarms(false)
 				if err != nil {
 					return err
 				}
-				c.banner("Asking node %s to report any known resource alarms ...", name)
+				c.out.banner("Asking node %s to report any known resource alarms ...", name)
 				text := fmt.Sprintf("Node %s reported no alarms, local or clusterwide", name)
 				if len(list) > 0 {
 					text = strings.Join(texts(list), "\n")
 				}
-				return c.printResult(text, map[string]any{"result": "ok", "node": name, "alarms": list})
+				return c.out.print(text, map[string]any{"result": "ok", "node": name, "alarms": list})
 			},
 		},
 		{
 			use: "check_virtual_hosts", section: healthChecks, tools: inDiagnostics, short: "Checks that all virtual hosts are running (true on every Warren node that has started)",
 			run: func(c *call, _ []string) error {
-				name, err := c.nodeName()
+				name, err := c.announce("Checking if all vhosts are running on node %s ...")
 				if err != nil {
 					return err
 				}
-				c.banner("Checking if all vhosts are running on node %s ...", name)
-				return c.passed(fmt.Sprintf("Node %s reported all vhosts as running", name), nil)
+				return c.out.passed(fmt.Sprintf("Node %s reported all vhosts as running", name), nil)
 			},
 		},
 		{
@@ -104,7 +102,7 @@ func checkCommands() []*command {
 			use: "node_health_check", section: healthChecks, tools: inBoth,
 			short: "Checks only that the node has started (deprecated, as in RabbitMQ); use check_running and check_alarms",
 			run: func(c *call, _ []string) error {
-				c.banner("This command is DEPRECATED and is a no-op. It will be removed in a future version. " +
+				c.out.banner("This command is DEPRECATED and is a no-op. It will be removed in a future version. " +
 					"\nUse check_running, check_alarms and check_port_connectivity instead.")
 				return c.succeeded(nil)
 			},
@@ -118,7 +116,7 @@ func checkCommands() []*command {
 				if err := c.node.Get(c.ctx, control.Path("overview")+"?columns=rabbitmq_version", &overview); err != nil {
 					return err
 				}
-				return c.printResult(overview.Version, map[string]any{"result": "ok", "value": overview.Version})
+				return c.out.print(overview.Version, map[string]any{"result": "ok", "value": overview.Version})
 			},
 		},
 	}
@@ -137,33 +135,12 @@ func refusal(s *control.Self) string {
 }
 
 // requireStarted fails if the node cannot be reached or is still starting.
-func (c *call) requireStarted() error {
-	self, err := c.describeNode()
+func requireStarted(c *call) error {
+	self, err := c.node.describe()
 	if err == nil && self.Waiting != "" {
 		return &failure{code: exitUnavailable, text: notRunning(self)}
 	}
 	return err
-}
-
-// passed reports a successful check. The -s flag suppresses the text.
-func (c *call) passed(text string, v map[string]any) error {
-	if v == nil {
-		v = map[string]any{}
-	}
-	v["result"] = "ok"
-	if c.silent && c.formatter != "json" {
-		return nil
-	}
-	return c.printResult(text, v)
-}
-
-// failed returns the error for a failed check.
-func (c *call) failed(text string, v map[string]any) error {
-	v["result"], v["message"] = "error", text
-	if c.silent {
-		text = ""
-	}
-	return &failure{code: exitUnavailable, text: text, bare: true, json: v}
 }
 
 func isCommand(name, short, banner string, is func(*control.Self) (bool, string)) *command {
@@ -174,35 +151,11 @@ func isCommand(name, short, banner string, is func(*control.Self) (bool, string)
 			if err != nil {
 				return err
 			}
-			c.banner(banner, self.Name)
+			c.out.banner(banner, self.Name)
 			holds, text := is(self)
-			return c.printResult(text, map[string]any{"result": holds, "message": text})
+			return c.out.print(text, map[string]any{"result": holds, "message": text})
 		},
 	}
-}
-
-// alarms returns the alarms of all nodes. If local is true, it returns only the target node's alarms.
-func (c *call) alarms(local bool) (name string, list []alarm, err error) {
-	if name, err = c.nodeName(); err != nil {
-		return "", nil, err
-	}
-	path := "alarms"
-	if local {
-		path = "local-alarms"
-	}
-	_, err = c.node.Read(c.ctx, control.Path("health", "checks", path))
-	r, refused := errors.AsType[*control.Refusal](err)
-	if !refused || r.Code != http.StatusServiceUnavailable {
-		return name, []alarm{}, err
-	}
-	var nodes []nodeJSON
-	if err := c.node.Get(c.ctx, control.Path("nodes"), &nodes); err != nil {
-		return "", nil, err
-	}
-	if local {
-		nodes = slices.DeleteFunc(nodes, func(n nodeJSON) bool { return n.Name != name })
-	}
-	return name, alarms(nodes), nil
 }
 
 func texts(list []alarm) []string {
@@ -217,46 +170,93 @@ func alarmsCheck(name, short, none string, local bool) *command {
 	return &command{
 		use: name, section: healthChecks, tools: inDiagnostics, short: short,
 		run: func(c *call, _ []string) error {
-			node, list, err := c.alarms(local)
+			node, list, err := c.node.alarms(local)
 			if err != nil {
 				return err
 			}
 			if local {
-				c.banner("Asking node %s to report any local resource alarms ...", node)
+				c.out.banner("Asking node %s to report any local resource alarms ...", node)
 			} else {
-				c.banner("Asking node %s to report any known resource alarms ...", node)
+				c.out.banner("Asking node %s to report any known resource alarms ...", node)
 			}
 			if len(list) == 0 {
-				return c.passed(fmt.Sprintf("Node %s reported %s", node, none), nil)
+				return c.out.passed(fmt.Sprintf("Node %s reported %s", node, none), nil)
 			}
 			text := strings.Join(texts(list), "\n")
-			return c.failed(text, map[string]any{"node": node, "alarms": list})
+			return c.out.failed(text, map[string]any{"node": node, "alarms": list})
 		},
 	}
 }
 
 func quorumCritical(c *call, _ []string) error {
-	name, err := c.nodeName()
+	name, err := c.node.name()
 	if err != nil {
 		return err
 	}
-	nodes, err := c.nodes()
+	nodes, err := c.node.nodes()
 	if err != nil {
 		return err
 	}
-	c.banner("Checking if node %s is critical for quorum of any queues/streams ...", name)
+	c.out.banner("Checking if node %s is critical for quorum of any queues/streams ...", name)
 	if len(nodes) == 1 {
-		return c.passed(fmt.Sprintf("Node %s seems to be the only one in a single node cluster, the check does not apply", name), nil)
+		return c.out.passed(fmt.Sprintf("Node %s seems to be the only one in a single node cluster, the check does not apply", name), nil)
 	}
-	lines, err := c.critical()
+	lines, err := c.node.critical()
 	if err != nil {
 		return err
 	}
 	if len(lines) == 0 {
-		return c.passed(fmt.Sprintf("Node %s reported no queues/streams with minimum quorum", name), nil)
+		return c.out.passed(fmt.Sprintf("Node %s reported no queues/streams with minimum quorum", name), nil)
 	}
 	for i := range lines {
 		lines[i] += fmt.Sprintf(" will become unavailable if node %s stops", name)
 	}
-	return c.failed(strings.Join(lines, "\n"), map[string]any{"queues": lines})
+	return c.out.failed(strings.Join(lines, "\n"), map[string]any{"queues": lines})
+}
+
+// deprecationCommands returns the commands that report RabbitMQ's deprecated features. Warren still supports those features.
+func deprecationCommands() []*command {
+	return []*command{
+		{
+			use: "check_if_any_deprecated_features_are_used", section: healthChecks, tools: inBoth,
+			short: "Checks that the cluster uses no features that RabbitMQ has deprecated or removed",
+			run: func(c *call, _ []string) error {
+				used, err := usedDeprecatedFeatures(c)
+				if err != nil {
+					return err
+				}
+				c.out.banner("Checking if any deprecated features are used ...")
+				if len(used) > 0 {
+					return c.out.failed(strings.Join(used, "\n"), map[string]any{"deprecated_features": used})
+				}
+				return c.out.passed("Cluster reported no deprecated features in use", nil)
+			},
+		},
+		{
+			use: "check_if_cluster_has_classic_queue_mirroring_policy", section: healthChecks, tools: inDiagnostics,
+			short: "Checks that no policy enables classic queue mirroring (Warren ignores the mirroring keys)",
+			run: func(c *call, _ []string) error {
+				used, err := usedDeprecatedFeatures(c)
+				if err != nil {
+					return err
+				}
+				c.out.banner("Checking if cluster has any classic queue mirroring policy ...")
+				if slices.Contains(used, "classic_queue_mirroring") {
+					return c.out.failed("Cluster reported policies enabling classic queue mirroring", map[string]any{})
+				}
+				return c.out.passed("Cluster reported no policies that enable classic queue mirroring", nil)
+			},
+		},
+	}
+}
+
+// usedDeprecatedFeatures returns the sorted names of the deprecated features in use.
+func usedDeprecatedFeatures(c *call) (names []string, err error) {
+	var used []struct{ Name string }
+	err = c.node.Get(c.ctx, control.Path("deprecated-features", "used"), &used)
+	for _, f := range used {
+		names = append(names, f.Name)
+	}
+	slices.Sort(names)
+	return names, err
 }

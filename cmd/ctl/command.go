@@ -84,7 +84,7 @@ func (t *Tool) commands() []*command {
 func allCommands() []*command {
 	return slices.Concat(
 		helpCommands(), userCommands(), permissionCommands(), vhostCommands(), traceCommands(), policyCommands(), limitCommands(), parameterCommands(),
-		queueCommands(), connectionCommands(), listingCommands(), liveCommands(), nodeCommands(),
+		queueCommands(), connectionCommands(), liveCommands(), nodeCommands(),
 		memberCommands(), joiningCommands(), lifecycleCommands(), awaitCommands(),
 		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(),
 		machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), scheduleCommands(), declareCommands(), stubCommands(),

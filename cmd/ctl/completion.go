@@ -86,14 +86,7 @@ func (t *Tool) known(kind string, c *command, begun string) []string {
 	if path[0] == "queues" {
 		return manyNames(ctx, node, control.Path(path...), begun)
 	}
-	var found []struct{ Name string }
-	if err := node.Get(ctx, control.Path(path...)+"?columns=name", &found); err != nil {
-		return nil
-	}
-	names := make([]string, len(found))
-	for i, f := range found {
-		names[i] = f.Name
-	}
+	names, _ := (&nodeAPI{Client: node, ctx: ctx}).names(path...) // nil on an error
 	slices.Sort(names)
 	return names
 }

@@ -2,12 +2,12 @@ package ctl
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
-	"github.com/warrenmq/warren/internal/wait"
 )
 
 func connectionCommands() []*command {
@@ -18,8 +18,8 @@ func connectionCommands() []*command {
 			short: "Closes a connection and sends the explanation to the client",
 			long:  "Identify the connection by its pid or its name. `list_connections pid name` shows both.",
 			run: func(c *call, args []string) error {
-				c.banner("Closing connection %s, reason: %s...", args[0], args[1])
-				name, err := c.connectionName(args[0])
+				c.out.banner("Closing connection %s, reason: %s...", args[0], args[1])
+				name, err := connectionName(c, args[0])
 				if err == nil {
 					err = c.node.Delete(c.ctx, control.Path("connections", name), args[1])
 				}
@@ -37,16 +37,16 @@ func connectionCommands() []*command {
 				f.IntVar(&o.limit, "limit", 0, "maximum number of connections to close; 0 means no limit (ignored with --global)")
 				f.IntVar(&o.delay, "per-connection-delay", 0, "milliseconds to wait after closing each connection")
 			},
-			run: func(c *call, args []string) error { return c.closeAll(args[0], o) },
+			run: func(c *call, args []string) error { return closeAllConnections(c, args[0], o) },
 		},
 		{
 			use: "close_all_user_connections <username> <explanation>", minArgs: 2, maxArgs: 2, section: connections, tools: inCtl,
 			short: "Closes all of a user's connections",
 			run: func(c *call, args []string) error {
-				c.banner("Closing connections of user %s, reason: %s...", args[0], args[1])
+				c.out.banner("Closing connections of user %s, reason: %s...", args[0], args[1])
 				err := c.node.Delete(c.ctx, control.Path("connections", "username", args[0]), args[1])
 				if err == nil && c.dryRun {
-					return c.previewUserDisconnect(args[0])
+					return previewUserDisconnect(c, args[0])
 				}
 				return c.succeeded(err)
 			},
@@ -61,7 +61,7 @@ type closing struct {
 	delay  int // milliseconds
 }
 
-func (c *call) closeAll(explanation string, o closing) error {
+func closeAllConnections(c *call, explanation string, o closing) error {
 	path := control.Path("vhosts", c.vhost, "connections")
 	self := ""
 	switch {
@@ -69,18 +69,18 @@ func (c *call) closeAll(explanation string, o closing) error {
 		return misuse("--limit must not be negative")
 	case o.global:
 		if c.changed("vhost") || o.limit > 0 {
-			c.warn("--vhost and --limit are ignored with --global, as in RabbitMQ")
+			c.out.warn("--vhost and --limit are ignored with --global, as in RabbitMQ")
 		}
 		var err error
 		if self, err = c.targetNodeName(); err != nil {
 			return err
 		}
 		path = control.Path("connections")
-		c.banner("Closing all connections to node %s (across all vhosts), reason: %s...", self, explanation)
+		c.out.banner("Closing all connections to node %s (across all vhosts), reason: %s...", self, explanation)
 	case o.limit > 0:
-		c.banner("Closing %d connections in vhost %s, reason: %s...", o.limit, c.vhost, explanation)
+		c.out.banner("Closing %d connections in vhost %s, reason: %s...", o.limit, c.vhost, explanation)
 	default:
-		c.banner("Closing all connections in vhost %s, reason: %s...", c.vhost, explanation)
+		c.out.banner("Closing all connections in vhost %s, reason: %s...", c.vhost, explanation)
 	}
 	var found []struct{ Name, Node string }
 	if err := c.node.Get(c.ctx, path+"?columns=name,node", &found); err != nil {
@@ -103,15 +103,37 @@ func (c *call) closeAll(explanation string, o closing) error {
 		}
 	}
 	if c.dryRun {
-		return c.wouldClose(closed)
+		return wouldClose(c, closed)
 	}
 	return c.printValue(fmt.Sprintf("Closed %d connections", closed))
 }
 
-// pause sleeps for d, or until the command times out.
-func (c *call) pause(d time.Duration) error {
-	if !wait.Sleep(c.ctx, d) {
-		return c.ctx.Err()
+func wouldClose(c *call, count int) error {
+	text := fmt.Sprintf("close %d connection(s)", count)
+	return c.wouldDo(text, row{"selected": count, "value": "Would " + text})
+}
+
+func previewUserDisconnect(c *call, user string) error {
+	names, err := c.node.names("connections", "username", user)
+	if err != nil {
+		return err
 	}
-	return nil
+	return wouldClose(c, len(names))
+}
+
+// connectionName returns the name of the connection identified by an Erlang-style process ID from a listing.
+func connectionName(c *call, named string) (string, error) {
+	if !strings.HasPrefix(named, "<") {
+		return named, nil
+	}
+	var found []struct{ Name, Node string }
+	if err := c.node.Get(c.ctx, control.Path("connections")+"?columns=name,node", &found); err != nil {
+		return "", err
+	}
+	for _, f := range found {
+		if pid(f.Node, f.Name) == named {
+			return f.Name, nil
+		}
+	}
+	return named, nil // the connection has already closed
 }

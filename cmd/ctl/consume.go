@@ -47,8 +47,9 @@ func (r *readingFlags) resolve(c *call) (reading relay.Reading, arguments wire.T
 	case r.jsonl && r.noNewline:
 		return reading, nil, misuse("--no-newline cannot be combined with --jsonl")
 	}
-	terminal := isTerminal(c.Out)
-	reading = relay.Reading{Count: r.count, Out: c.Out, Format: func(d amqpclient.Delivery) ([]byte, error) { return r.format(d, terminal) }}
+	terminal := isTerminal(c.out.stdout)
+	reading = relay.Reading{Count: r.count, Out: c.out.stdout}
+	reading.Format = func(d amqpclient.Delivery) ([]byte, error) { return r.format(d, terminal) }
 	if r.idle != "" {
 		text := r.idle
 		if _, err := strconv.ParseFloat(text, 64); err == nil {
@@ -108,11 +109,11 @@ func consumeCommand() *command {
 			f.StringVar(&r.arguments, "arguments", "{}", "consumer arguments, such as x-stream-offset, as a JSON object")
 			f.BoolVar(&allowAutoDelete, "allow-auto-delete", false, "consume from an auto-delete queue, although exiting may delete the queue")
 		},
-		run: func(c *call, args []string) error { return c.consume(args[0], &r, allowAutoDelete) },
+		run: func(c *call, args []string) error { return consumeQueue(c, args[0], &r, allowAutoDelete) },
 	}
 }
 
-func (c *call) consume(queue string, r *readingFlags, allowAutoDelete bool) error {
+func consumeQueue(c *call, queue string, r *readingFlags, allowAutoDelete bool) error {
 	reading, arguments, err := r.resolve(c)
 	if err != nil {
 		return err
@@ -133,20 +134,20 @@ func (c *call) consume(queue string, r *readingFlags, allowAutoDelete bool) erro
 		return nil
 	}
 	r.fromStream = q.Type == "stream"
-	ch, err := c.openChannel()
+	ch, err := openChannel(c)
 	if err != nil {
 		return err
 	}
 	defer ch.Conn().Close()
 	defer surviveClosedPipe()()
-	c.note("Consuming from queue '%s' in vhost '%s' ...", queue, c.vhost)
+	c.out.note("Consuming from queue '%s' in vhost '%s' ...", queue, c.vhost)
 	consumed, err := relay.Consume(c.ctx, ch, queue, arguments, reading)
 	if err != nil {
-		f := c.relayFailure(err)
+		f := relayFailure(c, err)
 		f.text += "\nConsumed " + messageCount(uint64(consumed)) + ". No other message was acknowledged."
 		return f
 	}
-	c.note("Consumed %s", messageCount(uint64(consumed)))
+	c.out.note("Consumed %s", messageCount(uint64(consumed)))
 	return nil
 }
 
@@ -165,11 +166,11 @@ func tailCommand() *command {
 			f.StringVar(&key, "routing-key", "#", "show messages that match this binding key; * matches one word, and # any number of words")
 			f.StringVar(&r.arguments, "arguments", "{}", "show messages that match these arguments of a headers binding, as a JSON object")
 		},
-		run: func(c *call, args []string) error { return c.tail(args[0], key, &r) },
+		run: func(c *call, args []string) error { return tailExchange(c, args[0], key, &r) },
 	}
 }
 
-func (c *call) tail(exchange, key string, r *readingFlags) error {
+func tailExchange(c *call, exchange, key string, r *readingFlags) error {
 	reading, arguments, err := r.resolve(c)
 	if err != nil {
 		return err
@@ -182,7 +183,7 @@ func (c *call) tail(exchange, key string, r *readingFlags) error {
 		c.node.Dry("queue.declare", "for a tail of exchange '"+printable(exchange)+"'")
 		return nil
 	}
-	ch, err := c.openChannel()
+	ch, err := openChannel(c)
 	if err != nil {
 		return err
 	}
@@ -191,15 +192,15 @@ func (c *call) tail(exchange, key string, r *readingFlags) error {
 	tail := relay.Tail{
 		Reading: reading, Exchange: amqpExchange(exchange), Filter: filter,
 		Started: func() {
-			c.note("Showing messages that clients publish to exchange '%s' in vhost '%s', but not dead-lettered or forwarded messages ...", exchange, c.vhost)
+			c.out.note("Showing messages that clients publish to exchange '%s' in vhost '%s', but not dead-lettered or forwarded messages ...", exchange, c.vhost)
 		},
 		Dropped: func(count uint64) {
-			c.warn("the tail dropped " + messageCount(count) + " because the output is too slow or a node is overloaded; queues are not affected")
+			c.out.warn("the tail dropped " + messageCount(count) + " because the output is too slow or a node is overloaded; queues are not affected")
 		},
 	}
 	err = tail.Run(c.ctx, ch)
 	if _, badOutput := errors.AsType[relay.OutputError](err); err == nil || (badOutput && errors.Is(err, syscall.EPIPE)) {
 		return nil
 	}
-	return c.relayFailure(err)
+	return relayFailure(c, err)
 }

@@ -34,7 +34,7 @@ func definitionCommands() []*command {
 				if err := checkFormat(format); err != nil {
 					return err
 				}
-				return c.export(args[0], vhost)
+				return exportDefinitions(c, args[0], vhost)
 			},
 		},
 		{
@@ -50,7 +50,7 @@ func definitionCommands() []*command {
 				if err := checkFormat(format); err != nil {
 					return err
 				}
-				return c.importFrom(strings.Join(args, ""), vhost, pauseLinks)
+				return importDefinitions(c, strings.Join(args, ""), vhost, pauseLinks)
 			},
 		},
 	}
@@ -74,19 +74,19 @@ func definitionsPath(vhost string) string {
 	return control.Path("definitions", vhost)
 }
 
-func (c *call) export(path, vhost string) error {
+func exportDefinitions(c *call, path, vhost string) error {
 	if path != "-" {
 		if _, err := os.Stat(filepath.Dir(path)); err != nil {
 			return badArgument(fmt.Sprintf("Bad argument: Directory %s does not exist", filepath.Dir(path)))
 		}
-		c.banner("Exporting definitions in JSON to a file at %q ...", path)
+		c.out.banner("Exporting definitions in JSON to a file at %q ...", path)
 	}
 	b, err := c.node.Read(c.ctx, definitionsPath(vhost))
 	if err != nil {
 		return err
 	}
 	if path == "-" {
-		_, err = fmt.Fprintln(c.Out, printableJSON(strings.TrimSpace(string(b))))
+		_, err = fmt.Fprintln(c.out.stdout, printableJSON(strings.TrimSpace(string(b))))
 		return err
 	}
 	if err := os.WriteFile(path, b, 0o600); err != nil { // the file contains password hashes
@@ -95,16 +95,16 @@ func (c *call) export(path, vhost string) error {
 	return nil
 }
 
-func (c *call) importFrom(path, vhost string, pauseLinks bool) error {
+func importDefinitions(c *call, path, vhost string, pauseLinks bool) error {
 	var b []byte
 	var err error
 	if path == "" || path == "-" {
-		b, err = io.ReadAll(c.In)
+		b, err = io.ReadAll(c.tool.In)
 	} else {
 		if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 			return badArgument(fmt.Sprintf("Bad argument: File %s does not exist", path))
 		}
-		c.banner("Importing definitions in JSON from a file at %q ...", path)
+		c.out.banner("Importing definitions in JSON from a file at %q ...", path)
 		b, err = os.ReadFile(path)
 	}
 	switch {
@@ -123,14 +123,14 @@ func (c *call) importFrom(path, vhost string, pauseLinks bool) error {
 	if pauseLinks {
 		target += "?links=paused"
 	}
-	done := c.showProgress("importing", c.countQueues, queuesIn(b))
+	done := c.out.showProgress("importing", func() (int, error) { return countQueues(c) }, queuesIn(b))
 	response, err := c.node.Upload(c.ctx, target, b)
 	done()
-	return c.reportImport(response, err)
+	return reportImport(c, response, err)
 }
 
 // reportImport prints an import's warnings and skipped entries. The returned error lists the failed entries.
-func (c *call) reportImport(response []byte, err error) error {
+func reportImport(c *call, response []byte, err error) error {
 	if refusal, ok := errors.AsType[*control.Refusal](err); ok {
 		response = refusal.Body
 	}
@@ -139,10 +139,10 @@ func (c *call) reportImport(response []byte, err error) error {
 		return c.succeeded(err)
 	}
 	for _, line := range noteLines(report.Warnings, report.WarningCount) {
-		c.warn(line)
+		c.out.warn(line)
 	}
 	for _, line := range noteLines(report.Skipped, report.SkippedCount) {
-		c.warn("skipped " + line)
+		c.out.warn("skipped " + line)
 	}
 	if err == nil || report.FailedCount == 0 {
 		return c.succeeded(err)
@@ -176,7 +176,7 @@ func queuesIn(b []byte) int {
 }
 
 // countQueues returns the number of existing queues.
-func (c *call) countQueues() (int, error) {
+func countQueues(c *call) (int, error) {
 	var overview struct {
 		Totals struct{ Queues int } `json:"object_totals"`
 	}

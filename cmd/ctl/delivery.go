@@ -22,50 +22,50 @@ func deliveryCommand() *command {
 		long: "The address is an AMQP URI, such as amqp://host:5672, amqps://host:5671 or amqp://user:password@host/vhost. " +
 			"The command declares a temporary quorum queue, publishes a message with publisher confirms, " +
 			"consumes and acknowledges the message, and deletes the queue.",
-		run: func(c *call, args []string) error { return c.checkDelivery(args[0]) },
+		run: func(c *call, args []string) error { return checkDelivery(c, args[0]) },
 	}
 }
 
-func (c *call) checkDelivery(address string) error {
-	uri, err := c.deliveryURI(address)
+func checkDelivery(c *call, address string) error {
+	uri, err := deliveryURI(c, address)
 	if err != nil {
 		return misuse(err.Error())
 	}
 	at := uri.Address()
 	if c.dryRun {
-		_, err := fmt.Fprintf(c.Err, "Dry run: would publish and consume a test message at %s\n", at)
+		_, err := fmt.Fprintf(c.out.stderr, "Dry run: would publish and consume a test message at %s\n", at)
 		return err
 	}
-	c.banner("Publishing and consuming a test message at %s ...", at)
-	took, err := c.roundTrip(uri)
+	c.out.banner("Publishing and consuming a test message at %s ...", at)
+	took, err := roundTrip(c, uri)
 	refusal, refused := errors.AsType[*amqpclient.Error](err)
 	switch {
 	case err == nil:
 		ms := took.Milliseconds()
-		return c.passed(fmt.Sprintf("Test message delivered through %s in %d ms", at, ms), map[string]any{"address": at, "milliseconds": ms})
+		return c.out.passed(fmt.Sprintf("Test message delivered through %s in %d ms", at, ms), map[string]any{"address": at, "milliseconds": ms})
 	case c.ctx.Err() != nil:
 		return c.ctx.Err()
 	case refused && (refusal.Code == wire.AccessRefused || refusal.Code == wire.NotAllowed):
 		return &failure{code: exitNoPerm, text: refusal.Text}
 	}
-	return c.failed(fmt.Sprintf("Delivery check failed at %s: %v", at, err), map[string]any{"address": at})
+	return c.out.failed(fmt.Sprintf("Delivery check failed at %s: %v", at, err), map[string]any{"address": at})
 }
 
 // deliveryURI parses an AMQP URI and prints its warnings. An application's own URI must work here, so the TLS flags replace the URI's TLS
 // parameters, and parameters meant for other client libraries cause only a warning.
-func (c *call) deliveryURI(address string) (amqpclient.URI, error) {
+func deliveryURI(c *call, address string) (amqpclient.URI, error) {
 	uri, err := amqpclient.ParseClientURI(address, "localhost", c.ca != "" || c.cert != "" || c.insecure)
 	if err != nil {
 		uri, err = amqpclient.ParseClientURI(address, "localhost", true)
 	}
 	for _, warning := range uri.Warnings() {
-		fmt.Fprintf(c.Err, "Warning: %s\n", warning)
+		fmt.Fprintf(c.out.stderr, "Warning: %s\n", warning)
 	}
 	return uri, err
 }
 
-// dial connects to the broker. The flags override the URI's user and virtual host.
-func (c *call) dial(uri amqpclient.URI) (*amqpclient.Conn, error) {
+// dialForCheck connects to the broker. The flags override the URI's user and virtual host.
+func dialForCheck(c *call, uri amqpclient.URI) (*amqpclient.Conn, error) {
 	secure, err := c.tls()
 	if err != nil {
 		return nil, err
@@ -84,8 +84,8 @@ func (c *call) dial(uri amqpclient.URI) (*amqpclient.Conn, error) {
 }
 
 // roundTrip publishes a message and returns the time until its delivery.
-func (c *call) roundTrip(uri amqpclient.URI) (time.Duration, error) {
-	conn, err := c.dial(uri)
+func roundTrip(c *call, uri amqpclient.URI) (time.Duration, error) {
+	conn, err := dialForCheck(c, uri)
 	if err != nil {
 		return 0, err
 	}

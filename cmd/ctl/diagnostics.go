@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -14,15 +13,6 @@ import (
 
 	"github.com/warrenmq/warren/cmd/control"
 )
-
-// healthy runs a health check of the HTTP API.
-func (c *call) healthy(path ...string) (ok bool, reason string, err error) {
-	_, err = c.node.Read(c.ctx, control.Path(append([]string{"health", "checks"}, path...)...))
-	if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusServiceUnavailable {
-		return false, r.Reason, nil
-	}
-	return err == nil, "", err
-}
 
 // expiringCertificates formats the response of a failed health check, with one line per expiring certificate file. It returns "" if the
 // check failed for another reason.
@@ -74,14 +64,13 @@ func diagnosticCommands() []*command {
 				if !slices.Contains([]string{"days", "weeks", "months", "years"}, unit) {
 					return misuse(fmt.Sprintf("unit '%s' is not supported. Please use one of: days, weeks, months, years", unit))
 				}
-				name, err := c.nodeName()
+				name, err := c.announce("Checking certificate expiration for all certificates on node %s ...")
 				if err != nil {
 					return err
 				}
-				c.banner("Checking certificate expiration for all certificates on node %s ...", name)
 				_, err = c.node.Read(c.ctx, control.Path("health", "checks", "certificate-expiration", strconv.Itoa(within), unit))
-				if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusServiceUnavailable {
-					return c.failed(r.Reason+expiringCertificates(r.Body), map[string]any{"node": name})
+				if r := refusedWith(err, http.StatusServiceUnavailable); r != nil {
+					return c.out.failed(r.Reason+expiringCertificates(r.Body), map[string]any{"node": name})
 				}
 				if err != nil {
 					return err
@@ -89,7 +78,7 @@ func diagnosticCommands() []*command {
 				if within == 1 {
 					unit = strings.TrimSuffix(unit, "s")
 				}
-				return c.printResult(fmt.Sprintf("No certificates are expiring within %d %s.", within, unit), map[string]any{"result": "ok"})
+				return c.out.print(fmt.Sprintf("No certificates are expiring within %d %s.", within, unit), map[string]any{"result": "ok"})
 			},
 		},
 		{
@@ -104,19 +93,19 @@ func diagnosticCommands() []*command {
 				if allVHosts {
 					scope, where = []string{"all-vhosts"}, "all vhosts"
 				}
-				c.banner("Checking leader replicas of quorum queues matching '%s' in %s ...", args[0], where)
-				name, err := c.nodeName()
+				c.out.banner("Checking leader replicas of quorum queues matching '%s' in %s ...", args[0], where)
+				name, err := c.node.name()
 				if err != nil {
 					return err
 				}
-				ok, reason, err := c.healthy(slices.Concat([]string{"quorum-queues-without-elected-leaders"}, scope, []string{"pattern", args[0]})...)
+				ok, reason, err := c.node.healthy(slices.Concat([]string{"quorum-queues-without-elected-leaders"}, scope, []string{"pattern", args[0]})...)
 				if err != nil {
 					return err
 				}
 				if !ok {
-					return c.failed(reason, map[string]any{"node": name})
+					return c.out.failed(reason, map[string]any{"node": name})
 				}
-				return c.passed(fmt.Sprintf("Node %s reported all quorum queue as having responsive leader replicas", name), nil)
+				return c.out.passed(fmt.Sprintf("Node %s reported all quorum queue as having responsive leader replicas", name), nil)
 			},
 		},
 		resetStatistics(),
@@ -128,12 +117,12 @@ func diagnosticCommands() []*command {
 				f.Bool("offline", false, "ignored; this command never contacts a node")
 			},
 			run: func(c *call, args []string) error {
-				c.banner("Will resolve hostname %s using the system's resolver", args[0])
+				c.out.banner("Will resolve hostname %s using the system's resolver", args[0])
 				addresses, err := net.DefaultResolver.LookupHost(c.ctx, args[0])
 				if err != nil {
 					return &failure{code: exitUnavailable, text: err.Error()}
 				}
-				return c.printResult(strings.Join(addresses, "\n"), map[string]any{"result": "ok", "addresses": addresses})
+				return c.out.print(strings.Join(addresses, "\n"), map[string]any{"result": "ok", "addresses": addresses})
 			},
 		},
 	}
@@ -144,19 +133,18 @@ func healthCheck(name string, of programs, short, banner, passed string, path ..
 	return &command{
 		use: name, section: healthChecks, tools: of, short: short,
 		run: func(c *call, _ []string) error {
-			node, err := c.nodeName()
+			node, err := c.announce(banner)
 			if err != nil {
 				return err
 			}
-			c.banner(banner, node)
-			ok, reason, err := c.healthy(path...)
+			ok, reason, err := c.node.healthy(path...)
 			if err != nil {
 				return err
 			}
 			if !ok {
-				return c.failed(reason, map[string]any{"node": node})
+				return c.out.failed(reason, map[string]any{"node": node})
 			}
-			return c.passed(fmt.Sprintf(passed, node), nil)
+			return c.out.passed(fmt.Sprintf(passed, node), nil)
 		},
 	}
 }
@@ -168,15 +156,62 @@ func resetStatistics() *command {
 		flags: func(f *pflag.FlagSet) { f.BoolVar(&all, "all", false, "clear the statistics on all nodes") },
 		run: func(c *call, _ []string) error {
 			if all {
-				c.banner("Resetting statistics database in all nodes")
+				c.out.banner("Resetting statistics database in all nodes")
 				return c.succeeded(c.node.Delete(c.ctx, control.Path("reset"), ""))
 			}
 			name, err := c.targetNodeName()
 			if err != nil {
 				return err
 			}
-			c.banner("Resetting statistics database on node %s", name)
+			c.out.banner("Resetting statistics database on node %s", name)
 			return c.succeeded(c.node.Delete(c.ctx, control.Path("reset", name), ""))
 		},
 	}
+}
+
+// attemptCommands returns the commands for authentication attempt statistics.
+func attemptCommands() []*command {
+	var bySource bool
+	return []*command{
+		{
+			use: "list_node_auth_attempt_stats [--by-source]", alias: "list_node_auth_attempts", section: observability, tools: inDiagnostics,
+			short: "Shows the number of login attempts on the node, by protocol",
+			flags: func(f *pflag.FlagSet) {
+				f.BoolVar(&bySource, "by-source", false, "group by client address and username (requires the track_auth_attempt_source setting)")
+			},
+			run: func(c *call, _ []string) error { return listAttempts(c, bySource) },
+		},
+		{
+			use: "reset_node_auth_attempt_metrics", section: observability, tools: inDiagnostics, short: "Resets the node's login attempt counters",
+			run: func(c *call, _ []string) error {
+				name, err := c.announce("Reset auth attempt metrics on node %s ...")
+				if err != nil {
+					return err
+				}
+				return c.succeeded(c.node.Delete(c.ctx, control.Path("auth", "attempts", name), ""))
+			},
+		},
+	}
+}
+
+func listAttempts(c *call, bySource bool) error {
+	name, err := c.announce("Listing authentication\n attempts for node %q ...")
+	if err != nil {
+		return err
+	}
+	path, columns := []string{"auth", "attempts", name}, []string{"protocol", "auth_attempts", "auth_attempts_failed", "auth_attempts_succeeded"}
+	if bySource {
+		path, columns = append(path, "source"), append([]string{"remote_address", "username"}, columns...)
+	}
+	attempts := []row{}
+	if err := c.node.Get(c.ctx, control.Path(path...), &attempts); err != nil {
+		return err
+	}
+	switch {
+	case c.formatter == "json":
+		return c.out.printJSON(map[string]any{"result": "ok", "node": name, "attempts": attempts})
+	case len(attempts) == 0:
+		return c.out.message("Node " + name + " reported no authentication attempt stats")
+	}
+	return c.out.rows(columns, attempts)
 }

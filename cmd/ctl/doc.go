@@ -6,4 +6,8 @@
 // The package calls the node's RabbitMQ-compatible HTTP API through cmd/control and keeps no state. It must work with older nodes, so it
 // reads renamed JSON fields by their old names. A command destroys only the data named by the user. Anything more requires an option such
 // as --force or --yes.
+//
+// Each family of commands has one file, with its rows of the command table (allCommands) and the functions that run them. Such a function
+// takes a call, which holds the flags, the connection to the node (nodeAPI) and the output (printer). Give these three types a new method
+// only if several families need it.
 package ctl

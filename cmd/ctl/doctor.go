@@ -67,11 +67,11 @@ func doctorCommands() []*command {
 
 func runDoctor(c *call, _ []string) error {
 	var d diagnosis
-	err := c.getReport(&d)
+	err := fetchDiagnosis(c, &d)
 	refusal, refused := errors.AsType[*control.Refusal](err)
 	switch {
-	case refused && refusal.Code == http.StatusServiceUnavailable && c.isStarting():
-		d = startupDiagnosis(c.self)
+	case refused && refusal.Code == http.StatusServiceUnavailable && c.node.isStarting():
+		d = startupDiagnosis(c.node.self)
 	case errors.Is(err, control.ErrUnreachable), errors.Is(err, context.DeadlineExceeded), refused && refusal.Code >= http.StatusInternalServerError:
 		d = noDiagnosis(err.Error() + ". Check that the node is running and can reach a majority of the cluster, or try another node.")
 	case err != nil:
@@ -79,7 +79,7 @@ func runDoctor(c *call, _ []string) error {
 	case d.Verdict == "":
 		d = noDiagnosis("The node runs an older release. Use a node that has been upgraded.")
 	}
-	if err := c.printResult(d.text(), d); err != nil {
+	if err := c.out.print(d.text(), d); err != nil {
 		return err
 	}
 	switch d.Verdict {
@@ -89,12 +89,6 @@ func runDoctor(c *call, _ []string) error {
 		return &failure{code: exitFindings, bare: true}
 	}
 	return &failure{code: exitUnknown, bare: true}
-}
-
-// isStarting reports whether the node responds and says that it is starting.
-func (c *call) isStarting() bool {
-	self, err := c.describeNode()
-	return err == nil && self.Waiting != ""
 }
 
 // startupDiagnosis is the report about a node that has no cluster yet, and therefore nothing else to check.
@@ -154,4 +148,20 @@ func (c *findingClient) text() string {
 		text += fmt.Sprintf(", prefetch %d", c.Prefetch)
 	}
 	return text
+}
+
+// fetchDiagnosis fetches the doctor's report, for one virtual host if --vhost is given.
+func fetchDiagnosis(c *call, into any) error {
+	if !c.changed("vhost") {
+		return c.node.Get(c.ctx, control.Path("warren", "stuck"), into)
+	}
+	err := c.node.Get(c.ctx, control.Path("warren", "stuck", c.vhost), into)
+	if !isMissing(err) {
+		return err
+	}
+	// Every virtual host has this exchange. Reading the virtual host itself would need the administrator tag.
+	if err := c.node.Get(c.ctx, control.Path("exchanges", c.vhost, "amq.direct"), new(any)); err != nil {
+		return orMissing(err, noVHost(c.vhost))
+	}
+	return misuse("the node runs an older release that cannot limit the report to one virtual host; omit --vhost, or use an upgraded node")
 }

@@ -58,16 +58,16 @@ func findCommands() []*command {
 					query.Set(name, value)
 				}
 			}
-			return c.findMessage(query)
+			return findMessage(c, query)
 		},
 	}}
 }
 
-func (c *call) findMessage(query url.Values) error {
+func findMessage(c *call, query url.Values) error {
 	if c.formatter == "csv" {
 		return misuse("find_message has no CSV output; use --formatter json")
 	}
-	c.banner("Searching vhost '%s' ...", c.vhost)
+	c.out.banner("Searching vhost '%s' ...", c.vhost)
 	var raw json.RawMessage
 	err := c.node.Get(c.ctx, control.Path("warren", "messages", c.vhost)+"?"+query.Encode(), &raw)
 	if err != nil {
@@ -78,7 +78,7 @@ func (c *call) findMessage(query url.Values) error {
 	if err := json.Unmarshal(raw, &report); err != nil {
 		return fmt.Errorf("decode the result of the search: %w", err)
 	}
-	if err := c.printResult(report.text(!query.Has("message_id")), raw); err != nil {
+	if err := c.out.print(report.text(!query.Has("message_id")), raw); err != nil {
 		return err
 	}
 	return report.outcome()

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -136,4 +138,87 @@ func prettyRows(columns []string, rows []row) string {
 	}
 	b.WriteString(rule("└", "┴", "┘"))
 	return b.String()
+}
+
+// tableRows formats rabbitmqctl's tab-separated table. An empty table has no header.
+func tableRows(columns []string, rows []row, header bool) string {
+	var b strings.Builder
+	for i, r := range rows {
+		if i == 0 && header {
+			b.WriteString(strings.Join(columns, "\t") + "\n")
+		}
+		b.WriteString(strings.Join(cells(columns, r), "\t") + "\n")
+	}
+	return b.String()
+}
+
+func cells(columns []string, r row) []string {
+	cells := make([]string, len(columns))
+	for i, column := range columns {
+		cells[i] = cell(r[column])
+	}
+	return cells
+}
+
+// cell formats a value as rabbitmqctl's tables do, with lists and objects in Erlang syntax.
+func cell(v any) string {
+	switch v := v.(type) {
+	case nil:
+		return ""
+	case string:
+		return escape(v)
+	case bool:
+		return strconv.FormatBool(v)
+	case float64: // JSON numbers decode as floats, but most are integers
+		return strconv.FormatFloat(v, 'f', -1, 64)
+	case []any:
+		parts := make([]string, len(v))
+		for i := range v {
+			parts[i] = cell(v[i])
+		}
+		return "[" + strings.Join(parts, ", ") + "]"
+	case map[string]any:
+		parts := make([]string, 0, len(v))
+		for _, k := range slices.Sorted(maps.Keys(v)) {
+			parts = append(parts, fmt.Sprintf("{%q,%s}", k, inner(v[k])))
+		}
+		return "[" + strings.Join(parts, ",") + "]"
+	}
+	return fmt.Sprint(v)
+}
+
+// inner formats a value nested in a list or object. Unlike in a top-level table cell, strings are quoted.
+func inner(v any) string {
+	if s, ok := v.(string); ok {
+		return strconv.Quote(s)
+	}
+	return cell(v)
+}
+
+// escape escapes the characters that would break a table's layout.
+func escape(s string) string {
+	return strings.NewReplacer("\\", `\\`, "\t", `\t`, "\n", `\n`, "\r", `\r`).Replace(s)
+}
+
+// term writes a value in Erlang's syntax.
+func term(v any) string {
+	switch v := v.(type) {
+	case nil:
+		return "undefined"
+	case string:
+		return "<<" + strconv.Quote(v) + ">>"
+	case []any:
+		parts := make([]string, len(v))
+		for i := range v {
+			parts[i] = term(v[i])
+		}
+		return "[" + strings.Join(parts, ",") + "]"
+	case map[string]any:
+		parts := make([]string, 0, len(v))
+		for _, k := range slices.Sorted(maps.Keys(v)) {
+			parts = append(parts, "{"+policy.Atom(k)+","+term(v[k])+"}")
+		}
+		return "[" + strings.Join(parts, ",") + "]"
+	}
+	return cell(v)
 }

@@ -176,22 +176,145 @@ func helpCommands() []*command {
 		{
 			use: "version", section: help, tools: inBoth | inPlugins, short: "Shows the version of this tool", offline: true,
 			run: func(c *call, _ []string) error {
-				version := c.Version
-				if IsProgram(c.Program) { // when run under a RabbitMQ tool's name, print the RabbitMQ version that scripts expect
+				version := c.tool.Version
+				if IsProgram(c.tool.Program) { // when run under a RabbitMQ tool's name, print the RabbitMQ version that scripts expect
 					version = management.RabbitMQVersion
 				}
-				return c.printResult(version, map[string]any{"version": version})
+				return c.out.print(version, map[string]any{"version": version})
 			},
 		},
 		{
 			use: "autocomplete [prefix]", maxArgs: 1, section: help, tools: inBoth | inPlugins | inQueues, offline: true,
 			short: "Lists the commands that start with a prefix",
 			run: func(c *call, args []string) error {
-				for _, name := range c.commandNames(strings.Join(args, "")) {
-					fmt.Fprintln(c.Out, name)
+				for _, name := range c.tool.commandNames(strings.Join(args, "")) {
+					fmt.Fprintln(c.out.stdout, name)
 				}
 				return nil
 			},
 		},
+	}
+}
+
+const (
+	helpWidth = 100 // maximum length of a line of help
+	nameWidth = 28  // width of the name column in a list of commands
+	indent    = "   "
+)
+
+// wrap breaks text into lines of at most helpWidth columns. It prefixes the first line with first, and all other lines with rest.
+func wrap(text, first, rest string) string { return wrapWords(strings.Fields(text), first, rest) }
+
+func wrapWords(words []string, first, rest string) string {
+	var b strings.Builder
+	line := first
+	for i, word := range words {
+		switch {
+		case i == 0:
+			line += word
+		case len(line)+1+len(word) > helpWidth:
+			b.WriteString(line + "\n")
+			line = rest + word
+		default:
+			line += " " + word
+		}
+	}
+	return b.String() + line + "\n"
+}
+
+// wrapUsage wraps a usage line. It keeps bracketed text together, unless that text is longer than a line.
+func wrapUsage(usage string) string {
+	var words []string
+	depth := 0
+	for word := range strings.FieldsSeq(usage) {
+		if last := len(words) - 1; depth > 0 && len(indent+words[last]+" "+word) <= helpWidth {
+			words[last] += " " + word
+		} else {
+			words = append(words, word)
+		}
+		depth += strings.Count(word, "[") + strings.Count(word, "<") - strings.Count(word, "]") - strings.Count(word, ">")
+	}
+	return wrapWords(words, "", indent)
+}
+
+// listEntry formats a command and its description in two columns. A long name gets a line of its own.
+func listEntry(name, description string) string {
+	column := func(name string) string { return fmt.Sprintf("%s%-*s  ", indent, nameWidth, name) }
+	if len(name) > nameWidth {
+		return indent + name + "\n" + wrap(description, column(""), column(""))
+	}
+	return wrap(description, column(name), column(""))
+}
+
+// examples returns sample arguments for the command's help, quoted for a POSIX shell.
+func (c *command) examples() []string { return exampleArguments()[c.name()] }
+
+func exampleArguments() map[string][]string {
+	return map[string][]string{
+		"add_member":                   {"orders n4"},
+		"add_super_stream":             {"invoices --partitions 3 --max-age P7D", "invoices --binding-keys amer,emea,apac"},
+		"reset_offset":                 {"--stream events --reference billing --offset=-1"},
+		"add_user":                     {"alice 's3cret'"},
+		"add_vhost":                    {"shop --description 'Online shop' --default-queue-type quorum"},
+		"await_online_nodes":           {"3 --timeout 120"},
+		"change_password":              {"alice 'n3w-s3cret'"},
+		"check_certificate_expiration": {"--within 2 --unit months"},
+		"check_delivery":               {"amqp://guest:guest@localhost:5672"},
+		"check_protocol_listener":      {"amqps"},
+		"clear_user_limits":            {"alice max-channels"},
+		"close_all_connections":        {"-p shop --per-connection-delay 100 'planned maintenance'"},
+		"close_connection":             {"'10.0.0.7:51234 -> 10.0.0.1:5672' 'stuck consumer'"},
+		"consume_event_stream":         {"--pattern '^queue' --duration 60"},
+		"declare_binding":              {"events orders --routing-key 'order.#'"},
+		"declare_exchange":             {"events --type topic"},
+		"backup":                       {"warren.backup", "--vhost shop shop.backup", "--verify warren.backup"},
+		"declare_queue":                {`orders --type quorum --arguments '{"x-max-length":10000}'`},
+		"delete_binding":               {"events orders --routing-key 'order.#'"},
+		"delete_member":                {"orders n1"},
+		"delete_messages":              {"orders --numbers 7,9", "orders --routing-key order.test --yes"},
+		"delete_mqtt_session":          {"sensor-17"},
+		"delete_queue":                 {"-p shop orders --if-empty"},
+		"delete_retained_message":      {"sensors/17/status"},
+		"encrypt_conf_value":           {"'s3cret' 'my passphrase'"},
+		"export_definitions":           {"definitions.json", "--only-vhost shop shop.json"},
+		"find_message":                 {"--message-id order-17", "-p shop --header customer=42 --queue orders"},
+		"forget_cluster_node":          {"n3"},
+		"grow":                         {`n4 all --queue-pattern '^orders\.'`},
+		"grow_to_count":                {"5 all"},
+		"import_definitions":           {"definitions.json"},
+		"join_cluster":                 {"rabbit@n1"},
+		"list_channels":                {"name prefetch_count messages_unacknowledged"},
+		"list_connections":             {"name user state blocked_reason"},
+		"list_messages":                {"orders --limit 10", "orders number payload --header region=eu"},
+		"list_scheduled":               {"reminders --limit 10", "--exchange later message_id due"},
+		"cancel_scheduled":             {"reminders --message-id order-17"},
+		"reschedule":                   {"reminders --message-id order-17 --at +90m", "reminders --number 4 --at 2030-01-31T09:00:00Z"},
+		"restore":                      {"warren.backup", "warren.backup --vhost shop --queue orders --overwrite"},
+		"list_policies_that_match":     {"orders.eu"},
+		"list_queues":                  {"-p shop name messages_ready messages_unacknowledged consumers", "name leader members --formatter json"},
+		"log_tail":                     {"-N 50"},
+		"migrate": {"--from http://admin@rabbit:15672 --from-password-file secret.txt --dry-run",
+			`--from https://admin@rabbit:15671 -p shop --queues '^orders\.'`},
+		"move_messages":                {"orders orders.eu --header region=eu"},
+		"peek":                         {"orders 1"},
+		"publish":                      {"orders 'hello'", `--exchange events order.created '{"id":1}'`, "orders --lines --file orders.jsonl"},
+		"rebalance":                    {"all", "quorum --vhost-pattern '^shop$'"},
+		"remove_node":                  {"n5", "n5 --dry-run", "n5 --cancel"},
+		"requeue_messages":             {"orders.failed"},
+		"set_disk_free_limit":          {"10GB", "mem_relative 1.5"},
+		"set_global_parameter":         {`cluster_tags '{"region":"eu"}'`},
+		"set_log_level":                {"debug"},
+		"set_operator_policy":          {`cap '.*' '{"max-length":1000000}' --apply-to queues`},
+		"set_permissions":              {"-p shop alice '.*' '.*' '.*'", `-p shop reporter '^$' '^$' '^orders\.'`},
+		"set_permissions_globally":     {"alice '.*' '.*' '.*'"},
+		"set_policy":                   {`dlx '^orders\.' '{"dead-letter-exchange":"failed"}' --apply-to queues`},
+		"set_topic_permissions":        {`alice amq.topic '^orders\.' '.*'`},
+		"set_user_limits":              {`alice '{"max-connections":10,"max-channels":100}'`},
+		"set_user_tags":                {"alice monitoring policymaker"},
+		"set_vhost_limits":             {`-p shop '{"max-connections":100,"max-queues":1000}'`, `-p shop '{"max-publish-rate":1000,"max-stored-bytes":1000000000}'`},
+		"set_vm_memory_high_watermark": {"0.6", "absolute 4GiB"},
+		"transfer_leadership":          {"orders n2", "--group 3 n2"},
+		"update_vhost_metadata":        {"shop --tags production,eu"},
+		"wait":                         {"--pid 4242"},
 	}
 }

@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/pflag"
 
-	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -23,15 +26,15 @@ func lifecycleCommands() []*command {
 				f.BoolVar(&idempotent, "idempotent", false, "succeed even if the node is not running")
 			},
 			run: func(c *call, _ []string) error {
-				name, err := c.nodeName()
+				name, err := c.node.name()
 				if errors.Is(err, control.ErrUnreachable) && idempotent {
 					return c.printValue("The node is no longer running")
 				}
 				if err != nil {
 					return err
 				}
-				c.banner("Stopping and halting node %s ...", name)
-				return c.stopped(c.stop(true))
+				c.out.banner("Stopping and halting node %s ...", name)
+				return reportStopped(c, stopNode(c, true))
 			},
 		},
 		{
@@ -46,28 +49,28 @@ func lifecycleCommands() []*command {
 					return err
 				}
 				wait = wait && !c.changed("no-wait")
-				c.banner("Shutting down RabbitMQ node %s running at PID %d", self.Name, self.PID)
+				c.out.banner("Shutting down RabbitMQ node %s running at PID %d", self.Name, self.PID)
 				if wait {
-					c.banner("Waiting for PID %d to terminate", self.PID)
+					c.out.banner("Waiting for PID %d to terminate", self.PID)
 				}
-				if err := c.stop(wait); err != nil || !wait {
-					return c.stopped(err)
+				if err := stopNode(c, wait); err != nil || !wait {
+					return reportStopped(c, err)
 				}
-				return c.printResult(fmt.Sprintf("RabbitMQ node %s running at PID %d successfully shut down", self.Name, self.PID),
+				return c.out.print(fmt.Sprintf("RabbitMQ node %s running at PID %d successfully shut down", self.Name, self.PID),
 					map[string]any{"result": "ok", "node": self.Name})
 			},
 		},
 		adminCommand("suspend_listeners", inCtl, connections, "Stops accepting client connections; existing connections stay open",
 			"Will suspend client connection listeners on node %s. The node will no longer accept client connections!",
-			func(c *call) error { return c.sendAdminCommand(http.MethodPut, "", "suspension") }),
+			func(c *call) error { return sendAdminCommand(c, http.MethodPut, "", "suspension") }),
 		adminCommand("resume_listeners", inCtl, connections, "Resumes accepting client connections",
 			"Will resume client connection listeners on node %s. The node will now accept client connections",
-			func(c *call) error { return c.sendAdminCommand(http.MethodDelete, "", "suspension") }),
+			func(c *call) error { return sendAdminCommand(c, http.MethodDelete, "", "suspension") }),
 		adminCommand("rotate_logs", inCtl, nodes, "Reopens the log file after external rotation (same as SIGHUP)", "Rotating logs for node %s ...",
-			func(c *call) error { return c.sendAdminCommand(http.MethodPost, "", "log", "rotation") }),
+			func(c *call) error { return sendAdminCommand(c, http.MethodPost, "", "log", "rotation") }),
 		adminCommand("force_gc", inCtl, nodes, "Runs garbage collection and returns free memory to the operating system",
 			"Will ask all processes on node %s to schedule a full sweep GC",
-			func(c *call) error { return c.sendAdminCommand(http.MethodPost, "", "collection") }),
+			func(c *call) error { return sendAdminCommand(c, http.MethodPost, "", "collection") }),
 		adminCommand("drain", inUpgrade, nodes, "Puts the node in maintenance mode, in which it serves no clients and leads no queues",
 			"Will put node %s into maintenance mode. The node will no longer serve any client traffic!", drain),
 		adminCommand("revive", inUpgrade, nodes, "Takes the node out of maintenance mode",
@@ -87,29 +90,29 @@ func adminCommand(name string, of programs, in section, short, banner string, do
 			if err != nil {
 				return err
 			}
-			c.banner(banner, node)
+			c.out.banner(banner, node)
 			return c.succeeded(do(c))
 		},
 	}
 }
 
-func drain(c *call) error  { return c.maintain(http.MethodPut) }
-func revive(c *call) error { return c.maintain(http.MethodDelete) }
+func drain(c *call) error  { return setMaintenance(c, http.MethodPut) }
+func revive(c *call) error { return setMaintenance(c, http.MethodDelete) }
 
-// maintain turns maintenance mode on or off for the target node. If --url is given, --node can select another cluster member.
-func (c *call) maintain(method string) error {
+// setMaintenance turns maintenance mode on or off for the target node. If --url is given, --node can select another cluster member.
+func setMaintenance(c *call, method string) error {
 	name, err := c.targetNodeName()
 	if err != nil {
 		return err
 	}
 	if method == http.MethodPut {
-		defer c.showDrainProgress(name)()
+		defer showDrainProgress(c, name)()
 	}
 	return c.node.Send(c.ctx, method, control.Path("warren", "nodes", name, "maintenance"), nil)
 }
 
 // sendAdminCommand sends a request to /api/warren/nodes/{target node}/{what}. A non-empty value is sent in the body.
-func (c *call) sendAdminCommand(method, value string, what ...string) error {
+func sendAdminCommand(c *call, method, value string, what ...string) error {
 	name, err := c.targetNodeName()
 	if err != nil {
 		return err
@@ -121,25 +124,8 @@ func (c *call) sendAdminCommand(method, value string, what ...string) error {
 	return c.node.Send(c.ctx, method, control.Path(append([]string{"warren", "nodes", name}, what...)...), body)
 }
 
-// targetNodeName returns the name of the command's target node. If --url is given, --node can select any cluster member.
-func (c *call) targetNodeName() (string, error) {
-	if c.url == "" || c.target.node == "" || c.target.node == defaultNodeName {
-		return c.nodeName()
-	}
-	all, err := c.nodes()
-	if err != nil {
-		return "", err
-	}
-	for _, n := range all {
-		if management.IsCalled(n.Name, c.target.node) {
-			return n.Name, nil
-		}
-	}
-	return "", &failure{code: exitUnavailable, text: fmt.Sprintf("Node %s is not a member of the cluster. cluster_status lists the members.", c.target.node)}
-}
-
-// stop asks the node to exit. If wait is true, it blocks until the node stops responding.
-func (c *call) stop(wait bool) error {
+// stopNode asks the node to exit. If wait is true, it blocks until the node stops responding.
+func stopNode(c *call, wait bool) error {
 	err := c.node.Post(c.ctx, "/stop", nil, nil)
 	if errors.Is(err, control.ErrUnreachable) && c.ctx.Err() == nil {
 		err = nil // the node exited before it could respond
@@ -153,10 +139,187 @@ func (c *call) stop(wait bool) error {
 	})
 }
 
-// stopped finishes a command that stopped the node. Unlike c.succeeded, it uses the cached node name, since the node cannot answer.
-func (c *call) stopped(err error) error {
+// reportStopped finishes a command that stopped the node. Unlike c.succeeded, it uses the cached node name, since the node cannot answer.
+func reportStopped(c *call, err error) error {
 	if err != nil || c.formatter != "json" {
 		return err
 	}
-	return c.printJSON(map[string]any{"result": "ok", "node": c.name})
+	return c.out.printJSON(map[string]any{"result": "ok", "node": c.node.cachedName})
+}
+
+// showDrainProgress shows a draining node's leadership transfers until the returned function is called.
+func showDrainProgress(c *call, node string) (ended func()) {
+	given := func() (int, error) {
+		var cluster struct {
+			Nodes []struct {
+				Name  string
+				Leads int
+			}
+		}
+		err := c.node.Get(c.ctx, control.Path("warren", "cluster"), &cluster)
+		for _, n := range cluster.Nodes {
+			if n.Name == node {
+				return -n.Leads, err
+			}
+		}
+		return 0, err
+	}
+	if !isTerminal(c.out.stderr) || c.dryRun {
+		return func() {}
+	}
+	before, err := given()
+	if err != nil {
+		return func() {}
+	}
+	return c.out.showProgress("transferring leadership", given, -before)
+}
+
+func startAppCommand() *command {
+	cmd := adminCommand("start_app", inCtl, nodes, "Takes the node out of maintenance mode, and applies a changed configuration", "Starting node %s ...", startApp)
+	cmd.defaultTimeout = 300
+	cmd.long = "After stop_app, the node rereads its configuration files, enabled_plugins and local definitions files. If they have changed, " +
+		"it restarts within the same process, and loses the non-durable queues that are not replicated. The command returns when the node serves clients.\n\n" +
+		"If the node cannot start with the changed configuration, the command fails, and the node stays in maintenance mode with its previous configuration. " +
+		"Use revive to end maintenance mode without rereading the configuration. With --url, start_app is the same as revive."
+	return cmd
+}
+
+func startApp(c *call) error {
+	if !c.node.IsLocal() {
+		c.out.warn("start_app with --url does not reread the configuration; " +
+			"to apply changes, run stop_app and start_app on the node's machine")
+		return revive(c)
+	}
+	var reload control.Reload
+	if err := c.node.Post(c.ctx, "/reload", nil, &reload); err != nil && !isMissing(err) { // an older release does not have the route
+		return err
+	}
+	if !reload.Restarting {
+		return revive(c)
+	}
+	c.out.warn("the configuration has changed, so the node restarts and loses its non-durable queues that are not replicated")
+	for _, w := range reload.Warnings {
+		c.out.warn(w)
+	}
+	return awaitReload(c)
+}
+
+// awaitReload waits until the node has restarted.
+func awaitReload(c *call) error {
+	before, err := c.node.describe()
+	if err != nil {
+		return err
+	}
+	visible := processExists(before.PID) // false if the node runs in another container
+	return c.until(func() (bool, error) {
+		self, err := c.node.Self(c.ctx)
+		switch {
+		case errors.Is(err, control.ErrUnreachable) && visible && !processExists(before.PID):
+			return false, &failure{code: exitUnavailable, text: "The node exited while it applied the changed configuration. See its log for details."}
+		case err != nil || self.Reloading || !self.Ready:
+			return false, c.ctx.Err()
+		case self.ReloadError != "":
+			return false, &failure{code: exitUnavailable,
+				text: "The node cannot start with the changed configuration, and stays in maintenance mode with the previous one: " + self.ReloadError}
+		}
+		return true, nil
+	})
+}
+
+func awaitCommands() []*command {
+	var process int
+	return []*command{
+		{
+			use: "await_startup", section: nodes, tools: inCtl, defaultTimeout: 300, short: "Waits until the node has started and is serving clients",
+			run: func(c *call, _ []string) error {
+				return c.succeeded(c.until(func() (bool, error) { return isReady(c) }))
+			},
+		},
+		{
+			use: "await_online_nodes <count>", minArgs: 1, maxArgs: 1, section: clustering, tools: inCtl,
+			defaultTimeout: 300, short: "Waits until at least <count> cluster nodes are running",
+			run: func(c *call, args []string) error {
+				count, err := strconv.Atoi(args[0])
+				if err != nil || count < 1 {
+					return badArgument("Bad argument: " + args[0])
+				}
+				name, err := c.node.name()
+				if err != nil {
+					return err
+				}
+				c.out.banner("Will wait for at least %d nodes to join the cluster of %s. Timeout: %.0f seconds.", count, name, c.timeout)
+				return c.succeeded(c.until(func() (bool, error) {
+					nodes, err := c.node.nodes()
+					if refusedWith(err, http.StatusServiceUnavailable) != nil {
+						return false, nil // the node has no cluster yet
+					}
+					running := 0
+					for _, n := range nodes {
+						if n.Running {
+							running++
+						}
+					}
+					return running >= count, err
+				}))
+			},
+		},
+		{
+			use: "wait [<pidfile>] [--pid|-P <pid>]", maxArgs: 1, section: nodes, tools: inBoth, defaultTimeout: 10,
+			short: "Waits until the node is serving clients, and fails if the given process exits first",
+			flags: func(f *pflag.FlagSet) { f.IntVarP(&process, "pid", "P", 0, "process ID of the node") },
+			run: func(c *call, args []string) error {
+				switch {
+				case process != 0 && len(args) == 1:
+					return misuse("Cannot specify both pid and pidfile")
+				case process == 0 && len(args) == 0:
+					return misuse("No pid or pidfile specified")
+				}
+				return waitForProcess(c, process, args)
+			},
+		},
+	}
+}
+
+// isReady reports whether a starting node is ready. It searches for the node's data directory on every call, because the directory cannot
+// be found until the node listens on its control socket.
+func isReady(c *call) (bool, error) {
+	node, err := c.find()
+	if err != nil {
+		return false, err
+	}
+	self, err := node.Self(c.ctx)
+	if errors.Is(err, control.ErrUnreachable) && c.ctx.Err() == nil {
+		return false, nil
+	}
+	return err == nil && self.Ready, err
+}
+
+func waitForProcess(c *call, pid int, file []string) error {
+	if len(file) == 1 {
+		c.out.banner("Waiting for pid file '%s' to appear", file[0])
+		err := c.until(func() (bool, error) {
+			b, err := tlsfiles.ReadText(file[0])
+			if errors.Is(err, os.ErrNotExist) || (err == nil && len(b) == 0) {
+				return false, nil
+			}
+			if err != nil {
+				return false, &failure{code: exitSoftware, text: "Error: could not read pid. Detail: " + err.Error(), bare: true}
+			}
+			if pid, err = strconv.Atoi(strings.TrimSpace(string(b))); err != nil {
+				return false, &failure{code: exitSoftware, text: "Error: garbage in pid file.", bare: true}
+			}
+			return true, nil
+		})
+		if err != nil {
+			return err
+		}
+		c.out.banner("pid is %d", pid)
+	}
+	c.out.banner("Waiting for the node while OS process '%d' is running", pid)
+	return c.succeeded(c.until(func() (bool, error) {
+		if !processExists(pid) {
+			return false, &failure{code: exitSoftware, text: "Error: process is not running.", bare: true}
+		}
+		return isReady(c)
+	}))
 }

@@ -24,15 +24,15 @@ func limitCommands() []*command {
 			long: "The definition is a JSON object with the keys max-connections, max-queues, max-publish-rate (messages per second), " +
 				"max-publish-byte-rate (bytes per second) and max-stored-bytes. A limit that you omit is cleared.",
 			run: func(c *call, args []string) error {
-				c.banner("Setting vhost limits to \"%s\" for vhost %q ...", args[0], c.vhost)
-				return c.setLimits(args[0], "vhost-limits", c.vhost, vhostLimits(), noVHost(c.vhost))
+				c.out.banner("Setting vhost limits to \"%s\" for vhost %q ...", args[0], c.vhost)
+				return setLimits(c, args[0], "vhost-limits", c.vhost, vhostLimits(), noVHost(c.vhost))
 			},
 		},
 		{
 			use: "clear_vhost_limits [--vhost <vhost>]", section: vhosts, tools: inCtl, short: "Clears a virtual host's limits",
 			run: func(c *call, _ []string) error {
-				c.banner("Clearing vhost %q limits ...", c.vhost)
-				return c.clearLimits("vhost-limits", c.vhost, vhostLimits(), noVHost(c.vhost))
+				c.out.banner("Clearing vhost %q limits ...", c.vhost)
+				return clearLimits(c, "vhost-limits", c.vhost, vhostLimits(), noVHost(c.vhost))
 			},
 		},
 		listLimits("list_vhost_limits [--vhost <vhost>] [--global] [--no-table-headers]", "vhost", vhosts),
@@ -42,8 +42,8 @@ func limitCommands() []*command {
 			long: "The definition is a JSON object with the keys max-connections, max-channels, max-publish-rate (messages per second), " +
 				"max-publish-byte-rate (bytes per second) and max-stored-bytes. A limit that you omit keeps its value.",
 			run: func(c *call, args []string) error {
-				c.banner("Setting user limits to \"%s\" for user %q ...", args[1], args[0])
-				return c.setLimits(args[1], "user-limits", args[0], nil, noUser(args[0]))
+				c.out.banner("Setting user limits to \"%s\" for user %q ...", args[1], args[0])
+				return setLimits(c, args[1], "user-limits", args[0], nil, noUser(args[0]))
 			},
 		},
 		{
@@ -52,12 +52,12 @@ func limitCommands() []*command {
 			run: func(c *call, args []string) error {
 				names := []string{args[1]}
 				if args[1] == "all" {
-					c.banner("Clearing all limits for user %q ...", args[0])
+					c.out.banner("Clearing all limits for user %q ...", args[0])
 					names = userLimits()
 				} else {
-					c.banner("Clearing %q limit for user %q ...", args[1], args[0])
+					c.out.banner("Clearing %q limit for user %q ...", args[1], args[0])
 				}
-				return c.clearLimits("user-limits", args[0], names, noUser(args[0]))
+				return clearLimits(c, "user-limits", args[0], names, noUser(args[0]))
 			},
 		},
 		listLimits("list_user_limits [--user <username>] [--global]", "user", users),
@@ -65,7 +65,7 @@ func limitCommands() []*command {
 }
 
 // setLimits applies the limits in a JSON document and clears all other limits.
-func (c *call) setLimits(document, kind, of string, all []string, missing error) error {
+func setLimits(c *call, document, kind, of string, all []string, missing error) error {
 	limits, err := parseObject(document)
 	if err != nil {
 		return err
@@ -76,23 +76,16 @@ func (c *call) setLimits(document, kind, of string, all []string, missing error)
 		}
 	}
 	all = slices.DeleteFunc(slices.Clone(all), func(name string) bool { return limits[name] != nil })
-	return c.clearLimits(kind, of, all, missing)
+	return clearLimits(c, kind, of, all, missing)
 }
 
-func (c *call) clearLimits(kind, of string, names []string, missing error) error {
+func clearLimits(c *call, kind, of string, names []string, missing error) error {
 	for _, name := range names {
 		if err := c.node.Delete(c.ctx, control.Path(kind, of, name), ""); err != nil {
 			return orMissing(err, missing)
 		}
 	}
 	return c.succeeded(nil)
-}
-
-func orMissing(err, missing error) error {
-	if isMissing(err) {
-		return missing
-	}
-	return err
 }
 
 // listLimits returns a command that prints limits as JSON, in the format accepted by setLimits.
@@ -113,10 +106,10 @@ func listLimits(use, of string, in section) *command {
 				path, missing = []string{"user-limits", name}, noUser(name)
 			}
 			if global {
-				c.banner("Listing limits for all %ss ...", of)
+				c.out.banner("Listing limits for all %ss ...", of)
 				path = path[:1]
 			} else {
-				c.banner("Listing limits for %s %q ...", of, path[1])
+				c.out.banner("Listing limits for %s %q ...", of, path[1])
 			}
 			var found []struct {
 				User, VHost string
@@ -130,16 +123,16 @@ func listLimits(use, of string, in section) *command {
 				for i, f := range found {
 					rows[i] = row{of: f.User + f.VHost, "limits": string(f.Value)}
 				}
-				return c.rows([]string{of, "limits"}, rows)
+				return c.out.rows([]string{of, "limits"}, rows)
 			}
 			if len(found) == 0 && of == "user" {
-				return c.printResult("{}", map[string]any{})
+				return c.out.print("{}", map[string]any{})
 			}
 			if len(found) == 0 { // Ansible's RabbitMQ module expects an empty line
-				return c.printResult("", []any{})
+				return c.out.print("", []any{})
 			}
 			for _, f := range found {
-				if err := c.printResult(string(f.Value), f.Value); err != nil {
+				if err := c.out.print(string(f.Value), f.Value); err != nil {
 					return err
 				}
 			}

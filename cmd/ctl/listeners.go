@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/management"
-	"github.com/warrenmq/warren/cmd/control"
 )
 
 // listenerCommands returns the commands that list and check a node's listeners.
@@ -21,23 +20,23 @@ func listenerCommands() []*command {
 		{
 			use: "listeners", section: observability, tools: inDiagnostics, short: "Lists the node's listeners with their addresses and protocols",
 			run: func(c *call, _ []string) error {
-				name, list, err := c.listeners()
+				name, list, err := c.node.listeners()
 				if err != nil {
 					return err
 				}
-				c.banner("Asking node %s to report its protocol listeners ...", name)
-				if f := c.formatted(); f == "csv" || f == "erlang" {
+				c.out.banner("Asking node %s to report its protocol listeners ...", name)
+				if f := c.out.formatted(); f == "csv" || f == "erlang" {
 					rows := make([]row, len(list))
 					for i, l := range list {
 						rows[i] = row{"node": l.Node, "protocol": l.Protocol, "interface": l.IPAddress, "port": l.Port, "purpose": l.purpose()}
 					}
-					return c.rows(columns("node protocol interface port purpose"), rows)
+					return c.out.rows(columns("node protocol interface port purpose"), rows)
 				}
 				lines := []string{}
 				for _, l := range list {
 					lines = append(lines, l.String())
 				}
-				return c.printResult(strings.Join(lines, "\n"), map[string]any{"result": "ok", "node": name, "listeners": described(list)})
+				return c.out.print(strings.Join(lines, "\n"), map[string]any{"result": "ok", "node": name, "listeners": described(list)})
 			},
 		},
 		{
@@ -46,23 +45,23 @@ func listenerCommands() []*command {
 			flags: func(f *pflag.FlagSet) {
 				f.StringVarP(&address, "address", "a", "", "connect to this host instead of each listener's own address")
 			},
-			run: func(c *call, _ []string) error { return c.checkPorts(address) },
+			run: func(c *call, _ []string) error { return checkPorts(c, address) },
 		},
 		deliveryCommand(),
 		{
 			use: "check_port_listener <port>", minArgs: 1, maxArgs: 1, section: healthChecks,
 			tools: inDiagnostics, short: "Checks that the node has a listener on a port",
 			run: func(c *call, args []string) error {
-				name, list, err := c.listeners()
+				name, list, err := c.node.listeners()
 				if err != nil {
 					return err
 				}
-				c.banner("Asking node %s if there's an active listener on port %s ...", name, args[0])
+				c.out.banner("Asking node %s if there's an active listener on port %s ...", name, args[0])
 				if slices.ContainsFunc(list, func(l listener) bool { return strconv.Itoa(l.Port) == args[0] }) {
-					return c.printResult(fmt.Sprintf("A listener for port %s is running on node %s.", args[0], name),
+					return c.out.print(fmt.Sprintf("A listener for port %s is running on node %s.", args[0], name),
 						map[string]any{"result": "ok", "node": name, "port": args[0]})
 				}
-				return c.failed(fmt.Sprintf("No listener for port %s is active on node %s. Found listeners that use the following ports: %s", args[0], name, ports(list)),
+				return c.out.failed(fmt.Sprintf("No listener for port %s is active on node %s. Found listeners that use the following ports: %s", args[0], name, ports(list)),
 					map[string]any{"missing": args[0], "listeners": described(list)})
 			},
 		},
@@ -70,18 +69,18 @@ func listenerCommands() []*command {
 			use: "check_protocol_listener <protocol>", minArgs: 1, maxArgs: 1, section: healthChecks,
 			tools: inDiagnostics, short: "Checks that the node has a listener for a protocol",
 			run: func(c *call, args []string) error {
-				name, list, err := c.listeners()
+				name, list, err := c.node.listeners()
 				if err != nil {
 					return err
 				}
 				wanted := protocol(args[0])
-				c.banner("Asking node %s if there's an active listener for protocol %s ...", name, args[0])
+				c.out.banner("Asking node %s if there's an active listener for protocol %s ...", name, args[0])
 				var found []string
 				for _, l := range list {
 					found = append(found, l.Protocol)
 				}
 				if slices.Contains(found, wanted) {
-					return c.printResult(fmt.Sprintf("A listener for protocol %s is running on node %s.", wanted, name),
+					return c.out.print(fmt.Sprintf("A listener for protocol %s is running on node %s.", wanted, name),
 						map[string]any{"result": "ok", "node": name, "protocol": wanted})
 				}
 				slices.Sort(found)
@@ -162,12 +161,12 @@ func protocol(name string) string {
 }
 
 // checkPorts connects to every listener of the node.
-func (c *call) checkPorts(address string) error {
-	name, list, err := c.listeners()
+func checkPorts(c *call, address string) error {
+	name, list, err := c.node.listeners()
 	if err != nil {
 		return err
 	}
-	c.banner("Testing TCP connections to all active listeners on node %s ...", name)
+	c.out.banner("Testing TCP connections to all active listeners on node %s ...", name)
 	var unreachable []listener
 	dialer := net.Dialer{Timeout: time.Duration(c.timeout * float64(time.Second) / float64(len(list)+1))}
 	for _, l := range list {
@@ -185,7 +184,7 @@ func (c *call) checkPorts(address string) error {
 		conn.Close()
 	}
 	if len(unreachable) == 0 {
-		return c.printResult(fmt.Sprintf("Successfully connected to ports %s on node %s.", ports(list), name),
+		return c.out.print(fmt.Sprintf("Successfully connected to ports %s on node %s.", ports(list), name),
 			map[string]any{"result": "ok", "node": name, "listeners": described(list)})
 	}
 	text := "Connection to ports of the following listeners on node " + name + " failed: "
@@ -193,20 +192,6 @@ func (c *call) checkPorts(address string) error {
 		text += "\n" + l.String()
 	}
 	return &failure{code: exitUnavailable, text: text, json: map[string]any{"result": "error", "node": name, "failures": described(unreachable)}}
-}
-
-// listeners returns the name and the listeners of the target node.
-func (c *call) listeners() (name string, list []listener, err error) {
-	if name, err = c.nodeName(); err != nil {
-		return "", nil, err
-	}
-	var overview struct{ Listeners []listener }
-	if err := c.node.Get(c.ctx, control.Path("overview")+"?columns=listeners", &overview); err != nil {
-		return "", nil, err
-	}
-	list = slices.DeleteFunc(overview.Listeners, func(l listener) bool { return l.Node != name })
-	slices.SortFunc(list, func(a, b listener) int { return a.Port - b.Port })
-	return name, list, nil
 }
 
 func ports(list []listener) string {

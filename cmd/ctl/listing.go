@@ -30,7 +30,7 @@ func (l listing) lists(c command) *command {
 }
 
 func (l listing) run(c *call, args []string) error {
-	columns := c.columns
+	columns := c.command.columns
 	if l.defaults != nil {
 		columns = l.defaults
 		if len(args) > 0 {
@@ -39,7 +39,7 @@ func (l listing) run(c *call, args []string) error {
 	}
 	var unknown []string
 	for _, column := range columns {
-		if !slices.Contains(c.columns, column) {
+		if !slices.Contains(c.command.columns, column) {
 			unknown = append(unknown, column)
 		}
 	}
@@ -54,7 +54,7 @@ func (l listing) run(c *call, args []string) error {
 		return err
 	}
 	c.noHeaders = c.noHeaders || l.headless
-	return c.rows(columns, rows)
+	return c.out.rows(columns, rows)
 }
 
 func (l listing) get(c *call, args, columns []string) ([]row, error) {
@@ -98,4 +98,36 @@ func (l listing) find(c *call, args, columns []string) ([]row, error) {
 		}
 	}
 	return rows, nil
+}
+
+func at(segments ...string) func(*call, []string) []string {
+	return func(*call, []string) []string { return segments }
+}
+
+func inVHost(segment string) func(*call, []string) []string {
+	return func(c *call, _ []string) []string { return []string{segment, c.vhost} }
+}
+
+// bannerFunc returns a function that prints a banner. The optional callback supplies the format arguments.
+func bannerFunc(format string, of func(*call, []string) []any) func(*call, []string) {
+	return func(c *call, args []string) {
+		if of == nil {
+			c.out.banner("%s", format)
+			return
+		}
+		c.out.banner(format, of(c, args)...)
+	}
+}
+
+func itsVHost(c *call, _ []string) []any   { return []any{c.vhost} }
+func itsUser(_ *call, args []string) []any { return []any{args[0]} }
+func columns(names string) []string        { return strings.Fields(names) }
+
+// asJSON returns a function that replaces a column with its JSON encoding.
+func asJSON(column string) func(row) {
+	return func(r row) {
+		if b, err := encode(r[column]); err == nil {
+			r[column] = string(b)
+		}
+	}
 }

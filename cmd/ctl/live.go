@@ -95,7 +95,7 @@ func listQueues() *command {
 			"owner_pid": "owner_pid_details,node", "oldest_message_age": "oldest_ready_at,oldest_unacknowledged_at", "messages_paged_out": "messages,messages_ram",
 		}),
 		banner: func(c *call, _ []string) {
-			c.banner("Timeout: %.1f seconds ...\nListing queues for vhost %s ...", c.timeout, c.vhost)
+			c.out.banner("Timeout: %.1f seconds ...\nListing queues for vhost %s ...", c.timeout, c.vhost)
 		},
 		keep: func(c *call, r row) bool {
 			if inOtherVHost(r["vhost"], c.vhost) {
@@ -103,7 +103,7 @@ func listQueues() *command {
 			}
 			name, down := "", r["state"] == "down"
 			if local {
-				name, _ = c.nodeName() // cannot fail, because the name is already cached
+				name, _ = c.node.name() // cannot fail, because the name is already cached
 			}
 			return (online == offline || offline == down) && (!local || r["leader"] == name)
 		},
@@ -137,7 +137,7 @@ func listQueues() *command {
 	list := cmd.run
 	cmd.run = func(c *call, args []string) error {
 		if local {
-			if _, err := c.nodeName(); err != nil {
+			if _, err := c.node.name(); err != nil {
 				return err
 			}
 		}
@@ -210,21 +210,4 @@ func pid(node, name any) any {
 	fmt.Fprint(h, name)
 	sum := h.Sum64()
 	return fmt.Sprintf("<%v.%d.%d.0>", node, sum>>32, sum&0xffffffff)
-}
-
-// connectionName returns the name of the connection identified by an Erlang-style process ID from a listing.
-func (c *call) connectionName(named string) (string, error) {
-	if !strings.HasPrefix(named, "<") {
-		return named, nil
-	}
-	var found []struct{ Name, Node string }
-	if err := c.node.Get(c.ctx, control.Path("connections")+"?columns=name,node", &found); err != nil {
-		return "", err
-	}
-	for _, f := range found {
-		if pid(f.Node, f.Name) == named {
-			return f.Name, nil
-		}
-	}
-	return named, nil // the connection has already closed
 }

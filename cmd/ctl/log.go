@@ -1,8 +1,11 @@
 package ctl
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/url"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,12 +36,12 @@ func logCommands() []*command {
 				if err != nil {
 					return err
 				}
-				c.banner("Last %d lines of the log on node %s ...", lines, name)
-				end, err := c.log(name, 0, lines)
+				c.out.banner("Last %d lines of the log on node %s ...", lines, name)
+				end, err := fetchLog(c, name, 0, lines)
 				if err != nil {
 					return err
 				}
-				return c.printResult(strings.Join(end.Lines, "\n"), map[string]any{"result": "ok", "value": end.Lines})
+				return c.out.print(strings.Join(end.Lines, "\n"), map[string]any{"result": "ok", "value": end.Lines})
 			},
 		},
 		{
@@ -50,8 +53,8 @@ func logCommands() []*command {
 				if err != nil {
 					return err
 				}
-				c.banner("Streaming logs from node %s ...", name)
-				return c.followLog(name, time.Duration(duration)*time.Second)
+				c.out.banner("Streaming logs from node %s ...", name)
+				return followLog(c, name, time.Duration(duration)*time.Second)
 			},
 		},
 		{
@@ -62,14 +65,14 @@ func logCommands() []*command {
 				if err != nil {
 					return err
 				}
-				c.banner("Log file location on node %s ...", name)
+				c.out.banner("Log file location on node %s ...", name)
 				var node struct {
 					Files []string `json:"log_files"`
 				}
 				if err := c.node.Get(c.ctx, control.Path("nodes", name), &node); err != nil {
 					return err
 				}
-				return c.printResult(strings.Join(node.Files, "\n"), map[string]any{"result": "ok", "node": name, "paths": node.Files})
+				return c.out.print(strings.Join(node.Files, "\n"), map[string]any{"result": "ok", "node": name, "paths": node.Files})
 			},
 		},
 	}
@@ -81,20 +84,20 @@ type logged struct {
 	Next  uint64
 }
 
-// log returns a node's newest log lines after the given cursor. The last argument limits the number of lines.
-func (c *call) log(node string, after uint64, most int) (part logged, err error) {
+// fetchLog returns a node's newest log lines after the given cursor. The last argument limits the number of lines.
+func fetchLog(c *call, node string, after uint64, most int) (part logged, err error) {
 	query := url.Values{"after": {strconv.FormatUint(after, 10)}, "lines": {strconv.Itoa(most)}}
 	err = c.node.Get(c.ctx, control.Path("warren", "nodes", node, "log")+"?"+query.Encode(), &part)
 	return part, err
 }
 
 // followLog prints new log lines for the duration d.
-func (c *call) followLog(node string, d time.Duration) error {
+func followLog(c *call, node string, d time.Duration) error {
 	over := time.NewTimer(d)
 	defer over.Stop()
 	poll := time.NewTicker(logEvery)
 	defer poll.Stop()
-	last, err := c.log(node, 0, 0)
+	last, err := fetchLog(c, node, 0, 0)
 	for err == nil {
 		select {
 		case <-over.C:
@@ -103,14 +106,109 @@ func (c *call) followLog(node string, d time.Duration) error {
 			return c.ctx.Err()
 		case <-poll.C:
 		}
-		if last, err = c.log(node, last.Next, logAtOnce); err != nil {
+		if last, err = fetchLog(c, node, last.Next, logAtOnce); err != nil {
 			break
 		}
 		for _, line := range last.Lines {
-			if _, err := fmt.Fprintln(c.Out, printable(line)); err != nil {
+			if _, err := fmt.Fprintln(c.out.stdout, printable(line)); err != nil {
 				return err
 			}
 		}
 	}
 	return err
+}
+
+// eventCommand returns the command that streams the audit log in the format of RabbitMQ's events.
+func eventCommand() *command {
+	var duration int
+	var pattern string
+	return &command{
+		use: "consume_event_stream [--duration|-d <seconds>] [--pattern <pattern>]", section: observability, tools: inDiagnostics, defaultTimeout: year,
+		short: "Streams audit events from all nodes, one JSON object per line",
+		flags: func(f *pflag.FlagSet) {
+			f.IntVarP(&duration, "duration", "d", year, "number of seconds to stream")
+			f.StringVar(&pattern, "pattern", ".*", "regular expression that event names must match, such as ^queue")
+		},
+		run: func(c *call, _ []string) error {
+			matches, err := regexp.Compile(pattern)
+			if err != nil {
+				return badArgument("Bad argument: " + err.Error())
+			}
+			if _, err := c.announce("Streaming events from node %s ..."); err != nil {
+				return err
+			}
+			return followEvents(c, matches, time.Duration(duration)*time.Second)
+		},
+	}
+}
+
+// auditEntries returns the latest audit entries, newest first.
+func auditEntries(c *call) (list []json.RawMessage, err error) {
+	err = c.node.Get(c.ctx, control.Path("warren", "audit"), &list)
+	return list, err
+}
+
+// followEvents prints new audit entries for the duration d.
+func followEvents(c *call, wanted *regexp.Regexp, d time.Duration) error {
+	over := time.NewTimer(d)
+	defer over.Stop()
+	poll := time.NewTicker(logEvery)
+	defer poll.Stop()
+	before := make(map[string]bool)
+	for first := true; ; first = false {
+		list, err := auditEntries(c)
+		if err != nil {
+			return err
+		}
+		now := make(map[string]bool, len(list))
+		for _, line := range slices.Backward(list) {
+			now[string(line)] = true
+			if first || before[string(line)] {
+				continue
+			}
+			if err := showEvent(c, line, wanted); err != nil {
+				return err
+			}
+		}
+		before = now
+		select {
+		case <-over.C:
+			return nil
+		case <-c.ctx.Done():
+			return c.ctx.Err()
+		case <-poll.C:
+		}
+	}
+}
+
+func showEvent(c *call, line json.RawMessage, wanted *regexp.Regexp) error {
+	var change struct {
+		At                    int64
+		Who, From, What, Node string
+		Details               map[string]string
+		Changes               []map[string]string // the individual changes merged into this audit entry
+	}
+	if err := decode(line, &change); err != nil {
+		return err
+	}
+	if !wanted.MatchString(change.What) {
+		return nil
+	}
+	if len(change.Changes) == 0 {
+		change.Changes = append(change.Changes, change.Details)
+	}
+	for _, details := range change.Changes {
+		event := map[string]any{
+			"event": change.What, "timestamp_in_ms": change.At, "user_who_performed_action": change.Who, "from": change.From, "node": change.Node,
+		}
+		for name, value := range details {
+			if _, taken := event[name]; !taken {
+				event[name] = value
+			}
+		}
+		if err := c.out.printJSON(event); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,14 +1,15 @@
 package ctl
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
+	"os"
+	"strings"
 
 	"github.com/spf13/pflag"
 
+	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -44,61 +45,26 @@ func memberCommands() []*command {
 			use: "await_online_quorum_plus_one", section: clustering, tools: inUpgrade, defaultTimeout: 120,
 			short: "Waits until every queue would keep a quorum of up-to-date replicas if the node stopped",
 			run: func(c *call, _ []string) error {
-				c.banner("Will wait for a quorum + 1 of nodes to be online for all quorum queues and streams for %v seconds...", c.timeout)
-				nodes, err := c.nodes()
+				c.out.banner("Will wait for a quorum + 1 of nodes to be online for all quorum queues and streams for %v seconds...",
+					c.timeout)
+				nodes, err := c.node.nodes()
 				if err != nil {
 					return err
 				}
 				if len(nodes) == 1 {
-					if c.terse() {
+					if c.out.terse() {
 						return nil
 					}
-					return c.result("Target node seems to be the only one in a single node cluster, the command does not apply")
+					return c.out.result("Target node seems to be the only one in a single node cluster, the command does not apply")
 				}
-				return c.succeeded(c.until(c.canStop))
+				return c.succeeded(c.until(func() (bool, error) { return canStop(c) }))
 			},
 		},
 	}
 }
 
-// awaitEvery is the polling interval of commands that wait.
-const awaitEvery = 200 * time.Millisecond
-
-// until calls the condition function repeatedly. It stops when the function returns true or an error, or when the command times out.
-func (c *call) until(holds func() (bool, error)) error {
-	for {
-		if done, err := holds(); done || err != nil {
-			return err
-		}
-		if err := c.pause(awaitEvery); err != nil {
-			return err
-		}
-	}
-}
-
-// critical lists the queues and components that would lose their quorum, or have to wait for a lagging replica, if this node stopped.
-func (c *call) critical() (names []string, err error) {
-	_, err = c.node.Read(c.ctx, control.Path("health", "checks", "node-is-quorum-critical"))
-	r, refused := errors.AsType[*control.Refusal](err)
-	if !refused || r.Code != http.StatusServiceUnavailable {
-		return nil, err
-	}
-	var found struct {
-		Queues []struct {
-			Name string `json:"readable_name"`
-		}
-	}
-	if json.Unmarshal(r.Body, &found) != nil || len(found.Queues) == 0 {
-		return nil, err // the request itself failed, so the check has no result
-	}
-	for _, q := range found.Queues {
-		names = append(names, q.Name)
-	}
-	return names, nil
-}
-
 func forgetNode(c *call, name string, force bool) error {
-	c.banner("Removing node %s from the cluster", name)
+	c.out.banner("Removing node %s from the cluster", name)
 	path := control.Path("warren", "nodes", name) + "?wait=false" // the command waits by itself, to show the progress
 	if force {
 		path += "&force=true"
@@ -122,4 +88,127 @@ func forgetNode(c *call, name string, force bool) error {
 		}
 	}
 	return c.succeeded(err)
+}
+
+// hookTimeoutMin is the shortest timeout, in seconds, that marks a wait in a pod as the preStop hook of RabbitMQ's cluster operator.
+// A shorter wait ends by itself, and may be a check that a script runs on all nodes at once.
+const hookTimeoutMin = 600
+
+// canStop reports whether the node can stop without a queue losing its majority. In the cluster operator's hook, it also reports true if
+// the whole cluster is stopping, because the majority will then never return.
+func canStop(c *call) (bool, error) {
+	names, err := c.node.critical()
+	if err != nil || len(names) == 0 {
+		return err == nil, err
+	}
+	if c.timeout < hookTimeoutMin || !c.node.IsLocal() || os.Getenv("KUBERNETES_SERVICE_HOST") == "" {
+		return false, nil
+	}
+	var clusterStops bool
+	if err := c.node.Post(c.ctx, "/stopwait", nil, &clusterStops); err != nil {
+		return false, fmt.Errorf("announce that the node waits to stop: %w", err)
+	}
+	if clusterStops {
+		c.out.banner("All running nodes are waiting to stop, so the whole cluster is being shut down.")
+	}
+	return clusterStops, nil
+}
+
+// joiningCommands returns the commands for resetting a node and for joining separately started nodes into a cluster.
+func joiningCommands() []*command {
+	return []*command{
+		{
+			use: "join_cluster [--disc | --ram] <existing_cluster_member>", minArgs: 1, maxArgs: 1, section: clustering, tools: inCtl, defaultTimeout: 120,
+			short: "Joins an empty standalone node to another node's cluster",
+			long: "Run stop_app before this command and start_app after it. Specify the cluster member as rabbit@host or host. " +
+				"If its gossip port (7946 by default) differs from this node's, use host:port. Both nodes must have the same cluster secret. " +
+				"Nothing changes if the member is unreachable.\n\nA node that is configured with seeds joins automatically and does not need this command.",
+			flags: func(f *pflag.FlagSet) {
+				f.Bool("disc", false, "ignored; every node stores its data on disk")
+				f.Bool("ram", false, "ignored; there are no RAM nodes")
+			},
+			run: joinCluster,
+		},
+		{
+			use: "reset", section: clustering, tools: inCtl, defaultTimeout: 600, short: "Removes the node from its cluster and resets it to an empty node",
+			long: "Run stop_app before this command and start_app after it. The node's replicas move to other nodes first, so durable queues lose no messages. " +
+				"The command refuses to reset a standalone node that has data; use force_reset for that.\n\n" +
+				"If the node is configured with seeds, it joins the seed nodes' cluster again after the reset.",
+			run: func(c *call, _ []string) error { return resetNode(c, "Resetting node %s ...", false) },
+		},
+		{
+			use: "force_reset", section: clustering, tools: inCtl, defaultTimeout: 600, short: "Resets the node even if that deletes messages and definitions",
+			long: "A cluster member first tries to leave its cluster, as it does with reset. If it cannot leave, run forget_cluster_node on a remaining " +
+				"node afterward. If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them instead.",
+			run: func(c *call, _ []string) error { return resetNode(c, "Forcefully resetting node %s ...", true) },
+		},
+	}
+}
+
+func resetNode(c *call, banner string, force bool) error {
+	if _, err := c.announce(banner); err != nil {
+		return err
+	}
+	return reinitialize(c, "/reset", control.Renewal{Force: force})
+}
+
+func joinCluster(c *call, args []string) error {
+	name, err := c.node.name()
+	if err != nil {
+		return err
+	}
+	c.out.banner("Clustering node %s with %s", name, args[0])
+	nodes, err := c.node.nodes()
+	if err != nil {
+		return err
+	}
+	for _, n := range nodes {
+		if n.Name != name && management.IsCalled(n.Name, args[0]) {
+			return c.out.message("The node is already a member of this cluster")
+		}
+	}
+	return reinitialize(c, "/join", control.Renewal{Other: args[0]})
+}
+
+// reinitialize requests a reset or a join, and waits until the node has restarted.
+func reinitialize(c *call, path string, order control.Renewal) error {
+	before, err := c.node.Status(c.ctx)
+	if err != nil {
+		return err
+	}
+	var needless string
+	switch err := c.node.Post(c.ctx, path, order, &needless); {
+	case err != nil || c.dryRun:
+		return reinitializeError(c, err)
+	case needless != "":
+		return c.out.message(needless)
+	}
+	return c.succeeded(c.until(func() (bool, error) {
+		now, err := c.node.Status(c.ctx)
+		switch {
+		case err != nil || !now.Ready || (now.ID == before.ID && now.Epoch == before.Epoch):
+			return false, c.ctx.Err()
+		case now.ID == before.ID:
+			return false, &failure{code: exitUnavailable,
+				text: "Nothing was changed, because definitions were added to the node or another node joined it while the command was running."}
+		case order.Other != "" && len(now.Nodes) < 2:
+			return false, &failure{code: exitUnavailable, text: "The node could not join the cluster of " +
+				order.Other + " and is running standalone. See the node's log for details."}
+		}
+		return true, nil
+	}))
+}
+
+// reinitializeError maps the node's error responses to exit codes.
+func reinitializeError(c *call, err error) error {
+	r, refused := errors.AsType[*control.Refusal](err)
+	switch {
+	case refused && r.Code == http.StatusPreconditionRequired:
+		return &failure{code: exitUsage, bare: true,
+			text: "Error: this command requires the 'rabbit' app to be stopped on the target node. Stop it with 'rabbitmqctl stop_app'.\n" +
+				"Arguments given:\n\t" + strings.Join(c.tool.rawArgs, " ")}
+	case refused && r.Code == http.StatusPreconditionFailed:
+		return unsupported(r.Reason)
+	}
+	return err
 }

@@ -100,7 +100,7 @@ func messageCommands() []*command {
 }
 
 // messagesPath returns the API path of the messages in a queue or a delayed-message exchange.
-func (c *call) messagesPath(name string, s *selection, more ...string) string {
+func messagesPath(c *call, name string, s *selection, more ...string) string {
 	return control.Path(append([]string{"warren", s.kind(), c.vhost, name, "messages"}, more...)...)
 }
 
@@ -110,8 +110,8 @@ type browsed struct {
 	Next     *uint64
 }
 
-// page fetches the next page of selected messages.
-func (c *call) page(queue string, s *selection, after uint64, limit int) (page browsed, err error) {
+// fetchMessages fetches the next page of selected messages.
+func fetchMessages(c *call, queue string, s *selection, after uint64, limit int) (page browsed, err error) {
 	query := url.Values{"after": {strconv.FormatUint(after, 10)}, "limit": {strconv.Itoa(limit)}, "state": {s.state()}}
 	for name, value := range s.words() {
 		query.Set(name, value)
@@ -119,17 +119,17 @@ func (c *call) page(queue string, s *selection, after uint64, limit int) (page b
 	if s.withoutPayloads {
 		query.Set("truncate", "0")
 	}
-	err = c.node.Get(c.ctx, c.messagesPath(queue, s)+"?"+query.Encode(), &page)
+	err = c.node.Get(c.ctx, messagesPath(c, queue, s)+"?"+query.Encode(), &page)
 	if s.emptyKey {
 		page.Messages = slices.DeleteFunc(page.Messages, func(m row) bool { return m["routing_key"] != "" })
 	}
 	return page, orMissing(err, noObject())
 }
 
-// browse passes each selected message to the callback until the callback returns false.
-func (c *call) browse(queue string, s selection, limit int, see func(row) (more bool)) error {
+// browseMessages passes each selected message to the callback until the callback returns false.
+func browseMessages(c *call, queue string, s selection, limit int, see func(row) (more bool)) error {
 	for _, n := range s.numbers {
-		page, err := c.page(queue, &s, uint64(max(n, 1)-1), 1)
+		page, err := fetchMessages(c, queue, &s, uint64(max(n, 1)-1), 1)
 		if err != nil {
 			return err
 		}
@@ -141,7 +141,7 @@ func (c *call) browse(queue string, s selection, limit int, see func(row) (more 
 		return nil
 	}
 	for after := uint64(0); ; {
-		page, err := c.page(queue, &s, after, min(limit, pageMessages))
+		page, err := fetchMessages(c, queue, &s, after, min(limit, pageMessages))
 		if err != nil {
 			return err
 		}
@@ -166,13 +166,13 @@ func peekCommand() *command {
 			if err != nil || position < 1 {
 				return misuse("position value must be a positive integer")
 			}
-			name, err := c.nodeName()
+			name, err := c.node.name()
 			if err != nil {
 				return err
 			}
-			c.banner("Peeking at quorum queue %s at position %d on node %s ...", args[0], position, name)
+			c.out.banner("Peeking at quorum queue %s at position %d on node %s ...", args[0], position, name)
 			var found row
-			err = c.browse(args[0], selection{}, position, func(m row) bool {
+			err = browseMessages(c, args[0], selection{}, position, func(m row) bool {
 				position--
 				if position == 0 {
 					found = m
@@ -186,13 +186,13 @@ func peekCommand() *command {
 				return &failure{code: exitUnavailable, text: "Target queue does not have a message at that position"}
 			}
 			if c.formatter == "json" {
-				return c.printJSON(map[string]any{"result": "ok", "message": found})
+				return c.out.printJSON(map[string]any{"result": "ok", "message": found})
 			}
 			var rows []row
 			for _, key := range columns("payload exchange routing_key redelivered number state published_at properties") {
 				rows = append(rows, row{"keys": key, "values": found[key]})
 			}
-			return c.rows(columns("keys values"), rows)
+			return c.out.rows(columns("keys values"), rows)
 		},
 	}
 }
@@ -219,13 +219,13 @@ func listMessages() *command {
 				shown = args[1:]
 			}
 			for _, column := range shown {
-				if !slices.Contains(c.columns, column) && column != "returned" { // the deprecated name of requeue_count
+				if !slices.Contains(c.command.columns, column) && column != "returned" { // the deprecated name of requeue_count
 					return misuse("Info key(s) " + column + " are not supported")
 				}
 			}
-			c.banner("Listing messages in queue '%s' in vhost '%s' ...", args[0], c.vhost)
+			c.out.banner("Listing messages in queue '%s' in vhost '%s' ...", args[0], c.vhost)
 			var rows []row
-			err := c.browse(args[0], s, limit, func(m row) bool {
+			err := browseMessages(c, args[0], s, limit, func(m row) bool {
 				m["requeue_count"] = m["returned"] // fill the column from the field's deprecated name, which all node versions send
 				rows = append(rows, m)
 				return len(rows) < limit
@@ -233,7 +233,7 @@ func listMessages() *command {
 			if err != nil {
 				return err
 			}
-			return c.rows(shown, rows)
+			return c.out.rows(shown, rows)
 		},
 	}
 }
@@ -247,23 +247,23 @@ type operated struct {
 
 // operate applies an operation to the selected messages in batches. It stops after as many messages as the queue held at the start, so that
 // messages routed back to the queue cannot keep it running forever.
-func (c *call) operate(what, pastTense, queue string, s selection, to map[string]any) error {
+func operate(c *call, what, pastTense, queue string, s selection, to map[string]any) error {
 	if err := s.resolve(c); err != nil {
 		return err
 	}
-	total, err := c.messagesIn(queue, &s)
+	total, err := messagesIn(c, queue, &s)
 	if err != nil {
 		return err
 	}
 	if c.dryRun {
-		return c.previewOperation(what, queue, s, total)
+		return previewOperation(c, what, queue, s, total)
 	}
 	var sum operated
 	var seen atomic.Int64
-	ended := c.showProgress(what, func() (int, error) { return int(seen.Load()), nil }, total)
+	ended := c.out.showProgress(what, func() (int, error) { return int(seen.Load()), nil }, total)
 	defer ended()
 	for after := uint64(0); ; {
-		one, err := c.operateOnce(what, queue, s, to, after, max(1, total-int(seen.Load())))
+		one, err := operateOnce(c, what, queue, s, to, after, max(1, total-int(seen.Load())))
 		if err != nil {
 			return err
 		}
@@ -281,15 +281,15 @@ func (c *call) operate(what, pastTense, queue string, s selection, to map[string
 	if sum.Held > 0 {
 		text += fmt.Sprintf("; skipped %d unacknowledged", sum.Held)
 	}
-	return c.printResult(text, map[string]any{"result": "ok", "done": sum.Done, "unacknowledged": sum.Held, "held": sum.Held}) // "held" is the deprecated name of "unacknowledged"
+	return c.out.print(text, map[string]any{"result": "ok", "done": sum.Done, "unacknowledged": sum.Held, "held": sum.Held}) // "held" is the deprecated name of "unacknowledged"
 }
 
 // operateOnce processes one batch of selected messages. The batch starts after the given message number, and limit caps its size.
-func (c *call) operateOnce(what, queue string, s selection, to map[string]any, after uint64, limit int) (one operated, err error) {
+func operateOnce(c *call, what, queue string, s selection, to map[string]any, after uint64, limit int) (one operated, err error) {
 	var page browsed
 	if s.emptyKey {
 		s.withoutPayloads = true
-		page, err = c.page(queue, &s, after, min(limit, pageMessages))
+		page, err = fetchMessages(c, queue, &s, after, min(limit, pageMessages))
 		if err != nil || len(page.Messages) == 0 {
 			return operated{Next: page.Next}, err
 		}
@@ -302,7 +302,7 @@ func (c *call) operateOnce(what, queue string, s selection, to map[string]any, a
 	if to != nil {
 		body["to"] = to
 	}
-	err = c.node.Post(c.ctx, c.messagesPath(queue, &s, what), body, &one)
+	err = c.node.Post(c.ctx, messagesPath(c, queue, &s, what), body, &one)
 	if s.emptyKey {
 		one.Next = page.Next
 	}
@@ -318,7 +318,7 @@ func messageCount(n uint64) string {
 
 // messagesIn returns an upper bound on the selected messages: the number of listed, delayed, dead-lettered or queued ones, before
 // filtering.
-func (c *call) messagesIn(name string, s *selection) (int, error) {
+func messagesIn(c *call, name string, s *selection) (int, error) {
 	var in struct {
 		Messages *int
 		Dead     int `json:"messages_dlx"`
@@ -356,8 +356,8 @@ func deleteMessages() *command {
 			if err := c.confirm(yes, "Permanently delete messages from queue '%s'?", args[0]); err != nil {
 				return err
 			}
-			c.banner("Deleting messages from queue '%s' in vhost '%s' ...", args[0], c.vhost)
-			return c.operate("delete", "Deleted", args[0], s, nil)
+			c.out.banner("Deleting messages from queue '%s' in vhost '%s' ...", args[0], c.vhost)
+			return operate(c, "delete", "Deleted", args[0], s, nil)
 		},
 	}
 }
@@ -369,8 +369,8 @@ func moveMessages() *command {
 		minArgs: 2, maxArgs: 2, section: messages, tools: 0, defaultTimeout: 3600,
 		short: "Moves messages from one queue to another", long: selectionHelp, flags: s.flags,
 		run: func(c *call, args []string) error {
-			c.banner("Moving messages from queue '%s' to '%s' in vhost '%s' ...", args[0], args[1], c.vhost)
-			return c.operate("move", "Moved", args[0], s, map[string]any{"queue": args[1]})
+			c.out.banner("Moving messages from queue '%s' to '%s' in vhost '%s' ...", args[0], args[1], c.vhost)
+			return operate(c, "move", "Moved", args[0], s, map[string]any{"queue": args[1]})
 		},
 	}
 }
@@ -385,25 +385,32 @@ func requeueMessages() *command {
 			"With --delayed, <queue> is a delayed-message exchange, and the selected messages are routed immediately.\n\n" + selectionHelp,
 		flags: s.flags,
 		run: func(c *call, args []string) error {
-			c.banner("Requeueing messages from queue '%s' in vhost '%s' ...", args[0], c.vhost)
-			return c.operate("requeue", "Requeued", args[0], s, nil)
+			c.out.banner("Requeueing messages from queue '%s' in vhost '%s' ...", args[0], c.vhost)
+			return operate(c, "requeue", "Requeued", args[0], s, nil)
 		},
 	}
 }
 
-// confirm prompts the user for confirmation on the terminal. It fails if prompting is impossible. The --yes and --dry-run flags skip the
-// prompt.
-func (c *call) confirm(yes bool, question string, args ...any) error {
-	if yes || c.dryRun {
-		return nil
+// previewOperation is the dry run of operate. It prints how many messages would be affected or skipped, examining at most total.
+func previewOperation(c *call, what, queue string, s selection, total int) error {
+	var selected, held uint64
+	s.withoutPayloads = true
+	s.numbers = slices.Compact(slices.Sorted(slices.Values(s.numbers)))
+	err := browseMessages(c, queue, s, pageMessages, func(m row) bool {
+		if m["state"] == "unacknowledged" {
+			held++
+		} else {
+			selected++
+		}
+		return selected+held < uint64(total)
+	})
+	if err != nil {
+		return err
 	}
-	if !isTerminal(c.In) {
-		return &failure{code: exitUsage, text: "This operation cannot be undone. Pass --yes to confirm, or --dry-run to see what it would do."}
+	c.node.Dry("POST", messagesPath(c, queue, &s, what))
+	text := what + " " + messageCount(selected)
+	if held > 0 {
+		text += fmt.Sprintf(" and skip %d unacknowledged", held)
 	}
-	fmt.Fprint(c.Err, printable(fmt.Sprintf(question+" [y/N] ", args...)))
-	answer, err := c.firstLine("An answer")
-	if err != nil || !strings.HasPrefix(strings.ToLower(answer), "y") {
-		return &failure{code: exitUsage, text: "Canceled. Nothing was changed."}
-	}
-	return nil
+	return c.wouldDo(text, row{"selected": selected, "done": 0, "unacknowledged": held, "held": held}) // "held" is the deprecated name of "unacknowledged"
 }

@@ -27,7 +27,7 @@ func mqttStateCommands() []*command {
 		{
 			use: "delete_retained_message [--vhost <vhost>] <topic>", minArgs: 1, maxArgs: 1, section: messages, tools: inCtl,
 			short: "Deletes the retained MQTT message of a topic", long: "Current subscribers are not notified.",
-			run: func(c *call, args []string) error { return c.deleteFromMQTT("retained", "retained message", args[0]) },
+			run: func(c *call, args []string) error { return deleteFromMQTT(c, "retained", "retained message", args[0]) },
 		},
 		listing{
 			path: inMQTT("sessions"), defaults: columns("client_id connected expiry_interval"), banner: bannerFunc("Listing MQTT sessions for vhost %q ...", itsVHost),
@@ -43,7 +43,7 @@ func mqttStateCommands() []*command {
 			use: "delete_mqtt_session [--vhost <vhost>] <client id>", minArgs: 1, maxArgs: 1, section: connections, tools: inCtl,
 			short: "Deletes an MQTT session with its subscriptions and queued messages",
 			long:  "If the client is connected, its connection is closed. If the session has a will, the will is published.",
-			run:   func(c *call, args []string) error { return c.deleteFromMQTT("sessions", "MQTT session", args[0]) },
+			run:   func(c *call, args []string) error { return deleteFromMQTT(c, "sessions", "MQTT session", args[0]) },
 		},
 	}
 }
@@ -52,8 +52,8 @@ func inMQTT(collection string) func(*call, []string) []string {
 	return func(c *call, _ []string) []string { return []string{"warren", "mqtt", collection, c.vhost} }
 }
 
-func (c *call) deleteFromMQTT(collection, kind, name string) error {
-	c.banner("Deleting %s %q in vhost %q ...", kind, name, c.vhost)
+func deleteFromMQTT(c *call, collection, kind, name string) error {
+	c.out.banner("Deleting %s %q in vhost %q ...", kind, name, c.vhost)
 	err := c.node.Delete(c.ctx, control.Path("warren", "mqtt", collection, c.vhost, name), "")
 	return c.succeeded(orMissing(err, &failure{code: exitData, text: fmt.Sprintf("%s '%s' not found in vhost '%s'", kind, name, c.vhost)}))
 }

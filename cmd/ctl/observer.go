@@ -28,15 +28,15 @@ func observerCommand() *command {
 				return misuse("--interval must be positive")
 			}
 			for {
-				columns, lines := screen(c.Out)
-				o, err := c.observe((lines - headLines) / 2)
+				columns, lines := screen(c.out.stdout)
+				o, err := observe(c, (lines-headLines)/2)
 				switch {
 				case err != nil:
 					return err
 				case columns == 0:
-					return c.printResult(o.text(), o)
+					return c.out.print(o.text(), o)
 				}
-				if _, err := fmt.Fprint(c.Out, redraw(printable(o.text()), columns, lines)); err != nil {
+				if _, err := fmt.Fprint(c.out.stdout, redraw(printable(o.text()), columns, lines)); err != nil {
 					return err
 				}
 				if err := c.pause(time.Duration(interval) * time.Second); err != nil {
@@ -132,12 +132,12 @@ type observed struct {
 }
 
 // observe takes one sample. The argument limits both the number of queues and the number of connections.
-func (c *call) observe(most int) (*observed, error) {
+func observe(c *call, most int) (*observed, error) {
 	o := &observed{At: time.Now().Format(time.TimeOnly)}
 	if err := c.node.Get(c.ctx, control.Path("overview"), &o.Cluster); err != nil {
 		return nil, err
 	}
-	nodes, err := c.nodes()
+	nodes, err := c.node.nodes()
 	if err != nil {
 		return nil, err
 	}
@@ -147,14 +147,14 @@ func (c *call) observe(most int) (*observed, error) {
 		}
 	}
 	o.Alarms = alarms(nodes)
-	if err := c.busiest(control.Path("queues", "detailed"), "message_stats.publish_details.rate", most, &o.Queues); err != nil {
+	if err := busiest(c, control.Path("queues", "detailed"), "message_stats.publish_details.rate", most, &o.Queues); err != nil {
 		return nil, err
 	}
-	return o, c.busiest(control.Path("connections"), "recv_oct_details.rate", most, &o.Connections)
+	return o, busiest(c, control.Path("connections"), "recv_oct_details.rate", most, &o.Connections)
 }
 
 // busiest fetches the top items of an API list, ranked by the given rate.
-func (c *call) busiest(path, rate string, most int, into any) error {
+func busiest(c *call, path, rate string, most int, into any) error {
 	page := struct {
 		Items any `json:"items"`
 	}{into}

@@ -6,23 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cmd/plugins"
 )
-
-// pluginCommand returns the parent of the rabbitmq-plugins subcommands.
-func (t *Tool) pluginCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "plugins <command>", Short: "Runs a rabbitmq-plugins command", Args: cobra.NoArgs}
-	for _, c := range allCommands() {
-		if c.tools == inPlugins {
-			cmd.AddCommand(t.cobra(c))
-		}
-	}
-	return cmd
-}
 
 const pluginHelp = "The plugins for STOMP, MQTT, WebSocket and the stream protocol start and stop their listeners at once, on this node only. " +
 	"The choice is kept in the data directory and overrides the configuration. All other plugins are built in and always active. " +
@@ -56,19 +44,19 @@ func pluginCommands() []*command {
 				if err := named(args); err != nil {
 					return err
 				}
-				c.banner("Enabling plugins:\n%s", strings.Join(args, "\n"))
+				c.out.banner("Enabling plugins:\n%s", strings.Join(args, "\n"))
 				if all {
 					args = withBuiltIn(plugins.Names())
 				}
-				return c.enablePlugins(plugins.Change{Enable: args})
+				return enablePlugins(c, plugins.Change{Enable: args})
 			},
 		},
 		{
 			use: "set <plugin1> [ <plugin2>] [--offline] [--online]", maxArgs: -1, section: pluginSection, tools: inPlugins, offline: true, flags: mode,
 			short: "Enables the named plugins and disables all others", long: pluginHelp,
 			run: func(c *call, args []string) error {
-				c.banner("Enabling plugins:\n%s", strings.Join(args, "\n"))
-				return c.enablePlugins(plugins.Change{Enable: args, Replace: true})
+				c.out.banner("Enabling plugins:\n%s", strings.Join(args, "\n"))
+				return enablePlugins(c, plugins.Change{Enable: args, Replace: true})
 			},
 		},
 		{
@@ -79,21 +67,21 @@ func pluginCommands() []*command {
 				if err := named(args); err != nil {
 					return err
 				}
-				c.banner("Disabling plugins:\n%s", strings.Join(args, "\n"))
-				c.warnOfBuiltIn(args, all)
-				return c.changePlugins(plugins.Change{Disable: args, Replace: all}, false)
+				c.out.banner("Disabling plugins:\n%s", strings.Join(args, "\n"))
+				warnOfBuiltIn(c, args, all)
+				return changePlugins(c, plugins.Change{Disable: args, Replace: all}, false)
 			},
 		},
 		{
 			use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 1, maxArgs: -1,
 			section: pluginSection, tools: inPlugins, offline: true, flags: mode,
-			short: "Checks that the named plugins are enabled", run: (*call).checkPlugins,
+			short: "Checks that the named plugins are enabled", run: checkPlugins,
 		},
 		{
 			use: "directories [--offline] [--online]", section: pluginSection, tools: inPlugins, offline: true, flags: mode,
 			short: "Reports that Warren has no plugin directories",
 			run: func(c *call, _ []string) error {
-				return c.result("Warren has no plugin directories, because its plugins are built in")
+				return c.out.result("Warren has no plugin directories, because its plugins are built in")
 			},
 		},
 	}
@@ -112,31 +100,31 @@ func pluginOrPlugins(names []string) string {
 }
 
 // warnOfUnsupported prints a warning for each unsupported plugin whose name matches the predicate.
-func (c *call) warnOfUnsupported(asked func(name string) bool) {
+func warnOfUnsupported(c *call, asked func(name string) bool) {
 	for _, p := range management.UnsupportedPlugins() {
-		if asked(p.Name) && !c.machineReadable() {
-			c.warn("plugin " + p.Name + " is not available: " + p.Description)
+		if asked(p.Name) && !c.out.machineReadable() {
+			c.out.warn("plugin " + p.Name + " is not available: " + p.Description)
 		}
 	}
 }
 
 // warnOfBuiltIn warns that disabling a built-in plugin has no effect.
-func (c *call) warnOfBuiltIn(disabled []string, all bool) {
+func warnOfBuiltIn(c *call, disabled []string, all bool) {
 	if all {
-		c.warn("built-in plugins, such as rabbitmq_management, stay enabled")
+		c.out.warn("built-in plugins, such as rabbitmq_management, stay enabled")
 	}
 	for _, name := range disabled {
 		switch {
 		case name == "rabbitmq_management", name == "rabbitmq_prometheus":
-			c.warn("plugin " + name + " is built in and stays enabled; to close its port, disable its listener in the configuration")
+			c.out.warn("plugin " + name + " is built in and stays enabled; to close its port, disable its listener in the configuration")
 		case slices.Contains(management.PluginNames(), name):
-			c.warn("plugin " + name + " is built in and stays enabled")
+			c.out.warn("plugin " + name + " is built in and stays enabled")
 		}
 	}
 }
 
-func (c *call) checkPlugins(names []string) error {
-	state, err := c.pluginState(names)
+func checkPlugins(c *call, names []string) error {
+	state, err := newPluginState(c, names)
 	if err != nil {
 		return err
 	}
@@ -147,42 +135,42 @@ func (c *call) checkPlugins(names []string) error {
 	active := state.active(status)
 	absent := plugins.Without(names, active)
 	if len(absent) == 0 {
-		return c.result("%s enabled", pluginOrPlugins(names))
+		return c.out.result("%s enabled", pluginOrPlugins(names))
 	}
-	c.warnOfUnsupported(func(name string) bool { return slices.Contains(absent, name) })
-	c.warnOfFailures(status, absent)
+	warnOfUnsupported(c, func(name string) bool { return slices.Contains(absent, name) })
+	warnOfFailures(c, status, absent)
 	text := fmt.Sprintf("%s not enabled. Enabled plugins and dependencies: %s", pluginOrPlugins(absent), strings.Join(active, ", "))
 	return &failure{code: exitUnavailable, text: text, json: map[string]any{"result": "error", "message": text}}
 }
 
 // warnOfFailures checks the named plugins and warns about each enabled plugin that failed to start.
-func (c *call) warnOfFailures(status plugins.Status, names []string) {
+func warnOfFailures(c *call, status plugins.Status, names []string) {
 	for _, name := range names {
 		if why := status.Failures[name]; why != "" {
-			c.warn("plugin " + name + " could not start: " + why)
+			c.out.warn("plugin " + name + " could not start: " + why)
 		}
 	}
 }
 
-func (c *call) enablePlugins(change plugins.Change) error {
+func enablePlugins(c *call, change plugins.Change) error {
 	named := change.Enable
 	change.Enable = slices.DeleteFunc(plugins.WithExampleProtocols(named), management.IsHarmlessPlugin)
 	absent := plugins.Without(change.Enable, withBuiltIn(plugins.Names()))
 	if len(absent) > 0 {
-		c.warnOfUnsupported(func(name string) bool { return slices.Contains(absent, name) })
+		warnOfUnsupported(c, func(name string) bool { return slices.Contains(absent, name) })
 		return &failure{code: exitData, text: "The following plugins were not found: " + strings.Join(absent, ", ")}
 	}
 	for _, p := range management.UnsupportedPlugins() {
 		if slices.Contains(named, p.Name) {
-			c.warn("plugin " + p.Name + " is not available: " + p.Description)
+			c.out.warn("plugin " + p.Name + " is not available: " + p.Description)
 		}
 	}
-	return c.changePlugins(change, true)
+	return changePlugins(c, change, true)
 }
 
 // changePlugins enables and disables plugins, and reports the result in the same words as rabbitmq-plugins.
-func (c *call) changePlugins(change plugins.Change, listAll bool) error {
-	state, err := c.pluginState(slices.Concat(change.Enable, change.Disable))
+func changePlugins(c *call, change plugins.Change, listAll bool) error {
+	state, err := newPluginState(c, slices.Concat(change.Enable, change.Disable))
 	if err != nil {
 		return err
 	}
@@ -222,7 +210,7 @@ func (c *call) changePlugins(change plugins.Change, listAll bool) error {
 	if !state.running {
 		mode = "offline"
 	}
-	return c.printResult(strings.Join(lines, "\n"), map[string]any{"result": "ok", "mode": mode, "enabled": enabled, "disabled": disabled, "set": is})
+	return c.out.print(strings.Join(lines, "\n"), map[string]any{"result": "ok", "mode": mode, "enabled": enabled, "disabled": disabled, "set": is})
 }
 
 // listedPlugin is one row of the output of `plugins list`.
@@ -284,8 +272,8 @@ func listPlugins() *command {
 			if err != nil {
 				return badArgument("Bad argument: " + err.Error())
 			}
-			c.banner("Listing plugins with pattern \"%s\" ...", pattern)
-			state, err := c.pluginState(nil)
+			c.out.banner("Listing plugins with pattern \"%s\" ...", pattern)
+			state, err := newPluginState(c, nil)
 			if err != nil {
 				return err
 			}
@@ -298,21 +286,21 @@ func listPlugins() *command {
 				return hidden || !matches.MatchString(p.Name)
 			})
 			if len(found) == 0 && !explicit {
-				c.warnOfUnsupported(matches.MatchString)
+				warnOfUnsupported(c, matches.MatchString)
 			}
-			c.warnOfFailures(status, plugins.Names())
-			return c.showPlugins(found, verbose, minimal)
+			warnOfFailures(c, status, plugins.Names())
+			return showPlugins(c, found, verbose, minimal)
 		},
 	}
 }
 
-func (c *call) showPlugins(found []listedPlugin, verbose, minimal bool) error {
+func showPlugins(c *call, found []listedPlugin, verbose, minimal bool) error {
 	width := 0
 	for _, p := range found {
 		width = max(width, len(p.Name))
 	}
 	var lines []string
-	if !minimal && !c.terse() {
+	if !minimal && !c.out.terse() {
 		lines = []string{" Configured: E = explicitly enabled; e = implicitly enabled", " | Status: * = running", " |/"}
 	}
 	list := []map[string]any{}
@@ -321,12 +309,12 @@ func (c *call) showPlugins(found []listedPlugin, verbose, minimal bool) error {
 		case minimal:
 			lines = append(lines, p.Name)
 		case verbose:
-			lines = append(lines, p.mark()+p.Name, "     Version:     \t"+c.Version,
+			lines = append(lines, p.mark()+p.Name, "     Version:     \t"+c.tool.Version,
 				"     Dependencies:\t["+strings.Join(p.Needs, ",")+"]", "     Description: \t"+p.Description)
 		default:
-			lines = append(lines, p.mark()+fmt.Sprintf("%-*s %s", width, p.Name, c.Version))
+			lines = append(lines, p.mark()+fmt.Sprintf("%-*s %s", width, p.Name, c.tool.Version))
 		}
-		list = append(list, map[string]any{"name": p.Name, "version": c.Version, "running_version": c.Version, "enabled": p.enabled, "running": p.running})
+		list = append(list, map[string]any{"name": p.Name, "version": c.tool.Version, "running_version": c.tool.Version, "enabled": p.enabled, "running": p.running})
 	}
-	return c.printResult(strings.Join(lines, "\n"), map[string]any{"status": "running", "format": "normal", "plugins": list})
+	return c.out.print(strings.Join(lines, "\n"), map[string]any{"status": "running", "format": "normal", "plugins": list})
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"os"
 	"slices"
 	"syscall"
@@ -15,7 +14,9 @@ import (
 
 // pluginState reads and changes a node's enabled plugins. For a stopped node, it accesses the data directory directly.
 type pluginState struct {
-	*call
+	call *call
+	node *nodeAPI
+
 	online, offline bool // --online and --offline
 	// strict makes the command fail if the node or its data directory is missing. It is set if the command names an optional plugin.
 	// Built-in plugins are always active, so a command that names only built-in plugins can succeed without a node.
@@ -24,17 +25,18 @@ type pluginState struct {
 	running bool // the node answered
 }
 
-func (c *call) pluginState(names []string) (*pluginState, error) {
-	s := &pluginState{call: c, online: c.changed("online"), offline: c.changed("offline"), strict: slices.ContainsFunc(names, plugins.IsOptional)}
+func newPluginState(c *call, names []string) (*pluginState, error) {
+	s := &pluginState{call: c, node: &c.node, online: c.changed("online"), offline: c.changed("offline")}
+	s.strict = slices.ContainsFunc(names, plugins.IsOptional)
 	if s.strict && s.online && s.offline {
 		return nil, badArgument("Bad argument: Cannot set both online and offline")
 	}
 	var err error
-	if c.node, err = c.find(); err != nil {
+	if c.node.Client, err = c.find(); err != nil {
 		if s.strict {
 			return nil, err
 		}
-		c.node = nil
+		c.node.Client = nil
 	}
 	return s, nil
 }
@@ -42,7 +44,7 @@ func (c *call) pluginState(names []string) (*pluginState, error) {
 // status returns the current state.
 func (s *pluginState) status() (status plugins.Status, err error) {
 	switch {
-	case s.node == nil:
+	case s.node.Client == nil:
 		return status, nil
 	case !s.node.IsLocal():
 		if status, err = s.remoteStatus(); !s.strict {
@@ -50,7 +52,7 @@ func (s *pluginState) status() (status plugins.Status, err error) {
 		}
 		return status, err
 	case !s.offline:
-		err = s.node.Get(s.ctx, "/plugins", &status)
+		err = s.node.Get(s.call.ctx, "/plugins", &status)
 		s.running = err == nil
 		if s.running || !s.mayUseFiles(err) {
 			return status, err
@@ -63,19 +65,18 @@ func (s *pluginState) status() (status plugins.Status, err error) {
 // mayUseFiles reports whether the command may fall back to the data directory after a request failed with err. The fallback is allowed if
 // the node is unreachable, or if its version lacks the endpoint (404).
 func (s *pluginState) mayUseFiles(err error) bool {
-	refusal, refused := errors.AsType[*control.Refusal](err)
-	absent := (errors.Is(err, control.ErrUnreachable) && s.ctx.Err() == nil) || (refused && refusal.Code == http.StatusNotFound)
+	absent := (errors.Is(err, control.ErrUnreachable) && s.call.ctx.Err() == nil) || isMissing(err)
 	return absent && !(s.online && s.strict)
 }
 
 // remoteStatus reads the status from /api/nodes. That endpoint does not distinguish explicitly enabled plugins from their dependencies.
 func (s *pluginState) remoteStatus() (status plugins.Status, err error) {
-	name, err := s.nodeName()
+	name, err := s.node.name()
 	if err != nil {
 		return status, err
 	}
 	var node nodeJSON
-	err = s.node.Get(s.ctx, control.Path("nodes", name), &node)
+	err = s.node.Get(s.call.ctx, control.Path("nodes", name), &node)
 	s.running = err == nil
 	active := plugins.WithDependencies(node.EnabledPlugins)
 	return plugins.Status{Explicit: active, Running: active}, err
@@ -90,16 +91,16 @@ func (s *pluginState) change(change plugins.Change) (before, after plugins.Statu
 	affectsProtocols := !slices.Equal(before.Enabled(), after.Enabled())
 	s.strict = s.strict || affectsProtocols
 	switch {
-	case s.node == nil, !s.node.IsLocal() && !affectsProtocols:
+	case s.node.Client == nil, !s.node.IsLocal() && !affectsProtocols:
 		return before, before, nil
 	case !s.node.IsLocal():
 		return before, before, &failure{code: exitUsage,
 			text: "Plugins cannot be enabled or disabled over the HTTP API. Run this command on the node's machine, without --url or WARREN_URL."}
-	case s.dryRun:
-		fmt.Fprintln(s.Err, "Dry run: would change the plugins of the node at", s.node.Place())
+	case s.call.dryRun:
+		fmt.Fprintln(s.call.out.stderr, "Dry run: would change the plugins of the node at", s.node.Place())
 		return before, before, nil
 	case s.running:
-		err = s.node.Post(s.ctx, "/plugins", change, &after)
+		err = s.node.Post(s.call.ctx, "/plugins", change, &after)
 		return before, after, err
 	}
 	if err := s.unlessHarmless(s.save(change)); err != nil {

@@ -16,8 +16,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/ctl/internal/jsonl"
+	"github.com/warrenmq/warren/cmd/ctl/internal/lines"
 	"github.com/warrenmq/warren/cmd/ctl/internal/relay"
 )
 
@@ -68,7 +70,7 @@ func (p *publishFlags) run(c *call, args []string) error {
 	if err != nil {
 		return misuse("--properties: " + err.Error())
 	}
-	in := c.In
+	in := c.tool.In
 	switch p.file {
 	case "-":
 	case "":
@@ -86,10 +88,10 @@ func (p *publishFlags) run(c *call, args []string) error {
 		source.key = &args[0]
 	}
 	if p.jsonl {
-		c.banner("Publishing JSON Lines in vhost '%s' ...", c.vhost)
+		c.out.banner("Publishing JSON Lines in vhost '%s' ...", c.vhost)
 		return p.publishAll(c, source.jsonLines(in))
 	}
-	c.banner("Publishing to exchange '%s' in vhost '%s' ...", p.exchange, c.vhost)
+	c.out.banner("Publishing to exchange '%s' in vhost '%s' ...", p.exchange, c.vhost)
 	if p.lines {
 		return p.publishAll(c, source.textLines(in))
 	}
@@ -133,7 +135,7 @@ func (p *publishFlags) publishOverHTTP(c *call, key, payload string) error {
 		defer cancel()
 		c.timeout = time.Minute.Seconds()
 	}
-	c.banner("Publishing to exchange '%s' in vhost '%s' ...", p.exchange, c.vhost)
+	c.out.banner("Publishing to exchange '%s' in vhost '%s' ...", p.exchange, c.vhost)
 	given, err := parseObject(p.properties)
 	if err != nil {
 		return err
@@ -146,12 +148,12 @@ func (p *publishFlags) publishOverHTTP(c *call, key, payload string) error {
 	err = c.node.Post(ctx, control.Path("exchanges", c.vhost, p.exchange, "publish"),
 		map[string]any{"routing_key": key, "payload": payload, "payload_encoding": encoding, "properties": given}, &response)
 	if err != nil || c.dryRun {
-		return c.declareError(err)
+		return declareError(c, err)
 	}
 	if !response.Routed {
 		return &failure{code: exitUnavailable, text: notRouted}
 	}
-	return c.message("Message published")
+	return c.out.message("Message published")
 }
 
 const notRouted = "Message published but NOT routed"
@@ -161,24 +163,24 @@ func (p *publishFlags) publishAll(c *call, next func() (relay.Input, error)) err
 	if c.dryRun {
 		return p.preview(c, next)
 	}
-	ch, err := c.openChannel()
+	ch, err := openChannel(c)
 	if err != nil {
 		return err
 	}
 	var watching sync.WaitGroup
-	watching.Go(func() { c.warnWhileBlocked(ch.Conn()) })
+	watching.Go(func() { warnWhileBlocked(c, ch.Conn()) })
 	tally, err := relay.Publish(c.ctx, ch, next, p.count)
 	_ = ch.Conn().Close() // the confirms have already decided the result
 	watching.Wait()
 	single := !p.jsonl && !p.lines && p.count == 1
 	switch {
 	case err == nil && single:
-		return c.message("Message published")
+		return c.out.message("Message published")
 	case err == nil:
 		text := "Published " + messageCount(uint64(tally.Published))
-		return c.printResult(text, publishResult{"ok", text, tally})
+		return c.out.print(text, publishResult{"ok", text, tally})
 	}
-	f := c.relayFailure(err)
+	f := relayFailure(c, err)
 	if errors.Is(err, relay.ErrNotStored) {
 		f.text = notRouted
 		if tally.Rejected > 0 {
@@ -230,7 +232,7 @@ func (p *publishFlags) preview(c *call, next func() (relay.Input, error)) error 
 	for total := uint64(0); c.ctx.Err() == nil; total += uint64(p.count) {
 		_, err := next()
 		if err == io.EOF {
-			_, err = fmt.Fprintf(c.Err, "Dry run: would publish %s\n", messageCount(total))
+			_, err = fmt.Fprintf(c.out.stderr, "Dry run: would publish %s\n", messageCount(total))
 			return err
 		}
 		if err != nil {
@@ -241,11 +243,11 @@ func (p *publishFlags) preview(c *call, next func() (relay.Input, error)) error 
 }
 
 // warnWhileBlocked prints a warning whenever the broker blocks the connection. It returns when the connection ends.
-func (c *call) warnWhileBlocked(conn *amqpclient.Conn) {
+func warnWhileBlocked(c *call, conn *amqpclient.Conn) {
 	for {
 		blocked, changed := conn.Blocked()
 		if blocked {
-			c.warn("waiting because the broker has blocked publishing: " + conn.BlockedReason())
+			c.out.warn("waiting because the broker has blocked publishing: " + conn.BlockedReason())
 		}
 		select {
 		case <-changed:
@@ -253,4 +255,83 @@ func (c *call) warnWhileBlocked(conn *amqpclient.Conn) {
 			return
 		}
 	}
+}
+
+// publishSource completes the messages of the input with the values from the command line.
+type publishSource struct {
+	*publishFlags
+	key           *string // nil if each line has its own
+	exchangeGiven bool
+	properties    []byte
+}
+
+// whole returns a source of one message, whose payload is all of r.
+func (s publishSource) whole(r io.Reader) func() (relay.Input, error) {
+	done := false
+	return func() (relay.Input, error) {
+		if done {
+			return relay.Input{}, io.EOF
+		}
+		done = true
+		body, err := io.ReadAll(io.LimitReader(r, wire.BodySizeMax+1))
+		if err != nil {
+			return relay.Input{}, err
+		}
+		if len(body) > wire.BodySizeMax {
+			return relay.Input{}, fmt.Errorf("the payload exceeds the limit of %d MiB", wire.BodySizeMax>>20)
+		}
+		return s.complete(jsonl.Message{Body: body}, 0)
+	}
+}
+
+// textLines returns a source of messages whose payloads are the lines of r.
+func (s publishSource) textLines(r io.Reader) func() (relay.Input, error) {
+	reader := lines.NewReader(r, jsonl.MaxLineBytes)
+	return func() (relay.Input, error) {
+		body, err := reader.Next()
+		if err != nil {
+			return relay.Input{}, err
+		}
+		return s.complete(jsonl.Message{Body: body}, reader.Line())
+	}
+}
+
+// jsonLines returns a source of the messages in JSON Lines.
+func (s publishSource) jsonLines(r io.Reader) func() (relay.Input, error) {
+	reader := jsonl.NewReader(r)
+	return func() (relay.Input, error) {
+		m, err := reader.Next()
+		if err != nil {
+			return relay.Input{}, err
+		}
+		in, err := s.complete(m, reader.Line())
+		if err != nil {
+			return in, fmt.Errorf("line %d: %w", reader.Line(), err)
+		}
+		return in, nil
+	}
+}
+
+// maxNameBytes is AMQP's limit for an exchange name or a routing key.
+const maxNameBytes = 255
+
+func (s publishSource) complete(m jsonl.Message, line int) (in relay.Input, err error) {
+	if s.exchangeGiven || m.Exchange == nil {
+		m.Exchange = &s.exchange
+	}
+	key := cmp.Or(s.key, m.RoutingKey)
+	switch {
+	case key == nil:
+		return in, errors.New(`the field "routing_key" is missing; add it, or pass a routing key as an argument`)
+	case len(*key) > maxNameBytes || len(*m.Exchange) > maxNameBytes:
+		return in, fmt.Errorf("the exchange name or routing key is longer than %d bytes", maxNameBytes)
+	}
+	if m.Properties == nil {
+		m.Properties = s.properties
+	}
+	if s.dropUserID {
+		m.Properties, err = relay.WithoutUserID(m.Properties)
+	}
+	message := amqpclient.Message{Exchange: amqpExchange(*m.Exchange), RoutingKey: *key, Properties: m.Properties, Body: m.Body}
+	return relay.Input{Message: message, Line: line}, err
 }

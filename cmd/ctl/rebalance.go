@@ -49,22 +49,22 @@ func rebalanceCommand() *command {
 			if _, _, err := m.compile(); err != nil {
 				return err
 			}
-			c.banner("Re-balancing leaders of %s queues...", args[0])
-			report, err := c.rebalance(map[string]string{"type": args[0], "vhost_pattern": m.vhosts, "queue_pattern": m.queues})
+			c.out.banner("Re-balancing leaders of %s queues...", args[0])
+			report, err := rebalance(c, map[string]string{"type": args[0], "vhost_pattern": m.vhosts, "queue_pattern": m.queues})
 			if isMissing(err) {
-				report, err = c.rebalanceFirstRelease(m)
+				report, err = rebalanceFirstRelease(c, m)
 			}
 			if err != nil {
 				return err
 			}
-			return c.showRebalanced(report)
+			return showRebalanced(c, report)
 		},
 	}
 }
 
 // rebalance repeats its request until all leader moves finish or the command times out. Each request blocks for up to a few seconds.
-func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
-	defer c.showRebalanceProgress()()
+func rebalance(c *call, request map[string]string) (*rebalanced, error) {
+	defer showRebalanceProgress(c)()
 	var last *rebalanced
 	err := c.until(func() (bool, error) {
 		var report rebalanced
@@ -87,12 +87,12 @@ func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
 
 // rebalanceFirstRelease is the fallback for nodes running Warren 0.1.0. That release cannot spread leaders evenly. Its rebalance
 // endpoint only undoes manual leadership transfers.
-func (c *call) rebalanceFirstRelease(m matching) (*rebalanced, error) {
-	c.warn("this node runs an older version that cannot spread leaders evenly; run the command on an upgraded node")
+func rebalanceFirstRelease(c *call, m matching) (*rebalanced, error) {
+	c.out.warn("this node runs an older version that cannot spread leaders evenly; run the command on an upgraded node")
 	if err := c.node.Post(c.ctx, control.Path("rebalance", "queues"), nil, nil); err != nil {
 		return nil, err
 	}
-	queues, err := c.replicated(m)
+	queues, err := replicatedQueues(c, m)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +100,7 @@ func (c *call) rebalanceFirstRelease(m matching) (*rebalanced, error) {
 	for _, q := range queues {
 		led[q.Leader]++
 	}
-	nodes, err := c.nodes()
+	nodes, err := c.node.nodes()
 	report := &rebalanced{oldVersion: true}
 	for _, n := range nodes {
 		report.Nodes = append(report.Nodes, leaderShare{Name: n.Name, Queues: led[n.Name], Before: led[n.Name]})
@@ -113,20 +113,20 @@ func (r *rebalanced) moving() bool {
 }
 
 // showRebalanced prints the outcome per node, and fails if the rebalance is incomplete.
-func (c *call) showRebalanced(r *rebalanced) error {
+func showRebalanced(c *call, r *rebalanced) error {
 	columns := []string{"Node name", "Number of quorum queues"}
-	if c.formatted() == "json" {
+	if c.out.formatted() == "json" {
 		columns = append(columns, "queues_before", "ineligible")
 	}
 	var rows []row
 	for _, n := range r.Nodes {
 		rows = append(rows, row{"Node name": n.Name, "Number of quorum queues": n.Queues, "queues_before": n.Before, "ineligible": n.Ineligible})
 	}
-	if err := c.rows(columns, rows); err != nil {
+	if err := c.out.rows(columns, rows); err != nil {
 		return err
 	}
 	for _, note := range r.notes() {
-		c.banner("%s", note)
+		c.out.banner("%s", note)
 	}
 	if len(r.Pending) == 0 {
 		return nil
@@ -164,4 +164,34 @@ func (r *rebalanced) notes() (notes []string) {
 		notes = append(notes, fmt.Sprintf("The counts differ because queues move in whole groups. The largest group has %d of these queues.", r.LargestGroup))
 	}
 	return notes
+}
+
+// showRebalanceProgress shows a progress bar until the returned function is called. A group counts as done once its preferred node is the
+// leader. It also counts as done if that node is ineligible for leadership.
+func showRebalanceProgress(c *call) (ended func()) {
+	if !isTerminal(c.out.stderr) || c.dryRun {
+		return func() {}
+	}
+	nodes, err := c.node.nodes()
+	var groups []struct{ Leader, Preferred string }
+	if err != nil || c.node.Get(c.ctx, control.Path("warren", "groups"), &groups) != nil {
+		return func() {} // skip the progress bar, and leave error reporting to the rebalance request
+	}
+	first := true
+	return c.out.showProgress("moving leaders", func() (done int, err error) {
+		if first { // report 0 first, because showProgress subtracts the first count from all later counts
+			first = false
+			return 0, nil
+		}
+		err = c.node.Get(c.ctx, control.Path("warren", "groups"), &groups)
+		for _, g := range groups {
+			takes := slices.ContainsFunc(nodes, func(n nodeJSON) bool {
+				return n.Name == g.Preferred && n.Running && !n.BeingDrained && !n.DiskFreeAlarm
+			})
+			if g.Leader == g.Preferred || !takes {
+				done++
+			}
+		}
+		return done, err
+	}, len(groups))
 }

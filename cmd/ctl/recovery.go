@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -88,7 +87,7 @@ func recoveryCommands() []*command {
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&force, "force", false, "recover the queues from their surviving replicas, which can lose messages")
 		},
-		run: func(c *call, _ []string) error { return c.recoverQueues(force) },
+		run: func(c *call, _ []string) error { return recoverQueues(c, force) },
 	}, {
 		use: "force_standalone_khepri_boot", section: clustering, tools: inCtl,
 		short: "Turns the node into a single-node cluster after a majority of nodes is permanently lost",
@@ -99,30 +98,29 @@ func recoveryCommands() []*command {
 			"\n\nThe new cluster rejects the other nodes until you empty their data directories. " +
 			"They then join as new nodes. Never start them with their old data: a majority of them would continue as the old cluster.",
 		run: func(c *call, _ []string) error {
-			name, err := c.nodeName()
+			name, err := c.announce("Converting node %s to a single-node cluster ...")
 			if err != nil {
 				return err
 			}
-			c.banner("Converting node %s to a single-node cluster ...", name)
 			err = c.node.Post(c.ctx, "/standalone", nil, nil)
-			if r, ok := errors.AsType[*control.Refusal](err); ok && r.Code == http.StatusConflict {
+			if refusedWith(err, http.StatusConflict) != nil {
 				return &failure{code: exitUnavailable, text: "The cluster still has a majority of its nodes, so this command is not needed. " +
 					"Use forget_cluster_node to remove lost nodes, and recover_queues to recover queues that have lost their majority."}
 			}
 			if err != nil {
 				return err
 			}
-			c.warn(standaloneRetainedWarning)
-			return c.result("Node %s is stopping. Start it again to run it as a single-node cluster.", name)
+			c.out.warn(standaloneRetainedWarning)
+			return c.out.result("Node %s is stopping. Start it again to run it as a single-node cluster.", name)
 		},
 	}}
 }
 
-func (c *call) recoverQueues(force bool) error {
+func recoverQueues(c *call, force bool) error {
 	if force {
-		c.banner("Recovering queues from their surviving replicas ...")
+		c.out.banner("Recovering queues from their surviving replicas ...")
 	} else {
-		c.banner("Listing queues that have lost the majority of their replicas ...")
+		c.out.banner("Listing queues that have lost the majority of their replicas ...")
 	}
 	path := control.Path("warren", "recovery")
 	var lost []recoveryPlan
@@ -131,7 +129,7 @@ func (c *call) recoverQueues(force bool) error {
 	}
 	rows := make([]row, len(lost))
 	for i, g := range lost {
-		c.warn(g.erases())
+		c.out.warn(g.erases())
 		if force {
 			if err := c.node.Post(c.ctx, path+"/"+fmt.Sprint(g.Group), nil, &g); err != nil {
 				return err
@@ -139,11 +137,11 @@ func (c *call) recoverQueues(force bool) error {
 		}
 		rows[i] = row{"group": g.Group, "queues": g.Queues, "missing": strings.Join(g.Missing, " "), "recovery_source": g.Source, "goes_on_with": g.Source}
 	}
-	switch c.formatted() { // goes_on_with is the deprecated name of recovery_source
+	switch c.out.formatted() { // goes_on_with is the deprecated name of recovery_source
 	case "json":
-		return c.rows(columns("group queues missing goes_on_with recovery_source"), rows)
+		return c.out.rows(columns("group queues missing goes_on_with recovery_source"), rows)
 	case "csv", "erlang":
-		return c.rows(columns("group queues missing goes_on_with"), rows)
+		return c.out.rows(columns("group queues missing goes_on_with"), rows)
 	}
-	return c.rows(columns("group queues missing recovery_source"), rows)
+	return c.out.rows(columns("group queues missing recovery_source"), rows)
 }

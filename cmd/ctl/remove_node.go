@@ -85,10 +85,10 @@ func removeNodeCommand() *command {
 func removalPath(node string) string { return control.Path("warren", "nodes", node, "removal") }
 
 func removeNode(c *call, name string, discard bool) error {
-	if _, err := c.nodeName(); err != nil { // cache the name, because this may be the node that exits
+	if _, err := c.node.name(); err != nil { // cache the name, because this may be the node that exits
 		return err
 	}
-	c.banner("Removing node %s from the cluster ...", name)
+	c.out.banner("Removing node %s from the cluster ...", name)
 	path := removalPath(name)
 	if discard {
 		path += "?delete_non_durable=true"
@@ -101,14 +101,14 @@ func removeNode(c *call, name string, discard bool) error {
 		return err
 	}
 	if r.NonDurable.Queues > 0 {
-		c.warn(fmt.Sprintf("deleted with node %s: %s", r.Node, &r.NonDurable))
+		c.out.warn(fmt.Sprintf("deleted with node %s: %s", r.Node, &r.NonDurable))
 	}
 	r.warnOfCriticalNodes(c)
-	if c.terse() && !c.machineReadable() {
+	if c.out.terse() && !c.out.machineReadable() {
 		return nil
 	}
-	return c.printResult(fmt.Sprintf("Node %s was removed. The cluster has %d node(s).", r.Node, r.Remaining), row{
-		"result": "ok", "node": c.name, "removed": r.Node, "remaining_nodes": r.Remaining, "critical_nodes": r.CriticalNodes, "non_durable": r.NonDurable,
+	return c.out.print(fmt.Sprintf("Node %s was removed. The cluster has %d node(s).", r.Node, r.Remaining), row{
+		"result": "ok", "node": c.node.cachedName, "removed": r.Node, "remaining_nodes": r.Remaining, "critical_nodes": r.CriticalNodes, "non_durable": r.NonDurable,
 	})
 }
 
@@ -118,9 +118,9 @@ func cancelRemoval(c *call, name string) error {
 		return removalFailure(c, err)
 	}
 	if r.State == "member" {
-		c.banner("Node %s is not being removed, so there is nothing to cancel.", r.Node)
+		c.out.banner("Node %s is not being removed, so there is nothing to cancel.", r.Node)
 	} else {
-		c.banner("Canceling the removal of node %s ...", r.Node)
+		c.out.banner("Canceling the removal of node %s ...", r.Node)
 	}
 	err := c.node.Delete(c.ctx, removalPath(name), "") // also for a member, because the report may predate a removal that has just started
 	if isMissing(err) {
@@ -135,7 +135,7 @@ func awaitRebuild(c *call, name string) error {
 	r := nodeRemoval{Node: name}
 	err := r.await(c)
 	if isMissing(err) {
-		c.warn("this node runs an older version that cannot report when the replicas are rebuilt; " +
+		c.out.warn("this node runs an older version that cannot report when the replicas are rebuilt; " +
 			"wait until cluster_status shows no missing replicas before you stop another node")
 		return nil
 	}
@@ -153,10 +153,10 @@ func (r *nodeRemoval) await(c *call) error {
 			return &failure{code: exitUnavailable, text: fmt.Sprintf("Node %s is a member of the cluster: its removal was canceled, or it has joined again.", r.Node)}
 		}
 		if now := r.progress(); now != shown && r.State != "" && !exits {
-			c.banner("%s", now)
+			c.out.banner("%s", now)
 			shown = now
 		}
-		exits = exits || (r.State == "leaving" && r.Node == c.name)
+		exits = exits || (r.State == "leaving" && r.Node == c.node.cachedName)
 		err := r.poll(c)
 		switch {
 		case err == nil:
@@ -237,7 +237,7 @@ func (r *nodeRemoval) warnOfCriticalNodes(c *call) {
 	if r.Remaining < 3 {
 		why = "Tolerating a failure takes three nodes"
 	}
-	c.warn(fmt.Sprintf("stopping one of these nodes now would cause an outage: %s. %s.", strings.Join(r.CriticalNodes, ", "), why))
+	c.out.warn(fmt.Sprintf("stopping one of these nodes now would cause an outage: %s. %s.", strings.Join(r.CriticalNodes, ", "), why))
 }
 
 // previewRemoval is the dry run of remove_node.
@@ -255,7 +255,7 @@ func previewRemoval(c *call, name string, discard bool) error {
 		return &failure{code: exitUnavailable, text: "the removal would delete " + r.NonDurable.String(), remedy: nonDurableRemedy}
 	}
 	if r.Remaining < 3 {
-		c.warn(fmt.Sprintf("with %d node(s), the cluster would not tolerate a failure. That takes three nodes.", r.Remaining))
+		c.out.warn(fmt.Sprintf("with %d node(s), the cluster would not tolerate a failure. That takes three nodes.", r.Remaining))
 	}
 	c.node.Dry(http.MethodPut, removalPath(r.Node))
 	text := fmt.Sprintf("move %d replica(s) off node %s and remove it, leaving %d node(s)", r.Replicas, r.Node, r.Remaining)
@@ -272,7 +272,7 @@ func removalFailure(c *call, err error) error {
 	switch {
 	case refused && r.Code == http.StatusNotFound:
 		// An older release lacks the route, and so also responds with 404 for its own name.
-		if self, err := c.nodeName(); err == nil && isMissing(c.node.Get(c.ctx, removalPath(self), new(nodeRemoval))) {
+		if self, err := c.node.name(); err == nil && isMissing(c.node.Get(c.ctx, removalPath(self), new(nodeRemoval))) {
 			return &failure{code: exitUnavailable, text: fmt.Sprintf("Node %s runs an older release, which does not support remove_node.", self),
 				remedy: "upgrade all nodes to Warren 0.4.0, or stop the node that you want to remove and use forget_cluster_node."}
 		}

@@ -77,7 +77,7 @@ func TestTimeoutOfARemovalSaysHowToResume(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
 	r := nodeRemoval{Node: "n2", State: "catching_up", PendingGroups: []uint64{7}}
-	err := r.await(&call{Tool: &Tool{Out: io.Discard}, command: removeNodeCommand(), ctx: ctx})
+	err := r.await((&Tool{Out: io.Discard}).newCall(ctx, removeNodeCommand(), nil))
 	f, _ := errors.AsType[*failure](err)
 	if f == nil || f.code != exitTempFail || !strings.Contains(f.text, "warrenctl remove_node n2") || !strings.Contains(f.text, "Do not stop another node") {
 		t.Errorf("got %+v", err)

@@ -45,7 +45,7 @@ func replicaCommands() []*command {
 				if err != nil {
 					return err
 				}
-				c.banner("Checking if node %s runs promotable replicas of any queues ...", s.Name)
+				c.out.banner("Checking if node %s runs promotable replicas of any queues ...", s.Name)
 				var behind []uint64
 				for _, g := range s.Groups {
 					if slices.Contains(g.Target, s.ID) && !slices.Contains(g.Replicas, s.ID) {
@@ -53,9 +53,9 @@ func replicaCommands() []*command {
 					}
 				}
 				if len(behind) > 0 {
-					return c.failed(fmt.Sprintf("Queue groups %v have not finished synchronization with %s.", behind, s.Name), map[string]any{"groups": behind})
+					return c.out.failed(fmt.Sprintf("Queue groups %v have not finished synchronization with %s.", behind, s.Name), map[string]any{"groups": behind})
 				}
-				return c.passed(fmt.Sprintf("Node %s reported no queues with promotable replicas", s.Name), nil)
+				return c.out.passed(fmt.Sprintf("Node %s reported no queues with promotable replicas", s.Name), nil)
 			},
 		},
 	}
@@ -66,19 +66,19 @@ func quorumStatus(use string, of programs, short string) *command {
 	cmd := &command{
 		use: use, minArgs: 1, maxArgs: 1, section: replication, tools: of, format: "pretty_table", short: short,
 		run: func(c *call, args []string) error {
-			name, err := c.nodeName()
+			name, err := c.node.name()
 			if err != nil {
 				return err
 			}
-			c.banner("Status of queue %s on node %s ...", args[0], name)
+			c.out.banner("Status of queue %s on node %s ...", args[0], name)
 			if tracking {
-				return c.printTrackingStatus(args[0])
+				return printTrackingStatus(c, args[0])
 			}
 			var rows []row
 			if err := c.node.Get(c.ctx, control.Path("queues", "quorum", c.vhost, args[0], "status"), &rows); err != nil {
-				return c.replicaFailure(err, args[0])
+				return replicaFailure(c, err, args[0])
 			}
-			return c.rows(statusColumns(), rows)
+			return c.out.rows(statusColumns(), rows)
 		},
 	}
 	if of == inStreams {
@@ -90,12 +90,12 @@ func quorumStatus(use string, of programs, short string) *command {
 }
 
 // replicaFailure translates a refused replica change to RabbitMQ's wording.
-func (c *call) replicaFailure(err error, queue string) error {
+func replicaFailure(c *call, err error, queue string) error {
 	r, ok := errors.AsType[*control.Refusal](err)
 	switch {
 	case isMissing(err):
 		text := fmt.Sprintf("queue '%s' was not found in virtual host '%s'", queue, c.vhost)
-		return &failure{code: exitData, text: text, bare: true, remedy: c.partitionHint(queue)}
+		return &failure{code: exitData, text: text, bare: true, remedy: partitionHint(c, queue)}
 	case ok && r.Reason == "classic_queue_not_supported":
 		return &failure{code: exitUnavailable, text: "The queue has no replicas, because it is a non-durable or exclusive queue that exists on one node only"}
 	}
@@ -106,9 +106,9 @@ func changeReplica(use string, of programs, method, path, short, banner string) 
 	cmd := &command{
 		use: use, minArgs: 2, maxArgs: 2, section: replication, tools: of, short: short, long: groupsShared,
 		run: func(c *call, args []string) error {
-			c.banner(banner, args[0], args[1])
+			c.out.banner(banner, args[0], args[1])
 			url := control.Path("queues", "quorum", c.vhost, args[0]) + "/" + path
-			return c.succeeded(c.replicaFailure(c.node.Send(c.ctx, method, url, map[string]string{"node": args[1]}), args[0]))
+			return c.succeeded(replicaFailure(c, c.node.Send(c.ctx, method, url, map[string]string{"node": args[1]}), args[0]))
 		},
 	}
 	if of == inQueues && method == http.MethodPost {
@@ -131,7 +131,7 @@ func transferLeadership() *command {
 		if !group {
 			return ofQueue(c, args)
 		}
-		c.banner("Transferring leadership of group %s to node %s...", args[0], args[1])
+		c.out.banner("Transferring leadership of group %s to node %s...", args[0], args[1])
 		err := c.node.Send(c.ctx, http.MethodPut, control.Path("warren", "groups", args[0], "leader"), map[string]string{"node": args[1]})
 		if isMissing(err) {
 			return &failure{code: exitData, text: fmt.Sprintf("Queue group '%s' was not found. cluster_status lists the queue groups.", args[0])}
@@ -152,7 +152,7 @@ func (m *matching) flags(f *pflag.FlagSet) {
 func growCommand() *command {
 	return growing("grow <node>", inQueues|inStreams, "Adds a replica of each matching queue on a node",
 		func(c *call, node, _ string, body map[string]any) (path string, err error) {
-			c.banner("Growing queues on node %s...", node)
+			c.out.banner("Growing queues on node %s...", node)
 			return control.Path("queues", "quorum", "replicas", "on", node, "grow"), nil
 		})
 }
@@ -164,7 +164,7 @@ func growToCountCommand() *command {
 			if err != nil || count <= 0 {
 				return "", misuse(fmt.Sprintf("node count '%s' must be greater than 0.", nodes))
 			}
-			c.banner("Growing %s quorum queues on %d nodes...", strategy, count)
+			c.out.banner("Growing %s quorum queues on %d nodes...", strategy, count)
 			body["count"] = count
 			return control.Path("warren", "replicas", "grow"), nil
 		})
@@ -193,7 +193,7 @@ func growing(use string, of programs, short string, begin func(c *call, to, stra
 			if err != nil {
 				return err
 			}
-			return c.moved(c.node.Post(c.ctx, path, body, nil), args[0], m)
+			return reportReplicaChange(c, c.node.Post(c.ctx, path, body, nil), args[0], m)
 		},
 	}
 }
@@ -206,26 +206,26 @@ func shrinkCommand() *command {
 			f.Bool("errors-only", false, "ignored; the operation succeeds or fails as a whole")
 		},
 		run: func(c *call, args []string) error {
-			c.banner("Shrinking queues on %s...", args[0])
+			c.out.banner("Shrinking queues on %s...", args[0])
 			err := c.node.Delete(c.ctx, control.Path("queues", "quorum", "replicas", "on", args[0], "shrink"), "")
-			return c.moved(err, args[0], matching{".*", ".*"})
+			return reportReplicaChange(c, err, args[0], matching{".*", ".*"})
 		},
 	}
 }
 
-// moved reports the outcome of a request to add or remove replicas. On success, it prints the replica count of each matching queue. On a
-// terminal, it first waits for the change to complete.
-func (c *call) moved(err error, node string, m matching) error {
+// reportReplicaChange reports the outcome of a request to add or remove replicas. On success, it prints the replica count of each
+// matching queue. On a terminal, it first waits for the change to complete.
+func reportReplicaChange(c *call, err error, node string, m matching) error {
 	if isMissing(err) {
 		return misuse("node " + node + " is not a member of the cluster")
 	}
 	if err != nil {
 		return err
 	}
-	if err := c.awaitReplicas(); err != nil {
+	if err := awaitReplicas(c); err != nil {
 		return err
 	}
-	found, err := c.replicated(m)
+	found, err := replicatedQueues(c, m)
 	if err != nil {
 		return err
 	}
@@ -236,7 +236,7 @@ func (c *call) moved(err error, node string, m matching) error {
 			rows[i]["result"] = "unchanged (dry run)"
 		}
 	}
-	return c.rows(columns("vhost name size result"), rows)
+	return c.out.rows(columns("vhost name size result"), rows)
 }
 
 // placed lists the nodes that host a replicated queue's leader and replicas.
@@ -255,7 +255,7 @@ func (m matching) compile() (vhosts, queues *pattern.Pattern, err error) {
 	return vhosts, queues, nil
 }
 
-func (c *call) replicated(m matching) ([]placed, error) {
+func replicatedQueues(c *call, m matching) ([]placed, error) {
 	inVHosts, named, err := m.compile()
 	if err != nil {
 		return nil, err
@@ -267,4 +267,44 @@ func (c *call) replicated(m matching) ([]placed, error) {
 	return slices.DeleteFunc(found, func(q placed) bool {
 		return len(q.Members) == 0 || !inVHosts.Match(q.VHost) || !named.Match(q.Name)
 	}), nil
+}
+
+// Moving replicas and leaders takes time. On a terminal, a command shows a progress bar and waits for the move to finish. In a script, the
+// command returns immediately, like RabbitMQ's tools.
+
+// awaitGroups shows a progress bar until settled reports that all groups are done. Without a terminal, or in a dry run, it does not wait.
+func awaitGroups(c *call, what string, settled func() (done, all int, err error)) error {
+	if !isTerminal(c.out.stderr) || c.dryRun {
+		return nil
+	}
+	before, all, err := settled()
+	if err != nil {
+		return err
+	}
+	ended := c.out.showProgress(what, func() (int, error) {
+		done, _, err := settled()
+		return done, err
+	}, all-before)
+	defer ended()
+	return c.until(func() (bool, error) {
+		done, all, err := settled()
+		return done == all, err
+	})
+}
+
+// awaitReplicas waits until every group has its replicas on the planned nodes. It waits only on a terminal.
+func awaitReplicas(c *call) error {
+	return awaitGroups(c, "moving replicas", func() (done, all int, err error) {
+		s, err := c.node.ownStatus()
+		if err != nil || s == nil {
+			return 0, 0, err
+		}
+		for _, g := range s.Groups {
+			have, want := slices.Sorted(slices.Values(g.Replicas)), slices.Sorted(slices.Values(g.Target))
+			if slices.Equal(have, want) {
+				done++
+			}
+		}
+		return done, len(s.Groups), nil
+	})
 }

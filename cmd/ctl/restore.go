@@ -44,13 +44,13 @@ func restoreCommand() *command {
 			if (c.changed("vhost") && c.vhost == "") || (c.changed("queue") && opts.Queue == "") {
 				return misuse("--vhost and --queue must not be empty")
 			}
-			return c.restore(args[0], tempDir, opts)
+			return restoreBackup(c, args[0], tempDir, opts)
 		},
 	}
 }
 
-func (c *call) restore(path, tempDir string, opts restore.Options) error {
-	file, closeFile, err := c.openForRestore(path, tempDir)
+func restoreBackup(c *call, path, tempDir string, opts restore.Options) error {
+	file, closeFile, err := openForRestore(c, path, tempDir)
 	if err != nil {
 		return err
 	}
@@ -59,22 +59,22 @@ func (c *call) restore(path, tempDir string, opts restore.Options) error {
 	if err != nil {
 		return err
 	}
-	progress := restoreProgress{call: c, size: info.Size(), terminal: isTerminal(c.Err)}
+	progress := restoreProgress{out: &c.out, size: info.Size(), terminal: isTerminal(c.out.stderr)}
 	opts.User, _ = c.node.Login()
 	opts.DryRun, c.node.Dry = c.dryRun, nil // let restore.Run handle the dry run: the client's dry-run mode would block the POST that checks the restore
 	opts.Progress = progress.show
-	opts.Warn = func(text string) { progress.clear(); c.warn(text) }
-	result, err := restore.Run(c.ctx, c.node, file, opts)
+	opts.Warn = func(text string) { progress.clear(); c.out.warn(text) }
+	result, err := restore.Run(c.ctx, c.node.Client, file, opts)
 	progress.clear()
 	switch {
 	case result == nil:
 		return restoreRefusal(err)
 	case err != nil:
-		return c.incompleteRestore(result, err)
-	case c.terse() && !c.machineReadable():
+		return incompleteRestore(c, result, err)
+	case c.out.terse() && !c.out.machineReadable():
 		return nil
 	}
-	return c.printResult(restoreSummary(result, c.dryRun), restoreJSON{Outcome: "ok", DryRun: c.dryRun, Result: result})
+	return c.out.print(restoreSummary(result, c.dryRun), restoreJSON{Outcome: "ok", DryRun: c.dryRun, Result: result})
 }
 
 type restoreJSON struct {
@@ -85,8 +85,8 @@ type restoreJSON struct {
 }
 
 // openForRestore opens a backup so that it can be read more than once. Piped input is first copied to a private temporary file.
-func (c *call) openForRestore(path, tempDir string) (file *os.File, closeFile func(), err error) {
-	from := c.In
+func openForRestore(c *call, path, tempDir string) (file *os.File, closeFile func(), err error) {
+	from := c.tool.In
 	if path == "-" && isTerminal(from) {
 		return nil, nil, errBackupFromTerminal
 	}
@@ -112,7 +112,7 @@ func (c *call) openForRestore(path, tempDir string) (file *os.File, closeFile fu
 		spool.Close()
 		if !unlinked {
 			if err := os.Remove(spool.Name()); err != nil {
-				c.warn("cannot remove the temporary copy of the backup: " + err.Error())
+				c.out.warn("cannot remove the temporary copy of the backup: " + err.Error())
 			}
 		}
 	}
@@ -168,7 +168,7 @@ func restoreRefusal(err error) error {
 }
 
 // incompleteRestore returns the error for a partly completed restore. The text reports the progress and explains how to continue.
-func (c *call) incompleteRestore(r *restore.Result, err error) error {
+func incompleteRestore(c *call, r *restore.Result, err error) error {
 	code, message := exitUnavailable, "The restore is incomplete: "+err.Error()
 	if !errors.Is(err, restore.ErrIncomplete) {
 		code = c.failureOf(err).code
@@ -220,7 +220,7 @@ func restoreSummary(r *restore.Result, dryRun bool) string {
 
 // restoreProgress shows a restore's progress through the file. It draws a bar on a terminal, and otherwise prints a line every few seconds.
 type restoreProgress struct {
-	*call
+	out      *printer
 	size     int64
 	terminal bool
 	next     time.Time
@@ -233,7 +233,7 @@ func (p *restoreProgress) show(phase string, offset int64) {
 		interval = progressEvery
 	}
 	now := time.Now()
-	if p.terse() || p.machineReadable() || now.Before(p.next) {
+	if p.out.terse() || p.out.machineReadable() || now.Before(p.next) {
 		return
 	}
 	first := p.next.IsZero()
@@ -242,15 +242,15 @@ func (p *restoreProgress) show(phase string, offset int64) {
 	case first:
 	case p.terminal:
 		p.drawn = true
-		fmt.Fprintf(p.Err, "\r%s MiB\x1b[K", bar(phase, done, all))
+		fmt.Fprintf(p.out.stderr, "\r%s MiB\x1b[K", bar(phase, done, all))
 	default:
-		fmt.Fprintf(p.Err, "%s: %d of %d MiB\n", phase, done, all)
+		fmt.Fprintf(p.out.stderr, "%s: %d of %d MiB\n", phase, done, all)
 	}
 }
 
 func (p *restoreProgress) clear() {
 	if p.drawn {
 		p.drawn = false
-		fmt.Fprint(p.Err, "\r\x1b[K")
+		fmt.Fprint(p.out.stderr, "\r\x1b[K")
 	}
 }

@@ -1,8 +1,8 @@
 package ctl
 
 import (
-	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -72,29 +72,29 @@ func listScheduled() *command {
 				shown = args[1:]
 			}
 			for _, column := range shown {
-				if !slices.Contains(c.columns, column) {
+				if !slices.Contains(c.command.columns, column) {
 					return misuse("Info key(s) " + column + " are not supported")
 				}
 			}
 			if limit < 1 {
 				return misuse("--limit must be a positive integer")
 			}
-			c.banner("Listing scheduled messages in %s '%s' in vhost '%s' ...", t.kind(), args[0], c.vhost)
+			c.out.banner("Listing scheduled messages in %s '%s' in vhost '%s' ...", t.kind(), args[0], c.vhost)
 			var rows []row
-			more, err := c.eachScheduled(&t, args[0], limit, func(m row) { rows = append(rows, m) })
+			more, err := eachScheduled(c, &t, args[0], limit, func(m row) { rows = append(rows, m) })
 			if err != nil {
 				return err
 			}
-			if more && !c.terse() {
-				defer c.warn("more messages are scheduled; raise --limit to list them")
+			if more && !c.out.terse() {
+				defer c.out.warn("more messages are scheduled; raise --limit to list them")
 			}
-			return c.rows(shown, rows)
+			return c.out.rows(shown, rows)
 		},
 	}
 }
 
 // eachScheduled calls visit for each scheduled message, up to the given limit. It reports whether more messages remain.
-func (c *call) eachScheduled(t *scheduleTarget, name string, limit int, visit func(row)) (more bool, err error) {
+func eachScheduled(c *call, t *scheduleTarget, name string, limit int, visit func(row)) (more bool, err error) {
 	after := new("")
 	for after != nil && limit > 0 {
 		var page struct {
@@ -123,7 +123,7 @@ func cancelScheduled() *command {
 		long:  "Select the messages with either --message-id or --number. A canceled message is neither delivered nor dead-lettered.",
 		flags: t.flags,
 		run: func(c *call, args []string) error {
-			return c.changeScheduled(&t, args[0], http.MethodDelete, nil, "cancel", "Canceling", "Canceled")
+			return changeScheduled(c, &t, args[0], http.MethodDelete, nil, "cancel", "Canceling", "Canceled")
 		},
 	}
 }
@@ -147,7 +147,7 @@ func reschedule() *command {
 			if due > 0 && due < minDueMillis {
 				return misuse("--at " + at + " is before March 1973; give the time in milliseconds, not seconds, or use --at now")
 			}
-			return c.changeScheduled(&t, args[0], http.MethodPut, map[string]int64{"deliver_at": due}, "reschedule", "Rescheduling", "Rescheduled")
+			return changeScheduled(c, &t, args[0], http.MethodPut, map[string]int64{"deliver_at": due}, "reschedule", "Rescheduling", "Rescheduled")
 		},
 	}
 }
@@ -174,7 +174,7 @@ func parseDueTime(text string, now time.Time) (due int64, ok bool) {
 	return due, err == nil
 }
 
-func (c *call) changeScheduled(t *scheduleTarget, name, method string, body any, verb, doing, done string) error {
+func changeScheduled(c *call, t *scheduleTarget, name, method string, body any, verb, doing, done string) error {
 	if (t.messageID == "") == (t.number == 0) || (c.changed("number") && t.number == 0) {
 		return misuse("select the messages with either --message-id or --number")
 	}
@@ -182,10 +182,10 @@ func (c *call) changeScheduled(t *scheduleTarget, name, method string, body any,
 	if t.number != 0 {
 		path = t.path(c.vhost, name, "number", strconv.FormatUint(t.number, 10))
 	}
-	c.banner("%s messages in %s '%s' in vhost '%s' ...", doing, t.kind(), name, c.vhost)
+	c.out.banner("%s messages in %s '%s' in vhost '%s' ...", doing, t.kind(), name, c.vhost)
 	var changed struct{ Count uint64 }
 	err := c.node.Request(c.ctx, method, path, body, &changed)
-	if refusal, ok := errors.AsType[*control.Refusal](err); ok && refusal.Code == http.StatusNotFound {
+	if refusal := refusedWith(err, http.StatusNotFound); refusal != nil {
 		if refusal.Reason == "Not Found" {
 			return t.notFound(c.vhost, name)
 		}
@@ -195,7 +195,20 @@ func (c *call) changeScheduled(t *scheduleTarget, name, method string, body any,
 		return err
 	}
 	if c.dryRun {
-		return c.previewScheduleChange(t, name, verb)
+		return previewScheduleChange(c, t, name, verb)
 	}
-	return c.printResult(done+" "+messageCount(changed.Count), map[string]any{"result": "ok", "count": changed.Count})
+	return c.out.print(done+" "+messageCount(changed.Count), map[string]any{"result": "ok", "count": changed.Count})
+}
+
+func previewScheduleChange(c *call, t *scheduleTarget, name, what string) error {
+	var selected uint64
+	_, err := eachScheduled(c, t, name, math.MaxInt, func(m row) {
+		if (t.number == 0 && m["message_id"] == t.messageID) || m["number"] == float64(t.number) {
+			selected++
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return c.wouldDo(what+" "+messageCount(selected), row{"selected": selected})
 }

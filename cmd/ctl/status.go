@@ -2,9 +2,7 @@ package ctl
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"net/http"
 	"runtime"
 	"strings"
 
@@ -40,15 +38,15 @@ func statusCommand() *command {
 			if err := checkUnit(unit); err != nil {
 				return err
 			}
-			s, err := c.status()
+			s, err := fetchStatus(c)
 			if err != nil {
 				return err
 			}
-			c.banner("Status of node %s ...", s.node.Name)
-			if s.control != nil && !s.control.Ready && c.isStarting() {
-				c.warn("the node is starting and waits for " + c.self.Waiting)
+			c.out.banner("Status of node %s ...", s.node.Name)
+			if s.control != nil && !s.control.Ready && c.node.isStarting() {
+				c.out.warn("the node is starting and waits for " + c.node.self.Waiting)
 			}
-			return c.printResult(s.text(unit), s.document())
+			return c.out.print(s.text(unit), s.document())
 		},
 	}
 }
@@ -63,12 +61,12 @@ type nodeStatus struct {
 	control *control.Status // nil if the user is not an administrator
 }
 
-func (c *call) status() (*nodeStatus, error) {
+func fetchStatus(c *call) (*nodeStatus, error) {
 	var s nodeStatus
 	if err := c.node.Get(c.ctx, control.Path("overview"), &s.overview); err != nil {
 		return nil, err
 	}
-	nodes, err := c.nodes()
+	nodes, err := c.node.nodes()
 	if err != nil {
 		return nil, err
 	}
@@ -81,25 +79,16 @@ func (c *call) status() (*nodeStatus, error) {
 		s.node.OS = runtime.GOOS
 	}
 	s.alarms = alarms(nodes)
-	names, err := c.names("vhosts")
+	names, err := c.node.names("vhosts")
 	if err != nil {
 		return nil, err
 	}
 	s.vhosts = len(names)
-	if s.memory, _, err = c.memory(s.node.Name); err != nil && !isMissing(err) {
+	if s.memory, _, err = c.node.memory(s.node.Name); err != nil && !isMissing(err) {
 		return nil, err
 	}
-	s.control, err = c.ownStatus()
+	s.control, err = c.node.ownStatus()
 	return &s, err
-}
-
-// ownStatus returns the Warren-specific status, or nil if the user is not an administrator.
-func (c *call) ownStatus() (*control.Status, error) {
-	s, err := c.node.Status(c.ctx)
-	if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusUnauthorized {
-		return nil, nil
-	}
-	return s, err
 }
 
 // own filters the cluster's listeners down to those of the node that s describes.

@@ -19,14 +19,14 @@ func streamCommands() []*command {
 }
 
 // streamPath returns the path of a route of one stream.
-func (c *call) streamPath(stream string, rest ...string) string {
+func streamPath(c *call, stream string, rest ...string) string {
 	return control.Path(append([]string{"warren", "streams", c.vhost, stream}, rest...)...)
 }
 
 // streamFailure replaces the API's generic text for a missing stream.
-func (c *call) streamFailure(err error, stream string) error {
+func streamFailure(c *call, err error, stream string) error {
 	if r, ok := errors.AsType[*control.Refusal](err); ok && r.Code == http.StatusNotFound && r.Reason == "Not Found" {
-		return &failure{code: exitUnavailable, text: "The stream does not exist", remedy: c.partitionHint(stream)}
+		return &failure{code: exitUnavailable, text: "The stream does not exist", remedy: partitionHint(c, stream)}
 	}
 	return err
 }
@@ -47,24 +47,24 @@ func (n *consumerName) check() error {
 }
 
 // trackingRows returns a stream's stored offsets and publishing IDs. kind is "offset", "writer" or "all".
-func (c *call) trackingRows(stream, kind string) (rows []row, err error) {
+func trackingRows(c *call, stream, kind string) (rows []row, err error) {
 	var tracking struct { // a float64 would round large publishing IDs
 		Offsets map[string]int64
 		Writers map[string]uint64
 	}
-	err = c.node.Get(c.ctx, c.streamPath(stream, "tracking")+"?type="+kind, &tracking)
+	err = c.node.Get(c.ctx, streamPath(c, stream, "tracking")+"?type="+kind, &tracking)
 	for _, name := range slices.Sorted(maps.Keys(tracking.Offsets)) {
 		rows = append(rows, row{"type": "offset", "name": name, "tracking_value": tracking.Offsets[name]})
 	}
 	for _, name := range slices.Sorted(maps.Keys(tracking.Writers)) {
 		rows = append(rows, row{"type": "writer", "name": name, "tracking_value": tracking.Writers[name]})
 	}
-	return rows, c.streamFailure(err, stream)
+	return rows, streamFailure(c, err, stream)
 }
 
 // printTrackingStatus implements stream_status --tracking.
-func (c *call) printTrackingStatus(stream string) error {
-	rows, err := c.trackingRows(stream, "all")
+func printTrackingStatus(c *call, stream string) error {
+	rows, err := trackingRows(c, stream, "all")
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (c *call) printTrackingStatus(stream string) error {
 			r["type"] = "sequence"
 		}
 	}
-	return c.rows(columns("type reference value"), rows)
+	return c.out.rows(columns("type reference value"), rows)
 }
 
 func listStreamTracking() *command {
@@ -97,12 +97,12 @@ func listStreamTracking() *command {
 			case writer:
 				kind = "writer"
 			}
-			c.banner("Listing tracking information for stream %s ...", args[0])
-			rows, err := c.trackingRows(args[0], kind)
+			c.out.banner("Listing tracking information for stream %s ...", args[0])
+			rows, err := trackingRows(c, args[0], kind)
 			if err != nil {
 				return err
 			}
-			return c.rows(columns("type name tracking_value"), rows)
+			return c.out.rows(columns("type name tracking_value"), rows)
 		},
 	}
 }
@@ -114,12 +114,12 @@ func listStreamOffsets() *command {
 		long: "The list covers all protocols, and includes consumers that are not connected. The lag is the number of messages after the stored offset. " +
 			"It counts only retained messages, not those that retention removed before the consumer read them.",
 		run: func(c *call, args []string) error {
-			c.banner("Listing named consumers of stream %s ...", args[0])
+			c.out.banner("Listing named consumers of stream %s ...", args[0])
 			var rows []row
-			if err := c.node.Get(c.ctx, c.streamPath(args[0], "offsets"), &rows); err != nil {
-				return c.streamFailure(err, args[0])
+			if err := c.node.Get(c.ctx, streamPath(c, args[0], "offsets"), &rows); err != nil {
+				return streamFailure(c, err, args[0])
 			}
-			return c.rows(columns("name offset lag"), rows)
+			return c.out.rows(columns("name offset lag"), rows)
 		},
 	}
 }
@@ -142,12 +142,12 @@ func resetOffset() *command {
 			if err := n.check(); err != nil {
 				return err
 			}
-			c.banner("Resetting stored offset ...")
-			_, err := c.node.Put(c.ctx, c.streamPath(n.stream, "offsets", n.reference), row{"offset": offset})
-			if c.terse() {
-				return c.succeeded(c.streamFailure(err, n.stream))
+			c.out.banner("Resetting stored offset ...")
+			_, err := c.node.Put(c.ctx, streamPath(c, n.stream, "offsets", n.reference), row{"offset": offset})
+			if c.out.terse() {
+				return c.succeeded(streamFailure(c, err, n.stream))
 			}
-			return c.finished(c.streamFailure(err, n.stream), "Done")
+			return c.finished(streamFailure(c, err, n.stream), "Done")
 		},
 	}
 }
@@ -162,8 +162,8 @@ func deleteStreamOffset() *command {
 			if err := n.check(); err != nil {
 				return err
 			}
-			c.banner("Deleting stored offset ...")
-			return c.succeeded(c.streamFailure(c.node.Delete(c.ctx, c.streamPath(n.stream, "offsets", n.reference), ""), n.stream))
+			c.out.banner("Deleting stored offset ...")
+			return c.succeeded(streamFailure(c, c.node.Delete(c.ctx, streamPath(c, n.stream, "offsets", n.reference), ""), n.stream))
 		},
 	}
 }
@@ -177,17 +177,145 @@ func activateStreamConsumer() *command {
 			if err := n.check(); err != nil {
 				return err
 			}
-			c.banner("Activating a consumer in the group ...")
-			err := c.node.Send(c.ctx, http.MethodPost, c.streamPath(n.stream, "groups", n.reference, "activate"), row{})
-			return c.finished(c.streamFailure(err, n.stream), "OK")
+			c.out.banner("Activating a consumer in the group ...")
+			err := c.node.Send(c.ctx, http.MethodPost, streamPath(c, n.stream, "groups", n.reference, "activate"), row{})
+			return c.finished(streamFailure(c, err, n.stream), "OK")
 		},
 	}
 }
 
-// finished prints the result of a change, unless the change has failed or was a dry run.
-func (c *call) finished(err error, format string, args ...any) error {
-	if err != nil || c.dryRun {
-		return err
+const (
+	streamConnectionColumns = `conn_name pid node port peer_port host peer_cert_issuer peer_cert_subject peer_cert_validity peer_host user vhost
+		subscriptions ssl ssl_cipher ssl_hash ssl_key_exchange ssl_protocol connection_state auth_mechanism heartbeat frame_max client_properties connected_at`
+	streamConsumerColumns  = "subscription_id stream messages_consumed offset offset_lag credits active activity_status properties"
+	streamPublisherColumns = "publisher_id stream reference messages_published messages_confirmed messages_errored"
+	streamGroupColumns     = "stream reference partition_index consumers"
+	groupMemberColumns     = "subscription_id connection_name state"
+)
+
+// streamListings returns the commands that list the clients of the stream protocol, with RabbitMQ's columns.
+func streamListings() []*command {
+	var group consumerName
+	return []*command{
+		listsStreams(listing{
+			fetch: streamConnections, defaults: columns("node conn_name"), banner: bannerFunc("Listing stream connections ...", nil),
+			from: map[string]string{"conn_name": "name", "connection_state": "state", "heartbeat": "timeout"},
+		}, command{
+			use: "list_stream_connections", short: "Lists the stream protocol connections on all nodes", columns: columns(streamConnectionColumns),
+		}),
+		listsStreams(listing{
+			path: streamClients("consumers"), defaults: columns(streamConsumerColumns), banner: bannerFunc("Listing stream consumers ...", nil),
+			from: map[string]string{"messages_consumed": "consumed"}, shape: shapeStreamClient,
+		}, command{
+			use: "list_stream_consumers [--vhost <vhost>]", short: "Lists the stream protocol consumers in a virtual host",
+			columns: columns("connection_pid node " + streamConsumerColumns),
+		}),
+		listsStreams(listing{
+			path: streamClients("publishers"), defaults: columns(streamPublisherColumns), banner: bannerFunc("Listing stream publishers ...", nil),
+			from:  map[string]string{"messages_published": "published", "messages_confirmed": "confirmed", "messages_errored": "errored"},
+			shape: shapeStreamClient,
+		}, command{
+			use: "list_stream_publishers [--vhost <vhost>]", short: "Lists the stream protocol publishers in a virtual host",
+			long: "A sub-batch counts as one message.", columns: columns("connection_pid node " + streamPublisherColumns),
+		}),
+		listsStreams(listing{
+			path:     func(c *call, _ []string) []string { return []string{"warren", "streams", c.vhost, "groups"} },
+			defaults: columns(streamGroupColumns), banner: bannerFunc("Listing stream consumer groups ...", nil),
+			shape: func(r row) {
+				members, _ := r["members"].([]any)
+				r["consumers"] = len(members)
+			},
+		}, command{
+			use: "list_stream_consumer_groups [--vhost <vhost>]", short: "Lists the groups of single active stream consumers in a virtual host",
+			columns: columns(streamGroupColumns),
+		}),
+		listsStreams(listing{
+			fetch: group.members, defaults: columns(groupMemberColumns), banner: bannerFunc("Listing group consumers ...", nil),
+			shape: func(r row) {
+				r["state"] = "waiting (connected)"
+				if r["active"] == true {
+					r["state"] = "active (connected)"
+				}
+			},
+		}, command{
+			use:   "list_stream_group_consumers --stream <stream> --reference <reference> [--vhost <vhost>]",
+			short: "Lists the members of a group of single active stream consumers", columns: columns(groupMemberColumns), flags: group.flags,
+		}),
 	}
-	return c.result(format, args...)
+}
+
+// listsStreams is like listing.lists, and adds what the stream plugin's listings have in common.
+func listsStreams(l listing, base command) *command {
+	var verbose bool
+	cmd := l.lists(base)
+	cmd.use += " [--verbose] [<column> ...]"
+	cmd.section, cmd.tools, cmd.format = streams, inBoth|inStreams, "pretty_table"
+	cmd.flags = func(f *pflag.FlagSet) {
+		f.BoolVarP(&verbose, "verbose", "V", false, "show all columns")
+		if base.flags != nil {
+			base.flags(f)
+		}
+	}
+	cmd.run = func(c *call, args []string) error {
+		if verbose {
+			args = base.columns
+		}
+		return l.run(c, args)
+	}
+	return cmd
+}
+
+func streamClients(kind string) func(*call, []string) []string {
+	return func(c *call, _ []string) []string { return []string{"stream", kind, c.vhost} }
+}
+
+func shapeStreamClient(r row) {
+	stream, _ := r["queue"].(map[string]any)
+	connection, _ := r["connection_details"].(map[string]any)
+	r["stream"], r["node"], r["connection_pid"] = stream["name"], connection["node"], pid(connection["node"], connection["name"])
+}
+
+func streamConnections(c *call) (rows []row, err error) {
+	if err := c.node.Get(c.ctx, control.Path("stream", "connections"), &rows); err != nil {
+		return nil, err
+	}
+	var consumers []row
+	if err := c.node.Get(c.ctx, control.Path("stream", "consumers")+"?columns=connection_details", &consumers); err != nil {
+		return nil, err
+	}
+	subscriptions := make(map[any]int)
+	for _, r := range consumers {
+		shapeStreamClient(r)
+		subscriptions[r["connection_pid"]]++
+	}
+	for _, r := range rows {
+		r["pid"] = pid(r["node"], r["name"])
+		r["subscriptions"] = subscriptions[r["pid"]]
+	}
+	return rows, nil
+}
+
+type streamGroup struct {
+	Reference string
+	Members   []row
+}
+
+// members returns the members of the selected group.
+func (n *consumerName) members(c *call) ([]row, error) {
+	if err := n.check(); err != nil {
+		return nil, err
+	}
+	var groups []streamGroup
+	noGroup := &failure{code: exitUnavailable, text: "The group does not exist"}
+	switch err := c.node.Get(c.ctx, streamPath(c, n.stream, "groups"), &groups); {
+	case isMissing(err):
+		noGroup.remedy = partitionHint(c, n.stream)
+	case err != nil:
+		return nil, err
+	}
+	i := slices.IndexFunc(groups, func(g streamGroup) bool { return g.Reference == n.reference })
+	if i < 0 {
+		return nil, noGroup
+	}
+	return groups[i].Members, nil
 }

@@ -1,6 +1,8 @@
 package ctl
 
-import "slices"
+import (
+	"slices"
+)
 
 // stubCommands returns stubs for the RabbitMQ commands that do not apply to Warren. Each stub prints one line with the reason and an
 // alternative. The exit code is 0 if the command's goal is already met, and 64 otherwise. As in RabbitMQ, a stub succeeds only if
@@ -28,13 +30,13 @@ func explainingStubs() []*command {
 		return &command{
 			use: use, maxArgs: -1, section: noEffect, tools: of, short: "Nothing to do: " + why,
 			run: func(c *call, _ []string) error {
-				local := use == "erlang_cookie_sources" || (use == "erlang_version" && slices.Contains(c.typedArgs, "--offline"))
+				local := use == "erlang_cookie_sources" || (use == "erlang_version" && slices.Contains(c.tool.typedArgs, "--offline"))
 				if !local {
-					if err := c.requireStarted(); err != nil {
+					if err := requireStarted(c); err != nil {
 						return err
 					}
 				}
-				return c.result("Nothing to do: %s", why)
+				return c.out.result("Nothing to do: %s", why)
 			},
 		}
 	}

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -29,7 +28,7 @@ func superStreamCommands() []*command {
 				if err != nil {
 					return err
 				}
-				c.banner("Adding a super stream...")
+				c.out.banner("Adding a super stream...")
 				_, err = c.node.Put(c.ctx, control.Path("stream", "super-streams", c.vhost, args[0]), body)
 				return c.finished(superStreamFailure(orMissing(err, noVHost(c.vhost))), "Super stream %s has been created", args[0])
 			},
@@ -41,10 +40,10 @@ func superStreamCommands() []*command {
 				"`x-stream-partition-order`, or its name consists of the exchange's name, a hyphen and its binding key. " +
 				"An exchange without partitions needs the argument `x-super-stream`. `--dry-run` lists the partitions.",
 			run: func(c *call, args []string) error {
-				c.banner("Deleting a super stream...")
+				c.out.banner("Deleting a super stream...")
 				err := c.node.Delete(c.ctx, control.Path("warren", "super-streams", c.vhost, args[0]), "")
 				if err == nil && c.dryRun {
-					err = c.previewSuperStreamDeletion(args[0])
+					err = previewSuperStreamDeletion(c, args[0])
 				}
 				missing := &failure{code: exitSoftware, text: fmt.Sprintf("super stream '%s' not found in vhost '%s'", args[0], c.vhost)}
 				return c.finished(superStreamFailure(orMissing(err, missing)), "Super stream %s has been deleted", args[0])
@@ -53,8 +52,8 @@ func superStreamCommands() []*command {
 	}
 }
 
-// partitions returns the sorted partitions of a super stream. It fails for any other exchange.
-func (c *call) partitions(name string) ([]string, error) {
+// superStreamPartitions returns the sorted partitions of a super stream. It fails for any other exchange.
+func superStreamPartitions(c *call, name string) ([]string, error) {
 	var x topology.Exchange
 	if err := c.node.Get(c.ctx, control.Path("exchanges", c.vhost, name), &x); err != nil {
 		return nil, err
@@ -90,8 +89,8 @@ func (c *call) partitions(name string) ([]string, error) {
 	return slices.Compact(names), topology.CheckSuperStream(&x, toStreams)
 }
 
-func (c *call) previewSuperStreamDeletion(name string) error {
-	partitions, err := c.partitions(name)
+func previewSuperStreamDeletion(c *call, name string) error {
+	partitions, err := superStreamPartitions(c, name)
 	if err != nil {
 		return err
 	}
@@ -104,7 +103,7 @@ func (c *call) previewSuperStreamDeletion(name string) error {
 
 // superStreamFailure gives a refusal RabbitMQ's exit code.
 func superStreamFailure(err error) error {
-	if r, ok := errors.AsType[*control.Refusal](err); ok && r.Code == http.StatusBadRequest {
+	if r := refusedWith(err, http.StatusBadRequest); r != nil {
 		return &failure{code: exitSoftware, text: r.Reason}
 	}
 	return err
@@ -205,4 +204,13 @@ func isoSeconds(text string) (seconds int64, ok bool) {
 		seconds += n * unit
 	}
 	return seconds, seconds > 0
+}
+
+// partitionHint returns the remedy for a missing stream that has the name of a super stream. If the lookup fails, there is no hint.
+func partitionHint(c *call, name string) string {
+	partitions, err := superStreamPartitions(c, name)
+	if err != nil || len(partitions) == 0 {
+		return ""
+	}
+	return "'" + name + "' is a super stream. Name one of its partitions, such as '" + partitions[0] + "'."
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -125,19 +126,19 @@ func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), time.Duration(t.timeout*float64(time.Second)))
 	defer cancel()
-	run := &call{Tool: t, command: c, ctx: ctx, changed: cmd.Flags().Changed}
+	run := t.newCall(ctx, c, cmd.Flags().Changed)
 	err := cmp.Or(run.checkCommandLine(cmd.Flags(), args), c.checkUTF8(cmd.LocalNonPersistentFlags(), args))
 	if err == nil && !c.offline {
-		if run.node, err = t.find(); err != nil {
+		if run.node.Client, err = t.find(); err != nil {
 			return err
 		}
-		run.node.Warn = run.warn
+		run.node.Warn = run.out.warn
 		if t.dryRun {
 			run.node.Dry = func(method, path string) { fmt.Fprintf(t.Err, "Dry run: would send %s %s\n", method, path) }
 		}
 	}
 	if err == nil && c.section == healthChecks && !c.offline && !c.whileStarting {
-		err = run.requireStarted()
+		err = requireStarted(run)
 	}
 	if err == nil {
 		err = c.run(run, args)
@@ -218,4 +219,75 @@ func takesNext(global *pflag.FlagSet, arg string) bool {
 		}
 	}
 	return f != nil && f.NoOptDefVal == ""
+}
+
+// pluginCommand returns the parent of the rabbitmq-plugins subcommands.
+func (t *Tool) pluginCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "plugins <command>", Short: "Runs a rabbitmq-plugins command", Args: cobra.NoArgs}
+	for _, c := range allCommands() {
+		if c.tools == inPlugins {
+			cmd.AddCommand(t.cobra(c))
+		}
+	}
+	return cmd
+}
+
+// programs is a bit set of RabbitMQ's command-line tools. Each tool offers its own set of commands.
+type programs uint8
+
+const (
+	inCtl programs = 1 << iota
+	inDiagnostics
+	inQueues
+	inStreams
+	inPlugins
+	inUpgrade
+
+	inBoth = inCtl | inDiagnostics
+)
+
+// rabbitMQTools lists the RabbitMQ tools that share warrenctl's commands. rabbitmqadmin has a syntax and a package of its own.
+var rabbitMQTools = []struct {
+	name string
+	is   programs
+}{
+	{"rabbitmqctl", inCtl}, {"rabbitmq-diagnostics", inDiagnostics}, {"rabbitmq-queues", inQueues},
+	{"rabbitmq-streams", inStreams}, {"rabbitmq-plugins", inPlugins}, {"rabbitmq-upgrade", inUpgrade},
+}
+
+// IsProgram reports whether name is one of RabbitMQ's tools.
+func IsProgram(name string) bool { return programOf(name) != 0 || name == rabbitmqadmin.Name }
+
+func programOf(name string) programs {
+	for _, r := range rabbitMQTools {
+		if name == r.name {
+			return r.is
+		}
+	}
+	return 0
+}
+
+// has reports whether the program offers a command. Warren's own programs offer every command. They nest the rabbitmq-plugins commands
+// under `plugins`, because a name such as "list" would be ambiguous at the top level.
+func (t *Tool) has(c *command) bool {
+	if is := programOf(t.Program); is != 0 {
+		return c.tools&is != 0
+	}
+	return c.tools != inPlugins
+}
+
+// Knows reports whether name is a warrenctl command.
+func Knows(name string) bool {
+	return slices.ContainsFunc((&Tool{}).commands(), func(c *command) bool { return c.name() == name })
+}
+
+// names returns the names of the programs in the set.
+func (p programs) names() string {
+	var names []string
+	for _, r := range rabbitMQTools {
+		if p&r.is != 0 {
+			names = append(names, r.name)
+		}
+	}
+	return strings.Join(names, ", ")
 }

@@ -3,20 +3,18 @@ package ctl
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/wire"
-	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/ctl/internal/relay"
 )
 
 // openChannel connects to the node over AMQP, through the control socket or the HTTP API. The caller must close the channel's connection.
-func (c *call) openChannel() (*amqpclient.Channel, error) {
+func openChannel(c *call) (*amqpclient.Channel, error) {
 	socket, err := c.node.Tunnel(c.ctx, c.vhost)
-	if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusNotFound {
+	if r := refusedWith(err, http.StatusNotFound); r != nil {
 		if r.Reason == "vhost_not_found" {
 			return nil, noVHost(c.vhost)
 		}
@@ -34,18 +32,18 @@ func (c *call) openChannel() (*amqpclient.Channel, error) {
 		Dialer: amqpclient.DialFunc(func(context.Context, string, string) (net.Conn, error) { return socket, nil }),
 	})
 	if err != nil {
-		return nil, c.relayFailure(err)
+		return nil, relayFailure(c, err)
 	}
 	ch, err := conn.Channel(c.ctx)
 	if err != nil {
 		conn.Abort()
-		return nil, c.relayFailure(err)
+		return nil, relayFailure(c, err)
 	}
 	return ch, nil
 }
 
 // relayFailure maps an error of an AMQP command to an exit code and a message.
-func (c *call) relayFailure(err error) *failure {
+func relayFailure(c *call, err error) *failure {
 	if closed, ok := errors.AsType[*amqpclient.Error](err); ok {
 		switch closed.Code {
 		case wire.AccessRefused, wire.NotAllowed:
@@ -68,13 +66,6 @@ func (c *call) relayFailure(err error) *failure {
 		return c.failureOf(c.ctx.Err())
 	}
 	return &failure{code: exitUnavailable, text: err.Error()}
-}
-
-// note prints an informational line to standard error. It is for commands whose standard output carries messages.
-func (c *call) note(format string, args ...any) {
-	if !c.terse() {
-		fmt.Fprintln(c.Err, printable(fmt.Sprintf(format, args...)))
-	}
 }
 
 // amqpExchange returns the name of an exchange in AMQP, where the default exchange has an empty name.

@@ -3,6 +3,9 @@ package ctl
 import (
 	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -44,6 +47,10 @@ func (m *vhostMetadata) given(c *call) (map[string]any, error) {
 func vhostCommands() []*command {
 	var added, updated vhostMetadata
 	return []*command{
+		listing{path: at("vhosts"), defaults: columns("name"), banner: bannerFunc("Listing vhosts ...", nil)}.lists(command{
+			use: "list_vhosts [--no-table-headers] [<column> ...]", short: "Lists virtual hosts", section: vhosts, tools: inBoth,
+			columns: columns("name description tags default_queue_type protected_from_deletion tracing cluster_state metadata"),
+		}),
 		{
 			use:     "add_vhost <vhost> [--description <description> --tags \"<tag1>,<tag2>,<...>\" --default-queue-type <quorum|classic|stream>]",
 			minArgs: 1, maxArgs: 1, section: vhosts, tools: inCtl, short: "Creates a virtual host", flags: added.flags,
@@ -52,7 +59,7 @@ func vhostCommands() []*command {
 				if err != nil {
 					return err
 				}
-				c.banner("Adding vhost %q ...", args[0])
+				c.out.banner("Adding vhost %q ...", args[0])
 				_, err = c.node.Put(c.ctx, control.Path("vhosts", args[0]), v)
 				if r, ok := errors.AsType[*control.Refusal](err); ok && strings.HasPrefix(r.Reason, "cannot create vhost ") {
 					return &failure{code: exitUsage, text: r.Reason} // a limit was reached
@@ -76,15 +83,15 @@ func vhostCommands() []*command {
 				if len(v) == 0 {
 					return misuse("not enough arguments.")
 				}
-				c.banner("Updating metadata of vhost %q ...", args[0])
-				return c.changeVHost(args[0], v)
+				c.out.banner("Updating metadata of vhost %q ...", args[0])
+				return changeVHost(c, args[0], v)
 			},
 		},
 		{
 			use: "set_vhost_tags <vhost> <tag> [...]", minArgs: 1, maxArgs: -1, section: vhosts, tools: inCtl, short: "Sets a virtual host's tags",
 			run: func(c *call, args []string) error {
-				c.banner("Setting tags for vhost %q to [%s] ...", args[0], strings.Join(args[1:], ", "))
-				return c.changeVHost(args[0], map[string]any{"tags": strings.Join(args[1:], ",")})
+				c.out.banner("Setting tags for vhost %q to [%s] ...", args[0], strings.Join(args[1:], ", "))
+				return changeVHost(c, args[0], map[string]any{"tags": strings.Join(args[1:], ",")})
 			},
 		},
 		protection("enable_vhost_deletion_protection", "Protects a virtual host from deletion",
@@ -95,15 +102,12 @@ func vhostCommands() []*command {
 			use: "delete_vhost <vhost>", minArgs: 1, maxArgs: 1, section: vhosts, tools: inCtl,
 			short: "Deletes a virtual host, including its queues and messages",
 			run: func(c *call, args []string) error {
-				c.banner("Deleting vhost %q ...", args[0])
+				c.out.banner("Deleting vhost %q ...", args[0])
 				err := c.node.Delete(c.ctx, control.Path("vhosts", args[0]), "")
 				if err == nil && c.dryRun {
-					return c.previewVHostDeletion(args[0])
+					return previewVHostDeletion(c, args[0])
 				}
-				if isMissing(err) {
-					return noVHost(args[0])
-				}
-				return c.succeeded(err)
+				return c.succeeded(orMissing(err, noVHost(args[0])))
 			},
 		},
 	}
@@ -113,14 +117,14 @@ func protection(name, short, banner string, on bool) *command {
 	return &command{
 		use: name + " <vhost>", minArgs: 1, maxArgs: 1, section: vhosts, tools: inCtl, short: short,
 		run: func(c *call, args []string) error {
-			c.banner(banner, args[0])
-			return c.changeVHost(args[0], map[string]any{"protected_from_deletion": on})
+			c.out.banner(banner, args[0])
+			return changeVHost(c, args[0], map[string]any{"protected_from_deletion": on})
 		},
 	}
 }
 
 // changeVHost updates the given fields of an existing virtual host.
-func (c *call) changeVHost(name string, change map[string]any) error {
+func changeVHost(c *call, name string, change map[string]any) error {
 	var found map[string]any
 	if err := c.node.Get(c.ctx, control.Path("vhosts", name), &found); err != nil {
 		if isMissing(err) {
@@ -130,4 +134,53 @@ func (c *call) changeVHost(name string, change map[string]any) error {
 	}
 	_, err := c.node.Put(c.ctx, control.Path("vhosts", name), change)
 	return c.succeeded(err)
+}
+
+func previewVHostDeletion(c *call, name string) error {
+	var found []queueCounts
+	if err := c.node.Get(c.ctx, control.Path("queues", name)+"?columns=vhost,messages", &found); err != nil {
+		return orMissing(err, noVHost(name))
+	}
+	found = slices.DeleteFunc(found, func(q queueCounts) bool { return inOtherVHost(q.VHost, name) })
+	total := new(uint64)
+	for _, q := range found {
+		if q.Messages == nil {
+			total = nil
+			break
+		}
+		*total += *q.Messages
+	}
+	return c.wouldDo(fmt.Sprintf("delete the virtual host and %d queue(s) with %s", len(found), reportedMessages(total)),
+		row{"queues": len(found), "selected": total})
+}
+
+func traceCommands() []*command {
+	return []*command{
+		{
+			use: "trace_on [--vhost <vhost>]", section: vhosts, tools: inCtl,
+			short: "Copies a virtual host's messages to amq.rabbitmq.trace, on all nodes or the one named with --node (until a node restarts)",
+			run:   func(c *call, _ []string) error { return setTracing(c, http.MethodPut, "Starting", "enabled") },
+		},
+		{
+			use: "trace_off [--vhost <vhost>]", section: vhosts, tools: inCtl,
+			short: "Stops tracing a virtual host, on all nodes or the one named with --node",
+			run:   func(c *call, _ []string) error { return setTracing(c, http.MethodDelete, "Stopping", "disabled") },
+		},
+	}
+}
+
+func setTracing(c *call, method, verb, state string) error {
+	path := control.Path("warren", "vhosts", c.vhost, "tracing")
+	if c.target.node != "" && c.target.node != defaultNodeName {
+		name, err := c.targetNodeName()
+		if err != nil {
+			return err
+		}
+		path += "?node=" + url.QueryEscape(name)
+	}
+	c.out.banner("%s tracing for vhost %q ...", verb, c.vhost)
+	if err := c.node.Send(c.ctx, method, path, nil); err != nil {
+		return orMissing(err, noVHost(c.vhost))
+	}
+	return c.out.result("Trace %s for vhost %s", state, c.vhost)
 }
