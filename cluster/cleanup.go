@@ -165,7 +165,7 @@ func (d *Definitions) renewExpiry(ctx context.Context, q *topology.Queue) (renew
 		return true, nil
 	}
 	_, err = d.Counts(ctx, q.ID)
-	if errors.Is(err, leader.ErrDying) || errors.Is(err, leader.ErrNoQueue) {
+	if errors.Is(err, leader.ErrDeleting) || errors.Is(err, leader.ErrNoQueue) {
 		return false, nil
 	}
 	return err == nil, err

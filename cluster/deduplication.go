@@ -86,8 +86,8 @@ func (r *reconciler) proposeTrims(ctx context.Context, trims []queue.Command) (r
 		err     error
 	}
 	done := make(chan result, 1)
-	r.log.Propose(queue.EncodeCommands(trims...), func(answers []queue.Answer, err error) {
-		done <- result{err == nil && slices.ContainsFunc(answers, func(a queue.Answer) bool { return a.Count > 0 }), err}
+	r.log.Propose(queue.EncodeCommands(trims...), func(answers []queue.Result, err error) {
+		done <- result{err == nil && slices.ContainsFunc(answers, func(a queue.Result) bool { return a.Count > 0 }), err}
 	})
 	select {
 	case res := <-done:

@@ -46,7 +46,7 @@ func (e *Engines) Resign(ctx context.Context, group uint64) (stay func()) {
 	ctx, cancel := context.WithTimeout(ctx, resignTime)
 	defer cancel()
 	_ = engine.Resign(ctx) // ignore errors: the engine may already have stopped or lost leadership
-	return engine.Stay
+	return engine.CancelResign
 }
 
 // LowerMarks makes all engines commit how far they have delivered, so that the next leaders flag fewer messages as redelivered. It waits
@@ -73,8 +73,8 @@ func (e *Engines) Applied(group uint64, touched []queue.ID) {
 	}
 }
 
-// Raised signals a possible change of the cluster level to each group led by this node.
-func (e *Engines) Raised() {
+// LevelChanged signals a possible change of the cluster level to each group led by this node.
+func (e *Engines) LevelChanged() {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	for _, r := range e.running {

@@ -43,7 +43,7 @@ type Leading struct {
 	// DroppedOutcomes is the counter for leader.Config.
 	DroppedOutcomes atomic.Uint64
 
-	inFlight leader.Underway
+	inFlight leader.InFlightBytes
 
 	Clock leader.TimeSource // nil: the system clock
 }
@@ -64,7 +64,7 @@ func (l *Leading) Lead(ctx context.Context, group, term uint64, log leader.Log) 
 // the old engine's proposals cannot change the state after the new engine has read it.
 func settled(ctx context.Context, log leader.Log) {
 	done := make(chan struct{})
-	log.Propose(queue.EncodeCommands(), func([]queue.Answer, error) { close(done) })
+	log.Propose(queue.EncodeCommands(), func([]queue.Result, error) { close(done) })
 	select {
 	case <-done:
 	case <-ctx.Done():

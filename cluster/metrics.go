@@ -13,9 +13,9 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// Figures exports the metrics of a node's log and replicas. It uses RabbitMQ's metric names where they exist. The
+// Metrics exports the metrics of a node's log and replicas. It uses RabbitMQ's metric names where they exist. The
 // number of series grows with groups and nodes, but not with queues.
-type Figures struct {
+type Metrics struct {
 	Self   string // ServerID
 	Log    *log.Log
 	Host   *group.Host
@@ -33,7 +33,7 @@ type Gossip interface {
 }
 
 // Add adds the metrics to a scrape.
-func (c *Figures) Add(f *metrics.Families) {
+func (c *Metrics) Add(f *metrics.Families) {
 	c.addLog(f)
 	c.addStreamFiles(f)
 	c.addMeta(f)
@@ -52,7 +52,7 @@ func times(f *metrics.Families, name, help string, h log.Histogram) {
 	f.Histogram(name, help, bounds, counts, h.Sum.Seconds())
 }
 
-func (c *Figures) addLog(f *metrics.Families) {
+func (c *Metrics) addLog(f *metrics.Families) {
 	s, u := c.Log.Stats(), c.Log.Usage()
 	times(f, "warren_log_commit_seconds", "Duration of a Raft log write, including fsync. Concurrent entries share one write.", s.Commits)
 	f.Counter("warren_log_entries_total", "Entries written to the Raft log.", s.Entries)
@@ -69,7 +69,7 @@ func (c *Figures) addLog(f *metrics.Families) {
 	f.Gauge("warren_log_full", "1 if there is no disk space for the next Raft log segment, otherwise 0.", one(s.Full))
 }
 
-func (c *Figures) addStreamFiles(f *metrics.Families) {
+func (c *Metrics) addStreamFiles(f *metrics.Families) {
 	u := c.Host.SegmentUsage()
 	f.Gauge("warren_stream_segment_files", "Segment files of streams on this node.", float64(u.Files))
 	f.Gauge("warren_stream_segment_bytes", "Size of the segment files of streams on this node's disk.", float64(u.Bytes))
@@ -93,7 +93,7 @@ func raft(f *metrics.Families, term, committed, last, applied uint64, labels ...
 	f.Gauge("rabbitmq_raft_last_applied", "Index of the last applied entry of the Raft group.", float64(applied), labels...)
 }
 
-func (c *Figures) addMeta(f *metrics.Families) {
+func (c *Metrics) addMeta(f *metrics.Families) {
 	s := c.Meta.Status()
 	raft(f, s.Term, s.Committed, s.Last, s.Applied, "ra_system", "coordination", "queue", "meta group")
 	f.Gauge("warren_meta_leader_known", "1 if this node knows the leader of the meta group, otherwise 0.", one(s.Leader != ""))
@@ -111,12 +111,12 @@ func (c *Figures) addMeta(f *metrics.Families) {
 	f.Gauge("warren_nodes", help, float64(alive[false]), "state", "down")
 }
 
-func (c *Figures) addGroups(f *metrics.Families) {
+func (c *Metrics) addGroups(f *metrics.Families) {
 	led, leaderless := 0, 0
 	var missingFiles uint64
 	groups := c.Host.Groups()
 	for _, g := range groups {
-		r := g.Figures()
+		r := g.Stats()
 		c.addGroup(f, &r)
 		missingFiles += g.MissingSegments()
 		switch {
@@ -129,7 +129,7 @@ func (c *Figures) addGroups(f *metrics.Families) {
 	f.Gauge("warren_groups", "Queue groups with a replica on this node.", float64(len(groups)))
 	f.Gauge("warren_groups_led", "Queue groups that this node leads.", float64(led))
 	f.Gauge("warren_groups_leaderless", "Queue groups whose replica on this node has no known leader.", float64(leaderless))
-	h := c.Host.Figures()
+	h := c.Host.Stats()
 	f.Gauge("warren_replicas_corrupt", "Replicas on this node that are closed because their data is corrupt.", float64(h.Damaged)+one(c.Meta.Status().Lost))
 	f.Counter("warren_replicas_rebuilt_total", "Corrupt replicas on this node that were discarded to be resynchronized from other nodes.", h.Rebuilt)
 	times(f, "warren_batch_commit_seconds", "Time from proposing a batch on this node until it is committed by a majority and applied.", h.Answers)
@@ -146,7 +146,7 @@ func addSegmentRepairs(f *metrics.Families, missing uint64, s group.SegmentRepai
 	f.Counter("warren_stream_segment_scrubbed_bytes_total", "Bytes of stream segment files that the scrub has verified.", s.ScrubbedBytes)
 }
 
-func (c *Figures) addGroup(f *metrics.Families, r *group.Figures) {
+func (c *Metrics) addGroup(f *metrics.Families, r *group.Stats) {
 	id := strconv.FormatUint(r.Group, 10)
 	rabbitmq := []string{"ra_system", "quorum_queues", "queue", "queue group " + id}
 	raft(f, r.Term, r.Committed, r.Last, r.Applied, rabbitmq...)
@@ -179,8 +179,8 @@ func (c *Figures) addGroup(f *metrics.Families, r *group.Figures) {
 	}
 }
 
-func (c *Figures) addPublishing(f *metrics.Families) {
-	for _, w := range c.Edge.Ways() {
+func (c *Metrics) addPublishing(f *metrics.Families) {
+	for _, w := range c.Edge.PublishStats() {
 		leader := []string{"leader", security.NodeName(w.Node), "forwarded", strconv.FormatBool(w.Node != c.Self)}
 		f.Counter("warren_published_messages_total",
 			"Messages published through this node that their queue's leader has confirmed or rejected, by leader.", w.Messages, leader...)
@@ -192,7 +192,7 @@ func (c *Figures) addPublishing(f *metrics.Families) {
 		float64(c.Edge.UnansweredBytes()))
 }
 
-func (c *Figures) addGossip(f *metrics.Families) {
+func (c *Metrics) addGossip(f *metrics.Families) {
 	if score, started := c.Gossip.Health(); started {
 		f.Gauge("warren_gossip_health_score",
 			"Gossip health of this node. 0 is healthy. Higher values suggest that this node is overloaded or has network problems.", float64(score))

@@ -30,10 +30,10 @@ func (gossip) RoundTrip(id string) time.Duration {
 func TestReplicaAndGossipMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
-		r := group.Figures{Group: 4, Leading: true, Last: 90, Snapshot: 7, SnapshotAt: now.Add(-time.Hour), Followers: []group.Follower{
+		r := group.Stats{Group: 4, Leading: true, Last: 90, Snapshot: 7, SnapshotAt: now.Add(-time.Hour), Followers: []group.Follower{
 			{ServerID: "near@1", Last: 80, Behind: 1234, Heard: now}, {ServerID: "silent@2"},
 		}}
-		c := Figures{Gossip: gossip{}}
+		c := Metrics{Gossip: gossip{}}
 		fine := func() error { return nil }
 		s, err := metrics.New(metrics.Config{
 			Identity: func() metrics.Identity { return metrics.Identity{} }, Node: func() metrics.Node { return metrics.Node{} }, Stats: &stats.Node{}, Attempts: &auth.Attempts{},

@@ -244,7 +244,7 @@ func (r *reconciler) raise(ctx context.Context) error {
 		return nil
 	}
 	done := make(chan error, 1)
-	r.log.Propose(queue.EncodeCommands(queue.Level{Level: want}), func(_ []queue.Answer, err error) { done <- err })
+	r.log.Propose(queue.EncodeCommands(queue.Level{Level: want}), func(_ []queue.Result, err error) { done <- err })
 	select {
 	case err := <-done:
 		if err != nil {

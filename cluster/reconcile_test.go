@@ -44,7 +44,7 @@ func TestFullReconciliationRepeatsUntilQueuesMatchTheirDefinitions(t *testing.T)
 	r := newReconciler(7, self, m, log, nil, slog.New(slog.DiscardHandler))
 	do := func(c queue.Command) {
 		t.Helper()
-		log.Propose(queue.EncodeCommands(c), func(_ []queue.Answer, err error) {
+		log.Propose(queue.EncodeCommands(c), func(_ []queue.Result, err error) {
 			if err != nil {
 				t.Error(err)
 			}
@@ -81,7 +81,7 @@ func TestIdleGroupSkipsFullReconciliation(t *testing.T) {
 	log := transient.NewLog(1<<20, func([]queue.ID) {})
 	r := newReconciler(7, leader.EdgeID{Node: "a@1", Epoch: 1}, definedHere{topology.New()}, log, nil, slog.New(slog.DiscardHandler))
 	use := func() {
-		log.Propose(queue.EncodeCommands(queue.Unseal{Queue: 1}), func(_ []queue.Answer, err error) {
+		log.Propose(queue.EncodeCommands(queue.Unseal{Queue: 1}), func(_ []queue.Result, err error) {
 			if err != nil {
 				t.Error(err)
 			}
@@ -118,7 +118,7 @@ func TestReconcilerDoesNotReopenAQueueUntilItKnowsThatDeletionFailed(t *testing.
 	q := top.Queue("v", "q")
 	log := transient.NewLog(1<<20, func([]queue.ID) {})
 	r := newReconciler(7, leader.EdgeID{Node: "a@1", Epoch: 1}, behind{definedHere{top}}, log, nil, slog.New(slog.DiscardHandler))
-	log.Propose(queue.EncodeCommands(queue.Configure{Queue: q.ID, Settings: top.Settings(q)}, queue.Seal{Queue: q.ID}), func(_ []queue.Answer, err error) {
+	log.Propose(queue.EncodeCommands(queue.Configure{Queue: q.ID, Settings: top.Settings(q)}, queue.Seal{Queue: q.ID}), func(_ []queue.Result, err error) {
 		if err != nil {
 			t.Error(err)
 		}
@@ -145,7 +145,7 @@ type tardyLog struct {
 	next chan func()
 }
 
-func (l tardyLog) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l tardyLog) Propose(batch []byte, done func([]queue.Result, error)) {
 	l.next <- func() { l.Log.Propose(batch, done) }
 }
 
@@ -174,7 +174,7 @@ func TestDeletedQueuesAreDroppedInBatches(t *testing.T) {
 			apply(topology.DeleteQueue{VHost: "v", Name: fmt.Sprint(i)})
 		}
 		log := tardyLog{transient.NewLog(1<<20, func([]queue.ID) {}), make(chan func(), queues)}
-		log.Log.Propose(queue.EncodeCommands(made...), func([]queue.Answer, error) {})
+		log.Log.Propose(queue.EncodeCommands(made...), func([]queue.Result, error) {})
 		go log.run()
 		defer close(log.next)
 		engine := leader.New(leader.Config{Log: log, Logger: slog.New(slog.DiscardHandler)})
@@ -227,7 +227,7 @@ func TestQueueChurnIsReconciledWithoutAFullPass(t *testing.T) {
 			return define(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: name, Durable: true, Group: 7}})
 		}
 		commit := func(c ...queue.Command) {
-			log.Propose(queue.EncodeCommands(c...), func(_ []queue.Answer, err error) { check(err) })
+			log.Propose(queue.EncodeCommands(c...), func(_ []queue.Result, err error) { check(err) })
 		}
 		run := func(checks int, churn bool) {
 			for range checks {

@@ -41,24 +41,24 @@ func (c Credentials) Address() string {
 // Account holds a user and the permissions granted by one backend.
 type Account struct {
 	User   string
-	Rights Rights
+	Rights Permissions
 }
 
-// Rights are the permissions that one backend grants a user. The methods are called for every check and must enforce
+// Permissions holds the access that one backend grants a user. The methods are called for every check and must enforce
 // their own timeouts. An error denies access; the text of a *Refusal is sent to the client.
-type Rights interface {
+type Permissions interface {
 	Tags() []string
 	MayEnter(vhost string) (bool, error)
 	May(a Access, r Resource) (bool, error)
 	MayRoute(a Access, exchange Resource, routingKey string) (bool, error)
 }
 
-// Expiring is implemented by Rights that can expire, such as those from a token.
+// Expiring is implemented by Permissions that can expire, such as those from a token.
 type Expiring interface {
 	// Expires returns the expiry time, or zero if there is none.
 	Expires() time.Time
 	// Renew returns the permissions for the client's new secret.
-	Renew(ctx context.Context, secret string) (Rights, error)
+	Renew(ctx context.Context, secret string) (Permissions, error)
 }
 
 // ErrUnavailable means that a backend could not reach the service it depends on. Access is denied, but the result is

@@ -59,7 +59,7 @@ func (c *Cache) login(what string, claim Credentials, ask func() (Account, error
 	}
 	keep := cmp.Or(c.Time, defaultCacheTime)
 	if err == nil {
-		account.Rights = Remember(account.Rights, keep, c.Refusals)
+		account.Rights = CachePermissions(account.Rights, keep, c.Refusals)
 	}
 	c.logins.Keep(key, login{account, err}, keep, end(account.Rights))
 	return account, err

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// counted implements Backend and Rights, and counts method calls.
+// counted implements Backend and Permissions, and counts method calls.
 type counted struct {
 	err           error
 	granted       bool
@@ -92,7 +92,7 @@ func TestB12DifferentCredentialsMissTheCache(t *testing.T) {
 func TestB12CachedPermissions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &counted{granted: true}
-		r := Remember(Remember(b, time.Hour, true), time.Minute, false)
+		r := CachePermissions(CachePermissions(b, time.Hour, true), time.Minute, false)
 		resource := Resource{VHost: "/", Name: "q"}
 		questions := []func() (bool, error){
 			func() (bool, error) { return r.MayEnter("/") },
@@ -130,26 +130,26 @@ func TestB12CachedPermissions(t *testing.T) {
 	})
 }
 
-// expiringRights is a Rights with an expiry time.
+// expiringRights implements Permissions with an expiry time.
 type expiringRights struct {
 	*counted
 	end time.Time
 }
 
-func (e expiringRights) Expires() time.Time                            { return e.end }
-func (e expiringRights) Renew(context.Context, string) (Rights, error) { return e, nil }
+func (e expiringRights) Expires() time.Time                                 { return e.end }
+func (e expiringRights) Renew(context.Context, string) (Permissions, error) { return e, nil }
 
 // Renewing a secret drops the old secret's tags, even if the old secret never expires.
 func TestB19UpdatingASecretDropsUserTagsGrantedByTheOldSecret(t *testing.T) {
 	for name, c := range map[string]struct {
-		rights Rights
+		rights Permissions
 		stay   bool
 	}{
 		"with an expiry time": {expiringRights{&counted{}, time.Now().Add(time.Hour)}, false},
 		"without one":         {expiringRights{&counted{}, time.Time{}}, false},
-		"and remembered":      {Remember(expiringRights{&counted{}, time.Time{}}, time.Minute, false), false},
+		"and remembered":      {CachePermissions(expiringRights{&counted{}, time.Time{}}, time.Minute, false), false},
 		"not from a secret":   {&counted{}, true},
-		"which are cached":    {Remember(&counted{}, time.Minute, false), true},
+		"which are cached":    {CachePermissions(&counted{}, time.Minute, false), true},
 	} {
 		id := &Identity{known: &counted{}, grants: []grant{{"", c.rights}}}
 		if next, err := id.Renew(t.Context(), "next"); err != nil || (next.known != nil) != c.stay {
@@ -161,7 +161,7 @@ func TestB19UpdatingASecretDropsUserTagsGrantedByTheOldSecret(t *testing.T) {
 func TestB12CacheEntriesExpireWithCredentials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &counted{granted: true}
-		r := Remember(expiringRights{b, time.Now().Add(time.Second)}, time.Minute, true)
+		r := CachePermissions(expiringRights{b, time.Now().Add(time.Second)}, time.Minute, true)
 		for _, want := range []int{1, 1, 2} {
 			r.MayEnter("/")
 			if b.asked != want {

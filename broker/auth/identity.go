@@ -18,14 +18,14 @@ type Identity struct {
 	Name   string
 	peer   net.Addr
 	vhost  func(name string) bool
-	known  Rights // the authentication backend's Rights, used only for tags; may be nil
+	known  Permissions // the authentication backend's permissions, used only for tags; may be nil
 	grants []grant
 }
 
 // grant holds the permissions from one backend.
 type grant struct {
 	backend     string
-	permissions Rights
+	permissions Permissions
 }
 
 // Trusted returns an Identity with all permissions for the local operator, who is not a stored user. The vhost
@@ -50,7 +50,7 @@ func (id *Identity) Internal() bool {
 
 // Tags returns the user's tags from the authentication backend and all authorization backends.
 func (id *Identity) Tags() (tags []string) {
-	add := func(rights Rights) {
+	add := func(rights Permissions) {
 		for _, tag := range rights.Tags() {
 			if !slices.Contains(tags, tag) {
 				tags = append(tags, tag)
@@ -74,14 +74,14 @@ func (id *Identity) VHostAccess(vhost string) error {
 	if !id.vhost(vhost) {
 		return &Error{Kind: ErrNotAllowed, Text: fmt.Sprintf("vhost %s not found", vhost)}
 	}
-	return id.check(ErrNotAllowed, func(r Rights) (bool, error) { return r.MayEnter(vhost) }, func() string {
+	return id.check(ErrNotAllowed, func(r Permissions) (bool, error) { return r.MayEnter(vhost) }, func() string {
 		return fmt.Sprintf("access to vhost '%s' refused for user '%s'", vhost, id.Name)
 	})
 }
 
 // CheckAccess returns an error if the user lacks the given access to a resource.
 func (id *Identity) CheckAccess(a Access, r Resource) error {
-	return id.check(ErrRefused, func(rights Rights) (bool, error) { return rights.May(a, r) }, func() string {
+	return id.check(ErrRefused, func(rights Permissions) (bool, error) { return rights.May(a, r) }, func() string {
 		return fmt.Sprintf("%s access to %v refused for user '%s'", a, r, id.Name)
 	})
 }
@@ -100,7 +100,7 @@ func (id *Identity) CheckAnyAccess(r Resource) error {
 // CheckTopicAccess returns an error if topic permissions deny the routing key (compatibility row K12). Call it only for a topic exchange,
 // and only after checking the user's access to the exchange.
 func (id *Identity) CheckTopicAccess(a Access, exchange Resource, routingKey string) error {
-	return id.check(ErrRefused, func(r Rights) (bool, error) { return r.MayRoute(a, exchange, routingKey) }, func() string {
+	return id.check(ErrRefused, func(r Permissions) (bool, error) { return r.MayRoute(a, exchange, routingKey) }, func() string {
 		return fmt.Sprintf("%s access to topic '%s' in exchange '%s' in vhost '%s' refused for user '%s'",
 			a, routingKey, exchange.Name, exchange.VHost, id.Name)
 	})
@@ -116,7 +116,7 @@ func (id *Identity) AnyTopic(exchange Resource) bool {
 }
 
 // check calls granted with each backend's permissions. On a denial or failure, it returns an error with the given kind and text.
-func (id *Identity) check(kind error, granted func(Rights) (bool, error), text func() string) error {
+func (id *Identity) check(kind error, granted func(Permissions) (bool, error), text func() string) error {
 	for _, g := range id.grants {
 		ok, err := granted(g.permissions)
 		if ok && err == nil {

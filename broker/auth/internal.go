@@ -36,7 +36,7 @@ func (c *Checker) account(claim Credentials) Account {
 	return Account{claim.User, &stored{c, claim.User, claim.ClientID}}
 }
 
-// stored implements Rights by looking up a stored user's current permissions.
+// stored implements Permissions by looking up a stored user's current permissions.
 type stored struct {
 	c        *Checker
 	user     string

@@ -15,7 +15,7 @@ const maxCachedKey = 255
 
 // cachedPermissions caches the results of permission checks.
 type cachedPermissions struct {
-	Rights
+	Permissions
 	time     time.Duration
 	refusals bool
 	results  Memory[checkKey, checkResult]
@@ -34,21 +34,21 @@ type checkResult struct {
 	err     error
 }
 
-// Remember wraps r in a cache whose entries expire after d. It is meant for backends that check permissions over a
+// CachePermissions wraps r in a cache whose entries expire after d. It is meant for backends that check permissions over a
 // network. Denials are cached only if refusals is true, and errors are never cached.
-func Remember(r Rights, d time.Duration, refusals bool) Rights {
+func CachePermissions(r Permissions, d time.Duration, refusals bool) Permissions {
 	if inner, is := r.(*cachedPermissions); is {
-		r = inner.Rights // replace the existing cache instead of wrapping it, or results could stay cached for both TTLs combined
+		r = inner.Permissions // replace the existing cache instead of wrapping it, or results could stay cached for both TTLs combined
 	}
-	return &cachedPermissions{Rights: r, time: d, refusals: refusals, results: Memory[checkKey, checkResult]{Max: maxCachedChecks}}
+	return &cachedPermissions{Permissions: r, time: d, refusals: refusals, results: Memory[checkKey, checkResult]{Max: maxCachedChecks}}
 }
 
 func (r *cachedPermissions) MayEnter(vhost string) (bool, error) {
-	return r.check(checkKey{resource: Resource{VHost: vhost}}, func() (bool, error) { return r.Rights.MayEnter(vhost) })
+	return r.check(checkKey{resource: Resource{VHost: vhost}}, func() (bool, error) { return r.Permissions.MayEnter(vhost) })
 }
 
 func (r *cachedPermissions) May(a Access, on Resource) (bool, error) {
-	return r.check(checkKey{access: a, resource: on}, func() (bool, error) { return r.Rights.May(a, on) })
+	return r.check(checkKey{access: a, resource: on}, func() (bool, error) { return r.Permissions.May(a, on) })
 }
 
 func (r *cachedPermissions) MayRoute(a Access, exchange Resource, routingKey string) (bool, error) {
@@ -57,7 +57,7 @@ func (r *cachedPermissions) MayRoute(a Access, exchange Resource, routingKey str
 		sum := sha256.Sum256([]byte(routingKey))
 		q.digest, q.routingKey = true, string(sum[:])
 	}
-	return r.check(q, func() (bool, error) { return r.Rights.MayRoute(a, exchange, routingKey) })
+	return r.check(q, func() (bool, error) { return r.Permissions.MayRoute(a, exchange, routingKey) })
 }
 
 func (r *cachedPermissions) check(q checkKey, ask func() (bool, error)) (bool, error) {
@@ -74,10 +74,10 @@ func (r *cachedPermissions) check(q checkKey, ask func() (bool, error)) (bool, e
 }
 
 // Expires returns when the underlying permissions expire.
-func (r *cachedPermissions) Expires() time.Time { return end(r.Rights) }
+func (r *cachedPermissions) Expires() time.Time { return end(r.Permissions) }
 
 // end returns the expiry time of r, or zero if it has none.
-func end(r Rights) time.Time {
+func end(r Permissions) time.Time {
 	if e, ok := r.(Expiring); ok {
 		return e.Expires()
 	}
@@ -85,21 +85,21 @@ func end(r Rights) time.Time {
 }
 
 // Renew renews the underlying permissions and starts with an empty cache.
-func (r *cachedPermissions) Renew(ctx context.Context, secret string) (Rights, error) {
-	next := r.Rights
-	if e, ok := r.Rights.(Expiring); ok {
+func (r *cachedPermissions) Renew(ctx context.Context, secret string) (Permissions, error) {
+	next := r.Permissions
+	if e, ok := r.Permissions.(Expiring); ok {
 		var err error
 		if next, err = e.Renew(ctx, secret); err != nil {
 			return nil, err
 		}
 	}
-	return Remember(next, r.time, r.refusals), nil
+	return CachePermissions(next, r.time, r.refusals), nil
 }
 
-// fromSecret reports whether r, or the Rights that r caches, comes from a renewable secret such as an OAuth 2 token.
-func fromSecret(r Rights) bool {
+// fromSecret reports whether r, or the value that r caches, comes from a renewable secret such as an OAuth 2 token.
+func fromSecret(r Permissions) bool {
 	if kept, is := r.(*cachedPermissions); is {
-		r = kept.Rights
+		r = kept.Permissions
 	}
 	_, is := r.(Expiring)
 	return is

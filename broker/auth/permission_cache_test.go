@@ -8,7 +8,7 @@ import (
 
 func TestPermissionCacheStoresOnlyDigestsOfLongRoutingKeys(t *testing.T) {
 	backend := &counted{granted: true}
-	r, prefix := Remember(backend, time.Hour, false), strings.Repeat("x", 60_000)
+	r, prefix := CachePermissions(backend, time.Hour, false), strings.Repeat("x", 60_000)
 	for _, last := range []string{"a", "b", "a", "b"} {
 		if granted, err := r.MayRoute(Write, Resource{VHost: "/", Name: "x"}, prefix+last); !granted || err != nil {
 			t.Fatalf("got %t, %v", granted, err)

@@ -18,7 +18,7 @@ var (
 
 // Receipt accompanies a publish and identifies where its confirm goes.
 type Receipt struct {
-	Confirms Hearer // nil if no confirm is needed
+	Confirms Listener // nil if no confirm is needed
 	Tag      uint64
 	// Memory, if set, was acquired for this message, and the publish may take it over. It is valid only until the publish returns.
 	// A Publisher that wraps another one must pass it on.
@@ -55,16 +55,16 @@ type Transferable interface {
 // Memory refers to an acquired Reservation. A pointer to it is half the size of the interface, and every message in flight has a Receipt.
 type Memory struct{ Reservation Reservation }
 
-// Hearer receives the outcomes of publishes, by tag. A nil error means that the publishes are committed and applied in every group. A
+// Listener receives the outcomes of publishes, by tag. A nil error means that the publishes are committed and applied in every group. A
 // non-nil error means that they have failed permanently.
-type Hearer interface {
+type Listener interface {
 	// Confirmed may be called from any goroutine. It must not block or retain tags. Each Receipt's tag is reported
 	// once.
 	Confirmed(tags []uint64, err error)
 }
 
-// Tell reports the outcome to r.Confirms, unless r.Confirms is nil.
-func (r Receipt) Tell(err error) {
+// Notify reports the outcome to r.Confirms, unless r.Confirms is nil.
+func (r Receipt) Notify(err error) {
 	if r.Confirms != nil {
 		r.Confirms.Confirmed([]uint64{r.Tag}, err)
 	}
@@ -83,7 +83,7 @@ func (r Receipt) Split(publishes int) Receipt {
 
 // parts collects the outcomes of a message that was split into several publishes.
 type parts struct {
-	whole  Hearer
+	whole  Listener
 	tag    [1]uint64 // the original receipt's tag, kept in an array so that confirming it allocates no slice
 	left   atomic.Int32
 	failed atomic.Pointer[error]

@@ -11,7 +11,7 @@ func TestErrRefusedTakesPrecedenceOverErrLost(t *testing.T) {
 		var got lastOutcome
 		r := Receipt{Confirms: &got}.Split(2)
 		for _, err := range outcomes {
-			r.Tell(err)
+			r.Notify(err)
 		}
 		if got.err != ErrRefused {
 			t.Errorf("%v: got %v", outcomes, got.err)

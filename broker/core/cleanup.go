@@ -34,7 +34,7 @@ func (c *Client) expires(q *topology.Queue) bool { return c.settings(q).Expires.
 // mayBeRemoved reports whether a declare should be retried because err suggests that the existing queue is about to be removed: the queue
 // is being deleted, or its leader is unavailable. It returns false once the declare has run for cleanupTimeout.
 func mayBeRemoved(err error, began time.Time) bool {
-	return (errors.Is(err, leader.ErrDying) || errors.Is(err, leader.ErrUnavailable)) && time.Since(began) < cleanupTimeout
+	return (errors.Is(err, leader.ErrDeleting) || errors.Is(err, leader.ErrUnavailable)) && time.Since(began) < cleanupTimeout
 }
 
 // stillLeased reports whether this node holds the metadata lease. If not, the node has lost contact with the majority, and retrying a

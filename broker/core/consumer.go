@@ -17,7 +17,7 @@ type Sink interface {
 	// Deliver receives messages in order. It must not retain the slice, but may copy the elements. Each delivery needs
 	// a later call to Written.Add or Delivery.Discard, or the consumer runs out of credit.
 	Deliver(ds []Delivery)
-	// Cancelled reports that no more messages will come. The reason matches leader.ErrNoQueue or leader.ErrDying for
+	// Cancelled reports that no more messages will come. The reason matches leader.ErrNoQueue or leader.ErrDeleting for
 	// a deleted queue, auth.ErrRefused for a revoked permission, or ErrAckTimeout. The front end must then call
 	// Close on the client's goroutine.
 	Cancelled(k *Consumer, reason error)
@@ -34,7 +34,7 @@ type Consumer struct {
 	requeueOverdue func() bool // the callback set by WatchTimeout
 
 	// Used only by the client's goroutine.
-	outcome  leader.Answer
+	outcome  leader.Outcome
 	gathered []queue.Range // settlements buffered until Client.Flush
 	released bool
 
@@ -212,7 +212,7 @@ func (k *Consumer) Cancel(ctx context.Context) {
 // Close ends the consumer without waiting, and settles its unacknowledged messages with the given outcome. Pass leader.Interrupt normally,
 // and leader.Fail if a message may have crashed the client. Close returns the released subscription for use with Client.AwaitReleased and
 // Client.AwaitClosed. Further calls do nothing.
-func (k *Consumer) Close(outcome leader.Answer) Subscription {
+func (k *Consumer) Close(outcome leader.Outcome) Subscription {
 	if k.released {
 		return k.sub
 	}
@@ -254,7 +254,7 @@ func (s *Session) checkConsumers(ctx context.Context) {
 // Shutdown closes the session gracefully, for a client that expects its close to be confirmed. It closes the Consumers as Consumer.Close
 // does, and deletes their unused auto-delete queues. It then waits for the session's publishes and settlements to take effect, and returns
 // an error if that takes longer than CallTimeout.
-func (s *Session) Shutdown(ctx context.Context, outcome leader.Answer) error {
+func (s *Session) Shutdown(ctx context.Context, outcome leader.Outcome) error {
 	ctx, cancel := s.c.CallContext(ctx)
 	defer cancel()
 	s.c.flushSettlements()

@@ -88,19 +88,19 @@ func (w *watchedSubscription) Deliver(ds []leader.Delivery) {
 
 func (w *watchedSubscription) Cancelled(err error) { w.sink.Cancelled(err) }
 
-func (w *watchedSubscription) Settle(outcome leader.Answer, ranges []queue.Range) {
+func (w *watchedSubscription) Settle(outcome leader.Outcome, ranges []queue.Range) {
 	w.record(outcome, ranges)
 	w.Subscription.Settle(outcome, ranges)
 }
 
-func (w *watchedSubscription) Modify(outcome leader.Answer, seq uint64, m leader.Modification) {
+func (w *watchedSubscription) Modify(outcome leader.Outcome, seq uint64, m leader.Modification) {
 	w.record(outcome, []queue.Range{{First: seq, Last: seq}})
 	w.Subscription.Modify(outcome, seq, m)
 }
 
 func (w *watchedSubscription) MarkClosing() { markClosing(w.Subscription) }
 
-func (w *watchedSubscription) record(outcome leader.Answer, ranges []queue.Range) {
+func (w *watchedSubscription) record(outcome leader.Outcome, ranges []queue.Range) {
 	var n uint64
 	for _, r := range ranges {
 		n += r.Last - r.First + 1

@@ -84,7 +84,7 @@ type settlements struct {
 }
 
 // Settle settles deliveries from queue q and records the settlement for AwaitEffects. It takes ownership of ranges.
-func (s *Session) Settle(q queue.ID, sub Subscription, outcome leader.Answer, ranges []queue.Range) {
+func (s *Session) Settle(q queue.ID, sub Subscription, outcome leader.Outcome, ranges []queue.Range) {
 	if s.committed {
 		return
 	}
@@ -92,7 +92,7 @@ func (s *Session) Settle(q queue.ID, sub Subscription, outcome leader.Answer, ra
 	s.noteSettlement(q, sub, outcome)
 }
 
-func (s *Session) noteSettlement(q queue.ID, sub Subscription, outcome leader.Answer) {
+func (s *Session) noteSettlement(q queue.ID, sub Subscription, outcome leader.Outcome) {
 	t := &s.settlements
 	if t.latest == nil {
 		t.latest = make(map[queue.ID]Subscription)

@@ -103,7 +103,7 @@ func Classify(err error) *Error {
 		kind, text = Malformed, explanation(err)
 	case errors.Is(err, auth.ErrUnknownMechanism):
 		kind, text = UnknownMechanism, explanation(err)
-	case errors.Is(err, leader.ErrNoQueue), errors.Is(err, leader.ErrDying):
+	case errors.Is(err, leader.ErrNoQueue), errors.Is(err, leader.ErrDeleting):
 		kind, text = NotFound, "no "+resource(err)
 	case errors.Is(err, leader.ErrSingleActive):
 		kind, text = ResourceLocked, "cannot obtain access to locked "+resource(err)+

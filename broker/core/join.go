@@ -29,7 +29,7 @@ func (s *Session) Join(ctx context.Context, setUp func() (*topology.Queue, error
 
 // lostQueue reports whether err was caused by the deletion of q, and not by a missing exchange, for example. q is nil if the declaration failed.
 func (c *Client) lostQueue(q *topology.Queue, err error) (lost bool) {
-	if errors.Is(err, leader.ErrDying) || errors.Is(err, leader.ErrNoQueue) {
+	if errors.Is(err, leader.ErrDeleting) || errors.Is(err, leader.ErrNoQueue) {
 		return true
 	}
 	if q == nil || !errors.Is(err, topology.ErrNotFound) {

@@ -16,7 +16,7 @@ import (
 //
 // An unknown tag is ignored. After an error, the delivery is still unacknowledged. For a stream consumer or a queue browser, Modify is the
 // same as Settle. Modify can block for up to CallTimeout (see limitAnnotations).
-func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.Annotations, notBefore int64) error {
+func (k *Consumer) Modify(tag uint64, outcome leader.Outcome, annotations queue.Annotations, notBefore int64) error {
 	unchanged := len(annotations) == 0 && notBefore <= 0
 	if k.start.From != 0 || (unchanged && (outcome != leader.Requeue || k.Queue.Type() == "quorum")) {
 		k.Settle(tag, outcome)

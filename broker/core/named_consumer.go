@@ -158,14 +158,14 @@ func (n *namedSubscription) Deliver(ds []leader.Delivery) {
 
 func (n *namedSubscription) Cancelled(err error) { n.sink.Cancelled(err) }
 
-func (n *namedSubscription) Settle(outcome leader.Answer, ranges []queue.Range) {
+func (n *namedSubscription) Settle(outcome leader.Outcome, ranges []queue.Range) {
 	n.record(outcome, ranges)
 	n.Subscription.Settle(outcome, ranges)
 }
 
 // record stores the offset if a settlement has advanced it. A rejection is as final as an acknowledgement. Any other outcome asks for the
 // message again, and only the next subscription can deliver it.
-func (n *namedSubscription) record(outcome leader.Answer, ranges []queue.Range) {
+func (n *namedSubscription) record(outcome leader.Outcome, ranges []queue.Range) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	final, stalled := outcome == leader.Ack || outcome == leader.Reject, n.progress.stalled
@@ -254,7 +254,7 @@ func (c *Client) commit(ctx context.Context, messages []queue.Routed, settlement
 // wrapper is a Subscription that observes the settlements of another one.
 type wrapper interface {
 	unwrap() Subscription
-	record(outcome leader.Answer, ranges []queue.Range)
+	record(outcome leader.Outcome, ranges []queue.Range)
 }
 
 func (n *namedSubscription) unwrap() Subscription   { return n.Subscription }

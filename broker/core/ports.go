@@ -91,13 +91,13 @@ type Deliveries interface {
 // Subscription is a consumer's handle on its queue. Only Settled, Cancel and Released block.
 type Subscription interface {
 	// Settle acknowledges, rejects or requeues deliveries. It takes ownership of ranges.
-	Settle(outcome leader.Answer, ranges []queue.Range)
+	Settle(outcome leader.Outcome, ranges []queue.Range)
 	// Settled returns when all earlier settlements are committed and applied.
 	Settled(ctx context.Context) error
 	// Credit adds to the consumer's credit. Negative values reduce it.
 	Credit(messages int, bytes int64)
 	// Modify is like Settle, but requeues or rejects a single delivery and applies m to the message.
-	Modify(outcome leader.Answer, seq uint64, m leader.Modification)
+	Modify(outcome leader.Outcome, seq uint64, m leader.Modification)
 	// Drain calls done once, when the message credit is used up or the queue has no more messages for the consumer. The call follows all
 	// earlier deliveries. Unless keepCredit is set, Drain revokes the unused credit.
 	Drain(keepCredit bool, done func(leader.Drained))
@@ -109,7 +109,7 @@ type Subscription interface {
 	Active() bool
 	// Release ends the subscription and settles its unacknowledged messages with the given outcome. Like Cancel, it deletes an auto-delete
 	// queue if this was the queue's last consumer.
-	Release(unacked leader.Answer)
+	Release(unacked leader.Outcome)
 	// Released returns once the queue's leader has processed Release and will send this consumer no more messages.
 	Released(ctx context.Context) error
 }

@@ -62,7 +62,7 @@ func (s *Session) send(ctx context.Context, p *Publication, r confirm.Receipt) e
 		m.TTL = ttl
 	}
 	if len(to.Queues) == 0 {
-		r.Tell(nil)
+		r.Notify(nil)
 		return nil
 	}
 	return s.sendTo(ctx, to.Queues, m, r)
@@ -79,7 +79,7 @@ func (s *Session) sendTo(ctx context.Context, to []queue.ID, m *queue.Message, r
 
 func (s *Session) fail(r confirm.Receipt, err error) {
 	s.c.b.refusedPublishes.Log(s.Logger(), "publish refused", "error", err)
-	r.Tell(err)
+	r.Notify(err)
 }
 
 // confirmedOutcomes receives the outcomes of publishes that need a confirm, and passes them on to the front end.
@@ -114,7 +114,7 @@ func (o unconfirmedOutcomes) Confirmed(tags []uint64, err error) {
 
 // watchedOutcome calls Publication.Finished before it passes the outcome on.
 type watchedOutcome struct {
-	next     confirm.Hearer
+	next     confirm.Listener
 	finished func()
 }
 

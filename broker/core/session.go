@@ -20,7 +20,7 @@ type SessionOptions struct {
 	// limits.
 	Channel uint16
 	// Confirms receives the outcome of each Publish with a nonzero tag, on any goroutine and in any order.
-	Confirms confirm.Hearer
+	Confirms confirm.Listener
 	// Refused receives the error of each failed Publish with tag 0 (no confirm), on any goroutine. It must not block, and may be nil.
 	Refused func(error)
 	// Describe adds the front end's state to a channel listing. It is called on any goroutine, and may be nil.
@@ -126,7 +126,7 @@ func (s *Session) Close() {
 }
 
 // CloseConsumers calls Close on each of the session's Consumers.
-func (s *Session) CloseConsumers(outcome leader.Answer) {
+func (s *Session) CloseConsumers(outcome leader.Outcome) {
 	for len(s.consumers) > 0 {
 		s.consumers[len(s.consumers)-1].Close(outcome)
 	}

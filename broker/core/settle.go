@@ -17,7 +17,7 @@ var ErrAckTimeout = errors.New("delivery acknowledgement timed out")
 
 // Settle acknowledges, rejects or requeues one delivery. It returns false if no unacknowledged delivery has this tag. Settlements are
 // buffered until Client.Flush.
-func (k *Consumer) Settle(tag uint64, outcome leader.Answer) bool {
+func (k *Consumer) Settle(tag uint64, outcome leader.Outcome) bool {
 	k.beginGathering(outcome)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -29,14 +29,14 @@ func (k *Consumer) Settle(tag uint64, outcome leader.Answer) bool {
 }
 
 // SettleThrough settles all of the consumer's deliveries up to and including tag, or all of them if tag is 0. See Settle.
-func (k *Consumer) SettleThrough(tag uint64, outcome leader.Answer) bool {
+func (k *Consumer) SettleThrough(tag uint64, outcome leader.Outcome) bool {
 	k.beginGathering(outcome)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.unacked.TakeThrough(tag, k.gather)
 }
 
-func (k *Consumer) beginGathering(outcome leader.Answer) {
+func (k *Consumer) beginGathering(outcome leader.Outcome) {
 	if k.outcome != outcome {
 		k.flush()
 		k.outcome = outcome
@@ -63,7 +63,7 @@ func (k *Consumer) flush() {
 }
 
 // SettleNow is like Settle, but does not buffer, and any goroutine may call it. Unknown tags are ignored.
-func (k *Consumer) SettleNow(outcome leader.Answer, tags ...uint64) {
+func (k *Consumer) SettleNow(outcome leader.Outcome, tags ...uint64) {
 	var ranges []queue.Range
 	settled := 0
 	k.mu.Lock()

@@ -28,7 +28,7 @@ type StreamPublisherOptions struct {
 	MaxUncompressed int    // bytes of a sub-batch
 	// Confirms receives the outcome of each entry, with its publishing ID as the tag. An entry that is not stored because the stream has been
 	// deleted is never confirmed.
-	Confirms confirm.Hearer
+	Confirms confirm.Listener
 }
 
 // StreamPublisher publishes entries of the stream protocol directly to one stream. As in RabbitMQ, it needs the write permission for that
@@ -54,7 +54,7 @@ type StreamPublisher struct {
 
 // streamOutcomes counts a StreamPublisher's confirmed entries.
 type streamOutcomes struct {
-	next      confirm.Hearer
+	next      confirm.Listener
 	confirmed atomic.Uint64
 	inFlight  *entriesInFlight // nil unless the publisher is named
 }

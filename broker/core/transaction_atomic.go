@@ -25,13 +25,13 @@ type Committer interface {
 // Settlement applies one outcome to a set of deliveries from one subscription.
 type Settlement struct {
 	Subscription Subscription
-	Outcome      leader.Answer
+	Outcome      leader.Outcome
 	Ranges       []queue.Range
 }
 
 // Settle adds the outcome of a delivery to the transaction. Pass a nil sub if the broker has already requeued the message after an ack
 // timeout. An atomic commit of the transaction will then fail.
-func (tx *Transaction) Settle(sub Subscription, seq uint64, outcome leader.Answer) {
+func (tx *Transaction) Settle(sub Subscription, seq uint64, outcome leader.Outcome) {
 	if n := len(tx.settlements); n == 0 || tx.settlements[n-1].Subscription != sub || tx.settlements[n-1].Outcome != outcome {
 		tx.settlements = append(tx.settlements, Settlement{Subscription: sub, Outcome: outcome})
 	}
@@ -42,7 +42,7 @@ func (tx *Transaction) Settle(sub Subscription, seq uint64, outcome leader.Answe
 // TagOutcome is the outcome of a Consumer's delivery.
 type TagOutcome struct {
 	Tag     uint64
-	Outcome leader.Answer
+	Outcome leader.Outcome
 }
 
 // SettleTags adds settlements of k's deliveries to the transaction. If cumulative is set, each tag also covers all earlier deliveries, as

@@ -191,7 +191,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	}
 	switch {
 	case q.sealing, time.Now().Before(q.deletingUntil):
-		return nil, ErrDying
+		return nil, ErrDeleting
 	case r.Consumer.Browse:
 		return at.addBrowser(r.Sub, q, r.Consumer)
 	case r.Consumer.Exclusive && q.settings.SingleActive,

@@ -74,7 +74,7 @@ func benchEngine(b *testing.B, settings queue.Settings, m queue.Message) {
 			batched.Add([]queue.ID{q1}, &m)
 		}
 		seq++
-		engine.Publish(batched.Seal(session, seq), func(queue.Answer, error) {})
+		engine.Publish(batched.Seal(session, seq), func(queue.Result, error) {})
 		<-s.done
 	}
 }
@@ -144,7 +144,7 @@ func benchGroups(b *testing.B, key queue.GroupKey) {
 		for range batch {
 			batched.Add([]queue.ID{q1}, &messages[rng.IntN(keys)])
 		}
-		engine.Publish(batched.Seal(queue.Session{Incarnation: 1, Epoch: 1}, uint64(n/batch+1)), func(queue.Answer, error) {})
+		engine.Publish(batched.Seal(queue.Session{Incarnation: 1, Epoch: 1}, uint64(n/batch+1)), func(queue.Result, error) {})
 		<-s.done
 	}
 }
@@ -170,7 +170,7 @@ func BenchmarkRequeueAmongManyUnacknowledged(b *testing.B) {
 		for range 1000 {
 			batched.Add([]queue.ID{q1}, &m)
 		}
-		engine.Publish(batched.Seal(session, i+1), func(queue.Answer, error) {})
+		engine.Publish(batched.Seal(session, i+1), func(queue.Result, error) {})
 	}
 	for got := 0; got < unacked; {
 		got += <-c.got
@@ -193,7 +193,7 @@ func BenchmarkTotals(b *testing.B) {
 			for i := range queues {
 				batch = append(batch, queue.Configure{Queue: queue.ID(i + 1)})
 			}
-			log.Propose(queue.EncodeCommands(batch...), func(_ []queue.Answer, err error) {
+			log.Propose(queue.EncodeCommands(batch...), func(_ []queue.Result, err error) {
 				if err != nil {
 					b.Error(err)
 				}

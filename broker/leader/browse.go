@@ -42,15 +42,15 @@ type Browsed struct {
 	Message     queue.Message // the body is truncated to Browse.Bytes
 }
 
-// Sight is one page of Browse results.
-type Sight struct {
+// BrowsePage is one page of Browse results.
+type BrowsePage struct {
 	Messages []Browsed
 	Next     uint64 // Browse.After for the next page, or 0 on the last page
 }
 
 // Browse returns one page of messages, ordered by number. The work per call is bounded, so a short or empty page is not necessarily the
 // last page.
-func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, err error) {
+func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s BrowsePage, err error) {
 	defer e.releaseBrowsed()
 	end := time.Now().Add(browseTime)
 	for scanned, bytes := 0, 0; ; {

@@ -86,7 +86,7 @@ func (e *Engine) proposeControl(log control.Proposer) {
 	for i, at := range acked {
 		numbers[i] = at.reportable()
 	}
-	entry.Propose(log, c.withReasons, func(answers []queue.Answer, err error) {
+	entry.Propose(log, c.withReasons, func(answers []queue.Result, err error) {
 		e.loop.Post(func() {
 			c.Finish()
 			if err != nil {
@@ -141,7 +141,7 @@ func sendDeferred(events []deferred) {
 }
 
 // committed updates the queues after their settlements were applied.
-func (e *Engine) committed(settles []control.Settlement, answers []queue.Answer) {
+func (e *Engine) committed(settles []control.Settlement, answers []queue.Result) {
 	for i := range settles {
 		s := &settles[i]
 		q := e.queues[s.Queue]

@@ -46,7 +46,7 @@ type Config struct {
 	TxPeers TxPeers
 	// Underway limits the in-flight dead letters across all engines of a node, because their bodies use memory. If Underway is nil, this
 	// engine has its own limit.
-	Underway *Underway
+	Underway *InFlightBytes
 	// CountReturns makes every requeue count toward the delivery limit, as in RabbitMQ before 4.3. Otherwise, only
 	// failed deliveries count. queue.Settings.Counting overrides it.
 	CountReturns bool
@@ -85,7 +85,7 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.Default()
 	}
 	if c.Underway == nil {
-		c.Underway = new(Underway)
+		c.Underway = new(InFlightBytes)
 	}
 	if c.Edges == nil {
 		c.Edges = func() []EdgeID { return nil }

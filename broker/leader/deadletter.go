@@ -14,7 +14,7 @@ import (
 // Dead is a dead-lettered or moved message. Its slices are immutable and may be kept.
 type Dead struct {
 	Reason  queue.Reason
-	Died    time.Time
+	Died    time.Time // time of the dead-lettering
 	Message queue.Message
 	Moves   bool         // the source queue keeps the message in this node's memory, and frees it once a target has stored it
 	To      *Destination // the destination that an operator chose; if nil, the queue's settings decide
@@ -48,15 +48,15 @@ func (s *Silent) Error() string { return fmt.Sprintf("target queues %v are not r
 // flight, so that dead letters stuck on an unresponsive target cannot block other queues.
 const maxNodeBytesInFlight = 64 << 20
 
-// Underway counts the bytes of dead-lettered messages in flight. The zero value is ready for use, and it is safe
+// InFlightBytes counts the bytes of dead-lettered messages in flight. The zero value is ready for use, and it is safe
 // for concurrent use.
-type Underway struct{ bytes atomic.Int64 }
+type InFlightBytes struct{ bytes atomic.Int64 }
 
 // router adapts Config.DeadLetter to dlx.Router.
 type router struct {
 	ctx      context.Context // ends with the engine
 	route    func(context.Context, queue.Settings, Dead, func(error))
-	inFlight *Underway
+	inFlight *InFlightBytes
 }
 
 // send routes a message, and counts it as in flight until it has a final result.
@@ -72,7 +72,7 @@ func (r *router) send(s *queue.Settings, d Dead, done func(error)) {
 }
 
 func (r *router) Route(s *queue.Settings, m dlx.Message, done func(error)) {
-	r.send(s, Dead{Reason: m.Reason, Died: m.Died, Message: m.Message, Safe: m.Safe, Avoid: m.Avoid, Dropped: m.Dropped}, done)
+	r.send(s, Dead{Reason: m.Reason, Died: m.DeadLetteredAt, Message: m.Message, Safe: m.Safe, Avoid: m.Avoid, Dropped: m.Dropped}, done)
 }
 
 func (r *router) Saturated() bool { return r.inFlight.bytes.Load() >= maxNodeBytesInFlight }

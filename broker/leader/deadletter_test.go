@@ -44,7 +44,7 @@ func TestDeliveriesCarryFailureCount(t *testing.T) {
 		r := newQueue(t, queue.Settings{Quorum: true})
 		at, o := r.connect("a", subscription(1, consumer(5)))
 		r.publish("1")
-		for i, answer := range []leader.Answer{leader.Requeue, leader.Fail, leader.Fail, leader.Requeue} {
+		for i, answer := range []leader.Outcome{leader.Requeue, leader.Fail, leader.Fail, leader.Requeue} {
 			o.take()
 			request(t, at, settleAgain(1, uint64(i+1), answer, 1, uint32(i)))
 		}
@@ -74,7 +74,7 @@ func TestRequeuesCanBeConfiguredToCountTowardTheDeliveryLimit(t *testing.T) {
 // All engines of a node share a limit on in-flight dead letter bytes. Once it is reached, each queue may have only one in flight.
 func TestDeadLettersInFlightAreBoundedPerNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		shared := new(leader.Underway)
+		shared := new(leader.InFlightBytes)
 		s := withDLX
 		s.MaxLength = limit(0)
 		large, small := newRig(t, leader.Config{Underway: shared}), newRig(t, leader.Config{Underway: shared})

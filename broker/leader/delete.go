@@ -69,7 +69,7 @@ func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, 
 		q.deletingUntil = time.Now().Add(deletionTimeout)
 	}
 	// With IfEmpty, the state machine checks for messages again, because a publish may reach the log before this Seal does.
-	e.control.Submit(queue.Seal{Queue: id, IfEmpty: ifEmpty, Held: q.msgs.UnackedRanges()}, func(a queue.Answer) {
+	e.control.Submit(queue.Seal{Queue: id, IfEmpty: ifEmpty, Held: q.msgs.UnackedRanges()}, func(a queue.Result) {
 		q.sealing = false
 		q.deletingUntil = time.Now().Add(deletionTimeout)
 		if ctx.Err() != nil || (ifEmpty && a.Count > 0) { // the deletion will not proceed
@@ -82,7 +82,7 @@ func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, 
 // Unseal cancels a deletion that Seal has started, so that the queue accepts publishes again.
 func (e *Engine) Unseal(ctx context.Context, id queue.ID) error {
 	return e.exec(ctx, func(done func()) {
-		e.control.Submit(queue.Unseal{Queue: id}, func(queue.Answer) {
+		e.control.Submit(queue.Unseal{Queue: id}, func(queue.Result) {
 			if q := e.queues[id]; q != nil {
 				q.deletingUntil = time.Time{}
 			}
@@ -139,7 +139,7 @@ func (e *Engine) Forget(ctx context.Context, id queue.ID) error {
 			done()
 			return
 		}
-		e.control.Submit(queue.Forget{Queue: id}, func(queue.Answer) { done() })
+		e.control.Submit(queue.Forget{Queue: id}, func(queue.Result) { done() })
 	})
 }
 

@@ -9,7 +9,7 @@ func (e *Engine) subscribeAfterCommit(at *attachment, r Subscribe) {
 		at.starting = make(map[uint64]bool)
 	}
 	at.starting[r.Sub] = true
-	e.cfg.Log.Propose(queue.EncodeCommands(), func(_ []queue.Answer, err error) {
+	e.cfg.Log.Propose(queue.EncodeCommands(), func(_ []queue.Result, err error) {
 		e.loop.Post(func() {
 			wanted := at.starting[r.Sub] && at.attached
 			delete(at.starting, r.Sub)

@@ -223,10 +223,10 @@ func (e *Engine) runtimeOf(id queue.ID) *queueRuntime {
 
 // Publish appends a publish batch and calls done once with the result. Results arrive in call order. After an error, the outcome is
 // unknown.
-func (e *Engine) Publish(batch []byte, done func(queue.Answer, error)) {
-	e.control.gathering.rider.Publish(e.cfg.Log, batch, func(answers []queue.Answer, err error) {
+func (e *Engine) Publish(batch []byte, done func(queue.Result, error)) {
+	e.control.gathering.rider.Publish(e.cfg.Log, batch, func(answers []queue.Result, err error) {
 		if err != nil {
-			done(queue.Answer{}, err)
+			done(queue.Result{}, err)
 			return
 		}
 		done(answers[0], nil)

@@ -15,7 +15,7 @@ type Flows struct{ Engine *Engine }
 // Change commits the changes in the same log entry as the pending settlements. After an error, the outcome is unknown.
 func (f Flows) Change(ctx context.Context, c queue.ChangeFlows) ([]queue.FlowResult, error) {
 	return call(ctx, f.Engine, func(done func([]queue.FlowResult, error)) {
-		f.Engine.control.Submit(c, func(a queue.Answer) { done(a.Flows, nil) })
+		f.Engine.control.Submit(c, func(a queue.Result) { done(a.Flows, nil) })
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func delayedSettle(seq uint64, outcome leader.Answer) leader.Settle {
+func delayedSettle(seq uint64, outcome leader.Outcome) leader.Settle {
 	return leader.Settle{Sub: 1, Queue: q1, Number: seq, Answer: outcome, Spans: seqs(seq, seq), MaxDelay: leader.GatherInterval}
 }
 
@@ -81,7 +81,7 @@ func TestAcknowledgementsShareAnEntryWithAPublishFromLevel4(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			log := &slowLog{}
 			r := newRig(t, leader.Config{Log: log, Term: 1})
-			r.log.Propose(queue.EncodeCommands(queue.Level{Level: enabled}), func(_ []queue.Answer, err error) { must(t, err) })
+			r.log.Propose(queue.EncodeCommands(queue.Level{Level: enabled}), func(_ []queue.Result, err error) { must(t, err) })
 			_, o := ackFirstOfTwo(r)
 			time.Sleep(leader.GatherInterval - 1)
 			log.hold(true)
@@ -113,7 +113,7 @@ func TestStoppingEngineDoesNotGather(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		must(t, r.engine.LowerMarks(t.Context()))
-		r.engine.Stay() // a failed leadership transfer does not cancel the stop
+		r.engine.CancelResign() // a failed leadership transfer does not cancel the stop
 		ackFirstOfTwo(r)
 		synctest.Wait()
 		r.end()
@@ -133,7 +133,7 @@ func TestUnusedOfferCommitsLaterAcknowledgementsToo(t *testing.T) {
 }
 
 func TestDeletionDoesNotWaitForGatheredAcknowledgements(t *testing.T) {
-	for name, outcome := range map[string]leader.Answer{"ack": leader.Ack, "skip": leader.Skip} {
+	for name, outcome := range map[string]leader.Outcome{"ack": leader.Ack, "skip": leader.Skip} {
 		settled := func(t *testing.T) *rig {
 			r := newQueue(t, withDLX)
 			at, o := r.connect("a", subscription(1, consumer(1)))

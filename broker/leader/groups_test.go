@@ -71,7 +71,7 @@ func (g *groupRig) consume(sub uint64, credit int) {
 }
 
 // answer settles the first deliveries of the given messages. It grants no new credit.
-func (g *groupRig) answer(sub uint64, a leader.Answer, numbers ...uint64) {
+func (g *groupRig) answer(sub uint64, a leader.Outcome, numbers ...uint64) {
 	var spans []leader.Span
 	for _, seq := range numbers {
 		spans = append(spans, seqs(seq, seq)...)
@@ -95,7 +95,7 @@ func (g *groupRig) expect(what, deliveries string) {
 func (g *groupRig) groupStats() leader.GroupStats {
 	g.t.Helper()
 	synctest.Wait()
-	list, err := g.engine.These(g.t.Context(), []queue.ID{q1})
+	list, err := g.engine.StatsOf(g.t.Context(), []queue.ID{q1})
 	must(g.t, err)
 	return list[0].GroupStats
 }

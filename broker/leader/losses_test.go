@@ -14,7 +14,7 @@ func TestALossThatCommitsAfterASampleIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
-		r.log.Propose(queue.EncodeCommands(queue.Level{Level: 4}), func(_ []queue.Answer, err error) { must(t, err) }) // ledgers need level 4
+		r.log.Propose(queue.EncodeCommands(queue.Level{Level: 4}), func(_ []queue.Result, err error) { must(t, err) }) // ledgers need level 4
 		sample := func() (expired uint64) {
 			synctest.Wait()
 			list, _, err := r.engine.Changed(t.Context())

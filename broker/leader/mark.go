@@ -30,7 +30,7 @@ func (e *Engine) raiseMarksEarly() {
 }
 
 func (q *queueRuntime) raiseMark(to uint64) {
-	q.e.control.Submit(queue.Mark{Queue: q.id, Seq: to}, func(queue.Answer) {
+	q.e.control.Submit(queue.Mark{Queue: q.id, Seq: to}, func(queue.Result) {
 		if q := q.e.queues[q.id]; q != nil {
 			q.msgs.Mark.EndRaise(to)
 			q.Schedule()
@@ -81,7 +81,7 @@ func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func()) {
 			continue
 		}
 		open++
-		e.control.Submit(queue.Mark{Queue: id, Seq: to, Term: e.cfg.Term}, func(queue.Answer) {
+		e.control.Submit(queue.Mark{Queue: id, Seq: to, Term: e.cfg.Term}, func(queue.Result) {
 			q.msgs.Mark.EndLower(to)
 			q.Schedule()
 			one()
@@ -94,8 +94,8 @@ func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func()) {
 	one()
 }
 
-// Stay undoes Resign after a failed leadership transfer.
-func (e *Engine) Stay() {
+// CancelResign undoes Resign after a failed leadership transfer.
+func (e *Engine) CancelResign() {
 	e.loop.Post(func() {
 		e.resigning = false
 		for _, q := range e.queues {

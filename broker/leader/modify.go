@@ -16,7 +16,7 @@ type Modification struct {
 // modify adds a modification to the same control batch as the delivery's outcome, so that both are applied together.
 // A repeated settlement has no effect, because its Span no longer matches a delivery. The result is true if the modification keeps the
 // requeue from counting as a failed delivery.
-func (e *Engine) modify(q *queueRuntime, seq uint64, a Answer, m *Modification) (uncounted bool) {
+func (e *Engine) modify(q *queueRuntime, seq uint64, a Outcome, m *Modification) (uncounted bool) {
 	if (a != Requeue && a != Fail && a != Reject) || q.msgs.Pinned(seq) {
 		return false
 	}
@@ -32,7 +32,7 @@ func (e *Engine) modify(q *queueRuntime, seq uint64, a Answer, m *Modification) 
 
 // modified runs after modifications and their requeues are committed. A redelivery time set by a consumer overrides the
 // queue's retry policy.
-func (e *Engine) modified(modifies []queue.Modify, answers []queue.Answer) {
+func (e *Engine) modified(modifies []queue.Modify, answers []queue.Result) {
 	for i, c := range modifies {
 		q := e.queues[c.Queue]
 		if q == nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func modify(number uint64, a leader.Answer, returned uint32, m leader.Modification) leader.Settle {
+func modify(number uint64, a leader.Outcome, returned uint32, m leader.Modification) leader.Settle {
 	s := settleAgain(1, number, a, 1, returned)
 	s.Modification = &m
 	return s

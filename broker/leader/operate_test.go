@@ -76,7 +76,7 @@ func TestStatisticsReportTheOldestMessages(t *testing.T) {
 			}
 			ages := func(what string, ready, unacked time.Duration) {
 				t.Helper()
-				these, err := r.engine.These(t.Context(), []queue.ID{q1})
+				these, err := r.engine.StatsOf(t.Context(), []queue.ID{q1})
 				must(t, err)
 				c := these[0]
 				if r := c.OldestReady.Sub(began); (r != ready && !c.OldestReady.IsZero()) || c.OldestReady.IsZero() != (ready < 0) {
@@ -114,7 +114,7 @@ func TestOldestOfManyUnackedMessages(t *testing.T) {
 		o.take()
 		request(t, at, settle(1, 1, leader.Ack, 1, 1))
 		o.take()
-		if f, err := r.engine.These(t.Context(), []queue.ID{q1}); err != nil || f[0].Unacked != 5001 || !f[0].OldestUnacked.Equal(second) {
+		if f, err := r.engine.StatsOf(t.Context(), []queue.ID{q1}); err != nil || f[0].Unacked != 5001 || !f[0].OldestUnacked.Equal(second) {
 			t.Errorf("%+v, %v; want %v", f, err, second)
 		}
 	})

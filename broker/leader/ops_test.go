@@ -79,7 +79,7 @@ func TestQueueBeingDeletedRefusesNewConsumers(t *testing.T) {
 		}
 		request(t, at, subscription(1, consumer(1)))
 		want(t, "a consumer of a sealed queue", o.take(), "1:subscribed queue is being deleted")
-		if _, err := r.engine.Counts(t.Context(), q1); !errors.Is(err, leader.ErrDying) {
+		if _, err := r.engine.Counts(t.Context(), q1); !errors.Is(err, leader.ErrDeleting) {
 			t.Errorf("Counts: %v", err)
 		}
 		must(t, r.engine.Unseal(t.Context(), q1))

@@ -165,7 +165,7 @@ func TestSettingsAreCheckedOnlyWhenARemovalIsDue(t *testing.T) {
 func TestOutcomesThatRemoveAMessageWaitForContact(t *testing.T) {
 	for name, test := range map[string]struct {
 		old, current queue.Settings
-		answer       leader.Answer
+		answer       leader.Outcome
 		kept         uint64
 		deadLettered int
 	}{
@@ -269,7 +269,7 @@ func TestRejectionWaitsForTheFirstSettingsOfItsQueue(t *testing.T) {
 func TestOutcomeThatFollowsAnAbortedTransactionWaitsForContact(t *testing.T) {
 	for name, test := range map[string]struct {
 		old, current queue.Settings
-		answer       leader.Answer
+		answer       leader.Outcome
 		kept         uint64
 		deadLettered int
 	}{

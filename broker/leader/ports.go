@@ -12,8 +12,8 @@ import (
 var (
 	// ErrNoQueue means that the group does not have the queue.
 	ErrNoQueue = errors.New("no such queue")
-	// ErrDying means that a deletion of the queue is in progress. The deletion may still fail.
-	ErrDying = errors.New("queue is being deleted")
+	// ErrDeleting means that a deletion of the queue is in progress. The deletion may still fail.
+	ErrDeleting = errors.New("queue is being deleted")
 	// ErrExclusive means that an exclusive consumer conflicts with another consumer.
 	ErrExclusive = errors.New("queue in exclusive use")
 	// ErrSingleActive is returned for basic.get on a quorum queue with a single active consumer.
@@ -105,7 +105,7 @@ type Log interface {
 	// Propose appends batch and takes ownership of it. The done callback runs once, on any goroutine, in the order of the Propose calls. It
 	// receives one result per command when the batch is committed and applied on this node. ErrNotLeading means that the batch was not
 	// appended. After any other error, the outcome is unknown.
-	Propose(batch []byte, done func(answers []queue.Answer, err error))
+	Propose(batch []byte, done func(answers []queue.Result, err error))
 	// Message reads the message at ref. The message's slices are immutable. fromDisk is true if the message was not in memory.
 	Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error)
 	// Encoded reads the message at ref in the form of queue.EncodedMessage. The result is immutable.
@@ -232,7 +232,7 @@ type Settle struct {
 	Sub    uint64
 	Queue  queue.ID
 	Number uint64
-	Answer Answer
+	Answer Outcome // applies to all deliveries in Spans
 	Spans  []Span
 
 	Modification *Modification // applies to each delivery; may be nil

@@ -27,7 +27,7 @@ type postponedOutcomes struct {
 // outcome is a consumer's decision about one delivery.
 type outcome struct {
 	seq          uint64
-	answer       Answer
+	answer       Outcome
 	fate         control.Fate
 	modification *Modification
 }

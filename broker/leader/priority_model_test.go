@@ -71,7 +71,7 @@ func againstAModel(t *testing.T, quorum bool) {
 				m := held[i]
 				held = append(held[:i], held[i+1:]...)
 				number++
-				answer := []leader.Answer{leader.Ack, leader.Requeue, leader.Unseen, leader.Fail}[rng.IntN(4)]
+				answer := []leader.Outcome{leader.Ack, leader.Requeue, leader.Unseen, leader.Fail}[rng.IntN(4)]
 				request(t, at, settleAgain(subs[m.seq], number, answer, m.seq, m.returned))
 				if answer != leader.Unseen {
 					m.returned++

@@ -15,7 +15,7 @@ func TestRecordsOfUnackedMessagesStayWithinTheBudget(t *testing.T) {
 		"eviction":      func(r *rig, at *leader.Attachment) { request(r.t, at, leader.Ping{}) },
 		"leader change": func(r *rig, _ *leader.Attachment) { r.changeLeader(resumes) },
 		"deletion": func(r *rig, _ *leader.Attachment) {
-			r.log.Propose(queue.EncodeCommands(queue.Forget{Queue: q1}), func(_ []queue.Answer, err error) { must(r.t, err) })
+			r.log.Propose(queue.EncodeCommands(queue.Forget{Queue: q1}), func(_ []queue.Result, err error) { must(r.t, err) })
 		},
 	} {
 		subtest(t, name, func(t *testing.T) {

@@ -19,7 +19,7 @@ type marks struct {
 	list []queue.Mark
 }
 
-func (l *marks) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *marks) Propose(batch []byte, done func([]queue.Result, error)) {
 	commands, err := queue.Decode(batch)
 	l.mu.Lock()
 	for _, c := range commands {
@@ -62,7 +62,7 @@ func TestResigningLeaderLowersTheDeliveryHighWaterMark(t *testing.T) {
 		if err := r.engine.Resign(t.Context()); err != nil || len(log.take()) != 0 {
 			t.Errorf("resigning twice: %v", err)
 		}
-		r.engine.Stay()
+		r.engine.CancelResign()
 		if got := fmt.Sprint(o.take()); got != "[1:4]" {
 			t.Errorf("a leader that stays delivers %s", got)
 		}
@@ -138,7 +138,7 @@ func TestLeaderDeliversNothingWhileALoweredHighWaterMarkIsUncommitted(t *testing
 			if err := <-ended; err == nil {
 				t.Fatal("resigned without a commit")
 			}
-			r.engine.Stay()
+			r.engine.CancelResign()
 		}
 		request(t, at, leader.Credit{Sub: 1, Messages: 2})
 		want(t, "while the lower mark is in flight", o.take())
@@ -162,7 +162,7 @@ func TestResigningLeaderSetsHighWaterMarkToTheLastUnackedMessage(t *testing.T) {
 			if got := log.take(); len(got) != 1 || got[0].Seq != want {
 				t.Errorf("%s: the marks are %+v, want %d", what, got, want)
 			}
-			g.engine.Stay()
+			g.engine.CancelResign()
 		}
 		g.end()
 		g.start(leader.Config{Log: log, Term: 7})

@@ -16,7 +16,7 @@ func TestScheduledMessagesAreHeldWhileARestoreMakesProgress(t *testing.T) {
 		must(t, err)
 		load := func(body string, due int64, last bool) {
 			must(t, b.Add(new(plain(body)), queue.RestoreSpan{Due: due}))
-			r.log.Propose(b.Seal(last), func(_ []queue.Answer, err error) {
+			r.log.Propose(b.Seal(last), func(_ []queue.Result, err error) {
 				if err != nil {
 					t.Error(err)
 				}

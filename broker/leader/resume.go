@@ -36,7 +36,7 @@ func (e *Engine) resume(at *attachment, r Resume) {
 		previous = &old.Consumer
 	}
 	s := newSub(at, r.Sub, q, r.Consumer, !r.Cancelled)
-	rivals := q.dispatch.Rivals(&s.Consumer, previous)
+	rivals := q.dispatch.Conflicting(&s.Consumer, previous)
 	err := q.dispatch.Open(&s.Consumer, previous)
 	if len(rivals) > 0 && e.serving { // the edge resumed too late: another consumer has subscribed since, and one of the two is exclusive
 		err = ErrExclusive

@@ -58,7 +58,7 @@ func TestMaxLengthDoesNotDropMessagesLostInTransit(t *testing.T) {
 
 // If an edge reconnects to a new leader too late, its messages become ready again. It can still settle them until they are redelivered.
 func TestEdgeCanStillSettleMessagesAfterReconnectingLateToANewLeader(t *testing.T) {
-	for answer, events := range map[leader.Answer][]string{leader.Fail: {"1:1*", "settled 1"}, leader.Ack: {"settled 1"}} {
+	for answer, events := range map[leader.Outcome][]string{leader.Fail: {"1:1*", "settled 1"}, leader.Ack: {"settled 1"}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := delivering(t, queue.Settings{MaxPriority: 5, MaxLength: limit(100)}, 1, "1")
 			r.changeLeader(resumes, "a")

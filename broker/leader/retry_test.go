@@ -42,7 +42,7 @@ func TestRetryPolicyDeterminesWhichOutcomesAreDelayed(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		which  queue.Retry
-		answer leader.Answer
+		answer leader.Outcome
 		waits  bool
 	}{
 		{"all, returned", queue.RetryAll, leader.Requeue, true},

@@ -252,7 +252,7 @@ func (r *rig) sendTo(id queue.ID, list ...queue.Message) (refused []uint32) {
 		b.Add([]queue.ID{id}, &list[i])
 	}
 	r.seq++
-	r.engine.Publish(b.Seal(r.session, r.seq), func(a queue.Answer, err error) {
+	r.engine.Publish(b.Seal(r.session, r.seq), func(a queue.Result, err error) {
 		if err != nil || a.Status != queue.Applied {
 			r.t.Errorf("Publish: %v, %v", a.Status, err)
 		}
@@ -363,8 +363,8 @@ func (l *slowLog) Leased() bool {
 	return l.lease == nil || l.lease()
 }
 
-func (l *slowLog) Propose(batch []byte, done func([]queue.Answer, error)) {
-	l.Log.Propose(batch, func(answers []queue.Answer, err error) {
+func (l *slowLog) Propose(batch []byte, done func([]queue.Result, error)) {
+	l.Log.Propose(batch, func(answers []queue.Result, err error) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if l.holding {

@@ -122,7 +122,7 @@ func (e *Engine) ChangeScheduled(ctx context.Context, id queue.ID, c ScheduleCha
 
 func (e *Engine) submitCounted(ctx context.Context, command queue.Command) (uint64, error) {
 	return call(ctx, e, func(done func(uint64, error)) {
-		e.control.Submit(command, func(a queue.Answer) { done(a.Count, nil) })
+		e.control.Submit(command, func(a queue.Result) { done(a.Count, nil) })
 	})
 }
 
@@ -144,7 +144,7 @@ func (e *Engine) redelay(ctx context.Context, id queue.ID, numbers []uint64, cop
 			done(0, nil)
 			return
 		}
-		e.cfg.Log.Propose(queue.EncodeMixed(b.SealCarried(), queue.Redelay{Copies: c}), func(answers []queue.Answer, err error) {
+		e.cfg.Log.Propose(queue.EncodeMixed(b.SealCarried(), queue.Redelay{Copies: c}), func(answers []queue.Result, err error) {
 			e.loop.Post(func() {
 				if err != nil {
 					e.loop.Fail(err)

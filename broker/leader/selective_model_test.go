@@ -237,7 +237,7 @@ func (o *oracle) span(seq uint64) leader.Span {
 	return leader.Span{First: seq, Last: seq, Returned: o.messages[seq].returned}
 }
 
-func (o *oracle) settle(c *oracleClient, seq uint64, answer leader.Answer) {
+func (o *oracle) settle(c *oracleClient, seq uint64, answer leader.Outcome) {
 	request(o.t, o.edges[c.edge],
 		leader.Settle{Sub: c.id, Queue: q1, Number: o.number(), Answer: answer, Spans: []leader.Span{o.span(seq)}},
 		leader.Credit{Sub: c.id, Messages: 1})

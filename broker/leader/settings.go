@@ -18,7 +18,7 @@ func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
 		if waits {
 			q.msgs.BeginRevision()
 		}
-		e.control.Submit(c.Command(), func(queue.Answer) {
+		e.control.Submit(c.Command(), func(queue.Result) {
 			if waits {
 				q.msgs.EndRevision()
 				e.touched(q.id)

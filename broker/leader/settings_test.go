@@ -110,10 +110,10 @@ type heldLog struct {
 	*transient.Log
 	holding  atomic.Bool
 	commands []queue.Command
-	answer   []func([]queue.Answer, error)
+	answer   []func([]queue.Result, error)
 }
 
-func (l *heldLog) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *heldLog) Propose(batch []byte, done func([]queue.Result, error)) {
 	commands, err := queue.Decode(batch)
 	if err != nil || !l.holding.Load() {
 		l.Log.Propose(batch, done)
@@ -121,13 +121,13 @@ func (l *heldLog) Propose(batch []byte, done func([]queue.Answer, error)) {
 	}
 	first := len(l.commands)
 	l.commands = append(l.commands, commands...)
-	l.answer = append(l.answer, func(all []queue.Answer, err error) { done(all[first:first+len(commands)], err) })
+	l.answer = append(l.answer, func(all []queue.Result, err error) { done(all[first:first+len(commands)], err) })
 }
 
 func (l *heldLog) release() {
 	synctest.Wait()
 	l.holding.Store(false)
-	l.Log.Propose(queue.EncodeCommands(l.commands...), func(all []queue.Answer, err error) {
+	l.Log.Propose(queue.EncodeCommands(l.commands...), func(all []queue.Result, err error) {
 		for _, answer := range l.answer {
 			answer(all, err)
 		}

@@ -10,12 +10,12 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func settle(sub, number uint64, a leader.Answer, first, last uint64) leader.Settle {
+func settle(sub, number uint64, a leader.Outcome, first, last uint64) leader.Settle {
 	return leader.Settle{Sub: sub, Queue: q1, Number: number, Answer: a, Spans: seqs(first, last)}
 }
 
 // settleAgain settles a message that has been requeued the given number of times.
-func settleAgain(sub, number uint64, a leader.Answer, seq uint64, returned uint32) leader.Settle {
+func settleAgain(sub, number uint64, a leader.Outcome, seq uint64, returned uint32) leader.Settle {
 	s := settle(sub, number, a, seq, seq)
 	s.Spans[0].Returned = returned
 	return s

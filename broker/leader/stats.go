@@ -40,7 +40,7 @@ type Figures struct {
 	// The publish times of the oldest ready and the oldest unacknowledged message, or zero if there is none.
 	OldestReady, OldestUnacked time.Time
 
-	Ledger *queue.Ledger // set only by Engine.All and Engine.These; nil below cluster level 4
+	Ledger *queue.Ledger // set only by Engine.All and Engine.StatsOf; nil below cluster level 4
 
 	NewLosses map[queue.Counter]uint64 `json:",omitempty"` // set only by Engine.Changed: the messages lost since its previous call
 
@@ -202,8 +202,8 @@ func (e *Engine) Values(ctx context.Context, ages bool, metric func(*Figures) fl
 	})
 }
 
-// These returns the statistics of the given queues. It omits queues that do not exist.
-func (e *Engine) These(ctx context.Context, ids []queue.ID) ([]Figures, error) {
+// StatsOf returns the statistics of the given queues. It omits queues that do not exist.
+func (e *Engine) StatsOf(ctx context.Context, ids []queue.ID) ([]Figures, error) {
 	return inspect(ctx, e, ids, func(s *queue.State) []Figures {
 		list := make([]Figures, 0, len(ids))
 		for _, id := range ids {

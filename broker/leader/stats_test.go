@@ -57,7 +57,7 @@ func TestQueueStatisticsFollowChanges(t *testing.T) {
 			t.Errorf("values: %v, %v", values, err)
 		}
 		now := time.Now() // virtual time has not advanced
-		if these, err := r.engine.These(t.Context(), []queue.ID{7, q1}); err != nil || len(these) != 1 || !these[0].OldestReady.Equal(now) ||
+		if these, err := r.engine.StatsOf(t.Context(), []queue.ID{7, q1}); err != nil || len(these) != 1 || !these[0].OldestReady.Equal(now) ||
 			!these[0].OldestUnacked.Equal(now) || these[0].Events != all[0].Events {
 			t.Errorf("these: %+v, %v", these, err)
 		}
@@ -77,7 +77,7 @@ func TestRequeueHistogram(t *testing.T) {
 		}
 		o.take()
 		for ids, want := range map[int]leader.Returns{1: {2, 0, 1}, 2: {}} { // details are computed only for a single queue
-			if these, err := r.engine.These(t.Context(), []queue.ID{q1, 7}[:ids]); err != nil || len(these) != 1 || these[0].Returns != want {
+			if these, err := r.engine.StatsOf(t.Context(), []queue.ID{q1, 7}[:ids]); err != nil || len(these) != 1 || these[0].Returns != want {
 				t.Errorf("asked about %d: %+v, %v; want %v", ids, these, err, want)
 			}
 		}
@@ -96,7 +96,7 @@ func TestQueueDetailsIncludeReadyCountsByPriority(t *testing.T) {
 		now := time.Now()
 		request(t, at, settle(1, 1, leader.Fail, 1, 1), settle(1, 2, leader.Requeue, 2, 2))
 		o.take()
-		these, err := r.engine.These(t.Context(), []queue.ID{q1})
+		these, err := r.engine.StatsOf(t.Context(), []queue.ID{q1})
 		if err != nil || len(these) != 1 {
 			t.Fatalf("%+v, %v", these, err)
 		}
@@ -178,7 +178,7 @@ func TestStatisticsNeverExceedTheLengthLimit(t *testing.T) {
 		r := newQueue(t, queue.Settings{MaxLength: limit(3)})
 		for i := range 10 {
 			r.publish(fmt.Sprint(i))
-			f, err := r.engine.These(t.Context(), []queue.ID{q1})
+			f, err := r.engine.StatsOf(t.Context(), []queue.ID{q1})
 			if want := min(uint64(i)+1, 3); err != nil || f[0].Ready != want || f[0].Unacked != 0 {
 				t.Fatalf("after %d messages: %+v, %v", i+1, f, err)
 			}

@@ -11,7 +11,7 @@ import (
 // archive commits the group's next segment, which ends at last.
 func (r *rig) archive(number, last uint64) {
 	batch := queue.EncodeCommands(queue.CloseSegment{Queue: q1, Last: last}, queue.CommitSegment{Queue: q1, Number: number})
-	r.log.Propose(batch, func(answers []queue.Answer, err error) {
+	r.log.Propose(batch, func(answers []queue.Result, err error) {
 		if err != nil || answers[1].Status != queue.Applied {
 			r.t.Errorf("segment %d: %+v, %v", number, answers, err)
 		}

@@ -266,7 +266,7 @@ func TestLastStartsAtTheNewestMessageBeforeAGap(t *testing.T) {
 		must(t, b.Add(new(plain("2")), queue.RestoreSpan{Seq: 2, At: 1}))
 		batch, err := b.SealCopy(queue.StreamCopy{})
 		must(t, err)
-		r.log.Propose(batch, func(answers []queue.Answer, err error) {
+		r.log.Propose(batch, func(answers []queue.Result, err error) {
 			if err != nil || answers[0].Status != queue.Applied {
 				t.Errorf("copy: %+v, %v", answers, err)
 			}
@@ -290,7 +290,7 @@ func TestUnusedOffsetsDoNotCountAsLag(t *testing.T) {
 		}
 		batch, err := b.SealCopy(queue.StreamCopy{})
 		must(t, err)
-		r.log.Propose(batch, func([]queue.Answer, error) {})
+		r.log.Propose(batch, func([]queue.Result, error) {})
 		synctest.Wait()
 		at, _ := r.connect("a", subscription(1, reader(1, from(leader.FromFirst))), subscription(2, reader(1, from(leader.FromLast))))
 		for _, unread := range []uint64{2, 1, 0} {

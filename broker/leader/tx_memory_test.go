@@ -19,7 +19,7 @@ type delayedLog struct {
 	resume   chan struct{}
 }
 
-func (l *delayedLog) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *delayedLog) Propose(batch []byte, done func([]queue.Result, error)) {
 	if !l.delaying.Swap(false) {
 		l.Log.Propose(batch, done)
 		return

@@ -70,7 +70,7 @@ func (q *queueRuntime) declared() error {
 	expires := q.settings.Expires.Set
 	switch {
 	case time.Now().Before(q.deletingUntil), expires && q.deleting():
-		return ErrDying
+		return ErrDeleting
 	case expires && !q.e.cfg.Log.Leased(): // without the Raft lease, a newer leader may exist that would miss this declare and expire the queue
 		return ErrUnavailable
 	}

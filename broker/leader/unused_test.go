@@ -94,8 +94,8 @@ func TestExpiredQueueCannotBeRedeclaredWhileItIsBeingDeleted(t *testing.T) {
 		must(t, r.engine.SealExpired(t.Context(), q1))
 		refused := func(when string) {
 			t.Helper()
-			if _, err := r.engine.Counts(t.Context(), q1); !errors.Is(err, leader.ErrDying) {
-				t.Errorf("Counts %s: %v, want ErrDying", when, err)
+			if _, err := r.engine.Counts(t.Context(), q1); !errors.Is(err, leader.ErrDeleting) {
+				t.Errorf("Counts %s: %v, want ErrDeleting", when, err)
 			}
 		}
 		time.Sleep(4 * time.Second)

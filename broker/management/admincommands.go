@@ -10,19 +10,19 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
-// Order is an admin command for one node. Its value is the command's name in the audit log. A command's effect lasts until the node
+// AdminCommand is an admin command for one node. Its value is the command's name in the audit log. A command's effect lasts until the node
 // restarts.
-type Order string
+type AdminCommand string
 
 // The admin commands. Some take a value.
 const (
-	SetLogLevel      Order = "log.level"
-	RotateLog        Order = "log.rotate"
-	SetWatermark     Order = "memory.watermark"
-	SetDiskFreeLimit Order = "disk.limit"
-	FreeMemory       Order = "memory.collect"
-	SuspendListeners Order = "listeners.suspend"
-	ResumeListeners  Order = "listeners.resume"
+	SetLogLevel      AdminCommand = "log.level"
+	RotateLog        AdminCommand = "log.rotate"
+	SetWatermark     AdminCommand = "memory.watermark"
+	SetDiskFreeLimit AdminCommand = "disk.limit"
+	FreeMemory       AdminCommand = "memory.collect"
+	SuspendListeners AdminCommand = "listeners.suspend"
+	ResumeListeners  AdminCommand = "listeners.resume"
 )
 
 // adminCommandResult is a node's response to an admin command.
@@ -31,7 +31,7 @@ type adminCommandResult struct {
 }
 
 // adminCommand returns a handler that runs an admin command on the node named in the URL path. Any node can serve the request.
-func (s *nodeAPI) adminCommand(o Order, valued bool) api.Handler {
+func (s *nodeAPI) adminCommand(o AdminCommand, valued bool) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		if err := s.checkNode(p); err != nil {
 			return err
@@ -63,7 +63,7 @@ func (s *nodeAPI) adminCommand(o Order, valued bool) api.Handler {
 }
 
 // sendAdminCommand runs an admin command on a node. If the node refuses the command, sendAdminCommand returns the reason.
-func (s *nodeAPI) sendAdminCommand(ctx context.Context, node string, o Order, value string) (refusal string, err error) {
+func (s *nodeAPI) sendAdminCommand(ctx context.Context, node string, o AdminCommand, value string) (refusal string, err error) {
 	if node == s.nodes.Self() {
 		return s.runAdminCommand(o, value).Refusal, nil
 	}
@@ -74,7 +74,7 @@ func (s *nodeAPI) sendAdminCommand(ctx context.Context, node string, o Order, va
 	return "", errors.New("node " + node + " is not responding")
 }
 
-func (s *nodeAPI) runAdminCommand(o Order, value string) (a adminCommandResult) {
+func (s *nodeAPI) runAdminCommand(o AdminCommand, value string) (a adminCommandResult) {
 	if err := s.local.Obey(o, value); err != nil {
 		a.Refusal = err.Error()
 	}
@@ -106,8 +106,8 @@ func (s *nodeAPI) maintainNode(drained bool) api.Handler {
 
 // Errors of Nodes.ForgetNode. Each text states the remedy.
 var (
-	ErrRuns   = errors.New("stop it first")
-	ErrNeeded = errors.New("restart it, wait until it is ready, and retire it with remove_node, which loses nothing")
+	ErrNodeRunning = errors.New("stop it first")
+	ErrNeeded      = errors.New("restart it, wait until it is ready, and retire it with remove_node, which loses nothing")
 )
 
 // forgetNode removes a stopped node from the cluster. It responds when the node's replicas have been re-created on other nodes, because
@@ -125,7 +125,7 @@ func (s *nodeAPI) forgetNode(w http.ResponseWriter, r *http.Request, p api.Param
 	switch {
 	case err == nil:
 		return api.Done(w, false)
-	case errors.Is(err, ErrRuns):
+	case errors.Is(err, ErrNodeRunning):
 		return api.NewError(http.StatusConflict, "conflict", err.Error())
 	case errors.Is(err, ErrNeeded):
 		return api.NewError(http.StatusPreconditionFailed, "precondition_failed", err.Error())

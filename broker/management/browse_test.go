@@ -25,7 +25,7 @@ func (w *world) keep(n uint64) {
 			w.t.Fatal(err)
 		}
 	}
-	w.browse = func(_ queue.ID, b leader.Browse, filter string) (s leader.Sight, err error) {
+	w.browse = func(_ queue.ID, b leader.Browse, filter string) (s leader.BrowsePage, err error) {
 		match, err := MatchMessages(filter)
 		if err != nil {
 			return s, err

@@ -32,16 +32,16 @@ func (s *Server) Assess(ctx context.Context) *health.Cluster {
 }
 
 // clusterViews asks every node for its view of the cluster. Older releases send no health report, so it asks them for their alarms instead.
-func (s *groupAPI) clusterViews(ctx context.Context) []Sight {
-	views := nodequery.Collect[Sight](ctx, s.peers, nodequery.Request{Kind: nodequery.ClusterView})
-	if slices.ContainsFunc(views, func(v Sight) bool { return v.Report == nil }) {
+func (s *groupAPI) clusterViews(ctx context.Context) []LocalView {
+	views := nodequery.Collect[LocalView](ctx, s.peers, nodequery.Request{Kind: nodequery.ClusterView})
+	if slices.ContainsFunc(views, func(v LocalView) bool { return v.Report == nil }) {
 		completeReports(views, nodequery.Collect[Node](ctx, s.peers, nodequery.Request{Kind: nodequery.Node}))
 	}
 	return views
 }
 
 // completeReports pieces together the missing health reports.
-func completeReports(views []Sight, nodes []Node) {
+func completeReports(views []LocalView, nodes []Node) {
 	for i := range views {
 		v := &views[i]
 		if j := slices.IndexFunc(nodes, func(n Node) bool { return n.Name == v.Node }); j >= 0 && v.Report == nil {
@@ -52,7 +52,7 @@ func completeReports(views []Sight, nodes []Node) {
 }
 
 // assess applies the health model to the nodes' views.
-func (s *groupAPI) assess(views []Sight) *assessment {
+func (s *groupAPI) assess(views []LocalView) *assessment {
 	plans, unused := s.nodes.Groups(), make(map[uint64]bool)
 	s.defs.View(func(t *topology.Topology) {
 		for _, plan := range plans { // such a group remains after its queues are deleted, and gets neither ordinary queues nor MQTT state
@@ -62,7 +62,7 @@ func (s *groupAPI) assess(views []Sight) *assessment {
 	return assess(s.nodes.Names(), s.health(), plans, unused, views)
 }
 
-func assess(names []string, h Health, plans []GroupPlan, unused map[uint64]bool, views []Sight) *assessment {
+func assess(names []string, h Health, plans []GroupPlan, unused map[uint64]bool, views []LocalView) *assessment {
 	names = slices.Concat(names, h.MetadataNodes) // a starting node knows the meta group's voters before it has loaded the list of nodes
 	for i := range views {
 		names = append(names, views[i].Node)
@@ -84,7 +84,7 @@ func assess(names []string, h Health, plans []GroupPlan, unused map[uint64]bool,
 	return a
 }
 
-func factsOfNode(name string, views []Sight) health.NodeFacts {
+func factsOfNode(name string, views []LocalView) health.NodeFacts {
 	n := health.NodeFacts{Name: name}
 	for i := range views {
 		switch v := &views[i]; {
@@ -100,7 +100,7 @@ func factsOfNode(name string, views []Sight) health.NodeFacts {
 	return n
 }
 
-func (v *Sight) facts() health.NodeFacts {
+func (v *LocalView) facts() health.NodeFacts {
 	n := health.NodeFacts{Name: v.Node, Contact: health.Responded, Report: v.Report}
 	if v.Slow != nil {
 		n.Slow, n.SlowCause, n.Delay = true, v.Slow.Cause, time.Duration(v.Slow.Delay)*time.Millisecond
@@ -112,7 +112,7 @@ func (v *Sight) facts() health.NodeFacts {
 }
 
 // metaFacts describes the voters of the meta group. A voter's lag is measured against the longest log that any node has reported.
-func metaFacts(h Health, views []Sight) (g health.GroupFacts) {
+func metaFacts(h Health, views []LocalView) (g health.GroupFacts) {
 	var longest uint64
 	for i := range views {
 		if r := views[i].Report; r != nil {
@@ -121,7 +121,7 @@ func metaFacts(h Health, views []Sight) (g health.GroupFacts) {
 	}
 	for _, name := range h.MetadataNodes {
 		r := health.ReplicaFacts{Node: name, Voter: true}
-		if i := slices.IndexFunc(views, func(v Sight) bool { return v.Node == name }); i >= 0 {
+		if i := slices.IndexFunc(views, func(v LocalView) bool { return v.Node == name }); i >= 0 {
 			r.Reported, r.Corrupt = true, views[i].MetadataLost
 			if report := views[i].Report; report != nil && !report.Partial {
 				r.Behind = longest - report.MetaIndex
@@ -140,7 +140,7 @@ func metaFacts(h Health, views []Sight) (g health.GroupFacts) {
 	return g
 }
 
-func knowsMetaLeader(v Sight) bool { return v.Report != nil && !v.Report.NoMetaLeader }
+func knowsMetaLeader(v LocalView) bool { return v.Report != nil && !v.Report.NoMetaLeader }
 
 // clusterHealthJSON is the health of the nodes and queue groups. Its first three fields are the doctor's report about them.
 type clusterHealthJSON struct {

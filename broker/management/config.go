@@ -81,7 +81,7 @@ type Nodes interface {
 	ClusterID() string
 	// Maintain puts any node into maintenance mode (drained) or takes it out, and waits until that is complete.
 	Maintain(ctx context.Context, node string, drained bool) error
-	// ForgetNode removes a node from the cluster. Without force, it may fail with ErrRuns or ErrNeeded.
+	// ForgetNode removes a node from the cluster. Without force, it may fail with ErrNodeRunning or ErrNeeded.
 	ForgetNode(ctx context.Context, node string, force bool) error
 }
 
@@ -94,7 +94,7 @@ type Dialer interface {
 type Messages interface {
 	Schedules
 	// Browse reads messages without changing their state. filter selects the messages, in the encoding that MatchMessages accepts.
-	Browse(ctx context.Context, id queue.ID, b leader.Browse, filter string) (leader.Sight, error)
+	Browse(ctx context.Context, id queue.ID, b leader.Browse, filter string) (leader.BrowsePage, error)
 	// Operate deletes or moves messages. It skips unacknowledged ones.
 	Operate(ctx context.Context, id queue.ID, o leader.Operation) (leader.Operated, error)
 }

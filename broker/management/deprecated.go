@@ -62,3 +62,18 @@ type Door = Dialer
 type Caller struct {
 	From string // the client's address
 }
+
+// Deprecated: Use LocalView.
+type Sight = LocalView
+
+// Deprecated: Use Provisioned.
+type Made = Provisioned
+
+// Deprecated: Use AdminCommand.
+type Order = AdminCommand
+
+// Deprecated: Use MatchesNodeName.
+func IsCalled(node, name string) bool { return MatchesNodeName(node, name) }
+
+// Deprecated: Use ErrNodeRunning.
+var ErrRuns = ErrNodeRunning

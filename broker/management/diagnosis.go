@@ -17,7 +17,7 @@ import (
 type nodeReports struct {
 	stuck []stuckJSON
 	facts []nodeFacts
-	views []Sight
+	views []LocalView
 	nodes []Node
 }
 
@@ -28,7 +28,9 @@ func queryNodes(ctx context.Context, peers nodequery.Client, stuck nodequery.Req
 	var queries sync.WaitGroup
 	queries.Go(func() { r.stuck = nodequery.Collect[stuckJSON](ctx, peers, stuck) })
 	queries.Go(func() { r.facts = nodequery.Collect[nodeFacts](ctx, peers, facts) })
-	queries.Go(func() { r.views = nodequery.Collect[Sight](ctx, peers, nodequery.Request{Kind: nodequery.ClusterView}) })
+	queries.Go(func() {
+		r.views = nodequery.Collect[LocalView](ctx, peers, nodequery.Request{Kind: nodequery.ClusterView})
+	})
 	queries.Go(func() { r.nodes = nodequery.Collect[Node](ctx, peers, nodequery.Request{Kind: nodequery.Node}) })
 	queries.Wait()
 	completeReports(r.views, r.nodes)

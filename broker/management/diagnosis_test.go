@@ -94,16 +94,16 @@ func TestSlowNodesDoNotCostTheirGroupsTheMajority(t *testing.T) {
 	all := []string{"n1", "n2", "n3"}
 	follower := []GroupMember{{Group: 7}}
 	for name, tc := range map[string]struct {
-		views                []Sight
+		views                []LocalView
 		n3, group            string
 		unknown, unavailable int
 	}{
 		"the leader is too slow to hear its followers": {
 			ledByN1(Follower{Node: "n2", Voter: true, Heard: 1}, Follower{Node: "n3", Voter: true, Heard: 1}), "running", "under-replicated", 1, 0,
 		},
-		"two nodes do not respond": {[]Sight{{Node: "n1", Sees: all, Connected: all, Groups: follower}}, "unknown", "unknown", 1, 0},
-		"two nodes are slow":       {[]Sight{{Node: "n1", Sees: all, SlowPeers: all[1:], Groups: follower}}, "slow", "unknown", 1, 0},
-		"two nodes are down":       {[]Sight{{Node: "n1", Sees: all[:1], SlowPeers: all[1:], Groups: follower}}, "down", "no leader", 0, 1},
+		"two nodes do not respond": {[]LocalView{{Node: "n1", Sees: all, Connected: all, Groups: follower}}, "unknown", "unknown", 1, 0},
+		"two nodes are slow":       {[]LocalView{{Node: "n1", Sees: all, SlowPeers: all[1:], Groups: follower}}, "slow", "unknown", 1, 0},
+		"two nodes are down":       {[]LocalView{{Node: "n1", Sees: all[:1], SlowPeers: all[1:], Groups: follower}}, "down", "no leader", 0, 1},
 	} {
 		a := assessGroup(Health{MetadataVoters: 3, MetadataNodes: all}, GroupPlan{ID: 7, Replicas: all}, tc.views)
 		g, got := a.groups[0], tolerance(a.Cluster)

@@ -176,7 +176,7 @@ func (w *ledWorld) publish(q *topology.Queue, messages int) {
 		b.Add([]queue.ID{q.ID}, &queue.Message{Properties: properties, Body: []byte(q.Name), TTL: queue.NoTTL})
 	}
 	g.batch++
-	g.engine.Publish(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, g.batch), func(queue.Answer, error) {})
+	g.engine.Publish(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, g.batch), func(queue.Result, error) {})
 }
 
 func (w *ledWorld) request(q *topology.Queue, r leader.Request) {

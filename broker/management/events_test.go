@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/management/internal/watch"
+	"github.com/warrenmq/warren/broker/management/internal/sse"
 )
 
 // An event stream polls each watched path with the caller's permissions. It sends the first response and then only changed responses.
@@ -66,7 +66,7 @@ func TestEventStreamCountsAsOneLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.addUser("m", "management")
-		r := httptest.NewRequest(http.MethodGet, watch.Path+"?watch=/api/whoami&watch=/api/nodes", nil)
+		r := httptest.NewRequest(http.MethodGet, sse.Path+"?watch=/api/whoami&watch=/api/nodes", nil)
 		r.SetBasicAuth("m", "m")
 		rec := httptest.NewRecorder()
 		ended := make(chan struct{})
@@ -100,7 +100,7 @@ func TestEventStreamTailsANodeLog(t *testing.T) {
 		w := newWorld(t)
 		const log = "/api/warren/nodes/n1/log?lines=9"
 		ctx, leave := context.WithCancel(t.Context())
-		r := httptest.NewRequestWithContext(ctx, http.MethodGet, watch.Path+"?watch="+url.QueryEscape(log), nil)
+		r := httptest.NewRequestWithContext(ctx, http.MethodGet, sse.Path+"?watch="+url.QueryEscape(log), nil)
 		rec := httptest.NewRecorder()
 		ended := make(chan struct{})
 		go func() {
@@ -118,7 +118,7 @@ func TestEventStreamTailsANodeLog(t *testing.T) {
 		if got, want := rec.Body.String(), told(`"9 lines after 0"],"next":12`)+told(`"9 lines after 12"],"next":15`); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
-		for i := range watch.MaxStreams { // an ended stream frees its slot
+		for i := range sse.MaxStreams { // an ended stream frees its slot
 			rec := httptest.NewRecorder()
 			w.server.Operator().ServeHTTP(rec, r)
 			if rec.Code != http.StatusOK {

@@ -65,7 +65,7 @@ func (w *findWorld) store(q *topology.Queue, count int) {
 		}
 		g.batch++
 		done := make(chan error, 1)
-		g.engine.Publish(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, g.batch), func(_ queue.Answer, err error) { done <- err })
+		g.engine.Publish(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, g.batch), func(_ queue.Result, err error) { done <- err })
 		w.must(<-done)
 	}
 }

@@ -97,7 +97,7 @@ func TestQuorumHealthChecks(t *testing.T) {
 	w.health.Members = 1
 	w.steps([]step{{"GET " + critical, 200, `{"reason":"single node cluster","status":"ok"}`}})
 	w.health.Members = 3
-	w.sight = Sight{Node: "n1", Groups: []GroupMember{{Group: 1, Leading: true}}}
+	w.sight = LocalView{Node: "n1", Groups: []GroupMember{{Group: 1, Leading: true}}}
 	w.groups = []GroupPlan{{ID: 1, Replicas: []string{"n1"}}, {ID: 2, Replicas: []string{"n1"}}} // the second group has no queues
 	w.steps([]step{{"GET " + critical, 200, ok}, {"GET " + leaders + "all-vhosts/", 200, ok}})
 	w.groups[1].Replicas = []string{"n1", "n2", "n3"} // only n1 responds

@@ -31,12 +31,12 @@ type Local interface {
 	Publishers(to queue.ID) int        // number of channels that have published to the queue
 	Node() (n Node, machine []uint64)  // the second result has one value per column of observe.NodeSchema
 	Memory() Memory
-	Sight() Sight
+	Sight() LocalView // this node's own view of connectivity and replication
 	// Log returns up to "most" of the newest log lines, ignoring the first "after" lines ever logged. It also returns the total number of
 	// lines ever logged.
 	Log(after uint64, most int) (lines []string, ever uint64)
 	// Obey runs an admin command.
-	Obey(o Order, value string) error
+	Obey(o AdminCommand, value string) error
 	// Status returns the node's view of itself and the cluster, for encoding as JSON.
 	Status() any
 	// Rebalance starts to transfer the leadership of each group that this node leads to the group's preferred leader, without waiting.
@@ -72,7 +72,7 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 	case nodequery.Node:
 		list = api.Objects(s.cfg.Logger, []Node{s.nodeAPI.localNode(ctx, &req.Ranges)})
 	case nodequery.ClusterView:
-		list = api.Objects(s.cfg.Logger, []Sight{local.Sight()})
+		list = api.Objects(s.cfg.Logger, []LocalView{local.Sight()})
 	case nodequery.Workers:
 		list = api.Objects(s.cfg.Logger, s.links.LocalReports())
 	case nodequery.Audit:
@@ -96,7 +96,7 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 	case nodequery.Tracing:
 		return nil, s.vhosts.applyTracing(req)
 	case nodequery.AdminCommand:
-		list = api.Objects(s.cfg.Logger, []adminCommandResult{s.nodeAPI.runAdminCommand(Order(req.Command), req.Value)})
+		list = api.Objects(s.cfg.Logger, []adminCommandResult{s.nodeAPI.runAdminCommand(AdminCommand(req.Command), req.Value)})
 	case nodequery.Rebalance:
 		s.rebalancer.transferLeaders(req.Leaders)
 	case nodequery.Attempts, nodequery.AttemptSources, nodequery.ResetAttempts:

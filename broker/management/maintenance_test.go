@@ -24,7 +24,7 @@ func (w *world) Maintain(_ context.Context, node string, drained bool) error {
 func (w *world) ForgetNode(_ context.Context, node string, force bool) error {
 	switch {
 	case node == "n1":
-		return ErrRuns
+		return ErrNodeRunning
 	case !force:
 		return ErrNeeded
 	}
@@ -50,7 +50,7 @@ func TestForgetNodeRoute(t *testing.T) {
 
 func (w local) Status() any { return map[string]any{"name": "n1", "known": 1} }
 
-func (w local) Obey(o Order, value string) error {
+func (w local) Obey(o AdminCommand, value string) error {
 	if value == "loud" {
 		return errors.New("\"loud\" is not a level")
 	}

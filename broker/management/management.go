@@ -36,8 +36,8 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/internal/find"
 	"github.com/warrenmq/warren/broker/management/internal/links"
+	"github.com/warrenmq/warren/broker/management/internal/sse"
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
-	"github.com/warrenmq/warren/broker/management/internal/watch"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -98,7 +98,7 @@ func New(cfg Config) (*Server, error) {
 
 // ServeHTTP handles a request within Config.Timeout. Event streams, backups and restores have no time limit.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path == watch.Path || strings.TrimSuffix(r.URL.Path, "/") == backupPath || r.URL.Path == transfer.RestoreMessagesPath {
+	if r.URL.Path == sse.Path || strings.TrimSuffix(r.URL.Path, "/") == backupPath || r.URL.Path == transfer.RestoreMessagesPath {
 		s.gate.ServeHTTP(w, r)
 		return
 	}
@@ -133,15 +133,15 @@ func (s *Server) ImportFrom(ctx context.Context, name string, file []byte, keepE
 // ClientChanged audits a change made by a messaging client. These events have their own log category, so they can be filtered out.
 func (s *Server) ClientChanged(i *core.Info, c topology.Change) { s.audit.RecordClient(i, c) }
 
-// Made lists the objects that a node's configuration has created.
-type Made struct {
+// Provisioned lists the objects that a node's configuration has created.
+type Provisioned struct {
 	Definitions []topology.Command
 	Users       []auth.User
 	Permissions []auth.Permission
 }
 
 // Configured records audit events for the objects created from this node's configuration.
-func (s *Server) Configured(m Made) {
+func (s *Server) Configured(m Provisioned) {
 	c := api.ConfigurationCaller(s.cfg.Nodes.Self())
 	for _, made := range m.Definitions {
 		what, attrs := audit.Command(made)

@@ -51,8 +51,8 @@ type world struct {
 	leaderless   bool  // no queue has a leader
 	unready      error // an error for Apply to return after it has stored the change
 	groups       []GroupPlan
-	sight        Sight
-	browse       func(queue.ID, leader.Browse, string) (leader.Sight, error)
+	sight        LocalView
+	browse       func(queue.ID, leader.Browse, string) (leader.BrowsePage, error)
 	operated     []leader.Operation
 	maintained   []string
 	obeyed       []string
@@ -243,7 +243,7 @@ func (w *world) CloseConnection(_ context.Context, name, reason string) bool {
 func (w *world) Open(context.Context, *auth.Identity, string, string) (*direct.Client, error) {
 	return nil, leader.ErrUnavailable
 }
-func (w *world) Browse(_ context.Context, id queue.ID, b leader.Browse, filter string) (leader.Sight, error) {
+func (w *world) Browse(_ context.Context, id queue.ID, b leader.Browse, filter string) (leader.BrowsePage, error) {
 	return w.browse(id, b, filter)
 }
 func (w *world) Operate(_ context.Context, id queue.ID, o leader.Operation) (leader.Operated, error) {

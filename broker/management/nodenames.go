@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// IsCalled reports whether name refers to node. Either may omit the domain or the part before "@", so "host" matches "rabbit@host".
-func IsCalled(node, name string) bool {
+// MatchesNodeName reports whether name refers to node. Either may omit the domain or the part before "@", so "host" matches "rabbit@host".
+func MatchesNodeName(node, name string) bool {
 	nodeUser, nodeHost, nodeAt := cutName(node)
 	user, host, at := cutName(name)
 	samePrefix := nodeUser == user || !nodeAt || !at
@@ -30,7 +30,7 @@ func SameHost(a, b string) bool {
 
 // resolveNode returns the node that name refers to. If there is no unique match, it returns name unchanged.
 func resolveNode(nodes []string, name string) string {
-	matches := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !IsCalled(node, name) })
+	matches := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !MatchesNodeName(node, name) })
 	if len(matches) == 1 {
 		return matches[0]
 	}

@@ -36,7 +36,7 @@ func TestNodeNamePrefixIsOptionalWhenMatching(t *testing.T) {
 		{"rabbit@n1", "rabbit", false},
 		{"n1", "", false},
 	} {
-		if called := IsCalled(c.node, c.name); called != c.called {
+		if called := MatchesNodeName(c.node, c.name); called != c.called {
 			t.Errorf("IsCalled(%q, %q) = %v", c.node, c.name, called)
 		}
 	}

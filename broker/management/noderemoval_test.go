@@ -66,7 +66,7 @@ func TestNodeRemovalIsCompleteOnlyWhenReplicasAreUpToDate(t *testing.T) {
 	} {
 		w := newWorld(t)
 		w.groups = []GroupPlan{{ID: 1, Replicas: []string{"n1"}, Target: []string{"n1"}, Size: 1, Preferred: "n1"}}
-		w.sight = Sight{Node: "n1", Sees: running, Groups: []GroupMember{{Group: 1, Leading: c.leads}}}
+		w.sight = LocalView{Node: "n1", Sees: running, Groups: []GroupMember{{Group: 1, Leading: c.leads}}}
 		w.server.cfg.Retirements.(*retirements).Progress = c.progress
 		if _, body := w.do("GET /api/warren/nodes/n2/removal"); !strings.Contains(body, `"state":"`+c.want+`"`) {
 			t.Errorf("%s: %s, want the state %s", c.name, body, c.want)

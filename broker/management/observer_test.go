@@ -194,7 +194,7 @@ func (w local) Node() (Node, []uint64)                          { return w.node,
 func (w local) Memory() Memory {
 	return Memory{Node: "n1", Binary: 50, OtherProc: 1, AllocatedUnused: 9, Allocated: 60, Total: 1000, ReservedUnallocated: 940}
 }
-func (w local) Sight() Sight { return w.sight }
+func (w local) Sight() LocalView { return w.sight }
 func (w local) Log(after uint64, most int) ([]string, uint64) {
 	return []string{fmt.Sprintf("%d lines after %d", most, after)}, 12 + w.logged.Load()
 }

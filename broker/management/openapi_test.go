@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
-	"github.com/warrenmq/warren/broker/management/internal/watch"
+	"github.com/warrenmq/warren/broker/management/internal/sse"
 	"github.com/warrenmq/warren/broker/management/spec"
 )
 
@@ -186,7 +186,7 @@ func TestResponsesMatchTheirSchemas(t *testing.T) {
 	w := populatedWorld(t)
 	d := documented(t, w)
 	for _, r := range w.server.gate.Endpoints() {
-		if r.Method != http.MethodGet || r.Pattern == watch.Path || r.Pattern == backupPath || r.Pattern == "/api/config/effective" {
+		if r.Method != http.MethodGet || r.Pattern == sse.Path || r.Pattern == backupPath || r.Pattern == "/api/config/effective" {
 			continue
 		}
 		o := d.operation(r)
@@ -218,7 +218,7 @@ func TestQueryParametersMatchOpenAPI(t *testing.T) {
 	w := populatedWorld(t)
 	d := documented(t, w)
 	for _, r := range w.server.gate.Endpoints() {
-		if r.Method != http.MethodGet || r.Pattern == watch.Path {
+		if r.Method != http.MethodGet || r.Pattern == sse.Path {
 			continue
 		}
 		parameters := d.parameters(d.operation(r))

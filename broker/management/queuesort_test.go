@@ -64,7 +64,7 @@ func (s *shaker) shake() {
 		s.consumed[q] = append(s.consumed[q], s.consume(q, s.rng.IntN(4)))
 	case n < 46:
 		all := []leader.Span{{First: 1, Last: 1 << 20}}
-		s.request(q, leader.Settle{Sub: sub, Queue: q.ID, Answer: leader.Ack + leader.Answer(s.rng.IntN(5)), Spans: all})
+		s.request(q, leader.Settle{Sub: sub, Queue: q.ID, Answer: leader.Ack + leader.Outcome(s.rng.IntN(5)), Spans: all})
 	case n < 58:
 		s.request(q, []leader.Request{leader.Cancel{Sub: sub}, leader.Release{Sub: sub}, leader.Credit{Sub: sub, Messages: 2}}[n%3])
 	case n < 62:

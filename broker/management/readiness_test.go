@@ -11,16 +11,16 @@ import (
 )
 
 // ledByN1 returns node views in which n1 leads group 7 with the given followers.
-func ledByN1(followers ...Follower) []Sight {
-	sights := []Sight{{Node: "n1", Groups: []GroupMember{{Group: 7, Leading: true, Term: 2, Last: 50, Followers: followers}}}}
+func ledByN1(followers ...Follower) []LocalView {
+	sights := []LocalView{{Node: "n1", Groups: []GroupMember{{Group: 7, Leading: true, Term: 2, Last: 50, Followers: followers}}}}
 	for _, f := range followers {
-		sights = append(sights, Sight{Node: f.Node, Groups: []GroupMember{{Group: 7}}})
+		sights = append(sights, LocalView{Node: f.Node, Groups: []GroupMember{{Group: 7}}})
 	}
 	return sights
 }
 
 // assessGroup applies the health model to one group. A view without a report gets one that has no complaints.
-func assessGroup(h Health, plan GroupPlan, views []Sight) *assessment {
+func assessGroup(h Health, plan GroupPlan, views []LocalView) *assessment {
 	views = slices.Clone(views)
 	for i := range views {
 		views[i].Report = cmp.Or(views[i].Report, new(health.Report))
@@ -39,7 +39,7 @@ func TestReadinessConditions(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		plan   GroupPlan
-		sights []Sight
+		sights []LocalView
 		health Health
 		waits  bool // whether n2 waits
 	}{
@@ -48,13 +48,13 @@ func TestReadinessConditions(t *testing.T) {
 		{"it has not heard from the leader since its restart", GroupPlan{Replicas: all, Target: all}, restarted, five, true},
 		{"it lacks a few old entries", GroupPlan{Replicas: all, Target: all}, ledByN1(Follower{Node: "n2", Voter: true, Last: 40, Overdue: true}, voting("n3")), five, true},
 		{"the vote is that of its predecessor", GroupPlan{Replicas: all, Replaced: []string{"n2"}, Target: all}, ledByN1(voting("n2"), voting("n3")), five, true},
-		{"the leader has removed it", GroupPlan{Replicas: all, Target: all}, append(ledByN1(voting("n3")), Sight{Node: "n2", Groups: []GroupMember{{Group: 7}}}), five, true},
+		{"the leader has removed it", GroupPlan{Replicas: all, Target: all}, append(ledByN1(voting("n3")), LocalView{Node: "n2", Groups: []GroupMember{{Group: 7}}}), five, true},
 		{"its predecessor was removed", GroupPlan{Replicas: others, Target: all}, ledByN1(voting("n3")), five, true},
 		{"no node is assigned yet, and only it can be", GroupPlan{Replicas: others, Target: others}, ledByN1(voting("n3")), Health{Members: 3}, true},
 		{"it is new, and another node gets the replica", GroupPlan{Replicas: others, Target: elsewhere}, ledByN1(voting("n3")), Health{Members: 5, FirstStart: true}, true},
 		{"it has restarted, and another node gets the replica", GroupPlan{Replicas: others, Target: elsewhere}, ledByN1(voting("n3")), five, false},
 		{"a replica moves to it for balance", GroupPlan{Replicas: elsewhere, Target: all}, ledByN1(voting("n3"), voting("n4")), Health{Members: 5, FirstStart: true}, false},
-		{"the group cannot elect a leader", GroupPlan{Replicas: others, Target: all}, []Sight{{Node: "n3", Groups: []GroupMember{{Group: 7}}}}, five, true},
+		{"the group cannot elect a leader", GroupPlan{Replicas: others, Target: all}, []LocalView{{Node: "n3", Groups: []GroupMember{{Group: 7}}}}, five, true},
 	} {
 		tc.plan.ID, tc.plan.Size = 7, 3
 		g := &assessGroup(tc.health, tc.plan, tc.sights).Groups[0]
@@ -82,12 +82,12 @@ func TestFailureTolerance(t *testing.T) {
 	five := []string{"n1", "n2", "n3", "n4", "n5"}
 	meta := Health{MetadataVoters: 5, MetadataNodes: five}
 	whole := ledByN1(voting("n2"), voting("n3"), voting("n4"), voting("n5"))
-	three := append(ledByN1(voting("n2"), voting("n3")), Sight{Node: "n4"}, Sight{Node: "n5"})
+	three := append(ledByN1(voting("n2"), voting("n3")), LocalView{Node: "n4"}, LocalView{Node: "n5"})
 	none, group := []uint64{}, []uint64{7}
 	for _, tc := range []struct {
 		name   string
 		plan   GroupPlan
-		sights []Sight
+		sights []LocalView
 		want   toleranceJSON
 	}{
 		{"five replicas", GroupPlan{Replicas: five}, whole, toleranceJSON{2, 2, group, none, nil, 5}},

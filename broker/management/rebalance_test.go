@@ -36,7 +36,7 @@ func rebalanceWorld(t *testing.T) *world {
 		}
 	}
 	w.groups = []GroupPlan{{ID: 7, Replicas: []string{"n1"}, Preferred: "n1"}}
-	w.sight = Sight{Node: "n1", Groups: []GroupMember{{Group: 7, Leading: true}}}
+	w.sight = LocalView{Node: "n1", Groups: []GroupMember{{Group: 7, Leading: true}}}
 	w.balancer.targets = map[uint64]string{7: "n1"}
 	return w
 }
@@ -78,7 +78,7 @@ func TestRebalanceReportsPendingTransfers(t *testing.T) {
 		if w.balancer.transfers < 10 {
 			t.Errorf("the transfer was requested %d times", w.balancer.transfers)
 		}
-		w.balancer.targets, w.sight = nil, Sight{Node: "n1"}
+		w.balancer.targets, w.sight = nil, LocalView{Node: "n1"}
 		if got := w.warnings("POST /api/rebalance/queues {}"); !strings.Contains(got, "the group has no leader") {
 			t.Errorf("warnings without a leader: %q", got)
 		}

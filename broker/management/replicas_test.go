@@ -64,7 +64,7 @@ func TestQueueReplicaRoutes(t *testing.T) {
 		}
 	}
 	w.groups = []GroupPlan{{ID: 7}}
-	w.sight, w.balancer.targets = Sight{Node: "n1", Groups: []GroupMember{{Group: 7, Leading: true}}}, map[uint64]string{7: "n1"}
+	w.sight, w.balancer.targets = LocalView{Node: "n1", Groups: []GroupMember{{Group: 7, Leading: true}}}, map[uint64]string{7: "n1"}
 	const orders, on = "/api/queues/quorum/%2F/orders/", "/api/queues/quorum/replicas/on/n1/"
 	for _, tc := range []struct {
 		name, method, path, body string

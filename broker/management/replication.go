@@ -36,8 +36,8 @@ func (s *groupAPI) routes() []api.Route {
 	}
 }
 
-// Sight is a node's local view of the cluster: its reachable peers, its disk latency and its queue group replicas.
-type Sight struct {
+// LocalView is a node's local view of the cluster: its reachable peers, its disk latency and its queue group replicas.
+type LocalView struct {
 	Node       string             `json:"node"`
 	Zone       string             `json:"zone"`
 	Sees       []string           `json:"sees"`        // the nodes reachable from this node
@@ -244,7 +244,7 @@ func (s *groupAPI) listGroups(w http.ResponseWriter, r *http.Request, _ api.Para
 }
 
 // groupStatuses returns the status of every queue group, based on the nodes' views.
-func (s *groupAPI) groupStatuses(views []Sight) []groupJSON { return s.assess(views).groups }
+func (s *groupAPI) groupStatuses(views []LocalView) []groupJSON { return s.assess(views).groups }
 
 // electors returns the nodes whose replicas can take part in an election.
 func (g *groupJSON) electors() []string {
@@ -259,7 +259,7 @@ func (g *groupJSON) electors() []string {
 
 // groupOf collects a group's statistics, and its facts for the health model, from all nodes' reports. If two nodes claim to lead the group,
 // the one with the higher term wins.
-func groupOf(plan GroupPlan, views []Sight) (groupJSON, health.GroupFacts) {
+func groupOf(plan GroupPlan, views []LocalView) (groupJSON, health.GroupFacts) {
 	g := groupJSON{ID: plan.ID, Preferred: plan.Preferred, Chosen: plan.Chosen}
 	members := make(map[string]GroupMember)
 	var leader GroupMember

@@ -24,16 +24,16 @@ func TestGroupStateIsDerivedFromReplicaReports(t *testing.T) {
 	voter := func(node string, last uint64) Follower { return Follower{Node: node, Voter: true, Last: last} }
 	for _, tc := range []struct {
 		name          string
-		sights        []Sight
+		sights        []LocalView
 		state, leader string
 	}{
-		{"all is well", []Sight{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 4999))}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{following}}}, "ok", "n1"},
-		{"no leader", []Sight{{Node: "n2", Groups: []GroupMember{following}}}, "no leader", ""},
-		{"a node is gone", []Sight{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 5000))}}, {Node: "n2", Groups: []GroupMember{following}}}, "under-replicated", "n1"},
-		{"one has no vote yet", []Sight{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), Follower{Node: "n3", Last: 5000})}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{following}}}, "under-replicated", "n1"},
-		{"one is far behind", []Sight{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 100))}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{following}}}, "lagging", "n1"},
-		{"one is damaged", []Sight{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 5000))}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{{Group: 7, Damaged: true}}}}, "damaged", "n1"},
-		{"the higher term wins", []Sight{{Node: "n1", Groups: []GroupMember{leading(2)}}, {Node: "n2", Groups: []GroupMember{leading(3, voter("n1", 5000), voter("n3", 5000))}}, {Node: "n3", Groups: []GroupMember{following}}}, "ok", "n2"},
+		{"all is well", []LocalView{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 4999))}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{following}}}, "ok", "n1"},
+		{"no leader", []LocalView{{Node: "n2", Groups: []GroupMember{following}}}, "no leader", ""},
+		{"a node is gone", []LocalView{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 5000))}}, {Node: "n2", Groups: []GroupMember{following}}}, "under-replicated", "n1"},
+		{"one has no vote yet", []LocalView{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), Follower{Node: "n3", Last: 5000})}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{following}}}, "under-replicated", "n1"},
+		{"one is far behind", []LocalView{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 100))}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{following}}}, "lagging", "n1"},
+		{"one is damaged", []LocalView{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 5000))}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{{Group: 7, Damaged: true}}}}, "damaged", "n1"},
+		{"the higher term wins", []LocalView{{Node: "n1", Groups: []GroupMember{leading(2)}}, {Node: "n2", Groups: []GroupMember{leading(3, voter("n1", 5000), voter("n3", 5000))}}, {Node: "n3", Groups: []GroupMember{following}}}, "ok", "n2"},
 	} {
 		if g := assessGroup(Health{}, plan, tc.sights).groups[0]; g.State != tc.state || g.Leader != tc.leader {
 			t.Errorf("%s: %s led by %q, want %s led by %q", tc.name, g.State, g.Leader, tc.state, tc.leader)
@@ -42,11 +42,11 @@ func TestGroupStateIsDerivedFromReplicaReports(t *testing.T) {
 }
 
 func TestQuorumCriticalAndLaggingNodes(t *testing.T) {
-	member := func(node string, m GroupMember) Sight {
+	member := func(node string, m GroupMember) LocalView {
 		m.Group = 7
-		return Sight{Node: node, Groups: []GroupMember{m}}
+		return LocalView{Node: node, Groups: []GroupMember{m}}
 	}
-	leading := func(followers ...Follower) Sight {
+	leading := func(followers ...Follower) LocalView {
 		return member("n1", GroupMember{Leading: true, Term: 2, Last: 5000, Followers: followers})
 	}
 	well := func(node string) Follower { return Follower{Node: node, Voter: true, Last: 4999} }
@@ -56,20 +56,20 @@ func TestQuorumCriticalAndLaggingNodes(t *testing.T) {
 	for _, tc := range []struct {
 		name            string
 		replicas        []string
-		sights          []Sight
+		sights          []LocalView
 		needed, awaited string // names of nodes
 	}{
-		{"all are well", three, []Sight{leading(well("n2"), well("n3")), n2, n3}, "", ""},
-		{"one is down", three, []Sight{leading(well("n2"), well("n3")), n2}, "n1 n2", "n3"},
-		{"one lags", three, []Sight{leading(well("n2"), slow("n3")), n2, n3}, "n1 n2", "n3"},
-		{"one has no vote yet", three, []Sight{leading(well("n2"), Follower{Node: "n3", Last: 5000}), n2, n3}, "n1 n2", "n3"},
-		{"one is being rebuilt", three, []Sight{leading(well("n2"), well("n3")), n2, member("n3", GroupMember{Damaged: true})}, "n1 n2", "n3"},
-		{"one lacks segment files", three, []Sight{leading(well("n2"), well("n3")), n2, member("n3", GroupMember{MissingSegments: 1})}, "n1 n2", "n3"},
-		{"no leader yet", three, []Sight{n2, n3}, "n1 n2 n3", "n1 n2 n3"},
-		{"no majority", three, []Sight{n3}, "n1 n2 n3", "n1 n2 n3"},
-		{"it has one replica", three[:1], []Sight{leading()}, "", ""},
-		{"the only replica lacks files", three[:1], []Sight{member("n1", GroupMember{Leading: true, MissingSegments: 1})}, "", ""},
-		{"there are none here", []string{"n4"}, []Sight{n2}, "", "n1 n2 n3"},
+		{"all are well", three, []LocalView{leading(well("n2"), well("n3")), n2, n3}, "", ""},
+		{"one is down", three, []LocalView{leading(well("n2"), well("n3")), n2}, "n1 n2", "n3"},
+		{"one lags", three, []LocalView{leading(well("n2"), slow("n3")), n2, n3}, "n1 n2", "n3"},
+		{"one has no vote yet", three, []LocalView{leading(well("n2"), Follower{Node: "n3", Last: 5000}), n2, n3}, "n1 n2", "n3"},
+		{"one is being rebuilt", three, []LocalView{leading(well("n2"), well("n3")), n2, member("n3", GroupMember{Damaged: true})}, "n1 n2", "n3"},
+		{"one lacks segment files", three, []LocalView{leading(well("n2"), well("n3")), n2, member("n3", GroupMember{MissingSegments: 1})}, "n1 n2", "n3"},
+		{"no leader yet", three, []LocalView{n2, n3}, "n1 n2 n3", "n1 n2 n3"},
+		{"no majority", three, []LocalView{n3}, "n1 n2 n3", "n1 n2 n3"},
+		{"it has one replica", three[:1], []LocalView{leading()}, "", ""},
+		{"the only replica lacks files", three[:1], []LocalView{member("n1", GroupMember{Leading: true, MissingSegments: 1})}, "", ""},
+		{"there are none here", []string{"n4"}, []LocalView{n2}, "", "n1 n2 n3"},
 	} {
 		a := assessGroup(Health{}, GroupPlan{ID: 7, Replicas: tc.replicas}, tc.sights)
 		g := &a.Groups[0]
@@ -91,7 +91,7 @@ func TestQuorumCriticalAndLaggingNodes(t *testing.T) {
 func TestNodeCaughtUpStatus(t *testing.T) {
 	w := newWorld(t)
 	w.groups = []GroupPlan{{ID: 3, Replicas: []string{"n1", "n2", "n3"}}}
-	w.sight = Sight{Node: "n1", Groups: []GroupMember{{Group: 3}}}
+	w.sight = LocalView{Node: "n1", Groups: []GroupMember{{Group: 3}}}
 	w.health.Online = 2
 	if w.server.CaughtUp(t.Context()) {
 		t.Error("caught up although an unresponsive node may be a leader")
@@ -105,7 +105,7 @@ func TestNodeCaughtUpStatus(t *testing.T) {
 func TestEveryReportShowsADrainedNode(t *testing.T) {
 	w := newWorld(t)
 	w.health = Health{MetadataVoters: 1, MetadataNodes: []string{"n1"}, Report: health.Report{Drained: true}}
-	w.sight = Sight{Node: "n1", Report: &w.health.Report}
+	w.sight = LocalView{Node: "n1", Report: &w.health.Report}
 	const reason = "the node is in maintenance mode"
 	w.steps([]step{
 		{"GET /api/warren/cluster", 200, `"state":"degraded","reason":"` + reason + `"`},
@@ -129,7 +129,7 @@ func TestChecksFailOnAStartingNode(t *testing.T) {
 func TestListGroupsAndSetLeader(t *testing.T) {
 	w := newWorld(t)
 	w.groups = []GroupPlan{{ID: 3, Replicas: []string{"n1"}, Preferred: "n1"}, {ID: 4, Replicas: []string{"n1"}, Preferred: "n1", Chosen: true}}
-	w.sight = Sight{Node: "n1", Sees: []string{"n1"}, RoundTrips: map[string]float64{"n2": 0.5}, Groups: []GroupMember{{Group: 3, Leading: true, Term: 1}}}
+	w.sight = LocalView{Node: "n1", Sees: []string{"n1"}, RoundTrips: map[string]float64{"n2": 0.5}, Groups: []GroupMember{{Group: 3, Leading: true, Term: 1}}}
 	code, answer := w.do("GET /api/warren/groups")
 	if code != 200 || !strings.Contains(answer, `[{"id":4,"state":"no leader","leader":"","preferred":"n1","chosen":true`) {
 		t.Errorf("%d %s: the worst should come first", code, answer)
@@ -146,7 +146,7 @@ func TestListGroupsAndSetLeader(t *testing.T) {
 }
 
 func TestReplicaLagIsReported(t *testing.T) {
-	g, _ := groupOf(GroupPlan{ID: 7, Replicas: []string{"n1", "n2", "n3"}}, []Sight{
+	g, _ := groupOf(GroupPlan{ID: 7, Replicas: []string{"n1", "n2", "n3"}}, []LocalView{
 		{Node: "n1", Groups: []GroupMember{{
 			Group: 7, Leading: true, LedSince: 1600, Lately: 1, Last: 50, Bytes: 9000, Followers: []Follower{{Node: "n2", Voter: true, Last: 20, Bytes: 4096, Since: 1700, Heard: 1699}},
 		}}},

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/sse"
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
-	"github.com/warrenmq/warren/broker/management/internal/watch"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -27,7 +27,7 @@ var rewrite = flag.Bool("update", false, "write the answers of today into testda
 const recordedAnswers = "testdata/answers.json"
 
 // unrecorded lists the routes that stream their response or have their own test.
-var unrecorded = []string{"/api/warren/vhosts/{vhost}/amqp", watch.Path, backupPath, transfer.RestoreMessagesPath, "/api/warren/openapi.json", "/api/config/effective"}
+var unrecorded = []string{"/api/warren/vhosts/{vhost}/amqp", sse.Path, backupPath, transfer.RestoreMessagesPath, "/api/warren/openapi.json", "/api/config/effective"}
 
 // refusing lists the routes whose example request is expected to fail.
 var refusing = []string{
@@ -48,11 +48,11 @@ func populatedWorld(t *testing.T) *world {
 	w.channels = []Channel{{Name: "c1 (1)", VHost: "/", User: "u", Node: "n1", MessageStats: statsMap{}}}
 	w.consumers = []Consumer{{Queue: QueueName{"q1", "/"}, Tag: "t", Arguments: map[string]any{}}}
 	w.groups = []GroupPlan{{ID: 1, Replicas: []string{"n1"}, Preferred: "n1"}}
-	w.sight = Sight{Node: "n1", Zone: "z", Sees: []string{"n1"}, Groups: []GroupMember{{Group: 1, Leading: true, Followers: []Follower{}}}}
+	w.sight = LocalView{Node: "n1", Zone: "z", Sees: []string{"n1"}, Groups: []GroupMember{{Group: 1, Leading: true, Followers: []Follower{}}}}
 	w.node.Listeners = []Listener{{Node: "n1", Protocol: "amqp", IPAddress: "::", Port: 5672, Options: map[string]any{"nodelay": true}}}
 	w.node.Contexts = []Context{{Node: "n1", Description: "RabbitMQ Management", Path: "/", IP: "::", Port: "15672", TLS: []any{}, Options: "[{sendfile,false}]"}}
 	w.health = Health{InService: true, MetadataReady: true, MostConnections: 9, Listeners: []Listener{{Node: "n1", Protocol: "amqp", Port: 5672}}}
-	w.browse = func(queue.ID, leader.Browse, string) (leader.Sight, error) { return leader.Sight{}, nil }
+	w.browse = func(queue.ID, leader.Browse, string) (leader.BrowsePage, error) { return leader.BrowsePage{}, nil }
 	w.server.cfg.Login = Login{Page: "https://warren/", At: []*oauth2.SignIn{oauth2.NewSignIn(oauth2.SignInConfig{
 		Server: "warren", ClientID: "page", Provider: "https://idp", Client: provider(func(*http.Request) {}),
 	})}}

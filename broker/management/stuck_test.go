@@ -92,7 +92,7 @@ func TestLeaderlessQueuesAreReportedAsStuck(t *testing.T) {
 	w.addUser("boss", "monitoring", "/")
 	w.addUser("clerk", "management")
 	w.groups = []GroupPlan{{ID: 1, Replicas: []string{"n1"}}, {ID: 2, Replicas: []string{"n1", "n2", "n3"}}, {ID: 3, Replicas: []string{"n2", "n3", "n4"}}}
-	w.sight = Sight{Node: "n1", Groups: []GroupMember{{Group: 1, Leading: true}, {Group: 2}}}
+	w.sight = LocalView{Node: "n1", Groups: []GroupMember{{Group: 1, Leading: true}, {Group: 2}}}
 	for name, group := range map[string]uint64{"led": 1, "a": 2, "b": 2, "gone": 3} {
 		if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: name, Durable: true, Group: group}}); err != nil {
 			t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/internal/api"
-	"github.com/warrenmq/warren/broker/management/internal/watch"
+	"github.com/warrenmq/warren/broker/management/internal/sse"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -64,7 +64,7 @@ func tenantWorld(t *testing.T) *world {
 	w.health = Health{InService: true, MetadataReady: true, Members: 3}
 	w.groups = []GroupPlan{{ID: 1, Replicas: []string{"n1", "n2", "n3"}}}
 	w.place = Place{Members: []string{"n1", "n2", "n3"}, Online: []string{"n1"}}
-	w.browse = func(queue.ID, leader.Browse, string) (leader.Sight, error) { return leader.Sight{}, nil }
+	w.browse = func(queue.ID, leader.Browse, string) (leader.BrowsePage, error) { return leader.BrowsePage{}, nil }
 	w.server.cfg.Workers, w.server.cfg.Replicas = w.idleSupervisor(), lostGroup{&w.replicas}
 	w.enableBackups()
 	w.steps([]step{{"PUT /api/vhosts/own", 201, ""}, {"PUT /api/vhosts/" + foreign, 201, ""}})
@@ -177,7 +177,7 @@ func readings(path string) []string {
 	path, _, _ = strings.Cut(path, "?")
 	return []string{
 		path, path + "?vhost=" + foreign, path + "?page=1&name=secret", path + "?sort=messages", path + "?page=1&sort=messages",
-		watch.Path + "?watch=" + url.QueryEscape(path),
+		sse.Path + "?watch=" + url.QueryEscape(path),
 	}
 }
 
@@ -300,7 +300,7 @@ func TestTenantSeesItsOwnObjects(t *testing.T) {
 		}
 		seen[e.Pattern] = body
 		_, events := w.call("secret-user", e.Method, ways[len(ways)-1], "")
-		seen[watch.Path+" of "+e.Pattern] = events
+		seen[sse.Path+" of "+e.Pattern] = events
 	}
 	for pattern, markers := range map[string]string{
 		"/api/queues": "queue idle", "/api/exchanges": "exchange delayed", "/api/bindings": "key", "/api/policies": "policy",
@@ -313,7 +313,7 @@ func TestTenantSeesItsOwnObjects(t *testing.T) {
 		"/api/stream/connections": "streaming", "/api/stream/consumers": "reference", "/api/stream/publishers/{vhost}/{queue}": "reference",
 		"/api/stream/{vhost}/{queue}/tracking": "reference", "/api/warren/streams/{vhost}/groups": "streaming",
 		"/api/health/checks/node-is-quorum-critical":                          "idle",
-		"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts": "idle", watch.Path + " of /api/queues": "idle",
+		"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts": "idle", sse.Path + " of /api/queues": "idle",
 	} {
 		for name := range strings.FieldsSeq(markers) {
 			if !strings.Contains(seen[pattern], "secret-"+name) {

@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/messages"
 	"github.com/warrenmq/warren/broker/management/internal/mqtt"
 	"github.com/warrenmq/warren/broker/management/internal/parameters"
+	"github.com/warrenmq/warren/broker/management/internal/sse"
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
-	"github.com/warrenmq/warren/broker/management/internal/watch"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -85,7 +85,7 @@ func (s *Server) wire() error {
 		s.importer.Routes(),
 		(&transfer.Restore{Defs: defs, Audit: s.audit, Restore: cfg.Restore, Timeout: cfg.Timeout, Importer: s.importer}).Routes(),
 		(&features.API{Defs: defs, RabbitMQVersion: cfg.RabbitMQVersion}).Routes(),
-		(&watch.API{Timeout: cfg.Timeout, Logger: cfg.Logger, Gate: s.gate}).Routes(),
+		(&sse.API{Timeout: cfg.Timeout, Logger: cfg.Logger, Gate: s.gate}).Routes(),
 		(&backupAPI{
 			defs: defs, audit: s.audit, mqttStore: cfg.MQTT.Store, mqttFlows: cfg.MQTT.Flows, capture: cfg.Capture, cut: cfg.Cut,
 			restore: cfg.Restore, now: cfg.Core.Clock.Now, version: cfg.Version, timeout: cfg.Timeout,

@@ -47,7 +47,7 @@ func (g *group) publish(to queue.ID, n int) {
 		b.Add([]queue.ID{to}, &queue.Message{Body: []byte("m"), TTL: queue.NoTTL})
 	}
 	g.batch++
-	g.engine.Publish(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, g.batch), func(queue.Answer, error) {})
+	g.engine.Publish(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, g.batch), func(queue.Result, error) {})
 }
 
 // A queue's current statistics update immediately, but its samples and rates update once per second. Messages that were already in the

@@ -21,7 +21,7 @@ type Queue struct {
 
 // Queues returns statistics for the given queues, in no particular order. It omits queues that this node does not lead.
 func (r *Recorder) Queues(ctx context.Context, ids []queue.ID, ranges *stats.Ranges) []Queue {
-	return r.sampled(ctx, ranges, func(e *leader.Engine) ([]leader.Figures, error) { return e.These(ctx, ids) })
+	return r.sampled(ctx, ranges, func(e *leader.Engine) ([]leader.Figures, error) { return e.StatsOf(ctx, ids) })
 }
 
 // AllQueues returns statistics for the queues led by this node. It omits queues that have never been used.

@@ -1,4 +1,5 @@
-// Package outbox publishes broker-generated messages. Events go to amq.rabbitmq.event, and firehose traces go to amq.rabbitmq.trace.
+// Package outbox publishes the messages that the broker itself generates: events to amq.rabbitmq.event, firehose traces to
+// amq.rabbitmq.trace, and copies of published messages to tail queues.
 //
 // These messages are delivered at most once and never block the operation that caused them. They wait in a bounded buffer. When the buffer
 // is full, new messages are dropped and counted. No messages are built for an exchange without bindings.
@@ -109,7 +110,7 @@ func (b *buffer) flush(ctx context.Context, to Target) {
 // Counts returns the numbers of published and dropped messages. A message counts as published once all its queues have stored it.
 func (b *buffer) Counts() (published, dropped uint64) { return b.published.Load(), b.dropped.Load() }
 
-// outcomes receives the confirms for a buffer's messages. It implements confirm.Hearer.
+// outcomes receives the confirms for a buffer's messages. It implements confirm.Listener.
 type outcomes struct{ b *buffer }
 
 func (o outcomes) Confirmed(tags []uint64, err error) {

@@ -109,8 +109,8 @@ func TestEveryMessageIsPublishedOrCountedAsDropped(t *testing.T) {
 		blocked   bool
 		published uint64
 	}{
-		"confirmed": {func(_ context.Context, r confirm.Receipt) error { r.Tell(nil); return nil }, false, fit},
-		"nacked":    {func(_ context.Context, r confirm.Receipt) error { r.Tell(errors.New("full")); return nil }, false, 0},
+		"confirmed": {func(_ context.Context, r confirm.Receipt) error { r.Notify(nil); return nil }, false, fit},
+		"nacked":    {func(_ context.Context, r confirm.Receipt) error { r.Notify(errors.New("full")); return nil }, false, 0},
 		"congested": {func(ctx context.Context, _ confirm.Receipt) error { <-ctx.Done(); return ctx.Err() }, false, 0},
 		"alarm":     {nil, true, 0},
 	} {

@@ -67,23 +67,23 @@ func (a *account) checker() *auth.Checker {
 // tokens is a backend whose first token has the rights of Backend, and whose refreshed token has those of next.
 type tokens struct {
 	auth.Backend
-	auth.Rights
-	next auth.Rights
+	auth.Permissions
+	next auth.Permissions
 }
 
-func guestRights(b auth.Backend) auth.Rights {
+func guestRights(b auth.Backend) auth.Permissions {
 	return must(b.Authorize(context.Background(), auth.Credentials{User: "guest"})).Rights
 }
 
 func (b tokens) Authenticate(context.Context, auth.Credentials) (auth.Account, error) {
-	b.Rights = guestRights(b.Backend)
+	b.Permissions = guestRights(b.Backend)
 	return auth.Account{User: "guest", Rights: b}, nil
 }
 
 func (b tokens) Expires() time.Time { return time.Now().Add(time.Hour) }
 
-func (b tokens) Renew(context.Context, string) (auth.Rights, error) {
-	b.Rights = b.next
+func (b tokens) Renew(context.Context, string) (auth.Permissions, error) {
+	b.Permissions = b.next
 	return b, nil
 }
 

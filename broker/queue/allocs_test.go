@@ -32,7 +32,7 @@ func TestAllocationsOfABatch(t *testing.T) {
 	})
 
 	state, index, seq := backlog(t, 0, 0), uint64(0), uint64(0)
-	apply := func(batch []byte) Answer {
+	apply := func(batch []byte) Result {
 		commands, err := Decode(batch)
 		if err != nil {
 			t.Fatal(err)

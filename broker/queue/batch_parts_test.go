@@ -24,7 +24,7 @@ func partialSamples() [][]byte {
 	b.interleaved = false // arrival order, as earlier releases wrote it
 	interleaved := b.Seal(Session{1, 1}, 1)
 	sample := subBatchSample(&b)
-	return [][]byte{sample, interleaved, Thin(interleaved, []uint32{1, 4}), Thin(sample, []uint32{2, 6}), JoinPublish(EncodeCommands(Level{Level: 4}), sample)}
+	return [][]byte{sample, interleaved, CompactBatch(interleaved, []uint32{1, 4}), CompactBatch(sample, []uint32{2, 6}), JoinPublish(EncodeCommands(Level{Level: 4}), sample)}
 }
 
 // FuzzPartialBatch checks that reading parts of a batch gives the same results as reading the whole batch.

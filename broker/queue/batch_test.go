@@ -352,13 +352,13 @@ func TestMessagesOfAMixedBatchAreReadAndCompacted(t *testing.T) {
 	if n, err := MessageCount(batch); n != 3 || err != nil {
 		t.Fatalf("%d messages, %v", n, err)
 	}
-	thin := Thin(batch, []uint32{1})
+	thin := CompactBatch(batch, []uint32{1})
 	for _, b := range [][]byte{batch, thin} {
 		if m, err := ReadMessage(b, 1); err != nil || string(m.Body) != "second" {
 			t.Errorf("read %q, %v", m.Body, err)
 		}
 	}
-	if gone, err := Thinned(thin, []uint32{0, 1, 2}); err != nil || !slices.Equal(gone, []uint32{0, 2}) {
+	if gone, err := CompactedOrdinals(thin, []uint32{0, 1, 2}); err != nil || !slices.Equal(gone, []uint32{0, 2}) {
 		t.Errorf("compaction removed %v, %v", gone, err)
 	}
 	encoded, err := EncodedMessage(batch, 2)

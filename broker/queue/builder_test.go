@@ -49,7 +49,7 @@ func TestJoinedBatchEqualsItsParts(t *testing.T) {
 	if got, err := Decode(joined); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("Decode = %+v, %v; want %+v", got, err, want)
 	}
-	for _, stored := range [][]byte{joined, Thin(joined, []uint32{0})} {
+	for _, stored := range [][]byte{joined, CompactBatch(joined, []uint32{0})} {
 		if m, err := ReadMessage(stored, 0); err != nil || string(m.Body) != "body" {
 			t.Errorf("ReadMessage = %q, %v", m.Body, err)
 		}

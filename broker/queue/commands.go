@@ -80,7 +80,7 @@ type Settle struct {
 const UnknownBytes = math.MaxUint64
 
 // Requeue increments the requeue count of each unsettled message in Ranges. A message that exceeds the queue's delivery
-// limit is dead-lettered or dropped. Answer.Count is the number of messages requeued.
+// limit is dead-lettered or dropped. Result.Count is the number of messages requeued.
 type Requeue struct {
 	Queue  ID
 	Failed bool // whether the deliveries failed; failures count toward the delivery limit in every queue type
@@ -109,10 +109,10 @@ type Held struct {
 	Messages, Bytes uint64
 }
 
-// Seal makes a queue stop accepting messages, as the first step in deleting it. For later publishes, Answer.Sealed lists the queue, and the
+// Seal makes a queue stop accepting messages, as the first step in deleting it. For later publishes, Result.Sealed lists the queue, and the
 // confirm waits until the deletion completes.
 //
-// Answer.Count is the queue's message count, excluding the unacknowledged messages listed in Held. With IfEmpty, the queue is sealed only
+// Result.Count is the queue's message count, excluding the unacknowledged messages listed in Held. With IfEmpty, the queue is sealed only
 // if Count is 0. In that mode, Count also includes messages in prepared transactions and, from level 4, pending dead letters. One command
 // both checks and seals, so no message can arrive in between and be lost.
 type Seal struct {
@@ -144,7 +144,7 @@ type Mark struct {
 	Term  uint64
 }
 
-// Level enables a cluster level (see broker/level) for all later entries of the group. Answer.Count is the resulting
+// Level enables a cluster level (see broker/level) for all later entries of the group. Result.Count is the resulting
 // level.
 type Level struct{ Level uint64 }
 
@@ -171,7 +171,7 @@ func (Level) command()        {}
 func (Renew) command()        {}
 
 // Interrupt requeues messages whose delivery ended through no fault of the consumer. Unlike Requeue, it never counts as a failed delivery,
-// so it cannot push a message over the delivery limit. Answer.Count is the number of requeued messages.
+// so it cannot push a message over the delivery limit. Result.Count is the number of requeued messages.
 type Interrupt struct {
 	Queue  ID
 	Ranges []Range
@@ -182,7 +182,7 @@ func (Interrupt) command() {}
 // Level returns the lowest level that supports the command.
 func (Interrupt) Level() uint64 { return level.Fourth }
 
-func (s *State) interrupt(c Interrupt) Answer {
+func (s *State) interrupt(c Interrupt) Result {
 	s.level = max(s.level, c.Level())
 	return s.on(c.Queue, func(q *Queue) (n uint64) {
 		exception := !q.settings.Quorum // a non-quorum queue computes failures as requeues minus interruptions, so record the interruption

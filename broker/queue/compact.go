@@ -5,11 +5,11 @@ import (
 	"errors"
 )
 
-// Thin compacts a batch, keeping only the messages with the given ordinals. The ordinals must be ascending. Kept messages retain their
-// ordinals, and ReadMessage returns ErrMalformed for removed messages. The result serves only as message storage and cannot be applied.
-// Thin returns the batch unchanged if it has no messages or compaction would not shrink it. A sub-batch keeps all its ordinals as long as
-// one of them is kept.
-func Thin(batch []byte, keep []uint32) []byte {
+// CompactBatch compacts a batch, keeping only the messages with the given ordinals. The ordinals must be ascending. Kept messages retain
+// their ordinals, and ReadMessage returns ErrMalformed for removed messages. The result serves only as message storage and cannot be
+// applied. CompactBatch returns the batch unchanged if it has no messages or compaction would not shrink it. A sub-batch keeps all its
+// ordinals as long as one of them is kept.
+func CompactBatch(batch []byte, keep []uint32) []byte {
 	p, err := openPublish(batch)
 	if err != nil {
 		return batch
@@ -55,8 +55,8 @@ func (p *publishBatch) eachKept(keep []uint32, f func(first, end uint32, encoded
 	}
 }
 
-// CountMessages returns the number of messages in a stored batch of the given size. It includes the messages that Thin has removed before
-// the last kept message. It reads only a few bytes, and does not validate the rest. readAt must fill its buffer or fail.
+// CountMessages returns the number of messages in a stored batch of the given size. It includes the messages that CompactBatch has removed
+// before the last kept message. It reads only a few bytes, and does not validate the rest. readAt must fill its buffer or fail.
 func CountMessages(size int64, readAt func(b []byte, offset int64) error) (int, error) {
 	var head [mixedHead]byte
 	var word [4]byte
@@ -79,8 +79,8 @@ func CountMessages(size int64, readAt func(b []byte, offset int64) error) (int, 
 	return int(binary.LittleEndian.Uint32(word[:])), err
 }
 
-// Thinned returns those of the given ordinals whose messages compaction (Thin) has removed from the batch.
-func Thinned(batch []byte, ordinals []uint32) (out []uint32, err error) {
+// CompactedOrdinals returns those of the given ordinals whose messages compaction (CompactBatch) has removed from the batch.
+func CompactedOrdinals(batch []byte, ordinals []uint32) (out []uint32, err error) {
 	p, err := openPublish(batch)
 	if err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 func checkThin(t rapid.TB, batch []byte, count int, keep []uint32) {
 	t.Helper()
 	before := bytes.Clone(batch)
-	thin := Thin(batch, keep)
+	thin := CompactBatch(batch, keep)
 	if !bytes.Equal(batch, before) {
 		t.Fatalf("the batch was changed")
 	}
@@ -39,7 +39,7 @@ func checkThin(t rapid.TB, batch []byte, count int, keep []uint32) {
 			t.Fatal("a thinned batch can be applied")
 		}
 	}
-	if again := Thin(thin, keep); !bytes.Equal(again, thin) {
+	if again := CompactBatch(thin, keep); !bytes.Equal(again, thin) {
 		t.Fatalf("thinned again: % x, was % x", again, thin)
 	}
 }
@@ -66,10 +66,10 @@ func TestCompactingABatchReducesItsSize(t *testing.T) {
 		b.Add([]ID{1}, &Message{Body: bytes.Repeat([]byte("x"), 1000), TTL: NoTTL})
 	}
 	batch := b.Seal(Session{1, 2}, 3)
-	if n := len(Thin(batch, []uint32{0})); n > 1100 {
+	if n := len(CompactBatch(batch, []uint32{0})); n > 1100 {
 		t.Fatalf("the first message alone takes %d bytes", n)
 	}
-	if n := len(Thin(batch, nil)); n > 50 {
+	if n := len(CompactBatch(batch, nil)); n > 50 {
 		t.Fatalf("nothing takes %d bytes", n)
 	}
 }
@@ -85,7 +85,7 @@ func FuzzThin(f *testing.F) {
 				keep = append(keep, i)
 			}
 		}
-		thin := Thin(in, keep)
+		thin := CompactBatch(in, keep)
 		if len(thin) > len(in) {
 			t.Fatalf("%d bytes of %d", len(thin), len(in))
 		}

@@ -30,14 +30,14 @@ func (c Revise) Command() Command {
 // Revision returns the revision of the cluster's definitions that the queue's settings come from.
 func (q *Queue) Revision() uint64 { return q.revision }
 
-func (s *State) configure(c Revise) Answer {
+func (s *State) configure(c Revise) Result {
 	if c.Queue == 0 {
-		return Answer{Status: NoQueue}
+		return Result{Status: NoQueue}
 	}
 	s.level = max(s.level, c.Settings.level())
 	q, isNew := s.getOrCreate(c.Queue)
 	if c.Revision < q.revision {
-		return Answer{Status: Stale}
+		return Result{Status: Stale}
 	}
 	q.revision = c.Revision
 	if isNew || q.Settings() != c.Settings {
@@ -47,7 +47,7 @@ func (s *State) configure(c Revise) Answer {
 		s.count(q)
 		s.touch(q)
 	}
-	return Answer{Status: Applied}
+	return Result{Status: Applied}
 }
 
 // A group cannot tell a deleted queue from a new queue whose settings have not arrived, so it confirms ordinary publishes to both. For a

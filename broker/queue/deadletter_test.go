@@ -25,7 +25,7 @@ func newGroup(t testing.TB) *group {
 	return &group{t: t, state: NewState(), now: time.Unix(1_700_000_000, 0), log: map[uint64][]byte{}}
 }
 
-func (g *group) entry(batch []byte) []Answer {
+func (g *group) entry(batch []byte) []Result {
 	g.t.Helper()
 	g.index++
 	g.now = g.now.Add(time.Second)
@@ -34,13 +34,13 @@ func (g *group) entry(batch []byte) []Answer {
 	return answers
 }
 
-func (g *group) do(cs ...Command) []Answer {
+func (g *group) do(cs ...Command) []Result {
 	g.t.Helper()
 	return g.entry(EncodeCommands(cs...))
 }
 
 // publish sends one batch with the given bodies to the queues.
-func (g *group) publish(to []ID, bodies ...string) Answer {
+func (g *group) publish(to []ID, bodies ...string) Result {
 	g.t.Helper()
 	for _, body := range bodies {
 		g.b.Add(to, &Message{Body: []byte(body), TTL: NoTTL})
@@ -48,7 +48,7 @@ func (g *group) publish(to []ID, bodies ...string) Answer {
 	return g.seal()
 }
 
-func (g *group) seal() Answer {
+func (g *group) seal() Result {
 	g.t.Helper()
 	g.seq++
 	return g.entry(g.b.Seal(Session{1, 1}, g.seq))[0]

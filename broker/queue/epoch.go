@@ -16,7 +16,7 @@ const (
 
 // enterEpoch advances a queue's sequence numbers to a new recovery epoch. If the recovery lost the queue, enterEpoch re-creates it without
 // settings, which a later command supplies.
-func (s *State) enterEpoch(c Renew) Answer {
+func (s *State) enterEpoch(c Renew) Result {
 	q, _ := s.getOrCreate(c.Queue)
 	epoch := c.Life
 	if q.RestoreProgress().Numbered { // a queue restored from a backup may already use this epoch or a later one, so go beyond the queue's epoch
@@ -28,7 +28,7 @@ func (s *State) enterEpoch(c Renew) Answer {
 		s.segments.Last = max(s.segments.Last, c.Life<<epochShift)
 	}
 	s.touch(q)
-	return Answer{Status: Applied}
+	return Result{Status: Applied}
 }
 
 // withoutEpoch returns a sequence number without its recovery epoch.

@@ -66,7 +66,7 @@ func TestDecodedMessageKeepsExtensionsButOmitsTheProducerSequenceNumber(t *testi
 		o := uint32(ordinal)
 		m, err := ReadMessage(batch, o)
 		check("in its batch", m, err)
-		m, err = ReadMessage(Thin(batch, []uint32{o}), o)
+		m, err = ReadMessage(CompactBatch(batch, []uint32{o}), o)
 		check("after compaction", m, err)
 		encoded, _ := EncodedMessage(batch, o)
 		m, err = DecodeMessage(encoded)

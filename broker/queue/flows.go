@@ -45,7 +45,7 @@ const (
 // MaxFlows limits the number of flows per session.
 const MaxFlows = flow.MaxFlows
 
-// ChangeFlows applies changes in order. Answer.Flows has one result for each change.
+// ChangeFlows applies changes in order. Result.Flows has one result for each change.
 type ChangeFlows struct {
 	Epoch   uint64      // the group's recovery epoch, set by the leader
 	Changes FlowChanges // not empty
@@ -56,7 +56,7 @@ func (ChangeFlows) command() {}
 // Level returns the lowest level that supports the command.
 func (ChangeFlows) Level() uint64 { return level.Fourth }
 
-func (s *State) changeFlows(c ChangeFlows) Answer {
+func (s *State) changeFlows(c ChangeFlows) Result {
 	s.level = max(s.level, c.Level())
 	results := make([]FlowResult, len(c.Changes))
 	for i := range c.Changes {
@@ -69,7 +69,7 @@ func (s *State) changeFlows(c ChangeFlows) Answer {
 			results[i] = s.flows.Apply(change, c.Epoch)
 		}
 	}
-	return Answer{Status: Applied, Flows: results}
+	return Result{Status: Applied, Flows: results}
 }
 
 func (s *State) claim(c *FlowChange, epoch uint64) FlowResult {

@@ -19,7 +19,7 @@ type flowGroup struct {
 
 func newFlowGroup(t testing.TB) *flowGroup { return &flowGroup{t: t, one: NewState(), two: NewState()} }
 
-func (g *flowGroup) apply(c Command) Answer {
+func (g *flowGroup) apply(c Command) Result {
 	g.t.Helper()
 	decoded, err := Decode(EncodeCommands(c))
 	if err != nil {

@@ -62,7 +62,7 @@ type Status uint8
 const (
 	Applied  Status = iota + 1 // the command took effect
 	Repeated                   // the publish batch is a duplicate; it is confirmed but not appended again
-	Gap                        // the publish batch is out of sequence; the edge must resend from Answer.Seq + 1
+	Gap                        // the publish batch is out of sequence; the edge must resend from Result.Seq + 1
 	Stale                      // the publish batch is from an old session epoch; it is rejected permanently
 	NoQueue                    // the command's queue is not in this group
 )
@@ -84,8 +84,8 @@ func (s Status) String() string {
 	}
 }
 
-// Answer is the result of applying one command.
-type Answer struct {
+// Result is what the state machine returns for one committed command.
+type Result struct {
 	Status Status
 	// Seq, for a Publish, is the number of the session's last applied batch.
 	Seq uint64

@@ -28,9 +28,9 @@ func LevelFor(commands []Command) uint64 {
 func (s *State) Level() uint64 { return s.level }
 
 // raise enables a level. The level never decreases, and Decode has already rejected unsupported levels.
-func (s *State) raise(c Level) Answer {
+func (s *State) raise(c Level) Result {
 	s.level = max(s.level, c.Level)
-	return Answer{Status: Applied, Count: s.level}
+	return Result{Status: Applied, Count: s.level}
 }
 
 // appendHead appends the snapshot header and the sessions.

@@ -57,7 +57,7 @@ func TestUnsupportedLevelIsRejected(t *testing.T) {
 func TestCopyOnWriteSnapshotKeepsItsLevel(t *testing.T) {
 	s := seedState(t)
 	want := s.AppendSnapshot(nil)
-	f := s.Freeze()
+	f := s.StartSnapshot()
 	s.Apply(Entry{Index: 9, Commands: []Command{Level{level.Known}, Purge{2, 1000, nil}}})
 	for f.Encode(1) {
 	}
@@ -67,7 +67,7 @@ func TestCopyOnWriteSnapshotKeepsItsLevel(t *testing.T) {
 	}
 }
 
-func slicesOf(f *Frozen) (parts [][]byte) {
+func slicesOf(f *Snapshot) (parts [][]byte) {
 	for p := range f.Parts {
 		parts = append(parts, p)
 	}

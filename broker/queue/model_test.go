@@ -97,20 +97,20 @@ func (m *model) queue(id ID) *modelQueue {
 }
 
 // publish applies a batch, given as the original messages in arrival order.
-func (m *model) publish(index uint64, at time.Time, s Session, seq uint64, sent []sentMessage, ordinals []uint32) Answer {
+func (m *model) publish(index uint64, at time.Time, s Session, seq uint64, sent []sentMessage, ordinals []uint32) Result {
 	p := m.sessions[s.Incarnation]
 	if s.Epoch < p.epoch {
-		return Answer{Status: Stale, Seq: p.seq}
+		return Result{Status: Stale, Seq: p.seq}
 	}
 	if s.Epoch > p.epoch {
 		p = progress{epoch: s.Epoch}
 	}
 	if seq <= p.seq {
 		refused, sealed := p.refusedOf(seq)
-		return Answer{Status: Repeated, Seq: p.seq, Refused: refused, Sealed: sealed}
+		return Result{Status: Repeated, Seq: p.seq, Refused: refused, Sealed: sealed}
 	}
 	if seq > p.seq+1 {
-		return Answer{Status: Gap, Seq: p.seq}
+		return Result{Status: Gap, Seq: p.seq}
 	}
 	var refused []uint32
 	var sealed []ID
@@ -150,7 +150,7 @@ func (m *model) publish(index uint64, at time.Time, s Session, seq uint64, sent 
 	sealed = slices.Compact(sealed)
 	p.advance(seq, refused, sealed)
 	m.sessions[s.Incarnation] = p
-	return Answer{Status: Applied, Seq: seq, Refused: refused, Sealed: sealed, Count: duplicates}
+	return Result{Status: Applied, Seq: seq, Refused: refused, Sealed: sealed, Count: duplicates}
 }
 
 func (q *modelQueue) bytes() (n uint64) {
@@ -342,21 +342,21 @@ func (q *modelQueue) deadLettered(c DeadLettered) uint64 {
 	return uint64(n - len(q.dead))
 }
 
-func (m *model) apply(c Command, at time.Time) Answer {
-	on := func(id ID, f func(*modelQueue) uint64) Answer {
+func (m *model) apply(c Command, at time.Time) Result {
+	on := func(id ID, f func(*modelQueue) uint64) Result {
 		if q := m.queues[id]; q != nil {
-			return Answer{Status: Applied, Count: f(q)}
+			return Result{Status: Applied, Count: f(q)}
 		}
-		return Answer{Status: NoQueue}
+		return Result{Status: NoQueue}
 	}
 	switch c := c.(type) {
 	case Level:
 		m.level = max(m.level, c.Level)
-		return Answer{Status: Applied, Count: m.level}
+		return Result{Status: Applied, Count: m.level}
 	case Configure:
 		m.queue(c.Queue).settings = c.Settings
 		m.configureWindows(c)
-		return Answer{Status: Applied}
+		return Result{Status: Applied}
 	case Settle:
 		return on(c.Queue, func(q *modelQueue) uint64 { return q.settle(c, at) })
 	case Requeue:
@@ -392,7 +392,7 @@ func (m *model) apply(c Command, at time.Time) Answer {
 		})
 	case Renew:
 		m.queue(c.Queue).renew(c.Life)
-		return Answer{Status: Applied}
+		return Result{Status: Applied}
 	case Forget:
 		return on(c.Queue, func(q *modelQueue) uint64 {
 			delete(m.queues, c.Queue)

@@ -13,7 +13,7 @@ import (
 )
 
 // Modify records a consumer's changes to an unsettled message. The delivery's Requeue or Settle follows in the same log entry. If the new
-// annotations would exceed MaxQueueAnnotationBytes, they are discarded, but the other fields are still applied. Answer.Count is 1 on
+// annotations would exceed MaxQueueAnnotationBytes, they are discarded, but the other fields are still applied. Result.Count is 1 on
 // success, and 0 if the annotations were discarded or the message is already settled.
 type Modify struct {
 	Queue       ID
@@ -126,7 +126,7 @@ func (q *Queue) removeDeadModifications(r Range) {
 	}
 }
 
-func (s *State) modify(c Modify) Answer {
+func (s *State) modify(c Modify) Result {
 	s.level = max(s.level, c.Level())
 	return s.on(c.Queue, func(q *Queue) (applied uint64) {
 		if _, live := q.Lookup(c.Seq); !live {

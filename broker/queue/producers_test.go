@@ -23,7 +23,7 @@ func newStamper(t *testing.T, commands ...Command) *stamper {
 
 func (s *stamper) apply(commands ...Command) { s.state.Apply(Entry{Commands: commands}) }
 
-func (s *stamper) publish(to []ID, stamps ...*Stamp) Answer {
+func (s *stamper) publish(to []ID, stamps ...*Stamp) Result {
 	var b Builder
 	for _, stamp := range stamps {
 		b.Add(to, &Message{Body: []byte("x"), TTL: NoTTL, Stamp: stamp})

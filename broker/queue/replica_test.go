@@ -224,7 +224,7 @@ func TestReplicasAgree(t *testing.T) {
 			s.now = start
 			var (
 				batch []byte
-				want  []Answer
+				want  []Result
 			)
 			if rapid.IntRange(0, 2).Draw(rt, "publish") == 0 {
 				var (
@@ -240,7 +240,7 @@ func TestReplicasAgree(t *testing.T) {
 				want = append(want, s.model.publish(s.index, at, session, seq, sent, ordinals))
 				s.model.noteOwners(s.index, sent, ordinals)
 			} else if rapid.IntRange(0, 4).Draw(rt, "schedule") == 4 {
-				want = make([]Answer, 1)
+				want = make([]Result, 1)
 				batch, want[0] = s.scheduleEntry(at)
 			} else {
 				var cs []Command

@@ -12,7 +12,7 @@ import (
 // Restore loads part of a backup into a queue. It is encoded in a mixed batch with one section, or in a control batch if it has no
 // messages. The messages bypass deduplication and length limits. They keep their timestamps and delivery counts.
 //
-// The queue tracks the number of loaded messages, so any node can safely repeat a command at any time. Answer.Status is:
+// The queue tracks the number of loaded messages, so any node can safely repeat a command at any time. Result.Status is:
 //
 //   - Applied or Repeated if the queue now has the command's messages;
 //   - Gap if the command does not start where the previous command ended;
@@ -82,11 +82,11 @@ func (c *Restore) count() (n uint64, ok bool) {
 	return n, n == 0 || (len(sections) == 1 && uint64(sections[0].Count) == n)
 }
 
-func (s *State) restoreBackup(m moment, c Restore) Answer {
+func (s *State) restoreBackup(m moment, c Restore) Result {
 	s.level = max(s.level, c.Level())
 	q := s.queues[c.Queue]
 	if q == nil || q.unconfigured() || q.sealed {
-		return Answer{Status: NoQueue}
+		return Result{Status: NoQueue}
 	}
 	if c.Copy != nil {
 		return s.copyStream(m, q, &c)
@@ -94,16 +94,16 @@ func (s *State) restoreBackup(m moment, c Restore) Answer {
 	p := q.restoreRecord()
 	if p.Backup != c.Backup {
 		if !q.acceptsRestore(&c) {
-			return Answer{Status: Stale}
+			return Result{Status: Stale}
 		}
 		p.Start(c.Backup, c.Next != 0)
 	}
 	n, ok := c.count()
 	switch {
 	case ok && p.HasMessages(c.From, n, c.Last):
-		return Answer{Status: Repeated}
+		return Result{Status: Repeated}
 	case !ok || !p.Expects(c.Backup, c.From):
-		return Answer{Status: Gap}
+		return Result{Status: Gap}
 	}
 	return s.on(c.Queue, func(q *Queue) uint64 {
 		q.restored = &p

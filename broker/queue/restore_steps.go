@@ -53,10 +53,10 @@ func (c *Restore) validCopy() bool {
 	return valid && next <= c.Next
 }
 
-func (s *State) copyStream(m moment, q *Queue, c *Restore) Answer {
+func (s *State) copyStream(m moment, q *Queue, c *Restore) Result {
 	p := q.restoreRecord()
 	if !q.settings.Stream || p.InProgress() {
-		return Answer{Status: Stale}
+		return Result{Status: Stale}
 	}
 	if p.Backup != c.Backup {
 		p = restoring.Record{Progress: RestoreProgress{Backup: c.Backup, Complete: true, Numbered: true}}
@@ -64,9 +64,9 @@ func (s *State) copyStream(m moment, q *Queue, c *Restore) Answer {
 	n, ok := c.count()
 	switch {
 	case ok && c.Next-1 <= p.Messages:
-		return Answer{Status: Repeated}
+		return Result{Status: Repeated}
 	case !ok || c.From != p.Messages:
-		return Answer{Status: Gap}
+		return Result{Status: Gap}
 	}
 	p.Messages, p.Copied, p.Numbered = c.Next-1, p.Copied+n, p.Numbered && q.next == c.From+1
 	if n > 0 {
@@ -117,18 +117,18 @@ func (b *RestoreBuilder) SealDeduplication(window WindowPart, stamps []StoredSta
 	return EncodeCommands(c)
 }
 
-func (s *State) restoreDeduplication(m moment, c RestoreDeduplication) Answer {
+func (s *State) restoreDeduplication(m moment, c RestoreDeduplication) Result {
 	s.level = max(s.level, c.Level())
 	q := s.queues[c.Queue]
 	if q == nil || q.sealed {
-		return Answer{Status: NoQueue}
+		return Result{Status: NoQueue}
 	}
 	p := q.restoreRecord()
 	switch {
 	case p.HasStep(c.Backup, c.From):
-		return Answer{Status: Repeated}
+		return Result{Status: Repeated}
 	case !p.Expects(c.Backup, c.From):
-		return Answer{Status: Gap}
+		return Result{Status: Gap}
 	}
 	return s.on(c.Queue, func(q *Queue) uint64 {
 		p.Messages++
@@ -217,7 +217,7 @@ func (r *reader) restoreDeduplication(q ID) RestoreDeduplication {
 
 // RestoreTracking loads stored offsets and publishing IDs from a backup. Like RestoreDeduplication, it continues a Restore, counts as one
 // message in RestoreProgress, and must be sent after the backup's messages. It changes no name that the stream already has.
-// Answer.Refused lists the indexes of the offsets that did not fit, and RestoreProgress counts them.
+// Result.Refused lists the indexes of the offsets that did not fit, and RestoreProgress counts them.
 type RestoreTracking struct {
 	Queue        ID
 	Backup, From uint64
@@ -239,19 +239,19 @@ func (b *RestoreBuilder) SealTracking(offsets, publishers []NamedValue) []byte {
 	return EncodeCommands(c)
 }
 
-func (c RestoreTracking) applyToStream(q *Queue, _ moment) Answer {
+func (c RestoreTracking) applyToStream(q *Queue, _ moment) Result {
 	p := q.restoreRecord()
 	switch {
 	case q.sealed:
-		return Answer{Status: NoQueue}
+		return Result{Status: NoQueue}
 	case p.HasStep(c.Backup, c.From):
-		return Answer{Status: Repeated}
+		return Result{Status: Repeated}
 	case !p.Expects(c.Backup, c.From):
-		return Answer{Status: Gap}
+		return Result{Status: Gap}
 	}
 	p.Messages++
 	q.restored = &p
-	answer := Answer{Status: Applied}
+	answer := Result{Status: Applied}
 	for i, offset := range c.Offsets {
 		if _, known := q.Offset(offset.Name); known {
 			continue

@@ -43,7 +43,7 @@ const (
 const retainedID ID = math.MaxUint64
 
 // ChangeRetained applies the changes in Forwarded and then those in Changes. Each change that stores a message uses the next
-// message of the mixed batch. Answer.Retained has one status for each change, in the same order.
+// message of the mixed batch. Result.Retained has one status for each change, in the same order.
 //
 // A change takes effect only once, however often it is sent.
 type ChangeRetained struct {
@@ -118,16 +118,16 @@ func (c *ChangeRetained) batch() retained.Batch {
 	}
 }
 
-func (s *State) changeRetained(index uint64, c *ChangeRetained) Answer {
+func (s *State) changeRetained(index uint64, c *ChangeRetained) Result {
 	if !c.hasAllMessages() {
-		return Answer{Status: Stale}
+		return Result{Status: Stale}
 	}
 	b := c.batch()
 	statuses, ok := s.retained.Apply(index, &b)
 	if !ok {
-		return Answer{Status: Stale}
+		return Result{Status: Stale}
 	}
-	return Answer{Status: Applied, Retained: statuses}
+	return Result{Status: Applied, Retained: statuses}
 }
 
 // retainedStretches appends a cursor for each virtual host that has a retained message in the log entries [first, last].

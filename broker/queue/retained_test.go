@@ -16,7 +16,7 @@ type retainedLog struct {
 	entries [][]byte
 }
 
-func (l *retainedLog) commit(batch []byte) []Answer {
+func (l *retainedLog) commit(batch []byte) []Result {
 	commands, err := Decode(batch)
 	if err != nil {
 		l.t.Fatal(err)
@@ -26,7 +26,7 @@ func (l *retainedLog) commit(batch []byte) []Answer {
 	return answers
 }
 
-func (l *retainedLog) change(c ChangeRetained) Answer {
+func (l *retainedLog) change(c ChangeRetained) Result {
 	var messages []Message
 	for _, change := range slices.Concat(c.Forwarded, c.Changes) {
 		if change.Action.Stores() {
@@ -56,7 +56,7 @@ func (l *retainedLog) changeRandomly(rng *rand.Rand) {
 func (l *retainedLog) check() {
 	live, compacted := map[Ref]bool{}, map[uint64][]byte{}
 	l.LiveEntries(0, highest, func(index uint64, ordinals []uint32) bool {
-		compacted[index] = Thin(l.entries[index-1], ordinals)
+		compacted[index] = CompactBatch(l.entries[index-1], ordinals)
 		for _, ordinal := range ordinals {
 			live[Ref{Index: index, Ordinal: ordinal}] = true
 		}
@@ -82,7 +82,7 @@ func TestRetainedMessagesSurviveSnapshotsAndCompaction(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	l := &retainedLog{State: NewState(), t: t}
 	for range 40 {
-		before, frozen := l.AppendSnapshot(nil), l.Freeze()
+		before, frozen := l.AppendSnapshot(nil), l.StartSnapshot()
 		restored, err := RestoreState(before)
 		if err != nil {
 			t.Fatal(err)

@@ -8,11 +8,11 @@ import (
 
 // Release moves scheduled messages to the tail of their queue. A queue's messages must be in log order, so its tail cannot point to old log
 // entries. The command's own entry therefore carries a new copy of each message. Release skips any message that is no longer scheduled or
-// is not yet due at the entry's timestamp. Answer.Count is the number of messages appended.
+// is not yet due at the entry's timestamp. Result.Count is the number of messages appended.
 type Release struct{ Copies }
 
 // Redelay changes the delay of messages in a delayed message exchange's queue. The delay is stored as a TTL, so each message is replaced by
-// a copy with a new TTL. Numbers holds sequence numbers. Settled messages are skipped. Answer.Count is the number replaced.
+// a copy with a new TTL. Numbers holds sequence numbers. Settled messages are skipped. Result.Count is the number replaced.
 type Redelay struct{ Copies }
 
 // Copies lists messages of a queue that are to be replaced by copies. The copies are stored in the same log entry as the command.
@@ -24,14 +24,14 @@ type Copies struct {
 	messages Carried
 }
 
-// Reschedule changes the due time of scheduled messages. Answer.Count is the number of messages found.
+// Reschedule changes the due time of scheduled messages. Result.Count is the number of messages found.
 type Reschedule struct {
 	Queue  ID
 	Due    int64 // Unix milliseconds, from 0 to MaxDue
 	Ranges []Range
 }
 
-// CancelScheduled drops scheduled messages without dead-lettering them. Answer.Count is the number of messages found.
+// CancelScheduled drops scheduled messages without dead-lettering them. Result.Count is the number of messages found.
 type CancelScheduled struct {
 	Queue  ID
 	Ranges []Range
@@ -137,7 +137,7 @@ func (r *reader) copies(q ID) Copies {
 	return c
 }
 
-func (s *State) applyScheduleCommand(m moment, c scheduleCommand) Answer {
+func (s *State) applyScheduleCommand(m moment, c scheduleCommand) Result {
 	s.level = max(s.level, c.Level())
 	return s.on(c.queue(), func(q *Queue) uint64 {
 		n := c.applyTo(q, m, &s.load)

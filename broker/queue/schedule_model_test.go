@@ -42,12 +42,12 @@ func (q *modelQueue) schedules(sm sentMessage, ref Ref, at time.Time) bool {
 func (s *script) due() int64 { return s.now.UnixMilli() + rapid.Int64Range(-3, 3).Draw(s.t, "due")*500 }
 
 // scheduleEntry generates an entry with one random scheduleCommand and applies it to the model.
-func (s *script) scheduleEntry(at time.Time) (batch []byte, want Answer) {
+func (s *script) scheduleEntry(at time.Time) (batch []byte, want Result) {
 	id := s.queue()
 	s.model.level = max(s.model.level, level.Third)
 	q := s.model.queues[id]
 	if q == nil {
-		return EncodeCommands(CancelScheduled{Queue: id}), Answer{Status: NoQueue}
+		return EncodeCommands(CancelScheduled{Queue: id}), Result{Status: NoQueue}
 	}
 	want.Status = Applied
 	scheduled := q.scheduled.messages

@@ -75,7 +75,7 @@ func BenchmarkEarliestOfAMillion(b *testing.B) {
 func TestSnapshotExcludesLaterChangesToScheduledMessages(t *testing.T) {
 	s := scheduledState(t, 1000)
 	want := s.AppendSnapshot(nil)
-	frozen := s.Freeze()
+	frozen := s.StartSnapshot()
 	defer frozen.End()
 	publish, err := Decode(scheduleSeeds()[0])
 	if err != nil {

@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue/internal/retained"
 )
 
-// Frozen is a copy-on-write snapshot of a State. Its queues are encoded a few at a time, between calls to Apply. If Apply is about to
-// modify a queue that is not encoded yet, it encodes the queue first. The methods of Frozen must not run concurrently with Apply.
-type Frozen struct {
+// Snapshot is a copy-on-write snapshot of a State. Its queues are encoded a few at a time, between calls to Apply. If Apply is about to
+// modify a queue that is not encoded yet, it encodes the queue first. The methods of Snapshot must not run concurrently with Apply.
+type Snapshot struct {
 	state *State
 	head  []byte
 	ids   []ID
@@ -21,9 +21,9 @@ type Frozen struct {
 	retained  retained.Store   // an immutable copy, which Parts encodes
 }
 
-// Freeze starts a copy-on-write snapshot of the current state. The previous snapshot must have ended.
-func (s *State) Freeze() *Frozen {
-	f := &Frozen{state: s, head: s.appendHead(nil), ids: s.ids(), retained: s.retained.Freeze()}
+// StartSnapshot starts a copy-on-write snapshot of the current state. The previous snapshot must have ended.
+func (s *State) StartSnapshot() *Snapshot {
+	f := &Snapshot{state: s, head: s.appendHead(nil), ids: s.ids(), retained: s.retained.Freeze()}
 	f.parts = make([][]byte, len(f.ids))
 	f.head = binary.AppendUvarint(f.head, uint64(len(f.ids)))
 	s.snapshot = f
@@ -32,7 +32,7 @@ func (s *State) Freeze() *Frozen {
 
 // keep must be called before q changes. It encodes q into the snapshot, unless q is already encoded or was created after the snapshot
 // began. The receiver may be nil.
-func (f *Frozen) keep(q *Queue) {
+func (f *Snapshot) keep(q *Queue) {
 	if f == nil {
 		return
 	}
@@ -41,7 +41,7 @@ func (f *Frozen) keep(q *Queue) {
 	}
 }
 
-func (f *Frozen) encode(i int, q *Queue) {
+func (f *Snapshot) encode(i int, q *Queue) {
 	f.parts[i] = q.appendSnapshot(nil)
 	if q.windows != nil {
 		if f.windows == nil {
@@ -58,7 +58,7 @@ func (f *Frozen) encode(i int, q *Queue) {
 }
 
 // Encode encodes queues until it has produced the given number of bytes. It reports whether any queues remain.
-func (f *Frozen) Encode(bytes int) (more bool) {
+func (f *Snapshot) Encode(bytes int) (more bool) {
 	for ; f.next < len(f.ids) && bytes > 0; f.next++ {
 		if f.parts[f.next] == nil {
 			f.encode(f.next, f.state.queues[f.ids[f.next]])
@@ -69,14 +69,14 @@ func (f *Frozen) Encode(bytes int) (more bool) {
 }
 
 // End stops the copy-on-write: Apply no longer encodes queues for this snapshot.
-func (f *Frozen) End() {
+func (f *Snapshot) End() {
 	if f.state.snapshot == f {
 		f.state.snapshot = nil
 	}
 }
 
 // Size returns the total length of Parts. Encoding must be complete.
-func (f *Frozen) Size() int {
+func (f *Snapshot) Size() int {
 	size := 0
 	for part := range f.Parts {
 		size += len(part)
@@ -84,9 +84,9 @@ func (f *Frozen) Size() int {
 	return size
 }
 
-// Parts yields the snapshot in pieces. Their concatenation equals the output of AppendSnapshot at the time of Freeze. Call Parts only after
-// Encode has finished.
-func (f *Frozen) Parts(yield func([]byte) bool) {
+// Parts yields the snapshot in pieces. Their concatenation equals the output of AppendSnapshot at the time of StartSnapshot. Call Parts
+// only after Encode has finished.
+func (f *Snapshot) Parts(yield func([]byte) bool) {
 	if !yield(f.head) {
 		return
 	}

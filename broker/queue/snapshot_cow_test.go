@@ -58,7 +58,7 @@ func TestCopyOnWriteSnapshotIgnoresLaterEntries(t *testing.T) {
 			apply()
 		}
 		want := s.AppendSnapshot(nil)
-		f := s.Freeze()
+		f := s.StartSnapshot()
 		for more := true; more; {
 			for range rng.IntN(6) {
 				apply()
@@ -75,7 +75,7 @@ func TestCopyOnWriteSnapshotIgnoresLaterEntries(t *testing.T) {
 			t.Fatalf("entry %d: a snapshot of %d bytes, want %d", index, len(got), len(want))
 		}
 	}
-	f := s.Freeze()
+	f := s.StartSnapshot()
 	f.End()
 	if s.snapshot != nil {
 		t.Error("the state is still frozen")

@@ -217,7 +217,7 @@ func longHistory(t *testing.T, settings Settings) {
 	for i := range entries {
 		var (
 			batch []byte
-			want  = Answer{Status: Applied}
+			want  = Result{Status: Applied}
 			index = uint64(i) + 1
 		)
 		if rng.IntN(2) == 0 || i%1000 > 700 { // include periods without consumers to build a backlog
@@ -236,7 +236,7 @@ func longHistory(t *testing.T, settings Settings) {
 		e := decoded(t, index, time.Unix(int64(i), 0), batch)
 		ga, ta := a.Apply(e)
 		gb, tb := b.Apply(e)
-		if !reflect.DeepEqual(ga, []Answer{want}) || !reflect.DeepEqual(gb, ga) || !slices.Equal(ta, tb) {
+		if !reflect.DeepEqual(ga, []Result{want}) || !reflect.DeepEqual(gb, ga) || !slices.Equal(ta, tb) {
 			t.Fatalf("entry %d, %T: %+v and %+v, touched %v and %v; want %+v", i, e.Commands[0], ga, gb, ta, tb, want)
 		}
 		if i%97 == 0 {

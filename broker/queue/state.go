@@ -36,7 +36,7 @@ type State struct {
 	retained retained.Store
 	segments archive.Index
 
-	snapshot *Frozen // the snapshot that is being encoded, or nil
+	snapshot *Snapshot // the snapshot that is being encoded, or nil
 
 	applies uint64 // number of Apply calls, used to list each touched queue only once per call; not replicated
 	touched []ID
@@ -98,15 +98,15 @@ func NewState() *State {
 // Apply applies one log entry. It is a pure function of the state and the entry. Its only clock is the entry's timestamp, and it does not
 // depend on randomness, map order or I/O.
 //
-// Apply returns one Answer per command, and the touched queues without duplicates. A queue is touched if it gains new, requeued or
+// Apply returns one Result per command, and the touched queues without duplicates. A queue is touched if it gains new, requeued or
 // dead-lettered messages. Configuring, sealing, unsealing, purging or forgetting a queue also touches it. The next call reuses the slice of
 // touched queues.
-func (s *State) Apply(e Entry) (answers []Answer, touched []ID) {
+func (s *State) Apply(e Entry) (answers []Result, touched []ID) {
 	s.applies++
 	s.touched = s.touched[:0]
 	m := moment{index: e.Index, term: e.Term, at: e.AppendedAt.UnixNano(), apply: s.applies, level: s.level, totals: &s.totals, accounting: &s.accounting}
 	m.segments = &s.segments
-	answers = make([]Answer, len(e.Commands))
+	answers = make([]Result, len(e.Commands))
 	for i, c := range e.Commands {
 		answers[i] = s.apply(m, c)
 		s.openLedgers()
@@ -114,7 +114,7 @@ func (s *State) Apply(e Entry) (answers []Answer, touched []ID) {
 	return answers, s.touched
 }
 
-func (s *State) apply(m moment, c Command) Answer {
+func (s *State) apply(m moment, c Command) Result {
 	switch c := c.(type) {
 	case Publish:
 		return s.publish(m, c)
@@ -170,7 +170,7 @@ func (s *State) apply(m moment, c Command) Answer {
 		return s.changeRetained(m.index, &c)
 	case LoseRetained:
 		s.level = max(s.level, c.Level())
-		return Answer{Status: Applied, Count: s.retained.Lose(c.Refs)}
+		return Result{Status: Applied, Count: s.retained.Lose(c.Refs)}
 	case Mark:
 		return s.on(c.Queue, func(q *Queue) uint64 { q.markTo(m, c); return 0 })
 	default:
@@ -179,10 +179,10 @@ func (s *State) apply(m moment, c Command) Answer {
 }
 
 // on runs a command on one queue. The command returns the number of messages affected.
-func (s *State) on(id ID, command func(*Queue) uint64) Answer {
+func (s *State) on(id ID, command func(*Queue) uint64) Result {
 	q := s.queues[id]
 	if q == nil {
-		return Answer{Status: NoQueue}
+		return Result{Status: NoQueue}
 	}
 	s.snapshot.keep(q)
 	s.totals.remove(q)
@@ -190,7 +190,7 @@ func (s *State) on(id ID, command func(*Queue) uint64) Answer {
 	if s.queues[id] == q { // the command may have deleted the queue
 		s.count(q)
 	}
-	return Answer{Status: Applied, Count: count}
+	return Result{Status: Applied, Count: count}
 }
 
 func (s *State) touch(q *Queue) {
@@ -207,20 +207,20 @@ func (s *State) touch(q *Queue) {
 //
 // A queue that is sealed for deletion stores nothing. The response lists such queues, so that the confirm can wait for the deletion. An
 // immediate confirm would lose the message if the deletion then failed.
-func (s *State) publish(m moment, c Publish) Answer {
+func (s *State) publish(m moment, c Publish) Result {
 	p := s.sessions[c.Session.Incarnation]
 	switch {
 	case c.Session.Epoch < p.epoch:
-		return Answer{Status: Stale, Seq: p.seq}
+		return Result{Status: Stale, Seq: p.seq}
 	case c.Session.Epoch > p.epoch:
 		p = progress{epoch: c.Session.Epoch}
 	}
 	switch {
 	case c.Seq == 0 || c.Seq > p.seq+1:
-		return Answer{Status: Gap, Seq: p.seq} // leave s.sessions unchanged: a new session epoch replaces the old one only when its batch 1 arrives
+		return Result{Status: Gap, Seq: p.seq} // leave s.sessions unchanged: a new session epoch replaces the old one only when its batch 1 arrives
 	case c.Seq <= p.seq:
 		refused, sealed := p.refusedOf(c.Seq)
-		return Answer{Status: Repeated, Seq: p.seq, Refused: refused, Sealed: sealed}
+		return Result{Status: Repeated, Seq: p.seq, Refused: refused, Sealed: sealed}
 	}
 	s.level = max(s.level, c.Level()) // raise the level, so that later snapshots record the level required by this batch
 	var out outcome
@@ -264,7 +264,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 		s.trial.published()
 	}
 	s.sessions[c.Session.Incarnation] = p
-	return Answer{Status: Applied, Seq: p.seq, Refused: slices.Clone(out.refused), Sealed: slices.Clone(sealed), Count: out.duplicates}
+	return Result{Status: Applied, Seq: p.seq, Refused: slices.Clone(out.refused), Sealed: slices.Clone(sealed), Count: out.duplicates}
 }
 
 // getOrCreate returns a queue for modification, creating it if necessary.

@@ -94,7 +94,7 @@ func FuzzCountMessages(f *testing.F) {
 	batch := b.SealCarried()
 	f.Add(batch)
 	f.Add(batch[:len(batch)-1])
-	f.Add(Thin(batch, []uint32{1}))
+	f.Add(CompactBatch(batch, []uint32{1}))
 	f.Add(EncodeMixed(batch, Configure{Queue: 1}))
 	f.Fuzz(func(t *testing.T, batch []byte) {
 		got, err := CountMessages(int64(len(batch)), func(b []byte, offset int64) error {

@@ -253,11 +253,11 @@ func TestSealMakesSectionsContiguous(t *testing.T) {
 }
 
 func TestCompactionKeepsASubBatchOnceWithItsPositions(t *testing.T) {
-	batch := Thin(subBatchSample(new(Builder)), []uint32{2, 3, 5})
-	batch = Thin(batch, []uint32{3, 5})
+	batch := CompactBatch(subBatchSample(new(Builder)), []uint32{2, 3, 5})
+	batch = CompactBatch(batch, []uint32{3, 5})
 	wantRecord(t, batch, 3, "bbb", 2)
 	wantRecord(t, batch, 5, "cc", 1)
-	removed, err := Thinned(batch, []uint32{0, 3, 5, 6})
+	removed, err := CompactedOrdinals(batch, []uint32{0, 3, 5, 6})
 	if err != nil || !slices.Equal(removed, []uint32{0, 6}) || bytes.Count(batch, []byte("bbb")) != 1 {
 		t.Errorf("removed %v, %v; batch %q", removed, err, batch)
 	}

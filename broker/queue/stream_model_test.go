@@ -46,7 +46,7 @@ func TestStreamAgainstAModel(t *testing.T) {
 			m.reset()
 			replica, applied := restored(t, m.state), m.index
 			for range 120 {
-				before, frozen, times := m.state.AppendSnapshot(nil), m.state.Freeze(), m.now
+				before, frozen, times := m.state.AppendSnapshot(nil), m.state.StartSnapshot(), m.now
 				m.step()
 				frozen.Encode(math.MaxInt)
 				frozen.End()

@@ -15,14 +15,14 @@ import (
 // CloseSegment starts a pending segment, which reaches from the stream's oldest message in the log to Last. A stream has at most one. The
 // state abandons it if one of its messages is removed, and in a forced recovery.
 //
-// Answer.Status is Applied, or Repeated if the same segment is already pending. In both cases, Answer.Seq is the segment's number. The
+// Result.Status is Applied, or Repeated if the same segment is already pending. In both cases, Result.Seq is the segment's number. The
 // status is Stale if another segment is pending, if the range is too long, or if Last is not the end of a run.
 type CloseSegment struct {
 	Queue ID
 	Last  uint64
 }
 
-// CommitSegment replaces the runs of a pending segment with a Segment, after a majority of the replicas has synced the file. Answer.Status
+// CommitSegment replaces the runs of a pending segment with a Segment, after a majority of the replicas has synced the file. Result.Status
 // is Applied, Repeated if the segment is already committed, or Stale if it was abandoned or removed.
 type CommitSegment struct {
 	Queue          ID
@@ -107,30 +107,30 @@ func (q *Queue) measure(enough func(*archive.File) bool) archive.File {
 	return f
 }
 
-func (c CloseSegment) applyToStream(q *Queue, m moment) Answer {
+func (c CloseSegment) applyToStream(q *Queue, m moment) Result {
 	switch pending := q.streamOrEmpty().archive.Pending; {
 	case pending != nil && pending.Last == c.Last:
-		return Answer{Status: Repeated, Seq: pending.Number}
+		return Result{Status: Repeated, Seq: pending.Number}
 	case pending != nil, !q.settings.Stream:
-		return Answer{Status: Stale}
+		return Result{Status: Stale}
 	}
 	f := q.measure(func(f *archive.File) bool { return f.Last >= c.Last })
 	if f.Runs == 0 || f.Last != c.Last {
-		return Answer{Status: Stale}
+		return Result{Status: Stale}
 	}
 	f.Number = m.segments.NextNumber()
 	q.needStream().archive.Pending = &f
 	m.segments.Add(&q.stream.archive, &f.Segment)
-	return Answer{Status: Applied, Seq: f.Number, Count: f.Messages()}
+	return Result{Status: Applied, Seq: f.Number, Count: f.Messages()}
 }
 
-func (c CommitSegment) applyToStream(q *Queue, m moment) Answer {
+func (c CommitSegment) applyToStream(q *Queue, m moment) Result {
 	a := &q.streamOrEmpty().archive
 	if f := m.segments.Committed(c.Number); f != nil && f.Queue == q.id {
-		return Answer{Status: Repeated, Seq: c.Number}
+		return Result{Status: Repeated, Seq: c.Number}
 	}
 	if a.Pending == nil || a.Pending.Number != c.Number {
-		return Answer{Status: Stale}
+		return Result{Status: Stale}
 	}
 	f, owned := *a.Pending, maps.Clone(q.owned)
 	var moved removed
@@ -144,7 +144,7 @@ func (c CommitSegment) applyToStream(q *Queue, m moment) Answer {
 		}
 	}
 	m.segments.Commit(a, f)
-	return Answer{Status: Applied, Seq: f.Number, Count: f.Messages()}
+	return Result{Status: Applied, Seq: f.Number, Count: f.Messages()}
 }
 
 // abandonSegment drops the pending segment if it overlaps r. Its number is never used again.
@@ -168,14 +168,14 @@ func (q *Queue) PendingSegment() (s Segment, ok bool) {
 const MaxKeptSegments = 64
 
 // LoseSegment removes a committed segment of which no replica has an intact copy. The ledger counts the lost messages as corrupt, or as lost
-// in a forced recovery. Answer.Count is their number. Answer.Status is Stale if the stream has no such segment, or if Keep is invalid.
+// in a forced recovery. Result.Count is their number. Result.Status is Stale if the stream has no such segment, or if Keep is invalid.
 type LoseSegment struct {
 	Queue      ID
 	Number     uint64
 	InRecovery bool
 	// Keep describes new files with the intact parts of the segment, which replace it. They must be ascending, disjoint and inside the
 	// segment, must begin and end with a message, and must not split a sub-batch. Apply sets their Queue and gives them new numbers, of
-	// which Answer.Seq is the first.
+	// which Result.Seq is the first.
 	Keep []Segment
 }
 
@@ -186,13 +186,13 @@ func (LoseSegment) Level() uint64 { return level.Fourth }
 
 func (c LoseSegment) stream() ID { return c.Queue }
 
-func (c LoseSegment) applyToStream(q *Queue, m moment) Answer {
+func (c LoseSegment) applyToStream(q *Queue, m moment) Result {
 	committed := m.segments.Committed(c.Number)
 	if committed == nil || committed.Queue != q.id || len(c.Keep) > MaxKeptSegments || !committed.CanKeep(c.Keep) {
-		return Answer{Status: Stale}
+		return Result{Status: Stale}
 	}
 	old, a := *committed, &q.stream.archive
-	answer, at := Answer{Status: Applied, Count: old.Messages()}, a.Search(old.First)
+	answer, at := Result{Status: Applied, Count: old.Messages()}, a.Search(old.First)
 	a.Delete(at, at+1)
 	m.segments.Remove(old.Number)
 	for i, kept := range c.Keep {

@@ -47,13 +47,13 @@ type streamCommand interface {
 	stream() ID
 	// appendTo encodes the command for a control batch.
 	appendTo(dst []byte) []byte
-	applyToStream(q *Queue, m moment) Answer
+	applyToStream(q *Queue, m moment) Result
 }
 
-func (s *State) applyStreamCommand(m moment, c streamCommand) Answer {
+func (s *State) applyStreamCommand(m moment, c streamCommand) Result {
 	s.level = max(s.level, level.Fourth)
 	s.openLedgers()
-	answer := Answer{Status: NoQueue}
+	answer := Result{Status: NoQueue}
 	s.on(c.stream(), func(q *Queue) uint64 {
 		before := s.segments.Changes()
 		if q.mayBeStream() {

@@ -18,14 +18,14 @@ const MaxStoredOffsets = tracking.MaxOffsets
 // StoreOffsets stores the offsets of named consumers, in order. The latest store wins, even if it is lower or past the end of the stream.
 // The state does not interpret the values. They stay until they or the stream are deleted, regardless of retention and forced recovery.
 //
-// Answer.Count is the number of offsets stored. Answer.Refused lists the indexes of the others: their name is empty or longer than
-// MaxStreamName, or it is new and the stream already has MaxStoredOffsets. Answer.Status is NoQueue if the group has no such stream.
+// Result.Count is the number of offsets stored. Result.Refused lists the indexes of the others: their name is empty or longer than
+// MaxStreamName, or it is new and the stream already has MaxStoredOffsets. Result.Status is NoQueue if the group has no such stream.
 type StoreOffsets struct {
 	Queue   ID
 	Offsets []NamedValue
 }
 
-// DeleteOffset deletes a consumer's stored offset. Answer.Count is 1 if there was one.
+// DeleteOffset deletes a consumer's stored offset. Result.Count is 1 if there was one.
 type DeleteOffset struct {
 	Queue ID
 	Name  string
@@ -51,8 +51,8 @@ func (c DeleteOffset) appendTo(dst []byte) []byte {
 	return tracking.AppendName(appendTag(dst, tagDeleteOffset, c.Queue), c.Name)
 }
 
-func (c StoreOffsets) applyToStream(q *Queue, _ moment) Answer {
-	answer := Answer{Status: Applied}
+func (c StoreOffsets) applyToStream(q *Queue, _ moment) Result {
+	answer := Result{Status: Applied}
 	for i, offset := range c.Offsets {
 		if q.needStream().offsets.Store(offset) {
 			answer.Count++
@@ -63,12 +63,12 @@ func (c StoreOffsets) applyToStream(q *Queue, _ moment) Answer {
 	return answer
 }
 
-func (c DeleteOffset) applyToStream(q *Queue, _ moment) Answer {
+func (c DeleteOffset) applyToStream(q *Queue, _ moment) Result {
 	if _, ok := q.Offset(c.Name); !ok {
-		return Answer{Status: Applied}
+		return Result{Status: Applied}
 	}
 	delete(q.stream.offsets, c.Name)
-	return Answer{Status: Applied, Count: 1}
+	return Result{Status: Applied, Count: 1}
 }
 
 // Offset returns a consumer's stored offset.
@@ -86,7 +86,7 @@ func (q *Queue) Offsets() []NamedValue { return q.streamOrEmpty().offsets.Sorted
 // Declaration is the latest declaration of a publisher reference: its Generation, and the Node and process Epoch of its publisher.
 type Declaration = tracking.Declaration
 
-// DeclarePublisher starts a new generation of a publisher reference, which fences the earlier ones. Answer.Count is the new generation,
+// DeclarePublisher starts a new generation of a publisher reference, which fences the earlier ones. Result.Count is the new generation,
 // or 0 if the command had no effect.
 type DeclarePublisher struct {
 	Queue     ID
@@ -115,15 +115,15 @@ func (r *reader) declarePublisher(q ID) DeclarePublisher {
 	}
 }
 
-func (c DeclarePublisher) applyToStream(q *Queue, m moment) Answer {
+func (c DeclarePublisher) applyToStream(q *Queue, m moment) Result {
 	current := q.Declaration(c.Reference).Generation
 	if !tracking.ValidName(c.Reference) || (c.Replaces != 0 && c.Replaces != current) {
-		return Answer{Status: Applied}
+		return Result{Status: Applied}
 	}
 	// With the log index, a reference that was evicted does not repeat a generation.
 	d := Declaration{Generation: max(current+1, m.index), Node: c.Node, Epoch: c.Epoch}
 	q.needStream().publishers.Need(c.Reference).Declaration = d
-	return Answer{Status: Applied, Count: d.Generation}
+	return Result{Status: Applied, Count: d.Generation}
 }
 
 // Declaration returns the latest declaration of a publisher reference.

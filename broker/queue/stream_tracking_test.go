@@ -125,7 +125,7 @@ func (e StreamEntry) ofRecords(n uint16) StreamEntry {
 }
 
 // publishEntries sends one batch to stream 1. Each body is the entry's publisher and ID.
-func (g *group) publishEntries(entries ...StreamEntry) Answer {
+func (g *group) publishEntries(entries ...StreamEntry) Result {
 	g.t.Helper()
 	for _, e := range entries {
 		g.b.Add(q1, entryMessage(fmt.Sprintf("%s%d", e.Publisher, e.ID), e))

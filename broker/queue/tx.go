@@ -49,7 +49,7 @@ const (
 	txAbortInRecovery
 )
 
-// Tx is the command for one step of a transaction. Its result is in Answer.Tx. Answer.Count is the decrease in the
+// Tx is the command for one step of a transaction. Its result is in Result.Tx. Result.Count is the decrease in the
 // queues' message count.
 type Tx struct {
 	Step TxStep

@@ -52,7 +52,7 @@ func (m *txModel) free(id ID, ranges []Range) (free []Range) {
 }
 
 // other applies a command that is not part of a transaction.
-func (m *txModel) other(c Command, at time.Time) Answer {
+func (m *txModel) other(c Command, at time.Time) Result {
 	switch o := c.(type) {
 	case Settle:
 		if m.queues[o.Queue] != nil && o.Kind != Ack {
@@ -318,7 +318,7 @@ func TestReplicasAgreeOnTransactions(t *testing.T) {
 		a.Apply(Entry{Commands: []Command{first}})
 		b.Apply(Entry{Commands: []Command{first}})
 		at := time.Unix(1_700_000_000, 0)
-		apply := func(batch []byte) Answer {
+		apply := func(batch []byte) Result {
 			ga, _ := a.Apply(decoded(rt, s.index, at, batch))
 			gb, _ := b.Apply(decoded(rt, s.index, at, batch))
 			if ga[0].Tx != gb[0].Tx || ga[0].Count != gb[0].Count {
@@ -334,7 +334,7 @@ func TestReplicasAgreeOnTransactions(t *testing.T) {
 		for range rapid.IntRange(20, 100).Draw(rt, "entries") {
 			s.index, at = s.index+1, at.Add(300*time.Millisecond)
 			before := a.AppendSnapshot(nil)
-			frozen := a.Freeze()
+			frozen := a.StartSnapshot()
 			if rapid.IntRange(0, 3).Draw(rt, "other") == 3 {
 				c := s.otherCommand()
 				if want, got := m.other(c, at), apply(EncodeCommands(c)); got.Status != want.Status || got.Count != want.Count {

@@ -38,7 +38,7 @@ func (c *coordinator) search(number uint64) (int, bool) {
 }
 
 // transact applies one step of a transaction.
-func (s *State) transact(m moment, c Tx) Answer {
+func (s *State) transact(m moment, c Tx) Result {
 	s.level = max(s.level, c.Level())
 	m.level = s.level
 	t := &s.txs
@@ -57,7 +57,7 @@ func (s *State) transact(m moment, c Tx) Answer {
 	default: // TxForget, or a TxFinish whose part was lost in a forced recovery
 		result.Status = TxForgotten
 	}
-	a := Answer{Status: Applied, Tx: result}
+	a := Result{Status: Applied, Tx: result}
 	a.Count = messages - min(messages, s.totals.Messages)
 	return a
 }

@@ -321,7 +321,7 @@ func (q *Queue) NeedsTrim(now time.Time) bool {
 }
 
 // TrimWindows frees deduplication state without waiting for a publish. If Exchange is 0, it removes up to roughly TrimLimit expired IDs. A
-// nonzero Exchange identifies a deleted exchange, whose whole window is removed. Answer.Count is the number of IDs removed.
+// nonzero Exchange identifies a deleted exchange, whose whole window is removed. Result.Count is the number of IDs removed.
 type TrimWindows struct {
 	Queue    ID
 	Exchange uint64
@@ -332,7 +332,7 @@ func (TrimWindows) command() {}
 // Level returns the lowest level that supports the command.
 func (TrimWindows) Level() uint64 { return level.Third }
 
-func (s *State) trimWindows(m moment, c TrimWindows) Answer {
+func (s *State) trimWindows(m moment, c TrimWindows) Result {
 	s.level = max(s.level, c.Level())
 	return s.on(c.Queue, func(q *Queue) uint64 {
 		before := q.DeduplicationIDs()

@@ -35,7 +35,7 @@ func newIDPublisher(t testing.TB, commands ...Command) *idPublisher {
 	return p
 }
 
-func (p *idPublisher) apply(commands ...Command) []Answer {
+func (p *idPublisher) apply(commands ...Command) []Result {
 	answers, _ := p.state.Apply(decoded(p.t, p.seq, p.now, EncodeCommands(commands...)))
 	return answers
 }
@@ -53,7 +53,7 @@ func (p *idPublisher) entry(ms ...Message) Entry {
 	return decoded(p.t, p.seq, p.now, batch)
 }
 
-func (p *idPublisher) send(ms ...Message) Answer {
+func (p *idPublisher) send(ms ...Message) Result {
 	answers, _ := p.state.Apply(p.entry(ms...))
 	return answers[0]
 }
@@ -250,7 +250,7 @@ func TestDeduplicationWindowSnapshotIsCopyOnWrite(t *testing.T) {
 	p := newIDPublisher(t, windowOf(time.Minute, 2*blockEntries+7))
 	p.send(numbered(0, 3*blockEntries+50)...)
 	want := p.state.AppendSnapshot(nil)
-	frozen := p.state.Freeze()
+	frozen := p.state.StartSnapshot()
 	defer frozen.End()
 	p.send(numbered(4*blockEntries, 7*blockEntries)...)
 	for frozen.Encode(1) {

@@ -1,5 +1,7 @@
-// Package tail keeps the most recent lines of a log in one contiguous buffer. Separately allocated lines would be scattered over the heap,
-// and would keep megabytes of otherwise empty pages from being freed.
+// Package tail is an in-memory buffer for the most recent lines of a text log. It holds no messages, and is unrelated to tailing a queue.
+//
+// The buffer is contiguous. Separately allocated lines would be scattered over the heap, and would keep megabytes of otherwise empty pages
+// from being freed.
 package tail
 
 import "bytes"

@@ -70,7 +70,7 @@ func beginPublish(from parent, to []queue.ID, m *queue.Message) *trace.Span {
 // waiting is a confirm listener that ends a publish span once the outcome of the publish is known.
 type waiting struct {
 	t    *Tracer
-	next confirm.Hearer // may be nil
+	next confirm.Listener // may be nil
 	span *trace.Span
 }
 

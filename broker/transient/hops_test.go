@@ -35,8 +35,8 @@ func newNodes(t *testing.T, homes []int, routes map[queue.ID]queue.ID) *nodes {
 }
 
 // propose applies a batch. It returns nil if the batch has to wait for memory.
-func (n *nodes) propose(node int, batch []byte) (answers []queue.Answer) {
-	n.logs[node].Propose(batch, func(list []queue.Answer, err error) {
+func (n *nodes) propose(node int, batch []byte) (answers []queue.Result) {
+	n.logs[node].Propose(batch, func(list []queue.Result, err error) {
 		if err != nil {
 			n.t.Fatal(err)
 		}

@@ -76,7 +76,7 @@ type Log struct {
 type proposal struct {
 	batch    []byte
 	commands []queue.Command
-	done     func([]queue.Answer, error)
+	done     func([]queue.Result, error)
 }
 
 // NewLog returns an empty log with an approximate memory limit in bytes. After each entry, onApply receives the affected queues.
@@ -91,7 +91,7 @@ func NewLog(limit uint64, onApply func(touched []queue.ID)) *Log {
 
 // Propose normally applies batch and calls done before returning. If the log is full, a publish waits until memory is freed. A dead letter
 // from a transient queue is rejected instead: its original keeps using memory until the copy is stored, so waiting could deadlock.
-func (l *Log) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *Log) Propose(batch []byte, done func([]queue.Result, error)) {
 	commands, err := queue.Decode(batch)
 	if err != nil {
 		done(nil, fmt.Errorf("transient queues: %w", err))
@@ -199,7 +199,7 @@ func (p *proposal) refuse() {
 	p.commands[0] = c
 }
 
-func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []queue.ID) {
+func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Result, []queue.ID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.index++
@@ -216,12 +216,12 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	for i, c := range commands {
 		l.count(c, answers[i])
 	}
-	l.settled += returned - min(l.returned(commands), returned) // if a requeue shortened a queue, the delivery limit removed messages, which Answer.Count omits
+	l.settled += returned - min(l.returned(commands), returned) // if a requeue shortened a queue, the delivery limit removed messages, which Result.Count omits
 	l.maybeSweep(0)
 	if l.spiller != nil && l.filling() {
 		l.spiller.signal()
 	}
-	return append([]queue.Answer(nil), answers...), append([]queue.ID(nil), touched...)
+	return append([]queue.Result(nil), answers...), append([]queue.ID(nil), touched...)
 }
 
 // returned sums the lengths of the queues named by Requeue commands. A drop across Apply shows how many messages hit the delivery limit.
@@ -237,7 +237,7 @@ func (l *Log) returned(commands []queue.Command) (n uint64) {
 }
 
 // count updates the estimate of reclaimable data after a command.
-func (l *Log) count(c queue.Command, a queue.Answer) {
+func (l *Log) count(c queue.Command, a queue.Result) {
 	switch c := c.(type) {
 	case queue.Publish:
 		if a.Status != queue.Applied || c.Refuse {
@@ -267,7 +267,7 @@ func (l *Log) count(c queue.Command, a queue.Answer) {
 }
 
 // stored reports whether a batch enqueued any messages.
-func stored(commands []queue.Command, answers []queue.Answer) bool {
+func stored(commands []queue.Command, answers []queue.Result) bool {
 	if len(commands) == 0 {
 		return false
 	}
@@ -349,7 +349,7 @@ func (l *Log) sweep() {
 	l.state.LiveEntries(l.spilled.Load()+1, l.index, func(index uint64, ordinals []uint32) bool {
 		batch := l.batches[index]
 		if n, err := queue.MessageCount(batch); err != nil || n > len(ordinals) {
-			batch = queue.Thin(batch, ordinals)
+			batch = queue.CompactBatch(batch, ordinals)
 		}
 		batches[index] = batch
 		l.kept += uint64(len(batch)) + entryBytes

@@ -23,10 +23,10 @@ func newWriter(t *testing.T) *writer {
 	return w
 }
 
-func (w *writer) propose(batch []byte) []queue.Answer {
+func (w *writer) propose(batch []byte) []queue.Result {
 	w.t.Helper()
-	var answers []queue.Answer
-	w.log.Propose(batch, func(list []queue.Answer, err error) {
+	var answers []queue.Result
+	w.log.Propose(batch, func(list []queue.Result, err error) {
 		if err != nil {
 			w.t.Fatalf("Propose: %v", err)
 		}
@@ -38,7 +38,7 @@ func (w *writer) propose(batch []byte) []queue.Answer {
 	return answers
 }
 
-func (w *writer) control(cs ...queue.Command) []queue.Answer {
+func (w *writer) control(cs ...queue.Command) []queue.Result {
 	w.t.Helper()
 	return w.propose(queue.EncodeCommands(cs...))
 }
@@ -200,7 +200,7 @@ func TestDeadLettersCanMoveWithinAFullLog(t *testing.T) {
 		if moves {
 			session.Incarnation = 2
 		}
-		log.Propose(b.Seal(session, seqs[moves]), func([]queue.Answer, error) { answered++ })
+		log.Propose(b.Seal(session, seqs[moves]), func([]queue.Result, error) { answered++ })
 	}
 	for i := range n {
 		publish(q1, fmt.Sprint(i), false)
@@ -283,7 +283,7 @@ func TestAMalformedBatchIsRefused(t *testing.T) {
 	w := newWriter(t)
 	for _, batch := range [][]byte{nil, {1}, {9, 9, 9}} {
 		called := false
-		w.log.Propose(batch, func(_ []queue.Answer, err error) {
+		w.log.Propose(batch, func(_ []queue.Result, err error) {
 			called = true
 			if err == nil {
 				t.Errorf("Propose(% x): no error", batch)
@@ -307,7 +307,7 @@ func TestPublishesWaitForMemory(t *testing.T) {
 	for i := range uint64(batches) {
 		var b queue.Builder
 		b.Add([]queue.ID{q1}, &queue.Message{Body: body, TTL: queue.NoTTL})
-		log.Propose(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, i+1), func(a []queue.Answer, err error) {
+		log.Propose(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, i+1), func(a []queue.Result, err error) {
 			if err != nil || a[0].Status != queue.Applied || a[0].Seq != uint64(answered+1) {
 				t.Errorf("batch %d: %+v, %v", answered+1, a, err)
 			}

@@ -14,7 +14,7 @@ func TestQueueDeletionFreesDeadLetterMemory(t *testing.T) {
 		l := NewLog(1<<20, func([]queue.ID) {})
 		propose := func(batch []byte) (done *bool) {
 			done = new(bool)
-			l.Propose(batch, func([]queue.Answer, error) { *done = true })
+			l.Propose(batch, func([]queue.Result, error) { *done = true })
 			return done
 		}
 		publish := func(to queue.ID, session, seq uint64) (done *bool) {
@@ -48,7 +48,7 @@ func TestDeadLetterFanOutIsBounded(t *testing.T) {
 	for i := range uint64(1000) {
 		var b queue.Builder
 		b.Add([]queue.ID{queue.ID(i%100 + 1)}, &queue.Message{Body: make([]byte, 16<<10), TTL: queue.NoTTL, Hops: 1, Moves: true, Passed: true})
-		l.Propose(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, i+1), func(answers []queue.Answer, _ error) { refused += len(answers[0].Refused) })
+		l.Propose(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, i+1), func(answers []queue.Result, _ error) { refused += len(answers[0].Refused) })
 	}
 	if most := 2*l.limit + l.limit/stepParts; l.kept > most || l.kept < l.limit {
 		t.Errorf("%d bytes are kept, the limit is %d", l.kept, l.limit)

@@ -135,7 +135,7 @@ func (s *spilling) send(to []queue.ID, bodies ...[]byte) {
 		b.Add(to, &queue.Message{RoutingKey: "k", Body: body, TTL: queue.NoTTL})
 	}
 	s.seq++
-	s.log.Propose(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, s.seq), func(_ []queue.Answer, err error) {
+	s.log.Propose(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, s.seq), func(_ []queue.Result, err error) {
 		if err != nil {
 			s.t.Error(err)
 		}

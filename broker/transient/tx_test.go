@@ -11,7 +11,7 @@ func TestPreparedTransactionCanFinishAfterBeingSpilledToDisk(t *testing.T) {
 		step := func(step queue.TxStep, b *queue.Builder, want queue.TxStatus) {
 			t.Helper()
 			c := queue.Tx{Step: step, ID: queue.TxID{Coordinator: queue.Session{Incarnation: 2, Epoch: 1}, Number: 1}, Peers: []queue.TxTarget{{Group: 1}}}
-			s.log.Propose(queue.EncodeMixed(b.SealCarried(), c), func(answers []queue.Answer, err error) {
+			s.log.Propose(queue.EncodeMixed(b.SealCarried(), c), func(answers []queue.Result, err error) {
 				if err != nil || answers[0].Tx.Status != want {
 					t.Fatalf("step %d returned %+v, %v", step, answers, err)
 				}

@@ -21,7 +21,7 @@ func TestHeadroomKeepsAWriteAboveTheDiskLimit(t *testing.T) {
 		a.SetDiskFreeLimit(Limit{Bytes: DefaultDiskFreeLimit.Bytes - 5})
 		synctest.Wait()
 		expect("with a lower limit", 15)
-		if kind := a.Short("self"); kind != None {
+		if kind := a.PeerAlarms("self"); kind != None {
 			t.Errorf("a refused write raised the alarm %v", kind)
 		}
 		g.mu.Lock()

@@ -40,7 +40,7 @@ func TestMessagesInFlightRaiseTheAlarmThreshold(t *testing.T) {
 			for used, want := range map[uint64]Kind{step.threshold: None, step.threshold + 1: Memory} {
 				g.set(used, 1<<40)
 				a.poll()
-				if got := a.Short("self"); got != want || target != step.target {
+				if got := a.PeerAlarms("self"); got != want || target != step.target {
 					t.Errorf("%s, using %d: alarms %q and target %d, want %q and %d", step.name, used, got, target, want, step.target)
 				}
 			}

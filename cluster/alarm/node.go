@@ -282,8 +282,8 @@ func (a *Alarms) publish(renew bool) {
 	}
 }
 
-// Heard records the alarms that another node reports.
-func (a *Alarms) Heard(serverID string, k Kind) {
+// SetPeerAlarms records the alarms that another node reports.
+func (a *Alarms) SetPeerAlarms(serverID string, k Kind) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	old, known := a.others[serverID]
@@ -300,8 +300,8 @@ func (a *Alarms) Heard(serverID string, k Kind) {
 	}
 }
 
-// Gone clears the alarms of a node whose process has exited.
-func (a *Alarms) Gone(serverID string) { a.Heard(serverID, None) }
+// ClearPeerAlarms clears the alarms of a node whose process has exited.
+func (a *Alarms) ClearPeerAlarms(serverID string) { a.SetPeerAlarms(serverID, None) }
 
 // SetWatermark changes the memory watermark of this node until it restarts.
 func (a *Alarms) SetWatermark(l Limit) { a.set(func(s *Status) { s.Watermark = l }) }
@@ -320,7 +320,7 @@ func (a *Alarms) set(change func(*Status)) {
 func (a *Alarms) Measure() { wait.Signal(a.measure) }
 
 // LowDisk reports whether this node has a disk alarm.
-func (a *Alarms) LowDisk() bool { return a.Short(a.cfg.Self)&Disk != 0 }
+func (a *Alarms) LowDisk() bool { return a.PeerAlarms(a.cfg.Self)&Disk != 0 }
 
 // Status returns this node's latest measurements.
 func (a *Alarms) Status() Status {
@@ -329,8 +329,8 @@ func (a *Alarms) Status() Status {
 	return a.status
 }
 
-// Short returns the last known alarms of the given node.
-func (a *Alarms) Short(serverID string) Kind {
+// PeerAlarms returns the last known alarms of the given node.
+func (a *Alarms) PeerAlarms(serverID string) Kind {
 	if s := a.alarmed.Load(); s != nil {
 		return s.nodes[serverID]
 	}

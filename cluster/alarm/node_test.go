@@ -98,7 +98,7 @@ func TestMemoryAlarmFiresBeforeAFastPublisherExhaustsMemory(t *testing.T) {
 	const total, free = 256 << 20, 1 << 40
 	g := &gauge{used: 40 << 20, total: total, free: free}
 	run(t, g, func(t *testing.T, a *Alarms, _ *[]Kind) {
-		for used := uint64(40 << 20); a.Short("self") != Memory; used += 1 << 20 { // 1000 MiB a second
+		for used := uint64(40 << 20); a.PeerAlarms("self") != Memory; used += 1 << 20 { // 1000 MiB a second
 			if used >= total {
 				t.Error("the memory is full, and there is no alarm")
 				return
@@ -156,11 +156,11 @@ func TestAlarmsOnAMajorityOfReplicasBlockAQueue(t *testing.T) {
 			}
 		}
 		check(nil)
-		a.Heard("a", Disk) // node "a" leads queue 2 and hosts queue 3
+		a.SetPeerAlarms("a", Disk) // node "a" leads queue 2 and hosts queue 3
 		check(map[queue.ID]string{2: "low on disk", 3: "low on disk"})
-		a.Heard("b", Memory) // two of queue 1's three replicas, "a" and "b", now have an alarm
+		a.SetPeerAlarms("b", Memory) // two of queue 1's three replicas, "a" and "b", now have an alarm
 		check(map[queue.ID]string{1: "low on disk & memory", 2: "low on disk & memory", 3: "low on disk", 5: "low on disk & memory"})
-		a.Gone("a")
+		a.ClearPeerAlarms("a")
 		check(nil)
 		if got := a.Nodes(); len(got) != 1 || got["b"] != Memory {
 			t.Errorf("short: %v", got)
@@ -170,10 +170,10 @@ func TestAlarmsOnAMajorityOfReplicasBlockAQueue(t *testing.T) {
 
 func TestPeerAlarmExpiresUnlessRepeated(t *testing.T) {
 	run(t, &gauge{used: 1, total: 1000, free: 1 << 40}, func(t *testing.T, a *Alarms, _ *[]Kind) {
-		a.Heard("a", Memory)
+		a.SetPeerAlarms("a", Memory)
 		for range 10 {
 			second()
-			a.Heard("a", Memory)
+			a.SetPeerAlarms("a", Memory)
 			if got := reason(a, 3); got != "low on memory" {
 				t.Fatalf("repeated, and %q", got)
 			}
@@ -188,10 +188,10 @@ func TestPeerAlarmExpiresUnlessRepeated(t *testing.T) {
 
 func TestBlockedPublisherRechecksWithinASecond(t *testing.T) {
 	run(t, &gauge{used: 1, total: 1000, free: 1 << 40}, func(t *testing.T, a *Alarms, _ *[]Kind) {
-		a.Heard("a", Memory)
+		a.SetPeerAlarms("a", Memory)
 		_, changed, _ := a.Blocked([]queue.ID{3})
 		begin := time.Now()
-		a.Heard("a", Memory)
+		a.SetPeerAlarms("a", Memory)
 		select {
 		case <-changed:
 			t.Error("a repeated alarm woke a waiter")
@@ -202,7 +202,7 @@ func TestBlockedPublisherRechecksWithinASecond(t *testing.T) {
 			t.Errorf("woken after %v: the queue may have moved", passed)
 		}
 		_, changed, _ = a.Blocked([]queue.ID{3})
-		a.Heard("a", None)
+		a.SetPeerAlarms("a", None)
 		select {
 		case <-changed:
 		default:
@@ -249,7 +249,7 @@ func TestDiskFreeLimitIsRaisedToTheRequiredMinimum(t *testing.T) {
 		}
 		a.poll()
 		s := a.Status()
-		if alarmed := s.Alarms&Disk != 0; s.DiskFreeLimit != c.want || alarmed != (c.want > 0) || a.Short("self") != s.Alarms || a.Short("a") != None {
+		if alarmed := s.Alarms&Disk != 0; s.DiskFreeLimit != c.want || alarmed != (c.want > 0) || a.PeerAlarms("self") != s.Alarms || a.PeerAlarms("a") != None {
 			t.Errorf("limit %d: used is %d, want %d; alarms %v", c.limit, s.DiskFreeLimit, c.want, s.Alarms)
 		}
 	}

@@ -134,7 +134,7 @@ func (r *entryReader) prefetch(queues []*queue.Capture) error {
 		if err != nil {
 			return fmt.Errorf("log entry %d: %w", index, err)
 		}
-		r.prefetched[index] = slices.Clone(queue.Thin(batch, ordinals)) // Thin may return batch itself, which the next read overwrites
+		r.prefetched[index] = slices.Clone(queue.CompactBatch(batch, ordinals)) // it may return batch itself, which the next read overwrites
 		size += len(r.prefetched[index])
 	}
 	return nil

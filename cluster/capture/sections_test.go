@@ -60,7 +60,7 @@ func TestSmallQueuesShareOnePassOverTheLog(t *testing.T) {
 func TestAMissingMessageFailsTheBackup(t *testing.T) {
 	for _, queues := range []int{1, 2} {
 		captures, log := interleaved(t, queues, 1)
-		compacted := func(uint64) ([]byte, error) { return queue.Thin(log[0], nil), nil }
+		compacted := func(uint64) ([]byte, error) { return queue.CompactBatch(log[0], nil), nil }
 		err := writeSections(captures, time.Time{}, storage{payload: compacted}, func(backup.Record) error { return nil })
 		if !errors.Is(err, queue.ErrMalformed) {
 			t.Errorf("with %d queues: %v", queues, err)

@@ -26,7 +26,7 @@ type gatedLog struct {
 	mu sync.Mutex
 }
 
-func (l *gatedLog) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *gatedLog) Propose(batch []byte, done func([]queue.Result, error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.Log.Propose(batch, done)

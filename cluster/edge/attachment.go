@@ -217,7 +217,7 @@ func (a *attachment) resumption() []leader.Request {
 		s.numberModified(nil)
 		for kind, spans := range s.outcomes {
 			if len(spans) > 0 {
-				s.newSettle(leader.Answer(kind), 0)
+				s.newSettle(leader.Outcome(kind), 0)
 			}
 		}
 		uncommitted := append(sent[id], a.unsettled[firstNew:]...)

@@ -18,7 +18,7 @@ const operateTimeout = 5 * time.Second
 
 // Browse reads messages on the queue's leader without consuming them. It returns only messages that match filter, which the leader compiles
 // with Config.Match. An empty filter matches all messages.
-func (e *Edge) Browse(ctx context.Context, id queue.ID, b leader.Browse, filter string) (s leader.Sight, err error) {
+func (e *Edge) Browse(ctx context.Context, id queue.ID, b leader.Browse, filter string) (s leader.BrowsePage, err error) {
 	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Browse{Browse: &pb.BrowseCall{
 		After: b.After, Letters: b.Letters, Held: b.Held, Limit: uint32(b.Limit), Bytes: uint64(b.Bytes), Filter: filter,
 	}}})

@@ -145,7 +145,7 @@ var outcomes = []error{
 	6:  leader.ErrNotEmpty,
 	7:  leader.ErrSingleActive,
 	8:  leader.ErrStream,
-	9:  leader.ErrDying,
+	9:  leader.ErrDeleting,
 	10: leader.ErrFilterWithGroups,
 }
 
@@ -189,7 +189,7 @@ func fromSpans(rs []*pb.Span) []leader.Span {
 
 // refinedAnswer returns the wire code of an outcome that older releases do not know, or 0 if they know it. The code is sent along with
 // a.Basic(), the fallback outcome that those releases use.
-func refinedAnswer(a leader.Answer) uint32 {
+func refinedAnswer(a leader.Outcome) uint32 {
 	if a == a.Basic() {
 		return 0
 	}
@@ -306,7 +306,7 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 		return leader.Get{Sub: r.Get.Sub, Queue: queue.ID(r.Get.Queue), NoAck: r.Get.NoAck, RateWait: time.Duration(r.Get.RateWait)}, true
 	case *pb.ConsumeRequest_Settle:
 		return leader.Settle{Sub: r.Settle.Sub, Queue: queue.ID(r.Settle.Queue), Number: r.Settle.Number,
-			Answer: leader.Answer(cmp.Or(r.Settle.RefinedAnswer, r.Settle.Answer)), Spans: fromSpans(r.Settle.Spans),
+			Answer: leader.Outcome(cmp.Or(r.Settle.RefinedAnswer, r.Settle.Answer)), Spans: fromSpans(r.Settle.Spans),
 			Modification: fromModification(r.Settle.Modification), MaxDelay: time.Duration(r.Settle.MaxDelay)}, true
 	case *pb.ConsumeRequest_Drain:
 		return leader.Drain{Sub: r.Drain.Sub, KeepCredit: r.Drain.KeepCredit}, true

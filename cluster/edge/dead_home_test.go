@@ -31,7 +31,7 @@ func homeRig(t *testing.T) (e *Edge, log *transient.Log, home Target, gone *atom
 	return e, log, home, gone
 }
 
-func publishTo(t *testing.T, s *session, to confirm.Hearer, tag uint64) {
+func publishTo(t *testing.T, s *session, to confirm.Listener, tag uint64) {
 	t.Helper()
 	m := queue.Message{Body: []byte("m"), TTL: queue.NoTTL}
 	must(t, s.add(t.Context(), []queue.ID{1}, &m, confirm.Receipt{Confirms: to, Tag: tag}))

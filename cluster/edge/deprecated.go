@@ -35,3 +35,9 @@ func (e *Edge) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, si
 func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got, held *Subscription, err error) {
 	return e.Fetch(ctx, id, inflight.Get{NoAck: noAck, Memory: inflight.HolderOf(ctx)})
 }
+
+// Deprecated: Use PublishStats.
+type Way = PublishStats
+
+// Deprecated: Use PublishStats.
+func (e *Edge) Ways() []PublishStats { return e.PublishStats() }

@@ -160,7 +160,7 @@ func (r *streamRig) open(start leader.Start) leader.StreamReader {
 func (r *streamRig) figures() leader.Figures {
 	time.Sleep(time.Second)
 	engine, _, _ := r.l.Engine(1)
-	list, err := engine.These(r.t.Context(), []queue.ID{rigQueue})
+	list, err := engine.StatsOf(r.t.Context(), []queue.ID{rigQueue})
 	must(r.t, err)
 	return list[0]
 }
@@ -289,7 +289,7 @@ func TestStreamReaderIsAConsumerOfItsStream(t *testing.T) {
 		must(t, reader.Read(t.Context(), &buffer, 1))
 		synctest.Wait()
 		engine, _, _ := r.l.Engine(1)
-		if list, err := engine.These(t.Context(), []queue.ID{rigQueue}); err != nil || list[0].Unread != 2 {
+		if list, err := engine.StatsOf(t.Context(), []queue.ID{rigQueue}); err != nil || list[0].Unread != 2 {
 			t.Errorf("the first read was not reported at once: %+v, %v", list, err)
 		}
 		reader.Delivered(1)
@@ -321,7 +321,7 @@ func TestDirectConsumersSkipRemovedMessagesAndTheGapOfAForcedRecovery(t *testing
 			r := newStreamRig(t)
 			r.own.absent.Store(remote)
 			apply := func(c queue.Command) {
-				r.log.Propose(queue.EncodeCommands(c), func(_ []queue.Answer, err error) { must(t, err) })
+				r.log.Propose(queue.EncodeCommands(c), func(_ []queue.Result, err error) { must(t, err) })
 				r.change()
 			}
 			k := r.consume(leader.Consumer{Start: fromFirst})

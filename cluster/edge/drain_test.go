@@ -46,7 +46,7 @@ func TestDrainAndModifyRequestsAreAppliedOnceDespiteRandomFaults(t *testing.T) {
 			change()
 			for round := range uint32(10) {
 				annotations, drained := fmt.Appendf(nil, "round %d", round), make(chan leader.Drained, 2)
-				sub.Modify([]leader.Answer{leader.Fail, leader.Requeue}[round%2], 1, leader.Modification{Annotations: annotations})
+				sub.Modify([]leader.Outcome{leader.Fail, leader.Requeue}[round%2], 1, leader.Modification{Annotations: annotations})
 				sub.Credit(3, 0)
 				sub.Drain(false, func(ev leader.Drained) { drained <- ev })
 				for range 6 {

@@ -26,7 +26,7 @@ func (n flowNode) change(ctx context.Context, changes queue.FlowChanges) ([]queu
 		if !ok {
 			return nil, leader.ErrNotLeading
 		}
-		return leader.Flows{Engine: engine}.Change(ctx, queue.ChangeFlows{Epoch: peer.LifeOf(term), Changes: changes})
+		return leader.Flows{Engine: engine}.Change(ctx, queue.ChangeFlows{Epoch: peer.RecoveryEpochOf(term), Changes: changes})
 	}
 	conn, err := cfg.Conns.Conn(n.node)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // responseHandler handles the response to batch number seq, which was sent over link. It must not block.
-type responseHandler func(link *publishLink, a queue.Answer, seq uint64, err error)
+type responseHandler func(link *publishLink, a queue.Result, seq uint64, err error)
 
 // connect opens a link to the target's current leader.
 func (e *Edge) connect(ctx context.Context, t Target, handle responseHandler) (*publishLink, error) {
@@ -33,7 +33,7 @@ func (e *Edge) connectLocal(group uint64, handle responseHandler) (*publishLink,
 	}
 	link := &publishLink{node: e.cfg.Self.Node, stats: e.stats.forNode(e.cfg.Self.Node), broken: make(chan struct{}), close: func() {}}
 	link.send = func(f *flight) error {
-		engine.Publish(f.batch, func(a queue.Answer, err error) { handle(link, a, f.seq, err) })
+		engine.Publish(f.batch, func(a queue.Result, err error) { handle(link, a, f.seq, err) })
 		return nil
 	}
 	return link, nil
@@ -62,7 +62,7 @@ func (e *Edge) connectRemote(ctx context.Context, node string, group uint64, han
 			if err != nil {
 				return
 			}
-			a := queue.Answer{Status: queue.Status(r.Status), Refused: r.Refused}
+			a := queue.Result{Status: queue.Status(r.Status), Refused: r.Refused}
 			for _, id := range r.Sealed {
 				a.Sealed = append(a.Sealed, queue.ID(id))
 			}

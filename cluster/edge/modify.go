@@ -6,7 +6,7 @@ import (
 )
 
 // Modify requeues or rejects one delivery, applying the consumer's changes to the message. It never blocks, and needs cluster level 3.
-func (h *Subscription) Modify(outcome leader.Answer, seq uint64, m leader.Modification) {
+func (h *Subscription) Modify(outcome leader.Outcome, seq uint64, m leader.Modification) {
 	s := h.s
 	if s.reads() {
 		s.settleRead(queue.Range{First: seq, Last: seq})

@@ -27,12 +27,12 @@ func (m *movedMessage) Confirmed(_ []uint64, err error) {
 	default:
 		m.deletions.unstored.Add(deleted)
 	}
-	m.receipt.Tell(err)
+	m.receipt.Notify(err)
 }
 
 // movedPart tracks the outcome of a movedMessage at one Target.
 type movedPart struct {
-	confirm.Hearer
+	confirm.Listener
 	message *movedMessage
 	queues  []queue.ID
 }

@@ -95,7 +95,7 @@ func TestMovedMessageIsConfirmedIfAnyQueueStoresIt(t *testing.T) {
 				return target, defined && id != justDeleted
 			}
 			for _, g := range r.groups[1:] {
-				g.Log.Propose(queue.EncodeCommands(queue.Level{Level: level.Fourth}, queue.Seal{Queue: sealed}, queue.Seal{Queue: sealedToo}), func([]queue.Answer, error) {})
+				g.Log.Propose(queue.EncodeCommands(queue.Level{Level: level.Fourth}, queue.Seal{Queue: sealed}, queue.Seal{Queue: sealedToo}), func([]queue.Result, error) {})
 			}
 			for check, want := range map[*queue.DuplicateCheck]error{nil: nil, queue.NeverDuplicate(): c.want} {
 				must(t, e.Publish(r.ctx, c.to, &queue.Message{DuplicateCheck: check}, confirm.Receipt{Confirms: result}))

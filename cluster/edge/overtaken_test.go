@@ -30,7 +30,7 @@ func TestReadersLearnOfRetentionButNotOfUnusedOffsets(t *testing.T) {
 			r := newStreamRig(t)
 			r.own.absent.Store(remote)
 			apply := func(c queue.Command) {
-				r.log.Propose(queue.EncodeCommands(c), func(_ []queue.Answer, err error) { must(t, err) })
+				r.log.Propose(queue.EncodeCommands(c), func(_ []queue.Result, err error) { must(t, err) })
 				r.change()
 			}
 			k := overtakenConsumer{got: make(chan overtake, 10)}

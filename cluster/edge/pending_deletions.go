@@ -39,7 +39,7 @@ type deferredConfirms struct {
 // completeUnstored confirms a publish whose queue was deleted after routing, or rejects it if r.MustStore is set.
 func (d *pendingDeletions) completeUnstored(r confirm.Receipt) {
 	if r.MustStore {
-		r.Tell(ErrRefused)
+		r.Notify(ErrRefused)
 		return
 	}
 	queues := 1
@@ -47,7 +47,7 @@ func (d *pendingDeletions) completeUnstored(r confirm.Receipt) {
 		queues = len(part.queues)
 	}
 	d.countUnstored(r, queues)
-	r.Tell(nil)
+	r.Notify(nil)
 }
 
 // put defers the confirms in b until the given queues are deleted. It returns false if too many confirms are already deferred.
@@ -162,7 +162,7 @@ func (e *Edge) awaitDeletion(f *flight, sealed []queue.ID, refused []int) {
 				continue
 			}
 			if r := f.receipts[arrival]; r.MustStore {
-				r.Tell(ErrRefused)
+				r.Notify(ErrRefused)
 			} else {
 				b.receipts = append(b.receipts, r)
 			}

@@ -64,7 +64,7 @@ func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Mes
 		targetOf = append(targetOf, i)
 	}
 	if len(targets) == 0 {
-		r.Tell(nil)
+		r.Notify(nil)
 		return nil
 	}
 	r = r.Split(len(targets))
@@ -122,7 +122,7 @@ func (e *Edge) onward(t *Target, m *queue.Message) *queue.Message {
 func complete(receipts []confirm.Receipt, refused []int, err error) {
 	tags := make([]uint64, min(len(receipts), 256))
 	n := 0
-	var to confirm.Hearer
+	var to confirm.Listener
 	flush := func() {
 		if n > 0 {
 			to.Confirmed(tags[:n], err)
@@ -139,7 +139,7 @@ func complete(receipts []confirm.Receipt, refused []int, err error) {
 		if len(refused) > 0 && refused[0] == i {
 			refused = refused[1:]
 			flush()
-			r.Tell(ErrRefused)
+			r.Notify(ErrRefused)
 			continue
 		}
 		if r.Confirms != to || n == len(tags) {

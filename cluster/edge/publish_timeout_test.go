@@ -86,15 +86,15 @@ type silentLog struct {
 	*slowLog
 	mu      sync.Mutex
 	on      bool
-	waiting []func([]queue.Answer, error)
+	waiting []func([]queue.Result, error)
 }
 
-func (l *silentLog) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *silentLog) Propose(batch []byte, done func([]queue.Result, error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.on {
 		l.waiting = append(l.waiting, done)
-		done = func([]queue.Answer, error) {}
+		done = func([]queue.Result, error) {}
 	}
 	l.slowLog.Propose(batch, done)
 }

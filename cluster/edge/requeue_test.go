@@ -111,7 +111,7 @@ func (c *returners) giveBack(rng *rand.Rand) {
 	i := rng.Intn(len(c.held))
 	m := c.held[i]
 	c.held = slices.Delete(c.held, i, i+1)
-	answer := []leader.Answer{leader.Requeue, leader.Fail, leader.Unseen}[rng.Intn(3)]
+	answer := []leader.Outcome{leader.Requeue, leader.Fail, leader.Unseen}[rng.Intn(3)]
 	counts := c.answered[m.seq]
 	if answer != leader.Unseen {
 		counts.returned++
@@ -131,9 +131,9 @@ type stepLog struct {
 	proposed, applied []func()
 }
 
-func (l *stepLog) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *stepLog) Propose(batch []byte, done func([]queue.Result, error)) {
 	l.add(&l.proposed, func() {
-		l.Log.Propose(batch, func(answers []queue.Answer, err error) {
+		l.Log.Propose(batch, func(answers []queue.Result, err error) {
 			l.add(&l.applied, func() { done(answers, err) })
 		})
 	})

@@ -81,8 +81,8 @@ var errLinkBroken = errors.New("lost the connection to the queue's leader")
 
 // attempt sends batches to the current leader. The retry result is true if another attempt may succeed.
 func (r *restorer) attempt(ctx context.Context, t Target) (retry bool, err error) {
-	responses := make(chan queue.Answer, restoreFlights) // a link responds at most once to each batch, in order
-	link, err := r.e.connect(ctx, t, func(link *publishLink, a queue.Answer, seq uint64, err error) {
+	responses := make(chan queue.Result, restoreFlights) // a link responds at most once to each batch, in order
+	link, err := r.e.connect(ctx, t, func(link *publishLink, a queue.Result, seq uint64, err error) {
 		a.Seq = seq
 		if err != nil {
 			a.Status = 0
@@ -151,7 +151,7 @@ func (r *restorer) read() {
 }
 
 // handle processes the leader's response to the oldest unconfirmed batch. a.Status is 0 if the outcome is unknown.
-func (r *restorer) handle(a queue.Answer) (retry bool, err error) {
+func (r *restorer) handle(a queue.Result) (retry bool, err error) {
 	if a.Seq != r.flights[0].seq {
 		return true, errLinkBroken
 	}

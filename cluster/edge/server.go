@@ -74,7 +74,7 @@ func (s *Server) batches(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.P
 		// already limit these batches.
 		memory := reservation{bytes: len(r.Batch)}
 		s.edge.publishing.charge(memory.bytes)
-		engine.Publish(r.Batch, func(a queue.Answer, err error) {
+		engine.Publish(r.Batch, func(a queue.Result, err error) {
 			s.edge.publishing.release(memory)
 			if err != nil {
 				fail()

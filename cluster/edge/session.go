@@ -100,7 +100,7 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	if r.Admitted {
 		s.unconfirmed.overdraw(size)
 	} else if err := s.unconfirmed.acquire(ctx, size, r.MayFail); errors.Is(err, ErrUnanswered) {
-		r.Tell(err)
+		r.Notify(err)
 		return nil
 	} else if err != nil {
 		return err
@@ -308,7 +308,7 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 }
 
 // handleResponse handles the leader's response to a batch sent over the given link.
-func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, err error) {
+func (s *session) handleResponse(link *publishLink, a queue.Result, seq uint64, err error) {
 	switch {
 	case err != nil:
 		link.fail()

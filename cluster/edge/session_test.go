@@ -29,7 +29,7 @@ type flakyLog struct {
 
 var errShaken = errors.New("leadership lost")
 
-func (l *flakyLog) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *flakyLog) Propose(batch []byte, done func([]queue.Result, error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch n := l.rng.Intn(10); {
@@ -40,7 +40,7 @@ func (l *flakyLog) Propose(batch []byte, done func([]queue.Answer, error)) {
 	case n == 1:
 		done(nil, errShaken)
 	default:
-		l.Log.Propose(batch, func([]queue.Answer, error) {})
+		l.Log.Propose(batch, func([]queue.Result, error) {})
 		done(nil, errShaken)
 	}
 }
@@ -184,7 +184,7 @@ type stoppableLog struct {
 	over atomic.Bool
 }
 
-func (l *stoppableLog) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *stoppableLog) Propose(batch []byte, done func([]queue.Result, error)) {
 	if l.over.Load() {
 		done(nil, leader.ErrNotLeading)
 		return

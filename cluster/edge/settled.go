@@ -44,7 +44,7 @@ func (s *subscription) settled() bool {
 // hasUnsentOutcomes reports whether s has unsent outcomes that need a commit, which is all kinds but Unseen. The caller holds a.mu.
 func (s *subscription) hasUnsentOutcomes() bool {
 	for answer, spans := range s.outcomes {
-		if len(spans) > 0 && leader.Answer(answer) != leader.Unseen {
+		if len(spans) > 0 && leader.Outcome(answer) != leader.Unseen {
 			return true
 		}
 	}

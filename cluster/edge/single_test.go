@@ -64,7 +64,7 @@ func TestSuccessorWaitsForDeliveriesInFlight(t *testing.T) {
 		name      string
 		exclusive bool
 		groups    bool
-		outcome   leader.Answer
+		outcome   leader.Outcome
 		want      []string
 	}{
 		{"single active consumer", false, false, leader.Requeue, []string{"1*", "2", "3"}},

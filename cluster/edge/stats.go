@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Way holds statistics for the publishes from this node to one leader node. The leader may be local.
-type Way struct {
+// PublishStats holds statistics for the publishes from this node to one leader node. The leader may be local.
+type PublishStats struct {
 	Node              string // ServerID
 	Messages, Batches uint64
 	Waited            time.Duration // total time spent waiting for responses to the batches
@@ -41,13 +41,15 @@ func (w *nodeStats) record(f *flight) {
 	w.waited.Add(uint64(time.Since(f.sent)))
 }
 
-// Ways returns the publish statistics for each leader node, in no particular order. The counters cover this process's lifetime.
-func (e *Edge) Ways() []Way {
+// PublishStats returns the publish statistics for each leader node, in no particular order. The counters cover this process's lifetime.
+func (e *Edge) PublishStats() []PublishStats {
 	e.stats.mu.Lock()
 	defer e.stats.mu.Unlock()
-	list := make([]Way, 0, len(e.stats.to))
+	list := make([]PublishStats, 0, len(e.stats.to))
 	for node, w := range e.stats.to {
-		list = append(list, Way{Node: node, Messages: w.messages.Load(), Batches: w.batches.Load(), Waited: time.Duration(w.waited.Load())})
+		list = append(list, PublishStats{
+			Node: node, Messages: w.messages.Load(), Batches: w.batches.Load(), Waited: time.Duration(w.waited.Load()),
+		})
 	}
 	return list
 }

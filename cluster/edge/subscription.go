@@ -159,7 +159,7 @@ type Subscription struct{ s *subscription }
 func (s *subscription) reads() bool { return s.consumer.Start.From != 0 }
 
 // Settle acknowledges, rejects or requeues deliveries. It never blocks.
-func (h *Subscription) Settle(kind leader.Answer, ranges []queue.Range) {
+func (h *Subscription) Settle(kind leader.Outcome, ranges []queue.Range) {
 	s := h.s
 	if s.reads() {
 		s.settleRead(ranges...)
@@ -246,7 +246,7 @@ func (h *Subscription) Active() bool {
 
 // Release ends the subscription and requeues its unacknowledged messages with the given outcome. The outcome determines whether they count
 // as failed deliveries.
-func (h *Subscription) Release(held leader.Answer) {
+func (h *Subscription) Release(held leader.Outcome) {
 	s := h.s
 	s.a.mu.Lock()
 	defer s.a.mu.Unlock()
@@ -274,7 +274,7 @@ func (h *Subscription) Released(ctx context.Context) error {
 }
 
 // release requeues all unacknowledged messages. The caller holds a.mu.
-func (s *subscription) release(held leader.Answer) {
+func (s *subscription) release(held leader.Outcome) {
 	if s.state >= releasing {
 		return
 	}
@@ -296,7 +296,7 @@ func (s *subscription) release(held leader.Answer) {
 }
 
 // recordOutcomes records the outcome of deliveries. The caller holds a.mu.
-func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) {
+func (s *subscription) recordOutcomes(kind leader.Outcome, ranges []queue.Range) {
 	for _, r := range ranges {
 		for seq := r.First; seq <= r.Last; seq++ {
 			s.recordOutcome(kind, seq)
@@ -319,7 +319,7 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 }
 
 // recordOutcome records the outcome of one message. It ignores a message not held by s. The caller holds a.mu.
-func (s *subscription) recordOutcome(kind leader.Answer, seq uint64) {
+func (s *subscription) recordOutcome(kind leader.Outcome, seq uint64) {
 	if returned, ok := s.unacked.Lookup(seq); ok {
 		s.unacked.Delete(seq)
 		s.outcomes[kind] = appendSpan(s.outcomes[kind], seq, returned)
@@ -342,8 +342,8 @@ func (s *subscription) flush(requests []leader.Request, maxDelay time.Duration) 
 	}
 	requests = s.numberModified(requests)
 	for kind, spans := range s.outcomes {
-		if len(spans) > 0 && leader.Answer(kind) != leader.Unseen {
-			requests = append(requests, s.newSettle(leader.Answer(kind), maxDelay))
+		if len(spans) > 0 && leader.Outcome(kind) != leader.Unseen {
+			requests = append(requests, s.newSettle(leader.Outcome(kind), maxDelay))
 		}
 	}
 	requests = s.flushCancel(s.appendProgress(requests))
@@ -384,7 +384,7 @@ func (s *subscription) finishRelease() {
 }
 
 // newSettle turns the unsent outcomes of one kind into a numbered Settle request. The caller holds a.mu.
-func (s *subscription) newSettle(kind leader.Answer, maxDelay time.Duration) leader.Settle {
+func (s *subscription) newSettle(kind leader.Outcome, maxDelay time.Duration) leader.Settle {
 	settle := s.number(leader.Settle{Sub: s.id, Queue: s.queue, Answer: kind, Spans: s.outcomes[kind]})
 	s.outcomes[kind] = nil
 	settle.MaxDelay = maxDelay // not in the copy in a.unsettled, because a resent settlement has already waited

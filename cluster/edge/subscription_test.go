@@ -247,8 +247,8 @@ type slowLog struct {
 	waiting []func()
 }
 
-func (l *slowLog) Propose(batch []byte, done func([]queue.Answer, error)) {
-	l.Log.Propose(batch, func(answers []queue.Answer, err error) {
+func (l *slowLog) Propose(batch []byte, done func([]queue.Result, error)) {
+	l.Log.Propose(batch, func(answers []queue.Result, err error) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if l.holding {

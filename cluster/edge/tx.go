@@ -25,7 +25,7 @@ type Transaction struct {
 // Settlement acknowledges, rejects or requeues some of a subscription's deliveries as part of a transaction.
 type Settlement struct {
 	Subscription *Subscription
-	Outcome      leader.Answer
+	Outcome      leader.Outcome
 	Ranges       []queue.Range
 }
 

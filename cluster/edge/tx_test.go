@@ -159,7 +159,7 @@ func (r *txRig) lead(id uint64) {
 	}
 }
 
-func (g *txGroup) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (g *txGroup) Propose(batch []byte, done func([]queue.Result, error)) {
 	fault, r := noFault, g.rig
 	if commands, _ := queue.Decode(batch); len(commands) == 1 {
 		r.mu.Lock()
@@ -179,7 +179,7 @@ func (g *txGroup) Propose(batch []byte, done func([]queue.Answer, error)) {
 	case stepLost, crashBefore:
 		done(nil, errShaken)
 	case replyLost:
-		g.Log.Propose(batch, func([]queue.Answer, error) { done(nil, errShaken) })
+		g.Log.Propose(batch, func([]queue.Result, error) { done(nil, errShaken) })
 	case slowStep, crashAndLateStep: // unlike a real log, let other entries overtake the step
 		g.order <- struct{}{}
 		r.running.Go(func() {
@@ -242,7 +242,7 @@ func (r *txRig) leftovers() (prepared, decisions, records int) {
 }
 
 // take gets a message from the input queue. The returned transaction settles that message and copies it to the given queues.
-func (r *txRig) take(e *Edge, outcome leader.Answer, to ...queue.ID) (tx Transaction, ok bool) {
+func (r *txRig) take(e *Edge, outcome leader.Outcome, to ...queue.ID) (tx Transaction, ok bool) {
 	got, held, err := e.Fetch(e.ctx, txInput, inflight.Get{})
 	if err != nil || !got.OK {
 		return tx, false
@@ -413,7 +413,7 @@ func TestRequeuesInATransactionCountTowardTheDeliveryLimit(t *testing.T) {
 		r.configure(txInput, queue.Settings{Quorum: true, DeliveryLimit: queue.Limit{Set: true, N: 1}, DeadLetters: true})
 		r.fill(txInput, "a", "b")
 		for i, step := range []struct {
-			outcome leader.Answer
+			outcome leader.Outcome
 			want    leader.Counts
 		}{
 			{leader.Requeue, leader.Counts{Ready: 2}},

@@ -25,7 +25,7 @@ func (e *Edge) Uncommitted() map[Target]int {
 }
 
 func (a *attachment) uncommitted() (n int) {
-	count := func(answer leader.Answer, spans []leader.Span) {
+	count := func(answer leader.Outcome, spans []leader.Span) {
 		if answer == leader.Unseen || answer == leader.Interrupt {
 			return
 		}
@@ -40,7 +40,7 @@ func (a *attachment) uncommitted() (n int) {
 	}
 	for _, s := range a.subs {
 		for answer, spans := range s.outcomes {
-			count(leader.Answer(answer), spans)
+			count(leader.Outcome(answer), spans)
 		}
 		for _, u := range s.modified {
 			count(u.Answer, u.Spans)

@@ -88,7 +88,7 @@ func (h *Host) storedSegments(group uint64) ([]queue.Segment, error) {
 	if g, ok := h.Group(group); ok {
 		return g.archive.Segments(), nil
 	}
-	if h.Damaged()[group] == nil {
+	if h.CorruptReplicas()[group] == nil {
 		return nil, errors.New("the node has no replica of the queue group")
 	}
 	snapshots, err := h.cfg.Snapshots(group)

@@ -400,7 +400,7 @@ func TestReplayFromAnOldSnapshotKeepsTheFiles(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		c.awaitFiles(2, c.ps...)
 		c.checkStream(p, messagesPerSegment+1)
-		if p.host.rebuilt.Load() > 0 || len(p.host.Damaged()) > 0 {
+		if p.host.rebuilt.Load() > 0 || len(p.host.CorruptReplicas()) > 0 {
 			t.Fatal("the replica was treated as corrupt")
 		}
 	})

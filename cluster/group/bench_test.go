@@ -30,7 +30,7 @@ func BenchmarkPropose(b *testing.B) {
 		batch := builder.Seal(queue.Session{Incarnation: 1, Epoch: 1}, uint64(i+1))
 		slots <- struct{}{}
 		pending.Add(1)
-		l.group.Propose(batch, func(answers []queue.Answer, err error) {
+		l.group.Propose(batch, func(answers []queue.Result, err error) {
 			defer pending.Done()
 			<-slots
 			if err != nil || answers[0].Status != queue.Applied {
@@ -41,7 +41,7 @@ func BenchmarkPropose(b *testing.B) {
 			first := uint64(i-15)*messages + 1
 			l.group.Propose(queue.EncodeCommands(queue.Settle{
 				Queue: theQueue, Kind: queue.Ack, Ranges: []queue.Range{{First: first, Last: first + 16*messages - 1}}, Bytes: 16 * messages * 1024,
-			}), func([]queue.Answer, error) {})
+			}), func([]queue.Result, error) {})
 		}
 	}
 	pending.Wait()

@@ -37,7 +37,7 @@ func TestFlippedBitIsRepairedFromOtherReplicas(t *testing.T) {
 					readAll(t, broken)
 				}
 				time.Sleep(5 * time.Second)
-				if broken.reopened() != first || len(broken.host.Damaged()) > 0 {
+				if broken.reopened() != first || len(broken.host.CorruptReplicas()) > 0 {
 					rebuilt++
 				}
 				await(t, "an open replica", time.Minute, func() bool { return broken.reopened() != nil })

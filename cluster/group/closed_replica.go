@@ -39,7 +39,7 @@ func (s repairServer) Closed(_ context.Context, request *pb.RepairClosedRequest)
 }
 
 func (h *Host) inspectClosed(id uint64) (peer.ClosedReplica, error) {
-	if h.Damaged()[id] == nil {
+	if h.CorruptReplicas()[id] == nil {
 		return peer.ClosedReplica{}, nil
 	}
 	h.mu.Lock()
@@ -122,13 +122,13 @@ func (h *Host) setSalvaged(id uint64, salvaged bool) {
 	h.salvaged[id] = salvaged
 }
 
-// VotesLost re-creates a replica's lost hard state (term and vote). A sole voter keeps running, because no other replica can lead. Any
-// other replica is discarded and resynchronized as if it were corrupt.
+// RecoverHardState re-creates a replica's lost hard state (term and vote). A sole voter keeps running, because no other replica can lead.
+// Any other replica is discarded and resynchronized as if it were corrupt.
 //
 // Having forgotten its vote, the replica may vote twice in one term, but this cannot elect two leaders. Before the replica rejoins, a
 // majority of the others commit an entry that removes it. The candidate that got the forgotten vote campaigned before that entry existed,
 // so its log lacks the entry. That majority therefore rejects the candidate, which can no longer win.
-func VotesLost(self string, stable raft.StableStore, entries Entries, snapshots raft.SnapshotStore) error {
+func RecoverHardState(self string, stable raft.StableStore, entries Entries, snapshots raft.SnapshotStore) error {
 	term, servers, err := stored(entries, snapshots)
 	if err != nil && !errors.Is(err, log.ErrCorrupt) {
 		return err
@@ -137,7 +137,7 @@ func VotesLost(self string, stable raft.StableStore, entries Entries, snapshots 
 	if err != nil || len(servers) == 0 || slices.ContainsFunc(servers, otherThan(self)) {
 		failed = stable.SetUint64(keyDiscardStep, stepMarked)
 	}
-	return errors.Join(failed, stable.SetUint64(keyTerm, term), stable.SetUint64(keyEpoch, peer.LifeOf(term)))
+	return errors.Join(failed, stable.SetUint64(keyTerm, term), stable.SetUint64(keyEpoch, peer.RecoveryEpochOf(term)))
 }
 
 // Alone reports whether the stored log and snapshots list "self" as the group's only voter.

@@ -72,7 +72,7 @@ func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 		}
 		ps := w.startThree()
 		for _, p := range ps {
-			if corrupt := p.host.Damaged(); len(corrupt) > 0 {
+			if corrupt := p.host.CorruptReplicas(); len(corrupt) > 0 {
 				t.Fatalf("%s: %v", p.id, corrupt)
 			}
 		}
@@ -99,7 +99,7 @@ func TestReplicaIsNotBootstrappedAgainAfterPossibleDataLoss(t *testing.T) {
 		rest[0].stop()
 		broken = w.start(broken.id, three...)
 		time.Sleep(time.Minute)
-		if len(broken.host.Damaged()) != 1 || rest[1].leads.Load() > 0 {
+		if len(broken.host.CorruptReplicas()) != 1 || rest[1].leads.Load() > 0 {
 			t.Error("the replica votes although it has lost its votes")
 		}
 		ps = []*process{w.start(rest[0].id, three...), rest[1], broken}
@@ -123,8 +123,8 @@ func TestSoleReplicaKeepsItsDataAfterATemporaryReadError(t *testing.T) {
 		must(t, w.disks[p.id].fs.Spoil("log/0000000000000001.seg", 0))
 		p = w.start(p.id, three[0])
 		time.Sleep(time.Minute)
-		if p.reopened() != nil || len(p.host.Damaged()) != 1 {
-			t.Fatalf("corrupt: %v", p.host.Damaged())
+		if p.reopened() != nil || len(p.host.CorruptReplicas()) != 1 {
+			t.Fatalf("corrupt: %v", p.host.CorruptReplicas())
 		}
 		p.kill()
 		w.disks[p.id].fs = well
@@ -206,7 +206,7 @@ func TestCorruptEntryIsNeverApplied(t *testing.T) {
 				for _, p := range rest {
 					ps = append(ps, w.start(p.id, three...))
 				}
-				await(t, "a rebuilt replica", 2*time.Minute, func() bool { return broken.host.Figures().Rebuilt > 0 && broken.reopened() != nil })
+				await(t, "a rebuilt replica", 2*time.Minute, func() bool { return broken.host.Stats().Rebuilt > 0 && broken.reopened() != nil })
 				reconcile(t, ps, three...)
 				mustPropose(t, awaitLeading(t, ps), large(61))
 				awaitEqual(t, ps)

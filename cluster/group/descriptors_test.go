@@ -53,7 +53,7 @@ func TestReplicasWaitForAFreeFileDescriptor(t *testing.T) {
 		ps[0] = short
 		awaitLeading(t, ps)
 		awaitEqual(t, ps)
-		if f := short.host.Figures(); f.Rebuilt+uint64(f.Damaged) > 0 {
+		if f := short.host.Stats(); f.Rebuilt+uint64(f.Damaged) > 0 {
 			t.Errorf("%d replicas were rebuilt, %d are corrupt", f.Rebuilt, f.Damaged)
 		}
 		if got := bodies(t, short); len(got) != 61 {
@@ -78,14 +78,14 @@ func TestDescriptorShortageDoesNotMarkAReplicaCorrupt(t *testing.T) {
 		w.disks[short.id].snapshots.clear()
 		disk := w.disks[short.id].fs
 		disk.FailOpens(syscall.EMFILE)
-		if err := short.host.Ensure(theGroup, three); err == nil || len(short.host.Damaged()) > 0 {
-			t.Errorf("ensure: %v, corrupt: %v", err, short.host.Damaged())
+		if err := short.host.Ensure(theGroup, three); err == nil || len(short.host.CorruptReplicas()) > 0 {
+			t.Errorf("ensure: %v, corrupt: %v", err, short.host.CorruptReplicas())
 		}
 		disk.FailOpens(nil)
 		must(t, short.host.Ensure(theGroup, three))
 		short.group = short.reopened()
 		awaitEqual(t, append(without(ps, ps[0])[:0:0], l, short))
-		if f := short.host.Figures(); f.Rebuilt > 0 {
+		if f := short.host.Stats(); f.Rebuilt > 0 {
 			t.Errorf("%d replicas were rebuilt", f.Rebuilt)
 		}
 	})
@@ -115,8 +115,8 @@ func TestDescriptorShortageDoesNotRestoreAnOlderSnapshot(t *testing.T) {
 			return nil
 		}
 		snapshotStore.mu.Unlock()
-		if err := short.host.Ensure(theGroup, three); !errors.Is(err, syscall.EMFILE) || len(short.host.Damaged()) > 0 {
-			t.Errorf("ensure: %v, corrupt: %v", err, short.host.Damaged())
+		if err := short.host.Ensure(theGroup, three); !errors.Is(err, syscall.EMFILE) || len(short.host.CorruptReplicas()) > 0 {
+			t.Errorf("ensure: %v, corrupt: %v", err, short.host.CorruptReplicas())
 		}
 		must(t, short.host.Ensure(theGroup, three))
 		short.group = short.reopened()

@@ -25,9 +25,8 @@
 //
 // # Terms in exported names
 //
-// Life is a recovery epoch, and its Heir is the recovery source (epoch.go). Adopt ingests a snapshot payload.
-// Damaged means corrupt, and Rebuild resynchronizes a replica. Expel removes a replica from its group. Yield makes
-// a node ineligible for leadership, and HandOver transfers leadership. Figures are statistics.
+// Some released fields and interface methods use older terms. Life is a recovery epoch, and Heir is its recovery source. Adopt ingests a
+// snapshot payload. Damaged means corrupt. Expel removes a replica from its group, and Yield makes a node ineligible for leadership.
 //
 // # Locks
 //

@@ -79,10 +79,10 @@ func TestEntryIsSentEarlyWhileThePreviousEntryIsInFlight(t *testing.T) {
 			disks.delays.Store(f.id, 14*time.Millisecond)
 		}
 		done := make(chan error, 2)
-		a.group.Propose(numbered(2), func(_ []queue.Answer, err error) { done <- err })
+		a.group.Propose(numbered(2), func(_ []queue.Result, err error) { done <- err })
 		time.Sleep(11 * time.Millisecond) // only the leader has stored the entry
 		disks.delays.Store(a.id, 100*time.Millisecond)
-		a.group.Propose(numbered(3), func(_ []queue.Answer, err error) { done <- err })
+		a.group.Propose(numbered(3), func(_ []queue.Result, err error) { done <- err })
 		time.Sleep(99 * time.Millisecond)
 		for _, f := range followers {
 			if last := f.group.raft.LastIndex(); last != committed+2 {
@@ -104,7 +104,7 @@ func TestLeaderDoesNotCommitAnEntryBeforeStoringIt(t *testing.T) {
 		committed := a.group.raft.CommitIndex()
 		disks.delays.Store(a.id, 300*time.Millisecond)
 		done := make(chan error, 1)
-		a.group.Propose(numbered(2), func(_ []queue.Answer, err error) { done <- err })
+		a.group.Propose(numbered(2), func(_ []queue.Result, err error) { done <- err })
 		time.Sleep(299 * time.Millisecond)
 		synctest.Wait()
 		for _, f := range followers {
@@ -158,7 +158,7 @@ func TestReplicasStayConsistentWhenTheLeaderSendsEntriesBeforeSyncingThem(t *tes
 			for range 1 + round%4*30 {
 				want = append(want, uint64(len(want)+1))
 				burst.Add(1)
-				a.group.Propose(numbered(uint64(len(want))), func(_ []queue.Answer, err error) {
+				a.group.Propose(numbered(uint64(len(want))), func(_ []queue.Result, err error) {
 					defer burst.Done()
 					if err != nil {
 						t.Error(err)

@@ -14,11 +14,11 @@ func TestIneligibleNodeLeadsNoGroup(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()
 		w.prefer(l.id)
-		l.host.Yield(true)
+		l.host.SetIneligible(true)
 		start := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		if left := l.host.HandOver(ctx); left != 0 {
+		if left := l.host.TransferLeadership(ctx); left != 0 {
 			t.Errorf("%d leaderships are left", left)
 		}
 		awaitLeading(t, without(ps, l))
@@ -33,7 +33,7 @@ func TestIneligibleNodeLeadsNoGroup(t *testing.T) {
 		if l.led.Load() != led {
 			t.Error("a node that yields has led")
 		}
-		l.host.Yield(false)
+		l.host.SetIneligible(false)
 		if took := await(t, "leading where it should be", time.Minute, func() bool { return l.leads.Load() == 1 }); took > 20*time.Second {
 			t.Errorf("leads again after %v", took)
 		}
@@ -45,10 +45,10 @@ func TestLeadershipTransferGivesUpIfNoNodeIsEligible(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()
 		for _, p := range ps {
-			p.host.Yield(true)
+			p.host.SetIneligible(true)
 		}
 		start := time.Now()
-		if left := l.host.HandOver(t.Context()); left != 1 {
+		if left := l.host.TransferLeadership(t.Context()); left != 1 {
 			t.Errorf("%d leaderships are left", left)
 		}
 		if took := time.Since(start); took > 3*time.Second {
@@ -65,16 +65,16 @@ func TestLeaderDoesNotAttemptATransferToAnIneligibleNode(t *testing.T) {
 		ps, l := w.startWithQueue()
 		w.yield(three...)
 		for _, p := range ps {
-			p.host.Yield(true)
+			p.host.SetIneligible(true)
 		}
-		if left := l.host.HandOver(t.Context()); left != 1 || l.resigned.Load() != 0 {
+		if left := l.host.TransferLeadership(t.Context()); left != 1 || l.resigned.Load() != 0 {
 			t.Errorf("%d leaderships are left, it resigned %d times", left, l.resigned.Load())
 		}
 		mustPropose(t, l, numbered(1))
 		to := without(ps, l)[1]
-		to.host.Yield(false)
+		to.host.SetIneligible(false)
 		w.yield(l.id, without(ps, l)[0].id)
-		if left := l.host.HandOver(t.Context()); left != 0 {
+		if left := l.host.TransferLeadership(t.Context()); left != 0 {
 			t.Errorf("%d leaderships are left", left)
 		}
 		await(t, "leadership on an eligible node", 5*time.Second, func() bool { return to.leads.Load() == 1 })
@@ -87,20 +87,20 @@ func TestRefusedTransferCanSucceedLaterInTheSameTerm(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()
 		for _, p := range ps {
-			p.host.Yield(true)
+			p.host.SetIneligible(true)
 		}
-		if left := l.host.HandOver(t.Context()); left != 1 {
+		if left := l.host.TransferLeadership(t.Context()); left != 1 {
 			t.Fatalf("%d leaderships are left", left)
 		}
 		term := l.group.Status().Term
 		for _, p := range without(ps, l) {
-			p.host.Yield(false)
+			p.host.SetIneligible(false)
 		}
 		time.Sleep(refusedPause + time.Second)
 		if now := l.group.Status().Term; now != term || l.leads.Load() != 1 {
 			t.Fatalf("term %d, before %d; leads: %d", now, term, l.leads.Load())
 		}
-		if left := l.host.HandOver(t.Context()); left != 0 {
+		if left := l.host.TransferLeadership(t.Context()); left != 0 {
 			t.Errorf("%d leaderships are left", left)
 		}
 		awaitLeading(t, without(ps, l))

@@ -20,8 +20,8 @@ import (
 // meantime, for two reasons. Replicas in different epochs do not communicate (peer.Transport.Live), and a node serves nothing until it has
 // caught up with the meta group.
 
-// Life is a recovery epoch of a group. The first epoch has the number 0 and no recovery source.
-type Life struct {
+// RecoveryEpoch is the period between two of a group's forced recoveries. The first epoch has the number 0 and no recovery source.
+type RecoveryEpoch struct {
 	Number uint64
 	Heir   string // ServerID of the recovery source
 	Empty  bool   // whether the recovery source starts empty because no data survived
@@ -37,18 +37,18 @@ var (
 )
 
 // isStale reports whether the local replica predates the group's latest known recovery epoch.
-func (h *Host) isStale(id uint64, stable raft.StableStore) (epoch Life, yes bool, err error) {
+func (h *Host) isStale(id uint64, stable raft.StableStore) (epoch RecoveryEpoch, yes bool, err error) {
 	epoch = h.cfg.Life(id)
 	number, err := storedNumber(stable, keyEpoch)
 	if number > epoch.Number { // the replica is ahead of this node's copy of the meta group, so trust the replica's epoch
-		return Life{Number: number}, false, err
+		return RecoveryEpoch{Number: number}, false, err
 	}
 	return epoch, number < epoch.Number, err
 }
 
 // admit checks whether a replica may be opened in the current recovery epoch. It refuses a replica with data from an earlier epoch, except
 // for the recovery source. "begins" is true if this replica is the source and has yet to start the epoch.
-func (h *Host) admit(id uint64, stable raft.StableStore) (epoch Life, begins bool, err error) {
+func (h *Host) admit(id uint64, stable raft.StableStore) (epoch RecoveryEpoch, begins bool, err error) {
 	epoch, stale, err := h.isStale(id, stable)
 	if err != nil || !stale {
 		return epoch, false, err
@@ -71,7 +71,7 @@ func (h *Host) admit(id uint64, stable raft.StableStore) (epoch Life, begins boo
 }
 
 // enterEpoch records a replica's recovery epoch. The replica then stops voting for candidates from earlier epochs.
-func (h *Host) enterEpoch(stable raft.StableStore, epoch Life) error {
+func (h *Host) enterEpoch(stable raft.StableStore, epoch RecoveryEpoch) error {
 	if err := stable.SetUint64(keyTerm, peer.FirstTerm(epoch.Number)); err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (h *Host) enterEpoch(stable raft.StableStore, epoch Life) error {
 }
 
 // beginEpoch starts a recovery epoch from this replica's data. It is safe to repeat after a crash.
-func (g *Group) beginEpoch(epoch Life, snapshots raft.SnapshotStore) error {
+func (g *Group) beginEpoch(epoch RecoveryEpoch, snapshots raft.SnapshotStore) error {
 	last, err := g.entries.LastIndex()
 	if err != nil {
 		return wrapCorruption(err)
@@ -170,7 +170,7 @@ func (h *Host) authorizeWipe(ctx context.Context, id uint64, stable raft.StableS
 		return false, h.requestRemoval(ctx, id)
 	case epoch.Empty:
 		return false, nil
-	case corrupt || h.Damaged()[id] != nil:
+	case corrupt || h.CorruptReplicas()[id] != nil:
 		err := h.salvage(id, stable)
 		return err == nil, err
 	}

@@ -35,7 +35,7 @@ func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 				t.Fatal("one of three leads")
 			}
 
-			epoch := Life{Number: 1, Heir: source.id, Empty: empty}
+			epoch := RecoveryEpoch{Number: 1, Heir: source.id, Empty: empty}
 			begin := func(ps ...*process) {
 				w.live(epoch, ps...)
 				for _, p := range ps {
@@ -76,7 +76,7 @@ func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 				if got := bodies(t, p); len(got) != want {
 					t.Errorf("%s has %d messages, want %d", p.id, len(got), want)
 				}
-				if d := p.host.Damaged(); len(d) > 0 {
+				if d := p.host.CorruptReplicas(); len(d) > 0 {
 					t.Errorf("%s has corrupt replicas: %v", p.id, d)
 				}
 			}
@@ -102,12 +102,12 @@ func TestCorruptReplicaDuringForcedRecovery(t *testing.T) {
 		broken, source := without(ps, l)[0], without(ps, l)[1]
 		l.kill()
 		must(t, broken.host.Rebuild(theGroup, errFlipped))
-		w.live(Life{Number: 1, Heir: broken.id}, broken)
+		w.live(RecoveryEpoch{Number: 1, Heir: broken.id}, broken)
 		time.Sleep(time.Minute)
 		if broken.reopened() != nil || !slices.Equal([]uint64{1}, bodies(t, source)) {
 			t.Fatal("a corrupt recovery source was opened or wiped")
 		}
-		w.live(Life{Number: 2, Heir: source.id}, broken, source)
+		w.live(RecoveryEpoch{Number: 2, Heir: source.id}, broken, source)
 		must(t, source.host.Ensure(theGroup, nil))
 		await(t, "an empty replica", time.Minute, func() bool { return broken.reopened() != nil })
 		ps = []*process{source, broken}
@@ -129,19 +129,19 @@ func TestForcedRecoveryCanUseAnotherReplicaIfTheFirstChoiceNeverStarts(t *testin
 		awaitEqual(t, ps)
 		dead, next, other := without(ps, l)[0], without(ps, l)[1], l
 		dead.kill()
-		ensure := func(epoch Life) {
+		ensure := func(epoch RecoveryEpoch) {
 			t.Helper()
 			w.live(epoch, next, other)
 			for _, p := range []*process{next, other} {
 				must(t, p.host.Ensure(theGroup, nil))
 			}
 		}
-		ensure(Life{Number: 1, Heir: dead.id})
+		ensure(RecoveryEpoch{Number: 1, Heir: dead.id})
 		time.Sleep(time.Minute)
 		if next.reopened() != nil || other.reopened() != nil {
 			t.Fatal("replicas from an earlier recovery epoch are open")
 		}
-		ensure(Life{Number: 2, Heir: next.id})
+		ensure(RecoveryEpoch{Number: 2, Heir: next.id})
 		await(t, "the second recovery source", time.Minute, func() bool { return next.reopened() != nil })
 		next.group = next.reopened()
 		awaitLeading(t, []*process{next})
@@ -178,7 +178,7 @@ func (l thinned) Adopted() bool { return true }
 func (l thinned) Payload(index uint64) ([]byte, bool, error) {
 	batch, fromDisk, err := l.Entries.Payload(index)
 	if index == l.index {
-		batch = queue.Thin(batch, nil)
+		batch = queue.CompactBatch(batch, nil)
 	}
 	return batch, fromDisk, err
 }
@@ -209,13 +209,13 @@ func recoverFromLaggingSource(t *testing.T, wrap func(Entries, uint64) Entries) 
 	})
 	must(t, w.disks[ps[0].id].stable.SetUint64(keySettledBy, 1000))
 	w.wrap = func(_ string, e Entries) Entries { return wrap(e, entry) }
-	w.live(Life{Number: 1, Heir: ps[0].id}, ps[0])
+	w.live(RecoveryEpoch{Number: 1, Heir: ps[0].id}, ps[0])
 	source := w.start(ps[0].id)
 	awaitLeading(t, []*process{source})
 	if got := bodies(t, source); len(got) != 99 || slices.Contains(got, 5) {
 		t.Errorf("messages %v", got)
 	}
-	if d := source.host.Damaged(); len(d) > 0 {
+	if d := source.host.CorruptReplicas(); len(d) > 0 {
 		t.Errorf("it is corrupt: %v", d)
 	}
 }

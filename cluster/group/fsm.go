@@ -64,7 +64,7 @@ func (f *fsm) locked(inspect func(*queue.State)) {
 // Apply applies one entry.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch applies entries in order. Each result is a []queue.Answer, or the error that halted the state machine.
+// ApplyBatch applies entries in order. Each result is a []queue.Result, or the error that halted the state machine.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	answers := make([]any, len(logs))
 	var touched []queue.ID
@@ -216,7 +216,7 @@ func (f *fsm) settleBodiless(ctx context.Context, dropped bool) ([]queue.Command
 			if err != nil {
 				return nil, err
 			}
-			out, err := queue.Thinned(batch, e.ordinals)
+			out, err := queue.CompactedOrdinals(batch, e.ordinals)
 			if err != nil {
 				return nil, fmt.Errorf("group %d: entry %d: %w", f.group, e.index, err)
 			}
@@ -273,7 +273,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted != nil {
 		return nil, f.halted // refuse, because Raft would label the snapshot with an index that the halted state never applied
 	}
-	return &snapshot{fsm: f, frozen: f.state.Freeze(), last: f.last, at: f.growth.now()}, nil
+	return &snapshot{fsm: f, frozen: f.state.StartSnapshot(), last: f.last, at: f.growth.now()}, nil
 }
 
 // Restore replaces the state with a snapshot. It checks that the bodies are present, but does not read them.
@@ -358,7 +358,7 @@ const snapshotPart = 64 << 10
 
 type snapshot struct {
 	fsm    *fsm
-	frozen *queue.Frozen
+	frozen *queue.Snapshot
 	last   uint64
 	at     mark
 }

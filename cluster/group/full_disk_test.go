@@ -102,7 +102,7 @@ func expectRecovery(t *testing.T, ps []*process, l, follower *process, next uint
 	expectBodies(t, follower, left)
 	without(without(ps, l), follower)[0].kill()
 	mustPropose(t, l, large(next))
-	if s := l.group.Status(); len(s.Replicas) != 3 || follower.host.Figures().Rebuilt > 0 {
+	if s := l.group.Status(); len(s.Replicas) != 3 || follower.host.Stats().Rebuilt > 0 {
 		t.Errorf("the follower was replaced: %+v", s)
 	}
 }
@@ -181,7 +181,7 @@ func TestFullFollowerDropsOnlySettledMessages(t *testing.T) {
 		for _, p := range ps {
 			p.kill()
 		}
-		w.live(Life{Number: 1, Heir: follower.id}, follower)
+		w.live(RecoveryEpoch{Number: 1, Heir: follower.id}, follower)
 		source := w.start(follower.id)
 		awaitLeading(t, []*process{source})
 		got := bodies(t, source) // fails if a listed message has no body
@@ -279,7 +279,7 @@ func TestForcedRecoveryNeedsNoFreeSpace(t *testing.T) {
 		if err := survivor.log.Group(theGroup + 1).StoreLog(probe); !errors.Is(err, log.ErrNoSpace) {
 			t.Fatalf("a regular append to the survivor's log: %v", err)
 		}
-		w.live(Life{Number: 1, Heir: survivor.id}, survivor)
+		w.live(RecoveryEpoch{Number: 1, Heir: survivor.id}, survivor)
 		must(t, survivor.host.Ensure(theGroup, three))
 		awaitLeading(t, []*process{survivor})
 		survivor.group = survivor.reopened()
@@ -310,7 +310,7 @@ func TestFullFollowerDropsMovedMessagesOnlyWhenAMajorityHasThem(t *testing.T) {
 
 		other.kill()
 		for n := uint64(1); n <= moved; n++ {
-			l.group.Propose(moveToNewEntry(n), func([]queue.Answer, error) {})
+			l.group.Propose(moveToNewEntry(n), func([]queue.Result, error) {})
 		}
 		time.Sleep(time.Minute)
 		logOf(follower).EvictCached()
@@ -326,7 +326,7 @@ func TestFullFollowerDropsMovedMessagesOnlyWhenAMajorityHasThem(t *testing.T) {
 		}
 		l.kill()
 		other.kill()
-		w.live(Life{Number: 1, Heir: follower.id}, follower)
+		w.live(RecoveryEpoch{Number: 1, Heir: follower.id}, follower)
 		must(t, follower.host.Ensure(theGroup, three))
 		awaitLeading(t, []*process{follower})
 		follower.group = follower.reopened()

@@ -17,7 +17,7 @@ func joined(n uint64) []byte {
 func commitsWithin(t *testing.T, p *process, batch []byte, limit time.Duration) bool {
 	t.Helper()
 	done := make(chan error, 1)
-	p.group.Propose(batch, func(_ []queue.Answer, err error) { done <- err })
+	p.group.Propose(batch, func(_ []queue.Result, err error) { done <- err })
 	select {
 	case err := <-done:
 		must(t, err)

@@ -37,7 +37,7 @@ const (
 type Group struct {
 	id               uint64
 	host             *Host
-	epoch            uint64 // recovery epoch; see Life
+	epoch            uint64 // see RecoveryEpoch
 	raft             *raft.Raft
 	fsm              *fsm
 	growth           *growth
@@ -83,7 +83,7 @@ type proposal struct {
 	future raft.ApplyFuture // nil if the proposal was refused; see err
 	err    error
 	at     time.Time // when it was proposed
-	done   func([]queue.Answer, error)
+	done   func([]queue.Result, error)
 }
 
 var errStopping = fmt.Errorf("%w: the replica on this node is stopping", leader.ErrNotLeading)
@@ -96,7 +96,7 @@ func (g *Group) Leader() string { return g.transport.Leader() }
 
 // Propose appends a batch; see leader.Log. It rejects a batch that cannot be decoded, because such an entry would stop
 // every replica.
-func (g *Group) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (g *Group) Propose(batch []byte, done func([]queue.Result, error)) {
 	p := &proposal{done: done}
 	commands, err := queue.Decode(batch)
 	if err != nil {
@@ -189,7 +189,7 @@ func (p *proposal) settle() {
 	switch {
 	case err == nil:
 		switch r := p.future.Response().(type) {
-		case []queue.Answer:
+		case []queue.Result:
 			p.done(r, nil)
 		case error: // the batch is committed, but this replica has halted and did not apply it
 			p.done(nil, fmt.Errorf("%w: %w", leader.ErrUnavailable, r))
@@ -394,7 +394,7 @@ func (g *Group) raiseFor(commands []queue.Command) {
 	g.fsm.locked(func(s *queue.State) { g.level.Store(s.Level()) })
 	if needed > g.level.Load() {
 		// Ignore the result: if this entry fails but the batch commits, applying the batch raises the level anyway.
-		g.Propose(queue.EncodeCommands(queue.Level{Level: needed}), func([]queue.Answer, error) {})
+		g.Propose(queue.EncodeCommands(queue.Level{Level: needed}), func([]queue.Result, error) {})
 	}
 }
 

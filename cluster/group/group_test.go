@@ -25,7 +25,7 @@ func TestResultsArriveInProposalOrder(t *testing.T) {
 		}
 		done := make(chan answer, n)
 		for i := uint64(1); i <= n; i++ {
-			l.group.Propose(numbered(i), func(answers []queue.Answer, err error) {
+			l.group.Propose(numbered(i), func(answers []queue.Result, err error) {
 				a := answer{i: i, err: err}
 				if err == nil && answers[0].Status == queue.Applied {
 					a.seq = answers[0].Seq
@@ -98,7 +98,7 @@ func TestConfirmedMessagesSurviveRepeatedLeaderKills(t *testing.T) {
 			l.group.Locked(func(s *queue.State) { last = s.LastSeq(queue.Session{Incarnation: 1, Epoch: 1}) })
 			results := make(chan uint64, 20)
 			for i := last + 1; i <= last+20; i++ {
-				l.group.Propose(numbered(i), func(answers []queue.Answer, err error) {
+				l.group.Propose(numbered(i), func(answers []queue.Result, err error) {
 					if err == nil && answers[0].Status == queue.Applied {
 						results <- i
 					} else {

@@ -54,8 +54,8 @@ type world struct {
 	epochs         uint64
 	mu             sync.Mutex
 	preferred      string
-	ineligible     []string        // nodes known cluster-wide to be ineligible for leadership
-	recoveryEpochs map[string]Life // each node's view of the group's recovery epoch
+	ineligible     []string                 // nodes known cluster-wide to be ineligible for leadership
+	recoveryEpochs map[string]RecoveryEpoch // each node's view of the group's recovery epoch
 
 	limits   SnapshotLimits
 	streams  StreamConfig // start sets FS and Dir
@@ -90,11 +90,11 @@ func (w *world) prefer(id string) {
 }
 
 // live sets the group's recovery epoch on the given nodes.
-func (w *world) live(l Life, ps ...*process) {
+func (w *world) live(l RecoveryEpoch, ps ...*process) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.recoveryEpochs == nil {
-		w.recoveryEpochs = make(map[string]Life)
+		w.recoveryEpochs = make(map[string]RecoveryEpoch)
 	}
 	for _, p := range ps {
 		w.recoveryEpochs[p.id] = l
@@ -300,7 +300,7 @@ func (w *world) start(id string, initial ...string) *process {
 	transports, err := peer.NewTransports(peer.TransportsConfig{Identity: identity, Conns: conns, SnapshotRate: w.rate, Logger: quiet}, server)
 	w.check(err)
 	shared, err := log.Open(d.fs, "log", log.Config{
-		SegmentBytes: w.segments, CacheBytes: w.cache, OpenFiles: w.files, Thin: queue.Thin, RepairRecords: w.repairs, KeepReserve: w.reserve, Logger: quiet,
+		SegmentBytes: w.segments, CacheBytes: w.cache, OpenFiles: w.files, Thin: queue.CompactBatch, RepairRecords: w.repairs, KeepReserve: w.reserve, Logger: quiet,
 		OnCorrupt: func(id uint64, cause error) { p.host.Corrupt(id, cause) },
 	})
 	w.check(err)
@@ -372,7 +372,7 @@ func (p *process) hostConfig(transports *peer.Transports, logger *slog.Logger) C
 		SegmentRepair:  SegmentRepairConfig{Nodes: func() []string { return w.nodes }, Throttle: transports.Throttle},
 		Forgot:         func(uint64) bool { return w.forgets == id },
 		Replicas:       func(uint64) []string { return w.replicas },
-		Expel:          transports.Expel,
+		Expel:          transports.RequestDemotion,
 		Wipe: func(id uint64) error {
 			if w.unwiped.Add(-1) >= 0 {
 				return log.ErrNoSpace
@@ -394,7 +394,7 @@ func (p *process) hostConfig(transports *peer.Transports, logger *slog.Logger) C
 			return func() { p.stayed.Add(1) }
 		},
 		Applied: func(_ uint64, touched []queue.ID) { p.touched.Add(int64(len(touched))) },
-		Life: func(uint64) Life {
+		Life: func(uint64) RecoveryEpoch {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			return w.recoveryEpochs[id]
@@ -502,7 +502,7 @@ func without(ps []*process, gone *process) (rest []*process) {
 }
 
 type result struct {
-	answers []queue.Answer
+	answers []queue.Result
 	err     error
 }
 
@@ -510,11 +510,11 @@ type result struct {
 func propose(t testing.TB, p *process, batch []byte) result {
 	t.Helper()
 	done := make(chan result, 1)
-	p.group.Propose(batch, func(answers []queue.Answer, err error) { done <- result{append([]queue.Answer(nil), answers...), err} })
+	p.group.Propose(batch, func(answers []queue.Result, err error) { done <- result{append([]queue.Result(nil), answers...), err} })
 	return <-done
 }
 
-func mustPropose(t testing.TB, p *process, batch []byte) []queue.Answer {
+func mustPropose(t testing.TB, p *process, batch []byte) []queue.Result {
 	t.Helper()
 	r := propose(t, p, batch)
 	if r.err != nil {

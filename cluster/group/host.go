@@ -82,7 +82,7 @@ type Config struct {
 	Resign func(ctx context.Context, group uint64) (stay func())
 	// Life returns a group's current recovery epoch, and Queues returns the queues defined in the group. If these callbacks
 	// are nil, every group stays in epoch 0.
-	Life   func(group uint64) Life
+	Life   func(group uint64) RecoveryEpoch
 	Queues func(group uint64) []queue.ID
 	// Applied is called with the queues that an entry changed. It must not block.
 	Applied func(group uint64, touched []queue.ID)
@@ -158,7 +158,7 @@ type Host struct {
 	running    sync.WaitGroup
 	moving     sync.Mutex // serializes leadership transfers
 
-	ineligible bool // whether this node refuses leadership; set by Yield, guarded by mu
+	ineligible bool // whether this node refuses leadership; set by SetIneligible, guarded by mu
 
 	failed  chan error // the error that stops Run
 	failing atomic.Bool
@@ -198,7 +198,7 @@ func NewHost(cfg Config) (*Host, error) {
 		cfg.Replicas = func(uint64) []string { return nil }
 	}
 	if cfg.Life == nil || cfg.Queues == nil {
-		cfg.Life = func(uint64) Life { return Life{} }
+		cfg.Life = func(uint64) RecoveryEpoch { return RecoveryEpoch{} }
 		cfg.Queues = func(uint64) []queue.ID { return nil }
 	}
 	if cfg.Wipe == nil {
@@ -292,8 +292,8 @@ func (h *Host) Group(id uint64) (*Group, bool) {
 	return g, ok
 }
 
-// Comes reports whether the local replica of a group is waiting to be opened or reopened, as opposed to being lost.
-func (h *Host) Comes(id uint64) bool {
+// IsOpening reports whether the local replica of a group is waiting to be opened or reopened, as opposed to being lost.
+func (h *Host) IsOpening(id uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.groups[id] == nil && h.discarding[id] == nil && h.tooNew[id] == nil && h.awaitsCopy[id] == nil

@@ -48,8 +48,8 @@ func TestUnsupportedClusterLevelStopsAReplicaWithoutDeletingItsData(t *testing.T
 		})
 		time.Sleep(10 * time.Second) // they must stay closed
 		for _, p := range ps {
-			if len(p.host.Damaged()) > 0 || hash(p) != before {
-				t.Errorf("%s: corrupt %v, state %x, was %x", p.id, p.host.Damaged(), hash(p), before)
+			if len(p.host.CorruptReplicas()) > 0 || hash(p) != before {
+				t.Errorf("%s: corrupt %v, state %x, was %x", p.id, p.host.CorruptReplicas(), hash(p), before)
 			}
 			if open(p) {
 				continue

@@ -55,7 +55,7 @@ func deposed(t *testing.T) (wasReopened bool) {
 	rest := without(ps, old)
 	w.network.Partition([]string{old.id[:1]}, []string{rest[0].id[:1], rest[1].id[:1]})
 	for range 400 {
-		old.group.Propose(padded(1000), func([]queue.Answer, error) {})
+		old.group.Propose(padded(1000), func([]queue.Result, error) {})
 	}
 	l := awaitLeading(t, rest)
 	pacedRange(t, l, padded, 21, 150)

@@ -26,7 +26,7 @@ func TestPausedGroupAppliesProposalsInOrderAfterResumeOrTimeout(t *testing.T) {
 				g.Pauses().PauseProposals(1, time.Second)
 				began, done := time.Now(), make(chan time.Duration, c.proposals)
 				for n := range c.proposals {
-					g.Propose(numbered(n+1), func(answers []queue.Answer, err error) {
+					g.Propose(numbered(n+1), func(answers []queue.Result, err error) {
 						if err != nil || answers[0].Status != queue.Applied {
 							t.Errorf("proposal %d: %v, %v", n+1, answers, err)
 						}
@@ -60,7 +60,7 @@ func TestAFollowerNoticesThatAPauseHasEndedEarly(t *testing.T) {
 		for n, want := range []error{nil, errChanged} {
 			c := follower.StartCapture(nil)
 			leader.group.Pauses().PauseProposals(1, time.Second)
-			leader.group.Propose(numbered(uint64(n+1)), func([]queue.Answer, error) {})
+			leader.group.Propose(numbered(uint64(n+1)), func([]queue.Result, error) {})
 			catchUp()
 			c.Mark(func(*queue.State) {})
 			time.Sleep(time.Duration(n) * 2 * time.Second)

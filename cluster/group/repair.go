@@ -269,7 +269,7 @@ func (r *repairer) release(index uint64) error {
 // then strips it down to the unsettled messages. Those always fit, because the record held them before.
 func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found search) error {
 	for _, c := range found.different {
-		missing, err := queue.Thinned(c.payload, live)
+		missing, err := queue.CompactedOrdinals(c.payload, live)
 		if len(missing) > 0 {
 			continue
 		}
@@ -277,7 +277,7 @@ func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found searc
 			err = record.Replace(c.payload) // try the full copy first, because a running backup may need settled messages
 		}
 		if errors.Is(err, log.ErrCopyDiffers) {
-			err = record.Replace(queue.Thin(c.payload, live))
+			err = record.Replace(queue.CompactBatch(c.payload, live))
 		}
 		if err != nil {
 			return r.resynchronize(found, err)

@@ -71,7 +71,7 @@ func wantAllBut(t *testing.T, ps []*process, gone ...uint64) {
 	want := slices.DeleteFunc([]uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}, func(n uint64) bool { return slices.Contains(gone, n) })
 	for _, p := range ps {
 		if p.group = p.reopened(); p.group == nil || p.host.rebuilt.Load() > 0 {
-			t.Fatalf("%s was closed: %v", p.id, p.host.Damaged())
+			t.Fatalf("%s was closed: %v", p.id, p.host.CorruptReplicas())
 		}
 		if got := bodies(t, p); !slices.Equal(got, want) {
 			t.Fatalf("%s has %v, want %v", p.id, got, want)
@@ -126,7 +126,7 @@ type compactedCopies struct{ *compactingLog }
 
 func (c compactedCopies) Body(index uint64) (uint64, []byte, error) {
 	term, payload, err := c.compactingLog.Body(index)
-	return term, queue.Thin(payload, []uint32{1}), err
+	return term, queue.CompactBatch(payload, []uint32{1}), err
 }
 
 func TestCorruptRecordIsRepairedEvenIfPeersCompactedItDifferently(t *testing.T) {
@@ -239,7 +239,7 @@ func TestReplicaWithAShorterLogIsNotAResyncSource(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		for _, p := range ps {
 			if p.group = p.reopened(); p.group == nil || p.host.rebuilt.Load() > 0 {
-				t.Fatalf("%s was closed: %v", p.id, p.host.Damaged())
+				t.Fatalf("%s was closed: %v", p.id, p.host.CorruptReplicas())
 			}
 			others := slices.DeleteFunc(bodies(t, p), func(n uint64) bool { return n == 11 })
 			if want := []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13}; !slices.Equal(others, want) {
@@ -279,10 +279,10 @@ func TestForcedRecoveryKeepsReadableEntriesOfClosedReplica(t *testing.T) {
 				w.check(p.host.Rebuild(theGroup, errFlipped))
 			}
 			c, err := p.host.ClosedReplica(t.Context(), p.id, theGroup)
-			if err != nil || c.ReadableIndex == 0 || c.LastIndex != c.ReadableIndex+2 || p.host.Comes(theGroup) {
+			if err != nil || c.ReadableIndex == 0 || c.LastIndex != c.ReadableIndex+2 || p.host.IsOpening(theGroup) {
 				t.Fatalf("closed replica: %+v, %v", c, err)
 			}
-			w.live(Life{Number: 1, Heir: p.id}, p)
+			w.live(RecoveryEpoch{Number: 1, Heir: p.id}, p)
 			w.check(p.host.Ensure(theGroup, nil))
 			awaitLeading(t, []*process{p})
 			p.host.rebuilt.Store(0)

@@ -352,8 +352,8 @@ func (h *Host) requestRemoval(ctx context.Context, id uint64) error {
 	return err
 }
 
-// Damaged lists the local replicas that were closed because of corruption.
-func (h *Host) Damaged() map[uint64]error {
+// CorruptReplicas lists the local replicas that were closed because of corruption.
+func (h *Host) CorruptReplicas() map[uint64]error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	list := maps.Clone(h.awaitsCopy)

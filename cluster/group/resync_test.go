@@ -94,7 +94,7 @@ func TestCorruptReplicaIsRebuilt(t *testing.T) {
 				l = awaitLeading(t, rest)
 				mustPropose(t, l, padded(151))
 				await(t, "an empty replica", time.Minute, func() bool { return broken.reopened() != nil })
-				if f := broken.host.Figures(); f.Damaged != 0 || f.Rebuilt != 1 {
+				if f := broken.host.Stats(); f.Damaged != 0 || f.Rebuilt != 1 {
 					t.Errorf("%d replicas are corrupt, %d were rebuilt", f.Damaged, f.Rebuilt)
 				}
 				reconcile(t, ps, three...)
@@ -154,11 +154,11 @@ func TestReplicaRecoversFromLosingItsRaftHardState(t *testing.T) {
 					t.Fatal(err)
 				}
 				d.stable = raft.NewInmemStore()
-				shared, err := log.Open(d.fs, "log", log.Config{SegmentBytes: w.segments, Thin: queue.Thin})
+				shared, err := log.Open(d.fs, "log", log.Config{SegmentBytes: w.segments, Thin: queue.CompactBatch})
 				if err != nil {
 					t.Fatal(err)
 				}
-				err = errors.Join(VotesLost(forgetful.id, d.stable, &compactingLog{Group: shared.Group(theGroup), ingested: d.ingested}, d.snapshots), shared.Close())
+				err = errors.Join(RecoverHardState(forgetful.id, d.stable, &compactingLog{Group: shared.Group(theGroup), ingested: d.ingested}, d.snapshots), shared.Close())
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -168,7 +168,7 @@ func TestReplicaRecoversFromLosingItsRaftHardState(t *testing.T) {
 				ps[0] = w.start(forgetful.id, replicas...)
 				rebuilt := uint64(len(replicas) / 2)
 				await(t, "the replica", time.Minute, func() bool { return ps[0].reopened() != nil })
-				if f := ps[0].host.Figures(); f.Rebuilt != rebuilt {
+				if f := ps[0].host.Stats(); f.Rebuilt != rebuilt {
 					t.Errorf("%d replicas were rebuilt, want %d", f.Rebuilt, rebuilt)
 				}
 				reconcile(t, ps, replicas...)
@@ -195,7 +195,7 @@ func TestRecoveryEpochSurvivesTheLossOfHardStateAndLog(t *testing.T) {
 	if _, err := snapshots.Create(raft.SnapshotVersionMax, 9, peer.FirstTerm(2)+3, raft.Configuration{}, 1, nil); err != nil {
 		t.Fatal(err)
 	}
-	must(t, VotesLost("a", stable, unreadable{}, snapshots))
+	must(t, RecoverHardState("a", stable, unreadable{}, snapshots))
 	step, err := storedNumber(stable, keyDiscardStep)
 	epoch, err2 := storedNumber(stable, keyEpoch)
 	if step != stepMarked || epoch != 2 || err != nil || err2 != nil {
@@ -229,7 +229,7 @@ func TestCorruptReplicaDoesNotVote(t *testing.T) {
 		if behind.leads.Load() > 0 || broken.reopened() != nil {
 			t.Fatal("it votes after a restart")
 		}
-		if err := broken.host.Damaged()[theGroup]; err == nil {
+		if err := broken.host.CorruptReplicas()[theGroup]; err == nil {
 			t.Error("it is not listed as corrupt")
 		}
 		ps = []*process{w.start(l.id, three...), broken, behind}

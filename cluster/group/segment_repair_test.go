@@ -65,7 +65,7 @@ func inMessage(n int64) int64 { return n*64<<10 + 32<<10 }
 
 func notice(t *testing.T, p *process, id streamfile.ID) {
 	t.Helper()
-	if err := p.host.archives.Files.Verify(id, nil); !streamfile.IsDamage(err) {
+	if err := p.host.archives.Files.Verify(id, nil); !streamfile.IsCorruptOrMissing(err) {
 		t.Fatalf("%s verified %s: %v", p.id, id, err)
 	}
 }
@@ -86,7 +86,7 @@ func expectMessages(t *testing.T, ps []*process, last uint64, lost ...uint64) {
 	}
 }
 
-func repairStats(p *process) SegmentRepairStats { return p.host.Figures().Segments }
+func repairStats(p *process) SegmentRepairStats { return p.host.Stats().Segments }
 
 func TestScrubFindsAFlippedBitAndOneFileIsFetched(t *testing.T) {
 	bubble(t, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestScrubFindsAFlippedBitAndOneFileIsFetched(t *testing.T) {
 		must(t, p.group.archive.Repairer.ScrubOnce(t.Context(), streamarchive.DefaultScrubRate))
 		awaitFiles(t, 3, p)
 		after := repairStats(p)
-		if after.Repaired-before.Repaired != 1 || after.FetchedBytes-before.FetchedBytes != id.Size || p.host.Figures().Rebuilt != 0 {
+		if after.Repaired-before.Repaired != 1 || after.FetchedBytes-before.FetchedBytes != id.Size || p.host.Stats().Rebuilt != 0 {
 			t.Errorf("%+v after %+v, want one fetch of %d bytes and no resynchronization", after, before, id.Size)
 		}
 		expectMessages(t, ps, 3*messagesPerFile)
@@ -296,7 +296,7 @@ func TestForcedRecoveryFetchesFilesFromSurvivorsAndRecordsTheRestAsLost(t *testi
 			must(t, w.disks[gone.node].fs.Remove(fileName(gone.id)))
 		}
 		w.replicas, w.nodes = three[:1], three[:2]
-		w.live(Life{Number: 1, Heir: "a@1"}, ps...)
+		w.live(RecoveryEpoch{Number: 1, Heir: "a@1"}, ps...)
 		ps = []*process{w.start("b@1"), w.start("a@1")}
 		awaitFiles(t, 2, ps[1])
 		reconcile(t, ps, three[:2]...)

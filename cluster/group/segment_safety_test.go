@@ -50,7 +50,7 @@ func (c *streamCluster) forceRecovery(p *process, cutAfter uint64) *process {
 	c.kill(p)
 
 	c.w.replicas = []string{p.id}
-	c.w.live(Life{Number: 1, Heir: p.id}, p)
+	c.w.live(RecoveryEpoch{Number: 1, Heir: p.id}, p)
 	return c.w.start(p.id)
 }
 
@@ -103,7 +103,7 @@ func TestAStaleReplicaKeepsItsFilesWhenItIsRemoved(t *testing.T) {
 		c.awaitFiles(1, c.ps...)
 		p := c.follower()
 		want := []string{fileOf(p, 0).String() + ".orphan"}
-		c.w.live(Life{Number: 1, Heir: c.leader().id, Empty: true}, p)
+		c.w.live(RecoveryEpoch{Number: 1, Heir: c.leader().id, Empty: true}, p)
 		must(t, p.host.removeSegmentFiles(theGroup))
 		if got := c.filesOn(p); !slices.Equal(got, want) {
 			t.Errorf("the node has %v, want %v", got, want)

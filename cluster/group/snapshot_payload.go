@@ -82,7 +82,7 @@ func (b *snapshotPayload) send(serverID string, e liveEntry, to func(index, term
 		return err
 	}
 	defer endTurn()
-	return to(e.index, term, queue.Thin(payload, e.ordinals))
+	return to(e.index, term, queue.CompactBatch(payload, e.ordinals))
 }
 
 // readInTurn waits for the turn to send an entry to a peer, and then reads the entry. After an error, the turn has already ended, so that

@@ -251,7 +251,7 @@ func TestRestartSucceedsEvenIfTheSnapshotRefersToCompactedMessages(t *testing.T)
 			if got := bodies(t, p); len(got) != 61 {
 				t.Errorf("%s has %d messages of 61", p.id, len(got))
 			}
-			if n := len(p.host.Damaged()); n > 0 {
+			if n := len(p.host.CorruptReplicas()); n > 0 {
 				t.Errorf("%s calls %d replicas corrupt", p.id, n)
 			}
 		}

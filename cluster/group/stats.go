@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// Figures are the statistics of a replica, for monitoring. Reading them never waits for an apply, a disk write or
+// Stats are the statistics of a replica, for monitoring. Reading them never waits for an apply, a disk write or
 // the network.
-type Figures struct {
+type Stats struct {
 	Group     uint64
 	Leading   bool
 	Leader    string // ServerID; empty if unknown
@@ -43,9 +43,9 @@ type Follower struct {
 	Heard    time.Time // time of the follower's last response, or zero
 }
 
-// Figures returns the statistics of this replica.
-func (g *Group) Figures() Figures {
-	f := Figures{
+// Stats returns the statistics of this replica.
+func (g *Group) Stats() Stats {
+	f := Stats{
 		Group: g.id, Leading: g.raft.State() == raft.Leader, Leader: g.Leader(),
 		Term: g.raft.CurrentTerm(), Last: g.raft.LastIndex(), Committed: g.raft.CommitIndex(), Applied: g.raft.AppliedIndex(),
 		Pending: len(g.proposals), Latency: g.Latency(),
@@ -74,9 +74,9 @@ func (g *Group) Figures() Figures {
 	return f
 }
 
-// Lacks returns a follower's lag, given the follower's last log index. The results are the estimated size of the missing entries and the
-// append time of the first missing entry (zero if unknown). Lacks may read from disk.
-func (g *Group) Lacks(last uint64) (bytes int64, since time.Time) {
+// FollowerLag returns a follower's lag, given the follower's last log index. The results are the estimated size of the missing entries and
+// the append time of the first missing entry (zero if unknown). FollowerLag may read from disk.
+func (g *Group) FollowerLag(last uint64) (bytes int64, since time.Time) {
 	if last >= g.raft.LastIndex() {
 		return 0, since
 	}
@@ -91,8 +91,8 @@ func (g *Group) Lacks(last uint64) (bytes int64, since time.Time) {
 	return g.growth.behind(last), next.AppendedAt
 }
 
-// HostFigures are the combined statistics of all replicas on a node.
-type HostFigures struct {
+// HostStats are the combined statistics of all replicas on a node.
+type HostStats struct {
 	Damaged int           // number of corrupt replicas, closed and awaiting resynchronization
 	Rebuilt uint64        // number of replicas rebuilt since the process started
 	Answers log.Histogram // time from proposal to apply, for batches proposed on this node
@@ -101,10 +101,10 @@ type HostFigures struct {
 	Segments SegmentRepairStats
 }
 
-// Figures returns the combined statistics of all replicas.
-func (h *Host) Figures() HostFigures {
-	return HostFigures{
-		Damaged: len(h.Damaged()), Rebuilt: h.rebuilt.Load(), Answers: h.answers.Histogram(), Applied: h.applied.Histogram(),
+// Stats returns the combined statistics of all replicas.
+func (h *Host) Stats() HostStats {
+	return HostStats{
+		Damaged: len(h.CorruptReplicas()), Rebuilt: h.rebuilt.Load(), Answers: h.answers.Histogram(), Applied: h.applied.Histogram(),
 		Segments: h.archives.RepairStats(),
 	}
 }

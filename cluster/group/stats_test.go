@@ -14,7 +14,7 @@ func TestStatisticsTrackLeaderAndProgress(t *testing.T) {
 		awaitEqual(t, ps)
 		time.Sleep(5 * time.Second) // wait until the followers know the commit index
 		for _, p := range ps {
-			f, leads := p.group.Figures(), p == l
+			f, leads := p.group.Stats(), p == l
 			if f.Leading != leads || f.Leader != l.id || f.Last < 101 || f.Committed != f.Last || f.Applied != f.Last || f.Pending != 0 {
 				t.Errorf("%s: %+v", p.id, f)
 			}
@@ -36,15 +36,15 @@ func TestStatisticsTrackLeaderAndProgress(t *testing.T) {
 				}
 			}
 		}
-		if h := l.host.Figures(); h.Answers.Count != 101 || h.Applied.Count == 0 || h.Applied.Count > l.group.Figures().Last || h.Damaged != 0 || h.Rebuilt != 0 {
+		if h := l.host.Stats(); h.Answers.Count != 101 || h.Applied.Count == 0 || h.Applied.Count > l.group.Stats().Last || h.Damaged != 0 || h.Rebuilt != 0 {
 			t.Errorf("the leader's host: %+v", h)
 		}
 		rest := without(ps, l)
-		before := rest[0].group.Figures()
+		before := rest[0].group.Stats()
 		l.kill()
 		awaitLeading(t, rest)
 		time.Sleep(5 * time.Second) // wait until both surviving nodes know the new leader
-		if after := rest[0].group.Figures(); after.Elections <= before.Elections || after.Lately <= before.Lately {
+		if after := rest[0].group.Stats(); after.Elections <= before.Elections || after.Lately <= before.Lately {
 			t.Errorf("%d elections, %d in the last hour; before the leader died %d and %d", after.Elections, after.Lately, before.Elections, before.Lately)
 		}
 	})
@@ -58,7 +58,7 @@ func TestFollowerLagIsReported(t *testing.T) {
 		mustPropose(t, l, configure)
 		awaitEqual(t, ps)
 		last := l.group.raft.LastIndex()
-		if bytes, since := l.group.Lacks(last); bytes != 0 || !since.IsZero() {
+		if bytes, since := l.group.FollowerLag(last); bytes != 0 || !since.IsZero() {
 			t.Errorf("a caught-up follower lacks %d bytes since %v", bytes, since)
 		}
 		without(ps, l)[0].kill()
@@ -66,16 +66,16 @@ func TestFollowerLagIsReported(t *testing.T) {
 		pacedRange(t, l, padded, 1, 50)
 		size := int64(50 * (len(padded(1)) + entryBytes))
 		var behind int64
-		for _, f := range l.group.Figures().Followers {
+		for _, f := range l.group.Stats().Followers {
 			behind = max(behind, f.Behind)
 		}
 		if behind < size*9/10 || behind > size*11/10 {
 			t.Errorf("the furthest follower is %d bytes behind, want about %d", behind, size)
 		}
-		if bytes, since := l.group.Lacks(last); bytes < size*9/10 || bytes > size*11/10 || since.Sub(began).Abs() > 10*time.Millisecond {
+		if bytes, since := l.group.FollowerLag(last); bytes < size*9/10 || bytes > size*11/10 || since.Sub(began).Abs() > 10*time.Millisecond {
 			t.Errorf("it lacks %d bytes since %v, want about %d since %v", bytes, since, size, began)
 		}
-		if bytes, _ := l.group.Lacks(last + 40); bytes < size/10 || bytes > size*3/10 {
+		if bytes, _ := l.group.FollowerLag(last + 40); bytes < size/10 || bytes > size*3/10 {
 			t.Errorf("ten of fifty entries have %d of %d bytes", bytes, size)
 		}
 	})

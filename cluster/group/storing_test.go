@@ -142,7 +142,7 @@ func TestFailedAppendAfterTruncationReopensTheReplica(t *testing.T) {
 			rest[i] = nil
 		}
 		for n := range uint64(5) {
-			a.group.Propose(numbered(n+1), func([]queue.Answer, error) {}) // never committed
+			a.group.Propose(numbered(n+1), func([]queue.Result, error) {}) // never committed
 		}
 		time.Sleep(3 * time.Second)
 		a.kill()

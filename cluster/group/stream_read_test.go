@@ -22,7 +22,7 @@ func TestAFollowerNeverServesUncommittedEntriesAfterASnapshot(t *testing.T) {
 			for range 4 {
 				b.Add([]queue.ID{theQueue}, &queue.Message{Body: []byte("never committed"), TTL: queue.NoTTL})
 			}
-			former.group.Propose(b.Seal(queue.Session{Incarnation: 2, Epoch: 1}, seq+1), func([]queue.Answer, error) {})
+			former.group.Propose(b.Seal(queue.Session{Incarnation: 2, Epoch: 1}, seq+1), func([]queue.Result, error) {})
 		}
 		c.ps = without(c.ps, former)
 		c.publish(30)

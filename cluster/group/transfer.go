@@ -148,8 +148,8 @@ func (g *Group) transferTo(to string) error {
 // transferRetryPause is the delay before failed leadership transfers are retried.
 const transferRetryPause = 200 * time.Millisecond
 
-// Yield sets whether this node refuses to accept leadership transfers, in all groups.
-func (h *Host) Yield(yes bool) {
+// SetIneligible sets whether this node refuses to accept leadership transfers, in all groups.
+func (h *Host) SetIneligible(yes bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ineligible = yes
@@ -187,9 +187,9 @@ func (h *Host) TransferToHealthy(ctx context.Context) {
 	}
 }
 
-// HandOver transfers the leadership of all groups to other nodes. It returns the number of groups still led by this node. It gives up when
-// ctx is done, or when none of those groups has another healthy replica.
-func (h *Host) HandOver(ctx context.Context) (left int) {
+// TransferLeadership transfers the leadership of all groups to other nodes. It returns the number of groups still led by this node. It
+// gives up when ctx is done, or when none of those groups has another healthy replica.
+func (h *Host) TransferLeadership(ctx context.Context) (left int) {
 	for {
 		left = 0
 		var (

@@ -138,7 +138,7 @@ func TestLateReportsOfCorruptionAreIgnored(t *testing.T) {
 		next := broken.reopened()
 		broken.host.reportCorrupt(old, errFlipped)
 		time.Sleep(time.Minute)
-		if f := broken.host.Figures(); f.Rebuilt != 1 || broken.reopened() != next || reports == 0 {
+		if f := broken.host.Stats(); f.Rebuilt != 1 || broken.reopened() != next || reports == 0 {
 			t.Errorf("rebuilt %d times, %d reports while it was opened", f.Rebuilt, reports)
 		}
 		late = nil

@@ -114,7 +114,7 @@ func TestDiskFailureDuringCompactionStopsTheLog(t *testing.T) {
 			l = start(t, disk.Crash(), dir, small)
 			l.Group(1).SetLive(live)
 			for range 2 {
-				must(t, errors.Join(l.Damaged(), corruption(l.Log)))
+				must(t, errors.Join(l.UnattributedCorruption(), corruption(l.Log)))
 				for _, e := range es {
 					must(t, live.check(l.Group(1), e))
 				}
@@ -194,7 +194,7 @@ func TestCorruptSegmentIsRemovedAfterDropGroup(t *testing.T) {
 		}
 		l.mustEnd(t)
 		l = start(t, w.disk, dir, small)
-		must(t, errors.Join(l.Damaged(), corruption(l.Log)))
+		must(t, errors.Join(l.UnattributedCorruption(), corruption(l.Log)))
 		l.mustEnd(t)
 	})
 }

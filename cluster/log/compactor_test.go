@@ -253,7 +253,7 @@ func compactionCrashes(seed uint64) (sum log.Stats, err error) {
 		if err != nil {
 			return sum, fmt.Errorf("start %d: %w", boot, err)
 		}
-		if err := errors.Join(l.Damaged(), corruption(l)); err != nil {
+		if err := errors.Join(l.UnattributedCorruption(), corruption(l)); err != nil {
 			return sum, fmt.Errorf("start %d: %w", boot, err)
 		}
 		for _, m := range models {

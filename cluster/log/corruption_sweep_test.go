@@ -167,10 +167,10 @@ func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 		spoil(t, disk, at)
 		for boot := range 3 {
 			l := start(t, disk, dir, small)
-			if len(l.Corrupt()) == 0 && l.Damaged() == nil {
+			if len(l.Corrupt()) == 0 && l.UnattributedCorruption() == nil {
 				t.Fatalf("sector at %d, start %d: no group is corrupt", at, boot)
 			}
-			if err := l.Group(9).StoreLogs(entries(9, 1, 1, 1, 10)); l.Damaged() != nil && !errors.Is(err, log.ErrCorrupt) {
+			if err := l.Group(9).StoreLogs(entries(9, 1, 1, 1, 10)); l.UnattributedCorruption() != nil && !errors.Is(err, log.ErrCorrupt) {
 				t.Fatalf("sector at %d, start %d: unknown group: %v", at, boot, err)
 			}
 			l.mustEnd(t)

@@ -146,7 +146,7 @@ func TestCorruptGroupDoesNotAffectOthers(t *testing.T) {
 	flip(t, w.disk, name, at, 3)
 	for boot := range 3 { // every start detects the corruption again
 		l := start(t, w.disk, dir, small)
-		if c := l.Corrupt(); len(c) != 1 || !errors.Is(c[3], log.ErrCorrupt) || l.Damaged() != nil {
+		if c := l.Corrupt(); len(c) != 1 || !errors.Is(c[3], log.ErrCorrupt) || l.UnattributedCorruption() != nil {
 			t.Fatalf("start %d: corrupt: %v", boot, c)
 		}
 		if err := l.Group(3).StoreLogs(entries(3, 13, 13, 1, 10)); !errors.Is(err, log.ErrCorrupt) {

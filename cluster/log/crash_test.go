@@ -196,7 +196,7 @@ func crashes(seed uint64) error {
 		if err != nil {
 			return fmt.Errorf("start %d: %w", boot, err)
 		}
-		if err := errors.Join(l.Damaged(), corruption(l)); err != nil {
+		if err := errors.Join(l.UnattributedCorruption(), corruption(l)); err != nil {
 			return fmt.Errorf("start %d: %w", boot, err)
 		}
 		for _, m := range models {

@@ -209,7 +209,7 @@ func (l *Log) Close() error {
 }
 
 // Group returns the log of one group. A group without records normally starts empty. If the log has lost records of an unknown group (see
-// Damaged), such a group counts as corrupt until DropGroup is called, because the lost records may have been its own.
+// UnattributedCorruption), such a group counts as corrupt until DropGroup is called, because the lost records may have been its own.
 func (l *Log) Group(id uint64) *Group {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -263,9 +263,9 @@ func (l *Log) Corrupt() map[uint64]error {
 	return corrupt
 }
 
-// Damaged returns an error if the log has corruption that cannot be attributed to a group. Every group is then corrupt, unless DropGroup
-// was called for it after the corruption.
-func (l *Log) Damaged() error {
+// UnattributedCorruption returns an error if the log has corruption that cannot be attributed to a group. Every group is then corrupt,
+// unless DropGroup was called for it after the corruption.
+func (l *Log) UnattributedCorruption() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.unattributed

@@ -57,7 +57,7 @@ func TestUnreadableSectorInTheTailAffectsOnlyItsGroup(t *testing.T) {
 			}
 			for boot := range 3 {
 				l = start(t, disk, dir, small)
-				if c := l.Corrupt(); len(c) != 1 || !errors.Is(c[2], log.ErrCorrupt) || l.Damaged() != nil {
+				if c := l.Corrupt(); len(c) != 1 || !errors.Is(c[2], log.ErrCorrupt) || l.UnattributedCorruption() != nil {
 					t.Fatalf("start %d: corrupt: %v", boot, c)
 				}
 				wantLog(t, l.Log, 1, want)
@@ -182,7 +182,7 @@ func TestGroupThatStartedAfterTheCorruptionIsIntact(t *testing.T) {
 	l.mustEnd(t)
 	spoil(t, disk, at)
 	l = start(t, disk, dir, small)
-	if c := l.Corrupt(); len(c) != 1 || c[2] == nil || l.Damaged() == nil {
+	if c := l.Corrupt(); len(c) != 1 || c[2] == nil || l.UnattributedCorruption() == nil {
 		t.Errorf("corrupt: %v", c)
 	}
 	wantLog(t, l.Log, 1, entries(1, 1, 5, 2, 100))
@@ -205,7 +205,7 @@ func TestUnreadableSectorInUnwrittenSpaceIsHarmless(t *testing.T) {
 			must(t, disk.Spoil(place.name, place.at))
 			for boot := range uint64(3) {
 				l = start(t, disk, dir, small)
-				if c := l.Corrupt(); len(c) > 0 || l.Damaged() != nil {
+				if c := l.Corrupt(); len(c) > 0 || l.UnattributedCorruption() != nil {
 					t.Fatalf("corrupt: %v", c)
 				}
 				wantLog(t, l.Log, 1, want)
@@ -227,7 +227,7 @@ func TestZeroedHeaderIsCorruption(t *testing.T) {
 	must(t, disk.Remove(dir+"/0000000000000002.seg"))
 	must(t, disk.Poke(tailName, make([]byte, 8<<10), 0))
 	l = start(t, disk, dir, small)
-	if l.Damaged() == nil {
+	if l.UnattributedCorruption() == nil {
 		t.Error("the loss of 50 entries was not detected")
 	}
 	l.mustEnd(t)
@@ -262,7 +262,7 @@ func TestLogIgnoresBadSectorsInTheUnusedPartOfARecycledFile(t *testing.T) {
 				must(t, disk.Spoil(name, c.at))
 				for range 3 {
 					l = start(t, disk, dir, small)
-					if c := l.Corrupt(); len(c) > 0 || l.Damaged() != nil {
+					if c := l.Corrupt(); len(c) > 0 || l.UnattributedCorruption() != nil {
 						t.Fatalf("corrupt: %v", c)
 					}
 					wantLog(t, l.Log, 1, entries(1, 991, 1000, 1, 1000))
@@ -305,7 +305,7 @@ func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
 				}
 				spoil(t, w.disk, at)
 				l := start(t, w.disk, dir, small)
-				unknown := l.Damaged() != nil
+				unknown := l.UnattributedCorruption() != nil
 				for g := range w.want {
 					must(t, l.DropGroup(g))
 					store(t, l.Log, g, entries(g, 1, 20, 9, 100))
@@ -321,8 +321,8 @@ func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
 				l.mustEnd(t)
 				for boot := range 2 {
 					l = start(t, w.disk, dir, small)
-					if c := l.Corrupt(); len(c) > 0 || (l.Damaged() != nil) != unknown {
-						t.Errorf("start %d: corrupt: %v, damaged: %v", boot, c, l.Damaged())
+					if c := l.Corrupt(); len(c) > 0 || (l.UnattributedCorruption() != nil) != unknown {
+						t.Errorf("start %d: corrupt: %v, damaged: %v", boot, c, l.UnattributedCorruption())
 					}
 					for g := range w.want {
 						wantLog(t, l.Log, g, entries(g, 1, 20, 9, 100))
@@ -371,7 +371,7 @@ func TestTruncatedLastSegmentIsReportedAsLoss(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if cut.Damaged() == nil {
+		if cut.UnattributedCorruption() == nil {
 			t.Errorf("cut to %d bytes: its entries are forgotten without a word", size)
 		}
 		cut.Close()

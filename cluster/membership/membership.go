@@ -39,7 +39,7 @@ type Membership struct {
 	started  chan struct{}
 	announce chan struct{} // signals that this node's metadata has changed; capacity 1
 	list     atomic.Pointer[memberlist.Memberlist]
-	silent   atomic.Bool // whether to skip the leave notice; see SkipFarewell
+	silent   atomic.Bool // whether to skip the leave notice; see SkipLeaveNotice
 
 	outsiders chan Member // nodes that gossip reports without this node's cluster ID, for the claimer
 	claims    chan Claim
@@ -156,9 +156,9 @@ func (m *Membership) announcements(ctx context.Context, list *memberlist.Memberl
 	}
 }
 
-// SkipFarewell makes Run return without sending a leave notice. Use it if another running process has the same name and epoch, because
+// SkipLeaveNotice makes Run return without sending a leave notice. Use it if another running process has the same name and epoch, because
 // peers would conclude from the notice that the other process has left.
-func (m *Membership) SkipFarewell() { m.silent.Store(true) }
+func (m *Membership) SkipLeaveNotice() { m.silent.Store(true) }
 
 // leave sends a leave notice to every live member and then leaves the gossip cluster.
 func (m *Membership) leave(list *memberlist.Memberlist) {

@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// Sight is the result of a probe: the probed node's view of its cluster.
-type Sight struct {
+// ProbeResult is the result of a probe: the probed node's view of its cluster.
+type ProbeResult struct {
 	Seed      string   // the host:port that was probed
 	Name      string   // the probed node's name; empty if no member advertises the probed address
 	ClusterID string   // empty if the probed node has no cluster yet
@@ -24,15 +24,15 @@ type Sight struct {
 
 // Probe asks the node at seed (host or host:port) for its member list. Neither node joins the other's cluster. The error messages are
 // suitable for showing to operators.
-func (m *Membership) Probe(ctx context.Context, seed string) (Sight, error) {
+func (m *Membership) Probe(ctx context.Context, seed string) (ProbeResult, error) {
 	port, _ := m.cfg.bindPort() // if this fails and the seed has no port, resolveSeed reports an error
 	addrs, err := m.resolveSeed(ctx, seed)
 	if err != nil {
-		return Sight{}, err
+		return ProbeResult{}, err
 	}
 	host, port, err := splitSeed(seed, port)
 	if err != nil {
-		return Sight{}, err
+		return ProbeResult{}, err
 	}
 	err = fmt.Errorf("host %s has no IP address", host)
 	for _, addr := range addrs {
@@ -44,13 +44,13 @@ func (m *Membership) Probe(ctx context.Context, seed string) (Sight, error) {
 			break
 		}
 	}
-	return Sight{}, err
+	return ProbeResult{}, err
 }
 
 var errOtherSecret = errors.New("the other node has a different cluster secret; give all nodes the same secret")
 
-func probeResult(seed, addr string, members []Member) Sight {
-	s := Sight{Seed: seed, Members: members}
+func probeResult(seed, addr string, members []Member) ProbeResult {
+	s := ProbeResult{Seed: seed, Members: members}
 	for _, member := range members {
 		if member.ClusterID != "" {
 			s.ClusterID = member.ClusterID

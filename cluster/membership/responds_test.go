@@ -69,7 +69,7 @@ func TestStoppingACloneDoesNotMarkTheOriginalNodeAsDead(t *testing.T) {
 		before := a.heard()
 		copied := start(t, net, "10.0.0.4", "gamma", 'c', nil)
 		time.Sleep(time.Second)
-		copied.SkipFarewell()
+		copied.SkipLeaveNotice()
 		copied.stop()
 		time.Sleep(10 * time.Second)
 		if after := a.heard(); !slices.Equal(before, after) {

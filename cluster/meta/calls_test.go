@@ -13,8 +13,8 @@ func TestNoLeadershipTransferStartsDuringShutdown(t *testing.T) {
 		c.startThreeVoters(nil)
 		m := c.leader().running()
 		m.calls.end()
-		if err := m.HandOver(); !errors.Is(err, raft.ErrRaftShutdown) {
-			t.Errorf("HandOver = %v, want %v", err, raft.ErrRaftShutdown)
+		if err := m.TransferLeadership(); !errors.Is(err, raft.ErrRaftShutdown) {
+			t.Errorf("TransferLeadership = %v, want %v", err, raft.ErrRaftShutdown)
 		}
 	})
 }

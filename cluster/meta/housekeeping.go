@@ -214,8 +214,8 @@ func (t *leaderState) form(ctx context.Context) error {
 	return err
 }
 
-// Look starts a round of housekeeping now. Call it when the membership has changed.
-func (h *housekeeper) Look() { wait.Signal(h.housekeeping) }
+// WakeHousekeeping starts a round of housekeeping now. Call it when the membership has changed.
+func (h *housekeeper) WakeHousekeeping() { wait.Signal(h.housekeeping) }
 
 // replacing reports whether any node has rejoined with a new ServerID while its old ServerID is still registered.
 func (v *view) replacing() bool {

@@ -167,7 +167,7 @@ func TestTransientQueuesAreDroppedWithTheirNode(t *testing.T) {
 		transient(home, "refused")
 		home.stop()
 		home.sawEnd()
-		c.leader().running().Look()
+		c.leader().running().WakeHousekeeping()
 		eventually(t, 3*time.Second, "an end that was seen drops them soon", func() bool { return !other.has("refused") })
 	})
 }

@@ -11,7 +11,7 @@ import (
 func drainedToLeave(t *testing.T, n *simNode) *Meta {
 	t.Helper()
 	m := n.running()
-	must(t, errors.Join(m.Maintain(t.Context(), true), m.HandOver()))
+	must(t, errors.Join(m.Maintain(t.Context(), true), m.TransferLeadership()))
 	return m
 }
 
@@ -53,8 +53,8 @@ func neededStays(t *testing.T, gossipLags bool) {
 		c.unaware.Store(gossipLags)
 		nodes[2].stop()
 		time.Sleep(15 * time.Second)
-		if err := m.Leave(t.Context()); !errors.Is(err, ErrStays) {
-			t.Errorf("Leave while one of the two others is down: %v, want %v", err, ErrStays)
+		if err := m.Leave(t.Context()); !errors.Is(err, ErrCannotLeave) {
+			t.Errorf("Leave while one of the two others is down: %v, want %v", err, ErrCannotLeave)
 		}
 		if slices.ContainsFunc(m.Groups(), func(g GroupInfo) bool { return !slices.Contains(g.Target, nodes[0].id()) }) {
 			t.Errorf("replicas move all the same: %+v", m.Groups())

@@ -229,7 +229,7 @@ func (m *membership) addMember(r *raft.Raft, id string) error {
 // If a node's meta group store is corrupt, the node has lost the record of its votes and acknowledged entries. Its vote could elect a
 // leader that lacks those entries. It therefore starts with empty stores, and stays out of Raft until the other voters have committed its
 // demotion to non-voter. It then catches up and is promoted like a new member. The node may still vote twice in one term, once before the
-// loss and once after. group.VotesLost explains why that is harmless.
+// loss and once after. group.RecoverHardState explains why that is harmless.
 
 // Lose records that the node has lost its meta group stores and must not vote until it is demoted. st must be the new, empty stores.
 func Lose(st Stores) error {
@@ -307,8 +307,8 @@ func (m *membership) demoteSelf(ctx context.Context) (*pb.MetaJoinResponse, erro
 	}
 }
 
-// HandOver transfers the leadership of the meta group to another voter, if this node is the leader.
-func (m *membership) HandOver() error {
+// TransferLeadership transfers the leadership of the meta group to another voter, if this node is the leader.
+func (m *membership) TransferLeadership() error {
 	r, err := m.node.leads()
 	if err != nil {
 		return nil // this node is not the leader

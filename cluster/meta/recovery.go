@@ -22,8 +22,8 @@ import (
 )
 
 // Only a leader can change a queue group's replicas, so a group cannot repair itself after permanently losing its majority. An operator can
-// force recovery from the surviving replicas (Renew). Recovery is automatic only when there is nothing left to lose: all replicas were on
-// removed nodes, and no other node has any of the group's data.
+// force recovery from the surviving replicas (ForceRecovery). Recovery is automatic only when there is nothing left to lose: all replicas
+// were on removed nodes, and no other node has any of the group's data.
 
 // ErrNotLost means that a group does not need a forced recovery.
 var ErrNotLost = errors.New("the queue group still has a majority of its replicas")
@@ -34,8 +34,8 @@ const replicaStatusTimeout = 2 * time.Second
 // closedReplicaTimeout is the time limit for inspecting corrupt replicas. An inspection reads the snapshot and the recent entries.
 const closedReplicaTimeout = 20 * time.Second
 
-// Remains is the recovery plan for a group that has lost the majority of its replicas.
-type Remains struct {
+// RecoveryPlan describes the forced recovery of a group that has lost the majority of its replicas.
+type RecoveryPlan struct {
 	Group   uint64
 	Missing []string // nodes whose replica is unavailable, because the node is down or cannot open the replica
 	Heir    string   // recovery source: the responding node with the longest log, or "" if no node has data
@@ -56,9 +56,9 @@ type groupRecovery struct {
 }
 
 // Lost returns a recovery plan for each group without a majority. The result reflects this node's view of the cluster.
-func (gr *groupRecovery) Lost(ctx context.Context) (lost []Remains, err error) {
+func (gr *groupRecovery) Lost(ctx context.Context) (lost []RecoveryPlan, err error) {
 	groups := gr.local.Groups()
-	all, errs := make([]Remains, len(groups)), make([]error, len(groups))
+	all, errs := make([]RecoveryPlan, len(groups)), make([]error, len(groups))
 	var asking sync.WaitGroup
 	for i, g := range groups {
 		asking.Go(func() { all[i], errs[i] = gr.planRecovery(ctx, g) })
@@ -75,12 +75,12 @@ func (gr *groupRecovery) Lost(ctx context.Context) (lost []Remains, err error) {
 	return lost, errors.Join(errs...)
 }
 
-// Renew forces the recovery of a group that has lost its majority. The group continues from the longest surviving log. Data held only by
-// the missing replicas is lost permanently, even if those replicas come back.
-func (gr *groupRecovery) Renew(ctx context.Context, group uint64) (Remains, error) {
+// ForceRecovery forces the recovery of a group that has lost its majority. The group continues from the longest surviving log. Data held
+// only by the missing replicas is lost permanently, even if those replicas come back.
+func (gr *groupRecovery) ForceRecovery(ctx context.Context, group uint64) (RecoveryPlan, error) {
 	g, err := gr.local.existing(group)
 	if err != nil {
-		return Remains{}, err
+		return RecoveryPlan{}, err
 	}
 	r, err := gr.planRecovery(ctx, g)
 	if err != nil {
@@ -89,7 +89,7 @@ func (gr *groupRecovery) Renew(ctx context.Context, group uint64) (Remains, erro
 	return r, gr.forceRecovery(ctx, r)
 }
 
-func (gr *groupRecovery) forceRecovery(ctx context.Context, r Remains) error {
+func (gr *groupRecovery) forceRecovery(ctx context.Context, r RecoveryPlan) error {
 	source := cmp.Or(r.Heir, gr.cfg.Self.ID)
 	err := gr.proposer.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Renew{Renew: &pb.MetaRenew{
 		Group: r.Group, Life: r.epoch + 1, Heir: source, Empty: r.Heir == ""}}})
@@ -104,8 +104,8 @@ func (gr *groupRecovery) forceRecovery(ctx context.Context, r Remains) error {
 
 // planRecovery inspects a group's surviving replicas. It returns ErrNotLost if the group has a leader or can
 // elect one.
-func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (Remains, error) {
-	r := Remains{Group: g.ID, epoch: g.Life}
+func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (RecoveryPlan, error) {
+	r := RecoveryPlan{Group: g.ID, epoch: g.Life}
 	var most peer.Replica
 	var closed, longest []string
 	for id, e := range gr.replicaStatuses(ctx, g) {
@@ -141,7 +141,7 @@ func (gr *groupRecovery) planRecovery(ctx context.Context, g GroupInfo) (Remains
 
 // considerClosed adds the corrupt replicas on the given nodes to a recovery plan. A corrupt replica becomes the recovery
 // source if the readable part of its log is longer than every log seen so far.
-func (gr *groupRecovery) considerClosed(ctx context.Context, r Remains, most peer.Replica, nodes []string) (Remains, error) {
+func (gr *groupRecovery) considerClosed(ctx context.Context, r RecoveryPlan, most peer.Replica, nodes []string) (RecoveryPlan, error) {
 	if gr.cfg.ClosedReplica == nil {
 		return r, nil
 	}
@@ -274,7 +274,7 @@ func (gr *groupRecovery) segmentGaps(ctx context.Context, serverID string, group
 // considerSegments completes a recovery plan. Of the candidates, whose logs are equally long, it chooses the one that lacks the fewest
 // segment files. A longer log always wins over more files, because the source fetches files from the other survivors before they discard
 // their replicas.
-func (gr *groupRecovery) considerSegments(ctx context.Context, r Remains, candidates []string) (Remains, error) {
+func (gr *groupRecovery) considerSegments(ctx context.Context, r RecoveryPlan, candidates []string) (RecoveryPlan, error) {
 	for i, id := range candidates {
 		gaps, err := gr.segmentGaps(ctx, id, r.Group)
 		if err != nil {

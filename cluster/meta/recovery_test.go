@@ -44,7 +44,7 @@ func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 			t.Errorf("the group was recovered although its node may return: %+v", g)
 		}
 		lost, err := c.named("a").running().Lost(t.Context())
-		i := slices.IndexFunc(lost, func(r Remains) bool { return r.Group == single().ID })
+		i := slices.IndexFunc(lost, func(r RecoveryPlan) bool { return r.Group == single().ID })
 		if err != nil || i < 0 || !slices.Equal(lost[i].Missing, []string{old.id()}) || lost[i].Heir != "" {
 			t.Errorf("lost are %+v, %v", lost, err)
 		}
@@ -67,11 +67,11 @@ func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 		if g := single(); g.Life != 1 {
 			t.Errorf("it has begun again, though something is left: %+v", g)
 		}
-		r, err := c.leader().running().Renew(t.Context(), single().ID)
+		r, err := c.leader().running().ForceRecovery(t.Context(), single().ID)
 		if g := single(); err != nil || r.Heir == "" || g.Heir != r.Heir || g.Life != 2 || g.Empty {
 			t.Errorf("an operator has begun it again: %+v, %v; it is %+v", r, err, g)
 		}
-		if _, err := c.leader().running().Renew(t.Context(), single().ID); !errors.Is(err, ErrNotLost) {
+		if _, err := c.leader().running().ForceRecovery(t.Context(), single().ID); !errors.Is(err, ErrNotLost) {
 			t.Errorf("once more: %v", err)
 		}
 	})
@@ -110,13 +110,13 @@ func TestForcedRecoveryChoosesACorruptReplicaIfItHasTheMostReadableEntries(t *te
 		}
 		return peer.ClosedReplica{Corrupt: true, ReadableTerm: 2, ReadableIndex: 8, LastIndex: 10}, nil
 	}}}
-	for last, want := range map[uint64]Remains{7: {Heir: "closed", UnreadableEntries: 2}, 8: {Heir: "open"}} {
-		r, err := m.considerClosed(t.Context(), Remains{Heir: "open"}, peer.Replica{LastTerm: 2, Last: last}, []string{"older", "closed"})
+	for last, want := range map[uint64]RecoveryPlan{7: {Heir: "closed", UnreadableEntries: 2}, 8: {Heir: "open"}} {
+		r, err := m.considerClosed(t.Context(), RecoveryPlan{Heir: "open"}, peer.Replica{LastTerm: 2, Last: last}, []string{"older", "closed"})
 		if err != nil || r.Heir != want.Heir || r.UnreadableEntries != want.UnreadableEntries || !slices.Equal(r.Corrupt, []string{"closed"}) {
 			t.Errorf("open replica with %d entries: %+v, %v", last, r, err)
 		}
 	}
-	if _, err := m.considerClosed(t.Context(), Remains{}, peer.Replica{}, []string{"silent"}); err == nil {
+	if _, err := m.considerClosed(t.Context(), RecoveryPlan{}, peer.Replica{}, []string{"silent"}); err == nil {
 		t.Error("a node that did not respond was taken to have nothing")
 	}
 }

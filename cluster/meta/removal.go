@@ -133,11 +133,11 @@ func (nr *nodeRemover) Maintain(ctx context.Context, drained bool) error {
 		Process: &pb.MetaProcess{Id: nr.cfg.Self.ID, Epoch: nr.cfg.Self.Epoch}, Drained: drained}}})
 }
 
-// ErrStays means that a node cannot leave because the remaining nodes could not continue without it.
-var ErrStays = errors.New("this node cannot leave the cluster")
+// ErrCannotLeave means that a node cannot leave because the remaining nodes could not continue without it.
+var ErrCannotLeave = errors.New("this node cannot leave the cluster")
 
-// ErrParting means that Leave could not confirm the node's removal. Whether or not the node was removed, no group depends on it.
-var ErrParting = errors.New("this node may already have been removed from the cluster")
+// ErrLeaveUnconfirmed means that Leave could not confirm the node's removal. Whether or not the node was removed, no group depends on it.
+var ErrLeaveUnconfirmed = errors.New("this node may already have been removed from the cluster")
 
 // leaveRetryTime is how long Leave retries before concluding that the node is still needed, so that one slow response does not stop it.
 const leaveRetryTime = 5 * time.Second
@@ -154,7 +154,7 @@ func (nr *nodeRemover) Leave(ctx context.Context) error {
 			return err
 		}
 		held, err := nr.moveReplicasAway(ctx)
-		if errors.Is(err, ErrStays) && time.Since(well) < leaveRetryTime {
+		if errors.Is(err, ErrCannotLeave) && time.Since(well) < leaveRetryTime {
 			wait.Sleep(ctx, pollInterval)
 			continue
 		}
@@ -177,7 +177,7 @@ func (nr *nodeRemover) Leave(ctx context.Context) error {
 		}
 	}
 	if err := nr.removeSelf(context.WithoutCancel(ctx)); err != nil {
-		return fmt.Errorf("%w: %w", ErrParting, err)
+		return fmt.Errorf("%w: %w", ErrLeaveUnconfirmed, err)
 	}
 	return nil
 }
@@ -194,9 +194,9 @@ func (nr *nodeRemover) moveReplicasAway(ctx context.Context) (held int, err erro
 		return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { _, known := nr.local.Node(id); return id == self || !known })
 	}
 	if s := nr.membership.Status(); open(nodes) == 0 {
-		return 0, fmt.Errorf("%w: all other nodes are down or in maintenance mode", ErrStays)
+		return 0, fmt.Errorf("%w: all other nodes are down or in maintenance mode", ErrCannotLeave)
 	} else if voters := others(s.Voters); len(voters) > 0 && !mostLive(voters, alive) {
-		return 0, fmt.Errorf("%w: too few other nodes are running to form a majority", ErrStays)
+		return 0, fmt.Errorf("%w: too few other nodes are running to form a majority", ErrCannotLeave)
 	}
 	groups := slices.DeleteFunc(slices.Clone(nr.local.Groups()), func(g GroupInfo) bool { return !g.Hosts(self) })
 	targets := make([][]string, len(groups))
@@ -204,7 +204,7 @@ func (nr *nodeRemover) moveReplicasAway(ctx context.Context) (held int, err erro
 		kept := others(g.Target)
 		targets[i] = placement.Choose(nodes, kept, max(g.Size, len(kept)))
 		if !mostLive(g.Replicas, alive) || !mostLive(targets[i], alive) {
-			return 0, fmt.Errorf("%w: too few nodes with a replica of queue group %d are running", ErrStays, g.ID)
+			return 0, fmt.Errorf("%w: too few nodes with a replica of queue group %d are running", ErrCannotLeave, g.ID)
 		}
 		placement.Hold(nodes, slices.DeleteFunc(slices.Clone(targets[i]), func(id string) bool { return slices.Contains(kept, id) }))
 	}

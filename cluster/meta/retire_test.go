@@ -99,7 +99,7 @@ func TestOnlyVoterCanRetire(t *testing.T) {
 		m := old.running()
 		must(t, m.Retire(t.Context(), old.cfg.Self.Name, false))
 		time.Sleep(5 * time.Second)
-		must(t, m.HandOver())
+		must(t, m.TransferLeadership())
 		time.Sleep(10 * time.Second)
 		if removed, err := m.FinishRetirement(t.Context()); !removed {
 			t.Fatalf("not removed: %v, %+v", err, m.Status())

@@ -27,7 +27,7 @@ func TestNodeRemovalAndForcedRecoveryConsiderSegmentFiles(t *testing.T) {
 		}, "a", "b", "c")
 		c.awaitPlacement(t, 12, "a", "b", "c")
 		m, a, b := c.named("a").running(), c.named("a").id(), c.named("b").id()
-		plan, err := m.considerSegments(t.Context(), Remains{Group: 1, Heir: a}, []string{a, b})
+		plan, err := m.considerSegments(t.Context(), RecoveryPlan{Group: 1, Heir: a}, []string{a, b})
 		if err != nil || plan.Heir != b || plan.Segments.Unavailable != 1 {
 			t.Errorf("plan %+v, %v, want the replica with more files as the source", plan, err)
 		}

@@ -50,7 +50,7 @@ func TestAlarmsAreSentWithHeartbeats(t *testing.T) {
 		}
 		await(t, "a link", time.Second, func() bool { return a.conns.Up(b.id) })
 
-		a.conns.TellAlarms(3)
+		a.conns.BroadcastAlarms(3)
 		if took := await(t, "the alarm", time.Second, h.says(a.id, 3)); took > 20*time.Millisecond {
 			t.Errorf("heard after %v, want it at once and not with the next beat", took)
 		}
@@ -60,11 +60,11 @@ func TestAlarmsAreSentWithHeartbeats(t *testing.T) {
 				t.Errorf("not repeated for %v", passed)
 			}
 		}
-		a.conns.TellAlarms(0)
+		a.conns.BroadcastAlarms(0)
 		await(t, "its end", 500*time.Millisecond, h.says(a.id, 0))
 
 		// A new link starts by sending the current alarms.
-		a.conns.TellAlarms(1)
+		a.conns.BroadcastAlarms(1)
 		await(t, "the alarm", time.Second, h.says(a.id, 1))
 		network.Vanish(security.NodeName(a.id))
 		time.Sleep(5 * time.Second)

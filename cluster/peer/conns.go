@@ -241,8 +241,8 @@ func (cs *Conns) Forget(serverID string) {
 	}
 }
 
-// TellAlarms sends this node's resource alarms to all peers immediately. Each heartbeat then repeats them, at least once a second.
-func (cs *Conns) TellAlarms(alarms uint32) {
+// BroadcastAlarms sends this node's resource alarms to all peers immediately. Each heartbeat then repeats them, at least once a second.
+func (cs *Conns) BroadcastAlarms(alarms uint32) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	cs.alarms = alarms

@@ -11,16 +11,16 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// ErrNotExpelled means that a replica could not be demoted to a non-voter at this time.
-var ErrNotExpelled = errors.New("this node was not demoted to non-voter")
+// ErrNotDemoted means that a replica could not be demoted to a non-voter at this time.
+var ErrNotDemoted = errors.New("this node was not demoted to non-voter")
 
 // OnExpel sets the function that demotes a replica. f is used while this node leads the group, and must block until the demotion is
 // committed.
 func (t *Transport) OnExpel(f func(serverID string) error) { t.demote.Store(&f) }
 
-// Expel asks a peer to demote this node to a non-voter. Only the group's leader can do so. A nil error means that the demotion is
+// RequestDemotion asks a peer to demote this node to a non-voter. Only the group's leader can do so. A nil error means that the demotion is
 // committed.
-func (ts *Transports) Expel(ctx context.Context, peer string, group uint64) error {
+func (ts *Transports) RequestDemotion(ctx context.Context, peer string, group uint64) error {
 	c, err := ts.cfg.Conns.conn(peer)
 	if err != nil {
 		return err
@@ -28,14 +28,14 @@ func (ts *Transports) Expel(ctx context.Context, peer string, group uint64) erro
 	a, err := pb.NewRaftClient(c.grpc).Expel(ctx, &pb.RaftExpelRequest{Group: group})
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w in group %d by node %s: %w", ErrNotExpelled, group, peer, err)
+		return fmt.Errorf("%w in group %d by node %s: %w", ErrNotDemoted, group, peer, err)
 	case !a.Expelled:
-		return fmt.Errorf("%w in group %d by node %s: the leader is %q", ErrNotExpelled, group, peer, a.Leader)
+		return fmt.Errorf("%w in group %d by node %s: the leader is %q", ErrNotDemoted, group, peer, a.Leader)
 	}
 	return nil
 }
 
-// demoteService serves the Expel RPC. It is a separate type because the client side already uses the name Transports.Expel.
+// demoteService serves the Expel RPC. Its client is Transports.RequestDemotion.
 type demoteService struct{ *Transports }
 
 func (s demoteService) Expel(ctx context.Context, r *pb.RaftExpelRequest) (*pb.RaftExpelAnswer, error) {

@@ -15,17 +15,17 @@ const recoveryEpochShift = 32
 // FirstTerm returns the initial term of a recovery epoch, before any election.
 func FirstTerm(epoch uint64) uint64 { return epoch << recoveryEpochShift }
 
-// LifeOf returns the recovery epoch that a term belongs to.
-func LifeOf(term uint64) uint64 { return term >> recoveryEpochShift }
+// RecoveryEpochOf returns the recovery epoch that a term belongs to.
+func RecoveryEpochOf(term uint64) uint64 { return term >> recoveryEpochShift }
 
 // Live sets the recovery epoch of the local replica.
 func (t *Transport) Live(epoch uint64) { t.recoveryEpoch.Store(epoch) }
 
 // checkRecoveryEpoch refuses a request from another recovery epoch.
 func (t *Transport) checkRecoveryEpoch(term uint64) error {
-	if epoch := t.recoveryEpoch.Load(); LifeOf(term) != epoch {
+	if epoch := t.recoveryEpoch.Load(); RecoveryEpochOf(term) != epoch {
 		return status.Errorf(codes.FailedPrecondition, "group %d: the replica on %s is in recovery epoch %d, but the request is from recovery epoch %d",
-			t.group, t.all.cfg.Identity.ServerID, epoch, LifeOf(term))
+			t.group, t.all.cfg.Identity.ServerID, epoch, RecoveryEpochOf(term))
 	}
 	return nil
 }

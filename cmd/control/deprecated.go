@@ -12,3 +12,6 @@ func (g Group) MarshalJSON() ([]byte, error) {
 		Corruption string `json:"corruption"`
 	}{plain(g), g.Last, g.Damaged})
 }
+
+// Deprecated: Use ResetRequest.
+type Renewal = ResetRequest

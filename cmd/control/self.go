@@ -74,9 +74,9 @@ type Setting struct {
 	From  string `json:"from"` // source of the value: a file and line, a variable, a flag, or "default"
 }
 
-// Renewal is the request body of /reset and /join. The node normally sends an empty response and restarts. If the request needs no action,
-// the response says why, and the node keeps running.
-type Renewal struct {
+// ResetRequest is the request body of /reset and /join. The node normally sends an empty response and restarts. If the request needs no
+// action, the response says why, and the node keeps running.
+type ResetRequest struct {
 	Force bool   `json:"force,omitempty"` // applies only to a reset
 	Other string `json:"other,omitempty"` // a member of the cluster to join
 }

@@ -96,7 +96,7 @@ func (c *call) targetNodeName() (string, error) {
 		return "", err
 	}
 	for _, n := range all {
-		if management.IsCalled(n.Name, c.target.node) {
+		if management.MatchesNodeName(n.Name, c.target.node) {
 			return n.Name, nil
 		}
 	}

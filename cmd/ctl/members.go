@@ -149,7 +149,7 @@ func resetNode(c *call, banner string, force bool) error {
 	if _, err := c.announce(banner); err != nil {
 		return err
 	}
-	return reinitialize(c, "/reset", control.Renewal{Force: force})
+	return reinitialize(c, "/reset", control.ResetRequest{Force: force})
 }
 
 func joinCluster(c *call, args []string) error {
@@ -163,15 +163,15 @@ func joinCluster(c *call, args []string) error {
 		return err
 	}
 	for _, n := range nodes {
-		if n.Name != name && management.IsCalled(n.Name, args[0]) {
+		if n.Name != name && management.MatchesNodeName(n.Name, args[0]) {
 			return c.out.message("The node is already a member of this cluster")
 		}
 	}
-	return reinitialize(c, "/join", control.Renewal{Other: args[0]})
+	return reinitialize(c, "/join", control.ResetRequest{Other: args[0]})
 }
 
 // reinitialize requests a reset or a join, and waits until the node has restarted.
-func reinitialize(c *call, path string, order control.Renewal) error {
+func reinitialize(c *call, path string, order control.ResetRequest) error {
 	before, err := c.node.Status(c.ctx)
 	if err != nil {
 		return err

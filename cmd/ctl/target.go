@@ -114,7 +114,7 @@ func isNamed(dir, name string) bool {
 		return false
 	}
 	host, err := control.HostName()
-	return management.IsCalled(node.Name, name) || (err == nil && node.Name == name+"@"+host) // a name without "@" means name@<host name>
+	return management.MatchesNodeName(node.Name, name) || (err == nil && node.Name == name+"@"+host) // "name" alone means name@<host name>
 }
 
 func (t *target) remote(address string) (*control.Client, error) {

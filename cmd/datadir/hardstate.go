@@ -22,7 +22,7 @@ var keyNewestLost = []byte("Forgetful")
 // noGroup is a reserved group ID, under which keyNewestLost is stored.
 const noGroup = 0
 
-// openHardState opens the store of the queue groups' votes and terms, and re-creates it if it is corrupt (see group.VotesLost). If a
+// openHardState opens the store of the queue groups' votes and terms, and re-creates it if it is corrupt (see group.RecoverHardState). If a
 // single-node cluster has lost part of its log as well, openHardState fails instead, because no other node could restore the data.
 func (s *Stores) openHardState() (err error) {
 	path := s.path("groups.db")
@@ -30,7 +30,7 @@ func (s *Stores) openHardState() (err error) {
 	if errors.Is(err, log.ErrCorrupt) {
 		alone, e := group.Alone(s.ServerID, s.Meta.Log, s.Meta.Snapshots)
 		complete, e2 := meta.Released(s.Meta) // an incomplete meta store makes group.Alone unreliable, so the check below then assumes a single-node cluster
-		if e = errors.Join(e, e2); e != nil || ((alone || !complete) && s.Log.Damaged() != nil) {
+		if e = errors.Join(e, e2); e != nil || ((alone || !complete) && s.Log.UnattributedCorruption() != nil) {
 			return errors.Join(err, e)
 		}
 		s.Logger.Error("Raft state of the queue groups (groups.db) is corrupt; resynchronizing this node's replicas from other nodes. "+
@@ -49,7 +49,7 @@ func (s *Stores) openHardState() (err error) {
 // MayHaveLost reports whether corruption may explain why this node has no data for a group. Call it only for a group with no local data.
 func (s *Stores) MayHaveLost(id uint64) bool {
 	newest, err := s.HardState.Group(noGroup).GetUint64(keyNewestLost)
-	return err == nil && id <= newest && s.Log.Damaged() != nil
+	return err == nil && id <= newest && s.Log.UnattributedCorruption() != nil
 }
 
 // BoundLoss narrows a recorded data loss, which at first covers every group ID, to the groups that exist now. MayHaveLost then returns
@@ -83,13 +83,13 @@ func (s *Stores) recreateHardState(path string) error {
 	for _, id := range groups {
 		snapshots, err := s.OpenSnapshots(s.path("groups"), id)
 		if err == nil {
-			err = group.VotesLost(s.ServerID, votes.Group(id), s.Log.Group(id), snapshots)
+			err = group.RecoverHardState(s.ServerID, votes.Group(id), s.Log.Group(id), snapshots)
 		}
 		if err != nil {
 			return errors.Join(fmt.Errorf("read the Raft state of group %d: %w", id, err), votes.Close())
 		}
 	}
-	if s.Log.Damaged() != nil {
+	if s.Log.UnattributedCorruption() != nil {
 		err = votes.Group(noGroup).SetUint64(keyNewestLost, math.MaxUint64)
 	}
 	if err := errors.Join(err, votes.Close()); err != nil {

@@ -39,7 +39,7 @@ type Stores struct {
 
 // Open opens the stores. Call Close even if Open fails.
 func (s *Stores) Open() error {
-	if err := s.Log.Damaged(); err != nil && len(s.Log.Corrupt()) > 0 {
+	if err := s.Log.UnattributedCorruption(); err != nil && len(s.Log.Corrupt()) > 0 {
 		s.Logger.Error("log corruption detected, affected groups unknown; resynchronizing all queue group replicas on this node", "error", err)
 	}
 	if err := s.openMeta(); err != nil {

@@ -101,7 +101,7 @@ func (b *builder) assemble(keys *security.Keys, incarnation string) error {
 	b.memory = b.newMemory()
 	b.outboxes = outboxes.New(b.cfg.Name, b.cfg.eventVHost(), b.cfg.amqp091().MaxPropertyBytes())
 	b.outboxes.Events.AMQP10 = b.cfg.Events.AMQP10
-	b.ineligible = nodestate.NewIneligibility(func(yield bool) { b.cluster.Host.Yield(yield) })
+	b.ineligible = nodestate.NewIneligibility(func(yield bool) { b.cluster.Host.SetIneligible(yield) })
 	if err := b.assemblePeers(keys, incarnation, peerAddr); err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (b *builder) assemble(keys *security.Keys, incarnation string) error {
 		collect.ForgetCounters(&b.stats, changes)
 		removals.ForgetEarlierVHosts(b.removed, changes)
 	})
-	b.cluster.Meta.WatchGroups(func([]meta.GroupInfo) { b.cluster.Engines.Raised() })
+	b.cluster.Meta.WatchGroups(func([]meta.GroupInfo) { b.cluster.Engines.LevelChanged() })
 	return b.assembleFeatures(apiLogins)
 }
 
@@ -181,13 +181,13 @@ func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr strin
 	if b.conns, err = peer.NewConns(conns); err != nil {
 		return err
 	}
-	b.cluster.Flags = nodestate.NewFlags(b.conns.TellAlarms, func() stall.State { return b.disk.State() })
+	b.cluster.Flags = nodestate.NewFlags(b.conns.BroadcastAlarms, func() stall.State { return b.disk.State() })
 	b.cluster.Transports, err = peer.NewTransports(peer.TransportsConfig{
 		Identity: identity, Conns: b.conns, Lease: lease, Alarms: b.onPeerAlarms, SnapshotRate: b.cfg.SnapshotRate, Logger: b.cfg.Logger,
 		Memory: b.memory.Budget,
 		Comes: func(id uint64) bool {
 			g, known := b.cluster.Meta.Group(id)
-			return known && g.Hosts(b.cluster.Self.Node) && b.cluster.Host.Comes(id)
+			return known && g.Hosts(b.cluster.Self.Node) && b.cluster.Host.IsOpening(id)
 		},
 	}, b.server)
 	if err != nil {
@@ -285,7 +285,7 @@ func (n *Node) announceAlarms(k alarm.Kind) {
 // onPeerAlarms records a peer's alarms and state flags.
 func (b *builder) onPeerAlarms(serverID string, alarms uint32) {
 	b.cluster.Flags.Record(serverID, alarms)
-	b.cluster.Alarms.Heard(serverID, alarm.Kind(alarms))
+	b.cluster.Alarms.SetPeerAlarms(serverID, alarm.Kind(alarms))
 }
 
 // linkTo connects to each new member, so that all nodes receive each other's alarms.

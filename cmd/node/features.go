@@ -83,7 +83,7 @@ func (b *builder) newImporter() *provision.Importer {
 		VHosts: &provision.VHosts{
 			Definitions: b.definitions, Meta: b.cluster.Meta, QueueType: b.cfg.First.QueueType, Hashing: b.cfg.Auth.Passwords.Hashing,
 			Commands: b.cfg.NewVHosts.commands, Users: b.cfg.NewVHosts.users,
-			Audit: func(made management.Made) { b.management.Configured(made) },
+			Audit: func(made management.Provisioned) { b.management.Configured(made) },
 		},
 	}
 	if b.cfg.Definitions != nil {

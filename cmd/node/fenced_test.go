@@ -14,7 +14,7 @@ import (
 
 func TestFencedDataDirectoryIsRefusedUntilTheMarkerIsDeleted(t *testing.T) {
 	dir := t.TempDir()
-	folder, err := OpenFolder(dir, "n1")
+	folder, err := OpenDataDir(dir, "n1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,13 +30,13 @@ func TestFencedDataDirectoryIsRefusedUntilTheMarkerIsDeleted(t *testing.T) {
 		t.Errorf("the node stops with %v, want the cause and the remedy", err)
 	}
 	folder.Close()
-	if _, err := OpenFolder(dir, "n1"); err == nil || !strings.Contains(err.Error(), "a newer epoch") || !strings.Contains(err.Error(), marker) {
+	if _, err := OpenDataDir(dir, "n1"); err == nil || !strings.Contains(err.Error(), "a newer epoch") || !strings.Contains(err.Error(), marker) {
 		t.Fatalf("the next start: %v, want a refusal with the cause and the remedy", err)
 	}
 	if err := os.Remove(marker); err != nil {
 		t.Fatal(err)
 	}
-	if folder, err = OpenFolder(dir, "n1"); err != nil {
+	if folder, err = OpenDataDir(dir, "n1"); err != nil {
 		t.Fatalf("without the marker: %v", err)
 	}
 	folder.Close()

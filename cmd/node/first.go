@@ -47,7 +47,7 @@ func (n *Node) first(c *meta.Config) {
 			add(u)
 		}
 	}
-	made := management.Made{Definitions: append([]topology.Command{topology.DeclareVHost{VHost: vhost}}, given...), Users: c.Users, Permissions: c.Permissions}
+	made := management.Provisioned{Definitions: append([]topology.Command{topology.DeclareVHost{VHost: vhost}}, given...), Users: c.Users, Permissions: c.Permissions}
 	c.Began = func() { n.management.Configured(made) }
 }
 

@@ -14,7 +14,7 @@ const metricsConns = 100
 
 // startMetrics starts serving metrics and health probes. It runs first, because the probes must work during startup.
 func (b *builder) startMetrics(p *parts) error {
-	replication := cluster.Figures{
+	replication := cluster.Metrics{
 		Self: b.cluster.Self.Node, Log: b.log, Host: b.cluster.Host, Meta: b.cluster.Meta, Edge: b.edge,
 		Alive: b.view.Alive, Gossip: b.cluster.Members,
 	}

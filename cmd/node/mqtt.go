@@ -58,7 +58,7 @@ func (b *builder) mqttConverter() convert.Converter {
 // without MQTT clients.
 func (b *builder) mqttJanitor(broker *core.Broker) *janitor.Janitor {
 	store, publisher := b.cluster.Meta.MQTT(), janitor.Publisher{Broker: broker, Users: b.logins.Checker, Converter: b.mqttConverter()}
-	publish := func(ctx context.Context, vhost string, wills []janitor.Will, outcomes confirm.Hearer) {
+	publish := func(ctx context.Context, vhost string, wills []janitor.Will, outcomes confirm.Listener) {
 		b.awaitRetainedWills(ctx, wills)
 		publisher.Publish(ctx, vhost, wills, outcomes)
 	}

@@ -138,7 +138,7 @@ func (n *Node) run(ctx context.Context, inMaintenance bool) error {
 			n.cluster.Engines.LowerMarks(context.WithoutCancel(ctx))
 		}
 		n.ineligible.Set(nodestate.ShuttingDown, true)
-		n.announceAlarms(n.cluster.Alarms.Short(n.cluster.Self.Node))
+		n.announceAlarms(n.cluster.Alarms.PeerAlarms(n.cluster.Self.Node))
 		left = n.drainer.TransferLeadership(context.WithoutCancel(ctx)) // a transfer saves the peers from waiting for an election timeout
 	}
 	err = p.stopAll(n.cfg.StopTimeout - time.Since(stopping))

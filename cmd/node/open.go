@@ -38,7 +38,7 @@ func (b *builder) open() (err error) {
 		return err
 	}
 	b.closers = append(b.closers, identity)
-	if f, ok := identity.(*Folder); ok {
+	if f, ok := identity.(*DataDir); ok {
 		b.dir = f.Dir
 	}
 	if b.discovery, err = discovery.New(b.cfg.Seeds, b.cfg.Expect, b.cfg.DataDir, b.dir); err != nil {
@@ -114,7 +114,7 @@ func (b *builder) openDisk() (err error) {
 	w := b.cfg.World
 	if b.log, err = log.Open(w.FS, b.cfg.path("log"), log.Config{
 		SegmentBytes: w.Segments, CacheBytes: b.cfg.cacheBytes(), StallTimeout: b.cfg.StallTimeout, ScrubBytes: b.cfg.ScrubRate,
-		Thin: queue.Thin, CountMessages: queue.CountMessages, Logger: b.cfg.Logger, Spare: b.view.CanRebuild, RepairRecords: true,
+		Thin: queue.CompactBatch, CountMessages: queue.CountMessages, Logger: b.cfg.Logger, Spare: b.view.CanRebuild, RepairRecords: true,
 		KeepReserve: true, LowDisk: func() bool { return b.cluster.Alarms.LowDisk() }, OnFull: func() { b.cluster.Alarms.Measure() },
 		// If a replica's log is unreadable, the replica stops serving and voting until it has been rebuilt from the other replicas.
 		OnCorrupt: func(id uint64, cause error) { b.cluster.Host.Corrupt(id, cause) },

@@ -37,8 +37,8 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 			b.cluster.Liveness.Dead(id)
 		}
 	})
-	b.conns.WatchDead(func(string) { b.cluster.Meta.Look() })
-	b.conns.WatchDead(b.cluster.Alarms.Gone)
+	b.conns.WatchDead(func(string) { b.cluster.Meta.WakeHousekeeping() })
+	b.conns.WatchDead(b.cluster.Alarms.ClearPeerAlarms)
 	b.conns.Watch(func(id string, up bool) {
 		if up {
 			b.cluster.Liveness.Up(id)
@@ -100,7 +100,7 @@ func (b *builder) assembleHost() (err error) {
 		Resign:   b.cluster.Engines.Resign,
 		Applied:  b.cluster.Engines.Applied,
 		Replicas: b.view.Replicas,
-		Expel:    b.cluster.Transports.Expel,
+		Expel:    b.cluster.Transports.RequestDemotion,
 		Conn:     b.conns.Conn,
 		Wipe: func(id uint64) error {
 			return errors.Join(b.log.DropGroup(id), b.cfg.World.DropSnapshots(b.cfg.path("groups"), id))

@@ -27,7 +27,7 @@ func TestNodeRestartsStandaloneIfJoiningTimesOut(t *testing.T) {
 		}
 	}
 	cfg := Config{Name: "n", DataDir: t.TempDir(), Expect: 1, Listen: at[0], Gossip: at[1], Peer: at[2], Logger: slog.New(slog.DiscardHandler)}
-	f, err := OpenFolder(cfg.DataDir, cfg.Name)
+	f, err := OpenDataDir(cfg.DataDir, cfg.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestNodeRestartsStandaloneIfJoiningTimesOut(t *testing.T) {
 func TestNodeThatRestartsDuringAJoinDoesNotFormACluster(t *testing.T) {
 	dir, plan := t.TempDir(), datadir.Plan{Cluster: "c", Through: datadir.Seed{Address: "n1:7946", Node: "n1"}}
 	for start := range 3 {
-		f, err := OpenFolder(dir, "n")
+		f, err := OpenDataDir(dir, "n")
 		if err != nil {
 			t.Fatal(err)
 		}

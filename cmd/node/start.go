@@ -183,7 +183,7 @@ func (b *builder) stopWhenFenced(ctx context.Context) error {
 	if cause == nil {
 		return nil
 	}
-	b.cluster.Members.SkipFarewell()
+	b.cluster.Members.SkipLeaveNotice()
 	err := datadir.FencedError(b.cfg.DataDir, cause)
 	if b.dir != nil {
 		err = errors.Join(err, b.dir.MarkFenced(cause))

@@ -59,7 +59,7 @@ func TestStoresStayOpenUntilRaftStopsEvenIfShutdownTimesOut(t *testing.T) {
 		World: World{
 			NoControl: true, Segments: 1 << 20,
 			Identity: func(dir, name string) (Identity, error) {
-				f, err := OpenFolder(dir, name)
+				f, err := OpenDataDir(dir, name)
 				return watchedFolder{f, released}, err
 			},
 			Stable: func(path string, stall time.Duration) (Stable, error) {

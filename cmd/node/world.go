@@ -24,7 +24,7 @@ import (
 // withDefaults fills in the real implementations.
 func (w World) withDefaults() World {
 	if w.Identity == nil {
-		w.Identity = func(dir, name string) (Identity, error) { return OpenFolder(dir, name) }
+		w.Identity = func(dir, name string) (Identity, error) { return OpenDataDir(dir, name) }
 	}
 	if w.FS == nil {
 		w.FS = log.OSFS()
@@ -79,14 +79,14 @@ func listenTCP(addr string) (net.Listener, error) {
 	return ln, nil
 }
 
-// Folder is a data directory that this process has locked.
-type Folder struct{ *datadir.Dir }
+// DataDir is a data directory that this process has locked.
+type DataDir struct{ *datadir.Dir }
 
-// OpenFolder opens a data directory with datadir.Open.
-func OpenFolder(path, name string) (*Folder, error) {
+// OpenDataDir opens a data directory with datadir.Open.
+func OpenDataDir(path, name string) (*DataDir, error) {
 	dir, err := datadir.Open(path, name)
 	if err != nil {
 		return nil, err
 	}
-	return &Folder{dir}, nil
+	return &DataDir{dir}, nil
 }

@@ -35,7 +35,7 @@ func (l *recordedLog) observe(o queue.RemovalObserver) {
 }
 
 func (l *recordedLog) propose(batch []byte) {
-	l.Propose(batch, func(_ []queue.Answer, err error) {
+	l.Propose(batch, func(_ []queue.Result, err error) {
 		if err != nil {
 			l.t.Fatal(err)
 		}

@@ -144,7 +144,7 @@ func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Ac
 			r.tags = append(r.tags, tag.name)
 		}
 	}
-	return auth.Account{User: c.User, Rights: auth.Remember(r, grantTime, false)}, nil
+	return auth.Account{User: c.User, Rights: auth.CachePermissions(r, grantTime, false)}, nil
 }
 
 // Authorize performs a full Authenticate. As in RabbitMQ, a user whom another backend authenticated must also exist in the directory.

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// permissions implements auth.Rights by querying the LDAP server for every check.
+// permissions implements auth.Permissions by querying the LDAP server for every check.
 type permissions struct {
 	b    *Backend
 	user *user

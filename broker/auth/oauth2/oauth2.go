@@ -423,7 +423,7 @@ func (t *token) any(vhost string, grants func(*scope) bool) (bool, error) {
 func (t *token) Expires() time.Time { return t.expires }
 
 // Renew verifies a replacement token, which must be for the same user.
-func (t *token) Renew(ctx context.Context, secret string) (auth.Rights, error) {
+func (t *token) Renew(ctx context.Context, secret string) (auth.Permissions, error) {
 	next, err := t.b.token(ctx, secret)
 	if err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// permissions implements auth.Rights by querying the HTTP service for every check.
+// permissions implements auth.Permissions by querying the HTTP service for every check.
 type permissions struct {
 	b        *Backend
 	user, ip string

@@ -109,8 +109,8 @@ func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Accou
 	return account, err
 }
 
-func (b *Backend) rights(c auth.Credentials, own, tags []string) auth.Rights {
-	return auth.Remember(&permissions{b: b, user: c.User, clientID: c.ClientID, ip: c.Address(), own: own, tags: strings.Join(tags, " ")}, grantTime, false)
+func (b *Backend) rights(c auth.Credentials, own, tags []string) auth.Permissions {
+	return auth.CachePermissions(&permissions{b: b, user: c.User, clientID: c.ClientID, ip: c.Address(), own: own, tags: strings.Join(tags, " ")}, grantTime, false)
 }
 
 // query sends a request and returns the response body without surrounding white space.

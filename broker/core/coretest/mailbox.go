@@ -252,7 +252,7 @@ type handle struct {
 	s *sub
 }
 
-func (h handle) Settle(answer leader.Answer, ranges []queue.Range) {
+func (h handle) Settle(answer leader.Outcome, ranges []queue.Range) {
 	h.b.mu.Lock()
 	defer h.b.mu.Unlock()
 	for _, r := range ranges {
@@ -270,7 +270,7 @@ func (h handle) Settled(ctx context.Context) error {
 	return nil
 }
 
-func (s *sub) settle(seq uint64, answer leader.Answer) {
+func (s *sub) settle(seq uint64, answer leader.Outcome) {
 	d, ok := s.held[seq]
 	if !ok {
 		return
@@ -323,7 +323,7 @@ func (h handle) Active() bool {
 	return h.s.active
 }
 
-func (h handle) Release(held leader.Answer) {
+func (h handle) Release(held leader.Outcome) {
 	h.b.mu.Lock()
 	defer h.b.mu.Unlock()
 	s := h.s

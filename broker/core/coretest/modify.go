@@ -8,7 +8,7 @@ import (
 
 // Modify annotates and settles a delivery. To simulate a delayed requeue, it leaves the message unacknowledged until m.NotBefore or until
 // the consumer is released, whichever comes first.
-func (h handle) Modify(outcome leader.Answer, seq uint64, m leader.Modification) {
+func (h handle) Modify(outcome leader.Outcome, seq uint64, m leader.Modification) {
 	if wait := time.Until(time.UnixMilli(m.NotBefore)); wait > 0 && outcome != leader.Reject {
 		time.AfterFunc(wait, func() { h.Modify(outcome, seq, m) })
 		return

@@ -83,7 +83,7 @@ func (q *manualQueue) Subscribe(_ context.Context, _ queue.ID, _ leader.Consumer
 
 func (q *manualQueue) Credit(int, int64) {}
 
-func (q *manualQueue) Settle(_ leader.Answer, ranges []queue.Range) {
+func (q *manualQueue) Settle(_ leader.Outcome, ranges []queue.Range) {
 	if ranges[len(ranges)-1].Last%burst == 0 {
 		q.settled <- struct{}{}
 	}

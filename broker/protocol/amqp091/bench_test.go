@@ -24,7 +24,7 @@ type sinkhole struct {
 	left atomic.Int64
 	done chan struct{}
 
-	to   confirm.Hearer
+	to   confirm.Listener
 	tags []uint64
 }
 
@@ -130,16 +130,16 @@ func (f *fountain) run(sink core.Deliveries) {
 	}
 }
 
-func (f *fountain) Settle(leader.Answer, []queue.Range) {}
-func (f *fountain) Cancel(context.Context) error        { return nil }
-func (f *fountain) Release(leader.Answer)               {}
-func (f *fountain) Active() bool                        { return true }
-func (f *fountain) Settled(context.Context) error       { return nil }
-func (f *fountain) Released(context.Context) error      { return nil }
+func (f *fountain) Settle(leader.Outcome, []queue.Range) {}
+func (f *fountain) Cancel(context.Context) error         { return nil }
+func (f *fountain) Release(leader.Outcome)               {}
+func (f *fountain) Active() bool                         { return true }
+func (f *fountain) Settled(context.Context) error        { return nil }
+func (f *fountain) Released(context.Context) error       { return nil }
 
-func (f *fountain) Modify(leader.Answer, uint64, leader.Modification) {}
-func (f *fountain) Drain(bool, func(leader.Drained))                  {}
-func (f *fountain) WatchActive(func(bool))                            {}
+func (f *fountain) Modify(leader.Outcome, uint64, leader.Modification) {}
+func (f *fountain) Drain(bool, func(leader.Drained))                   {}
+func (f *fountain) WatchActive(func(bool))                             {}
 
 func (f *fountain) Credit(messages int, bytes int64) {
 	f.mu.Lock()

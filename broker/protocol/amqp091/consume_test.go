@@ -262,7 +262,7 @@ func (r releasing) Subscribe(ctx context.Context, q queue.ID, c leader.Consumer,
 	return releasable{sub, r.released}, err
 }
 
-func (r releasable) Release(held leader.Answer) {
+func (r releasable) Release(held leader.Outcome) {
 	r.released.Add(1)
 	r.Subscription.Release(held)
 }
@@ -301,7 +301,7 @@ func TestDeclareSucceedsDuringQueueDeletion(t *testing.T) {
 	errs := make(chan error, 2)
 	_, c := open(t, func(cfg *amqptest.Config) { cfg.Queues = failingCounts{cfg.Queues, errs} })
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", AutoDelete: true})
-	errs <- leader.ErrDying
+	errs <- leader.ErrDeleting
 	errs <- leader.ErrNoQueue
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", AutoDelete: true})
 }

@@ -27,7 +27,7 @@ func (expiringBackend) MayEnter(string) (bool, error)                           
 func (expiringBackend) May(auth.Access, auth.Resource) (bool, error)              { return true, nil }
 func (expiringBackend) MayRoute(auth.Access, auth.Resource, string) (bool, error) { return true, nil }
 func (p expiringBackend) Expires() time.Time                                      { return p.until }
-func (expiringBackend) Renew(context.Context, string) (auth.Rights, error) {
+func (expiringBackend) Renew(context.Context, string) (auth.Permissions, error) {
 	return expiringBackend{time.Now().Add(time.Minute)}, nil
 }
 

@@ -36,7 +36,7 @@ func (q slowQueues) Subscribe(ctx context.Context, id queue.ID, c leader.Consume
 
 type slowSubscription struct{ core.Subscription }
 
-func (s slowSubscription) Settle(answer leader.Answer, ranges []queue.Range) {
+func (s slowSubscription) Settle(answer leader.Outcome, ranges []queue.Range) {
 	s.Subscription.Settle(answer, ranges)
 	time.Sleep(time.Millisecond)
 }

@@ -26,7 +26,7 @@ func (f lateRelease) Subscribe(ctx context.Context, q queue.ID, c leader.Consume
 	return &farSubscription{Subscription: sub}, err
 }
 
-func (s *farSubscription) Release(held leader.Answer) {
+func (s *farSubscription) Release(held leader.Outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.release = func() { s.Subscription.Release(held) }

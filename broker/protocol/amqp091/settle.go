@@ -24,7 +24,7 @@ type subscription struct {
 	ended     bool // whether deliveries have stopped; if so, the last acknowledgement releases the subscription
 
 	// Settlements buffered until conn.Flush. Used only by the reader.
-	outcome leader.Answer
+	outcome leader.Outcome
 	ranges  []queue.Range
 	listed  bool // in conn.settling
 }
@@ -45,7 +45,7 @@ func (s *subscription) track(seq uint64, now int64) {
 	}
 }
 
-func (ch *channel) rejectUnless(requeue bool, outcome leader.Answer) leader.Answer {
+func (ch *channel) rejectUnless(requeue bool, outcome leader.Outcome) leader.Outcome {
 	switch {
 	case !requeue:
 		return leader.Reject
@@ -56,7 +56,7 @@ func (ch *channel) rejectUnless(requeue bool, outcome leader.Answer) leader.Answ
 }
 
 // settle acknowledges, rejects or requeues the delivery with the given tag. The "multiple" flag includes all earlier deliveries.
-func (ch *channel) settle(tag uint64, multiple bool, outcome leader.Answer) error {
+func (ch *channel) settle(tag uint64, multiple bool, outcome leader.Outcome) error {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()
 	each := func(d delivery) {
@@ -90,7 +90,7 @@ func (ch *channel) recover() {
 }
 
 // gather buffers a settlement until conn.Flush. The outbox must be locked.
-func (ch *channel) gather(d delivery, outcome leader.Answer) {
+func (ch *channel) gather(d delivery, outcome leader.Outcome) {
 	c, s := ch.c, d.Owner
 	if s == &ch.timedOut {
 		ch.timedOutCount-- // the delivery timed out and was already requeued
@@ -117,7 +117,7 @@ func (ch *channel) gather(d delivery, outcome leader.Answer) {
 // settlement is one outcome for messages of one subscription.
 type settlement struct {
 	of      *subscription
-	outcome leader.Answer
+	outcome leader.Outcome
 	ranges  []queue.Range
 }
 

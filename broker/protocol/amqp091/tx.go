@@ -17,7 +17,7 @@ type transaction struct {
 
 type txSettlement struct {
 	delivery delivery
-	outcome  leader.Answer
+	outcome  leader.Outcome
 }
 
 func (ch *channel) txMethod(ctx context.Context, m wire.Method) error {

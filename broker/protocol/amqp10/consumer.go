@@ -171,7 +171,7 @@ func (k *consumer) flushSentLocked() {
 
 // Cancelled ends the link. If a permission was revoked, it ends the whole session.
 func (k *consumer) Cancelled(_ *core.Consumer, reason error) {
-	if q := k.core.Queue; errors.Is(reason, leader.ErrNoQueue) || errors.Is(reason, leader.ErrDying) {
+	if q := k.core.Queue; errors.Is(reason, leader.ErrNoQueue) || errors.Is(reason, leader.ErrDeleting) {
 		reason = queueDeleted(q.VHost, q.Name)
 	}
 	k.l.failLater(reason)

@@ -31,7 +31,7 @@ func (q *manualQueue) Subscribe(ctx context.Context, id queue.ID, c leader.Consu
 	return q, err
 }
 
-func (q *manualQueue) Settle(answer leader.Answer, ranges []queue.Range) {
+func (q *manualQueue) Settle(answer leader.Outcome, ranges []queue.Range) {
 	for _, r := range ranges {
 		if answer == leader.Ack {
 			q.acked.Add(r.Last - r.First + 1)

@@ -31,7 +31,7 @@ func (k *consumer) outcomeOf(state wire10.DeliveryState) wire10.DeliveryState {
 }
 
 // answerFor converts a delivery state to a queue settlement.
-func (k *consumer) answerFor(state wire10.DeliveryState) leader.Answer {
+func (k *consumer) answerFor(state wire10.DeliveryState) leader.Outcome {
 	switch outcome := k.outcomeOf(state).(type) {
 	case wire10.Accepted:
 		return leader.Ack
@@ -50,7 +50,7 @@ func (k *consumer) answerFor(state wire10.DeliveryState) leader.Answer {
 
 // answerAtEnd returns the outcome for the messages that are unsettled when the link ends. The client may never have received them, so the
 // result always requeues them, even if the link's default outcome is "accepted" or "rejected".
-func (k *consumer) answerAtEnd(why ending) leader.Answer {
+func (k *consumer) answerAtEnd(why ending) leader.Outcome {
 	switch {
 	case why.byBroker(), k.l.s.c.client.IsMover():
 	case why.byClient && k.jms: // a JMS client settles all messages seen by the application, so the rest were only prefetched

@@ -116,13 +116,13 @@ func TestManagementResponseLinkSupportsDrain(t *testing.T) {
 // read-only.
 type durationTokens struct {
 	auth.Backend
-	auth.Rights
+	auth.Permissions
 	expires  time.Time
 	readOnly bool
 }
 
 func (b durationTokens) Authenticate(ctx context.Context, c auth.Credentials) (auth.Account, error) {
-	b.Rights = must(b.Authorize(ctx, auth.Credentials{User: "guest"})).Rights
+	b.Permissions = must(b.Authorize(ctx, auth.Credentials{User: "guest"})).Rights
 	rights, err := b.Renew(ctx, c.Password)
 	return auth.Account{User: "guest", Rights: rights}, err
 }
@@ -133,7 +133,7 @@ func (b durationTokens) May(a auth.Access, _ auth.Resource) (bool, error) {
 	return !b.readOnly || a == auth.Read, nil
 }
 
-func (b durationTokens) Renew(_ context.Context, token string) (auth.Rights, error) {
+func (b durationTokens) Renew(_ context.Context, token string) (auth.Permissions, error) {
 	token, b.readOnly = strings.CutPrefix(token, "read ")
 	d, err := time.ParseDuration(token)
 	b.expires = time.Now().Add(d)

@@ -48,7 +48,7 @@ func (l *link) forgetPublishesLocked() {
 	}
 }
 
-// Confirmed settles the client's publishes once the queues have confirmed or failed them. It implements confirm.Hearer.
+// Confirmed settles the client's publishes once the queues have confirmed or failed them. It implements confirm.Listener.
 func (s *session) Confirmed(tags []uint64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,12 +14,12 @@ import (
 // watchedQueues reports the outcomes that reach the queues.
 type watchedQueues struct {
 	core.Queues
-	outcomes chan leader.Answer
+	outcomes chan leader.Outcome
 }
 
 type watchedSubscription struct {
 	core.Subscription
-	outcomes chan leader.Answer
+	outcomes chan leader.Outcome
 }
 
 func (q watchedQueues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
@@ -27,7 +27,7 @@ func (q watchedQueues) Subscribe(ctx context.Context, id queue.ID, c leader.Cons
 	return watchedSubscription{sub, q.outcomes}, err
 }
 
-func (s watchedSubscription) Settle(outcome leader.Answer, ranges []queue.Range) {
+func (s watchedSubscription) Settle(outcome leader.Outcome, ranges []queue.Range) {
 	s.outcomes <- outcome
 	s.Subscription.Settle(outcome, ranges)
 }
@@ -36,7 +36,7 @@ func TestJMSReleasedOutcomeIsNotAClientRequeueIfTheLinkHasNoCredit(t *testing.T)
 	for name, row := range map[string]struct {
 		level  uint64
 		credit uint32
-		want   leader.Answer
+		want   leader.Outcome
 	}{
 		"a stopped link returns its prefetch": {level.Fourth, 1, leader.Interrupt},
 		"a listener has thrown":               {level.Fourth, 10, leader.Requeue},
@@ -44,7 +44,7 @@ func TestJMSReleasedOutcomeIsNotAClientRequeueIfTheLinkHasNoCredit(t *testing.T)
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T, r *rig) {
-				outcomes := make(chan leader.Answer, 8)
+				outcomes := make(chan leader.Outcome, 8)
 				r.coreCfg.Queues = watchedQueues{r.coreCfg.Queues, outcomes}
 				r.SetLevel(row.level)
 				r.fillQueue("a")

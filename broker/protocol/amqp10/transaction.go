@@ -31,7 +31,7 @@ type transaction struct {
 type txSettlement struct {
 	consumer *consumer
 	tags     []uint64
-	answer   leader.Answer
+	answer   leader.Outcome
 }
 
 // Memory use per settlement, and per delivery in a settlement.

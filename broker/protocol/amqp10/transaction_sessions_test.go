@@ -224,7 +224,7 @@ func TestCommitWaitsForAMessageThatAnAlarmHoldsInAnotherSession(t *testing.T) {
 
 func TestCommitSettlesTheDeliveriesOfAnotherSessionOnce(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
-		outcomes := make(chan leader.Answer, 8)
+		outcomes := make(chan leader.Outcome, 8)
 		r.coreCfg.Queues = watchedQueues{r.coreCfg.Queues, outcomes}
 		wantCondition(t, r.splitTransaction(t).discharge(false), "")
 		synctest.Wait()

@@ -190,7 +190,7 @@ func (a *acks) markUnroutable(tag uint64) {
 	a.at(tag).reason = packet.NoMatchingSubscribers
 }
 
-// Confirmed implements confirm.Hearer. The loss of a transient queue in a node failure does not fail the publish, because the queue's
+// Confirmed implements confirm.Listener. The loss of a transient queue in a node failure does not fail the publish, because the queue's
 // subscribers are gone too.
 func (a *acks) Confirmed(tags []uint64, err error) {
 	if err != nil && !errors.Is(err, confirm.ErrLost) {

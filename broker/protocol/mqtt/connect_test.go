@@ -159,20 +159,20 @@ func TestVHostSelection(t *testing.T) {
 // tokens is an auth backend that parses each token as a duration.
 type tokens struct {
 	auth.Backend
-	auth.Rights
+	auth.Permissions
 	expires time.Time
 }
 
 func (b tokens) Authenticate(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	account, _ := b.Authorize(ctx, auth.Credentials{User: "guest"})
-	b.Rights = account.Rights
+	b.Permissions = account.Rights
 	rights, err := b.Renew(ctx, c.Password)
 	return auth.Account{User: "guest", Rights: rights}, err
 }
 
 func (b tokens) Expires() time.Time { return b.expires }
 
-func (b tokens) Renew(_ context.Context, token string) (auth.Rights, error) {
+func (b tokens) Renew(_ context.Context, token string) (auth.Permissions, error) {
 	d, err := time.ParseDuration(token)
 	b.expires = time.Now().Add(d)
 	return b, err

@@ -78,7 +78,7 @@ func reasonOf(err error) packet.Reason {
 }
 
 // requeueAfter returns the outcome used to requeue in-flight messages when a connection ends with the given cause.
-func requeueAfter(cause error) leader.Answer {
+func requeueAfter(cause error) leader.Outcome {
 	switch reasonOf(cause) {
 	case packet.KeepAliveTimeout, packet.MalformedPacket, packet.ProtocolError:
 		return leader.Requeue

@@ -53,7 +53,7 @@ const (
 
 // outcomeAtClose returns the outcome used to settle the message if the connection ends now. A clean session receives QoS 2 messages
 // directly from a shared queue. Those are never requeued, because they must not go to another subscriber (MQTT 5.0, 4.8.2).
-func (f *flight) outcomeAtClose(requeue leader.Answer) leader.Answer {
+func (f *flight) outcomeAtClose(requeue leader.Outcome) leader.Outcome {
 	switch {
 	case f.from.share == nil || f.qos == 1:
 		return requeue

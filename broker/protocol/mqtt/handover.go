@@ -41,9 +41,9 @@ type transfer struct {
 	message  convert.Message
 	keep     bool // this session wants to move the message into its own queue
 	claim    mqttstate.Handover
-	inGroup  bool          // the claim is in the shared queue's group, and not in the meta group
-	removed  bool          // the message has already left the shared queue, so it has no claim
-	outcome  leader.Answer // how to settle the message in the shared queue; 0 means send it directly to the client instead
+	inGroup  bool           // the claim is in the shared queue's group, and not in the meta group
+	removed  bool           // the message has already left the shared queue, so it has no claim
+	outcome  leader.Outcome // how to settle the message in the shared queue; 0 means send it directly to the client instead
 }
 
 // keeps reports whether a message from a shared subscription must move to the session's own queue. The message's delivery options are in g.
@@ -207,7 +207,7 @@ func (s *source) returnPending() {
 
 // unsentOutcome returns the outcome that requeues an unsent message. If a session may have claimed a shared message, the message is flagged
 // as redelivered, because other members look for a claim only on redeliveries.
-func (s *source) unsentOutcome(seq uint64) leader.Answer {
+func (s *source) unsentOutcome(seq uint64) leader.Outcome {
 	if s.handover.retried.has(seq) {
 		return leader.Interrupt
 	}

@@ -143,7 +143,7 @@ func (b *outbox) close() {
 }
 
 // release requeues the unacknowledged messages. Call it after close, once the connection's tasks have ended.
-func (b *outbox) release(ctx context.Context, requeue leader.Answer) (err error) {
+func (b *outbox) release(ctx context.Context, requeue leader.Outcome) (err error) {
 	b.mu.Lock()
 	for _, f := range b.flights {
 		if f.from != nil && f.held {

@@ -119,7 +119,7 @@ func (p *copier) send(ctx context.Context, m *convert.Message, stamp *queue.Stam
 	return p.server.node.Publisher.Publish(ctx, []queue.ID{m.Direct.Queue}, stored, confirm.Receipt{Confirms: p, MayFail: true})
 }
 
-// Confirmed implements confirm.Hearer.
+// Confirmed implements confirm.Listener.
 func (p *copier) Confirmed(tags []uint64, err error) {
 	for range tags {
 		p.outcomes <- err

@@ -44,7 +44,7 @@ type source struct {
 	reclaiming reclaimState
 
 	// Pending until the next flush.
-	outcome leader.Answer
+	outcome leader.Outcome
 	settled []queue.Range
 	credit  int
 	bytes   int64
@@ -257,7 +257,7 @@ func (s *source) write(d *leader.Delivery, it *item) {
 }
 
 // discard settles a message without sending it, and refunds the message's credit.
-func (s *source) discard(d *leader.Delivery, outcome leader.Answer) {
+func (s *source) discard(d *leader.Delivery, outcome leader.Outcome) {
 	if outcome != leader.Interrupt {
 		s.finished.add(d.Seq)
 	}
@@ -267,7 +267,7 @@ func (s *source) discard(d *leader.Delivery, outcome leader.Answer) {
 }
 
 // settle buffers an acknowledgement, rejection or requeue. A later flush forwards it to the queue.
-func (s *source) settle(seq uint64, outcome leader.Answer) {
+func (s *source) settle(seq uint64, outcome leader.Outcome) {
 	if outcome != s.outcome {
 		s.flushSettlements()
 		s.outcome = outcome

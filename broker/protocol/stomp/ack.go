@@ -34,7 +34,7 @@ func parseMessageID(id []byte) (name, session []byte, tag uint64, ok bool) {
 type acknowledgement struct {
 	s       *subscription
 	tag     uint64
-	outcome leader.Answer
+	outcome leader.Outcome
 }
 
 func (c *conn) acknowledge(f *frame.Frame) error {

@@ -86,7 +86,7 @@ func (q *manualQueue) Subscribe(ctx context.Context, id queue.ID, c leader.Consu
 	return q, err
 }
 
-func (q *manualQueue) Settle(_ leader.Answer, ranges []queue.Range) {
+func (q *manualQueue) Settle(_ leader.Outcome, ranges []queue.Range) {
 	for _, r := range ranges {
 		q.settled.Add(r.Last - r.First + 1)
 	}

@@ -19,7 +19,7 @@ const (
 	idChunkSize = 1 << 10
 )
 
-// receipts passes RECEIPT frames to the writer in request order. It implements confirm.Hearer and is safe for concurrent use.
+// receipts passes RECEIPT frames to the writer in request order. It implements confirm.Listener and is safe for concurrent use.
 type receipts struct {
 	writer  *socket.Writer[output]
 	refused func(*protocolError) // called when the oldest unsent receipt belongs to a SEND that the broker refused

@@ -79,7 +79,7 @@ func TestB1StepsHaveAnOrderASizeLimitAndADeadline(t *testing.T) {
 type tokens struct{ auth.Backend }
 
 type tokenRights struct {
-	auth.Rights
+	auth.Permissions
 	auth.Expiring
 	expires time.Time
 	mayRead bool

@@ -79,14 +79,14 @@ func (f *fakeStreams) Publish(_ context.Context, to []queue.ID, m *queue.Message
 		highest, known := l.sequences[string(e.Publisher)]
 		switch {
 		case fail, !exists && r.MustStore, e.Generation != l.declared[string(e.Publisher)], e.HasPrevious && (!known || e.Previous > highest):
-			r.Tell(confirm.ErrRefused)
+			r.Notify(confirm.ErrRefused)
 			return
 		case len(e.Publisher) == 0 || !known || e.ID > highest:
 			l.sequences[string(e.Publisher)] = e.ID
 			l.chunks = append(l.chunks, queue.StreamChunk{First: l.next, Count: uint32(max(e.Records, 1)), At: time.Now().UnixNano(), Data: data})
 			l.next += uint64(max(e.Records, 1))
 		}
-		r.Tell(nil)
+		r.Notify(nil)
 	}
 	f.update(func() {
 		if f.hold {

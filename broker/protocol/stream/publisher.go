@@ -51,7 +51,7 @@ func (p *publisher) publish(ctx context.Context, m *frame.Publish) error {
 	return err
 }
 
-// Confirmed implements confirm.Hearer.
+// Confirmed implements confirm.Listener.
 //
 // A named publisher gets no error for an entry that the stream failed to store. Client libraries do not resend an entry after an error, and
 // an application's later resend would be dropped as a duplicate. The publisher is removed instead, as after a leader failure in RabbitMQ.

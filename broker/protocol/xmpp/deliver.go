@@ -60,7 +60,7 @@ type output struct {
 type sentDelivery struct {
 	feed    *feed
 	tag     uint64
-	outcome leader.Answer
+	outcome leader.Outcome
 }
 
 // encoder implements socket.Encoder. It also records which deliveries precede each ping, because the ping's return acknowledges them.

@@ -77,7 +77,7 @@ type publish struct {
 	unroutable, wantsReceipt bool
 }
 
-// publishes tells senders the outcome of their messages. It implements confirm.Hearer.
+// publishes tells senders the outcome of their messages. It implements confirm.Listener.
 type publishes struct {
 	c     *conn
 	slots chan struct{} // semaphore with one element per pending publish
@@ -101,7 +101,7 @@ func (ps *publishes) add(ctx context.Context, p publish) (uint64, error) {
 	return ps.lastTag, nil
 }
 
-// Confirmed reports the outcome of the given publishes to their XMPP senders. It implements confirm.Hearer.
+// Confirmed reports the outcome of the given publishes to their XMPP senders. It implements confirm.Listener.
 func (ps *publishes) Confirmed(tags []uint64, err error) {
 	for _, tag := range tags {
 		ps.mu.Lock()

@@ -62,7 +62,7 @@ type Group interface {
 	// CountReceived counts bytes of fetched files as the replica's progress.
 	CountReceived(bytes int)
 
-	Propose(batch []byte, done func([]queue.Answer, error))
+	Propose(batch []byte, done func([]queue.Result, error))
 	// ReadIndex commits a barrier, and returns an index that covers every entry committed before the call. It works only on the leader.
 	ReadIndex(ctx context.Context, forFollower bool) (uint64, error)
 	// RequestLoss makes the leader stop its engine, log a loss and commit it.

@@ -240,7 +240,7 @@ func (ar *archiver) close(ctx context.Context, closes []queue.Command) bool {
 // proposeAndWait proposes commands, and returns when they are applied.
 func (a *Archive) proposeAndWait(ctx context.Context, commands ...queue.Command) error {
 	done := make(chan error, 1)
-	a.group.Propose(queue.EncodeCommands(commands...), func(_ []queue.Answer, err error) { done <- err })
+	a.group.Propose(queue.EncodeCommands(commands...), func(_ []queue.Result, err error) { done <- err })
 	select {
 	case err := <-done:
 		return err

@@ -58,7 +58,7 @@ func (a *Archive) Recommit(ctx context.Context, settleBodiless func(context.Cont
 		if err == nil && a.nextToArchive(id.Queue) == id.First {
 			err = a.recommit(ctx, id)
 		}
-		if err != nil && !streamfile.IsDamage(err) {
+		if err != nil && !streamfile.IsCorruptOrMissing(err) {
 			return err
 		}
 	}

@@ -309,7 +309,7 @@ func (r *Repairer) repair(ctx context.Context, m *missingSegment, c census, i in
 
 // await waits for a repair if err reports a missing or corrupt file. It returns true if the read should be repeated.
 func (r *Repairer) await(segment *queue.Segment, err error) bool {
-	if r == nil || !streamfile.IsDamage(err) {
+	if r == nil || !streamfile.IsCorruptOrMissing(err) {
 		return false
 	}
 	id := streamfile.IDOf(r.archive.ID, segment)
@@ -439,7 +439,7 @@ func (r *Repairer) ScrubOnce(ctx context.Context, rate int64) (failed error) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if !streamfile.IsDamage(err) {
+		if !streamfile.IsCorruptOrMissing(err) {
 			failed = cmp.Or(failed, err)
 		}
 	}

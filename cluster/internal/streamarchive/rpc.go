@@ -76,7 +76,7 @@ func (s segmentRepairServer) Inventory(ctx context.Context, request *pb.SegmentI
 		id := fileID(request.Group, key)
 		if request.Verify {
 			err := files.Verify(id, func(int) error { return ctx.Err() })
-			if err != nil && !streamfile.IsDamage(err) {
+			if err != nil && !streamfile.IsCorruptOrMissing(err) {
 				return nil, err
 			}
 		}
@@ -102,7 +102,7 @@ func (s segmentRepairServer) Read(request *pb.SegmentReadRequest, stream pb.Segm
 		}
 		data := make([]byte, size)
 		err := n.Files.ReadRaw(id, data, int64(offset))
-		if streamfile.IsDamage(err) {
+		if streamfile.IsCorruptOrMissing(err) {
 			return status.Error(codes.DataLoss, err.Error())
 		}
 		if err == nil {

@@ -128,5 +128,7 @@ func Blocks(id ID, read func(p []byte, offset int64) error) ([]Block, error) {
 	return blocks, nil
 }
 
-// IsDamage reports whether err means that a file is corrupt or missing.
-func IsDamage(err error) bool { return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrMissing) }
+// IsCorruptOrMissing reports whether err means that a file is corrupt or missing.
+func IsCorruptOrMissing(err error) bool {
+	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrMissing)
+}

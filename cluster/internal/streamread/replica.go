@@ -15,7 +15,7 @@ type Replica interface {
 	AwaitStream(ctx context.Context, id queue.ID, seq uint64) error
 	LearnCommit(ctx context.Context, term, index uint64) error
 	Locked(func(*queue.State))
-	Lives() bool
+	Lives() bool // whether the replica belongs to its group's latest recovery epoch
 }
 
 var (

@@ -11,7 +11,7 @@ import (
 // new leader stores none until it has its own.
 func (l *leadership) confirm(ctx context.Context) error {
 	done := make(chan error, 1)
-	l.log.Propose(queue.EncodeCommands(), func(_ []queue.Answer, err error) { done <- err })
+	l.log.Propose(queue.EncodeCommands(), func(_ []queue.Result, err error) { done <- err })
 	select {
 	case err := <-done:
 		return err

@@ -39,9 +39,9 @@ func (t *offsetTable) commit(ctx context.Context, from leader.EdgeID, batch *pb.
 			commands[i] = queue.StoreOffsets{Queue: queue.ID(c.Queue), Offsets: []queue.NamedValue{{Name: string(c.Name), Value: c.Offset}}}
 		}
 	}
-	var answers []queue.Answer
+	var answers []queue.Result
 	done := make(chan error, 1)
-	t.propose(from.Node, attemptID{from.Epoch, batch.GetNumber()}, queue.EncodeCommands(commands...), func(a []queue.Answer, err error) {
+	t.propose(from.Node, attemptID{from.Epoch, batch.GetNumber()}, queue.EncodeCommands(commands...), func(a []queue.Result, err error) {
 		answers = a
 		done <- err
 	})
@@ -54,7 +54,7 @@ func (t *offsetTable) commit(ctx context.Context, from leader.EdgeID, batch *pb.
 }
 
 // propose refuses an attempt that its sender has abandoned, because that attempt could overwrite a newer offset.
-func (t *offsetTable) propose(node string, id attemptID, entry []byte, done func([]queue.Answer, error)) {
+func (t *offsetTable) propose(node string, id attemptID, entry []byte, done func([]queue.Result, error)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -68,7 +68,7 @@ func (t *offsetTable) propose(node string, id attemptID, entry []byte, done func
 	}
 }
 
-func outcomesOf(answers []queue.Answer) []pb.TrackingOutcome {
+func outcomesOf(answers []queue.Result) []pb.TrackingOutcome {
 	outcomes := make([]pb.TrackingOutcome, len(answers))
 	for i, a := range answers {
 		switch {

@@ -63,7 +63,7 @@ func (p namedPublishers) declare(ctx context.Context, c queue.DeclarePublisher) 
 	}
 	var generation uint64
 	done := make(chan error, 1)
-	p.log.Propose(queue.EncodeCommands(c), func(answers []queue.Answer, err error) {
+	p.log.Propose(queue.EncodeCommands(c), func(answers []queue.Result, err error) {
 		if err == nil {
 			generation = answers[0].Count
 		}

@@ -92,7 +92,7 @@ func (f *fixture) Locked(read func(*queue.State)) {
 	read(f.state)
 }
 
-func (f *fixture) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (f *fixture) Propose(batch []byte, done func([]queue.Result, error)) {
 	commands, err := queue.Decode(batch)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -102,7 +102,7 @@ func (f *fixture) Propose(batch []byte, done func([]queue.Answer, error)) {
 }
 
 func (f *fixture) create(_ context.Context, id queue.ID) (err error) {
-	f.Propose(queue.EncodeCommands(queue.Configure{Queue: id, Settings: queue.Settings{Stream: true}}), func(_ []queue.Answer, e error) { err = e })
+	f.Propose(queue.EncodeCommands(queue.Configure{Queue: id, Settings: queue.Settings{Stream: true}}), func(_ []queue.Result, e error) { err = e })
 	return err
 }
 
@@ -258,7 +258,7 @@ func TestFailedStoresAreCounted(t *testing.T) {
 
 func TestLagSkipsGapsAndRemovedMessages(t *testing.T) {
 	run(t, func(f *fixture) {
-		apply := func(batch []byte) { f.Propose(batch, func(_ []queue.Answer, err error) { f.check(err) }) }
+		apply := func(batch []byte) { f.Propose(batch, func(_ []queue.Result, err error) { f.check(err) }) }
 		publish := func(number uint64) {
 			var b queue.Builder
 			for range 5 {

@@ -28,7 +28,7 @@ type Entry struct {
 // Request is a command with an optional callback for its result.
 type Request struct {
 	Command queue.Command
-	Done    func(queue.Answer)
+	Done    func(queue.Result)
 }
 
 type settleKey struct {
@@ -66,7 +66,7 @@ func (c *Batch) add(key settleKey, seq uint64, bytes int) {
 }
 
 // Submit adds a command to the batch. The callback gets the result on the engine's goroutine, unless leadership is lost first.
-func (c *Batch) Submit(command queue.Command, done func(queue.Answer)) {
+func (c *Batch) Submit(command queue.Command, done func(queue.Result)) {
 	c.next.Requests = append(c.next.Requests, Request{command, done})
 }
 

@@ -14,14 +14,14 @@ type countingLog struct {
 	failing int // the number of the entry that fails, or 0
 }
 
-func (l *countingLog) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *countingLog) Propose(batch []byte, done func([]queue.Result, error)) {
 	l.entries++
 	if l.entries == l.failing {
 		done(nil, errors.New("leadership lost"))
 		return
 	}
 	commands, err := queue.Decode(batch)
-	answers := make([]queue.Answer, len(commands))
+	answers := make([]queue.Result, len(commands))
 	for i, c := range commands {
 		for range seqs.All(c.(queue.Requeue).Ranges) {
 			answers[i].Count++
@@ -37,7 +37,7 @@ func TestPiecesOfARequeueHaveOneResult(t *testing.T) {
 	}
 	for failing := range 5 {
 		log, results := &countingLog{failing: failing}, 0
-		e.Propose(log, false, func(answers []queue.Answer, err error) {
+		e.Propose(log, false, func(answers []queue.Result, err error) {
 			results++
 			if (err != nil) != (failing > 0) {
 				t.Fatalf("entry %d fails, and the error is %v", failing, err)

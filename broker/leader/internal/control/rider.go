@@ -23,7 +23,7 @@ type Rider struct {
 
 	mu       sync.Mutex // held while the entry is proposed, so that the engine's next entry cannot overtake it
 	commands []byte     // nil if no entry waits
-	done     func([]queue.Answer, error)
+	done     func([]queue.Result, error)
 }
 
 // AllowJoining records that all replicas can decode the result of queue.JoinPublish.
@@ -37,7 +37,7 @@ func (r *Rider) SawPublish() bool { return r.sawPublish.Load() }
 func (r *Rider) PublishGap() time.Duration { return time.Duration(r.publishGap.Load()) }
 
 // Propose holds an entry until the next Publish or Flush. No other entry may be waiting.
-func (r *Rider) Propose(commands []byte, done func([]queue.Answer, error)) {
+func (r *Rider) Propose(commands []byte, done func([]queue.Result, error)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.commands != nil {
@@ -72,7 +72,7 @@ func (r *Rider) Discard() {
 	r.take()
 }
 
-func (r *Rider) take() (commands []byte, done func([]queue.Answer, error)) {
+func (r *Rider) take() (commands []byte, done func([]queue.Result, error)) {
 	commands, done = r.commands, r.done
 	r.commands, r.done = nil, nil
 	r.offered.Store(false)
@@ -80,7 +80,7 @@ func (r *Rider) take() (commands []byte, done func([]queue.Answer, error)) {
 }
 
 // Publish proposes a publish batch, together with the waiting entry if there is one.
-func (r *Rider) Publish(log Proposer, batch []byte, done func([]queue.Answer, error)) {
+func (r *Rider) Publish(log Proposer, batch []byte, done func([]queue.Result, error)) {
 	now := time.Now().UnixNano()
 	previous := r.lastPublish.Swap(now)
 	r.publishGap.Store(now - previous)
@@ -91,7 +91,7 @@ func (r *Rider) Publish(log Proposer, batch []byte, done func([]queue.Answer, er
 }
 
 // proposeBoth proposes the waiting entry and a publish batch. It does nothing and returns false if no entry waits.
-func (r *Rider) proposeBoth(log Proposer, batch []byte, published func([]queue.Answer, error)) bool {
+func (r *Rider) proposeBoth(log Proposer, batch []byte, published func([]queue.Result, error)) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	commands, done := r.take()
@@ -107,7 +107,7 @@ func (r *Rider) proposeBoth(log Proposer, batch []byte, published func([]queue.A
 		log.Propose(batch, published)
 		return true
 	}
-	log.Propose(joined, func(answers []queue.Answer, err error) {
+	log.Propose(joined, func(answers []queue.Result, err error) {
 		last := max(len(answers)-1, 0)
 		done(answers[:last], err)
 		published(answers[last:], err)

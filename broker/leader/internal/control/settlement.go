@@ -25,8 +25,8 @@ const (
 	Unseen       // the delivery never reached a client
 )
 
-// Returns reports whether the log command for f requeues the message.
-func (f Fate) Returns() bool {
+// Requeues reports whether the log command for f requeues the message.
+func (f Fate) Requeues() bool {
 	return f == Requeued || f == Released || f == Failed || f == Interrupted
 }
 

@@ -206,8 +206,8 @@ func (q *Queue) Find(match func(*Consumer) bool) *Consumer {
 	return nil
 }
 
-// Rivals lists the consumers that cannot coexist with c, because they or c are exclusive. It omits old, the consumer that c resumes.
-func (q *Queue) Rivals(c, old *Consumer) (list []*Consumer) {
+// Conflicting lists the consumers that cannot coexist with c, because they or c are exclusive. It omits old, the consumer that c resumes.
+func (q *Queue) Conflicting(c, old *Consumer) (list []*Consumer) {
 	for _, o := range q.consumers {
 		if c.Active && o.Active && o != old && (o.Exclusive || c.Exclusive) {
 			list = append(list, o)

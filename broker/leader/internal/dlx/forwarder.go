@@ -46,12 +46,12 @@ type Router interface {
 
 // Message is the subset of leader.Dead that is filled in by a Forwarder.
 type Message struct {
-	Reason  queue.Reason
-	Died    time.Time
-	Message queue.Message
-	Safe    []queue.ID
-	Avoid   func(queue.ID) bool
-	Dropped func(queue.Counter)
+	Reason         queue.Reason
+	DeadLetteredAt time.Time
+	Message        queue.Message
+	Safe           []queue.ID
+	Avoid          func(queue.ID) bool
+	Dropped        func(queue.Counter)
 }
 
 // Result identifies the full or unresponsive targets that made a send fail. It is zero after a success or any other kind of failure.
@@ -248,7 +248,7 @@ func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
 	msg.Unpin()
 	f.inFlight++
 	f.bytes += size
-	dead := Message{Reason: m.Reason, Died: m.Died, Message: msg, Safe: m.safe, Avoid: f.avoid(m, retrying)}
+	dead := Message{Reason: m.Reason, DeadLetteredAt: m.Died, Message: msg, Safe: m.safe, Avoid: f.avoid(m, retrying)}
 	m.outcome = queue.DeadLetterConfirmed
 	dead.Dropped = func(outcome queue.Counter) { m.outcome = outcome }
 	settings := f.settings

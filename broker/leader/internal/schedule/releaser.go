@@ -96,7 +96,7 @@ func (r *Releaser) ReleaseDue() {
 	stalled := r.restores.stalled
 	r.loop.Go(func() {
 		b := releaseBatch{log: r.log, now: r.now, stalled: stalled, readUntil: time.Now().Add(releaseReadTime)}
-		done := func(answers []queue.Answer, err error) { r.loop.Post(func() { r.released(&b, answers, err) }) }
+		done := func(answers []queue.Result, err error) { r.loop.Post(func() { r.released(&b, answers, err) }) }
 		if err := b.fill(due); err != nil || len(b.commands) == 0 {
 			done(nil, err)
 			return
@@ -106,7 +106,7 @@ func (r *Releaser) ReleaseDue() {
 }
 
 // released handles a completed batch. Each of the batch's queues waits for its next due time, or moves to the back of r.due.
-func (r *Releaser) released(b *releaseBatch, answers []queue.Answer, err error) {
+func (r *Releaser) released(b *releaseBatch, answers []queue.Result, err error) {
 	if err != nil {
 		r.loop.Fail(err)
 		return

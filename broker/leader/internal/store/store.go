@@ -11,7 +11,7 @@ import (
 
 // Log is the subset of leader.Log used by the engine's components. It omits the Raft lease, which is checked only by the engine.
 type Log interface {
-	Propose(batch []byte, done func([]queue.Answer, error))
+	Propose(batch []byte, done func([]queue.Result, error))
 	Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error)
 	Encoded(ref queue.Ref) ([]byte, error)
 	Locked(f func(*queue.State))

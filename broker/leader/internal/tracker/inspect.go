@@ -111,7 +111,7 @@ func (q *Queue) ReadySet() ReadySet {
 		return r
 	}
 	for _, s := range q.env.Batch.Uncommitted() {
-		if s.Queue == q.id && s.Fate != control.DeadLettered && !s.Fate.Returns() {
+		if s.Queue == q.id && s.Fate != control.DeadLettered && !s.Fate.Requeues() {
 			r.leaving = append(r.leaving, s.Ranges...)
 		}
 	}

@@ -61,9 +61,9 @@ func (q *Queue) Purge(done func(count uint64)) {
 	if scheduled > 0 {
 		purge.Through = math.MaxUint64 // also purge scheduled messages that enter the queue before the purge is applied
 		all := []queue.Range{{First: 1, Last: math.MaxUint64}}
-		q.env.Batch.Submit(queue.DropScheduled{Queue: q.id, As: queue.DiscardedPurged, Ranges: all}, func(a queue.Answer) { scheduled = a.Count })
+		q.env.Batch.Submit(queue.DropScheduled{Queue: q.id, As: queue.DiscardedPurged, Ranges: all}, func(a queue.Result) { scheduled = a.Count })
 	}
-	q.env.Batch.Submit(purge, func(a queue.Answer) {
+	q.env.Batch.Submit(purge, func(a queue.Result) {
 		q.settled += a.Count
 		q.dropSettledRetries()
 		q.observer.Purged()

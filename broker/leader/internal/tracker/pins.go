@@ -85,7 +85,7 @@ func (q *Queue) PinPrepared(t *queue.TxSettlement) {
 // Unpin releases the deliveries in t when their transaction ends. After an abort, each delivery stays with its consumer, or settle receives
 // the outcome that was postponed while it was pinned. After a commit, finish receives them like ordinary committed settlements.
 func (q *Queue) Unpin(t *queue.TxSettlement, committed bool, settle func(by *Holder, seq uint64, f control.Fate),
-	finish func([]control.Settlement, []queue.Answer)) {
+	finish func([]control.Settlement, []queue.Result)) {
 	if q.pins == nil {
 		return
 	}
@@ -115,7 +115,7 @@ var txFates = [...]control.Fate{
 
 // settleApplied does the engine's bookkeeping for a settlement already applied to the state machine. It runs the same code as an ordinary
 // settlement, but does not propose the resulting commands.
-func (q *Queue) settleApplied(t *queue.TxSettlement) ([]control.Settlement, []queue.Answer) {
+func (q *Queue) settleApplied(t *queue.TxSettlement) ([]control.Settlement, []queue.Result) {
 	applied := q.env.Batch.Capture(func() {
 		for seq := range seqs.All(t.Ranges) {
 			if holder := q.unacked.Get(seq).holder; holder != nil {
@@ -123,10 +123,10 @@ func (q *Queue) settleApplied(t *queue.TxSettlement) ([]control.Settlement, []qu
 			}
 		}
 	})
-	answers := make([]queue.Answer, len(applied))
+	answers := make([]queue.Result, len(applied))
 	for i, s := range applied {
 		answers[i].Count = uint64(s.Count)
-		if s.Fate.Returns() { // count only the messages that were really requeued; the delivery limit may have removed others
+		if s.Fate.Requeues() { // count only the messages that were really requeued; the delivery limit may have removed others
 			answers[i].Count = 0
 			for range q.env.Store.Live(q.id, s.Ranges) {
 				answers[i].Count++

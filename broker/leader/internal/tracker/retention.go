@@ -50,7 +50,7 @@ func (q *Queue) EnforceRetention() {
 		return
 	}
 	q.head.trimming = true
-	q.env.Batch.Submit(queue.Purge{Queue: q.id, Through: q.head.Last}, func(a queue.Answer) {
+	q.env.Batch.Submit(queue.Purge{Queue: q.id, Through: q.head.Last}, func(a queue.Result) {
 		q.head = head{}
 		q.settled += a.Count
 		q.host.Schedule()

@@ -46,7 +46,7 @@ func (q *Queue) Settle(by *Holder, seq uint64, f control.Fate) {
 	if !ok {
 		return
 	}
-	if f.Returns() || f == control.Unseen {
+	if f.Requeues() || f == control.Unseen {
 		q.observer.Returning(seq)
 	}
 	if f == control.Unseen {
@@ -57,14 +57,14 @@ func (q *Queue) Settle(by *Holder, seq uint64, f control.Fate) {
 	if f == control.Requeued && q.CountsReturns() {
 		f = control.Failed
 	}
-	if f.Returns() {
+	if f.Requeues() {
 		q.returning++
 	}
 	if f == control.Acked {
 		q.host.Count(stats.Ack, 1)
 	}
 	if h.claimed {
-		q.gone.Set(seq, f.Returns())
+		q.gone.Set(seq, f.Requeues())
 	}
 	q.end(f, seq, h.bytes)
 }
@@ -98,13 +98,13 @@ func (q *Queue) unseen(seq uint64, h unackedMessage) {
 
 // end adds a message's outcome to the next log entry, and tracks the message as being settled until that entry is applied.
 func (q *Queue) end(f control.Fate, seq uint64, bytes int) {
-	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // record it only if a later delivery scan, an expiry scan or a resuming edge could mistake it for ready
-		q.gone.Set(seq, f.Returns())
+	if seq > q.cursor || q.hasTTL() || f.Requeues() || q.outOfOrder { // record it only if a later delivery scan, an expiry scan or a resuming edge could mistake it for ready
+		q.gone.Set(seq, f.Requeues())
 	}
 	q.host.StatsChanged()
 	q.leaving++
 	q.env.Away.Add(1)
-	if !f.Returns() {
+	if !f.Requeues() {
 		q.ended++
 	}
 	q.leavingBytes += uint64(max(bytes, 0))
@@ -123,7 +123,7 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	q.leaving -= s.Count
 	q.env.Away.Add(-int64(s.Count))
 	q.leavingBytes -= s.Bytes
-	if missing := uint64(s.Count) - applied; s.Fate.Returns() {
+	if missing := uint64(s.Count) - applied; s.Fate.Requeues() {
 		q.settled += missing // messages that were not requeued had reached the delivery limit and were removed instead
 	} else {
 		q.ended -= min(missing, q.ended) // do not count messages that were already gone when this settlement was applied
@@ -135,7 +135,7 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	}
 	q.observer.Committed(s)
 	switch {
-	case s.Fate.Returns():
+	case s.Fate.Requeues():
 		q.returning -= s.Count
 		if q.postpones(s.Fate) {
 			q.postpone(s.Ranges)
@@ -165,6 +165,6 @@ func (q *Queue) IndexSettlement(s *control.Settlement) {
 		return
 	}
 	for seq := range seqs.All(s.Ranges) {
-		q.gone.Set(seq, s.Fate.Returns())
+		q.gone.Set(seq, s.Fate.Requeues())
 	}
 }

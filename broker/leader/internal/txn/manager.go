@@ -100,7 +100,7 @@ func (m *Manager) propose(r Request, done func(queue.TxResult, error)) {
 	}
 	m.queued[id] = nil
 	counted := m.sharing.proposed(r) // the callback must not refer to r, so that r.Messages can be freed
-	m.Log.Propose(batch, func(answers []queue.Answer, err error) {
+	m.Log.Propose(batch, func(answers []queue.Result, err error) {
 		m.Loop.Post(func() {
 			if err != nil {
 				m.Loop.Fail(err) // the step's outcome is unknown, so stop; the next engine finds the outcome in the log

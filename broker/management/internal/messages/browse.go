@@ -79,7 +79,7 @@ func (s *Browser) Routes() []api.Route {
 
 // Store reads and changes the messages of any queue. See management.Messages.
 type Store interface {
-	Browse(ctx context.Context, id queue.ID, b leader.Browse, filter string) (leader.Sight, error)
+	Browse(ctx context.Context, id queue.ID, b leader.Browse, filter string) (leader.BrowsePage, error)
 	Operate(ctx context.Context, id queue.ID, o leader.Operation) (leader.Operated, error)
 	ListScheduled(ctx context.Context, id queue.ID, q leader.ScheduleQuery) (leader.SchedulePage, error)
 	ChangeScheduled(ctx context.Context, id queue.ID, c leader.ScheduleChange) (uint64, error)

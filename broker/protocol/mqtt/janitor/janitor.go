@@ -51,8 +51,8 @@ type Config struct {
 	// Leads reports whether this node should publish will messages. It is harmless if two nodes publish concurrently.
 	Leads func() bool
 	// Publish publishes one virtual host's will messages in order, without waiting for confirms. It reports each message's ID to the
-	// confirm.Hearer exactly once. A nil error means that all target queues stored the message.
-	Publish func(ctx context.Context, vhost string, wills []Will, outcomes confirm.Hearer)
+	// confirm.Listener exactly once. A nil error means that all target queues stored the message.
+	Publish func(ctx context.Context, vhost string, wills []Will, outcomes confirm.Listener)
 	Logger  *slog.Logger
 }
 
@@ -149,7 +149,7 @@ func (j *Janitor) begin(piece []Will) map[string][]Will {
 	return byVHost
 }
 
-// Confirmed implements confirm.Hearer. The tags are will IDs.
+// Confirmed implements confirm.Listener. The tags are will IDs.
 func (j *Janitor) Confirmed(ids []uint64, err error) {
 	var finished []uint64
 	for _, id := range ids {

@@ -43,7 +43,7 @@ func withJanitor(t *testing.T, test func(*fixture)) {
 	})
 }
 
-func (f *fixture) publish(_ context.Context, vhost string, wills []Will, outcomes confirm.Hearer) {
+func (f *fixture) publish(_ context.Context, vhost string, wills []Will, outcomes confirm.Listener) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, w := range wills {

@@ -22,7 +22,7 @@ type Publisher struct {
 
 // Publish implements Config.Publish. If one will fails temporarily, for example on a resource alarm or a quota, Publish fails the remaining
 // wills without trying them. Each attempt could block for the same reason, while other virtual hosts wait for their turn.
-func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outcomes confirm.Hearer) {
+func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outcomes confirm.Listener) {
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
 	// Skip client.Open, because it enforces the connection limits. Wills must be published even when those limits are reached.

@@ -51,7 +51,7 @@ func (q Queues) OpenReader(ctx context.Context, id queue.ID, c leader.Consumer) 
 // addConsumer calls add, and calls it again if the queue's creation or deletion is in progress.
 func addConsumer[T any](ctx context.Context, definitions *cluster.Definitions, id queue.ID, add func() (T, error)) (T, error) {
 	s, err := add()
-	for tries := 0; errors.Is(err, leader.ErrDying) && tries < 100; tries++ { // a deletion of the queue is pending; retry for up to 3 s, which is enough for it to be resolved
+	for tries := 0; errors.Is(err, leader.ErrDeleting) && tries < 100; tries++ { // a deletion of the queue is pending; retry for up to 3 s, which is enough for it to be resolved
 		select {
 		case <-ctx.Done():
 			return s, err

@@ -156,20 +156,20 @@ func (s *Server) addCommands(mux *http.ServeMux) {
 		}
 		s.end(w)
 	})
-	mux.HandleFunc("POST /reset", s.resetHandler(func(ctx context.Context, o control.Renewal) (string, error) {
+	mux.HandleFunc("POST /reset", s.resetHandler(func(ctx context.Context, o control.ResetRequest) (string, error) {
 		s.cfg.Logger.Info("audit", "who", "local", "what", "node.reset", "force", o.Force)
 		return s.cfg.Resetter.Reset(ctx, o.Force)
 	}))
-	mux.HandleFunc("POST /join", s.resetHandler(func(ctx context.Context, o control.Renewal) (string, error) {
+	mux.HandleFunc("POST /join", s.resetHandler(func(ctx context.Context, o control.ResetRequest) (string, error) {
 		s.cfg.Logger.Info("audit", "who", "local", "what", "node.join", "other", o.Other)
 		return s.cfg.Resetter.Join(ctx, o.Other)
 	}))
 }
 
 // resetHandler handles reset and join commands, one at a time. After accepting a command, it stops the node.
-func (s *Server) resetHandler(do func(context.Context, control.Renewal) (notNeeded string, err error)) http.HandlerFunc {
+func (s *Server) resetHandler(do func(context.Context, control.ResetRequest) (notNeeded string, err error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		var command control.Renewal
+		var command control.ResetRequest
 		body, err := io.ReadAll(io.LimitReader(r.Body, adminBodyMax)) // read to EOF, because only then does net/http cancel r.Context() if the client disconnects
 		if err = errors.Join(err, json.Unmarshal(body, &command)); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)

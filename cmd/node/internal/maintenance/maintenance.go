@@ -141,5 +141,5 @@ func (d *Drainer) Run(ctx context.Context) error {
 func (d *Drainer) transferQueueGroups(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	d.cfg.Host.HandOver(ctx) // ignore failures: publishers wait until a later attempt succeeds
+	d.cfg.Host.TransferLeadership(ctx) // ignore failures: publishers wait until a later attempt succeeds
 }

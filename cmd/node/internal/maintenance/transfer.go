@@ -28,8 +28,8 @@ func (d *Drainer) TransferLeadership(ctx context.Context) Untransferred {
 	}
 	done := make(chan Untransferred, 1)
 	go func() {
-		groups := d.cfg.Host.HandOver(ctx)
-		done <- Untransferred{groups, d.cfg.Meta.HandOver()}
+		groups := d.cfg.Host.TransferLeadership(ctx)
+		done <- Untransferred{groups, d.cfg.Meta.TransferLeadership()}
 	}()
 	for check := time.Tick(stallCheck); !d.cfg.DiskStalled(); {
 		select {
@@ -49,7 +49,7 @@ func (d *Drainer) transferFromSlowNode(ctx context.Context) {
 	if slices.ContainsFunc(d.cfg.View.Others(), d.cfg.View.CannotLead) {
 		return // Raft might pick a drained node as meta leader, and that node could transfer the leadership back
 	}
-	Untransferred{meta: d.cfg.Meta.HandOver()}.Report(d.cfg.Logger, slog.LevelWarn)
+	Untransferred{meta: d.cfg.Meta.TransferLeadership()}.Report(d.cfg.Logger, slog.LevelWarn)
 }
 
 // TransferFailureLevel returns the log level for leadership transfers that fail at shutdown. It is normally Warn. It is Info if all other

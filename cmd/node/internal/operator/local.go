@@ -39,7 +39,7 @@ type Commands struct {
 }
 
 // Obey runs an admin command.
-func (c *Commands) Obey(o management.Order, value string) error {
+func (c *Commands) Obey(o management.AdminCommand, value string) error {
 	switch o {
 	case management.SetWatermark:
 		return setLimit(value, alarm.ParseWatermark, c.Alarms.SetWatermark)

@@ -66,7 +66,7 @@ func (n Nodes) ForgetNode(ctx context.Context, name string, force bool) error {
 	err := n.Meta.Forget(ctx, name, force)
 	switch {
 	case errors.Is(err, meta.ErrAlive):
-		return fmt.Errorf("%w: %w", err, management.ErrRuns)
+		return fmt.Errorf("%w: %w", err, management.ErrNodeRunning)
 	case errors.Is(err, meta.ErrNeeded):
 		return fmt.Errorf("%w: %w", err, management.ErrNeeded)
 	}

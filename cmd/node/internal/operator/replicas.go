@@ -89,11 +89,11 @@ func (r Replicas) Lost(ctx context.Context) (list []management.Remains, err erro
 
 // Recover forces the recovery of a group that has lost its majority.
 func (r Replicas) Recover(ctx context.Context, group uint64) (management.Remains, error) {
-	left, err := r.Renew(ctx, group)
+	left, err := r.ForceRecovery(ctx, group)
 	return recoveryPlan(left), err
 }
 
-func recoveryPlan(r meta.Remains) management.Remains {
+func recoveryPlan(r meta.RecoveryPlan) management.Remains {
 	missing := make([]string, len(r.Missing))
 	for i, id := range r.Missing {
 		missing[i] = security.NodeName(id)

@@ -36,8 +36,8 @@ type Replication struct {
 }
 
 // Sight returns this node's own view of connectivity and replication.
-func (r *Replication) Sight() management.Sight {
-	s := management.Sight{
+func (r *Replication) Sight() management.LocalView {
+	s := management.LocalView{
 		Node: r.Name, Zone: r.Zone, Sees: []string{}, RoundTrips: make(map[string]float64), SyncTime: milliseconds(r.Storage.Stats().CommitP99),
 	}
 	report := r.Report()
@@ -55,9 +55,9 @@ func (r *Replication) Sight() management.Sight {
 			}
 		}
 	}
-	corrupt, sizes := r.Host.Damaged(), r.Storage.GroupBytes()
+	corrupt, sizes := r.Host.CorruptReplicas(), r.Storage.GroupBytes()
 	for _, g := range r.Host.Groups() {
-		f := g.Figures()
+		f := g.Stats()
 		m := management.GroupMember{
 			Group: f.Group, Leading: f.Leading, Term: f.Term, LedSince: sinceEpoch(f.LedSince), Elections: f.Elections, Lately: f.Lately,
 			Last: f.Last, Bytes: sizes[f.Group], NoLeader: f.Leader == "",
@@ -68,7 +68,7 @@ func (r *Replication) Sight() management.Sight {
 			if r.Meta.Replaced(other.ServerID) { // skip a replaced server, because its node name now belongs to the new server
 				continue
 			}
-			bytes, since := g.Lacks(other.Last)
+			bytes, since := g.FollowerLag(other.Last)
 			m.Followers = append(m.Followers, management.Follower{
 				Node: security.NodeName(other.ServerID), Voter: other.Voter, Last: other.Last, Bytes: bytes,
 				Since: sinceEpoch(since), Heard: silentSince(other.Heard, f.LedSince),
@@ -84,7 +84,7 @@ func (r *Replication) Sight() management.Sight {
 }
 
 // addSlowness adds the facts that tell a slow node from one that is down.
-func (r *Replication) addSlowness(s *management.Sight) {
+func (r *Replication) addSlowness(s *management.LocalView) {
 	if cause, delay := r.Slowness(); cause != "" {
 		s.Slow = &management.Slowness{Cause: cause, Delay: delay.Milliseconds()}
 	} else if r.Disk() != stall.Healthy {

@@ -32,7 +32,7 @@ func (r Retirements) CancelRetirement(ctx context.Context, node string) error {
 func (r Retirements) Retirement(ctx context.Context, node string) (management.Retirement, error) {
 	p, err := r.Meta.Retirement(ctx, node)
 	for _, id := range slices.Backward(r.Meta.Forgotten()) {
-		if name := security.NodeName(id); errors.Is(err, meta.ErrNotFound) && management.IsCalled(name, node) {
+		if name := security.NodeName(id); errors.Is(err, meta.ErrNotFound) && management.MatchesNodeName(name, node) {
 			node = name
 			p, err = r.Meta.Retirement(ctx, node)
 		}

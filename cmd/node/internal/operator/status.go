@@ -37,7 +37,7 @@ func (r *Replication) Outline() control.Status {
 			ID: node.ID, Name: node.Name, AMQP: address, Zone: node.Zone, Alive: alive[node.ID], Drained: node.Drained, Level: node.Level,
 		})
 	}
-	corrupt, remote := r.Host.Damaged(), r.View.RemoteLeaders()
+	corrupt, remote := r.Host.CorruptReplicas(), r.View.RemoteLeaders()
 	for _, g := range r.Meta.Groups() {
 		status := control.Group{ID: g.ID, Replicas: g.Replicas, Target: g.Target, Preferred: g.Preferred, Size: g.Size}
 		if replica, ok := r.Host.Group(g.ID); ok {

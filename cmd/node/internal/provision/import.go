@@ -118,7 +118,7 @@ func (i *Importer) ensureVHost(ctx context.Context, files []File) error {
 	if _, err := i.VHosts.Apply(ctx, first); err != nil {
 		return fmt.Errorf("create the default virtual host: %w", err)
 	}
-	i.VHosts.Audit(management.Made{Definitions: []topology.Command{first}})
+	i.VHosts.Audit(management.Provisioned{Definitions: []topology.Command{first}})
 	return nil
 }
 

@@ -38,7 +38,7 @@ type VHosts struct {
 	Hashing   string
 	Commands  func(vhost string) []topology.Command // returns the commands that set the default limits and policies
 	Users     func(vhost string) []User
-	Audit     func(management.Made)
+	Audit     func(management.Provisioned)
 }
 
 // Apply applies a command. If the command creates a virtual host, Apply also adds the default limits, policies and users.
@@ -62,7 +62,7 @@ func (v *VHosts) Apply(ctx context.Context, c topology.Command) (topology.Result
 
 func (v *VHosts) applyDefaults(ctx context.Context, vhost string) error {
 	var errs []error
-	var made management.Made
+	var made management.Provisioned
 	for _, c := range v.Commands(vhost) {
 		if _, err := v.Definitions.Apply(ctx, c); err != nil {
 			errs = append(errs, err)
@@ -78,7 +78,7 @@ func (v *VHosts) applyDefaults(ctx context.Context, vhost string) error {
 }
 
 // grant gives a user its permissions, creating the user if necessary. It records both changes in the last argument.
-func (v *VHosts) grant(ctx context.Context, u User, made *management.Made) error {
+func (v *VHosts) grant(ctx context.Context, u User, made *management.Provisioned) error {
 	if _, exists := v.Meta.User(u.Permission.User); !exists {
 		user := u.Account(v.Hashing)
 		if err := v.Meta.PutUser(ctx, user); err != nil {

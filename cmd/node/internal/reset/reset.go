@@ -94,10 +94,10 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 			return "", fmt.Errorf("nothing was deleted: %w. Try again later, or use force_reset to have their messages delivered again", err)
 		}
 		err := r.cfg.Meta.Leave(ctx)
-		if force && ctx.Err() == nil && (errors.Is(err, meta.ErrStays) || errors.Is(err, meta.ErrUnavailable)) {
+		if force && ctx.Err() == nil && (errors.Is(err, meta.ErrCannotLeave) || errors.Is(err, meta.ErrUnavailable)) {
 			r.cfg.Logger.Error("node reset without leaving its cluster; data stored only on this node is lost. Run forget_cluster_node on another node. "+
 				"If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them", "reason", err)
-		} else if errors.Is(err, meta.ErrParting) {
+		} else if errors.Is(err, meta.ErrLeaveUnconfirmed) {
 			return "", fmt.Errorf("the reset is incomplete: nothing was deleted, and no queue depends on this node. "+
 				"Repeat the reset, or empty the data directory if the node does not start. "+
 				"If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them. Cause: %w", err)
@@ -142,7 +142,7 @@ func (r *Resetter) Join(ctx context.Context, other string) (notNeeded string, er
 }
 
 // checkJoinable checks that this node can join the cluster that it found through gossip.
-func (r *Resetter) checkJoinable(ctx context.Context, found membership.Sight) (err error) {
+func (r *Resetter) checkJoinable(ctx context.Context, found membership.ProbeResult) (err error) {
 	if found.ClusterID == "" {
 		return errors.New("that node does not belong to a cluster yet")
 	}

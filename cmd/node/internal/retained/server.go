@@ -170,7 +170,7 @@ func (s *server) propose(log leader.Log, p *proposal) <-chan outcome {
 	batch, committed := p.Encode(p.messages), make(chan outcome, 1)
 	bytes := int64(len(batch))
 	s.publishing.Charge(bytes)
-	log.Propose(batch, func(answers []queue.Answer, err error) {
+	log.Propose(batch, func(answers []queue.Result, err error) {
 		s.publishing.Release(bytes)
 		switch {
 		case err != nil:

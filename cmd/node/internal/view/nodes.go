@@ -107,7 +107,9 @@ func (v *View) Slow(serverID string) bool {
 }
 
 // HasDiskAlarm reports whether a node is known to have a disk alarm.
-func (v *View) HasDiskAlarm(serverID string) bool { return v.c.Alarms.Short(serverID)&alarm.Disk != 0 }
+func (v *View) HasDiskAlarm(serverID string) bool {
+	return v.c.Alarms.PeerAlarms(serverID)&alarm.Disk != 0
+}
 
 // Announced reports whether a peer has announced any of the given nodestate flags.
 func (v *View) Announced(serverID string, flags uint32) bool {

@@ -1,5 +1,5 @@
-// Package watch streams changes in the responses of other routes as server-sent events.
-package watch
+// Package sse streams changes in the responses of other routes as server-sent events.
+package sse
 
 import (
 	"bytes"

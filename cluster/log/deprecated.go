@@ -1,0 +1,4 @@
+package log
+
+// Deprecated: Use UnattributedCorruption.
+func (l *Log) Damaged() error { return l.UnattributedCorruption() }
