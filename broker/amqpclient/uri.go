@@ -202,3 +202,12 @@ func (u URI) LogValue() slog.Value { return slog.StringValue(u.String()) }
 
 // MarshalText returns u.String().
 func (u URI) MarshalText() ([]byte, error) { return []byte(u.String()), nil }
+
+// Endpoint returns the host and the port as they were written. Each is "" if it was not given.
+func (u URI) Endpoint() (host, port string) { return u.host, u.port }
+
+// WithEndpoint returns u for another listener.
+func (u URI) WithEndpoint(host, port string, secure bool) URI {
+	u.host, u.port, u.secure = host, port, secure
+	return u
+}

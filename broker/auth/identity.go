@@ -167,3 +167,41 @@ func (id *Identity) Renew(ctx context.Context, secret string) (*Identity, error)
 	}
 	return &next, nil
 }
+
+// OperatorIdentity returns the identity of the control socket's user, who has all permissions in one virtual host. Unlike a Trusted
+// identity, it has the administrator and impersonator tags. The exists callback reports whether a virtual host exists.
+func OperatorIdentity(name, vhost string, exists func(name string) bool) *Identity {
+	return &Identity{Name: name, vhost: exists, grants: []grant{{"control socket", operatorRights{vhostRights{vhost: vhost}}}}}
+}
+
+type operatorRights struct{ vhostRights }
+
+func (operatorRights) Tags() []string { return []string{"administrator", impersonator} }
+
+// VHostIdentity returns an identity with full access to one virtual host and no other access. The identity belongs to no user. If
+// impersonates is set, it may publish with any user-id.
+func (c *Checker) VHostIdentity(name, vhost string, impersonates bool) *Identity {
+	return &Identity{Name: name, vhost: c.cfg.VHost, grants: []grant{{c.Name(), vhostRights{vhost, impersonates}}}}
+}
+
+type vhostRights struct {
+	vhost        string
+	impersonates bool
+}
+
+func (r vhostRights) Tags() []string {
+	if r.impersonates {
+		return []string{impersonator}
+	}
+	return nil
+}
+
+func (r vhostRights) MayEnter(vhost string) (bool, error) { return vhost == r.vhost, nil }
+
+func (r vhostRights) May(_ Access, resource Resource) (bool, error) {
+	return r.MayEnter(resource.VHost)
+}
+
+func (r vhostRights) MayRoute(_ Access, exchange Resource, _ string) (bool, error) {
+	return r.MayEnter(exchange.VHost)
+}

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/pattern"
 )
@@ -85,4 +86,22 @@ func CheckExpression(expression string) error {
 		return fmt.Errorf("%q is not a valid regular expression: %w", expression, err)
 	}
 	return nil
+}
+
+func (p *TopicPermission) expression(a Access) string {
+	if a == Write {
+		return p.Write
+	}
+	return p.Read
+}
+
+// expand replaces the variables in expression with the client's values, escaped as literals.
+func expand(expression, user, vhost, clientID string) string {
+	if !strings.Contains(expression, "{") {
+		return expression
+	}
+	if clientID == "" { // not an MQTT client; leave {client_id} unexpanded, because replacing it with "" could allow more routing keys
+		return FillExpression(expression, "{username}", user, "{vhost}", vhost)
+	}
+	return FillExpression(expression, "{username}", user, "{vhost}", vhost, "{client_id}", clientID)
 }

@@ -2,6 +2,9 @@ package backup
 
 import (
 	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 
 	"github.com/warrenmq/warren/internal/varint"
@@ -132,4 +135,92 @@ func (r *Reader) newRecord(t recordType) Record {
 		return new(failure)
 	}
 	return nil
+}
+
+// Summary lists the contents of a valid backup.
+type Summary struct {
+	Version uint32 // format version
+	Header  Header
+	Totals  Totals
+	Bytes   int64 // size of the file
+	Queues  []QueueSummary
+	Omitted []Omitted
+
+	Checkpoints []Checkpoint
+}
+
+// QueueSummary describes the section of one queue.
+type QueueSummary struct {
+	Queue
+	BodyBytes uint64
+}
+
+// Verify reads a whole backup and returns a summary of its contents. It stops at the first error.
+func Verify(r io.Reader) (*Summary, error) {
+	br, err := NewReader(r)
+	if err != nil {
+		return nil, err
+	}
+	return br.Verify()
+}
+
+// Verify reads the rest of the backup and returns a summary. It must not be called after Next. Besides the checks that Next makes, it
+// requires valid JSON definitions and at most one section per queue.
+func (r *Reader) Verify() (*Summary, error) {
+	if !json.Valid(r.header.Definitions) {
+		return nil, errorAt(ErrCorrupt, r.start, "the definitions are not valid JSON")
+	}
+	type name struct {
+		vhost, name string
+		hidden      bool
+	}
+	s, seen := &Summary{Version: r.Version(), Header: r.header}, make(map[name]bool)
+	for {
+		record, err := r.Next()
+		if err == io.EOF {
+			s.Totals, s.Bytes = r.Totals(), r.Offset()
+			return s, nil
+		} else if err != nil {
+			return nil, err
+		}
+		switch record := record.(type) {
+		case *Queue:
+			n := name{record.VHost, record.Name, record.Kind.Hidden()}
+			if seen[n] {
+				return nil, errorAt(ErrCorrupt, r.start, "%v has two sections", record)
+			}
+			seen[n] = true
+			s.Queues = append(s.Queues, QueueSummary{Queue: *record})
+		case *Message:
+			s.Queues[len(s.Queues)-1].BodyBytes += uint64(len(record.Body))
+		case *Checkpoint:
+			s.Checkpoints = append(s.Checkpoints, *record)
+		case *Omitted:
+			s.Omitted = append(s.Omitted, *record)
+		}
+	}
+}
+
+// A Reader returns these errors for invalid input, wrapped in an *Error.
+var (
+	ErrNotBackup = errors.New("not a Warren backup")
+	ErrVersion   = errors.New("unsupported backup format")
+	ErrTruncated = errors.New("backup is truncated")
+	ErrCorrupt   = errors.New("backup is corrupt")
+	// ErrFailed means that the writer aborted the backup and recorded the reason in the file.
+	ErrFailed = errors.New("backup was aborted")
+)
+
+// Error says why and where a backup is invalid.
+type Error struct {
+	Cause  error // one of the errors above, or an error of the underlying reader
+	Offset int64 // position of the error in the file
+	Detail string
+}
+
+func (e *Error) Error() string { return fmt.Sprintf("%v at byte %d: %s", e.Cause, e.Offset, e.Detail) }
+func (e *Error) Unwrap() error { return e.Cause }
+
+func errorAt(cause error, offset int64, format string, args ...any) error {
+	return &Error{cause, offset, fmt.Sprintf(format, args...)}
 }

@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
@@ -131,4 +132,57 @@ func (s *Session) checkWritable(name string, received time.Time) error {
 	}
 	w.last, w.valid = name, true
 	return nil
+}
+
+// CheckDestination checks that the client may publish to an exchange. It serves protocols that name the destination before the first
+// message. Route still checks every message.
+func (c *Client) CheckDestination(ctx context.Context, exchange string) error {
+	if err := c.preferLease(ctx); err != nil {
+		return err
+	}
+	if err := c.CheckExchangeAccess(auth.Write, exchange); err != nil || exchange == "" {
+		return err
+	}
+	return c.lookup(ctx, func(t *topology.Topology) error {
+		x, err := t.FindExchange(c.Info.VHost, exchange)
+		if err != nil {
+			return err
+		}
+		return topology.CheckPublish(x)
+	})
+}
+
+// CheckQueueExists fails with topology.ErrNotFound unless the queue exists. It checks no permission, and also finds
+// the exclusive queues of other clients, because anyone may publish to them.
+func (c *Client) CheckQueueExists(ctx context.Context, name string) error {
+	if err := c.preferLease(ctx); err != nil {
+		return err
+	}
+	return c.lookupQueue(ctx, name, func(t *topology.Topology) (err error) {
+		if t.LiveQueue(c.Info.VHost, name) == nil {
+			_, err = t.FindQueue(c.Info.VHost, name, c.Info.ID)
+		}
+		return err
+	})
+}
+
+// ErrUserChanged is returned by Reauthenticate for the credentials of another user.
+var ErrUserChanged = errors.New("the user of a connection cannot change")
+
+// Reauthenticate is like Renew, for a protocol that repeats the whole login. After an error, the front end must close the connection.
+func (c *Client) Reauthenticate(ctx context.Context, a auth.Attempt) error {
+	id, err := c.cfg.Authenticator.Login(ctx, a)
+	if c.reportsEvents() {
+		c.cfg.Events.Login(&c.Info, a, err)
+	}
+	if err != nil {
+		return err
+	}
+	if id.Name != c.Info.User {
+		return ErrUserChanged
+	}
+	c.identity = id
+	c.stopExpiry()
+	c.watchExpiry()
+	return id.VHostAccess(c.Info.VHost)
 }

@@ -243,3 +243,111 @@ func (b *Broker) Consumers() (list []ConsumerInfo) {
 	}
 	return list
 }
+
+// SessionLister is a Conn that has AMQP 1.0 sessions and links.
+type SessionLister interface {
+	// Sessions returns a copy of the sessions' state, in any order. It is called on any goroutine after Client.Start. It must not wait for
+	// the client's goroutine, because an alarm can block that goroutine.
+	Sessions() []SessionInfo
+}
+
+// SessionInfo describes an AMQP 1.0 session to operators. Incoming and outgoing are relative to the broker.
+type SessionInfo struct {
+	Channel              uint16
+	HandleMax            uint32
+	NextIncomingID       uint32
+	IncomingWindow       uint32
+	NextOutgoingID       uint32
+	RemoteIncomingWindow uint32
+	RemoteOutgoingWindow uint32
+	OutgoingUnsettled    int
+	Incoming             []LinkInfo // links on which the client sends
+	Outgoing             []LinkInfo // links on which the client receives
+}
+
+// LinkInfo describes an AMQP 1.0 link to operators.
+type LinkInfo struct {
+	Handle         uint32
+	Name           string
+	Address        string // target of an incoming link ("" if null), or source of an outgoing link
+	SettleMode     string // the sender's mode: "unsettled", "settled" or "mixed"
+	MaxMessageSize uint64 // 0: no limit
+	DeliveryCount  uint32
+	Credit         uint32
+
+	Unconfirmed int // incoming links only
+
+	Queue   string       // outgoing links only
+	Filters []LinkFilter // outgoing links only: the effective filters
+}
+
+// LinkFilter is one entry of a source's filter set.
+type LinkFilter struct {
+	Name       string
+	Descriptor any // a string or a uint64
+	Value      any // nil, a bool, a number, a string, or a []any or map[string]any of these; must not be changed
+}
+
+// Sessions lists the AMQP 1.0 sessions of the named open connection, in no particular order.
+func (b *Broker) Sessions(connection string) (list []SessionInfo) {
+	for _, c := range b.named(connection) {
+		if l, ok := c.conn.(SessionLister); ok {
+			list = append(list, l.Sessions()...)
+		}
+	}
+	return list
+}
+
+// StreamLister is a Conn of the stream protocol.
+type StreamLister interface {
+	// Streams returns the publishers and subscriptions, sorted by ID. It is called on any goroutine after Client.Start, and must not wait for
+	// the client's goroutine.
+	Streams() ([]StreamPublisherInfo, []StreamSubscriptionInfo)
+}
+
+// StreamConnectionInfo describes a connection of the stream protocol to operators.
+type StreamConnectionInfo struct {
+	Info
+	Publishers    []StreamPublisherInfo
+	Subscriptions []StreamSubscriptionInfo
+}
+
+// StreamPublisherInfo describes a publisher of the stream protocol. Its counts are of entries, so a sub-batch counts once.
+type StreamPublisherInfo struct {
+	ID                            uint8
+	Stream                        string
+	Queue                         queue.ID
+	Reference                     string
+	Published, Confirmed, Errored uint64
+}
+
+// StreamSubscriptionInfo describes a subscription of the stream protocol.
+type StreamSubscriptionInfo struct {
+	ID           uint8
+	Stream       string
+	Queue        queue.ID
+	Properties   map[string]string // as the client sent them; must not be changed
+	SingleActive bool
+	Active       bool // false while the subscription is not the single active consumer
+	Credits      int
+	Consumed     uint64 // messages sent to the client
+	// Next is the offset of the next message that the client will get or that its filter will skip.
+	Next uint64
+	// Lag is the number of messages from Next to the end of the stream, as of the subscription's last read. A subscription without credit
+	// does not read, so compare Next with the stream's bounds for a current value.
+	Lag uint64
+}
+
+// StreamConnections returns the named connection if it uses the stream protocol. If name is "", it returns all such connections, sorted by
+// name.
+func (b *Broker) StreamConnections(name string) (list []StreamConnectionInfo) {
+	for _, c := range b.named(name) {
+		if l, ok := c.conn.(StreamLister); ok {
+			i := StreamConnectionInfo{Info: c.describe()}
+			i.Publishers, i.Subscriptions = l.Streams()
+			list = append(list, i)
+		}
+	}
+	slices.SortFunc(list, func(a, b StreamConnectionInfo) int { return strings.Compare(a.Name, b.Name) })
+	return list
+}

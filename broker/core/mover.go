@@ -3,7 +3,11 @@ package core
 import (
 	"strings"
 
+	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 // A mover is a client that moves messages between queues: a shovel, a federation link or a migration. It removes the original after the
@@ -39,4 +43,26 @@ func (p *Publication) exemptFromDeduplication() {
 	if len(p.Route.Delayed) > 0 {
 		p.Message.Hops = 1 // a delayed exchange does not store DuplicateCheck, so use Hops > 0, which also exempts the message
 	}
+}
+
+// IsEnvelope reports whether p is a 0-9-1 message wrapping an AMQP 1.0 message. Only a migration can send envelopes. For any other client,
+// format10.EnvelopeHeader is an ordinary header.
+func (c *Client) IsEnvelope(p *Publication) bool {
+	if !c.mover || c.Info.ClientName() != "warrenctl migrate" {
+		return false
+	}
+	_, marked := p.View.Header(format10.EnvelopeHeader)
+	return marked
+}
+
+// OpenEnvelope unwraps the AMQP 1.0 message in p, and updates p's message and view in place.
+func (c *Client) OpenEnvelope(p *Publication) error {
+	if err := c.view(func(t *topology.Topology) error { return t.RequireLevel(level.Fourth, "migrating an AMQP 1.0 message") }); err != nil {
+		return err
+	}
+	if err := format10.OpenEnvelope(&p.Message); err != nil {
+		return errorf(PreconditionFailed, "invalid AMQP 1.0 message: %v", err)
+	}
+	p.View = message.Of(&p.Message)
+	return nil
 }

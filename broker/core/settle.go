@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,8 +9,10 @@ import (
 
 	"github.com/warrenmq/warren/broker/core/unacked"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 // ErrAckTimeout means that a Consumer was canceled because a delivery stayed unacknowledged for too long.
@@ -208,4 +211,135 @@ func (k *Consumer) expireOldest() (requeued bool) {
 			"delivery acknowledgement for queue '%s' timed out. Timeout value used: %d ms", k.Queue.Name, timeout.Milliseconds())})
 	}
 	return false
+}
+
+// Modify requeues or rejects one delivery, and merges annotations into the message. The outcome must be leader.Reject, leader.Fail or
+// leader.Requeue, which here never counts as a failed delivery. A requeued message is held back until notBefore (Unix milliseconds).
+//
+// An unknown tag is ignored. After an error, the delivery is still unacknowledged. For a stream consumer or a queue browser, Modify is the
+// same as Settle. Modify can block for up to CallTimeout (see limitAnnotations).
+func (k *Consumer) Modify(tag uint64, outcome leader.Outcome, annotations queue.Annotations, notBefore int64) error {
+	unchanged := len(annotations) == 0 && notBefore <= 0
+	if k.start.From != 0 || (unchanged && (outcome != leader.Requeue || k.Queue.Type() == "quorum")) {
+		k.Settle(tag, outcome)
+		return nil
+	}
+	s := k.session
+	if err := s.c.view(func(t *topology.Topology) error { return t.RequireLevel(level.Third, "modifying a message") }); err != nil {
+		return err
+	}
+	m := leader.Modification{NotBefore: notBefore}
+	if len(annotations) > 0 {
+		k.mu.Lock()
+		older := k.annotations[tag]
+		k.mu.Unlock()
+		size := len(annotations)
+		if size <= queue.MaxAnnotationBytes {
+			m.Annotations = older.Merge(annotations)
+			size = len(m.Annotations)
+		}
+		if size > queue.MaxAnnotationBytes {
+			return errorf(PreconditionFailed, "message annotations of %d bytes are larger than the maximum of %d", size, queue.MaxAnnotationBytes)
+		}
+		if err := k.limitAnnotations(size); err != nil {
+			return err
+		}
+	}
+	k.flush() // send buffered settlements first, so that requeues stay in order
+	k.mu.Lock()
+	e, ok := k.unacked.Take(tag)
+	k.mu.Unlock()
+	if ok {
+		k.sub.Modify(outcome, e.Seq, m)
+		s.noteSettlement(k.Queue.ID, k.sub, outcome)
+		k.refill()
+	}
+	return nil
+}
+
+// limitAnnotations bounds the memory held by uncommitted annotations, which could be huge because a client can annotate a million
+// deliveries with one outcome. Each time the consumer or its client has sent queue.MaxQueueAnnotationBytes of annotations, limitAnnotations
+// waits for the consumer's settlements to commit.
+func (k *Consumer) limitAnnotations(size int) error {
+	c := k.session.c
+	if max(c.annotationBytes, k.annotationBytes)+size > queue.MaxQueueAnnotationBytes {
+		ctx, cancel := c.CallContext(context.Background())
+		defer cancel()
+		if err := k.sub.Settled(ctx); err != nil {
+			return &Error{Kind: ResourceError, Cause: unavailable(err), Text: fmt.Sprintf(
+				"message not modified: queue '%s' has not stored earlier annotations within %v; try again later", k.Queue.Name, c.cfg.CallTimeout)}
+		}
+		c.annotationBytes, k.annotationBytes = 0, 0
+	}
+	c.annotationBytes += size
+	k.annotationBytes += size
+	return nil
+}
+
+// keepAnnotations saves the annotations of an unacknowledged delivery, so that Modify can merge and check them.
+// Entries for settled deliveries are removed later in bulk, to keep settling cheap. The caller holds k.mu.
+func (k *Consumer) keepAnnotations(d *Delivery) {
+	a := d.Message.Extensions.Annotations()
+	if len(a) == 0 || k.start.From != 0 {
+		return
+	}
+	if k.annotations == nil {
+		k.annotations = make(map[uint64]queue.Annotations)
+	}
+	if len(k.annotations) > 2*k.unacked.Len() {
+		for tag := range k.annotations {
+			if !k.unacked.Has(tag) {
+				delete(k.annotations, tag)
+			}
+		}
+	}
+	k.annotations[d.Tag] = bytes.Clone(a) // without a copy, the slice would keep a whole batch of deliveries in memory
+}
+
+// ExtendTimeout is the pseudo-queue to which an AMQP 0-9-1 or STOMP client sends a delivery's identifier to extend the consumer timeout.
+// No real queue can have this name, because the prefix "amq." is reserved.
+const ExtendTimeout = "amq.warren.extend-timeout"
+
+// Extension is a consumer's latest extension of the consumer timeout. The zero value extends nothing.
+//
+// An extension covers all of the consumer's deliveries, because prefetched messages wait behind the long job. A later delivery therefore
+// never has an earlier deadline, which keeps timeouts in the order that message groups need.
+type Extension struct {
+	at    time.Duration // on the clock of Client.AckTime
+	limit time.Duration // the queue's consumer-timeout-max at that time
+}
+
+// Deadline returns when a delivery times out. delivered and the result are on the clock of Client.AckTime.
+func (e Extension) Deadline(delivered, timeout time.Duration) time.Duration {
+	return max(delivered+timeout, min(e.at+timeout, delivered+e.limit))
+}
+
+// NewExtension returns an extension that starts now, for a consumer with the given timeout. It fails if the queue's current settings do
+// not allow one. A consumer without a timeout needs no permission. The caller must not hold a lock.
+func (s *Session) NewExtension(id queue.ID, timeout time.Duration) (e Extension, err error) {
+	s.c.cfg.Definitions.View(func(t *topology.Topology) {
+		q := t.QueueByID(id)
+		if q == nil {
+			err = errorf(PreconditionFailed, "cannot extend the consumer timeout: the queue was deleted")
+			return
+		}
+		e = Extension{at: s.c.AckTime(), limit: milliseconds(t.Settings(q).Controls.ConsumerTimeoutMax.N)}
+		if timeout > 0 && e.limit <= timeout {
+			err = errorf(PreconditionFailed, "cannot extend the consumer timeout: set consumer-timeout-max above %d ms for queue '%s' in vhost '%s'",
+				timeout.Milliseconds(), q.Name, q.VHost)
+		}
+	})
+	return e, err
+}
+
+// Extend restarts the consumer timeout of all unacknowledged deliveries, within the queue's consumer-timeout-max.
+func (k *Consumer) Extend() error {
+	e, err := k.session.NewExtension(k.Queue.ID, k.CurrentTimeout())
+	if err != nil {
+		return err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.extension = e
+	return nil
 }

@@ -203,3 +203,14 @@ func (r *Router) logOnce(text string, args ...any) {
 		r.logger.Warn(text, args...)
 	}
 }
+
+// Queues routes a stored or broker-generated message through an exchange, and returns the target queues. It ignores x-delay.
+func Queues(t *routing.Table, vhost, exchange string, m *queue.Message) []queue.ID {
+	p, err := wire.SplitProperties(m.Properties)
+	if err != nil {
+		return nil
+	}
+	also := append(keysOf(p.Headers, "CC"), m.Blind...)
+	routed := t.RouteDelayed(vhost, exchange, m.RoutingKey, also, new(message.Of(m)))
+	return routed.Queues
+}

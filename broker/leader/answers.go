@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"github.com/warrenmq/warren/broker/internal/seqmap"
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -53,3 +54,6 @@ func (a Outcome) TxOutcome() queue.TxOutcome {
 	}
 	return queue.TxRequeue
 }
+
+// RequeueCounts maps the sequence numbers of unacknowledged messages to their requeue counts. An edge keeps one for each subscription.
+type RequeueCounts = seqmap.Map[uint32]

@@ -2,8 +2,10 @@ package leader
 
 import (
 	"context"
+	"math/bits"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -257,4 +259,129 @@ func (e *Engine) settling(ids []queue.ID) (cutting bool) {
 		}
 	}
 	return cutting
+}
+
+// Totals holds sums over the queues of an engine. In-flight settlements may make the sums inexact.
+type Totals struct {
+	Ready, Unacked uint64
+	Bytes          uint64 // body bytes of the ready and unacknowledged messages, where known
+	DeadLetters    uint64 // dead-lettered messages that have not reached their targets
+	Scheduled      uint64 // messages that are not due yet
+	// Oldest is the publish time of the oldest message in any non-stream queue, or zero. It is updated by Changed.
+	Oldest time.Time
+}
+
+// Totals returns the sums in constant time. It does not wait for the engine.
+func (e *Engine) Totals() Totals {
+	var t queue.Totals
+	e.cfg.Log.Locked(func(s *queue.State) { t = s.Totals() })
+	away := min(uint64(max(e.trackerEnv.Away.Load(), 0)), t.Messages)
+	sum := Totals{Ready: t.Messages - away, Unacked: away, Bytes: t.Bytes, DeadLetters: t.DeadLetters, Scheduled: t.Scheduled}
+	if oldest := e.stats.lengths.waiting.Load(); oldest != 0 {
+		sum.Oldest = time.Unix(0, oldest)
+	}
+	return sum
+}
+
+// Usage returns the group's storage use in bytes, for quota checks. It does not wait for the engine.
+func (e *Engine) Usage() (u queue.Usage) {
+	e.cfg.Log.Locked(func(s *queue.State) { u = s.Usage() })
+	return u
+}
+
+// DeliveryEvents returns a counter that grows whenever the engine sends messages to a consumer. It does not wait for the engine.
+func (e *Engine) DeliveryEvents() uint64 { return e.deliveryEvents.Load() }
+
+// Details are statistics that are computed only when a single queue is requested.
+type Details struct {
+	Returns  Returns
+	Latency  time.Duration // the group's latest commit latency; see Log
+	Returned uint64        // ready messages that have been requeued
+	// Priorities counts the ready messages by priority. It is nil if the queue has no priorities or is too long to
+	// scan.
+	Priorities map[uint8]uint64
+	// NextRetry and LastRetry are the due times of the earliest and latest delayed retries. Both are zero if no retry is pending.
+	NextRetry, LastRetry time.Time
+
+	Stream *StreamDetails `json:",omitempty"` // nil unless the queue is a stream
+}
+
+// StreamDetails describes the storage of a stream.
+type StreamDetails struct {
+	First, Next uint64 // sequence numbers, as in StreamBounds
+	Segments    int
+}
+
+// Returns is a histogram of messages by their number of requeues.
+type Returns [len(ReturnBounds) + 1]uint64
+
+// ReturnBounds are the inclusive upper bounds of the buckets of Returns. The last bucket is unbounded.
+var ReturnBounds = [...]uint64{0, 1, 3, 7, 15}
+
+// detailScanLimit is the maximum number of messages scanned for Details. The scan holds the state's lock.
+const detailScanLimit = 1 << 14
+
+// details scans the front of a queue, where the requeued messages are. The caller holds the state's lock.
+func (t *statistics) details(sq *queue.Queue) Details {
+	d := Details{Latency: t.log.Latency()}
+	if sq.Settings().Stream {
+		d.Stream = new(StreamDetails)
+		d.Stream.First, _, d.Stream.Next = sq.Bounds()
+		d.Stream.Segments, _, _ = sq.Archived()
+	}
+	if sq.Settings().MaxPriority > 0 {
+		d.Priorities = make(map[uint8]uint64)
+	}
+	q := t.queues[sq.ID()]
+	it, ok := sq.After(0)
+	for n := 0; ok && n < detailScanLimit; it, ok = sq.After(it.Seq) {
+		n++
+		d.Returns[min(bits.Len32(it.Returned), len(ReturnBounds))]++
+		if q != nil && q.msgs.Taken(it.Seq) {
+			continue
+		}
+		if it.Returned > 0 {
+			d.Returned++
+		}
+		if d.Priorities != nil {
+			d.Priorities[it.Priority]++
+		}
+	}
+	if ok { // the scan did not reach the end, so the counts are incomplete
+		d.Priorities = nil
+	}
+	if q != nil {
+		d.NextRetry, d.LastRetry = q.msgs.Delays()
+	}
+	return d
+}
+
+// spillingLog is a Log that keeps its messages in memory and moves the oldest ones to disk.
+type spillingLog interface {
+	// SpilledThrough returns the index of the last entry that was moved to disk, or 0.
+	SpilledThrough() uint64
+}
+
+// spilled estimates how many messages of a transient queue are on disk. The caller holds the
+// state's lock.
+func (t *statistics) spilled(sq *queue.Queue) uint64 {
+	if l, ok := t.log.(spillingLog); ok && l.SpilledThrough() > 0 {
+		return sq.Messages() - sq.MessagesAfter(l.SpilledThrough())
+	}
+	return 0
+}
+
+// Resident counts the messages and bytes of a transient queue that are in memory rather than spilled to disk.
+type Resident struct{ Ready, Unacked, Bytes uint64 }
+
+// Resident estimates the in-memory part of a transient queue. It assumes that all messages have the same size and that the unacknowledged
+// messages are the oldest.
+func (f *Figures) Resident() Resident {
+	if f.Spilled == 0 {
+		return Resident{f.Ready, f.Unacked, f.Bytes}
+	}
+	all := f.Ready + f.Unacked
+	resident := seqs.Minus(all, f.Spilled)
+	ready := min(resident, f.Ready)
+	return Resident{ready, resident - ready, f.Bytes / max(all, 1) * resident}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/internal/budget"
 )
 
 // Memory is a node's memory use, broken down into RabbitMQ's categories. It omits categories with no equivalent in Go's runtime.
@@ -76,4 +77,28 @@ func percentage(part, total uint64) int {
 		return 0
 	}
 	return max(1, int(math.Round(100*float64(part)/float64(total))))
+}
+
+// MemoryBudget is the state of a node's memory budget.
+type MemoryBudget struct {
+	Limit int64       `json:"limit"` // bytes
+	Uses  []MemoryUse `json:"uses"`
+}
+
+// MemoryUse describes one category of a node's memory budget.
+type MemoryUse struct {
+	Name     string `json:"name"`
+	Bytes    int64  `json:"bytes"`
+	Waiting  int    `json:"waiting"`  // requests that are waiting for memory now
+	Refusals uint64 `json:"refusals"` // objects refused since the node started
+}
+
+// DescribeMemoryBudget returns the current state of b.
+func DescribeMemoryBudget(b *budget.Budget) *MemoryBudget {
+	s := b.Status()
+	described := &MemoryBudget{Limit: s.Limit}
+	for _, u := range s.Uses {
+		described.Uses = append(described.Uses, MemoryUse{Name: u.Use.String(), Bytes: u.Bytes, Waiting: u.Waiting, Refusals: u.Refusals})
+	}
+	return described
 }

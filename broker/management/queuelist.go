@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Paging operates on a list of queue names (queueindex.go, queuesort.go). Details and current statistics are fetched only for the queues on
+// Paging operates on a list of queue names (queuesort.go). Details and current statistics are fetched only for the queues on
 // the requested page.
 
 func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Params) error {

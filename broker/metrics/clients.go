@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/broker/stats"
 )
 
@@ -81,4 +82,13 @@ func (f *Families) tallies(name string, list []auth.SourceTally, sources bool) {
 		f.Counter(name+"_succeeded_total", "Successful authentication attempts.", t.Succeeded, labels...)
 		f.Counter(name+"_failed_total", "Failed authentication attempts.", t.Failed, labels...)
 	}
+}
+
+func (f *Families) refusals(r *refusal.Record) {
+	add := func(kind refusal.Kind, name, help string) {
+		r.Totals(kind, func(reason refusal.Reason, n uint64) { f.Counter(name, help, n, "reason", string(reason)) })
+	}
+	add(refusal.Publish, "warren_publishes_refused_total", "Published messages that were refused or matched no binding, by reason.")
+	add(refusal.Request, "warren_requests_refused_total", "Logins, connections and other client requests that were refused, by reason.")
+	add(refusal.Delivery, "warren_deliveries_skipped_total", "Messages that a stream consumer or a subscriber without a queue did not get, by reason.")
 }

@@ -6,7 +6,7 @@
 //   - A rate quota uses a token bucket on each node. The bucket fills at the node's share of the rate. The share depends on
 //     the demand reported by the other nodes (rate.go).
 //   - A storage quota limits the total bytes reported by the queue leaders. Between reports, each node may use an equal share
-//     of the remaining space (storage.go).
+//     of the remaining space (account.go).
 //
 // Limiter.mu is acquired before account.mu. At most one account is locked at a time.
 package quota

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/selector"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -103,4 +104,13 @@ func conditionsOf(b *topology.Binding) (conditions []condition, matchAny bool) {
 func (c *condition) met(message topology.Arguments) bool {
 	value, ok := message[c.header]
 	return ok && (c.value == nil || topology.SameValue(c.value, value))
+}
+
+// selectorFilter builds a header filter from the JMS selector of a binding on an x-jms-topic exchange.
+func selectorFilter(b *topology.Binding) filter {
+	e, err := b.Selector()
+	if err != nil {
+		panic("routing: topology accepted a binding with an invalid JMS selector: " + err.Error())
+	}
+	return func(headers topology.Arguments) bool { return selector.Matches(e, headers) }
 }

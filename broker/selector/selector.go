@@ -2,7 +2,7 @@
 // parser: package jms parses selector text, and package erlang parses the form sent by rabbitmq-jms-client.
 //
 // Evaluation uses SQL's three-valued logic. A missing header is null, an operation on null is null, and a selector matches only if it is
-// true. The nodes in this file compare values of different types as RabbitMQ does. The nodes in strict.go follow the JMS specification.
+// true. The nodes in this file compare values of different types as RabbitMQ does. The nodes in compare.go follow the JMS specification.
 // Some operations, such as arithmetic on a string, make RabbitMQ close the publisher's channel. In Warren they evaluate to null.
 package selector
 

@@ -3,6 +3,7 @@ package shovel
 import (
 	"context"
 	"maps"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
@@ -57,4 +58,12 @@ func (a *attempt) subscribe10(ctx context.Context, start any, prefetch int, noAc
 		return subscription{}, err
 	}
 	return newSubscription(source, r.Property(origin.Property), r.HasStreams()), nil
+}
+
+// HasTemporarySource reports whether the source queue exists only while the shovel is connected.
+func (d *Definition) HasTemporarySource() bool {
+	if a := d.source.address; a != nil {
+		return strings.HasPrefix(*a, "/exchange/") || strings.HasPrefix(*a, "/topic/")
+	}
+	return d.source.exchange != nil
 }

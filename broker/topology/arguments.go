@@ -280,3 +280,42 @@ func oneOf(fault string, allowed ...string) func(any, Arguments) string {
 
 func tuple(fault string, n int64) string { return "{" + fault + "," + strconv.FormatInt(n, 10) + "}" }
 func unacceptable(v any) string          { return "{unacceptable_type," + FieldType(v) + "}" }
+
+// IsQueueArgument reports whether name is a known queue argument. It deliberately omits the arguments x-cache-ttl and
+// x-deduplication-header, because message headers use the same names and only the caller can tell which is meant.
+func IsQueueArgument(name string) bool {
+	return slices.ContainsFunc(arguments[:], func(a argument) bool { return a.name == name }) ||
+		name == policy.MessageDeduplication || name == policy.CacheSize || slices.Contains(ControlArguments(), name)
+}
+
+// QueueArguments lists the queue arguments that Warren shares with RabbitMQ.
+func QueueArguments() []string { return slices.Clone(knownArguments[:]) }
+
+const (
+	maxSharedTables     = 64
+	maxSharedTableBytes = 512 // encoded size
+)
+
+// sharedArguments caches recent argument tables by their encoding. Applications declare many queues with equal arguments, and even a table
+// with one entry takes twice the memory of a Queue. Stored tables are never modified, so the cache has no effect on the replicated state.
+type sharedArguments map[string]Arguments
+
+// share returns a table that is equal to args. The arguments must be valid.
+func (s sharedArguments) share(args Arguments) Arguments {
+	if len(args) == 0 {
+		return args
+	}
+	var w writer
+	w.table(args)
+	if len(w.buf) > maxSharedTableBytes {
+		return args
+	}
+	if shared, ok := s[string(w.buf)]; ok {
+		return shared
+	}
+	if len(s) >= maxSharedTables {
+		clear(s)
+	}
+	s[string(w.buf)] = args
+	return args
+}

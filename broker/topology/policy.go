@@ -253,3 +253,23 @@ func (t *Topology) Policy(vhost string, operator bool, name string) *policy.Poli
 	}
 	return nil
 }
+
+// MatchingPolicies returns the policies or operator policies that match a queue or exchange, which need not exist. The first is effective.
+func (t *Topology) MatchingPolicies(vhost string, operator bool, k policy.Kind, name string) []*policy.Policy {
+	if v := t.vhosts[vhost]; v != nil {
+		return v.policies.rules(operator).set.MatchAll(k, name)
+	}
+	return nil
+}
+
+// SetAppliedIndex records the last applied log index. Like the level, the index is not part of the snapshot.
+func (t *Topology) SetAppliedIndex(index uint64) { t.appliedIndex = index }
+
+// SettingsRevision returns the version of the definitions from which queue settings are currently computed. It is comparable across nodes,
+// so a queue group can ignore outdated settings (see queue.Revise). It is 0 below level 4, where groups store no revisions.
+func (t *Topology) SettingsRevision() uint64 {
+	if t.level < level.Fourth {
+		return 0
+	}
+	return t.appliedIndex
+}

@@ -1,8 +1,10 @@
 package tracing
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
+	"encoding/hex"
 	"math/rand/v2"
 	"time"
 
@@ -11,7 +13,9 @@ import (
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/inflight"
 )
@@ -140,3 +144,68 @@ func (t *Tracer) delivered(id queue.ID, d *leader.Delivery) {
 		text("messaging.operation.name", "deliver"), text("messaging.destination.name", name),
 		number("messaging.message.body.size", len(d.Message.Body)), number("warren.returned", int(d.Returned))), nil)
 }
+
+// Committer wraps next to trace transactional publishes. Each message's span covers the whole commit.
+func (t *Tracer) Committer(next core.Committer) core.Committer { return committer{t, next} }
+
+type committer struct {
+	t    *Tracer
+	next core.Committer
+}
+
+func (c committer) Commit(ctx context.Context, messages []queue.Routed, settlements []core.Settlement) error {
+	var spans []*trace.Span
+	for i := range messages {
+		if from, traced := parentOf(&messages[i].Message); traced {
+			spans = append(spans, beginPublish(from, messages[i].Queues, &messages[i].Message))
+		}
+	}
+	err := c.next.Commit(ctx, messages, settlements)
+	for _, span := range spans {
+		c.t.end(span, err)
+	}
+	return err
+}
+
+// header is the message header that carries the W3C trace context.
+const header = "traceparent"
+
+// parent holds the trace ID and span ID from a message's traceparent header. The broker's spans are children of that span.
+type parent struct{ trace, span []byte }
+
+// parentOf returns a message's trace context. It returns false if the context is missing or not marked as sampled.
+func parentOf(m *queue.Message) (parent, bool) {
+	value, ok := format10.Lookup(m.Extensions, header)
+	if !ok && bytes.Contains(m.Properties, []byte(header)) { // most messages lack the header, so search the raw bytes before decoding
+		value, _ = message.Stored(m.Properties).Header(header)
+	}
+	switch v := value.(type) {
+	case string:
+		return parseParent(v)
+	case []byte:
+		return parseParent(string(v))
+	}
+	return parent{}, false
+}
+
+// parseParent parses a traceparent value, such as 00-<32 hex digits>-<16 hex digits>-01. The fields are version, trace ID, span ID and
+// flags. Later versions may add fields.
+func parseParent(s string) (p parent, ok bool) {
+	badSuffix := len(s) > 55 && (s[:2] == "00" || s[55] != '-')
+	if len(s) < 55 || s[2] != '-' || s[35] != '-' || s[52] != '-' || badSuffix || s[:2] == "ff" {
+		return parent{}, false
+	}
+	flags, err := hex.DecodeString(s[53:55])
+	if err != nil || flags[0]&1 == 0 {
+		return parent{}, false
+	}
+	if p.trace, err = hex.DecodeString(s[3:35]); err != nil {
+		return parent{}, false
+	}
+	if p.span, err = hex.DecodeString(s[36:52]); err != nil {
+		return parent{}, false
+	}
+	return p, !zero(p.trace) && !zero(p.span)
+}
+
+func zero(id []byte) bool { return len(bytes.Trim(id, "\x00")) == 0 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -406,3 +407,7 @@ func fromEvent(e *pb.ConsumeEvent) (leader.Event, error) {
 	}
 	return nil, errDeliveries
 }
+
+// validText makes an error message safe for a protobuf string field. The message may quote a routing key or header with arbitrary bytes,
+// and invalid UTF-8 would make the whole reply fail to encode.
+func validText(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }

@@ -8,6 +8,7 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -337,4 +338,97 @@ func (g *Group) inOrder(index uint64) bool {
 	g.reads[g.reader] = index + 1
 	g.reader = (g.reader + 1) % readersMax
 	return false
+}
+
+// Live tells compaction which entries still hold needed messages after Raft has released them.
+type Live interface {
+	// LiveEntries calls yield, in ascending order, for each entry in [first, last] with a live message. The ordinals identify the entry's
+	// live messages, in ascending order. A nil slice means that all messages are live. The yield function must not retain the slice, and
+	// returns false to stop the iteration.
+	//
+	// Once a message is dead at some applied index, it must stay dead at that index and all later indexes. LiveEntries is called from one
+	// goroutine, for one group at a time. It must not block for long or call into the log.
+	LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool)
+}
+
+// LiveAhead is a Live that can also describe the bodies of a snapshot that is not restored yet.
+type LiveAhead interface {
+	Live
+	// Ahead reports whether compaction should ask about those bodies, instead of keeping their segments. It must not block or call
+	// into the log. Whatever Ahead returns, LiveEntries must report an entry as live if it knows nothing about it.
+	Ahead() bool
+}
+
+// SetLive tells the log where to ask which entries are live, and so enables compaction. Call it after restoring the newest snapshot.
+//
+// The restored state may list messages that were settled and compacted after the snapshot. Those messages cannot be read. They disappear
+// from the state once the log is replayed up to the previously applied index.
+func (g *Group) SetLive(live Live) {
+	g.mu.Lock()
+	g.live = live
+	g.mu.Unlock()
+	g.log.wakeCompactor()
+}
+
+// Has reports whether Body would find an entry. It does not read the body. If compaction has left gaps in the entry's range, Has reads the
+// segment's footer and may wait for a file descriptor. An unreadable entry counts as missing.
+func (g *Group) Has(index uint64) bool {
+	for {
+		err := g.retryIfCompacted(func() error { return g.find(index) })
+		if !NoDescriptor(err) {
+			return err == nil
+		}
+		g.log.warnNoDescriptor(err) // keep trying, because returning false would report the entry as lost
+		select {
+		case <-g.log.ended:
+			return true // the log is stopping; returning false would wrongly report the entry as lost
+		case <-time.After(descriptorRetry):
+		}
+	}
+}
+
+func (g *Group) find(index uint64) error {
+	for n := 0; ; n++ {
+		p, ok, err := g.locateIngested(index, n)
+		if err != nil {
+			return err
+		}
+		if !ok {
+			break
+		}
+		if err := g.log.holds(p); !errors.Is(err, raft.ErrLogNotFound) {
+			return err
+		}
+	}
+	g.mu.RLock()
+	gapless := g.inGaplessExtentLocked(index)
+	g.mu.RUnlock()
+	if gapless {
+		return nil
+	}
+	p, err := g.locate(index, true)
+	if err != nil {
+		return err
+	}
+	return g.log.holds(p)
+}
+
+// inGaplessExtentLocked reports whether an entry lies in an index range from which compaction has removed nothing.
+func (g *Group) inGaplessExtentLocked(index uint64) bool {
+	if g.corrupt != nil || index > g.last {
+		return false
+	}
+	i := sort.Search(len(g.extents), func(i int) bool { return g.extents[i].last >= index })
+	return i < len(g.extents) && g.extents[i].first <= index && !g.extents[i].span
+}
+
+// holds checks that the segment's index lists the entry at p.
+func (l *Log) holds(p location) error {
+	f, err := l.files.acquire(p.seg)
+	if err != nil {
+		return err
+	}
+	defer l.files.release(p.seg)
+	_, _, err = p.seg.places(f, p, 1)
+	return err
 }

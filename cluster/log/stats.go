@@ -4,6 +4,9 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
+	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
 // Stats holds the log's statistics since Open.
@@ -117,3 +120,35 @@ func (s *stats) commit(bytes int64, took time.Duration) {
 	s.bytes.Add(uint64(bytes))
 	s.times.Add(took)
 }
+
+// MaxEntryBytes is the maximum size of an entry. A single StoreLogs call can always store entries that add up to this size.
+const MaxEntryBytes = maxBodyBytes
+
+// NeedsFor returns the free disk space that the log needs to store entries of up to entryBytes. The result is Needs, plus entryBytes if
+// such an entry is larger than a segment.
+func (l *Log) NeedsFor(entryBytes int64) int64 {
+	if entryBytes <= l.cfg.SegmentBytes {
+		return l.Needs()
+	}
+	return l.Needs() + entryBytes
+}
+
+// activity tracks the disk operations that callers wait for. Compaction and scrubbing are excluded, because no caller waits for them.
+type activity struct {
+	writer, preallocator watchdog.Pulse
+	awaitsSegment        atomic.Bool // whether the writer is waiting for the preallocator
+	reads                stall.Tracker
+}
+
+// WriteProgress returns a counter that changes as disk writes complete, and whether one is pending. It is used to detect disk stalls.
+func (l *Log) WriteProgress() (completed uint64, pending bool) {
+	completed, pending = l.activity.writer.Progress()
+	if l.activity.awaitsSegment.Load() {
+		n, busy := l.activity.preallocator.Progress()
+		return completed + n, busy
+	}
+	return completed, pending
+}
+
+// ReadProgress returns a counter that changes as disk reads complete, and whether one is pending. It is used to detect disk stalls.
+func (l *Log) ReadProgress() (completed uint64, pending bool) { return l.activity.reads.Progress() }

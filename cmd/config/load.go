@@ -1,8 +1,12 @@
 package config
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -191,3 +195,76 @@ func (s *Setting) fromFlag(flag string, given map[string]string, from conf.Sourc
 	}
 	return s.set(strings.TrimSpace(conf.ValueInFile(s.Key(), text)), name, name)
 }
+
+// OfLocalServer returns the settings that `warren server` has on this machine, for the command-line tools. In a container, they include
+// the flags of the container's server. The name, the data directory and the plugins are set even if other settings are invalid or
+// unreadable, so errors are left to the server.
+func OfLocalServer(from conf.Sources) *Settings {
+	s := New()
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	flags.SetOutput(io.Discard)
+	s.Flags(flags)
+	_ = flags.Parse(ServerFlags(containerFlags(from)))
+	_ = s.Load(from)
+	return s
+}
+
+// containerFlags returns the server's flags if the server is the command of this container. An init program may precede it.
+func containerFlags(from conf.Sources) []string {
+	if _, err := from.Read(imageDefaults); err != nil {
+		return nil
+	}
+	command, err := from.Read("/proc/1/cmdline")
+	if err != nil {
+		return nil
+	}
+	args := strings.Split(strings.TrimSuffix(string(command), "\x00"), "\x00")
+	for i, arg := range args {
+		rest := args[i+1:]
+		flagsOnly := filepath.Base(arg) == "docker-entrypoint.sh" && len(rest) > 0 && strings.HasPrefix(rest[0], "-") // the script then runs the server
+		if flagsOnly || arg == "server" || filepath.Base(arg) == "rabbitmq-server" {
+			return rest
+		}
+	}
+	return nil
+}
+
+// Digest returns a value that changes with the effective settings and with the content of local definitions files.
+// Comments and the order of lines do not affect it. Call it after Check.
+func (s *Settings) Digest() string {
+	h := sha256.New()
+	for _, row := range s.table {
+		fmt.Fprintf(h, "%q\n", row.Value.String())
+	}
+	fmt.Fprintf(h, "%q\n", withoutLineNumbers(fmt.Sprint(s.Node.Protocols.Invalid, s.pluginErrors)))
+	if s.definitions != "" && !isURL(s.definitions) {
+		files, _, err := localDefinitions(s.definitions, s.definitionsFrom)
+		fmt.Fprintln(h, err)
+		for _, file := range files {
+			fmt.Fprintf(h, "%x\n", sha256.Sum256(file.Text))
+		}
+	}
+	return string(h.Sum(nil))
+}
+
+// PluginErrorsSince returns the errors of CheckPlugins that the earlier settings do not have.
+func (s *Settings) PluginErrorsSince(earlier *Settings) (added error) {
+	problems := func(s *Settings) []string {
+		enabled, _ := s.Node.CheckPlugins()
+		if err := errors.Join(s.pluginErrors, enabled); err != nil {
+			return strings.Split(err.Error(), "\n")
+		}
+		return nil
+	}
+	known := problems(earlier)
+	for _, problem := range problems(s) {
+		if !slices.ContainsFunc(known, func(old string) bool { return withoutLineNumbers(old) == withoutLineNumbers(problem) }) {
+			added = errors.Join(added, errors.New(problem))
+		}
+	}
+	return added
+}
+
+var lineNumber = regexp.MustCompile(`:\d+[:)]`)
+
+func withoutLineNumbers(text string) string { return lineNumber.ReplaceAllString(text, "") }

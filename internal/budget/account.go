@@ -3,6 +3,7 @@ package budget
 import (
 	"context"
 	"errors"
+	"fmt"
 )
 
 // ErrClosed means that an account was closed before its request was granted.
@@ -183,5 +184,56 @@ func (a *Account) set(n int64) {
 func (a *Account) failRequests(err error) {
 	for len(a.requests) > 0 {
 		a.budget.finish(a.requests[len(a.requests)-1], err)
+	}
+}
+
+// Contended reports whether another account waits for this account's memory. That is the case if the other account is in
+// the same pool, or if this account has the turn to overdraw the budget.
+func (a *Account) Contended() bool {
+	b := a.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	waiting := a.pool().small.requests.Len() + a.pool().large.requests.Len()
+	if b.overdrawn[a.use] == a {
+		waiting = b.uses[a.use].Waiting
+	}
+	return waiting > len(a.requests)
+}
+
+// ErrFull means that a long-lived object does not fit in the budget.
+var ErrFull = errors.New("not enough memory")
+
+// CheckFit checks whether n more bytes of long-lived data fit in the budget. If not, the error matches ErrFull. It reserves no memory.
+func (a *Account) CheckFit(n int64) error {
+	if a == nil {
+		return nil
+	}
+	b := a.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if a.use == Connections && b.uses[Connections].Bytes+n <= b.limit/8 {
+		return nil // always admit some connections, so that clients can drain and delete queues
+	}
+	used := b.longLived - b.uses[Caches].Bytes
+	if used+n <= a.ceiling(n) {
+		return nil
+	}
+	b.uses[a.use].Refusals++
+	return fmt.Errorf("%w: definitions, connections and queues use %d of this node's %d MiB memory budget; remove unused ones or add memory",
+		ErrFull, used>>20, b.limit>>20)
+}
+
+// ceiling returns the limit on total long-lived memory that applies to this request for n bytes. The last eighth of the budget is reserved
+// for virtual hosts with low usage, and for the channels and consumers of open connections.
+func (a *Account) ceiling(n int64) int64 {
+	limit := a.budget.limit
+	established := a.use == Connections && a.held > 0 && a.staysSmall(n)
+	switch {
+	case established || a.pool().held+n <= limit/32:
+		return limit
+	case a.use == Connections:
+		return limit / 8 * 7
+	default:
+		return limit / 4 * 3
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
@@ -338,3 +339,60 @@ func (h handle) Release(held leader.Outcome) {
 
 // Released returns immediately, because Release is synchronous in Broker.
 func (h handle) Released(context.Context) error { return nil }
+
+// drain is a Drain call that cannot finish until the consumer gets more byte credit.
+type drain struct {
+	keepCredit bool
+	done       func(leader.Drained)
+}
+
+func (h handle) Drain(keepCredit bool, done func(leader.Drained)) {
+	h.b.mu.Lock()
+	defer h.b.mu.Unlock()
+	h.s.drains = append(h.s.drains, drain{keepCredit, done})
+	h.s.q.dispatch()
+}
+
+// finishDrains completes a consumer's pending drains once its message credit is used up or the queue is empty.
+func (q *mailbox) finishDrains() {
+	for _, s := range q.subs {
+		if !s.active || (s.messages > 0 && len(q.ready) > 0) {
+			continue
+		}
+		for _, d := range s.drains {
+			ev := leader.Drained{Ready: uint64(len(q.ready))}
+			if !d.keepCredit && s.messages > 0 {
+				ev.Unused, s.messages = s.messages, 0
+			}
+			q.b.later(func() { d.done(ev) })
+		}
+		s.drains = nil
+	}
+}
+
+// WatchActive does nothing, because Broker does not implement the single active consumer feature.
+func (h handle) WatchActive(func(bool)) {}
+
+// Modify annotates and settles a delivery. To simulate a delayed requeue, it leaves the message unacknowledged until m.NotBefore or until
+// the consumer is released, whichever comes first.
+func (h handle) Modify(outcome leader.Outcome, seq uint64, m leader.Modification) {
+	if wait := time.Until(time.UnixMilli(m.NotBefore)); wait > 0 && outcome != leader.Reject {
+		time.AfterFunc(wait, func() { h.Modify(outcome, seq, m) })
+		return
+	}
+	h.b.mu.Lock()
+	defer h.b.mu.Unlock()
+	d, ok := h.s.held[seq]
+	if !ok {
+		return
+	}
+	if len(m.Annotations) > 0 {
+		d.Message.Extensions = d.Message.Extensions.WithAnnotations(m.Annotations)
+	}
+	if outcome == leader.Requeue && h.s.q.def.Type() != "quorum" {
+		d.Failed-- // cancel out the increment in h.s.settle, because this requeue is not a failure
+	}
+	h.s.held[seq] = d
+	h.s.settle(seq, outcome)
+	h.s.q.dispatch()
+}

@@ -4,10 +4,15 @@ import (
 	"container/list"
 	"context"
 	"crypto/tls"
+	"io"
 	"net"
 	"net/http"
 	"net/netip"
 	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
 )
 
 // limiter limits the connections of a service. To admit a connection at the limit, it finds the address with the most idle connections and
@@ -171,4 +176,72 @@ func (ln *limitedListener) admit(c *conn) (evicted *conn, ok bool) {
 func (l *limiter) remove(c *conn) {
 	delete(l.conns, c)
 	l.idle.remove(c)
+}
+
+// maxPenalties is the maximum number of clients exempted from the connection limit during a failed-login penalty.
+const maxPenalties = 250
+
+// Penalize slows down password guessing by delaying the response to a failed login for auth.LoginPenalty. Only a server shutdown ends the
+// delay early, not a disconnect. Up to maxPenalties delayed connections stop counting toward the connection limit, so that they do not lock
+// out other clients. Those connections are closed after the response.
+func Penalize(w http.ResponseWriter, r *http.Request) {
+	var stopping chan struct{}
+	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
+		stopping = c.limiter.stopping
+		select {
+		case c.limiter.penalties <- struct{}{}:
+			defer func() { <-c.limiter.penalties }()
+			w.Header().Set("Connection", "close")
+			c.release()
+		default:
+		}
+	}
+	select {
+	case <-time.After(auth.LoginPenalty):
+	case <-stopping:
+	}
+}
+
+// body is a request body whose connection counts as idle during reads.
+type body struct {
+	io.ReadCloser
+	conn  *conn
+	ended atomic.Bool // a read has reached the end or has failed
+}
+
+func (b *body) Read(p []byte) (int, error) {
+	b.conn.addBusy(-1)
+	defer b.conn.addBusy(1)
+	n, err := b.ReadCloser.Read(p)
+	if err != nil {
+		b.ended.Store(true)
+	}
+	return n, err
+}
+
+// bodyResponse is the response to a request with a body. http.Server reads the rest of that body before it sends the response headers, so
+// the connection counts as idle during writes until the handler has read the body.
+type bodyResponse struct {
+	http.ResponseWriter
+	body *body
+}
+
+// Unwrap gives http.ResponseController access to the underlying response.
+func (r bodyResponse) Unwrap() http.ResponseWriter { return r.ResponseWriter }
+
+func (r bodyResponse) Write(p []byte) (int, error) {
+	if !r.body.ended.Load() {
+		r.body.conn.addBusy(-1)
+		defer r.body.conn.addBusy(1)
+	}
+	return r.ResponseWriter.Write(p)
+}
+
+// FlushError is called by http.ResponseController.Flush.
+func (r bodyResponse) FlushError() error {
+	if !r.body.ended.Load() {
+		r.body.conn.addBusy(-1)
+		defer r.body.conn.addBusy(1)
+	}
+	return http.NewResponseController(r.ResponseWriter).Flush()
 }

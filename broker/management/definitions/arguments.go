@@ -1,8 +1,12 @@
 package definitions
 
 import (
+	"fmt"
+	"time"
+
 	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -35,4 +39,40 @@ func (i *importer) prepareArguments(e entry, vhost, name string, kind arguments.
 	i.warn(e, kind.Warnings(declared)...)
 	i.warn(e, kind.Ineffective(declared)...)
 	return declared
+}
+
+// legacy reports whether an entry's "legacy_arguments" flag applies. The object is then declared as it was before cluster level 3, when
+// x-message-deduplication had no effect.
+func (i *importer) legacy(e entry) (bool, error) {
+	legacy, reason := e.Bool("legacy_arguments")
+	if !legacy {
+		return false, spec.Invalid(reason)
+	}
+	var at uint64
+	i.cfg.Topology.View(func(t *topology.Topology) { at = t.Level() })
+	if at == level.Third {
+		i.warn(e, "legacy_arguments needs cluster level 4, so any x-message-deduplication argument takes effect")
+	}
+	return at >= level.Fourth, nil
+}
+
+// warnOfDeduplication tells the operator whether an imported queue will drop duplicates. The warning is needed because the exporting broker
+// may have ignored the queue's deduplication argument or interpreted it differently.
+func (i *importer) warnOfDeduplication(e entry, vhost, name string, created bool) {
+	var warning string
+	i.cfg.Topology.View(func(t *topology.Topology) {
+		q := t.Queue(vhost, name)
+		if q == nil {
+			return
+		}
+		if d := t.Deduplication(q); t.AwaitsOptIn(q) {
+			warning = "x-message-deduplication has no effect until a policy sets message-deduplication to true, because the queue was declared below cluster level 3"
+		} else if d.Enabled() && created {
+			warning = fmt.Sprintf("it drops a message whose x-deduplication-header or message_id it has stored in the last %v, even if that message was acknowledged",
+				time.Duration(d.TTL)*time.Millisecond)
+		}
+	})
+	if warning != "" {
+		i.warn(e, warning)
+	}
 }

@@ -7,7 +7,9 @@ import (
 	"math"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -211,4 +213,99 @@ func (i *importer) setParameter(ctx context.Context, e entry) error {
 		i.notePolicy(e, set)
 	}
 	return nil
+}
+
+// deferLink postpones the import of a shovel or federation upstream until the queues, exchanges and bindings exist. A link starts as soon
+// as it is stored. If it started too early, it would declare queues with the wrong arguments or drop unroutable messages.
+func (i *importer) deferLink(e entry) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.links = append(i.links, e)
+	return errDeferred
+}
+
+// storeParameter applies the command of a parameter entry. A shovel or upstream is stored as paused if Config.PauseLinks is set or the
+// entry is marked as paused.
+func (i *importer) storeParameter(ctx context.Context, e entry, c topology.Command) error {
+	paused, valid := e.Object["paused"].(bool)
+	set, _ := c.(topology.SetParameter)
+	switch link := topology.IsLink(set.Parameter.Component); {
+	case !valid && e.Object["paused"] != nil:
+		return spec.Invalid("paused must be true or false")
+	case paused && !link:
+		return spec.Invalid("only a shovel or a federation upstream can be paused")
+	case link && (paused || i.cfg.PauseLinks):
+		c = topology.SetPausedParameter(set)
+	}
+	var reason string
+	i.cfg.Topology.View(func(t *topology.Topology) { reason = spec.CheckLinkLevel(t, set.Parameter) })
+	if reason != "" {
+		return spec.Invalid(reason)
+	}
+	if err := i.change(ctx, c); err != nil {
+		return err
+	}
+	var warnings []string
+	i.cfg.Topology.View(func(t *topology.Topology) { warnings = spec.LinkWarnings(t, set.Parameter) })
+	i.warn(e, warnings...)
+	return nil
+}
+
+// importedPolicy is a policy or an operator policy that the import has stored.
+type importedPolicy struct {
+	entry       entry
+	vhost, name string
+	operator    bool
+	definition  map[string]any
+}
+
+// warnOfMissingUpstreams warns if an imported policy names a nonexistent federation upstream or upstream set.
+func (i *importer) warnOfMissingUpstreams() {
+	for _, p := range i.policies {
+		var warnings []string
+		i.cfg.Topology.View(func(t *topology.Topology) { warnings = spec.UpstreamWarnings(t, p.vhost, p.definition) })
+		i.warn(p.entry, warnings...)
+	}
+}
+
+// warnOfPolicyEffects warns of the queues that an imported policy skips, or in which its retries do not work. It must run after the queues
+// are imported.
+func (i *importer) warnOfPolicyEffects() {
+	if i.cfg.NoPolicyReview {
+		return
+	}
+	warnings := make([][]string, len(i.policies))
+	i.cfg.Topology.View(func(t *topology.Topology) {
+		reviews := make(map[string]*arguments.PolicyReview)
+		for n, p := range i.policies {
+			if reviews[p.vhost] == nil {
+				reviews[p.vhost] = arguments.ReviewPolicies(t, p.vhost)
+			}
+			warnings[n] = reviews[p.vhost].Warnings(p.operator, p.name)
+		}
+	})
+	for n, p := range i.policies {
+		i.warn(p.entry, warnings[n]...)
+	}
+}
+
+// warnOfRetries warns if an imported queue's arguments for delayed retries do not work. The queue is not refused, because a backup or an
+// export must be restorable.
+func (i *importer) warnOfRetries(e entry, declared *topology.Queue) {
+	if _, fault := policy.RetryFault(declared.Arguments, nil, nil); fault == "" {
+		return // a fault in a policy is reported once, for that policy
+	}
+	var warnings []string
+	i.cfg.Topology.View(func(t *topology.Topology) {
+		if q := t.LiveQueue(declared.VHost, declared.Name); q != nil {
+			warnings = arguments.RetryWarnings(t, q)
+		}
+	})
+	i.warn(e, warnings...)
+}
+
+func (i *importer) notePolicy(e entry, set topology.SetPolicy) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.policies = append(i.policies, importedPolicy{e, set.VHost, set.Policy.Name, set.Operator, set.Policy.Definition})
 }

@@ -175,3 +175,12 @@ func parseInteger[T int8 | uint8 | int16 | uint16 | int32 | uint32 | int64](text
 	}
 	return T(n), err
 }
+
+// ParseTyped decodes a table that TypedArguments has encoded. Decimals have the type topology.Decimal.
+func ParseTyped(typed map[string]any) (map[string]any, error) {
+	table, err := decodeTyped(typed)
+	if err != nil {
+		return nil, err
+	}
+	return table.(map[string]any), nil
+}

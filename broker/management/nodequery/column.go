@@ -3,7 +3,10 @@ package nodequery
 import (
 	"context"
 	"maps"
+	"time"
 
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -62,4 +65,90 @@ func cursors(responses []Response) map[string]cursor {
 		return nil
 	}
 	return next
+}
+
+// statistic computes one value of a queue.
+type statistic func(group uint64, f *leader.Figures) float64
+
+// HeadColumn is the timestamp of each queue's first message. It is the only column that requires reading messages.
+const HeadColumn = "head_message_timestamp"
+
+// LookupColumn looks up a queue statistic by its HTTP API name. The ranges argument gives the time ranges for averages.
+func LookupColumn(name string, ranges *stats.Ranges) (observe.Column, bool) {
+	c, ok := queueColumns[name]
+	if c.Averages() {
+		c.Samples = ranges[stats.QueueSchema[c.Sampled].Family]
+	}
+	return c, ok
+}
+
+var queueColumns = func() map[string]observe.Column {
+	columns := map[string]observe.Column{
+		"idle_since": {Kind: observe.IdleSince}, "consumer_capacity": {Kind: observe.Capacity}, "consumer_utilisation": {Kind: observe.Capacity},
+		HeadColumn:                 {Kind: observe.HeadTimestamp},
+		"oldest_ready_at":          {Kind: observe.Age, Of: func(_ uint64, f *leader.Figures) float64 { return since(f.OldestReady) }},
+		"oldest_unacknowledged_at": {Kind: observe.Age, Of: func(_ uint64, f *leader.Figures) float64 { return since(f.OldestUnacked) }},
+	}
+	now := func(name string, of statistic) { columns[name] = observe.Column{Kind: observe.Figure, Of: of} }
+	now("messages_deduplicated", func(_ uint64, f *leader.Figures) float64 { return float64(f.Duplicates) })
+	now("group_keys_owned", func(_ uint64, f *leader.Figures) float64 { return float64(f.KeysOwned) })
+	now("messages_waiting_for_key", func(_ uint64, f *leader.Figures) float64 { return float64(f.KeyWaiting) })
+	now("deduplication_ids", func(_ uint64, f *leader.Figures) float64 { return float64(f.DeduplicationIDs) })
+	now("consumers", func(_ uint64, f *leader.Figures) float64 { return float64(f.Consumers) })
+	now("messages_scheduled", func(_ uint64, f *leader.Figures) float64 { return float64(f.Scheduled) })
+	now("message_bytes", bytesOf)
+	now("message_bytes_ready", func(_ uint64, f *leader.Figures) float64 { return float64(f.Bytes - f.OutBytes) })
+	now("message_bytes_unacknowledged", func(_ uint64, f *leader.Figures) float64 { return float64(f.OutBytes) })
+	now("message_bytes_dlx", func(_ uint64, f *leader.Figures) float64 { return float64(f.DeadBytes) })
+	now("message_bytes_persistent", where(false, bytesOf))
+	residentBytes := where(true, func(_ uint64, f *leader.Figures) float64 { return float64(f.Resident().Bytes) })
+	now("message_bytes_ram", residentBytes)
+	now("messages_persistent", where(false, messagesOf))
+	now("messages_ram", where(true, func(_ uint64, f *leader.Figures) float64 { return float64(f.Resident().Ready + f.Resident().Unacked) }))
+	now("messages_ready_ram", where(true, func(_ uint64, f *leader.Figures) float64 { return float64(f.Resident().Ready) }))
+	now("messages_unacknowledged_ram", where(true, func(_ uint64, f *leader.Figures) float64 { return float64(f.Resident().Unacked) }))
+	now("memory", func(group uint64, f *leader.Figures) float64 {
+		return float64(f.Memory()) + residentBytes(group, f)
+	})
+	sampled := func(name string, column int, onDisk bool) {
+		of := statistic(func(_ uint64, f *leader.Figures) float64 { return f.At(column) })
+		if onDisk {
+			of = where(false, of)
+		}
+		now(name, of)
+		columns[name+"_details.rate"] = observe.Column{Kind: observe.Rate, Sampled: column, OnDisk: onDisk}
+		columns[name+"_details.avg"] = observe.Column{Kind: observe.Average, Sampled: column, OnDisk: onDisk, Of: of}
+		columns[name+"_details.avg_rate"] = observe.Column{Kind: observe.AverageRate, Sampled: column, OnDisk: onDisk}
+	}
+	for i, c := range stats.QueueSchema {
+		name := c.Name
+		if c.Family == stats.Rates {
+			name = "message_stats." + name
+		}
+		sampled(name, i, false)
+	}
+	sampled("message_stats.disk_writes", stats.Publishes, true)
+	return columns
+}()
+
+func bytesOf(_ uint64, f *leader.Figures) float64    { return float64(f.Bytes) }
+func messagesOf(_ uint64, f *leader.Figures) float64 { return float64(f.Ready + f.Unacked) }
+
+// where restricts a statistic to transient queues if inMemory is set, and otherwise to replicated queues. Other queues get 0.
+func where(inMemory bool, of statistic) statistic {
+	return func(group uint64, f *leader.Figures) float64 {
+		if (group == 0) != inMemory {
+			return 0
+		}
+		return of(group, f)
+	}
+}
+
+// since returns the sort key for a time. A missing time has key 0, so real times are shifted below 0 to make missing ones sort last.
+func since(at time.Time) float64 {
+	const end = 1 << 52 // a far-future Unix time in ms, small enough to keep the float64 result exact
+	if at.IsZero() {
+		return 0
+	}
+	return float64(at.UnixMilli() - end)
 }

@@ -64,3 +64,26 @@ func CheckNewLink(t *topology.Topology, x topology.Parameter) (reason string) {
 func UpstreamWarnings(t *topology.Topology, vhost string, definition map[string]any) []string {
 	return federation.PolicyWarnings(t, vhost, definition)
 }
+
+func shovelCommand(x topology.Parameter) (topology.Command, string) {
+	if _, err := shovel.Parse(x.Name, x.Value); err != nil {
+		return nil, "Validation failed\n\n" + err.Error() + "\n"
+	}
+	return topology.SetParameter{Parameter: x}, ""
+}
+
+// ShovelPauseWarnings returns the warnings for pausing a shovel.
+func ShovelPauseWarnings(x topology.Parameter) []string {
+	if d, err := shovel.Parse(x.Name, x.Value); err == nil && d.HasTemporarySource() {
+		return []string{"a paused shovel misses the messages of its source exchange; to keep them, bind a durable queue and use it as the source"}
+	}
+	return nil
+}
+
+// federationCommand validates an upstream or an upstream set.
+func federationCommand(x topology.Parameter) (topology.Command, string) {
+	if _, err := federation.ReviewParameter(x); err != nil {
+		return nil, "Validation failed\n\n" + err.Error() + "\n"
+	}
+	return topology.SetParameter{Parameter: x}, ""
+}

@@ -63,3 +63,13 @@ func (ch *channel) sendReturn(m *queue.Message) {
 	})
 	ch.out.send(wire.AppendContent(frames, ch.id, ch.c.client.Info.FrameMax, wire.ClassBasic, m.Properties, m.Body))
 }
+
+// openEnvelope unwraps p in place if it is an envelope, which migrations use to carry an AMQP 1.0 message over AMQP 0-9-1. It returns the
+// message as the client published it. A basic.return must use that form, or the client would not recognize its publish.
+func (ch *channel) openEnvelope(p *core.Publication) (published *queue.Message, err error) {
+	if !ch.c.client.IsEnvelope(p) {
+		return &p.Message, nil
+	}
+	envelope := p.Message
+	return &envelope, ch.c.client.OpenEnvelope(p)
+}

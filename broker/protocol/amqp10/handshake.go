@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -223,4 +224,40 @@ func (c *conn) writeNow(b []byte) error {
 		return fmt.Errorf("write to the client during the handshake: %w", err)
 	}
 	return nil
+}
+
+const capabilitySharedSubscriptions wire10.Symbol = "SHARED-SUBS"
+
+// offeredCapabilities are announced in the server's open.
+var offeredCapabilities = []wire10.Symbol{"LINK_PAIR_V1_0", "ANONYMOUS-RELAY", "DELAYED_DELIVERY", capabilitySharedSubscriptions}
+
+// completeOpen adds capabilities and spare channels to the server's open frame. It runs after the client is admitted to its virtual host.
+// If it returns an error, the connection is refused.
+func (c *conn) completeOpen(ctx context.Context, reply *wire10.Open) error {
+	reply.OfferedCapabilities, reply.ChannelMax = offeredCapabilities, c.channelMax()
+	c.client.Info.ChannelMax = reply.ChannelMax
+	sole, err := c.claimContainer(ctx)
+	if sole {
+		reply.OfferedCapabilities = append(slices.Clone(offeredCapabilities), capabilitySoleConnection)
+	}
+	return err
+}
+
+// capabilitySoleConnection asks the server to refuse a second connection with the same container ID.
+const capabilitySoleConnection wire10.Symbol = "sole-connection-for-container"
+
+// claimContainer reserves the container ID if the client asked to be the only connection with that ID, and reports whether it did so.
+func (c *conn) claimContainer(ctx context.Context) (bool, error) {
+	claim, id := c.server.cfg.ClaimContainer, c.open.ContainerID
+	if claim == nil || id == "" || !slices.Contains(c.open.DesiredCapabilities, capabilitySoleConnection) {
+		return false, nil
+	}
+	release, ok := claim(ctx, c.client.Info.VHost, id)
+	if !ok {
+		e := wire10.Errorf(wire10.InvalidField, "another connection uses the container ID (JMS client ID) '%.128s'", id)
+		e.Info = wire10.Map{{Key: wire10.Symbol("invalid-field"), Value: wire10.Symbol("container-id")}}
+		return false, e
+	}
+	c.onClose(release)
+	return true, nil
 }

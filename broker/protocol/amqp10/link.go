@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// link holds the state common to all links. Its behavior comes from a receiver or sender, which an opener creates (see openers.go).
+// link holds the state common to all links. Its behavior comes from a receiver or sender, which an opener creates.
 type link struct {
 	s      *session
 	name   string
@@ -124,7 +124,7 @@ func (s *session) newLink(a *wire10.Attach) *link {
 	return l
 }
 
-// open creates the link's receiver or sender, using the first opener (see openers.go) that accepts the attach frame.
+// open creates the link's receiver or sender, using the first opener that accepts the attach frame.
 func (l *link) open(ctx context.Context) error {
 	if err := l.s.checkLimits(); err != nil {
 		return err
@@ -289,4 +289,22 @@ func (l *link) markDetached() {
 		l.takeUnsettledLocked()
 		s.scheduleLocked() // the dropped transfers may have been holding up other links' output in the send queue
 	}
+}
+
+// An opener creates a link's endpoint. The openers are tried in order for each attach frame. An opener returns nil, nil if it does not
+// handle the link. If it fails, it must undo its side effects.
+
+// receiverOpeners open links on which the client sends.
+var receiverOpeners = []func(context.Context, *link) (receiver, error){
+	openManagementRequests,
+	openCoordinator,
+	openTopicTarget,
+	openDynamicTarget,
+	openPublisher,
+}
+
+// senderOpeners open links on which the client receives.
+var senderOpeners = []func(context.Context, *link) (sender, error){
+	openManagementResponses,
+	openConsumer,
 }

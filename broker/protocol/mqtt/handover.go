@@ -17,7 +17,7 @@ import (
 // A QoS 2 handshake must stay with one session, but after a node failure a shared queue redelivers messages to other members. A member with
 // a durable session therefore moves each QoS 2 message to the session's own queue. This move is called a handover:
 //
-//  1. The member claims the message (claims.go). The first claim wins and receives a deduplication stamp.
+//  1. The member claims the message (shared.go). The first claim wins and receives a deduplication stamp.
 //  2. The member publishes the message to the winner's queue. The stamp ensures that the queue stores only one copy.
 //  3. The member acknowledges the message in the shared queue. Once the acknowledgement commits, the member removes the claim.
 //

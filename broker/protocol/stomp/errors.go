@@ -3,6 +3,7 @@ package stomp
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -98,4 +99,30 @@ func (e *protocolError) append(dst []byte, v frame.Version) []byte {
 		dst = frame.AppendHeader(dst, v, "subscription", e.subscription)
 	}
 	return frame.AppendBody(dst, strings.ToValidUTF8(e.detail, "\uFFFD"))
+}
+
+// rejectf returns the error for a frame that has had no effect, and after which RabbitMQ keeps the connection open.
+// STOMP requires a close after every ERROR, but clients that share a connection, such as Spring's broker relay, rely on RabbitMQ's behavior.
+func rejectf(message, format string, args ...any) *protocolError {
+	e := errorf(message, format, args...)
+	e.recoverable = true
+	return e
+}
+
+// reject sends the ERROR for a frame that failed with an error from rejectf, and returns nil. It returns any other error, which closes
+// the connection. So does a failed frame that may belong to an open transaction, because a COMMIT would apply the transaction without it.
+func (c *conn) reject(f *frame.Frame, err error) error {
+	if e, ok := errors.AsType[*protocolError](err); !ok || !e.recoverable {
+		return err
+	}
+	if _, ok := f.Header("transaction"); ok && len(c.transactions) > 0 {
+		return err
+	}
+	if _, ok := f.Header("receipt"); !ok && slices.Contains([]string{"SEND", "ACK", "NACK"}, string(f.Command)) {
+		c.rejectedWithoutReceipt = true
+	}
+	c.countRefusal(f, err)
+	c.server.rejectedFrames.Log(c.client.Logger(), "STOMP frame rejected with ERROR", "user", c.client.Info.User, "error", err)
+	c.receipts.addError(responseTo(f, err).append(nil, c.version))
+	return nil
 }

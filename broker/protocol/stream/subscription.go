@@ -3,7 +3,9 @@ package stream
 import (
 	"context"
 	"errors"
+	"math"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/stream/frame"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 // holdTime limits how long encoded chunks wait for credit. They are then dropped, and read again later.
@@ -218,4 +221,79 @@ func (s *subscription) describe() core.StreamSubscriptionInfo {
 		ID: s.id, Stream: s.stream.Queue.Name, Queue: s.stream.Queue.ID, Properties: s.properties, SingleActive: s.member != nil, Active: s.stream.Active(),
 		Credits: s.credit.count(), Consumed: s.consumed.Load(), Next: next - 1, Lag: max(s.end.Load(), next) - next,
 	}
+}
+
+// credit counts the chunks that a subscription may still send. It is safe for concurrent use.
+//
+// A subscription that asks for an offset past the end starts at the end, so it gets chunks that lie before that offset. The Go client
+// returns no credit for such a chunk, and would stall. Other clients do return it. The chunk is therefore free, and credit that is returned
+// for it is not counted.
+type credit struct {
+	added chan struct{}
+
+	mu      sync.Mutex
+	chunks  int
+	initial int
+	free    int // free chunks for which the client may still return credit
+}
+
+func (c *credit) init(chunks int) {
+	c.added, c.chunks, c.initial = make(chan struct{}, 1), chunks, chunks
+}
+
+func (c *credit) add(chunks int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	surplus := min(c.free, max(c.chunks+chunks-max(c.initial, 1), 0))
+	c.free -= surplus
+	c.chunks = min(max(c.chunks+chunks-surplus, 0), math.MaxInt32)
+	wait.Signal(c.added)
+}
+
+// take reports whether a chunk may be sent, and charges for it unless it is free.
+func (c *credit) take(free bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.chunks == 0:
+		return false
+	case free:
+		c.free++
+	default:
+		c.chunks--
+	}
+	return true
+}
+
+// available reports whether there is credit. The channel is signaled when credit is added.
+func (c *credit) available() (bool, <-chan struct{}) { return c.count() > 0, c.added }
+
+func (c *credit) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.chunks
+}
+
+// valueFilter selects messages by their filter value. The comparison is exact, so there is no Bloom filter and no false match.
+type valueFilter struct {
+	values     map[string]bool
+	unfiltered bool // also select messages without a value
+}
+
+// newValueFilter returns nil if the subscription's properties have no filter.
+func newValueFilter(properties map[string]string) *valueFilter {
+	f := &valueFilter{values: make(map[string]bool), unfiltered: properties[matchUnfilteredProperty] == "true"}
+	for key, value := range properties {
+		if strings.HasPrefix(key, "filter.") {
+			f.values[value] = true
+		}
+	}
+	if len(f.values) == 0 {
+		return nil
+	}
+	return f
+}
+
+func (f *valueFilter) matches(value []byte) bool {
+	return f.values[string(value)] || (f.unfiltered && len(value) == 0)
 }

@@ -1,7 +1,7 @@
 // Package xmpp is a gateway between one virtual host and an XMPP server. The gateway connects to the server as an external component
 // (XEP-0114). The address exchange@domain/key identifies an exchange and a routing key.
 //
-// One node of the cluster holds the connection (election.go). Another node can take over without any state transfer. Subscriptions are
+// One node of the cluster holds the connection (gateway.go). Another node can take over without any state transfer. Subscriptions are
 // stored as bindings to durable queues (subscriptions.go), and presence is requested again on every connection (presence.go).
 //
 // The gateway guarantees that:

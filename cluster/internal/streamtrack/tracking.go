@@ -3,8 +3,13 @@ package streamtrack
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -72,4 +77,80 @@ func fromPositions(positions []*pb.TrackingPosition) (list []leader.StreamPositi
 		list = append(list, leader.StreamPosition{Name: string(p.Name), Value: p.Value})
 	}
 	return list
+}
+
+// queryTimeout limits one attempt of a query, because a leader can fail without closing its connection.
+const queryTimeout = 1500 * time.Millisecond
+
+var errLevel = fmt.Errorf("%w: stored offsets and consumer groups need cluster level %d; upgrade all nodes", leader.ErrUnavailable, level.Fourth)
+
+// client sends requests to the leaders of queue groups.
+type client struct {
+	cfg   *Config
+	local *server
+
+	numbers     atomic.Uint64 // numbers this process's stores and reports
+	leaderships sync.Map      // the last known leadership ID, by queue group
+}
+
+func (c *client) groupOf(q queue.ID) (uint64, error) {
+	if c.cfg.Level() < level.Fourth {
+		return 0, errLevel
+	}
+	group, ok := c.cfg.Leaders.GroupOf(q)
+	if !ok {
+		return 0, leader.ErrNoQueue
+	}
+	return group, nil
+}
+
+// query sends a request about a stream until it succeeds or ctx ends.
+func (c *client) query(ctx context.Context, q queue.ID, timeout time.Duration, r *pb.TrackingRequest) (*pb.TrackingReply, error) {
+	group, err := c.groupOf(q)
+	if err != nil {
+		return nil, err
+	}
+	return c.call(ctx, group, timeout, func() *pb.TrackingRequest { return &pb.TrackingRequest{Queue: uint64(q), Request: r.Request} })
+}
+
+// call sends a request until it succeeds or ctx ends. Each attempt has a timeout, and gets a new request from build.
+func (c *client) call(ctx context.Context, group uint64, timeout time.Duration, build func() *pb.TrackingRequest) (reply *pb.TrackingReply, err error) {
+	err = c.cfg.Leaders.Retry(ctx, group, func(ctx context.Context, node string) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		reply, err = c.attempt(ctx, node, group, build)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("queue group %d: %w: %w", group, leader.ErrUnavailable, err)
+	}
+	return reply, nil
+}
+
+// attempt builds a request only after it knows the leadership that the request is for, as streamgroup.Coordinator requires.
+func (c *client) attempt(ctx context.Context, node string, group uint64, build func() *pb.TrackingRequest) (*pb.TrackingReply, error) {
+	known, _ := c.leaderships.Load(group)
+	id, _ := known.(uint64)
+	for range 2 {
+		r := build()
+		r.Group, r.Leadership = group, id
+		reply, err := c.send(ctx, node, r)
+		if err != nil || reply.Leadership == id {
+			return reply, err
+		}
+		id = reply.Leadership
+		c.leaderships.Store(group, id)
+	}
+	return nil, leader.ErrNotLeading
+}
+
+func (c *client) send(ctx context.Context, node string, r *pb.TrackingRequest) (*pb.TrackingReply, error) {
+	if node == c.cfg.Self.Node {
+		return c.local.serve(ctx, c.cfg.Self, r)
+	}
+	conn, err := c.cfg.Conn(node)
+	if err != nil {
+		return nil, err
+	}
+	return pb.NewStreamTrackingClient(conn).Call(ctx, r)
 }

@@ -1,6 +1,11 @@
 package doctor
 
-import "slices"
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+)
 
 type queueName struct{ vhost, name string }
 
@@ -89,4 +94,111 @@ func linkFindings(links []Link, flows []Finding) (found, rest []Finding) {
 		}
 	}
 	return found, flows
+}
+
+// noTarget is the ledger's outcome for a dead letter that reached no queue.
+const noTarget = "no_target"
+
+// MissingTarget is a queue whose dead-letter settings name something that does not exist.
+type MissingTarget struct {
+	VHost, Queue string
+	Target       string // such as `exchange "dlx"`
+}
+
+// missingTargets reports the queues whose dead letters would be lost, or were lost, for lack of a target.
+func missingTargets(targets []MissingTarget, queues []Queue) (found []Finding) {
+	listed := make(map[[2]string]int)
+	add := func(q *Queue, evidence string) {
+		key := [2]string{q.VHost, q.Name}
+		if i, ok := listed[key]; ok {
+			found[i].Evidence = append(found[i].Evidence, evidence)
+			return
+		}
+		listed[key] = len(found)
+		found = append(found, q.finding("dead_letter_target_missing", "has no target for its dead letters",
+			"Declare the dead-letter exchange and bind a queue to it, or correct the queue's policy. warrenctl explain_route tests the route.", evidence))
+	}
+	for _, t := range targets {
+		add(&Queue{VHost: t.VHost, Name: t.Queue}, "Its dead-letter "+t.Target+" does not exist.")
+	}
+	for _, q := range queues {
+		if n := q.LostLetters[noTarget]; n > 0 {
+			add(&Queue{VHost: q.VHost, Name: q.Name}, fmt.Sprintf("In the last %d s, it dropped %s that reached no queue.", Window, count(n, "dead letter")))
+		}
+	}
+	return found
+}
+
+var discardRemedies = map[string]string{
+	"expired":        "Consume faster, raise the message TTL, or set a dead-letter exchange.",
+	"maxlen":         "Consume faster, raise the length limit, or set a dead-letter exchange. Publishers that use confirms can also handle overflow reject-publish.",
+	"rejected":       "Find out why the consumers reject messages, and set a dead-letter exchange to keep them.",
+	"delivery_limit": "Fix the consumer that fails on these messages, and set a dead-letter exchange to keep them.",
+	"cycle":          "Change the dead-letter routes, so that they do not lead back to this queue.",
+}
+
+// discards returns one finding for each reason for which the queue has recently lost messages.
+func (q *Queue) discards() (found []Finding) {
+	all := make(map[string]uint64)
+	maps.Copy(all, q.Discarded)
+	for outcome, n := range q.LostLetters {
+		all[outcome] += n
+	}
+	delete(all, noTarget) // see missingTargets
+	for _, reason := range slices.Sorted(maps.Keys(all)) {
+		remedy, known := discardRemedies[reason]
+		if !known {
+			remedy = "Check the nodes' logs and disks."
+		}
+		f := q.finding("messages_discarded", "discards messages ("+reason+")", remedy+" To trace one message, use warrenctl find_message.",
+			fmt.Sprintf("In the last %d s, it discarded %s for the reason %q.", Window, count(all[reason], "message"), reason))
+		f.Cause = reason
+		found = append(found, f)
+	}
+	return found
+}
+
+// The causes of a Link's finding.
+const (
+	LinkFailed  = "failed"
+	LinkBlocked = "blocked"
+	LinkStuck   = "not_started"
+	LinkPaused  = "paused" // a finding only if messages wait for the link
+)
+
+// Link is a shovel or a federation link that moves no messages.
+type Link struct {
+	VHost, Name, Node string // Name, Node and Reason are empty if the caller may not see links
+	Shovel            bool
+	Queue, Exchange   string // the local object that the link serves, if any
+	Cause, Reason     string
+}
+
+var linkTexts = map[string]struct{ predicate, remedy string }{
+	LinkFailed:  {"is failing", "Correct its URI, credentials or names, or repair the other broker. warrenctl %s shows its state."},
+	LinkBlocked: {"is blocked by its destination", "Clear the alarm or the quota at the destination. warrenctl %s shows the link's state."},
+	LinkStuck:   {"does not start", "Check that a node is running and can reach the other broker. warrenctl %s shows the link's state."},
+	LinkPaused:  {"is paused while messages wait for it", "Resume it when its destination is ready. warrenctl %s shows its state."},
+}
+
+// finding describes the link. backlog is the evidence about its source queue, if that has a finding too.
+func (l *Link) finding(backlog []string) Finding {
+	noun, command, texts := "Federation link", "federation_status", linkTexts[l.Cause]
+	name := "for " + l.Name // such as `queue "q" from "upstream"`
+	if l.Shovel {
+		noun, command, name = "Shovel", "shovel_status", strconv.Quote(l.Name)
+	}
+	f := Finding{
+		Kind: "link_failing", Severity: Warning, VHost: l.VHost, Queue: l.Queue, Exchange: l.Exchange, Link: l.Name, Node: l.Node, Cause: l.Cause,
+		Summary:  fmt.Sprintf("%s %s in virtual host %q %s", noun, name, l.VHost, texts.predicate),
+		Evidence: []string{fmt.Sprintf("The reason is %q.", l.Reason)}, Remedy: fmt.Sprintf(texts.remedy, command),
+	}
+	if l.Name == "" {
+		f.Summary = fmt.Sprintf("%s in virtual host %q %s", noun, l.VHost, texts.predicate)
+		f.Evidence = []string{"A user with the monitoring tag can see its name and the reason."}
+	}
+	for _, line := range backlog {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("Source queue %q: %s", l.Queue, line))
+	}
+	return f
 }

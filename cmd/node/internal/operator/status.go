@@ -4,11 +4,23 @@ import (
 	"cmp"
 	"net"
 	"net/netip"
+	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cluster/log/stall"
+	"github.com/warrenmq/warren/cluster/membership"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+	"github.com/warrenmq/warren/cmd/node/internal/view"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // Status returns the same status as the control socket.
@@ -99,3 +111,118 @@ func (r *Replication) Digests() []group.Digest {
 	}
 	return digests
 }
+
+// Replication reports the state of the cluster and of the local replicas.
+type Replication struct {
+	Name, Zone, Version string
+	AMQPAddr            func() string
+	Serving             func() bool
+	Report              func() health.Report
+	Transactions        func() *management.TransactionStats
+	View                *view.View
+	Meta                *meta.Meta
+	Host                *group.Host
+	Members             *membership.Membership
+	Storage             *log.Log
+	Clock               *cluster.Clock
+	Conns               *peer.Conns
+	Slowness            func() (cause string, delay time.Duration) // of this node
+	Disk                func() stall.State
+}
+
+// Sight returns this node's own view of connectivity and replication.
+func (r *Replication) Sight() management.LocalView {
+	s := management.LocalView{
+		Node: r.Name, Zone: r.Zone, Sees: []string{}, RoundTrips: make(map[string]float64), SyncTime: milliseconds(r.Storage.Stats().CommitP99),
+	}
+	report := r.Report()
+	s.Transactions, s.Report = r.Transactions(), &report
+	if skew, known := r.Clock.Skew(); known {
+		s.Clock = &management.ClockSkew{Offset: skew.Offset.Milliseconds(), Skew: skew.Spread.Milliseconds()}
+	}
+	r.addSlowness(&s)
+	s.MetadataLost = r.Meta.Status().Lost
+	for _, m := range r.Members.Members() {
+		if m.Alive {
+			s.Sees = append(s.Sees, m.Name)
+			if trip := r.Members.RoundTrip(m.ID); trip > 0 {
+				s.RoundTrips[m.Name] = milliseconds(trip)
+			}
+		}
+	}
+	corrupt, sizes := r.Host.CorruptReplicas(), r.Storage.GroupBytes()
+	for _, g := range r.Host.Groups() {
+		f := g.Stats()
+		m := management.GroupMember{
+			Group: f.Group, Leading: f.Leading, Term: f.Term, LedSince: sinceEpoch(f.LedSince), Elections: f.Elections, Lately: f.Lately,
+			Last: f.Last, Bytes: sizes[f.Group], NoLeader: f.Leader == "",
+			Snapshot: f.Snapshot, SnapshotBytes: f.SnapshotBytes, SnapshotAt: sinceEpoch(f.SnapshotAt), Followers: []management.Follower{},
+			MissingSegments: g.MissingSegments(),
+		}
+		for _, other := range f.Followers {
+			if r.Meta.Replaced(other.ServerID) { // skip a replaced server, because its node name now belongs to the new server
+				continue
+			}
+			bytes, since := g.FollowerLag(other.Last)
+			m.Followers = append(m.Followers, management.Follower{
+				Node: security.NodeName(other.ServerID), Voter: other.Voter, Last: other.Last, Bytes: bytes,
+				Since: sinceEpoch(since), Heard: silentSince(other.Heard, f.LedSince),
+				Overdue: other.Last < f.Last && time.Since(since) > silence,
+			})
+		}
+		s.Groups = append(s.Groups, m)
+	}
+	for id := range corrupt { // a corrupt replica is closed, so the loop above omits it
+		s.Groups = append(s.Groups, management.GroupMember{Group: id, Damaged: true, Followers: []management.Follower{}})
+	}
+	return s
+}
+
+// addSlowness adds the facts that tell a slow node from one that is down.
+func (r *Replication) addSlowness(s *management.LocalView) {
+	if cause, delay := r.Slowness(); cause != "" {
+		s.Slow = &management.Slowness{Cause: cause, Delay: delay.Milliseconds()}
+	} else if r.Disk() != stall.Healthy {
+		s.Slow = &management.Slowness{Cause: "disk"}
+	}
+	for _, n := range r.Meta.Nodes() {
+		if n.Name == r.Name {
+			continue
+		}
+		if r.Conns.LinkStatus(n.ID).Healthy {
+			s.Connected = append(s.Connected, n.Name)
+		}
+		if r.View.Announced(n.ID, nodestate.FlagSlow|nodestate.FlagDiskStalled) {
+			s.SlowPeers = append(s.SlowPeers, n.Name)
+		}
+	}
+}
+
+// silence is the time without a response after which an idle follower is reported as silent.
+const silence = 3 * time.Second
+
+// silentSince returns when an unresponsive follower last responded, or when the leader was elected if the follower never responded. It
+// returns 0 for a responsive follower. Reporting that follower's last response would send watching clients an update on every heartbeat,
+// even in an idle cluster.
+func silentSince(heard, ledSince time.Time) int64 {
+	if heard.IsZero() {
+		heard = ledSince
+	}
+	if time.Since(heard) < silence {
+		return 0
+	}
+	return sinceEpoch(heard)
+}
+
+func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+
+// sinceEpoch returns t in Unix milliseconds, or 0 for the zero time.
+func sinceEpoch(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return t.UnixMilli()
+}
+
+// Rebalance transfers the leadership of each group that this node leads to the group's preferred leader.
+func (r *Replication) Rebalance() { r.Host.Rebalance() }

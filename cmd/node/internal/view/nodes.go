@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/alarm"
@@ -114,4 +115,9 @@ func (v *View) HasDiskAlarm(serverID string) bool {
 // Announced reports whether a peer has announced any of the given nodestate flags.
 func (v *View) Announced(serverID string, flags uint32) bool {
 	return v.c.Flags.PeerHas(serverID, flags)
+}
+
+// Size counts the cluster's nodes and queue groups, for the statistics recorder.
+func (v *View) Size() observe.Cluster {
+	return observe.Cluster{Nodes: len(v.Names()), Running: 1 + len(v.Others()), Groups: len(v.c.Meta.Groups())}
 }
