@@ -108,6 +108,7 @@ func (o *tlsOptions) config(base *tls.Config, check *tlsfiles.PeerCheck, host st
 		if o.chainMax > 0 {
 			own.Depth = new(o.chainMax - 2)
 		}
+		own.LimitVersions(cfg)
 		cfg.VerifyConnection = own.Verify
 	}
 	if o.certFile != "" {

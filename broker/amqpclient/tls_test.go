@@ -109,6 +109,17 @@ func TestURIParametersApplyToTheChecksOfALink(t *testing.T) {
 	}
 }
 
+func TestURIVersionsDoNotUndoTheFallbackToListedSuites(t *testing.T) {
+	base, check, err := tlsfiles.Client{Ciphers: "ECDHE-RSA-AES256-GCM-SHA384"}.Load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	uri := mustParse(t, "amqps://localhost?versions=tlsv1.2,tlsv1.3")
+	if got := must(uri.tls.config(base, check, uri.host)).MaxVersion; got != tls.VersionTLS12 {
+		t.Errorf("the newest version is %s, for which no suite is listed", tls.VersionName(got))
+	}
+}
+
 func TestCertificateLoadErrorsDoNotRevealWhetherAFileExists(t *testing.T) {
 	dir := t.TempDir()
 	text := filepath.Join(dir, "text")

@@ -35,9 +35,8 @@ func (c Client) Load() (*tls.Config, *PeerCheck, error) {
 		return nil, nil, fmt.Errorf("TLS: %w", err)
 	}
 	config, suites := baseConfig(c.Versions, ciphers)
-	// crypto/tls offers all TLS 1.3 suites, and most servers select one of these two.
-	fallBackToTLS12(config, suites.excludes(tls.TLS_AES_128_GCM_SHA256) || suites.excludes(tls.TLS_AES_256_GCM_SHA384))
 	check := &PeerCheck{PartialChain: c.PartialChain, Depth: c.Depth, Wildcards: c.Wildcards, AnyKeyUsage: c.AnyKeyUsage, suites: suites}
+	check.LimitVersions(config)
 	if c.CA != "" {
 		if check.Authorities, err = ReadAuthorities(c.CA); err != nil {
 			return nil, nil, err

@@ -46,6 +46,12 @@ func fallBackToTLS12(config *tls.Config, wanted bool) bool {
 	return true
 }
 
+// LimitVersions makes a client use TLS 1.2 if a server would probably select an unlisted TLS 1.3 suite. crypto/tls offers all of them, and
+// most servers select one with AES.
+func (p PeerCheck) LimitVersions(config *tls.Config) {
+	fallBackToTLS12(config, p.suites.excludes(tls.TLS_AES_128_GCM_SHA256) || p.suites.excludes(tls.TLS_AES_256_GCM_SHA384))
+}
+
 func (l suiteList) excludes(id uint16) bool {
 	return len(l) > 0 && isTLS13Suite(id) && !slices.Contains(l, id)
 }
