@@ -70,8 +70,9 @@ func (l suiteList) check(state tls.ConnectionState) error {
 //
 // crypto/tls selects from the slice in hello, so steer overwrites the unlisted suites there. The handshake transcript uses the original
 // bytes. This behavior is not documented: if it changes, tests fail, and check still enforces the list.
+// hello is nil if the caller only inspects the configuration.
 func (l suiteList) steer(config *tls.Config, hello *tls.ClientHelloInfo) *tls.Config {
-	if config.MaxVersion == tls.VersionTLS12 || !slices.ContainsFunc(hello.CipherSuites, l.excludes) {
+	if hello == nil || config.MaxVersion == tls.VersionTLS12 || !slices.ContainsFunc(hello.CipherSuites, l.excludes) {
 		return config
 	}
 	const reserved = 0x0a0a // RFC 8701: never selected
