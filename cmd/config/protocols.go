@@ -132,7 +132,7 @@ func (s *Settings) mqtt() []Setting {
 		Setting{Keys: "mqtt.retained_message_store.max_size_bytes", Flag: "mqtt-retained-max-size",
 			Default: "64MiB", Value: sizeOrInfinity(&limits.RetainedBytes, math.MaxInt64),
 			Meaning: "Maximum total size of the retained messages in the cluster, up to 1 GiB. " +
-				"Below cluster level 4, every node keeps them in memory. 0 selects the default. Use the same value on all nodes."},
+				"0 selects the default. Use the same value on all nodes."},
 	)...)
 }
 

@@ -70,8 +70,8 @@ func (m MQTT) Collect(f *metrics.Families) {
 	f.Gauge("warren_mqtt_retained_messages_limit", "Limit on the number of retained MQTT messages.", float64(limits.RetainedMessages))
 	f.Gauge("warren_mqtt_retained_bytes", "Total size of the retained MQTT messages in the cluster.", float64(retained.Bytes))
 	f.Gauge("warren_mqtt_retained_limit_bytes", "Limit on the total size of retained MQTT messages.", float64(limits.RetainedBytes))
-	f.Counter("warren_mqtt_retained_stored_total", "Retained MQTT messages that the cluster has stored since it reached level 4.", retained.Stored)
-	const removed = "Retained MQTT messages that the cluster has removed since it reached level 4, by reason."
+	f.Counter("warren_mqtt_retained_stored_total", "Retained MQTT messages that the cluster has stored.", retained.Stored)
+	const removed = "Retained MQTT messages that the cluster has removed, by reason."
 	f.Counter("warren_mqtt_retained_removed_total", removed, retained.Replaced, "reason", "replaced")
 	f.Counter("warren_mqtt_retained_removed_total", removed, retained.Deleted, "reason", "deleted")
 	f.Counter("warren_mqtt_retained_removed_total", removed, retained.Expired, "reason", "expired")
