@@ -51,7 +51,12 @@ func isInternal(path string) bool { return strings.Contains(path+"/", "/internal
 // changedDeclarations returns the facts about the released API that do not hold for the current one.
 func changedDeclarations(released, current goPackages) (changed []string) {
 	before, after := &apiFacts{facts: map[string]bool{}}, &apiFacts{facts: map[string]bool{}, names: map[*types.TypeName]string{}}
-	for path, pkg := range released {
+	var mentioned []*types.Package // a signature can use a type from a package that the release did not promise
+	for _, pkg := range released {
+		mentioned = append(append(mentioned, pkg), pkg.Imports()...)
+	}
+	for _, pkg := range mentioned {
+		path := pkg.Path()
 		for _, name := range pkg.Scope().Names() {
 			old, isType := pkg.Scope().Lookup(name).(*types.TypeName)
 			if !isType || !old.Exported() || current[path] == nil || current[path].Scope().Lookup(name) == nil {
