@@ -76,7 +76,7 @@ func asTool(args []string) (program string, rest []string, ok bool) {
 }
 
 func command() *cobra.Command {
-	const summary = "Warren is a clustered message broker for AMQP 0-9-1, AMQP 1.0, MQTT, STOMP and streams, with an XMPP gateway"
+	const summary = "Warren is a clustered message broker for AMQP 0-9-1, AMQP 1.0, streams, MQTT, STOMP and XMPP"
 	root := &cobra.Command{
 		Use:   "warren",
 		Short: summary,
