@@ -62,9 +62,20 @@ func (a *Authorities) Pool() *x509.CertPool { return a.all }
 func (a *Authorities) HasRoot() bool { return a.hasRoot }
 
 // rootedChains returns the chains from a peer to a root CA. The peer's certificate must have been verified against Pool.
+// A nil Authorities stands for the system's store.
 func (a *Authorities) rootedChains(state tls.ConnectionState, usage x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
 	const remedy = "or set the TLS option allow_partial_chain to true"
 	chains := state.VerifiedChains
+	if a == nil {
+		chains = slices.DeleteFunc(slices.Clone(chains), func(chain []*x509.Certificate) bool {
+			last := chain[len(chain)-1]
+			return len(chain) == 1 || !bytes.Equal(last.RawSubject, last.RawIssuer)
+		})
+		if len(chains) == 0 {
+			return nil, errors.New("the certificate chain does not end at a root CA of the system; add the root CA, " + remedy)
+		}
+		return chains, nil
+	}
 	if len(a.intermediates) > 0 { // the verified chains may end early
 		options := x509.VerifyOptions{Roots: a.roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
 		for _, cert := range slices.Concat(state.PeerCertificates[1:], a.intermediates) {

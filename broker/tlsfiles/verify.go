@@ -13,8 +13,8 @@ const defaultDepth = 10
 
 // PeerCheck holds the checks that Erlang makes by default and crypto/tls does not.
 type PeerCheck struct {
-	Authorities  *Authorities // nil for the system's CAs, which are all trusted
-	PartialChain bool         // trust every certificate in Authorities
+	Authorities  *Authorities // nil for the system's CAs
+	PartialChain bool         // trust every certificate in Authorities or in the system's store
 	Depth        *int         // maximum number of intermediate CAs; nil means 10
 	Wildcards    bool         // let a wildcard in a server's certificate match its host name
 	AnyKeyUsage  bool         // skip the check of the key usage
@@ -33,7 +33,7 @@ func (p PeerCheck) Verify(state tls.ConnectionState) (err error) {
 	if p.ofClient {
 		usage = x509.ExtKeyUsageClientAuth
 	}
-	if p.Authorities != nil && !p.PartialChain {
+	if !p.PartialChain {
 		if chains, err = p.Authorities.rootedChains(state, usage); err != nil {
 			return err
 		}
