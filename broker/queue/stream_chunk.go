@@ -2,11 +2,18 @@ package queue
 
 // StreamChunk holds consecutive messages of one stream that were appended at the same time. It starts and ends with a whole entry, so a
 // sub-batch is never split.
+//
+// A chunk is in message form, unless Entries is set. It is then in wire form, which only a read with StreamBuffer.Whole returns.
 type StreamChunk struct {
 	First uint64 // sequence number of the first message
 	Count uint32 // number of sequence numbers; a sub-batch has one per record
 	At    int64  // append time, in Unix nanoseconds
 	Data  []byte // the messages in the form of EncodedMessage, one after the other; a sub-batch appears once
+
+	// In wire form, Data holds this many entries, exactly as a Deliver frame of the stream protocol carries them.
+	Entries   uint16
+	CRC       uint32 // wire form only: the stream protocol's CRC-32 of Data, which the read has verified
+	Envelopes []byte // wire form only: what the messages have besides their bodies; see ToMessages
 }
 
 // Next returns the sequence number that follows the chunk.
@@ -27,10 +34,13 @@ type StreamCursor struct {
 	err               error
 }
 
-// Reset positions the cursor before the first entry of a chunk.
+// Reset positions the cursor before the first entry of a chunk, which must be in message form.
 func (c *StreamCursor) Reset(chunk *StreamChunk) {
 	c.data, c.start, c.body, c.stop, c.plain = chunk.Data, 0, 0, 0, false
 	c.next, c.end, c.err = chunk.First, chunk.Next(), nil
+	if chunk.Entries != 0 {
+		c.err = errWireForm
+	}
 }
 
 // Advance moves to the next entry. It returns false at the end of the chunk or after an error.
@@ -94,6 +104,9 @@ type StreamBuffer struct {
 	Stalled func()
 	// Removed is set by a reader. It counts the messages that the latest read has skipped because retention had removed them.
 	Removed uint64
+	// Whole asks for whole chunks, starting with the one that contains the requested sequence number, and accepts the wire form. Otherwise
+	// the chunks are in message form, and the entries before that sequence number are removed.
+	Whole bool
 
 	space []byte // the current allocation; its length is the part in use
 }
