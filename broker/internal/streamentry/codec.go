@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -21,13 +20,8 @@ const (
 	Zstd   = 4
 )
 
-const (
-	snappyHeader = "\xff\x06\x00\x00sNaPpY"
-	// snappyMaxBlock is the largest block that the framing format allows.
-	snappyMaxBlock = 64 << 10
-	// zstdMaxWindow is the default limit of the reference decoder. No memory is allocated for the window, because the output serves as one.
-	zstdMaxWindow = 128 << 20
-)
+// zstdMaxWindow is the default limit of the reference decoder. No memory is allocated for the window, because the output serves as one.
+const zstdMaxWindow = 128 << 20
 
 var errOutputSize = errors.New("the data does not decompress to the declared size")
 
@@ -35,7 +29,6 @@ var errOutputSize = errors.New("the data does not decompress to the declared siz
 type decoders struct {
 	source bytes.Reader
 	gzip   *gzip.Reader
-	snappy *s2.Reader
 	zstd   *zstd.Decoder
 	probe  [1]byte
 }
@@ -66,14 +59,7 @@ func (d *decoders) decompress(dst, data []byte, codec uint8) error {
 		}
 		return d.readExactly(dst, d.gzip)
 	case Snappy:
-		if !bytes.HasPrefix(data, []byte(snappyHeader)) {
-			return decodeSnappyBlock(dst, data)
-		}
-		if d.snappy == nil {
-			d.snappy = s2.NewReader(nil, s2.ReaderMaxBlockSize(snappyMaxBlock))
-		}
-		d.snappy.Reset(&d.source)
-		return d.readExactly(dst, d.snappy)
+		return decodeSnappy(dst, data)
 	case LZ4:
 		return decodeLZ4(dst, data)
 	case Zstd:
@@ -97,19 +83,6 @@ func (d *decoders) readExactly(dst []byte, r io.Reader) error {
 	case errors.Is(err, io.EOF):
 		return nil
 	}
-	return err
-}
-
-// decodeSnappyBlock reads the format that a custom codec of the .NET or Python client gets from the simplest call of a Snappy library.
-func decodeSnappyBlock(dst, data []byte) error {
-	size, err := s2.DecodedLen(data)
-	if err != nil {
-		return err
-	}
-	if size != len(dst) {
-		return errOutputSize
-	}
-	_, err = s2.Decode(dst, data)
 	return err
 }
 
