@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/typed"
@@ -57,33 +54,6 @@ func newStreamName(name string) (string, error) {
 		return "", errorf(PreconditionFailed, "invalid stream name %s: use 1 to %d bytes, without the prefix 'amq.'", typed.Quote(name), maxNameBytes)
 	}
 	return name, nil
-}
-
-// queueArguments converts the arguments of a new stream. It logs those that it leaves out, as the protocol cannot warn the client.
-func (a StreamAdmin) queueArguments(name string, given map[string]string) (map[string]any, error) {
-	args := map[string]any{"x-queue-type": "stream"}
-	for _, key := range slices.Sorted(maps.Keys(given)) {
-		switch value := given[key]; key {
-		case "max-age", "queue-leader-locator":
-			args["x-"+key] = value
-		case "max-length-bytes", "stream-max-segment-size-bytes", "initial-cluster-size", "stream-filter-size-bytes":
-			n, err := typed.Integer(value)
-			if err != nil {
-				return nil, errorf(PreconditionFailed, "invalid argument for stream '%s': %s %s %v", name, key, typed.Quote(value), err)
-			}
-			args["x-"+key] = n
-		default:
-			warning := fmt.Sprintf("argument %s is not supported and has no effect", typed.Quote(key))
-			if strings.HasPrefix(key, "x-") {
-				warning += "; stream clients pass arguments without x-, as in max-age"
-			}
-			a.Session.warnOfArguments(arguments.Queue, name, []string{warning})
-		}
-	}
-	if _, ok := given["stream-filter-size-bytes"]; ok {
-		a.Session.warnOfArguments(arguments.Queue, name, []string{"argument stream-filter-size-bytes has no effect, because filters are exact"})
-	}
-	return args, nil
 }
 
 // Delete deletes a stream. Any other kind of queue is not found.

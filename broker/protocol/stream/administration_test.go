@@ -2,6 +2,7 @@ package stream
 
 import (
 	"context"
+	"math"
 	"strings"
 	"testing"
 
@@ -13,6 +14,31 @@ import (
 )
 
 func (r *rig) apply(c topology.Command) { must(r.Apply(r.t.Context(), c)) }
+
+func TestB4CreateTakesTheNumbersThatClientsPrint(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		c := r.connect()
+		for key, cases := range map[string]map[string]any{
+			"max-age": {
+				"0s": nil, "0D": nil, "0.0s": nil, "7D": "7D", "1.5s": "2s", "1,5s": "2s", "0.001s": "1s", "1E-07s": "1s", "1.1h": "3960s",
+				"010.0s": "10s", "1.500s": "1500s", "922337203685.4775s": "922337203686s", "1E+30s": "1" + strings.Repeat("0", 30) + "s",
+			},
+			"max-length-bytes": {"18446744073709551615": int64(math.MaxInt64), strings.Repeat("9", 40): int64(math.MaxInt64)},
+		} {
+			for value, want := range cases {
+				c.expectCode(&frame.Create{Stream: value, Arguments: map[string]string{key: value}}, frame.OK)
+				c.expectCode(&frame.Create{Stream: value, Arguments: map[string]string{key: value}}, frame.StreamExists)
+				equal(t, r.Queue("/", value).Arguments["x-"+key], want)
+			}
+		}
+		r.expectLog("argument max-age")
+		for key, value := range map[string]string{
+			"max-age": "-1.5s", "max-length-bytes": "-18446744073709551615", "stream-max-segment-size-bytes": "18446744073709551615",
+		} {
+			c.expectCode(&frame.Create{Stream: "new", Arguments: map[string]string{key: value}}, frame.PreconditionFailed)
+		}
+	})
+}
 
 func TestB4CreateAndDelete(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
