@@ -93,6 +93,7 @@ type TrackingRequest struct {
 	//	*TrackingRequest_Members
 	//	*TrackingRequest_Activate
 	//	*TrackingRequest_Declare
+	//	*TrackingRequest_Wake
 	Request       isTrackingRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -237,6 +238,15 @@ func (x *TrackingRequest) GetDeclare() []byte {
 	return nil
 }
 
+func (x *TrackingRequest) GetWake() bool {
+	if x != nil {
+		if x, ok := x.Request.(*TrackingRequest_Wake); ok {
+			return x.Wake
+		}
+	}
+	return false
+}
+
 type isTrackingRequest_Request interface {
 	isTrackingRequest_Request()
 }
@@ -277,6 +287,10 @@ type TrackingRequest_Declare struct {
 	Declare []byte `protobuf:"bytes,12,opt,name=declare,proto3,oneof"` // a publisher's reference
 }
 
+type TrackingRequest_Wake struct {
+	Wake bool `protobuf:"varint,20,opt,name=wake,proto3,oneof"` // from the leader, without a leadership: the receiver should report now
+}
+
 func (*TrackingRequest_Store) isTrackingRequest_Request() {}
 
 func (*TrackingRequest_Offset) isTrackingRequest_Request() {}
@@ -294,6 +308,8 @@ func (*TrackingRequest_Members) isTrackingRequest_Request() {}
 func (*TrackingRequest_Activate) isTrackingRequest_Request() {}
 
 func (*TrackingRequest_Declare) isTrackingRequest_Request() {}
+
+func (*TrackingRequest_Wake) isTrackingRequest_Request() {}
 
 type TrackingDrain struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -928,7 +944,7 @@ var File_stream_tracking_proto protoreflect.FileDescriptor
 
 const file_stream_tracking_proto_rawDesc = "" +
 	"\n" +
-	"\x15stream_tracking.proto\x12\twarren.v1\"\x8f\x03\n" +
+	"\x15stream_tracking.proto\x12\twarren.v1\"\xa5\x03\n" +
 	"\x0fTrackingRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x1e\n" +
 	"\n" +
@@ -944,7 +960,8 @@ const file_stream_tracking_proto_rawDesc = "" +
 	"\amembers\x18\n" +
 	" \x01(\bH\x00R\amembers\x12\x1c\n" +
 	"\bactivate\x18\v \x01(\fH\x00R\bactivate\x12\x1a\n" +
-	"\adeclare\x18\f \x01(\fH\x00R\adeclareB\t\n" +
+	"\adeclare\x18\f \x01(\fH\x00R\adeclare\x12\x14\n" +
+	"\x04wake\x18\x14 \x01(\bH\x00R\x04wakeB\t\n" +
 	"\arequest\"Y\n" +
 	"\rTrackingDrain\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
@@ -1077,6 +1094,7 @@ func file_stream_tracking_proto_init() {
 		(*TrackingRequest_Members)(nil),
 		(*TrackingRequest_Activate)(nil),
 		(*TrackingRequest_Declare)(nil),
+		(*TrackingRequest_Wake)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -18,6 +18,8 @@ type Coordinator struct {
 
 	nodes  map[string]*node // by ServerID; an entry outlives its members, so that a delayed report is recognized
 	groups map[queue.ID]map[string]*group
+	// touched has the groups that may have changed since the last call of Due.
+	touched map[*group]struct{}
 
 	lastUsed   time.Time
 	evictsFrom time.Time
@@ -27,6 +29,7 @@ type node struct {
 	id      leader.EdgeID
 	number  uint64
 	seen    time.Time
+	asked   bool // Due has named the node since its last report
 	members map[uint64]*member
 }
 
@@ -35,7 +38,7 @@ type node struct {
 func NewCoordinator(start time.Time, inherited queue.ID, exited func(leader.EdgeID) bool) *Coordinator {
 	return &Coordinator{
 		takeoverEnd: start.Add(takeoverWait), inherited: inherited, exited: exited,
-		nodes: make(map[string]*node), groups: make(map[queue.ID]map[string]*group),
+		nodes: make(map[string]*node), groups: make(map[queue.ID]map[string]*group), touched: make(map[*group]struct{}),
 	}
 }
 
@@ -51,7 +54,7 @@ func (c *Coordinator) Handle(now time.Time, from leader.EdgeID, r Report) ([]Dec
 	if n.id != from || r.Number <= n.number {
 		return nil, false
 	}
-	n.number, n.seen = r.Number, now
+	n.number, n.seen, n.asked = r.Number, now, false
 	c.evict(now)
 	for i := range r.Members {
 		if m := n.members[r.Members[i].ID]; m != nil {
@@ -109,6 +112,7 @@ func (c *Coordinator) update(now time.Time, n *node, reported *Member) Verdict {
 		n.members[m.ID] = m
 	}
 	m.State, m.LeaseLeft, m.leaseEnd = reported.State, reported.LeaseLeft, now.Add(reported.LeaseLeft)
+	c.touched[m.group] = struct{}{}
 	if m.State != Active && m.group.active == m {
 		m.group.active = nil
 	}
@@ -151,6 +155,7 @@ func (c *Coordinator) removeAll(n *node) {
 func (c *Coordinator) remove(n *node, m *member) {
 	delete(n.members, m.ID)
 	m.group.remove(m)
+	c.touched[m.group] = struct{}{}
 	named := c.groups[m.Group.Queue]
 	if len(m.group.members) == 0 {
 		delete(named, m.Group.Name)
@@ -165,7 +170,7 @@ func (c *Coordinator) Activate(now time.Time, key Key) bool {
 	c.evict(now)
 	g := c.groups[key.Queue][key.Name]
 	if g != nil && g.active != g.elected() {
-		g.active = nil
+		g.active, c.touched[g] = nil, struct{}{}
 	}
 	return g != nil
 }
@@ -263,6 +268,9 @@ func (g *group) decide(m *member) Verdict {
 	}
 	if g.active == nil && elected && !slices.ContainsFunc(g.members, busy) {
 		g.active, m.State = m, Active
+	}
+	if g.active != m && m.State == Active {
+		m.State = Deactivating // as its node will do on this verdict
 	}
 	switch {
 	case g.active == m:

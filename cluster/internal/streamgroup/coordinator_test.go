@@ -2,6 +2,7 @@ package streamgroup
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -86,6 +87,35 @@ func TestActivateDeactivatesPredecessorFirst(t *testing.T) {
 	f.expect("a", one(Waiting, 1), Next)
 	f.expect("b", one(Waiting, 2), Wait)
 	f.expect("a", one(Waiting, 1), Grant)
+}
+
+func TestDueNamesTheNodeThatAHandoverWaitsFor(t *testing.T) {
+	f := newFixture(t)
+	step := func(node string, members []Member, due string, want ...Verdict) {
+		t.Helper()
+		f.expect(node, members, want...)
+		if got := strings.Join(f.Due(f.now), ","); got != due {
+			t.Fatalf("after the report of %s, %q is due, want %q", node, got, due)
+		}
+	}
+	partition := func(state State, since int64) []Member {
+		return []Member{{ID: 1, Group: Key{2, "g"}, SuperStream: "s", Partition: 1, State: state, Since: since}}
+	}
+	step("a", partition(Joining, 1), "", Grant)
+	step("b", partition(Joining, 2), "a", Next)
+	step("b", partition(Waiting, 2), "", Next)
+	step("a", partition(Active, 1), "", Wait)
+	step("a", partition(Waiting, 1), "b", Wait)
+	step("b", partition(Waiting, 2), "", Grant)
+	step("b", nil, "a")
+	step("a", partition(Waiting, 1), "", Grant)
+
+	f = newFixture(t)
+	step("c", inherited(Waiting, 1, 0), "", Keep)
+	step("b", one(Waiting, 2), "", Grant)
+	step("a", one(Waiting, 1), "", Wait)
+	f.Activate(f.now, Key{2, "g"})
+	step("c", nil, "b")
 }
 
 func TestPausedLeaderEvictsNobodyAtOnce(t *testing.T) {

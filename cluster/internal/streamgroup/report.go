@@ -1,8 +1,8 @@
 // Package streamgroup elects the single active consumers of streams. It is pure: callers supply the time and carry the messages.
 //
 // The leader of a queue group runs a Coordinator, and each node keeps its own Members. A node sends a Report with the full state of its
-// members after every change, and at least every ReportInterval. A lost message or a new leader therefore needs no recovery. Nothing is
-// stored.
+// members after every change, when the coordinator asks for one (see Due), and at least every ReportInterval. A lost message or a new
+// leader therefore needs no recovery. Nothing is stored.
 //
 // At most one member of a consumer group may deliver at any instant, because of these rules:
 //

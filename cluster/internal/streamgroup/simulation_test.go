@@ -104,6 +104,13 @@ func (s *simulation) report(n *simNode) {
 		if !ok {
 			return
 		}
+		for _, due := range c.Due(s.now) {
+			for _, other := range s.nodes[1:] { // the first node is of a release that ignores the request
+				if other.id.Node == due {
+					s.transmit(to, other, func() { other.changed = true })
+				}
+			}
+		}
 		s.transmit(to, n, func() {
 			if id != n.id {
 				return

@@ -17,8 +17,17 @@ var errTakingOver = errors.New("the new leader does not know all members yet")
 
 // elections is a leader's access to its coordinator.
 type elections struct {
+	wake func(nodes []string) // must not block
+
 	mu          sync.Mutex
 	coordinator *streamgroup.Coordinator
+}
+
+// unlock ends a use of the coordinator, and wakes the nodes that have a part in a handover.
+func (e *elections) unlock() {
+	due := e.coordinator.Due(time.Now())
+	e.mu.Unlock()
+	e.wake(due)
 }
 
 func (e *elections) report(from leader.EdgeID, r *pb.TrackingReport) ([]*pb.TrackingDecision, error) {
@@ -31,7 +40,7 @@ func (e *elections) report(from leader.EdgeID, r *pb.TrackingReport) ([]*pb.Trac
 	}
 	e.mu.Lock()
 	decisions, ok := e.coordinator.Handle(time.Now(), from, report)
-	e.mu.Unlock()
+	e.unlock()
 	if !ok {
 		return nil, errOvertaken
 	}
@@ -44,7 +53,7 @@ func (e *elections) report(from leader.EdgeID, r *pb.TrackingReport) ([]*pb.Trac
 
 func (e *elections) list(q queue.ID) (members []*pb.TrackingMember, _ error) {
 	e.mu.Lock()
-	defer e.mu.Unlock()
+	defer e.unlock()
 	now := time.Now()
 	if e.coordinator.TakingOver(now, q) {
 		return nil, errTakingOver
@@ -59,7 +68,7 @@ func (e *elections) list(q queue.ID) (members []*pb.TrackingMember, _ error) {
 
 func (e *elections) activate(key streamgroup.Key) (found bool, _ error) {
 	e.mu.Lock()
-	defer e.mu.Unlock()
+	defer e.unlock()
 	now := time.Now()
 	if e.coordinator.TakingOver(now, key.Queue) {
 		return false, errTakingOver

@@ -32,7 +32,8 @@ var (
 // server serves the queue groups that this node leads.
 type server struct {
 	pb.UnimplementedStreamTrackingServer
-	cfg *Config
+	cfg    *Config
+	groups *Groups
 
 	mu      sync.Mutex
 	leading map[uint64]*leadership
@@ -57,10 +58,11 @@ func (s *server) lead(ctx context.Context, group uint64, log leader.Log) {
 	}
 	var inherited queue.ID
 	log.Locked(func(state *queue.State) { state.Each(func(q *queue.Queue) { inherited = max(inherited, q.ID()) }) })
+	wake := func(nodes []string) { s.groups.wakeNodes(group, nodes) }
 	l := &leadership{
 		id: rand.Uint64() | 1, log: log, ended: ctx.Done(),
 		offsets:    &offsetTable{log: log, ended: ctx.Done(), latest: make(map[string]attemptID)},
-		elections:  &elections{coordinator: streamgroup.NewCoordinator(time.Now(), inherited, s.cfg.Exited)},
+		elections:  &elections{coordinator: streamgroup.NewCoordinator(time.Now(), inherited, s.cfg.Exited), wake: wake},
 		publishers: namedPublishers{cfg: s.cfg, log: log, ended: ctx.Done()},
 	}
 	s.mu.Lock()
@@ -100,6 +102,10 @@ func (s *server) Call(ctx context.Context, r *pb.TrackingRequest) (*pb.TrackingR
 }
 
 func (s *server) serve(ctx context.Context, from leader.EdgeID, r *pb.TrackingRequest) (*pb.TrackingReply, error) {
+	if r.GetWake() {
+		s.groups.wake(r.Group)
+		return new(pb.TrackingReply), nil
+	}
 	s.mu.Lock()
 	l := s.leading[r.Group]
 	s.mu.Unlock()

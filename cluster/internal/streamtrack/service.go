@@ -67,9 +67,10 @@ func New(cfg Config) *Service {
 	srv := &server{cfg: &cfg, leading: make(map[uint64]*leadership)}
 	c := &client{cfg: &cfg, local: srv}
 	st := newStores(c, w)
+	srv.groups = &Groups{client: c, stores: st, workers: w, reporters: make(map[uint64]*reporter)}
 	return &Service{
 		Tracking: &Tracking{client: c, stores: st},
-		Groups:   &Groups{client: c, stores: st, workers: w, reporters: make(map[uint64]*reporter)},
+		Groups:   srv.groups,
 		server:   srv,
 		workers:  w,
 	}
