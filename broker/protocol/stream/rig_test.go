@@ -34,6 +34,8 @@ type rig struct {
 	advertise Advertiser
 	accept    func(*listener.Conn)
 
+	platform string // the peer property of the clients that connect from now on
+
 	network *memconn.Network
 	broker  *core.Broker
 	server  *Server
@@ -140,7 +142,7 @@ func plain(user, password string) *frame.SaslAuthenticate {
 func (r *rig) greet() *client {
 	r.t.Helper()
 	c := r.dial()
-	c.expectCode(&frame.PeerProperties{Properties: map[string]string{"connection_name": "test"}}, frame.OK)
+	c.expectCode(&frame.PeerProperties{Properties: map[string]string{"connection_name": "test", "platform": r.platform}}, frame.OK)
 	c.expectCode(new(frame.SaslHandshake), frame.OK)
 	return c
 }

@@ -75,23 +75,26 @@ func TestB11OneCreditOneChunk(t *testing.T) {
 	})
 }
 
-func TestB11ChunksBeforeTheRequestedOffsetNeitherUseNorAddCredit(t *testing.T) {
-	for _, returnsCredit := range []bool{false, true} {
+func TestB11ChunksBeforeTheRequestedOffsetAreFreeOnlyForTheGoClient(t *testing.T) {
+	for _, platform := range []string{"Golang", "Java"} {
 		run(t, func(t *testing.T, r *rig) {
+			r.platform = platform
 			p, c := r.publisher(""), r.connect()
 			c.subscribe(offset(2), 1)
 			for i := range uint64(2) {
 				p.store("early")
-				c.expectChunk(i, "early")
-				if returnsCredit {
-					c.send(&frame.Credit{Credit: 1})
+				if i > 0 && platform == "Java" {
+					c.expectNothing()
+					c.send(&frame.Credit{Credit: 2})
 				}
+				c.expectChunk(i, "early")
 			}
-			p.store("wanted", "next")
+			p.store("wanted", "a", "b")
 			c.expectChunk(2, "wanted")
 			c.expectNothing()
-			c.send(&frame.Credit{Credit: 1})
-			c.expectChunk(3, "next")
+			c.send(&frame.Credit{Credit: 2}) // more than the initial credit
+			c.expectChunk(3, "a")
+			c.expectChunk(4, "b")
 		})
 	}
 }

@@ -151,7 +151,7 @@ func (s *subscription) sendChunks(ctx context.Context, frames []encodedChunk) ([
 			return frames, err
 		}
 		n, records := 0, 0
-		for n < len(frames) && s.credit.take(frames[n].next() <= s.wanted) {
+		for n < len(frames) && s.credit.take(s.isFree(frames[n].next())) {
 			records += int(frames[n].records)
 			n++
 		}
@@ -224,30 +224,26 @@ func (s *subscription) describe() core.StreamSubscriptionInfo {
 }
 
 // credit counts the chunks that a subscription may still send. It is safe for concurrent use.
-//
-// A subscription that asks for an offset past the end starts at the end, so it gets chunks that lie before that offset. The Go client
-// returns no credit for such a chunk, and would stall. Other clients do return it. The chunk is therefore free, and credit that is returned
-// for it is not counted.
 type credit struct {
 	added chan struct{}
 
-	mu      sync.Mutex
-	chunks  int
-	initial int
-	free    int // free chunks for which the client may still return credit
+	mu     sync.Mutex
+	chunks int
 }
 
-func (c *credit) init(chunks int) {
-	c.added, c.chunks, c.initial = make(chan struct{}, 1), chunks, chunks
-}
+func (c *credit) init(chunks int) { c.added, c.chunks = make(chan struct{}, 1), chunks }
 
 func (c *credit) add(chunks int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	surplus := min(c.free, max(c.chunks+chunks-max(c.initial, 1), 0))
-	c.free -= surplus
-	c.chunks = min(max(c.chunks+chunks-surplus, 0), math.MaxInt32)
+	c.chunks = min(max(c.chunks+chunks, 0), math.MaxInt32)
 	wait.Signal(c.added)
+}
+
+// isFree reports whether the chunk that ends before the offset next costs no credit. A subscription that asks for an offset past the end
+// starts at the end, so it gets chunks that lie before that offset. The Go client returns no credit for such a chunk, and would stall.
+func (s *subscription) isFree(next uint64) bool {
+	return next <= s.wanted && s.c.client.Info.ClientProperties["platform"] == "Golang"
 }
 
 // take reports whether a chunk may be sent, and charges for it unless it is free.
@@ -257,9 +253,7 @@ func (c *credit) take(free bool) bool {
 	switch {
 	case c.chunks == 0:
 		return false
-	case free:
-		c.free++
-	default:
+	case !free:
 		c.chunks--
 	}
 	return true
