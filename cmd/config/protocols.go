@@ -272,7 +272,7 @@ func (s *Settings) stream() []Setting {
 			Meaning: "Port that this node advertises to stream clients with TLS. 0 uses the TLS listener's port."},
 		maxConnections("stream", "stream", &c.MaxConnections),
 		Setting{Keys: "stream.frame_max", Default: "1MiB", Value: binarySize(&c.FrameMax),
-			Meaning: "Maximum size of a frame from a stream client. With 0, only max_message_size limits it."},
+			Meaning: "Maximum frame size proposed to stream clients. 0 proposes no limit. A Publish frame may exceed it, up to 256 MiB."},
 		Setting{Keys: "stream.initial_frame_max", Default: "8192", Value: binarySize(&c.InitialFrameMax),
 			Meaning: "Maximum size of a frame from a stream client before its connection is open."},
 		Setting{Keys: "stream.heartbeat", Default: "60s", Value: duration(&c.Heartbeat, time.Second),

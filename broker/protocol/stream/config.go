@@ -15,7 +15,7 @@ type Config struct {
 	Product, Version string
 	ClusterName      string // used until an operator names the cluster
 
-	FrameMax        uint32        // stream.frame_max; 0: limited only by max_message_size
+	FrameMax        uint32        // stream.frame_max, which Publish frames may exceed; 0: limited only by max_message_size
 	InitialFrameMax uint32        // stream.initial_frame_max: the limit until the connection is open
 	Heartbeat       time.Duration // stream.heartbeat: the interval that the server proposes; 0: none
 	StepTimeout     time.Duration // for each step of the handshake

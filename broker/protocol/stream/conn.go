@@ -93,8 +93,12 @@ func (c *conn) run(ctx context.Context) error {
 func (c *conn) handleFrames(ctx context.Context) error {
 	for {
 		payload, err := c.input.next(ctx)
-		if err == nil && ctx.Err() == nil {
+		switch {
+		case ctx.Err() != nil:
+		case err == nil:
 			err = c.handle(ctx, payload)
+		case errors.Is(err, frame.ErrTooLarge):
+			err = oversized{c}.handle(ctx, err)
 		}
 		if err != errClosed && ctx.Err() != nil {
 			return context.Cause(ctx)

@@ -190,7 +190,8 @@ func TestB19AViolationClosesOnlyItsConnection(t *testing.T) {
 		for input, code := range map[string]frame.Code{
 			"\x00\x00\x00\x04\x00\x63\x00\x01":            frame.UnknownFrame,
 			"\x00\x00\x00\x00":                            frame.UnknownFrame,
-			"\x00\x10\x00\x01":                            frame.FrameTooLarge,
+			"\x00\x10\x00\x01\x00\x0d":                    frame.FrameTooLarge,
+			"\x10\x00\x00\x01\x00\x02":                    frame.FrameTooLarge,
 			string(frame.Append(nil, 1, new(frame.Open))): frame.UnknownFrame,
 			string(frame.Append(nil, 1, &truncated)):      frame.UnknownFrame,
 		} {

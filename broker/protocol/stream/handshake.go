@@ -13,9 +13,6 @@ import (
 	"github.com/warrenmq/warren/internal/stream/frame"
 )
 
-// publishOverhead is ample room for the header, the filter value and the entry header of a Publish frame with one message.
-const publishOverhead = 128 << 10
-
 // handshake opens a connection, and handles the later commands that renegotiate it.
 type handshake struct{ c *conn }
 
@@ -138,7 +135,7 @@ func (h handshake) open(ctx context.Context) (uint32, error) {
 	c.queries.Session = c.session
 	c.input.limit = int(c.client.Info.FrameMax)
 	if c.server.cfg.FrameMax == 0 {
-		largest := int(c.server.broker.Config().MaxMessageBytes) + publishOverhead
+		largest := c.server.maxEntryBytes()
 		c.input.limit = min(cmp.Or(c.input.limit, largest), largest)
 	}
 	c.input.socket.Deadline, c.input.socket.IdleTimeout = time.Time{}, c.client.Info.Heartbeat*5/2

@@ -19,6 +19,8 @@ const (
 type input struct {
 	socket socket.Reader
 	limit  int // of a frame's payload
+	// midFrame is set while a frame is taken in pieces, so that the client must keep sending even if the buffer is empty.
+	midFrame bool
 
 	buffer   []byte // the bytes from start on are not handled yet
 	start    int
@@ -28,23 +30,27 @@ type input struct {
 	partial  core.Partial
 }
 
-// next returns the payload of the next frame, which is valid until the next call.
+// next returns the payload of the next frame, which is valid until the next call. A frame above the limit stays unread.
 func (in *input) next(ctx context.Context) ([]byte, error) {
 	in.endReservation()
 	in.socket.BeginPacket()
-	for {
-		unread, need := in.buffer[in.start:], frame.SizeBytes
-		if len(unread) >= need {
-			size, err := frame.Size(unread, in.limit)
-			if err != nil {
-				return nil, err
-			}
-			need += size
-		}
-		if len(unread) >= need {
-			in.start += need
-			return unread[frame.SizeBytes:need:need], nil
-		}
+	header, err := in.peek(ctx, frame.SizeBytes)
+	if err != nil {
+		return nil, err
+	}
+	size, err := frame.Size(header, in.limit)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := in.peek(ctx, frame.SizeBytes+size); err != nil {
+		return nil, err
+	}
+	return in.take(frame.SizeBytes + size)[frame.SizeBytes:], nil
+}
+
+// peek returns the unread bytes once there are at least need of them. The caller must take that many before it calls endReservation.
+func (in *input) peek(ctx context.Context, need int) ([]byte, error) {
+	for len(in.buffer)-in.start < need {
 		if err := in.makeRoom(ctx, need); err != nil {
 			return nil, err
 		}
@@ -52,6 +58,13 @@ func (in *input) next(ctx context.Context) ([]byte, error) {
 			return nil, err
 		}
 	}
+	return in.buffer[in.start:], nil
+}
+
+// take consumes n bytes that peek has returned.
+func (in *input) take(n int) []byte {
+	in.start += n
+	return in.buffer[in.start-n : in.start : in.start]
 }
 
 // endReservation keeps the buffer of a large frame for the next one, if the read-ahead pool has room. Such a buffer has no unread bytes.
@@ -104,7 +117,7 @@ func (in *input) loggedIn() bool { return in.socket.Deadline.IsZero() }
 func (in *input) read(ctx context.Context) (err error) {
 	space, n := in.buffer[len(in.buffer):cap(in.buffer)], 0
 	switch {
-	case len(in.buffer) > 0:
+	case len(in.buffer) > 0 || in.midFrame:
 		n, err = in.socket.ReadMore(ctx, space)
 	case cap(in.buffer) > idleBufferBytes:
 		n, err = in.socket.ReadUntilPause(ctx, space)

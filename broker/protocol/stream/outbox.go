@@ -25,6 +25,7 @@ type output struct {
 // outbox writes a connection's frames in order. Any goroutine may use it. It implements socket.Encoder.
 type outbox struct {
 	writer socket.Writer[output]
+	held   heldResponses
 	failed func(error)
 	counts *stats.Protocol
 	wrote  atomic.Bool // something was written since the last heartbeat check
@@ -33,15 +34,14 @@ type outbox struct {
 
 func (o *outbox) send(correlation uint32, command frame.Command) bool {
 	countError(o.counts, command)
-	encoded := frame.Append(nil, correlation, command)
-	return o.writer.Send(output{frames: encoded}, outputBytes+cap(encoded))
+	return o.respond(output{frames: frame.Append(nil, correlation, command)})
 }
 
 func (o *outbox) sendConfirm(publisher uint8, ids []uint64) {
 	const headerBytes = 16
 	b := newBuffer(headerBytes + 8*len(ids))
 	b.bytes = frame.AppendConfirm(b.bytes, publisher, ids)
-	o.writer.Send(output{frames: b.bytes, pooled: b}, outputBytes+cap(b.bytes))
+	o.respond(output{frames: b.bytes, pooled: b})
 }
 
 // close drops the queued deliveries. The channel is closed when the other frames are written.
@@ -67,7 +67,8 @@ func (o *outbox) Written(items []output) {
 func (o *outbox) Failed(err error) { o.failed(err) }
 
 func (o *outbox) sendHeartbeats(interval time.Duration) (stop func()) {
-	return socket.SendHeartbeats(interval, &o.wrote, func() bool { return o.send(0, new(frame.Heartbeat)) })
+	heartbeat := output{frames: frame.Append(nil, 0, new(frame.Heartbeat))} // never held back
+	return socket.SendHeartbeats(interval, &o.wrote, func() bool { return o.writer.Send(heartbeat, outputBytes) })
 }
 
 // Pooled buffers have capacities from 64 bytes to 1 MiB, in powers of two.

@@ -123,6 +123,11 @@ func (ps *publishers) publish(ctx context.Context, payload []byte) error {
 	if err := m.Parse(payload); err != nil {
 		return err
 	}
+	ps.publishEntries(ctx, m)
+	return nil
+}
+
+func (ps *publishers) publishEntries(ctx context.Context, m frame.Publish) {
 	c, p := ps.c, ps.get(m.Publisher)
 	if p != nil && p.failed.Load() {
 		c.dropStream(p.stream.Queue)
@@ -131,7 +136,7 @@ func (ps *publishers) publish(ctx context.Context, payload []byte) error {
 	if p == nil {
 		refused := ps.refuseEntries(m, frame.NoPublisher)
 		c.client.CountRefusedPublish(&core.Error{Kind: core.Internal, Text: "the publisher is not declared, or the broker has removed it"}, int(refused))
-		return nil
+		return
 	}
 	c.clock.Pause()
 	defer c.clock.Resume()
@@ -139,7 +144,6 @@ func (ps *publishers) publish(ctx context.Context, payload []byte) error {
 	if err != nil && ctx.Err() == nil {
 		ps.handleRefusal(ctx, p, m, err)
 	}
-	return nil
 }
 
 // handleRefusal fails the refused entry and, like RabbitMQ, the rest of its frame. A named publisher is removed: see publisher.Confirmed.

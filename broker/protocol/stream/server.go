@@ -6,7 +6,7 @@
 //
 // # Locks
 //
-// publisher.mu and subscription.mu are taken before socket.Writer.mu.
+// publisher.mu and subscription.mu are taken before socket.Writer.mu, and heldResponses.mu between publisher.mu and that lock.
 package stream
 
 import (
@@ -67,6 +67,9 @@ func (s *Server) DefinitionsChanged(changes []topology.Change) {
 		c.client.Wake()
 	}
 }
+
+// maxEntryBytes is the largest message, plus ample room for its filter value and the headers of its entry and its frame.
+func (s *Server) maxEntryBytes() int { return int(s.broker.Config().MaxMessageBytes) + 128<<10 }
 
 // admit counts a connection against the protocol's own limit.
 func (s *Server) admit(c *conn) error {

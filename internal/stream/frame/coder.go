@@ -10,6 +10,9 @@ import (
 // MaxString is the maximum length of a string. The next length, -1 as a signed number, means a null string.
 const MaxString = math.MaxUint16 - 1
 
+// countBytes is the length of the count that precedes a list or a map.
+const countBytes = 4
+
 // coder either appends fields to b or consumes them from b, so that each command describes its layout once.
 type coder struct {
 	b        []byte
@@ -34,6 +37,13 @@ func (c *coder) omitted(empty bool) bool {
 		return len(c.b) == 0
 	}
 	return empty
+}
+
+// ignoreRest drops the remaining input.
+func (c *coder) ignoreRest() {
+	if c.decoding {
+		c.b = nil
+	}
 }
 
 func number[T ~uint8 | ~uint16 | ~uint32 | ~uint64](c *coder, v *T) {
@@ -125,6 +135,21 @@ func list[T any](c *coder, v *[]T, limit int, element func(*coder, *T)) {
 	}
 }
 
+// uncounted codes a list that ends the frame. Like RabbitMQ, the decoder ignores the count and reads to the end.
+func uncounted[T any](c *coder, v *[]T, element func(*coder, *T)) {
+	if !c.decoding {
+		list(c, v, MaxElements, element)
+		return
+	}
+	c.take(countBytes)
+	for len(c.b) > 0 && !c.bad {
+		var zero T
+		*v = append(*v, zero)
+		element(c, &(*v)[len(*v)-1])
+		c.bad = c.bad || len(*v) > MaxElements
+	}
+}
+
 func texts(c *coder, v *[]string) { list(c, v, MaxElements, text) }
 
 // table codes a map that ends the frame. Like RabbitMQ, the decoder ignores the count and reads to the end.
@@ -154,7 +179,11 @@ func table[V any](c *coder, v *map[string]V, value func(*coder, *V)) {
 
 func properties(c *coder, v *map[string]string) { table(c, v, text) }
 
+// optionalProperties codes a map that may be absent. Like RabbitMQ, the decoder ignores bytes that are too few for a count.
 func optionalProperties(c *coder, v *map[string]string) {
+	if c.decoding && len(c.b) < countBytes {
+		c.ignoreRest()
+	}
 	if !c.omitted(len(*v) == 0) {
 		properties(c, v)
 	}

@@ -124,7 +124,7 @@ func (*Heartbeat) fields(*coder) {}
 type ExchangeCommandVersions struct{ Versions []CommandVersion }
 
 func (*ExchangeCommandVersions) Key() Key          { return KeyExchangeCommandVersions }
-func (m *ExchangeCommandVersions) fields(c *coder) { list(c, &m.Versions, MaxElements, commandVersion) }
+func (m *ExchangeCommandVersions) fields(c *coder) { uncounted(c, &m.Versions, commandVersion) }
 
 // ExchangeCommandVersionsResponse lists the command versions that the server can receive.
 type ExchangeCommandVersionsResponse struct {

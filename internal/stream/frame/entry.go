@@ -51,6 +51,9 @@ func (e *Entry) Cut(b []byte) (rest []byte, ok bool) {
 	return b[size:], true
 }
 
+// PublishHeaderBytes is the length of a Publish payload without its entries.
+const PublishHeaderBytes = 9
+
 // Publish carries the entries of one publisher. Version 2 adds a filter value to each entry.
 type Publish struct {
 	Version   uint16
@@ -80,12 +83,11 @@ func (m *Publish) fields(c *coder) {
 
 // Parse is like the function Parse, for a payload with KeyPublish. It does not allocate.
 func (m *Publish) Parse(payload []byte) error {
-	const headerBytes = 9
-	if len(payload) < headerBytes {
+	if len(payload) < PublishHeaderBytes {
 		return fmt.Errorf("%w: Publish of %d bytes", ErrMalformed, len(payload))
 	}
 	*m = Publish{Version: binary.BigEndian.Uint16(payload[2:]), Publisher: payload[4], Count: binary.BigEndian.Uint32(payload[5:])}
-	m.Entries = payload[headerBytes:]
+	m.Entries = payload[PublishHeaderBytes:]
 	if m.Version != 1 && m.Version != 2 {
 		return fmt.Errorf("%w: Publish version %d", ErrUnknown, m.Version)
 	}
@@ -100,6 +102,32 @@ func (m Publish) intact() bool {
 	for m.Next(&e) {
 	}
 	return len(m.Entries) == 0
+}
+
+// Measure is for Entries that have arrived in part. It returns the total size of the complete entries, and the size of the next entry. If
+// that entry's header is incomplete too, next is a lower bound, which exceeds the bytes that have arrived of it.
+func (m Publish) Measure() (complete int, next int64) {
+	complete = len(m.Entries)
+	var e PublishEntry
+	for m.Next(&e) {
+	}
+	b, header := m.Entries, 8
+	if m.Version == 2 {
+		header += 2
+		if len(b) >= header && binary.BigEndian.Uint16(b[8:]) != noFilter {
+			header += int(binary.BigEndian.Uint16(b[8:]))
+		}
+	}
+	if len(b) > header && b[header]&batchBit != 0 {
+		header += batchHeaderBytes
+	} else {
+		header += simpleHeaderBytes
+	}
+	next = int64(header)
+	if len(b) >= header {
+		next += int64(binary.BigEndian.Uint32(b[header-simpleHeaderBytes:]))
+	}
+	return complete - len(b), next
 }
 
 // Next removes the first entry from m.Entries and decodes it. It reports false if there is no complete entry.

@@ -112,6 +112,51 @@ func TestInvalidPayloadsAreRefused(t *testing.T) {
 	}
 }
 
+func TestBytesThatRabbitMQIgnoresAreIgnored(t *testing.T) {
+	versions := &ExchangeCommandVersions{[]CommandVersion{{KeyDeliver, 1, 2}}}
+	for payload, want := range map[string]Command{
+		"801a 0001 00000007 0001":                       &ConsumerUpdateResponse{Code: OK},
+		"801a 0001 00000007 0001 0000 0000000000000009": &ConsumerUpdateResponse{Code: OK},
+		"801a 0001 00000007 0001 0001 00":               &ConsumerUpdateResponse{OK, OffsetSpec{Type: OffsetFirst}},
+		"801a 0001 00000007 0001 0002 0000000000000009": &ConsumerUpdateResponse{OK, OffsetSpec{Type: OffsetLast}},
+		"801a 0001 00000007 0001 0003 0000000000000000": &ConsumerUpdateResponse{OK, OffsetSpec{Type: OffsetNext}},
+		"0007 0001 00000007 03 000173 0001 000a 000000": &Subscribe{3, "s", OffsetSpec{Type: OffsetFirst}, 10, nil},
+		"000f 0001 00000007 00000001 000173 000174":     &Metadata{[]string{"s", "t"}},
+		"000f 0001 00000007 7fffffff 000173":            &Metadata{[]string{"s"}},
+		"001b 0001 00000007 00000000 0008 0001 0002":    versions,
+		"001b 0001 00000007 00000002 0008 0001 0002":    versions,
+	} {
+		if _, got, err := Parse(unhex(payload)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("Parse(%s) = %+v, %v; want %+v", payload, got, err, want)
+		}
+	}
+}
+
+// checkMeasure measures every prefix of valid entries.
+func checkMeasure(t *testing.T, p Publish) {
+	all, start := p.Entries, 0
+	for p.Next(new(PublishEntry)) {
+		end := len(all) - len(p.Entries)
+		for arrived := start; arrived < min(end, start+100); arrived++ {
+			complete, next := Publish{Version: p.Version, Entries: all[:arrived]}.Measure()
+			if complete != start || start+int(next) <= arrived || start+int(next) > end {
+				t.Fatalf("%d bytes of %x: Measure = %d, %d; the entry is at %d to %d", arrived, all, complete, next, start, end)
+			}
+		}
+		start = end
+	}
+}
+
+func TestMeasureNeverExceedsTheNextEntry(t *testing.T) {
+	for _, version := range []uint16{1, 2} {
+		p := Publish{Version: version}
+		p.Add(new(PublishEntry))
+		p.Add(&PublishEntry{Filter: []byte("filter"), HasFilter: true, Entry: Entry{Data: []byte("data")}})
+		p.Add(&PublishEntry{HasFilter: true, Entry: Entry{Data: []byte("zip"), Batch: true, Records: 2, Uncompressed: 1000}})
+		checkMeasure(t, p)
+	}
+}
+
 func TestReadChecksTheSizeFirst(t *testing.T) {
 	if _, err := Read(bytes.NewReader(unhex("ffffffff")), nil, 8192); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("got %v, want ErrTooLarge", err)
@@ -179,6 +224,7 @@ func FuzzPublish(f *testing.F) {
 		if p.Parse(payload) != nil {
 			return
 		}
+		checkMeasure(t, p)
 		size, again := len(p.Entries), Publish{Version: p.Version}
 		var e PublishEntry
 		for p.Next(&e) {

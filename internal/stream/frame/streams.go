@@ -23,7 +23,7 @@ func (m *Delete) fields(c *coder) { text(c, &m.Stream) }
 type Metadata struct{ Streams []string }
 
 func (*Metadata) Key() Key          { return KeyMetadata }
-func (m *Metadata) fields(c *coder) { texts(c, &m.Streams) }
+func (m *Metadata) fields(c *coder) { uncounted(c, &m.Streams, text) }
 
 // MetadataResponse has no code of its own. Each stream has one.
 type MetadataResponse struct {

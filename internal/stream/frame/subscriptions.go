@@ -118,6 +118,9 @@ func (m *ConsumerUpdateResponse) fields(c *coder) {
 	if !c.omitted(false) {
 		m.Start.fields(c)
 	}
+	if m.Start.Type < OffsetAbsolute { // the Python client sends an offset with every type
+		c.ignoreRest()
+	}
 }
 
 // ResolveOffsetSpec asks for the offset at which a subscription would start.

@@ -23,9 +23,8 @@ var differences = map[string][]transcript.Difference{
 	"unknown virtual host": {
 		differs("the protocol's grammar has the properties in every response to Open", "OpenResponse 12", "OpenResponse 12 []"),
 	},
-	"command versions":                {differs(laterRelease, "Route 1-1", "ResolveOffsetSpec 1-1, Route 1-1")},
-	"frame above the negotiated size": {differs(laterRelease, "1 confirmed", `Close 14 "frame too large"`)},
-	"ResolveOffsetSpec":               {differs(laterRelease, `Close 13 "unknown frame"`, "ResolveOffsetSpecResponse 1 start{4 0}")},
+	"command versions":  {differs(laterRelease, "Route 1-1", "ResolveOffsetSpec 1-1, Route 1-1")},
+	"ResolveOffsetSpec": {differs(laterRelease, `Close 13 "unknown frame"`, "ResolveOffsetSpecResponse 1 start{4 0}")},
 	"create with invalid names": {
 		differs("AMQP 0-9-1 cannot address a queue whose name exceeds 255 bytes", "bytes) []\na < CreateResponse 1\n", "bytes) []\na < CreateResponse 17\n"),
 	},
