@@ -13,7 +13,8 @@ import (
 )
 
 // CloseSegment starts a pending segment, which reaches from the stream's oldest message in the log to Last. A stream has at most one. The
-// state abandons it if one of its messages is removed, and in a forced recovery.
+// state abandons it if one of its messages is removed, and in a forced recovery. The state's level decides the file's format, so a segment
+// that is pending when the level is raised keeps its format.
 //
 // Result.Status is Applied, or Repeated if the same segment is already pending. In both cases, Result.Seq is the segment's number. The
 // status is Stale if another segment is pending, if the range is too long, or if Last is not the end of a run.
@@ -118,7 +119,7 @@ func (c CloseSegment) applyToStream(q *Queue, m moment) Result {
 	if f.Runs == 0 || f.Last != c.Last {
 		return Result{Status: Stale}
 	}
-	f.Number = m.segments.NextNumber()
+	f.Number, f.Chunked = m.segments.NextNumber(), m.level >= level.Fifth
 	q.needStream().archive.Pending = &f
 	m.segments.Add(&q.stream.archive, &f.Segment)
 	return Result{Status: Applied, Seq: f.Number, Count: f.Messages()}
@@ -137,7 +138,7 @@ func (c CommitSegment) applyToStream(q *Queue, m moment) Result {
 	q.modified.settle(Range{First: f.First, Last: f.Last}, false)
 	q.list.settle(Range{First: f.First, Last: f.Last}, &moved) // not q.remove, because the messages stay in the stream
 	q.subtractBytes(moved.bytes)
-	f.Bytes, f.Size, f.Checksum = moved.bytes, c.Size, c.Checksum
+	f.Bytes, f.Size, f.Checksum, f.Chunked = moved.bytes, c.Size, c.Checksum, false
 	for _, owner := range slices.Sorted(maps.Keys(owned)) {
 		if bytes := owned[owner] - q.owned[owner]; bytes > 0 {
 			f.Owners = append(f.Owners, archive.Share{Owner: owner, Bytes: bytes})

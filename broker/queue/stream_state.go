@@ -122,7 +122,7 @@ func (q *Queue) restoreSegments(x *archive.Index) error {
 		if f.Runs == 0 || f.Last != p.Last {
 			return malformed("pending segment")
 		}
-		f.Number = p.Number
+		f.Number, f.Chunked = p.Number, p.Chunked
 		a.Pending, segments = &f, append(segments, f.Segment)
 	}
 	for _, s := range segments {

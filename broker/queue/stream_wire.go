@@ -1,8 +1,6 @@
 package queue
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"hash/crc32"
 	"math/bits"
@@ -57,13 +55,12 @@ func (c *StreamChunk) ToWire(data, envelopes []byte) (wire StreamChunk, ok bool)
 		if !cursor.IsEntry {
 			return wire, false
 		}
-		layout, prefix := cursor.layout()
+		layout := cursor.layout()
 		if !e.Add(&layout, (*entryinfo.Entry)(&cursor.Entry), cursor.Body()) {
 			return wire, false
 		}
-		if len(cursor.Entry.Publisher) == 0 && cursor.Entry.Records == 0 {
-			cursor.addRepeats(&e, prefix)
-		}
+		count, size := e.AddInherited(cursor.data[cursor.stop:], cursor.end-cursor.next)
+		cursor.next, cursor.stop = cursor.next+count, cursor.stop+size
 	}
 	envelopes, ok = e.Finish(len(c.Data))
 	if !ok || cursor.Err() != nil {
@@ -74,25 +71,11 @@ func (c *StreamChunk) ToWire(data, envelopes []byte) (wire StreamChunk, ok bool)
 	return wire, true
 }
 
-// addRepeats adds and skips the following messages that differ from the current one only in their bodies. That is the common case, and it
-// needs no decoding.
-func (c *StreamCursor) addRepeats(e *wirechunk.Encoder, prefix []byte) {
-	for c.next < c.end && bytes.HasPrefix(c.data[c.stop:], prefix) {
-		rest := c.data[c.stop+len(prefix):]
-		size, n := binary.Uvarint(rest)
-		if n <= 0 || size > uint64(len(rest)-n) || (n > 1 && rest[n-1] == 0) {
-			return // Advance reports the error
-		}
-		e.Repeat(rest[n : n+int(size)])
-		c.stop, c.next = c.stop+len(prefix)+n+int(size), c.next+1
-	}
-}
-
-// layout takes the current message apart, which must be a stream entry. The prefix is all that precedes the length of its body.
-func (c *StreamCursor) layout() (l wirechunk.Layout, prefix []byte) {
-	prefix = c.data[c.start : c.body-(bits.Len(uint(c.stop-c.body)|1)+6)/7]
+// layout takes the current message apart, which must be a stream entry.
+func (c *StreamCursor) layout() (l wirechunk.Layout) {
+	prefix := c.data[c.start : c.body-(bits.Len(uint(c.stop-c.body)|1)+6)/7] // all before the length of the body
 	if c.plain {
-		return wirechunk.Layout{Head: prefix[:1], Tail: prefix[2+int(prefix[1]):]}, prefix
+		return wirechunk.Layout{Head: prefix[:1], Tail: prefix[2+int(prefix[1]):]}
 	}
 	r := newReader(prefix)
 	flags := r.Byte()
@@ -113,5 +96,5 @@ func (c *StreamCursor) layout() (l wirechunk.Layout, prefix []byte) {
 			break
 		}
 	}
-	return l, prefix
+	return l
 }

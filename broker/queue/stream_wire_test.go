@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"hash/crc32"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -33,10 +34,12 @@ func checkWireForm(t *testing.T, c, wire *StreamChunk) {
 	entries, subBatch := 0, false
 	for cursor.Reset(c); cursor.Advance(); entries++ {
 		e := cursor.Entry
-		want = (&frame.Entry{Data: cursor.Body(), Batch: e.Records > 0, Codec: e.Codec, Records: e.Records, Uncompressed: e.Uncompressed}).AppendTo(want)
+		entry := frame.Entry{Data: cursor.Body(), Batch: e.Records > 0, Codec: e.Codec, Records: e.Records, Uncompressed: e.Uncompressed}
+		want = entry.AppendTo(want)
 		filters, subBatch = append(filters, string(e.Filter)), subBatch || e.Records > 0
 	}
-	if !bytes.Equal(wire.Data, want) || int(wire.Entries) != entries || wire.CRC != crc32.ChecksumIEEE(want) || wire.HasSubBatch() != subBatch {
+	if !bytes.Equal(wire.Data, want) || int(wire.Entries) != entries || wire.CRC != crc32.ChecksumIEEE(want) ||
+		wire.HasSubBatch() != subBatch {
 		t.Fatalf("the wire form is %+v, want %d entries: % x", wire, entries, want)
 	}
 	matched := wire.AnyFilterValue(func(value []byte) bool {
@@ -47,7 +50,8 @@ func checkWireForm(t *testing.T, c, wire *StreamChunk) {
 		t.Fatalf("the filter values are %q, want %q", got, filters)
 	}
 	back, err := wire.ToMessages(make([]byte, wire.MessageBytes()))
-	if err != nil || !bytes.Equal(back.Data, c.Data) || back.First != c.First || back.Count != c.Count || back.At != c.At || back.Entries != 0 {
+	if err != nil || !bytes.Equal(back.Data, c.Data) || back.First != c.First || back.Count != c.Count ||
+		back.At != c.At || back.Entries != 0 {
 		t.Fatalf("converted back to %+v, %v; want %+v", back, err, c)
 	}
 }
@@ -90,6 +94,22 @@ func TestWireFormIsLossless(t *testing.T) {
 		if !ok {
 			t.Fatalf("seed %d: no wire form", seed)
 		}
+		checkWireForm(t, &c, &wire)
+	}
+}
+
+func TestWireFormKeepsIDsThatGrowOrWrap(t *testing.T) {
+	for _, id := range []uint64{0, 1<<14 - 150, 1<<63 - 150, math.MaxUint64 - 150} {
+		var messages []Message
+		for i := range uint64(300) {
+			e := StreamEntry{Publisher: []byte("p"), ID: id + i, Generation: id}
+			if i > 0 {
+				e.Previous, e.HasPrevious = e.ID-1, true
+			}
+			messages = append(messages, wireTestMessage(e, "a"))
+		}
+		c := wireTestChunk(messages...)
+		wire, _ := c.ToWire(nil, nil)
 		checkWireForm(t, &c, &wire)
 	}
 }

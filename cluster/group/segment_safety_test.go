@@ -232,24 +232,18 @@ func TestStalledSegmentsDoNotStopOtherStreams(t *testing.T) {
 
 func TestIntactBlocksAreKeptAlthoughTheIndexIsCorrupt(t *testing.T) {
 	const indexEntry = 24
-	for name, c := range map[string]struct {
-		fromEnd int64
-		lost    []uint64
-	}{
-		"a time":            {5, []uint64{5}},
-		"a checksum":        {10, []uint64{5, 16}},
-		"a sequence number": {indexEntry + 16, []uint64{5, 14, 15}},
-		"an offset":         {indexEntry + 17, []uint64{5, 14, 15}},
+	for name, fromEnd := range map[string]int64{
+		"a time": 5, "a checksum": 10, "a sequence number": indexEntry + 16, "an offset": indexEntry + 17,
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				_, ps, l := archived(t, 0, 1, "a@1")
 				id := fileOf(l, 0)
 				flipBit(t, l, id, inMessage(4))
-				flipBit(t, l, id, int64(id.Size)-c.fromEnd)
+				flipBit(t, l, id, int64(id.Size)-fromEnd)
 				notice(t, l, id)
 				time.Sleep(time.Minute)
-				expectMessages(t, ps, messagesPerFile, c.lost...)
+				expectMessages(t, ps, messagesPerFile, 5)
 			})
 		})
 	}

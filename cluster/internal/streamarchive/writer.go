@@ -183,7 +183,7 @@ func (w *segmentWriter) write(ctx context.Context, segment *queue.Segment) (id s
 	if err := w.check(segment, 0); err != nil {
 		return id, err
 	}
-	file, err := a.node.Files.Create(a.ID, segment.Queue, segment.First)
+	file, err := a.node.Files.CreateFor(a.ID, segment)
 	if err != nil {
 		return id, err
 	}
@@ -278,10 +278,14 @@ func (w *segmentWriter) copyRuns(ctx context.Context, segment *queue.Segment, ru
 				return fmt.Errorf("%w: %w", errLogRead, err)
 			}
 			for i := range buffer.Chunks {
-				if err := file.Append(&buffer.Chunks[i]); err != nil {
+				c, add := &buffer.Chunks[i], file.Append
+				if c.Next() < run.Next() {
+					add = file.AppendPart
+				}
+				if err := add(c); err != nil {
 					return err
 				}
-				copied += int64(len(buffer.Chunks[i].Data))
+				copied += int64(len(c.Data))
 			}
 			run = run.From(run.First + uint64(n))
 			if copied-paced >= copyBytes {

@@ -16,8 +16,11 @@ import (
 )
 
 const (
-	magic       = "WSF\x01"
+	magic       = "WSF" // the next byte is the format
+	format1     = 1
+	format2     = 2
 	headerBytes = 80
+	summaryAt   = checksumAt - 24
 	checksumAt  = headerBytes - 8
 	indexEntry  = 24
 
@@ -70,32 +73,59 @@ func parseID(name string) (id ID, ok bool) {
 	return id, err == nil && id.String() == name
 }
 
-// encodeHeader returns the header of a file, and sets the segment's checksum.
-func encodeHeader(group uint64, s *queue.Segment, entries []byte) []byte {
-	b := le.AppendUint32(append(make([]byte, 0, headerBytes), magic...), uint32(len(entries)/indexEntry))
-	for _, n := range []uint64{group, uint64(s.Queue), s.First, s.Last, s.Size, s.Bytes, uint64(s.Oldest), uint64(s.Newest)} {
-		b = le.AppendUint64(b, n)
-	}
-	s.Checksum = checksum(b, entries)
-	return le.AppendUint64(b, s.Checksum)
+// summary is the part of a header that the file's name does not repeat.
+type summary struct {
+	total          uint64 // format 1: the size of the bodies; format 2: the number of chunks
+	oldest, newest int64
 }
 
-func checksum(header, entries []byte) uint64 {
+// summaryOf returns the summary of a segment's file of format 1.
+func summaryOf(s *queue.Segment) summary { return summary{s.Bytes, s.Oldest, s.Newest} }
+
+// header returns the header of a file, and computes its checksum. Of the ID's checksum, it uses only the key of format 2.
+func (s summary) header(format byte, id ID, entries []byte) []byte {
+	b := le.AppendUint32(append(append(make([]byte, 0, headerBytes), magic...), format), uint32(len(entries)/indexEntry))
+	b = appendUint64s(b, id.Group, uint64(id.Queue), id.First, id.Last, id.Size, s.total, uint64(s.oldest), uint64(s.newest))
+	return le.AppendUint64(b, checksum(id, b, entries))
+}
+
+func checksum(id ID, header, entries []byte) uint64 {
+	if header[len(magic)] == format2 {
+		return uint64(id.key())<<32 | uint64(crc32.Update(crc32.Checksum(header[:checksumAt], castagnoli), castagnoli, entries))
+	}
 	table := crc64.MakeTable(crc64.ECMA)
 	return crc64.Update(crc64.Checksum(header[:checksumAt], table), table, entries)
 }
 
-// Block describes one block of a file.
+func appendUint64s(dst []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		dst = le.AppendUint64(dst, n)
+	}
+	return dst
+}
+
+// Block describes one block of a file. When a file of format 2 is salvaged, each chunk counts as a block.
 type Block struct {
 	Offset, Size int64
 	First, Next  uint64 // the block covers the sequence numbers from First to Next-1; it may begin with a gap, but ends with a message
 	Newest       int64  // latest append time, in Unix nanoseconds
-	CRC          uint32 // CRC-32C of the block's bytes
+	CRC          uint32 // format 1: the CRC-32C of the block's bytes; format 2: see chunkHead.fold
+
+	binding binding // zero in format 1
+}
+
+func (b *Block) chunked() bool { return b.binding != binding{} }
+
+// appendEntry appends the block's entry to the index of a file that starts at the given sequence number.
+func (b *Block) appendEntry(dst []byte, first uint64) []byte {
+	dst = le.AppendUint32(le.AppendUint64(dst, uint64(b.Offset)), uint32(b.First-first))
+	return le.AppendUint64(le.AppendUint32(dst, b.CRC), uint64(b.Newest))
 }
 
 // index is the verified list of a file's blocks.
 type index struct {
 	id      ID
+	binding binding // zero in format 1
 	entries []byte
 }
 
@@ -104,7 +134,7 @@ func (x *index) blocks() int { return len(x.entries) / indexEntry }
 func (x *index) block(i int) Block {
 	e := x.entries[i*indexEntry:]
 	b := Block{Offset: int64(le.Uint64(e)), First: x.id.First + uint64(le.Uint32(e[8:])), CRC: le.Uint32(e[12:]), Newest: int64(le.Uint64(e[16:]))}
-	b.Size, b.Next = int64(x.id.Size)-int64(len(x.entries))-b.Offset, x.id.Last+1
+	b.Size, b.Next, b.binding = int64(x.id.Size)-int64(len(x.entries))-b.Offset, x.id.Last+1, x.binding
 	if next := e[indexEntry:]; len(next) > 0 {
 		b.Size, b.Next = int64(le.Uint64(next))-b.Offset, x.id.First+uint64(le.Uint32(next[8:]))
 	}
@@ -141,18 +171,21 @@ func readIndex(id ID, read readFunc) (*index, error) {
 		Group: le.Uint64(header[8:]), Queue: queue.ID(le.Uint64(header[16:])), First: le.Uint64(header[24:]), Last: le.Uint64(header[32:]),
 		Size: le.Uint64(header[40:]), Checksum: le.Uint64(header[checksumAt:]),
 	}
-	blocks := uint64(le.Uint32(header[4:]))
+	format, blocks := header[len(magic)], uint64(le.Uint32(header[4:]))
 	switch {
-	case string(header[:len(magic)]) != magic || stored != id:
+	case string(header[:len(magic)]) != magic || (format != format1 && format != format2) || stored != id:
 		return nil, corrupt("the header does not match the name")
 	case blocks == 0 || blocks > maxBlocks || id.Size > math.MaxInt64 || headerBytes+blocks*indexEntry > id.Size:
 		return nil, corrupt("invalid number of blocks: %d", blocks)
 	}
 	x := &index{id: id, entries: make([]byte, blocks*indexEntry)}
+	if format == format2 {
+		x.binding = id.binding()
+	}
 	if err := read(x.entries, int64(id.Size)-int64(len(x.entries))); err != nil {
 		return nil, err
 	}
-	if checksum(header, x.entries) != id.Checksum {
+	if checksum(id, header, x.entries) != id.Checksum {
 		return nil, corrupt("the index does not match its checksum")
 	}
 	end := Block{Offset: headerBytes, First: id.First}
@@ -166,8 +199,12 @@ func readIndex(id ID, read readFunc) (*index, error) {
 	return x, nil
 }
 
-// AppendChunks verifies the block's bytes, and appends its chunks to dst. The chunks point into data.
-func (b *Block) AppendChunks(dst []queue.StreamChunk, data []byte) ([]queue.StreamChunk, error) {
+// appendChunks verifies the block's bytes, and appends its chunks that end at or after from to dst. The chunks point into data, and are in
+// the form in which they are stored. In format 2, it appends the chunks before a corrupt one, and also returns the error.
+func (b *Block) appendChunks(dst []queue.StreamChunk, data []byte, from uint64) ([]queue.StreamChunk, error) {
+	if b.chunked() {
+		return b.appendChunks2(dst, data, from)
+	}
 	if crc32.Checksum(data, castagnoli) != b.CRC {
 		return dst, b.mismatch()
 	}
@@ -184,7 +221,9 @@ func (b *Block) AppendChunks(dst []queue.StreamChunk, data []byte) ([]queue.Stre
 			return dst, corrupt("invalid chunk in the block at offset %d", b.Offset)
 		}
 		at += delta
-		chunks = append(chunks, queue.StreamChunk{First: next, Count: uint32(count), At: at, Data: messages})
+		if next+count > from {
+			chunks = append(chunks, queue.StreamChunk{First: next, Count: uint32(count), At: at, Data: messages})
+		}
 		data, next = r.Rest(), next+count
 	}
 	if next != b.Next {

@@ -1,7 +1,10 @@
 package streamfile
 
 import (
+	"errors"
 	"fmt"
+	"math"
+	"slices"
 	"sort"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -24,7 +27,7 @@ func (s *Store) openAt(id ID, seq uint64) (*file, *index, error) {
 }
 
 // Read appends the chunks from a sequence number on to into. It reads whole blocks: at least one, and more if they fit in maxBytes. The
-// first chunk starts before from only if from is inside a sub-batch. After an error, into has no new chunks.
+// first chunk starts before from only with into.Whole, or if from is inside a sub-batch. After an error, into has no new chunks.
 //
 // Read, Seek and Entry fail with ErrMissing or ErrCorrupt if they cannot return verified data. A nil Store has no files.
 func (s *Store) Read(id ID, from uint64, into *queue.StreamBuffer, maxBytes int) error {
@@ -52,27 +55,64 @@ func (s *Store) Read(id ID, from uint64, into *queue.StreamBuffer, maxBytes int)
 	chunks, had := into.Chunks, len(into.Chunks)
 	for i := first; i < end && err == nil; i++ {
 		b := x.block(i)
-		chunks, err = b.AppendChunks(chunks, data[:b.Size])
+		chunks, err = b.appendChunks(chunks, data[:b.Size], from)
 		data = data[b.Size:]
 	}
 	if err != nil {
 		err = s.failed(f, err)
 		if len(chunks) == had {
 			return err
-		} // otherwise return the intact blocks, and let the next read report the corrupt one
+		} // otherwise return the intact chunks, and let the next read report the corrupt one
 	}
-	skip := had
-	for chunks[skip].Next() <= from {
-		skip++
-	}
-	if err := chunks[skip].SkipTo(from); err != nil {
-		return s.failed(f, fmt.Errorf("%w: %w", ErrCorrupt, err))
-	}
-	if skip > had {
-		chunks = append(chunks[:had], chunks[skip:]...)
+	if !into.Whole {
+		// The message form is usually a little larger than the wire form, but it can be many times as large.
+		n, err := toMessages(chunks[had:], 2*max(maxBytes, blockTarget), into.Alloc)
+		if err != nil {
+			return s.malformed(f, err)
+		}
+		if err := chunks[had].SkipTo(from); err != nil {
+			return s.malformed(f, err)
+		}
+		chunks = chunks[:had+n]
 	}
 	into.Chunks = chunks
 	return nil
+}
+
+// toMessages converts chunks to message form in place, with one call of alloc. It returns their number, which is less than all if the
+// converted ones would take more than maxBytes, but at least one.
+func toMessages(chunks []queue.StreamChunk, maxBytes int, alloc func(int) ([]byte, error)) (n int, err error) {
+	size, wire := 0, false
+	for ; n < len(chunks); n++ {
+		if c := &chunks[n]; c.Entries > 0 {
+			if c.MessageBytes() > maxChunkBytes {
+				return 0, fmt.Errorf("%w: a chunk of %d bytes in message form", queue.ErrMalformed, c.MessageBytes())
+			}
+			if n > 0 && size+c.MessageBytes() > maxBytes {
+				break
+			}
+			size, wire = size+c.MessageBytes(), true
+		}
+	}
+	if !wire {
+		return n, nil
+	}
+	space, err := alloc(size)
+	for i := 0; i < n && err == nil; i++ {
+		if c := &chunks[i]; c.Entries > 0 {
+			*c, err = c.ToMessages(space)
+			space = space[len(c.Data):]
+		}
+	}
+	return n, err
+}
+
+// malformed reports a file as corrupt if err means that its verified bytes cannot be decoded. It returns other errors unchanged.
+func (s *Store) malformed(f *file, err error) error {
+	if !errors.Is(err, queue.ErrMalformed) {
+		return err
+	}
+	return s.failed(f, fmt.Errorf("%w: %w", ErrCorrupt, err))
 }
 
 // Seek returns the first sequence number, not below from, whose message was appended at or after a time in Unix nanoseconds.
@@ -87,7 +127,7 @@ func (s *Store) Seek(id ID, from uint64, at int64) (seq uint64, found bool, err 
 		if b.Newest < at {
 			continue
 		}
-		if b.Size > 2*blockTarget { // the block is one large entry, so the index has its time; the result may be in a gap just before it
+		if b.Size > 2*blockTarget { // the block is one large chunk, so the index has its time; the result may be in a gap just before it
 			return max(b.First, from), true, nil
 		}
 		chunks, err := s.readBlock(f, &b)
@@ -108,7 +148,7 @@ func (s *Store) readBlock(f *file, b *Block) ([]queue.StreamChunk, error) {
 	if err := s.readAt(f, data, b.Offset); err != nil {
 		return nil, s.failed(f, err)
 	}
-	chunks, err := b.AppendChunks(nil, data)
+	chunks, err := b.appendChunks(nil, data, 0)
 	if err != nil {
 		return nil, s.failed(f, err)
 	}
@@ -120,11 +160,24 @@ type blockKey struct {
 	block int
 }
 
-// parsedBlock is a block with one chunk for each entry.
-type parsedBlock struct{ entries []queue.StreamChunk }
+// parsedBlock is a block in message form, with the position of each entry.
+type parsedBlock struct {
+	chunks  []queue.StreamChunk
+	entries []parsedEntry
+	bytes   int // the memory that the chunks point into
+}
 
-// parsedEntryBytes is the size of a queue.StreamChunk.
-const parsedEntryBytes = 48
+type parsedEntry struct {
+	chunk      uint32
+	next       uint32 // the sequence number after the entry, minus the block's first
+	start, end uint32 // in the chunk's data
+}
+
+// The sizes of a parsedEntry and of a queue.StreamChunk.
+const (
+	parsedEntryBytes = 16
+	parsedChunkBytes = 80
+)
 
 // Entry returns the entry that holds a sequence number.
 // It caches the block, so that reading consecutive messages reads and parses each block once.
@@ -142,17 +195,24 @@ func (s *Store) Entry(id ID, seq uint64) (Entry, error) {
 		if parsed, err = s.parseBlock(f, &b); err != nil {
 			return Entry{}, err
 		}
-		if cost := int(b.Size) + cap(parsed.entries)*parsedEntryBytes + cacheOverhead; cost <= s.blocks.limit {
+		cost := parsed.bytes + cap(parsed.chunks)*parsedChunkBytes + cap(parsed.entries)*parsedEntryBytes + cacheOverhead
+		if cost <= s.blocks.limit {
 			s.mu.Lock()
 			s.blocks.put(key, parsed, cost)
 			s.mu.Unlock()
 		}
 	}
-	e := &parsed.entries[sort.Search(len(parsed.entries), func(i int) bool { return parsed.entries[i].Next() > seq })]
-	if e.First > seq {
+	i := sort.Search(len(parsed.entries), func(i int) bool { return b.First+uint64(parsed.entries[i].next) > seq })
+	e := parsed.entries[i]
+	c := &parsed.chunks[e.chunk]
+	first := c.First
+	if first > seq {
 		return Entry{}, fmt.Errorf("%s: sequence number %d is unused", id, seq)
 	}
-	return Entry{Encoded: e.Data, First: e.First, At: e.At, BlockSize: int(b.Size), FromDisk: !cached}, nil
+	if e.start > 0 {
+		first = b.First + uint64(parsed.entries[i-1].next)
+	}
+	return Entry{Encoded: c.Data[e.start:e.end:e.end], First: first, At: c.At, BlockSize: parsed.bytes, FromDisk: !cached}, nil
 }
 
 func (s *Store) parseBlock(f *file, b *Block) (*parsedBlock, error) {
@@ -160,19 +220,34 @@ func (s *Store) parseBlock(f *file, b *Block) (*parsedBlock, error) {
 	if err != nil {
 		return nil, err
 	}
-	parsed := &parsedBlock{}
+	parsed := &parsedBlock{chunks: chunks}
+	if slices.ContainsFunc(chunks, func(c queue.StreamChunk) bool { return c.Entries == 0 }) {
+		parsed.bytes = int(b.Size)
+	}
+	_, err = toMessages(chunks, math.MaxInt, func(n int) ([]byte, error) {
+		parsed.bytes += n
+		return allocBlock(n)
+	})
 	var cursor queue.StreamCursor
-	for _, c := range chunks {
-		cursor.Reset(&c)
-		for data := c.Data; cursor.Advance(); {
+	for i := 0; i < len(chunks) && err == nil; i++ {
+		e := parsedEntry{chunk: uint32(i)}
+		for cursor.Reset(&chunks[i]); cursor.Advance(); {
 			rest := cursor.Rest()
-			n := len(data) - len(rest.Data)
-			parsed.entries = append(parsed.entries, queue.StreamChunk{First: cursor.Seq, Count: uint32(rest.First - cursor.Seq), At: c.At, Data: data[:n:n]})
-			data = rest.Data
+			e.next, e.start, e.end = uint32(rest.First-b.First), e.end, uint32(len(chunks[i].Data)-len(rest.Data))
+			parsed.entries = append(parsed.entries, e)
 		}
-		if err := cursor.Err(); err != nil {
-			return nil, s.failed(f, fmt.Errorf("%w: %w", ErrCorrupt, err))
-		}
+		err = cursor.Err()
+	}
+	if err != nil {
+		return nil, s.malformed(f, err)
 	}
 	return parsed, nil
+}
+
+// allocBlock returns the space for converting the chunks of one block.
+func allocBlock(n int) ([]byte, error) {
+	if n > maxChunkBytes {
+		return nil, fmt.Errorf("%w: a block of %d bytes in message form", queue.ErrMalformed, n)
+	}
+	return make([]byte, n), nil
 }

@@ -374,7 +374,8 @@ func FuzzFile(f *testing.F) {
 				le.PutUint32(entries[i*indexEntry+12:], crc32.Checksum(blocks[start:start+b.Size], castagnoli))
 			}
 		}
-		header := encodeHeader(testGroup, &segment, entries)
+		header := summaryOf(&segment).header(format1, x.id, entries)
+		segment.Checksum = le.Uint64(header[checksumAt:])
 		id, disk := IDOf(testGroup, &segment), memfs.New(1)
 		file, err := disk.Create("streams/" + id.String() + completeExtension)
 		check(t, err)

@@ -11,9 +11,6 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// verifyBytes is the size of the reads that verify a file.
-const verifyBytes = 256 << 10
-
 // Pace is called before each read of a verification, with the number of bytes. It may block. If it fails, the verification ends with its
 // error. A nil Pace does not limit the rate.
 type Pace func(bytes int) error
@@ -70,33 +67,45 @@ func verify(id ID, read readFunc, pace Pace) (intact int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	end := int64(id.Size) - int64(len(x.entries))
-	space := make([]byte, min(verifyBytes, end))
-	var window []byte
+	w := window{read: read, pace: pace, end: int64(id.Size) - int64(len(x.entries))}
 	for i := range x.blocks() {
 		b := x.block(i)
-		crc := uint32(0)
-		for done := int64(0); done < b.Size; {
-			if len(window) == 0 {
-				window = space[:min(int64(len(space)), end-b.Offset-done)]
-				if pace != nil {
-					err = pace(len(window))
-				}
-				if err == nil {
-					err = read(window, b.Offset+done)
-				}
-				if err != nil {
-					return b.Offset, err
-				}
-			}
-			n := min(int64(len(window)), b.Size-done)
-			crc, window, done = crc32.Update(crc, castagnoli, window[:n]), window[n:], done+n
+		if b.chunked() {
+			err = verifyChunks(&w, &b)
+		} else {
+			err = w.check(b.Offset, b.Size, castagnoli, b.CRC)
 		}
-		if crc != b.CRC {
-			return b.Offset, b.mismatch()
+		if err != nil {
+			return b.Offset, err
 		}
 	}
 	return int64(id.Size), nil
+}
+
+// verifyChunks makes the checks of Block.appendChunks2, without holding a large chunk in memory.
+func verifyChunks(w *window, b *Block) error {
+	offset, end, next, sum := b.Offset, b.Offset+b.Size, b.First, uint32(0)
+	var h chunkHead
+	for offset < end {
+		data, err := w.from(offset, maxHeadBytes)
+		if err != nil {
+			return err
+		}
+		if !b.binding.parseHead(data, &h) || !h.follows(offset, next) || h.size() > end-offset {
+			return chunkMismatch(offset)
+		}
+		if err := w.check(offset+h.headBytes, h.dataBytes, crc32.IEEETable, h.dataCRC); err != nil {
+			return err
+		}
+		if err := w.check(offset+h.headBytes+h.dataBytes, h.envelopeBytes, castagnoli, h.envelopeCRC); err != nil {
+			return err
+		}
+		offset, next, sum = offset+h.size(), h.next(), h.fold(sum)
+	}
+	if next != b.Next || sum != b.CRC {
+		return b.mismatch()
+	}
+	return nil
 }
 
 // ReadRaw fills p with a file's bytes at an offset, for a transfer to another node. The bytes are not verified, and the file may be known

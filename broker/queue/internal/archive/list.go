@@ -85,10 +85,13 @@ func (a *List) Live(r ident.Range) (n uint64) {
 	return n
 }
 
+// isChunked is set in the encoded number of a pending file that has Segment.Chunked.
+const isChunked = 1 << 62
+
 // Append encodes the list for a snapshot:
 //
 //	files uv, each: see File.append
-//	pending file: number uv (0: none), [last uv]
+//	pending file: number uv (0: none; see isChunked), [last uv]
 func (a *List) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(a.files)))
 	for i := range a.files {
@@ -97,10 +100,15 @@ func (a *List) Append(dst []byte) []byte {
 	if a.Pending == nil {
 		return append(dst, 0)
 	}
-	return binary.AppendUvarint(binary.AppendUvarint(dst, a.Pending.Number), a.Pending.Last)
+	number := a.Pending.Number
+	if a.Pending.Chunked {
+		number |= isChunked
+	}
+	return varint.AppendUvarints(dst, number, a.Pending.Last)
 }
 
-// Restore decodes the output of Append into an empty list. The pending file has only its Number and Last: the caller must measure it again.
+// Restore decodes the output of Append into an empty list. The pending file has only its Number, Last and Chunked: the caller must measure
+// it again.
 func (a *List) Restore(r *varint.Reader, q ident.ID) {
 	var before File
 	for range r.Count(leastSegment) {
@@ -113,6 +121,9 @@ func (a *List) Restore(r *varint.Reader, q ident.ID) {
 		before = f
 	}
 	if number := r.Uvarint(); number != 0 {
-		a.Pending = &File{Segment: Segment{Number: number, Last: r.Uvarint()}}
+		a.Pending = &File{Segment: Segment{Number: number &^ isChunked, Chunked: number&isChunked != 0, Last: r.Uvarint()}}
+		if a.Pending.Number == 0 {
+			r.Fail()
+		}
 	}
 }

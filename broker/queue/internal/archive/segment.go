@@ -28,6 +28,9 @@ type Segment struct {
 	Size     uint64 // size of the file
 	Checksum uint64 // identifies the file's content
 
+	// Chunked is set for a pending segment whose file must have format 2, which requires level 5. A committed file states its own format.
+	Chunked bool
+
 	gaps *gaps.List // known only to the state
 }
 

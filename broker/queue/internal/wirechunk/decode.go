@@ -3,7 +3,6 @@ package wirechunk
 import (
 	"encoding/binary"
 	"math"
-	"math/bits"
 
 	"github.com/warrenmq/warren/broker/queue/internal/entryinfo"
 	"github.com/warrenmq/warren/internal/varint"
@@ -86,46 +85,34 @@ func Decode(dst, data, envelopes []byte, entries int) (records uint64, ok bool) 
 	var r changeReader
 	r.start(envelopes)
 	var space [entrySpace]byte
-	var prefix []byte // the part before the body's length in the previous message, if the next one can repeat it
+	var p prefix
+	valid := false // whether p can advance
 	out := dst[:0:len(dst)]
 	for i := range uint64(entries) {
-		if r.at == i {
+		inherited := r.at != i
+		if !inherited {
 			r.apply()
-			prefix = nil
 		}
-		var batch []byte
-		if len(data) >= batchHeader && data[0]&batchBit != 0 {
-			batch, data, prefix = data[:batchHeader], data[batchHeader:], nil
+		switch {
+		case len(data) >= batchHeader && data[0]&batchBit != 0:
+			entry := r.entry
+			entry.Codec, entry.Records = data[0]>>4&maxCodec, binary.BigEndian.Uint16(data[1:])
+			entry.Uncompressed, data = binary.BigEndian.Uint32(data[3:]), data[batchHeader:]
+			p, valid, records = newPrefix(space[:], &r.layout, &entry), false, records+uint64(entry.Records)
+		case inherited && valid && p.advance():
+			records++
+		default:
+			p, valid, records = newPrefix(space[:], &r.layout, &r.entry), inherited, records+1
 		}
+		r.advance()
 		if len(data) < lengthBytes || uint64(binary.BigEndian.Uint32(data)) > uint64(len(data)-lengthBytes) {
 			return 0, false
 		}
 		end := lengthBytes + int(binary.BigEndian.Uint32(data))
-		if prefix != nil {
-			out, records = append(out, prefix...), records+1
-		} else {
-			entry, start := r.entry, len(out)
-			if batch != nil {
-				entry.Codec, entry.Records, entry.Uncompressed = batch[0]>>4&maxCodec, binary.BigEndian.Uint16(batch[1:]), binary.BigEndian.Uint32(batch[3:])
-			}
-			out, records = r.layout.appendPrefix(out, entry.Encode(space[:])), records+uint64(max(entry.Records, 1))
-			if batch == nil && len(entry.Publisher) == 0 {
-				prefix = out[start:]
-			}
-			r.advance()
-		}
-		out, data = appendBytes(out, data[lengthBytes:end]), data[end:]
+		out, data = appendBytes(append(out, p.bytes...), data[lengthBytes:end]), data[end:]
 		if len(out) > len(dst) {
 			return 0, false
 		}
 	}
 	return records, len(out) == len(dst) && len(data) == 0 && r.at == math.MaxUint64 && !r.Failed()
-}
-
-// appendPrefix appends a message up to the length of its body.
-func (l *Layout) appendPrefix(dst, entry []byte) []byte {
-	entryLength := (bits.Len(uint(len(entry))) + 6) / 7
-	dst = binary.AppendUvarint(append(dst, l.Head...), uint64(len(l.Before)+1+entryLength+len(entry)+len(l.After)))
-	dst = appendBytes(append(append(dst, l.Before...), EntryTag), entry)
-	return append(append(dst, l.After...), l.Tail...)
 }

@@ -17,6 +17,7 @@ type Encoder struct {
 	next      envelope
 	changedAt int // the entry of the latest change
 	subBatch  bool
+	steady    bool // the latest entry suggests that the next one has no change
 }
 
 // NewEncoder returns an encoder that appends to data and to envelopes.
@@ -29,20 +30,42 @@ func (e *Encoder) Add(layout *Layout, entry *entryinfo.Entry, body []byte) bool 
 	if entry.HasPosition || entry.Codec > maxCodec {
 		return false
 	}
-	if flags := e.changes(layout, entry); flags != 0 {
+	flags := e.changes(layout, entry)
+	if flags != 0 {
 		e.change(flags, layout, entry)
 	}
+	e.steady = entry.Records == 0 && (flags == 0 || e.Entries == 0)
 	e.next.advance()
 	if entry.Records > 0 {
 		e.Data = binary.BigEndian.AppendUint16(append(e.Data, batchBit|entry.Codec<<4), entry.Records)
 		e.Data, e.subBatch = binary.BigEndian.AppendUint32(e.Data, entry.Uncompressed), true
 	}
-	e.Repeat(body)
+	e.addBody(body)
 	return true
 }
 
-// Repeat is a faster Add for a single message without a publisher that differs from the previous entry only in its body.
-func (e *Encoder) Repeat(body []byte) {
+// AddInherited is a shortcut for the stored messages that follow an Add. It adds at most limit of them, as long as they are single messages
+// without a change, and returns their number and size. It may stop earlier.
+func (e *Encoder) AddInherited(messages []byte, limit uint64) (count uint64, size int) {
+	if !e.steady || limit == 0 {
+		return 0, 0
+	}
+	var space [entrySpace]byte
+	p := newPrefix(space[:], &e.next.layout, &e.next.entry)
+	for valid := true; valid && count < limit && bytes.HasPrefix(messages[size:], p.bytes); valid = p.advance() {
+		rest := messages[size+len(p.bytes):]
+		length, n := binary.Uvarint(rest)
+		if n != uvarintSize(length) || length > uint64(len(rest)-n) {
+			break
+		}
+		e.addBody(rest[n : n+int(length)])
+		e.next.advance()
+		count, size = count+1, size+len(p.bytes)+n+int(length)
+	}
+	return count, size
+}
+
+func (e *Encoder) addBody(body []byte) {
 	e.Data = append(binary.BigEndian.AppendUint32(e.Data, uint32(len(body))), body...)
 	e.Entries++
 }
