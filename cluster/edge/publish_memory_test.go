@@ -2,6 +2,7 @@ package edge
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -75,5 +76,46 @@ func TestAGroupWithoutALeaderDoesNotKeepTheTurn(t *testing.T) {
 			t.Errorf("the next message waited %v, with the error %v", time.Since(began), err)
 		}
 		r.stop = r.l.lead(r.log, leader.Config{})
+	})
+}
+
+func TestSmallMessagesPassLargeOnesThatWaitForMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := newSlowRig(t)
+		r.edge.publishing = newPublishMemory(budget.New(1))
+		publish := func(size int) {
+			m := queue.Message{Body: make([]byte, size), TTL: queue.NoTTL}
+			if err := r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{}); err != nil {
+				t.Error(err)
+			}
+		}
+		publish(1)
+		time.Sleep(time.Second)
+		unconfirmed := &r.edge.sessionOf(rigQueue).unconfirmed
+		unconfirmed.limit = 1 << 20
+		turn, err := r.edge.publishing.reserve(t.Context(), 1<<20)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var large sync.WaitGroup
+		for range 3 {
+			large.Go(func() { publish(1 << 20) })
+		}
+		synctest.Wait()
+		began := time.Now()
+		publish(1)
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("a small message waited %v", waited)
+		}
+		time.Sleep(time.Second)
+		if taken := unconfirmed.taken(); taken < 1<<20 || taken >= 2<<20 {
+			t.Errorf("the session has admitted %d bytes, want one large message", taken)
+		}
+		r.edge.publishing.release(turn)
+		large.Wait()
+		time.Sleep(5 * time.Second)
+		if taken := unconfirmed.taken(); taken != 0 {
+			t.Errorf("%d bytes are still unconfirmed", taken)
+		}
 	})
 }

@@ -108,7 +108,9 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	var memory reservation // only for large messages; small messages are charged when their batch is closed
 	if size > scarceBytes {
 		var err error
+		s.unconfirmed.addReserving(size)
 		memory, err = s.e.reserveMessage(ctx, r.Memory, size, s.target)
+		s.unconfirmed.addReserving(-size)
 		if err != nil {
 			s.unconfirmed.release(size)
 			return err

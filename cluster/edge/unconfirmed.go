@@ -11,14 +11,18 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// unconfirmedLimit limits a session's unconfirmed bytes. A message larger than the limit is admitted once nothing else is unconfirmed. Waiters are
-// admitted in order, so that small messages cannot starve a large message.
+// unconfirmedLimit limits a session's unconfirmed bytes. A message larger than the limit is admitted once nothing else is unconfirmed.
+// Waiters are admitted in order, so that small messages cannot starve a large message.
+//
+// A large message, which is one above scarceBytes, may then wait seconds for memory. Small messages need no reservation, and all virtual
+// hosts share the session, so they pass the large ones meanwhile.
 type unconfirmedLimit struct {
-	mu      sync.Mutex
-	used    int
-	limit   int
-	waiters []*waiter
-	scarce  atomic.Bool // whether the latest batch did not fit in the node-wide memory budget
+	mu        sync.Mutex
+	used      int
+	reserving int // the part of used whose messages are waiting for memory
+	limit     int
+	waiters   []*waiter
+	scarce    atomic.Bool // whether the latest batch did not fit in the node-wide memory budget
 }
 
 // waiter is a publish that is blocked by the session's limit on unconfirmed bytes.
@@ -32,12 +36,31 @@ type waiter struct {
 
 // fits reports whether n more bytes can be admitted. The caller holds mu.
 func (b *unconfirmedLimit) fits(n int) bool {
-	return b.used == 0 || (b.used+n <= b.limit && (b.used+n <= scarceBytes || !b.scarce.Load()))
+	used := b.used
+	if n <= scarceBytes {
+		used -= b.reserving
+	}
+	return used == 0 || (used+n <= b.limit && (used+n <= scarceBytes || !b.scarce.Load()))
+}
+
+// mayPass reports whether n bytes may be admitted before an earlier waiter. The caller holds mu.
+func (b *unconfirmedLimit) mayPass(n int, earlier *waiter) bool {
+	return b.reserving > 0 && n <= scarceBytes && earlier.n > scarceBytes
+}
+
+// admits reports whether n bytes can be admitted without waiting. The caller holds mu.
+func (b *unconfirmedLimit) admits(n int) bool {
+	for _, earlier := range b.waiters {
+		if !b.mayPass(n, earlier) {
+			return false
+		}
+	}
+	return b.fits(n)
 }
 
 // take acquires n bytes if that is possible without waiting. The caller holds mu.
 func (b *unconfirmedLimit) take(n int) bool {
-	if len(b.waiters) > 0 || !b.fits(n) {
+	if !b.admits(n) {
 		return false
 	}
 	b.used += n
@@ -102,21 +125,34 @@ func (b *unconfirmedLimit) release(n int) {
 	b.admit()
 }
 
+// addReserving changes the number of acquired bytes that are waiting for memory.
+func (b *unconfirmedLimit) addReserving(n int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.reserving += n
+	b.admit()
+}
+
 func (b *unconfirmedLimit) taken() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.used
 }
 
-// admit unblocks waiting publishes in order, until the next one would exceed the byte limit. The caller holds mu.
+// admit unblocks the waiting publishes that fit, in order. The caller holds mu.
 func (b *unconfirmedLimit) admit() {
-	n := 0
-	for n < len(b.waiters) && b.fits(b.waiters[n].n) {
-		b.used += b.waiters[n].n
-		close(b.waiters[n].over)
-		n++
-	}
-	b.waiters = slices.Delete(b.waiters, 0, n)
+	var blocker *waiter // the smallest earlier waiter that stays
+	b.waiters = slices.DeleteFunc(b.waiters, func(w *waiter) bool {
+		if (blocker == nil || b.mayPass(w.n, blocker)) && b.fits(w.n) {
+			b.used += w.n
+			close(w.over)
+			return true
+		}
+		if blocker == nil || w.n < blocker.n {
+			blocker = w
+		}
+		return false
+	})
 }
 
 // HasCapacity reports whether Publish would accept m now without waiting.
@@ -160,7 +196,7 @@ func (e *Edge) sessionOf(id queue.ID) *session {
 func (b *unconfirmedLimit) available(n int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.waiters) == 0 && b.fits(n)
+	return b.admits(n)
 }
 
 // overdraw acquires n bytes without waiting, even if that exceeds the limit.
