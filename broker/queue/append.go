@@ -61,7 +61,7 @@ func (q *Queue) appendToTail(m moment, l *load, i, j uint32, bytes uint64) {
 
 // appendRun appends messages [i, j) of a section to the queue as one run. They must all have the same owner.
 func (q *Queue) appendRun(m moment, l *load, i, j uint32, bytes uint64) {
-	count := j - i
+	count, bytes := j-i, q.recordedSize(m, l, i, j, bytes)
 	r := run{index: m.index, at: m.at, first: q.next, ordinal: l.section.First + i, count: count, live: count, bytes: clamp32(bytes)}
 	q.next += uint64(count)
 	q.bytes += bytes
@@ -265,6 +265,7 @@ type load struct {
 
 	ownersRead bool // whether readOwners has run; owners are decoded separately from the other attributes
 	owners     column[uint64]
+	entries    uint32 // number of ordinals that are entries of the stream protocol; set by readOwners
 
 	ttls       column[uint64]
 	priorities column[uint16]

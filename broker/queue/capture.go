@@ -16,7 +16,7 @@ type Capture struct {
 	Mark    uint64 // the highest sequence number that may already have been delivered
 	// The number of items yielded by Queued, Scheduled and DeadLetters.
 	QueuedCount, ScheduledCount, DeadLetterCount uint64
-	Bytes                                        uint64 // total body size; may be an estimate, see Queue.Bytes
+	Bytes                                        uint64 // size of the messages; may be an estimate, see Queue.Bytes
 
 	// Segments hold a stream's oldest messages. Queued yields those too, but without their exact append times.
 	Segments []Segment

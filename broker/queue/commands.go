@@ -48,6 +48,8 @@ type Section struct {
 	// SubBatches is set if at least one message is a sub-batch with several ordinals. Count includes all of them, but Bytes includes the
 	// body once. Such a section has exactly one queue.
 	SubBatches bool
+
+	interleaved bool // messages of other sections may lie between this section's messages
 }
 
 // Level returns the lowest level that supports the batch. Applying the batch raises the state to that level.

@@ -91,6 +91,7 @@ func (p *publishBatch) command() (Publish, error) {
 	if r.Len() != 0 || first != uint64(p.count()) {
 		return Publish{}, malformed("sections do not cover the batch")
 	}
+	p.markInterleaved(c.Sections)
 	return c, nil
 }
 

@@ -15,7 +15,7 @@ type run struct {
 	ordinal uint32 // the first message's ordinal in its batch
 	count   uint32 // number of messages, including settled ones
 	live    uint32 // number of unsettled messages
-	bytes   uint32 // total body size of the unsettled messages; a proportional estimate after a partial settlement
+	bytes   uint32 // size of the unsettled messages, as in Queue.Bytes; a proportional estimate after a partial settlement
 }
 
 func (r *run) last() uint64 { return r.first + uint64(r.count) - 1 }

@@ -9,7 +9,7 @@ import (
 // Warren's segment files.
 type Head struct {
 	Last   uint64    // sequence number of the segment's last message
-	Bytes  uint64    // total body size
+	Bytes  uint64    // size, as in Queue.Bytes
 	Newest time.Time // latest append time among the segment's log entries
 }
 
@@ -17,7 +17,7 @@ type Head struct {
 const headRuns = 256_000
 
 // Head returns the stream's oldest part. It consists of whole segment files and whole runs, so it never splits a sub-batch. It ends when it
-// reaches the given body size or headRuns runs. Head returns false if that part is the whole stream, because the newest part always counts
+// reaches the given size or headRuns runs. Head returns false if that part is the whole stream, because the newest part always counts
 // as incomplete. The cost is O(files and runs in the part), or O(1) if the stream is too short to fill one.
 func (q *Queue) Head(bytes uint64) (h Head, ok bool) {
 	a := &q.streamOrEmpty().archive
@@ -121,7 +121,7 @@ type StreamRun struct {
 	Ref   Ref    // address of the first message
 	First uint64 // sequence number of the first message
 	Count uint32
-	Bytes uint32 // total body size; an estimate if part of the run was lost
+	Bytes uint32 // size, as in Queue.Bytes; an estimate if part of the run was lost
 	At    int64  // append time, in Unix nanoseconds
 }
 

@@ -38,7 +38,7 @@ func (q *Queue) SegmentFrom(seq uint64) (s Segment, ok bool) {
 	return s, false
 }
 
-// Archived returns the number of committed segments, and the number and total body size of their messages.
+// Archived returns the number of committed segments, and the number and total size of their messages.
 func (q *Queue) Archived() (segments int, messages, bytes uint64) {
 	a := &q.streamOrEmpty().archive
 	return len(a.Files()), a.Messages(), a.Bytes()

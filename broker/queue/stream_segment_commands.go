@@ -52,7 +52,7 @@ func (c CommitSegment) appendTo(dst []byte) []byte {
 	return le.AppendUint64(le.AppendUint64(le.AppendUint64(appendTag(dst, tagCommitSegment, c.Queue), c.Number), c.Size), c.Checksum)
 }
 
-// SegmentLimits determine when a stream's oldest runs are copied to a segment file. Sizes count message bodies.
+// SegmentLimits determine when a stream's oldest runs are copied to a segment file. Sizes are as in Queue.Bytes.
 type SegmentLimits struct {
 	Bytes    uint64        // a segment ends with the run that reaches this size, or the stream's own segment size if that is lower
 	MinBytes uint64        // lower limit for the stream's own segment size, and for a segment that is closed because of its age

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue/internal/ident"
 )
 
-// Usage is the size of the message bodies that a group stores. A message counts once for each queue that holds it.
+// Usage is the size of the messages that a group stores, as in Queue.Bytes. A message counts once for each queue that holds it.
 type Usage struct {
 	VHosts map[string]uint64
 	Owners map[Owner]uint64
@@ -90,9 +90,13 @@ func (l *load) readOwners() column[uint64] {
 	for i, n := uint32(0), uint32(0); i < l.section.Count; i += n {
 		n = p.sameMessage(l.section, i)
 		if p.isPlainEntry(l.section.First + i) {
+			l.entries += n
 			continue
 		}
 		m, err := p.message(l.section.First + i)
+		if m.Extensions.hasStreamEntry() {
+			l.entries += n
+		}
 		if owner := m.Extensions.Owner(); err == nil && owner != 0 {
 			owners = owners.fill(l.section.Count, i, i+n, uint64(owner))
 		}

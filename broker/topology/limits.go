@@ -119,7 +119,7 @@ func (t *Topology) setVHostLimits(c SetVHostLimits) (Result, error) {
 const (
 	MaxPublishRate     = "max-publish-rate"      // messages per second
 	MaxPublishByteRate = "max-publish-byte-rate" // bytes of message bodies per second
-	MaxStoredBytes     = "max-stored-bytes"      // total body size
+	MaxStoredBytes     = "max-stored-bytes"      // total size, as in queue.Queue.Bytes
 )
 
 // Quotas lists the names of the quotas.

@@ -154,7 +154,11 @@ func (r *risk) add(m *backup.Message, now time.Time) {
 		}
 	}
 	r.messages += int64(m.Ordinals())
-	r.bytes += int64(len(m.Body))
+	if r.saved.Stream { // retention counts whole messages
+		r.bytes += int64(m.PayloadSize() + len(m.Exchange) + len(m.RoutingKey))
+	} else {
+		r.bytes += int64(len(m.Body))
+	}
 	r.oldest, r.expiring = max(r.oldest, age), r.expiring || (m.TTL >= 0 && m.TTL < age)
 }
 

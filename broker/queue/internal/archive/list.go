@@ -25,13 +25,13 @@ func (a *List) Files() []File { return a.files }
 // Messages returns the number of messages in the committed files.
 func (a *List) Messages() uint64 { return a.messages }
 
-// Bytes returns the total body size of the committed files.
+// Bytes returns the size of the messages in the committed files.
 func (a *List) Bytes() uint64 { return a.bytes }
 
 // Runs returns the number of runs that the committed files replaced.
 func (a *List) Runs() uint64 { return a.runs }
 
-// Owned returns the body size of the committed files by owner. The caller must not change the map.
+// Owned returns the parts of Bytes by owner. The caller must not change the map.
 func (a *List) Owned() map[ident.Owner]uint64 { return a.owned }
 
 // Empty reports whether the list has neither a committed nor a pending file.

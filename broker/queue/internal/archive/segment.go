@@ -21,7 +21,7 @@ type Segment struct {
 	Number      uint64 // unique in the group, starting at 1
 	Queue       ident.ID
 	First, Last uint64 // sequence numbers of the file's first and last message
-	Bytes       uint64 // total body size
+	Bytes       uint64 // size of the messages, as in Queue.Bytes
 
 	Oldest, Newest int64 // earliest and latest append time, in Unix nanoseconds
 
@@ -80,7 +80,7 @@ type Share struct {
 	Bytes uint64
 }
 
-// Extend adds a run of the given body size and append time to the end of a file that is being measured. It returns false, and changes
+// Extend adds a run of the given size and append time to the end of a file that is being measured. It returns false, and changes
 // nothing, if the file would span more than MaxMessages sequence numbers.
 func (f *File) Extend(first, next, bytes uint64, at int64) bool {
 	switch {
