@@ -66,16 +66,6 @@ type watchedSubscription struct {
 	usual     time.Duration
 }
 
-// Overtaken is called by the reader of a stream when retention has removed the consumer's next messages. A consumer that asked for the
-// oldest message misses nothing at its start. Offset 0 usually has that meaning too.
-func (w *watchedSubscription) Overtaken(messages uint64, atStart bool) {
-	start := w.k.start
-	fromOldest := start.From == leader.FromFirst || (start.From == leader.FromSeq && start.Seq <= 1 && !w.k.resumed)
-	if !atStart || !fromOldest {
-		w.k.countMissed(messages)
-	}
-}
-
 func (w *watchedSubscription) Deliver(ds []leader.Delivery) {
 	w.mu.Lock()
 	if w.held == 0 {
@@ -139,15 +129,4 @@ func (w *watchedSubscription) activity() ConsumerActivity {
 		a.Refused = w.refused
 	}
 	return a
-}
-
-// countMissed counts the messages of a stream that were removed before the consumer had read them.
-func (k *Subscriber) countMissed(messages uint64) {
-	if messages == 0 {
-		return
-	}
-	c := k.session.c
-	c.countRefusal(refusal.Key{Kind: refusal.Delivery, Reason: refusal.Retention, Queue: k.Queue.Name, Name: k.StreamName}, messages, "")
-	c.b.missedMessages.Log(c.Logger(), "stream consumer missed messages that were removed before it read them; consume faster or keep more of the stream",
-		"stream", k.Queue.Name, "name", k.StreamName, "consumer", k.Tag, "messages", messages)
 }

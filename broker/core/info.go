@@ -102,6 +102,7 @@ type ConsumerInfo struct {
 	Filter     string         // x-filter
 	Browse     bool
 	StreamName string // x-stream-consumer-name
+	NextSeq    uint64 // the position of a named stream consumer, or of one that uses the stream protocol; otherwise 0
 
 	WaitingForMemory bool // the next delivery does not fit in the node's memory budget
 
@@ -237,7 +238,7 @@ func (b *Broker) Consumers() (list []ConsumerInfo) {
 				Filter: filter, Browse: k.Browse, StreamName: k.StreamName, WaitingForMemory: k.Memory.Waiting(), History: k.session.channelHistory(),
 			})
 			if w, ok := k.sub.(*watchedSubscription); ok {
-				list[len(list)-1].Unacked = new(w.activity().Held)
+				list[len(list)-1].Unacked, list[len(list)-1].NextSeq = new(w.activity().Held), w.nextSeq()
 			}
 		}
 	}

@@ -33,6 +33,7 @@ type StreamSubscription struct {
 	reader leader.StreamReader
 	memory readMemory
 	active atomic.Bool
+	next   atomic.Uint64 // the reader's position, for listings
 }
 
 // NewStreamSubscription checks the read permission and starts reading.
@@ -130,17 +131,9 @@ func (k *StreamSubscription) Seek(ctx context.Context, start leader.Start) error
 		err = k.reader.Seek(ctx, resolved)
 	}
 	if err == nil {
-		k.checkStart(start)
+		err = k.checkStart(ctx, start)
 	}
 	return err
-}
-
-// checkStart counts the missed messages if the client asked for an offset that the stream no longer has. Offset 0 usually means "from the
-// oldest message".
-func (k *StreamSubscription) checkStart(asked leader.Start) {
-	if asked.From == leader.FromSeq && asked.Seq > 1 {
-		k.listed.countMissed(queue.Distance(asked.Seq, k.reader.Position()))
-	}
 }
 
 // Rewind returns to a message that was read but not sent.
@@ -161,7 +154,7 @@ func (k *StreamSubscription) Read(ctx context.Context, encode func([]queue.Strea
 		return err
 	}
 	err := k.memory.read(ctx, k.reader, encode)
-	k.listed.countMissed(k.memory.buffer.Removed)
+	k.noteRead(k.memory.buffer.Removed)
 	return err
 }
 
@@ -190,7 +183,7 @@ func (k *StreamSubscription) describe() ConsumerInfo {
 	l := k.listed
 	return ConsumerInfo{
 		Connection: &l.session.c.Info, Queue: k.Queue.ID, Tag: l.Tag, NoAck: true, Arguments: l.Arguments,
-		Active: k.Active(), WaitingForMemory: l.Memory.Waiting(),
+		Active: k.Active(), WaitingForMemory: l.Memory.Waiting(), NextSeq: k.next.Load(),
 	}
 }
 

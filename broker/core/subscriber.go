@@ -227,7 +227,9 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	if k.chunks == nil {
 		sub, err = k.open(ctx, messages, bytes, sink)
 	} else if k.chunks.reader, err = c.openStreamReader(ctx, k.Queue.ID, k.Tag, k.start); err == nil {
-		k.chunks.checkStart(k.start)
+		if err = k.chunks.checkStart(ctx, k.start); err != nil {
+			k.chunks.reader.Close()
+		}
 	}
 	if err != nil {
 		k.Memory.ReleaseAll() // the front end drops any deliveries that arrived before the error

@@ -70,6 +70,7 @@ func New(cfg Config) *Engine {
 	batch, now := &e.control.Batch, cfg.Clock.Now
 	e.store = store.NewReader(cfg.Log, e.loop)
 	e.trackerEnv = tracker.Env{Loop: e.loop, Memory: cfg.Memory, Store: e.store, Batch: batch, Now: now, CountReturns: cfg.CountReturns}
+	e.trackerEnv.Trimmed = e.logOvertaken
 	e.dispatchEnv = dispatch.Env{Loop: e.loop, Store: e.store, Now: now, Filters: cfg.Filters}
 	e.deadLetterEnv = dlx.Env{Loop: e.loop, Store: e.store, Batch: batch, Router: &e.router, Memory: cfg.Memory}
 	e.releaser = schedule.NewReleaser(e.loop, cfg.Log, now, cfg.Releases, e.touched)

@@ -1,10 +1,14 @@
 package leader_test
 
 import (
+	"log/slog"
+	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -62,5 +66,37 @@ func TestRetentionByAgeWaitsForAFilesNewestMessage(t *testing.T) {
 		r.wantFirst("after 3 of the file's 4 messages have expired", 1)
 		time.Sleep(2 * time.Second)
 		r.wantFirst("after all of them have expired", 5)
+	})
+}
+
+func TestRetentionLogsEachStoredOffsetThatItPassesOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		r := newRig(t, leader.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		r.configure(queue.Settings{Stream: true, MaxLengthBytes: limit(20), SegmentBytes: limit(10)})
+		store := func(name string, offset uint64) {
+			c := queue.StoreOffsets{Queue: q1, Offsets: []queue.NamedValue{{Name: name, Value: offset}}}
+			r.log.Propose(queue.EncodeCommands(c), func([]queue.Result, error) {})
+		}
+		store("offline", 0)
+		store("reading", 0)
+		r.publishTens(6)
+		store("reading", 5) // soon enough to prevent a warning
+		time.Sleep(time.Minute)
+		r.publishTens(2)
+		time.Sleep(time.Minute)
+		r.wantFirst("in the end", 7)
+		if got := log.String(); strings.Count(got, "WARN") != 1 || !strings.Contains(got, "stream=q1 name=offline offset=0 messages=3") {
+			t.Errorf("the log is:\n%s", got)
+		}
+		for i := range 12 {
+			store(strconv.Itoa(i), 7)
+		}
+		r.publishTens(3)
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if got := log.String(); strings.Count(got, "WARN") != 12 || !strings.Contains(got, "names=3") {
+			t.Errorf("with 13 more overtaken names, the log is:\n%s", got)
+		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -124,7 +125,8 @@ func (s *outcomeSource) localOvertaken(visible map[string]bool) (list []doctor.O
 	s.defs.View(func(t *topology.Topology) {
 		for _, l := range lags {
 			if q := t.QueueByID(l.Queue); q != nil && visible[q.VHost] && len(list) < maxOutcomes {
-				list = append(list, doctor.Overtaken{VHost: q.VHost, Stream: q.Name, Name: l.Name, Missed: l.Missed})
+				next := leader.ResumeSeq(l.Offset) - 1
+				list = append(list, doctor.Overtaken{VHost: q.VHost, Stream: q.Name, Name: l.Name, Missed: l.Missed, Next: next})
 			}
 		}
 	})
@@ -183,7 +185,7 @@ func (s *outcomeSource) addTo(ctx context.Context, f *doctor.Facts, parts []node
 		}
 		f.Consumers, f.Overtaken = append(f.Consumers, part.Outcomes.Consumers...), append(f.Overtaken, part.Outcomes.Overtaken...)
 	}
-	f.Overtaken, f.SilencedBy, f.Policies = s.disconnected(ctx, f.Overtaken), s.silencedBy, s.policies
+	f.Overtaken, f.SilencedBy, f.Policies = s.stillBehind(ctx, f.Overtaken), s.silencedBy, s.policies
 	for i := range links {
 		if l, troubled := linkFacts(&links[i]); troubled {
 			if !api.CallerOf(ctx).CanMonitor() {
@@ -194,8 +196,9 @@ func (s *outcomeSource) addTo(ctx context.Context, f *doctor.Facts, parts []node
 	}
 }
 
-// disconnected leaves out the names that have a consumer. Its stored offset may be far behind its position, and its node counts what it misses.
-func (s *outcomeSource) disconnected(ctx context.Context, all []doctor.Overtaken) []doctor.Overtaken {
+// stillBehind leaves out the names whose consumer has read past the removed messages. Its stored offset may be far behind its position, and
+// its node has counted what it missed.
+func (s *outcomeSource) stillBehind(ctx context.Context, all []doctor.Overtaken) (behind []doctor.Overtaken) {
 	if len(all) == 0 {
 		return nil
 	}
@@ -207,16 +210,25 @@ func (s *outcomeSource) disconnected(ctx context.Context, all []doctor.Overtaken
 			}
 		}
 	})
-	skip := make(map[[3]string]bool)
+	positions := make(map[[3]string]uint64) // the highest next offset of each name's active consumers
 	for _, c := range nodequery.Collect[Consumer](ctx, s.peers, nodequery.Request{Kind: nodequery.QueueConsumers, Queues: ids}) {
-		skip[[3]string{c.Queue.VHost, c.Queue.Name, c.StreamName}] = true
+		switch key := [3]string{c.Queue.VHost, c.Queue.Name, c.StreamName}; {
+		case c.StreamOffset == nil: // its node runs an older release
+			positions[key] = math.MaxUint64
+		case c.Active:
+			positions[key] = max(positions[key], *c.StreamOffset)
+		}
 	}
-	return slices.DeleteFunc(all, func(o doctor.Overtaken) bool {
+	for _, o := range all {
 		key := [3]string{o.VHost, o.Stream, o.Name}
-		skipped := skip[key]
-		skip[key] = true // an old and a new leader may both report a name
-		return skipped
-	})
+		next, connected := positions[key]
+		positions[key] = math.MaxUint64 // an old and a new leader may both report a name
+		o.Connected, o.Missed = connected, o.Missed-min(o.Missed, next-min(next, o.Next))
+		if o.Missed > 0 && next != math.MaxUint64 {
+			behind = append(behind, o)
+		}
+	}
+	return behind
 }
 
 // linkStartTime is how long a link may take to start before that is a finding.

@@ -211,3 +211,27 @@ func TestAnOperatorPolicySilencesFailedLogins(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOvertakenNameIsReportedUnlessItsConsumerIsPastTheGap(t *testing.T) {
+	w := newWorld(t)
+	w.addUser("boss", "monitoring", "/")
+	w.streams.lags = []leader.ConsumerLag{{Queue: w.addStream("/", "s", "u", "c", "r"), Name: "r", Offset: 9, Missed: 90}}
+	at := func(offset *uint64, active bool) Consumer {
+		return Consumer{Queue: QueueName{"s", "/"}, StreamName: "r", StreamOffset: offset, Active: active}
+	}
+	for name, tc := range map[string]struct {
+		consumers []Consumer
+		want      string
+	}{
+		"offline":             {nil, "the 90 messages after its stored offset"},
+		"reading":             {[]Consumer{at(new(uint64(100)), true), at(new(uint64(0)), false)}, ""},
+		"stalled":             {[]Consumer{at(new(uint64(60)), true), at(new(uint64(100)), false)}, "its next 40 messages"},
+		"on an older release": {[]Consumer{at(nil, true)}, ""},
+	} {
+		w.consumers = tc.consumers
+		list, body := w.outcomes("boss", "")
+		if strings.Contains(list, "messages_skipped") != (tc.want != "") || !strings.Contains(body, tc.want) {
+			t.Errorf("%s: %s", name, body)
+		}
+	}
+}

@@ -103,9 +103,9 @@ func TestStreamOffsetsAndLag(t *testing.T) {
 		{"GET /api/stream/%2F/q/tracking", 404, objectNotFound},
 		{"GET /api/warren/streams/%2F/q/offsets", 404, "queue 'q' in vhost '/' is not a stream"},
 		{"GET /api/stream/consumers", 200, `"offset":59,"offset_lag":40`},
-		{"GET " + offsets, 200, `[{"name":"r","offset":49,"lag":50}]`},
+		{"GET " + offsets, 200, `[{"name":"r","offset":49,"lag":50,"missed":0}]`},
 		{"PUT " + offsets + `/r {"offset":-1}`, 204, ""},
-		{"GET " + offsets, 200, `"offset":-1,"lag":90`}, // retention has removed the first 10
+		{"GET " + offsets, 200, `"offset":-1,"lag":90,"missed":10`}, // retention has removed the first 10
 		{"PUT " + offsets + `/r {"offset":100}`, 400, "after the stream's last offset, 99"},
 		{"PUT " + offsets + `/r {"offset":99}`, 204, ""},
 		{"GET " + offsets, 200, `"offset":99,"lag":0`},
@@ -116,6 +116,8 @@ func TestStreamOffsetsAndLag(t *testing.T) {
 	})
 	w.streams.lags = []leader.ConsumerLag{{Queue: id, Name: "r", Offset: 20, Lag: 5}} // the stream has a gap
 	w.steps([]step{{"GET " + offsets, 200, `"offset":20,"lag":5`}})
+	w.streams.lags[0].Offset, w.streams.lags[0].Missed = 1, 3 // the stream was copied from offset 7 on
+	w.steps([]step{{"PUT " + offsets + `/r {"offset":1}`, 204, ""}, {"GET " + offsets, 200, `"missed":3`}})
 	w.streams.err = leader.ErrUnavailable
 	w.steps([]step{
 		{"GET " + offsets, 503, "service_unavailable"},

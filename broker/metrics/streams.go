@@ -14,6 +14,7 @@ type Streams struct {
 	MaxLag         uint64 // of the connected consumers
 	NamedConsumers int
 	MaxNamedLag    uint64
+	MaxNamedMissed uint64
 }
 
 const helpMaxLag = "Offset lag of the slowest connected consumer of a stream, in messages."
@@ -23,6 +24,8 @@ func (f *Families) streams(s Streams) {
 	f.Gauge("rabbitmq_stream_consumer_max_offset_lag", helpMaxLag, float64(s.MaxLag))
 	f.Gauge("warren_stream_named_consumers", "Consumer names with a stored offset in the streams that this node leads.", float64(s.NamedConsumers))
 	f.Gauge("warren_stream_named_consumer_max_lag", "Highest lag of a named stream consumer, connected or not, in messages.", float64(s.MaxNamedLag))
+	f.Gauge("warren_stream_named_consumer_max_missed",
+		"Most messages that retention has removed after the stored offset of a named stream consumer.", float64(s.MaxNamedMissed))
 }
 
 // streamErrorNames has RabbitMQ's names for the response codes of the stream protocol.
@@ -61,6 +64,7 @@ type namedConsumer struct {
 	name   string
 	offset int64
 	lag    uint64
+	missed uint64
 }
 
 func (s *scrape) streamConsumers() {
@@ -75,6 +79,9 @@ func (s *scrape) streamConsumers() {
 	}
 	addColumn(s, named, labels, "warren_stream_named_consumer_lag", "Messages after the stored offset of a named stream consumer, connected or not.",
 		func(c *namedConsumer) float64 { return float64(c.lag) })
+	addColumn(s, named, labels, "warren_stream_named_consumer_missed",
+		"Messages that retention has removed after the stored offset of a named stream consumer.",
+		func(c *namedConsumer) float64 { return float64(c.missed) })
 	addColumn(s, named, labels, "warren_stream_named_consumer_offset", "Stored offset of a named stream consumer.",
 		func(c *namedConsumer) float64 { return float64(c.offset) })
 }
@@ -92,7 +99,7 @@ func (s *scrape) namedConsumers() (list []namedConsumer) {
 	}
 	for _, l := range s.s.cfg.ConsumerLags() {
 		if q := streams[l.Queue]; q != nil {
-			list = append(list, namedConsumer{q, l.Name, int64(l.Offset), l.Lag})
+			list = append(list, namedConsumer{q, l.Name, int64(l.Offset), l.Lag, l.Missed})
 		}
 	}
 	repairLabels(func(yield func(*string) bool) {

@@ -99,8 +99,8 @@ func (m *Message) Unpin() {
 }
 
 // RunAt describes the run that holds a message, without reading the log. It returns the number of the run's unsettled
-// messages and their average size (see Bytes). Both are 0 if the queue does not have the message. For a message in a segment, RunAt describes
-// that segment.
+// messages and their average size (see Bytes). Both are 0 if the queue does not have the message. For a message in a segment, RunAt
+// describes that segment.
 func (q *Queue) RunAt(seq uint64) (messages, averageBytes int) {
 	if s, ok := q.SegmentFrom(seq); ok && s.Next(seq) == seq {
 		return int(s.Messages()), int(s.Bytes / s.Messages())

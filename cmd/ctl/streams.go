@@ -112,14 +112,18 @@ func listStreamOffsets() *command {
 		use: "list_stream_offsets <stream> [--vhost <vhost>]", minArgs: 1, maxArgs: 1, section: streams, tools: inStreams,
 		short: "Lists the named consumers of a stream with their stored offset and lag", format: "pretty_table",
 		long: "The list covers all protocols, and includes consumers that are not connected. The lag is the number of messages after the stored offset. " +
-			"It counts only retained messages, not those that retention removed before the consumer read them.",
+			"It counts only retained messages. The column `missed` counts the messages after the stored offset that retention has removed. " +
+			"The formatters `table` and `csv` omit that column.",
 		run: func(c *call, args []string) error {
 			c.out.banner("Listing named consumers of stream %s ...", args[0])
 			var rows []row
 			if err := c.node.Get(c.ctx, streamPath(c, args[0], "offsets"), &rows); err != nil {
 				return streamFailure(c, err, args[0])
 			}
-			return c.out.rows(columns("name offset lag"), rows)
+			if f := c.out.formatted(); f == "table" || f == "string" || f == "csv" { // scripts read these columns by position
+				return c.out.rows(columns("name offset lag"), rows)
+			}
+			return c.out.rows(columns("name offset lag missed"), rows)
 		},
 	}
 }

@@ -1,6 +1,8 @@
 package tracker
 
 import (
+	"time"
+
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
@@ -114,9 +116,32 @@ type head struct {
 	trimming bool // a Purge of the head is in flight
 }
 
+// trimmed describes the removals that Env.Trimmed has not been called for.
+type trimmed struct {
+	since    uint64
+	reportAt time.Time
+}
+
+// trimReportDelay limits the calls of Env.Trimmed, and lets a consumer that is just ahead of retention store its offset first.
+const trimReportDelay = 5 * time.Second
+
+func (q *Queue) reportTrimmed() {
+	t := q.trimmed
+	if t == nil {
+		return
+	}
+	if left := q.until(t.reportAt); left > 0 {
+		q.host.ScheduleIn(left)
+		return
+	}
+	q.trimmed = nil
+	q.env.Trimmed(q.id, t.since)
+}
+
 // EnforceRetention removes a stream's oldest part (see queue.Head) in two cases: the remaining parts alone reach the size limit, or every
 // message in the part exceeds the maximum age. At least one log entry always remains.
 func (q *Queue) EnforceRetention() {
+	q.reportTrimmed()
 	s := q.settings
 	if q.head.trimming || (!s.MaxLengthBytes.Set && !s.MaxAge.Set) {
 		return
@@ -125,12 +150,13 @@ func (q *Queue) EnforceRetention() {
 	if s.SegmentBytes.Set {
 		segment = max(s.SegmentBytes.N, 0)
 	}
-	var rest uint64
+	var rest, first uint64
+	var hasOffsets bool
 	q.env.Store.With(q.id, func(sq *queue.Queue) {
 		if !q.head.known {
 			q.head.Head, q.head.known = sq.Head(uint64(segment))
 		}
-		rest = seqs.Minus(sq.Bytes(), q.head.Bytes)
+		rest, first, hasOffsets = seqs.Minus(sq.Bytes(), q.head.Bytes), sq.First(), sq.OffsetCount() > 0
 	})
 	if !q.head.known {
 		return
@@ -151,6 +177,9 @@ func (q *Queue) EnforceRetention() {
 	q.env.Batch.Submit(queue.Purge{Queue: q.id, Through: q.head.Last}, func(a queue.Result) {
 		q.head = head{}
 		q.settled += a.Count
+		if hasOffsets && q.trimmed == nil {
+			q.trimmed = &trimmed{first, q.env.Now().Add(trimReportDelay)}
+		}
 		q.host.Schedule()
 	})
 }

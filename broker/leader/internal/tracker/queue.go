@@ -23,6 +23,9 @@ type Env struct {
 	CountReturns bool             // see leader.Config
 	Away         atomic.Int64     // number of messages, across all queues, that are unacknowledged or being settled
 
+	// Trimmed is called some time after retention has shortened a stream with stored offsets. since is its earlier first sequence number.
+	Trimmed func(id queue.ID, since uint64)
+
 	search search
 }
 
@@ -82,6 +85,7 @@ type Queue struct {
 	retries retries
 	expiry  expiryState
 	head    head
+	trimmed *trimmed // nil unless a call of Env.Trimmed is due
 }
 
 // New starts tracking sq. Earlier leaders may have delivered messages up to seenBefore. The caller must keep settings

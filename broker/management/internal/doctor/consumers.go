@@ -83,18 +83,26 @@ func (all consumers) findings() (found []Finding) {
 	return found
 }
 
-// Overtaken is a named stream consumer that is not connected, and whose next messages have been removed.
+// Overtaken is a named stream consumer whose next messages have been removed.
 type Overtaken struct {
 	VHost, Stream, Name string
 	Missed              uint64
+	Next                uint64 // the offset after its stored offset
+	Connected           bool
 }
 
 func (o *Overtaken) finding() Finding {
-	return Finding{
+	missed := count(o.Missed, "message")
+	f := Finding{
 		Kind: "messages_skipped", Severity: Warning, VHost: o.VHost, Queue: o.Stream, Cause: "retention", Summary: overtakenSummary(o.VHost, o.Stream, o.Name),
-		Evidence: []string{fmt.Sprintf("It is not connected, and the stream no longer has the %s after its stored offset.", count(o.Missed, "message"))},
+		Evidence: []string{fmt.Sprintf("No consumer reads under this name, and the stream no longer has the %s after its stored offset.", missed)},
 		Remedy:   "Start the consumer, and raise the stream's max-age or max-length-bytes. If the name is no longer used, run warrenctl delete_stream_offset.",
 	}
+	if o.Connected {
+		f.Evidence = []string{fmt.Sprintf("It is connected, but the stream no longer has its next %s.", missed)}
+		f.Remedy = "Find out why the consumer is slow or has stopped reading, or raise the stream's max-age or max-length-bytes."
+	}
+	return f
 }
 
 func overtakenSummary(vhost, stream, name string) string {

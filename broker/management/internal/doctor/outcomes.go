@@ -52,7 +52,10 @@ func (f *Facts) outcomeFindings() (found, unproven []Finding) {
 		found = append(found, u.finding())
 	}
 	for _, o := range f.Overtaken {
-		found = append(found, o.finding())
+		x := o.finding()
+		if !slices.ContainsFunc(found, func(other Finding) bool { return other.Summary == x.Summary }) { // its node may have reported it too
+			found = append(found, x)
+		}
 	}
 
 	type subject struct {

@@ -27,6 +27,9 @@ func TestOutcomeFindings(t *testing.T) {
 	unserved := history(0, func(uint64) Sample { return Sample{Ready: 3} })
 	parked, filling := unserved, history(0, func(t uint64) Sample { return Sample{Ready: t, Published: t} })
 	parked.DeadLettersOf, filling.DeadLettersOf, filling.Name = "other", "q", "dlq"
+	skipped := refused(refusal.Delivery, refusal.Retention, "q", 1, 0)
+	skipped.Name = "n"
+	behind := []Overtaken{{VHost: skipped.VHost, Stream: "q", Name: "n", Missed: 5, Connected: true}}
 	shovel := func(cause string) []Link {
 		return []Link{{VHost: "/", Name: "s", Shovel: true, Queue: "q", Cause: cause}}
 	}
@@ -45,6 +48,7 @@ func TestOutcomeFindings(t *testing.T) {
 		"a new name each time":     {Facts{Refusals: scattered}, "clients_refused:access_refused"},
 		"overtaken while reading":  {Facts{Refusals: []Refusal{refused(refusal.Delivery, refusal.Retention, "q", 1, 0)}}, "messages_skipped:retention"},
 		"overtaken while offline":  {Facts{Overtaken: []Overtaken{{Stream: "q", Missed: 368}}}, "messages_skipped:retention"},
+		"overtaken once more":      {Facts{Refusals: []Refusal{skipped}, Overtaken: behind}, "messages_skipped:retention"},
 		"one hung worker":          {Facts{Consumers: []Consumer{hung}}, "consumers_not_acknowledging"},
 		"all workers hang":         {Facts{Consumers: []Consumer{hung}, Queues: []Queue{stuck}}, "consumers_not_acknowledging"},
 		"long jobs":                {Facts{Consumers: []Consumer{hung, worker(Consumer{Usual: 30 * s})}, Queues: []Queue{stuck}}, ""},

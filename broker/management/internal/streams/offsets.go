@@ -79,13 +79,20 @@ type NamedConsumer struct {
 	Name   string `json:"name"`
 	Offset int64  `json:"offset"` // -1 if the consumer starts at offset 0 and has processed nothing
 	Lag    uint64 `json:"lag"`    // the messages that the stream holds after Offset
+	Missed uint64 `json:"missed"` // the messages after Offset that retention has removed
+}
+
+// countedLag is a NamedConsumer from the stream's leader. Release 0.3.0 does not send Missed.
+type countedLag struct {
+	NamedConsumer
+	Missed *uint64 `json:"missed"`
 }
 
 // NamedConsumers returns the response to nodequery.StreamLags.
 func NamedConsumers(lags []leader.ConsumerLag, stream queue.ID) (list []NamedConsumer) {
 	for _, l := range lags {
 		if l.Queue == stream {
-			list = append(list, NamedConsumer{l.Name, int64(l.Offset), l.Lag})
+			list = append(list, NamedConsumer{l.Name, int64(l.Offset), l.Lag, l.Missed})
 		}
 	}
 	return list
@@ -103,21 +110,25 @@ func (s *Offsets) list(w http.ResponseWriter, r *http.Request, p api.Params) err
 	counted := s.countLags(r.Context(), q.ID, len(stored.Offsets))
 	list, b := make([]NamedConsumer, len(stored.Offsets)), stored.Bounds
 	for i, o := range stored.Offsets {
-		list[i] = NamedConsumer{o.Name, int64(o.Value), b.Next - min(max(leader.ResumeSeq(o.Value), b.First), b.Next)}
+		next := leader.ResumeSeq(o.Value)
+		list[i] = NamedConsumer{o.Name, int64(o.Value), b.Next - min(max(next, b.First), b.Next), queue.Distance(next, b.First)}
 		if c, ok := counted[o.Name]; ok && c.Offset == list[i].Offset {
 			list[i].Lag = min(list[i].Lag, c.Lag)
+			if c.Missed != nil {
+				list[i].Missed = min(list[i].Missed, *c.Missed)
+			}
 		}
 	}
 	return api.ReplyListBy(w, r, func(c *NamedConsumer) []string { return []string{c.Name} }, list)
 }
 
 // countLags returns the leader's counts by name. They are below the difference of offsets if a loss has left a gap in the stream.
-func (s *Offsets) countLags(ctx context.Context, q queue.ID, names int) map[string]NamedConsumer {
+func (s *Offsets) countLags(ctx context.Context, q queue.ID, names int) map[string]countedLag {
 	if names == 0 {
 		return nil
 	}
-	counted := make(map[string]NamedConsumer, names)
-	for _, c := range nodequery.Collect[NamedConsumer](ctx, s.Peers, nodequery.Request{Kind: nodequery.StreamLags, Queues: []queue.ID{q}}) {
+	counted := make(map[string]countedLag, names)
+	for _, c := range nodequery.Collect[countedLag](ctx, s.Peers, nodequery.Request{Kind: nodequery.StreamLags, Queues: []queue.ID{q}}) {
 		counted[c.Name] = c
 	}
 	return counted

@@ -54,7 +54,7 @@ func (s *Streams) Totals() (sum metrics.Streams) {
 	}
 	for _, l := range s.Lags() {
 		sum.NamedConsumers++
-		sum.MaxNamedLag = max(sum.MaxNamedLag, l.Lag)
+		sum.MaxNamedLag, sum.MaxNamedMissed = max(sum.MaxNamedLag, l.Lag), max(sum.MaxNamedMissed, l.Missed)
 	}
 	return sum
 }
