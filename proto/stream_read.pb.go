@@ -30,6 +30,7 @@ type StreamReadRequest struct {
 	From          uint64                 `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`                         // sequence number
 	MaxBytes      uint32                 `protobuf:"varint,4,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"` // approximate size of the read
 	Limit         uint32                 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`                       // the caller has memory for this many bytes, so the chunks must not be larger
+	Whole         bool                   `protobuf:"varint,6,opt,name=whole,proto3" json:"whole,omitempty"`                       // broker/queue's StreamBuffer.Whole; older nodes ignore it, and never send the wire form
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -99,13 +100,24 @@ func (x *StreamReadRequest) GetLimit() uint32 {
 	return 0
 }
 
+func (x *StreamReadRequest) GetWhole() bool {
+	if x != nil {
+		return x.Whole
+	}
+	return false
+}
+
 // broker/queue's StreamChunk, without its data.
 type StreamChunkHead struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
-	Count         uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
-	At            int64                  `protobuf:"zigzag64,3,opt,name=at,proto3" json:"at,omitempty"`
-	Size          uint32                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	First uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Count uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	At    int64                  `protobuf:"zigzag64,3,opt,name=at,proto3" json:"at,omitempty"`
+	Size  uint32                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`
+	// Only in wire form. The envelopes follow the chunk's data.
+	Entries       uint32 `protobuf:"varint,5,opt,name=entries,proto3" json:"entries,omitempty"`
+	Crc           uint32 `protobuf:"fixed32,6,opt,name=crc,proto3" json:"crc,omitempty"`
+	EnvelopesSize uint32 `protobuf:"varint,7,opt,name=envelopes_size,json=envelopesSize,proto3" json:"envelopes_size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,13 +180,35 @@ func (x *StreamChunkHead) GetSize() uint32 {
 	return 0
 }
 
+func (x *StreamChunkHead) GetEntries() uint32 {
+	if x != nil {
+		return x.Entries
+	}
+	return 0
+}
+
+func (x *StreamChunkHead) GetCrc() uint32 {
+	if x != nil {
+		return x.Crc
+	}
+	return 0
+}
+
+func (x *StreamChunkHead) GetEnvelopesSize() uint32 {
+	if x != nil {
+		return x.EnvelopesSize
+	}
+	return 0
+}
+
 type StreamReadReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Chunks        []*StreamChunkHead     `protobuf:"bytes,1,rep,name=chunks,proto3" json:"chunks,omitempty"`
-	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`       // the sequence number at which the next read starts
-	Needed        uint32                 `protobuf:"varint,3,opt,name=needed,proto3" json:"needed,omitempty"`   // if not 0, nothing is returned, because the first chunk needs this limit
-	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`        // the only field in the replies after the first
-	Removed       uint64                 `protobuf:"varint,5,opt,name=removed,proto3" json:"removed,omitempty"` // the messages from the request's position on that retention has removed; older nodes send 0
+	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`                            // the sequence number at which the next read starts
+	Needed        uint32                 `protobuf:"varint,3,opt,name=needed,proto3" json:"needed,omitempty"`                        // if not 0, nothing is returned, because the first chunk needs this limit
+	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`                             // the only field in the replies after the first
+	Removed       uint64                 `protobuf:"varint,5,opt,name=removed,proto3" json:"removed,omitempty"`                      // the messages from the request's position on that retention has removed; older nodes send 0
+	LastChunk     uint64                 `protobuf:"varint,6,opt,name=last_chunk,json=lastChunk,proto3" json:"last_chunk,omitempty"` // the first sequence number of the replica's newest chunk; older nodes send 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -240,6 +274,13 @@ func (x *StreamReadReply) GetData() []byte {
 func (x *StreamReadReply) GetRemoved() uint64 {
 	if x != nil {
 		return x.Removed
+	}
+	return 0
+}
+
+func (x *StreamReadReply) GetLastChunk() uint64 {
+	if x != nil {
+		return x.LastChunk
 	}
 	return 0
 }
@@ -360,24 +401,30 @@ var File_stream_read_proto protoreflect.FileDescriptor
 
 const file_stream_read_proto_rawDesc = "" +
 	"\n" +
-	"\x11stream_read.proto\x12\twarren.v1\"\x86\x01\n" +
+	"\x11stream_read.proto\x12\twarren.v1\"\x9c\x01\n" +
 	"\x11StreamReadRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x04R\x04from\x12\x1b\n" +
 	"\tmax_bytes\x18\x04 \x01(\rR\bmaxBytes\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\rR\x05limit\"a\n" +
+	"\x05limit\x18\x05 \x01(\rR\x05limit\x12\x14\n" +
+	"\x05whole\x18\x06 \x01(\bR\x05whole\"\xb4\x01\n" +
 	"\x0fStreamChunkHead\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x0e\n" +
 	"\x02at\x18\x03 \x01(\x12R\x02at\x12\x12\n" +
-	"\x04size\x18\x04 \x01(\rR\x04size\"\x9f\x01\n" +
+	"\x04size\x18\x04 \x01(\rR\x04size\x12\x18\n" +
+	"\aentries\x18\x05 \x01(\rR\aentries\x12\x10\n" +
+	"\x03crc\x18\x06 \x01(\aR\x03crc\x12%\n" +
+	"\x0eenvelopes_size\x18\a \x01(\rR\renvelopesSize\"\xbe\x01\n" +
 	"\x0fStreamReadReply\x122\n" +
 	"\x06chunks\x18\x01 \x03(\v2\x1a.warren.v1.StreamChunkHeadR\x06chunks\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x16\n" +
 	"\x06needed\x18\x03 \x01(\rR\x06needed\x12\x12\n" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x18\n" +
-	"\aremoved\x18\x05 \x01(\x04R\aremoved\"e\n" +
+	"\aremoved\x18\x05 \x01(\x04R\aremoved\x12\x1d\n" +
+	"\n" +
+	"last_chunk\x18\x06 \x01(\x04R\tlastChunk\"e\n" +
 	"\x11StreamSeekRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x12\n" +

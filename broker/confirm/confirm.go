@@ -30,6 +30,10 @@ type Receipt struct {
 	Admitted bool
 	// MustStore fails the publish if the queue no longer exists. By default such a publish is confirmed, as in RabbitMQ.
 	MustStore bool
+	// More says that the publisher adds another message at once, so the batch may wait briefly for it.
+	More bool
+	// EndsBatch keeps later messages out of this message's batch. In a stream, that ends a chunk.
+	EndsBatch bool
 }
 
 // Reservation is the memory for publishing one large message. A publisher that must not block acquires it before the publish. Only one

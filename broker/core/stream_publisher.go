@@ -40,6 +40,8 @@ type StreamPublisher struct {
 	Queue *topology.Queue // must not be changed
 	// StoredID is the highest publishing ID that was stored for the reference when the publisher was created, or 0.
 	StoredID uint64
+	// More is set by the caller while it publishes an entry that is not the last of its frame.
+	More bool
 
 	s          *Session // has the publisher's statistics and flow control state
 	reference  []byte
@@ -50,6 +52,7 @@ type StreamPublisher struct {
 	extensions queue.Extensions
 	outcomes   streamOutcomes
 	highest    uint64 // the highest ID that was sent
+	chunks     chunkRamp
 }
 
 // streamOutcomes counts a StreamPublisher's confirmed entries.
@@ -115,6 +118,7 @@ func (sp *StreamPublisher) Admit(ctx context.Context) error {
 	c := sp.s.c
 	c.watchFlow()
 	received := c.requestTime()
+	sp.chunks.beginFrame(received, sp.s.publishes.done.Load() == sp.s.publishes.sent)
 	if !c.cfg.Lease.Covers(received) {
 		sp.checkedAt = time.Time{}
 		if err := sp.s.awaitPublishLease(ctx, nil, received, true); err != nil {
@@ -158,6 +162,7 @@ func (sp *StreamPublisher) Publish(ctx context.Context, e *queue.StreamEntry, da
 
 func (sp *StreamPublisher) send(ctx context.Context, id uint64) error {
 	receipt := confirm.Receipt{Confirms: confirmedOutcomes{sp.s}, Tag: id, MayFail: true, MustStore: true}
+	receipt.More, receipt.EndsBatch = sp.More, sp.chunks.endsChunk(!sp.More)
 	sp.outcomes.inFlight.send()
 	err := sp.s.sendTo(ctx, sp.p.Route.Queues, &sp.p.Message, receipt)
 	if err != nil {

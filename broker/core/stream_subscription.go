@@ -147,19 +147,45 @@ func (k *StreamSubscription) Position() uint64 { return k.reader.Position() }
 // End returns the sequence number after the last committed message that the subscription knows of.
 func (k *StreamSubscription) End() uint64 { return k.reader.End() }
 
-// Read waits for messages and for memory, and passes the next chunks to encode, which must not keep them. The bytes that encode returns
-// count against the memory budget until Release.
+// Read waits for messages and for memory, and passes the next chunks to encode, which must not keep them. They are in message form. The
+// bytes that encode returns count against the memory budget until Release.
 func (k *StreamSubscription) Read(ctx context.Context, encode func([]queue.StreamChunk) (bytes int, err error)) error {
+	return k.read(ctx, false, func(read *queue.StreamBuffer) (bytes int, borrows bool, err error) {
+		bytes, err = encode(read.Chunks)
+		return bytes, false, err
+	})
+}
+
+// ChunkEncoder encodes the chunks of one read, and returns the memory of the result. If borrows is set, the result also refers to the
+// chunks' data, which then stays valid and counts against the memory budget until Release.
+type ChunkEncoder func(read *queue.StreamBuffer) (bytes int, borrows bool, err error)
+
+// ReadWhole is like Read, for whole chunks in either form. See queue.StreamBuffer.Whole.
+func (k *StreamSubscription) ReadWhole(ctx context.Context, encode ChunkEncoder) error {
+	return k.read(ctx, true, encode)
+}
+
+func (k *StreamSubscription) read(ctx context.Context, whole bool, encode ChunkEncoder) error {
 	if err := k.reader.Await(ctx); err != nil {
 		return err
 	}
+	k.memory.buffer.Whole = whole
 	err := k.memory.read(ctx, k.reader, encode)
 	k.noteRead(k.memory.buffer.Removed)
 	return err
 }
 
 // Release frees the memory of the encoded chunks.
-func (k *StreamSubscription) Release() { k.memory.holder.ReleaseAll() }
+func (k *StreamSubscription) Release() {
+	if m := &k.memory; m.lent != nil {
+		streamSpaces.Put(m.lent)
+		m.lent = nil
+	}
+	k.memory.holder.ReleaseAll()
+}
+
+// Abandon keeps borrowed data from being overwritten after Release. Call it if a write may still be in progress.
+func (k *StreamSubscription) Abandon() { k.memory.lent = nil }
 
 // Delivered counts messages that were sent to the client.
 func (k *StreamSubscription) Delivered(messages int) {
@@ -189,9 +215,9 @@ func (k *StreamSubscription) describe() ConsumerInfo {
 
 const (
 	// A read from a stream takes maxStreamRead bytes if the budget has room, and minStreamRead otherwise. Every consumer gets the memory for
-	// the smaller read without waiting.
+	// the smaller read without waiting. The larger one holds the chunk of a full batch.
 	minStreamRead = 3 << 10
-	maxStreamRead = 256 << 10
+	maxStreamRead = 320 << 10
 	// streamCopies counts the stored form of a chunk and its encoded form.
 	streamCopies = 2
 )
@@ -208,16 +234,17 @@ type readMemory struct {
 	overdraft atomic.Int64 // encoded bytes that exceeded both the reservation and the budget
 	buffer    queue.StreamBuffer
 	space     *[maxStreamRead]byte // from streamSpaces, or nil
+	lent      *[maxStreamRead]byte // the space of the previous read, while the encoded chunks refer to it
 
 	reserved, used int64 // of the current read
 }
 
-func (m *readMemory) read(ctx context.Context, reader leader.StreamReader, encode func([]queue.StreamChunk) (int, error)) error {
+func (m *readMemory) read(ctx context.Context, reader leader.StreamReader, encode ChunkEncoder) error {
 	if m.buffer.Stalled == nil {
 		m.buffer.Stalled = m.release
 	}
 	defer m.release()
-	m.buffer.Removed = 0
+	m.buffer.Removed, m.buffer.LastChunk = 0, 0
 	if err := m.reserve(ctx, streamCopies*minStreamRead, streamCopies*maxStreamRead); err != nil {
 		return err
 	}
@@ -231,6 +258,7 @@ func (m *readMemory) read(ctx context.Context, reader leader.StreamReader, encod
 		case m.used <= m.reserved:
 			return nil
 		case len(m.buffer.Chunks) > 0:
+			m.used -= streamCopies * int64(bytes)
 			return errReadFull
 		}
 		return m.reserve(ctx, m.used, m.used)
@@ -239,11 +267,28 @@ func (m *readMemory) read(ctx context.Context, reader leader.StreamReader, encod
 	if err := reader.Read(ctx, &m.buffer, int(maxBytes)); err != nil {
 		return err
 	}
-	bytes, err := encode(m.buffer.Chunks)
+	bytes, borrows, err := encode(&m.buffer)
+	if borrows {
+		bytes += m.lend()
+	}
 	if bytes > 0 {
 		m.holder.Arrive(1, int64(bytes), &m.overdraft)
 	}
 	return err
+}
+
+// lend keeps the data of the current read until Release, and returns the memory that it holds.
+func (m *readMemory) lend() (bytes int) {
+	bytes = int(m.used / streamCopies)
+	allocated := m.buffer.Allocated()
+	if m.space == nil || allocated == 0 {
+		return bytes
+	}
+	m.lent, m.space = m.space, nil
+	if allocated <= maxStreamRead { // all of it is in the space
+		bytes -= allocated
+	}
+	return bytes + maxStreamRead
 }
 
 // release frees the memory of the current read.

@@ -20,8 +20,8 @@ type StreamReader interface {
 	// stream has been deleted.
 	Await(ctx context.Context) error
 	// Read appends about maxBytes of chunks to into, and moves the position past them. It reads at least one entry, unless there is none.
-	// The first chunk starts before the position only if the position is inside a sub-batch. It starts later if retention has removed
-	// messages. Read waits while no replica is reachable.
+	// The first chunk starts before the position only with into.Whole, or if the position is inside a sub-batch. It starts later if
+	// retention has removed messages. Read waits while no replica is reachable.
 	Read(ctx context.Context, into *queue.StreamBuffer, maxBytes int) error
 	// End returns the sequence number after the last committed message that the reader knows of.
 	End() uint64

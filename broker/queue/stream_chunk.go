@@ -107,8 +107,11 @@ type StreamBuffer struct {
 	// Whole asks for whole chunks, starting with the one that contains the requested sequence number, and accepts the wire form. Otherwise
 	// the chunks are in message form, and the entries before that sequence number are removed.
 	Whole bool
+	// LastChunk is set by a reader, with Whole. It is the first sequence number of the newest chunk that the replica has, or 0 if unknown.
+	LastChunk uint64
 
-	space []byte // the current allocation; its length is the part in use
+	space     []byte // the current allocation; its length is the part in use
+	allocated int
 }
 
 // Alloc returns n bytes for chunk data. Their content is undefined.
@@ -120,9 +123,12 @@ func (b *StreamBuffer) Alloc(n int) ([]byte, error) {
 		b.space = make([]byte, 0, n)
 	}
 	used := len(b.space)
-	b.space = b.space[:used+n]
+	b.space, b.allocated = b.space[:used+n], b.allocated+n
 	return b.space[used : used+n : used+n], nil
 }
+
+// Allocated returns the number of bytes that Alloc has returned since Reuse.
+func (b *StreamBuffer) Allocated() int { return b.allocated }
 
 // Retain accounts for n bytes of cached memory that the chunks will refer to.
 func (b *StreamBuffer) Retain(n int) error {
@@ -135,7 +141,7 @@ func (b *StreamBuffer) Retain(n int) error {
 // Reuse empties the buffer, and lets later reads overwrite the data of its chunks. They use space first, which may be nil.
 func (b *StreamBuffer) Reuse(space []byte) {
 	clear(b.Chunks)
-	b.Chunks, b.space = b.Chunks[:0], space[:0]
+	b.Chunks, b.space, b.allocated = b.Chunks[:0], space[:0], 0
 }
 
 // Rest returns the part of the chunk that follows the current entry, without its time.

@@ -47,7 +47,11 @@ func (r *logReplica) ReadStream(id queue.ID, from uint64, into *queue.StreamBuff
 			return
 		}
 		for run := range q.Runs(from) {
-			run = run.From(from)
+			if into.Whole {
+				maxBytes = max(maxBytes, 1<<20)
+			} else {
+				run = run.From(from)
+			}
 			var c queue.StreamChunk
 			if c, err = queue.ReadChunk(r.Resident(run.Ref.Index), run.Ref.Ordinal, run.First, run.Count, maxBytes); err != nil {
 				return

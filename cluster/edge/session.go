@@ -56,6 +56,7 @@ type session struct {
 	flights        []*flight         // batches awaiting a response, in send order
 	seq            uint64            // sequence number of the last closed batch
 	linger         linger
+	frame          frameWait
 	link           *publishLink
 	disconnectedAt time.Time // time of the first link failure since the last response, or zero
 	silent         bool      // whether the publish timeout warning has been logged since the leader was lost
@@ -74,7 +75,7 @@ func newSession(e *Edge, t Target) *session {
 	}
 	id.Incarnation ^= uint64(t.Hops) << 56 // give each hop count's session its own ID; using the top byte avoids clashes with other epochs' IDs
 	s := &session{e: e, target: t, id: id, unconfirmed: unconfirmedLimit{limit: e.cfg.UnconfirmedBytes}, wake: make(chan struct{}, 1)}
-	s.linger.wake = s.signal
+	s.linger.wake, s.frame.expired = s.signal, s.endFrameWait
 	return s
 }
 
@@ -131,11 +132,17 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	s.builder.Add(to, m)
 	s.receipts = append(s.receipts, r)
 	s.bytes += size
-	if s.builder.Bytes() >= batchBytes {
+	if r.EndsBatch || s.builder.Bytes() >= batchBytes {
 		s.memory = memory
 		s.seal()
 	}
 	send := s.ready()
+	if send && r.More && len(s.sealed) == 0 {
+		send = false
+		s.frame.begin()
+	} else if send {
+		s.frame.end()
+	}
 	s.mu.Unlock()
 	if send {
 		s.signal()
@@ -144,6 +151,13 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 }
 
 func (s *session) signal() { wait.Signal(s.wake) }
+
+func (s *session) endFrameWait() {
+	s.mu.Lock()
+	s.frame.end()
+	s.mu.Unlock()
+	s.signal()
+}
 
 // seal closes the open batch. The caller holds mu.
 func (s *session) seal() {

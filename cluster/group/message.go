@@ -146,9 +146,20 @@ func (g *Group) logEncoded(ref queue.Ref) (encoded []byte, err error) {
 // at ref and has the sequence number first. If that message is inside a sub-batch, the chunk starts at the sub-batch's first record. The
 // chunk has at least one entry, and more only up to maxBytes. readRun returns how many of the count messages the chunk covers.
 func (g *Group) readRun(ref queue.Ref, first uint64, count uint32, at int64, into *queue.StreamBuffer, maxBytes int) (uint32, error) {
-	var chunk queue.StreamChunk
-	var pinned int
-	_, err := g.readBatch(ref.Index, func(whole []byte, parts *log.Parts) (used int, err error) {
+	chunk, pinned, err := g.runPrefix(ref, first, count, maxBytes)
+	if err != nil {
+		return 0, err
+	}
+	chunk.At = at
+	if err := appendChunk(into, chunk, pinned); err != nil {
+		return 0, err
+	}
+	return min(count, uint32(chunk.Next()-first)), nil
+}
+
+// runPrefix returns the chunk that readRun appends, without its time, and the size of the cached buffer that it points into.
+func (g *Group) runPrefix(ref queue.Ref, first uint64, count uint32, maxBytes int) (chunk queue.StreamChunk, pinned int, err error) {
+	_, err = g.readBatch(ref.Index, func(whole []byte, parts *log.Parts) (used int, err error) {
 		if parts != nil {
 			chunk, pinned, err = queue.ReadChunkPart(parts, ref.Ordinal, first, count, maxBytes)
 		} else {
@@ -158,13 +169,9 @@ func (g *Group) readRun(ref queue.Ref, first uint64, count uint32, at int64, int
 		return len(chunk.Data) + 4*int(chunk.Count), err
 	})
 	if err != nil {
-		return 0, fmt.Errorf("read entry %d: %w", ref.Index, err)
+		return chunk, 0, fmt.Errorf("read entry %d: %w", ref.Index, err)
 	}
-	chunk.At = at
-	if err := appendChunk(into, chunk, pinned); err != nil {
-		return 0, err
-	}
-	return min(count, uint32(chunk.Next()-first)), nil
+	return chunk, pinned, nil
 }
 
 // appendChunk adds a chunk that points into a cached buffer of the given size. It copies a chunk that is a small part of that buffer, so

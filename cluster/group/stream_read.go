@@ -22,11 +22,12 @@ const (
 	// runsPerLock is the number of runs that a read lists before it releases the state lock.
 	runsPerLock = 128
 	// chunkOverhead is the memory of a queue.StreamChunk. It counts toward the size of a read, because it can exceed that of a message.
-	chunkOverhead = 48
+	chunkOverhead = 80
 )
 
 // ReadStream appends about maxBytes of a stream to into, starting at the first message at or after a sequence number. It appends at least
-// one entry, unless this replica has applied none there. The first chunk starts before from only if from is inside a sub-batch.
+// one entry, unless this replica has applied none there. The first chunk starts before from only with into.Whole, or if from is
+// inside a sub-batch.
 //
 // ReadStream works on any replica, and may be called concurrently. If it fails, it has appended nothing. The error is ErrCannotServe,
 // ErrNoStream or an error of into.Reserve.
@@ -88,10 +89,13 @@ func (r *streamRead) read() error {
 		if failure != nil && at == failedAt {
 			return r.group.cannotServe(failure)
 		}
-		if len(runs) > 0 {
-			err = r.readRuns(runs)
-		} else {
+		switch {
+		case len(runs) == 0:
 			err = r.group.archive.Read(&segment, max(r.next, segment.First), r.into, r.left)
+		case r.into.Whole:
+			err = r.readWholeRuns(runs)
+		default:
+			err = r.readRuns(runs)
 		}
 		_, refused := errors.AsType[reserveError](err)
 		if refused || (err != nil && r.appended()) || (err == nil && len(runs) < runsPerLock) {
@@ -119,7 +123,9 @@ func (r *streamRead) locate(runs []queue.StreamRun) (queue.Segment, []queue.Stre
 	}
 	left := r.left
 	for run := range q.Runs(r.next) {
-		run = run.From(r.next)
+		if !r.into.Whole || run.Bytes > maxRereadBytes {
+			run = run.From(r.next)
+		}
 		runs = append(runs, run)
 		left -= int(run.Bytes) + chunkOverhead
 		if left <= 0 || len(runs) == runsPerLock {

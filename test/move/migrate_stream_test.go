@@ -151,7 +151,7 @@ func TestMigrateStreamWithItsOffsets(t *testing.T) {
 		}
 		got, times := copied.read(entries)
 		for i := range want {
-			if late := wantTimes[i] - times[i]; !reflect.DeepEqual(got[i], want[i]) || late < 0 || late > 100 { // Warren merges chunks within 100 ms
+			if !reflect.DeepEqual(got[i], want[i]) || times[i] != wantTimes[i] {
 				t.Fatalf("entry %d has offset %d and time %d, want %d and %d, or its content differs", i, got[i].Offset, times[i], want[i].Offset, wantTimes[i])
 			}
 		}

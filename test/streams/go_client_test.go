@@ -17,7 +17,7 @@ import (
 	"github.com/rabbitmq/rabbitmq-stream-go-client/pkg/stream"
 )
 
-// pause is longer than the interval whose messages Warren puts in one chunk.
+// pause separates the timestamps of two chunks.
 const pause = 150 * time.Millisecond
 
 var codecs = []stream.Compression{codec.None(), codec.Gzip(), codec.Snappy(), codec.Lz4(), codec.Zstd()}
@@ -55,7 +55,6 @@ func goStarts(t *testing.T, r route) {
 	between := time.Now().UnixMilli()
 	time.Sleep(pause)
 	c.publish(nil, numbered(1000, 1001))
-	time.Sleep(pause)
 	c.publish(nil, numbered(1001, 1002))
 	stats, err := c.StreamStats(c.name)
 	check(t, err)

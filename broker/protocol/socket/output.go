@@ -26,6 +26,7 @@ type Output struct {
 	client  *core.Client
 	timeout time.Duration
 	err     error
+	vector  net.Buffers // of the current vectored write; a local variable would be allocated
 }
 
 var outputs = sync.Pool{New: func() any { return new(Output) }}
@@ -93,4 +94,39 @@ func (o *Output) Packets(encoded []byte) {
 	}
 	o.Flush()
 	o.write(encoded)
+}
+
+// Vector is like Packets, for packets that are spread over several slices. It may overwrite the elements of parts.
+func (o *Output) Vector(parts [][]byte) {
+	_, vectored := o.conn.(*net.TCPConn) // on other connections, each part would be a write of its own
+	for len(parts) > 0 {
+		n, size := 1, len(parts[0])
+		for ; vectored && n < len(parts) && size+len(parts[n]) <= maxKeptBytes; n++ {
+			size += len(parts[n])
+		}
+		if n > 1 {
+			o.writeVector(parts[:n], size)
+		} else {
+			o.Packets(parts[0])
+		}
+		parts = parts[n:]
+	}
+}
+
+func (o *Output) writeVector(parts [][]byte, size int) {
+	o.Flush()
+	if o.err != nil {
+		return
+	}
+	err := o.conn.SetWriteDeadline(time.Now().Add(o.timeout))
+	if err == nil {
+		o.vector = parts
+		_, err = o.vector.WriteTo(o.conn)
+	}
+	if err != nil {
+		o.err = fmt.Errorf("write %d bytes: %w", size, err)
+		return
+	}
+	o.client.Sent(size)
+	o.Now = time.Now()
 }

@@ -69,7 +69,7 @@ func TestReplayDoesNotAllocatePerMessage(t *testing.T) {
 			l := r.streams.log(r.Queue("/", "s").ID)
 			for range measuredFrames + 1 {
 				l.chunks = append(l.chunks, entryChunk(l.next, frameEntries))
-				l.next += frameEntries + 1 // the gap keeps the chunks apart
+				l.next += frameEntries
 			}
 		})
 		c.subscribe(first, 0, "filter.0", "red", "match-unfiltered", "true")

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// fakeStreams keeps streams in memory, with one chunk per entry. It is the core's Publisher, Alarms and stream services.
+// fakeStreams keeps streams in memory, and ends chunks where an idle edge ends batches. It is the core's Publisher, Alarms and stream services.
 type fakeStreams struct {
 	core.StreamTracking // the methods that the front end does not use
 	core.StreamGroups
@@ -32,10 +32,28 @@ type fakeStreams struct {
 
 type fakeLog struct {
 	chunks    []queue.StreamChunk
+	open      bool // the next entry joins the last chunk
 	next      uint64
 	offsets   map[string]uint64
 	sequences map[string]uint64
 	declared  map[string]uint64 // generations
+}
+
+func (l *fakeLog) add(entry []byte, count uint32) {
+	if !l.open {
+		l.chunks = append(l.chunks, queue.StreamChunk{First: l.next, At: time.Now().UnixNano()})
+	}
+	c := &l.chunks[len(l.chunks)-1]
+	c.Data, c.Count = append(c.Data, entry...), c.Count+count
+	l.next, l.open = l.next+uint64(count), true
+}
+
+// closed returns the chunks that readers can see.
+func (l *fakeLog) closed() []queue.StreamChunk {
+	if l.open {
+		return l.chunks[:len(l.chunks)-1]
+	}
+	return l.chunks
 }
 
 // update changes the state and wakes all waiters.
@@ -83,9 +101,9 @@ func (f *fakeStreams) Publish(_ context.Context, to []queue.ID, m *queue.Message
 			return
 		case len(e.Publisher) == 0 || !known || e.ID > highest:
 			l.sequences[string(e.Publisher)] = e.ID
-			l.chunks = append(l.chunks, queue.StreamChunk{First: l.next, Count: uint32(max(e.Records, 1)), At: time.Now().UnixNano(), Data: data})
-			l.next += uint64(max(e.Records, 1))
+			l.add(data, uint32(max(e.Records, 1)))
 		}
+		l.open = l.open && r.More && !r.EndsBatch
 		r.Notify(nil)
 	}
 	f.update(func() {
@@ -174,7 +192,8 @@ func (r *fakeReader) Seek(_ context.Context, start leader.Start) error {
 func (r *fakeReader) Await(ctx context.Context) error {
 	for {
 		r.f.mu.Lock()
-		ready, changed := r.position < r.l.next, r.f.changed
+		chunks := r.l.closed()
+		ready, changed := len(chunks) > 0 && r.position < chunks[len(chunks)-1].Next(), r.f.changed
 		r.f.mu.Unlock()
 		if ready {
 			return nil
@@ -189,7 +208,7 @@ func (r *fakeReader) Await(ctx context.Context) error {
 
 func (r *fakeReader) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes int) error {
 	r.f.mu.Lock()
-	chunks, stalled, changed := r.l.chunks, r.f.stalled, r.f.changed
+	chunks, stalled, changed := r.l.closed(), r.f.stalled, r.f.changed
 	r.f.mu.Unlock()
 	if stalled {
 		into.Stalled()
@@ -203,11 +222,13 @@ func (r *fakeReader) Read(ctx context.Context, into *queue.StreamBuffer, maxByte
 		if c.Next() <= r.position || maxBytes <= 0 {
 			continue
 		}
-		if err := into.Retain(len(c.Data)); err != nil && len(into.Chunks) == 0 {
+		data, err := into.Alloc(len(c.Data))
+		if err != nil && len(into.Chunks) == 0 {
 			return err
 		} else if err != nil {
 			break
 		}
+		c.Data, into.LastChunk = append(data[:0], c.Data...), chunks[len(chunks)-1].First
 		into.Chunks, r.position, maxBytes = append(into.Chunks, c), c.Next(), maxBytes-len(c.Data)
 	}
 	return nil

@@ -134,8 +134,7 @@ func (m *member) seek(ctx context.Context, spec frame.OffsetSpec) error {
 	for temporary(err) && wait.Sleep(ctx, seekRetry) {
 		err = m.s.stream.Seek(ctx, start)
 	}
-	m.s.wanted = spec.Offset
-	m.s.notePosition()
+	m.s.noteStart(spec)
 	return err
 }
 

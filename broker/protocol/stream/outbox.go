@@ -13,12 +13,13 @@ import (
 )
 
 // outputBytes is the approximate memory of an output in the writer's queue.
-const outputBytes = 64
+const outputBytes = 88
 
 // output is one or more encoded frames.
 type output struct {
 	frames  []byte
 	pooled  *buffer         // if set, it holds the frames, and is freed after the write
+	parts   [][]byte        // the frames of a delivery
 	written chan<- struct{} // set for deliveries; signaled after the write
 }
 
@@ -51,8 +52,10 @@ func (o *outbox) close() <-chan struct{} {
 }
 
 func (o *outbox) Encode(out *socket.Output, item *output) {
-	if item.written == nil || !o.closed.Load() {
+	if item.written == nil {
 		out.Packets(item.frames)
+	} else if !o.closed.Load() {
+		out.Vector(item.parts)
 	}
 }
 

@@ -46,9 +46,8 @@ func TestB7PublishedBytesSurvive(t *testing.T) {
 		large := strings.Repeat("0123456789", 90_000)
 		c.publish(entry(0, "\xff not AMQP"), entry(0, ""), entry(7, large))
 		c.expectConfirms(0, 0, 7)
-		c.subscribe(first, 2)
-		c.expectChunk(0, "\xff not AMQP", "")
-		c.expectChunk(2, large)
+		c.subscribe(first, 1)
+		c.expectChunk(0, "\xff not AMQP", "", large)
 	})
 }
 
@@ -149,10 +148,8 @@ func TestB9SubBatches(t *testing.T) {
 		}
 		equal(t, r.stored("s"), 4)
 		c.subscribe(offset(1), 1)
-		d := c.expectChunk(0, string(batch.Data))
+		d := c.expectChunk(0, string(batch.Data), "d")
 		equal(t, bytes.HasPrefix(d.Data, batch.AppendTo(nil)), true)
-		c.send(&frame.Credit{Credit: 1})
-		c.expectChunk(3, "d")
 	})
 }
 

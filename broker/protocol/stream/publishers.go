@@ -201,6 +201,7 @@ func (p *publisher) publish(ctx context.Context, m *frame.Publish) error {
 	err := p.stream.Admit(ctx)
 	for rest := *m; err == nil && rest.Next(&e); {
 		entry := queue.StreamEntry{ID: e.ID, Filter: e.Filter, HasFilter: e.HasFilter, Records: e.Records, Codec: e.Codec, Uncompressed: e.Uncompressed}
+		p.stream.More = len(rest.Entries) > 0
 		if e.Batch {
 			err = p.stream.PublishBatch(ctx, &entry, e.Data)
 		} else {

@@ -292,7 +292,7 @@ func (c *client) expectDropped(stream string) {
 	c.expect(&frame.MetadataUpdate{Code: frame.Unavailable, Stream: stream})
 }
 
-// store publishes messages one second apart, so that each is delivered in its own chunk.
+// store publishes messages one second apart, each as a chunk of its own.
 func (c *client) store(messages ...string) {
 	c.t.Helper()
 	for _, data := range messages {

@@ -127,7 +127,8 @@ func TestB14Statistics(t *testing.T) {
 			c.expect(&frame.StreamStatsResponse{Code: frame.OK, Stats: want})
 		}
 		expect(-1, -1, -1)
-		c.publish(entry(1, "a"), gzipBatch(2, "b", "c"))
+		c.publish(entry(1, "a"))
+		c.publish(gzipBatch(2, "b", "c"))
 		c.expectConfirms(1, 2)
 		expect(0, 1, 2)
 		c.expectCode(&frame.StreamStats{Stream: "missing"}, frame.NoStream)
@@ -216,21 +217,27 @@ func TestB15SuperStreamMembersHaveTheirPartitionsIndex(t *testing.T) {
 }
 
 func TestB18Filters(t *testing.T) {
-	run(t, func(t *testing.T, r *rig) {
+	inBothForms(t, func(t *testing.T, r *rig, archive func()) {
 		p := r.publisher("")
-		for _, value := range []string{"red", "blue", "green", "", "red"} {
-			e := entry(0, value)
-			e.Filter, e.HasFilter = []byte(value), value != ""
-			p.publish(e)
+		for _, values := range [][]string{{"red"}, {"green", "blue"}, {"green"}, {""}, {"red"}} {
+			var entries []frame.PublishEntry
+			for _, value := range values {
+				e := entry(0, value)
+				e.Filter, e.HasFilter = []byte(value), value != ""
+				entries = append(entries, e)
+			}
+			p.publish(entries...)
 		}
+		archive()
 		c := r.connect()
 		c.subscribe(first, 10, "filter.0", "red", "filter.1", "blue", "match-unfiltered", "false")
-		c.expectChunk(0, "red", "blue")
-		c.expectChunk(4, "red")
+		c.expectChunk(0, "red")
+		c.expectChunk(1, "green", "blue")
+		c.expectChunk(5, "red")
 		c = r.connect()
 		c.subscribe(first, 10, "filter.0", "blue", "match-unfiltered", "true")
-		c.expectChunk(1, "blue")
-		c.expectChunk(3, "")
+		c.expectChunk(1, "green", "blue")
+		c.expectChunk(4, "")
 		c.expectNothing()
 	})
 }
@@ -242,14 +249,15 @@ func entryChunk(first uint64, count int) queue.StreamChunk {
 
 func TestB20ChunksHaveConsecutiveOffsetsAndALimitedSize(t *testing.T) {
 	var e chunkEncoder
-	must(e.encode(frame.Deliver{Version: 1}, []queue.StreamChunk{entryChunk(1, 2), entryChunk(3, frame.MaxChunkEntries), entryChunk(1<<40+1, 1)}))
+	chunks := []queue.StreamChunk{entryChunk(1, 2), entryChunk(3, frame.MaxChunkEntries+1), entryChunk(1<<40+1, 1)}
+	must(e.encode(frame.Deliver{Version: 1}, &queue.StreamBuffer{Chunks: chunks}))
 	var got []uint64
 	for _, f := range e.frames {
 		_, m, err := frame.Parse(e.buffer.bytes[f.start+frame.SizeBytes : f.end])
 		d := must(m, err).(*frame.Deliver)
 		got = append(got, d.First, uint64(d.Entries))
 	}
-	equal(t, got, []uint64{0, frame.MaxChunkEntries, frame.MaxChunkEntries, 2, 1 << 40, 1})
+	equal(t, got, []uint64{0, 2, 2, frame.MaxChunkEntries, frame.MaxChunkEntries + 2, 1, 1 << 40, 1})
 }
 
 func TestB20ACorruptChunkEndsTheSubscription(t *testing.T) {
@@ -300,21 +308,5 @@ func TestListingsAndStatistics(t *testing.T) {
 		c.Close()
 		synctest.Wait()
 		equal(t, gauges(), []int64{0, 0, 0})
-	})
-}
-
-func TestEachSubBatchHasItsOwnChunk(t *testing.T) {
-	run(t, func(t *testing.T, r *rig) {
-		p, batch := r.publisher(""), gzipBatch(0, "x", "y")
-		p.publish(entry(0, "a"), entry(0, "b"), batch, batch, entry(0, "c"))
-		p.expectConfirms(0, 0, 0, 0, 0)
-		c := r.connect()
-		c.subscribe(first, 2)
-		c.expectChunk(0, "a", "b")
-		c.expectChunk(2, string(batch.Data))
-		time.Sleep(2 * holdTime) // the subscription releases its chunks, and reads them again
-		c.send(&frame.Credit{Credit: 2})
-		c.expectChunk(4, string(batch.Data))
-		c.expectChunk(6, "c")
 	})
 }

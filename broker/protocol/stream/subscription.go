@@ -39,7 +39,8 @@ type subscription struct {
 
 	// Used only by the subscription's goroutine.
 	chunks  chunkEncoder
-	wanted  uint64 // the offset that the client asked for, or 0
+	parts   [][]byte // of the current write
+	wanted  uint64   // the offset that the client asked for, or 0
 	written chan struct{}
 
 	credit    credit
@@ -54,12 +55,23 @@ type subscription struct {
 func newSubscription(c *conn, stream *core.StreamSubscription, m *frame.Subscribe) *subscription {
 	s := &subscription{
 		c: c, id: m.Subscription, stream: stream, subscribed: m.Start, properties: m.Properties,
-		wanted: m.Start.Offset, written: make(chan struct{}, 1),
+		written: make(chan struct{}, 1),
 	}
 	s.chunks.filter = newValueFilter(m.Properties)
+	s.chunks.limits = chunkLimits{int(c.client.Info.FrameMax), mishandlesSubBatches(c.client.Info.ClientProperties)}
 	s.credit.init(int(m.Credit))
-	s.notePosition()
+	s.noteStart(m.Start)
 	return s
+}
+
+// noteStart must follow each move to a start position. As in RabbitMQ, an offset starts with the whole chunk that contains it, and the
+// client drops the earlier messages. Clients drop nothing for other kinds of start.
+func (s *subscription) noteStart(spec frame.OffsetSpec) {
+	s.wanted, s.chunks.from = spec.Offset, s.stream.Position()
+	if spec.Type == frame.OffsetAbsolute {
+		s.chunks.from = 0
+	}
+	s.notePosition()
 }
 
 func (s *subscription) run(ctx context.Context) {
@@ -109,15 +121,18 @@ func (s *subscription) deliver(ctx context.Context) error {
 		if err := s.awaitPermit(ctx, nil); err != nil {
 			return err
 		}
-		err := s.stream.Read(ctx, encode)
+		err := s.stream.ReadWhole(ctx, encode)
 		unsent := s.chunks.frames
 		if err == nil {
 			unsent, err = s.sendChunks(ctx, unsent)
 		}
+		if err == errHeld {
+			s.chunks.from = unsent[0].first + 1
+		}
 		s.chunks.reset()
 		s.stream.Release()
 		if err == errHeld {
-			err = s.stream.Rewind(ctx, unsent[0].first+1)
+			err = s.stream.Rewind(ctx, s.chunks.from)
 		}
 		if err != nil {
 			return err
@@ -126,18 +141,14 @@ func (s *subscription) deliver(ctx context.Context) error {
 	}
 }
 
-func (s *subscription) encode(chunks []queue.StreamChunk) (bytes int, err error) {
+func (s *subscription) encode(read *queue.StreamBuffer) (bytes int, borrows bool, err error) {
 	header := frame.Deliver{Version: 1, Subscription: s.id}
 	if s.c.subscriptions.deliverVersion2.Load() {
 		header.Version = 2
 	}
-	end := s.stream.End()
-	if len(chunks) > 0 {
-		end = max(end, chunks[len(chunks)-1].Next())
-		header.Committed = end - 2 // the offset of the last message
-	}
-	s.end.Store(end)
-	return s.chunks.encode(header, chunks)
+	s.end.Store(s.stream.End())
+	bytes, err = s.chunks.encode(header, read)
+	return bytes, s.chunks.borrows, err
 }
 
 // sendChunks writes the frames as credit allows, and returns those that it did not write.
@@ -158,7 +169,7 @@ func (s *subscription) sendChunks(ctx context.Context, frames []encodedChunk) ([
 		if n == 0 {
 			continue
 		}
-		if err := s.write(s.chunks.buffer.bytes[frames[0].start:frames[n-1].end]); err != nil {
+		if err := s.write(frames[:n]); err != nil {
 			return frames, err
 		}
 		s.stream.Delivered(records)
@@ -169,15 +180,18 @@ func (s *subscription) sendChunks(ctx context.Context, frames []encodedChunk) ([
 	return nil, nil
 }
 
-func (s *subscription) write(frames []byte) error {
-	if err := s.send(output{frames: frames, written: s.written}, 0); err != nil {
+func (s *subscription) write(frames []encodedChunk) error {
+	s.parts = s.chunks.appendParts(s.parts[:0], frames)
+	if err := s.send(output{parts: s.parts, written: s.written}, 0); err != nil {
 		return err
 	}
 	select {
 	case <-s.written:
+		clear(s.parts)
 		return nil
 	case <-s.c.subscriptions.closing:
-		s.chunks.buffer = nil // the writer may still use the buffer
+		s.chunks.buffer, s.parts = nil, nil // the writer may still use the memory
+		s.stream.Abandon()
 		return errStopped
 	}
 }

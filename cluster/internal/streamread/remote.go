@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -46,15 +48,17 @@ type remote struct {
 type request struct {
 	from            uint64
 	maxBytes, limit int
+	whole           bool
 }
 
 // response is immutable.
 type response struct {
-	chunks  []queue.StreamChunk
-	bytes   int
-	next    uint64
-	removed uint64
-	needed  int // if not 0, the request's limit was too low
+	chunks    []queue.StreamChunk
+	bytes     int
+	next      uint64
+	removed   uint64
+	lastChunk uint64
+	needed    int // if not 0, the request's limit was too low
 }
 
 // sharedRead is one request on behalf of all cursors that want the same messages.
@@ -76,6 +80,9 @@ func (r *remote) read(ctx context.Context, from uint64, into *queue.StreamBuffer
 	wanted, reserved := max(maxBytes, sizes.large), 0
 	if !sizes.replaying {
 		maxBytes, wanted = min(maxBytes, tailBytes), 0
+		if into.Whole { // the chunks of a busy stream are all large, and each would take two requests
+			wanted = sizes.large
+		}
 	}
 	for {
 		if err := retain(into, wanted-reserved); err != nil {
@@ -86,7 +93,7 @@ func (r *remote) read(ctx context.Context, from uint64, into *queue.StreamBuffer
 		if reserved == 0 {
 			fetch = r.fetchShared
 		}
-		resp, err := fetch(ctx, request{from, maxBytes, reserved + unreservedBytes})
+		resp, err := fetch(ctx, request{from, maxBytes, reserved + unreservedBytes, into.Whole})
 		if err != nil {
 			return 0, err
 		}
@@ -101,7 +108,7 @@ func (r *remote) read(ctx context.Context, from uint64, into *queue.StreamBuffer
 		if resp.bytes > maxBytes+unreservedBytes {
 			sizes.large = resp.bytes
 		}
-		into.Chunks, into.Removed = append(into.Chunks, resp.chunks...), resp.removed
+		into.Chunks, into.Removed, into.LastChunk = append(into.Chunks, resp.chunks...), resp.removed, resp.lastChunk
 		return resp.next, nil
 	}
 }
@@ -144,7 +151,7 @@ func (r *remote) fetch(ctx context.Context, req request) (resp response, err err
 	timeout := responseTimeout + time.Duration(req.limit)*time.Second/minBytesPerSecond
 	err = r.tryReplicas(ctx, timeout, func(ctx context.Context, client pb.StreamReadClient) error {
 		stream, err := client.Read(ctx, &pb.StreamReadRequest{
-			Group: r.group, Queue: uint64(r.id), From: req.from, MaxBytes: uint32(req.maxBytes), Limit: uint32(req.limit)})
+			Group: r.group, Queue: uint64(r.id), From: req.from, MaxBytes: uint32(req.maxBytes), Limit: uint32(req.limit), Whole: req.whole})
 		if err == nil {
 			resp, err = receive(req, stream.Recv)
 		}
@@ -165,9 +172,12 @@ func receive(req request, recv func() (*pb.StreamReadReply, error)) (response, e
 		}
 		return response{needed: needed}, nil
 	}
-	resp, data := response{next: first.Next, removed: first.Removed}, first.Data
+	resp, data := response{next: first.Next, removed: first.Removed, lastChunk: first.LastChunk}, first.Data
 	for _, head := range first.Chunks {
-		resp.bytes += int(head.Size)
+		resp.bytes += int(head.Size) + int(head.EnvelopesSize)
+		if head.Entries > math.MaxUint16 || (head.Entries > 0 && !req.whole) {
+			return response{}, errMalformed
+		}
 	}
 	if resp.bytes > req.limit || len(data) > resp.bytes || resp.next <= req.from {
 		return response{}, errMalformed
@@ -183,12 +193,25 @@ func receive(req request, recv func() (*pb.StreamReadReply, error)) (response, e
 		}
 		data = append(data, piece.Data...)
 	}
-	resp.chunks = make([]queue.StreamChunk, len(first.Chunks))
-	for i, head := range first.Chunks {
-		resp.chunks[i] = queue.StreamChunk{First: head.First, Count: head.Count, At: head.At, Data: data[:head.Size:head.Size]}
+	resp.chunks, err = cutChunks(first.Chunks, data)
+	return resp, err
+}
+
+// cutChunks divides the data of a response among its chunks. It verifies those in wire form, which reach the client unparsed.
+func cutChunks(heads []*pb.StreamChunkHead, data []byte) ([]queue.StreamChunk, error) {
+	chunks := make([]queue.StreamChunk, len(heads))
+	for i, head := range heads {
+		c := queue.StreamChunk{First: head.First, Count: head.Count, At: head.At, Data: data[:head.Size:head.Size]}
 		data = data[head.Size:]
+		if head.Entries > 0 {
+			c.Entries, c.CRC, c.Envelopes = uint16(head.Entries), head.Crc, data[:head.EnvelopesSize:head.EnvelopesSize]
+			if crc32.ChecksumIEEE(c.Data) != c.CRC {
+				return nil, errMalformed
+			}
+		}
+		chunks[i], data = c, data[head.EnvelopesSize:]
 	}
-	return resp, nil
+	return chunks, nil
 }
 
 func (r *remote) seek(ctx context.Context, t time.Time, end uint64) (seq uint64, err error) {

@@ -33,6 +33,16 @@ func endOf(r Replica, id queue.ID) (next uint64) {
 	return next
 }
 
+// lastChunkOf returns the first sequence number of the replica's newest chunk, or 0.
+func lastChunkOf(r Replica, id queue.ID) (seq uint64) {
+	r.Locked(func(s *queue.State) {
+		if q := s.Queue(id); q != nil {
+			_, seq, _ = q.Bounds()
+		}
+	})
+	return seq
+}
+
 // removedBetween tells how much of a jump in the sequence numbers is due to retention.
 func removedBetween(r Replica, id queue.ID, from, to uint64) (messages uint64) {
 	if to <= from {
@@ -87,6 +97,9 @@ func (s *Streams) readLocal(group uint64, id queue.ID, from uint64, into *queue.
 		switch n := len(into.Chunks); {
 		case n > before: // if a later chunk has failed, the next read reports that
 			into.Removed = removedBetween(r, id, from, into.Chunks[before].First)
+			if into.Whole {
+				into.LastChunk = lastChunkOf(r, id)
+			}
 			return into.Chunks[n-1].Next(), nil
 		case err != nil:
 			return 0, err

@@ -33,6 +33,7 @@ func (s *server) Read(r *pb.StreamReadRequest, stream grpc.ServerStreamingServer
 	id, limit := queue.ID(r.Queue), int(r.Limit)
 	buffer := s.streams.NewBuffer(stream.Context(), id)
 	defer buffer.Close()
+	buffer.Whole = r.Whole
 	reserve, needed := buffer.Reserve, 0
 	buffer.Reserve = func(bytes int) error {
 		if total := buffer.Used() + bytes; total > limit+overreadBytes {
@@ -51,7 +52,8 @@ func (s *server) Read(r *pb.StreamReadRequest, stream grpc.ServerStreamingServer
 		return status.Error(codes.Unavailable, err.Error())
 	}
 	return send(buffer.Chunks, next, limit, func(reply *pb.StreamReadReply) error {
-		reply.Removed, buffer.Removed = buffer.Removed, 0 // only in the first reply
+		reply.Removed, reply.LastChunk = buffer.Removed, buffer.LastChunk
+		buffer.Removed, buffer.LastChunk = 0, 0 // only in the first reply
 		return stream.Send(reply)
 	})
 }
@@ -60,27 +62,33 @@ func (s *server) Read(r *pb.StreamReadRequest, stream grpc.ServerStreamingServer
 func send(chunks []queue.StreamChunk, next uint64, limit int, sendReply func(*pb.StreamReadReply) error) error {
 	reply, total := &pb.StreamReadReply{Next: next}, 0
 	for i, c := range chunks {
-		if total+len(c.Data) > limit {
+		size := len(c.Data) + len(c.Envelopes)
+		if total+size > limit {
 			if i == 0 {
-				return sendReply(&pb.StreamReadReply{Needed: uint32(len(c.Data))})
+				return sendReply(&pb.StreamReadReply{Needed: uint32(size)})
 			}
 			reply.Next, chunks = c.First, chunks[:i]
 			break
 		}
-		total += len(c.Data)
-		reply.Chunks = append(reply.Chunks, &pb.StreamChunkHead{First: c.First, Count: c.Count, At: c.At, Size: uint32(len(c.Data))})
+		total += size
+		reply.Chunks = append(reply.Chunks, &pb.StreamChunkHead{
+			First: c.First, Count: c.Count, At: c.At, Size: uint32(len(c.Data)),
+			Entries: uint32(c.Entries), Crc: c.CRC, EnvelopesSize: uint32(len(c.Envelopes)),
+		})
 	}
 	reply.Data = make([]byte, 0, min(total, pieceBytes))
 	for _, c := range chunks {
-		for data := c.Data; len(data) > 0; {
-			if len(reply.Data) == pieceBytes {
-				if err := sendReply(reply); err != nil {
-					return err
+		for _, data := range [...][]byte{c.Data, c.Envelopes} {
+			for len(data) > 0 {
+				if len(reply.Data) == pieceBytes {
+					if err := sendReply(reply); err != nil {
+						return err
+					}
+					reply = &pb.StreamReadReply{Data: reply.Data[:0]} // Send has encoded the reply, so its buffer is free
 				}
-				reply = &pb.StreamReadReply{Data: reply.Data[:0]} // Send has encoded the reply, so its buffer is free
+				n := min(len(data), pieceBytes-len(reply.Data))
+				reply.Data, data = append(reply.Data, data[:n]...), data[n:]
 			}
-			n := min(len(data), pieceBytes-len(reply.Data))
-			reply.Data, data = append(reply.Data, data[:n]...), data[n:]
 		}
 	}
 	return sendReply(reply)

@@ -24,7 +24,7 @@ const (
 type Deliver struct {
 	Version      uint16
 	Subscription uint8
-	Committed    uint64 // version 2 only: an offset in the stream's last committed chunk
+	Committed    uint64 // version 2 only: the first offset of the stream's last committed chunk
 
 	Type      uint8 // ChunkMessages, unless the chunk holds tracking data
 	Entries   uint16
@@ -40,7 +40,7 @@ func (*Deliver) Key() Key { return KeyDeliver }
 // fields verifies the checksum when it decodes.
 func (m *Deliver) fields(c *coder) {
 	if !c.decoding {
-		c.b = append(m.appendHeader(c.b, m.Data), m.Data...)
+		c.b = append(m.appendFields(c.b, len(m.Data), crc32.ChecksumIEEE(m.Data)), m.Data...)
 		return
 	}
 	number(c, &m.Subscription)
@@ -60,8 +60,8 @@ func (m *Deliver) fields(c *coder) {
 	}
 }
 
-// appendHeader appends the fields between the frame's version and the entries.
-func (m *Deliver) appendHeader(b, data []byte) []byte {
+// appendFields appends the fields between the frame's version and the entries.
+func (m *Deliver) appendFields(b []byte, dataBytes int, crc uint32) []byte {
 	be := binary.BigEndian
 	b = append(b, m.Subscription)
 	if m.Version == 2 {
@@ -69,11 +69,12 @@ func (m *Deliver) appendHeader(b, data []byte) []byte {
 	}
 	b = be.AppendUint32(be.AppendUint16(append(b, chunkMagic, m.Type), m.Entries), m.Records)
 	b = be.AppendUint64(be.AppendUint64(be.AppendUint64(b, uint64(m.Timestamp)), chunkEpoch), m.First)
-	b = be.AppendUint32(be.AppendUint32(b, crc32.ChecksumIEEE(data)), uint32(len(data)))
+	b = be.AppendUint32(be.AppendUint32(b, crc), uint32(dataBytes))
 	return be.AppendUint64(b, 0) // no trailer, no Bloom filter, and three reserved bytes
 }
 
-func (m *Deliver) headerBytes() int {
+// HeaderBytes returns the length of the frame without its entries.
+func (m *Deliver) HeaderBytes() int {
 	if m.Version == 2 {
 		return MaxDeliverHeader
 	}
@@ -81,12 +82,20 @@ func (m *Deliver) headerBytes() int {
 }
 
 // Begin appends space for the frame's header. The caller appends the entries and calls Finish, so that the entries are copied only once.
-func (m *Deliver) Begin(dst []byte) []byte { return append(dst, make([]byte, m.headerBytes())...) }
+func (m *Deliver) Begin(dst []byte) []byte { return append(dst, make([]byte, m.HeaderBytes())...) }
 
 // Finish fills in the header of a frame that was started with Begin. It ignores m.Data.
 func (m *Deliver) Finish(frame []byte) {
-	m.appendHeader(begin(frame[:0], KeyDeliver, m.Version), frame[m.headerBytes():])
-	finish(frame, 0)
+	data := frame[m.HeaderBytes():]
+	m.AppendHeader(frame[:0], len(data), crc32.ChecksumIEEE(data))
+}
+
+// AppendHeader appends the frame up to its entries, given their size and their CRC-32. It ignores m.Data.
+func (m *Deliver) AppendHeader(dst []byte, dataBytes int, crc uint32) []byte {
+	start := len(dst)
+	dst = m.appendFields(begin(dst, KeyDeliver, m.Version), dataBytes, crc)
+	binary.BigEndian.PutUint32(dst[start:], uint32(len(dst)-start-SizeBytes+dataBytes))
+	return dst
 }
 
 // The types of chunks. RabbitMQ delivers tracking data only to a subscription with the property chunk_selector=all. A chunk of tracking

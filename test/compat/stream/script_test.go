@@ -17,7 +17,7 @@ import (
 	. "github.com/warrenmq/warren/test/streamclient"
 )
 
-// pause is longer than the interval whose messages Warren puts in one chunk. It is also the wait for frames that must not come.
+// pause separates the timestamps of two chunks. It is also the wait for frames that must not come.
 const pause = 150 * time.Millisecond
 
 // script is one run of a scenario. In names and transcripts, $ stands for the scenario's name prefix.
