@@ -130,6 +130,8 @@ func (d *Definitions) Apply(ctx context.Context, c topology.Command) (topology.R
 			return topology.Result{}, err
 		}
 		return d.declareExchange(ctx, c)
+	case topology.CreateSuperStream:
+		return d.createSuperStream(ctx, c)
 	case topology.Bind:
 		return d.bind(ctx, c)
 	default:

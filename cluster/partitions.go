@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -9,6 +11,35 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/meta"
 )
+
+// createSuperStream spreads the partitions over the queue groups, and creates them there.
+func (d *Definitions) createSuperStream(ctx context.Context, c topology.CreateSuperStream) (topology.Result, error) {
+	c.Partitions = slices.Clone(c.Partitions)
+	placed := make(partitionCounts)
+	for i, p := range c.Partitions {
+		locator, size, _ := d.placementOptions(new(c.Queue(p)))
+		group, err := d.placeReplicated(ctx, locator, size, placed)
+		if err != nil {
+			return topology.Result{}, err
+		}
+		c.Partitions[i].Group = group
+		placed[group]++
+	}
+	r, err := d.apply(ctx, c)
+	if err != nil {
+		return r, err
+	}
+	err = forEach(slices.Values(r.Changes), func(change topology.Change) error {
+		if change.Kind != topology.QueueAdded {
+			return nil
+		}
+		return d.configure(ctx, change.Queue) // if this fails, the reconciler configures the partition later
+	})
+	if err != nil {
+		return r, fmt.Errorf("super stream %q was created but is not ready yet: %w", c.Name, err)
+	}
+	return r, nil
+}
 
 // partitionCounts holds the number of a super stream's partitions in each queue group.
 //

@@ -215,7 +215,7 @@ func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 }
 
 // forEach runs the callback for each queue, with bounded concurrency, and returns the first error.
-func forEach(queues iter.Seq[queue.ID], do func(queue.ID) error) error {
+func forEach[Q any](queues iter.Seq[Q], do func(Q) error) error {
 	var running sync.WaitGroup
 	var failed atomic.Pointer[error]
 	slots := make(chan struct{}, reconcileAtOnce)

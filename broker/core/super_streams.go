@@ -30,7 +30,8 @@ type SuperStreamSpec struct {
 	Arguments   map[string]string // of each partition; see StreamAdmin.Create
 }
 
-// Create creates the exchange, the partitions and their bindings. After a failure, it deletes what it has created.
+// Create creates the exchange, the partitions and their bindings. From level 5, they appear together. Below that, it deletes what it has
+// created after a failure.
 func (ss SuperStreams) Create(ctx context.Context, spec SuperStreamSpec) error {
 	s := ss.Session
 	spec, err := ss.validate(spec)
@@ -51,7 +52,11 @@ func (ss SuperStreams) Create(ctx context.Context, spec SuperStreamSpec) error {
 	if err := ss.checkNamesAreFree(&spec); err != nil {
 		return cmp.Or(s.c.awaitVisible(ctx), err)
 	}
-	return s.c.PaceChanges(ctx, 1+2*len(spec.Partitions), func(ctx context.Context) error { return ss.create(ctx, &spec, args) })
+	create := ss.createStepwise
+	if ss.atomic() {
+		create = ss.createAtomically
+	}
+	return s.c.PaceChanges(ctx, 1+2*len(spec.Partitions), func(ctx context.Context) error { return create(ctx, &spec, args) })
 }
 
 // validate returns the spec with clean names.
@@ -107,7 +112,7 @@ func (ss SuperStreams) checkNamesAreFree(spec *SuperStreamSpec) error {
 	})
 }
 
-func (ss SuperStreams) create(ctx context.Context, spec *SuperStreamSpec, args map[string]any) error {
+func (ss SuperStreams) createStepwise(ctx context.Context, spec *SuperStreamSpec, args map[string]any) error {
 	s := ss.Session
 	exchange := topology.Exchange{Name: spec.Name, Type: topology.Direct, Durable: true, Arguments: topology.Arguments{topology.SuperStreamArgument: true}}
 	isNew, err := s.DeclareExchange(ctx, exchange)
@@ -159,11 +164,12 @@ func (ss SuperStreams) Delete(ctx context.Context, name string) error {
 	}
 	var partitions []string
 	var notSuperStream error
+	var serial uint64
 	err := ss.readBindings(ctx, name, func(x *topology.Exchange, toStreams []*topology.Binding) {
 		for _, b := range toStreams {
 			partitions = append(partitions, b.Destination)
 		}
-		notSuperStream = topology.CheckSuperStream(x, toStreams)
+		serial, notSuperStream = x.Serial, topology.CheckSuperStream(x, toStreams)
 	})
 	if err != nil {
 		return err
@@ -171,6 +177,9 @@ func (ss SuperStreams) Delete(ctx context.Context, name string) error {
 	slices.Sort(partitions)
 	if err := cmp.Or(ss.checkManagement(name, partitions), notSuperStream); err != nil {
 		return err
+	}
+	if ss.atomic() {
+		return ss.deleteAtomically(ctx, name, serial, partitions)
 	}
 	return ss.remove(ctx, name, partitions)
 }
@@ -290,15 +299,28 @@ func (ss SuperStreams) Route(ctx context.Context, name, key string) (streams []s
 		return nil, err
 	}
 	route := c.cfg.Routes.Route(c.Info.VHost, name, key, nil, &view)
-	if route.Exchange == nil {
-		return nil, topology.ExchangeNotFound(c.Info.VHost, name)
+	if route.Exchange == nil { // this node may be behind, or cut off
+		if err := ss.readBindings(ctx, name, func(*topology.Exchange, []*topology.Binding) {}); err != nil {
+			return nil, err
+		}
+		if err := c.awaitVisible(ctx); err != nil {
+			return nil, err
+		}
+		route = c.cfg.Routes.Route(c.Info.VHost, name, key, nil, &view)
 	}
-	c.cfg.Definitions.View(func(t *topology.Topology) {
+	err = c.view(func(t *topology.Topology) error {
+		if route.Exchange == nil || (name != "" && t.Exchange(c.Info.VHost, name) == nil) { // routes follow the definitions after a moment
+			return topology.ExchangeNotFound(c.Info.VHost, name)
+		}
 		for _, id := range route.Queues {
 			if q := t.QueueByID(id); q != nil && q.Stream() {
 				streams = append(streams, q.Name)
 			}
 		}
+		return nil
 	})
+	if err != nil {
+		return nil, err
+	}
 	return ss.permitted(streams, auth.Write)
 }

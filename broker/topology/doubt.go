@@ -30,6 +30,8 @@ func (d Doubt) Affects(t *Topology, c Command) bool {
 		}
 		v := t.vhosts[c.Queue.VHost]
 		return len(d) > 0 && v != nil && t.checkQueueLimits(v, c) != nil
+	case CreateSuperStream:
+		return len(d) > 0 && slices.ContainsFunc(c.Steps(), func(step Command) bool { return d.Affects(t, step) })
 	case Bind:
 		return !c.Binding.ToExchange && d.Named(t, c.Binding.VHost, c.Binding.Destination)
 	case Unbind:

@@ -38,6 +38,8 @@ const (
 	kindSetPausedParameter
 	kindPauseLink
 	kindOrderBindings
+	kindCreateSuperStream
+	kindDeleteSuperStream
 )
 
 // EncodeCommand encodes a command for the meta group's log: a version byte, the kind, and the fields in order. Argument
@@ -116,6 +118,10 @@ func EncodeCommand(c Command) []byte {
 	case OrderBindings:
 		w.begin(kindOrderBindings)
 		w.orderBindings(c)
+	case CreateSuperStream:
+		w.createSuperStream(c)
+	case DeleteSuperStream:
+		w.deleteSuperStream(c)
 	case Unbind:
 		w.begin(kindUnbind, c.Binding.VHost)
 		w.binding(&c.Binding)
@@ -191,6 +197,10 @@ func (r *reader) command() Command {
 		return Bind{Binding: r.binding(r.string()), Connection: r.string()}
 	case kindOrderBindings:
 		return r.orderBindings()
+	case kindCreateSuperStream:
+		return r.createSuperStream()
+	case kindDeleteSuperStream:
+		return r.deleteSuperStream()
 	case kindUnbind:
 		return Unbind{Binding: r.binding(r.string()), Connection: r.string()}
 	default:

@@ -27,6 +27,9 @@ func (l Limits) Attach(c Command) Command {
 	case DeclareQueue:
 		c.Max = l.Queues
 		return c
+	case CreateSuperStream:
+		c.Limits = Limits{Exchanges: l.Exchanges, Queues: l.Queues}
+		return c
 	default:
 		return c
 	}

@@ -168,6 +168,10 @@ func (t *Topology) Apply(c Command) (Result, error) {
 		return t.bind(c)
 	case OrderBindings:
 		return t.orderBindings(c)
+	case CreateSuperStream:
+		return t.createSuperStream(c)
+	case DeleteSuperStream:
+		return t.deleteSuperStream(c)
 	case Unbind:
 		return t.unbind(c)
 	default:

@@ -248,6 +248,7 @@ func TestDeleteSuperStreamRefusesOtherExchanges(t *testing.T) {
 
 func TestB16AFailedCreationIsUndone(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
+		r.SetLevel(level.Fourth)
 		r.OnApply = func(_ context.Context, c topology.Command) error {
 			if b, ok := c.(topology.Bind); ok && b.Binding.Destination == "b" {
 				return leader.ErrUnavailable

@@ -174,6 +174,14 @@ func growthOf(t *topology.Topology, c topology.Command) growth {
 		if x := &c.Exchange; t.Exchange(x.VHost, x.Name) == nil {
 			return growth{x.VHost, "exchange", exchangeBytes(x)}
 		}
+	case topology.CreateSuperStream:
+		if t.Exchange(c.VHost, c.Name) == nil {
+			total := growth{vhost: c.VHost, object: "super stream"}
+			for _, step := range c.Steps() {
+				total.bytes += growthOf(t, step).bytes
+			}
+			return total
+		}
 	case topology.Bind:
 		if b := &c.Binding; !t.Bound(b) {
 			return growth{b.VHost, "binding", bindingBytes(b)}
