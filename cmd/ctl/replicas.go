@@ -26,7 +26,7 @@ const groupsShared = "Queues are replicated in queue groups, so the change appli
 func replicaCommands() []*command {
 	return []*command{
 		quorumStatus("quorum_status [--vhost <vhost>] <queue>", inQueues, "Shows the Raft state and log position of each replica of a queue"),
-		quorumStatus("stream_status [--vhost <vhost>] [--tracking] <stream>", inStreams, "Shows the Raft state and log position of each replica of a stream"),
+		quorumStatus("stream_status [--vhost <vhost>] [--tracking] <stream>", inStreams, "Shows a stream's replicas and offsets"),
 		changeReplica("add_member [--vhost <vhost>] <queue> <node> [--membership <promotable|voter>]", inQueues, http.MethodPost,
 			"replicas/add", "Adds a replica of a queue on a node", "Adding a replica for queue %s on node %s..."),
 		changeReplica("add_replica [--vhost <vhost>] <stream> <node>", inStreams, http.MethodPost, "replicas/add",
@@ -74,19 +74,30 @@ func quorumStatus(use string, of programs, short string) *command {
 			if tracking {
 				return printTrackingStatus(c, args[0])
 			}
-			var rows []row
-			if err := c.node.Get(c.ctx, control.Path("queues", "quorum", c.vhost, args[0], "status"), &rows); err != nil {
-				return replicaFailure(c, err, args[0])
+			if of == inStreams {
+				return printStreamStatus(c, args[0])
+			}
+			rows, err := replicaRows(c, args[0])
+			if err != nil {
+				return err
 			}
 			return c.out.rows(statusColumns(), rows)
 		},
 	}
 	if of == inStreams {
+		cmd.long = "A replica's `offset` is empty while it lacks committed messages. The other offsets and `segments` are the writer's. " +
+			"Every format except the default also has the columns of `quorum_status`."
 		cmd.flags = func(f *pflag.FlagSet) {
 			f.BoolVar(&tracking, "tracking", false, "show the stored offsets and publishing IDs instead")
 		}
 	}
 	return cmd
+}
+
+// replicaRows returns the rows of quorum_status.
+func replicaRows(c *call, queue string) (rows []row, err error) {
+	err = c.node.Get(c.ctx, control.Path("queues", "quorum", c.vhost, queue, "status"), &rows)
+	return rows, replicaFailure(c, err, queue)
 }
 
 // replicaFailure translates a refused replica change to RabbitMQ's wording.
