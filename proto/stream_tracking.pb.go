@@ -417,6 +417,8 @@ type TrackingReply struct {
 	First         uint64                 `protobuf:"varint,5,opt,name=first,proto3" json:"first,omitempty"`
 	LastChunk     uint64                 `protobuf:"varint,6,opt,name=last_chunk,json=lastChunk,proto3" json:"last_chunk,omitempty"`
 	Next          uint64                 `protobuf:"varint,7,opt,name=next,proto3" json:"next,omitempty"`
+	Unused        uint64                 `protobuf:"varint,13,opt,name=unused,proto3" json:"unused,omitempty"`   // sequence numbers between the newest message and next
+	Loading       bool                   `protobuf:"varint,14,opt,name=loading,proto3" json:"loading,omitempty"` // a restore or a copy is under way
 	Offsets       []*TrackingPosition    `protobuf:"bytes,8,rep,name=offsets,proto3" json:"offsets,omitempty"`
 	Publishers    []*TrackingPosition    `protobuf:"bytes,9,rep,name=publishers,proto3" json:"publishers,omitempty"`
 	Decisions     []*TrackingDecision    `protobuf:"bytes,10,rep,name=decisions,proto3" json:"decisions,omitempty"` // one for each member of the report
@@ -509,6 +511,20 @@ func (x *TrackingReply) GetNext() uint64 {
 		return x.Next
 	}
 	return 0
+}
+
+func (x *TrackingReply) GetUnused() uint64 {
+	if x != nil {
+		return x.Unused
+	}
+	return 0
+}
+
+func (x *TrackingReply) GetLoading() bool {
+	if x != nil {
+		return x.Loading
+	}
+	return false
 }
 
 func (x *TrackingReply) GetOffsets() []*TrackingPosition {
@@ -967,7 +983,7 @@ const file_stream_tracking_proto_rawDesc = "" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x1c\n" +
 	"\treference\x18\x03 \x01(\fR\treference\"\x11\n" +
-	"\x0fTrackingDrained\"\xe0\x03\n" +
+	"\x0fTrackingDrained\"\x92\x04\n" +
 	"\rTrackingReply\x12\x1e\n" +
 	"\n" +
 	"leadership\x18\x01 \x01(\x04R\n" +
@@ -981,7 +997,9 @@ const file_stream_tracking_proto_rawDesc = "" +
 	"\x05first\x18\x05 \x01(\x04R\x05first\x12\x1d\n" +
 	"\n" +
 	"last_chunk\x18\x06 \x01(\x04R\tlastChunk\x12\x12\n" +
-	"\x04next\x18\a \x01(\x04R\x04next\x125\n" +
+	"\x04next\x18\a \x01(\x04R\x04next\x12\x16\n" +
+	"\x06unused\x18\r \x01(\x04R\x06unused\x12\x18\n" +
+	"\aloading\x18\x0e \x01(\bR\aloading\x125\n" +
 	"\aoffsets\x18\b \x03(\v2\x1b.warren.v1.TrackingPositionR\aoffsets\x12;\n" +
 	"\n" +
 	"publishers\x18\t \x03(\v2\x1b.warren.v1.TrackingPositionR\n" +

@@ -29,7 +29,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type StreamTrackingClient interface {
-	// Call serves one request while the receiver holds the group's Raft lease. Every request may be repeated.
+	// Call serves one request while the receiver holds the group's Raft lease. Every request may be repeated. It fails with
+	// FAILED_PRECONDITION if the response depends on data that a restore or a copy has yet to load.
 	Call(ctx context.Context, in *TrackingRequest, opts ...grpc.CallOption) (*TrackingReply, error)
 	// Drain is called by a leader. It returns when the entries that the receiver has accepted for a publisher reference are applied.
 	Drain(ctx context.Context, in *TrackingDrain, opts ...grpc.CallOption) (*TrackingDrained, error)
@@ -67,7 +68,8 @@ func (c *streamTrackingClient) Drain(ctx context.Context, in *TrackingDrain, opt
 // All implementations must embed UnimplementedStreamTrackingServer
 // for forward compatibility.
 type StreamTrackingServer interface {
-	// Call serves one request while the receiver holds the group's Raft lease. Every request may be repeated.
+	// Call serves one request while the receiver holds the group's Raft lease. Every request may be repeated. It fails with
+	// FAILED_PRECONDITION if the response depends on data that a restore or a copy has yet to load.
 	Call(context.Context, *TrackingRequest) (*TrackingReply, error)
 	// Drain is called by a leader. It returns when the entries that the receiver has accepted for a publisher reference are applied.
 	Drain(context.Context, *TrackingDrain) (*TrackingDrained, error)

@@ -93,7 +93,10 @@ func (c *Client) AddBlocked(bytes int64) {
 }
 
 // SetReading must be called before and after each read of the socket, so that only the client's own delays count as a stall.
-func (c *Client) SetReading(reading bool) { c.buffer.memory.SetReading(reading) }
+func (c *Client) SetReading(reading bool) {
+	c.input.reading.Store(reading)
+	c.buffer.memory.SetReading(reading)
+}
 
 // AwaitMemory waits until the node's memory budget has granted the client's reservations. It fails only if ctx ends. During the wait it
 // calls Attend, which may close any of the client's sessions.

@@ -77,6 +77,8 @@ type Client struct {
 
 	annotationBytes int // annotation bytes sent since limitAnnotations last waited; used only by the client's goroutine
 
+	input inputState // read by any goroutine
+
 	cleanupAdmitted bool // set by PaceCleanup, so that Close does not wait for admission again
 
 	// Used by any goroutine.

@@ -118,6 +118,8 @@ func Classify(err error) *Error {
 		kind, text = PreconditionFailed, resource(err)+" in use"
 	case errors.Is(err, leader.ErrNotEmpty):
 		kind, text = PreconditionFailed, resource(err)+" not empty"
+	case errors.Is(err, leader.ErrStreamLoading):
+		text = resource(err) + " is being restored or copied; try again afterward"
 	case errors.Is(err, leader.ErrUnavailable), errors.Is(err, leader.ErrNotLeading), errors.Is(err, context.DeadlineExceeded):
 		text = "failed to perform operation on " + resource(err) + " due to timeout"
 	}

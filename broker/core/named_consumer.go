@@ -57,9 +57,12 @@ func (k *Subscriber) resume(ctx context.Context) error {
 	c := k.session.c
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
-	offset, ok, err := c.cfg.Streams.Tracking.Offset(ctx, k.Queue.ID, k.StreamName)
-	k.resumed = ok
-	if err == nil && !ok {
+	var offset uint64
+	err := whenLoaded(ctx, func() (err error) {
+		offset, k.resumed, err = c.cfg.Streams.Tracking.Offset(ctx, k.Queue.ID, k.StreamName)
+		return err
+	})
+	if err == nil && !k.resumed {
 		offset, err = k.storeStart(ctx)
 	}
 	if errors.Is(err, leader.ErrStreamLimit) {
@@ -210,6 +213,9 @@ func (n *namedSubscription) Settled(ctx context.Context) error {
 		return nil
 	}
 	offset, _, err := n.tracking.Offset(ctx, n.queue, n.name) // the read waits for the stores
+	if errors.Is(err, leader.ErrStreamLoading) {              // only the read was refused
+		err = nil
+	}
 	if failure := n.failure.Load(); err == nil && failure != nil && offset != offsetOf(submitted) {
 		err = *failure
 	}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
@@ -21,7 +22,8 @@ type oneOffset struct {
 	offset uint64
 	found  bool
 	err    error
-	stale  bool // the next call of Bounds misses the last message
+	stale  bool      // the next call of Bounds misses the last message
+	loaded time.Time // when a restore of the stream ends
 }
 
 func (o *oneOffset) StoreOffset(_ queue.ID, _ string, offset uint64, done func(error)) {
@@ -34,6 +36,9 @@ func (o *oneOffset) StoreOffset(_ queue.ID, _ string, offset uint64, done func(e
 }
 
 func (o *oneOffset) Offset(context.Context, queue.ID, string) (uint64, bool, error) {
+	if time.Now().Before(o.loaded) {
+		return 0, false, leader.ErrStreamLoading
+	}
 	return o.offset, o.found, nil
 }
 
@@ -43,7 +48,7 @@ func (o *oneOffset) Bounds(context.Context, queue.ID) (leader.StreamBounds, erro
 		o.stale = false
 		return leader.StreamBounds{First: 1, LastChunk: 1, Next: 3}, nil
 	}
-	return leader.StreamBounds{First: 1, LastChunk: 1, Next: 4}, nil
+	return leader.StreamBounds{First: 1, LastChunk: 1, Next: 4, Loading: time.Now().Before(o.loaded)}, nil
 }
 
 func withNamedConsumer(t *testing.T, run func(f *fixture, o *oneOffset, consume func() (*core.Consumer, error))) {
@@ -134,6 +139,34 @@ func TestStreamClientsSeeNoOffsetBeforeANamedConsumerHasProcessedAMessage(t *tes
 		}
 		if offset, ok, err := queries.Offset(f.ctx, "s", "app"); offset != math.MaxUint64 || !ok || err != nil {
 			t.Errorf("Offset = %d, %v, %v; want the -1 that the stream client has stored", offset, ok, err)
+		}
+	})
+}
+
+func TestConsumersWaitForARestoreUnlessTheirStartIsFixed(t *testing.T) {
+	withNamedConsumer(t, func(f *fixture, o *oneOffset, consumeNamed func() (*core.Consumer, error)) {
+		o.loaded = time.Now().Add(time.Hour)
+		for start, refused := range map[any]bool{"next": true, "last": true, "1h": true, "first": false, int64(9): false} {
+			_, err := f.session.Consume(f.ctx, "s", core.ConsumeOptions{Prefetch: 1, Arguments: map[string]any{"x-stream-offset": start}}, f)
+			if (err != nil) != refused || (refused && !strings.Contains(core.Classify(err).Text, "being restored")) {
+				t.Errorf("start %v: %v", start, err)
+			}
+		}
+		if _, err := consumeNamed(); !errors.Is(err, leader.ErrStreamLoading) || o.found {
+			t.Errorf("a named consumer got %v, and has stored its start: %v", err, o.found)
+		}
+		o.loaded, o.offset, o.found = time.Now().Add(time.Second), 1, true
+		if _, err := consumeNamed(); err != nil || o.offset != 1 {
+			t.Errorf("after a short restore: %v, with the offset %d", err, o.offset)
+		}
+	})
+}
+
+func TestAStreamConsumerMayHaveItsOwnTimeout(t *testing.T) {
+	withNamedConsumer(t, func(f *fixture, _ *oneOffset, _ func() (*core.Consumer, error)) {
+		k, err := f.session.Consume(f.ctx, "s", core.ConsumeOptions{Prefetch: 1, Arguments: map[string]any{"x-consumer-timeout": int32(7000)}}, f)
+		if err != nil || k.CurrentTimeout() != 7*time.Second {
+			t.Errorf("got %v, want a timeout of 7 s", err)
 		}
 	})
 }

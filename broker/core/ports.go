@@ -174,7 +174,8 @@ type StreamReaders interface {
 }
 
 // StreamTracking stores the offsets of named consumers, and reads those of consumers and publishers. A read sees every publish that was
-// confirmed before it, and every earlier StoreOffset on this node.
+// confirmed before it, and every earlier StoreOffset on this node. While a restore or a copy has yet to load what a method would report, it
+// fails at once with leader.ErrStreamLoading. Bounds reports that state instead.
 type StreamTracking interface {
 	// StoreOffset does not block. The stores of one node take effect in order. done may be nil, must not block, and may run before
 	// StoreOffset returns. If a later store of the same name replaces this one, done gets nil at once. Failures are logged and counted.

@@ -2,16 +2,60 @@ package core
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
-// AwaitStreamEntries waits until the entries that this node has accepted for a publisher reference have their outcomes.
+// AwaitStreamEntries waits until the entries that have reached this node for a publisher reference have their outcomes. That includes
+// entries that are still unread, for example behind an alarm or a quota, because their client may have gone.
 func (b *Broker) AwaitStreamEntries(ctx context.Context, stream queue.ID, reference string) error {
-	return b.namedPublishers.await(ctx, publisherName{stream, reference})
+	name := publisherName{stream, reference}
+	if err := b.namedPublishers.awaitInput(ctx, name); err != nil {
+		return err
+	}
+	return b.namedPublishers.await(ctx, name)
+}
+
+// inputState lets other goroutines see whether a connection is behind with its input.
+type inputState struct {
+	reading  atomic.Bool // the connection's goroutine is in a socket read
+	querying atomic.Bool // it is querying a publishing ID, so it has handled all earlier frames and cannot read on
+}
+
+// A connection has no unread input once it has been found in idleSamples socket reads, because a read of waiting data takes microseconds.
+// The samples need not be consecutive, so a busy publisher passes too. They span enough time for the client's kernel to send the data that
+// a full receive window has held back.
+const (
+	idleSamples        = 10
+	idleSampleInterval = 5 * time.Millisecond
+)
+
+// awaitInput waits until the connection of a reference's latest publisher has handled its waiting input, or the publisher is closed.
+// Earlier publishers are fenced.
+func (ps *namedPublishers) awaitInput(ctx context.Context, name publisherName) error {
+	var latest *entriesInFlight
+	ps.mu.Lock()
+	for _, e := range ps.byName[name] {
+		if !e.fenced {
+			latest = e
+		}
+	}
+	ps.mu.Unlock()
+	for idle := 0; latest != nil && idle < idleSamples && !latest.isClosed() && !latest.input.querying.Load(); {
+		if !wait.Sleep(ctx, idleSampleInterval) {
+			return fmt.Errorf("the connection of publisher '%s' has unread input: %w", name.reference, ctx.Err())
+		}
+		if latest.input.reading.Load() {
+			idle++
+		}
+	}
+	return nil
 }
 
 // namedPublishers lists the node's named stream publishers. A closed publisher stays until its entries have their outcomes, because the
@@ -28,23 +72,29 @@ type publisherName struct {
 
 // entriesInFlight counts the entries of one named publisher. Its methods do nothing for nil, which stands for an unnamed publisher.
 type entriesInFlight struct {
-	owner *namedPublishers
-	name  publisherName
-	sent  atomic.Uint64
+	owner      *namedPublishers
+	name       publisherName
+	generation uint64
+	input      *inputState // of the publisher's connection
+	sent       atomic.Uint64
 
 	// Guarded by owner.mu.
 	done    uint64
 	closed  bool
+	fenced  bool          // this node has declared a later generation
 	changed chan struct{} // closed when done changes; nil if nothing waits
 }
 
-func (ps *namedPublishers) add(name publisherName) *entriesInFlight {
+func (ps *namedPublishers) add(name publisherName, generation uint64, input *inputState) *entriesInFlight {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.byName == nil {
 		ps.byName = make(map[publisherName][]*entriesInFlight)
 	}
-	e := &entriesInFlight{owner: ps, name: name}
+	e := &entriesInFlight{owner: ps, name: name, generation: generation, input: input}
+	for _, other := range ps.byName[name] {
+		other.fenced, e.fenced = other.fenced || other.generation < generation, e.fenced || generation < other.generation
+	}
 	ps.byName[name] = append(ps.byName[name], e)
 	return e
 }
@@ -78,6 +128,12 @@ func (e *entriesInFlight) pending(sent uint64) <-chan struct{} {
 		e.changed = make(chan struct{})
 	}
 	return e.changed
+}
+
+func (e *entriesInFlight) isClosed() bool {
+	e.owner.mu.Lock()
+	defer e.owner.mu.Unlock()
+	return e.closed
 }
 
 // send counts an entry.

@@ -70,7 +70,7 @@ func (o *streamOutcomes) Confirmed(ids []uint64, err error) {
 	o.inFlight.finish(len(ids))
 }
 
-// NewStreamPublisher returns a publisher, which the caller must close. It fails while a resource alarm blocks the stream.
+// NewStreamPublisher returns a publisher, which the caller must close. A resource alarm blocks only its entries.
 func (c *Client) NewStreamPublisher(ctx context.Context, stream string, o StreamPublisherOptions) (*StreamPublisher, error) {
 	q, err := c.usableStream(ctx, stream, auth.Write)
 	if err != nil {
@@ -87,22 +87,21 @@ func (c *Client) NewStreamPublisher(ctx context.Context, stream string, o Stream
 	if err != nil {
 		return nil, err
 	}
-	if err := sp.s.checkAlarms(ctx, nil, sp.p.Route.Queues, true); err != nil {
-		sp.s.Close()
-		return nil, err
-	}
 	sp.s.targets.add(sp.p.Route.Queues)
 	if o.Reference == "" {
 		return sp, nil
 	}
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
-	sp.generation, sp.StoredID, err = c.cfg.Streams.Tracking.DeclarePublisher(ctx, q.ID, o.Reference)
+	err = whenLoaded(ctx, func() (err error) {
+		sp.generation, sp.StoredID, err = c.cfg.Streams.Tracking.DeclarePublisher(ctx, q.ID, o.Reference)
+		return err
+	})
 	if err != nil {
 		sp.s.Close()
 		return nil, aboutQueue(q.VHost, q.Name, err)
 	}
-	sp.outcomes.inFlight = c.b.namedPublishers.add(publisherName{q.ID, o.Reference})
+	sp.outcomes.inFlight = c.b.namedPublishers.add(publisherName{q.ID, o.Reference}, sp.generation, &c.input)
 	return sp, nil
 }
 

@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/warrenmq/warren/broker/auth"
@@ -36,12 +37,12 @@ func (sq *StreamQueries) query(ctx context.Context, stream string, call func(con
 	}
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
-	return aboutQueue(q.VHost, q.Name, call(ctx, q))
+	return aboutQueue(q.VHost, q.Name, whenLoaded(ctx, func() error { return call(ctx, q) }))
 }
 
 func (sq *StreamQueries) tracking() StreamTracking { return sq.Session.c.cfg.Streams.Tracking }
 
-// Bounds returns the range of a stream's messages.
+// Bounds returns the range of a stream's messages. During a restore, it covers those that are loaded.
 func (sq *StreamQueries) Bounds(ctx context.Context, stream string) (b leader.StreamBounds, err error) {
 	err = sq.query(ctx, stream, func(ctx context.Context, q *topology.Queue) (err error) {
 		b, err = sq.tracking().Bounds(ctx, q.ID)
@@ -54,6 +55,9 @@ func (sq *StreamQueries) Bounds(ctx context.Context, stream string) (b leader.St
 // in flight under that reference, also from closed connections. Otherwise, the client could reuse their IDs for new messages, which the
 // stream would then drop as duplicates.
 func (sq *StreamQueries) Sequence(ctx context.Context, stream, reference string) (id uint64, err error) {
+	input := &sq.Session.c.input
+	input.querying.Store(true)
+	defer input.querying.Store(false)
 	err = sq.query(ctx, stream, func(ctx context.Context, q *topology.Queue) (err error) {
 		if err := sq.Session.c.b.namedPublishers.await(ctx, publisherName{q.ID, reference}); err != nil {
 			return fmt.Errorf("%w: publisher '%s' has unconfirmed entries: %w", leader.ErrUnavailable, reference, err)
@@ -111,7 +115,7 @@ func (sq *StreamQueries) AwaitStores(ctx context.Context) {
 	defer clear(sq.stored)
 	for id, name := range sq.stored {
 		_, _, err := sq.tracking().Offset(ctx, id, name)
-		if err != nil && Classify(err).Kind != NotFound {
+		if err != nil && Classify(err).Kind != NotFound && !errors.Is(err, leader.ErrStreamLoading) {
 			c.b.slowCloses.Log(c.Logger(), "stored offsets are not committed yet; they are still being retried", "error", err)
 			return
 		}

@@ -72,13 +72,16 @@ func (c *Client) openStreamReader(ctx context.Context, q queue.ID, tag string, s
 // resolveChunkStart converts StreamSubscriptionOptions.Start to a reader's start. It gets the bounds from the stream's leader, because a
 // lagging replica would mistake a valid offset for one past the end.
 func (c *Client) resolveChunkStart(ctx context.Context, q queue.ID, start leader.Start) (leader.Start, error) {
-	switch start.From {
-	case leader.FromTime:
-		return startAt(start.At), nil
-	case leader.FromFirst, leader.FromNext:
+	if start.From == leader.FromFirst {
 		return start, nil
 	}
-	b, err := c.cfg.Streams.Tracking.Bounds(ctx, q)
+	b, err := c.boundsFor(ctx, q, start)
+	switch start.From {
+	case leader.FromTime:
+		return startAt(start.At), err
+	case leader.FromNext:
+		return start, err
+	}
 	seq := start.Seq
 	if start.From == leader.FromLast {
 		seq = b.LastChunk

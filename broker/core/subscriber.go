@@ -196,6 +196,9 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 	if err := k.resume(ctx); err != nil {
 		return nil, err
 	}
+	if err := k.awaitStreamEnd(ctx); err != nil {
+		return nil, err
+	}
 	if err := k.resolveOrigin(ctx); err != nil {
 		return nil, err
 	}

@@ -38,6 +38,10 @@ func (k *Subscriber) applyArguments() error {
 		return err
 	}
 	k.Priority = int32(min(max(priority, math.MinInt32), math.MaxInt32))
+	return k.applyTimeout()
+}
+
+func (k *Subscriber) applyTimeout() error {
 	timeout, ok, err := k.integerArgument(timeoutArgument)
 	if err == nil && timeout < 0 {
 		return k.invalidArgument(timeoutArgument, fmt.Sprintf("{value_negative,%d}", timeout))
@@ -89,7 +93,10 @@ func (k *Subscriber) applyStreamArguments() (err error) {
 	if k.start, err = k.streamStart(); err != nil {
 		return err
 	}
-	if err := k.rejectArguments(priorityArgument, timeoutArgument); err != nil {
+	if err := k.rejectArguments(priorityArgument); err != nil {
+		return err
+	}
+	if err := k.applyTimeout(); err != nil {
 		return err
 	}
 	if err := k.applyStreamFilter(); err != nil {

@@ -310,6 +310,7 @@ type Details struct {
 type StreamDetails struct {
 	First, Next uint64 // sequence numbers, as in StreamBounds
 	Segments    int
+	Unused      uint64 `json:",omitempty"` // as in StreamBounds
 }
 
 // Returns is a histogram of messages by their number of requeues.
@@ -327,6 +328,7 @@ func (t *statistics) details(sq *queue.Queue) Details {
 	if sq.Settings().Stream {
 		d.Stream = new(StreamDetails)
 		d.Stream.First, _, d.Stream.Next = sq.Bounds()
+		d.Stream.Unused = sq.Unused()
 		d.Stream.Segments, _, _ = sq.Archived()
 	}
 	if sq.Settings().MaxPriority > 0 {

@@ -3,6 +3,7 @@ package leader
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"time"
 
@@ -36,6 +37,16 @@ type StreamBounds struct {
 	First     uint64 // the oldest message
 	LastChunk uint64 // the first message of the newest chunk; 0 if the stream is empty
 	Next      uint64
+	Unused    uint64 // the sequence numbers between the newest message and Next
+	Loading   bool   // a restore or a copy is still adding older messages, so Next is not the stream's real end
+}
+
+// Last returns the sequence number of the newest message, or 0 if the stream is empty.
+func (b StreamBounds) Last() uint64 {
+	if b.First >= b.Next {
+		return 0
+	}
+	return b.Next - 1 - b.Unused
 }
 
 // StreamPosition is a named consumer's stored offset, or the highest publishing ID that is stored for a named publisher.
@@ -89,6 +100,8 @@ type GroupMemberInfo struct {
 var (
 	// ErrStreamLimit means that a stream or a node has reached a limit on stored offsets or on members of consumer groups.
 	ErrStreamLimit = errors.New("limit reached")
+	// ErrStreamLoading means that a stream's end, stored offsets and publishing IDs are not known yet. It wraps ErrUnavailable.
+	ErrStreamLoading = fmt.Errorf("%w: the stream is being restored or copied; try again later, or resume the restore", ErrUnavailable)
 	// ErrNoConsumerGroup means that a stream has no consumer group with the given name.
 	ErrNoConsumerGroup = errors.New("no such consumer group")
 )

@@ -43,7 +43,7 @@ func (s Start) position(sq *queue.Queue) uint64 {
 	case FromFirst:
 		return sq.First()
 	case FromLast:
-		return max(sq.First(), sq.Last())
+		return max(sq.First(), sq.NextSeq()-1-sq.Unused())
 	case FromSeq:
 		return max(s.Seq, 1)
 	case FromTime:

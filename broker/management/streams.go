@@ -123,7 +123,7 @@ func (s streamConnectionAPI) delete(w http.ResponseWriter, r *http.Request, p ap
 // streamJSON holds the extra fields of a stream.
 type streamJSON struct {
 	FirstOffset     int64          `json:"first_offset"`
-	CommittedOffset int64          `json:"committed_offset"` // -1 if nothing was ever published
+	CommittedOffset int64          `json:"committed_offset"` // the newest message, or -1 if the stream is empty
 	Segments        int            `json:"segments"`         // segment files; the newest messages are still in the shared log
 	Readers         map[string]int `json:"readers"`          // consumers, by the node that they are connected to
 }
@@ -133,7 +133,8 @@ func describeStream(d *leader.StreamDetails, consumers []Consumer) *streamJSON {
 	if d == nil {
 		return nil
 	}
-	j := &streamJSON{FirstOffset: int64(d.First) - 1, CommittedOffset: int64(d.Next) - 2, Segments: d.Segments, Readers: make(map[string]int)}
+	last := leader.StreamBounds{First: d.First, Next: d.Next, Unused: d.Unused}.Last()
+	j := &streamJSON{FirstOffset: int64(d.First) - 1, CommittedOffset: int64(last) - 1, Segments: d.Segments, Readers: make(map[string]int)}
 	for _, c := range consumers {
 		j.Readers[c.ChannelDetails.Node]++
 	}

@@ -84,6 +84,14 @@ func (s *State) copyStream(m moment, q *Queue, c *Restore) Result {
 	})
 }
 
+// CopiedAt returns when a copy last stored messages, in Unix nanoseconds. It returns 0 unless the copy still keeps the source's offsets.
+func (q *Queue) CopiedAt() int64 {
+	if p := q.restoreRecord(); p.Numbered && q.next == p.Messages+1 {
+		return p.CopiedAt
+	}
+	return 0
+}
+
 func (q *Queue) copyTracking(c *StreamCopy) {
 	for _, offset := range c.Offsets {
 		if !q.needStream().offsets.Store(offset) {
@@ -216,7 +224,8 @@ func (r *reader) restoreDeduplication(q ID) RestoreDeduplication {
 }
 
 // RestoreTracking loads stored offsets and publishing IDs from a backup. Like RestoreDeduplication, it continues a Restore, counts as one
-// message in RestoreProgress, and must be sent after the backup's messages. It changes no name that the stream already has.
+// message in RestoreProgress, and must be sent after the backup's messages. It changes no publisher that the stream already has. From
+// level 5, it replaces stored offsets, because those refer to the stream before or during the restore and could skip restored messages.
 // Result.Refused lists the indexes of the offsets that did not fit, and RestoreProgress counts them.
 type RestoreTracking struct {
 	Queue        ID
@@ -239,7 +248,7 @@ func (b *RestoreBuilder) SealTracking(offsets, publishers []NamedValue) []byte {
 	return EncodeCommands(c)
 }
 
-func (c RestoreTracking) applyToStream(q *Queue, _ moment) Result {
+func (c RestoreTracking) applyToStream(q *Queue, m moment) Result {
 	p := q.restoreRecord()
 	switch {
 	case q.sealed:
@@ -253,7 +262,7 @@ func (c RestoreTracking) applyToStream(q *Queue, _ moment) Result {
 	q.restored = &p
 	answer := Result{Status: Applied}
 	for i, offset := range c.Offsets {
-		if _, known := q.Offset(offset.Name); known {
+		if _, known := q.Offset(offset.Name); known && m.level < level.Fifth {
 			continue
 		}
 		stored := q.needStream().offsets.Store(offset)

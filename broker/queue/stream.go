@@ -73,6 +73,18 @@ func (q *Queue) Last() uint64 {
 	return 0
 }
 
+// Unused returns the number of sequence numbers before NextSeq that follow the stream's newest message, or all of them if it is empty. A
+// forced recovery, a copy from RabbitMQ and a loss can each leave such a gap.
+func (q *Queue) Unused() uint64 {
+	last := q.Last()
+	if len(q.chunks) > 0 {
+		for r := range q.Runs(q.lastRun().first) { // the end of the last run may be lost
+			last = r.Next() - 1
+		}
+	}
+	return q.next - 1 - last
+}
+
 func (q *Queue) firstInLog() uint64 {
 	if len(q.chunks) == 0 {
 		return q.next

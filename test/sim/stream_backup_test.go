@@ -4,6 +4,7 @@ package sim
 
 import (
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -156,6 +157,45 @@ func TestStreamsInSegmentFilesSurviveBackupAndRestore(t *testing.T) {
 				if got := s.do(sc.QueryPublisherSequence, "writer", "events").Uint64(); got != entries {
 					t.Errorf("%s reports the publishing ID %d, want %d", m.Name, got, entries)
 				}
+			}
+		})
+	})
+}
+
+func TestNoNodeReportsPositionsOfAnInterruptedRestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		withSmallSegments(t, func(c *Cluster) {
+			s, n := openStreamSession(t, c, c.Machines[0]), restoreNode{m: c.Machines[0]}
+			defer s.Close()
+			s.do(sc.Create, "events", sc.Map{})
+			s.do(sc.DeclarePublisher, uint8(0), "writer", "events")
+			s.publish(1)
+			s.check(s.Send(sc.StoreOffset, "reader", "events", uint64(0)))
+			s.do(sc.QueryOffset, "reader", "events")
+			file := n.must(t, "GET", "/api/warren/backup", "")
+			interrupted := restoreNode{m: n.m, uploaded: func(int) error { return io.ErrUnexpectedEOF }}
+			if _, _, err := interrupted.restore(t, file, restore.Options{Overwrite: true}); err == nil {
+				t.Fatal("the restore was not interrupted")
+			}
+			for _, m := range c.Machines {
+				other := openStreamSession(t, c, m)
+				defer other.Close()
+				for key, name := range map[sc.Key]string{sc.QueryOffset: "reader", sc.QueryPublisherSequence: "writer"} {
+					f, err := other.Call(key, name, "events")
+					other.check(err)
+					if code := f.Uint16(); code != 6 {
+						t.Errorf("%s: %v got code %d, want 6", m.Name, key, code)
+					}
+				}
+				_, err := restoreNode{m: m}.Exchange(t.Context(), "GET", "/api/warren/streams/%2F/events/offsets", nil, nil)
+				if err == nil || !strings.Contains(err.Error(), "being restored") {
+					t.Errorf("%s: listing the offsets: %v", m.Name, err)
+				}
+			}
+			_, _, err := n.restore(t, file, restore.Options{})
+			s.check(err)
+			if id := s.do(sc.QueryPublisherSequence, "writer", "events").Uint64(); id != 1 {
+				t.Errorf("the publishing ID is %d after the restore, want 1", id)
 			}
 		})
 	})

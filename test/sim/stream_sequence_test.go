@@ -122,3 +122,27 @@ func TestADeclarationFailsIfTheConnectionHasQueriedAnOutdatedID(t *testing.T) {
 		successor.publish(3)
 	})
 }
+
+func TestAQueryWaitsForTheUnreadInputOfALostConnection(t *testing.T) {
+	withNamedPublisher(t, func(c *Cluster, old int, lost, successor streamSession) {
+		limitDisk := func(limit string) {
+			for _, m := range c.Machines {
+				c.change(m, "PUT", "/api/warren/nodes/"+m.Name+"/limits/disk", `{"value":"`+limit+`"}`)
+			}
+			time.Sleep(15 * time.Second)
+		}
+		limitDisk("1000000GB")
+		successor.expectSequence(1)
+		lost.sendEntry(2)
+		lost.sendEntry(3)
+		time.Sleep(10 * time.Millisecond)
+		lost.Close()
+		if f, err := successor.Do(sc.QueryPublisherSequence, "p", "events"); err == nil {
+			t.Fatalf("the publishing ID is %d, although unread entries can raise it", f.Uint64())
+		}
+		limitDisk("1MB")
+		stored := successor.do(sc.QueryPublisherSequence, "p", "events").Uint64()
+		time.Sleep(time.Second)
+		successor.expectSequence(stored)
+	})
+}

@@ -31,10 +31,10 @@ func (a administration) handle(ctx context.Context, id uint32, command frame.Com
 		c.Attend(ctx, false)
 	case *frame.Route:
 		names, err := super.Route(ctx, m.SuperStream, m.RoutingKey)
-		c.out.send(id, &frame.RouteResponse{Code: c.result(m.Key(), err), Streams: names})
+		c.respondToQuery(id, &frame.RouteResponse{Code: c.result(m.Key(), err), Streams: names})
 	case *frame.Partitions:
 		names, err := super.Partitions(ctx, m.SuperStream)
-		c.out.send(id, &frame.PartitionsResponse{Code: c.result(m.Key(), err), Streams: names})
+		c.respondToQuery(id, &frame.PartitionsResponse{Code: c.result(m.Key(), err), Streams: names})
 	default:
 		return false
 	}

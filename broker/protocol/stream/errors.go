@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/stream/frame"
 )
 
@@ -47,7 +48,13 @@ func codeOf(err error) frame.Code {
 	case temporary(err):
 		return frame.Unavailable
 	}
-	switch core.Classify(err).Kind {
+	switch e := core.Classify(err); e.Kind {
+	case core.Forced:
+		return frame.Unavailable
+	case core.PreconditionFailed:
+		if e.Cause == budget.ErrFull { // the node has no memory for another subscription at present
+			return frame.Unavailable
+		}
 	case core.NotFound:
 		return frame.NoStream
 	case core.AccessRefused:

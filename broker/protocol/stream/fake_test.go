@@ -28,6 +28,7 @@ type fakeStreams struct {
 	members []*fakeMember
 	readers int
 	stalled bool // reads wait for a replica
+	loading bool // a restore is under way
 }
 
 type fakeLog struct {
@@ -130,9 +131,13 @@ func (f *fakeStreams) StoreOffset(q queue.ID, name string, offset uint64, _ func
 	f.update(func() { f.log(q).offsets[name] = offset })
 }
 
-func (f *fakeStreams) Offset(_ context.Context, q queue.ID, name string) (offset uint64, ok bool, _ error) {
-	f.update(func() { offset, ok = f.log(q).offsets[name] })
-	return offset, ok, nil
+func (f *fakeStreams) Offset(_ context.Context, q queue.ID, name string) (offset uint64, ok bool, err error) {
+	f.update(func() {
+		if offset, ok = f.log(q).offsets[name]; f.loading {
+			err = leader.ErrStreamLoading
+		}
+	})
+	return offset, ok, err
 }
 
 func (f *fakeStreams) Sequence(_ context.Context, q queue.ID, reference string) (id uint64, ok bool, _ error) {
@@ -152,7 +157,7 @@ func (f *fakeStreams) DeclarePublisher(_ context.Context, q queue.ID, reference 
 func (f *fakeStreams) Bounds(_ context.Context, q queue.ID) (b leader.StreamBounds, _ error) {
 	f.update(func() {
 		l := f.log(q)
-		b = leader.StreamBounds{First: 1, Next: l.next}
+		b = leader.StreamBounds{First: 1, Next: l.next, Loading: f.loading}
 		if len(l.chunks) > 0 {
 			b.LastChunk = l.chunks[len(l.chunks)-1].First
 		}

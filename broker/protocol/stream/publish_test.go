@@ -22,7 +22,7 @@ func TestB6DeclareAndDeletePublisher(t *testing.T) {
 		c.expectCode(new(frame.DeletePublisher), frame.OK)
 		c.expectCode(new(frame.DeletePublisher), frame.NoPublisher)
 		r.streams.update(func() { r.streams.alarm = true })
-		c.expectCode(&frame.DeclarePublisher{Stream: "s"}, frame.PreconditionFailed)
+		c.expectCode(&frame.DeclarePublisher{Publisher: 1, Stream: "s"}, frame.OK)
 		r.Allow(".*", "", ".*")
 		c.expectCode(&frame.DeclarePublisher{Stream: "s"}, frame.AccessRefused)
 	})

@@ -24,10 +24,10 @@ func (q queries) handle(ctx context.Context, id uint32, command frame.Command) b
 		if err == nil && !found {
 			code = frame.NoOffset
 		}
-		c.out.send(id, &frame.QueryOffsetResponse{Code: code, Offset: offset})
+		c.respondToQuery(id, &frame.QueryOffsetResponse{Code: code, Offset: offset})
 	case *frame.QueryPublisherSequence:
 		sequence, err := c.publishers.sequence(ctx, m)
-		c.out.send(id, &frame.QueryPublisherSequenceResponse{Code: c.result(m.Key(), err), Sequence: sequence})
+		c.respondToQuery(id, &frame.QueryPublisherSequenceResponse{Code: c.result(m.Key(), err), Sequence: sequence})
 	case *frame.StreamStats:
 		bounds, err := c.queries.Bounds(ctx, m.Stream)
 		r := &frame.StreamStatsResponse{Code: c.result(m.Key(), err)}
@@ -44,6 +44,16 @@ func (q queries) handle(ctx context.Context, id uint32, command frame.Command) b
 	return true
 }
 
+// respondToQuery sends the response to a query for an offset, a publishing ID or partitions. The Java client gets no response in place of a
+// temporary error, because it would read that error as "no offset", ID 0 or no partitions. After its own timeout, it retries or throws.
+func (c *conn) respondToQuery(id uint32, response frame.Command) {
+	code, client := codeIn(response), c.client.Info.ClientProperties
+	if (code == frame.Unavailable || code == frame.InternalError) && client["platform"] == "Java" && client["product"] == "RabbitMQ Stream" {
+		return
+	}
+	c.out.send(id, response)
+}
+
 func (q queries) resolve(ctx context.Context, m *frame.ResolveOffsetSpec) (offset uint64, err error) {
 	start, err := startOf(m.Start)
 	if err != nil {
@@ -57,7 +67,7 @@ func (q queries) resolve(ctx context.Context, m *frame.ResolveOffsetSpec) (offse
 func statistics(b leader.StreamBounds) map[string]int64 {
 	first, lastChunk, last := int64(-1), int64(-1), int64(-1)
 	if b.First < b.Next {
-		first, lastChunk, last = int64(b.First-1), int64(b.LastChunk-1), int64(b.Next-2)
+		first, lastChunk, last = int64(b.First-1), int64(b.LastChunk-1), int64(b.Last()-1)
 	}
 	return map[string]int64{"first_chunk_id": first, "last_chunk_id": lastChunk, "committed_chunk_id": lastChunk, "committed_offset": last}
 }

@@ -18,8 +18,8 @@ import (
 // confirm and drop the new messages as duplicates. Two rules prevent this:
 //
 //   - A declaration fences the reference's earlier publishers (queue.DeclarePublisher).
-//   - Before it reports an ID, the leader drains the node of the latest declaration. If that node does not respond, it fences the publisher.
-//     This protects a client that queries on one connection, and later declares on another one.
+//   - Before it reports an ID, the leader drains the node of the latest declaration, including the publisher's unread input. If that node
+//     does not respond, it fences the publisher. This protects a client that queries on one connection, and declares on another one.
 
 const (
 	// fenceAfter is how long a node may fail to respond before its publisher is fenced.

@@ -61,7 +61,7 @@ func (s *server) lead(ctx context.Context, group uint64, log leader.Log) {
 	wake := func(nodes []string) { s.groups.wakeNodes(group, nodes) }
 	l := &leadership{
 		id: rand.Uint64() | 1, log: log, ended: ctx.Done(),
-		offsets:    &offsetTable{log: log, ended: ctx.Done(), latest: make(map[string]attemptID)},
+		offsets:    &offsetTable{log: log, ended: ctx.Done(), clock: s.cfg.Clock, latest: make(map[string]attemptID)},
 		elections:  &elections{coordinator: streamgroup.NewCoordinator(time.Now(), inherited, s.cfg.Exited), wake: wake},
 		publishers: namedPublishers{cfg: s.cfg, log: log, ended: ctx.Done()},
 	}
@@ -95,6 +95,9 @@ func (s *server) Call(ctx context.Context, r *pb.TrackingRequest) (*pb.TrackingR
 		return nil, errUnauthenticated
 	}
 	reply, err := s.serve(ctx, from, r)
+	if errors.Is(err, leader.ErrStreamLoading) { // an error instead of a field, which an older node would ignore
+		return nil, status.Error(codes.FailedPrecondition, err.Error())
+	}
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
@@ -116,7 +119,10 @@ func (s *server) serve(ctx context.Context, from leader.EdgeID, r *pb.TrackingRe
 	if r.Leadership != l.id {
 		return reply, nil
 	}
-	var err error
+	err := l.offsets.checkLoaded(r)
+	if err != nil {
+		return nil, err
+	}
 	switch request := r.Request.(type) {
 	case *pb.TrackingRequest_Store:
 		reply.Outcomes, err = l.offsets.commit(ctx, from, request.Store)

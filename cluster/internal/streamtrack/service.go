@@ -37,7 +37,7 @@ type Config struct {
 	Caller func(context.Context) (leader.EdgeID, bool)
 	// Create adds a declared stream to its queue group, unless it is there already. It fails with leader.ErrNoQueue for a deleted stream.
 	Create func(context.Context, queue.ID) error
-	// AwaitEntries waits until the entries that this node has accepted for a publisher reference have their outcomes.
+	// AwaitEntries waits until the entries that have reached this node for a publisher reference have their outcomes.
 	AwaitEntries func(ctx context.Context, q queue.ID, reference string) error
 	// VHost returns the virtual host of a queue, or "" if the queue is unknown.
 	VHost func(queue.ID) string

@@ -8,6 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
@@ -32,6 +35,9 @@ func (t *Tracking) DeleteOffset(ctx context.Context, q queue.ID, name string) (b
 	t.stores.submit(c)
 	select {
 	case err := <-done:
+		if err == nil && !c.found {
+			_, _, err = t.Offset(ctx, q, name) // fails if a restore may still load the name
+		}
 		return c.found, err
 	case <-ctx.Done():
 		return false, errors.Join(leader.ErrUnavailable, ctx.Err())
@@ -69,7 +75,9 @@ func (t *Tracking) Tracking(ctx context.Context, q queue.ID) (leader.StreamTrack
 }
 
 func fromBounds(r *pb.TrackingReply) leader.StreamBounds {
-	return leader.StreamBounds{First: r.GetFirst(), LastChunk: r.GetLastChunk(), Next: r.GetNext()}
+	return leader.StreamBounds{
+		First: r.GetFirst(), LastChunk: r.GetLastChunk(), Next: r.GetNext(), Unused: r.GetUnused(), Loading: r.GetLoading(),
+	}
 }
 
 func fromPositions(positions []*pb.TrackingPosition) (list []leader.StreamPosition) {
@@ -115,12 +123,19 @@ func (c *client) query(ctx context.Context, q queue.ID, timeout time.Duration, r
 
 // call sends a request until it succeeds or ctx ends. Each attempt has a timeout, and gets a new request from build.
 func (c *client) call(ctx context.Context, group uint64, timeout time.Duration, build func() *pb.TrackingRequest) (reply *pb.TrackingReply, err error) {
+	var stillLoading bool
 	err = c.cfg.Leaders.Retry(ctx, group, func(ctx context.Context, node string) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		reply, err = c.attempt(ctx, node, group, build)
+		if stillLoading = errors.Is(err, leader.ErrStreamLoading); stillLoading {
+			return nil // the caller decides whether to wait
+		}
 		return err
 	})
+	if stillLoading {
+		return nil, leader.ErrStreamLoading
+	}
 	if err != nil {
 		return nil, fmt.Errorf("queue group %d: %w: %w", group, leader.ErrUnavailable, err)
 	}
@@ -152,5 +167,9 @@ func (c *client) send(ctx context.Context, node string, r *pb.TrackingRequest) (
 	if err != nil {
 		return nil, err
 	}
-	return pb.NewStreamTrackingClient(conn).Call(ctx, r)
+	reply, err := pb.NewStreamTrackingClient(conn).Call(ctx, r)
+	if status.Code(err) == codes.FailedPrecondition {
+		return nil, leader.ErrStreamLoading
+	}
+	return reply, err
 }

@@ -221,7 +221,7 @@ func (s *Clients) withCurrentLag(ctx context.Context, subscriptions []subscripti
 	for i, k := range subscriptions {
 		list[i] = k.Consumer
 		if b := bounds[k.Queue]; b != nil && b.Next > 0 && k.Consumer.Active {
-			list[i].Lag = b.Next - min(max(k.Next+1, b.First), b.Next)
+			list[i].Lag = lagFrom(*b, k.Next+1)
 		}
 	}
 	return list

@@ -111,7 +111,7 @@ func (s *Offsets) list(w http.ResponseWriter, r *http.Request, p api.Params) err
 	list, b := make([]NamedConsumer, len(stored.Offsets)), stored.Bounds
 	for i, o := range stored.Offsets {
 		next := leader.ResumeSeq(o.Value)
-		list[i] = NamedConsumer{o.Name, int64(o.Value), b.Next - min(max(next, b.First), b.Next), queue.Distance(next, b.First)}
+		list[i] = NamedConsumer{o.Name, int64(o.Value), lagFrom(b, next), queue.Distance(next, b.First)}
 		if c, ok := counted[o.Name]; ok && c.Offset == list[i].Offset {
 			list[i].Lag = min(list[i].Lag, c.Lag)
 			if c.Missed != nil {

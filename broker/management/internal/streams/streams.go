@@ -32,3 +32,9 @@ func leaderError(err error) error {
 	}
 	return err
 }
+
+// lagFrom returns the number of offsets from a sequence number up to the stream's newest message.
+func lagFrom(b leader.StreamBounds, seq uint64) uint64 {
+	end := b.Last() + 1
+	return end - min(max(seq, b.First), end)
+}
