@@ -50,7 +50,7 @@
 //
 // The file's checksum is a CRC-64 (ECMA), and a block's is the CRC-32C of its bytes. Consecutive entries with the same time form one chunk.
 // A block ends before the entry that would take it past 32 KiB, so a larger entry has a block of its own. Only the index can verify a
-// block, so a file that has lost its index and more than one block cannot be salvaged: see reindex.go.
+// block, so a file that has lost its index and any block but the last cannot be salvaged: see reindex.go.
 //
 // # Locks
 //

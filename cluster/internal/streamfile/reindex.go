@@ -14,9 +14,9 @@ import (
 // This file rebuilds the header and the index of a file of format 1 from its blocks. It guesses, and accepts only a guess that matches the
 // file's checksum.
 //
-// A corrupt block gives the guess a wrong CRC. The checksum has 64 bits and is linear, so 32 of them can correct that CRC while the other
-// 32 verify the rest. Two corrupt blocks leave no bits to verify anything. A guess with two of them passes with a probability of the number
-// of blocks divided by 2^32, which is below one in a million for a file of 64 MiB.
+// A corrupt block gives the guess a wrong CRC. The checksum has 64 bits and is linear, so 32 of them can correct one CRC while the other
+// 32 verify the rest, as strongly as a block's own CRC would. That holds only if the block is chosen beforehand, so it is always the last
+// one, which a cut destroys first. Trying every block would multiply the chance of accepting corrupt messages by the number of blocks.
 
 // rebuildIndex returns the file's header and index, or fails with ErrCorrupt.
 func rebuildIndex(id ID, copies []ReadFunc, headers [][]byte, known []summary) (x *index, header []byte, err error) {
@@ -51,7 +51,7 @@ func rebuildIndex(id ID, copies []ReadFunc, headers [][]byte, known []summary) (
 type guess struct {
 	entries   []byte
 	summaries []summary // as the blocks suggest
-	cut       bool      // the last block is incomplete, so it is the corrupt one, and its time is unknown
+	cut       bool      // the last block is incomplete, so its time is unknown
 }
 
 // guessIndexes returns what the index of a copy may have been: the stored one, its plausible start with the rest taken from the blocks,
@@ -66,36 +66,33 @@ func guessIndexes(stored *index, read ReadFunc) ([]guess, error) {
 		}
 		start = append(start, b)
 	}
-	for {
-		w := blockWalk{id: stored.id, window: window{read: read.readOrZero, end: int64(stored.id.Size)}, blocks: start}
+	// The end of a block comes from the next entry, so the last plausible block may end at the wrong place.
+	for _, n := range slices.Compact([]int{len(start), max(len(start)-1, 0), 0}) {
+		w := blockWalk{id: stored.id, window: window{read: read.readOrZero, end: int64(stored.id.Size)}, blocks: start[:n:n]}
 		more, err := w.run()
-		guesses = append(guesses, more...)
-		if err != nil || len(start) == 0 {
-			return guesses, err
+		if err != nil {
+			return nil, err
 		}
-		start = nil
+		guesses = append(guesses, more...)
 	}
+	return guesses, nil
 }
 
-// prove returns the index and the header if the guess matches the file's checksum, after the correction of at most one block's CRC.
+// prove returns the index and the header if the guess matches the file's checksum, after a correction of the last block's CRC.
 func (g guess) prove(id ID, s summary) (*index, []byte) {
+	if len(g.entries) == 0 {
+		return nil, nil
+	}
 	entries := slices.Clone(g.entries)
+	last := entries[len(entries)-12:] // the last block's CRC and time
 	if g.cut {
-		le.PutUint64(entries[len(entries)-8:], uint64(s.newest))
+		le.PutUint64(last[4:], uint64(s.newest))
 	}
-	const crcAt = 12 // in an entry
-	difference := le.Uint64(s.header(format1, id, entries)[checksumAt:]) ^ id.Checksum
-	for end := len(entries); difference != 0; end -= indexEntry {
-		if end == 0 || (g.cut && end < len(entries)) {
-			return nil, nil
-		}
-		crc := entries[end-indexEntry+crcAt:]
-		if difference = rewindCRC64(difference, indexEntry-crcAt); difference <= math.MaxUint32 {
-			le.PutUint32(crc, le.Uint32(crc)^uint32(difference))
-			break
-		}
-		difference = rewindCRC64(difference, crcAt)
+	correction := rewindCRC64(le.Uint64(s.header(format1, id, entries)[checksumAt:])^id.Checksum, len(last))
+	if correction > math.MaxUint32 {
+		return nil, nil
 	}
+	le.PutUint32(last, le.Uint32(last)^uint32(correction))
 	header := s.header(format1, id, entries)
 	x, err := readIndex(id, func(p []byte, offset int64) error {
 		if offset == 0 {

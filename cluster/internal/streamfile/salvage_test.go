@@ -3,7 +3,10 @@ package streamfile
 import (
 	"bytes"
 	"errors"
+	"hash/crc32"
+	"hash/crc64"
 	"math"
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -195,20 +198,19 @@ func TestFormat1IsSalvagedAsFarAsItsChecksumProves(t *testing.T) {
 	last, middle, index := blocks[len(blocks)-1], blocks[3], size-int64(len(blocks))*indexEntry
 	body := middle.Offset + middle.Size - 1
 	for name, c := range map[string]*damagedCopy{
-		"cut in the index":               copyWith(content).remove(size-30, size),
-		"cut before the index":           copyWith(content).remove(index, size),
-		"cut in the last block":          copyWith(content).remove(last.Offset+last.Size/2, size),
-		"cut in the last block's head":   copyWith(content).remove(last.Offset+3, size),
-		"cut before the last block":      copyWith(content).remove(last.Offset, size),
-		"header and index":               copyWith(content).zero(0, headerBytes).zero(index, size),
-		"header and a block":             copyWith(content).zero(0, headerBytes).zero(middle.Offset, 500),
-		"header and the first block":     copyWith(content).zero(0, 500),
-		"header and two blocks":          copyWith(content).zero(0, 500).zero(middle.Offset, 500),
-		"header, and cut in a block":     copyWith(content).zero(0, headerBytes).remove(index-1, size),
-		"header, index and a body":       copyWith(content).zero(0, headerBytes).zero(index, size).flip(body),
-		"index and a body":               copyWith(content).zero(index, size).flip(body),
-		"cut in the index, and a block":  copyWith(content).zero(middle.Offset, 500).remove(index+6*indexEntry+5, size),
-		"an entry's CRC, and two blocks": copyWith(content).flip(index+13).zero(middle.Offset, 500).flip(last.Offset),
+		"cut in the index":                copyWith(content).remove(size-30, size),
+		"cut before the index":            copyWith(content).remove(index, size),
+		"cut in the last block":           copyWith(content).remove(last.Offset+last.Size/2, size),
+		"cut in the last block's head":    copyWith(content).remove(last.Offset+3, size),
+		"cut before the last block":       copyWith(content).remove(last.Offset, size),
+		"header and index":                copyWith(content).zero(0, headerBytes).zero(index, size),
+		"header and a block":              copyWith(content).zero(0, headerBytes).zero(middle.Offset, 500),
+		"header and the first block":      copyWith(content).zero(0, 500),
+		"header and two blocks":           copyWith(content).zero(0, 500).zero(middle.Offset, 500),
+		"header, and cut in a block":      copyWith(content).zero(0, headerBytes).remove(index-1, size),
+		"index and the last body":         copyWith(content).zero(index, size).flip(index - 1),
+		"cut in the index, and a block":   copyWith(content).zero(middle.Offset, 500).remove(index+6*indexEntry+5, size),
+		"the last CRC, and another block": copyWith(content).flip(size-10).zero(middle.Offset, 500),
 	} {
 		spared := slices.DeleteFunc(slices.Clone(blocks), func(b Block) bool { return !c.spares(b) })
 		if got, _ := salvageCopies(t, segment, c); !sameMessages(got, within(t, runs, Ranges(spared))) {
@@ -217,6 +219,52 @@ func TestFormat1IsSalvagedAsFarAsItsChecksumProves(t *testing.T) {
 	}
 	if got, _ := salvageCopies(t, segment, copyWith(content).flip(body).remove(index-1, size)); len(got) > 0 {
 		t.Errorf("%d chunks were salvaged without the index and two blocks, although nothing can verify them", len(got))
+	}
+}
+
+// misleadingChange returns a change to the last four bytes of the first block that has the same effect on the file's checksum as some
+// change to the CRC of a later block. The result is 0 if there is none.
+func misleadingChange(content []byte, blocks []Block, later int) uint32 {
+	first, table := content[blocks[0].Offset:][:blocks[0].Size], crc64.MakeTable(crc64.ECMA)
+	var basis [33]uint64 // by the length of the upper half, which is the effect that no CRC explains; the lower half is the change
+	for bit := range 32 {
+		changed, entries := slices.Clone(first), make([]byte, len(blocks)*indexEntry)
+		changed[len(changed)-4+bit/8] ^= 1 << (bit % 8)
+		difference := crc64.Checksum(entries, table)
+		le.PutUint32(entries[12:], crc32.Checksum(changed, castagnoli)^blocks[0].CRC)
+		difference = rewindCRC64(difference^crc64.Checksum(entries, table), (len(blocks)-later)*indexEntry-12)
+		v := difference>>32<<32 | 1<<bit
+		for v>>32 != 0 && basis[bits.Len64(v>>32)] != 0 {
+			v ^= basis[bits.Len64(v>>32)]
+		}
+		if v>>32 == 0 {
+			return uint32(v)
+		}
+		basis[bits.Len64(v>>32)] = v
+	}
+	return 0
+}
+
+func TestFormat1DoesNotSearchForTheCorruptBlock(t *testing.T) {
+	var runs []queue.StreamChunk
+	for i := range 20 {
+		runs = append(runs, runOf(t, testFirst+uint64(i), testTime+int64(i), streamMessage(queue.StreamEntry{}, make([]byte, 20<<10))))
+	}
+	segment, content, _ := samples(t, format1, runs)
+	blocks, size, tried := blocksOf(t, &segment, content), int64(len(content)), 0
+	for later := 1; later < len(blocks)-1; later++ {
+		change := misleadingChange(content, blocks, later)
+		if change == 0 {
+			continue
+		}
+		tried++
+		c := copyWith(content).zero(size-int64(len(blocks))*indexEntry, size).overwrite(blocks[1].Offset-4, le.AppendUint32(nil, change))
+		if got, _ := salvageCopies(t, segment, c); !sameMessages(got, within(t, runs, rangesOf(got))) {
+			t.Errorf("a corrupt message was salvaged after block %d was taken for the corrupt one", later)
+		}
+	}
+	if tried == 0 {
+		t.Fatal("the file has no misleading change")
 	}
 }
 
