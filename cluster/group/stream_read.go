@@ -106,7 +106,7 @@ func (r *streamRead) read() error {
 	return nil
 }
 
-// locate returns either the segment or the runs that hold the next messages, or neither at the end of the stream.
+// locate returns either the segment or the runs that hold the next messages, or neither if the read ends here.
 func (r *streamRead) locate(runs []queue.StreamRun) (queue.Segment, []queue.StreamRun, error) {
 	f := r.group.fsm
 	f.mu.Lock()
@@ -114,6 +114,9 @@ func (r *streamRead) locate(runs []queue.StreamRun) (queue.Segment, []queue.Stre
 	q, err := r.group.streamLocked(r.id)
 	if err != nil {
 		return queue.Segment{}, nil, err
+	}
+	if r.appended() && r.next < q.First() { // retention has overtaken this read; readers count such a gap only at the start of a read
+		return queue.Segment{}, nil, nil
 	}
 	if segment, archived := q.SegmentFrom(r.next); archived {
 		return segment, nil, nil
