@@ -9,7 +9,10 @@ import (
 )
 
 // Length is a number of messages, by state.
-type Length struct{ Ready, Unacked uint64 }
+type Length struct {
+	Ready, Unacked uint64
+	InStreams      uint64 // the part of Ready that streams hold
+}
 
 // lengths holds the message counts of the group's queues as of the last update. An unchanged queue costs nothing
 // to update.
@@ -43,8 +46,10 @@ func (l *lengths) changed(id queue.ID) {
 // note records a queue's current length. It ignores the hidden queues of exchanges.
 func (l *lengths) note(sq *queue.Queue, f *Figures) {
 	if s := sq.Settings(); s.Delays == "" && !strings.HasPrefix(s.Name, "amq.history.") {
-		now := counted{Length: Length{f.Ready, f.Unacked}, vhost: f.VHost}
-		if first, ok := sq.After(0); ok && !s.Stream {
+		now := counted{Length: Length{Ready: f.Ready, Unacked: f.Unacked}, vhost: f.VHost}
+		if s.Stream {
+			now.InStreams = f.Ready
+		} else if first, ok := sq.After(0); ok {
 			now.oldest = first.At.UnixNano()
 		}
 		l.set(f.Queue, now)
@@ -80,10 +85,12 @@ func (l *lengths) set(id queue.ID, now counted) {
 	sum := l.vhosts[before.vhost]
 	sum.Ready -= before.Ready
 	sum.Unacked -= before.Unacked
+	sum.InStreams -= before.InStreams
 	l.vhosts[before.vhost] = sum
 	sum = l.vhosts[now.vhost]
 	sum.Ready += now.Ready
 	sum.Unacked += now.Unacked
+	sum.InStreams += now.InStreams
 	l.vhosts[now.vhost] = sum
 	l.age(id, now.oldest)
 	if now.Length == (Length{}) {

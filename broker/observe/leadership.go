@@ -29,7 +29,7 @@ type lengths map[string]leader.Length
 func (l lengths) add(more lengths) {
 	for vhost, n := range more {
 		sum := l[vhost]
-		l[vhost] = leader.Length{Ready: sum.Ready + n.Ready, Unacked: sum.Unacked + n.Unacked}
+		l[vhost] = leader.Length{Ready: sum.Ready + n.Ready, Unacked: sum.Unacked + n.Unacked, InStreams: sum.InStreams + n.InStreams}
 	}
 }
 
@@ -55,7 +55,7 @@ func (l *leadership) update(now map[uint64]led, second int64) (moved lengths) {
 		if now[group].engine != g.engine { // leadership was lost, or lost and regained
 			l.changed = second
 			for vhost, n := range g.lengths {
-				moved.add(lengths{vhost: {Ready: -n.Ready, Unacked: -n.Unacked}})
+				moved.add(lengths{vhost: {Ready: -n.Ready, Unacked: -n.Unacked, InStreams: -n.InStreams}})
 			}
 		}
 	}

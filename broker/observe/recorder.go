@@ -223,8 +223,8 @@ func (r *Recorder) counters(h *stats.History, s stats.Schema) *stats.History {
 func (r *Recorder) openVHost(v *stats.VHost) *stats.VHost {
 	r.counters(&v.History, stats.VHostSchema)
 	r.counters(&v.Disk.History, stats.DiskSchema)
-	r.counters(&v.Lengths, stats.LengthSchema)
-	r.counters(&v.Growth, stats.LengthSchema)
+	r.counters(&v.Lengths, vhostLengthSchema)
+	r.counters(&v.Growth, vhostLengthSchema)
 	return v
 }
 
@@ -364,5 +364,3 @@ func (r *Recorder) sweep() {
 func (r *Recorder) forgetQueues(group uint64) {
 	maps.DeleteFunc(r.queues, func(_ queue.ID, q *record) bool { return q.group == group })
 }
-
-func lengthRow(n leader.Length) []uint64 { return []uint64{n.Ready + n.Unacked, n.Ready, n.Unacked} }

@@ -142,6 +142,7 @@ type VHost struct {
 	Lengths  stats.Figures // stats.LengthSchema, for the queues that this node leads
 	Activity stats.Figures // stats.VHostSchema, for this node's clients
 	Disk     stats.Figures // uses stats.DiskSchema
+	Backlog  stats.Figures // BacklogSchema, for the same queues as Lengths; older nodes send no values
 }
 
 // Add adds the statistics of another node or virtual host.
@@ -149,6 +150,7 @@ func (v *VHost) Add(w *VHost) {
 	v.Lengths.Add(&w.Lengths)
 	v.Activity.Add(&w.Activity)
 	v.Disk.Add(&w.Disk)
+	v.Backlog.Add(&w.Backlog)
 }
 
 // Totals holds the node-wide statistics.
@@ -170,12 +172,14 @@ func (r *Recorder) Totals(ctx context.Context, ranges *stats.Ranges) (t Totals) 
 		t.Coverage = r.coverage(ranges)
 		n.VHosts.All(func(name string, v *stats.VHost) {
 			row := lengthRow(r.lengths[name])
-			lengths := r.openVHost(v).Lengths.Figures(stats.LengthSchema, row, r.second, ranges)
-			growth := v.Growth.Figures(stats.LengthSchema, row, r.second, &stats.Ranges{})
+			lengths := r.openVHost(v).Lengths.Figures(vhostLengthSchema, row, r.second, ranges)
+			growth := v.Growth.Figures(vhostLengthSchema, row, r.second, &stats.Ranges{})
 			lengths.From, lengths.To = growth.From, growth.To
+			lengths, backlog := splitLengths(lengths)
 			t.VHosts = append(t.VHosts, VHost{
 				Name:     name,
 				Lengths:  lengths,
+				Backlog:  backlog,
 				Activity: v.History.Figures(stats.VHostSchema, v.Row(), r.second, ranges),
 				Disk:     v.Disk.History.Figures(stats.DiskSchema, v.Disk.Row(), r.second, ranges),
 			})

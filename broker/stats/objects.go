@@ -57,7 +57,7 @@ type VHost struct {
 	MQTT    MQTT
 
 	History History // uses VHostSchema
-	Lengths History // total lengths of the queues led by this node; uses LengthSchema
+	Lengths History // total lengths of the queues led by this node; uses LengthSchema, followed by the backlog
 	Growth  History // like Lengths, but shifted so that a leader change is no change; only for rates
 }
 
