@@ -94,11 +94,29 @@ func (e *Engine) readBrowsed(id queue.ID, m *Browsed, b *Browse) (matches bool, 
 	if b.Match != nil && !b.Match(&whole) {
 		return false, nil
 	}
+	if m.At, err = e.appendTime(&m.Item); err != nil {
+		return false, err
+	}
 	m.Message = message.Converted(&whole) // convert before truncating the body
 	m.BodyBytes = len(m.Message.Body)
 	m.Message.Body = m.Message.Body[:min(b.Bytes, m.BodyBytes)]
 	m.Message.Detach(nil)
 	return true, nil
+}
+
+// segmentLog is implemented by a Log that moves streams to segment files.
+type segmentLog interface {
+	// AppendTime reads the append time of a message from its segment file.
+	AppendTime(ref queue.Ref) (time.Time, error)
+}
+
+// appendTime returns the exact time of a message. For a message in a segment file, Item.At is only the time of the file's oldest message.
+func (e *Engine) appendTime(it *queue.Item) (time.Time, error) {
+	log, hasSegments := e.cfg.Log.(segmentLog)
+	if _, archived := it.Ref.Segment(); !archived || !hasSegments {
+		return it.At, nil
+	}
+	return log.AppendTime(it.Ref)
 }
 
 // releaseBrowsed frees the sub-batch that was last decompressed for Browse.

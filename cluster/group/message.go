@@ -3,6 +3,7 @@ package group
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -29,6 +30,12 @@ func (g *Group) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err erro
 	m.SetPosition(uint16(seq - entry.First))
 	m.SetEntrySize(entry.BlockSize)
 	return m, entry.FromDisk, err
+}
+
+// AppendTime reads the append time of a message from its segment file.
+func (g *Group) AppendTime(ref queue.Ref) (time.Time, error) {
+	entry, _, err := g.archivedEntry(ref)
+	return time.Unix(0, entry.At), err
 }
 
 // Encoded reads an encoded message from its log entry or its segment file.
