@@ -67,6 +67,8 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 		list = api.Objects(s.cfg.Logger, s.cfg.Streams.localClients(s.cfg.Nodes.Self(), req))
 	case nodequery.StreamLags:
 		list = api.Objects(s.cfg.Logger, s.cfg.Streams.localLags(req))
+	case nodequery.StreamLagReports:
+		list = api.Objects(s.cfg.Logger, s.cfg.Streams.localLagReport(s.cfg.Nodes.Self(), req))
 	case nodequery.Memory:
 		list = api.Objects(s.cfg.Logger, []Memory{local.Memory()})
 	case nodequery.Node:

@@ -27,6 +27,8 @@ import (
 
 // world is a fake cluster with one running node. Only its definitions are real.
 type world struct {
+	withoutBacklog bool // imitates a node of an older release
+
 	t      testing.TB
 	server *Server
 	log    bytes.Buffer
@@ -506,7 +508,7 @@ func TestQueues(t *testing.T) {
 		{"DELETE /api/queues/%2F/q1", 204, ""},
 		{"DELETE /api/queues/%2F/q1", 404, objectNotFound},
 		{"GET /api/overview?columns=sample_retention_policies", 200, `{"sample_retention_policies":{"global":[60,86400],"basic":[60,600],"detailed":[]}}`},
-		{"GET /api/overview", 200, `"object_totals":{"channels":0,"connections":0,"consumers":0,"exchanges":7,"queues":2}`},
+		{"GET /api/overview", 200, `"object_totals":{"channels":0,"connections":0,"consumers":0,"exchanges":7,"queues":2,"streams":0}`},
 	})
 }
 

@@ -253,7 +253,7 @@ func (s *nodeRemovalAPI) countNonDurable(ctx context.Context, serverID string, j
 	s.defs.View(func(t *topology.Topology) {
 		for _, q := range t.QueuesAt(serverID) {
 			if !q.Exclusive {
-				names = append(names, queueName{q.VHost, q.Name, q.ID})
+				names = append(names, nameOfQueue(q))
 			}
 		}
 	})

@@ -142,10 +142,14 @@ func (w *world) Column(ctx context.Context, c observe.Column) map[uint64]leader.
 
 func (w *world) Totals(_ context.Context, r *stats.Ranges) observe.Totals {
 	row := func(s stats.Schema) []uint64 { return make([]uint64, len(s)) }
+	var backlog stats.Figures
+	if !w.withoutBacklog {
+		backlog = w.moved(observe.BacklogSchema, []uint64{3}, r)
+	}
 	return observe.Totals{
 		VHosts: []observe.VHost{{
 			Name: "/", Lengths: w.moved(stats.LengthSchema, []uint64{7, 5, 2}, r), Activity: w.moved(stats.VHostSchema, row(stats.VHostSchema), r),
-			Disk: w.moved(stats.DiskSchema, []uint64{20, 30}, r),
+			Disk: w.moved(stats.DiskSchema, []uint64{20, 30}, r), Backlog: backlog,
 		}},
 		Churn: w.moved(stats.ChurnSchema, row(stats.ChurnSchema), r), Connections: len(w.clients), Consumers: len(w.consumers), Sizes: stats.SizeTally{Classes: [9]uint64{3, 1}},
 	}

@@ -69,10 +69,30 @@ type overviewJSON struct {
 
 // activityJSON holds the overview fields that are omitted when statistics are disabled.
 type activityJSON struct {
-	MessageStats statsMap    `json:"message_stats"`
-	ChurnRates   statsMap    `json:"churn_rates"`
-	QueueTotals  lengthsJSON `json:"queue_totals"`
-	EventQueue   int         `json:"statistics_db_event_queue"` // always 0
+	MessageStats statsMap        `json:"message_stats"`
+	ChurnRates   statsMap        `json:"churn_rates"`
+	QueueTotals  queueTotalsJSON `json:"queue_totals"`
+	EventQueue   int             `json:"statistics_db_event_queue"` // always 0
+}
+
+// queueTotalsJSON holds the message counts of all queues and streams.
+type queueTotalsJSON struct {
+	lengthsJSON
+	*backlogJSON // omitted while an older node is running
+}
+
+// backlogJSON counts the ready messages outside streams.
+type backlogJSON struct {
+	Backlog        uint64  `json:"messages_backlog"`
+	BacklogDetails details `json:"messages_backlog_details"`
+}
+
+func showBacklog(f *stats.Figures, r *stats.Ranges) *backlogJSON {
+	j := &backlogJSON{BacklogDetails: detail(observe.BacklogSchema, f, r, 0)}
+	if f.Now != nil {
+		j.Backlog = f.Now[0]
+	}
+	return j
 }
 
 // nodeListenersJSON is shown only to callers with the monitoring tag.
@@ -95,6 +115,7 @@ type objectTotals struct {
 	Consumers   int `json:"consumers"`
 	Exchanges   int `json:"exchanges"`
 	Queues      int `json:"queues"`
+	Streams     int `json:"streams"` // included in Queues
 }
 
 func (s *overviewAPI) overview(w http.ResponseWriter, r *http.Request, _ api.Params) error {
@@ -119,7 +140,10 @@ func (s *overviewAPI) overview(w http.ResponseWriter, r *http.Request, _ api.Par
 	if !o.DisableStats {
 		a := &activityJSON{ChurnRates: statsOf(stats.ChurnSchema, &sum.Churn, &sampling, stats.Lengths)}
 		all := sum.of(visible)
-		a.QueueTotals = showLengths(stats.LengthSchema, &all.Lengths, &sampling)
+		a.QueueTotals.lengthsJSON = showLengths(stats.LengthSchema, &all.Lengths, &sampling)
+		if !sum.lacksBacklog {
+			a.QueueTotals.backlogJSON = showBacklog(&all.Backlog, &sampling)
+		}
 		a.MessageStats = messageStats(&all, &sampling)
 		o.activityJSON = a
 	}
@@ -157,6 +181,7 @@ type totals struct {
 	Sizes       stats.SizeTally
 
 	counterGaps, lengthGaps stats.Figures // see observe.Missing
+	lacksBacklog            bool          // a node did not report VHost.Backlog
 }
 
 // clusterTotals sums the statistics of all nodes.
@@ -173,6 +198,7 @@ func clusterTotals(ctx context.Context, peers nodequery.Client, sampling stats.R
 		sum.Sizes.Add(&t.Sizes)
 		for i := range t.VHosts {
 			v := &t.VHosts[i]
+			sum.lacksBacklog = sum.lacksBacklog || v.Backlog.Now == nil
 			if known := sum.VHosts[v.Name]; known != nil {
 				known.Add(v)
 				continue
@@ -192,7 +218,7 @@ func (t *totals) of(vhosts []string) (sum observe.VHost) {
 			sum.Add(v)
 		}
 	}
-	sum.Add(&observe.VHost{Lengths: t.lengthGaps, Activity: t.counterGaps, Disk: t.counterGaps})
+	sum.Add(&observe.VHost{Lengths: t.lengthGaps, Backlog: t.lengthGaps, Activity: t.counterGaps, Disk: t.counterGaps})
 	return sum
 }
 
@@ -202,7 +228,13 @@ func (s *overviewAPI) countObjects(ctx context.Context, vhosts []string, all *to
 	s.defs.View(func(t *topology.Topology) {
 		names := s.queues.index.names(t)
 		for _, vhost := range vhosts {
-			n.Queues += len(inVHost(names, vhost))
+			queues := inVHost(names, vhost)
+			n.Queues += len(queues)
+			for _, q := range queues {
+				if q.stream {
+					n.Streams++
+				}
+			}
 			n.Exchanges += t.ExchangeCount(vhost)
 		}
 	})

@@ -31,12 +31,13 @@ func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	}
 	ctx, sort, shown := r.Context(), query.Get("sort"), listOptionsOf(r, sampling)
 	if _, isStatistic := nodequery.LookupColumn(sort, &sampling); !isStatistic || (shown.statistics && sort != nodequery.HeadColumn) {
-		return api.ReplyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
+		return api.ReplyList(w, r, s.describeQueues(ctx, requestedKinds(r, s.queueNames(ctx, p)), shown))
 	}
 	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // sort the names first, because the response items may not include the sort column
 	if err != nil {
 		return err
 	}
+	names = requestedKinds(r, names)
 	names = api.PageItems(names, api.PageJSON{Page: 1, PageSize: len(names)}, query.Get("sort_reverse") == "true")
 	return api.Reply(w, api.Projected(s.describeQueues(ctx, names, shown), query.Get("columns")))
 }
@@ -55,6 +56,7 @@ func (s *queueAPI) pageQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	if err != nil {
 		return err
 	}
+	names = requestedKinds(r, names)
 	total := len(names)
 	if match != nil {
 		names = slices.DeleteFunc(slices.Clone(names), func(q queueName) bool { return !match(q.name) })
@@ -68,6 +70,15 @@ func (s *queueAPI) pageQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	}
 	names = api.PageItems(names, page, query.Get("sort_reverse") == "true")
 	return api.ReplyPage(w, r, page, s.describeQueues(ctx, names, listOptionsOf(r, sampling)))
+}
+
+// requestedKinds removes the streams if the request excludes them. It does not modify names.
+func requestedKinds(r *http.Request, names []queueName) []queueName {
+	isStream := func(q queueName) bool { return q.stream }
+	if r.URL.Query().Get("exclude_streams") != "true" || !slices.ContainsFunc(names, isStream) {
+		return names
+	}
+	return slices.DeleteFunc(slices.Clone(names), isStream)
 }
 
 // queueNames returns the visible queues, sorted by virtual host and name. The caller must not modify the result.

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/streams"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/message"
@@ -41,7 +42,8 @@ func (s *queueAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/queues /api/queues/detailed /api/queues/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: s.listQueues, Query: api.Listing + "disable_stats enable_queue_totals " + api.Sampling, Response: []queueJSON{},
+			Handler: s.listQueues, Query: api.Listing + "disable_stats enable_queue_totals exclude_streams " + api.Sampling,
+			Response: []queueJSON{},
 		},
 		{
 			Match: "GET /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
@@ -146,6 +148,8 @@ type queueDetails struct {
 	Exclusive       *string    `json:"exclusive_consumer_tag"`
 
 	MissingDeadLetterExchange string `json:"missing_dead_letter_exchange,omitempty"`
+
+	SuperStreams []string `json:"super_streams,omitempty"` // the super streams of which this stream is a partition
 
 	// OpenFiles is 0 for every node, because all queues share the node's log.
 	OpenFiles  map[string]int `json:"open_files,omitempty"`
@@ -311,7 +315,9 @@ func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params
 	for _, node := range j.Online {
 		details.OpenFiles[node] = 0
 	}
-	s.defs.View(func(t *topology.Topology) { details.MissingDeadLetterExchange = missingDeadLetterExchange(t, &q) })
+	s.defs.View(func(t *topology.Topology) {
+		details.MissingDeadLetterExchange, details.SuperStreams = missingDeadLetterExchange(t, &q), streams.SuperStreamsOf(t, &q)
+	})
 	list[0].queueDetails = &details
 	s.addOwners(r.Context(), list, []topology.Queue{q})
 	return api.ReplyOne(w, r, list[0])

@@ -182,9 +182,10 @@ type queueIndex struct {
 type queueName struct {
 	vhost, name string
 	id          queue.ID
+	stream      bool
 }
 
-func nameOfQueue(q *topology.Queue) queueName { return queueName{q.VHost, q.Name, q.ID} }
+func nameOfQueue(q *topology.Queue) queueName { return queueName{q.VHost, q.Name, q.ID, q.Stream()} }
 
 func (a queueName) compare(b queueName) int {
 	if a.vhost != b.vhost {

@@ -80,6 +80,7 @@ func populatedWorld(t *testing.T) *world {
 		{`PUT /api/user-limits/u/max-channels {"value":9}`, 204, ""},
 	})
 	w.addStream("/", "s", "u", "c2", "p")
+	w.addSuperStream("/", "zones", "s")
 	return w
 }
 
@@ -101,7 +102,12 @@ func examplePath(r api.Endpoint) string {
 	case strings.HasPrefix(r.Pattern, "/api/stream/connections/"):
 		values["name"] = "c2"
 	case strings.HasPrefix(r.Pattern, "/api/warren/super-streams/"):
-		values["name"] = "x"
+		values["name"] = "zones"
+		if r.Method == http.MethodDelete {
+			values["name"] = "x"
+		}
+	case strings.HasSuffix(r.Pattern, "/seek"):
+		values["queue"], r.Pattern = "s", r.Pattern+"?time=0"
 	case strings.HasPrefix(r.Pattern, "/api/stream/"), strings.HasPrefix(r.Pattern, "/api/warren/streams/"):
 		values["queue"] = "s"
 	case strings.HasPrefix(r.Pattern, "/api/connections/"):

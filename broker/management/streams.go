@@ -15,7 +15,7 @@ import (
 // streamProtocol is the Protocol of a stream connection.
 const streamProtocol = "stream"
 
-// Streams gives the API access to streams. If Tracking is nil, the routes of streams are not served. Otherwise all fields are required.
+// Streams gives the API access to streams. If Tracking is nil, the routes of streams are not served. Otherwise the fields are required.
 type Streams struct {
 	Tracking core.StreamTracking
 	Groups   core.StreamGroups
@@ -24,6 +24,8 @@ type Streams struct {
 	// Lags lists the named consumers of the streams that this node leads.
 	Lags          func() []leader.ConsumerLag
 	MaxPartitions int // of a new super stream
+
+	Readers core.StreamReaders // optional; without it, the API cannot find the offset for a time
 }
 
 func (s *Streams) routes(clients *clientAPI, operations *auditlog.Operations) []api.Route {
@@ -61,6 +63,14 @@ func (s *Streams) localLags(req *nodequery.Request) []streams.NamedConsumer {
 		return nil
 	}
 	return streams.NamedConsumers(s.Lags(), req.Queues[0])
+}
+
+// localLagReport responds to nodequery.StreamLagReports.
+func (s *Streams) localLagReport(node string, req *nodequery.Request) []streams.LagReport {
+	if s.Tracking == nil {
+		return nil
+	}
+	return []streams.LagReport{streams.ReportLags(node, s.Lags(), req)}
 }
 
 // streamConnectionAPI serves the connections of the stream protocol.

@@ -22,12 +22,13 @@ type fakeStreams struct {
 	lags        []leader.ConsumerLag
 	members     []leader.GroupMemberInfo
 	connections []core.StreamConnectionInfo
+	readers     int // open ones
 	err         error
 }
 
 func (f *fakeStreams) config() Streams {
 	return Streams{
-		Tracking: f, Groups: f, MaxPartitions: 3, Lags: func() []leader.ConsumerLag { return f.lags },
+		Tracking: f, Groups: f, Readers: f, MaxPartitions: 3, Lags: func() []leader.ConsumerLag { return f.lags },
 		Connections: func(name string) []core.StreamConnectionInfo {
 			return slices.DeleteFunc(slices.Clone(f.connections), func(c core.StreamConnectionInfo) bool { return name != "" && name != c.Name })
 		},

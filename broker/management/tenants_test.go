@@ -111,6 +111,7 @@ func tenantWorld(t *testing.T) *world {
 		ChannelDetails: ChannelDetails{User: "secret-user", ConnectionName: "secret-connection"},
 	}}
 	w.addStream(foreign, "secret-stream", "secret-user", "secret-streaming", "secret-reference")
+	w.addSuperStream(foreign, "secret-super", "secret-stream")
 	return w
 }
 
@@ -123,6 +124,7 @@ func (w *world) foreignPath(e api.Endpoint, vhost string) string {
 	for part, value := range map[string][2]string{
 		"/connections/": {"name", "secret-connection"}, "/channels/": {"name", "secret-connection%20(1)"},
 		"/policies/": {"name", "secret-policy"}, "/operator-policies/": {"name", "secret-operator"},
+		"/warren/super-streams/": {"name", "secret-super"},
 		"/global-parameters/":    {"name", "cluster_name"},
 		"/federation-upstreams/": {"name", "secret-upstream"}, "/e/{source}/e/": {"destination", "secret-exchange"},
 		"/warren/exchanges/": {"exchange", "secret-delayed"}, "/{exchange}/scheduled": {"exchange", "secret-delayed"},
@@ -221,7 +223,7 @@ func TestNoRouteShowsAnotherTenantsObjects(t *testing.T) {
 			for _, path := range paths {
 				for _, reading := range readings(path) {
 					code, body := w.call(user, e.Method, reading, "")
-					body = strings.Replace(body, `"watch":"`+path+`"`, "", 1)
+					body = strings.Replace(body, `"watch":"`+readings(path)[0]+`"`, "", 1)
 					leaked := slices.DeleteFunc(marker.FindAllString(body, -1), func(m string) bool { return slices.Contains(allowed, m) })
 					if len(leaked) > 0 {
 						t.Errorf("GET %s as %q (%s): %d with %v", reading, user, tags, code, leaked)
@@ -312,6 +314,7 @@ func TestTenantSeesItsOwnObjects(t *testing.T) {
 		"/api/warren/links/{vhost}": "shovel", "/api/warren/stuck": "idle connection consumer", "/api/warren/recovery": "idle",
 		"/api/stream/connections": "streaming", "/api/stream/consumers": "reference", "/api/stream/publishers/{vhost}/{queue}": "reference",
 		"/api/stream/{vhost}/{queue}/tracking": "reference", "/api/warren/streams/{vhost}/groups": "streaming",
+		"/api/warren/streams": "super", "/api/warren/super-streams/{vhost}/{name}": "stream", "/api/warren/stream-actions": "vhost",
 		"/api/health/checks/node-is-quorum-critical":                          "idle",
 		"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts": "idle", sse.Path + " of /api/queues": "idle",
 	} {

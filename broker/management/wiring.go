@@ -70,6 +70,7 @@ func (s *Server) wire() error {
 		s.audit.Routes(),
 		clients.routes(),
 		cfg.Streams.routes(clients, operations),
+		s.streamListRoutes(defs, peers),
 		users.Routes(),
 		permissions.Routes(),
 		(&accounts.Limits{Defs: defs, Audit: s.audit, Access: cfg.Access, Quotas: cfg.Core.Quotas}).Routes(),

@@ -197,11 +197,16 @@ func TestListCommandsFetchOnlyTheColumnsTheyNeed(t *testing.T) {
 func TestListings(t *testing.T) {
 	queues := map[string]string{"GET /api/queues/%2F": `[{"name":"a\tb","messages":12345678,"durable":true,"arguments":{"x":1,"y":"z"},"members":["n1","n2"]},` +
 		`{"name":"q","state":"down"}]`}
+	text := map[string]string{"GET /api/warren/queues/%2F/q/messages": `{"messages":[{"offset":0,"payload":"AFN3oQF4",` +
+		`"payload_encoding":"base64","amqp10_body":{"text":"x","encoding":"string"}}]}`}
 	for _, c := range []struct {
 		args    string
 		answers map[string]string
 		want    string
 	}{
+		{"list_messages -s q offset payload payload_encoding", text, "0\tx\tstring\n"},
+		{"list_messages --formatter json q payload amqp10_body", text,
+			"[\n" + `{"payload":"AFN3oQF4","amqp10_body":{"encoding":"string","text":"x"}}` + "\n]\n"},
 		{"list_queues", queues, "Timeout: 60.0 seconds ...\nListing queues for vhost / ...\nname\tmessages\na\\tb\t12345678\nq\t\n"},
 		{"list_queues -q name,durable arguments members", queues,
 			"name\tdurable\targuments\tmembers\na\\tb\ttrue\t[{\"x\",1},{\"y\",\"z\"}]\t[n1, n2]\nq\t\t[]\t\n"},

@@ -157,6 +157,15 @@ func browseMessages(c *call, queue string, s selection, limit int, see func(row)
 	}
 }
 
+// withReadableBody replaces an encoded AMQP 1.0 body with its text if the output is a table. Programs get the payload as the node sent it.
+func withReadableBody(c *call, m row) row {
+	body, decoded := m["amqp10_body"].(map[string]any)
+	if decoded && !c.out.machineReadable() && c.out.formatted() != "erlang" {
+		m["payload"], m["payload_encoding"] = body["text"], body["encoding"]
+	}
+	return m
+}
+
 func peekCommand() *command {
 	return &command{
 		use: "peek [--vhost <vhost>] <queue> <position>", minArgs: 2, maxArgs: 2, section: messages, tools: inQueues, format: "pretty_table",
@@ -175,7 +184,7 @@ func peekCommand() *command {
 			err = browseMessages(c, args[0], selection{}, position, func(m row) bool {
 				position--
 				if position == 0 {
-					found = m
+					found = withReadableBody(c, m)
 				}
 				return position > 0
 			})
@@ -203,8 +212,10 @@ func listMessages() *command {
 	return &command{
 		use: "list_messages [--vhost <vhost>] [--limit <limit>] <queue> [<column> ...]", minArgs: 1, maxArgs: -1, section: messages, tools: 0,
 		short: "Lists the messages in a queue without removing them",
-		columns: columns("number state consumer_tag redelivered requeue_count failed published_at expires_at " +
-			"reason died_at exchange routing_key payload_bytes payload payload_encoding properties"),
+		long: "Only the messages of a stream have an `offset`. In a table, `payload` shows an AMQP 1.0 value or sequence body " +
+			"as text or JSON. In the other formats, `payload` has the encoded body, and the column `amqp10_body` has the readable form.",
+		columns: columns("number offset state consumer_tag redelivered requeue_count failed published_at expires_at " +
+			"reason died_at exchange routing_key payload_bytes payload payload_encoding amqp10_body properties"),
 		flags: func(f *pflag.FlagSet) {
 			s.flags(f)
 			f.BoolVar(&s.unacknowledged, "unacknowledged", false, "select messages that have been delivered but not acknowledged")
@@ -227,7 +238,7 @@ func listMessages() *command {
 			var rows []row
 			err := browseMessages(c, args[0], s, limit, func(m row) bool {
 				m["requeue_count"] = m["returned"] // fill the column from the field's deprecated name, which all node versions send
-				rows = append(rows, m)
+				rows = append(rows, withReadableBody(c, m))
 				return len(rows) < limit
 			})
 			if err != nil {

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -133,18 +135,28 @@ const stopConsumerFirst = "Stop the consumer first, because a running consumer s
 func resetOffset() *command {
 	var n consumerName
 	var offset int64
+	var since string
 	return &command{
-		use: "reset_offset --stream <stream> --reference <reference> [--offset <offset>] [--vhost <vhost>]", section: streams, tools: inStreams,
+		use:     "reset_offset --stream <stream> --reference <reference> [--offset <offset> | --time <time>] [--vhost <vhost>]",
+		section: streams, tools: inStreams,
 		short: "Resets the stored offset of a named stream consumer",
 		long: "As in RabbitMQ, the new offset is 0. A consumer resumes after its stored offset, so use `--offset=-1` to include the first message. " +
 			stopConsumerFirst,
 		flags: func(f *pflag.FlagSet) {
 			n.flags(f)
 			f.Int64Var(&offset, "offset", 0, "the last offset that counts as processed")
+			f.StringVar(&since, "time", "", "resume at the first message stored at or after this time, such as 2026-05-01T08:00:00Z")
 		},
 		run: func(c *call, _ []string) error {
 			if err := n.check(); err != nil {
 				return err
+			}
+			if c.changed("time") {
+				next, err := offsetAtTime(c, n.stream, since)
+				if err != nil {
+					return err
+				}
+				offset = next - 1
 			}
 			c.out.banner("Resetting stored offset ...")
 			_, err := c.node.Put(c.ctx, streamPath(c, n.stream, "offsets", n.reference), row{"offset": offset})
@@ -154,6 +166,20 @@ func resetOffset() *command {
 			return c.finished(streamFailure(c, err, n.stream), "Done")
 		},
 	}
+}
+
+// offsetAtTime returns the offset at which a consumer would start for the value of --time.
+func offsetAtTime(c *call, stream, text string) (int64, error) {
+	at, err := time.Parse(time.RFC3339, text)
+	switch {
+	case c.changed("offset"):
+		return 0, misuse("--offset cannot be combined with --time")
+	case err != nil:
+		return 0, misuse("--time must be a time with a zone, such as 2026-05-01T08:00:00Z")
+	}
+	var found struct{ Offset int64 }
+	err = c.node.Get(c.ctx, streamPath(c, stream, "seek")+"?time="+strconv.FormatInt(max(at.UnixMilli(), 0), 10), &found)
+	return found.Offset, streamFailure(c, err, stream)
 }
 
 func deleteStreamOffset() *command {

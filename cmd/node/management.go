@@ -75,7 +75,7 @@ func (b *builder) serveManagement(ctx context.Context) error {
 func (b *builder) streamManagement() management.Streams {
 	return management.Streams{
 		Tracking: b.tracker.Tracking, Groups: b.tracker.Groups, Connections: b.clients.StreamConnections, Lags: b.tracker.Lags,
-		MaxPartitions: validOr(b.cfg.Protocols.Stream.Settings, stream.DefaultConfig()).MaxPartitions,
+		MaxPartitions: validOr(b.cfg.Protocols.Stream.Settings, stream.DefaultConfig()).MaxPartitions, Readers: b.queues(),
 	}
 }
 

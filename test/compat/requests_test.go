@@ -97,6 +97,14 @@ var requests = map[string][]request{
 	"PUT /api/stream/super-streams/{vhost}/{name}":           {{body: `{"partitions":1}`, before: "DELETE /api/warren/super-streams/v/super"}},
 	"DELETE /api/warren/super-streams/{vhost}/{name}":        {{path: "/api/warren/super-streams/v/bare", before: "PUT /api/exchanges/v/bare " + bareSuperStream}},
 	"PUT /api/warren/streams/{vhost}/{queue}/offsets/{name}": {{body: `{"offset":0}`}},
+	"GET /api/warren/streams/{vhost}/{queue}/seek":           {{path: "/api/warren/streams/v/s/seek?time=0"}},
+
+	"GET /api/warren/super-streams/{vhost}/{name}": {
+		{path: "/api/warren/super-streams/v/bare", before: "PUT /api/exchanges/v/bare " + bareSuperStream},
+	},
+	"GET /api/warren/super-streams/{vhost}/{name}/actions": {
+		{path: "/api/warren/super-streams/v/bare/actions", before: "PUT /api/exchanges/v/bare " + bareSuperStream},
+	},
 
 	"PUT /api/queues/{vhost}/{queue}/scheduled/{message_id}":             {{body: `{"deliver_at":1}`}},
 	"PUT /api/queues/{vhost}/{queue}/scheduled/number/{number}":          {{body: `{"deliver_at":1}`}},

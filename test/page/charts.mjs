@@ -93,7 +93,7 @@ await test("a_gap_in_the_last_day_is_drawn_as_a_gap", "", async (page) => {
 }, (page) => page.route(/api\/overview\?.*lengths_age=86400/, (route) => {
   const last = Math.floor(Date.now() / 1_800_000) * 1_800_000;
   const series = (value) => ({ samples: Array.from({ length: 49 }, (_, i) => ({ timestamp: last - 1_800_000 * i, sample: value(48 - i) })).filter((_, i) => i < 18 || i > 30) });
-  return route.fulfill({ json: { queue_totals: { messages_ready_details: series((i) => 500 + 10 * i) }, message_stats: { publish_details: series((i) => 12 * 1800 * i) } } });
+  return route.fulfill({ json: { queue_totals: { messages_backlog_details: series((i) => 500 + 10 * i) }, message_stats: { publish_details: series((i) => 12 * 1800 * i) } } });
 }));
 
 await test("a_failed_report_is_unknown", "", async (page) => {

@@ -1,8 +1,10 @@
-// Explains routes on the exchange page. usage: explain_route.mjs URL [FOLDER FOR SCREENSHOTS]
+// Explains routes on the exchange page. usage: explain_route.mjs URL
+// If SCREENSHOTS names a directory, the explanations are saved there.
 import assert from "node:assert/strict";
 import { launch } from "./browser.mjs";
 
-const [url, pictures] = process.argv.slice(2);
+const [url] = process.argv.slice(2);
+const pictures = process.env.SCREENSHOTS;
 async function api(method, path, body) {
   const headers = { authorization: "Basic " + btoa("guest:guest"), "content-type": "application/json" };
   const response = await fetch(`${url}/api/${path}`, { method, headers, body: JSON.stringify(body) });

@@ -23,7 +23,7 @@ func TestExchangePageExplainsARoute(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	_, err = script.Run(ctx, script.Command{
-		Argv: []string{"node", "explain_route.mjs", "http://" + n.HTTP, *pictures},
+		Argv: []string{"node", "explain_route.mjs", "http://" + n.HTTP},
 		Env:  []string{"NODE_PATH=" + filepath.Join(root, "bin", "test", "node", "node_modules")},
 	})
 	if err != nil {

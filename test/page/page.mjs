@@ -986,7 +986,6 @@ await test("the_queue_list_shows_features_from_arguments_and_policies", async ()
       { "x-queue-type": "quorum", "x-overflow": "drop-head" },
       ["D Durable", "TTL Message TTL: 1 min", "Lim Length limit: 1,000", "Lim B Size limit: 2.0 MB", "Ovfl Overflow behavior: reject-publish", "DLX Dead letter exchange: shared"],
     ],
-    log: [{ "x-queue-type": "stream", "x-max-age": "7D", "x-max-length-bytes": 1000 }, ["D Durable", "Age Max age: 7D", "Lim B Size limit: 5.0 MB"]], // the policy wins
   };
   await api("PUT", "vhosts/features", {});
   try {
@@ -1002,6 +1001,10 @@ await test("the_queue_list_shows_features_from_arguments_and_policies", async ()
           return String(got) !== String(want) && `${name} has ${got.join("; ")}, want ${want.join("; ")}`;
         });
     }
+    await api("PUT", "queues/features/log", { durable: true, arguments: { "x-queue-type": "stream", "x-max-age": "7D", "x-max-length-bytes": 1000 } });
+    await goto("streams?vhost=features");
+    await see("Max age: 7D");
+    await see("Size limit: 5.0 MB"); // the policy wins
     await goto("queues/features/ruled.quorum");
     await see("Dead letter exchange: shared");
     await goto("");
@@ -1372,7 +1375,7 @@ await test("a_failed_federation_link_shows_its_reason_without_the_password", asy
 });
 
 const places = ["", "nodes", "nodes/n1", "nodes/n1?tab=log", "replication", "queues", ...["", "?tab=messages", "?tab=settings", "?tab=replicas", "?tab=bindings"].map((tab) => "queues/%2F/orders.eu" + tab),
-  "exchanges", "exchanges/%2F/amq.default", "exchanges/%2F/orders", "connections", "channels", "consumers", "mqtt-sessions", "retained", "links", "stuck", "policies", "policies?tab=operator-policies", "vhosts", "users", "users/guest", "definitions", "audit"];
+  "streams", "exchanges", "exchanges/%2F/amq.default", "exchanges/%2F/orders", "connections", "channels", "consumers", "mqtt-sessions", "retained", "links", "stuck", "policies", "policies?tab=operator-policies", "vhosts", "users", "users/guest", "definitions", "audit"];
 
 await test("what_cannot_be_told_does_not_look_empty", async () => {
   const reader = await open("light");

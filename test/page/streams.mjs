@@ -18,12 +18,15 @@ try {
 
   const table = (name) => page.getByRole("region", { name, exact: true });
   const row = (name) => table(name).locator("tbody tr").innerText();
-  assert.match(await row("Named consumers"), /^<b>billing<\/b>\s+1\s+7$/);
+  assert.match(await row("Named consumers"), /^<b>billing<\/b>\s+1\s+7\s+0\s+Reset\s+Delete$/);
   assert.match(await row("Stream publishers"), /shop\s+<i>checkout<\/i>\s+9\s+9\s+0$/);
+  assert.match(await row("Stream consumers"), /shop\s+audit\s+up\s+0\s+9$/);
+  await page.locator(".chart").getByText(/^audit \(.* #0\) 9$/).waitFor();
   if (process.env.SCREENSHOT) await page.screenshot({ path: process.env.SCREENSHOT });
   await forAll(page, "a stream");
 
   await table("Stream publishers").getByRole("link").click();
+  await page.getByRole("heading", { name: "Client properties" }).waitFor();
   assert.match(await row("Stream consumers"), /^events\s+audit\s+up\s+0\s+9\s+0$/);
   assert.match(await row("Stream publishers"), /^events\s+<i>checkout<\/i>\s+9\s+9\s+0$/);
   assert.doesNotMatch(await page.locator("main").innerText(), /No channels/);

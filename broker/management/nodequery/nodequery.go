@@ -47,6 +47,8 @@ const (
 	StreamClients   Kind = "stream clients"   // stream protocol clients; Request.Name optionally selects a connection, and VHosts their vhosts
 	StreamLags      Kind = "stream lags"      // the named consumers of Request.Queues[0]
 
+	StreamLagReports Kind = "stream lag reports" // for each of Request.Queues, the Limit named consumers with the largest lag; 0 means all
+
 	// Only the node given in Request.Name responds to the following kinds.
 	Log            Kind = "log" // the newest log lines after line Request.After, limited to Request.Lines
 	AdminCommand   Kind = "order"

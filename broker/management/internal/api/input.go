@@ -218,6 +218,7 @@ var QueryParameters = map[string]parameter{
 
 	"disable_stats":       {"boolean", "Omits statistics."},
 	"enable_queue_totals": {"boolean", "Includes message counts even if disable_stats is set."},
+	"exclude_streams":     {"boolean", "Omits streams."},
 	"lengths_age":         {"integer", "Period to return queue length samples for, in seconds."},
 	"lengths_incr":        {"integer", "Interval between queue length samples, in seconds."},
 	"msg_rates_age":       {"integer", "Period to return message rate samples for, in seconds."},
@@ -228,6 +229,7 @@ var QueryParameters = map[string]parameter{
 	"node_stats_incr":     {"integer", "Interval between samples of node statistics, in seconds."},
 
 	"type":         {"string", "The value offset returns only stored offsets, and writer only publishing IDs."},
+	"time":         {"integer", "A time in milliseconds since 1970."},
 	"topic_filter": {"string", "Returns only the topics that match this MQTT topic filter."},
 
 	"vhost":        {"string", "Backs up only the messages of this virtual host."},

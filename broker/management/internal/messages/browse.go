@@ -94,20 +94,22 @@ const (
 
 // browsedMessage is a stored message. Times are in Unix milliseconds.
 type browsedMessage struct {
-	Number       uint64 `json:"number"`
-	State        string `json:"state"`
-	Consumer     string `json:"consumer_tag,omitempty"`
-	Redelivered  bool   `json:"redelivered"`
-	Returned     uint32 `json:"returned" renamed:"requeue_count"`
-	Failed       uint32 `json:"failed"` // requeues that count against the delivery limit
-	PublishedAt  int64  `json:"published_at"`
-	ExpiresAt    int64  `json:"expires_at,omitempty"`
-	Reason       string `json:"reason,omitempty"` // why it was dead-lettered
-	DiedAt       int64  `json:"died_at,omitempty"`
-	Exchange     string `json:"exchange"`
-	RoutingKey   string `json:"routing_key"`
-	PayloadBytes int    `json:"payload_bytes"`
+	Number       uint64  `json:"number"`
+	Offset       *uint64 `json:"offset,omitempty"` // only in a stream
+	State        string  `json:"state"`
+	Consumer     string  `json:"consumer_tag,omitempty"`
+	Redelivered  bool    `json:"redelivered"`
+	Returned     uint32  `json:"returned" renamed:"requeue_count"`
+	Failed       uint32  `json:"failed"` // requeues that count against the delivery limit
+	PublishedAt  int64   `json:"published_at"`
+	ExpiresAt    int64   `json:"expires_at,omitempty"`
+	Reason       string  `json:"reason,omitempty"` // why it was dead-lettered
+	DiedAt       int64   `json:"died_at,omitempty"`
+	Exchange     string  `json:"exchange"`
+	RoutingKey   string  `json:"routing_key"`
+	PayloadBytes int     `json:"payload_bytes"`
 	content
+	Body *decodedBody `json:"amqp10_body,omitempty"`
 }
 
 // The states of a message. Pending dead-lettered messages are numbered separately and listed only on request.
@@ -126,6 +128,9 @@ func showBrowsed(m *leader.Browsed, deadLettered bool, encoding string) browsedM
 		Number: m.Number, State: stateReady, Consumer: m.Consumer, Redelivered: m.Redelivered, Returned: m.Returned, Failed: m.Failed,
 		PublishedAt: m.At.UnixMilli(), Exchange: m.Message.Exchange, RoutingKey: m.Message.RoutingKey, PayloadBytes: m.BodyBytes,
 		content: contentOf(m.Message.Properties, body, browseBytesMax, encoding),
+	}
+	if properties, _ := j.Properties.(map[string]any); properties["type"] == encodedBodyType {
+		j.Body = decodeBody(m.Message.Body, len(m.Message.Body) < m.BodyBytes)
 	}
 	if !m.Deadline.IsZero() {
 		j.ExpiresAt = m.Deadline.UnixMilli()
@@ -210,11 +215,24 @@ func (s *Browser) browseMessages(w http.ResponseWriter, r *http.Request, p api.P
 	if err != nil {
 		return err
 	}
-	list := make([]browsedMessage, len(found.Messages))
-	for i := range list {
-		list[i] = showBrowsed(&found.Messages[i], request.Letters, encoding)
+	page := showPage(&found, q.Stream(), request.Letters, encoding)
+	return replyPage(w, page.Messages, page.Next)
+}
+
+// showPage ends the page early if its decoded bodies reach decodedBytesMax.
+func showPage(found *leader.BrowsePage, stream, deadLettered bool, encoding string) browsedJSON {
+	list, decoded := make([]browsedMessage, 0, len(found.Messages)), 0
+	for i := range found.Messages {
+		if decoded >= decodedBytesMax {
+			return browsedJSON{list, next(list[i-1].Number)}
+		}
+		m := showBrowsed(&found.Messages[i], deadLettered, encoding)
+		if stream {
+			m.Offset = new(m.Number - 1)
+		}
+		list, decoded = append(list, m), decoded+m.Body.size()
 	}
-	return replyPage(w, list, next(found.Next))
+	return browsedJSON{list, next(found.Next)}
 }
 
 type browsedJSON struct {

@@ -25,6 +25,7 @@ type scheduledMessage struct {
 	RoutingKey   string `json:"routing_key"`
 	PayloadBytes int    `json:"payload_bytes"`
 	content
+	Body *decodedBody `json:"amqp10_body,omitempty"`
 }
 
 type scheduledPage struct {
@@ -81,14 +82,14 @@ func (s *Browser) listScheduled(w http.ResponseWriter, r *http.Request, p api.Pa
 	if err != nil {
 		return err
 	}
-	page := scheduledPage{Messages: make([]scheduledMessage, len(found.Messages))}
-	for i := range found.Messages {
-		m := showBrowsed(&found.Messages[i], false, encoding)
+	shown := showPage(&leader.BrowsePage{Messages: found.Messages}, false, false, encoding)
+	page := scheduledPage{Messages: make([]scheduledMessage, len(shown.Messages))}
+	for i, m := range shown.Messages {
 		page.Messages[i] = scheduledMessage{
 			Number: m.Number, MessageID: message.Stored(found.Messages[i].Message.Properties).MessageID(), DeliverAt: m.ExpiresAt,
-			Exchange: m.Exchange, RoutingKey: m.RoutingKey, PayloadBytes: m.PayloadBytes, content: m.content,
+			Exchange: m.Exchange, RoutingKey: m.RoutingKey, PayloadBytes: m.PayloadBytes, content: m.content, Body: m.Body,
 		}
-		if found.More {
+		if found.More || shown.Next != nil {
 			page.Next = new(fmt.Sprintf("%d-%d", m.ExpiresAt, m.Number))
 		}
 	}

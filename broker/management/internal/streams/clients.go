@@ -46,6 +46,10 @@ func (s *Clients) Routes() []api.Route {
 			Match: "GET /api/stream/consumers /api/stream/consumers/{vhost} /api/stream/connections/{vhost}/{name}/consumers",
 			Tag:   api.Management, VHost: api.AnyVHost, MustExist: true, Handler: s.listConsumers, Query: api.Listing, Response: []Consumer{},
 		},
+		{
+			Match: "GET /api/warren/streams/{vhost}/{queue}/consumers", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.listConsumers, Query: api.Listing, Response: []Consumer{},
+		},
 	}
 }
 
@@ -180,7 +184,8 @@ func (s *Clients) listConsumers(w http.ResponseWriter, r *http.Request, p api.Pa
 	var visible []subscription
 	for _, report := range reports(r.Context(), s.Peers, p) {
 		for _, k := range report.Subscriptions {
-			if api.CallerOf(r.Context()).CanSeeUser(k.Consumer.Connection.User) {
+			selected := p["queue"] == "" || p["queue"] == k.Consumer.Stream.Name
+			if selected && api.CallerOf(r.Context()).CanSeeUser(k.Consumer.Connection.User) {
 				visible = append(visible, k)
 			}
 		}

@@ -18,6 +18,7 @@ import { Links } from "./pages/links.js";
 import { Exchanges, OneExchange } from "./pages/exchanges.js";
 import { Queues } from "./pages/queues.js";
 import { OneQueue } from "./pages/queue.js";
+import { Streams, OneStream } from "./pages/streams.js";
 import { FindMessage } from "./pages/find.js";
 import { Stuck } from "./pages/stuck.js";
 import { Users, OneUser } from "./pages/users.js";
@@ -37,6 +38,7 @@ const menu = {
   ],
   Messaging: [
     ["Queues", "queues", Queues, OneQueue],
+    ["Streams", "streams", Streams, OneStream],
     ["Exchanges", "exchanges", Exchanges, OneExchange],
     ["Retained messages", "retained", RetainedMessages],
     ["Shovels and federation", "links", Links, null, may.monitor],
@@ -158,7 +160,7 @@ function Finder() {
   };
   return html`<div class="finder">
     <input ref=${box} type="search" role="combobox" aria-expanded=${found.length > 0} aria-controls="found" aria-activedescendant=${found.length ? "found-" + at : undefined}
-      aria-label="Go to a page, queue, exchange or connection" placeholder="Go to …  ( / )" value=${text} onInput=${(e) => set(e.target.value)} onKeyDown=${keys} />
+      aria-label="Go to a page, queue, stream, exchange or connection" placeholder="Go to …  ( / )" value=${text} onInput=${(e) => set(e.target.value)} onKeyDown=${keys} />
     ${found.length > 0 && html`<ul id="found" role="listbox">${found.map((hit, i) => html`<li id=${"found-" + i} role="option" aria-selected=${i === at} onMouseDown=${(e) => (e.preventDefault(), open(hit))}><span>${hit.name}</span><small>${hit.kind}</small></li>`)}</ul>`}
   </div>`;
 }

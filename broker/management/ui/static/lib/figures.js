@@ -9,7 +9,7 @@ import { Past } from "./past.js";
 export const cluster = signal({});
 
 export const past = new Past("overview", {
-  ready: "messages_ready", unacked: "messages_unacknowledged",
+  ready: "messages_backlog", unacked: "messages_unacknowledged",
   publish: "publish", confirm: "confirm", deliver: "deliver_get", ack: "ack", redeliver: "redeliver",
 });
 

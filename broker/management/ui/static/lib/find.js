@@ -11,8 +11,8 @@ const kinds = [
 export async function find(text) {
   const lists = await Promise.all(
     kinds.map(([kind, where, segments]) =>
-      get(where + query({ name: text, page: 1, page_size: 5, columns: "name,vhost" })).then(
-        ({ items }) => items.map((v) => ({ kind, name: v.name || "(default)", href: link([where, ...segments(v)]) })),
+      get(where + query({ name: text, page: 1, page_size: 5, columns: "name,vhost,type" })).then(
+        ({ items }) => items.map((v) => ({ kind: kind === "queue" && v.type === "stream" ? "stream" : kind, name: v.name || "(default)", href: link([where, ...segments(v)]) })),
         () => [], // a list that this user may not see has nothing to find
       ),
     ),

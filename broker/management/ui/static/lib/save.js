@@ -30,6 +30,6 @@ export async function saveList(source, asked, keys, as) {
     rows.push(...answer.items);
     pages = answer.page_count;
   }
-  const name = `${source.replace("warren/mqtt/", "mqtt-").split("/")[0]}-${today()}.${as}`;
+  const name = `${source.replace("warren/mqtt/", "mqtt-").replace("warren/streams", "streams").split("/")[0]}-${today()}.${as}`;
   as === "csv" ? save(name, "text/csv", csv(rows, keys)) : save(name, "application/json", JSON.stringify(rows, null, 1));
 }

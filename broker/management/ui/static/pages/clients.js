@@ -110,7 +110,7 @@ function Sessions({ name, vhost }) {
  */
 const List = ({ title, source, columns }) => html`<${Section} title=${title}><${Paged} list=${usePage(source, {}, title)} at=${title} by="name" caption=${title} columns=${columns} /><//>`;
 
-const streamPublisherColumns = [
+export const streamPublisherColumns = [
   { name: "Name", key: "reference" }, numberColumn("Published", "published"), numberColumn("Confirmed", "confirmed"), numberColumn("Errors", "errored"),
 ];
 
@@ -126,17 +126,6 @@ function Streams({ name, vhost }) {
       numberColumn("Offset", "offset"), numberColumn("Lag", "offset_lag"), numberColumn("Credit", "credits"),
     ]} />`;
 }
-
-/**
- * The named consumers and the stream protocol publishers of a stream.
- * @param {{name: string, vhost: string}} props
- */
-export const StreamClients = ({ name, vhost }) => html`<${List} title="Named consumers" source=${path("warren", "streams", vhost, name, "offsets")} columns=${[
-    { name: "Name", key: "name" }, numberColumn("Stored offset", "offset"), numberColumn("Lag", "lag"),
-  ]} />
-  <${List} title="Stream publishers" source=${path("stream", "publishers", vhost, name)} columns=${[
-    { name: "Connection", show: (p) => client(p.connection_details) }, ...streamPublisherColumns,
-  ]} />`;
 
 const channelColumns = [
   { name: "Channel", key: "name", show: (c) => html`<a class="line" href=${link(["connections", c.connection_details?.name])}>${c.name}</a>${c.user_provided_name && html`<small>${c.user_provided_name}</small>`}` },

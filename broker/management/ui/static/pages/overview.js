@@ -20,15 +20,17 @@ const rename = (was) =>
 export function Overview() {
   const { overview: o, nodes, at, errors = {} } = cluster.value;
   const objects = o?.object_totals || {};
+  const lengths = o?.queue_totals || {}; // messages_backlog is missing while an older node is running
   const stats = o?.message_stats || {};
   return html`
     <h1>${o?.cluster_name || "Overview"} ${o && may.administer.value && html`<button type="button" class="quiet" onClick=${() => rename(o.cluster_name)}>Rename</button>`}</h1>
     <${Trouble} error=${errors.overview || errors.nodes} />
     <${Verdict} />
     <div class="figures">
-      <${Figure} name="Ready" value=${o?.queue_totals?.messages_ready} href="#/queues?sort=messages_ready&down=1" />
+      <${Figure} name="Ready" value=${lengths.messages_backlog ?? lengths.messages_ready} note=${objects.streams > 0 && (lengths.messages_backlog === undefined ? "including streams" : "without streams")} href="#/queues?sort=messages_ready&down=1" />
       <${Figure} name="Unacked" value=${o?.queue_totals?.messages_unacknowledged} href="#/queues?sort=messages_unacknowledged&down=1" />
-      <${Figure} name="Queues" value=${objects.queues} href="#/queues" />
+      <${Figure} name="Queues" value=${objects.queues && objects.queues - (objects.streams ?? 0)} href="#/queues" />
+      <${Figure} name="Streams" value=${objects.streams} href="#/streams" />
       <${Figure} name="Connections" value=${objects.connections} href="#/connections" />
       <${Figure} name="Channels" value=${objects.channels} href="#/channels" />
       <${Figure} name="Consumers" value=${objects.consumers} href="#/consumers" />

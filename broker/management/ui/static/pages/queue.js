@@ -12,7 +12,7 @@ import { featuresOf } from "../lib/features.js";
 import { Chart, TimeRange } from "../parts/chart.js";
 import { bind, unbind } from "../parts/binding.js";
 import { ask, destroy } from "../parts/dialog.js";
-import { Age, Arguments, Badge, Facts, Figure, Meter, Node, Section, Trouble } from "../parts/small.js";
+import { Age, Arguments, Badge, Facts, Figure, Meter, Node, Redirect, Section, Trouble } from "../parts/small.js";
 import { deduplicationFacts } from "../parts/deduplication.js";
 import { Ledger } from "../parts/ledger.js";
 import { Paged, Table, usePage } from "../parts/table.js";
@@ -20,7 +20,7 @@ import { Messages } from "../parts/messages.js";
 import { publish } from "../parts/publish.js";
 import { PauseButton } from "../parts/pause.js";
 import { Scheduled } from "../parts/scheduled.js";
-import { StreamClients, consumerColumns, publisherColumns } from "./clients.js";
+import { consumerColumns, publisherColumns } from "./clients.js";
 import { purgeQueues, removeQueues, queueState, queueType, oldestAt } from "./queues.js";
 
 const tabs = { "": "Overview", messages: "Messages", scheduled: "Scheduled", settings: "Settings", replicas: "Replicas", bindings: "Bindings" };
@@ -35,6 +35,7 @@ export function OneQueue({ name: [vhost, name] }) {
   const past = usePast(path("queues", vhost, name), lines);
   const { data: q, at, error, reload } = useWatched(path("queues", vhost, name) + query({ columns }));
   if (!q) return html`<h1>${name}</h1><${Trouble} error=${error} />`;
+  if (q.type === "stream") return html`<${Redirect} to=${link(["streams", vhost, name], route.value.query)} />`;
   past.add(at, q);
   const tab = route.value.query.tab || "";
   const View = { "": Overview, messages: Messages, scheduled: Scheduled, settings: Settings, replicas: Replicas, bindings: Bindings }[tab] || Overview;
@@ -74,7 +75,6 @@ function Overview({ q, vhost, name, past, at }) {
       lines=${[["ready", "Ready", "--orange"], ["unacked", "Unacked", "--blue"], ...(delayed ? [["delayed", "Delayed", "--violet"]] : []), ["letters", "Dead letters pending", "--red"]]} />
     <${Chart} title="Message rates" past=${past} now=${at} format=${rate} lines=${[["in", "Publish", "--blue"], ["out", "Deliver / get", "--orange"], ["ack", "Ack", "--violet"], ["again", "Redelivered", "--red"]]} />
   </div>
-  ${q.type === "stream" && html`<${StreamClients} name=${name} vhost=${vhost} />`}
   <${Section} title="Consumers"><${Paged} list=${consumers} by="tag or connection" caption="Consumers" columns=${consumerColumns.slice(1)} empty="This queue has no consumers." /><//>
   <${Section} title="Publishers">
     <${Paged} list=${publishers} at="publishers_" by="publisher" caption="Publishers" columns=${publisherColumns}
@@ -93,7 +93,7 @@ function Overview({ q, vhost, name, past, at }) {
       q.next_delayed_at && ["Next delayed retry", when(q.next_delayed_at)],
     ]} />
   <//>
-  ${q.type !== "stream" && q.message_returns && html`<${Returns} of=${q.message_returns} />`}`;
+  ${q.message_returns && html`<${Returns} of=${q.message_returns} />`}`;
 }
 
 /** How often messages came back: one that does so again and again harms its consumers. */
@@ -110,7 +110,7 @@ function Returns({ of: classes }) {
 }
 
 /** What holds for the queue, and who said so. */
-function Settings({ q, vhost, name }) {
+export function Settings({ q, vhost, name }) {
   const { data, error } = useWatched(path("warren", "queues", vhost, name, "explain"));
   return html`
     <${Section} title="Effective settings">
@@ -123,7 +123,7 @@ function Settings({ q, vhost, name }) {
     <${Section} title="Declared arguments"><${Arguments} of=${q.arguments} /><//>`;
 }
 
-function Replicas({ q, vhost, name }) {
+export function Replicas({ q, vhost, name }) {
   const { data, error, reload } = useWatched(path("queues", "quorum", vhost, name, "status"));
   const end = data?.find((r) => r["Raft State"] === "leader")?.["Last Log Index"] || 0; // each says it at its own moment
   const known = (v, show = count) => (typeof v === "number" ? show(v) : "–"); // a node that is down says nothing
@@ -158,14 +158,14 @@ function Replicas({ q, vhost, name }) {
   <//>`;
 }
 
-function Bindings({ vhost, name }) {
+export function Bindings({ vhost, name, readOnly }) {
   const list = usePage(path("queues", vhost, name, "bindings"));
-  return html`<${Section} title="Bindings" aside=${html`<button type="button" onClick=${() => bind(vhost, { destination: name, kind: "q" }, list.reload)}>Bind</button>`}>
+  return html`<${Section} title="Bindings" aside=${!readOnly && html`<button type="button" onClick=${() => bind(vhost, { destination: name, kind: "q" }, list.reload)}>Bind</button>`}>
     <${Paged} list=${list} by="source or routing key" caption="Bindings" columns=${[
       { name: "From exchange", show: (b) => html`<a href=${link(["exchanges", vhost, b.source || "amq.default"])}>${b.source || "(default)"}</a>` },
       { name: "Routing key", show: (b) => html`<code>${b.routing_key || "(empty)"}</code>` },
       { name: "Arguments", show: (b) => html`<${Arguments} of=${b.arguments} />` },
-      { name: "", show: (b) => b.source && html`<button type="button" class="danger" onClick=${() => unbind(b, b.source, list.reload)}>Unbind</button>` },
+      { name: "", show: (b) => b.source && !readOnly && html`<button type="button" class="danger" onClick=${() => unbind(b, b.source, list.reload)}>Unbind</button>` },
     ]} />
   <//>`;
 }

@@ -1,6 +1,6 @@
 import { html } from "../lib/html.js";
 import { del, path, put } from "../lib/api.js";
-import { link, route, adjust } from "../lib/route.js";
+import { go, link, route, adjust } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
 import { featuresOf, refusesPublishes } from "../lib/features.js";
 import { count, rate } from "../lib/format.js";
@@ -14,7 +14,7 @@ const scheduledToo = (rows) => (rows.some((q) => q.messages_scheduled > 0) ? ` S
 
 export const removeQueues = (rows, done) =>
   destroyAll(rows, {
-    kind: "queues", verb: "Delete", what: `This also deletes all messages in the ${rows.length === 1 ? "queue" : "queues"} (currently ${sum(rows, "messages")}).${scheduledToo(rows)}`,
+    kind: "queues", verb: "Delete", what: `This also deletes all messages in the ${rows.length > 1 ? "queues" : rows[0].type === "stream" ? "stream" : "queue"} (currently ${sum(rows, "messages")}).${scheduledToo(rows)}`,
     command: (q) => ctl("delete_queue", ...inVHost(q.vhost), q.name), action: (q) => del(path("queues", q.vhost, q.name)),
   }, done);
 
@@ -51,7 +51,7 @@ export const addQueue = (vhosts, done) =>
     command: (v) => ctl("declare_queue", ...inVHost(v.vhost), ...option("--type", v.type), ...living(v), ...given("--arguments", v.arguments), v.name || "NAME"),
     action: async ({ durable, auto_delete, ...v }) => {
       await put(path("queues", v.vhost, v.name), { durable, auto_delete, arguments: { ...parseArguments(v.arguments), "x-queue-type": v.type } });
-      done?.();
+      v.type === "stream" ? go(["streams", v.vhost, v.name]) : done?.();
     },
   });
 
@@ -86,7 +86,7 @@ export function Queues() {
   return html`
     <h1>Queues</h1>
     <${Trouble} error=${unknown} />
-    <${Listing} source=${vhost ? path("queues", vhost) : "queues/detailed"} id=${(q) => q.vhost + "\n" + q.name} empty="No queues." stacked
+    <${Listing} source=${vhost ? path("queues", vhost) : "queues/detailed"} id=${(q) => q.vhost + "\n" + q.name} empty="No queues." stacked parameters=${{ exclude_streams: true }}
       aside=${(reload) => html`<${VHostChoice} vhosts=${vhosts} /><button type="button" class="main" disabled=${!vhosts.length} onClick=${() => addQueue(vhosts, reload)}>Add a queue</button>`}
       actions=${[{ name: "Purge", danger: true, run: purgeQueues }, { name: "Delete", danger: true, run: removeQueues }]}
       columns=${[

@@ -71,7 +71,7 @@ function Question({ title, text, body, fields, button, danger, idle, command, ac
       <h2 id="question">${title}</h2>
       ${text && html`<p>${text}</p>`}
       ${body}
-      ${fields.map((f) => html`<${Field} ...${f} value=${values[f.name]} set=${(v) => set((was) => ({ ...was, [f.name]: v }))} />`)}
+      ${fields.filter((f) => f.when?.(values) ?? true).map((f) => html`<${Field} key=${f.name} ...${f} value=${values[f.name]} set=${(v) => set((was) => ({ ...was, [f.name]: v }))} />`)}
       <${Trouble} error=${state.error} />
       ${state.said && html`<p role="status">${state.said}</p>`}
       ${equivalent && html`<div class="equivalent">Equivalent command<${Command}>${equivalent}<//></div>`}

@@ -7,14 +7,14 @@ import { adjust, route } from "../lib/route.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { useWatched } from "../lib/watch.js";
 import { ask, destroy } from "./dialog.js";
+import { Payload } from "./payload.js";
 import { Age, Arguments, Badge, Command, Empty, Section, Trouble } from "./small.js";
 
-const filters = { text: "Text", routing_key: "Routing key", header: "Header" };
+export const filters = { text: "Text", routing_key: "Routing key", header: "Header" };
 
 const states = { "": "All", unacknowledged: "Unacked", dead_lettered: "Dead-lettered" };
 
 const mostAtOnce = 1000; // that the API deals with in one request
-const shown = 4096; // bytes that it tells of a payload
 
 /** q is the queue or, if it delays messages, the exchange. Which messages are meant stands in the page's address. */
 export function Messages({ q, vhost, name, reload }) {
@@ -104,28 +104,31 @@ export function Messages({ q, vhost, name, reload }) {
     </div>
     <${Trouble} error=${error} />
     ${emptyFilter && html`<p role="alert">The page address has an empty filter, which is not applied. Enter a filter value or select single messages.</p>`}
-    ${(data?.messages || []).map((m) => html`<${Message} key=${m.number} m=${m} delayed=${delayed} ticked=${chosen.has(m.number)} tick=${() => tick(m.number)} />`)}
+    ${(data?.messages || []).map((m) => html`<${Message} key=${m.number} m=${m} source=${where} delayed=${delayed} ticked=${chosen.has(m.number)} tick=${() => tick(m.number)} />`)}
     ${data && !data.messages.length && html`<${Empty}>${data.next ? "No matches in this part of the queue. Select Next to continue the search." : `No messages${after ? " at or after this position" : ""}.`}<//>`}
     <${Command}>${ctl("list_messages", ...(held ? option("--unacknowledged") : []), ...meant)}<//>
   <//>`;
 }
 
-function Message({ m, delayed, ticked, tick }) {
+export function Message({ m, source, delayed, ticked, tick }) {
   const { headers = {}, ...properties } = m.properties;
   const own = Object.entries(headers).filter(([name]) => !/^x-(first-|last-)?death/.test(name)); // of deaths there is a list
+  if (m.amqp10_body) delete properties.type; // it only marks the body as encoded
+  const listed = { ...properties, ...Object.fromEntries(own) };
   return html`<article class="message">
     <header>
-      <label><input type="checkbox" checked=${ticked} onChange=${tick} /> <b>${m.number}</b></label>
-      <${Badge} is=${{ ready: "ok", dead_lettered: "warn" }[m.state] || ""}>${m.state.replace("_", "-").replace("unacknowledged", "unacked")}<//>
+      ${m.offset !== undefined ? html`<b>Offset ${m.offset}</b>` : html`
+        <label><input type="checkbox" checked=${ticked} onChange=${tick} /> <b>${m.number}</b></label>
+        <${Badge} is=${{ ready: "ok", dead_lettered: "warn" }[m.state] || ""}>${m.state.replace("_", "-").replace("unacknowledged", "unacked")}<//>`}
       ${m.consumer_tag !== undefined && html`<span>consumer <code>${m.consumer_tag}</code></span>`}
       ${m.returned > 0 ? html`<${Badge} is="warn">requeued ${count(m.returned)} ${m.returned === 1 ? "time" : "times"}${m.failed > 0 && `, ${count(m.failed)} failed`}<//>` : m.redelivered && html`<${Badge} is="warn">redelivered<//>`}
       ${m.reason && html`<${Badge}>${m.reason}<//>`}
       <span>${m.exchange || "(default)"} → <code>${m.routing_key || "(empty)"}</code></span>
-      <span>${bytes(m.payload_bytes)}${m.payload_bytes > shown && " (preview truncated)"}</span>${m.payload_encoding === "base64" && html`<${Badge}>base64<//>`}<span>${when(m.published_at)}, <${Age} of=${m.published_at} /> old</span>
+      <span>${bytes(m.payload_bytes)}</span><span>${when(m.published_at)}, <${Age} of=${m.published_at} /> old</span>
       ${m.expires_at && html`<span>${delayed ? "due" : "expires"} ${when(m.expires_at)}</span>`}
     </header>
     ${[headers["x-death"]].flat().filter((d) => d?.reason).map((d) => html`<div><${Badge} is="warn">${d.reason}<//> ${d.count > 1 && `${count(d.count)} times `}in ${d.queue}, ${when(1000 * d.time)}, originally published to ${d.exchange || "(default)"} → <code>${[d["routing-keys"]].flat().join(", ")}</code></div>`)}
-    <pre>${m.payload}</pre>
-    <${Arguments} of=${{ ...properties, ...Object.fromEntries(own) }} />
+    <${Payload} key=${m.state === "dead_lettered"} m=${m} source=${source} state=${m.state === "dead_lettered" && m.state} />
+    ${Object.keys(listed).length > 0 && html`<${Arguments} of=${listed} />`}
   </article>`;
 }

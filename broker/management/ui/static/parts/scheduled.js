@@ -5,6 +5,7 @@ import { bytes, when } from "../lib/format.js";
 import { ctl, inVHost, option } from "../lib/shell.js";
 import { useWatched } from "../lib/watch.js";
 import { ask } from "./dialog.js";
+import { readable } from "./payload.js";
 import { Badge, Command, Section } from "./small.js";
 import { Table } from "./table.js";
 
@@ -69,7 +70,7 @@ export function Scheduled({ q, vhost, name, reload }) {
     { name: "Number", number: true, minor: true, show: (m) => m.number },
     { name: "Routing key", minor: true, show: (m) => html`<code>${m.routing_key || "(empty)"}</code>` },
     { name: "Size", number: true, minor: true, show: (m) => bytes(m.payload_bytes) },
-    { name: "Payload", minor: true, show: (m) => html`<code>${m.payload}${m.payload_bytes > previewBytes ? "…" : ""}</code> ${m.payload_encoding === "base64" && html`<${Badge}>base64<//>`}` },
+    { name: "Payload", minor: true, show: (m) => html`<code>${readable(m).text}${m.payload_bytes > previewBytes ? "…" : ""}</code> ${readable(m).encoding === "base64" && html`<${Badge}>base64<//>`}` },
     {
       name: "",
       show: (m) => html`<button type="button" onClick=${() => reschedule(m)}>Reschedule</button> <button type="button" class="danger" onClick=${() => cancel(m)}>Cancel</button>`,

@@ -1,5 +1,5 @@
 // Small things that every page is made of.
-import { html, useRef, useState } from "../lib/html.js";
+import { html, useEffect, useRef, useState } from "../lib/html.js";
 import { cluster } from "../lib/figures.js";
 import { compact, duration, trend } from "../lib/format.js";
 import { may } from "../lib/session.js";
@@ -40,6 +40,13 @@ export const Arguments = ({ of = {} }) => {
 };
 
 export const Trouble = ({ error }) => error && html`<p class="trouble" role="alert">${error.message}</p>`;
+
+/** Replaces the page's address, without a step in the browser's history.
+ * @param {{to: string}} props */
+export function Redirect({ to }) {
+  useEffect(() => location.replace(to), [to]);
+  return null;
+}
 
 export const Empty = ({ children }) => html`<p class="empty">${children}</p>`;
 

@@ -20,11 +20,12 @@ const cell = (c, row, reload) => (c.show ? c.show(row, reload) : c.number ? coun
 /**
  * columns: [{name, key: "what the broker sorts by", show: (row) => cell, number: true, minor: true}]
  * actions: [{name, run: (rows) => ...}] on the rows that are ticked, which need id(row).
+ * parameters: further query parameters of the source.
  * stacked: on a phone, show each row as a card instead of scrolling sideways.
  */
-export function Listing({ source, columns, id, actions = [], empty = "No items.", aside, by = "name", stacked }) {
+export function Listing({ source, columns, id, actions = [], empty = "No items.", aside, by = "name", stacked, parameters }) {
   const q = route.value.query;
-  const asked = { ...sought(), sort: q.sort, sort_reverse: q.down && "true" };
+  const asked = { ...parameters, ...sought(), sort: q.sort, sort_reverse: q.down && "true" };
   const { data, error, reload } = usePage(source, asked);
   const [unsaved, saved] = useState();
   const [ticked, tick] = useState(new Set());
@@ -123,6 +124,6 @@ export function Table({ rows, error, columns, empty = "None.", caption }) {
   if (!rows?.length) return html`<${Trouble} error=${error} />${rows && html`<${Empty}>${empty}<//>`}`;
   return html`<${Trouble} error=${error} /><div class="scroll" tabindex="0" role="region" aria-label=${caption || "Table"}><table>
     <thead><tr>${columns.map((c) => html`<th class=${kind(c)}>${c.name}</th>`)}</tr></thead>
-    <tbody>${rows.map((r) => html`<tr>${columns.map((c) => html`<td class=${kind(c)}>${cell(c, r)}</td>`)}</tr>`)}</tbody>
+    <tbody>${rows.map((r) => html`<tr>${columns.map((c) => html`<td class=${kind(c)} data-label=${c.name}>${cell(c, r)}</td>`)}</tr>`)}</tbody>
   </table></div>`;
 }

@@ -1,0 +1,58 @@
+package management
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/streams"
+	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// streamListRoutes returns the routes that list streams, find their offsets by time, and tell which actions are allowed.
+func (s *Server) streamListRoutes(defs api.Catalog, peers nodequery.Client) []api.Route {
+	cfg := &s.cfg
+	if cfg.Streams.Tracking == nil {
+		return nil
+	}
+	return slices.Concat(
+		(&streams.List{Defs: defs, Peers: peers, Streams: s.queues.summarizeStreams}).Routes(),
+		(&streams.Seeker{Defs: defs, Readers: cfg.Streams.Readers, Now: cfg.Core.Clock.Now}).Routes(),
+		(&streams.Actions{Defs: defs, Permissions: cfg.Access.Permissions}).Routes(),
+	)
+}
+
+// summarizeStreams implements streams.List.Streams.
+func (s *queueAPI) summarizeStreams(ctx context.Context, vhosts []string, keep func(queue.ID) bool) map[queue.ID]streams.Summary {
+	var names []queueName
+	ids := make(map[streams.Name]queue.ID)
+	for _, q := range within(s.allQueueNames(), vhosts) {
+		if q.stream && keep(q.id) {
+			names, ids[streams.Name{Name: q.name, VHost: q.vhost}] = append(names, q), q.id
+		}
+	}
+	all := make(map[queue.ID]streams.Summary, len(names))
+	for _, q := range s.describeQueues(ctx, names, listOptions{statistics: true, heads: func(int) bool { return false }}) {
+		all[ids[streams.Name{Name: q.Name, VHost: q.VHost}]] = summarizeStream(&q)
+	}
+	return all
+}
+
+func summarizeStream(q *queueJSON) streams.Summary {
+	x := streams.Summary{
+		Name: q.Name, VHost: q.VHost, State: q.State, Leader: q.Node, Arguments: q.Arguments, EffectivePolicy: q.EffectivePolicy,
+	}
+	f := q.queueStats
+	if f == nil {
+		return x
+	}
+	if x.State == "running" && len(q.Online) < len(q.Members) {
+		x.State = streams.UnderReplicated
+	}
+	x.Usage = &streams.Usage{Messages: q.lengthsJSON.Messages, Bytes: f.Bytes, Consumers: f.Consumers}
+	if d, ok := f.Messages["publish_details"].(details); ok && !d.Incomplete {
+		x.PublishRate = &d.Rate
+	}
+	return x
+}
