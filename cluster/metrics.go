@@ -74,6 +74,9 @@ func (c *Metrics) addStreamFiles(f *metrics.Families) {
 	f.Gauge("warren_stream_segment_files", "Segment files of streams on this node.", float64(u.Files))
 	f.Gauge("warren_stream_segment_bytes", "Size of the segment files of streams on this node's disk.", float64(u.Bytes))
 	f.Gauge("warren_stream_segment_corrupt_files", "Segment files of streams on this node that are known to be corrupt.", float64(u.Corrupt))
+	f.Gauge("warren_stream_segment_set_aside_files", "Corrupt or unknown segment files that this node keeps until an operator deletes them.",
+		float64(u.SetAside))
+	f.Gauge("warren_stream_segment_set_aside_bytes", "Size of the segment files that this node has set aside.", float64(u.SetAsideBytes))
 	f.Counter("warren_stream_segment_read_bytes_total", "Bytes read from the segment files of streams, including verification and transfers.", u.ReadBytes)
 }
 
@@ -140,8 +143,8 @@ func (c *Metrics) addGroups(f *metrics.Families) {
 func addSegmentRepairs(f *metrics.Families, missing uint64, s group.SegmentRepairStats) {
 	f.Gauge("warren_stream_segments_missing", "Stream segment files that the replicas on this node lack or have found corrupt.", float64(missing))
 	f.Counter("warren_stream_segments_repaired_total", "Missing or corrupt stream segment files that this node has fetched or rebuilt.", s.Repaired)
-	f.Counter("warren_stream_segments_lost_total", "Stream segment files that were wholly or partly lost, because no replica had an intact copy. "+
-		"Reported by the leader.", s.Lost)
+	f.Counter("warren_stream_segments_lost_total", "Stream segment files that were wholly or partly given up, "+
+		"because no replica had an intact copy. Reported by the leader.", s.Lost)
 	f.Counter("warren_stream_segment_fetched_bytes_total", "Bytes of stream segment files that this node has fetched from other nodes.", s.FetchedBytes)
 	f.Counter("warren_stream_segment_scrubbed_bytes_total", "Bytes of stream segment files that the scrub has verified.", s.ScrubbedBytes)
 }

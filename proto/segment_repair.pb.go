@@ -213,9 +213,11 @@ func (x *SegmentInventoryRequest) GetVerify() bool {
 type SegmentInventoryReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Copies        []SegmentCopy          `protobuf:"varint,1,rep,packed,name=copies,proto3,enum=warren.v1.SegmentCopy" json:"copies,omitempty"` // in the order of the request
-	Open          bool                   `protobuf:"varint,2,opt,name=open,proto3" json:"open,omitempty"`                                       // the node's replica is open; the remaining fields are set only then
+	Open          bool                   `protobuf:"varint,2,opt,name=open,proto3" json:"open,omitempty"`                                       // the node's replica is open; applied, missing and removed are set only then
 	Applied       uint64                 `protobuf:"varint,3,opt,name=applied,proto3" json:"applied,omitempty"`                                 // log index
 	Missing       uint64                 `protobuf:"varint,4,opt,name=missing,proto3" json:"missing,omitempty"`                                 // files that the replica should have, but lacks
+	Removed       []uint32               `protobuf:"varint,5,rep,packed,name=removed,proto3" json:"removed,omitempty"`                          // positions of the files whose messages retention or a deletion has removed
+	Unreadable    []uint32               `protobuf:"varint,6,rep,packed,name=unreadable,proto3" json:"unreadable,omitempty"`                    // positions of the corrupt files that the system refuses to read
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -276,6 +278,20 @@ func (x *SegmentInventoryReply) GetMissing() uint64 {
 		return x.Missing
 	}
 	return 0
+}
+
+func (x *SegmentInventoryReply) GetRemoved() []uint32 {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
+}
+
+func (x *SegmentInventoryReply) GetUnreadable() []uint32 {
+	if x != nil {
+		return x.Unreadable
+	}
+	return nil
 }
 
 type SegmentReadRequest struct {
@@ -494,6 +510,110 @@ func (x *SegmentUnavailableReply) GetMessages() uint64 {
 	return 0
 }
 
+type SegmentGiveUpRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Queue         uint64                 `protobuf:"varint,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Confirm       bool                   `protobuf:"varint,3,opt,name=confirm,proto3" json:"confirm,omitempty"` // otherwise nothing is given up
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SegmentGiveUpRequest) Reset() {
+	*x = SegmentGiveUpRequest{}
+	mi := &file_segment_repair_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SegmentGiveUpRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SegmentGiveUpRequest) ProtoMessage() {}
+
+func (x *SegmentGiveUpRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_segment_repair_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SegmentGiveUpRequest.ProtoReflect.Descriptor instead.
+func (*SegmentGiveUpRequest) Descriptor() ([]byte, []int) {
+	return file_segment_repair_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SegmentGiveUpRequest) GetGroup() uint64 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *SegmentGiveUpRequest) GetQueue() uint64 {
+	if x != nil {
+		return x.Queue
+	}
+	return 0
+}
+
+func (x *SegmentGiveUpRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+type SegmentGiveUpReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         []byte                 `protobuf:"bytes,1,opt,name=files,proto3" json:"files,omitempty"` // a JSON list of health.UnavailableFile
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SegmentGiveUpReply) Reset() {
+	*x = SegmentGiveUpReply{}
+	mi := &file_segment_repair_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SegmentGiveUpReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SegmentGiveUpReply) ProtoMessage() {}
+
+func (x *SegmentGiveUpReply) ProtoReflect() protoreflect.Message {
+	mi := &file_segment_repair_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SegmentGiveUpReply.ProtoReflect.Descriptor instead.
+func (*SegmentGiveUpReply) Descriptor() ([]byte, []int) {
+	return file_segment_repair_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *SegmentGiveUpReply) GetFiles() []byte {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
 var File_segment_repair_proto protoreflect.FileDescriptor
 
 const file_segment_repair_proto_rawDesc = "" +
@@ -508,12 +628,16 @@ const file_segment_repair_proto_rawDesc = "" +
 	"\x17SegmentInventoryRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12/\n" +
 	"\x05files\x18\x02 \x03(\v2\x19.warren.v1.SegmentFileKeyR\x05files\x12\x16\n" +
-	"\x06verify\x18\x03 \x01(\bR\x06verify\"\x8f\x01\n" +
+	"\x06verify\x18\x03 \x01(\bR\x06verify\"\xc9\x01\n" +
 	"\x15SegmentInventoryReply\x12.\n" +
 	"\x06copies\x18\x01 \x03(\x0e2\x16.warren.v1.SegmentCopyR\x06copies\x12\x12\n" +
 	"\x04open\x18\x02 \x01(\bR\x04open\x12\x18\n" +
 	"\aapplied\x18\x03 \x01(\x04R\aapplied\x12\x18\n" +
-	"\amissing\x18\x04 \x01(\x04R\amissing\"\x85\x01\n" +
+	"\amissing\x18\x04 \x01(\x04R\amissing\x12\x18\n" +
+	"\aremoved\x18\x05 \x03(\rR\aremoved\x12\x1e\n" +
+	"\n" +
+	"unreadable\x18\x06 \x03(\rR\n" +
+	"unreadable\"\x85\x01\n" +
 	"\x12SegmentReadRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12-\n" +
 	"\x04file\x18\x02 \x01(\v2\x19.warren.v1.SegmentFileKeyR\x04file\x12\x16\n" +
@@ -526,7 +650,13 @@ const file_segment_repair_proto_rawDesc = "" +
 	"\x17SegmentUnavailableReply\x12\x18\n" +
 	"\amissing\x18\x01 \x01(\x04R\amissing\x12\x14\n" +
 	"\x05files\x18\x02 \x01(\x04R\x05files\x12\x1a\n" +
-	"\bmessages\x18\x03 \x01(\x04R\bmessages*s\n" +
+	"\bmessages\x18\x03 \x01(\x04R\bmessages\"\\\n" +
+	"\x14SegmentGiveUpRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x18\n" +
+	"\aconfirm\x18\x03 \x01(\bR\aconfirm\"*\n" +
+	"\x12SegmentGiveUpReply\x12\x14\n" +
+	"\x05files\x18\x01 \x01(\fR\x05files*s\n" +
 	"\vSegmentCopy\x12\x18\n" +
 	"\x14SEGMENT_COPY_UNKNOWN\x10\x00\x12\x17\n" +
 	"\x13SEGMENT_COPY_ABSENT\x10\x01\x12\x18\n" +
@@ -535,7 +665,9 @@ const file_segment_repair_proto_rawDesc = "" +
 	"\rSegmentRepair\x12Q\n" +
 	"\tInventory\x12\".warren.v1.SegmentInventoryRequest\x1a .warren.v1.SegmentInventoryReply\x12D\n" +
 	"\x04Read\x12\x1d.warren.v1.SegmentReadRequest\x1a\x1b.warren.v1.SegmentReadChunk0\x01\x12W\n" +
-	"\vUnavailable\x12$.warren.v1.SegmentUnavailableRequest\x1a\".warren.v1.SegmentUnavailableReplyB%Z#github.com/warrenmq/warren/proto;pbb\x06proto3"
+	"\vUnavailable\x12$.warren.v1.SegmentUnavailableRequest\x1a\".warren.v1.SegmentUnavailableReply2W\n" +
+	"\vSegmentLoss\x12H\n" +
+	"\x06GiveUp\x12\x1f.warren.v1.SegmentGiveUpRequest\x1a\x1d.warren.v1.SegmentGiveUpReplyB%Z#github.com/warrenmq/warren/proto;pbb\x06proto3"
 
 var (
 	file_segment_repair_proto_rawDescOnce sync.Once
@@ -550,7 +682,7 @@ func file_segment_repair_proto_rawDescGZIP() []byte {
 }
 
 var file_segment_repair_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_segment_repair_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_segment_repair_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_segment_repair_proto_goTypes = []any{
 	(SegmentCopy)(0),                  // 0: warren.v1.SegmentCopy
 	(*SegmentFileKey)(nil),            // 1: warren.v1.SegmentFileKey
@@ -560,6 +692,8 @@ var file_segment_repair_proto_goTypes = []any{
 	(*SegmentReadChunk)(nil),          // 5: warren.v1.SegmentReadChunk
 	(*SegmentUnavailableRequest)(nil), // 6: warren.v1.SegmentUnavailableRequest
 	(*SegmentUnavailableReply)(nil),   // 7: warren.v1.SegmentUnavailableReply
+	(*SegmentGiveUpRequest)(nil),      // 8: warren.v1.SegmentGiveUpRequest
+	(*SegmentGiveUpReply)(nil),        // 9: warren.v1.SegmentGiveUpReply
 }
 var file_segment_repair_proto_depIdxs = []int32{
 	1, // 0: warren.v1.SegmentInventoryRequest.files:type_name -> warren.v1.SegmentFileKey
@@ -568,11 +702,13 @@ var file_segment_repair_proto_depIdxs = []int32{
 	2, // 3: warren.v1.SegmentRepair.Inventory:input_type -> warren.v1.SegmentInventoryRequest
 	4, // 4: warren.v1.SegmentRepair.Read:input_type -> warren.v1.SegmentReadRequest
 	6, // 5: warren.v1.SegmentRepair.Unavailable:input_type -> warren.v1.SegmentUnavailableRequest
-	3, // 6: warren.v1.SegmentRepair.Inventory:output_type -> warren.v1.SegmentInventoryReply
-	5, // 7: warren.v1.SegmentRepair.Read:output_type -> warren.v1.SegmentReadChunk
-	7, // 8: warren.v1.SegmentRepair.Unavailable:output_type -> warren.v1.SegmentUnavailableReply
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
+	8, // 6: warren.v1.SegmentLoss.GiveUp:input_type -> warren.v1.SegmentGiveUpRequest
+	3, // 7: warren.v1.SegmentRepair.Inventory:output_type -> warren.v1.SegmentInventoryReply
+	5, // 8: warren.v1.SegmentRepair.Read:output_type -> warren.v1.SegmentReadChunk
+	7, // 9: warren.v1.SegmentRepair.Unavailable:output_type -> warren.v1.SegmentUnavailableReply
+	9, // 10: warren.v1.SegmentLoss.GiveUp:output_type -> warren.v1.SegmentGiveUpReply
+	7, // [7:11] is the sub-list for method output_type
+	3, // [3:7] is the sub-list for method input_type
 	3, // [3:3] is the sub-list for extension type_name
 	3, // [3:3] is the sub-list for extension extendee
 	0, // [0:3] is the sub-list for field type_name
@@ -589,9 +725,9 @@ func file_segment_repair_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_segment_repair_proto_rawDesc), len(file_segment_repair_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_segment_repair_proto_goTypes,
 		DependencyIndexes: file_segment_repair_proto_depIdxs,

@@ -211,3 +211,113 @@ var SegmentRepair_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "segment_repair.proto",
 }
+
+const (
+	SegmentLoss_GiveUp_FullMethodName = "/warren.v1.SegmentLoss/GiveUp"
+)
+
+// SegmentLossClient is the client API for SegmentLoss service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// SegmentLoss passes an operator's command to a queue group's leader.
+type SegmentLossClient interface {
+	// GiveUp lists a stream's files of which no node has an intact copy, and can give up their unreadable messages. The status is
+	// FAILED_PRECONDITION unless the node leads the group.
+	GiveUp(ctx context.Context, in *SegmentGiveUpRequest, opts ...grpc.CallOption) (*SegmentGiveUpReply, error)
+}
+
+type segmentLossClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewSegmentLossClient(cc grpc.ClientConnInterface) SegmentLossClient {
+	return &segmentLossClient{cc}
+}
+
+func (c *segmentLossClient) GiveUp(ctx context.Context, in *SegmentGiveUpRequest, opts ...grpc.CallOption) (*SegmentGiveUpReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SegmentGiveUpReply)
+	err := c.cc.Invoke(ctx, SegmentLoss_GiveUp_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// SegmentLossServer is the server API for SegmentLoss service.
+// All implementations must embed UnimplementedSegmentLossServer
+// for forward compatibility.
+//
+// SegmentLoss passes an operator's command to a queue group's leader.
+type SegmentLossServer interface {
+	// GiveUp lists a stream's files of which no node has an intact copy, and can give up their unreadable messages. The status is
+	// FAILED_PRECONDITION unless the node leads the group.
+	GiveUp(context.Context, *SegmentGiveUpRequest) (*SegmentGiveUpReply, error)
+	mustEmbedUnimplementedSegmentLossServer()
+}
+
+// UnimplementedSegmentLossServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedSegmentLossServer struct{}
+
+func (UnimplementedSegmentLossServer) GiveUp(context.Context, *SegmentGiveUpRequest) (*SegmentGiveUpReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method GiveUp not implemented")
+}
+func (UnimplementedSegmentLossServer) mustEmbedUnimplementedSegmentLossServer() {}
+func (UnimplementedSegmentLossServer) testEmbeddedByValue()                     {}
+
+// UnsafeSegmentLossServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to SegmentLossServer will
+// result in compilation errors.
+type UnsafeSegmentLossServer interface {
+	mustEmbedUnimplementedSegmentLossServer()
+}
+
+func RegisterSegmentLossServer(s grpc.ServiceRegistrar, srv SegmentLossServer) {
+	// If the following call panics, it indicates UnimplementedSegmentLossServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&SegmentLoss_ServiceDesc, srv)
+}
+
+func _SegmentLoss_GiveUp_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SegmentGiveUpRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SegmentLossServer).GiveUp(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SegmentLoss_GiveUp_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SegmentLossServer).GiveUp(ctx, req.(*SegmentGiveUpRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// SegmentLoss_ServiceDesc is the grpc.ServiceDesc for SegmentLoss service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var SegmentLoss_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "warren.v1.SegmentLoss",
+	HandlerType: (*SegmentLossServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "GiveUp",
+			Handler:    _SegmentLoss_GiveUp_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "segment_repair.proto",
+}

@@ -300,6 +300,7 @@ func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api
 		list = append(list, affectedQueue{"rabbitmq_metadata", "rabbitmq_metadata", "(not applicable)", "process"})
 	}
 	if len(list) > 0 || hidden {
+		c.HideStreams(s.defs.Visible(r.Context(), nil))
 		return unhealthy("There are quorum queues that would lose their quorum if the target node is shut down",
 			map[string]any{"queues": list, "health_reasons": c.Reasons()})
 	}

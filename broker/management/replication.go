@@ -91,6 +91,11 @@ type GroupMember struct {
 	Followers     []Follower `json:"followers"`   // the leader's view of its followers
 
 	MissingSegments uint64 `json:"missing_segments,omitempty"` // stream segment files that the replica has yet to fetch
+
+	// The leader's view of the stream segment files of which no responding node has an intact copy: the first of them, and the number that
+	// all nodes have confirmed to lack.
+	Unavailable     []UnavailableFile `json:"unavailable,omitempty"`
+	SegmentsNowhere uint64            `json:"segments_nowhere,omitempty"`
 }
 
 // Follower is a follower's replication progress.
@@ -277,7 +282,7 @@ func groupOf(plan GroupPlan, views []LocalView) (groupJSON, health.GroupFacts) {
 	}
 	g.Term, g.LeaderSince, g.Elections, g.Last, g.Bytes = leader.Term, leader.LedSince, leader.Elections, leader.Last, leader.Bytes
 	g.Snapshot, g.SnapshotBytes, g.SnapshotAt = leader.Snapshot, leader.SnapshotBytes, leader.SnapshotAt
-	facts := health.GroupFacts{ID: plan.ID, Leader: g.Leader, Size: plan.Size}
+	facts := health.GroupFacts{ID: plan.ID, Leader: g.Leader, Size: plan.Size, Unavailable: leader.Unavailable}
 	replaced := slices.Clone(plan.Replaced)
 	for _, node := range voterNames(plan, leader) {
 		if i := slices.Index(replaced, node); i >= 0 { // this replica is gone, even if a new node has taken over the name
@@ -297,7 +302,7 @@ func groupOf(plan GroupPlan, views []LocalView) (groupJSON, health.GroupFacts) {
 		g.Replicas = append(g.Replicas, r)
 		facts.Replicas = append(facts.Replicas, health.ReplicaFacts{
 			Node: node, Reported: alive, Voter: r.Voter, Corrupt: r.Damaged, Silent: r.Heard != 0, Overdue: overdue, Behind: r.Behind,
-			MissingSegments: r.MissingSegments,
+			MissingSegments: r.MissingSegments - min(leader.SegmentsNowhere, r.MissingSegments),
 		})
 	}
 	return g, facts

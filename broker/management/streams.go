@@ -1,6 +1,7 @@
 package management
 
 import (
+	"context"
 	"net/http"
 	"slices"
 
@@ -10,6 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/internal/streams"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // streamProtocol is the Protocol of a stream connection.
@@ -26,7 +29,13 @@ type Streams struct {
 	MaxPartitions int // of a new super stream
 
 	Readers core.StreamReaders // optional; without it, the API cannot find the offset for a time
+	// GiveUp lists a stream's files of which no node has an intact copy. If confirm is set, it removes their unreadable messages.
+	// It is optional.
+	GiveUp func(ctx context.Context, group uint64, stream queue.ID, confirm bool) ([]UnavailableFile, error)
 }
+
+// UnavailableFile describes a stream's segment file of which no responding node has an intact copy.
+type UnavailableFile = health.UnavailableFile
 
 func (s *Streams) routes(clients *clientAPI, operations *auditlog.Operations) []api.Route {
 	if s.Tracking == nil {
@@ -39,6 +48,7 @@ func (s *Streams) routes(clients *clientAPI, operations *auditlog.Operations) []
 		(&streams.SuperStreams{Defs: defs, Operations: operations, MaxPartitions: s.MaxPartitions}).Routes(),
 		(&streams.Groups{Defs: defs, Audit: audit, Peers: peers, Groups: s.Groups}).Routes(),
 		(&streams.Offsets{Defs: defs, Audit: audit, Peers: peers, Tracking: s.Tracking}).Routes(),
+		(&streams.Unavailable{Defs: defs, Audit: audit, GiveUp: s.GiveUp}).Routes(),
 	)
 }
 

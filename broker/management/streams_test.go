@@ -29,6 +29,11 @@ type fakeStreams struct {
 func (f *fakeStreams) config() Streams {
 	return Streams{
 		Tracking: f, Groups: f, Readers: f, MaxPartitions: 3, Lags: func() []leader.ConsumerLag { return f.lags },
+		GiveUp: func(context.Context, uint64, queue.ID, bool) ([]UnavailableFile, error) {
+			file := UnavailableFile{VHost: "/", Stream: "s", File: "1-2-1-9-99-00000000000000ab.stream", Condition: "absent", Returnable: true}
+			file.Add(0, 8, 9)
+			return []UnavailableFile{file}, nil
+		},
 		Connections: func(name string) []core.StreamConnectionInfo {
 			return slices.DeleteFunc(slices.Clone(f.connections), func(c core.StreamConnectionInfo) bool { return name != "" && name != c.Name })
 		},

@@ -133,6 +133,7 @@ func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, p api.Params) e
 		sum.ChurnRate, sum.Recent = 0, nil
 	}
 	cluster := s.queueGroups.assess(reports.views)
+	cluster.HideStreams(request.VHosts)
 	sum.Leaderless = s.leaderlessQueues(cluster.groups, request.VHosts)
 	sum.cut()
 	s.outcomes.prepare(reports.facts)

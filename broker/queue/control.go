@@ -34,7 +34,7 @@ import (
 //	restore deduplication 21, queue u64, see restore_steps.go
 //	change flows 24, see flows.go
 //	change retained 30 and lose retained 31, see retained.go
-//	stream commands 40 to 45, queue u64, see stream_state.go
+//	stream commands from 40, queue u64, see stream_state.go
 //
 // Ranges are a count u32, then gap u16 and extent u16 for each range. The gap is First minus the previous Last, and the
 // extent is Last minus First. A range that does not fit is written as a gap of 0xffff, First u64, Last u64.
@@ -74,6 +74,9 @@ const (
 	tagRestoreTracking = 45
 
 	tagDeclarePublisher = 47
+
+	tagGiveUpSegment = 60
+	tagReturnSegment = 61
 
 	commandBytes = 1 + 8 // minimum encoded size
 	rangeBytes   = 4
@@ -315,6 +318,10 @@ func (r *reader) command() (Command, error) {
 		c = CommitSegment{Queue: q, Number: r.Uint64(), Size: r.Uint64(), Checksum: r.Uint64()}
 	case tagLoseSegment:
 		c = LoseSegment{Queue: q, Number: r.Uint64(), InRecovery: r.Bool(), Keep: r.keptSegments(q)}
+	case tagGiveUpSegment:
+		c = GiveUpSegment{Queue: q, Number: r.Uint64(), ByOperator: r.Bool(), Keep: r.keptSegments(q)}
+	case tagReturnSegment:
+		c = ReturnSegment{Queue: q, Number: r.Uint64()}
 	case tagStoreOffsets:
 		c = StoreOffsets{Queue: q, Offsets: tracking.ReadValues(&r.Reader)}
 	case tagDeleteOffset:

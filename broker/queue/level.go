@@ -50,6 +50,9 @@ func (s *State) appendLevel(dst []byte) []byte {
 	if s.level >= level.Fourth {
 		dst = s.appendFlows(dst)
 	}
+	if s.level >= level.Fifth && s.segments.Last > 0 {
+		dst = s.segments.History.Append(dst)
+	}
 	if s.level >= level.Trial {
 		dst = s.trial.append(dst)
 	}
@@ -77,6 +80,9 @@ func (s *State) restoreLevel(r *reader) error {
 	}
 	if s.level >= level.Fourth {
 		s.restoreFlows(r)
+	}
+	if s.level >= level.Fifth && s.segments.Last > 0 {
+		s.segments.History.Restore(&r.Reader)
 	}
 	if s.level >= level.Trial {
 		s.trial.restore(r)

@@ -81,6 +81,7 @@ func (s *State) forget(m moment, q *Queue) uint64 {
 	delete(s.claims, q.id)
 	s.holding.remove(q)
 	s.setUnfinished(q.id, false)
+	q.recordDeletion(m)
 	all := Range{First: 0, Last: highest}
 	q.abandonSegment(m.segments, all)
 	archived := q.removeSegments(m, all, DiscardedWithQueue)

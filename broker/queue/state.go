@@ -374,6 +374,9 @@ func (s *State) purge(m moment, q *Queue, c Purge) uint64 {
 	var total removed
 	archived := uint64(0)
 	for r := range between(q.tx.withLocked(c.Keep), min(c.Through, q.next-1)) {
+		if r.First == 0 {
+			q.recordTrim(m, r.Last)
+		}
 		archived += q.removeSegments(m, r, as)
 		q.remove(m, r, as, &total)
 	}

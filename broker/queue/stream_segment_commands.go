@@ -188,15 +188,26 @@ func (LoseSegment) Level() uint64 { return level.Fourth }
 func (c LoseSegment) stream() ID { return c.Queue }
 
 func (c LoseSegment) applyToStream(q *Queue, m moment) Result {
-	committed := m.segments.Committed(c.Number)
-	if committed == nil || committed.Queue != q.id || len(c.Keep) > MaxKeptSegments || !committed.CanKeep(c.Keep) {
+	switch {
+	case len(c.Keep) > MaxKeptSegments:
+		return Result{Status: Stale}
+	case c.InRecovery:
+		return q.loseSegment(m, c.Number, c.Keep, DiscardedInRecovery)
+	}
+	return q.loseSegment(m, c.Number, c.Keep, DiscardedCorrupt)
+}
+
+// loseSegment replaces a segment with its intact parts. From level 5, the state remembers it for ReturnSegment.
+func (q *Queue) loseSegment(m moment, number uint64, keep []Segment, as Counter) Result {
+	committed := m.segments.Committed(number)
+	if committed == nil || committed.Queue != q.id || !committed.CanKeep(keep) {
 		return Result{Status: Stale}
 	}
 	old, a := *committed, &q.stream.archive
 	answer, at := Result{Status: Applied, Count: old.Messages()}, a.Search(old.First)
 	a.Delete(at, at+1)
 	m.segments.Remove(old.Number)
-	for i, kept := range c.Keep {
+	for i, kept := range keep {
 		kept.Queue, kept.Number = q.id, m.segments.NextNumber()
 		part := old.Part(kept)
 		a.Insert(at+i, part)
@@ -206,9 +217,8 @@ func (c LoseSegment) applyToStream(q *Queue, m moment) Result {
 			answer.Seq = kept.Number
 		}
 	}
-	as := DiscardedCorrupt
-	if c.InRecovery {
-		as = DiscardedInRecovery
+	if m.level >= level.Fifth {
+		m.history().Lose(archive.Lost{File: old, Count: answer.Count, Reason: uint8(as)})
 	}
 	q.countArchivedRemoval(m, as, answer.Count)
 	return answer
@@ -217,10 +227,14 @@ func (c LoseSegment) applyToStream(q *Queue, m moment) Result {
 const keptSegmentBytes = 7 * 8
 
 func (c LoseSegment) appendTo(dst []byte) []byte {
+	return appendLoss(appendTag(dst, tagLoseSegment, c.Queue), c.Number, c.InRecovery, c.Keep)
+}
+
+func appendLoss(dst []byte, number uint64, flag bool, keep []Segment) []byte {
 	le := binary.LittleEndian
-	dst = varint.AppendBool(le.AppendUint64(appendTag(dst, tagLoseSegment, c.Queue), c.Number), c.InRecovery)
-	dst = le.AppendUint32(dst, uint32(len(c.Keep)))
-	for _, s := range c.Keep {
+	dst = varint.AppendBool(le.AppendUint64(dst, number), flag)
+	dst = le.AppendUint32(dst, uint32(len(keep)))
+	for _, s := range keep {
 		for _, v := range [...]uint64{s.First, s.Last, s.Bytes, uint64(s.Oldest), uint64(s.Newest), s.Size, s.Checksum} {
 			dst = le.AppendUint64(dst, v)
 		}

@@ -51,7 +51,8 @@ type streamCommand interface {
 }
 
 func (s *State) applyStreamCommand(m moment, c streamCommand) Result {
-	s.level = max(s.level, level.Fourth)
+	s.level = max(s.level, level.Fourth, LevelFor([]Command{c}))
+	m.level = s.level
 	s.openLedgers()
 	answer := Result{Status: NoQueue}
 	s.on(c.stream(), func(q *Queue) uint64 {
@@ -72,6 +73,8 @@ func (s *State) applyStreamCommand(m moment, c streamCommand) Result {
 //	close segment    last u64
 //	commit segment   number u64, size u64, checksum u64
 //	lose segment     number u64, in recovery u8, kept segments u32, each: first, last, bytes, oldest, newest, size, checksum as u64
+//	give up segment  like lose segment, with "by operator" as the flag
+//	return segment   number u64
 //	store offsets    named values
 //	delete offset    name
 //	declare publisher reference and node as names, epoch u64, replaced generation u64

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 type (
@@ -47,6 +48,18 @@ func (h *Host) SegmentGaps(ctx context.Context, serverID string, group uint64) (
 	return h.archives.SegmentGaps(ctx, serverID, group)
 }
 
+// GiveUpMessages lists a stream's segment files of which no node has an intact copy. If confirm is set, it removes their unreadable
+// messages from the stream. The group's leader may be on any node.
+func (h *Host) GiveUpMessages(ctx context.Context, group uint64, stream queue.ID, confirm bool) ([]health.UnavailableFile, error) {
+	return h.archives.GiveUp(ctx, group, stream, confirm)
+}
+
+// UnavailableFiles describes the first segment files of which this replica knows no intact copy. It also counts the files that all nodes
+// have confirmed to lack.
+func (g *Group) UnavailableFiles() (list []health.UnavailableFile, nowhere uint64) {
+	return g.archive.Unavailable(health.MaxUnavailableFiles)
+}
+
 // LacksSpaceForFiles reports whether a replica on this node lacks stream segment files because the disk has no room for them.
 func (h *Host) LacksSpaceForFiles() bool {
 	return slices.ContainsFunc(h.Groups(), func(g *Group) bool { return g.archive.LacksSpace() })
@@ -63,7 +76,7 @@ func (g *Group) Incomplete() bool { return g.space.refused.Load() || g.archive.I
 func (h *Host) openArchives() (err error) {
 	h.archives, err = streamarchive.Open(streamarchive.Config{
 		Self: h.cfg.Self, Storage: &h.cfg.Streams, Repair: h.cfg.SegmentRepair, Clock: h.cfg.Clock, Logger: h.logger,
-		Conn: h.conn, Replicas: h.cfg.Replicas, Segments: h.storedSegments, Stable: h.cfg.Stable,
+		Conn: h.conn, Replicas: h.cfg.Replicas, Segments: h.storedSegments,
 		Archive: func(id uint64) (*streamarchive.Archive, bool) {
 			if g, open := h.Group(id); open {
 				return g.archive, true

@@ -198,7 +198,7 @@ func (s liveDataServer) Query(_ context.Context, request *pb.LiveDataRequest) (*
 		reply.Applied, reply.Through = g.fsm.last, min(request.Last, g.fsm.last)
 		listLiveEntries(state, request.First, reply)
 		for i, segment := range request.Segments {
-			if !hasSegmentIn(state, segment) {
+			if isRemoved(state, segment) {
 				reply.RemovedSegments = append(reply.RemovedSegments, uint32(i))
 			}
 		}
@@ -224,14 +224,17 @@ func listLiveEntries(state *queue.State, first uint64, reply *pb.LiveDataReply) 
 	})
 }
 
-// hasSegmentIn reports whether any committed segment overlaps a range of a stream.
-func hasSegmentIn(state *queue.State, r *pb.LiveDataSegment) bool {
+// isRemoved reports whether retention or a deletion has removed a segment that a follower lists. A segment that was given up does not
+// count, because the follower may have its last copy.
+func isRemoved(state *queue.State, r *pb.LiveDataSegment) bool {
 	q := state.Queue(queue.ID(r.Queue))
 	if q == nil {
+		return true
+	}
+	if segment, ok := q.SegmentFrom(r.First); ok && segment.First <= r.Last {
 		return false
 	}
-	segment, ok := q.SegmentFrom(r.First)
-	return ok && segment.First <= r.Last
+	return state.SegmentRemoved(q.ID(), queue.Range{First: r.First, Last: r.Last})
 }
 
 // leaderConn returns a connection to the group's leader, which must be another node.

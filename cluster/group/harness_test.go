@@ -60,6 +60,7 @@ type world struct {
 	limits   SnapshotLimits
 	streams  StreamConfig // start sets FS and Dir
 	rate     int64        // snapshot transfer rate
+	lossWait time.Duration
 	segments int64
 	cache    int64                              // log cache size in bytes; 0 for the default
 	files    int                                // limit on the log's open files; 0 for the default
@@ -369,7 +370,7 @@ func (p *process) hostConfig(transports *peer.Transports, logger *slog.Logger) C
 		SnapshotLimits: w.limits,
 		LowDisk:        func() bool { return w.reserve && (shared.Full() || d.low.Load()) },
 		Streams:        streams,
-		SegmentRepair:  SegmentRepairConfig{Nodes: func() []string { return w.nodes }, Throttle: transports.Throttle},
+		SegmentRepair:  SegmentRepairConfig{Nodes: func() []string { return w.nodes }, Throttle: transports.Throttle, LossWait: w.lossWait},
 		Forgot:         func(uint64) bool { return w.forgets == id },
 		Replicas:       func(uint64) []string { return w.replicas },
 		Expel:          transports.RequestDemotion,

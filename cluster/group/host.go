@@ -232,6 +232,7 @@ func (h *Host) Run(ctx context.Context) error {
 		h.runDiscard(id, l)
 	}
 	h.running.Go(func() { h.reclaimSpace(ctx) })
+	h.running.Go(func() { h.archives.Run(ctx) })
 	h.mu.Unlock()
 	var failure error
 	select {
@@ -477,7 +478,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	g.fsm = newFSM(id, entries, g.growth, &h.applied, h.cfg.Applied, func(err error) { go h.reportCorrupt(g, err) }, func(err error) { go h.close(id, err) })
 	g.repairer = newRepairer(g)
 	g.archive = h.archives.NewArchive(archivedGroup{g}, streamarchive.Replica{
-		ID: id, Epoch: g.epoch, Entries: entries, Stable: stable, Events: &g.fsm.streams, Closed: g.closed, Logger: g.logger,
+		ID: id, Epoch: g.epoch, Entries: entries, Events: &g.fsm.streams, Closed: g.closed, Logger: g.logger,
 		Repairs: g.repairer != nil,
 	})
 	if g.repairer != nil {

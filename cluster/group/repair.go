@@ -476,8 +476,12 @@ func (g *Group) lose(ctx context.Context, describe func(*queue.State) dataloss.R
 		return nil
 	}
 	// Log the loss before proposing the removal. This node may never learn that the removal committed, and would then log nothing.
+	write := g.logger.Error
+	if report.Returns {
+		write = g.logger.Warn
+	}
 	for _, attrs := range report.Lines {
-		g.logger.Error(report.Text, attrs...)
+		write(report.Text, attrs...)
 	}
 	return g.callRaft(func() raft.Future {
 		return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(report.Commands...)}, proposeTimeout)

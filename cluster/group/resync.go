@@ -56,6 +56,7 @@ type discardState struct {
 	reopen bool
 	closed bool // whether the replica is closed (or was never open); the discard proceeds only then
 	runs   bool
+	empty  bool // only segment files are left
 }
 
 // Rebuild discards this node's corrupt replica of a group. Once the replica is no longer a voter, it is reopened empty and resynchronized.
@@ -127,16 +128,27 @@ func (h *Host) Discard(id uint64) error {
 			return err
 		}
 		if empty {
-			if err := h.removeSegmentFiles(id); err != nil { // an earlier discard may have ended before it deleted them
-				return err
-			}
-			h.mu.Lock()
-			defer h.mu.Unlock()
-			h.gone[id] = true
+			h.discardEmpty(id)
 			return nil
 		}
 	}
 	return h.beginDiscard(id, nil, &discardState{})
+}
+
+// discardEmpty discards a replica without data. It may still have segment files, for example if an earlier discard was interrupted.
+func (h *Host) discardEmpty(id uint64) {
+	hasFiles := h.archives.HasFiles(id)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case !hasFiles:
+		h.gone[id] = true
+	case h.discarding[id] == nil && h.groups[id] == nil && !h.isOpening(id):
+		h.discarding[id] = &discardState{closed: true, empty: true}
+		if h.ctx != nil && h.ctx.Err() == nil {
+			h.runDiscard(id, h.discarding[id])
+		}
+	}
 }
 
 // empty reports whether this node has no stored data for a group. Without data, the node can neither vote nor serve the group.
@@ -237,11 +249,14 @@ func (h *Host) runDiscard(id uint64, l *discardState) {
 	l.runs = true
 	ctx := h.ctx
 	h.running.Go(func() {
-		err := h.retryStep(ctx, id, "cannot discard replica yet; keeping it closed and retrying", func() error { return h.discardSteps(ctx, id) })
-		if err != nil {
+		var err error
+		if !l.empty {
+			err = h.retryStep(ctx, id, "cannot discard replica yet; keeping it closed and retrying", func() error { return h.discardSteps(ctx, id) })
+		}
+		if err != nil || h.releaseSegmentFiles(ctx, id, l) != nil {
 			return // the next start resumes the discard
 		}
-		removed := h.discardSegmentFiles(id, l)
+		removed := !h.archives.HasFiles(id)
 		h.mu.Lock()
 		reopen := l.reopen
 		delete(h.discarding, id)
@@ -252,7 +267,9 @@ func (h *Host) runDiscard(id uint64, l *discardState) {
 			h.logger.Info("replica removed from this node", "group", id)
 			return
 		}
-		h.rebuilt.Add(1)
+		if !l.empty {
+			h.rebuilt.Add(1)
+		}
 		h.logger.Info("reopening replica after recovery or reset", "group", id)
 		if err := h.Ensure(id, nil); err != nil && ctx.Err() == nil {
 			h.logger.Error("cannot reopen replica after recovery or reset", "group", id, "error", err)
@@ -260,24 +277,16 @@ func (h *Host) runDiscard(id uint64, l *discardState) {
 	})
 }
 
-// removeSegmentFiles deletes the files of a group that has no replica on this node.
-func (h *Host) removeSegmentFiles(id uint64) error {
-	return h.archives.RemoveGroup(id, h.cfg.Life(id).Number)
-}
-
-// discardSegmentFiles deletes the segment files of a discarded replica, unless it will be reopened. It reports whether they are gone.
-func (h *Host) discardSegmentFiles(id uint64, l *discardState) bool {
-	h.mu.Lock()
-	reopen := l.reopen
-	h.mu.Unlock()
-	if reopen {
-		return false
+// releaseSegmentFiles disposes of the segment files of a discarded replica, unless it will be reopened. It fails only if ctx ends.
+func (h *Host) releaseSegmentFiles(ctx context.Context, id uint64, l *discardState) error {
+	reopens := func() bool {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return l.reopen
 	}
-	err := h.removeSegmentFiles(id)
-	if err != nil {
-		h.logger.Warn("cannot delete the stream segment files of a removed replica", "group", id, "error", err)
-	}
-	return err == nil
+	return h.retryStep(ctx, id, "cannot delete the stream segment files of a removed replica yet; retrying", func() error {
+		return h.archives.ReleaseGroup(ctx, id, reopens)
+	})
 }
 
 func (h *Host) discardSteps(ctx context.Context, id uint64) error {

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/health"
 )
 
 // messagesPerFile is the number of 64 KiB messages in a segment file of these tests. Each message has a block of its own.
@@ -19,14 +20,21 @@ const messagesPerFile = 16
 // archived starts a group whose stream has the given number of segment files on every replica, and no message in the log.
 func archived(t *testing.T, rate int64, files int, ids ...string) (w *world, ps []*process, l *process) {
 	t.Helper()
+	return archivedAt(t, level.Fourth, rate, files, ids...)
+}
+
+// archivedAt is like archived, at any level.
+func archivedAt(t *testing.T, at uint64, rate int64, files int, ids ...string) (w *world, ps []*process, l *process) {
+	t.Helper()
 	w = frequentSnapshots(newWorld(t))
+	w.lossWait = shortLossWait
 	w.repairs, w.rate, w.segments, w.replicas = true, rate, 16<<20, ids
 	w.streams.Limits.Bytes = messagesPerFile * 64 << 10
 	for _, id := range ids {
 		ps = append(ps, w.start(id, ids...))
 	}
 	l = awaitLeading(t, ps)
-	mustPropose(t, l, queue.EncodeCommands(queue.Level{Level: level.Fourth}))
+	mustPropose(t, l, queue.EncodeCommands(queue.Level{Level: at}))
 	mustPropose(t, l, queue.EncodeCommands(queue.Configure{Queue: theQueue, Settings: queue.Settings{VHost: "/", Name: "s", Stream: true}}))
 	pacedRange(t, l, large, 1, uint64(files*messagesPerFile))
 	awaitFiles(t, files, ps...)
@@ -186,6 +194,9 @@ func TestCorruptCopiesAreCombinedOrTheirIntactBlocksKept(t *testing.T) {
 				}
 				notice(t, l, id) // the other replicas find out when they are asked for the file
 				time.Sleep(time.Minute)
+				if files := giveUp(t, l); len(files) != len(c.lost) {
+					t.Errorf("the unavailable files are %+v", files)
+				}
 				awaitEqual(t, ps)
 				expectMessages(t, ps, 3*messagesPerFile, c.lost...)
 				var lost uint64
@@ -214,6 +225,9 @@ func TestNoSegmentIsLostWhileAReplicaIsUnreachable(t *testing.T) {
 			notice(t, p, id)
 		}
 		time.Sleep(2 * time.Minute)
+		if _, err := l.host.GiveUpMessages(t.Context(), theGroup, theQueue, true); err == nil {
+			t.Error("an operator could give up the file")
+		}
 		gaps, err := l.host.SegmentGaps(t.Context(), without(without(ps, away), l)[0].id, theGroup)
 		if want := (peer.SegmentGaps{Missing: 1, Unavailable: 1, Messages: messagesPerFile}); err != nil || gaps != want {
 			t.Errorf("gaps %+v, %v, want %+v", gaps, err, want)
@@ -221,28 +235,6 @@ func TestNoSegmentIsLostWhileAReplicaIsUnreachable(t *testing.T) {
 		ps = append(without(ps, away), w.start(away.id, three...))
 		awaitFiles(t, 2, ps...)
 		expectMessages(t, ps, 2*messagesPerFile)
-	})
-}
-
-// A file that is merely absent may come back, for example when its volume is mounted. An empty file in its place gives it up.
-func TestOnlyReplicaWaitsForAnAbsentFile(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		w, _, p := archived(t, 0, 2, "a@1")
-		id, disk := fileOf(p, 1), w.disks[p.id].fs
-		must(t, disk.Remove(fileName(id)))
-		notice(t, p, id)
-		time.Sleep(time.Minute)
-		if listed, missing := len(p.group.archive.Segments()), p.group.MissingSegments(); listed != 2 || missing != 1 {
-			t.Errorf("%d segments are listed and %d missing, want 2 and 1", listed, missing)
-		}
-		p.stop()
-		empty, err := disk.Create(fileName(id))
-		must(t, err)
-		must(t, empty.Close())
-		p = w.start(p.id, p.id)
-		notice(t, p, id)
-		awaitFiles(t, 1, p)
-		expectMessages(t, []*process{p}, messagesPerFile)
 	})
 }
 
@@ -282,7 +274,7 @@ func TestMoveKeepsTheLastCopiesOfAFile(t *testing.T) {
 }
 
 // The recovery source lacks two files. A stale survivor has one of them, and no survivor has the other.
-func TestForcedRecoveryFetchesFilesFromSurvivorsAndRecordsTheRestAsLost(t *testing.T) {
+func TestForcedRecoveryFetchesFilesFromSurvivorsAndWaitsForTheRest(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w, ps, _ := archived(t, 256<<10, 3, three...)
 		kept, lost := fileOf(ps[0], 0), fileOf(ps[0], 1)
@@ -298,6 +290,9 @@ func TestForcedRecoveryFetchesFilesFromSurvivorsAndRecordsTheRestAsLost(t *testi
 		w.replicas, w.nodes = three[:1], three[:2]
 		w.live(RecoveryEpoch{Number: 1, Heir: "a@1"}, ps...)
 		ps = []*process{w.start("b@1"), w.start("a@1")}
+		time.Sleep(time.Minute)
+		expectUnavailable(t, ps[1], lost, health.FileAbsent, "16-31", false)
+		giveUp(t, ps[1])
 		awaitFiles(t, 2, ps[1])
 		reconcile(t, ps, three[:2]...)
 		awaitFiles(t, 2, ps...)

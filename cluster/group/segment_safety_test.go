@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -95,18 +94,23 @@ func TestForcedRecoveryUsesTheFilesAfterALostPurge(t *testing.T) {
 	})
 }
 
+// A forced recovery has lost the commit of a file that only a removed replica has.
 func TestAStaleReplicaKeepsItsFilesWhenItIsRemoved(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := newStreamCluster(t)
-		c.propose(raiseLevel)
-		c.publish(10)
-		c.awaitFiles(1, c.ps...)
-		p := c.follower()
-		want := []string{fileOf(p, 0).String() + ".orphan"}
-		c.w.live(RecoveryEpoch{Number: 1, Heir: c.leader().id, Empty: true}, p)
-		must(t, p.host.removeSegmentFiles(theGroup))
-		if got := c.filesOn(p); !slices.Equal(got, want) {
-			t.Errorf("the node has %v, want %v", got, want)
+		w, ps, _ := archived(t, 0, 1, three...)
+		id := fileOf(ps[1], 0)
+		for _, p := range ps {
+			p.stop()
+		}
+		removeFile(t, ps[0], id)
+		w.replicas = three[:1]
+		w.live(RecoveryEpoch{Number: 1, Heir: "a@1", Empty: true}, ps...)
+		w.start("a@1")
+		stale := w.start("b@1")
+		must(t, stale.host.Discard(theGroup))
+		time.Sleep(time.Minute)
+		if got, want := setAside(t, stale), []string{id.String() + ".orphan"}; !slices.Equal(got, want) {
+			t.Errorf("the node has set aside %v, want %v", got, want)
 		}
 	})
 }
@@ -129,6 +133,7 @@ func TestTheKeptPartsOfALostSegmentSurviveTheLeader(t *testing.T) {
 			notice(t, p, id)
 		}
 		notice(t, l, id)
+		giveUp(t, l)
 		await(t, "the loss", time.Minute, func() bool { return len(followers[0].group.archive.Segments()) == 2 })
 		for _, part := range streamarchive.FileIDs(theGroup, l.group.archive.Segments()) {
 			must(t, w.disks[l.id].fs.Remove(fileName(part)))
@@ -138,34 +143,10 @@ func TestTheKeptPartsOfALostSegmentSurviveTheLeader(t *testing.T) {
 		awaitFiles(t, 2, followers...)
 		expectMessages(t, followers, messagesPerFile, 5)
 		for _, p := range followers {
-			await(t, "the deletion of the corrupt file", time.Minute, func() bool { return len(p.host.archives.Files.List(theGroup)) == 2 })
+			await(t, "the corrupt file to be set aside", time.Minute, func() bool {
+				return len(p.host.archives.Files.List(theGroup)) == 2 && len(setAside(t, p)) == 1
+			})
 		}
-	})
-}
-
-// Raft counts an entry as applied when it has queued the entry for the state machine.
-func TestAwaitOutcomeWaitsForTheStateMachine(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		c := newStreamCluster(t)
-		awaitEqual(t, c.ps)
-		g, resume, returned := c.follower().group, make(chan struct{}), make(chan struct{})
-		synctest.Wait()
-		g.fsm.applied = func(uint64, []queue.ID) { <-resume }
-		for range 2 {
-			c.publish(1)
-			time.Sleep(10 * time.Second)
-		}
-		go func() {
-			g.archive.Repairer.AwaitOutcome(t.Context())
-			close(returned)
-		}()
-		select {
-		case <-returned:
-			t.Error("awaitOutcome returned before the last entry was applied")
-		case <-time.After(5 * time.Second):
-		}
-		close(resume)
-		<-returned
 	})
 }
 
@@ -242,7 +223,7 @@ func TestIntactBlocksAreKeptAlthoughTheIndexIsCorrupt(t *testing.T) {
 				flipBit(t, l, id, inMessage(4))
 				flipBit(t, l, id, int64(id.Size)-fromEnd)
 				notice(t, l, id)
-				time.Sleep(time.Minute)
+				giveUp(t, l)
 				expectMessages(t, ps, messagesPerFile, 5)
 			})
 		})
@@ -303,7 +284,7 @@ func TestTheReportOfALossDoesNotCountGaps(t *testing.T) {
 		c.awaitFiles(1, c.ps...)
 		var line []any
 		c.leader().group.Locked(func(s *queue.State) {
-			line = streamarchive.DescribeLoss(s, []queue.LoseSegment{{Queue: theQueue, Number: s.Segments()[0].Number}}).Lines[0]
+			line = streamarchive.DescribeLoss(s, []queue.GiveUpSegment{{Queue: theQueue, Number: s.Segments()[0].Number}}).Lines[0]
 		})
 		if count := line[slices.Index(line, any("count"))+1]; count != uint64(messagesPerSegment) {
 			t.Errorf("the report is %v, want a count of %d", line, messagesPerSegment)

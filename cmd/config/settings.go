@@ -361,6 +361,9 @@ func (s *Settings) resources() []Setting {
 			Meaning: "Maximum bytes per second that this node sends in snapshots. Snapshots copy messages to new or lagging replicas."},
 		{Flag: "scrub-rate", Default: "4MiB", Value: rate(&c.ScrubRate),
 			Meaning: "Maximum bytes per second read by the daily scrub, which checks stored messages for corruption. 0 disables the scrub."},
+		{Flag: "stream-loss-wait", Default: "1h", Value: orNever(&c.StreamLossWait, time.Second),
+			Meaning: "How long consumers wait at stream messages that are corrupt on every replica, before Warren gives those messages up. " +
+				"0 waits for an operator, as Warren always does for absent and unreadable files."},
 	}
 }
 

@@ -45,10 +45,11 @@ func (p recoveryPlan) erases() string {
 	if p.UnreadableEntries > 0 {
 		parts = append(parts, fmt.Sprintf("the publishes and acknowledgements in the last %d log entries on %s", p.UnreadableEntries, p.Source))
 	}
-	if p.LostSegments > 0 {
-		parts = append(parts, fmt.Sprintf("up to %d stream messages in %d segment files of which no running node has an intact copy", p.LostMessages, p.LostSegments))
-	}
 	text += cmp.Or(strings.Join(parts, ", and "), "only the messages that cannot be read") + "."
+	if p.LostSegments > 0 {
+		text += fmt.Sprintf(" Consumers will wait for up to %d stream messages in %d segment files of which no running node has an intact copy, "+
+			"until you put the files back or run give_up_stream_messages.", p.LostMessages, p.LostSegments)
+	}
 	if p.StoresRetained && p.Source != "" {
 		text += " This group stores all retained MQTT messages, so recent changes to them can be lost too."
 	}

@@ -16,7 +16,7 @@ import (
 // streamCommands returns the commands of RabbitMQ's stream plugin, and Warren's commands for stored offsets.
 func streamCommands() []*command {
 	return slices.Concat(streamListings(), superStreamCommands(), []*command{
-		listStreamTracking(), listStreamOffsets(), resetOffset(), deleteStreamOffset(), activateStreamConsumer(),
+		listStreamTracking(), listStreamOffsets(), resetOffset(), deleteStreamOffset(), activateStreamConsumer(), giveUpStreamMessages(),
 	})
 }
 

@@ -172,6 +172,10 @@ type Config struct {
 	// disables scrubbing.
 	ScrubRate int64
 
+	// StreamLossWait is how long a leader waits before it gives up stream messages that are corrupt on every replica. Default: 1 hour. If it
+	// is negative, only an operator gives them up.
+	StreamLossWait time.Duration
+
 	// Metrics and MetricsTLS are the HTTP and HTTPS addresses for Prometheus and health probes. An empty address disables the listener.
 	// HTTPS uses the certificate in MetricsFiles, and falls back to the certificate in the TLS field.
 	Metrics, MetricsTLS string

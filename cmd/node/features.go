@@ -44,7 +44,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		VHost: b.cfg.eventVHost(), Outboxes: b.outboxes, Meta: b.cluster.Meta, View: b.view, Apply: b.importer.VHosts.Apply, Logger: b.cfg.Logger,
 	})
 	b.health = health.New(health.Config{
-		MaxConnections: b.cfg.MaxConnections, Expect: b.cfg.Expect, Meta: b.cluster.Meta, View: b.view,
+		MaxConnections: b.cfg.MaxConnections, Expect: b.cfg.Expect, Meta: b.cluster.Meta, View: b.view, Host: b.cluster.Host,
 		Disk: b.disk, Log: b.log, Alarms: b.cluster.Alarms, Conns: b.conns, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
 		CaughtUp:  func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
 		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() },

@@ -76,6 +76,7 @@ func (b *builder) streamManagement() management.Streams {
 	return management.Streams{
 		Tracking: b.tracker.Tracking, Groups: b.tracker.Groups, Connections: b.clients.StreamConnections, Lags: b.tracker.Lags,
 		MaxPartitions: validOr(b.cfg.Protocols.Stream.Settings, stream.DefaultConfig()).MaxPartitions, Readers: b.queues(),
+		GiveUp: b.cluster.Host.GiveUpMessages,
 	}
 }
 

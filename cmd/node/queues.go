@@ -113,8 +113,10 @@ func (b *builder) assembleHost() (err error) {
 		LowDisk:        b.cluster.Alarms.LowDisk,
 		Clock:          b.clock.Now,
 		SnapshotLimits: b.cfg.World.SnapshotLimits,
-		SegmentRepair:  group.SegmentRepairConfig{Nodes: b.view.Others, Throttle: b.cluster.Transports.Throttle, ScrubRate: b.cfg.ScrubRate},
 		Logger:         b.cfg.Logger,
+		SegmentRepair: group.SegmentRepairConfig{
+			Nodes: b.view.Others, Throttle: b.cluster.Transports.Throttle, ScrubRate: b.cfg.ScrubRate, LossWait: b.cfg.StreamLossWait,
+		},
 		Streams: group.StreamConfig{
 			FS: b.cfg.World.FS, Dir: b.cfg.path(datadir.StreamsDir), Limits: b.cfg.World.SegmentLimits,
 			CheckSpace: b.cluster.Alarms.CheckHeadroom, Memory: b.memory.Budget,

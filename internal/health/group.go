@@ -15,6 +15,8 @@ type GroupFacts struct {
 	Size     int    // the desired number of replicas
 	Unused   bool   // the group has no queues and gets none by default, so it does not limit the cluster's tolerance
 	Replicas []ReplicaFacts
+
+	Unavailable []UnavailableFile // according to the leader
 }
 
 // ReplicaFacts holds the facts about one member of a Raft group.
@@ -29,7 +31,7 @@ type ReplicaFacts struct {
 	Overdue bool   // the replica knows no leader, or has been missing an entry for several seconds
 	Behind  uint64 // entries
 
-	MissingSegments uint64 // stream segment files
+	MissingSegments uint64 // stream segment files, without those that no node has
 }
 
 // votes reports whether the replica takes part in commits, although it may be slow to do so.
@@ -80,6 +82,8 @@ type Group struct {
 	Majority  Majority
 	Tolerated int // node failures
 
+	Unavailable []UnavailableFile
+
 	meta bool
 }
 
@@ -115,7 +119,7 @@ func assessReplica(f *ReplicaFacts, n *Node) Replica {
 }
 
 func (c *Cluster) assessGroup(f *GroupFacts, meta bool) Group {
-	g := Group{ID: f.ID, Leader: f.Leader, Unused: f.Unused, Wanted: min(f.Size, len(c.Nodes)), meta: meta}
+	g := Group{ID: f.ID, Leader: f.Leader, Unused: f.Unused, Wanted: min(f.Size, len(c.Nodes)), Unavailable: f.Unavailable, meta: meta}
 	voting, running := 0, 0
 	for i := range f.Replicas {
 		r := &f.Replicas[i]
@@ -160,6 +164,8 @@ func (g *Group) status() (status, reason string) {
 		return GroupNoLeader, "no responding node leads the group"
 	case first(func(r Replica) bool { return r.Reason.Cause == Corrupt }):
 		return GroupDamaged, reason
+	case len(g.Unavailable) > 0:
+		return GroupDamaged, "no responding node has an intact copy of the stream segment file " + g.Unavailable[0].File
 	case first(func(r Replica) bool { return r.State == Degraded && !behind(r) }):
 		return GroupUnderReplicated, reason
 	case len(g.Replicas) < g.Wanted:

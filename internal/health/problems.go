@@ -22,6 +22,9 @@ const (
 	NoFailureTolerance = "no_failure_tolerance"
 	ClockSkew          = "clock_skew"
 	SecondCluster      = "second_cluster"
+
+	MessagesUnavailable = "stream_messages_unavailable"
+	FilesSetAside       = "stream_files_set_aside"
 )
 
 // maxSkew is the tolerated difference between the nodes' clocks. The alert WarrenClockSkew has the same threshold.
@@ -36,6 +39,8 @@ type Problem struct {
 
 	Groups []uint64 // the affected queue groups
 	Meta   bool     // whether the meta group is affected
+
+	Files []UnavailableFile // of one stream
 }
 
 // NotServing returns the problem of a node that does not accept clients for the given reason.
@@ -57,7 +62,7 @@ func (c *Cluster) problems() (found []Problem) {
 	if ids := c.groupsWhere(func(g *Group) bool { return len(g.Replicas) < g.Wanted }); len(ids) > 0 {
 		found = append(found, Problem{Kind: UnderReplicated, Summary: "Too few replicas in " + queueGroups(len(ids)), Groups: ids})
 	}
-	return slices.Concat(found, c.fragile(), c.clockSkew())
+	return slices.Concat(found, c.unavailableMessages(), c.fragile(), c.clockSkew())
 }
 
 func (c *Cluster) nodeProblems(n *Node) (found []Problem) {
@@ -81,6 +86,9 @@ func (c *Cluster) nodeProblems(n *Node) (found []Problem) {
 	}
 	if r.ClaimedBy != "" {
 		add(SecondCluster, "", "is in a second cluster: node "+r.ClaimedBy+" runs in another cluster, which is missing a member with this name")
+	}
+	if r.SetAsideFiles > 0 {
+		add(FilesSetAside, "", "has set stream segment files aside")
 	}
 	if r.MemoryAlarm {
 		add(ResourceAlarm, "memory", "has a memory alarm")

@@ -23,6 +23,10 @@ type Report struct {
 	// ClaimedBy has the name and address of a running node of another cluster, which is missing a member with this node's name.
 	ClaimedBy string `json:"claimed_by,omitempty"`
 
+	// The stream segment files that the node keeps until an operator deletes them.
+	SetAsideFiles uint64 `json:"set_aside_files,omitempty"`
+	SetAsideBytes uint64 `json:"set_aside_bytes,omitempty"`
+
 	// Partial marks a report that was pieced together for a node of an older release. It covers only maintenance mode, alarms and stalls.
 	Partial bool `json:"-"`
 }

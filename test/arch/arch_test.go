@@ -75,10 +75,11 @@ var mayImport = map[string][]string{
 	"cluster/membership": {"cluster/membership", "cluster/security", "cluster/tick", "broker/tlsfiles"},
 	"cluster/placement":  {},
 	"cluster/internal/streamarchive": {
-		"cluster/internal/dataloss", "cluster/internal/streamfile", "cluster/log", "cluster/peer", "proto",
-		"broker/leader", "broker/level", "broker/queue",
+		"cluster/internal/dataloss", "cluster/internal/streamfile", "cluster/log", "cluster/peer", "cluster/security", "proto",
+		"broker/leader", "broker/level", "broker/queue", "internal/health",
 	},
 	"cluster": {
+		"internal/health",
 		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/events", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/backup", "broker/mqttstate", "broker/quota", "broker/workerstate",
 		"internal/inflight",
 	},

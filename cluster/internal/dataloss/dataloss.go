@@ -24,6 +24,7 @@ type Report struct {
 	Commands []queue.Command
 	Text     string
 	Lines    [][]any // slog attributes
+	Returns  bool    // the commands put lost messages back instead
 }
 
 // DescribeRanges returns slog attributes with the count and the sequence numbers of messages.

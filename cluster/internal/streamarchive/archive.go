@@ -5,10 +5,11 @@
 //
 //   - The leader's archiver closes a segment, and commits it once a majority has the same file (archiver.go, headers.go).
 //   - The writer of each replica copies a closed segment from the log to a file (writer.go).
-//   - The sweeper deletes the files that the state no longer lists (sweeper.go).
+//   - The sweeper deletes the files that the state no longer lists, or sets them aside (sweeper.go; release.go for a removed replica).
 //   - The Repairer replaces missing and corrupt files, and scrubs the others (repair.go, salvage.go).
+//   - Without an intact copy, readers wait (unavailable.go) until the file is back (watch.go) or its messages are given up (giveup.go).
 //   - The leader checks who has which files before it promotes or removes a member, or transfers leadership (copies.go).
-//   - A forced recovery commits files again, or sets them aside (recovery.go).
+//   - A forced recovery commits files again (recovery.go).
 //
 // The tests need real groups, so they are in package group.
 //
@@ -46,7 +47,6 @@ type Group interface {
 	ProgressLocked() Progress
 	// AppliedBytes returns the size of the entries that the replica has applied since it was opened.
 	AppliedBytes() int64
-	AwaitApplied(ctx context.Context, index uint64) error
 	// ReadRun appends one chunk with a prefix of a run from the log. It returns how many of the count messages the chunk covers.
 	ReadRun(ref queue.Ref, first uint64, count uint32, at int64, into *queue.StreamBuffer, maxBytes int) (uint32, error)
 	// Recovering reports whether the replica is the source of a forced recovery that it has yet to complete.
@@ -65,7 +65,7 @@ type Group interface {
 	Propose(batch []byte, done func([]queue.Result, error))
 	// ReadIndex commits a barrier, and returns an index that covers every entry committed before the call. It works only on the leader.
 	ReadIndex(ctx context.Context, forFollower bool) (uint64, error)
-	// RequestLoss makes the leader stop its engine, log a loss and commit it.
+	// RequestLoss makes the leader stop its engine, log a loss or a return, and commit it.
 	RequestLoss(ctx context.Context, describe func(*queue.State) dataloss.Report) error
 }
 
@@ -80,7 +80,6 @@ type Progress struct {
 type Replica struct {
 	ID, Epoch uint64        // of the group; Epoch is the recovery epoch
 	Entries   raft.LogStore // may also implement sizedEntries and bufferedEntries
-	Stable    raft.StableStore
 	Events    *Events
 	Closed    <-chan struct{}
 	Logger    *slog.Logger
@@ -112,7 +111,7 @@ func (n *Node) NewArchive(g Group, r Replica) *Archive {
 	a.sweeper.archive, a.sweeper.wake = a, make(chan struct{}, 1)
 	a.Events.onSegments = []chan<- struct{}{a.writer.wake, a.sweeper.wake, a.wanted}
 	if n.Files != nil && r.Repairs {
-		a.Repairer = &Repairer{archive: a, files: n.Files, checks: make(moveChecks)}
+		a.Repairer = &Repairer{archive: a, files: n.Files, checks: make(moveChecks), requests: make(chan *giveUpRequest)}
 	}
 	return a
 }
@@ -196,9 +195,21 @@ func (a *Archive) Incomplete() bool {
 	return a.LacksSpace() || a.writer.lacksSpace() || a.MissingSegments() > 0
 }
 
-// Read appends about maxBytes of a segment to into, starting at a sequence number.
+// Read appends about maxBytes of a segment to into, starting at a sequence number. It also reads what was salvaged of a corrupt file.
 func (a *Archive) Read(s *queue.Segment, from uint64, into *queue.StreamBuffer, maxBytes int) error {
-	return a.node.Files.Read(streamfile.IDOf(a.ID, s), from, into, maxBytes)
+	id := streamfile.IDOf(a.ID, s)
+	if part, ok := a.salvagedPart(s, from); ok {
+		id, from = part, max(from, part.First)
+	}
+	return a.node.Files.Read(id, from, into, maxBytes)
+}
+
+// salvagedPart returns the file to read instead of a segment's own, if that one is missing or corrupt.
+func (a *Archive) salvagedPart(s *queue.Segment, seq uint64) (part streamfile.ID, ok bool) {
+	if a.Repairer == nil || a.node.Files.Has(streamfile.IDOf(a.ID, s)) {
+		return part, false
+	}
+	return a.Repairer.partAt(s, seq)
 }
 
 // ReadRepaired is like Read, but waits briefly for a repair if the file is missing or corrupt.
@@ -217,6 +228,9 @@ func (a *Archive) SeekTime(s *queue.Segment, at int64) (seq uint64, found bool, 
 
 // Entry reads the entry of a segment that holds a sequence number.
 func (a *Archive) Entry(s *queue.Segment, seq uint64) (streamfile.Entry, error) {
+	if part, ok := a.salvagedPart(s, seq); ok {
+		return a.node.Files.Entry(part, seq)
+	}
 	return a.node.Files.Entry(streamfile.IDOf(a.ID, s), seq)
 }
 

@@ -49,7 +49,7 @@ func (n *Node) takeCensus(ctx context.Context, group uint64, nodes []string, fil
 // copyAt returns the condition of a node's copy of file i.
 func (c census) copyAt(node string, i int) pb.SegmentCopy {
 	if c[node] == nil {
-		return pb.SegmentCopy_SEGMENT_COPY_UNKNOWN
+		return copyUnknown
 	}
 	return c[node].Copies[i]
 }
@@ -57,6 +57,16 @@ func (c census) copyAt(node string, i int) pb.SegmentCopy {
 // holders returns the nodes whose copy of file i is in the given condition, sorted.
 func (c census) holders(i int, condition pb.SegmentCopy) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c)), func(node string) bool { return c.copyAt(node, i) != condition })
+}
+
+// unreadable reports whether a node's system refuses to read its copy of file i.
+func (c census) unreadable(i int) bool {
+	for _, reply := range c {
+		if slices.Contains(reply.GetUnreadable(), uint32(i)) {
+			return true
+		}
+	}
+	return false
 }
 
 // complete reports whether a node's replica is known to have all its files.

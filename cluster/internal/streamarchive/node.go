@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -60,7 +59,6 @@ type Config struct {
 	Archive  func(group uint64) (*Archive, bool) // finds the archive of an open replica
 	// Segments lists the committed segments of the local replica, even if it is closed.
 	Segments func(group uint64) ([]queue.Segment, error)
-	Stable   func(group uint64) (raft.StableStore, error)
 }
 
 // Node holds what the archives of a node share: the files, the limit on concurrent copies, and the gRPC services.
@@ -70,11 +68,13 @@ type Node struct {
 	cfg     Config
 	copying chan struct{} // holds one element for each segment file that is being written
 	repairs nodeRepairs
+	watcher watcher
 }
 
 // Open opens the node's segment files, if it is configured to have any.
 func Open(cfg Config) (n *Node, err error) {
 	n, c := &Node{cfg: cfg, copying: make(chan struct{}, maxCopies)}, cfg.Storage
+	n.watcher.node, n.watcher.wake = n, make(chan struct{}, 1)
 	c.Limits = c.Limits.withDefaults()
 	if c.CheckSpace == nil {
 		c.CheckSpace = func(int64) error { return nil }
@@ -88,18 +88,8 @@ func Open(cfg Config) (n *Node, err error) {
 // segmentDamaged is called when a read finds that a segment file is missing or corrupt.
 func (n *Node) segmentDamaged(id streamfile.ID, cause error) {
 	n.cfg.Logger.Error("cannot read stream segment file", "group", id.Group, "error", cause)
+	wait.Signal(n.watcher.wake)
 	if a, open := n.cfg.Archive(id.Group); open {
 		wait.Signal(a.wanted)
 	}
-}
-
-// RemoveGroup deletes the files of a group that has no replica on this node. epoch is the group's current recovery epoch.
-func (n *Node) RemoveGroup(group, epoch uint64) error {
-	if n.Files == nil {
-		return nil
-	}
-	if err := n.keepStaleFiles(group, epoch); err != nil {
-		return err
-	}
-	return n.Files.RemoveGroup(group)
 }

@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
 	"math"
 	"slices"
 	"sync"
 	"syscall"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
@@ -20,18 +19,7 @@ import (
 )
 
 // A forced recovery can lose the commit of a segment although its file exists, and is the only copy of its messages. The recovery source
-// commits such files again if it can. Every replica renames the other unlisted files instead of deleting them.
-
-// keyOrphansKept is the stable store key for the last recovery epoch in which the replica has set its unlisted files aside.
-var keyOrphansKept = []byte("OrphansKept")
-
-func orphansKept(stable raft.StableStore) (epoch uint64, err error) {
-	epoch, err = stable.GetUint64(keyOrphansKept)
-	if err != nil && err.Error() != "not found" { // the text that hashicorp/raft requires for a missing key
-		return 0, err
-	}
-	return epoch, nil
-}
+// commits such files again if it can. The sweepers set the other unlisted files aside.
 
 // Recommit commits each intact file whose messages the state has as runs. The replica must be the only voter, so that its files
 // are on a majority. settleBodiless returns the commands that remove the messages whose bodies are gone from the log.
@@ -49,7 +37,7 @@ func (a *Archive) Recommit(ctx context.Context, settleBodiless func(context.Cont
 		if first == 0 || first > id.First {
 			continue
 		}
-		err := a.node.Files.Verify(id, func(int) error { return ctx.Err() })
+		_, err := a.node.Files.Recheck(id, func(int) error { return ctx.Err() })
 		if err == nil && first < id.First {
 			if err := a.clearBefore(ctx, id, first, bodiless); err != nil {
 				return err
@@ -58,7 +46,7 @@ func (a *Archive) Recommit(ctx context.Context, settleBodiless func(context.Cont
 		if err == nil && a.nextToArchive(id.Queue) == id.First {
 			err = a.recommit(ctx, id)
 		}
-		if err != nil && !streamfile.IsCorruptOrMissing(err) {
+		if err != nil && (!streamfile.IsCorruptOrMissing(err) || errors.Is(err, fs.ErrPermission)) { // an operator can correct permissions
 			return err
 		}
 	}
@@ -259,75 +247,4 @@ func firstInLog(q *queue.Queue) uint64 {
 		return run.First
 	}
 	return 0
-}
-
-// keepOrphans sets the unlisted files aside, once per recovery epoch. The sweeper deletes nothing until it has succeeded.
-func (s *sweeper) keepOrphans(ctx context.Context) error {
-	a := s.archive
-	if a.Epoch == 0 {
-		return nil
-	}
-	kept, err := orphansKept(a.Stable)
-	if err != nil || kept >= a.Epoch {
-		return err
-	}
-	files := a.node.Files.List(a.ID)
-	if len(files) > 0 {
-		if err := s.checkRecovered(ctx); err != nil {
-			return err
-		}
-	}
-	for _, id := range files {
-		err := a.change(func() error {
-			listed := false
-			a.group.Locked(func(state *queue.State) { listed = listsFile(state, id) })
-			if listed {
-				return nil
-			}
-			return a.node.setAside(id)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return a.change(func() error { return a.Stable.SetUint64(keyOrphansKept, a.Epoch) })
-}
-
-// checkRecovered fails until the replica has caught up and, if it is the recovery source, has committed the files that it can use.
-func (s *sweeper) checkRecovered(ctx context.Context) error {
-	recovering, err := s.archive.group.Recovering()
-	if err != nil {
-		return err
-	}
-	if recovering {
-		return ErrBehind
-	}
-	return s.checkCaughtUp(ctx)
-}
-
-// keepStaleFiles sets the files of a removed replica aside if it never caught up with the last forced recovery. It cannot tell which of
-// their messages the recovery lost.
-func (n *Node) keepStaleFiles(group, epoch uint64) error {
-	files := n.Files.List(group)
-	if epoch == 0 || len(files) == 0 {
-		return nil
-	}
-	stable, err := n.cfg.Stable(group)
-	if err != nil {
-		return err
-	}
-	kept, err := orphansKept(stable)
-	for i := 0; err == nil && kept < epoch && i < len(files); i++ {
-		err = n.setAside(files[i])
-	}
-	return err
-}
-
-func (n *Node) setAside(id streamfile.ID) error {
-	name, err := n.Files.SetAside(id)
-	if name != "" {
-		n.cfg.Logger.Warn("stream segment file set aside after a forced recovery; it may hold lost messages, so delete it only if you do not need them",
-			"group", id.Group, "file", name, "first_offset", id.First-1, "last_offset", id.Last-1)
-	}
-	return err
 }

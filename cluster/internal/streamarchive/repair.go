@@ -41,6 +41,9 @@ type RepairConfig struct {
 	Throttle func(ctx context.Context, bytes int) error
 	// ScrubRate is the number of bytes per second that the scrub reads on this node. The default is 4 MiB. A negative rate disables the scrub.
 	ScrubRate int64
+	// LossWait is how long the leader waits before it gives up messages that are corrupt on every replica. The default is 1 hour. If it
+	// is negative, only an operator gives them up.
+	LossWait time.Duration
 }
 
 // RepairStats counts the repairs of segment files on a node since it started.
@@ -65,13 +68,16 @@ func (n *Node) RepairStats() RepairStats {
 //
 //  1. Fetch the file from any node that has an intact copy.
 //  2. Combine the intact blocks of the corrupt copies, or of the file that it was cut from (salvage.go).
-//  3. If every replica confirms that it has no intact copy, the leader keeps the intact blocks and commits the loss of the others.
 //
-// If no remedy applies, it tries again later.
+// If no remedy applies, it reports the file as unavailable and tries again later. The leader's Repairer also gives up the unreadable
+// messages, and puts them back if their file returns (giveup.go).
 type Repairer struct {
 	archive *Archive
 	files   *streamfile.Store
 	checks  moveChecks
+
+	requests chan *giveUpRequest
+	returnAt time.Time // the earliest time of the next search for files that were given up; owned by run
 
 	lacksSpace atomic.Bool // whether the last attempt left a file missing for lack of disk space
 
@@ -100,8 +106,19 @@ type missingSegment struct {
 	id         streamfile.ID
 	applied    uint64    // a log index at which the state lists the segment
 	countsFrom time.Time // the end of Grace, or zero
+	givenUp    bool      // the state lists the segment as lost
 
-	combined []string // the nodes whose corrupt copies were not enough at the last attempt; nil before the first one; owned by run
+	attempt attempt // the last salvage that did not repair the file; owned by run
+
+	// These fields are written by run, with Repairer.mu held.
+	outage *outage         // nil unless the last census found no intact copy
+	parts  []queue.Segment // the files with the salvaged ranges, ascending
+}
+
+// attempt describes the copies that a salvage could use. Repeating it makes sense only if they have changed.
+type attempt struct {
+	nodes   string // those with a corrupt copy, and those that did not respond
+	changes uint64 // of local files
 }
 
 // MissingSegments returns the number of segment files that this replica lacks or has found corrupt. A replica that lacks files votes, but
@@ -190,9 +207,8 @@ func (r *Repairer) compareLocked(segments []queue.Segment, applied uint64, sameS
 		if r.files.Has(id) {
 			continue
 		}
-		at, known := slices.BinarySearchFunc(r.missing, s.Number, func(m *missingSegment, n uint64) int { return cmp.Compare(m.Number, n) })
-		if known && r.missing[at].id == id {
-			missing = append(missing, r.missing[at])
+		if known := r.missingLocked(s.Number); known != nil && known.id == id {
+			missing = append(missing, known)
 			continue
 		}
 		m := &missingSegment{Segment: s, id: id, applied: applied}
@@ -204,6 +220,15 @@ func (r *Repairer) compareLocked(segments []queue.Segment, applied uint64, sameS
 	r.missing = missing
 }
 
+// missingLocked returns the missing segment with the given number, or nil.
+func (r *Repairer) missingLocked(number uint64) *missingSegment {
+	at, known := slices.BinarySearchFunc(r.missing, number, func(m *missingSegment, n uint64) int { return cmp.Compare(m.Number, n) })
+	if known {
+		return r.missing[at]
+	}
+	return nil
+}
+
 // run repairs and scrubs files until ctx ends.
 func (r *Repairer) run(ctx context.Context) {
 	var scrubbing sync.WaitGroup
@@ -211,9 +236,7 @@ func (r *Repairer) run(ctx context.Context) {
 	scrubbing.Go(func() { r.scrub(ctx) })
 	logged := ""
 	for {
-		var retry <-chan time.Time
-		missing := r.Scan(false)
-		err := r.repairAll(ctx, missing)
+		pause, err := r.pass(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -223,88 +246,94 @@ func (r *Repairer) run(ctx context.Context) {
 			logged = err.Error()
 			r.archive.Logger.Warn("cannot repair stream segment files yet; retrying", "missing", len(r.Scan(false)), "error", err)
 		}
-		if len(missing) > 0 {
-			retry = time.After(repairRetry)
+		var retry <-chan time.Time
+		if pause > 0 {
+			wait.Signal(r.archive.node.watcher.wake) // an operator may put a file back
+			retry = time.After(pause)
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-retry:
 		case <-r.archive.wanted:
+		case request := <-r.requests:
+			r.serve(ctx, request)
 		}
 	}
 }
 
-// repairAll makes one attempt for each file, and returns the first error. It starts with the newest files, which have the most readers and
-// are the last that retention removes.
-func (r *Repairer) repairAll(ctx context.Context, missing []*missingSegment) (first error) {
-	lacksSpace := false
-	defer func() { r.lacksSpace.Store(lacksSpace) }()
+// pass returns the time until the next pass, or 0 if no file is wanted.
+func (r *Repairer) pass(ctx context.Context) (pause time.Duration, err error) {
+	missing := r.Scan(false)
+	hopeless, why, err := r.repairAll(ctx, missing)
+	r.lacksSpace.Store(errors.Is(err, errNoCopySpace) || log.NoSpace(err))
+	err = cmp.Or(err, r.giveUpOverdue(ctx, hopeless), why)
+	if len(missing) > 0 {
+		defer func() { pause = repairRetry }()
+	}
+	if left := time.Until(r.returnAt); left > 0 {
+		return left, err
+	}
+	waiting, failed := r.returnSegments(ctx)
+	if waiting {
+		pause, r.returnAt = returnPoll, time.Now().Add(returnPoll)
+	}
+	return pause, cmp.Or(err, failed)
+}
+
+// repairAll makes one attempt for each file. It starts with the newest files, which have the most readers and are the last that retention
+// removes. It returns the segments of which it is certain that no node has an intact copy, an explanation for one of them, and an error
+// about the others. A lack of disk space takes precedence over other errors.
+func (r *Repairer) repairAll(ctx context.Context, missing []*missingSegment) (hopeless []*missingSegment, why, failed error) {
+	missing = slices.DeleteFunc(slices.Clone(missing), func(m *missingSegment) bool { return r.archive.isWriting(m.Queue, m.First) })
 	slices.Reverse(missing)
-	missing = slices.DeleteFunc(missing, func(m *missingSegment) bool { return r.archive.isWriting(m.Queue, m.First) })
 	for batch := range slices.Chunk(missing, inventoryMax) {
 		c := r.archive.node.takeCensus(ctx, r.archive.ID, r.archive.possibleHolders(), idsOf(batch))
-		var hopeless []damagedSegment
 		for i, m := range batch {
 			if ctx.Err() != nil {
-				return ctx.Err()
+				return nil, nil, ctx.Err()
 			}
 			if r.files.Has(m.id) || !r.isListed(&m.Segment) {
 				continue
 			}
-			err := r.repair(ctx, m, c, i)
-			if err == nil {
-				wait.Signal(r.archive.sweeper.wake) // the sweeper may have kept the file's corrupt original
-			}
-			if !r.isListed(&m.Segment) {
-				wait.Signal(r.archive.sweeper.wake) // the sweeper could not delete the download while it was open
-				continue
-			}
-			if errors.Is(err, errNoCopySpace) || log.NoSpace(err) {
-				lacksSpace = true
+			switch err := r.repair(ctx, m, c, i); {
+			case err == nil || !r.isListed(&m.Segment):
+				wait.Signal(r.archive.sweeper.wake) // the sweeper may have kept a file for this one, or could not delete the open download
+			case errors.Is(err, errNoCopySpace) || log.NoSpace(err):
 				r.lacksSpace.Store(true)
+				failed = err
+			case errors.Is(err, dataloss.ErrNoCopy):
+				hopeless, why = append(hopeless, m), cmp.Or(why, err)
+			default:
+				failed = cmp.Or(failed, err)
 			}
-			if errors.Is(err, dataloss.ErrNoCopy) {
-				hopeless = append(hopeless, damagedSegment{m, c.holders(i, copyCorrupt)})
-			} else {
-				first = cmp.Or(first, err)
-			}
-		}
-		for some := range slices.Chunk(hopeless, lossesAtOnce) {
-			first = cmp.Or(first, r.lose(ctx, some))
 		}
 	}
-	return first
+	return hopeless, why, failed
 }
 
 // repair repairs file i of a census. It returns dataloss.ErrNoCopy if it is certain that no replica has an intact copy.
 func (r *Repairer) repair(ctx context.Context, m *missingSegment, c census, i int) error {
 	if sources := c.holders(i, copyIntact); len(sources) > 0 {
+		r.clearOutage(m)
 		return r.fetch(ctx, m, sources)
 	}
 	corrupt := c.holders(i, copyCorrupt)
-	if m.combined == nil || !slices.Equal(corrupt, m.combined) {
-		s, err := r.salvage(ctx, damagedSegment{m, corrupt})
-		if err != nil || s.repaired {
-			return err
+	now := attempt{fmt.Sprint(corrupt, c.holders(i, copyUnknown)), r.archive.node.watcher.changes.Load()}
+	if now != m.attempt {
+		repaired, err := r.salvage(ctx, m, corrupt)
+		if err == nil && !repaired {
+			repaired, err = r.extractPart(ctx, m.id)
 		}
-		if done, err := r.extractPart(ctx, m.id); err != nil || done {
-			return err
+		if repaired {
+			return nil
 		}
-		m.combined = append([]string{}, corrupt...)
+		if err != nil {
+			return fmt.Errorf("%v; cannot salvage the file: %w", r.noteOutage(m, c, i), err) // not ErrNoCopy, because parts may be missing
+		}
+		m.attempt = now
 	}
-	if unknown := r.undecided(c, m); len(unknown) > 0 {
-		return dataloss.Waiting(unknown)
-	}
-	if done, err := r.extractPart(ctx, m.id); err != nil || done { // more copies of the original may be reachable by now
-		return err
-	}
-	if a := r.archive; a.Epoch == 0 && len(a.voters()) == 1 && len(corrupt) == 0 && copyOf(r.files, m.id) == copyAbsent {
-		// The directory may merely be unmounted or incompletely copied. After a committed loss, the file would be deleted when it returns.
-		return fmt.Errorf("the only replica lacks the file %s.stream; restore it and restart the node, "+
-			"or give up its messages by creating an empty file with that name before the restart", m.id)
-	}
-	return dataloss.ErrNoCopy
+	return r.noteOutage(m, c, i)
 }
 
 // await waits for a repair if err reports a missing or corrupt file. It returns true if the read should be repeated.
@@ -365,8 +394,8 @@ func (r *Repairer) fetchFrom(ctx context.Context, m *missingSegment, node string
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
-	err = r.receive(ctx, node, m.id, d.Offset(), int64(m.Size)-d.Offset(), func(data []byte) error {
-		if !r.isListed(&m.Segment) {
+	err = r.archive.receive(ctx, node, m.id, d.Offset(), int64(m.Size)-d.Offset(), func(data []byte) error {
+		if !m.givenUp && !r.isListed(&m.Segment) {
 			return errSegmentRemoved
 		}
 		return d.Append(data)
@@ -377,7 +406,8 @@ func (r *Repairer) fetchFrom(ctx context.Context, m *missingSegment, node string
 	replaces := copyOf(r.files, m.id) == copyCorrupt
 	err = d.Install(func(int) error { return ctx.Err() })
 	if errors.Is(err, streamfile.ErrCorrupt) {
-		return errors.Join(err, n.requestVerification(ctx, node, m.id)) // or the source would keep offering its corrupt copy
+		_, failed := n.requestVerification(ctx, node, m.id) // or the source would keep offering its corrupt copy
+		return errors.Join(err, failed)
 	}
 	if err != nil {
 		return err
@@ -392,8 +422,7 @@ func (r *Repairer) fetchFrom(ctx context.Context, m *missingSegment, node string
 }
 
 // receive passes a range of another node's file to "to", and counts the bytes.
-func (r *Repairer) receive(ctx context.Context, node string, id streamfile.ID, offset, size int64, to func([]byte) error) error {
-	a := r.archive
+func (a *Archive) receive(ctx context.Context, node string, id streamfile.ID, offset, size int64, to func([]byte) error) error {
 	return a.node.readSegment(ctx, node, id, offset, size, func(data []byte) error {
 		a.node.repairs.fetched.Add(uint64(len(data)))
 		a.group.CountReceived(len(data))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -14,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -24,6 +26,7 @@ const (
 	// segmentTimeout limits the wait for one chunk of a file, and for the verification of a file. The sender's rate limit can delay a chunk.
 	segmentTimeout = 30 * time.Second
 
+	copyUnknown = pb.SegmentCopy_SEGMENT_COPY_UNKNOWN
 	copyAbsent  = pb.SegmentCopy_SEGMENT_COPY_ABSENT
 	copyCorrupt = pb.SegmentCopy_SEGMENT_COPY_CORRUPT
 	copyIntact  = pb.SegmentCopy_SEGMENT_COPY_INTACT
@@ -51,6 +54,7 @@ func fileID(group uint64, k *pb.SegmentFileKey) streamfile.ID {
 func (n *Node) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterSegmentsServer(r, segmentsServer{node: n})
 	pb.RegisterSegmentRepairServer(r, segmentRepairServer{node: n})
+	pb.RegisterSegmentLossServer(r, segmentLossServer{node: n})
 }
 
 type segmentRepairServer struct {
@@ -69,7 +73,8 @@ func (s segmentRepairServer) Inventory(ctx context.Context, request *pb.SegmentI
 		return nil, status.Errorf(codes.InvalidArgument, "the request names %d files, but the limit is %d", len(request.Files), inventoryMax)
 	}
 	reply := &pb.SegmentInventoryReply{Copies: make([]pb.SegmentCopy, len(request.Files))}
-	if a, ok := s.node.cfg.Archive(request.Group); ok { // before the files are looked up, so that the reply has every file that was written by then
+	a, open := s.node.cfg.Archive(request.Group)
+	if open { // before the files are looked up, so that the reply has every file that was written by then
 		reply.Open, reply.Applied, reply.Missing = true, a.progress().Applied, a.MissingSegments()
 	}
 	for i, key := range request.Files {
@@ -81,8 +86,30 @@ func (s segmentRepairServer) Inventory(ctx context.Context, request *pb.SegmentI
 			}
 		}
 		reply.Copies[i] = copyOf(files, id)
+		if files.Damage(id).Unreadable {
+			reply.Unreadable = append(reply.Unreadable, uint32(i))
+		}
+	}
+	if slices.Contains(reply.Copies, copyAbsent) {
+		wait.Signal(s.node.watcher.wake) // an operator may put the file back on this node
+	}
+	if open {
+		reply.Removed = a.removedAmong(request.Files)
 	}
 	return reply, nil
+}
+
+// removedAmong returns the positions of the files whose messages retention or a deletion has removed.
+func (a *Archive) removedAmong(files []*pb.SegmentFileKey) (positions []uint32) {
+	a.group.Locked(func(s *queue.State) {
+		for i, key := range files {
+			id := fileID(a.ID, key)
+			if !listsFile(s, id) && s.SegmentRemoved(id.Queue, queue.Range{First: id.First, Last: id.Last}) {
+				positions = append(positions, uint32(i))
+			}
+		}
+	})
+	return positions
 }
 
 func (s segmentRepairServer) Read(request *pb.SegmentReadRequest, stream pb.SegmentRepair_ReadServer) error {
@@ -151,11 +178,10 @@ func (n *Node) inventory(ctx context.Context, node string, request *pb.SegmentIn
 }
 
 // requestVerification makes a node check its copy of a file.
-func (n *Node) requestVerification(ctx context.Context, node string, id streamfile.ID) error {
+func (n *Node) requestVerification(ctx context.Context, node string, id streamfile.ID) (*pb.SegmentInventoryReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, segmentTimeout)
 	defer cancel()
-	_, err := n.inventory(ctx, node, &pb.SegmentInventoryRequest{Group: id.Group, Files: []*pb.SegmentFileKey{fileKey(id)}, Verify: true})
-	return err
+	return n.inventory(ctx, node, &pb.SegmentInventoryRequest{Group: id.Group, Files: []*pb.SegmentFileKey{fileKey(id)}, Verify: true})
 }
 
 // readSegment passes exactly "size" unverified bytes of another node's file to "to". It fails with streamfile.ErrCorrupt if the node

@@ -3,37 +3,21 @@ package streamarchive
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/cluster/internal/dataloss"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
-	"github.com/warrenmq/warren/internal/wait"
 )
 
-// lossesAtOnce is the number of segments whose loss one log entry records. Each such entry restarts the group's engine.
-const lossesAtOnce = 256
-
-// damagedSegment is a segment of which no intact copy was found.
-type damagedSegment struct {
-	*missingSegment
-	corruptOn []string // the other nodes that have a corrupt copy
-}
-
-// salvaged is the result of combining the corrupt copies of a file.
-type salvaged struct {
-	repaired bool               // the copies added up to the whole file, which is now installed
-	intact   []streamfile.Block // otherwise, the blocks that are now in the file's download
-}
-
 // readers returns functions that read the local copy of a file, if there is one, and the copies on the given nodes.
-func (r *Repairer) readers(ctx context.Context, id streamfile.ID, nodes []string) (copies []streamfile.ReadFunc) {
-	if copyOf(r.files, id) != copyAbsent {
-		copies = append(copies, func(p []byte, offset int64) error { return errors.Join(ctx.Err(), r.files.ReadRaw(id, p, offset)) })
+func (a *Archive) readers(ctx context.Context, id streamfile.ID, nodes []string) (copies []streamfile.ReadFunc) {
+	if files := a.node.Files; copyOf(files, id) != copyAbsent {
+		copies = append(copies, func(p []byte, offset int64) error { return errors.Join(ctx.Err(), files.ReadRaw(id, p, offset)) })
 	}
 	for _, node := range nodes {
 		copies = append(copies, func(p []byte, offset int64) error {
-			return r.receive(ctx, node, id, offset, int64(len(p)), func(data []byte) error {
+			return a.receive(ctx, node, id, offset, int64(len(p)), func(data []byte) error {
 				p = p[copy(p, data):]
 				return nil
 			})
@@ -42,133 +26,72 @@ func (r *Repairer) readers(ctx context.Context, id streamfile.ID, nodes []string
 	return copies
 }
 
-// salvage combines the intact blocks of all copies of a file. It fails if a copy could not be examined.
-func (r *Repairer) salvage(ctx context.Context, d damagedSegment) (s salvaged, err error) {
-	copies := r.readers(ctx, d.id, d.corruptOn)
+// salvage combines the intact blocks of all copies of a file. If they do not add up to the file, it writes each intact range to a file of
+// its own. Readers use those parts, and they replace the segment if the rest is given up. It fails if a copy could not be examined.
+func (r *Repairer) salvage(ctx context.Context, m *missingSegment, corruptOn []string) (repaired bool, err error) {
+	a := r.archive
+	copies := append(a.readers(ctx, m.id, corruptOn), r.files.CopiesAside(m.id)...)
 	if len(copies) == 0 {
-		return s, nil
+		return false, nil
 	}
-	if err := r.archive.node.cfg.Storage.CheckSpace(int64(d.Size)); err != nil {
-		return s, err
+	if err := a.node.cfg.Storage.CheckSpace(2 * int64(m.Size)); err != nil {
+		return false, err
 	}
-	s.intact, s.repaired, err = r.files.Combine(r.archive.ID, &d.Segment, copies)
-	if err == nil && !s.repaired && len(s.intact) == 0 { // the index may be corrupt too
-		s.intact, err = r.files.IntactBlocks(d.id, copies)
+	intact, repaired, err := r.files.Combine(a.ID, &m.Segment, copies)
+	if err != nil || ctx.Err() != nil {
+		return false, errors.Join(err, ctx.Err())
 	}
-	if ctx.Err() != nil {
-		return salvaged{}, ctx.Err()
+	if repaired {
+		a.node.repairs.repaired.Add(1)
+		a.Logger.Warn("corrupt stream segment file repaired from the intact parts of its copies", "file", m.id.String(), "copies", len(copies))
+		return true, nil
 	}
-	if s.repaired {
-		r.archive.node.repairs.repaired.Add(1)
-		r.archive.Logger.Warn("corrupt stream segment file repaired from the intact parts of its copies", "file", d.id.String(), "copies", len(copies))
-	}
-	return s, err
-}
-
-// lose commits the loss of segments of which no replica has an intact copy. Each intact range of a file becomes a segment of its own, so
-// only the messages in corrupt blocks are lost. A follower leaves this to the leader, which has found that it lacks the files too.
-func (r *Repairer) lose(ctx context.Context, hopeless []damagedSegment) error {
-	a := r.archive
-	if elected, serving := a.group.Leadership(); !elected || !serving {
-		return dataloss.ErrNoCopy
-	}
-	release := a.KeepFiles() // the state does not list the new files yet
-	defer release()
-	var losses []queue.LoseSegment
-	var failed error
-	for _, d := range hopeless {
-		s, err := r.salvage(ctx, d)
-		var keep []queue.Segment
-		if err == nil && !s.repaired {
-			keep, err = r.files.Extract(d.id, s.intact, queue.MaxKeptSegments)
-		}
-		if err != nil || s.repaired {
-			failed = errors.Join(failed, err)
-			continue
-		}
-		noCopy := len(d.corruptOn) == 0 && copyOf(r.files, d.id) == copyAbsent
-		losses = append(losses, queue.LoseSegment{Queue: d.Queue, Number: d.Number, InRecovery: noCopy && a.Epoch > 0, Keep: keep})
-	}
-	if len(losses) == 0 {
-		return failed
-	}
-	lost := 0
-	err := a.group.RequestLoss(ctx, func(s *queue.State) dataloss.Report {
-		report := DescribeLoss(s, losses)
-		lost = len(report.Commands)
-		return report
-	})
+	parts, err := r.files.Extract(m.id, intact, math.MaxInt)
 	if err != nil {
-		r.AwaitOutcome(ctx)
-		return err
+		return false, err
 	}
-	a.node.repairs.lost.Add(uint64(lost))
-	return failed
+	a.sweeper.extracted.Store(m.id, nil)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if m.messagesIn(parts) >= m.messagesIn(r.usablePartsLocked(m)) { // otherwise a copy has become worse
+		m.parts = parts
+	}
+	return false, nil
 }
 
-// AwaitOutcome waits until a failed proposal has been applied after all, or can no longer be committed. A read index follows the proposal
-// in the log, if the proposal is still there.
-func (r *Repairer) AwaitOutcome(ctx context.Context) {
-	a := r.archive
-	for {
-		index, err := a.leaderReadIndex(ctx)
-		if err == nil {
-			err = a.group.AwaitApplied(ctx, index)
-		}
-		if err == nil || !wait.Sleep(ctx, repairRetry) {
-			return
-		}
+func (m *missingSegment) messagesIn(parts []queue.Segment) (n uint64) {
+	for _, part := range parts {
+		n += m.Overlap(queue.Range{First: part.First, Last: part.Last})
 	}
+	return n
 }
 
-// DescribeLoss describes the losses of the segments that the state still lists.
-func DescribeLoss(s *queue.State, losses []queue.LoseSegment) dataloss.Report {
-	report := dataloss.Report{Text: "messages lost: no replica has an intact copy of their stream segment file"}
-	for _, c := range losses {
-		segment, listed := s.Segment(c.Number)
-		if !listed {
-			continue
-		}
-		var gaps []queue.Range
-		next := segment.First
-		for _, kept := range append(slices.Clip(c.Keep), queue.Segment{First: segment.Last + 1}) {
-			if kept.First > next {
-				gaps = append(gaps, queue.Range{First: next, Last: kept.First - 1})
-			}
-			next = kept.Last + 1
-		}
-		settings := s.Queue(c.Queue).Settings()
-		report.Commands = append(report.Commands, c)
-		line := []any{"vhost", settings.VHost, "queue", settings.Name, "segment", c.Number}
-		report.Lines = append(report.Lines, append(line, dataloss.DescribeMessages(gaps, segment.Overlap)...))
-	}
-	return report
+// usablePartsLocked returns the salvaged parts of a segment whose files are intact.
+func (r *Repairer) usablePartsLocked(m *missingSegment) []queue.Segment {
+	return slices.DeleteFunc(slices.Clone(m.parts), func(part queue.Segment) bool { return !r.files.Has(streamfile.IDOf(m.id.Group, &part)) })
 }
 
-// When LoseSegment is committed, only the leader has the files of the parts that it kept. The other replicas therefore keep the corrupt
-// original until they have those files, and extract the parts themselves if the leader fails first.
+// partAt returns the salvaged part that holds a segment's first message at or after seq.
+func (r *Repairer) partAt(s *queue.Segment, seq uint64) (part streamfile.ID, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m, seq := r.missingLocked(s.Number), s.Next(seq)
+	if m == nil {
+		return part, false
+	}
+	at := slices.IndexFunc(m.parts, func(p queue.Segment) bool { return p.First <= seq && seq <= p.Last })
+	if at < 0 {
+		return part, false
+	}
+	return streamfile.IDOf(m.id.Group, &m.parts[at]), true
+}
+
+// When messages are given up, a replica may lack the files of the parts that the leader has kept. It therefore keeps the corrupt original
+// until it has those files, and extracts the parts itself if the leader fails first.
 
 // contains reports whether a file covers the range of another file.
 func contains(original, part streamfile.ID) bool {
 	return original != part && original.Queue == part.Queue && original.First <= part.First && part.Last <= original.Last
-}
-
-// holdsMissingPart reports whether a file covers a listed segment whose own file is missing.
-func holdsMissingPart(s *queue.State, files *streamfile.Store, id streamfile.ID) bool {
-	q := s.Queue(id.Queue)
-	if q == nil {
-		return false
-	}
-	for segment := range q.Segments(id.First) {
-		part := streamfile.IDOf(id.Group, &segment)
-		if part.First > id.Last {
-			break
-		}
-		if contains(id, part) && !files.Has(part) {
-			return true
-		}
-	}
-	return false
 }
 
 // extractPart writes a missing file from the copies of its original, if this node has one. It reports whether the node now has the file.
@@ -183,15 +106,16 @@ func (r *Repairer) extractPart(ctx context.Context, part streamfile.ID) (done bo
 		}
 		c := a.node.takeCensus(ctx, a.ID, a.possibleHolders(), []streamfile.ID{original})
 		holders := slices.Concat(c.holders(0, copyCorrupt), c.holders(0, copyIntact))
-		blocks, err := r.files.IntactBlocks(original, r.readers(ctx, original, holders))
+		blocks, err := r.files.IntactBlocks(original, a.readers(ctx, original, holders))
 		if err != nil {
 			return false, err
 		}
-		blocks = slices.DeleteFunc(blocks, func(b streamfile.Block) bool { return b.Next <= part.First || b.First > part.Last })
-		_, err = r.files.Extract(original, blocks, 1) // if a block is missing, the result has another name, and the sweeper deletes it
-		if err != nil {
+		// If a block is missing, the result has another name, and the sweeper disposes of it.
+		_, err = r.files.ExtractRanges(original, blocks, queue.Range{First: part.First, Last: part.Last})
+		if err != nil && !errors.Is(err, streamfile.ErrNoMessages) {
 			return false, err
 		}
+		a.sweeper.extracted.Store(original, nil)
 		if r.files.Has(part) {
 			a.node.repairs.repaired.Add(1)
 			a.Logger.Info("missing stream segment file rebuilt from the file that it was cut from", "file", part.String(), "original", original.String())

@@ -9,7 +9,7 @@
 //
 //	GROUP-QUEUE-FIRST-LAST-SIZE-CHECKSUM.stream   a complete file; the checksum is hexadecimal
 //	GROUP-QUEUE-FIRST-LAST-SIZE-CHECKSUM.part     a download, which survives a restart
-//	GROUP-QUEUE-FIRST-LAST-SIZE-CHECKSUM.orphan   a file that a forced recovery has set aside; the store ignores it
+//	GROUP-QUEUE-FIRST-LAST-SIZE-CHECKSUM.orphan   a file that is set aside; further copies end in .2.orphan and so on
 //	GROUP-QUEUE-FIRST-N.tmp                       a file that is being written; Open deletes it
 //
 // A file gets its final name only after it is synced, and enters the catalog only after the directory is synced.

@@ -34,7 +34,9 @@ func (s *Store) Download(id ID) (*Download, error) {
 	name := s.path(id, partialExtension)
 	f, err := s.withDescriptor(s.fs.Open, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		f, err = s.withDescriptor(s.fs.Create, name)
+		if err = s.fs.MkdirAll(s.dir); err == nil { // the whole directory may be gone
+			f, err = s.withDescriptor(s.fs.Create, name)
+		}
 	}
 	if err != nil {
 		d.release()

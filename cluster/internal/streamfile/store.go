@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +22,9 @@ const (
 	temporaryExtension = ".tmp"
 	orphanExtension    = ".orphan"
 )
+
+// temporaryName matches the files of a Writer, but not those of a program that copies files into the directory.
+var temporaryName = regexp.MustCompile(`^\d+-\d+-\d+-\d+\` + temporaryExtension + `$`)
 
 // Config configures a Store. Zero fields select the defaults.
 type Config struct {
@@ -48,6 +52,7 @@ type Store struct {
 	mu       sync.Mutex
 	catalog  map[uint64]map[ID]*file // by group
 	partials map[ID]bool             // true while a Download has the file open
+	aside    map[string]uint64       // the sizes of the files that are set aside, by name
 	usage    Usage
 	handles  lru[*file, *handle]
 	indexes  lru[*file, *index]
@@ -57,7 +62,8 @@ type Store struct {
 // file is an entry of the catalog. A repair replaces the entry, so a late result of reading the old copy cannot affect the new one.
 type file struct {
 	id      ID
-	corrupt bool // guarded by Store.mu
+	corrupt bool   // guarded by Store.mu
+	damage  Damage // guarded by Store.mu
 }
 
 // Usage describes the complete files of a store.
@@ -67,11 +73,14 @@ type Usage struct {
 	Damaged      uint64 // files that were found missing or corrupt since Open
 	ReadBytes    uint64 // total since Open
 	CacheBytes   int64  // memory of the cached indexes and blocks
+
+	SetAside, SetAsideBytes uint64 // files that only an operator deletes; they are not part of Files and Bytes
 }
 
-// Open creates the directory if necessary and lists its files. It opens none of them.
+// Open creates the directory if necessary and lists its files. It opens only those that are set aside, to learn their sizes.
 func Open(disk log.FS, dir string, cfg Config) (*Store, error) {
 	s := &Store{fs: disk, dir: dir, onDamage: cfg.OnDamage, catalog: make(map[uint64]map[ID]*file), partials: make(map[ID]bool)}
+	s.aside = make(map[string]uint64)
 	s.handles.limit, s.handles.dropped = cmp.Or(cfg.OpenFiles, 16), (*handle).release
 	s.indexes.limit, s.blocks.limit = cmp.Or(cfg.IndexBytes, 8<<20), cmp.Or(cfg.BlockBytes, 4<<20)
 	s.reading, s.naming = make(chan struct{}, s.handles.limit), make(chan struct{}, 1)
@@ -93,7 +102,9 @@ func (s *Store) load() error {
 		extension := path.Ext(name)
 		id, named := parseID(strings.TrimSuffix(name, extension))
 		switch {
-		case extension == temporaryExtension:
+		case extension == orphanExtension:
+			s.noteAside(name)
+		case temporaryName.MatchString(name):
 			err = errors.Join(err, s.unlink(path.Join(s.dir, name)))
 		case named && extension == partialExtension:
 			s.partials[id] = false
@@ -179,34 +190,11 @@ func (s *Store) removePartial(id ID) error {
 	return nil
 }
 
-// SetAside renames a file so that the store neither lists nor deletes it. It returns the new path, or "" if the store has no such file.
-func (s *Store) SetAside(id ID) (name string, err error) {
+// RemoveDownload deletes a file's unfinished download, unless it is open.
+func (s *Store) RemoveDownload(id ID) error {
 	s.naming <- struct{}{}
 	defer func() { <-s.naming }()
-	if intact, corrupt := s.Condition(id); !intact && !corrupt {
-		return "", nil
-	}
-	name = s.path(id, orphanExtension)
-	err = s.fs.Rename(s.path(id, completeExtension), name)
-	if errors.Is(err, fs.ErrNotExist) {
-		name = ""
-	} else if err != nil {
-		return "", err
-	}
-	s.mu.Lock()
-	s.forgetLocked(id)
-	s.mu.Unlock()
-	return name, s.fs.SyncDir(s.dir)
-}
-
-// RemoveGroup deletes all files of a group.
-func (s *Store) RemoveGroup(group uint64) error {
-	for _, id := range s.List(group) {
-		if err := s.Remove(id); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.removePartial(id)
 }
 
 func (s *Store) path(id ID, extension string) string { return path.Join(s.dir, id.String()+extension) }
@@ -274,9 +262,14 @@ func (s *Store) lookup(id ID) (*file, error) {
 }
 
 // failed records the damage that a read error reveals, and adds the file's name to the error. A corrupt file stays in the catalog, because
-// its other blocks are still readable.
+// its other blocks are still readable. A file that the system refuses to read counts as corrupt, so that another copy replaces it.
 func (s *Store) failed(f *file, err error) error {
+	unreadable := isUnreadable(err)
+	if unreadable && !errors.Is(err, ErrCorrupt) {
+		err = fmt.Errorf("%w or unreadable: %w", ErrCorrupt, err)
+	}
 	s.mu.Lock()
+	f.damage.Unreadable = f.damage.Unreadable || unreadable
 	current, found := s.catalog[f.id.Group][f.id] == f, false
 	switch {
 	case current && errors.Is(err, ErrMissing):

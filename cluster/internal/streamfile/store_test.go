@@ -306,7 +306,9 @@ func TestOpenFilesAreBounded(t *testing.T) {
 	if disk.open != 3 || s.indexes.cost > 1000 {
 		t.Fatalf("%d files are open, and indexes take %d bytes", disk.open, s.indexes.cost)
 	}
-	check(t, s.RemoveGroup(testGroup))
+	for _, id := range s.List(testGroup) {
+		check(t, s.Remove(id))
+	}
 	if u := s.Usage(); disk.open > 0 || u.Files > 0 || u.Bytes > 0 {
 		t.Fatalf("after the removal, %d files are open, and the usage is %+v", disk.open, u)
 	}

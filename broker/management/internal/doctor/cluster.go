@@ -70,6 +70,10 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 			f.Evidence = append(f.Evidence, "Only one node accepts clients.")
 		}
 		f.Remedy = "Do not stop another node. Resolve the other findings, and let the replicas catch up. Use at least 3 nodes and 3 replicas."
+	case health.MessagesUnavailable:
+		explainUnavailable(f, p.Files)
+	case health.FilesSetAside:
+		explainSetAside(f, c.Health.Node(p.Node).Report)
 	case health.SecondCluster:
 		set(Warning, "Both clusters have the same secret and this node name, so clients may be using both.",
 			"Stop the cluster that you do not want, and keep its data until you have saved its messages. To keep both, remove this name from the other cluster.")

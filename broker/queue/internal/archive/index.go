@@ -8,7 +8,9 @@ import (
 
 // Index finds the segments of a group without visiting its queues.
 type Index struct {
-	Last    uint64              // the highest number ever assigned; the only replicated field
+	Last    uint64 // the highest number ever assigned; replicated
+	History History
+
 	places  map[uint64]location // by the numbers of committed and pending segments
 	recent  []uint64            // numbers of all pending segments, and of some that no longer are
 	changes uint64

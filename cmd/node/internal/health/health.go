@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/peer"
@@ -29,6 +30,7 @@ type Config struct {
 	View                   *view.View
 	Disk                   *diskwatch.Watcher
 	Log                    *log.Log
+	Host                   *group.Host
 	Alarms                 *alarm.Alarms
 	Conns                  *peer.Conns
 	Ineligible             *nodestate.Ineligibility
@@ -91,6 +93,8 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		MemoryAlarm: alarms&alarm.Memory != 0, DiskAlarm: alarms&alarm.Disk != 0, DiskFull: c.cfg.Log.Stats().Full, DiskStalled: c.cfg.Disk.Stalled(),
 		ClaimedBy: c.cfg.ClaimedBy(),
 	}
+	files := c.cfg.Host.SegmentUsage()
+	r.SetAsideFiles, r.SetAsideBytes = files.SetAside, files.SetAsideBytes
 	if n, ok := c.cfg.Meta.Node(self); ok {
 		r.Retiring = n.Retiring
 	}

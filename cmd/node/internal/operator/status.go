@@ -159,6 +159,9 @@ func (r *Replication) Sight() management.LocalView {
 			Snapshot: f.Snapshot, SnapshotBytes: f.SnapshotBytes, SnapshotAt: sinceEpoch(f.SnapshotAt), Followers: []management.Follower{},
 			MissingSegments: g.MissingSegments(),
 		}
+		if f.Leading {
+			m.Unavailable, m.SegmentsNowhere = g.UnavailableFiles()
+		}
 		for _, other := range f.Followers {
 			if r.Meta.Replaced(other.ServerID) { // skip a replaced server, because its node name now belongs to the new server
 				continue

@@ -53,6 +53,8 @@ const labels = {
   no_leader: ["bad", "Queues without a leader"],
   no_failure_tolerance: ["warn", "No failure tolerance"],
   clock_skew: ["warn", "Clock skew"],
+  stream_messages_unavailable: ["bad", "Stream messages unavailable"],
+  stream_files_set_aside: ["warn", "Stream files set aside"],
 };
 
 /**

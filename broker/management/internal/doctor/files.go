@@ -1,0 +1,46 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/internal/health"
+)
+
+var fileConditions = map[string]string{
+	health.FileAbsent:     "no responding node has the file",
+	health.FileUnreadable: "a node cannot read its copy, so check the file's permissions and the disk",
+	health.FileCorrupt:    "every copy is corrupt there",
+}
+
+// explainUnavailable describes the files of one stream. The list is empty if the caller may not see the stream.
+func explainUnavailable(f *Finding, files []health.UnavailableFile) {
+	f.Severity, f.Evidence = Critical, []string{"Consumers wait when they reach these messages. Publishers are not affected."}
+	f.Remedy = "Put an intact copy of each file into log/streams in the data directory of any replica, under the same name. " +
+		"No restart is needed. To continue without the messages, run warrenctl give_up_stream_messages with the stream's name."
+	var waitingFor []string
+	for _, file := range files {
+		f.VHost, f.Queue, waitingFor = file.VHost, file.Stream, append(waitingFor, file.WaitingFor...)
+		text := fmt.Sprintf("%s at offsets %s in %s: %s.",
+			count(file.Messages, "message"), file.OffsetsText(), file.File, fileConditions[file.Condition])
+		if file.GiveUpAt != 0 {
+			text += " Warren gives them up at " + time.UnixMilli(file.GiveUpAt).UTC().Format(time.RFC3339) + "."
+		}
+		f.Evidence = append(f.Evidence, text)
+	}
+	if len(files) == health.MaxUnavailableFiles {
+		f.Evidence = append(f.Evidence, "There may be more files. Without --force, give_up_stream_messages lists them all.")
+	}
+	if len(waitingFor) > 0 {
+		slices.Sort(waitingFor)
+		f.Remedy = "Start " + list(slices.Compact(waitingFor)) + ", which may have an intact copy. Otherwise: " + f.Remedy
+	}
+}
+
+func explainSetAside(f *Finding, r *health.Report) {
+	f.Evidence = []string{fmt.Sprintf("It keeps %s of %.1f MiB in total, named log/streams/*.orphan in its data directory.",
+		count(r.SetAsideFiles, "corrupt or unknown file"), float64(r.SetAsideBytes)/(1<<20)), "Its log has their offsets."}
+	f.Remedy = "The files may hold the last copy of some messages, so Warren never deletes them. " +
+		"Delete or move them when you no longer need them."
+}

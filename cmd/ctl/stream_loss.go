@@ -1,0 +1,52 @@
+package ctl
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/internal/health"
+)
+
+func giveUpStreamMessages() *command {
+	var force bool
+	return &command{
+		use: "give_up_stream_messages <stream> [--force] [--vhost <vhost>]", minArgs: 1, maxArgs: 1, section: streams, tools: inCtl | inStreams,
+		short: "Lists or gives up the messages of a stream that no replica can serve",
+		long: "Consumers wait at messages whose segment file is absent, unreadable or corrupt on every replica. Without --force, the command " +
+			"only lists those messages. Try to put an intact copy of each file back first.\n\n" +
+			"With --force, the stream continues without the messages, and consumers skip them. The intact parts of a corrupt file stay. " +
+			"If you put a file back later, its messages return at their offsets.",
+		flags: func(f *pflag.FlagSet) { f.BoolVar(&force, "force", false, "remove the messages from the stream") },
+		run:   func(c *call, args []string) error { return giveUp(c, args[0], force) },
+	}
+}
+
+func giveUp(c *call, stream string, force bool) (err error) {
+	var files []health.UnavailableFile
+	if force {
+		c.out.banner("Giving up the stream's unavailable messages ...")
+		err = c.node.Post(c.ctx, streamPath(c, stream, "unavailable", "give-up"), nil, &files)
+	} else {
+		c.out.banner("Listing the stream's unavailable messages ...")
+		err = c.node.Get(c.ctx, streamPath(c, stream, "unavailable"), &files)
+	}
+	if err != nil {
+		return streamFailure(c, err, stream)
+	}
+	rows := make([]row, len(files))
+	for i, f := range files {
+		rows[i] = row{
+			"file": f.File, "condition": f.Condition, "messages": f.Messages, "offsets": f.OffsetsText(),
+			"waiting_for": strings.Join(f.WaitingFor, " "),
+		}
+	}
+	if len(files) > 0 && !force {
+		c.out.warn("Nothing was changed. With --force, consumers skip these messages.")
+	}
+	if slices.ContainsFunc(files, func(f health.UnavailableFile) bool { return !f.Returnable }) {
+		c.out.warn("The cluster's upgrade is not finished. Messages that are given up now cannot return, even if you put their file back.")
+	}
+	return c.out.rows(columns("file condition messages offsets waiting_for"), rows)
+}
