@@ -98,7 +98,15 @@ func overfill(t *testing.T, l, follower *process, backlog uint64) {
 // expectRecovery checks that the follower catches up, and then forms a majority with the leader.
 func expectRecovery(t *testing.T, ps []*process, l, follower *process, next uint64, left []uint64) {
 	t.Helper()
+	recovered := false
+	defer func() {
+		if !recovered {
+			t.Logf("the follower has applied %d of %d entries; full: %t; asking the leader for live data: %t",
+				follower.group.fsm.position(), l.group.fsm.position(), follower.log.Full(), follower.group.space.follower.asking.Load())
+		}
+	}()
 	await(t, "the follower's recovery", 30*time.Second, func() bool { return hash(follower) == hash(l) && !follower.log.Full() })
+	recovered = true
 	expectBodies(t, follower, left)
 	without(without(ps, l), follower)[0].kill()
 	mustPropose(t, l, large(next))
