@@ -26,8 +26,6 @@ func (b *Broker) AwaitStreamEntries(ctx context.Context, stream queue.ID, refere
 type inputState struct {
 	reading  atomic.Bool // the connection's goroutine is in a socket read
 	querying atomic.Bool // it is querying a publishing ID, so it has handled all earlier frames and cannot read on
-	// confirmed counts the confirmed entries of all its stream publishers.
-	confirmed atomic.Uint64
 }
 
 // A connection has no unread input once it has been found in idleSamples socket reads, because a read of waiting data takes microseconds.
@@ -38,38 +36,8 @@ const (
 	idleSampleInterval = 5 * time.Millisecond
 )
 
-// A connection under backpressure may never catch up. Its client counts as alive once it has been sent confirms in aliveRounds intervals,
-// because the first confirm to a closed socket causes a reset, and the next one ends the connection. A host that has failed sends no reset,
-// so the client's host must also have acknowledged something after the first interval.
-const (
-	aliveRounds   = 3
-	aliveInterval = 500 * time.Millisecond
-)
-
-// livenessCheck tells a client that is still publishing from one that has only left input behind.
-type livenessCheck struct {
-	client    *Client
-	checkedAt time.Time
-	confirmed uint64
-	rounds    int
-}
-
-func (l *livenessCheck) alive() bool {
-	if time.Since(l.checkedAt) < aliveInterval {
-		return false
-	}
-	before := l.confirmed
-	l.checkedAt, l.confirmed = time.Now(), l.client.input.confirmed.Load()
-	if l.confirmed == before {
-		return false
-	}
-	l.rounds++
-	socket, ok := l.client.conn.(interface{ SilentFor(time.Duration) bool })
-	return l.rounds >= aliveRounds && (!ok || !socket.SilentFor((aliveRounds-1)*aliveInterval))
-}
-
-// awaitInput waits until the connection of a reference's latest publisher has handled its waiting input, or the publisher is closed or
-// evidently still publishing. Earlier publishers are fenced.
+// awaitInput waits until the connection of a reference's latest publisher has handled its waiting input, or the publisher is closed.
+// Earlier publishers are fenced.
 func (ps *namedPublishers) awaitInput(ctx context.Context, name publisherName) error {
 	var latest *entriesInFlight
 	ps.mu.Lock()
@@ -79,16 +47,11 @@ func (ps *namedPublishers) awaitInput(ctx context.Context, name publisherName) e
 		}
 	}
 	ps.mu.Unlock()
-	if latest == nil {
-		return nil
-	}
-	input := &latest.client.input
-	check := livenessCheck{client: latest.client, checkedAt: time.Now(), confirmed: input.confirmed.Load()}
-	for idle := 0; idle < idleSamples && !latest.isClosed() && !input.querying.Load() && !check.alive(); {
+	for idle := 0; latest != nil && idle < idleSamples && !latest.isClosed() && !latest.input.querying.Load(); {
 		if !wait.Sleep(ctx, idleSampleInterval) {
 			return fmt.Errorf("the connection of publisher '%s' has unread input: %w", name.reference, ctx.Err())
 		}
-		if input.reading.Load() {
+		if latest.input.reading.Load() {
 			idle++
 		}
 	}
@@ -112,7 +75,7 @@ type entriesInFlight struct {
 	owner      *namedPublishers
 	name       publisherName
 	generation uint64
-	client     *Client
+	input      *inputState // of the publisher's connection
 	sent       atomic.Uint64
 
 	// Guarded by owner.mu.
@@ -122,13 +85,13 @@ type entriesInFlight struct {
 	changed chan struct{} // closed when done changes; nil if nothing waits
 }
 
-func (ps *namedPublishers) add(name publisherName, generation uint64, client *Client) *entriesInFlight {
+func (ps *namedPublishers) add(name publisherName, generation uint64, input *inputState) *entriesInFlight {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.byName == nil {
 		ps.byName = make(map[publisherName][]*entriesInFlight)
 	}
-	e := &entriesInFlight{owner: ps, name: name, generation: generation, client: client}
+	e := &entriesInFlight{owner: ps, name: name, generation: generation, input: input}
 	for _, other := range ps.byName[name] {
 		other.fenced, e.fenced = other.fenced || other.generation < generation, e.fenced || generation < other.generation
 	}

@@ -59,14 +59,12 @@ type StreamPublisher struct {
 type streamOutcomes struct {
 	next      confirm.Listener
 	confirmed atomic.Uint64
-	input     *inputState      // of the publisher's connection
 	inFlight  *entriesInFlight // nil unless the publisher is named
 }
 
 func (o *streamOutcomes) Confirmed(ids []uint64, err error) {
 	if err == nil {
 		o.confirmed.Add(uint64(len(ids)))
-		o.input.confirmed.Add(uint64(len(ids)))
 	}
 	o.next.Confirmed(ids, err)
 	o.inFlight.finish(len(ids))
@@ -81,7 +79,7 @@ func (c *Client) NewStreamPublisher(ctx context.Context, stream string, o Stream
 	if err := checkReference("publisher reference", o.Reference); err != nil {
 		return nil, err
 	}
-	sp := &StreamPublisher{Queue: q, reference: []byte(o.Reference), outcomes: streamOutcomes{next: o.Confirms, input: &c.input}}
+	sp := &StreamPublisher{Queue: q, reference: []byte(o.Reference), outcomes: streamOutcomes{next: o.Confirms}}
 	sp.limits = streamentry.Limits{Uncompressed: o.MaxUncompressed, Message: int(c.cfg.MaxMessageBytes)}
 	sp.p.Message = queue.Message{Properties: noProperties[:], TTL: queue.NoTTL}
 	sp.p.Route.Queues = []queue.ID{q.ID}
@@ -103,7 +101,7 @@ func (c *Client) NewStreamPublisher(ctx context.Context, stream string, o Stream
 		sp.s.Close()
 		return nil, aboutQueue(q.VHost, q.Name, err)
 	}
-	sp.outcomes.inFlight = c.b.namedPublishers.add(publisherName{q.ID, o.Reference}, sp.generation, c)
+	sp.outcomes.inFlight = c.b.namedPublishers.add(publisherName{q.ID, o.Reference}, sp.generation, &c.input)
 	return sp, nil
 }
 

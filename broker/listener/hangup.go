@@ -38,11 +38,6 @@ func (l *Lookahead) Take(p []byte) int {
 	return n
 }
 
-// SilentFor reports whether the client's host has sent no TCP acknowledgement for at least d. It returns false if it cannot tell.
-func (c *Conn) SilentFor(d time.Duration) bool {
-	return c.slot != nil && inspect(c.slot.socket, func(fd uintptr) bool { return silentFor(fd, d) })
-}
-
 // inspect calls check with a socket's file descriptor. It returns false if there is no descriptor.
 func inspect(socket net.Conn, check func(fd uintptr) bool) (result bool) {
 	sc, ok := socket.(syscall.Conn)

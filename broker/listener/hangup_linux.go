@@ -1,18 +1,9 @@
 package listener
 
-import (
-	"time"
-
-	"golang.org/x/sys/unix"
-)
+import "golang.org/x/sys/unix"
 
 // hungUp reports whether the peer has closed the socket, even if unread data remains, such as a heartbeat or a TLS close_notify alert.
 func hungUp(fd uintptr) bool {
 	ready, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
 	return err == nil && ready > 0
-}
-
-func silentFor(fd uintptr, d time.Duration) bool {
-	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-	return err == nil && time.Duration(info.Last_ack_recv)*time.Millisecond >= d
 }

@@ -4,7 +4,6 @@ import (
 	"net"
 	"runtime"
 	"testing"
-	"time"
 )
 
 func TestLookaheadLosesNoInputOfAClosedConnection(t *testing.T) {
@@ -25,9 +24,6 @@ func TestLookaheadLosesNoInputOfAClosedConnection(t *testing.T) {
 	defer socket.Close()
 	c := &Conn{Conn: socket, slot: &slot{socket: socket}}
 
-	if c.SilentFor(time.Hour) || !c.SilentFor(0) {
-		t.Error("the time since the last acknowledgement is not between 0 and an hour")
-	}
 	var l Lookahead
 	if l.Ended(c) {
 		t.Fatal("an open connection has ended")

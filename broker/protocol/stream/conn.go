@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
@@ -243,9 +242,6 @@ func (c *conn) Blocked(string) {}
 
 // Flush does nothing, because the protocol has no acknowledgements.
 func (c *conn) Flush() {}
-
-// SilentFor lets the core detect that the client's host has failed. Any goroutine may call it.
-func (c *conn) SilentFor(d time.Duration) bool { return c.nc.SilentFor(d) }
 
 func (c *conn) Interrupt()                    { c.input.socket.Interrupt() }
 func (c *conn) Disconnect(reason *core.Error) { c.cancel(reason) }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/stream/frame"
@@ -73,36 +72,6 @@ func TestDrainingAPublisherWaitsForItsUnreadInput(t *testing.T) {
 		}
 		r.connect().expectCode(&frame.DeclarePublisher{Reference: "ref", Stream: "s"}, frame.OK)
 		equal(t, drain(), nil) // the declaration has fenced the unread entry
-	})
-}
-
-func TestDrainingEndsForAPublisherThatIsAliveButAlwaysBehind(t *testing.T) {
-	run(t, func(t *testing.T, r *rig) {
-		quotas := quota.NewLimiter()
-		r.coreCfg.Quotas = quotas
-		quotas.Set(quota.Tenant{Name: "/"}, map[string]int64{topology.MaxPublishRate: 2})
-		for range 10 {
-			quotas.Tick(nil, nil)
-		}
-		c := r.publisher("ref")
-		var backlog []frame.PublishEntry
-		for id := range uint64(100) {
-			backlog = append(backlog, entry(id, "x"))
-		}
-		c.publish(backlog...)
-		drain := func() (stored int) {
-			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
-			defer cancel()
-			equal(t, r.broker.AwaitStreamEntries(ctx, r.Queue("/", "s").ID, "ref"), nil)
-			return r.stored("s")
-		}
-		if drain() == len(backlog) {
-			t.Fatal("the publisher was not behind")
-		}
-		c.Close()
-		stored := drain()
-		time.Sleep(time.Minute)
-		equal(t, r.stored("s"), stored) // the backlog of a client that has gone cannot raise a reported ID
 	})
 }
 
