@@ -263,6 +263,8 @@ type load struct {
 	section *Section
 	done    bool
 
+	fromBackup bool // whether a restore loads the section; set only after read, so that open resets it
+
 	ownersRead bool // whether readOwners has run; owners are decoded separately from the other attributes
 	owners     column[uint64]
 	entries    uint32 // number of ordinals that are entries of the stream protocol; set by readOwners

@@ -80,7 +80,7 @@ func (q *Queue) Messages() uint64 { return q.messages + q.streamOrEmpty().archiv
 
 // Bytes returns the total body size of the unsettled messages. The result is always exact if the queue has a byte limit. Otherwise it
 // becomes an estimate after a partial purge or after a message exceeds the delivery limit. It is exact again once the queue has been
-// emptied. From level 5, a stream counts its new messages whole, with their properties and headers.
+// emptied. From level 5, a stream counts its new messages whole, with their properties and headers, unless they come from a backup.
 func (q *Queue) Bytes() uint64 { return q.bytes + q.streamOrEmpty().archive.Bytes() }
 
 // Timed reports whether any message in the queue has its own TTL. It may stay true for a while after the last such

@@ -121,7 +121,9 @@ func (s *State) restoreBackup(m moment, c Restore) Result {
 func (s *State) loadRestored(m moment, q *Queue, c *Restore, n uint64) {
 	if n > 0 {
 		s.load.open(c.messages.batch, &c.messages.Sections[0])
-		q.loadSpans(m, c, s.load.read())
+		l := s.load.read()
+		l.fromBackup = c.Copy == nil
+		q.loadSpans(m, c, l)
 		s.load.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
 	}
 }

@@ -7,11 +7,14 @@ import "github.com/warrenmq/warren/broker/level"
 // Below level 5, it is the size of the bodies. From level 5, a message counts with all its encoded bytes in the log, including its
 // properties, headers and routing key. An entry of the stream protocol still counts with its Body, which is the whole message as it was
 // published. A recorded size never changes, so raising the level cannot push a stream over its limit.
+//
+// Messages from a backup count with their bodies at every level. A backup does not say how its source counted each message, and a larger
+// size would make retention remove messages that the source kept. A StreamCopy keeps appending, so its messages count like published ones.
 
 // recordedSize returns the size of a new run with the messages [i, j) of a section, whose bodies have the given size. Messages that arrive
 // before the queue's settings count with their bodies, because the queue may not be a stream.
 func (q *Queue) recordedSize(m moment, l *load, i, j uint32, bodies uint64) uint64 {
-	if !q.settings.Stream || m.level < level.Fifth {
+	if !q.settings.Stream || m.level < level.Fifth || l.fromBackup {
 		return bodies
 	}
 	return max(l.wholeSize(i, j, bodies), uint64(j-i)) // empty entries must fill a segment too, or they would never expire

@@ -90,6 +90,57 @@ func TestRaisingTheLevelKeepsRecordedSizes(t *testing.T) {
 	}
 }
 
+// The source of a backup may have counted only bodies. A larger size would make retention remove messages that the backup has.
+func TestRestoredMessagesCountWithTheirBodies(t *testing.T) {
+	for _, body := range []string{"body", ""} {
+		for _, next := range []uint64{0, 11} { // renumbered, and with their offsets
+			g := streamAtLevel(t, level.Fifth)
+			m := Message{Properties: make([]byte, 1000), Body: []byte(body), TTL: NoTTL}
+			b, err := NewRestoreBuilder(Restore{Queue: 1, Backup: 7, Next: next})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for seq := uint64(1); seq <= 10; seq++ {
+				if err := b.Add(&m, RestoreSpan{Seq: seq, At: 1}); err != nil {
+					t.Fatal(err)
+				}
+				g.entry(b.Seal(seq == 10))
+			}
+			q, bodies := g.state.Queue(1), uint64(10*len(body))
+			if _, complete := q.Head(100); complete || q.Messages() != 10 || q.Bytes() != bodies {
+				t.Fatalf("%d messages of %d bytes, want 10 of %d; a part can be removed: %v", q.Messages(), q.Bytes(), bodies, complete)
+			}
+			g.b.Add(q1, &m)
+			g.seal()
+			for _, s := range []*State{g.state, restored(t, g.state)} {
+				if got, want := s.Usage().VHosts["/"], bodies+wholeBytes(&m); got != want {
+					t.Errorf("usage of %d bytes after a publish, want %d", got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestCopiedMessagesCountWhole(t *testing.T) {
+	g := streamAtLevel(t, level.Fifth)
+	m := Message{Properties: make([]byte, 1000), Body: []byte("body"), TTL: NoTTL}
+	b, err := NewCopyBuilder(1, 7, 0, 2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := b.Add(&m, RestoreSpan{Seq: 1, At: 1}); err != nil {
+		t.Fatal(err)
+	}
+	batch, err := b.SealCopy(StreamCopy{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.entry(batch)
+	if got := g.state.Queue(1).Bytes(); got != wholeBytes(&m) {
+		t.Errorf("the copy has %d bytes, want %d", got, wholeBytes(&m))
+	}
+}
+
 func TestMessagesWithoutBodiesFillASegment(t *testing.T) {
 	for name, e := range map[string]Extensions{"AMQP": nil, "stream protocol": new(StreamEntry).AppendTo(nil)} {
 		g := streamAtLevel(t, level.Fifth)

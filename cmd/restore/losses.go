@@ -154,11 +154,7 @@ func (r *risk) add(m *backup.Message, now time.Time) {
 		}
 	}
 	r.messages += int64(m.Ordinals())
-	if r.saved.Stream { // retention counts whole messages
-		r.bytes += int64(m.PayloadSize() + len(m.Exchange) + len(m.RoutingKey))
-	} else {
-		r.bytes += int64(len(m.Body))
-	}
+	r.bytes += int64(len(m.Body)) // a stream also counts only the bodies of restored messages
 	r.oldest, r.expiring = max(r.oldest, age), r.expiring || (m.TTL >= 0 && m.TTL < age)
 }
 

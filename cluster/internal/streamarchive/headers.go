@@ -9,9 +9,9 @@ import (
 	"github.com/warrenmq/warren/internal/budget"
 )
 
-// headerMeter closes a segment early if its messages have large headers. For a run from below level 5, the state knows only the size of
-// the bodies, so the leader reads the rest from its log. It reads a run at most once: when a segment is due, or when the group has applied
-// enough bytes to reach the limit. It is owned by the archiver's goroutine.
+// headerMeter closes a segment early if its messages have large headers. For a run from below level 5 or from a backup, the state knows
+// only the size of the bodies, so the leader reads the rest from its log. It reads a run at most once: when a segment is due, or when the
+// group has applied enough bytes to reach the limit. It is owned by the archiver's goroutine.
 type headerMeter struct {
 	archive *Archive
 	tallies map[queue.ID]headerTally
