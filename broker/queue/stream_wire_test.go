@@ -2,6 +2,7 @@ package queue
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/hex"
 	"hash/crc32"
 	"math"
@@ -9,8 +10,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/warrenmq/warren/internal/stream/frame"
 )
 
 func wireTestMessage(e StreamEntry, body string) Message {
@@ -25,7 +24,7 @@ func wireTestChunk(messages ...Message) StreamChunk {
 	return c
 }
 
-// checkWireForm compares a chunk's wire form with what the stream protocol's codec makes of its messages, and converts it back.
+// checkWireForm compares a chunk's wire form with the stream protocol's encoding of its messages, and converts it back.
 func checkWireForm(t *testing.T, c, wire *StreamChunk) {
 	t.Helper()
 	var want []byte
@@ -34,8 +33,11 @@ func checkWireForm(t *testing.T, c, wire *StreamChunk) {
 	entries, subBatch := 0, false
 	for cursor.Reset(c); cursor.Advance(); entries++ {
 		e := cursor.Entry
-		entry := frame.Entry{Data: cursor.Body(), Batch: e.Records > 0, Codec: e.Codec, Records: e.Records, Uncompressed: e.Uncompressed}
-		want = entry.AppendTo(want)
+		be := binary.BigEndian
+		if e.Records > 0 {
+			want = be.AppendUint32(be.AppendUint16(append(want, 0x80|e.Codec<<4), e.Records), e.Uncompressed)
+		}
+		want = append(be.AppendUint32(want, uint32(len(cursor.Body()))), cursor.Body()...)
 		filters, subBatch = append(filters, string(e.Filter)), subBatch || e.Records > 0
 	}
 	if !bytes.Equal(wire.Data, want) || int(wire.Entries) != entries || wire.CRC != crc32.ChecksumIEEE(want) ||
