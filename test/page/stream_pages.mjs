@@ -177,6 +177,11 @@ await test("an_offset_is_reset", "queues/%2F/clicks", async (page) => {
   await page.locator(".chart").getByText(`${billing} 50`).waitFor();
   execSync(`warrenctl reset_offset --stream clicks --reference '${billing}' --time ${new Date(between).toISOString()}`);
   assert.equal(await storedOffset("clicks", billing), 29);
+  const endOfEmptied = await page.evaluate(async () => {
+    const { endOffset } = await import(new URL("parts/lag.js", document.querySelector("script[src]").src));
+    return endOffset({ first_offset: 100, committed_offset: -1 });
+  });
+  assert.equal(endOfEmptied, 100);
 });
 
 await test("unknown_lag_is_a_gap_and_missed_messages_are_shown", "streams/%2F/clicks", async (page) => {

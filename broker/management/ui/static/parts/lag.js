@@ -78,11 +78,15 @@ const offsetPath = (q, c) => path("warren", "streams", q.vhost, q.name, "offsets
 
 const connectedConsumer = "Stop the consumer first. A connected consumer is not moved: it continues at its current position, and stores its own offset again.";
 
+/** The offset after the newest message. committed_offset is -1 once retention has emptied the stream.
+ * @param {Stream} q */
+export const endOffset = (q) => Math.max(q.committed_offset + 1, q.first_offset);
+
 /** @param {Stream} q @param {Consumer} c @param {() => void} done */
 export function resetOffset(q, c, done) {
   /** @typedef {{to: string, offset: string, time: string}} Values */
   /** @param {Values} v The stored offset is the one before the next message. */
-  const stored = (v) => (v.to === "oldest" ? q.first_offset - 1 : v.to === "newest" ? q.committed_offset : Number(v.offset) - 1);
+  const stored = (v) => (v.to === "oldest" ? q.first_offset - 1 : v.to === "newest" ? endOffset(q) - 1 : Number(v.offset) - 1);
   /** @param {Values} v */
   const target = (v) => {
     if (v.to === "time") return option("--time", Date.parse(v.time) ? new Date(v.time).toISOString() : "TIME");
@@ -93,7 +97,7 @@ export function resetOffset(q, c, done) {
     what: `The next subscription with this name starts at the new position, so it repeats or skips messages. ${connectedConsumer}`,
     fields: /** @type {any} */ ([
       { name: "to", label: "Resume at", options: [
-        ["oldest", `The oldest message (offset ${q.first_offset})`], ["newest", `After the newest message (offset ${q.committed_offset + 1})`], ["offset", "An offset"], ["time", "A time"],
+        ["oldest", `The oldest message (offset ${q.first_offset})`], ["newest", `After the newest message (offset ${endOffset(q)})`], ["offset", "An offset"], ["time", "A time"],
       ] },
       { name: "offset", label: "Offset", type: "number", required: true, hint: "The first message that the consumer receives", when: (/** @type {Values} */ v) => v.to === "offset" },
       { name: "time", label: "Time", type: "datetime-local", required: true, hint: "In your time zone", when: (/** @type {Values} */ v) => v.to === "time" },
