@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -99,6 +100,8 @@ type Edge struct {
 	streams    *streamread.Streams
 	// silentNodes maps a node to the time.Time at which it last failed to respond to a reservation.
 	silentNodes sync.Map
+	// recent is the session of the latest publish to a queue group, which saves hashing a Target per message. Such sessions never end.
+	recent atomic.Pointer[session]
 
 	mu          sync.RWMutex
 	targets     map[queue.ID]Target
@@ -229,10 +232,16 @@ var errEnded = errors.New("the node is stopping")
 
 // session returns this node's publisher state for t, creating it if necessary.
 func (e *Edge) session(t Target) (*session, error) {
+	if s := e.recent.Load(); s != nil && s.target == t {
+		return s, nil
+	}
 	e.mu.RLock()
 	s := e.sessions[t]
 	e.mu.RUnlock()
 	if s != nil {
+		if t.Group != 0 {
+			e.recent.Store(s)
+		}
 		return s, nil
 	}
 	e.mu.Lock()

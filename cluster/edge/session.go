@@ -20,6 +20,8 @@ const (
 	eagerBytes = 64 << 10
 	// batchFlights is the maximum number of in-flight batches per session.
 	batchFlights = 8
+	// maxKeptReceipts limits the capacity that is allocated in advance for a batch's receipts. A full batch of 100-byte messages fits.
+	maxKeptReceipts = 2304
 	// mix is a hash multiplier for deriving session IDs. It spreads small counters over all 64 bits, to make collisions unlikely.
 	mix = 0x9e3779b97f4a7c15
 )
@@ -173,7 +175,7 @@ func (s *session) seal() {
 	f.memory, s.memory = reservation{s.bytes, s.memory.endTurn}, reservation{}
 	f.batch = s.builder.Seal(s.id, s.seq)
 	f.arrival = arrivals(&s.builder, ordinals)
-	s.receipts = make([]confirm.Receipt, 0, min(n+n/4, 1024))
+	s.receipts = make([]confirm.Receipt, 0, min(n+n/4, maxKeptReceipts))
 	s.bytes = 0
 	s.sealed = append(s.sealed, f)
 }
@@ -409,14 +411,16 @@ func (f *flight) arrived(ordinal uint32) int {
 
 // arrivals returns flight.arrival for the batch that b has just sealed, which has n ordinals.
 func arrivals(b *queue.Builder, n int) []int {
-	list := make([]int, n)
-	same := true
-	for i := range n {
-		list[i] = b.Arrival(uint32(i))
-		same = same && list[i] == i
+	same := 0
+	for same < n && b.Arrival(uint32(same)) == same {
+		same++
 	}
-	if same {
+	if same == n {
 		return nil
+	}
+	list := make([]int, n)
+	for i := range list {
+		list[i] = b.Arrival(uint32(i))
 	}
 	return list
 }

@@ -119,7 +119,7 @@ func (c streamConnection) publish(id uint64, e sc.Entry) {
 // expectEntries reads a stream from its first offset.
 func (c streamConnection) expectEntries(stream string, want []sc.Entry) {
 	c.t.Helper()
-	c.do(sc.Subscribe, uint8(0), stream, sc.First, uint16(100), sc.Map{})
+	c.do(sc.Subscribe, uint8(0), stream, sc.First, uint16(60_000), sc.Map{})
 	var got []sc.Entry
 	for len(got) < len(want) {
 		chunk, err := c.await(sc.Deliver).Chunk()

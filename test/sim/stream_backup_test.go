@@ -82,7 +82,7 @@ func (s streamSession) publish(id uint64) {
 
 // replay describes the first n entries of the stream "events", with their offsets and times.
 func (s streamSession) replay(n int) (entries []string) {
-	s.do(sc.Subscribe, uint8(0), "events", sc.First, uint16(1000), sc.Map{})
+	s.do(sc.Subscribe, uint8(0), "events", sc.First, uint16(60_000), sc.Map{})
 	for len(entries) < n {
 		f, err := s.Expect(sc.Deliver)
 		s.check(err)
