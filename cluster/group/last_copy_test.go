@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/internal/health"
 )
@@ -147,10 +148,11 @@ func TestCorruptMessagesAreGivenUpAfterTheWaitAndCanReturn(t *testing.T) {
 		awaitFiles(t, 1, ps...)
 		expectMessages(t, ps, messagesPerFile)
 		expectLedger(t, l, 0, 0)
-		must(t, p.w.disks[p.id].fs.Remove("streams/"+setAside(t, p)[0]))
 		time.Sleep(time.Minute)
-		if u := p.host.SegmentUsage(); u.SetAside != 0 || u.SetAsideBytes != 0 || u.Files != 1 {
-			t.Errorf("after the operator's cleanup, the usage is %+v", u)
+		for _, p := range ps {
+			if u := p.host.SegmentUsage(); u.SetAside != 0 || u.SetAsideBytes != 0 || u.Files != 1 || len(setAside(t, p)) > 0 {
+				t.Errorf("after the file has returned, %s has set aside %v, and reports %+v", p.id, setAside(t, p), u)
+			}
 		}
 	})
 }
@@ -221,6 +223,11 @@ func TestFilesOfAnotherStateAreSetAside(t *testing.T) {
 		if want := []string{id.String() + ".orphan", id.String() + ".stream.tmp"}; err != nil || !slices.Equal(names, want) {
 			t.Errorf("the node has %v, want %v", names, want)
 		}
+		must(t, w.disks[p.id].fs.Remove("streams/"+id.String()+".orphan"))
+		time.Sleep(time.Minute)
+		if u := p.host.SegmentUsage(); u.SetAside != 0 || u.SetAsideBytes != 0 {
+			t.Errorf("after the operator's cleanup, the usage is %+v", u)
+		}
 	})
 }
 
@@ -230,6 +237,7 @@ func TestARemovedReplicaDeletesOnlyFilesWithAVerifiedCopy(t *testing.T) {
 		w, ps, l := archivedAt(t, level.Fifth, 0, 2, three...)
 		leaving := without(ps, l)[0]
 		rest, id := without(ps, leaving), fileOf(l, 0)
+		content := contentOf(t, l, id)
 		for _, p := range rest {
 			flipBit(t, p, id, inMessage(4))
 		}
@@ -239,6 +247,47 @@ func TestARemovedReplicaDeletesOnlyFilesWithAVerifiedCopy(t *testing.T) {
 		names, err := w.disks[leaving.id].fs.ReadDir("streams")
 		if want := []string{id.String() + ".orphan"}; err != nil || !slices.Equal(names, want) {
 			t.Errorf("the removed replica has %v, want %v", names, want)
+		}
+		putFile(t, l, fileName(id), content)
+		time.Sleep(2 * time.Minute)
+		if got := setAside(t, leaving); len(got) > 0 {
+			t.Errorf("after the repair, the removed replica still has %v", got)
+		}
+	})
+}
+
+func TestThePartsOfASegmentCountAtMostItsBytes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, _, p := archivedAt(t, level.Fifth, 0, 1, "a@1")
+		p.group.Locked(func(s *queue.State) {
+			whole := s.Segments()[0]
+			keep := []queue.Segment{{First: 1, Last: 2, Bytes: whole.Bytes}, {First: 4, Last: 9, Bytes: 3 * whole.Bytes}}
+			report := streamarchive.DescribeLoss(s, []queue.GiveUpSegment{{Queue: theQueue, Number: whole.Number, Keep: keep}})
+			if got := report.Commands[0].(queue.GiveUpSegment).Keep; got[0].Bytes != whole.Bytes/4 || got[1].Bytes != 3*whole.Bytes/4 {
+				t.Errorf("a segment of %d bytes has the parts %+v", whole.Bytes, got)
+			}
+		})
+	})
+}
+
+func TestARemovedReplicaKeepsAFileAvailableForReplicasThatLackIt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w, ps, l := archivedAt(t, level.Fifth, 0, 1, three...)
+		leaving := without(ps, l)[0]
+		rest, id := without(ps, leaving), fileOf(l, 0)
+		reconcile(t, ps, rest[0].id, rest[1].id)
+		holder := without(rest, l)[0]
+		holder.stop()
+		removeFile(t, l, id)
+		must(t, leaving.host.Discard(theGroup))
+		time.Sleep(shortLossWait / 2)
+		if got := setAside(t, leaving); len(got) > 0 {
+			t.Errorf("while a replica is down, the removed replica has set aside %v", got)
+		}
+		w.start(holder.id)
+		await(t, "the deletion of the file", 2*time.Minute, func() bool { return !leaving.host.archives.HasFiles(theGroup) })
+		if got := setAside(t, leaving); len(got) > 0 {
+			t.Errorf("the removed replica has set aside %v", got)
 		}
 	})
 }

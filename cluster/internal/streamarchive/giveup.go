@@ -3,6 +3,7 @@ package streamarchive
 import (
 	"context"
 	"errors"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -133,7 +134,7 @@ func DescribeLoss(s *queue.State, losses []queue.GiveUpSegment) dataloss.Report 
 		if !listed {
 			continue
 		}
-		c.Keep = keptAt(s.Level(), c.Keep)
+		c.Keep = limitBytes(keptAt(s.Level(), c.Keep), segment.Bytes)
 		if s.Level() >= level.Fifth {
 			report.Commands = append(report.Commands, c)
 		} else {
@@ -144,6 +145,24 @@ func DescribeLoss(s *queue.State, losses []queue.GiveUpSegment) dataloss.Report 
 		report.Lines = append(report.Lines, append(line, dataloss.DescribeMessages(rangesBetween(&segment, c.Keep), segment.Overlap)...))
 	}
 	return report
+}
+
+// limitBytes scales the sizes of a segment's parts, so that their sum is at most the segment's size. A salvage counts whole messages, but
+// messages that were stored below level 5 count only with their bodies. A loss must not make retention remove more.
+func limitBytes(parts []queue.Segment, limit uint64) []queue.Segment {
+	var total uint64
+	for _, part := range parts {
+		total += part.Bytes
+	}
+	if total <= limit {
+		return parts
+	}
+	parts = slices.Clone(parts)
+	for i := range parts {
+		high, low := bits.Mul64(parts[i].Bytes, limit)
+		parts[i].Bytes, _ = bits.Div64(high, low, total)
+	}
+	return parts
 }
 
 // returnSegments puts back the segments that were given up and whose files some node has again, if this replica leads. It reports whether

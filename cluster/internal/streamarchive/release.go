@@ -1,23 +1,29 @@
 package streamarchive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	pb "github.com/warrenmq/warren/proto"
 )
 
-var errNoReplicaResponds = errors.New("no replica of the queue group has responded, so the files may be the last copies")
+var (
+	errNoReplicaResponds = errors.New("no replica of the queue group has responded, so the files may be the last copies")
+	errReplicaIncomplete = errors.New("a replica of the queue group is unreachable or lacks files, so it may need the remaining files")
+)
 
 // HasFiles reports whether the node has files of a group.
 func (n *Node) HasFiles(group uint64) bool { return n.Files != nil && len(n.Files.List(group)) > 0 }
 
 // ReleaseGroup disposes of the files of a group that has no replica on this node. It deletes a file if an open replica verifies its own
-// copy, or proves that the messages were removed. It sets the other files aside. It ends early if wanted returns true.
-func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() bool) error {
+// copy, or proves that the messages were removed. It sets the other files aside, unless a replica is unreachable or lacks files, because
+// replicas cannot fetch a file that is set aside. It ends early if wanted returns true.
+func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() bool) (postponed error) {
 	if n.Files == nil {
 		return nil
 	}
@@ -30,6 +36,7 @@ func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() boo
 		if len(c) == 0 {
 			return errNoReplicaResponds
 		}
+		incomplete := slices.ContainsFunc(n.cfg.Replicas(group), func(node string) bool { return node != n.cfg.Self && !c.complete(node) })
 		for i, id := range batch {
 			spare, err := n.isSpare(ctx, c, i, id)
 			switch {
@@ -37,6 +44,8 @@ func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() boo
 				return err
 			case spare:
 				err = n.Files.Remove(id)
+			case incomplete:
+				postponed = errReplicaIncomplete
 			default:
 				err = n.setAside(id)
 			}
@@ -45,7 +54,7 @@ func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() boo
 			}
 		}
 	}
-	return nil
+	return postponed
 }
 
 // isSpare reports whether the replicas of a census make this node's copy of file i unnecessary.
@@ -63,4 +72,42 @@ func (n *Node) isSpare(ctx context.Context, c census, i int, id streamfile.ID) (
 		failed = errors.Join(failed, err)
 	}
 	return false, failed
+}
+
+// releaseAside deletes the files of a group that are set aside, if an open replica verifies its copy of the same file. If this node has
+// an open replica, only that replica counts. Retention proves nothing here, because the file may come from another cluster.
+func (n *Node) releaseAside(ctx context.Context, group uint64, ids []streamfile.ID) (failed error) {
+	nodes := []string{n.cfg.Self}
+	a, open := n.cfg.Archive(group)
+	if !open {
+		nodes = n.otherNodes(n.cfg.Replicas(group))
+	}
+	for batch := range slices.Chunk(ids, inventoryMax) {
+		c := n.takeCensus(ctx, group, nodes, batch)
+		maps.DeleteFunc(c, func(_ string, reply *pb.SegmentInventoryReply) bool { return !reply.GetOpen() })
+		for i, id := range batch {
+			if !open || a.lists(id) {
+				err := n.removeAsideIfCopied(ctx, id, c.holders(i, copyIntact))
+				failed = cmp.Or(failed, err)
+			}
+		}
+	}
+	return failed
+}
+
+func (n *Node) removeAsideIfCopied(ctx context.Context, id streamfile.ID, holders []string) (failed error) {
+	for _, node := range holders {
+		reply, err := n.requestVerification(ctx, node, id)
+		if err == nil && reply.Open && reply.Copies[0] == copyIntact && len(reply.Removed) == 0 {
+			n.cfg.Logger.Info("deleting a stream segment file that was set aside; a replica has an intact copy", "file", id.String(), "node", node)
+			return n.Files.RemoveAside(id)
+		}
+		failed = errors.Join(failed, err)
+	}
+	return failed
+}
+
+func (a *Archive) lists(id streamfile.ID) (yes bool) {
+	a.group.Locked(func(s *queue.State) { yes = listsFile(s, id) })
+	return yes
 }

@@ -14,6 +14,8 @@ const (
 	watchPause = 2 * time.Second
 	// recheckRate limits the bytes per second that a node reads from corrupt files that do not change.
 	recheckRate = 8 << 20
+	// releasePause is the time between two checks of whether the files that are set aside are still needed.
+	releasePause = 10 * time.Second
 )
 
 // watcher notices the files that an operator puts back, repairs or deletes while the node runs. It sleeps while no file is wanted, corrupt
@@ -24,6 +26,7 @@ type watcher struct {
 	changes atomic.Uint64 // counts the files that it has found changed
 
 	recheckAt time.Time // the earliest time for checking the unchanged files again; owned by Run
+	releaseAt time.Time // the same for the files that are set aside
 }
 
 // Run watches the directory of the segment files until ctx ends.
@@ -44,6 +47,7 @@ func (n *Node) Run(ctx context.Context) {
 			n.cfg.Logger.Warn("cannot list the stream segment files", "error", err)
 		}
 		n.watcher.recheck(ctx)
+		n.watcher.release(ctx)
 		if !wait.Sleep(ctx, watchPause) {
 			return
 		}
@@ -83,6 +87,19 @@ func (w *watcher) recheck(ctx context.Context) {
 	if due {
 		w.recheckAt = time.Now().Add(time.Duration(wasted) * (time.Second / recheckRate))
 	}
+}
+
+// release deletes the redundant files among those that are set aside, if that is due.
+func (w *watcher) release(ctx context.Context) {
+	if time.Now().Before(w.releaseAt) {
+		return
+	}
+	for group, ids := range w.node.Files.ListAside() {
+		if err := w.node.releaseAside(ctx, group, ids); err != nil && ctx.Err() == nil {
+			w.node.cfg.Logger.Warn("cannot check or delete a stream segment file that is set aside; retrying", "group", group, "error", err)
+		}
+	}
+	w.releaseAt = time.Now().Add(releasePause)
 }
 
 func fileName(id streamfile.ID) string { return id.String() + ".stream" }

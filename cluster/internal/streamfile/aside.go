@@ -4,12 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strings"
 )
 
-// SetAside renames a file so that the store neither lists nor deletes it. It returns the new path, or "" if the store has no such file.
+// SetAside renames a file so that List and Remove ignore it. It returns the new path, or "" if the store has no such file.
 func (s *Store) SetAside(id ID) (name string, err error) {
 	s.naming <- struct{}{}
 	defer func() { <-s.naming }()
@@ -113,4 +114,40 @@ func (s *Store) CopiesAside(id ID) (copies []ReadFunc) {
 		})
 	}
 	return copies
+}
+
+// ListAside returns the IDs of the files that are set aside, by group.
+func (s *Store) ListAside() map[uint64][]ID {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	groups, seen := make(map[uint64][]ID), make(map[ID]bool)
+	for base := range s.aside {
+		if id, named := parseID(idOfAside(base)); named && !seen[id] {
+			groups[id.Group], seen[id] = append(groups[id.Group], id), true
+		}
+	}
+	return groups
+}
+
+// RemoveAside deletes the copies of a file that are set aside. The removal is not synced.
+func (s *Store) RemoveAside(id ID) error {
+	s.naming <- struct{}{}
+	defer func() { <-s.naming }()
+	s.mu.Lock()
+	sizes := maps.Clone(s.aside)
+	s.mu.Unlock()
+	text := id.String()
+	for base, size := range sizes {
+		if idOfAside(base) != text {
+			continue
+		}
+		if err := s.unlink(path.Join(s.dir, base)); err != nil {
+			return err
+		}
+		s.mu.Lock()
+		delete(s.aside, base)
+		s.usage.SetAside, s.usage.SetAsideBytes = s.usage.SetAside-1, s.usage.SetAsideBytes-size
+		s.mu.Unlock()
+	}
+	return nil
 }

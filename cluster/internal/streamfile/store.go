@@ -74,7 +74,7 @@ type Usage struct {
 	ReadBytes    uint64 // total since Open
 	CacheBytes   int64  // memory of the cached indexes and blocks
 
-	SetAside, SetAsideBytes uint64 // files that only an operator deletes; they are not part of Files and Bytes
+	SetAside, SetAsideBytes uint64 // files that may hold messages that a stream lacks; they are not part of Files and Bytes
 }
 
 // Open creates the directory if necessary and lists its files. It opens only those that are set aside, to learn their sizes.

@@ -41,6 +41,6 @@ func explainUnavailable(f *Finding, files []health.UnavailableFile) {
 func explainSetAside(f *Finding, r *health.Report) {
 	f.Evidence = []string{fmt.Sprintf("It keeps %s of %.1f MiB in total, named log/streams/*.orphan in its data directory.",
 		count(r.SetAsideFiles, "corrupt or unknown file"), float64(r.SetAsideBytes)/(1<<20)), "Its log has their offsets."}
-	f.Remedy = "The files may hold the last copy of some messages, so Warren never deletes them. " +
+	f.Remedy = "The files may hold the last copy of some messages, so Warren keeps them until a replica has an intact copy. " +
 		"Delete or move them when you no longer need them."
 }
