@@ -39,6 +39,18 @@ func (c *StreamChunk) HasSubBatch() bool {
 	return subBatch
 }
 
+// FirstPublisher returns the publisher reference of the first entry of a chunk in either form, or nil. It takes constant time.
+func (c *StreamChunk) FirstPublisher() []byte {
+	if c.Entries > 0 {
+		return wirechunk.FirstPublisher(c.Envelopes)
+	}
+	var cursor StreamCursor
+	if cursor.Reset(c); cursor.Advance() && cursor.IsEntry {
+		return cursor.Entry.Publisher
+	}
+	return nil
+}
+
 // AnyFilterValue reports whether match accepts the filter value of any entry of a chunk in wire form. The value is nil for an entry without
 // one. It does not read Data, and calls match once for consecutive entries with the same value.
 func (c *StreamChunk) AnyFilterValue(match func(value []byte) bool) bool {

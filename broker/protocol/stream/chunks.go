@@ -129,6 +129,7 @@ func (e *chunkEncoder) exceedsFrameMax(bytes int) bool {
 
 func (e *chunkEncoder) add(chunk *queue.StreamChunk) (err error) {
 	e.header.Timestamp = chunk.At / int64(time.Millisecond)
+	e.header.TrailerBytes = frame.TrailerBytesOf(chunk.FirstPublisher())
 	switch {
 	case e.isOneFrame(chunk):
 		e.addFrame(chunk)

@@ -61,6 +61,19 @@ func TestAChunkHasTheSameIDWhereverTheConsumerStarts(t *testing.T) {
 	})
 }
 
+func TestAChunkAnnouncesRabbitMQsTrailerButHasNone(t *testing.T) {
+	for reference, want := range map[string]uint32{"": 0, "test-reference": 24} {
+		inBothForms(t, func(t *testing.T, r *rig, archive func()) {
+			r.publisher(reference).publish(entry(1, "a"), entry(2, "b"))
+			archive()
+			c := r.connect()
+			c.subscribe(first, 1)
+			d := c.expectChunk(0, "a", "b")
+			equal(t, []uint32{d.TrailerBytes, uint32(len(d.Trailer))}, []uint32{want, 0})
+		})
+	}
+}
+
 func TestOnlyTheJavaScriptClientGetsEachSubBatchInAChunkOfItsOwn(t *testing.T) {
 	inBothForms(t, func(t *testing.T, r *rig, archive func()) {
 		p, batch := r.publisher(""), gzipBatch(0, "x", "y")

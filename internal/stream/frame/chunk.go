@@ -33,6 +33,16 @@ type Deliver struct {
 	First     uint64
 	Data      []byte // the entries; see Entry.Cut
 	Trailer   []byte // see Tracking; it is never encoded
+	// TrailerBytes is the length that the header announces. RabbitMQ announces a stored trailer even if it does not send it.
+	TrailerBytes uint32
+}
+
+// TrailerBytesOf returns the length of the trailer that RabbitMQ stores with a chunk of one publisher.
+func TrailerBytesOf(reference []byte) uint32 {
+	if len(reference) == 0 {
+		return 0
+	}
+	return uint32(2 + len(reference) + 8) // see Tracking
 }
 
 func (*Deliver) Key() Key { return KeyDeliver }
@@ -53,7 +63,7 @@ func (m *Deliver) fields(c *coder) {
 	}
 	be := binary.BigEndian
 	m.Type, m.Entries, m.Records, m.Timestamp, m.First = h[1], be.Uint16(h[2:]), be.Uint32(h[4:]), int64(be.Uint64(h[8:])), be.Uint64(h[24:])
-	m.Data = c.take(uint64(be.Uint32(h[36:])))
+	m.Data, m.TrailerBytes = c.take(uint64(be.Uint32(h[36:]))), be.Uint32(h[40:])
 	c.bad = c.bad || h[0]>>4 != chunkMagic>>4 || crc32.ChecksumIEEE(m.Data) != be.Uint32(h[32:])
 	if len(c.b) > 0 {
 		rest(c, &m.Trailer)
@@ -70,7 +80,7 @@ func (m *Deliver) appendFields(b []byte, dataBytes int, crc uint32) []byte {
 	b = be.AppendUint32(be.AppendUint16(append(b, chunkMagic, m.Type), m.Entries), m.Records)
 	b = be.AppendUint64(be.AppendUint64(be.AppendUint64(b, uint64(m.Timestamp)), chunkEpoch), m.First)
 	b = be.AppendUint32(be.AppendUint32(b, crc), uint32(dataBytes))
-	return be.AppendUint64(b, 0) // no trailer, no Bloom filter, and three reserved bytes
+	return be.AppendUint32(be.AppendUint32(b, m.TrailerBytes), 0) // no Bloom filter, and three reserved bytes
 }
 
 // HeaderBytes returns the length of the frame without its entries.

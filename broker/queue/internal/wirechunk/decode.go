@@ -61,6 +61,15 @@ func (r *changeReader) apply() {
 	r.peek()
 }
 
+// FirstPublisher returns the publisher reference of the first entry, or nil.
+func FirstPublisher(envelopes []byte) []byte {
+	var r changeReader
+	if r.start(envelopes); r.at == 0 {
+		r.apply()
+	}
+	return r.entry.Publisher
+}
+
 // AnyFilter reports whether match accepts the filter value of any entry, which is nil for an entry without one. It calls match once for
 // consecutive entries with the same value. It returns true for malformed envelopes.
 func AnyFilter(envelopes []byte, match func(value []byte) bool) bool {
