@@ -37,17 +37,17 @@ func TestQueueStatisticsFollowChanges(t *testing.T) {
 			}
 		}
 		r.publish("a", "b")
-		check("the first call lists nothing", "map[/:{2 0}]")
-		check("nothing changed", "map[/:{2 0}]")
+		check("the first call lists nothing", "map[/:{2 0 0}]")
+		check("nothing changed", "map[/:{2 0 0}]")
 		r.publish("c", "d", "e")
-		check("published", "map[/:{5 0}] 1:[5 5 0 5 0 0 0 0 0 0 0 0 0 0]")
+		check("published", "map[/:{5 0 0}] 1:[5 5 0 5 0 0 0 0 0 0 0 0 0 0]")
 		at, o := r.connect("x", subscription(1, consumer(2)))
 		o.take()
-		check("delivered", "map[/:{3 2}] 1:[5 3 2 5 2 0 2 0 0 0 0 0 0 0]")
+		check("delivered", "map[/:{3 2 0}] 1:[5 3 2 5 2 0 2 0 0 0 0 0 0 0]")
 		request(t, at, leader.Settle{Sub: 1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 1)}, leader.Settle{Sub: 1, Number: 2, Answer: leader.Requeue, Spans: seqs(2, 2)})
 		request(t, at, leader.Credit{Sub: 1, Messages: 1}, leader.Get{Sub: 2, Queue: q1, NoAck: true})
 		o.take()
-		check("acknowledged, redelivered and got", "map[/:{2 1}] 1:[3 2 1 5 3 0 4 0 1 0 1 1 0 0]")
+		check("acknowledged, redelivered and got", "map[/:{2 1 0}] 1:[3 2 1 5 3 0 4 0 1 0 1 1 0 0]")
 
 		all, err := r.engine.All(t.Context())
 		if err != nil || len(all) != 1 || all[0].Consumers != 1 || all[0].Events[stats.Ack] != 1 {
