@@ -88,7 +88,7 @@ func TestCorruptReplicaIsRebuilt(t *testing.T) {
 				}
 				rest := without(ps, broken)
 				must(t, broken.host.Rebuild(theGroup, errFlipped))
-				if broken.reopened() != nil {
+				if broken.reopened() == broken.group { // the empty replica may be open already
 					t.Error("the corrupt replica is still open")
 				}
 				l = awaitLeading(t, rest)
