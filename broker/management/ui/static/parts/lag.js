@@ -71,9 +71,6 @@ export function LagChart({ history }) {
 export const missedBadge = (missed) => (missed ? html`<${Badge} is="bad" title="These messages were removed before the consumer processed them">${count(missed)} missed<//>` : count(missed));
 
 /** @param {Stream} q @param {Consumer} c */
-const consumerOptions = (q, c) => [...inVHost(q.vhost), ...option("--stream", q.name), ...option("--reference", c.name)];
-
-/** @param {Stream} q @param {Consumer} c */
 const offsetPath = (q, c) => path("warren", "streams", q.vhost, q.name, "offsets", c.name);
 
 const connectedConsumer = "Stop the consumer first. A connected consumer is not moved: it continues at its current position, and stores its own offset again.";
@@ -88,10 +85,9 @@ export function resetOffset(q, c, done) {
   /** @param {Values} v The stored offset is the one before the next message. */
   const stored = (v) => (v.to === "oldest" ? q.first_offset - 1 : v.to === "newest" ? endOffset(q) - 1 : Number(v.offset) - 1);
   /** @param {Values} v */
-  const target = (v) => {
-    if (v.to === "time") return option("--time", Date.parse(v.time) ? new Date(v.time).toISOString() : "TIME");
-    return option(`--offset=${v.to === "offset" && !v.offset ? "OFFSET" : stored(v)}`);
-  };
+  const shownTime = (v) => (Date.parse(v.time) ? new Date(v.time).toISOString() : "TIME");
+  /** @param {Values} v */
+  const shownOffset = (v) => (v.to === "offset" && !v.offset ? "OFFSET" : stored(v));
   destroy({
     title: `Reset the offset of ${c.name}`, name: c.name, button: "Reset",
     what: `The next subscription with this name starts at the new position, so it repeats or skips messages. ${connectedConsumer}`,
@@ -102,7 +98,8 @@ export function resetOffset(q, c, done) {
       { name: "offset", label: "Offset", type: "number", required: true, hint: "The first message that the consumer receives", when: (/** @type {Values} */ v) => v.to === "offset" },
       { name: "time", label: "Time", type: "datetime-local", required: true, hint: "In your time zone", when: (/** @type {Values} */ v) => v.to === "time" },
     ]),
-    command: (/** @type {Values} */ v) => ctl("reset_offset", ...consumerOptions(q, c), ...target(v)),
+    command: (/** @type {Values} */ v) => ctl("reset_offset", ...inVHost(q.vhost), ...option("--stream", q.name), ...option("--reference", c.name),
+      ...(v.to === "time" ? option("--time", shownTime(v)) : option(`--offset=${shownOffset(v)}`))),
     action: async (/** @type {Values} */ v) => {
       if (v.to === "offset" && Number(v.offset) < q.first_offset) throw new Error(`The stream's oldest offset is ${q.first_offset}.`);
       await put(offsetPath(q, c), { offset: v.to === "time" ? (await offsetAt(q, v.time)) - 1 : stored(v) });
@@ -116,5 +113,6 @@ export const deleteOffset = (q, c, done) =>
   destroy({
     title: `Delete the offset of ${c.name}`, name: c.name,
     what: `The next subscription with this name starts where its client asks to start. ${connectedConsumer}`,
-    command: ctl("delete_stream_offset", ...consumerOptions(q, c)), action: async () => (await del(offsetPath(q, c)), done()),
+    command: ctl("delete_stream_offset", ...inVHost(q.vhost), ...option("--stream", q.name), ...option("--reference", c.name)),
+    action: async () => (await del(offsetPath(q, c)), done()),
   });
