@@ -207,11 +207,11 @@ func TestBelowLevel5NothingTimesOutAndAReturnedFileIsKept(t *testing.T) {
 
 func TestFilesOfAnotherStateAreSetAside(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w, _, p := archivedAt(t, level.Fifth, 0, 1, "a@1")
+		_, _, p := archivedAt(t, level.Fifth, 0, 1, "a@1")
 		id := fileOf(p, 0)
 		content := contentOf(t, p, id)
 		p.stop()
-		w = newWorld(t)
+		w := newWorld(t)
 		w.repairs = true
 		p = w.start("a@1", "a@1")
 		putFile(t, p, fileName(id), content)
