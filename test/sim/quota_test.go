@@ -155,12 +155,13 @@ func TestStoredBytesIncludeEveryQueueType(t *testing.T) {
 				}
 			}
 		}
-		expect(30)
+		const streamEnvelope = 25 // a stream also counts a message's routing key, properties and owner
+		expect(30 + streamEnvelope)
 		time.Sleep(5 * time.Second)
 		if got := s.browsed(c.Machines[2], "dead"); got != "ten bytes." {
 			t.Errorf("dead-lettered: %q", got)
 		}
-		expect(30)
+		expect(30 + streamEnvelope)
 		s.Must(&wire.QueuePurge{Queue: "dead"}, &wire.QueuePurge{Queue: "transient"}, &wire.QueueDelete{Queue: "stream"})
 		expect(0)
 	})
