@@ -241,27 +241,10 @@ func TestLogIgnoresBadSectorsInTheUnusedPartOfARecycledFile(t *testing.T) {
 	}{"the last segment": {2, 56 << 10}, "the next one": {1, 32 << 10}, "the header of the next one": {1, 0}} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				disk := memfs.New(1)
-				l := start(t, disk, dir, small)
-				l.Group(1).SetLive(newLiveSet())
-				churn(t, l.Log, 1000)
-				if l.Stats().Reused < 5 {
-					t.Fatalf("%+v", l.Stats())
-				}
-				l.mustEnd(t)
-				names, err := disk.ReadDir(dir)
-				if err != nil {
-					t.Fatal(err)
-				}
-				names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".seg") })
-				slices.Sort(names)
-				name := dir + "/" + names[len(names)-c.fromEnd]
-				if b, err := disk.Peek(name); err != nil || len(bytes.Trim(b[c.at:], "\x00")) == 0 {
-					t.Fatalf("%s has nothing at %d: %v", name, c.at, err)
-				}
+				disk, name := logWithRecycledFile(t, c.fromEnd, c.at)
 				must(t, disk.Spoil(name, c.at))
 				for range 3 {
-					l = start(t, disk, dir, small)
+					l := start(t, disk, dir, small)
 					if c := l.Corrupt(); len(c) > 0 || l.UnattributedCorruption() != nil {
 						t.Fatalf("corrupt: %v", c)
 					}
@@ -271,6 +254,32 @@ func TestLogIgnoresBadSectorsInTheUnusedPartOfARecycledFile(t *testing.T) {
 			})
 		})
 	}
+}
+
+// logWithRecycledFile returns a log of 1,000 entries, and the name of its fromEnd-th last file, which has old records at or after offset at.
+// The preallocator makes a new file if it runs before the compactor has released one, so this can take several attempts.
+func logWithRecycledFile(t *testing.T, fromEnd int, at int64) (*memfs.FS, string) {
+	t.Helper()
+	for range 50 {
+		disk := memfs.New(1)
+		l := start(t, disk, dir, small)
+		l.Group(1).SetLive(newLiveSet())
+		churn(t, l.Log, 1000)
+		if l.Stats().Reused < 5 {
+			t.Fatalf("%+v", l.Stats())
+		}
+		l.mustEnd(t)
+		names, err := disk.ReadDir(dir)
+		must(t, err)
+		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".seg") })
+		slices.Sort(names)
+		name := dir + "/" + names[len(names)-fromEnd]
+		if len(bytes.Trim(peek(t, disk, name)[at:], "\x00")) > 0 {
+			return disk, name
+		}
+	}
+	t.Fatalf("file %d from the end never had old records at %d", fromEnd, at)
+	return nil, ""
 }
 
 // A group that had entries in a lost segment is reported as corrupt, even if Raft later truncated that part of its log.
