@@ -2,6 +2,7 @@ package group
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"testing"
 
@@ -50,6 +51,36 @@ func TestAWholeReadReturnsOneChunkPerRun(t *testing.T) {
 					if got := b.wholeChunks(t, from, 1<<(from%2*20)); !slices.Equal(got, c.want[after-1:]) {
 						t.Fatalf("from %d, the chunks start at %v, want %v", from, got, c.want[after-1:])
 					}
+				}
+			})
+		})
+	}
+}
+
+func TestAChunkInPiecesIsAssembledInReservedMemory(t *testing.T) {
+	for name, c := range map[string]struct{ queues, each, size, perBatch int }{
+		"partial reads":          {8, 9, 20 << 10, 24},
+		"scattered in the entry": {16, 4, 160 << 10, 32},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				b := fillBacklog(t, newWorld(t), true, c.queues, c.each, c.size, c.perBatch)
+				space, reserved, refusal := make([]byte, maxChunkBytes), 0, error(nil)
+				into := queue.StreamBuffer{Whole: true, Reserve: func(bytes int) error {
+					reserved += bytes
+					return refusal
+				}}
+				into.Reuse(space)
+				must(t, b.group.ReadStream(1, 1, &into, 1))
+				if data := into.Chunks[0].Data; &data[0] != &space[0] || reserved != len(data) {
+					t.Errorf("a chunk of %d bytes is not in the buffer's memory, of which %d bytes are reserved", len(data), reserved)
+				}
+
+				b.log.EmptyCaches()
+				into.Reuse(nil)
+				refusal = errors.New("no memory")
+				if err := b.group.ReadStream(1, 1, &into, 1); err != refusal || len(into.Chunks) > 0 || into.Allocated() > 0 {
+					t.Errorf("a refused read returned %v, %d chunks and %d bytes", err, len(into.Chunks), into.Allocated())
 				}
 			})
 		})
