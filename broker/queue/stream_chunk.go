@@ -138,10 +138,16 @@ func (b *StreamBuffer) Retain(n int) error {
 	return b.Reserve(n)
 }
 
+// maxKeptChunks limits the list that an empty StreamBuffer without space keeps. No memory budget counts it while the reader is idle.
+const maxKeptChunks = 64
+
 // Reuse empties the buffer, and lets later reads overwrite the data of its chunks. They use space first, which may be nil.
 func (b *StreamBuffer) Reuse(space []byte) {
 	clear(b.Chunks)
 	b.Chunks, b.space, b.allocated = b.Chunks[:0], space[:0], 0
+	if space == nil && cap(b.Chunks) > maxKeptChunks {
+		b.Chunks = nil
+	}
 }
 
 // Rest returns the part of the chunk that follows the current entry, without its time.
