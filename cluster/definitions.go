@@ -302,7 +302,7 @@ func (d *Definitions) placeReplicated(ctx context.Context, locator string, size 
 		if anywhere || len(led) == 0 {
 			led = served
 		}
-		if group = d.emptiest(partitions.leastUsed(led, groups)); group != 0 {
+		if group = d.emptiest(partitions.leastUsed(led, groups), here); group != 0 {
 			return group, nil
 		}
 		// Retry, because a new cluster has no groups yet and elections take time.
@@ -326,16 +326,23 @@ func (d *Definitions) hasLeader(g meta.GroupInfo) bool {
 	return alive > len(g.Replicas)/2
 }
 
-// emptiest returns the group with the fewest queues, or 0 if the list is empty. Ties go to the lowest ID.
-func (d *Definitions) emptiest(groups []uint64) (best uint64) {
+// emptiest returns the group with the fewest queues, or 0 if the list is empty. Ties go to a group that this node leads, which
+// saves the declaring client a hop or a second connection, and then to the lowest ID.
+func (d *Definitions) emptiest(groups, ledHere []uint64) uint64 {
+	if len(groups) == 0 {
+		return 0
+	}
+	hops := func(g uint64) int {
+		if slices.Contains(ledHere, g) {
+			return 0
+		}
+		return 1
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, g := range groups {
-		if best == 0 || d.queues[g] < d.queues[best] || (d.queues[g] == d.queues[best] && g < best) {
-			best = g
-		}
-	}
-	return best
+	return slices.MinFunc(groups, func(a, b uint64) int {
+		return cmp.Or(cmp.Compare(d.queues[a], d.queues[b]), cmp.Compare(hops(a), hops(b)), cmp.Compare(a, b))
+	})
 }
 
 // sealTimeout is the time limit for sealing a queue. It leaves part of a delete request's 5 s timeout for removing the definition.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/topology"
@@ -62,5 +63,30 @@ func TestSuperStreamPartitionsAreSpreadOverLeadersAndGroups(t *testing.T) {
 				t.Errorf("partitions per group: %v, want %v", got, c.want)
 			}
 		})
+	}
+}
+
+// The Go stream client asks for a balanced leader by default. In an empty RabbitMQ cluster, it gets the node that it is connected to.
+func TestBalancedPlacementPrefersThisNodeAmongEquallyFullGroups(t *testing.T) {
+	var groups []meta.GroupInfo
+	for i, leader := range []string{"a", "b", "c"} {
+		groups = append(groups, meta.GroupInfo{ID: uint64(i + 1), Size: 3, Preferred: leader})
+	}
+	engines := &Engines{LeaderOf: func(id uint64) (string, bool) { return groups[id-1].Preferred, true }}
+	engines.add(2, 1, nil, nil)
+	d := NewDefinitions(DefinitionsConfig{
+		Meta: grouped{definedHere{topology.New()}, groups}, Edge: edge.New(edge.Config{}), Engines: engines, GroupSize: 3,
+	})
+	var got []uint64
+	for range 4 {
+		group, err := d.placeReplicated(t.Context(), "balanced", 3, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d.queues[group]++
+		got = append(got, group)
+	}
+	if want := []uint64{2, 1, 3, 2}; !slices.Equal(got, want) {
+		t.Errorf("groups of four new queues: %v, want %v", got, want)
 	}
 }
