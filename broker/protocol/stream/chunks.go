@@ -27,9 +27,8 @@ type chunkLimits struct {
 	isolateSubBatches bool
 }
 
-// mishandlesSubBatches recognizes the official JavaScript client. It decodes a chunk by its first entry, and silently drops the entries
-// after a sub-batch.
-func mishandlesSubBatches(peerProperties map[string]any) bool {
+// isJavaScriptClient recognizes the official JavaScript client.
+func isJavaScriptClient(peerProperties map[string]any) bool {
 	platform, _ := peerProperties["platform"].(string)
 	return peerProperties["product"] == "RabbitMQ Stream" && strings.EqualFold(platform, "javascript")
 }

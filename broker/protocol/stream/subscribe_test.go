@@ -56,6 +56,33 @@ func TestB10SubscribeAndUnsubscribe(t *testing.T) {
 	})
 }
 
+func TestOnlyTheJavaScriptClientGetsItsFirstChunkAfterADelay(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.publisher("").store("a", "b")
+		for platform, delay := range map[string]time.Duration{"Java": 0, "javascript": javaScriptStartDelay} {
+			c, began := r.connectAs(platform, 0), time.Now()
+			c.subscribe(first, 2)
+			equal(t, time.Since(began), 0)
+			c.expectChunk(0, "a")
+			equal(t, time.Since(began), delay)
+			c.expectChunk(1, "b")
+			equal(t, time.Since(began), delay)
+		}
+	})
+}
+
+func TestAJavaScriptSubscriptionCanEndBeforeItsFirstChunk(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.publisher("").store("a")
+		c := r.connectAs("javascript", 0)
+		c.subscribe(first, 1)
+		c.expectCode(new(frame.Unsubscribe), frame.OK)
+		time.Sleep(2 * javaScriptStartDelay)
+		c.expectNothing()
+		equal(t, r.streams.readers, 0)
+	})
+}
+
 func TestB11OneCreditOneChunk(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.publisher("")

@@ -20,6 +20,10 @@ import (
 // holdTime limits how long encoded chunks wait for credit. They are then dropped, and read again later.
 const holdTime = time.Second
 
+// javaScriptStartDelay separates the response to Subscribe from the first chunk. If the JavaScript client reads both at once, it calls the
+// message handler before declareConsumer has returned, and a handler that uses its consumer throws. RabbitMQ is slower to start delivering.
+const javaScriptStartDelay = 20 * time.Millisecond
+
 var (
 	errStopped = errors.New("the subscription has been removed")
 	errHeld    = errors.New("no credit within the hold time")
@@ -58,7 +62,8 @@ func newSubscription(c *conn, stream *core.StreamSubscription, m *frame.Subscrib
 		written: make(chan struct{}, 1),
 	}
 	s.chunks.filter = newValueFilter(m.Properties)
-	s.chunks.limits = chunkLimits{int(c.client.Info.FrameMax), mishandlesSubBatches(c.client.Info.ClientProperties)}
+	// The JavaScript client decodes a chunk by its first entry, and silently drops the entries after a sub-batch.
+	s.chunks.limits = chunkLimits{int(c.client.Info.FrameMax), isJavaScriptClient(c.client.Info.ClientProperties)}
 	s.credit.init(int(m.Credit))
 	s.noteStart(m.Start)
 	return s
@@ -79,7 +84,7 @@ func (s *subscription) run(ctx context.Context) {
 	var err error
 	if s.member != nil {
 		err = s.member.run(ctx)
-	} else {
+	} else if !isJavaScriptClient(s.c.client.Info.ClientProperties) || wait.Sleep(ctx, javaScriptStartDelay) {
 		err = s.deliver(ctx)
 	}
 	if ctx.Err() != nil || err == errStopped {
