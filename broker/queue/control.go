@@ -319,7 +319,7 @@ func (r *reader) command() (Command, error) {
 	case tagLoseSegment:
 		c = LoseSegment{Queue: q, Number: r.Uint64(), InRecovery: r.Bool(), Keep: r.keptSegments(q)}
 	case tagGiveUpSegment:
-		c = GiveUpSegment{Queue: q, Number: r.Uint64(), ByOperator: r.Bool(), Keep: r.keptSegments(q)}
+		c = GiveUpSegment{Queue: q, Number: r.Uint64(), ByOperator: r.Bool(), Keep: r.keptSegments(q), LastChunks: r.lastChunks()}
 	case tagReturnSegment:
 		c = ReturnSegment{Queue: q, Number: r.Uint64()}
 	case tagStoreOffsets:

@@ -14,6 +14,7 @@ type GiveUpSegment struct {
 	Number     uint64
 	ByOperator bool
 	Keep       []Segment
+	LastChunks []uint64 // for each part of Keep, the first sequence number of its last chunk; estimated if it is missing or invalid
 }
 
 // ReturnSegment puts back a segment of State.LostSegments, after a replica has verified its file. The segment replaces the parts that were
@@ -37,7 +38,19 @@ func (c GiveUpSegment) stream() ID { return c.Queue }
 func (c ReturnSegment) stream() ID { return c.Queue }
 
 func (c GiveUpSegment) appendTo(dst []byte) []byte {
-	return appendLoss(appendTag(dst, tagGiveUpSegment, c.Queue), c.Number, c.ByOperator, c.Keep)
+	dst = appendLoss(appendTag(dst, tagGiveUpSegment, c.Queue), c.Number, c.ByOperator, c.Keep)
+	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(c.LastChunks)))
+	for _, seq := range c.LastChunks {
+		dst = binary.LittleEndian.AppendUint64(dst, seq)
+	}
+	return dst
+}
+
+func (r *reader) lastChunks() (list []uint64) {
+	for range r.Count32(8) {
+		list = append(list, r.Uint64())
+	}
+	return list
 }
 
 func (c ReturnSegment) appendTo(dst []byte) []byte {
@@ -46,9 +59,9 @@ func (c ReturnSegment) appendTo(dst []byte) []byte {
 
 func (c GiveUpSegment) applyToStream(q *Queue, m moment) Result {
 	if c.ByOperator {
-		return q.loseSegment(m, c.Number, c.Keep, DiscardedByOperator)
+		return q.loseSegment(m, c.Number, c.Keep, c.LastChunks, DiscardedByOperator)
 	}
-	return q.loseSegment(m, c.Number, c.Keep, DiscardedCorrupt)
+	return q.loseSegment(m, c.Number, c.Keep, c.LastChunks, DiscardedCorrupt)
 }
 
 func (c ReturnSegment) applyToStream(q *Queue, m moment) Result {

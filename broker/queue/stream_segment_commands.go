@@ -192,13 +192,13 @@ func (c LoseSegment) applyToStream(q *Queue, m moment) Result {
 	case len(c.Keep) > MaxKeptSegments:
 		return Result{Status: Stale}
 	case c.InRecovery:
-		return q.loseSegment(m, c.Number, c.Keep, DiscardedInRecovery)
+		return q.loseSegment(m, c.Number, c.Keep, nil, DiscardedInRecovery)
 	}
-	return q.loseSegment(m, c.Number, c.Keep, DiscardedCorrupt)
+	return q.loseSegment(m, c.Number, c.Keep, nil, DiscardedCorrupt)
 }
 
 // loseSegment replaces a segment with its intact parts. From level 5, the state remembers it for ReturnSegment.
-func (q *Queue) loseSegment(m moment, number uint64, keep []Segment, as Counter) Result {
+func (q *Queue) loseSegment(m moment, number uint64, keep []Segment, lastChunks []uint64, as Counter) Result {
 	committed := m.segments.Committed(number)
 	if committed == nil || committed.Queue != q.id || !committed.CanKeep(keep) {
 		return Result{Status: Stale}
@@ -210,6 +210,9 @@ func (q *Queue) loseSegment(m moment, number uint64, keep []Segment, as Counter)
 	for i, kept := range keep {
 		kept.Queue, kept.Number = q.id, m.segments.NextNumber()
 		part := old.Part(kept)
+		if i < len(lastChunks) && part.First <= lastChunks[i] && lastChunks[i] <= part.Last {
+			part.LastChunk = lastChunks[i]
+		}
 		a.Insert(at+i, part)
 		m.segments.Add(a, &part.Segment)
 		answer.Count -= part.Messages()

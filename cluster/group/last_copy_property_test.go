@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/cluster/log/memfs"
 	"github.com/warrenmq/warren/internal/testtier"
 )
 
@@ -24,8 +25,8 @@ type fileTrial struct {
 }
 
 // Each round harms one file on one, two or all replicas, possibly in different places, amid restarts and leader changes. A reader must
-// never skip a message that was not given up. Only messages of chunks that are harmed on every replica may be given up. A file that is put
-// back on one replica restores them on all.
+// never skip a message that was not given up. Only messages of chunks that are harmed on every replica may be given up. The others are readable
+// meanwhile. A file that is put back on one replica restores them on all.
 func TestDamagedFilesCostOnlyTheirDamagedChunksAndReturnedFilesRestoreThem(t *testing.T) {
 	for seed := range uint64(testtier.Size(6, 60)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -40,6 +41,7 @@ func TestDamagedFilesCostOnlyTheirDamagedChunksAndReturnedFilesRestoreThem(t *te
 					f.publish(1)
 					f.checkNothingIsSkipped()
 				}
+				f.checkReadable(mayLose)
 				if f.rng.IntN(3) > 0 { // otherwise the files return before or after their wait ends
 					f.giveUpAll()
 					f.checkDelivered(mayLose)
@@ -70,47 +72,68 @@ func newFileTrial(t *testing.T, seed uint64) *fileTrial {
 	return f
 }
 
+// chunksOf lists the chunks of an intact file. The index would only list its blocks, which have several chunks each.
+func (f *fileTrial) chunksOf(id streamfile.ID) []streamfile.Block {
+	scratch, err := streamfile.Open(memfs.New(1), "streams", streamfile.Config{})
+	must(f, err)
+	read := func(p []byte, offset int64) error { copy(p, f.content[id][offset:]); return nil }
+	chunks, err := scratch.IntactBlocks(id, []streamfile.ReadFunc{read})
+	if err != nil || len(chunks) != messagesPerSegment/4 {
+		f.Fatalf("%s has %d chunks: %v", id, len(chunks), err)
+	}
+	return chunks
+}
+
+// damage returns a harmed copy of a file, or nil if the file is removed. The harm touches the bytes in [from, to).
+func (f *fileTrial) damage(id streamfile.ID) (damaged []byte, from, to int) {
+	damaged = slices.Clone(f.content[id])
+	from = f.rng.IntN(len(damaged))
+	to = min(from+1+f.rng.IntN(1<<f.rng.IntN(14)), len(damaged))
+	switch f.rng.IntN(8) {
+	case 0:
+		return nil, 0, len(damaged)
+	case 1:
+		return damaged[:from], from, len(damaged)
+	case 2: // another file's content
+		return f.content[f.files[(slices.Index(f.files, id)+1)%len(f.files)]], 0, len(damaged)
+	case 3: // the later chunks move
+		return slices.Delete(damaged, from, to), from, to
+	case 4:
+		clear(damaged[:16]) // the header too
+	case 5:
+		damaged = append(damaged, damaged[:from]...)
+	}
+	for at := from; at < to; at++ {
+		damaged[at] ^= 0x55
+	}
+	return damaged, from, to
+}
+
 // harm damages, cuts or removes a file on some replicas. It returns the messages whose chunks are touched on all of them.
 func (f *fileTrial) harm(id streamfile.ID) (lost []uint64) {
-	content := f.content[id]
-	blocks, err := streamfile.Blocks(id, func(p []byte, offset int64) error { copy(p, content[offset:]); return nil })
-	must(f, err)
-	touched := make([]int, len(blocks))
-	victims, same := f.ps[:[]int{1, 2, 3, 3, 3}[f.rng.IntN(5)]], f.rng.IntN(2) == 0
-	var kind, from, to int
-	for i, p := range victims {
+	chunks := f.chunksOf(id)
+	touched := make([]int, len(chunks))
+	victims, same := f.rng.Perm(len(f.ps))[:[]int{1, 2, 3, 3, 3}[f.rng.IntN(5)]], f.rng.IntN(2) == 0
+	var damaged []byte
+	var from, to int
+	for i, victim := range victims {
 		if i == 0 || !same {
-			kind, from = f.rng.IntN(5), f.rng.IntN(len(content))
-			to = min(from+1+f.rng.IntN(1<<f.rng.IntN(14)), len(content))
+			damaged, from, to = f.damage(id)
 		}
-		damaged := slices.Clone(content)
-		switch kind {
-		case 0:
-			from, to = 0, len(content)
-		case 1:
-			damaged, to = damaged[:from], len(content)
-		case 2: // the header too
-			clear(damaged[:16])
-			fallthrough
-		default:
-			for at := from; at < to; at++ {
-				damaged[at] ^= 0x55
-			}
+		if removeFile(f.T, f.ps[victim], id); damaged != nil {
+			putFile(f.T, f.ps[victim], fileName(id), damaged)
 		}
-		if removeFile(f.T, p, id); kind != 0 {
-			putFile(f.T, p, fileName(id), damaged)
-		}
-		for b, block := range blocks {
-			if int(block.Offset) < to && from < int(block.Offset+block.Size) {
-				touched[b]++
+		for c, chunk := range chunks {
+			if int(chunk.Offset) < to && from < int(chunk.Offset+chunk.Size) {
+				touched[c]++
 			}
 		}
 	}
-	for _, p := range victims {
-		notice(f.T, p, id)
+	for _, victim := range victims {
+		notice(f.T, f.ps[victim], id)
 	}
-	for b, block := range blocks {
-		for seq := block.First; seq < block.Next && touched[b] == len(f.ps); seq++ {
+	for c, chunk := range chunks {
+		for seq := chunk.First; seq < chunk.Next && touched[c] == len(f.ps); seq++ {
 			lost = append(lost, seq)
 		}
 	}
@@ -135,9 +158,13 @@ func (f *fileTrial) disturb() {
 	}
 }
 
-// putBack copies an intact file to one running or stopped replica.
+// putBack copies an intact file to one running or stopped replica. A running one may first see the file half written.
 func (f *fileTrial) putBack(id streamfile.ID) {
 	p := f.ps[f.rng.IntN(len(f.ps))]
+	if f.rng.IntN(2) == 0 {
+		putFile(f.T, p, fileName(id), f.content[id][:f.rng.IntN(int(id.Size))])
+		time.Sleep(time.Duration(f.rng.IntN(10_000)) * time.Millisecond)
+	}
 	if f.rng.IntN(2) == 0 {
 		f.kill(p)
 		defer f.restart(p)
@@ -182,6 +209,19 @@ func (f *fileTrial) checkNothingIsSkipped() {
 			before = m.seq
 		}
 	})
+}
+
+// checkReadable checks that each replica serves every chunk that is intact in some copy, even if the others are not given up yet.
+func (f *fileTrial) checkReadable(mayLose map[uint64]bool) {
+	f.scrub()
+	for _, p := range f.ps {
+		for seq := uint64(1); seq <= uint64(len(f.want)); seq += 4 {
+			await(f, fmt.Sprintf("message %d on %s", seq, p.id), time.Minute, func() bool {
+				var into queue.StreamBuffer
+				return mayLose[seq] || (p.group.ReadStream(theQueue, seq, &into, 1) == nil && len(into.Chunks) > 0 && into.Chunks[0].First == seq)
+			})
+		}
+	}
 }
 
 // checkDelivered checks that each replica delivers every message at its offset, except for those that may be lost.

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -186,7 +188,13 @@ func TestAnUnreadableFileNeverTimesOut(t *testing.T) {
 // Level 4 cannot return messages, so only an operator gives them up, and their file is kept if it comes back.
 func TestBelowLevel5NothingTimesOutAndAReturnedFileIsKept(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		_, ps, p := archived(t, 0, 2, "a@1")
+		w, _, p := archived(t, 0, 2, "a@1")
+		var logged warnings
+		p.stop()
+		w.logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		p = w.start(p.id, p.id)
+		ps := []*process{p}
+		awaitLeading(t, ps)
 		id := fileOf(p, 0)
 		content := contentOf(t, p, id)
 		flipBit(t, p, id, inMessage(0))
@@ -202,7 +210,29 @@ func TestBelowLevel5NothingTimesOutAndAReturnedFileIsKept(t *testing.T) {
 		if err != nil || !bytes.Equal(kept, content) || len(setAside(t, p)) != 2 {
 			t.Errorf("the node has set aside %v: %v", setAside(t, p), err)
 		}
+		if n := logged.count("restore the stream from a backup"); n != 1 {
+			t.Errorf("the log tells the operator %d times what to do, want once", n)
+		}
 	})
+}
+
+// warnings collects log lines.
+type warnings struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (w *warnings) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.text = append(w.text, p...)
+	return len(p), nil
+}
+
+func (w *warnings) count(phrase string) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return bytes.Count(w.text, []byte(phrase))
 }
 
 func TestFilesOfAnotherStateAreSetAside(t *testing.T) {
@@ -232,27 +262,26 @@ func TestFilesOfAnotherStateAreSetAside(t *testing.T) {
 }
 
 // The other replicas have yet to notice that their copies of the first file are corrupt.
-func TestARemovedReplicaDeletesOnlyFilesWithAVerifiedCopy(t *testing.T) {
+func TestARemovedReplicaServesTheLastIntactCopyBeforeItDeletesIt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w, ps, l := archivedAt(t, level.Fifth, 0, 2, three...)
 		leaving := without(ps, l)[0]
 		rest, id := without(ps, leaving), fileOf(l, 0)
-		content := contentOf(t, l, id)
 		for _, p := range rest {
 			flipBit(t, p, id, inMessage(4))
 		}
 		reconcile(t, ps, rest[0].id, rest[1].id)
 		must(t, leaving.host.Discard(theGroup))
-		time.Sleep(shortLossWait / 2)
-		names, err := w.disks[leaving.id].fs.ReadDir("streams")
-		if want := []string{id.String() + ".orphan"}; err != nil || !slices.Equal(names, want) {
-			t.Errorf("the removed replica has %v, want %v", names, want)
-		}
-		putFile(t, l, fileName(id), content)
-		time.Sleep(2 * time.Minute)
-		if got := setAside(t, leaving); len(got) > 0 {
-			t.Errorf("after the repair, the removed replica still has %v", got)
-		}
+		await(t, "the deletion of the files", time.Minute, func() bool {
+			names, err := w.disks[leaving.id].fs.ReadDir("streams")
+			if aside := setAside(t, leaving); err != nil || len(aside) > 0 {
+				t.Fatalf("the removed replica has set aside %v: %v", aside, err)
+			}
+			return len(names) == 0
+		})
+		awaitFiles(t, 2, rest...)
+		expectMessages(t, rest, 2*messagesPerFile)
+		expectLedger(t, l, 0, 0)
 	})
 }
 

@@ -221,9 +221,16 @@ func (a *Archive) ReadRepaired(s *queue.Segment, from uint64, into *queue.Stream
 	return err
 }
 
-// SeekTime finds a segment's first message that was appended at or after a time, in Unix nanoseconds.
+// SeekTime finds a segment's first message that was appended at or after a time, in Unix nanoseconds. It also searches what was salvaged
+// of a corrupt file.
 func (a *Archive) SeekTime(s *queue.Segment, at int64) (seq uint64, found bool, err error) {
-	return a.node.Files.Seek(streamfile.IDOf(a.ID, s), s.First, at)
+	seq, found, err = a.node.Files.Seek(streamfile.IDOf(a.ID, s), s.First, at)
+	if a.Repairer != nil && streamfile.IsCorruptOrMissing(err) {
+		if seq, found := a.Repairer.seekParts(s, at); found {
+			return seq, true, nil
+		}
+	}
+	return seq, found, err
 }
 
 // Entry reads the entry of a segment that holds a sequence number.

@@ -1,6 +1,7 @@
 package streamarchive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/bits"
@@ -110,6 +111,12 @@ func (r *Repairer) giveUp(ctx context.Context, hopeless []*missingSegment, byOpe
 			losses = append(losses, queue.GiveUpSegment{Queue: m.Queue, Number: m.Number, ByOperator: byOperator, Keep: r.usablePartsLocked(m)})
 		}
 		r.mu.Unlock()
+		for i := range losses {
+			var err error
+			if losses[i].LastChunks, err = r.lastChunks(losses[i].Keep); err != nil {
+				return err
+			}
+		}
 		lost := 0
 		err := a.group.RequestLoss(ctx, func(s *queue.State) dataloss.Report {
 			report := DescribeLoss(s, losses)
@@ -124,6 +131,18 @@ func (r *Repairer) giveUp(ctx context.Context, hopeless []*missingSegment, byOpe
 		a.node.repairs.lost.Add(uint64(lost))
 	}
 	return nil
+}
+
+// lastChunks returns the first sequence number of each part's last chunk.
+func (r *Repairer) lastChunks(parts []queue.Segment) (list []uint64, err error) {
+	for _, part := range parts {
+		buffer := queue.StreamBuffer{Whole: true}
+		if err := r.files.Read(streamfile.IDOf(r.archive.ID, &part), part.Last, &buffer, 1); err != nil {
+			return nil, err
+		}
+		list = append(list, buffer.Chunks[0].First)
+	}
+	return list, nil
 }
 
 // DescribeLoss describes the losses of the segments that the state still lists, with commands that the state's level supports.
@@ -171,8 +190,11 @@ func (r *Repairer) returnSegments(ctx context.Context) (waiting bool, failed err
 	a := r.archive
 	var lost []queue.Segment
 	a.group.Locked(func(s *queue.State) { lost = s.LostSegments() })
+	for i := range lost {
+		failed = cmp.Or(failed, r.restoreAside(ctx, &lost[i]))
+	}
 	if len(lost) == 0 || !a.leads() {
-		return len(lost) > 0, nil
+		return len(lost) > 0, failed
 	}
 	for batch := range slices.Chunk(lost, inventoryMax) {
 		ids := FileIDs(a.ID, batch)
@@ -190,6 +212,26 @@ func (r *Repairer) returnSegments(ctx context.Context) (waiting bool, failed err
 		}
 	}
 	return true, failed
+}
+
+// restoreAside puts an intact set-aside copy of a segment's file back, so that the leader finds it.
+func (r *Repairer) restoreAside(ctx context.Context, segment *queue.Segment) error {
+	a, id := r.archive, streamfile.IDOf(r.archive.ID, segment)
+	if r.files.Has(id) {
+		return nil
+	}
+	read, err := r.files.IntactAside(ctx, id)
+	if read == nil {
+		return err
+	}
+	if err := a.node.cfg.Storage.CheckSpace(int64(id.Size)); err != nil {
+		return err
+	}
+	_, complete, err := r.files.Combine(a.ID, segment, []streamfile.ReadFunc{read})
+	if err == nil && !complete {
+		r.files.DistrustAside(id)
+	}
+	return err
 }
 
 // obtain verifies the local file of a segment that was given up, or else fetches it from one of the sources.

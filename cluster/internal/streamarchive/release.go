@@ -22,12 +22,17 @@ func (n *Node) HasFiles(group uint64) bool { return n.Files != nil && len(n.File
 
 // ReleaseGroup disposes of the files of a group that has no replica on this node. It deletes a file if an open replica verifies its own
 // copy, or proves that the messages were removed. It sets the other files aside, unless a replica is unreachable or lacks files, because
-// replicas cannot fetch a file that is set aside. It ends early if wanted returns true.
+// replicas cannot salvage a corrupt file that is set aside. It ends early if wanted returns true.
 func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() bool) (postponed error) {
 	if n.Files == nil {
 		return nil
 	}
-	for batch := range slices.Chunk(n.Files.List(group), inventoryMax) {
+	all := n.Files.List(group)
+	slices.SortFunc(all, func(a, b streamfile.ID) int { // a file precedes its parts
+		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last))
+	})
+	var copied streamfile.ID // the last deleted file that is no part of an earlier one
+	for batch := range slices.Chunk(all, inventoryMax) {
 		if wanted() {
 			return nil
 		}
@@ -36,9 +41,17 @@ func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() boo
 		if len(c) == 0 {
 			return errNoReplicaResponds
 		}
-		incomplete := slices.ContainsFunc(n.cfg.Replicas(group), func(node string) bool { return node != n.cfg.Self && !c.complete(node) })
+		incomplete := n.anyIncomplete(c, group)
 		for i, id := range batch {
-			spare, err := n.isSpare(ctx, c, i, id)
+			spare, err := id.IsPartOf(copied), error(nil)
+			if !spare {
+				if spare, err = n.isSpare(ctx, c, i, id); spare {
+					copied = id
+				}
+			}
+			if !spare && !incomplete { // the verification may have revealed that the replicas' copies are corrupt or missing
+				incomplete = n.anyIncomplete(n.takeCensus(ctx, group, n.otherNodes(n.cfg.Replicas(group)), nil), group)
+			}
 			switch {
 			case err != nil || wanted():
 				return err
@@ -55,6 +68,11 @@ func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() boo
 		}
 	}
 	return postponed
+}
+
+// anyIncomplete reports whether a replica on another node may lack files.
+func (n *Node) anyIncomplete(c census, group uint64) bool {
+	return slices.ContainsFunc(n.cfg.Replicas(group), func(node string) bool { return node != n.cfg.Self && !c.complete(node) })
 }
 
 // isSpare reports whether the replicas of a census make this node's copy of file i unnecessary.
@@ -75,29 +93,31 @@ func (n *Node) isSpare(ctx context.Context, c census, i int, id streamfile.ID) (
 }
 
 // releaseAside deletes the files of a group that are set aside, if an open replica verifies its copy of the same file. If this node has
-// an open replica, only that replica counts. Retention proves nothing here, because the file may come from another cluster.
+// an open replica, only that replica counts, and so does the file that a part was cut from. Retention proves nothing here, because the
+// file may come from another cluster.
 func (n *Node) releaseAside(ctx context.Context, group uint64, ids []streamfile.ID) (failed error) {
-	nodes := []string{n.cfg.Self}
-	a, open := n.cfg.Archive(group)
-	if !open {
-		nodes = n.otherNodes(n.cfg.Replicas(group))
+	if a, open := n.cfg.Archive(group); open {
+		for _, id := range ids {
+			if listed, ok := a.listedCopyOf(id); ok && n.Files.Has(listed) {
+				failed = cmp.Or(failed, n.removeAsideIfCopied(ctx, id, listed, []string{n.cfg.Self}))
+			}
+		}
+		return failed
 	}
 	for batch := range slices.Chunk(ids, inventoryMax) {
-		c := n.takeCensus(ctx, group, nodes, batch)
+		c := n.takeCensus(ctx, group, n.otherNodes(n.cfg.Replicas(group)), batch)
 		maps.DeleteFunc(c, func(_ string, reply *pb.SegmentInventoryReply) bool { return !reply.GetOpen() })
 		for i, id := range batch {
-			if !open || a.lists(id) {
-				err := n.removeAsideIfCopied(ctx, id, c.holders(i, copyIntact))
-				failed = cmp.Or(failed, err)
-			}
+			failed = cmp.Or(failed, n.removeAsideIfCopied(ctx, id, id, c.holders(i, copyIntact)))
 		}
 	}
 	return failed
 }
 
-func (n *Node) removeAsideIfCopied(ctx context.Context, id streamfile.ID, holders []string) (failed error) {
+// removeAsideIfCopied deletes the set-aside copies of a file, if one of the holders verifies another file that has all its messages.
+func (n *Node) removeAsideIfCopied(ctx context.Context, id, other streamfile.ID, holders []string) (failed error) {
 	for _, node := range holders {
-		reply, err := n.requestVerification(ctx, node, id)
+		reply, err := n.requestVerification(ctx, node, other)
 		if err == nil && reply.Open && reply.Copies[0] == copyIntact && len(reply.Removed) == 0 {
 			n.cfg.Logger.Info("deleting a stream segment file that was set aside; a replica has an intact copy", "file", id.String(), "node", node)
 			return n.Files.RemoveAside(id)
@@ -107,7 +127,16 @@ func (n *Node) removeAsideIfCopied(ctx context.Context, id streamfile.ID, holder
 	return failed
 }
 
-func (a *Archive) lists(id streamfile.ID) (yes bool) {
-	a.group.Locked(func(s *queue.State) { yes = listsFile(s, id) })
-	return yes
+// listedCopyOf returns the file itself if the state lists it, or else the listed file that it was cut from.
+func (a *Archive) listedCopyOf(id streamfile.ID) (listed streamfile.ID, ok bool) {
+	a.group.Locked(func(s *queue.State) {
+		if listsFile(s, id) {
+			listed, ok = id, true
+		} else if q := s.Queue(id.Queue); q != nil {
+			segment, found := q.SegmentFrom(id.First)
+			listed = streamfile.IDOf(a.ID, &segment)
+			ok = found && id.IsPartOf(listed)
+		}
+	})
+	return listed, ok
 }

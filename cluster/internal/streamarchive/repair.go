@@ -318,10 +318,10 @@ func (r *Repairer) repair(ctx context.Context, m *missingSegment, c census, i in
 		r.clearOutage(m)
 		return r.fetch(ctx, m, sources)
 	}
-	corrupt := c.holders(i, copyCorrupt)
-	now := attempt{fmt.Sprint(corrupt, c.holders(i, copyUnknown)), r.archive.node.watcher.changes.Load()}
+	corrupt, silent := c.holders(i, copyCorrupt), c.holders(i, copyUnknown)
+	now := attempt{fmt.Sprint(corrupt, silent), r.archive.node.watcher.changes.Load()}
 	if now != m.attempt {
-		repaired, err := r.salvage(ctx, m, corrupt)
+		repaired, err := r.salvage(ctx, m, corrupt, len(silent) == 0)
 		if err == nil && !repaired {
 			repaired, err = r.extractPart(ctx, m.id)
 		}

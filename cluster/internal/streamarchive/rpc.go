@@ -86,6 +86,17 @@ func (s segmentRepairServer) Inventory(ctx context.Context, request *pb.SegmentI
 			}
 		}
 		reply.Copies[i] = copyOf(files, id)
+		if !open && reply.Copies[i] != copyIntact {
+			// An open replica uses its own set-aside copies. It must not report them, because its report lets other nodes delete theirs.
+			if request.Verify {
+				files.DistrustAside(id)
+			}
+			if read, err := files.IntactAside(ctx, id); err != nil {
+				return nil, err
+			} else if read != nil {
+				reply.Copies[i] = copyIntact
+			}
+		}
 		if files.Damage(id).Unreadable {
 			reply.Unreadable = append(reply.Unreadable, uint32(i))
 		}
@@ -120,6 +131,10 @@ func (s segmentRepairServer) Read(request *pb.SegmentReadRequest, stream pb.Segm
 	if request.Offset > id.Size || request.Size > id.Size-request.Offset {
 		return status.Errorf(codes.InvalidArgument, "%d bytes at offset %d are outside the file %s", request.Size, request.Offset, id)
 	}
+	read, err := n.readerOf(stream.Context(), id)
+	if err != nil {
+		return err
+	}
 	for offset, end := request.Offset, request.Offset+request.Size; offset < end; {
 		size := min(end-offset, chunkBytes)
 		if throttle := n.cfg.Repair.Throttle; throttle != nil {
@@ -128,7 +143,7 @@ func (s segmentRepairServer) Read(request *pb.SegmentReadRequest, stream pb.Segm
 			}
 		}
 		data := make([]byte, size)
-		err := n.Files.ReadRaw(id, data, int64(offset))
+		err := read(data, int64(offset))
 		if streamfile.IsCorruptOrMissing(err) {
 			return status.Error(codes.DataLoss, err.Error())
 		}
@@ -141,6 +156,16 @@ func (s segmentRepairServer) Read(request *pb.SegmentReadRequest, stream pb.Segm
 		offset += size
 	}
 	return nil
+}
+
+// readerOf returns a function that reads this node's best copy of a file, which may be set aside.
+func (n *Node) readerOf(ctx context.Context, id streamfile.ID) (streamfile.ReadFunc, error) {
+	if !n.Files.Has(id) {
+		if read, err := n.Files.IntactAside(ctx, id); read != nil || err != nil {
+			return read, err
+		}
+	}
+	return func(p []byte, offset int64) error { return n.Files.ReadRaw(id, p, offset) }, nil
 }
 
 func (s segmentRepairServer) Unavailable(ctx context.Context, request *pb.SegmentUnavailableRequest) (*pb.SegmentUnavailableReply, error) {

@@ -28,10 +28,11 @@ func (a *Archive) readers(ctx context.Context, id streamfile.ID, nodes []string)
 
 // salvage combines the intact blocks of all copies of a file. If they do not add up to the file, it writes each intact range to a file of
 // its own. Readers use those parts, and they replace the segment if the rest is given up. It fails if a copy could not be examined.
-func (r *Repairer) salvage(ctx context.Context, m *missingSegment, corruptOn []string) (repaired bool, err error) {
+func (r *Repairer) salvage(ctx context.Context, m *missingSegment, corruptOn []string, allResponded bool) (repaired bool, err error) {
 	a := r.archive
-	copies := append(a.readers(ctx, m.id, corruptOn), r.files.CopiesAside(m.id)...)
-	if len(copies) == 0 {
+	copies := slices.Concat(a.readers(ctx, m.id, corruptOn), r.files.CopiesAside(m.id), r.files.MisnamedCopies(m.id))
+	// The download has what an earlier salvage or fetch has found. It is not worth cutting up while the fetch may still resume.
+	if len(copies) == 0 && (!allResponded || !r.files.HasDownload(m.id)) {
 		return false, nil
 	}
 	if err := a.node.cfg.Storage.CheckSpace(2 * int64(m.Size)); err != nil {
@@ -50,7 +51,9 @@ func (r *Repairer) salvage(ctx context.Context, m *missingSegment, corruptOn []s
 	if err != nil {
 		return false, err
 	}
-	a.sweeper.extracted.Store(m.id, nil)
+	if len(copies) > 0 || len(intact) > 0 { // in format 1, a download cannot verify its own blocks
+		a.sweeper.extracted.Store(m.id, nil)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if m.messagesIn(parts) >= m.messagesIn(r.usablePartsLocked(m)) { // otherwise a copy has become worse
@@ -84,6 +87,23 @@ func (r *Repairer) partAt(s *queue.Segment, seq uint64) (part streamfile.ID, ok 
 		return part, false
 	}
 	return streamfile.IDOf(m.id.Group, &m.parts[at]), true
+}
+
+// seekParts is Archive.SeekTime for the salvaged parts of a segment. It finds nothing if the answer may be an unreadable message, which is
+// the case unless a readable message with an earlier time directly precedes the result.
+func (r *Repairer) seekParts(s *queue.Segment, at int64) (seq uint64, found bool) {
+	var parts []queue.Segment
+	r.mu.Lock()
+	if m := r.missingLocked(s.Number); m != nil {
+		parts = m.parts
+	}
+	r.mu.Unlock()
+	i := slices.IndexFunc(parts, func(part queue.Segment) bool { return part.Newest >= at })
+	if i < 0 {
+		return 0, false
+	}
+	seq, found, err := r.files.Seek(streamfile.IDOf(r.archive.ID, &parts[i]), parts[i].First, at)
+	return seq, err == nil && found && (seq > parts[i].First || seq == s.First)
 }
 
 // When messages are given up, a replica may lack the files of the parts that the leader has kept. It therefore keeps the corrupt original

@@ -159,7 +159,26 @@ func (s *sweeper) dispose(ctx context.Context, id streamfile.ID) error {
 	if changed := files.Damage(id).Changed; !changed.IsZero() && time.Since(changed) < settleTime {
 		return errUnsettled
 	}
-	return unlessChanged(a.node.setAside)
+	return unlessChanged(func(id streamfile.ID) error {
+		if files.Has(id) && s.mayBeLostForGood(id) {
+			a.Logger.Warn("stream segment file cannot restore messages that were given up: the stream has no checksum to verify it, "+
+				"for example because they were given up before the upgrade to 0.4.0 was finished; restore the stream from a backup if you need them",
+				"file", fileName(id), "first_offset", id.First-1, "last_offset", id.Last-1)
+		}
+		return a.node.setAside(id)
+	})
+}
+
+// mayBeLostForGood reports whether a file covers messages that its stream lacks, and the stream has lost messages to corruption. Below
+// level 5, such a loss drops the segment's record. Nothing can then tell the file from one of another cluster with the same IDs.
+func (s *sweeper) mayBeLostForGood(id streamfile.ID) (yes bool) {
+	s.archive.group.Locked(func(state *queue.State) {
+		if q := state.Queue(id.Queue); q != nil && id.First <= id.Last && id.Last < q.NextSeq() {
+			ledger := q.Ledger()
+			yes = ledger.Count(queue.DiscardedCorrupt) > 0 && q.MessagesFrom(id.First)-q.MessagesFrom(id.Last+1) <= id.Last-id.First
+		}
+	})
+	return yes
 }
 
 // mayReturn reports whether the file of a segment that was given up should stay, so that the leader finds it or can finish its download.

@@ -42,9 +42,13 @@ func (n *Node) Run(ctx context.Context) {
 			case <-n.watcher.wake:
 			}
 		}
+		aside := n.Files.Usage().SetAside
 		if err := n.Files.Refresh(); err != nil && err.Error() != logged {
 			logged = err.Error()
 			n.cfg.Logger.Warn("cannot list the stream segment files", "error", err)
+		}
+		if n.Files.Usage().SetAside > aside { // a salvage may be able to use the new file
+			n.watcher.changes.Add(1)
 		}
 		n.watcher.recheck(ctx)
 		n.watcher.release(ctx)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -17,7 +16,11 @@ func (s *Store) SetAside(id ID) (name string, err error) {
 	if intact, corrupt := s.Condition(id); !intact && !corrupt {
 		return "", nil
 	}
-	return s.moveAside(id, completeExtension, func() { s.forgetLocked(id) })
+	as := id
+	if other, misnamed := s.contentOf(id); misnamed {
+		as = other
+	}
+	return s.moveAside(s.path(id, completeExtension), as, func() { s.forgetLocked(id) })
 }
 
 // SetDownloadAside is like SetAside for a file's unfinished download. It does nothing while the download is open.
@@ -30,11 +33,11 @@ func (s *Store) SetDownloadAside(id ID) (name string, err error) {
 	if !partial || downloading {
 		return "", nil
 	}
-	return s.moveAside(id, partialExtension, func() { delete(s.partials, id) })
+	return s.moveAside(s.path(id, partialExtension), id, func() { delete(s.partials, id) })
 }
 
-// moveAside never overwrites a file that was set aside earlier. The caller holds naming.
-func (s *Store) moveAside(id ID, extension string, forgetLocked func()) (name string, err error) {
+// moveAside sets a file aside as a copy of id. It never overwrites a file that was set aside earlier. The caller holds naming.
+func (s *Store) moveAside(from string, id ID, forgetLocked func()) (name string, err error) {
 	names, err := s.fs.ReadDir(s.dir)
 	if err != nil {
 		return "", err
@@ -44,7 +47,7 @@ func (s *Store) moveAside(id ID, extension string, forgetLocked func()) (name st
 		base = fmt.Sprintf("%s.%d%s", id, n, orphanExtension)
 	}
 	name = path.Join(s.dir, base)
-	err = s.fs.Rename(s.path(id, extension), name)
+	err = s.fs.Rename(from, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		name = ""
 	} else if err != nil {
@@ -74,8 +77,7 @@ func (s *Store) noteAside(base string) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.aside[base] = uint64(size)
-	s.usage.SetAside, s.usage.SetAsideBytes = s.usage.SetAside+1, s.usage.SetAsideBytes+uint64(size)
+	s.addAsideLocked(base, uint64(size))
 }
 
 // idOfAside returns the text of the ID in the name of a file that is set aside.
@@ -85,7 +87,7 @@ func idOfAside(base string) string {
 }
 
 func (s *Store) sizeOf(name string) (int64, error) {
-	f, err := s.withDescriptor(s.fs.Open, name)
+	f, err := s.openToRead(name)
 	if err != nil {
 		return 0, err
 	}
@@ -97,34 +99,33 @@ func (s *Store) sizeOf(name string) (int64, error) {
 func (s *Store) CopiesAside(id ID) (copies []ReadFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	text := id.String()
-	for base := range s.aside {
-		if idOfAside(base) != text {
-			continue
-		}
-		copies = append(copies, func(p []byte, offset int64) error {
-			f, err := s.withDescriptor(s.fs.Open, path.Join(s.dir, base))
-			if err == nil {
-				err = errors.Join(readFull(f, p, offset), f.Close())
-			}
-			if errors.Is(err, fs.ErrNotExist) || isUnreadable(err) {
-				return fmt.Errorf("%w: %w", ErrMissing, err)
-			}
-			return err
-		})
+	for _, base := range s.asideNamesLocked(id) {
+		copies = append(copies, s.asideReader(base))
 	}
 	return copies
+}
+
+// readerOf returns a function that reads a file without the catalog and the caches.
+func (s *Store) readerOf(name string) ReadFunc {
+	return func(p []byte, offset int64) error {
+		f, err := s.openToRead(name)
+		if err == nil {
+			err = errors.Join(readFull(f, p, offset), f.Close())
+		}
+		if errors.Is(err, fs.ErrNotExist) || isUnreadable(err) {
+			return fmt.Errorf("%w: %w", ErrMissing, err)
+		}
+		return err
+	}
 }
 
 // ListAside returns the IDs of the files that are set aside, by group.
 func (s *Store) ListAside() map[uint64][]ID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	groups, seen := make(map[uint64][]ID), make(map[ID]bool)
-	for base := range s.aside {
-		if id, named := parseID(idOfAside(base)); named && !seen[id] {
-			groups[id.Group], seen[id] = append(groups[id.Group], id), true
-		}
+	groups := make(map[uint64][]ID)
+	for id := range s.asideByID {
+		groups[id.Group] = append(groups[id.Group], id)
 	}
 	return groups
 }
@@ -134,19 +135,14 @@ func (s *Store) RemoveAside(id ID) error {
 	s.naming <- struct{}{}
 	defer func() { <-s.naming }()
 	s.mu.Lock()
-	sizes := maps.Clone(s.aside)
+	names := s.asideNamesLocked(id)
 	s.mu.Unlock()
-	text := id.String()
-	for base, size := range sizes {
-		if idOfAside(base) != text {
-			continue
-		}
+	for _, base := range names {
 		if err := s.unlink(path.Join(s.dir, base)); err != nil {
 			return err
 		}
 		s.mu.Lock()
-		delete(s.aside, base)
-		s.usage.SetAside, s.usage.SetAsideBytes = s.usage.SetAside-1, s.usage.SetAsideBytes-size
+		s.forgetAsideLocked(base)
 		s.mu.Unlock()
 	}
 	return nil

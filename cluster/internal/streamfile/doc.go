@@ -54,5 +54,5 @@
 //
 // # Locks
 //
-// Store.naming is taken before Store.mu.
+// Store.naming and Store.checking are taken before Store.mu.
 package streamfile

@@ -51,6 +51,14 @@ func (s *Store) Download(id ID) (*Download, error) {
 	return d, nil
 }
 
+// HasDownload reports whether a file has an unfinished download. It does not use the disk.
+func (s *Store) HasDownload(id ID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, partial := s.partials[id]
+	return partial
+}
+
 // Offset returns the number of bytes that the download has. It is complete at ID.Size.
 func (d *Download) Offset() int64 { return d.offset }
 

@@ -73,6 +73,12 @@ func parseID(name string) (id ID, ok bool) {
 	return id, err == nil && id.String() == name
 }
 
+// IsPartOf reports whether a salvage has cut the file from another one. It recognizes only parts of format 2, which inherit the key.
+func (id ID) IsPartOf(whole ID) bool {
+	inside := whole.First <= id.First && id.Last <= whole.Last && id.Last-id.First < whole.Last-whole.First
+	return inside && id.Group == whole.Group && id.Queue == whole.Queue && id.key() == whole.key()
+}
+
 // summary is the part of a header that the file's name does not repeat.
 type summary struct {
 	total          uint64 // format 1: the size of the bodies; format 2: the number of chunks
@@ -161,19 +167,22 @@ func readFull(f io.ReaderAt, p []byte, offset int64) error {
 	return err
 }
 
+func idInHeader(header []byte) ID {
+	return ID{
+		Group: le.Uint64(header[8:]), Queue: queue.ID(le.Uint64(header[16:])), First: le.Uint64(header[24:]), Last: le.Uint64(header[32:]),
+		Size: le.Uint64(header[40:]), Checksum: le.Uint64(header[checksumAt:]),
+	}
+}
+
 // readIndex reads the header and the index, and checks that they belong to id.
 func readIndex(id ID, read readFunc) (*index, error) {
 	header := make([]byte, headerBytes)
 	if err := read(header, 0); err != nil {
 		return nil, err
 	}
-	stored := ID{
-		Group: le.Uint64(header[8:]), Queue: queue.ID(le.Uint64(header[16:])), First: le.Uint64(header[24:]), Last: le.Uint64(header[32:]),
-		Size: le.Uint64(header[40:]), Checksum: le.Uint64(header[checksumAt:]),
-	}
 	format, blocks := header[len(magic)], uint64(le.Uint32(header[4:]))
 	switch {
-	case string(header[:len(magic)]) != magic || (format != format1 && format != format2) || stored != id:
+	case string(header[:len(magic)]) != magic || (format != format1 && format != format2) || idInHeader(header) != id:
 		return nil, corrupt("the header does not match the name")
 	case blocks == 0 || blocks > maxBlocks || id.Size > math.MaxInt64 || headerBytes+blocks*indexEntry > id.Size:
 		return nil, corrupt("invalid number of blocks: %d", blocks)

@@ -31,6 +31,15 @@ func (s *Store) withDescriptor(open func(string) (log.File, error), name string)
 	return f, err
 }
 
+// openToRead also opens a file that the process may not write. A file that an operator puts back often belongs to another user.
+func (s *Store) openToRead(name string) (log.File, error) {
+	f, err := s.withDescriptor(s.fs.Open, name)
+	if errors.Is(err, fs.ErrPermission) && s.fs == log.OSFS() {
+		return s.withDescriptor(log.ReadOnlyFS().Open, name)
+	}
+	return f, err
+}
+
 func (s *Store) acquire(f *file) (*handle, error) {
 	s.mu.Lock()
 	h, ok := s.handles.get(f)
@@ -41,7 +50,7 @@ func (s *Store) acquire(f *file) (*handle, error) {
 	if ok {
 		return h, nil
 	}
-	opened, err := s.withDescriptor(s.fs.Open, s.path(f.id, completeExtension))
+	opened, err := s.openToRead(s.path(f.id, completeExtension))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, ErrMissing
 	} else if err != nil {

@@ -18,8 +18,9 @@ type Damage struct {
 	Unreadable bool      // the system has refused a read, so the content may be intact
 	Changed    time.Time // when Recheck last found the file different from before; zero until the first Recheck
 
-	size  int64
-	cause string
+	size    int64
+	cause   string
+	content ID // of the other file that is stored under this name, or zero
 }
 
 // isUnreadable reports whether the system refuses to read one file, as opposed to lacking resources.
@@ -74,10 +75,9 @@ func (s *Store) Refresh() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for name, size := range s.aside {
+	for name := range s.aside {
 		if !aside[name] {
-			delete(s.aside, name)
-			s.usage.SetAside, s.usage.SetAsideBytes = s.usage.SetAside-1, s.usage.SetAsideBytes-size
+			s.forgetAsideLocked(name)
 		}
 	}
 	return nil
@@ -109,10 +109,16 @@ func (s *Store) Recheck(id ID, pace Pace) (changed bool, err error) {
 	case !errors.Is(err, ErrCorrupt):
 		return errors.Is(err, ErrMissing), err
 	}
+	content, misnamed := s.contentOf(id)
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if changed = f.damage.size != size || f.damage.cause != err.Error(); changed {
-		f.damage = Damage{Unreadable: isUnreadable(err), Changed: time.Now(), size: size, cause: err.Error()}
+	if changed = f.damage.size != size || f.damage.cause != err.Error() || f.damage.content != content; changed {
+		f.damage = Damage{Unreadable: isUnreadable(err), Changed: time.Now(), size: size, cause: err.Error(), content: content}
+	}
+	s.mu.Unlock()
+	if changed && misnamed && s.Has(content) { // if the two are swapped, the other file has this one's messages
+		if failed := s.Verify(content, pace); !isDamage(failed) {
+			err = errors.Join(err, failed)
+		}
 	}
 	return changed, err
 }

@@ -44,19 +44,21 @@ type Store struct {
 	created  atomic.Uint64 // numbers the temporary files
 	read     atomic.Uint64 // bytes read from files
 	reading  chan struct{} // holds one element for each read in progress
+	checking chan struct{} // held while set-aside copies are verified
 
 	// naming is held while a complete file is added or removed, so that the catalog agrees with the directory. It is taken before mu.
 	// It is a channel, because virtual time stops while a goroutine waits for a mutex.
 	naming chan struct{}
 
-	mu       sync.Mutex
-	catalog  map[uint64]map[ID]*file // by group
-	partials map[ID]bool             // true while a Download has the file open
-	aside    map[string]uint64       // the sizes of the files that are set aside, by name
-	usage    Usage
-	handles  lru[*file, *handle]
-	indexes  lru[*file, *index]
-	blocks   lru[blockKey, *parsedBlock]
+	mu        sync.Mutex
+	catalog   map[uint64]map[ID]*file // by group
+	partials  map[ID]bool             // true while a Download has the file open
+	aside     map[string]uint64       // the sizes of the files that are set aside, by name
+	asideByID map[ID]*asideCopies     // those whose names have an ID
+	usage     Usage
+	handles   lru[*file, *handle]
+	indexes   lru[*file, *index]
+	blocks    lru[blockKey, *parsedBlock]
 }
 
 // file is an entry of the catalog. A repair replaces the entry, so a late result of reading the old copy cannot affect the new one.
@@ -80,7 +82,7 @@ type Usage struct {
 // Open creates the directory if necessary and lists its files. It opens only those that are set aside, to learn their sizes.
 func Open(disk log.FS, dir string, cfg Config) (*Store, error) {
 	s := &Store{fs: disk, dir: dir, onDamage: cfg.OnDamage, catalog: make(map[uint64]map[ID]*file), partials: make(map[ID]bool)}
-	s.aside = make(map[string]uint64)
+	s.aside, s.asideByID, s.checking = make(map[string]uint64), make(map[ID]*asideCopies), make(chan struct{}, 1)
 	s.handles.limit, s.handles.dropped = cmp.Or(cfg.OpenFiles, 16), (*handle).release
 	s.indexes.limit, s.blocks.limit = cmp.Or(cfg.IndexBytes, 8<<20), cmp.Or(cfg.BlockBytes, 4<<20)
 	s.reading, s.naming = make(chan struct{}, s.handles.limit), make(chan struct{}, 1)
@@ -211,6 +213,9 @@ func (s *Store) unlink(name string) error {
 func (s *Store) install(name string, id ID) error {
 	s.naming <- struct{}{}
 	defer func() { <-s.naming }()
+	if err := s.clearName(id); err != nil {
+		return err
+	}
 	if err := s.fs.Rename(name, s.path(id, completeExtension)); err != nil {
 		return err
 	}

@@ -42,5 +42,6 @@ func explainSetAside(f *Finding, r *health.Report) {
 	f.Evidence = []string{fmt.Sprintf("It keeps %s of %.1f MiB in total, named log/streams/*.orphan in its data directory.",
 		count(r.SetAsideFiles, "corrupt or unknown file"), float64(r.SetAsideBytes)/(1<<20)), "Its log has their offsets."}
 	f.Remedy = "The files may hold the last copy of some messages, so Warren keeps them until a replica has an intact copy. " +
-		"Delete or move them when you no longer need them."
+		"Messages that were given up before the upgrade to 0.4.0 was finished can return only from a backup of the stream. " +
+		"Delete or move the files when you no longer need them."
 }
