@@ -272,13 +272,11 @@ func TestARemovedReplicaServesTheLastIntactCopyBeforeItDeletesIt(t *testing.T) {
 		}
 		reconcile(t, ps, rest[0].id, rest[1].id)
 		must(t, leaving.host.Discard(theGroup))
-		await(t, "the deletion of the files", time.Minute, func() bool {
-			names, err := w.disks[leaving.id].fs.ReadDir("streams")
-			if aside := setAside(t, leaving); err != nil || len(aside) > 0 {
-				t.Fatalf("the removed replica has set aside %v: %v", aside, err)
-			}
-			return len(names) == 0
-		})
+		await(t, "the release of the files", time.Minute, func() bool { return !leaving.host.HoldsSegmentFiles() })
+		if names, err := w.disks[leaving.id].fs.ReadDir("streams"); err != nil || len(names) > 0 {
+			t.Errorf("the removed replica still has %v: %v", names, err)
+		}
+		leaving.stop() // as remove_node does
 		awaitFiles(t, 2, rest...)
 		expectMessages(t, rest, 2*messagesPerFile)
 		expectLedger(t, l, 0, 0)

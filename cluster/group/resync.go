@@ -277,6 +277,15 @@ func (h *Host) runDiscard(id uint64, l *discardState) {
 	})
 }
 
+// HoldsSegmentFiles reports whether a replica that is open or being discarded has stream segment files. A discard keeps each file until
+// another replica has verified its own copy, so a node that leaves the cluster earlier may take the last intact copy with it.
+func (h *Host) HoldsSegmentFiles() bool {
+	h.mu.Lock()
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(h.groups)), maps.Keys(h.discarding))
+	h.mu.Unlock()
+	return slices.ContainsFunc(ids, h.archives.HasFiles)
+}
+
 // releaseSegmentFiles disposes of the segment files of a discarded replica, unless it will be reopened. It fails only if ctx ends.
 func (h *Host) releaseSegmentFiles(ctx context.Context, id uint64, l *discardState) error {
 	reopens := func() bool {

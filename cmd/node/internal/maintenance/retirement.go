@@ -86,6 +86,9 @@ func (r *Retirement) step(ctx context.Context) (removed bool, err error) {
 		var transient int
 		cfg.Meta.View(func(t *topology.Topology) { transient = t.CountAt(id) })
 		cfg.Logger.Warn("this node is being removed from the cluster; its non-durable queues will be deleted", "non_durable_queues", transient)
+		if cfg.Host.HoldsSegmentFiles() {
+			cfg.Logger.Info("this node will stop only after other replicas have verified their copies of its stream segment files")
+		}
 		r.started = true
 	}
 	if !cfg.Ineligible.Is(nodestate.Maintenance) {
@@ -95,6 +98,9 @@ func (r *Retirement) step(ctx context.Context) (removed bool, err error) {
 		}
 	}
 	if time.Now().UnixNano() < r.exitAfter.Load() || (!self.DeleteNonDurable && r.hasNonDurableMessages(id)) {
+		return false, nil
+	}
+	if cfg.Host.HoldsSegmentFiles() {
 		return false, nil
 	}
 	return cfg.Meta.FinishRetirement(ctx)
