@@ -47,6 +47,8 @@ func TestAnIntactFileThatIsSetAsideIsUsedWithoutAnOperator(t *testing.T) {
 				}
 				for _, p := range ps {
 					removeFile(t, p, id)
+				}
+				for _, p := range ps {
 					notice(t, p, id)
 				}
 				if c.givenUp {
@@ -131,6 +133,8 @@ func TestSeeksAndTheLastChunkOfASalvagedFile(t *testing.T) {
 		content[len(content)*45/100] ^= 1 // in the messages 17 to 20
 		for _, p := range c.ps {
 			putFile(t, p, fileName(id), content[:len(content)-2000])
+		}
+		for _, p := range c.ps { // only now, or a repair could fetch an intact copy
 			notice(t, p, id)
 		}
 		time.Sleep(10 * time.Second)
