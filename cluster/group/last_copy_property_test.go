@@ -25,8 +25,8 @@ type fileTrial struct {
 }
 
 // Each round harms one file on one, two or all replicas, possibly in different places, amid restarts and leader changes. A reader must
-// never skip a message that was not given up. Only messages of chunks that are harmed on every replica may be given up. The others are readable
-// meanwhile. A file that is put back on one replica restores them on all.
+// never skip a message that was not given up. Only messages of chunks that are harmed on every replica may be given up. The others
+// are readable meanwhile. A file that is put back on one replica restores them on all.
 func TestDamagedFilesCostOnlyTheirDamagedChunksAndReturnedFilesRestoreThem(t *testing.T) {
 	for seed := range uint64(testtier.Size(6, 60)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -218,7 +218,8 @@ func (f *fileTrial) checkReadable(mayLose map[uint64]bool) {
 		for seq := uint64(1); seq <= uint64(len(f.want)); seq += 4 {
 			await(f, fmt.Sprintf("message %d on %s", seq, p.id), time.Minute, func() bool {
 				var into queue.StreamBuffer
-				return mayLose[seq] || (p.group.ReadStream(theQueue, seq, &into, 1) == nil && len(into.Chunks) > 0 && into.Chunks[0].First == seq)
+				err := p.group.ReadStream(theQueue, seq, &into, 1)
+				return mayLose[seq] || (err == nil && len(into.Chunks) > 0 && into.Chunks[0].First == seq)
 			})
 		}
 	}

@@ -41,7 +41,7 @@ func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() boo
 		if len(c) == 0 {
 			return errNoReplicaResponds
 		}
-		incomplete := n.anyIncomplete(c, group)
+		incomplete := slices.ContainsFunc(n.cfg.Replicas(group), func(node string) bool { return node != n.cfg.Self && !c.complete(node) })
 		for i, id := range batch {
 			spare, err := id.IsPartOf(copied), error(nil)
 			if !spare {
@@ -49,15 +49,12 @@ func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() boo
 					copied = id
 				}
 			}
-			if !spare && !incomplete { // the verification may have revealed that the replicas' copies are corrupt or missing
-				incomplete = n.anyIncomplete(n.takeCensus(ctx, group, n.otherNodes(n.cfg.Replicas(group)), nil), group)
-			}
 			switch {
 			case err != nil || wanted():
 				return err
 			case spare:
 				err = n.Files.Remove(id)
-			case incomplete:
+			case incomplete || len(c.holders(i, copyIntact)) > 0: // holders that have failed the verification lack the file too
 				postponed = errReplicaIncomplete
 			default:
 				err = n.setAside(id)
@@ -68,11 +65,6 @@ func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() boo
 		}
 	}
 	return postponed
-}
-
-// anyIncomplete reports whether a replica on another node may lack files.
-func (n *Node) anyIncomplete(c census, group uint64) bool {
-	return slices.ContainsFunc(n.cfg.Replicas(group), func(node string) bool { return node != n.cfg.Self && !c.complete(node) })
 }
 
 // isSpare reports whether the replicas of a census make this node's copy of file i unnecessary.

@@ -162,7 +162,8 @@ func (s *sweeper) dispose(ctx context.Context, id streamfile.ID) error {
 	return unlessChanged(func(id streamfile.ID) error {
 		if files.Has(id) && s.mayBeLostForGood(id) {
 			a.Logger.Warn("stream segment file cannot restore messages that were given up: the stream has no checksum to verify it, "+
-				"for example because they were given up before the upgrade to 0.4.0 was finished; restore the stream from a backup if you need them",
+				"for example because they were given up before the upgrade to 0.4.0 was finished; "+
+				"restore the stream from a backup if you need them",
 				"file", fileName(id), "first_offset", id.First-1, "last_offset", id.Last-1)
 		}
 		return a.node.setAside(id)
