@@ -117,6 +117,7 @@ type GroupPlan struct {
 	Replaced  []string // names in Replicas whose server is permanently gone, even if a new node now uses the same name
 	Target    []string // names of the nodes that should have replicas
 	Size      int      // desired number of replicas
+	MinSize   int      // Size without the replicas that an operator has added
 	Preferred string   // the preferred leader
 	Chosen    bool     // an operator has pinned Preferred until the next rebalance
 

@@ -19,8 +19,18 @@ func (s *Server) streamListRoutes(defs api.Catalog, peers nodequery.Client) []ap
 	return slices.Concat(
 		(&streams.List{Defs: defs, Peers: peers, Streams: s.queues.summarizeStreams}).Routes(),
 		(&streams.Seeker{Defs: defs, Readers: cfg.Streams.Readers, Now: cfg.Core.Clock.Now}).Routes(),
-		(&streams.Actions{Defs: defs, Permissions: cfg.Access.Permissions}).Routes(),
+		(&streams.Actions{Defs: defs, Permissions: cfg.Access.Permissions, MinReplicas: s.minReplicas}).Routes(),
 	)
+}
+
+// minReplicas returns 0 for an unknown group.
+func (s *Server) minReplicas(group uint64) int {
+	for _, g := range s.cfg.Nodes.Groups() {
+		if g.ID == group {
+			return g.MinSize
+		}
+	}
+	return 0
 }
 
 // summarizeStreams implements streams.List.Streams.

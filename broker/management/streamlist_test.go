@@ -142,7 +142,12 @@ func TestStreamActionsFollowPermissions(t *testing.T) {
 		stream, superStream, vhost string
 		seek                       int
 	}{
-		{".*", ".*", ".*", `true,"publish":true,"bind":true,"configure":true}`, `true,"delete":true}`, "true", 200},
+		{".*", ".*", ".*", `true,"publish":true,"bind":true,"configure":true}`, `true,"delete":true}`, `true,"create_super_stream":true`, 200},
+		{".*", ".*", "^eu$", `true,"publish":true,"bind":false,"configure":true}`, `true,"delete":false}`, "true", 200},
+		{".*", "^$", ".*", `true,"publish":false,"bind":false,"configure":true}`, `false,"delete":false}`, `true,"create_super_stream":false`, 200},
+		{"", "eu", "amq.fanout",
+			`false,"publish":false,"bind":true,"configure":false,"unbind_refused":[{"source":"sales","routing_key":"eu"}]}`,
+			`false,"delete":false}`, `false,"create_super_stream":false`, 401},
 		{"^$", "", "eu", `true,"publish":false,"bind":false,"configure":false}`, `false,"delete":false}`, "false", 200},
 		{"sales", "amq.default|sales", "sales",
 			`false,"publish":true,"bind":false,"configure":false}`, `true,"delete":false}`, "true", 401},
@@ -159,6 +164,22 @@ func TestStreamActionsFollowPermissions(t *testing.T) {
 		if code, body := w.call("u", http.MethodGet, "/api/warren/streams/%2F/eu/seek?time=0", ""); code != c.seek {
 			t.Errorf("seek with %+v: %d %s", w.permissions, code, body)
 		}
+	}
+}
+
+func TestUnbindingAStreamFollowsTopicPermissions(t *testing.T) {
+	w := newWorld(t)
+	w.addLedStream("/", "s", 0)
+	w.addCaller("u", "management", "/")
+	for _, key := range []string{"eu.paid", "us.paid"} {
+		w.apply(topology.Bind{Binding: topology.Binding{VHost: "/", Source: "amq.topic", Destination: "s", RoutingKey: key}})
+	}
+	if err := w.SetTopicPermission(t.Context(), auth.TopicPermission{User: "u", VHost: "/", Exchange: "amq.topic", Read: "^eu"}); err != nil {
+		t.Fatal(err)
+	}
+	const want = `"unbind_refused":[{"source":"amq.topic","routing_key":"us.paid"}]`
+	if _, body := w.call("u", http.MethodGet, "/api/warren/streams/%2F/s/actions", ""); !strings.Contains(body, want) {
+		t.Errorf("%s, want %s", body, want)
 	}
 }
 

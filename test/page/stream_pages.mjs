@@ -131,6 +131,19 @@ await test("a_super_stream_has_a_page", "streams/%2F/invoices/partitions", async
   await page.locator(".chart").getByText("tax 12").waitFor();
 });
 
+await test("a_super_stream_with_many_names_is_polled_less_often", "streams", async (page) => {
+  const times = [];
+  await page.route(/super-streams\/%2F\/invoices$/, async (route) => {
+    times.push(Date.now());
+    const json = await (await route.fetch()).json();
+    return route.fulfill({ json: { ...json, named_consumers: sequence(1, 100).map((i) => ({ name: `c${i}`, lag: i, missed: 0 })) } });
+  });
+  await page.getByRole("link", { name: "invoices" }).click();
+  await eventually(() => assert(times.length > 1));
+  assert(times[1] - times[0] > 9000);
+  await page.unrouteAll({ behavior: "wait" });
+});
+
 await test("streams_are_added_and_deleted", "streams", async (page) => {
   const dialog = page.locator("dialog");
   for (const partitions of ["", "2"]) {
@@ -314,6 +327,35 @@ await test("the_live_tail_is_bounded_and_stops", "streams", async (page) => {
   await shows(page, 4999, 4980);
 });
 
+await test("replicas_without_a_replacement_cannot_be_removed", "streams/%2F/clicks?tab=replicas", async (page) => {
+  await page.getByText(/^No replica can be removed/).waitFor();
+  assert.equal(await button(page, "Remove").count(), 0);
+  await assert.rejects(api("DELETE", "queues/quorum/%2F/clicks/replicas/delete", { node: "n3" }), /no other node/);
+});
+
+await test("deleting_a_partition_names_its_super_stream", "streams/%2F/invoices-eu", async (page) => {
+  await button(page.locator(".tools").first(), "Delete").click();
+  await page.getByText(/The super stream invoices loses this partition/).waitFor();
+  await button(page, "Cancel").click();
+});
+
+await test("unavailable_messages_are_explained", "streams/%2F/clicks?tab=messages", async (page) => {
+  await shows(page, 99, 80);
+  await page.route(/clicks\/messages/, () => {}); // a request for unavailable messages waits
+  await button(page, "Older").click();
+  await page.getByText("Loading…").waitFor();
+  assert.deepEqual(await offsets(page), []);
+  await page.evaluate(async () => {
+    const { cluster } = await import(new URL("lib/figures.js", document.querySelector("script[src]").src));
+    const findings = [{ kind: "stream_messages_unavailable", severity: "critical", summary: "No replica can serve", vhost: "/", queue: "clicks", remedy: "Put it back" }];
+    cluster.subscribe(({ replication: r }) => r && r.health.findings !== findings && (cluster.value = { ...cluster.peek(), replication: { ...r, health: { ...r.health, findings } } }));
+  });
+  await page.locator(".finding").getByText("Put it back").waitFor();
+  await page.locator(".side").getByRole("link", { name: "Streams" }).click();
+  await page.getByRole("row", { name: /^clicks running messages unavailable/ }).waitFor();
+  assert.equal(await page.locator("main").getByText("messages unavailable").count(), 1);
+});
+
 await api("PUT", "users/reader", { password: "reader", tags: "management" });
 await api("PUT", "permissions/%2F/reader", { configure: "", write: "", read: "^clicks$" });
 
@@ -331,6 +373,24 @@ await test("only_permitted_actions_are_offered", "streams/%2F/clicks", async (pa
   await offers("streams/%2F/invoices-eu", "tax", []);
   assert.deepEqual(await page.locator(".tabs a").allInnerTexts(), ["Overview", "Settings", "Replicas", "Bindings"]);
 }, "reader");
+
+await api("PUT", "users/binder", { password: "binder", tags: "management" });
+for (const exchange of ["amq.direct", "amq.fanout"]) await channel.bindQueue("clicks", exchange, "k");
+
+await test("binding_needs_the_read_permission_for_the_exchange", "streams", async (page) => {
+  await page.locator(".side").waitFor();
+  for (const [read, want] of [["^clicks$", []], ["^(clicks|amq.fanout)$", ["Bind", "Unbind"]]]) {
+    await api("PUT", "permissions/%2F/binder", { configure: "", write: "^clicks$", read });
+    await page.goto(`${url}/#/streams`);
+    await page.getByRole("heading", { name: "Streams" }).waitFor();
+    await page.goto(`${url}/#/streams/%2F/clicks?tab=bindings`);
+    for (const name of ["amq.direct", "Live tail"]) await page.getByRole("link", { name }).waitFor();
+    assert.deepEqual(await page.locator("main button:not(.sort, .quiet)").allInnerTexts(), want);
+  }
+  await button(page, "Unbind").click();
+  await enter(page.getByLabel("Type amq.fanout to confirm"), "amq.fanout");
+  await page.getByRole("link", { name: "amq.fanout" }).waitFor({ state: "detached" });
+}, "binder");
 
 if (pictures) {
   await test("picture", "streams", async (page) => {

@@ -2,9 +2,11 @@ package streams
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 // Actions tells a client which actions its permissions allow, so that it can offer only those. These routes are separate from the
@@ -12,6 +14,7 @@ import (
 type Actions struct {
 	Defs        api.Catalog
 	Permissions func() []auth.Permission // those of the internal backend
+	MinReplicas func(group uint64) int
 }
 
 // Routes returns the route table.
@@ -30,16 +33,30 @@ func (s *Actions) Routes() []api.Route {
 }
 
 type vhostActions struct {
-	VHost  string `json:"vhost"`
-	Create bool   `json:"create"` // false if no name is allowed
+	VHost             string `json:"vhost"`
+	Create            bool   `json:"create"`              // false if no name is allowed
+	CreateSuperStream bool   `json:"create_super_stream"` // also needs the read and write permissions
 }
 
 type allowedActions struct {
 	Read      bool `json:"read"`      // browse, and change offsets and scheduled messages
 	Publish   bool `json:"publish"`   // through the default exchange
-	Bind      bool `json:"bind"`      // also needs the read permission for the exchange
+	Bind      bool `json:"bind"`      // to at least one exchange
 	Configure bool `json:"configure"` // pause and delete
+
+	// If Bind is true, the caller may remove all of the stream's bindings but these.
+	UnbindRefused []bindingName `json:"unbind_refused,omitempty"`
+	// With no more replicas than this, one can be removed only if another node can replace it.
+	MinReplicas int `json:"min_replicas,omitempty"`
 }
+
+type bindingName struct {
+	Source     string `json:"source"`
+	RoutingKey string `json:"routing_key"`
+}
+
+// maxChecked limits the exchanges and the bindings that one request checks. The others count as allowed.
+const maxChecked = 1000
 
 type superStreamActions struct {
 	Publish bool `json:"publish"`
@@ -51,20 +68,24 @@ func allowed(r *http.Request, a auth.Access, on auth.Resource) bool {
 }
 
 func (s *Actions) ofVHosts(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	caller, refused := api.CallerOf(r.Context()), make(map[string]bool)
+	caller, known := api.CallerOf(r.Context()), make(map[string]auth.Permission)
 	if !caller.Operator && caller.Identity.Internal() { // other backends can only be asked about a particular name
 		for _, x := range s.Permissions() {
 			if x.User == caller.Name() {
-				refused[x.VHost] = x.Configure == "" || x.Configure == "^$"
+				known[x.VHost] = x
 			}
 		}
 	}
 	list := []vhostActions{}
 	for _, vhost := range s.Defs.Visible(r.Context(), p) {
-		list = append(list, vhostActions{vhost, !refused[vhost]})
+		x, isKnown := known[vhost]
+		create := !isKnown || allowsAName(x.Configure)
+		list = append(list, vhostActions{vhost, create, !isKnown || create && allowsAName(x.Read) && allowsAName(x.Write)})
 	}
 	return api.Reply(w, list)
 }
+
+func allowsAName(pattern string) bool { return pattern != "" && pattern != "^$" }
 
 func (s *Actions) ofStream(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	q, err := findStream(s.Defs, p)
@@ -72,10 +93,49 @@ func (s *Actions) ofStream(w http.ResponseWriter, r *http.Request, p api.Params)
 		return err
 	}
 	stream := auth.Resource{VHost: q.VHost, Name: q.Name}
-	return api.Reply(w, allowedActions{
+	a := allowedActions{
 		Read: allowed(r, auth.Read, stream), Publish: allowed(r, auth.Write, auth.Resource{VHost: q.VHost, Exchange: true}),
-		Bind: allowed(r, auth.Write, stream), Configure: allowed(r, auth.Configure, stream),
+		Configure: allowed(r, auth.Configure, stream), MinReplicas: s.MinReplicas(q.Group),
+	}
+	if allowed(r, auth.Write, stream) {
+		a.Bind, a.UnbindRefused = s.ofBindings(r, q.VHost, q.Name)
+	}
+	return api.Reply(w, a)
+}
+
+// ofBindings makes the checks that core.CheckBinding makes on a binding's source.
+func (s *Actions) ofBindings(r *http.Request, vhost, stream string) (anySource bool, refused []bindingName) {
+	var sources []string
+	var bindings []bindingName
+	topics := make(map[string]bool)
+	s.Defs.View(func(t *topology.Topology) {
+		for _, x := range t.Exchanges(vhost) {
+			if x.Name != "" {
+				sources, topics[x.Name] = append(sources, x.Name), x.Type == topology.Topic
+			}
+		}
+		for _, b := range t.BindingsTo(vhost, stream, false) {
+			bindings = append(bindings, bindingName{b.Source, b.RoutingKey})
+		}
 	})
+	exchange := func(name string) auth.Resource { return auth.Resource{VHost: vhost, Name: name, Exchange: true} }
+	checked := make(map[string]bool)
+	readable := func(source string) bool {
+		if _, done := checked[source]; !done {
+			checked[source] = allowed(r, auth.Read, exchange(source))
+		}
+		return checked[source]
+	}
+	if len(sources) <= maxChecked && !slices.ContainsFunc(sources, readable) {
+		return false, nil
+	}
+	for _, b := range bindings[:min(len(bindings), maxChecked)] {
+		checkTopic := func(id *auth.Identity) error { return id.CheckTopicAccess(auth.Read, exchange(b.Source), b.RoutingKey) }
+		if !readable(b.Source) || topics[b.Source] && api.CheckInVHost(r, vhost, checkTopic) != nil {
+			refused = append(refused, b)
+		}
+	}
+	return true, refused
 }
 
 // ofSuperStream makes the same checks as core.SuperStreams.Delete.

@@ -2,12 +2,13 @@
 import { useEffect, useState } from "./html.js";
 import { get } from "./api.js";
 
-const interval = 1000; // ms between a response and the next request
+export const interval = 1000; // ms between a response and the next request
 const timeout = 10_000; // ms
 
 /** Runs step once per second while the page is visible. It returns a function that stops this, and cancels the current request.
- * @param {(signal: AbortSignal) => Promise<void>} step @param {(error: Error) => void} failed */
-export function poll(step, failed) {
+ * @param {(signal: AbortSignal) => Promise<void>} step @param {(error: Error) => void} failed
+ * @param {() => number} pause returns a different interval */
+export function poll(step, failed, pause = () => interval) {
   const stop = new AbortController();
   (async () => {
     while (!stop.signal.aborted) {
@@ -16,7 +17,7 @@ export function poll(step, failed) {
       } catch (error) {
         if (!stop.signal.aborted) failed(/** @type {Error} */ (error));
       }
-      await new Promise((resume) => setTimeout(resume, interval));
+      await new Promise((resume) => setTimeout(resume, pause()));
     }
   })();
   return () => stop.abort();

@@ -123,12 +123,13 @@ export function Settings({ q, vhost, name }) {
     <${Section} title="Declared arguments"><${Arguments} of=${q.arguments} /><//>`;
 }
 
-export function Replicas({ q, vhost, name }) {
+export function Replicas({ q, vhost, name, allowed }) {
   const { data, error, reload } = useWatched(path("queues", "quorum", vhost, name, "status"));
   const end = data?.find((r) => r["Raft State"] === "leader")?.["Last Log Index"] || 0; // each says it at its own moment
   const known = (v, show = count) => (typeof v === "number" ? show(v) : "–"); // a node that is down says nothing
   const change = (method, what, node) => request(method, path("queues", "quorum", vhost, name, "replicas", what), { node }).then(reload);
-  const others = (cluster.value.nodes || []).filter((n) => n.running && !data?.some((r) => r["Node Name"] === n.name)).map((n) => n.name);
+  const others = (cluster.value.nodes || []).filter((n) => n.running && !n.being_drained && !data?.some((r) => r["Node Name"] === n.name)).map((n) => n.name);
+  const irreplaceable = !others.length && data?.length <= allowed?.min_replicas;
   const add = () =>
     ask({
       title: `Add a replica of ${name}`, text: "This adds a replica for every queue in the same queue group. The replica becomes a voter after it catches up.", button: "Add",
@@ -143,6 +144,7 @@ export function Replicas({ q, vhost, name }) {
     });
   return html`<${Section} title="Replicas" aside=${may.administer.value && html`<button type="button" disabled=${!others.length} onClick=${add}>Add a replica</button>`}>
     <p>This queue shares a Raft log with the other queues in its queue group.${may.monitor.value && html` <a href="#/replication">View all queue groups</a>.`}</p>
+    ${may.administer.value && irreplaceable && html`<p>No replica can be removed, because no other node is available to replace it.</p>`}
     <${Trouble} error=${error} />
     <${Table} rows=${data} caption="Replicas" columns=${[
       { name: "Node", show: (r) => html`<${Node} name=${r["Node Name"]} />` },
@@ -153,19 +155,20 @@ export function Replicas({ q, vhost, name }) {
       { name: "Last applied", number: true, show: (r) => count(r["Last Applied"]) },
       { name: "Snapshot index", number: true, show: (r) => count(r["Snapshot Index"]) },
       { name: "Term", key: "Term", number: true },
-      ...(may.administer.value ? [{ name: "", show: (r) => html`<button type="button" class="danger" onClick=${() => remove(r["Node Name"])}>Remove</button>` }] : []),
+      ...(may.administer.value && !irreplaceable ? [{ name: "", show: (r) => html`<button type="button" class="danger" onClick=${() => remove(r["Node Name"])}>Remove</button>` }] : []),
     ]} />
   <//>`;
 }
 
-export function Bindings({ vhost, name, readOnly }) {
+export function Bindings({ vhost, name, allowed = { bind: true } }) {
+  const mayUnbind = (b) => allowed.bind && !allowed.unbind_refused?.some((x) => x.source === b.source && x.routing_key === b.routing_key);
   const list = usePage(path("queues", vhost, name, "bindings"));
-  return html`<${Section} title="Bindings" aside=${!readOnly && html`<button type="button" onClick=${() => bind(vhost, { destination: name, kind: "q" }, list.reload)}>Bind</button>`}>
+  return html`<${Section} title="Bindings" aside=${allowed.bind && html`<button type="button" onClick=${() => bind(vhost, { destination: name, kind: "q" }, list.reload)}>Bind</button>`}>
     <${Paged} list=${list} by="source or routing key" caption="Bindings" columns=${[
       { name: "From exchange", show: (b) => html`<a href=${link(["exchanges", vhost, b.source || "amq.default"])}>${b.source || "(default)"}</a>` },
       { name: "Routing key", show: (b) => html`<code>${b.routing_key || "(empty)"}</code>` },
       { name: "Arguments", show: (b) => html`<${Arguments} of=${b.arguments} />` },
-      { name: "", show: (b) => b.source && !readOnly && html`<button type="button" class="danger" onClick=${() => unbind(b, b.source, list.reload)}>Unbind</button>` },
+      { name: "", show: (b) => b.source && mayUnbind(b) && html`<button type="button" class="danger" onClick=${() => unbind(b, b.source, list.reload)}>Unbind</button>` },
     ]} />
   <//>`;
 }

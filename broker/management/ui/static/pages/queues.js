@@ -14,7 +14,8 @@ const scheduledToo = (rows) => (rows.some((q) => q.messages_scheduled > 0) ? ` S
 
 export const removeQueues = (rows, done) =>
   destroyAll(rows, {
-    kind: "queues", verb: "Delete", what: `This also deletes all messages in the ${rows.length > 1 ? "queues" : rows[0].type === "stream" ? "stream" : "queue"} (currently ${sum(rows, "messages")}).${scheduledToo(rows)}`,
+    kind: "queues", verb: "Delete", what: `This also deletes all messages in the ${rows.length > 1 ? "queues" : rows[0].type === "stream" ? "stream" : "queue"} (currently ${sum(rows, "messages")}).${scheduledToo(rows)}` +
+      (rows[0].super_streams ? ` The super stream ${rows[0].super_streams.join(", ")} loses this partition, which changes how its clients route messages.` : ""),
     command: (q) => ctl("delete_queue", ...inVHost(q.vhost), q.name), action: (q) => del(path("queues", q.vhost, q.name)),
   }, done);
 

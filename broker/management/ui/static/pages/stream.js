@@ -9,6 +9,7 @@ import { go, link, route } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
 import { Chart, TimeRange } from "../parts/chart.js";
 import { deduplicationFacts } from "../parts/deduplication.js";
+import { OneFinding, unavailableMessages } from "../parts/findings.js";
 import { LagChart, deleteOffset, missedBadge, resetOffset, useLagHistory } from "../parts/lag.js";
 import { Ledger } from "../parts/ledger.js";
 import { PauseButton } from "../parts/pause.js";
@@ -22,7 +23,7 @@ import { Bindings, Replicas, Settings } from "./queue.js";
 import { queueState, removeQueues } from "./queues.js";
 
 /**
- * @typedef {{read?: boolean, publish?: boolean, bind?: boolean, configure?: boolean}} Allowed
+ * @typedef {{read?: boolean, publish?: boolean, bind?: boolean, configure?: boolean, unbind_refused?: {source: string, routing_key: string}[], min_replicas?: number}} Allowed
  * @typedef {import("../parts/lag.js").Consumer} Consumer
  * @typedef {{connection_details: {name: string, user_provided_name?: string}}} Client
  * @typedef {Client & {subscription_id: number, properties: {name?: string}, active: boolean, offset: number, offset_lag: number}} Subscription
@@ -71,7 +72,8 @@ export function Stream({ vhost, name }) {
       ${allowed.configure && html`<${PauseButton} q=${q} done=${reload} />
         <button type="button" class="danger" onClick=${() => removeQueues([q], () => go(["streams"]))}>Delete</button>`}
     </div>
-    ${visible ? html`<${View} q=${q} vhost=${vhost} name=${name} past=${past} at=${at} lags=${lags} allowed=${allowed} readOnly=${!allowed.bind} reload=${reload} />`
+    ${unavailableMessages(vhost, name).map((f) => html`<${OneFinding} of=${{ ...f, vhost: "", queue: "" }} />`)}
+    ${visible ? html`<${View} q=${q} vhost=${vhost} name=${name} past=${past} at=${at} lags=${lags} allowed=${allowed} reload=${reload} />`
       : actions.data && html`<${Empty}>You need the read permission for this stream to see its messages.<//>`}`;
 }
 
@@ -132,7 +134,7 @@ function Overview({ q, vhost, name, past, at, lags, allowed }) {
     <${List} title="Stream consumers" source=${path("warren", "streams", vhost, name, "consumers")} columns=${subscriptionColumns} />
     <${List} title="Stream publishers" source=${path("stream", "publishers", vhost, name)} columns=${[connectionColumn, ...streamPublisherColumns]} />
     <${List} title="Publishers" source=${path("warren", "queues", vhost, name, "publishers")} columns=${publisherColumns} />
-    <${Ledger} of=${q.ledger} />
+    <${Ledger} of=${q.ledger} stream />
     <${Section} title="Details">
       <${Facts} of=${[
         ["Virtual host", vhost], ["Leader", html`<${Node} name=${q.node} />`], ["Replicas", q.members?.join(", ")],

@@ -1,12 +1,13 @@
 // The list of streams, and the page of a super stream.
-import { html, useState } from "../lib/html.js";
+import { html, useRef, useState } from "../lib/html.js";
 import { del, get, path, put } from "../lib/api.js";
 import { bytes, count, rate } from "../lib/format.js";
-import { useFetched } from "../lib/poll.js";
+import { interval, useFetched } from "../lib/poll.js";
 import { go, link, route } from "../lib/route.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { TimeRange } from "../parts/chart.js";
 import { ask, destroy } from "../parts/dialog.js";
+import { unavailableMessages } from "../parts/findings.js";
 import { LagChart, missedBadge, useLagHistory } from "../parts/lag.js";
 import { publish } from "../parts/publish.js";
 import { Badge, Empty, Figure, Node, Section, Trouble } from "../parts/small.js";
@@ -30,11 +31,13 @@ import { Stream, retention } from "./stream.js";
  * @property {number} [max_lag]
  * @property {number} [max_missed]
  * @typedef {{name: string, key?: string, number?: boolean, minor?: boolean, show?: (s: Summary) => unknown}} Column
+ * @typedef {{vhost: string, create: boolean, create_super_stream: boolean}} VHostActions
  * @typedef {import("../parts/lag.js").Consumer} Consumer
  */
 
 /** @param {Summary} s */
-const stateBadge = (s) => html`<${Badge} is=${s.state === "running" ? "ok" : s.state === "down" ? "bad" : "warn"}>${s.state}<//>`;
+const stateBadge = (s) => html`<${Badge} is=${s.state === "running" ? "ok" : s.state === "down" ? "bad" : "warn"}>${s.state}<//>
+  ${!s.super_stream && unavailableMessages(s.vhost, s.name).length > 0 && html`<small><${Badge} is="bad">messages unavailable<//></small>`}`;
 
 /** @type {Column} */
 const nameColumn = {
@@ -55,25 +58,30 @@ const statusColumns = [
   { name: "Largest lag", key: "max_lag", number: true, show: (s) => html`${count(s.max_lag)}${!!s.max_missed && html`<small>${missedBadge(s.max_missed)}</small>`}` },
 ];
 
-/** @param {string[]} vhosts @param {() => void} done */
-function addStream(vhosts, done) {
+/** @param {VHostActions[]} writable @param {() => void} done */
+function addStream(writable, done) {
   /** @typedef {{vhost: string, name: string, partitions: string, days: string, size: string}} Values */
   /** @param {Values} v @param {string} prefix */
   const limits = (v, prefix) => ({ [prefix + "max-age"]: v.days ? v.days + "D" : undefined, [prefix + "max-length-bytes"]: v.size ? Number(v.size) : undefined });
+  const vhosts = writable.map((x) => x.vhost);
+  /** @param {Values} v */
+  const mayPartition = (v) => writable.some((x) => x.vhost === v.vhost && x.create_super_stream);
+  /** @param {Values} v */
+  const isSuper = (v) => v.partitions && mayPartition(v);
   ask({
     title: "Add a stream", button: "Add",
     fields: [
       { name: "vhost", label: "Virtual host", options: vhosts, value: vhosts.find((v) => v === route.value.query.vhost) },
       { name: "name", label: "Name", required: true, autofocus: true },
-      { name: "partitions", label: "Partitions", type: "number", hint: "Enter a number to create a super stream. The limits then apply to each partition." },
+      { name: "partitions", label: "Partitions", type: "number", when: mayPartition, hint: "Enter a number to create a super stream. The limits then apply to each partition." },
       { name: "days", label: "Maximum age in days", type: "number" },
       { name: "size", label: "Maximum size in bytes", type: "number", hint: "Without a limit, a stream grows until the disk alarm." },
     ],
-    command: (/** @type {Values} */ v) => (v.partitions
+    command: (/** @type {Values} */ v) => (isSuper(v)
       ? ctl("add_super_stream", ...inVHost(v.vhost), ...option("--partitions", v.partitions), ...given("--max-age", v.days && `P${v.days}D`), ...given("--max-length-bytes", v.size), v.name || "NAME")
       : ctl("declare_queue", ...inVHost(v.vhost), ...option("--type", "stream"), ...given("--arguments", (v.days || v.size) && JSON.stringify(limits(v, "x-"))), v.name || "NAME")),
     action: async (/** @type {Values} */ v) => {
-      if (v.partitions) await put(path("stream", "super-streams", v.vhost, v.name), { partitions: Number(v.partitions), arguments: limits(v, "") });
+      if (isSuper(v)) await put(path("stream", "super-streams", v.vhost, v.name), { partitions: Number(v.partitions), arguments: limits(v, "") });
       else await put(path("queues", v.vhost, v.name), { durable: true, arguments: { ...limits(v, "x-"), "x-queue-type": "stream" } });
       done();
     },
@@ -81,9 +89,9 @@ function addStream(vhosts, done) {
 }
 
 export function Streams() {
-  /** @type {{data?: {vhost: string, create: boolean}[], error?: Error}} */
+  /** @type {{data?: VHostActions[], error?: Error}} */
   const { data: vhosts = [], error } = useFetched("warren/stream-actions");
-  const writable = vhosts.filter((v) => v.create).map((v) => v.vhost);
+  const writable = vhosts.filter((v) => v.create);
   const { vhost } = route.value.query;
   /** @param {() => void} reload */
   const aside = (reload) => html`<${VHostChoice} vhosts=${vhosts.map((v) => v.vhost)} />
@@ -108,18 +116,27 @@ const deleteSuperStream = (s) =>
     action: async () => (await del(path("warren", "super-streams", s.vhost, s.name)), go(["streams"])),
   });
 
+const maxSummed = 100; // the number of names in the API's response
+const slowInterval = 10_000; // ms
+
+/** For each request, the partitions' leaders send all their stored offsets. If there are many, the page is updated less often.
+ * @param {{partitions: number, named_consumers: Consumer[] | null}} s */
+const intervalOf = ({ partitions, named_consumers: names }) => (names && (names.length === maxSummed || names.length * partitions > 1000) ? slowInterval : interval);
+
 /** @param {{vhost: string, name: string}} props */
 function SuperStream({ vhost, name }) {
   const source = path("warren", "super-streams", vhost, name);
   const [s, setSummary] = useState();
   const [error, setError] = useState();
   const actions = useFetched(source + "/actions");
+  const pause = useRef(interval);
   const lags = useLagHistory(async (signal) => {
     const summary = await get(source, { signal }).catch((e) => (setError(e), Promise.reject(e)));
     setSummary(summary);
     setError();
+    pause.current = intervalOf(summary);
     return summary.named_consumers?.slice(0, 20) ?? [];
-  });
+  }, () => pause.current);
   if (!s) return html`<h1>${name}</h1><${Trouble} error=${error} />`;
   /** @type {Column} */
   const keys = { name: "Binding key", show: (p) => html`<code>${p.binding_keys?.join(", ")}</code>` };
@@ -154,5 +171,5 @@ const SummedConsumers = ({ of }) => html`<${Section} title="Named consumers">
     { name: "Name", show: (/** @type {Consumer} */ c) => html`<span class="wrap">${c.name}</span>` }, { name: "Lag", key: "lag", number: true },
     { name: "Missed", number: true, show: (/** @type {Consumer} */ c) => missedBadge(c.missed) },
   ]} />` : html`<${Empty}>The lag is unknown, because the leader of a partition has not reported it.<//>`}
-  ${of?.length === 100 && html`<small>Only the 100 names with the largest lag are shown.</small>`}
+  ${of?.length === maxSummed && html`<small>Only the ${maxSummed} names with the largest lag are shown.</small>`}
 <//>`;

@@ -1,5 +1,6 @@
 // The doctor's report: its verdict and its findings.
 import { html } from "../lib/html.js";
+import { cluster } from "../lib/figures.js";
 import { link } from "../lib/route.js";
 import { rate } from "../lib/format.js";
 import { may } from "../lib/session.js";
@@ -63,11 +64,20 @@ export function Report({ of: report }) {
 }
 
 /**
+ * Returns the findings about a stream's messages that no replica can serve. Only monitoring users get them.
+ * @param {string} vhost
+ * @param {string} name
+ * @returns {Finding[]}
+ */
+export const unavailableMessages = (vhost, name) =>
+  (cluster.value.replication?.health?.findings ?? []).filter((/** @type {Finding} */ f) => f.kind === "stream_messages_unavailable" && f.vhost === vhost && f.queue === name);
+
+/**
  * Shows a finding of any kind, from the fields that it has.
  * @param {{of: Finding}} props
  * @returns {unknown}
  */
-const OneFinding = ({ of: f }) => html`<section class="finding ${f.silenced_by ? "silenced" : f.severity}">
+export const OneFinding = ({ of: f }) => html`<section class="finding ${f.silenced_by ? "silenced" : f.severity}">
   <header>
     <h2>${f.summary}</h2><code>${f.kind}</code>
     ${f.silenced_by ? html`<${Badge}>silenced<//>` : html`<${Badge} is=${f.severity === "critical" ? "bad" : "warn"}>${f.severity}<//>`}

@@ -2,7 +2,7 @@
 import { html, useEffect, useMemo, useState } from "../lib/html.js";
 import { del, path, put } from "../lib/api.js";
 import { count } from "../lib/format.js";
-import { poll } from "../lib/poll.js";
+import { interval, poll } from "../lib/poll.js";
 import { range } from "../lib/range.js";
 import { ctl, inVHost, option } from "../lib/shell.js";
 import { Chart } from "./chart.js";
@@ -17,7 +17,7 @@ import { offsetAt } from "./streammessages.js";
 
 const colors = ["--blue", "--orange", "--violet", "--green", "--red"];
 const maxSamples = 3600;
-const maxPause = 3000; // ms between two samples that are still connected by a line
+const maxDelay = 2000; // ms by which a sample can be late, and still be connected to the previous one
 const prefix = "lag of "; // keeps a consumer's name apart from a sample's other keys
 
 /** The lags that this page has seen. Nodes keep no samples of them, so all other times are gaps. */
@@ -25,12 +25,13 @@ export class LagHistory {
   /** @type {Record<string, number>[]} */
   samples = [];
   range = range.peek();
+  interval = interval; // ms until the next sample
 
   /** @param {number} at @param {Consumer[]} consumers none if the lags are unknown */
   add(at, consumers) {
     const last = this.samples.at(-1)?.at ?? at;
     if (at < last) this.samples = []; // the clock was set back
-    if (at - last > maxPause) this.samples.push({ at: last + 1 });
+    if (at - last > this.interval + maxDelay) this.samples.push({ at: last + 1 });
     this.samples.push({ at, ...Object.fromEntries(consumers.map((c) => [prefix + c.name, c.lag])) });
     this.samples.splice(0, this.samples.length - maxSamples);
   }
@@ -45,14 +46,14 @@ export class LagHistory {
   }
 }
 
-/** Records the lags that read returns, once per second.
- * @param {(signal: AbortSignal) => Promise<Consumer[]>} read @returns {LagHistory} */
-export function useLagHistory(read) {
+/** Records the lags that read returns, once per second unless pause returns a different interval.
+ * @param {(signal: AbortSignal) => Promise<Consumer[]>} read @param {() => number} pause @returns {LagHistory} */
+export function useLagHistory(read, pause = () => interval) {
   const history = useMemo(() => new LagHistory(), []);
   const [, changed] = useState();
   /** @param {Consumer[]} consumers */
   const add = (consumers) => (history.add(Date.now(), consumers), changed({}));
-  useEffect(() => poll(async (signal) => add(await read(signal)), () => add([])), []);
+  useEffect(() => poll(async (signal) => add(await read(signal)), () => add([]), () => (history.interval = pause())), []);
   history.range = range.value;
   return history;
 }
@@ -95,7 +96,7 @@ export function resetOffset(q, c, done) {
       { name: "to", label: "Resume at", options: [
         ["oldest", `The oldest message (offset ${q.first_offset})`], ["newest", `After the newest message (offset ${endOffset(q)})`], ["offset", "An offset"], ["time", "A time"],
       ] },
-      { name: "offset", label: "Offset", type: "number", required: true, hint: "The first message that the consumer receives", when: (/** @type {Values} */ v) => v.to === "offset" },
+      { name: "offset", label: "Offset", type: "number", required: true, hint: "The first message that the consumer receives. The stored offset is the one before it.", when: (/** @type {Values} */ v) => v.to === "offset" },
       { name: "time", label: "Time", type: "datetime-local", required: true, hint: "In your time zone", when: (/** @type {Values} */ v) => v.to === "time" },
     ]),
     command: (/** @type {Values} */ v) => ctl("reset_offset", ...inVHost(q.vhost), ...option("--stream", q.name), ...option("--reference", c.name),

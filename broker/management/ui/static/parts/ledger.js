@@ -43,19 +43,19 @@ function byReason(counts, unintended) {
 }
 
 /**
- * @param {{of?: QueueLedger, missingExchange?: string}} props
+ * @param {{of?: QueueLedger, missingExchange?: string, stream?: boolean}} props consuming removes nothing from a stream
  * @returns {unknown}
  */
-export function Ledger({ of: l, missingExchange }) {
+export function Ledger({ of: l, missingExchange, stream }) {
   return html`<${Section} title="Message ledger">
     ${missingExchange && html`<p><${Badge} is="warn">missing<//> The dead-letter exchange <code>${missingExchange}</code> does not exist.</p>`}
     ${l ? html`
       <p>${count(l.stored)} stored = ${count(l.held)} held + ${count(l.removed)} removed</p>
       <${Facts} of=${[
-        ["Acknowledged", count(l.acknowledged)],
+        !stream && ["Acknowledged", count(l.acknowledged)],
         l.moved > 0 && ["Moved by an operator", count(l.moved)],
         ["Discarded", byReason(l.discarded, ["delivery_limit", "corrupt"])],
-        ["Dead-lettered", byReason(l.dead_lettered, [])],
+        !stream && ["Dead-lettered", byReason(l.dead_lettered, [])],
         Object.keys(l.dead_letters).length > 0 && ["Outcome of dead letters", byReason(l.dead_letters, ["no_target", "cycle", "corrupt"])],
         l.duplicates > 0 && ["Duplicates, not stored", count(l.duplicates)],
       ]} />` : html`<p>The ledger is unavailable while the queue has no leader, and until all nodes are upgraded.</p>`}

@@ -17,6 +17,7 @@ import { Badge, Empty, Section, Trouble } from "./small.js";
 
 const starts = { "": "Newest", oldest: "Oldest", offset: "Offset", time: "Time" };
 
+const slowAfter = 1000; // ms
 const tailKeeps = 200; // messages
 const tailReads = 100; // messages per second
 const tailSearches = 5000; // offsets per second, with a filter
@@ -103,14 +104,15 @@ const List = ({ q, messages }) => messages.map((m) => html`<${Message} key=${m.o
 /** @param {{q: Stream}} props */
 export function StreamMessages({ q }) {
   const asked = route.value.query;
-  const [{ page, error }, set] = useState({});
+  const [{ page, error, slow }, set] = useState({});
   const [refreshes, refresh] = useState(0);
   useEffect(() => {
     const stop = new AbortController();
+    const timer = setTimeout(() => set({ slow: true }), slowAfter); // until then the previous page stays, so that paging does not flicker
     /** @param {{page?: Page, error?: Error}} result */
-    const show = (result) => stop.signal.aborted || set(result);
+    const show = (result) => stop.signal.aborted || (clearTimeout(timer), set(result));
     (async () => loadPage(q, readerOf(q, stop.signal)))().then((page) => show({ page }), (error) => show({ error }));
-    return () => stop.abort();
+    return () => (clearTimeout(timer), stop.abort());
   }, [JSON.stringify(asked), refreshes, q.committed_offset === undefined]);
   const newestFirst = !asked.start;
   const filtered = Object.keys(currentFilter()).length > 0;
@@ -120,7 +122,7 @@ export function StreamMessages({ q }) {
   return html`<${Section} title="Messages">
     <div class="tools"><${Start} /><${Filter} /></div>
     <div class="tools">
-      <span class="empty grow" role="status">${covered}</span>
+      <span class="empty grow" role="status">${slow ? "Loading…" : covered}</span>
       ${newestFirst ? [newer, older] : [older, newer]}
       <button type="button" onClick=${() => (restart({}), refresh(refreshes + 1))}>Reload</button>
     </div>
