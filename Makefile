@@ -151,7 +151,7 @@ compat-docs: ## generate docs/internals/compatibility.md and docs/protocols/amqp
 	@$(GO) run ./test/compat/matrix docs
 
 pictures: build deps ## retake the screenshots of the management UI in docs/images
-	$(GO) test -tags system,long ./test/page -count=1 -timeout 15m -pictures $(CURDIR)/docs/images
+	$(GO) test -tags system,long ./test/page -count=1 -timeout 30m -pictures $(CURDIR)/docs/images
 
 cli-docs: ## generate docs/reference/cli.md
 	@$(GO) run ./cmd/warrenctl help --markdown >docs/reference/cli.md

@@ -142,9 +142,11 @@ func TestStreamActionsFollowPermissions(t *testing.T) {
 		stream, superStream, vhost string
 		seek                       int
 	}{
-		{".*", ".*", ".*", `true,"publish":true,"bind":true,"configure":true}`, `true,"delete":true}`, `true,"create_super_stream":true`, 200},
+		{".*", ".*", ".*", `true,"publish":true,"bind":true,"configure":true}`,
+			`true,"delete":true}`, `true,"create_super_stream":true`, 200},
 		{".*", ".*", "^eu$", `true,"publish":true,"bind":false,"configure":true}`, `true,"delete":false}`, "true", 200},
-		{".*", "^$", ".*", `true,"publish":false,"bind":false,"configure":true}`, `false,"delete":false}`, `true,"create_super_stream":false`, 200},
+		{".*", "^$", ".*", `true,"publish":false,"bind":false,"configure":true}`,
+			`false,"delete":false}`, `true,"create_super_stream":false`, 200},
 		{"", "eu", "amq.fanout",
 			`false,"publish":false,"bind":true,"configure":false,"unbind_refused":[{"source":"sales","routing_key":"eu"}]}`,
 			`false,"delete":false}`, `false,"create_super_stream":false`, 401},
