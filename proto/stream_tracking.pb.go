@@ -80,8 +80,9 @@ type TrackingRequest struct {
 	Group uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Identifies one period of leadership. A leader refuses a request for another period, so a delayed request has no effect after a
 	// leader change.
-	Leadership uint64 `protobuf:"varint,2,opt,name=leadership,proto3" json:"leadership,omitempty"`
-	Queue      uint64 `protobuf:"varint,3,opt,name=queue,proto3" json:"queue,omitempty"` // unused by store and report
+	Leadership    uint64 `protobuf:"varint,2,opt,name=leadership,proto3" json:"leadership,omitempty"`
+	Queue         uint64 `protobuf:"varint,3,opt,name=queue,proto3" json:"queue,omitempty"`                                       // unused by store and report
+	OwnGeneration uint64 `protobuf:"varint,21,opt,name=own_generation,json=ownGeneration,proto3" json:"own_generation,omitempty"` // for sequence: the querying connection's own generation of the publisher, or 0
 	// Types that are valid to be assigned to Request:
 	//
 	//	*TrackingRequest_Store
@@ -146,6 +147,13 @@ func (x *TrackingRequest) GetLeadership() uint64 {
 func (x *TrackingRequest) GetQueue() uint64 {
 	if x != nil {
 		return x.Queue
+	}
+	return 0
+}
+
+func (x *TrackingRequest) GetOwnGeneration() uint64 {
+	if x != nil {
+		return x.OwnGeneration
 	}
 	return 0
 }
@@ -312,12 +320,13 @@ func (*TrackingRequest_Declare) isTrackingRequest_Request() {}
 func (*TrackingRequest_Wake) isTrackingRequest_Request() {}
 
 type TrackingDrain struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"` // the request fails if the receiver is another process
-	Queue         uint64                 `protobuf:"varint,2,opt,name=queue,proto3" json:"queue,omitempty"` // 0 only checks that the process responds
-	Reference     []byte                 `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Epoch           uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"` // the request fails if the receiver is another process
+	Queue           uint64                 `protobuf:"varint,2,opt,name=queue,proto3" json:"queue,omitempty"` // 0 only checks that the process responds
+	Reference       []byte                 `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
+	InputGeneration uint64                 `protobuf:"varint,4,opt,name=input_generation,json=inputGeneration,proto3" json:"input_generation,omitempty"` // unless it is 0, the receiver first waits for the unread input of this generation's connection
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TrackingDrain) Reset() {
@@ -369,6 +378,13 @@ func (x *TrackingDrain) GetReference() []byte {
 		return x.Reference
 	}
 	return nil
+}
+
+func (x *TrackingDrain) GetInputGeneration() uint64 {
+	if x != nil {
+		return x.InputGeneration
+	}
+	return 0
 }
 
 type TrackingDrained struct {
@@ -960,13 +976,14 @@ var File_stream_tracking_proto protoreflect.FileDescriptor
 
 const file_stream_tracking_proto_rawDesc = "" +
 	"\n" +
-	"\x15stream_tracking.proto\x12\twarren.v1\"\xa5\x03\n" +
+	"\x15stream_tracking.proto\x12\twarren.v1\"\xcc\x03\n" +
 	"\x0fTrackingRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x1e\n" +
 	"\n" +
 	"leadership\x18\x02 \x01(\x04R\n" +
 	"leadership\x12\x14\n" +
-	"\x05queue\x18\x03 \x01(\x04R\x05queue\x122\n" +
+	"\x05queue\x18\x03 \x01(\x04R\x05queue\x12%\n" +
+	"\x0eown_generation\x18\x15 \x01(\x04R\rownGeneration\x122\n" +
 	"\x05store\x18\x04 \x01(\v2\x1a.warren.v1.TrackingChangesH\x00R\x05store\x12\x18\n" +
 	"\x06offset\x18\x05 \x01(\fH\x00R\x06offset\x12\x1c\n" +
 	"\bsequence\x18\x06 \x01(\fH\x00R\bsequence\x12\x18\n" +
@@ -978,11 +995,12 @@ const file_stream_tracking_proto_rawDesc = "" +
 	"\bactivate\x18\v \x01(\fH\x00R\bactivate\x12\x1a\n" +
 	"\adeclare\x18\f \x01(\fH\x00R\adeclare\x12\x14\n" +
 	"\x04wake\x18\x14 \x01(\bH\x00R\x04wakeB\t\n" +
-	"\arequest\"Y\n" +
+	"\arequest\"\x84\x01\n" +
 	"\rTrackingDrain\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x1c\n" +
-	"\treference\x18\x03 \x01(\fR\treference\"\x11\n" +
+	"\treference\x18\x03 \x01(\fR\treference\x12)\n" +
+	"\x10input_generation\x18\x04 \x01(\x04R\x0finputGeneration\"\x11\n" +
 	"\x0fTrackingDrained\"\x92\x04\n" +
 	"\rTrackingReply\x12\x1e\n" +
 	"\n" +

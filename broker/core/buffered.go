@@ -94,7 +94,7 @@ func (c *Client) AddBlocked(bytes int64) {
 
 // SetReading must be called before and after each read of the socket, so that only the client's own delays count as a stall.
 func (c *Client) SetReading(reading bool) {
-	c.input.reading.Store(reading)
+	c.reading.Store(reading)
 	c.buffer.memory.SetReading(reading)
 }
 

@@ -77,8 +77,6 @@ type Client struct {
 
 	annotationBytes int // annotation bytes sent since limitAnnotations last waited; used only by the client's goroutine
 
-	input inputState // read by any goroutine
-
 	cleanupAdmitted bool // set by PaceCleanup, so that Close does not wait for admission again
 
 	// Used by any goroutine.
@@ -90,6 +88,7 @@ type Client struct {
 	protocolStats      *stats.Protocol                // nil before Start
 	refused            atomic.Pointer[refusal.Client] // see refusedClient
 	started            atomic.Bool
+	reading            atomic.Bool // the client's goroutine is in a socket read
 	dirty              atomic.Bool // the client has been active since its statistics were last sampled
 	flow               flow
 	permissionsChanged atomic.Bool

@@ -192,6 +192,13 @@ type StreamTracking interface {
 	Tracking(ctx context.Context, q queue.ID) (leader.StreamTracking, error)
 }
 
+// OwnSequenceReader is an optional extension of StreamTracking. An implementation whose Sequence waits for Broker.AwaitStreamInput needs it.
+type OwnSequenceReader interface {
+	// OwnSequence is like Sequence, for the connection that has the given generation of the publisher. It does not wait for the unread input
+	// of that connection, which reads nothing until it has the result.
+	OwnSequence(ctx context.Context, q queue.ID, reference string, generation uint64) (id uint64, ok bool, err error)
+}
+
 // StreamGroups elects the single active consumers of streams.
 type StreamGroups interface {
 	// Join fails with leader.ErrExclusive if the group's members name a different super stream. m.Changed may be called before Join returns.

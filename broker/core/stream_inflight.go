@@ -12,20 +12,9 @@ import (
 	"github.com/warrenmq/warren/internal/wait"
 )
 
-// AwaitStreamEntries waits until the entries that have reached this node for a publisher reference have their outcomes. That includes
-// entries that are still unread, for example behind an alarm or a quota, because their client may have gone.
+// AwaitStreamEntries waits until the entries that this node has accepted for a publisher reference have their outcomes.
 func (b *Broker) AwaitStreamEntries(ctx context.Context, stream queue.ID, reference string) error {
-	name := publisherName{stream, reference}
-	if err := b.namedPublishers.awaitInput(ctx, name); err != nil {
-		return err
-	}
-	return b.namedPublishers.await(ctx, name)
-}
-
-// inputState lets other goroutines see whether a connection is behind with its input.
-type inputState struct {
-	reading  atomic.Bool // the connection's goroutine is in a socket read
-	querying atomic.Bool // it is querying a publishing ID, so it has handled all earlier frames and cannot read on
+	return b.namedPublishers.await(ctx, publisherName{stream, reference})
 }
 
 // A connection has no unread input once it has been found in idleSamples socket reads, because a read of waiting data takes microseconds.
@@ -36,22 +25,18 @@ const (
 	idleSampleInterval = 5 * time.Millisecond
 )
 
-// awaitInput waits until the connection of a reference's latest publisher has handled its waiting input, or the publisher is closed.
-// Earlier publishers are fenced.
-func (ps *namedPublishers) awaitInput(ctx context.Context, name publisherName) error {
-	var latest *entriesInFlight
-	ps.mu.Lock()
-	for _, e := range ps.byName[name] {
-		if !e.fenced {
-			latest = e
-		}
-	}
-	ps.mu.Unlock()
-	for idle := 0; latest != nil && idle < idleSamples && !latest.isClosed() && !latest.input.querying.Load(); {
+// AwaitStreamInput waits until the connection of one generation of a named publisher has handled its waiting input, or the publisher is
+// closed. Entries can wait there behind an alarm, a quota or a request, even after their client has gone.
+//
+// A connection's own query must not wait for this. Two connections that query each other's publishers at the same time wait for each other
+// until one query fails with a temporary error.
+func (b *Broker) AwaitStreamInput(ctx context.Context, stream queue.ID, reference string, generation uint64) error {
+	e := b.namedPublishers.findOpen(publisherName{stream, reference}, func(e *entriesInFlight) bool { return e.generation == generation })
+	for idle := 0; e != nil && idle < idleSamples && !e.isClosed(); {
 		if !wait.Sleep(ctx, idleSampleInterval) {
-			return fmt.Errorf("the connection of publisher '%s' has unread input: %w", name.reference, ctx.Err())
+			return fmt.Errorf("the connection of publisher '%s' has unread input: %w", reference, ctx.Err())
 		}
-		if latest.input.reading.Load() {
+		if e.client.reading.Load() {
 			idle++
 		}
 	}
@@ -75,28 +60,36 @@ type entriesInFlight struct {
 	owner      *namedPublishers
 	name       publisherName
 	generation uint64
-	input      *inputState // of the publisher's connection
+	client     *Client
 	sent       atomic.Uint64
 
 	// Guarded by owner.mu.
 	done    uint64
 	closed  bool
-	fenced  bool          // this node has declared a later generation
 	changed chan struct{} // closed when done changes; nil if nothing waits
 }
 
-func (ps *namedPublishers) add(name publisherName, generation uint64, input *inputState) *entriesInFlight {
+func (ps *namedPublishers) add(name publisherName, generation uint64, client *Client) *entriesInFlight {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.byName == nil {
 		ps.byName = make(map[publisherName][]*entriesInFlight)
 	}
-	e := &entriesInFlight{owner: ps, name: name, generation: generation, input: input}
-	for _, other := range ps.byName[name] {
-		other.fenced, e.fenced = other.fenced || other.generation < generation, e.fenced || generation < other.generation
-	}
+	e := &entriesInFlight{owner: ps, name: name, generation: generation, client: client}
 	ps.byName[name] = append(ps.byName[name], e)
 	return e
+}
+
+// findOpen returns the latest matching publisher that is not closed, or nil.
+func (ps *namedPublishers) findOpen(name publisherName, matches func(*entriesInFlight) bool) *entriesInFlight {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, e := range slices.Backward(ps.byName[name]) {
+		if !e.closed && matches(e) {
+			return e
+		}
+	}
+	return nil
 }
 
 // await waits until the entries that were sent under a name have their outcomes.

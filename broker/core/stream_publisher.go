@@ -101,7 +101,7 @@ func (c *Client) NewStreamPublisher(ctx context.Context, stream string, o Stream
 		sp.s.Close()
 		return nil, aboutQueue(q.VHost, q.Name, err)
 	}
-	sp.outcomes.inFlight = c.b.namedPublishers.add(publisherName{q.ID, o.Reference}, sp.generation, &c.input)
+	sp.outcomes.inFlight = c.b.namedPublishers.add(publisherName{q.ID, o.Reference}, sp.generation, c)
 	return sp, nil
 }
 

@@ -55,14 +55,18 @@ func (sq *StreamQueries) Bounds(ctx context.Context, stream string) (b leader.St
 // in flight under that reference, also from closed connections. Otherwise, the client could reuse their IDs for new messages, which the
 // stream would then drop as duplicates.
 func (sq *StreamQueries) Sequence(ctx context.Context, stream, reference string) (id uint64, err error) {
-	input := &sq.Session.c.input
-	input.querying.Store(true)
-	defer input.querying.Store(false)
+	c := sq.Session.c
 	err = sq.query(ctx, stream, func(ctx context.Context, q *topology.Queue) (err error) {
-		if err := sq.Session.c.b.namedPublishers.await(ctx, publisherName{q.ID, reference}); err != nil {
+		name := publisherName{q.ID, reference}
+		if err := c.b.namedPublishers.await(ctx, name); err != nil {
 			return fmt.Errorf("%w: publisher '%s' has unconfirmed entries: %w", leader.ErrUnavailable, reference, err)
 		}
-		id, _, err = sq.tracking().Sequence(ctx, q.ID, reference)
+		own := c.b.namedPublishers.findOpen(name, func(e *entriesInFlight) bool { return e.client == c })
+		if reader, ok := sq.tracking().(OwnSequenceReader); ok && own != nil {
+			id, _, err = reader.OwnSequence(ctx, q.ID, reference, own.generation)
+		} else {
+			id, _, err = sq.tracking().Sequence(ctx, q.ID, reference)
+		}
 		return err
 	})
 	return id, err

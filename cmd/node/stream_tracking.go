@@ -21,6 +21,9 @@ func (b *builder) assembleStreamTracker() {
 		AwaitEntries: func(ctx context.Context, id queue.ID, reference string) error {
 			return b.clients.Broker.Load().AwaitStreamEntries(ctx, id, reference) // only a process with a broker is ever admitted
 		},
+		AwaitInput: func(ctx context.Context, id queue.ID, reference string, generation uint64) error {
+			return b.clients.Broker.Load().AwaitStreamInput(ctx, id, reference, generation)
+		},
 		VHost: func(id queue.ID) (vhost string) {
 			b.definitions.View(func(t *topology.Topology) {
 				if q := t.QueueByID(id); q != nil {

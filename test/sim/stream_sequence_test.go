@@ -146,3 +146,20 @@ func TestAQueryWaitsForTheUnreadInputOfALostConnection(t *testing.T) {
 		successor.expectSequence(stored)
 	})
 }
+
+// A connection reads nothing while it waits for its own queries. Their responses must not wait for that input, but all others must.
+func TestAQueryWaitsForTheInputBehindAnotherConnectionsQuery(t *testing.T) {
+	for _, references := range [][]string{{"p"}, {"other", "other", "other"}} {
+		withNamedPublisher(t, func(c *Cluster, old int, lost, successor streamSession) {
+			c.delay(c.Machines[old], 100*time.Millisecond)
+			for i, reference := range references {
+				lost.check(lost.Send(sc.QueryPublisherSequence, uint32(1000+i), reference, "events"))
+			}
+			lost.sendEntry(2)
+			lost.sendEntry(3)
+			time.Sleep(10 * time.Millisecond)
+			successor.expectSequence(3)
+			c.delay(c.Machines[old], 0)
+		})
+	}
+}

@@ -58,20 +58,20 @@ func TestTheJavaClientGetsNoErrorThatItWouldReadAsAValue(t *testing.T) {
 func TestDrainingAPublisherWaitsForItsUnreadInput(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		lost := r.publisher("ref")
-		drain := func() error {
+		drain := func(generation uint64) error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			return r.broker.AwaitStreamEntries(ctx, r.Queue("/", "s").ID, "ref")
+			return r.broker.AwaitStreamInput(ctx, r.Queue("/", "s").ID, "ref", generation)
 		}
 		r.streams.update(func() { r.streams.alarm = true })
-		equal(t, drain(), nil)
+		equal(t, drain(1), nil)
 		lost.publish(entry(1, "1"))
 		lost.Close()
-		if drain() == nil {
+		if drain(1) == nil {
 			t.Fatal("the publisher counts as drained, although its entry is still unread")
 		}
 		r.connect().expectCode(&frame.DeclarePublisher{Reference: "ref", Stream: "s"}, frame.OK)
-		equal(t, drain(), nil) // the declaration has fenced the unread entry
+		equal(t, drain(2), nil) // the declaration has fenced the unread entry
 	})
 }
 

@@ -80,7 +80,7 @@ func (p namedPublishers) declare(ctx context.Context, c queue.DeclarePublisher) 
 // drainOrFence returns when each entry that a node has accepted for a reference is applied, or can no longer be stored. It never fences a
 // publisher whose node responds, however long its entries take. The publisher of an exited process is fenced too, because its last batches
 // may still arrive. If the reference was declared again meanwhile, the fence has no effect, and is not needed.
-func (p namedPublishers) drainOrFence(ctx context.Context, id queue.ID, reference []byte) error {
+func (p namedPublishers) drainOrFence(ctx context.Context, id queue.ID, reference []byte, ownGeneration uint64) error {
 	var d queue.Declaration
 	p.log.Locked(func(s *queue.State) {
 		if q := s.Queue(id); q != nil {
@@ -92,7 +92,11 @@ func (p namedPublishers) drainOrFence(ctx context.Context, id queue.ID, referenc
 	}
 	cause := p.probe(ctx, d)
 	if cause == nil {
-		return p.send(ctx, d.Node, &pb.TrackingDrain{Epoch: d.Epoch, Queue: uint64(id), Reference: reference})
+		r := &pb.TrackingDrain{Epoch: d.Epoch, Queue: uint64(id), Reference: reference}
+		if d.Generation != ownGeneration { // the querying connection has handled its earlier frames, and reads no more until it has the result
+			r.InputGeneration = d.Generation
+		}
+		return p.send(ctx, d.Node, r)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -147,6 +151,11 @@ func drain(ctx context.Context, cfg *Config, r *pb.TrackingDrain) error {
 		return errProcessExited
 	case r.Queue == 0:
 		return nil
+	}
+	if r.InputGeneration != 0 && cfg.AwaitInput != nil {
+		if err := cfg.AwaitInput(ctx, queue.ID(r.Queue), string(r.Reference), r.InputGeneration); err != nil {
+			return err
+		}
 	}
 	if err := cfg.AwaitEntries(ctx, queue.ID(r.Queue), string(r.Reference)); err != nil {
 		return err

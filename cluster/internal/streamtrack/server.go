@@ -131,7 +131,7 @@ func (s *server) serve(ctx context.Context, from leader.EdgeID, r *pb.TrackingRe
 		reply.Generation, err = l.publishers.declare(ctx, c)
 		l.offsets.read(r, reply)
 	case *pb.TrackingRequest_Sequence:
-		err = l.publishers.drainOrFence(ctx, queue.ID(r.Queue), request.Sequence)
+		err = l.publishers.drainOrFence(ctx, queue.ID(r.Queue), request.Sequence, r.OwnGeneration)
 		l.offsets.read(r, reply)
 	case *pb.TrackingRequest_Offset, *pb.TrackingRequest_Bounds, *pb.TrackingRequest_List:
 		l.offsets.read(r, reply)

@@ -28,7 +28,7 @@ type Leaders interface {
 	Flush(ctx context.Context, id queue.ID) error
 }
 
-// Config holds the dependencies of a Service. All are required.
+// Config holds the dependencies of a Service. All except AwaitInput are required.
 type Config struct {
 	Self    leader.EdgeID
 	Leaders Leaders
@@ -37,8 +37,10 @@ type Config struct {
 	Caller func(context.Context) (leader.EdgeID, bool)
 	// Create adds a declared stream to its queue group, unless it is there already. It fails with leader.ErrNoQueue for a deleted stream.
 	Create func(context.Context, queue.ID) error
-	// AwaitEntries waits until the entries that have reached this node for a publisher reference have their outcomes.
+	// AwaitEntries waits until the entries that this node has accepted for a publisher reference have their outcomes.
 	AwaitEntries func(ctx context.Context, q queue.ID, reference string) error
+	// AwaitInput waits until the connection of one generation of a publisher has no unread input. If it is nil, queries skip that wait.
+	AwaitInput func(ctx context.Context, q queue.ID, reference string, generation uint64) error
 	// VHost returns the virtual host of a queue, or "" if the queue is unknown.
 	VHost func(queue.ID) string
 	// Exited reports whether a process is known to have exited.

@@ -55,7 +55,13 @@ func (t *Tracking) Offset(ctx context.Context, q queue.ID, name string) (offset 
 
 // Sequence returns the highest publishing ID that is stored for a named publisher. No entry that a node has accepted earlier can raise it.
 func (t *Tracking) Sequence(ctx context.Context, q queue.ID, reference string) (id uint64, ok bool, err error) {
-	reply, err := t.client.query(ctx, q, commitTimeout, &pb.TrackingRequest{Request: &pb.TrackingRequest_Sequence{Sequence: []byte(reference)}})
+	return t.OwnSequence(ctx, q, reference, 0)
+}
+
+// OwnSequence implements core.OwnSequenceReader.
+func (t *Tracking) OwnSequence(ctx context.Context, q queue.ID, reference string, generation uint64) (id uint64, ok bool, err error) {
+	r := &pb.TrackingRequest{OwnGeneration: generation, Request: &pb.TrackingRequest_Sequence{Sequence: []byte(reference)}}
+	reply, err := t.client.query(ctx, q, commitTimeout, r)
 	return reply.GetValue(), reply.GetFound(), err
 }
 
@@ -118,7 +124,9 @@ func (c *client) query(ctx context.Context, q queue.ID, timeout time.Duration, r
 	if err != nil {
 		return nil, err
 	}
-	return c.call(ctx, group, timeout, func() *pb.TrackingRequest { return &pb.TrackingRequest{Queue: uint64(q), Request: r.Request} })
+	return c.call(ctx, group, timeout, func() *pb.TrackingRequest {
+		return &pb.TrackingRequest{Queue: uint64(q), OwnGeneration: r.OwnGeneration, Request: r.Request}
+	})
 }
 
 // call sends a request until it succeeds or ctx ends. Each attempt has a timeout, and gets a new request from build.
