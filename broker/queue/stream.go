@@ -228,7 +228,7 @@ func Distance(from, to uint64) uint64 {
 }
 
 // RemovedBetween returns the number of messages in [from, to) that retention has removed from a stream. The state does not record which
-// sequence numbers before the oldest message were unused, so for a copied stream with gaps the result is an upper bound.
+// sequence numbers before the oldest message were unused, so the result is an upper bound for a copied or restored stream with gaps.
 func (s *State) RemovedBetween(id ID, from, to uint64) uint64 {
 	q := s.Queue(id)
 	if q == nil {
@@ -237,7 +237,13 @@ func (s *State) RemovedBetween(id ID, from, to uint64) uint64 {
 	n := Distance(from, min(to, q.First()))
 	if n > 0 && s.KeepsLedgers() { // a copied stream may begin at any offset
 		ledger := q.Ledger()
-		n = min(n, ledger.Count(DiscardedRetention))
+		removed := ledger.Count(DiscardedRetention)
+		// The ledger of a restored stream lacks the removals before its backup. A reader at 1 may have subscribed before the restore.
+		if p := q.RestoreProgress(); p.Numbered && p.Copied == 0 && from > 1 {
+			offsets := Distance(1, q.next)
+			removed += offsets - min(offsets, ledger.Count(CountStored))
+		}
+		n = min(n, removed)
 	}
 	return n
 }

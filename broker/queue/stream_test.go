@@ -174,3 +174,27 @@ func TestUnusedOffsetsAreNotRemovedMessages(t *testing.T) {
 	expect("from a removed message", 102, 103, 1)
 	expect("in a gap", 104, 110, 0)
 }
+
+// A backup can have a stored offset that retention had passed. The restored stream's ledger does not count those removals.
+func TestMessagesRemovedBeforeABackupCountAsRemoved(t *testing.T) {
+	g := newLevel4Stream(t)
+	b, err := NewRestoreBuilder(Restore{Queue: 1, Backup: 7, Next: 104})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for seq := uint64(101); seq <= 103; seq++ {
+		if err := b.Add(&Message{Body: []byte("body"), TTL: NoTTL}, RestoreSpan{Seq: seq, At: 1}); err != nil {
+			t.Fatal(err)
+		}
+		g.entry(b.Seal(seq == 103))
+	}
+	if got := g.state.RemovedBetween(1, 1, 101); got != 0 {
+		t.Errorf("a consumer that subscribed before the restore has missed %d messages, want 0", got)
+	}
+	for _, first := range []uint64{101, 103} {
+		g.do(Purge{Queue: 1, Through: first - 1})
+		if got := g.state.RemovedBetween(1, 41, first); got != first-41 {
+			t.Errorf("%d messages were removed from 41 to %d, want %d", got, first, first-41)
+		}
+	}
+}
