@@ -48,16 +48,25 @@ func (h *Host) SegmentGaps(ctx context.Context, serverID string, group uint64) (
 	return h.archives.SegmentGaps(ctx, serverID, group)
 }
 
-// GiveUpMessages lists a stream's segment files of which no node has an intact copy. If confirm is set, it removes their unreadable
-// messages from the stream. The group's leader may be on any node.
+// GiveUpMessages lists a queue's segment files and log entries of which no node has an intact copy. If confirm is set, it removes their
+// unreadable messages from the queue. The group's leader may be on any node.
 func (h *Host) GiveUpMessages(ctx context.Context, group uint64, stream queue.ID, confirm bool) ([]health.UnavailableFile, error) {
 	return h.archives.GiveUp(ctx, group, stream, confirm)
 }
 
-// UnavailableFiles describes the first segment files of which this replica knows no intact copy. It also counts the files that all nodes
-// have confirmed to lack.
+// giveUpEntries is the part of GiveUpMessages that concerns the log. The archive calls it on the leader, and only if repairs are enabled.
+func (g *Group) giveUpEntries(ctx context.Context, id queue.ID, confirm bool) ([]health.UnavailableFile, error) {
+	return g.repairer.outages.giveUp(ctx, id, confirm)
+}
+
+// UnavailableFiles describes the first segment files and log entries of which this replica knows no intact copy. It also counts the
+// segment files that all nodes have confirmed to lack.
 func (g *Group) UnavailableFiles() (list []health.UnavailableFile, nowhere uint64) {
-	return g.archive.Unavailable(health.MaxUnavailableFiles)
+	list, nowhere = g.archive.Unavailable(health.MaxUnavailableFiles)
+	if g.repairer != nil {
+		list = append(list, g.repairer.outages.unavailable(health.MaxUnavailableFiles)...)
+	}
+	return list, nowhere
 }
 
 // LacksSpaceForFiles reports whether a replica on this node lacks stream segment files because the disk has no room for them.

@@ -71,10 +71,12 @@ type world struct {
 	forgets  string                             // node that has lost its Raft hard state and part of its log
 	wrap     func(id string, e Entries) Entries // optional wrapper for a node's log
 
-	logger  *slog.Logger // nil: nothing is logged
-	reserve bool         // the logs keep a disk reserve, and a disk is low while its log is full
-	repairs bool         // corrupt records are repaired
-	older   []string     // nodes on a simulated older release, which cannot serve entries for repair
+	logger      *slog.Logger  // nil: nothing is logged
+	logLossWait time.Duration // 0 for a few seconds
+
+	reserve bool     // the logs keep a disk reserve, and a disk is low while its log is full
+	repairs bool     // corrupt records are repaired
+	older   []string // nodes on a simulated older release, which cannot serve entries for repair
 
 	sockets   bool // use real sockets, and an in-memory log without a disk
 	addresses sync.Map
@@ -323,7 +325,7 @@ func (w *world) start(id string, initial ...string) *process {
 			}
 			return nil
 		}, conns.Run, transports.Run)
-	if err := p.host.Ensure(theGroup, initial); !errors.Is(err, errAwaitsCopy) {
+	if err := p.host.Ensure(theGroup, initial); !errors.Is(err, errAwaitsCopy) && !errors.Is(err, errAwaitsRead) {
 		w.check(err)
 	}
 	hosts, hostsDone := background(func(ctx context.Context) error {
@@ -371,6 +373,7 @@ func (p *process) hostConfig(transports *peer.Transports, logger *slog.Logger) C
 		LowDisk:        func() bool { return w.reserve && (shared.Full() || d.low.Load()) },
 		Streams:        streams,
 		SegmentRepair:  SegmentRepairConfig{Nodes: func() []string { return w.nodes }, Throttle: transports.Throttle, LossWait: w.lossWait},
+		LogLossWait:    cmp.Or(w.logLossWait, 3*time.Second),
 		Forgot:         func(uint64) bool { return w.forgets == id },
 		Replicas:       func(uint64) []string { return w.replicas },
 		Expel:          transports.RequestDemotion,

@@ -116,6 +116,9 @@ type Config struct {
 	Logger           *slog.Logger  // default slog.Default()
 
 	SegmentRepair SegmentRepairConfig
+	// LogLossWait is how long the leader waits before it gives up the messages of a log entry that is corrupt on every replica. The default
+	// is 1 minute. If it is negative, only an operator gives them up.
+	LogLossWait time.Duration
 
 	Clock leader.TimeSource // nil: the system clock
 }
@@ -152,7 +155,7 @@ type Host struct {
 	discarding map[uint64]*discardState // replicas that are being discarded
 	gone       map[uint64]bool          // groups that have no data on this node
 	tooNew     map[uint64]error         // replicas whose data requires a newer version
-	awaitsCopy map[uint64]error         // replicas that cannot open until a peer supplies an intact copy of a corrupt entry
+	awaitsCopy map[uint64]error         // replicas that cannot open until a peer supplies an intact copy of an entry, or a read succeeds
 	salvaged   map[uint64]bool          // corrupt replicas that were reopened as the source of a forced recovery and have not led yet
 	ctx        context.Context          // Run's context; nil before Run
 	running    sync.WaitGroup
@@ -336,9 +339,10 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 	defer h.running.Done()
 	h.mu.Unlock()
 	g, err := h.open(id, initial) // reads the disk
+	err = h.excuseReadError(id, err)
 	h.mu.Lock()
 	delete(h.awaitsCopy, id)
-	if errors.Is(err, errAwaitsCopy) {
+	if errors.Is(err, errAwaitsCopy) || errors.Is(err, errAwaitsRead) {
 		h.awaitsCopy[id] = err
 	}
 	if err == nil && h.discarding[id] != nil { // corruption was found during the open; the replica will be discarded and reopened
@@ -479,7 +483,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	g.repairer = newRepairer(g)
 	g.archive = h.archives.NewArchive(archivedGroup{g}, streamarchive.Replica{
 		ID: id, Epoch: g.epoch, Entries: entries, Events: &g.fsm.streams, Closed: g.closed, Logger: g.logger,
-		Repairs: g.repairer != nil,
+		Repairs: g.repairer != nil, GiveUpEntries: g.giveUpEntries,
 	})
 	if g.repairer != nil {
 		if err := g.repairer.prepareReplay(ctx, snapshots, begins); err != nil {

@@ -30,20 +30,21 @@ type recordLog interface {
 	CorruptionFound() <-chan struct{}
 }
 
-// repairer handles the corrupt records of one replica. It tries these remedies in order:
+// repairer handles the corrupt records of one replica. It reads each record again, and then tries these remedies in order:
 //
 //  1. Restore the record from an identical copy on another node.
 //  2. If the entry is applied, take a snapshot. After that, only the entry's live messages are needed. If the entry has live
 //     messages, replace the record with a differently compacted copy from another node.
 //  3. If a copy may exist but is unusable, resynchronize the whole replica. This has to wait until the group can run without
 //     the replica. The replica avoids leadership while it waits.
-//  4. If all other replicas confirm that they have no copy, the leader removes the entry's messages.
+//  4. If all other replicas confirm that they have no copy, the leader removes the entry's messages after a wait (see outages).
 //
 // If no remedy applies, the repairer tries again later.
 type repairer struct {
 	group   *Group
 	records recordLog
 	losses  chan loss // received by Group.serve
+	outages outages
 
 	ineligible bool // whether the replica refuses incoming leadership transfers; guarded by Host.mu
 
@@ -58,10 +59,12 @@ func newRepairer(g *Group) *repairer {
 	if !ok || g.host.cfg.Conn == nil {
 		return nil
 	}
-	return &repairer{
+	r := &repairer{
 		group: g, records: records, losses: make(chan loss),
 		failed: make(map[*log.CorruptRecord]string), reconstructed: make(map[uint64]raft.Log),
 	}
+	r.outages = outages{repairer: r, byIndex: make(map[uint64]outage)}
+	return r
 }
 
 func (r *repairer) run(ctx context.Context) {
@@ -72,6 +75,7 @@ func (r *repairer) run(ctx context.Context) {
 		maps.DeleteFunc(r.failed, func(record *log.CorruptRecord, _ string) bool { return !slices.Contains(records, record) })
 		maps.DeleteFunc(r.reconstructed, func(index uint64, _ raft.Log) bool { return index <= r.group.raft.AppliedIndex() })
 		r.mu.Unlock()
+		r.outages.end(func(record *log.CorruptRecord) bool { return !slices.Contains(records, record) })
 		awaitsResync := false
 		for _, record := range records {
 			retry = time.After(repairRetry)
@@ -159,6 +163,9 @@ var (
 
 func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error {
 	g, index := r.group, record.Index()
+	if unchanged, err := record.Recheck(); err != nil || !unchanged {
+		return err
+	}
 	status := g.Status()
 	found := r.restore(ctx, record, slices.Concat(status.Replicas, status.Learners))
 	if found.restored {
@@ -179,19 +186,14 @@ func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error 
 		record.Forget()
 		return nil
 	}
-	switch {
-	case len(found.different) > 0:
+	if len(found.different) == 0 && found.unusable == nil {
+		return r.outages.note(ctx, record, found)
+	}
+	r.outages.end(func(other *log.CorruptRecord) bool { return other == record })
+	if len(found.different) > 0 {
 		return r.replace(record, live[0].ordinals, found)
-	case found.unusable != nil:
-		return r.resynchronize(found, found.unusable)
-	case len(found.unreachable) > 0:
-		return dataloss.Waiting(found.unreachable)
 	}
-	r.fail(record, dataloss.ErrNoCopy)
-	if g.raft.State() != raft.Leader { // leave removing the messages to the leader, which found its own copy corrupt when this node requested it
-		return nil
-	}
-	return r.requestLoss(ctx, func(s *queue.State) dataloss.Report { return entryLoss(s, index) })
+	return r.resynchronize(found, found.unusable)
 }
 
 // search is the result of asking the other replicas for an entry.
@@ -202,6 +204,7 @@ type search struct {
 	unreachable []string
 	responded   []string
 	corrupt     int  // number of nodes with a corrupt copy, or with a log that ends before the entry
+	unreadable  bool // whether one of those nodes could not read its copy, which may be intact
 	leader      bool // whether the group's leader responded
 }
 
@@ -221,6 +224,7 @@ func (r *repairer) restore(ctx context.Context, record *log.CorruptRecord, membe
 			s.unusable = errors.New("another replica runs a version that cannot send single entries")
 		case c.corrupt:
 			s.corrupt++
+			s.unreadable = s.unreadable || c.unreadable
 		case c.term == 0:
 		case c.term != record.Term():
 			s.unusable = errors.New("the record is unreadable, or belongs to another term than its copies")
@@ -343,6 +347,9 @@ func (r *repairer) prepareReplay(ctx context.Context, snapshots raft.SnapshotSto
 				g.logger.Error("forced recovery erases the log from a corrupt entry on", "first_index", index, "last_index", last)
 				return g.entries.DeleteRange(index, last)
 			}
+			if err != nil && record.ReadError() != nil {
+				err = fmt.Errorf("%w: %w", err, record.ReadError())
+			}
 		}
 		if err != nil {
 			return wrapCorruption(fmt.Errorf("entry %d: %w", index, err))
@@ -412,18 +419,6 @@ type loss struct {
 	done     chan error
 }
 
-// entryLoss describes the loss of a log entry's messages.
-func entryLoss(s *queue.State, index uint64) dataloss.Report {
-	report := dataloss.Report{Text: "messages lost: their log entry is corrupt on every replica"}
-	report.Commands = s.SettlingCorrupt(map[uint64][]uint32{index: nil})
-	for _, c := range report.Commands {
-		for _, attrs := range describeLoss(s, c) {
-			report.Lines = append(report.Lines, append(attrs, "index", index))
-		}
-	}
-	return report
-}
-
 func (r *repairer) requestLoss(ctx context.Context, describe func(*queue.State) dataloss.Report) error {
 	l := loss{describe, make(chan error, 1)}
 	select {
@@ -486,32 +481,4 @@ func (g *Group) lose(ctx context.Context, describe func(*queue.State) dataloss.R
 	return g.callRaft(func() raft.Future {
 		return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(report.Commands...)}, proposeTimeout)
 	})
-}
-
-// describeLoss returns one set of slog attributes for each queue from which the command removes messages.
-func describeLoss(s *queue.State, command queue.Command) (reports [][]any) {
-	report := func(id queue.ID, state string, attrs ...any) {
-		if q := s.Queue(id); q != nil {
-			reports = append(reports, append([]any{"vhost", q.Settings().VHost, "queue", q.Settings().Name, "state", state}, attrs...))
-		}
-	}
-	switch c := queue.WithoutReason(command).(type) {
-	case queue.Settle:
-		report(c.Queue, "queued", dataloss.DescribeRanges(c.Ranges)...)
-	case queue.CancelScheduled:
-		report(c.Queue, "scheduled", dataloss.DescribeRanges(c.Ranges)...)
-	case queue.DeadLettered:
-		report(c.Queue, "pending dead letter", dataloss.DescribeRanges(c.Ranges)...)
-	case queue.LoseRetained:
-		for vhost, topics := range s.Retained().TopicsAt(c.Refs) {
-			reports = append(reports, []any{"vhost", vhost, "state", "retained", "count", len(topics), "topics", topics})
-		}
-	case queue.Tx:
-		for _, section := range s.PreparedPart(c.ID).Sections {
-			for _, id := range section.Queues {
-				report(id, "prepared transaction", "count", section.Count)
-			}
-		}
-	}
-	return reports
 }

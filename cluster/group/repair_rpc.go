@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -21,6 +22,9 @@ import (
 const (
 	copyChunkBytes = 256 << 10
 	copyTimeout    = 5 * time.Second // for each chunk
+
+	// codeUnreadable follows the first chunk of a response if the node cannot tell whether its copy is intact.
+	codeUnreadable = codes.DataLoss
 )
 
 // Register adds the gRPC services with which replicas repair their data, agree on segment files and free a full disk.
@@ -48,6 +52,8 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 	if err != nil && !corrupt && !errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
+	// A read error proves nothing about the copy, and neither does a log that refuses all reads of the group.
+	unreadable := corrupt && (errors.Is(err, syscall.EIO) || !errors.Is(err, log.ErrCorruptRecord))
 	leader, _ := s.host.Leader(request.Group)
 	if errors.Is(err, raft.ErrLogNotFound) && leader == "" {
 		// If this node's log ends before the entry, the node has neither the entry nor a snapshot that covers it. Report that like a
@@ -60,6 +66,9 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 	}
 	if err := stream.Send(&pb.RepairEntryChunk{Term: e.Term, Corrupt: corrupt, Leader: leader == s.host.cfg.Self}); err != nil {
 		return err
+	}
+	if unreadable { // an older release takes this error for an unreachable node, and so waits too
+		return status.Error(codeUnreadable, err.Error())
 	}
 	for data := range slices.Chunk(e.Data, copyChunkBytes) {
 		if err := stream.Send(&pb.RepairEntryChunk{Data: data}); err != nil {
@@ -77,6 +86,8 @@ type entryCopy struct {
 	corrupt bool
 	leader  bool
 	err     error // request error; if non-nil, the node may still have a copy
+
+	unreadable bool // set together with corrupt, if the copy may be intact
 }
 
 // tooOld reports whether the node runs a release that cannot send single entries.
@@ -126,7 +137,7 @@ func (h *Host) fetchCopy(ctx context.Context, node string, request *pb.RepairEnt
 	for len(c.payload) <= log.MaxEntryBytes {
 		timeout.Reset(copyTimeout)
 		chunk, err := stream.Recv()
-		if err == io.EOF {
+		if c.unreadable = status.Code(err) == codeUnreadable; c.unreadable || err == io.EOF {
 			return c, nil
 		} else if err != nil {
 			return entryCopy{}, err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -42,6 +43,9 @@ var (
 	errNoOtherReplica = errors.New("no other replica of the queue group is known")
 	errOpening        = errors.New("the replica is still being opened or closed")
 	errLastVoter      = errors.New("cannot remove the only voter of the queue group")
+
+	errMayHaveLastCopy = errors.New("the leader has no intact copy of a log entry; no replica is deleted until it is repaired or given up")
+	errAwaitsRead      = errors.New("the replica cannot be read, and no other replica leads its group; retrying")
 )
 
 const (
@@ -228,6 +232,24 @@ func (h *Host) isOnlyReplica(id uint64) bool {
 	return slices.Equal(h.cfg.Replicas(id), []string{h.cfg.Self})
 }
 
+// excuseReadError turns the corruption that a read error has caused while opening a replica into errAwaitsRead, unless another replica
+// leads the group. Without a leader, the replica could not be resynchronized, and marking it would keep it closed after the disk recovers.
+func (h *Host) excuseReadError(id uint64, err error) error {
+	if !errors.Is(err, errCorruptReplica) || !errors.Is(err, syscall.EIO) || h.cfg.Conn == nil {
+		return err
+	}
+	h.mu.Lock()
+	ctx := cmp.Or(h.ctx, context.Background())
+	h.mu.Unlock()
+	others := slices.DeleteFunc(slices.Clone(h.cfg.Replicas(id)), func(node string) bool { return node == h.cfg.Self })
+	for c := range h.copies(ctx, others, id, 0) { // no entry has index 0, but the response says whether the node leads
+		if c.leader || c.tooOld() {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: %v", errAwaitsRead, err)
+}
+
 // mark durably records that the replica must not be opened with its current data.
 func (h *Host) mark(id uint64) error {
 	stable, err := h.cfg.Stable(id)
@@ -384,8 +406,11 @@ func (h *Host) CorruptReplicas() map[uint64]error {
 }
 
 // removeReplica removes a replica from the group and waits for the new configuration to commit. This node must be the leader. The
-// replica then deletes its data, so removeReplica fails while the other voters need the replica's segment files.
+// replica then deletes its data, so removeReplica fails while the other voters need the replica's segment files, or lack a log entry.
 func (g *Group) removeReplica(serverID string) error {
+	if g.repairer != nil && len(g.repairer.outages.list()) > 0 {
+		return errMayHaveLastCopy
+	}
 	if err := g.archive.CheckSpare(context.Background(), serverID); err != nil {
 		return err
 	}

@@ -215,7 +215,9 @@
 //     with a copy from another replica. Other entries stay readable. Open also creates a CorruptRecord for a body with a wrong
 //     checksum.
 //
-// The list of corrupt records is not stored, because every read verifies its record.
+// The list of corrupt records is not stored, because every read verifies its record. A record that the disk refuses to read is listed
+// too, but may be intact (CorruptRecord.ReadError). Before the caller gives up a record's messages, it copies the record to a file named
+// <group>-<index>-<segment file>-<offset>.orphan in the log directory (CorruptRecord.SetAside). The log never reads that file.
 //
 // # Snapshot payloads
 //

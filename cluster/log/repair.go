@@ -4,7 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
+	"path"
 	"slices"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 
@@ -27,7 +30,10 @@ var (
 type CorruptRecord struct {
 	at     location
 	offset int64
-	head   head // zero if the head is corrupt or the record is unreadable; such a record cannot be overwritten
+	end    int64 // where the record ends; an upper bound if the head is unusable
+	head   head  // zero if the head is corrupt or the record is unreadable; such a record cannot be overwritten
+
+	readErr error // set if the disk refused the read, so that the record may be intact
 }
 
 // Index returns the index of the entry.
@@ -35,6 +41,46 @@ func (r *CorruptRecord) Index() uint64 { return r.at.index }
 
 // Term returns the term of the entry, or 0 if the record is beyond repair.
 func (r *CorruptRecord) Term() uint64 { return r.head.term }
+
+// File returns the name of the record's segment within the log directory.
+func (r *CorruptRecord) File() string { return path.Base(r.at.seg.name) }
+
+// ReadError returns the error with which the disk refused to read the record. It returns nil if the record was read and is corrupt.
+func (r *CorruptRecord) ReadError() error { return r.readErr }
+
+// Recheck reads the record again, and reports whether r still describes it. A record that is now intact leaves Group.CorruptRecords. One
+// that fails in another way is replaced there.
+func (r *CorruptRecord) Recheck() (unchanged bool, err error) {
+	l := r.at.group.log
+	l.repairing.Lock()
+	defer l.repairing.Unlock()
+	f, err := l.files.acquire(r.at.seg)
+	if errors.Is(err, errGone) {
+		return false, nil // CorruptRecords omits the record from now on
+	} else if err != nil {
+		return false, err
+	}
+	defer l.files.release(r.at.seg)
+	now, err := diagnose(f, r.at)
+	switch {
+	case err != nil:
+		return false, err
+	case now == nil && r.at.current():
+		l.cfg.Logger.Warn("log entry is readable again; check the disk", "group", r.at.group.id, "index", r.at.index)
+		r.repaired()
+	case now == nil || now.offset != r.offset:
+		r.Forget()
+	case now.failsLike(r):
+		return true, nil
+	default:
+		now.update()
+	}
+	return false, nil
+}
+
+func (r *CorruptRecord) failsLike(other *CorruptRecord) bool {
+	return r.head == other.head && (r.readErr == nil) == (other.readErr == nil)
+}
 
 // CorruptRecords returns the group's known corrupt records. It omits records that are no longer part of the log.
 func (g *Group) CorruptRecords() []*CorruptRecord {
@@ -122,7 +168,7 @@ func (r *CorruptRecord) overwrite(patches ...patch) error {
 	if err := l.overwrite(r.at.seg, patches...); err != nil {
 		return err
 	}
-	r.Forget()
+	r.repaired()
 	return nil
 }
 
@@ -182,6 +228,9 @@ func (l *Log) isolate(p location, cause error) error {
 		return errGone
 	}
 	r.list(cause)
+	if r.readErr != nil {
+		return fmt.Errorf("segment %d at offset %d: %w: %w", p.seg.number, r.offset, ErrCorruptRecord, r.readErr)
+	}
 	return fmt.Errorf("segment %d at offset %d: %w", p.seg.number, r.offset, ErrCorruptRecord)
 }
 
@@ -198,16 +247,29 @@ func diagnose(f File, p location) (*CorruptRecord, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	r := &CorruptRecord{at: p, offset: int64(places[0].offset)}
-	b := make([]byte, headBytes)
-	if checkOffset(places[0].offset, limit) != nil || readFull(f, b, r.offset) != nil {
+	r := &CorruptRecord{at: p, offset: int64(places[0].offset), end: limit}
+	if len(places) > 1 && places[1].offset > places[0].offset {
+		r.end = min(int64(places[1].offset), limit)
+	}
+	if checkOffset(places[0].offset, limit) != nil {
 		return r, nil
 	}
-	if _, err = p.seg.entry(f, b, r.offset, p, limit); err == nil {
-		return nil, nil
+	b := make([]byte, headBytes)
+	if err = readFull(f, b, r.offset); err == nil {
+		if _, err = p.seg.entry(f, b, r.offset, p, limit); err == nil {
+			return nil, nil
+		}
+		if h, ok := p.seg.entryHead(b, r.offset, p, limit); ok {
+			r.end = r.offset + headBytes + int64(h.bodyBytes)
+		}
 	}
-	if errors.Is(err, errBodyChecksum) {
+	switch {
+	case errors.Is(err, errBodyChecksum):
 		r.head, _ = parseHead(b, p.seg.seed)
+	case unreadable(err):
+		r.readErr = syscall.EIO
+	case !errors.Is(err, ErrCorrupt) && !errors.Is(err, io.ErrUnexpectedEOF):
+		r.readErr = err
 	}
 	return r, nil
 }
@@ -216,14 +278,28 @@ func (r *CorruptRecord) listed() bool {
 	g := r.at.group
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	return slices.ContainsFunc(g.corruptRecords, func(other *CorruptRecord) bool {
-		return other.at.seg == r.at.seg && other.offset == r.offset && other.at.index == r.at.index
-	})
+	return slices.ContainsFunc(g.corruptRecords, r.sameRecord)
+}
+
+func (r *CorruptRecord) sameRecord(other *CorruptRecord) bool {
+	return other.at.seg == r.at.seg && other.offset == r.offset && other.at.index == r.at.index
+}
+
+// update replaces an outdated description of the record in CorruptRecords. It reports whether the record is listed.
+func (r *CorruptRecord) update() (listed bool) {
+	g := r.at.group
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	i := slices.IndexFunc(g.corruptRecords, r.sameRecord)
+	if i >= 0 && !r.failsLike(g.corruptRecords[i]) {
+		g.corruptRecords[i] = r
+	}
+	return i >= 0
 }
 
 // list adds the record to CorruptRecords. The caller holds Log.repairing.
 func (r *CorruptRecord) list(cause error) {
-	if r.listed() {
+	if r.update() {
 		return
 	}
 	g := r.at.group

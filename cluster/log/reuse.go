@@ -24,7 +24,7 @@ type used struct {
 
 // unfinished reports whether name is a temporary file or a file kept for reuse. Open removes both kinds.
 func unfinished(name string) bool {
-	return name == spareName || name == compactionName || strings.HasSuffix(name, usedSuffix)
+	return name == spareName || name == compactionName || name == asideTempName || strings.HasSuffix(name, usedSuffix)
 }
 
 // remove deletes the source files of a compaction, or keeps them for reuse. If a crash undoes the removal, Open deletes the files.

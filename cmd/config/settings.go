@@ -364,6 +364,9 @@ func (s *Settings) resources() []Setting {
 		{Flag: "stream-loss-wait", Default: "1h", Value: orNever(&c.StreamLossWait, time.Second),
 			Meaning: "How long consumers wait at stream messages that are corrupt on every replica, before Warren gives those messages up. " +
 				"0 waits for an operator, as Warren always does for absent and unreadable files."},
+		{Flag: "log-loss-wait", Default: "1m", Value: orNever(&c.LogLossWait, time.Second),
+			Meaning: "How long consumers wait at messages whose log entry is corrupt on every replica, before Warren gives those " +
+				"messages up. 0 waits for an operator, as Warren always does after read errors."},
 	}
 }
 

@@ -13,11 +13,14 @@ func giveUpStreamMessages() *command {
 	var force bool
 	return &command{
 		use: "give_up_stream_messages <stream> [--force] [--vhost <vhost>]", minArgs: 1, maxArgs: 1, section: streams, tools: inCtl | inStreams,
-		short: "Lists or gives up the messages of a stream that no replica can serve",
+		alias: "give_up_messages",
+		short: "Lists or gives up the messages of a stream or queue that no replica can serve",
 		long: "Consumers wait at messages whose segment file is absent, unreadable or corrupt on every replica. Without --force, the command " +
 			"only lists those messages. Try to put an intact copy of each file back first.\n\n" +
 			"With --force, the stream continues without the messages, and consumers skip them. The intact parts of a corrupt file stay. " +
-			"If you put a file back later, its messages return at their offsets.",
+			"If you put a file back later, its messages return at their offsets.\n\n" +
+			"The command also covers unreadable or corrupt log entries, which hold the messages of queues and the newest messages of " +
+			"streams. Those messages cannot return. Its other name is give_up_messages.",
 		flags: func(f *pflag.FlagSet) { f.BoolVar(&force, "force", false, "remove the messages from the stream") },
 		run:   func(c *call, args []string) error { return giveUp(c, args[0], force) },
 	}
@@ -45,7 +48,10 @@ func giveUp(c *call, stream string, force bool) (err error) {
 	if len(files) > 0 && !force {
 		c.out.warn("Nothing was changed. With --force, consumers skip these messages.")
 	}
-	if slices.ContainsFunc(files, func(f health.UnavailableFile) bool { return !f.Returnable }) {
+	if slices.ContainsFunc(files, func(f health.UnavailableFile) bool { return f.LogEntry != 0 }) {
+		c.out.warn("Messages in the log (*.seg) cannot return once they are given up.")
+	}
+	if slices.ContainsFunc(files, func(f health.UnavailableFile) bool { return !f.Returnable && f.LogEntry == 0 }) {
 		c.out.warn("The cluster's upgrade is not finished. Messages that are given up now cannot return, even if you put their file back.")
 	}
 	return c.out.rows(columns("file condition messages offsets waiting_for"), rows)

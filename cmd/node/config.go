@@ -175,6 +175,8 @@ type Config struct {
 	// StreamLossWait is how long a leader waits before it gives up stream messages that are corrupt on every replica. Default: 1 hour. If it
 	// is negative, only an operator gives them up.
 	StreamLossWait time.Duration
+	// LogLossWait is like StreamLossWait for the messages of a log entry. Default: 1 minute.
+	LogLossWait time.Duration
 
 	// Metrics and MetricsTLS are the HTTP and HTTPS addresses for Prometheus and health probes. An empty address disables the listener.
 	// HTTPS uses the certificate in MetricsFiles, and falls back to the certificate in the TLS field.

@@ -113,6 +113,7 @@ func (b *builder) assembleHost() (err error) {
 		LowDisk:        b.cluster.Alarms.LowDisk,
 		Clock:          b.clock.Now,
 		SnapshotLimits: b.cfg.World.SnapshotLimits,
+		LogLossWait:    b.cfg.LogLossWait,
 		Logger:         b.cfg.Logger,
 		SegmentRepair: group.SegmentRepairConfig{
 			Nodes: b.view.Others, Throttle: b.cluster.Transports.Throttle, ScrubRate: b.cfg.ScrubRate, LossWait: b.cfg.StreamLossWait,

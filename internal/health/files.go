@@ -14,13 +14,14 @@ const (
 )
 
 const (
-	// MaxUnavailableFiles limits the files of one queue group in a node's report.
+	// MaxUnavailableFiles limits the files, and separately the log entries, of one queue group in a node's report.
 	MaxUnavailableFiles = 20
 	// maxOffsetRanges limits UnavailableFile.Offsets.
 	maxOffsetRanges = 16
 )
 
-// UnavailableFile describes a stream's segment file of which no responding node has an intact copy. Nodes exchange it as JSON.
+// UnavailableFile describes a stream's segment file of which no responding node has an intact copy. If LogEntry is set, it describes
+// one queue's messages in such a log entry instead. Nodes exchange it as JSON.
 type UnavailableFile struct {
 	VHost     string `json:"vhost"`
 	Stream    string `json:"stream"`
@@ -33,6 +34,10 @@ type UnavailableFile struct {
 	WaitingFor []string `json:"waiting_for,omitempty"` // the nodes that did not respond and may have an intact copy
 	GiveUpAt   int64    `json:"give_up_at,omitempty"`  // when the leader gives the messages up, in Unix ms; 0 if only an operator can
 	Returnable bool     `json:"returnable"`            // whether the file restores the messages even after they were given up
+
+	// LogEntry is the entry's index, and File is then the leader's log segment. Stream may name any queue, and is empty for retained MQTT
+	// messages. Only streams have Offsets.
+	LogEntry uint64 `json:"log_entry,omitempty"`
 }
 
 // OffsetRange is a range of stream offsets, including both ends.
@@ -63,24 +68,33 @@ func (f *UnavailableFile) OffsetsText() string {
 	return strings.Join(texts, ", ")
 }
 
-// unavailableMessages returns one problem for each stream with unavailable files.
+// unavailableMessages returns one problem for each stream with unavailable files, and for each queue with unavailable log entries.
 func (c *Cluster) unavailableMessages() (found []Problem) {
 	for i := range c.Groups {
-		g, at := &c.Groups[i], make(map[[2]string]int)
+		g, at := &c.Groups[i], make(map[[3]string]int)
 		for _, f := range g.Unavailable {
-			stream := [2]string{f.VHost, f.Stream}
-			if _, known := at[stream]; !known {
-				at[stream] = len(found)
-				found = append(found, Problem{
-					Kind: MessagesUnavailable, Cause: f.Condition, Groups: []uint64{g.ID},
-					Summary: fmt.Sprintf("No replica can serve some messages of stream '%s' in vhost '%s', from offset %d in the file %s",
-						f.Stream, f.VHost, f.firstOffset(), f.File),
-				})
+			kind, summary := f.problem()
+			key := [3]string{kind, f.VHost, f.Stream}
+			if _, known := at[key]; !known {
+				at[key] = len(found)
+				found = append(found, Problem{Kind: kind, Cause: f.Condition, Groups: []uint64{g.ID}, Summary: summary})
 			}
-			found[at[stream]].Files = append(found[at[stream]].Files, f)
+			found[at[key]].Files = append(found[at[key]].Files, f)
 		}
 	}
 	return found
+}
+
+func (f *UnavailableFile) problem() (kind, summary string) {
+	switch {
+	case f.LogEntry == 0:
+		return MessagesUnavailable, fmt.Sprintf(
+			"No replica can serve some messages of stream '%s' in vhost '%s', from offset %d in the file %s",
+			f.Stream, f.VHost, f.firstOffset(), f.File)
+	case f.Stream == "":
+		return EntriesUnavailable, fmt.Sprintf("No replica can serve some retained MQTT messages in vhost '%s'", f.VHost)
+	}
+	return EntriesUnavailable, fmt.Sprintf("No replica can serve some messages of queue '%s' in vhost '%s'", f.Stream, f.VHost)
 }
 
 func (f *UnavailableFile) firstOffset() uint64 {
@@ -95,6 +109,9 @@ func (c *Cluster) HideStreams(visible []string) {
 	for i := range c.Problems {
 		if p := &c.Problems[i]; len(p.Files) > 0 && !slices.Contains(visible, p.Files[0].VHost) {
 			p.Summary, p.Files = "No replica can serve some messages of a stream in another virtual host", nil
+			if p.Kind == EntriesUnavailable {
+				p.Summary = "No replica can serve some messages in another virtual host"
+			}
 		}
 	}
 }

@@ -164,6 +164,8 @@ func (g *Group) status() (status, reason string) {
 		return GroupNoLeader, "no responding node leads the group"
 	case first(func(r Replica) bool { return r.Reason.Cause == Corrupt }):
 		return GroupDamaged, reason
+	case len(g.Unavailable) > 0 && g.Unavailable[0].LogEntry != 0:
+		return GroupDamaged, fmt.Sprint("no responding node has an intact copy of log entry ", g.Unavailable[0].LogEntry)
 	case len(g.Unavailable) > 0:
 		return GroupDamaged, "no responding node has an intact copy of the stream segment file " + g.Unavailable[0].File
 	case first(func(r Replica) bool { return r.State == Degraded && !behind(r) }):

@@ -24,6 +24,7 @@ const (
 	SecondCluster      = "second_cluster"
 
 	MessagesUnavailable = "stream_messages_unavailable"
+	EntriesUnavailable  = "log_messages_unavailable"
 	FilesSetAside       = "stream_files_set_aside"
 )
 
@@ -40,7 +41,7 @@ type Problem struct {
 	Groups []uint64 // the affected queue groups
 	Meta   bool     // whether the meta group is affected
 
-	Files []UnavailableFile // of one stream
+	Files []UnavailableFile // of one stream or queue
 }
 
 // NotServing returns the problem of a node that does not accept clients for the given reason.

@@ -31,6 +31,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/dataloss"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
+	"github.com/warrenmq/warren/internal/health"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -84,6 +85,9 @@ type Replica struct {
 	Closed    <-chan struct{}
 	Logger    *slog.Logger
 	Repairs   bool // whether the replica repairs its data from other replicas
+
+	// GiveUpEntries, if set, does for a queue's log entries what Archive.GiveUp does for segment files.
+	GiveUpEntries func(ctx context.Context, id queue.ID, confirm bool) ([]health.UnavailableFile, error)
 }
 
 // Archive writes, reads, repairs and deletes the segment files of one replica.

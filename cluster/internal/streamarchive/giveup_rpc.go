@@ -55,7 +55,12 @@ func (n *Node) giveUpOn(ctx context.Context, node string, request *pb.SegmentGiv
 		if !open {
 			return nil, errNotLeader
 		}
-		return a.GiveUp(ctx, queue.ID(request.Queue), request.Confirm)
+		files, err := a.GiveUp(ctx, queue.ID(request.Queue), request.Confirm)
+		if err != nil || a.GiveUpEntries == nil {
+			return files, err
+		}
+		entries, err := a.GiveUpEntries(ctx, queue.ID(request.Queue), request.Confirm)
+		return append(files, entries...), err
 	}
 	conn, err := n.cfg.Conn(node)
 	if err != nil {

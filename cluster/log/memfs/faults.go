@@ -113,6 +113,15 @@ func (d *FS) Spoil(name string, off int64) error {
 	return nil
 }
 
+// Unspoil undoes every Spoil, like a disk that recovers from a temporary fault.
+func (d *FS) Unspoil() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range d.names {
+		n.bad = nil
+	}
+}
+
 // Cut shortens a file, durably.
 func (d *FS) Cut(name string, size int64) error {
 	d.mu.Lock()

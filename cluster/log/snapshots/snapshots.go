@@ -117,7 +117,8 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 }
 
 // classifyError distinguishes permanent corruption from temporary read errors. A lack of file descriptors, memory or permission counts as
-// temporary.
+// temporary. A bad sector counts as corruption, because a resynchronization fixes it. The error then also wraps syscall.EIO, so that the
+// caller can try again instead.
 func classifyError(id string, err error) error {
 	errno, refused := errors.AsType[syscall.Errno](err)
 	if refused && errno != syscall.EIO && errno != syscall.ENOENT {

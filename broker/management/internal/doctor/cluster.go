@@ -72,6 +72,8 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 		f.Remedy = "Do not stop another node. Resolve the other findings, and let the replicas catch up. Use at least 3 nodes and 3 replicas."
 	case health.MessagesUnavailable:
 		explainUnavailable(f, p.Files)
+	case health.EntriesUnavailable:
+		explainEntries(f, p.Files)
 	case health.FilesSetAside:
 		explainSetAside(f, c.Health.Node(p.Node).Report)
 	case health.SecondCluster:

@@ -19,11 +19,33 @@ func explainUnavailable(f *Finding, files []health.UnavailableFile) {
 	f.Severity, f.Evidence = Critical, []string{"Consumers wait when they reach these messages. Publishers are not affected."}
 	f.Remedy = "Put an intact copy of each file into log/streams in the data directory of any replica, under the same name. " +
 		"No restart is needed. To continue without the messages, run warrenctl give_up_stream_messages with the stream's name."
+	addFiles(f, files, func(file *health.UnavailableFile) string {
+		return fmt.Sprintf("at offsets %s in %s: %s", file.OffsetsText(), file.File, fileConditions[file.Condition])
+	})
+}
+
+var entryConditions = map[string]string{
+	health.FileUnreadable: "a node cannot read its copy, which may be intact",
+	health.FileCorrupt:    "every responding node's copy is corrupt",
+}
+
+// explainEntries describes the log entries of one queue. The list is empty if the caller may not see the queue.
+func explainEntries(f *Finding, entries []health.UnavailableFile) {
+	f.Severity = Critical
+	f.Evidence = []string{"Consumers wait when they reach these messages. The other queues of the queue group may be interrupted too."}
+	f.Remedy = "Check the replicas' disks. Warren reads every copy again each second. " +
+		"To continue without the messages, run warrenctl give_up_messages with the queue's name."
+	addFiles(f, entries, func(entry *health.UnavailableFile) string {
+		return fmt.Sprintf("in log entry %d: %s", entry.LogEntry, entryConditions[entry.Condition])
+	})
+}
+
+// addFiles adds a line of evidence for each file. The function describe says where the messages are, and why they cannot be read.
+func addFiles(f *Finding, files []health.UnavailableFile, describe func(*health.UnavailableFile) string) {
 	var waitingFor []string
 	for _, file := range files {
 		f.VHost, f.Queue, waitingFor = file.VHost, file.Stream, append(waitingFor, file.WaitingFor...)
-		text := fmt.Sprintf("%s at offsets %s in %s: %s.",
-			count(file.Messages, "message"), file.OffsetsText(), file.File, fileConditions[file.Condition])
+		text := count(file.Messages, "message") + " " + describe(&file) + "."
 		if file.GiveUpAt != 0 {
 			text += " Warren gives them up at " + time.UnixMilli(file.GiveUpAt).UTC().Format(time.RFC3339) + "."
 		}

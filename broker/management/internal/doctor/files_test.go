@@ -8,6 +8,25 @@ import (
 	"github.com/warrenmq/warren/internal/health"
 )
 
+func TestFindingsAboutLogEntries(t *testing.T) {
+	entry := health.UnavailableFile{VHost: "v", Stream: "orders", LogEntry: 7, Messages: 2, Condition: health.FileUnreadable}
+	replicas := []health.ReplicaFacts{{Node: "n1", Reported: true, Voter: true}}
+	c := health.Assess(&health.Facts{
+		Nodes:  []health.NodeFacts{{Name: "n1", Contact: health.Responded, Report: &health.Report{}}},
+		Meta:   health.GroupFacts{Replicas: replicas},
+		Groups: []health.GroupFacts{{ID: 1, Leader: "n1", Size: 1, Replicas: replicas, Unavailable: []health.UnavailableFile{entry}}},
+	})
+	found := Diagnose(&Facts{Cluster: Cluster{Health: *c}}).Findings
+	if len(found) != 1 || found[0].Kind != health.EntriesUnavailable || found[0].Severity != Critical || found[0].Queue != "orders" ||
+		!strings.Contains(fmt.Sprint(found), "2 messages in log entry 7: a node cannot read") || c.Groups[0].Status != health.GroupDamaged {
+		t.Fatalf("the group is %s, and the findings are %+v", c.Groups[0].Status, found)
+	}
+	c.HideStreams([]string{"other"})
+	if text := fmt.Sprint(Diagnose(&Facts{Cluster: Cluster{Health: *c}}).Findings, c.Reasons()); strings.Contains(text, "orders") {
+		t.Errorf("a user of another virtual host sees %s", text)
+	}
+}
+
 func TestFindingsAboutStreamFiles(t *testing.T) {
 	cut := health.UnavailableFile{VHost: "v", Stream: "orders", File: "cut.stream", Condition: health.FileCorrupt, GiveUpAt: 1000}
 	cut.Add(4, 4, 1)

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/internal/health"
 )
 
-// Unavailable lists and gives up the messages of a stream that no replica can serve.
+// Unavailable lists and gives up the messages of a stream or queue that no replica can serve.
 type Unavailable struct {
 	Defs   api.Catalog
 	Audit  *auditlog.Log
@@ -33,9 +33,12 @@ func (s *Unavailable) Routes() []api.Route {
 }
 
 func (s *Unavailable) serve(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	q, err := findStream(s.Defs, p)
+	q, err := s.Defs.FindQueue(p)
 	if err != nil {
 		return err
+	}
+	if q.Group == 0 { // a transient queue has neither log entries nor segment files
+		return api.Reply(w, []health.UnavailableFile{})
 	}
 	confirm := r.Method == http.MethodPost
 	files, err := s.GiveUp(api.LiftLimits(w, r), q.Group, q.ID, confirm) // the leader reads every corrupt copy once more

@@ -54,6 +54,7 @@ const labels = {
   no_failure_tolerance: ["warn", "No failure tolerance"],
   clock_skew: ["warn", "Clock skew"],
   stream_messages_unavailable: ["bad", "Stream messages unavailable"],
+  log_messages_unavailable: ["bad", "Messages unavailable"],
   stream_files_set_aside: ["warn", "Stream files set aside"],
 };
 
