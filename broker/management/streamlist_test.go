@@ -176,7 +176,8 @@ func TestUnbindingAStreamFollowsTopicPermissions(t *testing.T) {
 	for _, key := range []string{"eu.paid", "us.paid"} {
 		w.apply(topology.Bind{Binding: topology.Binding{VHost: "/", Source: "amq.topic", Destination: "s", RoutingKey: key}})
 	}
-	if err := w.SetTopicPermission(t.Context(), auth.TopicPermission{User: "u", VHost: "/", Exchange: "amq.topic", Read: "^eu"}); err != nil {
+	onlyEU := auth.TopicPermission{User: "u", VHost: "/", Exchange: "amq.topic", Read: "^eu"}
+	if err := w.SetTopicPermission(t.Context(), onlyEU); err != nil {
 		t.Fatal(err)
 	}
 	const want = `"unbind_refused":[{"source":"amq.topic","routing_key":"us.paid"}]`

@@ -890,6 +890,35 @@ await test("a_rebalance_ends_the_choice_of_a_leader", async () => {
   await chosen.waitFor({ state: "detached" });
 });
 
+await test("a_super_stream_is_added_and_its_offset_is_reset", async () => {
+  await goto("streams");
+  await page.getByRole("button", { name: "Add a stream" }).click();
+  await dialog.getByLabel("Virtual host").selectOption("/");
+  await dialog.getByLabel("Name").fill("taxes");
+  await dialog.getByLabel("Partitions").fill("1");
+  await agree("Add");
+  const connection = await client("auditor");
+  const channel = await connection.createChannel();
+  await channel.prefetch(1);
+  channel.publish("taxes", "0", Buffer.from("m"));
+  channel.ack(await new Promise((got) => channel.consume("taxes-0", got, { arguments: { "x-stream-offset": "first", "x-stream-consumer-name": "auditor" } })));
+  const offsets = async () => (await api("GET", "warren/streams/%2F/taxes-0/offsets")).map((c) => c.offset).join();
+  await settles(async () => (await offsets()) !== "0" && "the offset is not stored");
+  await connection.close();
+  await goto("streams/%2F/taxes-0");
+  for (const [action, left] of [["Reset", "-1"], ["Delete", ""]]) {
+    await page.getByRole("row", { name: /^auditor / }).getByRole("button", { name: action }).click();
+    await confirm("auditor", action);
+    if ((await offsets()) !== left) throw new Error(`after ${action}, the stored offsets are "${await offsets()}"`);
+  }
+  await page.getByRole("link", { name: "taxes", exact: true }).click();
+  await page.getByRole("link", { name: "View the exchange" }).waitFor();
+  await page.getByRole("button", { name: "Delete" }).click();
+  await confirm("taxes", "Delete");
+  await see("No streams.");
+  complaints.splice(0, Infinity, ...complaints.filter((c) => !c.includes("404"))); // a poll can overlap with the deletion
+});
+
 await test("a_queue_gets_another_replica_and_loses_it", async () => {
   await api("PUT", "queues/%2F/lonely", { durable: true, arguments: { "x-queue-type": "quorum", "x-quorum-initial-group-size": 1 } });
   await goto("queues/%2F/lonely?tab=replicas");
