@@ -132,6 +132,11 @@ func (d *Definitions) Apply(ctx context.Context, c topology.Command) (topology.R
 		return d.declareExchange(ctx, c)
 	case topology.CreateSuperStream:
 		return d.createSuperStream(ctx, c)
+	case topology.BindPartitions:
+		if err := d.AwaitExchangeCleanup(ctx, c.Declare.Exchange.VHost, c.Declare.Exchange.Name); err != nil {
+			return topology.Result{}, err
+		}
+		return d.apply(ctx, c)
 	case topology.Bind:
 		return d.bind(ctx, c)
 	default:

@@ -40,6 +40,7 @@ const (
 	kindOrderBindings
 	kindCreateSuperStream
 	kindDeleteSuperStream
+	kindBindPartitions
 )
 
 // EncodeCommand encodes a command for the meta group's log: a version byte, the kind, and the fields in order. Argument
@@ -122,6 +123,8 @@ func EncodeCommand(c Command) []byte {
 		w.createSuperStream(c)
 	case DeleteSuperStream:
 		w.deleteSuperStream(c)
+	case BindPartitions:
+		w.bindPartitions(c)
 	case Unbind:
 		w.begin(kindUnbind, c.Binding.VHost)
 		w.binding(&c.Binding)
@@ -201,6 +204,8 @@ func (r *reader) command() Command {
 		return r.createSuperStream()
 	case kindDeleteSuperStream:
 		return r.deleteSuperStream()
+	case kindBindPartitions:
+		return r.bindPartitions()
 	case kindUnbind:
 		return Unbind{Binding: r.binding(r.string()), Connection: r.string()}
 	default:

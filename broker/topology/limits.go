@@ -27,6 +27,9 @@ func (l Limits) Attach(c Command) Command {
 	case DeclareQueue:
 		c.Max = l.Queues
 		return c
+	case BindPartitions:
+		c.Declare.Max = l.Exchanges
+		return c
 	case CreateSuperStream:
 		c.Limits = Limits{Exchanges: l.Exchanges, Queues: l.Queues}
 		return c

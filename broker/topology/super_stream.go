@@ -2,6 +2,7 @@ package topology
 
 import (
 	"math"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
@@ -68,24 +69,34 @@ func (t *Topology) createSuperStream(c CreateSuperStream) (Result, error) {
 			return Result{Queue: q}, nil
 		}
 	}
-	var changes []Change
-	serial, lastID := t.serial, t.lastID
-	for _, step := range c.Steps() {
-		r, err := t.Apply(step)
-		if err != nil {
-			t.removeAdded(changes)
-			t.serial, t.lastID = serial, lastID
-			return Result{}, err
-		}
-		changes = append(changes, r.Changes...)
+	changes, err := t.applyAll(c.Steps())
+	if err != nil {
+		return Result{}, err
 	}
 	return Result{Exchange: t.Exchange(c.VHost, c.Name), Created: true, Changes: changes}, nil
 }
 
-// removeAdded removes the exchanges and queues that the changes have added, with their bindings.
+// applyAll applies commands that only add exchanges, queues and bindings. If one fails, it undoes the others.
+func (t *Topology) applyAll(steps []Command) (changes []Change, err error) {
+	serial, lastID := t.serial, t.lastID
+	for _, step := range steps {
+		r, err := t.Apply(step)
+		if err != nil {
+			t.removeAdded(changes)
+			t.serial, t.lastID = serial, lastID
+			return nil, err
+		}
+		changes = append(changes, r.Changes...)
+	}
+	return changes, nil
+}
+
+// removeAdded removes the exchanges, queues and bindings that the changes have added.
 func (t *Topology) removeAdded(changes []Change) {
-	for _, c := range changes {
+	for _, c := range slices.Backward(changes) {
 		switch c.Kind {
+		case BindingAdded:
+			t.vhosts[c.VHost].bindings.remove(c.Binding)
 		case ExchangeAdded:
 			t.removeExchange(t.vhosts[c.VHost], c.Exchange, nil)
 		case QueueAdded:

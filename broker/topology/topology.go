@@ -172,6 +172,8 @@ func (t *Topology) Apply(c Command) (Result, error) {
 		return t.createSuperStream(c)
 	case DeleteSuperStream:
 		return t.deleteSuperStream(c)
+	case BindPartitions:
+		return t.bindPartitions(c)
 	case Unbind:
 		return t.unbind(c)
 	default:

@@ -20,6 +20,8 @@ type plan struct {
 	queues      []restore.Queue
 	passes      [][]restore.Queue // the queues, grouped by load pass
 	complete    int               // number of queues restored by an earlier attempt
+
+	deletedFirst int // number of deletions that must be complete before the others begin
 }
 
 // cluster is the current state of the cluster that the backup is restored into.
@@ -68,6 +70,7 @@ func makePlan(opts Options, saved export, queues []restore.Queue, c cluster) pla
 	for _, d := range needed {
 		p.addNeeded(d)
 	}
+	p.replaceSuperStreams()
 	p.keepBindings()
 	p.checkEffects()
 	p.planRings()

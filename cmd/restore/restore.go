@@ -204,26 +204,21 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	if err := r.pauseShovels(ctx); err != nil {
 		return err
 	}
-	if len(p.deletions) > 0 {
-		report, err := r.step(ctx, "delete", p.deletions)
-		if err != nil {
-			return err
-		}
-		for _, q := range report.Queues {
-			if q.State == restore.Failed {
-				return fmt.Errorf("cannot delete %v: %s", q.Name, q.Reason)
-			}
-		}
-		r.result.Replaced = len(p.deletions)
+	if err := r.delete(ctx, p.deletions[:p.deletedFirst]); err != nil {
+		return err
 	}
-	if err := r.importDefinitions(ctx, p.definitions); err != nil {
+	if err := r.delete(ctx, p.deletions[p.deletedFirst:]); err != nil {
+		return err
+	}
+	beforeBegin, afterBegin := p.imports()
+	if err := r.importDefinitions(ctx, beforeBegin); err != nil {
 		return err
 	}
 	if _, err := r.step(ctx, "begin", p.queues); err != nil {
 		return err
 	}
 	// Import the bindings before the messages. A restored message may expire at once, and its dead-letter route must exist by then.
-	if err := r.importDefinitions(ctx, p.bindings); err != nil {
+	if err := r.importDefinitions(ctx, afterBegin); err != nil {
 		return err
 	}
 	// Load the shovel and federation checkpoints before the queue upload, which is slow and most likely to be interrupted. If the user then
@@ -247,6 +242,24 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 		}
 		r.Warn(fmt.Sprintf("user %q now has the password and tags from the backup", r.User))
 	}
+	return nil
+}
+
+// delete deletes queues and exchanges that the restore replaces.
+func (r *run) delete(ctx context.Context, objects []restore.Queue) error {
+	if len(objects) == 0 {
+		return nil
+	}
+	report, err := r.step(ctx, "delete", objects)
+	if err != nil {
+		return err
+	}
+	for _, q := range report.Queues {
+		if q.State == restore.Failed {
+			return fmt.Errorf("cannot delete %v: %s", q.Name, q.Reason)
+		}
+	}
+	r.result.Replaced += len(objects)
 	return nil
 }
 

@@ -64,6 +64,8 @@ type importer struct {
 	file definitionsFile
 	full map[string]string // maps a vhost to an error text if the import would exceed its queue limit
 
+	superStreams *superStreams
+
 	mu     sync.Mutex
 	report ImportReport
 	failed map[objectID]bool
@@ -109,6 +111,7 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 		return err
 	}
 	i.warnOfUnread()
+	i.superStreams = i.findSuperStreams()
 	list := func(category string) func() []entry {
 		return func() []entry { return i.entries(category) }
 	}
@@ -122,7 +125,8 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 		{list("parameters"), 1, i.parameter},
 		{i.queues, maxConcurrency, i.queue},
 		{func() []entry { return i.limits }, 1, i.setParameter},
-		{list("bindings"), maxConcurrency, i.binding},
+		{i.superStreams.claim, maxConcurrency, i.superStreams.add},
+		{func() []entry { return i.superStreams.bindings }, maxConcurrency, i.binding},
 		{i.ringEntries, maxConcurrency, i.reorder},
 		{func() []entry { return i.links }, 1, i.setParameter},
 		{list("topic_permissions"), maxConcurrency, i.topicPermission},

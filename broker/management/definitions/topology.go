@@ -117,6 +117,9 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 	if old != nil {
 		return i.redeclareExchange(ctx, e, c)
 	}
+	if i.superStreams.postpone(e, c) {
+		return errDeferred
+	}
 	return i.declare(ctx, c)
 }
 
@@ -234,31 +237,38 @@ func (i *importer) declareQueue(ctx context.Context, e entry, q topology.Queue) 
 	return result, err
 }
 
-func (i *importer) binding(ctx context.Context, e entry) error {
+// parseBinding validates a binding. Its source is "" if it is an implicit binding of the default exchange.
+func (i *importer) parseBinding(e entry) (b topology.Binding, err error) {
 	vhost, err := i.requireVHost(e)
 	if err != nil {
-		return err
+		return b, err
 	}
 	text, err := e.Strings("source", "destination", "destination_type")
 	if err != nil {
-		return err
+		return b, err
 	}
 	if text[2] != "queue" && text[2] != "exchange" {
-		return spec.Invalid(fmt.Sprintf(`destination_type should be "queue" or "exchange", actually was %q`, text[2]))
+		return b, spec.Invalid(fmt.Sprintf(`destination_type should be "queue" or "exchange", actually was %q`, text[2]))
 	}
 	args, err := e.takeArguments()
 	if err != nil {
-		return err
+		return b, err
 	}
 	b, reason := spec.Binding(topology.Binding{VHost: vhost, Source: text[0], Destination: text[1], ToExchange: text[2] == "exchange"}, e.Object)
-	if reason != "" || b.Source == "" { // bindings from the default exchange are implicit, so skip them (Invalid("") is nil)
-		return spec.Invalid(reason)
+	if reason != "" || b.Source == "" {
+		return b, spec.Invalid(reason) // Invalid("") is nil
 	}
 	b.Arguments = args
 	i.warn(e, arguments.Binding.Warnings(args)...)
-	if err := i.noteOrder(e, b); err != nil {
+	return b, i.noteOrder(e, b)
+}
+
+func (i *importer) binding(ctx context.Context, e entry) error {
+	b, err := i.parseBinding(e)
+	if err != nil || b.Source == "" {
 		return err
 	}
+	vhost := b.VHost
 	var bound, hasSource, hasDestination, temporary bool
 	i.cfg.Topology.View(func(t *topology.Topology) {
 		bound, hasSource = t.Bound(&b), t.Exchange(vhost, b.Source) != nil

@@ -182,6 +182,12 @@ func growthOf(t *topology.Topology, c topology.Command) growth {
 			}
 			return total
 		}
+	case topology.BindPartitions:
+		total := growth{vhost: c.Declare.Exchange.VHost, object: "super stream"}
+		for _, step := range c.Steps() {
+			total.bytes += growthOf(t, step).bytes
+		}
+		return total
 	case topology.Bind:
 		if b := &c.Binding; !t.Bound(b) {
 			return growth{b.VHost, "binding", bindingBytes(b)}
