@@ -119,7 +119,7 @@ func Classify(err error) *Error {
 	case errors.Is(err, leader.ErrNotEmpty):
 		kind, text = PreconditionFailed, resource(err)+" not empty"
 	case errors.Is(err, leader.ErrStreamLoading):
-		text = resource(err) + " is being restored or copied; try again afterward"
+		text = resource(err) + " is being restored or copied; try again when warrenctl restore or migrate has finished"
 	case errors.Is(err, leader.ErrUnavailable), errors.Is(err, leader.ErrNotLeading), errors.Is(err, context.DeadlineExceeded):
 		text = "failed to perform operation on " + resource(err) + " due to timeout"
 	}

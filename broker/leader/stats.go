@@ -38,6 +38,7 @@ type Figures struct {
 	DeduplicationIDs uint64 // the number of IDs in the queue's deduplication windows
 
 	RestoreIncomplete bool `json:",omitempty"` // a restore has begun and is not complete
+	Copying           bool `json:",omitempty"` // see queue.Queue.Copying
 
 	// The publish times of the oldest ready and the oldest unacknowledged message, or zero if there is none.
 	OldestReady, OldestUnacked time.Time
@@ -119,7 +120,7 @@ func (t *statistics) of(sq *queue.Queue) Figures {
 	}
 	f.Duplicates, f.DeduplicationIDs = sq.Duplicates(), sq.DeduplicationIDs()
 	f.RestoreIncomplete = sq.RestoreProgress().Backup != 0 && !sq.RestoreProgress().Complete
-	f.GroupKey, f.IsStream = sq.Settings().GroupKey, sq.Settings().Stream
+	f.GroupKey, f.IsStream, f.Copying = sq.Settings().GroupKey, sq.Settings().Stream, sq.Copying()
 	q := t.queues[f.Queue]
 	if q == nil {
 		return f
@@ -161,7 +162,7 @@ const (
 // idle reports whether the queue has no statistics worth listing.
 func (f *Figures) idle() bool {
 	return f.Published == 0 && f.DeduplicationIDs == 0 && f.Consumers == 0 && f.DeadLetters == 0 && f.Scheduled == 0 &&
-		!f.RestoreIncomplete && (f.Ledger == nil || f.Ledger.Counts == nil)
+		!f.RestoreIncomplete && !f.Copying && (f.Ledger == nil || f.Ledger.Counts == nil)
 }
 
 func ledgerOf(s *queue.State, sq *queue.Queue) *queue.Ledger {

@@ -101,7 +101,8 @@ var (
 	// ErrStreamLimit means that a stream or a node has reached a limit on stored offsets or on members of consumer groups.
 	ErrStreamLimit = errors.New("limit reached")
 	// ErrStreamLoading means that a stream's end, stored offsets and publishing IDs are not known yet. It wraps ErrUnavailable.
-	ErrStreamLoading = fmt.Errorf("%w: the stream is being restored or copied; try again later, or resume the restore", ErrUnavailable)
+	ErrStreamLoading = fmt.Errorf("%w: the stream is being restored or copied; try again later, resume the restore or the migration, "+
+		"or abandon a copy with warrenctl finish_stream_copy", ErrUnavailable)
 	// ErrNoConsumerGroup means that a stream has no consumer group with the given name.
 	ErrNoConsumerGroup = errors.New("no such consumer group")
 )

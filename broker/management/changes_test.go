@@ -34,6 +34,8 @@ var exampleBodies = map[string]string{
 	"POST /api/login":                                             "username=u&password=p",
 	"POST /api/warren/authenticate":                               `{"username":"u","password":"p"}`,
 	"POST /api/warren/restore/":                                   `{"backup":"1","level":3,"queues":[{"vhost":"/","name":"led"}]}`,
+	"POST /api/warren/restore/begin-copy":                         `{"backup":"1","queues":[{"vhost":"/","name":"s"}]}`,
+	"POST /api/warren/restore/finish-copy":                        `{"queues":[{"vhost":"/","name":"s"}]}`,
 	"PUT /api/global-parameters/":                                 `{"value":1}`,
 	"PUT /api/parameters/":                                        `{"value":{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}}`,
 	"PUT /api/policies/":                                          `{"pattern":"^q","definition":{"max-length":5}}`,

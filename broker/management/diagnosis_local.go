@@ -83,6 +83,7 @@ func (s *stuckAPI) suspects(ctx context.Context, req *nodequery.Request, second 
 	letters := all.values(func(b *backlog) (uint64, bool) { return b.deadLetters, true })
 	growth := column(observe.Column{Kind: observe.AverageRate, Samples: stats.Range{Last: second, Step: doctor.Window / 3, Count: 2}})
 	ids = s.worstQueues(column(observe.Column{Kind: observe.RecentLosses}), req)
+	ids = append(ids, s.worstQueues(all.values(func(b *backlog) (uint64, bool) { return 1, b.copying }), req)...)
 	for _, values := range [][]leader.Value{consumed, unconsumed, growth, letters} {
 		ids = append(ids, s.worstQueues(s.withoutStreams(values), req)...)
 	}
@@ -143,7 +144,7 @@ func (s *stuckAPI) queueFacts(q *observe.Queue) (f doctor.Queue, deadLetters boo
 		return f, false
 	}
 	f = doctor.Queue{
-		VHost: def.VHost, Name: def.Name, Paused: def.Paused, Parks: parks(&settings, q.Ledger),
+		VHost: def.VHost, Name: def.Name, Paused: def.Paused, Copying: q.Copying, Parks: parks(&settings, q.Ledger),
 		Consumers: q.Consumers, Delayed: q.Delayed, Discarded: map[string]uint64{}, LostLetters: map[string]uint64{},
 	}
 	if !def.Stream() {
@@ -206,11 +207,11 @@ func (c *Channel) rate(name string) float64 {
 	return v
 }
 
-// backlog is the state of a queue that holds messages or dead letters.
+// backlog is the state of a queue that holds messages or dead letters, or is being copied.
 type backlog struct {
 	queue                       queue.ID
 	ready, unacked, deadLetters uint64
-	consumed                    bool
+	consumed, copying           bool
 }
 
 type backlogs []backlog
@@ -221,10 +222,10 @@ func scanBacklogs(ctx context.Context, o Observer) backlogs {
 	var mu sync.Mutex // an engine may still call the function after ctx has ended
 	var list backlogs
 	o.Values(ctx, false, func(_ uint64, f *leader.Figures) float64 {
-		if f.Ready+f.Unacked+f.DeadLetters > 0 {
+		if f.Ready+f.Unacked+f.DeadLetters > 0 || f.Copying {
 			mu.Lock()
 			defer mu.Unlock()
-			list = append(list, backlog{f.Queue, f.Ready, f.Unacked, f.DeadLetters, f.Consumers > 0})
+			list = append(list, backlog{f.Queue, f.Ready, f.Unacked, f.DeadLetters, f.Consumers > 0, f.Copying})
 		}
 		return 0
 	})

@@ -15,7 +15,7 @@ const SilenceKey = "silence-findings"
 var silenceable = []string{
 	"clients_refused", "consumer_rejecting", "consumers_not_acknowledging", "dead_letter_loop", "dead_letter_target_missing",
 	"dead_letters_accumulating", "dead_letters_pending", "deliveries_stalled", "link_failing", "messages_discarded", "messages_skipped",
-	"no_consumers", "publishes_refused", "queue_growing", "queue_paused", "redelivery_loop", "unroutable_messages",
+	"no_consumers", "publishes_refused", "queue_growing", "queue_paused", "redelivery_loop", "stream_copy_unfinished", "unroutable_messages",
 }
 
 var silenceKey = key{operator: true, level: level.Fifth, check: func(v any) string {

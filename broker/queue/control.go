@@ -78,6 +78,8 @@ const (
 	tagGiveUpSegment = 60
 	tagReturnSegment = 61
 
+	tagMarkCopy = 70
+
 	commandBytes = 1 + 8 // minimum encoded size
 	rangeBytes   = 4
 	farGap       = 0xffff
@@ -330,6 +332,8 @@ func (r *reader) command() (Command, error) {
 		c = r.declarePublisher(q)
 	case tagRestoreTracking:
 		c = r.restoreTracking(q)
+	case tagMarkCopy:
+		c = MarkCopy{Queue: q, Copy: r.Uint64()}
 	case tagTx:
 		c = r.tx(uint64(q))
 	case tagRestore:

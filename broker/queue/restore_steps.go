@@ -6,16 +6,15 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
-	"github.com/warrenmq/warren/broker/queue/internal/restoring"
 	"github.com/warrenmq/warren/broker/queue/internal/tracking"
 )
 
 // StreamCopy turns a Restore into one step of copying a stream from another broker, which may still be appending to it. It requires level 4.
 //
 // Restore.Backup identifies the copy. The step covers the source's offsets from Restore.From up to, but not including, Restore.Next - 1.
-// Unlike the restore of a backup, a copy is never unfinished: each step is atomic, the next one may follow at any time, and the stream
-// accepts publishes in between. Messages keep their offsets until the stream has a message from elsewhere. From then on, they get later
-// offsets, and Offsets and Publishers are ignored, because they could make consumers skip messages or drop a publisher's new ones.
+// Each step is atomic, the next one may follow at any time, and the stream accepts publishes in between. Only MarkCopy says whether more
+// steps are expected. Messages keep their offsets until the stream has a message from elsewhere. From then on, they get later offsets, and
+// Offsets and Publishers are ignored, because they could make consumers skip messages or drop a publisher's new ones.
 type StreamCopy struct {
 	// The source's stored offsets and publishing IDs that changed during the step. They replace the stream's values, except for the ID of
 	// a publisher that has been declared on this stream.
@@ -59,7 +58,7 @@ func (s *State) copyStream(m moment, q *Queue, c *Restore) Result {
 		return Result{Status: Stale}
 	}
 	if p.Backup != c.Backup {
-		p = restoring.Record{Progress: RestoreProgress{Backup: c.Backup, Complete: true, Numbered: true}}
+		p = newCopyRecord(c.Backup)
 	}
 	n, ok := c.count()
 	switch {
@@ -82,14 +81,6 @@ func (s *State) copyStream(m moment, q *Queue, c *Restore) Result {
 		s.touch(q)
 		return n
 	})
-}
-
-// CopiedAt returns when a copy last stored messages, in Unix nanoseconds. It returns 0 unless the copy still keeps the source's offsets.
-func (q *Queue) CopiedAt() int64 {
-	if p := q.restoreRecord(); p.Numbered && q.next == p.Messages+1 {
-		return p.CopiedAt
-	}
-	return 0
 }
 
 func (q *Queue) copyTracking(c *StreamCopy) {

@@ -78,6 +78,7 @@ func (s *State) applyStreamCommand(m moment, c streamCommand) Result {
 //	store offsets    named values
 //	delete offset    name
 //	declare publisher reference and node as names, epoch u64, replaced generation u64
+//	mark copy        copy u64
 //	restore tracking backup u64, from u64, offsets and publishers as named values
 //	named values: count u32, each: name, value u64
 //	name: length u32 and bytes

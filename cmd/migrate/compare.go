@@ -70,6 +70,7 @@ func (m *Migration) compare(ctx context.Context, result *Result) error {
 		if err := m.reportRescued(j, &q); err != nil {
 			return err
 		}
+		m.finishCopy(ctx, j, &q)
 		before := j.record
 		if matches {
 			j.Duplicates, j.Unchecked, j.Interrupted, j.Ledger = q.Duplicates, false, false, nil

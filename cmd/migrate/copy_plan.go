@@ -135,6 +135,10 @@ func (m *Migration) chooseStreamProtocol(ctx context.Context, j *job) (err error
 func (m *Migration) describeCopy(j *job, existing listedQueue) {
 	m.Plan.add(Differs, j.String(), "is a stream, so its messages are copied and stay at the source; RabbitMQ does not reveal the filter values of "+
 		"stream protocol publishers, so filtering consumers get those copied messages only with match-unfiltered")
+	if !m.marksCopy(j) {
+		m.Plan.add(Differs, j.String(), "is not protected while it is copied, because Warren's upgrade is not finished; "+
+			"consumers that start before the migration is complete can skip messages")
+	}
 	if existing.Messages > 0 && !m.Plan.Resumed {
 		m.Plan.add(Differs, j.String(), "is not empty in Warren, so offsets change, and stored consumer offsets and publisher sequences are not migrated; "+
 			"messages that were copied with another state file are copied again")

@@ -144,6 +144,9 @@ func (m *Migration) Run(ctx context.Context) (result *Result, err error) {
 			j.expected = expectation{messages: j.Moved + j.listed.totals.all(), shared: j.listed.totals.Unacked.n > 0}
 		}
 	}
+	if err := m.beginFirstCopies(ctx); err != nil {
+		return nil, err
+	}
 	if err := m.createUser(ctx); err != nil {
 		return nil, err
 	}

@@ -18,7 +18,10 @@ var errSilentStream = errors.New("the source does not deliver its newest message
 // countStream sets j.source.messages to the number of stream messages not yet copied.
 func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 	if j.overStreamProtocol {
-		return copier{v.Migration, j}.count(ctx)
+		if err := (copier{v.Migration, j}).count(ctx); err != nil || (j.source.messages == 0 && !j.trackingLeft) {
+			return err
+		}
+		return v.beginCopy(ctx, j)
 	}
 	if j.problem == errSilentStream.Error() {
 		return errSilentStream // an earlier count already timed out on this stream, so do not wait again

@@ -5,6 +5,7 @@ package move
 import (
 	"bytes"
 	"compress/gzip"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -157,6 +158,10 @@ func TestMigrateStreamWithItsOffsets(t *testing.T) {
 		}
 	}
 	wantCopy()
+	var audit json.RawMessage
+	if check(t, warren.Request("GET", "warren/audit", "", &audit)); !bytes.Contains(audit, []byte("stream.copy_begun")) {
+		t.Errorf("the stream was not marked as being copied: %s", audit)
+	}
 	files, err := filepath.Glob(filepath.Join(warren.Nodes[0].Dir, "log", "streams", "*.stream"))
 	if err != nil || len(files) == 0 || len(files) > 5 {
 		t.Errorf("about 3 MiB became %d segment files (%v), want 1 to 5", len(files), err)

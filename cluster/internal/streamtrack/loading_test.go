@@ -53,17 +53,20 @@ func TestPositionsAreUnknownUntilARestoreIsComplete(t *testing.T) {
 	})
 }
 
-func TestPositionsAreUnknownWhileACopyStoresMessages(t *testing.T) {
+func TestPositionsAreUnknownUntilACopyIsFinished(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.check(f.create(f.t.Context(), stream))
+		f.apply(queue.EncodeCommands(queue.MarkCopy{Queue: stream, Copy: 1}))
+		f.expectLoading(true)
 		b, err := queue.NewCopyBuilder(stream, 1, 0, 10)
 		f.check(err)
 		f.check(b.Add(&queue.Message{TTL: queue.NoTTL}, queue.RestoreSpan{Seq: 5, At: 1}))
 		batch, err := b.SealCopy(queue.StreamCopy{})
 		f.check(err)
 		f.apply(batch)
+		time.Sleep(time.Hour)
 		f.expectLoading(true)
-		time.Sleep(copyQuietTime)
+		f.apply(queue.EncodeCommands(queue.MarkCopy{Queue: stream}))
 		f.expectLoading(false)
 		if bounds, err := f.Tracking.Bounds(f.t.Context(), stream); bounds.Last() != 5 || bounds.Next != 10 {
 			t.Errorf("bounds: %+v, %v", bounds, err)

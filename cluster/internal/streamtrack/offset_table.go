@@ -14,7 +14,6 @@ import (
 type offsetTable struct {
 	log   leader.Log
 	ended <-chan struct{}
-	clock leader.TimeSource
 
 	mu     sync.Mutex           // keeps each node's proposals in the order of their numbers
 	latest map[string]attemptID // by ServerID
@@ -102,10 +101,10 @@ func (t *offsetTable) read(r *pb.TrackingRequest, reply *pb.TrackingReply) {
 			reply.Value, reply.Found = q.Sequence(string(request.Declare))
 		case *pb.TrackingRequest_Bounds:
 			reply.First, reply.LastChunk, reply.Next = q.Bounds()
-			reply.Unused, reply.Loading = q.Unused(), loading(q, t.clock)
+			reply.Unused, reply.Loading = q.Unused(), loading(q)
 		case *pb.TrackingRequest_List:
 			reply.First, reply.LastChunk, reply.Next = q.Bounds()
-			reply.Unused, reply.Loading = q.Unused(), loading(q, t.clock)
+			reply.Unused, reply.Loading = q.Unused(), loading(q)
 			offsets, publishers = q.Offsets(), q.Publishers()
 		}
 	})

@@ -61,7 +61,7 @@ func (s *server) lead(ctx context.Context, group uint64, log leader.Log) {
 	wake := func(nodes []string) { s.groups.wakeNodes(group, nodes) }
 	l := &leadership{
 		id: rand.Uint64() | 1, log: log, ended: ctx.Done(),
-		offsets:    &offsetTable{log: log, ended: ctx.Done(), clock: s.cfg.Clock, latest: make(map[string]attemptID)},
+		offsets:    &offsetTable{log: log, ended: ctx.Done(), latest: make(map[string]attemptID)},
 		elections:  &elections{coordinator: streamgroup.NewCoordinator(time.Now(), inherited, s.cfg.Exited), wake: wake},
 		publishers: namedPublishers{cfg: s.cfg, log: log, ended: ctx.Done()},
 	}

@@ -44,6 +44,9 @@ func (f *Facts) outcomeFindings() (found, unproven []Finding) {
 			}
 		}
 		flows = append(flows, q.discards()...)
+		if q.Copying {
+			flows = append(flows, q.unfinishedCopy())
+		}
 	}
 	links, flows := linkFindings(f.Links, flows)
 	explainByTimeouts(flows, f.Refusals)

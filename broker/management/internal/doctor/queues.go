@@ -45,6 +45,7 @@ type Queue struct {
 	Oldest      time.Duration // age of the oldest message
 	Looping     uint64        // messages that were requeued at least LoopRequeues times
 	Paused      bool
+	Copying     bool // clients of the stream wait for warrenctl migrate
 	Parks       bool // messages are meant to wait without a consumer, as in a delay queue or an offline MQTT session
 	// DeadLettersOf is set for a dead-letter queue that was never consumed from. It names the queue in which the oldest message has failed.
 	DeadLettersOf string
@@ -57,7 +58,7 @@ type Queue struct {
 
 // Troubled reports whether the queue has a finding. It does not depend on the queue's clients, so they need to be gathered only if it does.
 func (q *Queue) Troubled() bool {
-	return len(q.Discarded)+len(q.LostLetters) > 0 || len(q.flowFindings(false)) > 0
+	return q.Copying || len(q.Discarded)+len(q.LostLetters) > 0 || len(q.flowFindings(false)) > 0
 }
 
 // increase returns how much a counter has grown in the given number of seconds. A counter that was reset has not grown.
@@ -142,6 +143,12 @@ func (q *Queue) finding(kind, predicate, remedy string, evidence ...string) Find
 		Kind: kind, Severity: Warning, VHost: q.VHost, Queue: q.Name, Summary: fmt.Sprintf("Queue %q in virtual host %q %s", q.Name, q.VHost, predicate),
 		Evidence: evidence, Publishers: busiest(q.PublishedBy), Consumers: busiest(q.ConsumedBy), Remedy: remedy,
 	}
+}
+
+func (q *Queue) unfinishedCopy() Finding {
+	return q.finding("stream_copy_unfinished", "is not completely copied from another broker",
+		"Let warrenctl migrate finish, or run it again. To abandon the copy and use the stream as it is, run warrenctl finish_stream_copy.",
+		"Clients cannot get the stream's end, stored offsets or publishing IDs until the copy is finished.")
 }
 
 // flowFindings returns the most specific reason for the queue's backlog, and reports dead letters that do not leave. busy means that the

@@ -40,6 +40,14 @@ func (s *Restore) Routes() []api.Route {
 			Handler: s.restoreStep(s.beginRestore), Selects: true, Response: restore.Report{},
 		},
 		{
+			Match: "POST /api/warren/restore/begin-copy", Tag: api.Administrator,
+			Handler: s.restoreStep(s.beginCopy), Selects: true, Response: restore.Report{},
+		},
+		{
+			Match: "POST /api/warren/restore/finish-copy", Tag: api.Administrator,
+			Handler: s.restoreStep(s.finishCopy), Selects: true, Response: restore.Report{},
+		},
+		{
 			Match: "POST " + RestoreMessagesPath, Tag: api.Administrator,
 			Handler: s.restoreMessages, Query: "overwrite copy_from continued", Response: restore.Report{},
 		},
@@ -102,6 +110,26 @@ func (s *Restore) beginRestore(r *http.Request, request restore.Request) (restor
 		s.Audit.Record(r, "restore.begin", "queues", len(report.Queues))
 	}
 	return report, err
+}
+
+func (s *Restore) beginCopy(r *http.Request, request restore.Request) (restore.Report, error) {
+	report, err := s.Restore.BeginCopy(r.Context(), request)
+	s.auditStreams(r, "stream.copy_begun", report)
+	return report, err
+}
+
+func (s *Restore) finishCopy(r *http.Request, request restore.Request) (restore.Report, error) {
+	report, err := s.Restore.FinishCopy(r.Context(), request)
+	s.auditStreams(r, "stream.copy_finished", report)
+	return report, err
+}
+
+func (s *Restore) auditStreams(r *http.Request, event string, report restore.Report) {
+	for _, q := range report.Queues {
+		if q.State != restore.Missing && q.State != restore.Failed {
+			s.Audit.Record(r, event, "vhost", q.VHost, "queue", q.Name.Name)
+		}
+	}
 }
 
 // restoreMessages loads the backup in the request's body.

@@ -28,6 +28,7 @@ type Record struct {
 	Progress
 	Delivered uint64 // sequence number of the last restored message that may have been delivered before the backup
 	CopiedAt  int64  // when a copy last stored messages, in Unix nanoseconds
+	Copying   bool   // a copy has begun and is not finished; needs level 5
 }
 
 // InProgress reports whether a restore has started and is not complete. The receiver may be nil.
@@ -38,7 +39,7 @@ func (p *Record) RejectsPublishes() bool { return p != nil && p.Numbered && !p.C
 
 // Start begins the restore of another backup. It keeps Delivered, because the queue may still hold messages of the previous one.
 func (p *Record) Start(backup uint64, numbered bool) {
-	p.Progress, p.CopiedAt = Progress{Backup: backup, Numbered: numbered}, 0
+	p.Progress, p.CopiedAt, p.Copying = Progress{Backup: backup, Numbered: numbered}, 0, false
 }
 
 // Expects reports whether the step at the given position of a backup is the next one to load.
@@ -57,7 +58,7 @@ func (p *Record) HasMessages(from, n uint64, last bool) bool {
 
 // Append encodes the record for a snapshot. It appends nothing if the receiver is nil.
 //
-//	backup u64, messages uv, complete u8, flags u8 (1: numbered, 2: counts), delivered uv,
+//	backup u64, messages uv, flags u8 (1: complete, 2: copying), flags u8 (1: numbered, 2: counts), delivered uv,
 //	[if counts: copied uv, dropped offsets uv, copied at zigzag uv]
 func (p *Record) Append(dst []byte) []byte {
 	if p == nil {
@@ -65,7 +66,7 @@ func (p *Record) Append(dst []byte) []byte {
 	}
 	dst = binary.AppendUvarint(binary.LittleEndian.AppendUint64(dst, p.Backup), p.Messages)
 	counts := p.Copied > 0 || p.DroppedOffsets > 0
-	dst = binary.AppendUvarint(AppendFlags(varint.AppendBool(dst, p.Complete), p.Numbered, counts), p.Delivered)
+	dst = binary.AppendUvarint(AppendFlags(AppendFlags(dst, p.Complete, p.Copying), p.Numbered, counts), p.Delivered)
 	if counts {
 		dst = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(dst, p.Copied), p.DroppedOffsets), p.CopiedAt)
 	}
@@ -74,7 +75,8 @@ func (p *Record) Append(dst []byte) []byte {
 
 // ReadRecord decodes the output of Append.
 func ReadRecord(r *varint.Reader) *Record {
-	p := &Record{Progress: Progress{Backup: r.Uint64(), Messages: r.Uvarint(), Complete: r.Bool()}}
+	p := &Record{Progress: Progress{Backup: r.Uint64(), Messages: r.Uvarint()}}
+	p.Complete, p.Copying = ReadFlags(r)
 	numbered, counts := ReadFlags(r)
 	p.Numbered, p.Delivered = numbered, r.Uvarint()
 	if counts {
