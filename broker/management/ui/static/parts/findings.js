@@ -63,6 +63,8 @@ export function Report({ of: report }) {
       ${silenced.map(show)}`}`;
 }
 
+const unavailableKinds = ["stream_messages_unavailable", "log_messages_unavailable"];
+
 /**
  * Returns the findings about a stream's messages that no replica can serve. Only monitoring users get them.
  * @param {string} vhost
@@ -70,7 +72,7 @@ export function Report({ of: report }) {
  * @returns {Finding[]}
  */
 export const unavailableMessages = (vhost, name) =>
-  (cluster.value.replication?.health?.findings ?? []).filter((/** @type {Finding} */ f) => f.kind === "stream_messages_unavailable" && f.vhost === vhost && f.queue === name);
+  (cluster.value.replication?.health?.findings ?? []).filter((/** @type {Finding} */ f) => unavailableKinds.includes(f.kind) && f.vhost === vhost && f.queue === name);
 
 /**
  * Shows a finding of any kind, from the fields that it has.
