@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/node"
 )
 
 // shrinking is a cluster whose nodes are being removed, with a publisher on a node that stays.
@@ -116,10 +118,29 @@ func splitOffMetaLeader(c *Cluster) (leader *Machine, others []*Machine) {
 	return c.Machines[i], slices.Delete(slices.Clone(c.Machines), i, i+1)
 }
 
-// The first node to go leads the meta group and serves the requests for its own removal.
+// fillSegmentFiles publishes n messages to the new stream "s", and waits until every node has segment files.
+func fillSegmentFiles(c *Cluster, through *Machine, n int) {
+	c.Connect("stream-setup", through).Must(&wire.QueueDeclare{Queue: "s", Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}})
+	p := c.Publisher("stream-publisher", through)
+	for _, body := range numbers(1, n) {
+		p.PublishTo("s", body)
+		time.Sleep(2 * time.Millisecond)
+	}
+	p.AwaitConfirms(time.Minute)
+	c.Await(30*time.Second, "every node has 4 segment files", func() bool {
+		return !slices.ContainsFunc(c.Machines, func(m *Machine) bool {
+			names, err := m.running().files.ReadDir("/data/log/streams")
+			return err != nil || len(names) < 4
+		})
+	})
+}
+
+// The first node to go leads the meta group and serves the requests for its own removal. Both nodes have stream segment files.
 func TestRemoveNodeShrinksToOneNode(t *testing.T) {
+	const streamed = 200
 	directed(t, func(t *testing.T, c *Cluster) {
 		leader, others := splitOffMetaLeader(c)
+		fillSegmentFiles(c, others[0], streamed)
 		s, process := newShrinking(t, c, others[0], leader), leader.running()
 		s.start(leader, leader)
 		s.await(leader, leader, "leaving")
@@ -134,6 +155,11 @@ func TestRemoveNodeShrinksToOneNode(t *testing.T) {
 		if s.longest > 2*time.Second {
 			t.Errorf("a confirm took %v", s.longest)
 		}
+		reader := readStream(c, "stream-reader", s.stays, "first", 1000)
+		if got := reader.Deliveries(streamed, 30*time.Second); got != strings.Join(numbers(1, streamed), " ") {
+			t.Errorf("the stream has %s", got)
+		}
+		reader.Abort()
 
 		leader.Start() // as a supervisor would
 		process = leader.running()
@@ -142,6 +168,8 @@ func TestRemoveNodeShrinksToOneNode(t *testing.T) {
 		if process.node != nil || !errors.Is(process.err, meta.ErrForgotten) {
 			t.Errorf("the removed node served clients again, or ended with %v", process.err)
 		}
+	}, func(c *Cluster) {
+		c.configure = func(cfg *node.Config) { cfg.World.SegmentLimits = group.SegmentLimits{Bytes: 100} }
 	})
 }
 
