@@ -17,7 +17,8 @@ var ErrLimit = errors.New("the backup exceeds a limit of the cluster")
 
 // checkLimits returns an error if the cluster would refuse to import the definitions of a plan.
 func (p *plan) checkLimits(c cluster) error {
-	for _, list := range [][]definition{p.definitions, p.bindings} {
+	before, after := p.imports()
+	for _, list := range [][]definition{before, after} {
 		file, err := encodeDefinitions(list)
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -36,5 +37,25 @@ func TestASuperStreamsExchangeIsDeletedFirstAndImportedWithItsBindings(t *testin
 		if got := fmt.Sprintf("%v %v, %s, %s", deleted[:p.deletedFirst], deleted[p.deletedFirst:], names(before), names(after)); got != c.want {
 			t.Errorf("%+v: got %q, want %q", c.opts, got, c.want)
 		}
+	}
+}
+
+func TestASuperStreamsExchangeCountsTowardTheSizeOfTheSecondImport(t *testing.T) {
+	exchanges, err := parseDefinitions([]byte(`{"exchanges": [{"vhost": "v", "name": "s", "type": "direct"}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	bindings, err := parseDefinitions([]byte(`{"bindings": [
+		{"vhost": "v", "source": "s", "destination": "s-0", "destination_type": "queue", "arguments": {"x-stream-partition-order": 0}}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := encodeDefinitions(bindings)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := plan{definitions: exchanges, bindings: bindings}
+	if err := p.checkLimits(cluster{maxImportBytes: int64(len(file))}); !errors.Is(err, ErrLimit) {
+		t.Errorf("with a limit that fits only the bindings: got %v, want %v", err, ErrLimit)
 	}
 }
