@@ -96,6 +96,23 @@ func TestUpdateAfterTheReadReplacesTheRetainedMessage(t *testing.T) {
 	})
 }
 
+// The newer value stands for one that the device has published through another node after a reconnect.
+func TestLateLiveMessageDoesNotReplaceANewerRetainedMessage(t *testing.T) {
+	forEachSubscriberKind(t, func(r *rig, connect packet.Connect, qos packet.Options) {
+		routed, read := make(chan error), make(chan error)
+		r.OnPublish = func(context.Context, *queue.Message) error { return <-routed }
+		r.afterEachRead(func() error { return <-read })
+		r.bindQueue("first")
+		r.connect(v5, mc.Clean("device")).send(retained(mc.Publish(1, "first", "x", 1)), retained(mc.Publish(2, "a", "old", 1)))
+		r.retain("a", "new", 1)
+		c := r.subscriber(v5, connect, "a", qos)
+		close(routed)
+		synctest.Wait()
+		close(read)
+		c.expectValues("old new*")
+	})
+}
+
 func TestReplayWaitsForValuesThatAreStoredButNotRouted(t *testing.T) {
 	forEachSubscriberKind(t, func(r *rig, connect packet.Connect, qos packet.Options) {
 		routed := make(chan error)

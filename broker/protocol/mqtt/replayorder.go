@@ -46,8 +46,8 @@ func (p *replayPage) checkOrder(s *search, result *mqttstate.RetainedPage) {
 
 // readInOrder reads a page, and waits until the live messages that must precede it are sent.
 //
-// Those live messages can overwrite the page with an outdated value, for example if a full queue refused the latest value. A page that they
-// have changed is therefore read once more after they are sent.
+// Those live messages can overwrite the page with an outdated value, for example if a full queue refused the latest value, or if they come
+// from a publisher's previous connection on another node. A page that they have changed is therefore read once more after they are sent.
 //
 // A page that was released during a long wait is also read again. If it then has newer values, it needs another wait. The hold limit grows
 // with each release, so that the page eventually outlasts the delay of a publisher that is always behind.
@@ -77,7 +77,7 @@ func (r *replay) readInOrder(ctx context.Context, memory *budget.Account) (*repl
 			return nil, err
 		}
 		r.box.mu.Lock()
-		final := again || !p.overtaken || (r.box.queue == nil && len(r.box.sources) == 0)
+		final := again || !p.overtaken
 		r.box.mu.Unlock()
 		if final {
 			return p, nil
