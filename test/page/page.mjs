@@ -692,8 +692,10 @@ await test("each_change_of_an_import_is_found", async () => {
     await page.keyboard.press("Enter");
   };
   await search("parameter.set");
-  await page.getByText(/^\d+ changes$/).first().click();
-  await page.getByText("site-240-").waitFor();
+  await settles(async () => { // the result of the search can replace a line that was just opened
+    await page.locator("details", { hasText: "site-240-" }).locator("summary").click();
+    return !(await page.getByText("site-240-").isVisible()) && "the line with site-240- does not open";
+  });
   await search("name=site-249-");
   await page.getByText(/^\d+ changes$/).waitFor({ state: "detached" });
   await page.getByRole("row", { name: /parameter\.set .*site-249-/ }).waitFor();
