@@ -23,6 +23,7 @@ const (
 	IDNATS     = "nats"
 	IDBefore   = "before"
 	IDWarren   = "warren"
+	IDFloor    = "floor" // not a broker: the least that a replicated commit costs (see package floor)
 )
 
 // BrokerIDs returns all broker IDs, in the order of the tables' columns.

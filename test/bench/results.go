@@ -19,8 +19,15 @@ type Result struct {
 	Workload string `json:"workload"` // name of the workload or curve
 	Setup    Setup  `json:"setup,omitempty"`
 	Clients  int    `json:"clients,omitempty"` // of a pattern
-	Round    int    `json:"round,omitempty"`
-	Error    string `json:"error,omitempty"` // if set, the measured values are invalid
+	Round    int    `json:"round,omitempty"`   // samples of one workload with the same round were taken one after the other
+	Error    string `json:"error,omitempty"`   // if set, the measured values are invalid
+
+	// Load on the machine that the sample did not cause, as fractions of all cores.
+	Steal  float64 `json:"steal,omitempty"`  // time that the hypervisor withheld
+	Others float64 `json:"others,omitempty"` // CPU time of other processes, including the clusters that should be idle
+	// Repeats is the number of extra attempts after a disturbed one. The sample is the least disturbed attempt.
+	Repeats   int  `json:"repeats,omitempty"`
+	Disturbed bool `json:"disturbed,omitempty"` // even that attempt was disturbed
 
 	X       int    `json:"x,omitempty"`       // the position on a curve
 	Stopped string `json:"stopped,omitempty"` // reason for ending the curve early at this point
@@ -30,7 +37,7 @@ type Result struct {
 	PerSec          float64       `json:"per_second"`           // confirms per second while publishing, or operations or declarations per second
 	DeliveredPerSec float64       `json:"delivered_per_second"` // measured only while the publishers run
 	Backlog         int64         `json:"backlog"`              // number of deliveries still owed for confirmed messages when publishing ends
-	P50             time.Duration `json:"p50_ns"`               // median latency from the intended send time to the confirm
+	P50             time.Duration `json:"p50_ns"`               // median latency from the intended send time to the confirm; for Latency, to the delivery
 	P99             time.Duration `json:"p99_ns"`
 	CPU             float64       `json:"cpu_us"`        // CPU microseconds of all nodes, divided by Count
 	ClientCPU       float64       `json:"client_cpu_us"` // CPU microseconds of the load generator, divided by Count
@@ -77,8 +84,11 @@ type Report struct {
 	Limits   Limits        `json:"limits"`
 	Delays   Delays        `json:"cloud_delays,omitzero"`
 	Brokers  []Broker      `json:"brokers"`
-	Rounds   int           `json:"rounds"`
-	Duration time.Duration `json:"duration_ns"`
+	Rounds   int           `json:"rounds"`      // samples per broker and workload
+	Duration time.Duration `json:"duration_ns"` // of a sample's load; twice as long for a saturated workload
+	// HeadlineRounds replaces Rounds, if it is larger, for the samples that a headline ratio compares.
+	HeadlineRounds int           `json:"headline_rounds,omitempty"`
+	Elapsed        time.Duration `json:"elapsed_ns,omitempty"` // of the whole run
 	// StepLimit is the time allowed to reach a curve's next point by adding queues, connections or messages.
 	StepLimit time.Duration `json:"step_limit_ns,omitempty"`
 	Samples   []Result      `json:"samples"`
@@ -87,6 +97,38 @@ type Report struct {
 // samples returns a broker's samples for a workload or curve, including failed samples.
 func (r *Report) samples(broker, workload string) []Result {
 	return slices.DeleteFunc(slices.Clone(r.Samples), func(s Result) bool { return s.Broker != broker || s.Workload != workload })
+}
+
+// Key identifies what a sample measured.
+type Key struct {
+	Workload string
+	Setup    Setup
+	Clients  int // of a pattern; otherwise 0
+}
+
+func (r Result) key() Key { return Key{r.Workload, r.Setup, r.Clients} }
+
+// samplesOf returns a broker's samples with the given key, including failed samples.
+func (r *Report) samplesOf(broker string, k Key) (samples []Result) {
+	for _, s := range r.Samples {
+		if s.Broker == broker && s.key() == k {
+			samples = append(samples, s)
+		}
+	}
+	return samples
+}
+
+// disturbances returns how many samples were repeated, and how many stayed disturbed.
+func (r *Report) disturbances() (repeated, disturbed int) {
+	for _, s := range r.Samples {
+		if s.Repeats > 0 {
+			repeated++
+		}
+		if s.Disturbed {
+			disturbed++
+		}
+	}
+	return repeated, disturbed
 }
 
 // Save writes the report to dir and returns the file's path. It atomically replaces an earlier copy of the same run.

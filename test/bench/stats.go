@@ -9,12 +9,13 @@ import (
 	"strconv"
 )
 
-// summary summarizes the samples of one metric.
+// summary summarizes the samples of one metric, or the ratios of paired samples.
 type summary struct {
-	median float64
-	spread float64 // (max - min) / 2, as a fraction of the median
-	valid  int
-	failed int
+	median    float64
+	low, high float64 // the smallest and the largest value
+	spread    float64 // (high - low) / 2, as a fraction of the median
+	valid     int
+	failed    int
 }
 
 func summarize(samples []Result, figure func(Result) float64) summary {
@@ -24,16 +25,40 @@ func summarize(samples []Result, figure func(Result) float64) summary {
 			values = append(values, figure(r))
 		}
 	}
+	s := summarizeValues(values)
+	s.failed = len(samples) - len(values)
+	return s
+}
+
+func summarizeValues(values []float64) summary {
 	n := len(values)
-	s := summary{valid: n, failed: len(samples) - n}
 	if n == 0 {
-		return s
+		return summary{}
 	}
-	slices.Sort(values)
-	if s.median = (values[(n-1)/2] + values[n/2]) / 2; s.median > 0 {
-		s.spread = (values[n-1] - values[0]) / 2 / s.median
+	values = slices.Sorted(slices.Values(values))
+	s := summary{median: (values[(n-1)/2] + values[n/2]) / 2, low: values[0], high: values[n-1], valid: n}
+	if s.median > 0 {
+		s.spread = (s.high - s.low) / 2 / s.median
 	}
 	return s
+}
+
+// pairedRatio summarizes the factors by which a broker is better than a reference, one for each round in which both have a valid sample.
+// The host's speed drifts, but the two samples of a round are seconds apart, so their ratio is steadier than the ratio of two medians.
+func (r *Report) pairedRatio(k Key, f figure, broker, reference string) summary {
+	references := map[int]float64{} // by round
+	for _, s := range r.samplesOf(reference, k) {
+		if s.Error == "" {
+			references[s.Round] = f.value(s)
+		}
+	}
+	var ratios []float64
+	for _, s := range r.samplesOf(broker, k) {
+		if s.Error == "" && f.value(s) > 0 && references[s.Round] > 0 {
+			ratios = append(ratios, f.advantage(f.value(s), references[s.Round]))
+		}
+	}
+	return summarizeValues(ratios)
 }
 
 func (s summary) String() string {

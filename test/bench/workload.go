@@ -11,6 +11,7 @@ import (
 type Workload struct {
 	Name         string // identifies the workload in flags and saved results
 	Kind         Kind
+	Setup        Setup
 	Protocol     Protocol
 	QoS          uint8 // MQTT QoS level; use 0 with Transient
 	Size         int   // bytes per message body
@@ -18,6 +19,8 @@ type Workload struct {
 	Publishers   int   // each publisher has its own connection
 	Routing      Routing
 	Transient    bool // use an exclusive queue, without confirms or acknowledgements
+	NoAck        bool // the consumer of a Latency workload does not acknowledge
+	OnNATS       bool // also measure NATS
 	Apart        bool // connect the publisher and the consumer to different followers of the queue
 	Window       int  // limit on unconfirmed messages per publisher; if Transient, limit on undelivered messages
 	Rate         int  // messages per second per publisher; 0 means as fast as the window allows
@@ -42,6 +45,7 @@ const (
 	IdleClients             // connect idle MQTT clients
 	Pattern                 // repeat an everyday operation
 	Stream                  // publish to or replay a stream over the stream protocol
+	Latency                 // publish one message at a time to a waiting consumer
 )
 
 const (
