@@ -115,9 +115,20 @@ func peakAboveIdle(samples []Result) float64 {
 	return float64(peak) / 1e6
 }
 
-func (r *Report) curveSection(curve string) string {
-	return fmt.Sprintf("![%s](%s)\n\n%s", curveTitles[curve].plot, imagePath(curve), r.CurveTable(curve))
+// PublishCurves updates only the curves of the reference page, and their plots. root is the repository's directory.
+func PublishCurves(root string, r *Report) error {
+	for _, curve := range Curves() {
+		if len(r.points(IDWarren, curve)) == 0 {
+			return fmt.Errorf("the curves run has no valid point of the %s curve on %s; publish a complete run", curve, IDWarren)
+		}
+	}
+	r = r.withoutBefore()
+	page, images := sections{}, map[string]string{}
+	page["curves"] = r.setup() + fmt.Sprintf("- **Samples:** 1 per point, with %g s of load. A broker has %g s to grow from one point to the next.\n",
+		r.Duration.Seconds(), r.StepLimit.Seconds())
+	for _, curve := range Curves() {
+		page[curve] = imageLink(curve, curveTitles[curve].plot) + "\n" + r.CurveTable(curve)
+		images[curve] = r.plot(curve).svg()
+	}
+	return write(root, map[string]sections{referencePage: page}, images)
 }
-
-// imagePath returns the path of a curve's plot, relative to the docs directory.
-func imagePath(curve string) string { return "images/bench-" + curve + ".svg" }

@@ -16,7 +16,10 @@ var (
 )
 
 // featureRows are the lines of the feature table.
-var featureRows = []row{
+var featureRows = []struct {
+	workload, title string
+	figure          figure
+}{
 	{"dedup", "Deduplication", cpuPerMessage},
 	{"groups", "Message groups", cpuPerMessage},
 	{"selectors", "Selectors", cpuPerMessage},
@@ -50,17 +53,15 @@ func (r *Report) FeatureTable() string {
 	return markdownTable(lines, 2)
 }
 
-// PublishFeatures updates only the feature table in the documentation. It rejects a report with any failed sample, because the failure may mean
-// that a feature violated its guarantee.
-func PublishFeatures(docs string, r *Report) error {
+// PublishFeatures updates only the feature table of the reference page. root is the repository's directory.
+func PublishFeatures(root string, r *Report) error {
 	if r.Duration < fullScheduleDuration {
-		return fmt.Errorf("the run has a duration of %v, which schedules too few messages; publish a run with at least %v", r.Duration, fullScheduleDuration)
+		return fmt.Errorf("the run has a duration of %v, which schedules too few messages; publish a run with at least %v",
+			r.Duration, fullScheduleDuration)
 	}
-	for _, w := range FeatureWorkloads(0) {
-		if s, want := r.summary(IDWarren, w.Name, cpuPerMessage), w.samples(r.Rounds); s.valid < want {
-			return fmt.Errorf("the %s run has %d of %d samples of workload %s; publish a complete run", r.Mode, s.valid, want, w.Name)
-		}
+	if err := r.checkSamples(FeatureWorkloads(0), IDWarren); err != nil {
+		return err
 	}
 	sampling := fmt.Sprintf("- **Samples:** %d per workload, with `-duration %v`. Scheduling is measured once.\n", r.Rounds, r.Duration)
-	return write(docs, extraPage, map[string]string{"features": r.setup() + sampling + "\n" + r.FeatureTable()}, map[string]string{})
+	return write(root, map[string]sections{referencePage: {"features": r.setup() + sampling + "\n" + r.FeatureTable()}}, nil)
 }

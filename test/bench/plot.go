@@ -120,9 +120,7 @@ func (p plot) values(of func(Result) float64) (values []float64) {
 // svg renders the plot, which must have at least one series.
 func (p plot) svg() string {
 	var out strings.Builder
-	fmt.Fprintf(&out, `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" role="img" font-family="sans-serif" font-size="12" fill="%[3]s">`+"\n",
-		panelWidth*len(p.panels), plotHeight, ink)
-	fmt.Fprintf(&out, "<title>%s</title>\n", html.EscapeString(p.title))
+	openSVG(&out, panelWidth*len(p.panels), plotHeight, p.title)
 	p.drawLegend(&out)
 	for i, panel := range p.panels {
 		fmt.Fprintf(&out, `<g transform="translate(%d %d)">`+"\n", i*panelWidth+marginLeft, marginTop)
@@ -131,6 +129,11 @@ func (p plot) svg() string {
 	}
 	out.WriteString("</svg>\n")
 	return out.String()
+}
+
+func openSVG(out *strings.Builder, width, height int, title string) {
+	fmt.Fprintf(out, `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" role="img"`, width, height)
+	fmt.Fprintf(out, ` font-family="sans-serif" font-size="12" fill="%s">`+"\n<title>%s</title>\n", ink, html.EscapeString(title))
 }
 
 func (p plot) drawLegend(out *strings.Builder) {
@@ -203,4 +206,12 @@ func shortLabel(v float64) string {
 		return tickLabel(v/1e3) + "k"
 	}
 	return tickLabel(v)
+}
+
+// tickLabel formats a round number without trailing zeros.
+func tickLabel(v float64) string {
+	if v >= 1000 {
+		return integer(int(math.Round(v)))
+	}
+	return fmt.Sprintf("%.3g", v)
 }

@@ -12,37 +12,7 @@ import (
 	"time"
 )
 
-func sampleReports() (table, curves *Report) {
-	limits := Limits{Sync: 200 * time.Microsecond, SyncCPU: 50 * time.Microsecond, WriteBandwidth: 1e9, RoundTrip: 25 * time.Microsecond}
-	table = &Report{Mode: ModeTable, Brokers: brokers(IDClassic, IDRabbitMQ, IDWarren), Limits: limits, Rounds: 1, Duration: SampleDuration}
-	curves = &Report{Mode: ModeCurves, Brokers: table.Brokers[1:], Limits: limits}
-	add := func(r *Report, broker, workload string, x int, stopped string) {
-		r.Samples = append(r.Samples, Result{
-			Broker: broker, Workload: workload, X: x, Stopped: stopped, Count: 1000, Seconds: 1, PerSec: 1000, DeliveredPerSec: 1000, CPU: 40,
-			P50: time.Millisecond, P99: 9 * time.Millisecond, IdlePercent: 1, NodeRSS: []int64{40e6 + 20_000*int64(x), 40e6 + 10_000*int64(x)},
-		})
-	}
-	for _, w := range Workloads(0) {
-		add(table, IDRabbitMQ, w.Name, 0, "")
-		add(table, IDWarren, w.Name, 0, "")
-		add(table, IDClassic, w.Name, 0, "")
-	}
-	for _, p := range patterns {
-		for broker, rate := range map[string]float64{IDClassic: 400, IDRabbitMQ: 100, IDWarren: 500} {
-			if broker == IDClassic && p.name == "get-ack" {
-				rate = 2000
-			}
-			table.Samples = append(table.Samples, Result{Broker: broker, Workload: p.name, Clients: 1, PerSec: rate, CPU: 50})
-		}
-	}
-	for _, curve := range Curves() {
-		add(curves, IDRabbitMQ, curve, 700, "too slow")
-		for _, x := range []int{0, 100, 10_000} {
-			add(curves, IDWarren, curve, x, "")
-		}
-	}
-	return table, curves
-}
+const repository = "../.."
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -58,162 +28,230 @@ func readFile(t *testing.T, path ...string) string {
 	return string(text)
 }
 
+// checkContains ignores the padding of tables.
+func checkContains(t *testing.T, text string, wanted ...string) {
+	t.Helper()
+	for _, want := range wanted {
+		if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
+			t.Errorf("%q is missing from:\n%s", want, text)
+		}
+	}
+}
+
+// copyPages returns a directory with the repository's pages.
 func copyPages(t *testing.T) string {
-	docs := t.TempDir()
-	check(t, os.Mkdir(filepath.Join(docs, "images"), 0o755))
-	for _, page := range []string{mainPage, extraPage} {
-		check(t, os.WriteFile(filepath.Join(docs, page), []byte(readFile(t, "../../docs/start", page)), 0o644))
+	root := t.TempDir()
+	check(t, os.MkdirAll(filepath.Join(root, "docs/images"), 0o755))
+	for _, page := range []string{mainPage, referencePage, readme} {
+		check(t, os.MkdirAll(filepath.Dir(filepath.Join(root, page)), 0o755))
+		check(t, os.WriteFile(filepath.Join(root, page), []byte(readFile(t, repository, page)), 0o644))
 	}
-	return docs
+	return root
 }
 
-func TestBenchmarkPageIsGeneratedFromSavedResults(t *testing.T) {
-	docs := copyPages(t)
-	reload := func(r *Report) *Report {
-		path, err := r.Save(docs)
-		check(t, err)
-		r, err = Load(path)
-		check(t, err)
-		return r
+func readPages(t *testing.T, root string) string {
+	return readFile(t, root, mainPage) + readFile(t, root, referencePage) + readFile(t, root, readme)
+}
+
+func reload(t *testing.T, r *Report) *Report {
+	path, err := r.Save(t.TempDir())
+	check(t, err)
+	r, err = Load(path)
+	check(t, err)
+	return r
+}
+
+func readImage(t *testing.T, root, name string) string {
+	t.Helper()
+	svg := readFile(t, root, "docs", imagePath(name))
+	check(t, xml.Unmarshal([]byte(svg), new(struct{})))
+	if strings.Contains(svg, "NaN") || strings.Contains(svg, "Inf") {
+		t.Errorf("the %s image has an invalid coordinate:\n%s", name, svg)
 	}
-	table, curves := sampleReports()
-	check(t, Publish(docs, reload(table)))
-	check(t, PublishCurves(docs, reload(curves)))
-	page := readFile(t, docs, mainPage) + readFile(t, docs, extraPage)
-	for _, want := range []string{
-		"| 1 fdatasync and 2 round trips per confirm | 4,000 | 1,000 | 4.0x |",
-		"| N × 4 cores ÷ 40 µs | 300,000 | 900,000 | 3,000,000 |",
-		"| warren | | 10,000 | 30.0 | 40.0 | 380 |", // KB per connection
-		"| warren | | 10,000 | 200 | 40.0 | 380 |",  // MB above idle
-		"| rabbitmq | too slow | 700 | | 40.0 | 101 |",
-		"| `get-ack` | **2,000** (50.0) | 100 (50.0) | 500 (50.0) | 0.25x (1.0x) | 5.0x (1.0x) |",
-		"| 3 nodes, 1 client | 1 of 14: `get-ack` 0.25x | 0 of 14 |",
-		"<!-- begin generated: cloud --> Not measured in this run.",
-		"## Failover time",
-	} {
-		if !strings.Contains(strings.Join(strings.Fields(page), " "), want) {
-			t.Errorf("the page lacks %q", want)
-		}
-	}
-	for _, curve := range Curves() {
-		svg := readFile(t, docs, imagePath(curve))
-		check(t, xml.Unmarshal([]byte(svg), new(struct{})))
-		if strings.Contains(svg, "NaN") || strings.Contains(svg, "Inf") || !strings.Contains(svg, "stopped here") {
-			t.Errorf("the %s plot has an invalid coordinate or does not mark the stop:\n%s", curve, svg)
-		}
-	}
-	table.Brokers = brokers(IDClassic, IDRabbitMQ, IDBefore, IDWarren)
-	check(t, Publish(docs, table))
-	if readFile(t, docs, mainPage)+readFile(t, docs, extraPage) != page {
-		t.Error("publishing the same results with an earlier build beside them changed the page")
+	return svg
+}
+
+// addSamples completes a broker's samples of a workload. Every figure improves in proportion to speed.
+func addSamples(r *Report, w Workload, broker string, speed float64) {
+	for round := range r.wanted(w, broker) {
+		latency := time.Duration(4e6 / speed)
+		r.Samples = append(r.Samples, Result{
+			Broker: broker, Workload: w.Name, Setup: w.Setup, Clients: w.Clients, Round: round + 1, Count: int64(100 * speed), Seconds: 1,
+			PerSec: 100 * speed, CPU: 400 / speed, P50: latency, P99: latency, IdlePercent: 4 / speed, NodeRSS: []int64{int64(400e6 / speed)},
+		})
 	}
 }
 
-func TestBenchmarkPageIsNotGeneratedFromAnIncompleteRun(t *testing.T) {
-	table, _ := sampleReports()
-	table.Samples[0].Error = "timeout"
-	if err := Publish(t.TempDir(), table); err == nil || !strings.Contains(err.Error(), "workload idle on rabbitmq") {
-		t.Errorf("with a failed workload: %v", err)
+// completeRun returns a default run in which Warren loses only one pattern and one stream workload.
+func completeRun() *Report {
+	r := &Report{Mode: ModeTable, Brokers: brokers(IDClassic, IDRabbitMQ, IDWarren, IDFloor), Rounds: 3, HeadlineRounds: 5, Duration: DefaultDuration}
+	for _, w := range DefaultWorkloads(0) {
+		speeds := map[string]float64{IDClassic: 2, IDRabbitMQ: 1, IDWarren: 4, IDFloor: 5}
+		switch w.Name {
+		case "get-ack":
+			speeds[IDClassic] = 16
+		case "replay1k":
+			speeds[IDRabbitMQ] = 8
+		}
+		for _, b := range r.Brokers {
+			addSamples(r, w, b.ID, speeds[b.ID])
+		}
 	}
-	table, _ = sampleReports()
-	table.Rounds = 3
-	if err := Publish(t.TempDir(), table); err == nil || !strings.Contains(err.Error(), "1 of 3 samples") {
-		t.Errorf("with missing rounds: %v", err)
+	return r
+}
+
+func TestOneRunGeneratesThePageTheTablesAndTheReadme(t *testing.T) {
+	root, r := copyPages(t), completeRun()
+	r.Samples[0].Repeats, r.Samples[1].Repeats, r.Samples[1].Disturbed = 1, 2, true
+	check(t, Publish(root, reload(t, r)))
+	checkContains(t, readFile(t, root, mainPage),
+		"3 per broker and workload, and 5 for a headline ratio", "**Disturbances:** 2 of", "and 1 remained disturbed",
+		"| Saturated, 1 KiB | CPU µs per message | 200 ±0% | 400 ±0% | 100 ±0% | 2.0x (2.0–2.0) | **4.0x (4.0–4.0)** |",
+		"| floor | 500 ±0% | 80.0 ±0% | | | warren | 400 ±0% | 100 ±0% | **1.25x (1.25–1.25)** |",
+		"- | | Get and acknowledge | Operations/s | classic: 0.25x (0.25–0.25) | "+
+			"| Replay a stream, 1 KiB | CPU ns per message | RabbitMQ stream: 0.50x (0.50–0.50) | <!-- end generated: slower",
+		"](../images/bench-patterns.svg)",
+	)
+	checkContains(t, readFile(t, root, readme), "| Saturated, 1 KiB | CPU µs per message | 100 | 4.0x | 2.0x |")
+	checkContains(t, readFile(t, root, referencePage),
+		"| `commit-each`, 32 clients | Operations/s | 200 ±0% | 100 ±0% | 400 ±0% |",
+		"### Streams on 3 nodes | Workload | Figure | RabbitMQ stream | warren | Warren vs. RabbitMQ |",
+	)
+	checkContains(t, readImage(t, root, "patterns"), ">Get and acknowledge<")
+	checkContains(t, readImage(t, root, "steady"), ">Saturated, 1 KiB (CPU)<", ">Delivery with auto-ack (latency)<")
+	checkContains(t, readImage(t, root, "setups"), ", cloud profile<", ", 1 node<", ", 32 clients<")
+
+	pages := readPages(t, root)
+	r.Brokers = append(r.Brokers, brokers(IDBefore)...)
+	r.Samples = append(r.Samples, Result{Broker: IDBefore, Workload: "1k", Error: "timeout", Repeats: 1})
+	check(t, Publish(root, r))
+	if readPages(t, root) != pages {
+		t.Error("publishing the same results with an earlier build beside them changed the pages")
 	}
+}
+
+func TestPublishRefusesARunThatCannotBeTrusted(t *testing.T) {
+	without := func(broker string) func(*Report) {
+		return func(r *Report) {
+			r.Brokers = slices.DeleteFunc(r.Brokers, func(b Broker) bool { return b.ID == broker })
+			r.Samples = slices.DeleteFunc(r.Samples, func(s Result) bool { return s.Broker == broker })
+		}
+	}
+	root := copyPages(t)
 	for want, spoil := range map[string]func(*Report){
-		"at least 10s": func(r *Report) { r.Duration-- },
-		"on classic": func(r *Report) {
-			r.Samples = slices.DeleteFunc(r.Samples, func(s Result) bool { return s.Broker == IDClassic })
-		},
-		"cloud profile": func(r *Report) {
-			r.Samples = append(r.Samples, Result{Broker: IDWarren, Workload: "mixed", Setup: Cloud})
-		},
+		"failed: timeout":  func(r *Report) { r.Samples[0].Error = "timeout" },
+		"at least 3":       func(r *Report) { r.Rounds = 2 },
+		"has samples of":   func(r *Report) { r.Duration-- },
+		"2 of 3 samples":   func(r *Report) { r.Samples = r.Samples[:len(r.Samples)-1] },
+		"5 of 6 samples":   func(r *Report) { r.HeadlineRounds++ },
+		"on classic":       without(IDClassic),
+		"on floor":         without(IDFloor),
+		"on nats":          func(r *Report) { r.Brokers = append(r.Brokers, brokers(IDNATS)...) },
+		"workload fanout ": func(r *Report) { r.Samples = append(r.Samples, Result{Broker: IDWarren, Workload: "fanout"}) },
 	} {
-		table, _ = sampleReports()
-		spoil(table)
-		if err := Publish(t.TempDir(), table); err == nil || !strings.Contains(err.Error(), want) {
+		r := completeRun()
+		spoil(r)
+		if err := Publish(root, r); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
 		}
 	}
-	if err := PublishCurves(t.TempDir(), &Report{}); err == nil || !strings.Contains(err.Error(), "size curve") {
-		t.Errorf("without curves: %v", err)
+	if readPages(t, root) != readPages(t, repository) {
+		t.Error("a refused run changed the pages")
+	}
+}
+
+func TestPublishChangesNoPageIfOneLacksASection(t *testing.T) {
+	root := copyPages(t)
+	check(t, os.WriteFile(filepath.Join(root, readme), []byte("<!-- begin generated: headline -->"), 0o644))
+	before := readPages(t, root)
+	if err := Publish(root, completeRun()); err == nil || !strings.Contains(err.Error(), "section headline is missing") {
+		t.Errorf("got %v", err)
+	}
+	if readPages(t, root) != before {
+		t.Error("the pages changed")
+	}
+}
+
+func TestCurvesArePublishedWithTheirPlots(t *testing.T) {
+	root, r := copyPages(t), &Report{Mode: ModeCurves, Brokers: brokers(IDRabbitMQ, IDWarren)}
+	add := func(broker, curve string, x int, stopped string) {
+		r.Samples = append(r.Samples, Result{
+			Broker: broker, Workload: curve, X: x, Stopped: stopped, Count: 1000, Seconds: 1, CPU: 40,
+			P50: time.Millisecond, P99: 9 * time.Millisecond, NodeRSS: []int64{40e6 + 20_000*int64(x), 40e6 + 10_000*int64(x)},
+		})
+	}
+	for _, curve := range Curves() {
+		if err := PublishCurves(root, r); err == nil || !strings.Contains(err.Error(), curve+" curve") {
+			t.Errorf("without the %s curve: %v", curve, err)
+		}
+		add(IDRabbitMQ, curve, 700, "too slow")
+		for _, x := range []int{0, 100, 10_000} {
+			add(IDWarren, curve, x, "")
+		}
+	}
+	check(t, PublishCurves(root, reload(t, r)))
+	checkContains(t, readFile(t, root, referencePage),
+		"| warren | | 10,000 | 30.0 | 40.0 | 380 |", // KB per connection
+		"| warren | | 10,000 | 200 | 40.0 | 380 |",  // MB above idle
+		"| rabbitmq | too slow | 700 | | 40.0 | 101 |",
+	)
+	for _, curve := range Curves() {
+		checkContains(t, readImage(t, root, curve), "stopped here")
 	}
 }
 
 func TestProtocolBenchmarksUpdateOnlyTheirSectionOfThePage(t *testing.T) {
-	docs := copyPages(t)
-	before := readFile(t, docs, extraPage)
-	r := &Report{Mode: ModeProtocols, Brokers: brokers(IDRabbitMQ, IDWarren), Rounds: 1}
+	root, r := copyPages(t), &Report{Mode: ModeProtocols, Brokers: brokers(IDRabbitMQ, IDWarren), Rounds: 3}
 	for _, w := range ProtocolWorkloads(0) {
-		if err := PublishProtocols(docs, r); err == nil {
+		if err := PublishProtocols(root, r); err == nil {
 			t.Errorf("a run without workload %s was published", w.Name)
 		}
-		r.Samples = append(r.Samples, Result{Broker: IDWarren, Workload: w.Name, Count: 1, Seconds: 1, CPU: 10, KBPerConnection: 16})
-		if w.runsOn(IDRabbitMQ) {
-			r.Samples = append(r.Samples, Result{Broker: IDRabbitMQ, Workload: w.Name, Count: 1, Seconds: 1, CPU: 25, KBPerConnection: 24})
-		}
+		addSamples(r, w, IDRabbitMQ, 2)
+		addSamples(r, w, IDWarren, 5)
 	}
-	check(t, PublishProtocols(docs, r))
-	after := readFile(t, docs, extraPage)
-	for _, want := range []string{
-		"| MQTT QoS 1 | CPU µs per message | 25.0 | 10.0 | 2.5x |",
-		"| MQTT QoS 2 | CPU µs per message | not run | 10.0 | |",
-		"| KB per connection | 24.0 | 16.0 | 1.5x |",
-	} {
-		if !strings.Contains(strings.Join(strings.Fields(after), " "), want) {
-			t.Errorf("the page lacks %q", want)
-		}
-	}
-	withoutSection := func(page string) string {
-		page, err := fillSections(page, map[string]string{"protocols": ""})
+	check(t, PublishProtocols(root, r))
+	checkContains(t, readFile(t, root, referencePage),
+		"| `mqtt1` | CPU µs per message | 200 ±0% | 80.0 ±0% | 2.5x (2.5–2.5) |",
+		"| `mqtt2` | CPU µs per message | not run | 80.0 ±0% | |",
+		"| `mqttidle` | Connections/s | 200 | 500 | 2.5x |",
+		"AMQP 1.0 takes 1.00 times",
+	)
+	withoutSection := func(root string) string {
+		pages, err := fillSections(readPages(t, root), sections{"protocols": ""})
 		check(t, err)
-		return page
+		return pages
 	}
-	if withoutSection(after) != withoutSection(before) {
-		t.Error("the page changed outside the protocols section")
+	if withoutSection(root) != withoutSection(repository) {
+		t.Error("the pages changed outside the protocols section")
 	}
 }
 
 func TestBenchmarkPageComparesEachFeatureWithItsBaseline(t *testing.T) {
-	docs := copyPages(t)
-	r := &Report{Mode: ModeFeatures, Brokers: brokers(IDWarren), Rounds: 1, Duration: fullScheduleDuration}
+	root, r := copyPages(t), &Report{Mode: ModeFeatures, Brokers: brokers(IDWarren), Rounds: 3, Duration: fullScheduleDuration}
 	for _, w := range FeatureWorkloads(0) {
-		sample := Result{Broker: IDWarren, Workload: w.Name, PerSec: 900, CPU: 25, P99: 5 * time.Millisecond, RSSGrowth: 101e6, RSSGrowthAtRest: 50e6, MaxLateness: time.Second}
+		if err := PublishFeatures(root, r); err == nil || !strings.Contains(err.Error(), w.Name) {
+			t.Errorf("without workload %s: %v", w.Name, err)
+		}
+		sample := Result{
+			Broker: IDWarren, Workload: w.Name, PerSec: 900, CPU: 25, P99: 5 * time.Millisecond,
+			RSSGrowth: 101e6, RSSGrowthAtRest: 50e6, MaxLateness: time.Second,
+		}
 		if !w.Once && !strings.HasPrefix(w.Name, "tx") {
 			sample.Baseline = &Result{CPU: 20, P99: 4 * time.Millisecond}
 		}
-		r.Samples = append(r.Samples, Result{Broker: IDWarren, Workload: w.Name, Error: "not in effect"})
-		if err := PublishFeatures(docs, r); err == nil || !strings.Contains(err.Error(), w.Name) {
-			t.Errorf("with a failed sample of workload %s: %v", w.Name, err)
-		}
-		r.Samples[len(r.Samples)-1] = sample
+		r.Samples = append(r.Samples, slices.Repeat([]Result{sample}, r.wanted(w, IDWarren))...)
 	}
-	path, err := r.Save(docs)
-	check(t, err)
-	r, err = Load(path)
-	check(t, err)
-	check(t, PublishFeatures(docs, r))
-	page := strings.Join(strings.Fields(readFile(t, docs, extraPage)), " ")
-	for _, want := range []string{
-		"| Deduplication | CPU µs per message | 20.0 | 25.0 | 1.25 |",
-		"| Flood under a rate quota | Confirm p99, ms | 4.00 | 5.00 | 1.25 |",
-		"| Transactions across groups | Commits/s | | 900 | |",
+	check(t, PublishFeatures(root, reload(t, r)))
+	checkContains(t, readFile(t, root, referencePage),
+		"| Deduplication | CPU µs per message | 20.0 ±0% | 25.0 ±0% | 1.25 ±0% |",
+		"| Flood under a rate quota | Confirm p99, ms | 4.00 ±0% | 5.00 ±0% | 1.25 ±0% |",
+		"| Transactions across groups | Commits/s | | 900 ±0% | |",
 		"| Memory growth while filling, MB | | 101 | |",
 		"| Memory growth at rest, MB | | 50.0 | |",
 		"| Maximum lateness, ms | | 1,000 | |",
-	} {
-		if !strings.Contains(page, want) {
-			t.Errorf("the page lacks %q", want)
-		}
-	}
-	if r.Duration /= 2; PublishFeatures(docs, r) == nil {
+	)
+	if r.Duration /= 2; PublishFeatures(root, r) == nil {
 		t.Error("a run with fewer scheduled messages was published")
-	}
-}
-
-func TestPageGenerationFailsIfASectionMarkerIsMissing(t *testing.T) {
-	if _, err := fillSections("<!-- begin generated: table -->", map[string]string{"table": ""}); err == nil {
-		t.Error("no error")
 	}
 }
 

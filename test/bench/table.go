@@ -7,224 +7,161 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/test/bench/cloud"
 )
 
-// figure is the metric shown in a table row.
-type figure struct {
-	title        string
-	value        func(Result) float64
-	moreIsBetter bool
-}
-
-var (
-	confirmRate    = figure{"Confirms/s", func(r Result) float64 { return r.PerSec }, true}
-	deliveryRate   = figure{"Deliveries/s", func(r Result) float64 { return r.DeliveredPerSec }, true}
-	operationRate  = figure{"Operations/s", func(r Result) float64 { return r.PerSec }, true}
-	declareRate    = figure{"Queues/s", func(r Result) float64 { return r.PerSec }, true}
-	throughput     = figure{"Messages/s", func(r Result) float64 { return float64(r.Count) / r.Seconds }, true}
-	cpuPerMessage  = figure{"CPU µs per message", func(r Result) float64 { return r.CPU }, false}
-	cpuPerDelivery = figure{"CPU µs per delivery", cpuPerMessage.value, false}
-	confirmP50     = figure{"Confirm p50, ms", func(r Result) float64 { return millis(r.P50) }, false}
-	confirmP99     = figure{"Confirm p99, ms", func(r Result) float64 { return millis(r.P99) }, false}
-	idleCPU        = figure{"CPU, % of a core", func(r Result) float64 { return r.IdlePercent }, false}
-	memory         = figure{"Resident memory, MB", Result.megabytes, false}
-	deliveredShare = figure{"Deliveries per 100 confirms", func(r Result) float64 { return 100 * r.DeliveredPerSec / max(r.PerSec, 1) }, true}
-
-	connectionMemory    = figure{"KB per connection", func(r Result) float64 { return r.KBPerConnection }, false}
-	newConnectionMemory = figure{"KB per connection, just connected", func(r Result) float64 { return r.KBPerNewConnection }, false}
-	connectionCount     = figure{"Connections opened", func(r Result) float64 { return float64(r.Count) }, true}
-	connectTime         = figure{"Seconds to connect and subscribe", func(r Result) float64 { return r.Seconds }, false}
-	connectRate         = figure{"Connections/s", func(r Result) float64 { return r.PerSec }, true}
-)
-
-// row is a line of the comparison table.
-type row struct {
-	workload string
-	title    string
-	figure   figure
-}
-
-var rows = []row{
-	{"sync1", "1 publisher that waits for each confirm", confirmRate},
-	{"sync64", "64 publishers that wait for each confirm", confirmRate},
-	{"rate500", "500 messages/s", cpuPerMessage},
-	{"rate2000", "2,000 messages/s", cpuPerMessage},
-	{"rate2000", "2,000 messages/s", confirmP50},
-	{"rate2000", "2,000 messages/s", confirmP99},
-	{"64k", "Saturated, 64 KiB", cpuPerMessage},
-	{"64k", "Saturated, 64 KiB", throughput},
-	{"1k", "Saturated, 1 KiB", cpuPerMessage},
-	{"1k", "Saturated, 1 KiB", throughput},
-	{"apart", "Saturated, clients on the followers", cpuPerMessage},
-	{"12b", "Saturated, 12 B", cpuPerMessage},
-	{"fanout", "Fanout to 10 queues", cpuPerDelivery},
-	{"topic", "Topic exchange, 1,000 bindings", cpuPerMessage},
-	{"transient", "Transient queue, 12 B", cpuPerMessage},
-	{"4queues", "4 saturated queues", confirmRate},
-	{"4queues", "4 saturated queues", deliveryRate},
-	{"4queues", "4 saturated queues", deliveredShare},
-	{"mixed", "1,000 queues at 2 messages/s each", cpuPerMessage},
-	{"mixed", "1,000 queues at 2 messages/s each", confirmP50},
-	{"mixed", "1,000 queues at 2 messages/s each", confirmP99},
-	{"mixed", "1,000 queues at 2 messages/s each", memory},
-	{"declare", "Declaring queues", declareRate},
-	{"idle", "Idle", idleCPU},
-	{"idle", "Idle", memory},
-
-	{"amqp10", "AMQP 1.0", cpuPerMessage},
-	{"amqp10", "AMQP 1.0", throughput},
-	{"amqp091", "AMQP 0-9-1, same load", cpuPerMessage},
-	{"amqp091", "AMQP 0-9-1, same load", throughput},
-	{"mqtt0", "MQTT QoS 0", cpuPerMessage},
-	{"mqtt0", "MQTT QoS 0", throughput},
-	{"mqtt0apart", "MQTT QoS 0 between two nodes", cpuPerMessage},
-	{"mqtt0apart", "MQTT QoS 0 between two nodes", throughput},
-	{"mqtt1", "MQTT QoS 1", cpuPerMessage},
-	{"mqtt1", "MQTT QoS 1", throughput},
-	{"mqtt2", "MQTT QoS 2", cpuPerMessage},
-	{"mqtt2", "MQTT QoS 2", throughput},
-	{"stomp", "STOMP", cpuPerMessage},
-	{"stomp", "STOMP", throughput},
-	{"mqttidle", "Idle MQTT clients", connectionMemory},
-	{"mqttidle", "Idle MQTT clients", newConnectionMemory},
-	{"mqttidle", "Idle MQTT clients", connectionCount},
-	{"mqttidle", "Idle MQTT clients", connectTime},
-	{"mqttidle", "Idle MQTT clients", connectRate},
-}
-
-// advantage returns the factor by which a is better than b.
-func (f figure) advantage(a, b float64) float64 {
-	if f.moreIsBetter {
-		return a / b
+// Tables renders the results of the main run as Markdown.
+func (r *Report) Tables() string {
+	var out strings.Builder
+	out.WriteString(r.setup() + r.sampling())
+	out.WriteString("\nA ratio above 1x means that the first broker is better. Its range is in parentheses, and headline ratios are bold.\n")
+	if floor := r.floorTable(); floor != "" {
+		out.WriteString("\n### The floor\n\n" + floor)
 	}
-	return b / a
+	return out.String() + "\n" + r.resultTables() + r.delays()
 }
 
-// ratio returns the factor by which a's median is better than b's. It returns false if either median is missing.
-func (f figure) ratio(a, b summary) (float64, bool) {
-	if a.median <= 0 || b.median <= 0 {
-		return 0, false
-	}
-	return f.advantage(a.median, b.median), true
-}
-
-func (r *Report) summary(broker, workload string, f figure) summary {
-	return summarize(r.samples(broker, workload), f.value)
-}
-
-func (r *Report) has(broker string) bool {
-	return slices.ContainsFunc(r.Brokers, func(b Broker) bool { return b.ID == broker })
-}
-
-// Table renders a Markdown table of the medians, the spreads and the ratios to RabbitMQ.
+// Table renders the results of ProtocolWorkloads as Markdown.
 func (r *Report) Table() string {
-	lines := [][]string{append([]string{"Workload", "Figure"}, r.columns()...)}
-	for _, row := range r.measured(rows) {
-		lines = append(lines, append([]string{row.title, row.figure.title}, r.cells(row.workload, row.figure)...))
-	}
-	return markdownTable(lines, 2) + r.amqp10Cost()
+	return r.table(r.rows(func(row) bool { return true }), row.name) + r.amqp10Cost()
 }
 
-// measured returns the rows that have samples.
-func (r *Report) measured(rows []row) []row {
-	return slices.DeleteFunc(slices.Clone(rows), func(row row) bool {
-		return !slices.ContainsFunc(r.Samples, func(s Result) bool { return s.Workload == row.workload })
-	})
+// StreamTables renders the results of StreamWorkloads as Markdown.
+func (r *Report) StreamTables() string { return r.resultTables() }
+
+// resultTables renders a table for each setup and group of workloads.
+func (r *Report) resultTables() string {
+	var headings, tables []string
+	for _, first := range r.rows(func(row) bool { return true }) {
+		if heading := first.table(); !slices.Contains(headings, heading) {
+			rows := r.rows(func(row row) bool { return row.table() == heading })
+			headings, tables = append(headings, heading), append(tables, "### "+heading+"\n\n"+r.table(rows, row.name))
+		}
+	}
+	return strings.Join(tables, "\n")
 }
 
 // comparison is a column of ratios between two brokers.
 type comparison struct{ title, broker, reference string }
 
-func (r *Report) comparisons() []comparison {
-	return slices.DeleteFunc([]comparison{
-		{"Before vs. classic", IDBefore, IDClassic},
-		{"Warren vs. classic", IDWarren, IDClassic},
-		{"Before vs. quorum", IDBefore, IDRabbitMQ},
-		{"Warren vs. quorum", IDWarren, IDRabbitMQ},
-		{"Warren vs. before", IDWarren, IDBefore},
-	}, func(c comparison) bool { return !r.has(c.broker) || !r.has(c.reference) })
+var comparisons = []comparison{
+	{"Before vs. classic", IDBefore, IDClassic},
+	{"Warren vs. classic", IDWarren, IDClassic},
+	{"Before vs. quorum", IDBefore, IDRabbitMQ},
+	{"Warren vs. quorum", IDWarren, IDRabbitMQ},
+	{"Warren vs. before", IDWarren, IDBefore},
 }
 
-// columns returns the headings that belong to cells.
-func (r *Report) columns() (titles []string) {
-	for _, b := range r.Brokers {
-		titles = append(titles, b.Title)
+// table renders each broker's median and spread, and the ratios. It omits the columns that have no samples.
+func (r *Report) table(rows []row, label func(row) string) string {
+	if len(rows) == 0 {
+		return ""
 	}
-	for _, c := range r.comparisons() {
-		titles = append(titles, c.title)
+	absent := func(broker string) bool {
+		return broker == IDFloor || !slices.ContainsFunc(rows, func(row row) bool { return len(r.samplesOf(broker, row.key)) > 0 })
 	}
-	return titles
+	brokers := slices.DeleteFunc(slices.Clone(r.Brokers), func(b Broker) bool { return absent(b.ID) })
+	ratios := slices.DeleteFunc(slices.Clone(comparisons), func(c comparison) bool { return absent(c.broker) || absent(c.reference) })
+	header := []string{"Workload", "Figure"}
+	for _, b := range brokers {
+		header = append(header, rows[0].brokerTitle(b))
+	}
+	for _, c := range ratios {
+		if rows[0].kind == Stream {
+			c.title = strings.Replace(c.title, "quorum", "RabbitMQ", 1)
+		}
+		header = append(header, c.title)
+	}
+	lines := [][]string{header}
+	for _, row := range rows {
+		cells := []string{label(row), row.figure.title}
+		for _, b := range brokers {
+			cells = append(cells, r.summary(b.ID, row.key, row.figure).String())
+		}
+		for _, c := range ratios {
+			cell := formatRatios(r.pairedRatio(row.key, row.figure, c.broker, c.reference))
+			if cell != "" && c.broker == IDWarren && row.isHeadline(c.reference) {
+				cell = "**" + cell + "**"
+			}
+			cells = append(cells, cell)
+		}
+		lines = append(lines, cells)
+	}
+	return markdownTable(lines, 2)
+}
+
+func (r *Report) summary(broker string, k Key, f figure) summary {
+	return summarize(r.samplesOf(broker, k), f.value)
+}
+
+// floorTable compares the brokers that replicate and sync with the floor. It returns "" if the floor was not measured.
+func (r *Report) floorTable() string {
+	k := Key{"confirm-each", Local, 1}
+	if len(r.samplesOf(IDFloor, k)) == 0 {
+		return ""
+	}
+	lines := [][]string{{"One publisher that waits for each confirm", "Confirms/s", "CPU µs per confirm", "CPU time ÷ floor"}}
+	for _, id := range []string{IDFloor, IDWarren, IDBefore, IDRabbitMQ} {
+		b, ok := r.broker(id)
+		if !ok {
+			continue
+		}
+		multiple := ""
+		if id != IDFloor {
+			multiple = formatMultiples(r.pairedRatio(k, cpuPerMessage, IDFloor, id))
+		}
+		if multiple != "" && id == IDWarren {
+			multiple = "**" + multiple + "**"
+		}
+		lines = append(lines, []string{b.Title, r.summary(id, k, operationRate).String(), r.summary(id, k, cpuPerMessage).String(), multiple})
+	}
+	return markdownTable(lines, 1)
+}
+
+func (r *Report) broker(id string) (Broker, bool) {
+	i := slices.IndexFunc(r.Brokers, func(b Broker) bool { return b.ID == id })
+	if i < 0 {
+		return Broker{}, false
+	}
+	return r.Brokers[i], true
 }
 
 // amqp10Cost compares Warren's CPU time per message for AMQP 1.0 and AMQP 0-9-1, if the report covers both.
 func (r *Report) amqp10Cost() string {
-	ratio, ok := cpuPerMessage.ratio(r.summary(IDWarren, "amqp091", cpuPerMessage), r.summary(IDWarren, "amqp10", cpuPerMessage))
-	if !ok {
+	cost := func(workload string) float64 {
+		return r.summary(IDWarren, Key{Workload: workload}, cpuPerMessage).median
+	}
+	if cost("amqp10") <= 0 || cost("amqp091") <= 0 {
 		return ""
 	}
-	return fmt.Sprintf("\nOn Warren, AMQP 1.0 takes %.2f times the CPU per message of AMQP 0-9-1.\n", math.Ceil(ratio*100-1e-9)/100)
+	return fmt.Sprintf("\nOn Warren, AMQP 1.0 takes %s times the CPU per message of AMQP 0-9-1.\n", roundRatio(cost("amqp10")/cost("amqp091"), math.Ceil))
 }
 
-func (r *Report) cells(workload string, f figure) (cells []string) {
-	of := func(broker string) summary { return r.summary(broker, workload, f) }
+// delays renders the delays that the cloud profile achieved, without a broker and under each broker's load.
+func (r *Report) delays() string {
+	lines := [][]string{{"Under the load of", "Mean delay added to a packet, ms", "Mean delay added to a sync, ms"}}
 	for _, b := range r.Brokers {
-		cell := of(b.ID).String()
-		if ratio, ok := f.ratio(of(b.ID), of(IDWarren)); ok && ratio > 1 && b.ID != IDBefore {
-			cell = "**" + cell + "**" // this broker beats Warren
-		}
-		cells = append(cells, cell)
-	}
-	for _, c := range r.comparisons() {
-		cell := ""
-		if ratio, ok := f.ratio(of(c.broker), of(c.reference)); ok {
-			cell = formatRatio(ratio)
-		}
-		cells = append(cells, cell)
-	}
-	return cells
-}
-
-// formatRatio rounds down, so that a table never overstates Warren's advantage.
-func formatRatio(ratio float64) string {
-	if ratio < 1 {
-		return fmt.Sprintf("%.2fx", math.Floor(ratio*100+1e-9)/100)
-	}
-	return fmt.Sprintf("%.1fx", math.Floor(ratio*10+1e-9)/10)
-}
-
-// markdownTable renders a header and rows with padded cells, so that the table is also readable in a terminal.
-// The first textColumns columns are aligned left and the others right.
-func markdownTable(lines [][]string, textColumns int) string {
-	widths := make([]int, len(lines[0]))
-	for _, cells := range lines {
-		for i, cell := range cells {
-			widths[i] = max(widths[i], len([]rune(cell)), 3)
-		}
-	}
-	rule := make([]string, len(widths))
-	for i, width := range widths {
-		if rule[i] = strings.Repeat("-", width); i >= textColumns {
-			rule[i] = rule[i][1:] + ":"
-		}
-	}
-	var out strings.Builder
-	for _, cells := range slices.Insert(slices.Clone(lines), 1, rule) {
-		for i, cell := range cells {
-			if i < textColumns {
-				fmt.Fprintf(&out, "| %-*s ", widths[i], cell)
-			} else {
-				fmt.Fprintf(&out, "| %*s ", widths[i], cell)
+		var packets, syncs cloud.Tally
+		for _, s := range r.Samples {
+			if s.Broker == b.ID {
+				packets.Add(s.Packets)
+				syncs.Add(s.Syncs)
 			}
 		}
-		out.WriteString("|\n")
+		if packets.Count+syncs.Count > 0 {
+			lines = append(lines, []string{b.Title, meanDelay(packets), meanDelay(syncs)})
+		}
 	}
-	return out.String()
+	if len(lines) == 1 {
+		return ""
+	}
+	return fmt.Sprintf("\n### Delays in the cloud profile\n\nWithout load, %s.\n\n%s", r.Delays, markdownTable(lines, 1))
 }
 
-// tickLabel formats a round number without trailing zeros.
-func tickLabel(v float64) string {
-	if v >= 1000 {
-		return integer(int(math.Round(v)))
+func meanDelay(t cloud.Tally) string {
+	if t.Count == 0 {
+		return "none sent"
 	}
-	return fmt.Sprintf("%.3g", v)
+	return number(millis(t.Mean()))
 }

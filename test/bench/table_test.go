@@ -3,10 +3,10 @@
 package bench
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 func brokers(ids ...string) (list []Broker) {
@@ -43,47 +43,57 @@ func TestNumberFormatting(t *testing.T) {
 	}
 }
 
-func TestTableShowsRatiosAndHighlightsBrokersThatBeatWarren(t *testing.T) {
-	r := Report{Brokers: brokers(IDRabbitMQ, IDNATS, IDBefore, IDWarren), Samples: []Result{
-		{Broker: IDRabbitMQ, Workload: "sync1", PerSec: 500},
-		{Broker: IDNATS, Workload: "sync1", PerSec: 2000},
-		{Broker: IDBefore, Workload: "sync1", PerSec: 400},
-		{Broker: IDWarren, Workload: "sync1", PerSec: 990},
-		{Broker: IDRabbitMQ, Workload: "12b", CPU: 150},
-		{Broker: IDNATS, Workload: "12b", Error: "timeout"},
-		{Broker: IDWarren, Workload: "12b", CPU: 10},
-		{Broker: IDWarren, Workload: "idle", IdlePercent: 1.2, NodeRSS: []int64{20e6, 30e6}},
-	}}
-	want := []string{
-		"| Workload | Figure | rabbitmq | nats | before | warren | Before vs. quorum | Warren vs. quorum | Warren vs. before |",
-		"| 1 publisher that waits for each confirm | Confirms/s | 500 | **2,000** | 400 | 990 | 0.80x | 1.9x | 2.4x |",
-		"| Saturated, 12 B | CPU µs per message | 150 | failed | not run | 10.0 | | 15.0x | |",
-		"| Idle | CPU, % of a core | not run | not run | not run | 1.20 | | | |",
-		"| Idle | Resident memory, MB | not run | not run | not run | 50.0 | | | |",
-	}
-	var got []string
-	for line := range strings.Lines(r.Table()) {
-		if !strings.Contains(line, "---") {
-			got = append(got, strings.Join(strings.Fields(line), " "))
+func TestRatiosAreRoundedToWarrensDisadvantage(t *testing.T) {
+	for ratio, want := range map[float64]string{0.29: "0.29x", 0.999: "0.99x", 1.259: "1.25x", 2: "2.0x", 11.49: "11.4x"} {
+		if got := formatRatio(ratio); got != want {
+			t.Errorf("formatRatio(%v) = %q, want %q", ratio, got, want)
 		}
 	}
-	if !slices.Equal(got, want) {
-		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	if got, want := formatMultiples(summarizeValues([]float64{1.1, 1.401, 2.01})), "1.41x (1.10–2.1)"; got != want {
+		t.Errorf("multiples of the floor: %q, want %q", got, want)
 	}
 }
 
-func TestResultTableListsExactlyTheDefinedWorkloads(t *testing.T) {
-	var workloads, shown []string
-	for _, w := range slices.Concat(Workloads(time.Second), ProtocolWorkloads(time.Second)) {
-		workloads = append(workloads, w.Name)
+func TestTerminalReportShowsPairedRatiosBeforeAndAfter(t *testing.T) {
+	r := Report{Brokers: brokers(IDClassic, IDRabbitMQ, IDNATS, IDBefore, IDWarren), Samples: []Result{
+		{Broker: IDRabbitMQ, Workload: "12b", Round: 1, CPU: 150},
+		{Broker: IDNATS, Workload: "12b", Round: 1, Error: "timeout"},
+		{Broker: IDWarren, Workload: "12b", Round: 1, CPU: 10},
+	}}
+	for broker, rates := range map[string][]float64{IDRabbitMQ: {100, 200, 400}, IDBefore: {100, 100, 100}, IDWarren: {300, 200, 1000}} {
+		for i, rate := range rates {
+			r.Samples = append(r.Samples, Result{Broker: broker, Workload: "sync64", Round: i + 1, PerSec: rate})
+		}
 	}
-	for _, row := range rows {
-		shown = append(shown, row.workload)
+	checkContains(t, r.Tables(),
+		"### Steady load on 3 nodes | Workload | Figure | rabbitmq | nats | before | warren | Before vs. quorum | Warren vs. quorum | Warren vs. before |",
+		"| `sync64` | Confirms/s | 200 ±75% | not run | 100 ±0% | 300 ±133% | 0.50x (0.25–1.00) | **2.5x (1.00–3.0)** | 3.0x (2.0–10.0) |",
+		"| `12b` | CPU µs per message | 150 | failed | not run | 10.0 | | 15.0x | |",
+	)
+	if empty := (&Report{}).Tables(); strings.Contains(empty, "###") {
+		t.Errorf("a run without samples has tables:\n%s", empty)
 	}
-	slices.Sort(workloads)
-	slices.Sort(shown)
-	if shown = slices.Compact(shown); !slices.Equal(workloads, shown) {
-		t.Errorf("workloads %v, rows %v", workloads, shown)
+}
+
+func TestEveryWorkloadHasATitleAndADefinition(t *testing.T) {
+	page := readFile(t, repository, referencePage)
+	definitions := page[strings.Index(page, "\n## Workloads\n"):]
+	titles := maps.Clone(workloadTitles)
+	for _, w := range AllWorkloads(0) {
+		if workloadTitles[w.Name] == "" || !strings.Contains(definitions, "`"+w.Name+"`") {
+			t.Errorf("workload %s lacks a title, or a definition in %s", w.Name, referencePage)
+		}
+		delete(titles, w.Name)
+	}
+	if len(titles) > 0 {
+		t.Errorf("titles without a workload: %v", titles)
+	}
+}
+
+func TestEveryHeadlineIsInATable(t *testing.T) {
+	r := completeRun()
+	if got := strings.Count(r.table(r.headlineRows(), row.title)+r.floorTable(), "**") / 2; got != len(headlines) {
+		t.Errorf("%d bold ratios for %d headlines", got, len(headlines))
 	}
 }
 

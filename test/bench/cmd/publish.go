@@ -1,22 +1,25 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 
 	"github.com/warrenmq/warren/test/bench"
 )
 
-var publishers = map[string]func(docs string, r *bench.Report) error{
+var publishers = map[string]func(root string, r *bench.Report) error{
 	bench.ModeTable:     bench.Publish,
 	bench.ModeCurves:    bench.PublishCurves,
 	bench.ModeProtocols: bench.PublishProtocols,
 	bench.ModeFeatures:  bench.PublishFeatures,
-	bench.ModeStreams:   bench.PublishStreams,
 }
 
 // publish writes one saved run to the documentation. An empty path selects the mode's newest run in dir.
 func publish(dir, path, mode string) (err error) {
+	if publishers[mode] == nil {
+		return fmt.Errorf("a %s run cannot be published; the main run includes these workloads", mode)
+	}
 	if path == "" {
 		if path, err = newestRun(dir, mode); err != nil {
 			return err
@@ -29,13 +32,28 @@ func publish(dir, path, mode string) (err error) {
 		return err
 	}
 	if r.Mode != mode {
-		return fmt.Errorf("%s is a %s run; give a %s run, or add or remove -curves, -protocols, -features or -streams", path, r.Mode, mode)
+		return fmt.Errorf("%s is a %s run; give a %s run, or add or remove -curves, -protocols or -features", path, r.Mode, mode)
 	}
-	if err := publishers[mode]("docs/start", r); err != nil {
+	if err := publishers[mode](".", r); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	fmt.Printf("Published %s in docs/start.\n", path)
+	fmt.Printf("Published %s. Check the text around the results with git diff.\n", path)
 	return nil
+}
+
+// compare prints the headline ratios of two saved runs, and fails unless they agree.
+func compare(paths []string) error {
+	if len(paths) != 2 {
+		return fmt.Errorf("-compare takes two saved runs, not %d; see -help", len(paths))
+	}
+	first, errFirst := bench.Load(paths[0])
+	second, errSecond := bench.Load(paths[1])
+	if err := errors.Join(errFirst, errSecond); err != nil {
+		return err
+	}
+	table, err := bench.Compare(first, second)
+	fmt.Print(table)
+	return err
 }
 
 // newestRun returns the path of a mode's newest run in dir, or "" if there is none.
