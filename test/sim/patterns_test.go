@@ -156,10 +156,10 @@ func (a *app) consumeOne() func() {
 	}
 }
 
-func (a *app) consumeNothing() func() {
+func (a *app) consumeNothing(noAck bool) func() {
 	return func() {
 		ch := a.channel(a.conn)
-		a.consume(ch, a.queue, false)
+		a.consume(ch, a.queue, noAck)
 		a.must(ch.Cancel("c", false))
 		a.must(ch.Close())
 	}
