@@ -28,7 +28,7 @@ const (
 
 // BrokerIDs returns all broker IDs, in the order of the tables' columns.
 func BrokerIDs() []string {
-	return []string{IDClassic, IDRabbitMQ, IDNATSSync, IDNATS, IDBefore, IDWarren}
+	return []string{IDClassic, IDRabbitMQ, IDNATSSync, IDNATS, IDBefore, IDWarren, IDFloor}
 }
 
 func isNATS(broker string) bool { return broker == IDNATS || broker == IDNATSSync }
@@ -42,6 +42,15 @@ type Broker struct {
 	// Start starts a new, empty cluster. It starts the processes from the calling goroutine, so that they inherit delayed syncs.
 	Start func(ctx context.Context, nodes int) (Cluster, error) `json:"-"`
 }
+
+// Listeners selects the protocols that a cluster serves besides AMQP.
+type Listeners int
+
+const (
+	AMQPOnly      Listeners = iota
+	WithStreams             // the stream protocol
+	WithProtocols           // MQTT and STOMP
+)
 
 // Cluster is a running cluster of a broker.
 type Cluster interface {

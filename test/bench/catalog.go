@@ -26,8 +26,8 @@ func steadyWorkloads(duration time.Duration) []Workload {
 		{Name: "1k", Size: kib, OnNATS: true},
 		{Name: "1k-4queues", Size: kib, Queues: 4, Publishers: 4},
 		{Name: "apart", Size: kib, Apart: true},
-		{Name: "64k", Size: 64 * kib, Window: largeWindow},
-		{Name: "64k-4queues", Size: 64 * kib, Window: largeWindow, Queues: 4, Publishers: 4},
+		{Name: "64k", Size: 64 * kib},
+		{Name: "64k-4queues", Size: 64 * kib, Queues: 4, Publishers: 4},
 
 		{Name: "12b", Size: 12, OnNATS: true},
 		{Name: "transient", Size: 12, Window: openWindow, Transient: true, OnNATS: true},
@@ -37,15 +37,15 @@ func steadyWorkloads(duration time.Duration) []Workload {
 	}
 	for i, w := range all {
 		all[i] = w.withDefaults(duration)
-		if w.Kind == Messages && w.Rate == 0 && w.Window != 1 { // saturated: filling and draining the window must be a small part
+		switch {
+		case w.Kind == Idle: // long enough to include most periodic tasks
+			all[i].Measure *= 5
+		case w.Kind == Messages && w.Rate == 0 && w.Window != 1: // saturated: long enough to fill the window several times
 			all[i].Measure *= 2
 		}
 	}
 	return all
 }
-
-// largeWindow is the window for 64 KiB messages. A slow broker would take several seconds to drain saturatedWindow.
-const largeWindow = 200
 
 // AllWorkloads returns every workload of the main run, in every setup that it supports.
 func AllWorkloads(duration time.Duration) (all []Workload) {
@@ -95,4 +95,11 @@ func (w Workload) measuredOn(broker string) bool {
 		return w.QoS < 2
 	}
 	return true
+}
+
+// BrokersOf returns those of the broker IDs that run at least one of the workloads.
+func BrokersOf(workloads []Workload, ids []string) []string {
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
+		return !slices.ContainsFunc(workloads, func(w Workload) bool { return w.measuredOn(id) })
+	})
 }

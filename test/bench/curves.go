@@ -11,6 +11,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 // Curve names, as used in flags and saved results.
@@ -65,7 +67,7 @@ func RunCurves(ctx context.Context, progress io.Writer, report *Report, names []
 	}
 	var failures []error
 	for i, curves := range plan {
-		for _, b := range order(report.Brokers, i, len(plan)) {
+		for _, b := range rotate(report.Brokers, i) {
 			selected := slices.DeleteFunc(slices.Clone(curves), func(c curve) bool { return !slices.Contains(names, c.name) || !onCurve(b, c.name) })
 			if len(selected) > 0 && ctx.Err() == nil {
 				failures = append(failures, runCurves(ctx, progress, report, b, selected))
@@ -115,7 +117,7 @@ func curvePlan() ([][]curve, error) {
 }
 
 func runCurves(ctx context.Context, progress io.Writer, report *Report, b Broker, curves []curve) (err error) {
-	s, err := startSession(ctx, b, Local)
+	s, err := startSession(ctx, b, Local, nil)
 	if err != nil {
 		return err
 	}
@@ -185,7 +187,7 @@ func (c *curveRun) atQueues(ctx context.Context, queues int) (r Result, err erro
 			return fmt.Errorf("no queue was declared within %v", c.stepLimit)
 		}
 		t.Queues = c.reached
-		if err := errors.Join(c.awaitLeaders(ctx, t), c.isolate(ctx)); err != nil {
+		if err := errors.Join(c.awaitLeaders(ctx, t), isolate(ctx, c)); err != nil {
 			return err
 		}
 		return c.measureMessages(ctx, w, t, &r)
@@ -228,7 +230,10 @@ func (c *curveRun) atBacklog(ctx context.Context, messages int) (r Result, err e
 			if err := c.declare(ctx, t); err != nil {
 				return err
 			}
-			return c.measureIdle(ctx, w, &r)
+			if err := wait.Sleep(ctx, idleDelay); err != nil {
+				return err
+			}
+			return c.measureIdle(ctx, w.Measure, &r)
 		}
 		return withLoad(ctx, c, w, t, func(ctx context.Context, l *load) error {
 			return c.measureLoad(ctx, l, c.stepLimit, (messages-c.reached)/w.Publishers, &r)

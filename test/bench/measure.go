@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -24,32 +23,39 @@ const (
 	featureLimit = 3 * time.Minute
 	// tailLimit caps the wait after the last delivery for the broker's background work, such as replicating acknowledgements.
 	tailLimit = 300 * time.Millisecond
-	// warmUpDeliveries caps the number of warm-up deliveries. Without the cap, a slow broker would take seconds to drain them.
+	// These cap the warm-up. Without them, a slow broker would take seconds to drain it.
 	warmUpDeliveries = 500
+	warmUpBytes      = 8 * mib
 	// idleDelay lets a new cluster finish starting before its idle CPU use is measured.
 	idleDelay = time.Second
 )
 
-// measure runs one workload on the cluster. After an error, the cluster must not be used again.
-func (s *session) measure(ctx context.Context, w Workload) (r Result, err error) {
+// measure is like sample, for a cluster that runs alone.
+func (s *session) measure(ctx context.Context, w Workload) (Result, error) {
+	if err := isolate(ctx, s); err != nil {
+		return Result{}, err
+	}
+	return s.sample(ctx, s.broker, w)
+}
+
+// sample runs one workload on new queues. After an error, the cluster must not be used again.
+func (s *session) sample(ctx context.Context, broker string, w Workload) (r Result, err error) {
+	if c, ok := s.Cluster.(rabbitMQCluster); ok {
+		s.Cluster = c.withQueuesOf(broker)
+	}
+	s.broker, s.samples = broker, s.samples+1
+	w.Name = fmt.Sprint(w.Name, "-", s.samples)                               // a broker may still be deleting the previous sample's queues
 	limit := 2*w.Measure + overheadLimit + time.Duration(w.Queues)*queueLimit // filling or draining a backlog can take as long as the load
 	if w.custom != nil {
 		limit = 2*tenantPhases*w.Measure + featureLimit
 	}
 	err = s.within(ctx, limit, func(ctx context.Context) error {
-		if err := s.isolate(ctx); err != nil {
-			return err
-		}
 		if w.custom != nil {
 			return w.custom(ctx, s, w, &r)
 		}
 		switch w.Kind {
 		case Pattern:
 			return s.measurePattern(ctx, w, &r)
-		case Idle:
-			return s.measureIdle(ctx, w, &r)
-		case Declare:
-			return s.measureDeclares(ctx, w, &r)
 		case IdleClients:
 			return s.measureIdleClients(ctx, &r)
 		}
@@ -57,7 +63,11 @@ func (s *session) measure(ctx context.Context, w Workload) (r Result, err error)
 		if err := s.declare(ctx, t); err != nil {
 			return err
 		}
-		if err := s.measureMessages(ctx, w, t, &r); err != nil || w.LeavesQueues {
+		measure := s.measureMessages
+		if w.Kind == Latency {
+			measure = s.measureLatency
+		}
+		if err := measure(ctx, w, t, &r); err != nil || w.LeavesQueues {
 			return err
 		}
 		return s.delete(ctx, t)
@@ -74,7 +84,7 @@ func (s *session) measureMessages(ctx context.Context, w Workload, t Topology, r
 				return err
 			}
 		}
-		if err := l.publish(ctx, w.Warm, warmUpDeliveries/int(t.deliveriesPerMessage())); err != nil {
+		if err := l.publish(ctx, w.Warm, min(warmUpDeliveries/int(t.deliveriesPerMessage()), warmUpBytes/w.Size/w.Publishers)); err != nil {
 			return err
 		}
 		if err := l.drain(ctx); err != nil {
@@ -93,7 +103,7 @@ func (s *session) measureMessages(ctx context.Context, w Workload, t Topology, r
 // measureLoad publishes for the given duration, up to `limit` messages per publisher. It then waits for all confirms and deliveries.
 func (s *session) measureLoad(ctx context.Context, l *load, duration time.Duration, limit int, r *Result) error {
 	l.reset()
-	cpuBefore, err := s.awaitQuiet(ctx, tailLimit)
+	cpuBefore, err := awaitQuiet(ctx, tailLimit, s)
 	if err != nil {
 		return err
 	}
@@ -114,7 +124,7 @@ func (s *session) measureLoad(ctx context.Context, l *load, duration time.Durati
 	}
 	r.Seconds = time.Since(start).Seconds()
 	client := cpuClock(unix.CLOCK_PROCESS_CPUTIME_ID) - clientBefore
-	cpuAfter, err := s.awaitQuiet(ctx, tailLimit)
+	cpuAfter, err := awaitQuiet(ctx, tailLimit, s)
 	if err != nil {
 		return err
 	}
@@ -128,32 +138,12 @@ func (s *session) measureLoad(ctx context.Context, l *load, duration time.Durati
 	return nil
 }
 
-func (s *session) measureIdle(ctx context.Context, w Workload, r *Result) error {
-	if err := wait.Sleep(ctx, idleDelay); err != nil {
-		return err
-	}
-	cpu, err := s.observe(r, func() error { return wait.Sleep(ctx, w.Measure) })
-	r.IdlePercent = 100 * cpu.Seconds() / r.Seconds
-	return err
-}
-
-func (s *session) measureDeclares(ctx context.Context, w Workload, r *Result) error {
-	t := Topology{Name: w.Name, Queues: math.MaxInt32, NoConsumer: true}
-	var declared atomic.Int64
-	cpu, err := s.observe(r, func() error {
-		_, err := s.eachQueue(t, 0, time.Now().Add(w.Measure), func(c Client, queue int) error {
-			declared.Add(1)
-			return c.Declare(ctx, t, queue)
-		})
-		return err
-	})
+func (s *session) measureIdle(ctx context.Context, duration time.Duration, r *Result) error {
+	cpu, err := s.observe(r, func() error { return wait.Sleep(ctx, duration) })
 	if err != nil {
 		return err
 	}
-	if r.Count = declared.Load(); r.Count == 0 {
-		return fmt.Errorf("no queue was declared in %v; use a longer duration", w.Measure)
-	}
-	r.PerSec, r.CPU = float64(r.Count)/r.Seconds, micros(cpu)/float64(r.Count)
+	r.IdlePercent = 100 * cpu.Seconds() / r.Seconds
 	return nil
 }
 

@@ -41,7 +41,7 @@ type patternRun struct {
 func (s *session) measurePattern(ctx context.Context, w Workload, r *Result) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	t := Topology{Name: fmt.Sprintf("%s-x%d", w.Name, w.Clients), Queues: 1, NoConsumer: true}
+	t := Topology{Name: w.Name, Queues: 1, NoConsumer: true}
 	template := &patternClient{
 		addr: s.Processes().Nodes[t.Leader(0)].AMQP, queue: t.Queue(0), queueType: classicQueue, fail: fail, aborted: ctx.Done(),
 		message: amqp.Publishing{DeliveryMode: amqp.Persistent, Body: make([]byte, w.Size)},
@@ -111,7 +111,7 @@ func (p *patternRun) phase(ctx context.Context, duration time.Duration, limit in
 		}
 	}
 	s := p.session
-	if _, err := s.awaitQuiet(ctx, tailLimit); err != nil {
+	if _, err := awaitQuiet(ctx, tailLimit, s); err != nil {
 		return r, err
 	}
 	cpuBefore, err := s.meter.CPU()
@@ -134,7 +134,7 @@ func (p *patternRun) phase(ctx context.Context, duration time.Duration, limit in
 	}
 	r.Seconds = time.Since(start).Seconds()
 	r.ClientCPU = micros(cpuClock(unix.CLOCK_PROCESS_CPUTIME_ID)-clientBefore) / float64(r.Count)
-	cpuAfter, err := s.awaitQuiet(ctx, cleanupLimit)
+	cpuAfter, err := awaitQuiet(ctx, cleanupLimit, s)
 	if err != nil {
 		return r, err
 	}

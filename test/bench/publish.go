@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 )
 
 // The pages with generated sections, relative to the repository's directory.
@@ -17,9 +16,6 @@ const (
 	referencePage = "docs/reference/benchmark-results.md"
 	readme        = "README.md"
 )
-
-// SampleDuration is the default duration of a sample of TableWorkloads.
-const SampleDuration = 10 * time.Second
 
 // minSamples is the smallest number of samples per broker and workload that the documentation shows.
 const minSamples = 3

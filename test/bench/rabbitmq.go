@@ -18,28 +18,18 @@ const rabbitMQConfig = "management.disable_stats = true\nmanagement_agent.disabl
 // rabbitMQProtocolConfig selects quorum queues for persistent MQTT sessions and stops RabbitMQ from dropping QoS 0 messages.
 var rabbitMQProtocolConfig = fmt.Sprintf("mqtt.durable_queue_type = quorum\nmqtt.prefetch = %d\nmqtt.mailbox_soft_limit = 0\n", Prefetch)
 
-// RabbitMQ returns a broker that runs the conda-forge installation in prefix. An empty prefix selects Debian's package. If protocols is
-// set, the broker also serves MQTT and STOMP. id is IDClassic or IDRabbitMQ.
-func RabbitMQ(id, prefix, version string, protocols bool) Broker {
+// RabbitMQ returns a broker that runs the conda-forge installation in prefix. An empty prefix selects Debian's package. id is IDClassic or
+// IDRabbitMQ.
+func RabbitMQ(id, prefix, version string, listeners Listeners) Broker {
 	o := cluster.RabbitMQOptions{Prefix: prefix, Plugins: []string{"rabbitmq_management"}, Config: rabbitMQConfig}
-	if protocols {
+	switch listeners {
+	case WithStreams:
+		o.Plugins = append(o.Plugins, "rabbitmq_stream")
+	case WithProtocols:
 		o.Plugins, o.Config = append(o.Plugins, "rabbitmq_mqtt", "rabbitmq_stomp"), o.Config+rabbitMQProtocolConfig
 	}
-	queueType := quorumQueue
-	if id == IDClassic {
-		queueType = classicQueue
-	}
-	return rabbitMQ(id, "RabbitMQ "+queueType, version, queueType, o)
-}
-
-// RabbitMQStreams is like RabbitMQ, but the broker serves the stream protocol.
-func RabbitMQStreams(prefix, version string) Broker {
-	o := cluster.RabbitMQOptions{Prefix: prefix, Plugins: []string{"rabbitmq_management", "rabbitmq_stream"}, Config: rabbitMQConfig}
-	return rabbitMQ(IDRabbitMQ, "RabbitMQ", version, "stream", o)
-}
-
-func rabbitMQ(id, title, version, queueType string, o cluster.RabbitMQOptions) Broker {
-	return Broker{ID: id, Title: title, Version: version, Start: func(ctx context.Context, nodes int) (Cluster, error) {
+	queueType := queueTypeOf(id)
+	return Broker{ID: id, Title: "RabbitMQ " + queueType, Version: version, Start: func(ctx context.Context, nodes int) (Cluster, error) {
 		o.Size, o.Discover = nodes, nodes > 1
 		set, err := cluster.RunRabbitMQWith(ctx, o)
 		if err != nil {
@@ -49,7 +39,20 @@ func rabbitMQ(id, title, version, queueType string, o cluster.RabbitMQOptions) B
 	}}
 }
 
+func queueTypeOf(broker string) string {
+	if broker == IDClassic {
+		return classicQueue
+	}
+	return quorumQueue
+}
+
 type rabbitMQCluster struct{ amqpCluster }
+
+// withQueuesOf returns the same cluster, for the queue type of the given broker.
+func (c rabbitMQCluster) withQueuesOf(broker string) rabbitMQCluster {
+	c.queueType = queueTypeOf(broker)
+	return c
+}
 
 func (c rabbitMQCluster) Leaders(ctx context.Context, t Topology) ([]int, error) {
 	var queues []struct {

@@ -81,11 +81,10 @@ type Report struct {
 	Mode     string        `json:"mode"`
 	Date     time.Time     `json:"date"`
 	Machine  Machine       `json:"machine"`
-	Limits   Limits        `json:"limits"`
 	Delays   Delays        `json:"cloud_delays,omitzero"`
 	Brokers  []Broker      `json:"brokers"`
 	Rounds   int           `json:"rounds"`      // samples per broker and workload
-	Duration time.Duration `json:"duration_ns"` // of a sample's load; twice as long for a saturated workload
+	Duration time.Duration `json:"duration_ns"` // of a sample's load; some workloads take a multiple
 	// HeadlineRounds replaces Rounds, if it is larger, for the samples that a headline ratio compares.
 	HeadlineRounds int           `json:"headline_rounds,omitempty"`
 	Elapsed        time.Duration `json:"elapsed_ns,omitempty"` // of the whole run

@@ -6,11 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/warrenmq/warren/test/bench/cloud"
 	"github.com/warrenmq/warren/test/cluster"
@@ -21,26 +18,23 @@ const (
 	startLimit  = 2 * time.Minute
 	leaderLimit = 10 * time.Second
 
-	// A cluster is quiet if its CPU use over quietInterval is below quietShare, a fraction of one core.
-	quietInterval = 40 * time.Millisecond
-	quietShare    = 0.15
-
 	declareConnections = 2 * Nodes
 )
 
-// session is a cluster under measurement. Only one session exists at a time, so brokers never compete for the CPU or the disk.
+// session is a broker's running cluster.
 type session struct {
 	Cluster
-	broker  string
+	broker  string // of the current sample
+	samples int    // taken so far
 	meter   cluster.Meter
-	profile *cloud.Profile       // nil except in the Cloud setup
-	streams map[int]filledStream // by message size
+	profile *cloud.Profile // nil except in the Cloud setup
+	stream  filledStream   // the latest one
 }
 
-func startSession(ctx context.Context, b Broker, setup Setup) (*session, error) {
+func startSession(ctx context.Context, b Broker, setup Setup, profile *cloud.Profile) (*session, error) {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
-	s := &session{broker: b.ID, streams: map[int]filledStream{}}
+	s := &session{broker: b.ID, profile: profile}
 	if err := s.start(ctx, b, setup); err != nil {
 		return nil, errors.Join(fmt.Errorf("start %s: %w", b.Title, err), s.close())
 	}
@@ -57,11 +51,8 @@ func (s *session) start(ctx context.Context, b Broker, setup Setup) (err error) 
 		s.Cluster, err = b.Start(ctx, setup.Nodes())
 		return err
 	}
-	if setup != Cloud {
+	if s.profile == nil {
 		return start()
-	}
-	if s.profile, err = cloud.Open(); err != nil {
-		return err
 	}
 	if err := s.profile.WithSlowSyncs(start); err != nil {
 		return err
@@ -77,14 +68,13 @@ func (s *session) delayed() (packets, syncs cloud.Tally) {
 	return s.profile.Take()
 }
 
-func (s *session) close() (err error) {
-	if s.Cluster != nil {
-		err = s.Processes().Close()
+func (s *session) cpu() (time.Duration, error) { return s.meter.CPU() }
+
+func (s *session) close() error {
+	if s.Cluster == nil {
+		return nil
 	}
-	if s.profile != nil {
-		err = errors.Join(err, s.profile.Close())
-	}
-	return err
+	return s.Processes().Close()
 }
 
 // within runs do() with a timeout. On timeout it kills the cluster, to unblock clients that cannot be canceled.
@@ -99,39 +89,6 @@ func (s *session) within(ctx context.Context, limit time.Duration, do func(conte
 	case <-ctx.Done():
 		return errors.Join(context.Cause(ctx), s.Processes().Kill(), <-done)
 	}
-}
-
-// awaitQuiet waits up to limit for the cluster to finish its background work, as shown by one interval with little CPU use. It returns the
-// CPU time that the cluster had used before that interval.
-func (s *session) awaitQuiet(ctx context.Context, limit time.Duration) (time.Duration, error) {
-	before, err := s.meter.CPU()
-	for deadline := time.Now().Add(limit); err == nil && time.Now().Before(deadline); {
-		if err := wait.Sleep(ctx, quietInterval); err != nil {
-			return 0, err
-		}
-		var after time.Duration
-		if after, err = s.meter.CPU(); err == nil && float64(after-before) < quietShare*float64(quietInterval) {
-			break
-		}
-		before = after
-	}
-	return before, err
-}
-
-// isolate waits for the cluster to become idle and syncs its file system, so that leftover work does not affect the next measurement.
-func (s *session) isolate(ctx context.Context) error {
-	if _, err := s.awaitQuiet(ctx, 3*time.Second); err != nil {
-		return err
-	}
-	dir, err := os.Open(s.Processes().Dir)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	if err := unix.Syncfs(int(dir.Fd())); err != nil {
-		return fmt.Errorf("sync the file system of %s: %w", dir.Name(), err)
-	}
-	return nil
 }
 
 // eachQueue calls do() for each queue in [first, t.Queues), on a connection to the queue's leader. No call starts after the deadline, if

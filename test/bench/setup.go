@@ -43,7 +43,7 @@ func (s Setup) String() string {
 	return map[Setup]string{Local: "3 nodes", Single: "1 node", Cloud: "3 nodes, cloud profile"}[s]
 }
 
-// Delays are the median latencies in the cloud profile. They are measured like Limits, without a broker.
+// Delays are the median latencies in the cloud profile. They are measured without a broker.
 type Delays struct {
 	Sync      time.Duration `json:"sync_ns"`
 	RoundTrip time.Duration `json:"round_trip_ns"`
@@ -70,7 +70,7 @@ func MeasureDelays(dir string) (d Delays, err error) {
 	if d.RoundTrip, err = measureRoundTrip(delaySamples); err != nil {
 		return d, err
 	}
-	err = profile.WithSlowSyncs(func() (err error) { d.Sync, _, err = measureSync(f, delaySamples); return err })
+	err = profile.WithSlowSyncs(func() (err error) { d.Sync, err = measureSync(f, delaySamples); return err })
 	if packets, syncs := profile.Take(); err == nil && (packets.Count < 2*delaySamples || syncs.Count < delaySamples) {
 		err = fmt.Errorf("only %d of %d packets and %d of %d syncs were delayed", packets.Count, 2*delaySamples, syncs.Count, delaySamples)
 	}

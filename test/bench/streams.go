@@ -58,6 +58,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // filledStream is a stream whose messages are all confirmed.
 type filledStream struct {
 	name   string
+	size   int // of a message
 	digest streamDigest
 }
 
@@ -68,7 +69,7 @@ func (s *session) streamConfig() (streamclient.Config, error) {
 
 // meterStream measures a load that returns its number of messages. The CPU time lasts until settled() returns and the cluster is quiet.
 func (s *session) meterStream(ctx context.Context, r *Result, load func() (int64, error), settled func() error) error {
-	before, err := s.awaitQuiet(ctx, streamTail)
+	before, err := awaitQuiet(ctx, streamTail, s)
 	if err != nil {
 		return err
 	}
@@ -84,14 +85,14 @@ func (s *session) meterStream(ctx context.Context, r *Result, load func() (int64
 	if err := settled(); err != nil {
 		return err
 	}
-	after, err := s.awaitQuiet(ctx, streamTail)
+	after, err := awaitQuiet(ctx, streamTail, s)
 	n := float64(r.Count)
 	r.PerSec, r.CPU, r.ClientCPU = n/r.Seconds, 1e6*(after-before).Seconds()/n, 1e6*client.Seconds()/n
 	return err
 }
 
 func measureStreamPublish(ctx context.Context, s *session, w Workload, r *Result) error {
-	stream := filledStream{name: fmt.Sprintf("stream-%d", w.Size)}
+	stream, began := filledStream{name: w.Name, size: w.Size}, time.Now()
 	c, err := s.createStream(ctx, stream.name)
 	if err != nil {
 		return err
@@ -106,14 +107,15 @@ func measureStreamPublish(ctx context.Context, s *session, w Workload, r *Result
 		stream.digest, err = fillStream(c, p, w.Size, count)
 		return count, err
 	}
-	if err := s.meterStream(ctx, r, load, func() error { return s.awaitSegmentFiles(ctx, (len(s.streams)+1)*streamSegments) }); err != nil {
+	if err := s.meterStream(ctx, r, load, func() error { return s.awaitSegmentFiles(ctx, began) }); err != nil {
 		return err
 	}
-	s.streams[w.Size] = stream
+	s.stream = stream
 	return nil
 }
 
-// createStream creates a stream with a replica on every node, and returns a connection to its leader.
+// createStream creates a stream with a replica on every node, and returns a connection to its leader. It first deletes the previous
+// stream, to limit the disk space.
 func (s *session) createStream(ctx context.Context, name string) (*streamclient.Conn, error) {
 	cfg, err := s.streamConfig()
 	if err != nil {
@@ -124,6 +126,12 @@ func (s *session) createStream(ctx context.Context, name string) (*streamclient.
 		return nil, err
 	}
 	defer c.Close()
+	if s.stream.name != "" {
+		if err := c.Delete(ctx, s.stream.name); err != nil {
+			return nil, err
+		}
+		s.stream = filledStream{}
+	}
 	if err := c.Create(ctx, name, nil); err != nil {
 		return nil, err
 	}
@@ -165,33 +173,36 @@ func fillStream(c *streamclient.Conn, p *streamclient.Publisher, size int, count
 	return d, nil
 }
 
-// awaitSegmentFiles waits until every node of Warren has the given number of segment files.
-func (s *session) awaitSegmentFiles(ctx context.Context, want int) error {
+// awaitSegmentFiles waits until every node of Warren has written all segment files of a stream that was created at the given time.
+func (s *session) awaitSegmentFiles(ctx context.Context, since time.Time) error {
 	if s.broker == IDRabbitMQ {
 		return nil
 	}
 	deadline := time.Now().Add(streamTail)
 	for _, n := range s.Processes().Nodes {
 		for {
-			have, err := countSegmentFiles(n.Dir)
+			have, err := countSegmentFiles(n.Dir, since)
 			if err != nil {
 				return err
 			}
-			if have >= want {
+			if have >= streamSegments {
 				break
 			}
 			if time.Now().After(deadline) || wait.Sleep(ctx, 100*time.Millisecond) != nil {
-				return fmt.Errorf("node %s has %d of %d segment files after %v", n.Name, have, want, streamTail)
+				return fmt.Errorf("node %s has %d of %d segment files after %v", n.Name, have, streamSegments, streamTail)
 			}
 		}
 	}
 	return nil
 }
 
-func countSegmentFiles(dir string) (n int, err error) {
-	err = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		if filepath.Ext(path) == ".stream" {
-			n++
+func countSegmentFiles(dir string, since time.Time) (n int, err error) {
+	err = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && filepath.Ext(path) == ".stream" {
+			var info fs.FileInfo
+			if info, err = entry.Info(); err == nil && info.ModTime().After(since) {
+				n++
+			}
 		}
 		if errors.Is(err, fs.ErrNotExist) { // the node has just removed it
 			return nil
@@ -202,12 +213,12 @@ func countSegmentFiles(dir string) (n int, err error) {
 }
 
 func measureStreamReplay(ctx context.Context, s *session, w Workload, r *Result) error {
-	if _, filled := s.streams[w.Size]; !filled {
+	if s.stream.size != w.Size {
 		if err := measureStreamPublish(ctx, s, w, new(Result)); err != nil {
 			return err
 		}
 	}
-	stream := s.streams[w.Size]
+	stream := s.stream
 	load := func() (int64, error) {
 		for range streamReplays {
 			if err := s.replay(ctx, stream); err != nil {

@@ -97,18 +97,6 @@ func TestEveryHeadlineIsInATable(t *testing.T) {
 	}
 }
 
-func TestBrokerOrderRotatesBetweenRounds(t *testing.T) {
-	for round, want := range []string{"abcde", "cdeab", "eabcd"} {
-		got := ""
-		for _, b := range order(brokers("a", "b", "c", "d", "e"), round, 3) {
-			got += b.ID
-		}
-		if got != want {
-			t.Errorf("round %d: order %s, want %s", round, got, want)
-		}
-	}
-}
-
 func TestRoutingKeys(t *testing.T) {
 	for _, tc := range []struct {
 		queues, publisher, publishers int

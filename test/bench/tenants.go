@@ -70,7 +70,7 @@ func (q quota) measure(ctx context.Context, s *session, w Workload, r *Result) e
 			return fmt.Errorf("warm-up: %w", err)
 		}
 		for i := range tenantPhases {
-			if err := errors.Join(s.isolate(ctx), phase(&baseline, &alone)); err != nil {
+			if err := errors.Join(isolate(ctx, s), phase(&baseline, &alone)); err != nil {
 				return fmt.Errorf("baseline: %w", err)
 			}
 			vhost := fmt.Sprint(w.Name, "-flood-", i)

@@ -53,7 +53,7 @@ func transactions(placed func(a, b control.Queue) bool) measureFunc {
 				})
 			})
 		}
-		if err := errors.Join(move(w.Warm), s.isolate(ctx)); err != nil {
+		if err := errors.Join(move(w.Warm), isolate(ctx, s)); err != nil {
 			return fmt.Errorf("warm-up: %w", err)
 		}
 		warmUp := commits.Load()

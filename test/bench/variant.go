@@ -151,7 +151,7 @@ func againstPlainQueue(newVariant func() *variant) measureFunc {
 // measure takes a sample on a new queue.
 func (v *variant) measure(ctx context.Context, s *session, w Workload, r *Result) error {
 	s, t := v.applyTo(s), w.topology()
-	if err := errors.Join(s.declare(ctx, t), s.isolate(ctx)); err != nil {
+	if err := errors.Join(s.declare(ctx, t), isolate(ctx, s)); err != nil {
 		return err
 	}
 	err := withLoad(ctx, s, w, t, func(ctx context.Context, l *load) error {

@@ -11,8 +11,13 @@ import (
 )
 
 // Warren returns a broker that runs Warren with the given options.
-func Warren(id, title, version string, o cluster.Options) Broker {
-	if o.Protocols { // match the protocol settings used for RabbitMQ
+func Warren(id, title, version string, o cluster.Options, listeners Listeners) Broker {
+	o.Protocols = listeners != AMQPOnly
+	switch listeners {
+	case WithStreams: // turn the other protocols off again
+		o.Env = append(slices.Clip(o.Env),
+			"WARREN_STOMP_LISTEN=", "WARREN_MQTT_LISTEN=", "WARREN_WEB_STOMP_LISTEN=", "WARREN_WEB_MQTT_LISTEN=", "WARREN_ENABLED_PLUGINS=")
+	case WithProtocols: // match the protocol settings used for RabbitMQ
 		o.Args = append(slices.Clip(o.Args), "--mqtt-durable-queue-type=quorum", fmt.Sprint("--mqtt-prefetch=", Prefetch), "--mqtt-mailbox-soft-limit=0")
 	}
 	return Broker{ID: id, Title: title, Version: version, Start: func(ctx context.Context, nodes int) (Cluster, error) {

@@ -26,10 +26,22 @@ func prepare(ctx context.Context, id string, o options) (bench.Broker, error) {
 		return prepareNATS(ctx, id, "NATS, fsync always", true)
 	case bench.IDNATS:
 		return prepareNATS(ctx, id, "NATS, no fsync", false)
+	case bench.IDFloor:
+		return bench.Floor(), nil
 	case bench.IDBefore:
-		return prepareWarren(ctx, id, "Warren before", o.before, o.protocols || o.streams)
+		return prepareWarren(ctx, id, "Warren before", o.before, o.listeners())
 	}
-	return prepareWarren(ctx, id, "Warren", o.warren, o.protocols || o.streams)
+	return prepareWarren(ctx, id, "Warren", o.warren, o.listeners())
+}
+
+func (o options) listeners() bench.Listeners {
+	switch o.mode() {
+	case bench.ModeTable, bench.ModeStreams:
+		return bench.WithStreams
+	case bench.ModeProtocols:
+		return bench.WithProtocols
+	}
+	return bench.AMQPOnly
 }
 
 // install runs a Makefile target and returns the absolute path of the installation.
@@ -61,10 +73,11 @@ func prepareRabbitMQ(ctx context.Context, id string, o options) (bench.Broker, e
 		return bench.Broker{}, fmt.Errorf("%s lacks RabbitMQ or Erlang; remove the directory to reinstall them", prefix)
 	}
 	version := versions["rabbitmq-server"] + " on Erlang " + versions["erlang"]
+	b := bench.RabbitMQ(id, prefix, version, o.listeners())
 	if o.streams {
-		return bench.RabbitMQStreams(prefix, version), nil
+		b.Title = "RabbitMQ"
 	}
-	return bench.RabbitMQ(id, prefix, version, o.protocols), nil
+	return b, nil
 }
 
 func prepareNATS(ctx context.Context, id, title string, syncAlways bool) (bench.Broker, error) {
@@ -80,7 +93,7 @@ func prepareNATS(ctx context.Context, id, title string, syncAlways bool) (bench.
 }
 
 // prepareWarren returns a Warren broker. build is either the path of an executable or a git revision.
-func prepareWarren(ctx context.Context, id, title, build string, protocols bool) (bench.Broker, error) {
+func prepareWarren(ctx context.Context, id, title, build string, listeners bench.Listeners) (bench.Broker, error) {
 	binary, err := filepath.Abs(build)
 	if err != nil {
 		return bench.Broker{}, err
@@ -98,7 +111,7 @@ func prepareWarren(ctx context.Context, id, title, build string, protocols bool)
 	if err != nil {
 		return bench.Broker{}, err
 	}
-	b := bench.Warren(id, title, version, cluster.Options{Binary: binary, Secret: secret, Protocols: protocols})
+	b := bench.Warren(id, title, version, cluster.Options{Binary: binary, Secret: secret}, listeners)
 	b.Digest = fmt.Sprintf("%x", sha256.Sum256(executable))
 	return b, nil
 }

@@ -1,5 +1,5 @@
 // Command cmd implements `make bench`. It compares Warren with RabbitMQ and NATS JetStream, saves the samples, and writes saved results to
-// the pages in docs/start. The script test/bench/run builds the command and starts it in the repository root.
+// the documentation. The script test/bench/run builds the command and starts it in the repository root.
 package main
 
 import (
@@ -16,12 +16,14 @@ import (
 
 	"github.com/warrenmq/warren/test/bench"
 	"github.com/warrenmq/warren/test/bench/cloud"
+	"github.com/warrenmq/warren/test/bench/floor"
 )
 
 const usage = `Usage: test/bench/run [flags]
        test/bench/run -publish [FILE]
+       test/bench/run -compare FILE FILE
 
-Compares Warren with RabbitMQ and NATS JetStream. Without flags, a run takes about 75 minutes.
+Compares Warren with RabbitMQ and NATS JetStream. Without flags, a run takes about 17 minutes.
 docs/start/benchmarks.md has the method and examples.
 
 `
@@ -29,43 +31,51 @@ docs/start/benchmarks.md has the method and examples.
 type options struct {
 	brokers, workloads       string
 	profiles, nodes, clients string
-	resume                   bool
 	warren, before           string
 	rounds                   int
 	duration, stepLimit      time.Duration
 	curves, publish          bool
 	protocols, features      bool
-	streams                  bool
+	streams, compare         bool
 	results                  string
 }
 
 func main() {
+	floor.ServeIfNode()
 	var o options
 	flag.StringVar(&o.brokers, "brokers", "", "comma-separated brokers to measure: "+strings.Join(bench.BrokerIDs(), ", ")+
-		"\nclassic and rabbitmq are RabbitMQ with classic and quorum queues, nats-sync syncs every message, and before is the build given by -before"+
-		"\n(default: all; with -curves, all but classic and nats; with -protocols or -streams, rabbitmq and warren; with -features, only warren)")
-	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads or groups of workloads to run (default: all)"+
-		"\nthe group steady: "+strings.Join(names(bench.Workloads(0)), ", ")+
-		"\nthe group patterns: "+strings.Join(patternNames(), ", ")+
+		"\nclassic and rabbitmq are RabbitMQ with classic and quorum queues, nats-sync syncs every message,"+
+		"\nbefore is the build given by -before, and floor is a program that only replicates and syncs, for confirm-each"+
+		"\n(default: all; with -curves, all but classic, nats and floor; with -protocols or -streams, rabbitmq and warren;"+
+		"\nwith -features, only warren)")
+	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads or groups of workloads to run"+
+		" (default: a selection; in the other modes, all)"+
+		"\nthe group steady: "+strings.Join(namesInGroup(groupSteady), ", ")+
+		"\nthe group streams: "+strings.Join(namesInGroup(groupStreams), ", ")+
+		"\nthe group patterns: "+strings.Join(namesInGroup(groupPatterns), ", ")+
 		"\nwith -protocols: "+strings.Join(names(bench.ProtocolWorkloads(0)), ", ")+
 		"\nwith -features: "+strings.Join(names(bench.FeatureWorkloads(0)), ", ")+
-		"\nwith -streams: "+strings.Join(names(bench.StreamWorkloads()), ", ")+
 		"\nwith -curves: "+strings.Join(bench.Curves(), ", "))
-	flag.StringVar(&o.profiles, "profiles", "", "comma-separated latency profiles: local or cloud; cloud delays the packets and syncs of 3 nodes (default: both)")
-	flag.StringVar(&o.nodes, "nodes", "", "comma-separated cluster sizes: 3 or 1; a single node runs only the patterns and -streams (default: both)")
-	flag.StringVar(&o.clients, "clients", "", "comma-separated numbers of clients that run each pattern: 1 or 32 (default: both)")
-	flag.BoolVar(&o.resume, "resume", false, "continue the newest saved run, if there is one, and take only the selected samples that it lacks")
+	flag.StringVar(&o.profiles, "profiles", "", "comma-separated latency profiles: local or cloud; cloud delays the packets and syncs of 3 nodes"+
+		"\n(default: both; with -workloads, local)")
+	flag.StringVar(&o.nodes, "nodes", "", "comma-separated cluster sizes: 3 or 1 (default: both; with -workloads, 3)")
+	flag.StringVar(&o.clients, "clients", "", "comma-separated numbers of clients that run each pattern: 1 or 32"+
+		" (default: both; with -workloads, 1)")
 	flag.StringVar(&o.warren, "warren", "bin/warren", "executable or git revision of the Warren build to measure")
 	flag.StringVar(&o.before, "before", "", "executable or git revision of a second Warren build to compare with")
-	flag.IntVar(&o.rounds, "rounds", 1, "number of samples per broker and workload; -protocols and -features take 2 unless this flag is set")
-	flag.DurationVar(&o.duration, "duration", 0, "duration of each sample (default 10s; with -protocols or -features, 2s; with -curves, 1.5s)")
+	flag.IntVar(&o.rounds, "rounds", bench.DefaultRounds, fmt.Sprintf("number of samples per broker and workload;"+
+		"\nunless this flag is set, -protocols and -features take 2, and a run without -workloads takes %d for the headline ratios",
+		bench.DefaultHeadlineRounds))
+	flag.DurationVar(&o.duration, "duration", 0, "duration of each sample; a saturated workload takes twice as long, and idle 5 times"+
+		"\n(default 1s; with -protocols or -features, 2s; with -curves, 1.5s)")
 	flag.StringVar(&o.results, "results", "data/bench", "directory for the saved samples")
 	flag.BoolVar(&o.curves, "curves", false, "measure latency against load, and cost against size, queues, connections and backlog; with -publish, write only these results")
 	flag.BoolVar(&o.protocols, "protocols", false, "measure AMQP 1.0, MQTT and STOMP; with -publish, write only their results")
 	flag.BoolVar(&o.features, "features", false, "measure Warren's deduplication, message groups, selectors, transactions, quotas and scheduling; with -publish, write only their results")
-	flag.BoolVar(&o.streams, "streams", false, "measure publishing and replay over the stream protocol; with -publish, write only these results")
+	flag.BoolVar(&o.streams, "streams", false, "measure publishing and replay over the stream protocol, in all sizes and on 1 and 3 nodes")
 	flag.DurationVar(&o.stepLimit, "step-limit", 20*time.Second, "with -curves, the time allowed to add the queues, connections or backlog for the next point; a slower broker's curve ends there")
-	flag.BoolVar(&o.publish, "publish", false, "measure nothing, and write the newest saved run or FILE into the benchmark pages in docs/start")
+	flag.BoolVar(&o.publish, "publish", false, "measure nothing, and write the newest saved run or FILE into the documentation")
+	flag.BoolVar(&o.compare, "compare", false, "measure nothing, and fail if the headline ratios of two saved runs differ by more than 20%")
 	flag.Usage = func() {
 		fmt.Fprint(flag.CommandLine.Output(), usage)
 		flag.PrintDefaults()
@@ -74,7 +84,7 @@ func main() {
 	if (o.protocols || o.features) && !isSet("rounds") {
 		o.rounds = 2
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := run(ctx, o)
 	stop()
 	if err != nil {
@@ -103,7 +113,7 @@ func (o options) mode() string {
 }
 
 var defaultDurations = map[string]time.Duration{
-	bench.ModeTable:     bench.SampleDuration,
+	bench.ModeTable:     bench.DefaultDuration,
 	bench.ModeCurves:    1500 * time.Millisecond,
 	bench.ModeProtocols: 2 * time.Second,
 	bench.ModeFeatures:  2 * time.Second,
@@ -117,6 +127,8 @@ func run(ctx context.Context, o options) error {
 		return err
 	}
 	switch {
+	case o.compare:
+		return compare(flag.Args())
 	case o.publish:
 		return publish(o.results, flag.Arg(0), o.mode())
 	case o.curves:
@@ -128,14 +140,14 @@ func run(ctx context.Context, o options) error {
 func (o options) validate() (err error) {
 	flag.Visit(func(f *flag.Flag) {
 		switch {
+		case o.compare && f.Name != "compare":
+			err = fmt.Errorf("-compare measures nothing; remove -%s", f.Name)
 		case o.publish && !slices.Contains([]string{"publish", "results", "curves", "protocols", "features", "streams"}, f.Name):
 			err = fmt.Errorf("-publish measures nothing; remove -%s", f.Name)
 		case o.features && (f.Name == "brokers" || f.Name == "before"):
 			err = fmt.Errorf("-features measures one build of Warren; remove -%s", f.Name)
 		case o.curves && f.Name == "rounds":
 			err = errors.New("-curves measures each point once; remove -rounds")
-		case o.curves && f.Name == "resume":
-			err = errors.New("-curves cannot be resumed; remove -resume")
 		case o.streams && f.Name == "nodes":
 		case o.streams && f.Name == "duration":
 			err = errors.New("-streams uses a fixed number of messages; remove -duration")
@@ -146,9 +158,9 @@ func (o options) validate() (err error) {
 		}
 	})
 	switch {
-	case flag.NArg() > 0 && !o.publish:
+	case flag.NArg() > 0 && !o.publish && !o.compare:
 		return fmt.Errorf("unexpected argument %q; see -help", flag.Arg(0))
-	case flag.NArg() > 1:
+	case flag.NArg() > 1 && o.publish:
 		return errors.New("-publish writes one run; give at most one file")
 	case o.curves && o.protocols, o.features && (o.curves || o.protocols), o.streams && (o.curves || o.protocols || o.features):
 		return errors.New("-curves, -protocols, -features and -streams are separate runs; use only one of them")
@@ -163,58 +175,42 @@ func (o options) validate() (err error) {
 }
 
 func runTable(ctx context.Context, o options) error {
-	workloads, table := bench.TableWorkloads(o.duration), (*bench.Report).Tables
+	table := (*bench.Report).Tables
 	switch {
 	case o.protocols:
-		workloads, table = bench.ProtocolWorkloads(o.duration), (*bench.Report).Table
+		table = (*bench.Report).Table
 	case o.features:
-		workloads, table = bench.FeatureWorkloads(o.duration), (*bench.Report).FeatureTable
+		table = (*bench.Report).FeatureTable
 	case o.streams:
-		workloads, table = bench.StreamWorkloads(), (*bench.Report).StreamTables
+		table = (*bench.Report).StreamTables
 	}
-	workloads, err := selectWorkloads(o, workloads)
+	workloads, err := selectWorkloads(o)
 	if err != nil {
 		return err
 	}
-	setups, err := selectSetups(o)
+	ids, err := selectBrokers(o)
 	if err != nil {
 		return err
 	}
-	report, err := newReport(ctx, o)
+	if ids = bench.BrokersOf(workloads, ids); len(ids) == 0 {
+		return errors.New("no selected workload runs with the selected brokers, profiles, nodes and clients; see -help")
+	}
+	report, err := newReport(ctx, o, ids)
 	if err != nil {
 		return err
 	}
-	plan := bench.Plan{Brokers: report.Brokers, Setups: setups, Workloads: workloads}
-	if plan.Missing(report) == 0 {
-		return errors.New("no selected workload runs with the selected brokers, profiles and nodes; see docs/start/benchmarks.md")
+	if o.mode() == bench.ModeTable && o.workloads == "" && !isSet("rounds") {
+		report.HeadlineRounds = bench.DefaultHeadlineRounds
 	}
-	if o.resume {
-		if err := resume(report, o.results); err != nil {
-			return err
+	if slices.ContainsFunc(workloads, func(w bench.Workload) bool { return w.Setup == bench.Cloud }) {
+		if err := prepareCloud(report); err != nil {
+			return fmt.Errorf("cloud profile: %w; run as root, or leave it out with -profiles local", err)
 		}
 	}
-	if err := measureMachine(report, slices.Contains(setups, bench.Cloud)); err != nil {
-		return err
-	}
-	fmt.Printf("Samples: %d saved, %d to take.\n", len(report.Samples), plan.Missing(report))
-	err = bench.RunTable(ctx, os.Stderr, report, plan, o.results)
+	fmt.Printf("%s.\n", report.Machine)
+	err = bench.RunTable(ctx, os.Stderr, report, workloads, o.results)
 	fmt.Printf("\n%s", table(report))
 	return errors.Join(err, save(report, o.results))
-}
-
-func resume(report *bench.Report, dir string) error {
-	path, err := newestRun(dir, report.Mode)
-	if path == "" {
-		return err
-	}
-	earlier, err := bench.Load(path)
-	if err != nil {
-		return err
-	}
-	if err := report.Resume(earlier); err != nil {
-		return fmt.Errorf("cannot resume %s: %w; remove -resume to start a new run", path, err)
-	}
-	return nil
 }
 
 func runCurves(ctx context.Context, o options) error {
@@ -222,13 +218,15 @@ func runCurves(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	report, err := newReport(ctx, o)
+	ids, err := selectBrokers(o)
 	if err != nil {
 		return err
 	}
-	if err := measureMachine(report, false); err != nil {
+	report, err := newReport(ctx, o, ids)
+	if err != nil {
 		return err
 	}
+	fmt.Printf("%s.\n", report.Machine)
 	report.StepLimit = o.stepLimit
 	err = bench.RunCurves(ctx, os.Stderr, report, names)
 	for _, name := range names {
@@ -237,12 +235,8 @@ func runCurves(ctx context.Context, o options) error {
 	return errors.Join(err, save(report, o.results))
 }
 
-// newReport prepares the selected brokers and identifies the machine.
-func newReport(ctx context.Context, o options) (*bench.Report, error) {
-	ids, err := selectBrokers(o)
-	if err != nil {
-		return nil, err
-	}
+// newReport prepares the given brokers and identifies the machine.
+func newReport(ctx context.Context, o options, ids []string) (_ *bench.Report, err error) {
 	report := &bench.Report{Mode: o.mode(), Rounds: o.rounds, Duration: o.duration}
 	if report.Machine, err = bench.Inspect(os.TempDir()); err != nil {
 		return nil, err
@@ -258,26 +252,15 @@ func newReport(ctx context.Context, o options) (*bench.Report, error) {
 	return report, nil
 }
 
-// measureMachine prints the machine's limits and the cloud profile's delays, and measures them unless the report has them. For the cloud
-// profile, it restarts the command in a private network namespace, so the brokers must already be installed.
-func measureMachine(report *bench.Report, withCloud bool) (err error) {
-	if withCloud {
-		if err = cloud.Isolate(); err == nil && report.Delays == (bench.Delays{}) {
-			report.Delays, err = bench.MeasureDelays(os.TempDir())
-		}
-		if err != nil {
-			return fmt.Errorf("cloud profile: %w; run as root, or leave it out with -profiles local", err)
-		}
+// prepareCloud restarts the command in a private network namespace, so the brokers must already be installed. It then measures the delays.
+func prepareCloud(report *bench.Report) (err error) {
+	if err := cloud.Isolate(); err != nil {
+		return err
 	}
-	if report.Limits == (bench.Limits{}) {
-		if report.Limits, err = bench.MeasureLimits(os.TempDir()); err != nil {
-			return err
-		}
+	if report.Delays, err = bench.MeasureDelays(os.TempDir()); err != nil {
+		return err
 	}
-	fmt.Printf("%s.\nOn this machine, %s.\n", report.Machine, report.Limits)
-	if withCloud {
-		fmt.Printf("In the cloud profile, %s.\n", report.Delays)
-	}
+	fmt.Printf("In the cloud profile, %s.\n", report.Delays)
 	return nil
 }
 

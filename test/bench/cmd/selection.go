@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,56 +11,60 @@ import (
 	"github.com/warrenmq/warren/test/bench"
 )
 
-// The groups that -workloads accepts in addition to the names of bench.TableWorkloads.
+// The groups that -workloads accepts in addition to the names of bench.AllWorkloads.
 const (
 	groupSteady   = "steady"
 	groupPatterns = "patterns"
+	groupStreams  = "streams"
 )
 
-func selectWorkloads(o options, all []bench.Workload) ([]bench.Workload, error) {
-	known := names(all)
-	if o.mode() == bench.ModeTable {
-		known = append(known, groupSteady, groupPatterns)
+func groupOf(w bench.Workload) string {
+	switch w.Kind {
+	case bench.Pattern:
+		return groupPatterns
+	case bench.Stream:
+		return groupStreams
 	}
-	selected, err := selection("-workloads", o.workloads, known)
-	if err != nil {
-		return nil, err
+	return groupSteady
+}
+
+// candidates returns the workloads that the flags select from.
+func candidates(o options) []bench.Workload {
+	switch {
+	case o.protocols:
+		return bench.ProtocolWorkloads(o.duration)
+	case o.features:
+		return bench.FeatureWorkloads(o.duration)
+	case o.streams:
+		return inGroup(groupStreams)
+	case o.workloads == "":
+		return bench.DefaultWorkloads(o.duration)
+	}
+	return bench.AllWorkloads(o.duration)
+}
+
+func selectWorkloads(o options) ([]bench.Workload, error) {
+	all := candidates(o)
+	known, threeNodes := names(all), strconv.Itoa(bench.Nodes)
+	if o.mode() == bench.ModeTable && o.workloads != "" {
+		known = append(known, groupSteady, groupPatterns, groupStreams)
+		o.profiles, o.nodes, o.clients = cmp.Or(o.profiles, bench.Local.Profile()), cmp.Or(o.nodes, threeNodes), cmp.Or(o.clients, "1")
 	}
 	var counts []string
 	for _, n := range bench.ClientCounts() {
 		counts = append(counts, strconv.Itoa(n))
 	}
-	if counts, err = selection("-clients", o.clients, counts); err != nil {
+	selected, errWorkloads := selection("-workloads", o.workloads, known)
+	profiles, errProfiles := selection("-profiles", o.profiles, []string{bench.Local.Profile(), bench.Cloud.Profile()})
+	sizes, errNodes := selection("-nodes", o.nodes, []string{threeNodes, "1"})
+	counts, errClients := selection("-clients", o.clients, counts)
+	if err := errors.Join(errWorkloads, errProfiles, errNodes, errClients); err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(all, func(w bench.Workload) bool {
-		group := groupSteady
-		if w.Kind == bench.Pattern {
-			if group = groupPatterns; !slices.Contains(counts, strconv.Itoa(w.Clients)) {
-				return true
-			}
-		}
-		return !slices.Contains(selected, w.Name) && !slices.Contains(selected, group)
-	}), nil
-}
-
-func selectSetups(o options) ([]bench.Setup, error) {
-	if o.mode() != bench.ModeTable && !o.streams {
-		return []bench.Setup{bench.Local}, nil
-	}
-	profiles, err := selection("-profiles", o.profiles, []string{bench.Local.Profile(), bench.Cloud.Profile()})
-	if err != nil {
-		return nil, err
-	}
-	if o.streams {
-		profiles = []string{bench.Local.Profile()}
-	}
-	sizes, err := selection("-nodes", o.nodes, []string{strconv.Itoa(bench.Nodes), "1"})
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(bench.Setups(), func(s bench.Setup) bool {
-		return !slices.Contains(profiles, s.Profile()) || !slices.Contains(sizes, strconv.Itoa(s.Nodes()))
+		return (!slices.Contains(selected, w.Name) && !slices.Contains(selected, groupOf(w))) ||
+			!slices.Contains(profiles, w.Setup.Profile()) || !slices.Contains(sizes, strconv.Itoa(w.Setup.Nodes())) ||
+			(w.Kind == bench.Pattern && !slices.Contains(counts, strconv.Itoa(w.Clients)))
 	}), nil
 }
 
@@ -67,7 +72,9 @@ func selectBrokers(o options) ([]string, error) {
 	if o.features {
 		return []string{bench.IDWarren}, nil
 	}
-	known := slices.DeleteFunc(bench.BrokerIDs(), func(id string) bool { return o.curves && id == bench.IDClassic })
+	known := slices.DeleteFunc(bench.BrokerIDs(), func(id string) bool {
+		return o.curves && (id == bench.IDClassic || id == bench.IDFloor)
+	})
 	if o.protocols || o.streams {
 		known = []string{bench.IDRabbitMQ, bench.IDBefore, bench.IDWarren}
 	}
@@ -112,6 +119,8 @@ func names(workloads []bench.Workload) (names []string) {
 	return names
 }
 
-func patternNames() []string {
-	return names(slices.DeleteFunc(bench.TableWorkloads(0), func(w bench.Workload) bool { return w.Kind != bench.Pattern }))
+func inGroup(group string) []bench.Workload {
+	return slices.DeleteFunc(bench.AllWorkloads(0), func(w bench.Workload) bool { return groupOf(w) != group })
 }
+
+func namesInGroup(group string) []string { return names(inGroup(group)) }
