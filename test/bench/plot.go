@@ -90,11 +90,14 @@ func linearAxis(values []float64) axis {
 }
 
 // logAxis returns an axis with a tick at every power of ten. A narrow range gets extra ticks, as in 1, 2, 5, 10, 20, 50.
-func logAxis(values []float64) axis {
+func logAxis(values []float64) axis { return logAxisWith(values, 100) }
+
+// logAxisWith is like logAxis. A range is narrow if its ends differ by less than the given factor.
+func logAxisWith(values []float64, narrow float64) axis {
 	const smallest, padding = 0.01, 1.25
 	a := axis{low: max(slices.Min(values), smallest) / padding, high: max(slices.Max(values), smallest) * padding, log: true}
 	factors := []float64{1}
-	if a.high/a.low < 100 {
+	if a.high/a.low < narrow {
 		factors = []float64{1, 2, 5}
 		a.low, a.high = 1/roundUp(1/a.low), roundUp(a.high)
 	}

@@ -42,7 +42,7 @@ func (c ratioChart) axis() axis {
 			}
 		}
 	}
-	return logAxis([]float64{low, high})
+	return logAxisWith([]float64{low, high}, 2000)
 }
 
 func (c ratioChart) svg() string {

@@ -11,9 +11,11 @@ import (
 
 // pages returns the generated sections and the charts of a complete main run.
 func (r *Report) pages() (pages map[string]sections, images map[string]string) {
+	withoutNATS := *r // NATS runs few of the headline workloads
+	withoutNATS.Brokers = slices.DeleteFunc(slices.Clone(r.Brokers), func(b Broker) bool { return isNATS(b.ID) })
 	page := sections{
 		"setup":    r.setup() + r.sampling(),
-		"headline": r.table(r.headlineRows(), row.title),
+		"headline": withoutNATS.table(r.headlineRows(), row.title),
 		"floor":    r.floorTable(),
 		"slower":   r.slowerTable(),
 	}
@@ -73,8 +75,8 @@ func (r *Report) readmeTable() string {
 	}
 	rabbitMQ, _ := r.broker(IDRabbitMQ)
 	version, _, _ := strings.Cut(rabbitMQ.Version, " ")
-	return fmt.Sprintf("%s\nA ratio above 1x means that Warren is better than RabbitMQ %s. %d nodes and the clients shared %d CPU cores.\n",
-		markdownTable(lines, 2), version, Nodes, r.Machine.Cores)
+	return fmt.Sprintf("%s\nA ratio above 1x means that Warren is better than RabbitMQ %s. Three nodes and the clients shared %d CPU cores.\n",
+		markdownTable(lines, 2), version, r.Machine.Cores)
 }
 
 // slowerTable lists the workloads in which another broker beats Warren. It compares each workload's first figure, and memory.
