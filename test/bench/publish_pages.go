@@ -53,7 +53,7 @@ func (r *Report) sampling() string {
 		counts += fmt.Sprintf(", and %d for a headline ratio", r.HeadlineRounds)
 	}
 	repeated, disturbed := r.disturbances()
-	return fmt.Sprintf("- **Samples:** %s. Each has %g s of load, or twice that if it saturates a queue.\n"+
+	return fmt.Sprintf("- **Samples:** %s. Each has %g s of load. Saturated, idle and stream samples take longer.\n"+
 		"- **Disturbances:** %d of %d samples were repeated because of other load on the machine, and %d remained disturbed.\n",
 		counts, r.Duration.Seconds(), repeated, len(r.Samples), disturbed)
 }

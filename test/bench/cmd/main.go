@@ -64,7 +64,7 @@ func main() {
 	flag.StringVar(&o.warren, "warren", "bin/warren", "executable or git revision of the Warren build to measure")
 	flag.StringVar(&o.before, "before", "", "executable or git revision of a second Warren build to compare with")
 	flag.IntVar(&o.rounds, "rounds", bench.DefaultRounds, fmt.Sprintf("number of samples per broker and workload;"+
-		"\nunless this flag is set, -protocols and -features take 2, and a run without -workloads takes %d for the headline ratios",
+		"\nunless this flag is set, a run without -workloads takes %d for the headline ratios",
 		bench.DefaultHeadlineRounds))
 	flag.DurationVar(&o.duration, "duration", 0, "duration of each sample; a saturated workload takes twice as long, and idle 5 times"+
 		"\n(default 1s; with -protocols or -features, 2s; with -curves, 1.5s)")
@@ -81,9 +81,6 @@ func main() {
 		flag.PrintDefaults()
 	}
 	flag.Parse()
-	if (o.protocols || o.features) && !isSet("rounds") {
-		o.rounds = 2
-	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := run(ctx, o)
 	stop()
