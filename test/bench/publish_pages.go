@@ -79,10 +79,11 @@ func (r *Report) readmeTable() string {
 		markdownTable(lines, 2), version, r.Machine.Cores)
 }
 
-// slowerTable lists the workloads in which another broker beats Warren. It compares each workload's first figure, and memory.
+// slowerTable lists the workloads in which another broker beats Warren. It omits the figures that tend to repeat the first one.
 func (r *Report) slowerTable() string {
 	lines := [][]string{{"Workload", "Figure", "Warren vs. the brokers that beat it"}}
-	for _, row := range r.rows(func(row row) bool { return row.first || row.figure.title == memory.title }) {
+	compared := func(row row) bool { return row.first || row.figure.title == confirmP50.title || row.figure.title == memory.title }
+	for _, row := range r.rows(compared) {
 		var losses []string
 		for _, b := range r.Brokers {
 			if ratio := r.pairedRatio(row.key, row.figure, IDWarren, b.ID); b.ID != IDFloor && ratio.valid > 0 && ratio.median < 1 {

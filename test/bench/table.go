@@ -161,7 +161,7 @@ func (r *Report) delays() string {
 
 func meanDelay(t cloud.Tally) string {
 	if t.Count == 0 {
-		return "none sent"
+		return "none"
 	}
 	return number(millis(t.Mean()))
 }
