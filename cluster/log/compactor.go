@@ -188,6 +188,10 @@ type candidate struct {
 	rewritten  bool // compacted in this pass
 }
 
+// awaitsRelease reports whether the segment's live data consists only of entries that the next snapshots of busy groups will release. A
+// group that fills less than an eighth of a segment does not count as busy, which limits the dead data that waits for it.
+func (c *candidate) awaitsRelease() bool { return c.entries == 0 && c.need >= c.size/8 }
+
 // computeLiveness estimates the live data in each segment. The active segment is marked as pinned, so it is not compacted.
 func (r *compactor) computeLiveness() []candidate {
 	l := r.l
@@ -313,10 +317,11 @@ func (r *compactor) choose(all []candidate) (from, to int) {
 		limit, patience = somewhatDead, 0
 	}
 	joinBytes, gain := segment*3/4, least
-	if low := r.l.cfg.LowDisk; low != nil && low() {
+	low, full := r.lowDisk(), r.l.stats.full.Load()
+	if low {
 		limit = somewhatDead
 	}
-	if r.l.stats.full.Load() {
+	if full {
 		limit, patience, joinBytes, gain = somewhatDead, 0, segment/4, min(least, segment/reserveSteps/4)
 	}
 	dead := func(c *candidate) bool {
@@ -326,7 +331,11 @@ func (r *compactor) choose(all []candidate) (from, to int) {
 			return false
 		}
 		// Waiting can only save the copying of the live data, so a segment with very little live data is freed at once.
-		shrinking := c.need >= least && time.Since(c.liveness.fell) < patience // no lock needed: only this goroutine writes c.liveness
+		delay := patience
+		if !low && !full && c.awaitsRelease() {
+			delay = shrinkingDelay
+		}
+		shrinking := c.need >= least && time.Since(c.liveness.fell) < delay // no lock needed: only this goroutine writes c.liveness
 		r.deferred = r.deferred || shrinking
 		return !shrinking
 	}
@@ -363,6 +372,8 @@ func (r *compactor) choose(all []candidate) (from, to int) {
 	}
 	return from, to
 }
+
+func (r *compactor) lowDisk() bool { return r.l.cfg.LowDisk != nil && r.l.cfg.LowDisk() }
 
 // prepare creates the output file for the next compaction, unless the disk is full.
 func (r *compactor) prepare() error {

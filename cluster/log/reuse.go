@@ -9,9 +9,13 @@ import (
 )
 
 // New segments reuse the files of removed segments, without erasing the old content. This halves the sync time, because the file system has
-// no allocation metadata to update. On a file system mounted with "discard", reuse also avoids waiting for TRIM.
+// no allocation metadata to update. The kernel also has no page cache to allocate. On a file system mounted with "discard", reuse avoids
+// waiting for TRIM.
 const (
-	usedMax    = 2               // maximum number of files kept for reuse
+	// usedMax is the maximum number of files kept for reuse. Busy groups share each segment, so the snapshot of the last group to release
+	// its entries frees about one segment per group.
+	usedMax    = 8
+	usedMaxLow = 2               // replaces usedMax while disk space is low
 	usedFor    = 5 * time.Second // how long a file is kept before it is deleted
 	usedSuffix = ".used"         // appended to the segment's name
 )
@@ -27,13 +31,18 @@ func unfinished(name string) bool {
 	return name == spareName || name == compactionName || name == asideTempName || strings.HasSuffix(name, usedSuffix)
 }
 
+// hasRoomForUsed reports whether another file may be kept for reuse, in addition to the given number.
+func (r *compactor) hasRoomForUsed(kept int) bool {
+	return kept < usedMaxLow || (kept < usedMax && !r.lowDisk() && !r.l.stats.full.Load())
+}
+
 // remove deletes the source files of a compaction, or keeps them for reuse. If a crash undoes the removal, Open deletes the files.
 func (r *compactor) remove(segs []*segment, files []File) error {
 	l := r.l
 	var kept []used
 	var large []int
 	for i, s := range segs {
-		reuse := len(l.used)+len(kept) < usedMax && l.reserve.complete.Load() && l.files.alone(s) && r.reusable(s)
+		reuse := r.hasRoomForUsed(len(l.used)+len(kept)) && l.reserve.complete.Load() && l.files.alone(s) && r.reusable(s)
 		var err error
 		if reuse {
 			kept = append(kept, used{s.name + usedSuffix, time.Now()})
@@ -71,12 +80,12 @@ func (r *compactor) reusable(s *segment) bool {
 	return s.size >= segment/2 && s.size <= segment+r.shrinkStep() && s.sealed && !s.lost && !s.faulty.Load()
 }
 
-// removeExpired deletes the files that have waited too long for reuse.
+// removeExpired deletes the files that have waited too long for reuse, or whose space is needed.
 func (r *compactor) removeExpired() error {
 	for range len(r.l.used) {
 		select {
 		case u := <-r.l.used:
-			if time.Since(u.since) < usedFor && !r.diskFull {
+			if time.Since(u.since) < usedFor && !r.diskFull && r.hasRoomForUsed(len(r.l.used)) {
 				r.l.used <- u
 				continue
 			}
