@@ -22,12 +22,14 @@ const (
 	busyLoad      = 0.8                    // GOMAXPROCS doubles if the demand per CPU exceeds this value
 	calmLoad      = 0.6                    // GOMAXPROCS is halved only if the resulting demand per CPU is at most this value
 	calmIntervals = 3                      // consecutive low-demand intervals required to halve GOMAXPROCS
+	trialAfter    = 10                     // consecutive intervals of low CPU time after which GOMAXPROCS is halved on trial
 )
 
 // parallelism decides how many CPUs the process uses.
 type parallelism struct {
 	cpus, limit int
 	calm        int // consecutive intervals in which half of the CPUs would have been enough
+	light       int // consecutive intervals in which they would have been enough for the CPU time alone
 }
 
 // observe adjusts p.cpus to the last interval's demand, in CPUs. If the process read from disk, observe adds one CPU to the demand. Disk
@@ -45,6 +47,21 @@ func (p *parallelism) observe(demand float64, diskReads bool) {
 		p.calm = 0
 	case p.calm == calmIntervals:
 		p.cpus, p.calm = half, 0
+	}
+}
+
+// tryFewer halves p.cpus if the CPU time alone has fitted half of them for a while. used is the last interval's CPU time, in CPUs.
+//
+// More CPUs mean more thread wakeups, and on a shared machine each wakeup waits for a core. Those waits count as demand, so after one busy
+// interval they could keep p.cpus raised for good. If the process does need the CPUs, observe restores them after the next interval.
+func (p *parallelism) tryFewer(used float64, diskReads bool) {
+	half := (p.cpus + 1) / 2
+	p.light++
+	switch {
+	case half == p.cpus || diskReads || used > calmLoad*float64(half):
+		p.light = 0
+	case p.light == trialAfter:
+		p.cpus, p.calm, p.light = half, 0, 0
 	}
 }
 
@@ -81,7 +98,9 @@ func adaptParallelism(ctx context.Context) error {
 		usedBefore, before, cpusBefore := used, at, p.cpus
 		used, err = readUsage()
 		at = time.Now()
-		p.observe(meter.demand(used.cpu-usedBefore.cpu, at.Sub(before)), used.blocksRead > usedBefore.blocksRead)
+		cpu, interval, diskReads := used.cpu-usedBefore.cpu, at.Sub(before), used.blocksRead > usedBefore.blocksRead
+		p.observe(meter.demand(cpu, interval), diskReads)
+		p.tryFewer(cpu.Seconds()/interval.Seconds(), diskReads)
 		switch {
 		case p.cpus == cpusBefore:
 		case p.cpus < p.limit:

@@ -31,6 +31,32 @@ func TestNumberOfCPUsInUseAdjustsGraduallyToLoad(t *testing.T) {
 	}
 }
 
+func TestNodeTriesFewerCPUsIfOnlyRunQueueWaitsNeedThem(t *testing.T) {
+	for name, c := range map[string]struct {
+		used      float64
+		diskReads bool
+		cpus      int
+	}{
+		"little CPU time": {used: 0.4, cpus: 1},
+		"much CPU time":   {used: 0.7, cpus: 2},
+		"disk reads":      {used: 0.4, diskReads: true, cpus: 2},
+	} {
+		p := parallelism{cpus: 2, limit: 2}
+		for i := range trialAfter {
+			if p.cpus != 2 {
+				t.Fatalf("%s: %d CPUs after only %d intervals", name, p.cpus, i)
+			}
+			p.tryFewer(c.used, c.diskReads)
+		}
+		if p.cpus != c.cpus {
+			t.Errorf("%s: %d CPUs, want %d", name, p.cpus, c.cpus)
+		}
+		if p.observe(1, false); p.cpus != 2 {
+			t.Errorf("%s: %d CPUs after a busy interval, want 2", name, p.cpus)
+		}
+	}
+}
+
 func TestNodeUsesAnExtraCPUWhileReadingFromDisk(t *testing.T) {
 	p := parallelism{cpus: 1, limit: 8}
 	p.observe(0.1, true)
