@@ -16,8 +16,8 @@ import (
 const writeMax = 4 << 20
 
 const (
-	// markDelay is the longest delay between a sync and the mark record that tells recovery about that sync. At most one mark record is
-	// written per markDelay.
+	// markDelay is the longest delay between a sync and the mark record that tells recovery about that sync. A write that follows
+	// sooner makes the mark record unnecessary, so a busy log writes none.
 	markDelay = 20 * time.Millisecond
 
 	// The first write to a preallocated block is slow to sync, because the file system must also update metadata. To pay that cost less
@@ -43,6 +43,8 @@ type writer struct {
 	filled int64    // offset below which every block has been written, with records or zeros
 	ready  *segment // next segment, not yet in use; kept for the next attempt if it cannot be grown to fit a large request
 
+	markAt time.Time // when the latest sync needs its mark record
+
 	start   int64 // offset of the pending write
 	gather  [][]byte
 	control []byte // buffer for the writer's own control records
@@ -66,7 +68,7 @@ func (w *writer) run(ctx context.Context) error {
 		w.batch = w.l.take(w.batch[:0])
 		if len(w.batch) == 0 {
 			if !w.marked && !markDue && w.canMark() {
-				markTimer.Reset(markDelay)
+				markTimer.Reset(time.Until(w.markAt))
 				markDue = true
 			}
 			select {
@@ -74,6 +76,9 @@ func (w *writer) run(ctx context.Context) error {
 			case <-ctx.Done():
 			case <-markTimer.C:
 				markDue = false
+				if time.Now().Before(w.markAt) {
+					continue // the timer was set for an earlier sync
+				}
 				if err := w.mark(); err != nil {
 					return err
 				}
@@ -350,8 +355,9 @@ func (w *writer) commit() error {
 		if err := w.flush(); err != nil {
 			return err
 		}
-		w.l.stats.commit(w.pos-w.start, time.Since(began))
-		w.synced, w.marked = w.pos, false
+		ended := time.Now()
+		w.l.stats.commit(w.pos-w.start, ended.Sub(began))
+		w.synced, w.marked, w.markAt = w.pos, false, ended.Add(markDelay)
 		w.gathered()
 	}
 	for _, e := range w.effects {

@@ -56,8 +56,13 @@ func TestSmallAppendTakesOneWriteAndRarelyNeedsANewDiskBlock(t *testing.T) {
 			store(t, l.Log, 1, entries(1, i+1, i+1, 1, 1000))
 			time.Sleep(time.Millisecond)
 		}
-		if n := disk.writes.Load(); n < appends || n > appends+appends/10 {
+		if n := disk.writes.Load(); n != appends {
 			t.Errorf("%d writes for %d appends", n, appends)
+		}
+		time.Sleep(19 * time.Millisecond)
+		synctest.Wait()
+		if n := disk.writes.Load() - appends; n != 1 {
+			t.Errorf("%d more writes 20 ms after the last append, want 1 for the mark record", n)
 		}
 		if n := disk.extending.Load(); n > 5 {
 			t.Errorf("%d writes reached blocks that were never written", n)
