@@ -58,6 +58,9 @@ func (c *Checker) grants(expression, name string) bool {
 	if expression == "" {
 		return name == ""
 	}
+	if expression == ".*" { // the usual permission; under a light load, it is checked for every publish
+		return true
+	}
 	p := c.compiled(expression)
 	return p != nil && p.Match(name)
 }
