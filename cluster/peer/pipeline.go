@@ -26,6 +26,7 @@ type pipeline struct {
 	position    streamPosition // zero before the first request
 	latestBytes int            // upper bound for the size of the latest request
 	early       []*appendPart  // consecutive requests that were sent before the leader stored their entries, and that Raft has not issued itself yet
+	repetitions repetitions
 }
 
 // streamPosition is the log position at the end of a pipeline's latest request.
@@ -82,6 +83,9 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 	}
 	p.sending.Lock()
 	defer p.sending.Unlock()
+	if f := p.postpone(r, resp); f != nil {
+		return f, nil
+	}
 	var end uint64 // last index to send in this call; Raft itself sends entries appended after this point
 	if t := p.t.raft.Load(); t != nil && len(r.Entries) >= pipelineLag {
 		end = t.LastIndex()
