@@ -170,18 +170,32 @@ func runQueueTime(before, after map[string]threadTimes) (total time.Duration) {
 // be a large part of its work.
 const idleLoad = 0.05
 
+// A reading opens one file per thread. After measuring a demand below lightLoad, the meter skips restIntervals readings, unless the CPU
+// time alone reaches lightLoad.
+const (
+	lightLoad     = busyLoad / 2
+	restIntervals = 8
+)
+
 // demandMeter measures how many CPUs a process wants.
 type demandMeter struct {
 	tasks   fs.FS
 	threads map[string]threadTimes // the reading at the end of the previous interval; nil if there was none
+	rest    int                    // number of readings still to skip
 }
 
 // demand returns the number of CPUs needed during an interval. It counts both CPU time and time spent waiting for a CPU.
 func (m *demandMeter) demand(used, interval time.Duration) float64 {
-	before := m.threads
+	before, load := m.threads, used.Seconds()/interval.Seconds()
 	m.threads = nil
-	if used.Seconds() >= idleLoad*interval.Seconds() {
-		m.threads = readThreadTimes(m.tasks)
+	if load < idleLoad || (load < lightLoad && m.rest > 0) {
+		m.rest = max(m.rest-1, 0)
+		return load
 	}
-	return (used + runQueueTime(before, m.threads)).Seconds() / interval.Seconds()
+	m.threads, m.rest = readThreadTimes(m.tasks), 0
+	demand := (used + runQueueTime(before, m.threads)).Seconds() / interval.Seconds()
+	if before != nil && demand < lightLoad {
+		m.rest = restIntervals
+	}
+	return demand
 }

@@ -77,6 +77,24 @@ func TestMeasuredCPULoadIncludesRunQueueWaitTime(t *testing.T) {
 	}
 }
 
+func TestLightlyLoadedNodeRarelyReadsThreadTimes(t *testing.T) {
+	m := demandMeter{tasks: fstest.MapFS{"7/schedstat": {Data: []byte("1 1 1\n")}}}
+	readings := func(used time.Duration, intervals int) (n int) {
+		for range intervals {
+			if m.demand(used, time.Second); m.threads != nil {
+				n++
+			}
+		}
+		return n
+	}
+	if n := readings(time.Second/4, 2*(2+restIntervals)+2); n != 6 {
+		t.Errorf("%d readings under a light load, want 3 pairs", n)
+	}
+	if n := readings(time.Second/2, 5); n != 5 {
+		t.Errorf("%d readings in the first 5 intervals of a higher load, want 5", n)
+	}
+}
+
 func TestWaitTimeOfAMostlyIdleThreadIsNotLoad(t *testing.T) {
 	before := map[string]threadTimes{"worker": {}, "other worker": {}, "monitor": {}}
 	after := map[string]threadTimes{"worker": {40, 10}, "other worker": {30, 5}, "monitor": {8, 50}}
