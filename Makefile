@@ -6,6 +6,9 @@ TOOLS   := $(BIN)/tools
 VERSION ?=
 COMMIT  ?= $(if $(wildcard .git),$(shell git rev-parse --short=8 HEAD 2>/dev/null)$(if $(shell git status --porcelain 2>/dev/null),-dirty))
 LDFLAGS := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
+# PGO names a CPU profile for profile-guided optimization, or is "off". Compiling with a profile recompiles every package,
+# so by default only images and releases use one, which is deploy/pgo/cpu.pprof.
+PGO     ?=
 FUZZTIME ?= 10s
 SCHEDULES ?= 200
 CHECKS  ?= 100000
@@ -33,11 +36,11 @@ release: export GOFLAGS := $(USER_GOFLAGS)
 all: build
 
 build: ## build the static binaries bin/warren and bin/warrenctl, and link RabbitMQ's tool names to warrenctl
-	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o '$(BIN)/' ./cmd/warren ./cmd/warrenctl
+	$(GO) build -trimpath $(if $(PGO),-pgo='$(PGO)') -ldflags '$(LDFLAGS)' -o '$(BIN)/' ./cmd/warren ./cmd/warrenctl
 	@for tool in ctl admin -diagnostics -plugins -queues -streams -upgrade; do command -p ln -sf warrenctl '$(BIN)'/rabbitmq$$tool || exit; done
 
 linux-binary:
-	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o '$(BIN)/linux/warren' ./cmd/warren
+	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -pgo='$(or $(PGO),deploy/pgo/cpu.pprof)' -ldflags '$(LDFLAGS)' -o '$(BIN)/linux/warren' ./cmd/warren
 
 rootfs: linux-binary ## lay out the container image's files in bin/rootfs
 	@./deploy/docker/rootfs '$(BIN)/linux/warren' '$(BIN)/rootfs'
@@ -53,6 +56,10 @@ image-shell: rootfs-shell ## build the image with a shell, $(SHELL_IMAGE), which
 
 release: $(TOOLS)/cyclonedx-gomod ## build archives, Debian packages, bills of materials and checksums in bin/release
 	./deploy/release '$(VERSION)' $(PLATFORMS)
+
+.PHONY: pgo-profile
+pgo-profile: build ## record deploy/pgo/cpu.pprof, the CPU profile that images and releases are compiled with
+	./deploy/pgo/record '$(BIN)/warren' $(OFFSET)
 
 run: build ## start a local three-node cluster with its data in ./data; OFFSET is added to every port
 	@exec '$(BIN)/warren' dev --nodes 3 --data ./data --offset $(OFFSET)

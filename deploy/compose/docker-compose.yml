@@ -41,6 +41,7 @@ services:
     build:
       context: ../..
       dockerfile: deploy/docker/Dockerfile
+      args: [PGO] # PGO=off in the environment compiles without profile-guided optimization
     hostname: node1
     volumes: ["node1:/var/lib/warren"]
   node2:

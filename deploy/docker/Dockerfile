@@ -8,8 +8,9 @@ FROM golang:1.26 AS source
 WORKDIR /warren
 COPY . .
 # The build context has no .git, so `warren version` shows the commit only with --build-arg COMMIT=<hash>.
-ARG VERSION COMMIT
-RUN make rootfs VERSION=${VERSION} COMMIT=${COMMIT}
+# --build-arg PGO=off compiles without profile-guided optimization.
+ARG VERSION COMMIT PGO
+RUN make rootfs VERSION=${VERSION} COMMIT=${COMMIT} PGO=${PGO}
 
 FROM scratch
 ENV PATH=/usr/local/bin

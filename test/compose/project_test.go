@@ -59,6 +59,7 @@ func up(ctx context.Context, t *testing.T) *project {
 	}
 	p.env = append(os.Environ(), "WARREN_IMAGE="+p.name, "WARREN_AMQP_PORT="+p.amqp, "WARREN_MANAGEMENT_PORT="+p.management,
 		"WARREN_STOMP_PORT="+p.stomp, "WARREN_MQTT_PORT="+p.mqtt, "WARREN_STREAM_BIND="+streamHost+":", "WARREN_STREAM_HOST="+streamHost, "WARREN_STREAM_PORT="+streamPort)
+	p.env = append(p.env, "PGO=off") // the builder image has only packages that were compiled without a profile
 	p.clone(ctx, t)
 	t.Cleanup(func() { p.down(t) })
 	p.must(ctx, t, p.compose("up", "-d")...)

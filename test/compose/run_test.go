@@ -24,7 +24,7 @@ func TestANodeRunsFromTheImage(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	p := &project{name: fmt.Sprintf("warren-image-%d", os.Getpid()), env: os.Environ()}
-	p.must(ctx, t, "make", "-C", root, "image", "IMAGE="+p.name)
+	p.must(ctx, t, "make", "-C", root, "image", "IMAGE="+p.name, "PGO=off") // TestImageVariants compiles with the profile
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), takedown)
 		defer cancel()

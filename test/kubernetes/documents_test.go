@@ -115,6 +115,7 @@ func run(ctx context.Context, t *testing.T, folder, commands string, env ...stri
 	begin := time.Now()
 	sh := exec.CommandContext(ctx, "bash", "-euxo", "pipefail", "-c", commands)
 	sh.Dir, sh.Env = folder, append(os.Environ(), env...)
+	sh.Env = append(sh.Env, "PGO=off") // compiling an image with the profile would take minutes
 	out, err := sh.CombinedOutput()
 	t.Logf("%.1f s:\n%s", time.Since(begin).Seconds(), out)
 	if err != nil {

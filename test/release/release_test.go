@@ -50,6 +50,12 @@ func TestRelease(t *testing.T) {
 	t.Run("archive", func(t *testing.T) {
 		command(t, unpacked(t, made[0], "linux/"+runtime.GOARCH), "./warrenctl", "version")
 	})
+	t.Run("profile-guided optimization", func(t *testing.T) {
+		settings := command(t, unpacked(t, made[0], "linux/"+runtime.GOARCH), "go", "version", "-m", "warren")
+		if !strings.Contains(settings, "-pgo=cpu.pprof\n") {
+			t.Errorf("the binary was not compiled with deploy/pgo/cpu.pprof:\n%s", settings)
+		}
+	})
 	t.Run("bill of materials", func(t *testing.T) { materials(t, made[0], "linux/"+runtime.GOARCH) })
 	pkg := debianPackage(made[0], runtime.GOARCH)
 	t.Run("Debian package", func(t *testing.T) { debian(t, pkg, runtime.GOARCH) })
