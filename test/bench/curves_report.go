@@ -124,8 +124,8 @@ func PublishCurves(root string, r *Report) error {
 	}
 	r = r.withoutBefore()
 	page, images := sections{}, map[string]string{}
-	page["curves"] = r.setup() + fmt.Sprintf("- **Samples:** 1 per point, with %g s of load. A broker has %g s to grow from one point to the next.\n",
-		r.Duration.Seconds(), r.StepLimit.Seconds())
+	const sampling = "- **Samples:** 1 per point, with %g s of load. A broker has %g s to grow from one point to the next.\n"
+	page["curves"] = r.setup() + fmt.Sprintf(sampling, r.Duration.Seconds(), r.StepLimit.Seconds())
 	for _, curve := range Curves() {
 		page[curve] = imageLink(curve, curveTitles[curve].plot) + "\n" + r.CurveTable(curve)
 		images[curve] = r.plot(curve).svg()

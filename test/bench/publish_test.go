@@ -84,7 +84,8 @@ func addSamples(r *Report, w Workload, broker string, speed float64) {
 
 // completeRun returns a default run in which Warren loses only one pattern and one stream workload.
 func completeRun() *Report {
-	r := &Report{Mode: ModeTable, Brokers: brokers(IDClassic, IDRabbitMQ, IDWarren, IDFloor), Rounds: 3, HeadlineRounds: 5, Duration: DefaultDuration}
+	r := &Report{Mode: ModeTable, Rounds: 3, HeadlineRounds: 5, Duration: DefaultDuration}
+	r.Brokers = brokers(IDClassic, IDRabbitMQ, IDWarren, IDFloor)
 	for _, w := range DefaultWorkloads(0) {
 		speeds := map[string]float64{IDClassic: 2, IDRabbitMQ: 1, IDWarren: 4, IDFloor: 5}
 		switch w.Name {

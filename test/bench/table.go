@@ -135,7 +135,8 @@ func (r *Report) amqp10Cost() string {
 	if cost("amqp10") <= 0 || cost("amqp091") <= 0 {
 		return ""
 	}
-	return fmt.Sprintf("\nOn Warren, AMQP 1.0 takes %s times the CPU per message of AMQP 0-9-1.\n", roundRatio(cost("amqp10")/cost("amqp091"), math.Ceil))
+	ratio := roundRatio(cost("amqp10")/cost("amqp091"), math.Ceil)
+	return fmt.Sprintf("\nOn Warren, AMQP 1.0 takes %s times the CPU per message of AMQP 0-9-1.\n", ratio)
 }
 
 // delays renders the delays that the cloud profile achieved, without a broker and under each broker's load.

@@ -147,7 +147,8 @@ func (r row) name() string { return "`" + r.key.Workload + "`" + clientSuffix(r.
 func (r row) title() string { return titleOf(r.key) }
 
 func titleOf(k Key) string {
-	return cmp.Or(workloadTitles[k.Workload], k.Workload) + clientSuffix(k) + map[Setup]string{Single: ", 1 node", Cloud: ", cloud profile"}[k.Setup]
+	setup := map[Setup]string{Single: ", 1 node", Cloud: ", cloud profile"}[k.Setup]
+	return cmp.Or(workloadTitles[k.Workload], k.Workload) + clientSuffix(k) + setup
 }
 
 func clientSuffix(k Key) string {

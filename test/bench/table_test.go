@@ -66,7 +66,8 @@ func TestTerminalReportShowsPairedRatiosBeforeAndAfter(t *testing.T) {
 		}
 	}
 	checkContains(t, r.Tables(),
-		"### Steady load on 3 nodes | Workload | Figure | rabbitmq | nats | before | warren | Before vs. quorum | Warren vs. quorum | Warren vs. before |",
+		"### Steady load on 3 nodes | Workload | Figure | rabbitmq | nats | before | warren "+
+			"| Before vs. quorum | Warren vs. quorum | Warren vs. before |",
 		"| `sync64` | Confirms/s | 200 ±75% | not run | 100 ±0% | 300 ±133% | 0.50x (0.25–1.00) | **2.5x (1.00–3.0)** | 3.0x (2.0–10.0) |",
 		"| `12b` | CPU µs per message | 150 | failed | not run | 10.0 | | 15.0x | |",
 	)
