@@ -82,7 +82,9 @@ func (r *Report) readmeTable() string {
 // slowerTable lists the workloads in which another broker beats Warren. It omits the figures that tend to repeat the first one.
 func (r *Report) slowerTable() string {
 	lines := [][]string{{"Workload", "Figure", "Warren vs. the brokers that beat it"}}
-	compared := func(row row) bool { return row.first || row.figure.title == confirmP50.title || row.figure.title == memory.title }
+	compared := func(row row) bool {
+		return row.first || row.figure.title == confirmP50.title || row.figure.title == memory.title
+	}
 	for _, row := range r.rows(compared) {
 		var losses []string
 		for _, b := range r.Brokers {
