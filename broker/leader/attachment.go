@@ -46,6 +46,7 @@ func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 			return
 		}
 		old.attached = false
+		old.withdrawOffers()
 		old.memory.close()
 		if old.watchdog.on {
 			e.watch(at)
@@ -229,6 +230,7 @@ func (e *Engine) detached(at *attachment) {
 // awaitReturn stops serving the attachment, and ends its subscriptions unless the edge reattaches within the timeout.
 func (e *Engine) awaitReturn(at *attachment, within time.Duration) {
 	at.attached = false
+	at.withdrawOffers()
 	at.memory.close()
 	deadline := time.Now().Add(within)
 	var again loop.Timer

@@ -17,6 +17,9 @@ type pendingCommit struct {
 	toReport map[queue.ID]struct{} // queues whose unacknowledged totals must be reported to the log
 
 	gathering gathering
+	// releases is set if the batch releases presettled messages. It then waits for the entries in flight: if the log refused one of them but
+	// accepted the release, a message that was already delivered would be ready again.
+	releases bool
 
 	withReasons bool // the queue group supports counting removed messages by reason, so commands may include the reason
 }
@@ -39,7 +42,7 @@ func (c *pendingCommit) afterCommit(f func()) { c.then = append(c.then, f) }
 // flushControl proposes the collected batch, unless it is still gathering or controlFlights batches are already in flight.
 func (e *Engine) flushControl() {
 	c := &e.control
-	full := c.InFlight() >= controlFlights
+	full := c.InFlight() >= controlFlights || (c.releases && c.InFlight() > 0)
 	if !full {
 		e.flushUnackedReports()
 	}
@@ -75,7 +78,7 @@ func (e *Engine) proposeControl(log control.Proposer) {
 	}
 	c.gathering.reset()
 	entry, acked, events, then := c.Take(), c.acked, c.events, c.then
-	c.acked, c.events, c.then = nil, nil, nil
+	c.acked, c.events, c.then, c.releases = nil, nil, nil, false
 	if !c.withReasons {
 		e.cfg.Log.Locked(func(s *queue.State) { c.withReasons = s.KeepsLedgers() })
 		if c.withReasons && e.cfg.Term != 0 { // both need level 4, and only a replicated log accepts joined batches

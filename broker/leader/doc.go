@@ -24,6 +24,7 @@
 //
 // This package contains the exported API, the attachments and the takeover. It also contains the three safety-critical
 // steps: checking the lease (sub.go), proposing the mark (mark.go) and committing the control batch (commit.go).
+// presettle.go saves the second commit of a no-ack delivery.
 // The rest is in internal packages. They cannot import the engine, so they call it through small interfaces (host.go).
 //
 //	dispatch    per queue: the consumers, and one dispatcher for each way of delivering

@@ -36,6 +36,8 @@ type Engine struct {
 	postponed postponements
 	control   pendingCommit
 
+	presettling presettling
+
 	store         *store.Reader
 	trackerEnv    tracker.Env
 	dispatchEnv   dispatch.Env
@@ -67,6 +69,7 @@ func New(cfg Config) *Engine {
 		postponed:  postponements{queues: make(map[*queueRuntime]*postponedOutcomes)},
 		control:    pendingCommit{toReport: make(map[queue.ID]struct{})},
 	}
+	e.presettling.offers.Log = cfg.Log
 	batch, now := &e.control.Batch, cfg.Clock.Now
 	e.store = store.NewReader(cfg.Log, e.loop)
 	e.trackerEnv = tracker.Env{Loop: e.loop, Memory: cfg.Memory, Store: e.store, Batch: batch, Now: now, CountReturns: cfg.CountReturns}
@@ -93,6 +96,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	defer e.loop.Close()
 	defer e.releaseMemory()
 	defer e.control.gathering.rider.Discard()
+	defer e.presettling.offers.CloseAll()
 	e.trackerEnv.Since = e.cfg.Clock.Now()
 	e.settings = settingsCheck{
 		verified: e.cfg.SettingsVerified, since: time.Now(), initial: e.cfg.SettingsVerified != nil, waiting: make(map[*queueRuntime]struct{}),
@@ -199,6 +203,7 @@ func (e *Engine) forget(q *queueRuntime) {
 	delete(e.dirty, q.id)
 	delete(e.settings.waiting, q)
 	e.endPostponement(q)
+	q.withdrawOffer()
 	q.msgs.Close()
 	e.loop.Cancel(&q.timer)
 	q.deadLetters.Close()
@@ -225,7 +230,7 @@ func (e *Engine) runtimeOf(id queue.ID) *queueRuntime {
 // Publish appends a publish batch and calls done once with the result. Results arrive in call order. After an error, the outcome is
 // unknown.
 func (e *Engine) Publish(batch []byte, done func(queue.Result, error)) {
-	e.control.gathering.rider.Publish(e.cfg.Log, batch, func(answers []queue.Result, err error) {
+	e.control.gathering.rider.Publish(&e.presettling.offers, batch, func(answers []queue.Result, err error) {
 		if err != nil {
 			done(queue.Result{}, err)
 			return

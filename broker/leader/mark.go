@@ -73,6 +73,7 @@ func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func()) {
 		}
 	}
 	for id, q := range e.queues {
+		q.withdrawOffer()
 		if e.cfg.Term == 0 || !include(q) {
 			continue
 		}
@@ -87,7 +88,8 @@ func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func()) {
 			one()
 		})
 	}
-	if e.control.gathering.active() { // this node's own edge cannot resend its acknowledgements once the node has stopped
+	// This node's own edge cannot resend its acknowledgements once the node has stopped, and the next leader removes presettled messages.
+	if e.control.gathering.active() || len(e.presettling.releasing) > 0 {
 		open++
 		e.control.afterCommit(one)
 	}

@@ -99,6 +99,7 @@ func (q *queueRuntime) upToDate() {
 func (q *queueRuntime) serve() {
 	e := q.e
 	q.applyPostponed()
+	dispatched := false
 	switch {
 	case q.draining():
 		q.drainDeleted()
@@ -115,6 +116,7 @@ func (q *queueRuntime) serve() {
 			q.used = time.Now() // the queue must not expire under a waiting get
 		}
 		q.dispatch.Serve()
+		dispatched = true
 		q.msgs.Expire(e.releaser.Restoring(q.id, q.partlyLoaded))
 		q.msgs.EnforceLimits()
 		q.checkUnused()
@@ -126,6 +128,7 @@ func (q *queueRuntime) serve() {
 		q.finishDrains()
 	}
 	q.reviewReservations()
+	q.reviewOffer(dispatched)
 }
 
 // dismiss cancels the consumers of a deleted queue.

@@ -207,6 +207,8 @@ func (r *rig) start(cfg leader.Config) {
 		log.Log = r.log
 	case *delayedLog:
 		log.Log = r.log
+	case *steppedLog:
+		log.Log = r.log
 	case *coldLog:
 		log.Log = r.log
 	case *marks:

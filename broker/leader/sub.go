@@ -65,7 +65,7 @@ func (s *sub) Append(d dispatch.Delivery, more int) {
 }
 
 // Send sends the collected deliveries. It first rechecks the Raft lease, which may have expired during slow reads or a process pause. A
-// no-ack delivery skips the check: it is sent only after its removal commits, and that commit proves leadership.
+// no-ack delivery skips the check: it is sent only after a commit that keeps other leaders from delivering it.
 func (s *sub) Send() bool {
 	list := s.list
 	s.list = nil
@@ -79,7 +79,12 @@ func (s *sub) Send() bool {
 	}
 	s.count(list, stats.Deliver, stats.DeliverNoAck, s.NoAck)
 	s.q.e.deliveryEvents.Add(1)
-	s.deliver(Deliveries{Sub: s.id, List: list})
+	if s.isPresettled(list) {
+		s.q.e.control.gathering.add(len(list), GatherInterval)
+		s.at.out.Send(Deliveries{Sub: s.id, List: list})
+	} else {
+		s.deliver(Deliveries{Sub: s.id, List: list})
+	}
 	return true
 }
 
@@ -149,14 +154,21 @@ func (s *sub) count(list []Delivery, event, noAckEvent stats.Event, noAck bool) 
 }
 
 // awaitsCommit reports whether deliveries to s must wait for a commit. A no-ack delivery waits until its removal is committed, so that a
-// new leader cannot deliver it again. In a reject-publish queue, deliveries wait for the unacknowledged totals to commit, so that later
-// publishes see the freed capacity. To keep the order, a delivery also waits behind any earlier waiting delivery.
-func (s *sub) awaitsCommit() bool {
-	return s.NoAck || s.q.msgs.ReportsUnacked() || s.deferred > 0 || s.q.dispatch.AwaitsCommit()
+// new leader cannot deliver it again. For the exception, see presettling.
+func (s *sub) awaitsCommit() bool { return s.NoAck || s.awaitsOtherCommit() }
+
+// awaitsOtherCommit reports whether deliveries to s must wait for a commit other than their removal. In a reject-publish queue, they wait
+// for the unacknowledged totals to commit, so that later publishes see the freed capacity. To keep the order, a delivery also waits behind
+// any earlier waiting delivery.
+func (s *sub) awaitsOtherCommit() bool {
+	return s.q.msgs.ReportsUnacked() || s.deferred > 0 || s.q.dispatch.AwaitsCommit() || s.q.releasing()
 }
 
 // deliver sends an event with deliveries, now or after the next commit.
 func (s *sub) deliver(event Event) {
+	if !s.NoAck {
+		s.q.withdrawOffer()
+	}
 	if !s.awaitsCommit() {
 		s.at.out.Send(event)
 		return
@@ -220,6 +232,7 @@ func (s *sub) deactivate() {
 		return
 	}
 	s.q.dispatch.Cancel(&s.Consumer)
+	s.q.withdrawOffer() // not in the next pass: the edge may learn before it that the consumer has ended
 	if !s.Browse && !s.q.Removed() {
 		s.q.Schedule()
 		s.q.abandoned()

@@ -72,13 +72,14 @@ func (e *Engine) startBusyQueues() {
 			if last := sq.NextSeq() - 1; sq.Mark() > last {
 				e.lastAtStart[id] = last
 			}
-			if e.queues[id] == nil && busy(sq) {
+			if _, presettled := s.Presettled(id); e.queues[id] == nil && (presettled || busy(sq)) {
 				list = append(list, e.newRuntime(sq))
 			}
 		}
 	})
 	for _, q := range list {
 		q.start()
+		q.removePresettled()
 	}
 }
 

@@ -115,8 +115,8 @@ type reader struct {
 
 func newReader(b []byte) reader { return reader{Reader: varint.NewStrictReader(b)} }
 
-// IsPublish reports whether a batch consists of messages, without commands.
-func IsPublish(batch []byte) bool { return isKind(batch, kindPublish) }
+// IsPublish reports whether a batch consists of messages, without commands other than Presettle.
+func IsPublish(batch []byte) bool { return isKind(batch, kindPublish) || isPresettledPublish(batch) }
 
 // IsControl reports whether a batch consists of commands, without messages.
 func IsControl(batch []byte) bool { return isKind(batch, kindControl) }

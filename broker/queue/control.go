@@ -32,6 +32,7 @@ import (
 //	drop dead letters 19, queue u64, counter u8, ranges
 //	interrupt 20, queue u64, ranges
 //	restore deduplication 21, queue u64, see restore_steps.go
+//	presettle 22, queue u64, first u64, last u64
 //	change flows 24, see flows.go
 //	change retained 30 and lose retained 31, see retained.go
 //	stream commands from 40, queue u64, see stream_state.go
@@ -60,6 +61,7 @@ const (
 	tagDropDeadLetters
 	tagInterrupt
 	tagRestoreDeduplication
+	tagPresettle
 
 	tagChangeFlows = 24
 
@@ -132,6 +134,8 @@ func appendCommand(dst []byte, c Command) []byte {
 	case Mark:
 		dst = binary.LittleEndian.AppendUint64(appendTag(dst, tagMark, c.Queue), c.Seq)
 		return binary.LittleEndian.AppendUint64(dst, c.Term)
+	case Presettle:
+		return c.append(dst)
 	case Unseal:
 		return appendTag(dst, tagUnseal, c.Queue)
 	case Level:
@@ -293,6 +297,8 @@ func (r *reader) command() (Command, error) {
 		c = Purge{Queue: q, Through: r.Uint64(), Keep: r.ranges()}
 	case tagMark:
 		c = Mark{Queue: q, Seq: r.Uint64(), Term: r.Uint64()}
+	case tagPresettle:
+		c = Presettle{Queue: q, Within: Range{First: r.Uint64(), Last: r.Uint64()}}
 	case tagUnseal:
 		c = Unseal{Queue: q}
 	case tagDeadLettered:

@@ -99,7 +99,7 @@ func FuzzDecode(f *testing.F) {
 	for _, b := range deduplicatingBatches() {
 		f.Add(b)
 	}
-	for _, b := range scheduleSeeds() {
+	for _, b := range append(scheduleSeeds(), presettleSeeds()...) {
 		f.Add(b)
 	}
 	for _, b := range seedBatches() {
@@ -191,6 +191,7 @@ func FuzzReadMessage(f *testing.F) {
 // FuzzRestore checks that any accepted snapshot is canonical and yields a consistent state.
 func FuzzRestore(f *testing.F) {
 	f.Add(ledgerState(f).AppendSnapshot(nil))
+	f.Add(presettledState(f).AppendSnapshot(nil))
 	f.Add(NewState().AppendSnapshot(nil))
 	f.Add(seedState(f).AppendSnapshot(nil))
 	f.Add(archivedStream(f).state.AppendSnapshot(nil))

@@ -39,10 +39,17 @@ func (s *State) appendHead(dst []byte) []byte {
 }
 
 func (s *State) appendLevel(dst []byte) []byte {
+	flagged := s.level
+	if len(s.presettled) > 0 {
+		flagged |= hasPresettled
+	}
 	if s.segments.Last == 0 {
-		dst = binary.AppendUvarint(dst, s.level)
+		dst = binary.AppendUvarint(dst, flagged)
 	} else {
-		dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.level|hasSegments), s.segments.Last)
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, flagged|hasSegments), s.segments.Last)
+	}
+	if len(s.presettled) > 0 {
+		dst = s.presettled.append(dst)
 	}
 	if s.level >= level.Third {
 		dst = s.txs.append(dst)
@@ -62,6 +69,10 @@ func (s *State) appendLevel(dst []byte) []byte {
 // restoreLevel decodes the output of appendLevel. It rejects levels that this version does not support.
 func (s *State) restoreLevel(r *reader) error {
 	s.level = r.Uvarint()
+	listsPresettled := s.level&hasPresettled != 0 && s.level&^(hasPresettled|hasSegments) >= level.Fifth
+	if listsPresettled {
+		s.level &^= hasPresettled
+	}
 	if s.level&hasSegments != 0 && s.level&^hasSegments >= level.Fourth {
 		s.level, s.segments.Last = s.level&^hasSegments, r.Uvarint()
 		if s.segments.Last == 0 || s.segments.Last >= ident.InSegment>>1 {
@@ -73,6 +84,9 @@ func (s *State) restoreLevel(r *reader) error {
 	}
 	if err := level.Check("a snapshot", s.level, level.Known); err != nil {
 		return err
+	}
+	if listsPresettled {
+		s.presettled = r.presettled()
 	}
 	s.accounting.enabled = s.level >= level.Fourth
 	if s.level >= level.Third {

@@ -79,6 +79,7 @@ func (s *State) forget(m moment, q *Queue) uint64 {
 	s.touch(q)
 	delete(s.queues, q.id)
 	delete(s.claims, q.id)
+	delete(s.presettled, q.id)
 	s.holding.remove(q)
 	s.setUnfinished(q.id, false)
 	q.recordDeletion(m)

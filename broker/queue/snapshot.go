@@ -16,7 +16,8 @@ import (
 // A snapshot holds the whole state except message bodies. Equal states have equal snapshots. uv is a minimal unsigned
 // varint, and fixed-width numbers are little-endian:
 //
-//	version u8 = 1, level uv, [last segment number uv: see hasSegments], then the state added by later levels (tx_encoding.go, trial_nextlevel.go)
+//	version u8 = 1, level uv, [last segment number uv: see hasSegments], [presettled ranges: see hasPresettled],
+//	then the state added by later levels (tx_encoding.go, trial_nextlevel.go)
 //	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, batches with refusals uv
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
 //	queues uv, by id: id uv as a delta, settings,

@@ -33,6 +33,8 @@ type State struct {
 	flows  flow.Records
 	claims flow.Claims
 
+	presettled presettled
+
 	retained retained.Store
 	segments archive.Index
 
@@ -111,6 +113,7 @@ func (s *State) Apply(e Entry) (answers []Result, touched []ID) {
 		answers[i] = s.apply(m, c)
 		s.openLedgers()
 	}
+	s.presettle(e.Commands)
 	return answers, s.touched
 }
 
@@ -171,6 +174,9 @@ func (s *State) apply(m moment, c Command) Result {
 	case LoseRetained:
 		s.level = max(s.level, c.Level())
 		return Result{Status: Applied, Count: s.retained.Lose(c.Refs)}
+	case Presettle: // Apply runs it after the other commands
+		s.level = max(s.level, c.Level())
+		return Result{Status: Applied}
 	case Mark:
 		return s.on(c.Queue, func(q *Queue) uint64 { q.markTo(m, c); return 0 })
 	default:
@@ -318,6 +324,7 @@ func (s *State) settle(m moment, q *Queue, c Settle) uint64 {
 	if q.died > died {
 		s.touch(q)
 	}
+	s.trimPresettled(q.id)
 	return total.messages
 }
 

@@ -88,6 +88,8 @@ func TestCheck(t *testing.T) {
 		{"the original waits in a socket buffer after a power loss", with(one, Event{At: at(0.2), Type: Paused, Node: 2}, Event{At: at(0.5), Type: Heal}, flagged(deliver(14, 1, 1)), deliver(15, 1, 2)), ""},
 		{"the original comes too late after a power loss", with(one, Event{At: at(1.1), Type: Paused, Node: 2}, Event{At: at(2), Type: Heal}, flagged(deliver(7, 1, 1)), deliver(15, 1, 2)), Duplicate},
 		{"the original comes long after a flagged delivery", with(one, flagged(deliver(2, 1, 1)), deliver(9, 1, 2)), Duplicate},
+		{"a no-ack message is lost", with(events{declare("q", Rules{NoAck: true})}, with(one, drained)...), ""},
+		{"a no-ack message arrives twice", with(one, declare("q", Rules{NoAck: true}), deliver(2, 1, 1), flagged(deliver(9, 1, 2))), Duplicate},
 		{"a dead letter arrives twice", with(one, declare("q", Rules{DeadLetters: true}), deliver(2, 1, 1), deliver(9, 1, 1)), ""},
 
 		{"messages in order", with(three, ordered, deliver(2, 1, 1), deliver(3, 2, 1), deliver(4, 3, 1)), ""},

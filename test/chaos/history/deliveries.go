@@ -31,7 +31,7 @@ func checkOrigins(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkDuplicates finds repeated deliveries that lack the redelivered flag.
+// checkDuplicates finds repeated deliveries that lack the redelivered flag, and any repeated delivery from a NoAck queue.
 //
 // Two unflagged deliveries of a message are always a violation. A single unflagged delivery may arrive up to readDelay after a flagged one,
 // because a redelivery to another consumer can overtake the original delivery. In an untimed history, it may arrive any time later.
@@ -62,6 +62,10 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 		s, m := copies[e.copy()], l.messages[e.message()]
 		if s == nil {
 			copies[e.copy()] = &seen{first: e, unflagged: !e.Redelivered}
+			continue
+		}
+		if l.rules[e.Queue].NoAck {
+			found = append(found, violation(Duplicate, e, "%s delivered %s twice without acknowledgements", e.Queue, e.message()))
 			continue
 		}
 		if e.Redelivered || m == nil {

@@ -163,6 +163,8 @@ type Rules struct {
 	AtLeastOnce bool `json:"at_least_once,omitempty"`
 	// ExactlyOnce queues never deliver a message twice, not even with the redelivered flag.
 	ExactlyOnce bool `json:"exactly_once,omitempty"`
+	// NoAck queues have no-ack consumers. They may lose a message, but never deliver one twice.
+	NoAck bool `json:"no_ack,omitempty"`
 	// SessionOrdered queues deliver each publisher's messages in order, even across connections. Only first deliveries are checked.
 	SessionOrdered bool `json:"session_ordered,omitempty"`
 	// SingleActive queues have several consumers, of which one is active.

@@ -103,7 +103,7 @@ func (l *Ledger) Apply(e Event) {
 		delete(l.unanswered, e.message())
 		m.confirmed, m.confirmedAt = true, e.At
 		for _, q := range m.queues {
-			if c := (copyID{e.message(), q}); !l.delivered[c] {
+			if c := (copyID{e.message(), q}); !l.delivered[c] && !l.rules[q].NoAck {
 				l.owed[c] = true
 			}
 		}

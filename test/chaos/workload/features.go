@@ -22,6 +22,7 @@ var features = []struct {
 	{"selectors", (*Clients).selectors},
 	{"quotas", (*Clients).quotas},
 	{"pause", (*Clients).pauses},
+	{"noack", (*Clients).noAck},
 }
 
 // Features lists the workloads that test a feature instead of a protocol.

@@ -8,7 +8,7 @@ const chunkBytes = 128 << 10
 // Serve makes one pass over the queue, batching each consumer's deliveries into a few large events. If a waiting consumer cannot be given
 // the ready messages yet, Serve leaves tracker.Queue.Stalled set, which protects them from length limits and short TTLs.
 func (q *Queue) Serve() {
-	q.msgs.Stalled, q.awaitsEdge = false, false
+	q.msgs.Stalled, q.awaitsEdge, q.foundEmpty = false, false, false
 	if q.settings.Paused {
 		q.servePaused()
 		return

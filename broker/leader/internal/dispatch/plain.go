@@ -18,6 +18,7 @@ func (p plain) serve() {
 		c := q.consumers[i]
 		d, result := p.get(c)
 		if result != found {
+			q.foundEmpty = result == empty && !q.msgs.Stalled
 			return
 		}
 		q.turn = (i + 1) % len(q.consumers)

@@ -60,6 +60,7 @@ type Queue struct {
 	run        runEstimate
 	limit      *rateLimit // nil if the delivery rate is not limited
 	awaitsEdge bool       // see AwaitsEdge
+	foundEmpty bool       // the last pass had a consumer with credit, and no ready message for it
 
 	consumers []*Consumer // oldest first
 	turn      int         // the index in consumers at which the round robin continues

@@ -118,6 +118,13 @@ func (q *Queue) discard(f control.Fate, it queue.Item) {
 	q.end(f, it.Seq, bytes)
 }
 
+// RemovePresettled settles the messages in r, which an earlier leader may have delivered to a no-ack consumer.
+func (q *Queue) RemovePresettled(r queue.Range) {
+	for it := range q.env.Store.Live(q.id, []queue.Range{r}) {
+		q.discard(control.Acked, it)
+	}
+}
+
 // Committed finishes a settlement after the state machine has applied it. The applied argument is the number of messages affected.
 func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	q.leaving -= s.Count

@@ -1,0 +1,120 @@
+package leader
+
+import (
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// presettleAhead is the maximum number of undelivered messages that a queue presettles. A leader's failure loses them.
+const presettleAhead = 256
+
+// presettling lets a message reach a waiting no-ack consumer after the commit of its publish, without a second commit for its removal.
+//
+// While all consumers of a queue are no-ack and one of them waits, the queue has an open offer. A publish then takes a queue.Presettle
+// command with it. The dispatcher assigns the message as usual. If it is presettled, it is sent at once, and its removal is gathered like
+// an acknowledgement. The rules are:
+//
+//   - A new engine removes all presettled messages, because they may have been delivered.
+//   - An offer is withdrawn as soon as no consumer waits. A command then releases the presettled messages that were not delivered. It
+//     follows every entry that used the offer, and the settlements of the delivered messages.
+//   - A delivery that needs an acknowledgement withdraws the offer, and waits for the commit of that command.
+type presettling struct {
+	offers    control.Offers
+	releasing map[queue.ID]struct{} // the queues whose release is not committed yet
+}
+
+// reviewOffer opens, updates or withdraws the queue's offer after a pass.
+func (q *queueRuntime) reviewOffer(dispatched bool) {
+	e := q.e
+	if e.cfg.Term == 0 { // a commit in memory costs no time
+		return
+	}
+	messages, bytes := q.dispatch.NoAckCredit(presettleAhead)
+	if !dispatched || messages == 0 || q.msgs.ReportsUnacked() || e.resigning || e.control.gathering.disabled {
+		q.withdrawOffer()
+		return
+	}
+	last := q.msgs.Next() - 1 + uint64(messages)
+	if o := e.presettling.offers.Get(q.id); o != nil {
+		o.SetCredit(last, bytes)
+		return
+	}
+	if q.releasing() {
+		return
+	}
+	var o *control.Offer
+	e.cfg.Log.Locked(func(s *queue.State) {
+		if sq := s.Queue(q.id); sq != nil && s.Level() >= (queue.Presettle{}).Level() {
+			o = &control.Offer{First: sq.NextSeq()} // not q.msgs.Next: this pass may have given later messages to basic.get
+		}
+	})
+	if o != nil {
+		o.SetCredit(last, bytes)
+		e.presettling.offers.Open(q.id, o)
+	}
+}
+
+// withdrawOffer closes the queue's offer, if it has one, and releases the presettled messages.
+func (q *queueRuntime) withdrawOffer() {
+	e, p := q.e, &q.e.presettling
+	o := p.offers.Get(q.id)
+	if o == nil {
+		return
+	}
+	p.offers.Close(q.id)
+	if !o.Pending() { // checked before the state, because an entry is applied before it stops being pending
+		if _, ok := q.presettled(); !ok {
+			return
+		}
+	}
+	if p.releasing == nil {
+		p.releasing = make(map[queue.ID]struct{})
+	}
+	p.releasing[q.id], e.control.releases = struct{}{}, true
+	e.control.Submit(queue.Presettle{Queue: q.id}, func(queue.Result) {
+		delete(p.releasing, q.id)
+		q.Schedule()
+	})
+}
+
+// withdrawOffers withdraws the offers of the queues that an edge consumes from.
+func (at *attachment) withdrawOffers() {
+	for _, s := range at.subs {
+		s.q.withdrawOffer()
+	}
+}
+
+func (q *queueRuntime) releasing() bool {
+	_, ok := q.e.presettling.releasing[q.id]
+	return ok
+}
+
+func (q *queueRuntime) presettled() (r queue.Range, ok bool) {
+	q.e.cfg.Log.Locked(func(s *queue.State) { r, ok = s.Presettled(q.id) })
+	return r, ok
+}
+
+// isPresettled reports whether the deliveries to s may be sent before their removal is committed.
+func (s *sub) isPresettled(list []Delivery) bool {
+	o := s.q.e.presettling.offers.Get(s.q.id)
+	if o == nil || !s.NoAck || s.awaitsOtherCommit() {
+		return false
+	}
+	r, ok := s.q.presettled()
+	if !ok || r.First != o.First {
+		return false
+	}
+	for i := range list {
+		if list[i].Seq < r.First || list[i].Seq > r.Last {
+			return false
+		}
+	}
+	return true
+}
+
+// removePresettled removes the messages that an earlier engine has presettled. It must precede the queue's first pass.
+func (q *queueRuntime) removePresettled() {
+	if r, ok := q.presettled(); ok {
+		q.msgs.RemovePresettled(r)
+	}
+}
