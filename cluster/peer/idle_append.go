@@ -46,7 +46,7 @@ func (p *pipeline) postpone(r *raft.AppendEntriesRequest, resp *raft.AppendEntri
 	if !p.repetitions.observe(emptyAppend{at, r.LeaderCommitIndex}, now) || !p.idleAt(at) {
 		return nil
 	}
-	if !p.t.all.cfg.Conns.LinkStatus(string(p.id)).Healthy {
+	if p.closed.Err() != nil || !p.t.all.cfg.Conns.LinkStatus(string(p.id)).Healthy {
 		return nil // Raft must learn of a failure at once
 	}
 	f := &appendFuture{start: now, request: shallow(r), response: resp, done: make(chan struct{})}

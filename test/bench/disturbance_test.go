@@ -82,3 +82,18 @@ func TestHostTimesAreReadFromProc(t *testing.T) {
 		t.Errorf("the foreign load is %+v, want a quarter and a half of all cores", got)
 	}
 }
+
+func TestOnlyOtherBrokersAreRetriedWithinABound(t *testing.T) {
+	var r Report
+	if r.allowRetry(IDWarren) || r.allowRetry(IDBefore) {
+		t.Error("a failure of Warren may be retried")
+	}
+	for range maxRetries {
+		if !r.allowRetry(IDRabbitMQ) {
+			t.Fatalf("refused after %d retries", r.Retries)
+		}
+	}
+	if r.allowRetry(IDClassic) || r.Retries != maxRetries {
+		t.Errorf("counted %d retries, want at most %d", r.Retries, maxRetries)
+	}
+}

@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/test/internal/wait"
 )
 
-// deliveryPause separates the messages of a Latency workload. It lets the broker commit the acknowledgement, so that each message finds an
-// empty queue and a waiting consumer.
+// deliveryPause separates the messages of a Latency workload. It lets the broker finish the previous delivery, so that each message finds
+// a waiting consumer.
 const deliveryPause = 4 * time.Millisecond
 
 // measureLatency measures the time from a persistent publish to its delivery on another connection. Both connect to the queue's leader.

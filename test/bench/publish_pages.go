@@ -53,9 +53,13 @@ func (r *Report) sampling() string {
 		counts += fmt.Sprintf(", and %d for a headline ratio", r.HeadlineRounds)
 	}
 	repeated, disturbed := r.disturbances()
-	return fmt.Sprintf("- **Samples:** %s. Each has %g s of load. Saturated, idle and stream samples take longer.\n"+
+	text := fmt.Sprintf("- **Samples:** %s. Each has %g s of load. Saturated, idle and stream samples take longer.\n"+
 		"- **Disturbances:** %d of %d samples were repeated because of other load on the machine, and %d remained disturbed.\n",
 		counts, r.Duration.Seconds(), repeated, len(r.Samples), disturbed)
+	if r.Retries > 0 {
+		text += fmt.Sprintf("- **Failed samples of other brokers that were tried again:** %d.\n", r.Retries)
+	}
+	return text
 }
 
 // headlineRows returns the rows with a headline ratio to RabbitMQ. The floor has its own table.

@@ -88,6 +88,7 @@ type Report struct {
 	// HeadlineRounds replaces Rounds, if it is larger, for the samples that a headline ratio compares.
 	HeadlineRounds int           `json:"headline_rounds,omitempty"`
 	Elapsed        time.Duration `json:"elapsed_ns,omitempty"` // of the whole run
+	Retries        int           `json:"retries,omitempty"`    // failed samples of other brokers that were tried again
 	// StepLimit is the time allowed to reach a curve's next point by adding queues, connections or messages.
 	StepLimit time.Duration `json:"step_limit_ns,omitempty"`
 	Samples   []Result      `json:"samples"`
@@ -115,6 +116,23 @@ func (r *Report) samplesOf(broker string, k Key) (samples []Result) {
 		}
 	}
 	return samples
+}
+
+// hasFailed reports whether one of a broker's samples with the given key has failed.
+func (r *Report) hasFailed(broker string, k Key) bool {
+	return slices.ContainsFunc(r.samplesOf(broker, k), func(s Result) bool { return s.Error != "" })
+}
+
+const maxRetries = 3 // per run
+
+// allowRetry reports whether a broker's failed sample may be tried again, and counts the retry. One failure of another broker must not
+// spoil a whole run, but a failure of Warren always counts.
+func (r *Report) allowRetry(broker string) bool {
+	if broker == IDWarren || broker == IDBefore || r.Retries == maxRetries {
+		return false
+	}
+	r.Retries++
+	return true
 }
 
 // disturbances returns how many samples were repeated, and how many stayed disturbed.

@@ -68,6 +68,9 @@ func (r *runner) runGroup(ctx context.Context, p *pool, g group) error {
 		return r.take(ctx, p, g, func() ([]Result, error) { return measureIdleTogether(ctx, p, g) })
 	}
 	for _, b := range g.brokers {
+		if r.report.hasFailed(b.ID, w.key()) {
+			continue // the run has failed already, and another timeout would only delay it
+		}
 		err := r.take(ctx, p, group{w, g.round, []Broker{b}}, func() ([]Result, error) {
 			result, err := p.of(b).sample(ctx, b.ID, w)
 			return []Result{result}, err
@@ -107,8 +110,7 @@ func (r *runner) take(ctx context.Context, p *pool, g group, measure func() ([]R
 	w, began := g.workload, time.Now()
 	fatal := func(err error) bool { return ctx.Err() != nil || errors.Is(err, errPoolBroken) }
 	results, err := r.try(ctx, p, g, measure)
-	// One failure of another broker must not spoil a whole run. A failure of Warren always counts.
-	if b := g.brokers[0]; err != nil && !fatal(err) && len(g.brokers) == 1 && b.ID != IDWarren {
+	if b := g.brokers[0]; err != nil && !fatal(err) && len(g.brokers) == 1 && r.report.allowRetry(b.ID) {
 		fmt.Fprintf(r.progress, "%s failed on %s, and is tried again on a new cluster: %v\n", w.label(), b.Title, err)
 		if err := p.stop(b); err != nil {
 			return err
