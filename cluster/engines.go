@@ -34,7 +34,7 @@ func (e *Engines) Engine(group uint64) (*leader.Engine, uint64, bool) {
 }
 
 // resignTime limits the wait for the engine to record how far it has delivered, before a leadership transfer. If the wait times out, the
-// only harm is that the next leader flags some undelivered messages as redelivered.
+// next leader flags some undelivered messages as redelivered. See also Presettling.
 const resignTime = time.Second
 
 // Resign prepares a group's engine for a leadership transfer. If the transfer fails, call the returned function.
@@ -47,6 +47,12 @@ func (e *Engines) Resign(ctx context.Context, group uint64) (stay func()) {
 	defer cancel()
 	_ = engine.Resign(ctx) // ignore errors: the engine may already have stopped or lost leadership
 	return engine.CancelResign
+}
+
+// Presettling reports whether a leadership transfer could lose messages that a group's engine has reserved for a no-ack consumer.
+func (e *Engines) Presettling(group uint64) bool {
+	engine, _, ok := e.Engine(group)
+	return ok && engine.Presettling()
 }
 
 // LowerMarks makes all engines commit how far they have delivered, so that the next leaders flag fewer messages as redelivered. It waits

@@ -137,6 +137,7 @@ func sendDeferred(events []deferred) {
 	for _, d := range events {
 		if d.s != nil {
 			d.s.sendDeferred(d.event)
+			d.s.sendHeld()
 		} else if d.at.attached {
 			d.at.out.Send(d.event)
 		}

@@ -69,7 +69,7 @@ func New(cfg Config) *Engine {
 		postponed:  postponements{queues: make(map[*queueRuntime]*postponedOutcomes)},
 		control:    pendingCommit{toReport: make(map[queue.ID]struct{})},
 	}
-	e.presettling.offers.Log = cfg.Log
+	e.presettling.offers.Log, e.presettling.offers.Term = cfg.Log, cfg.Term
 	batch, now := &e.control.Batch, cfg.Clock.Now
 	e.store = store.NewReader(cfg.Log, e.loop)
 	e.trackerEnv = tracker.Env{Loop: e.loop, Memory: cfg.Memory, Store: e.store, Batch: batch, Now: now, CountReturns: cfg.CountReturns}

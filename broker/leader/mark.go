@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -100,6 +101,9 @@ func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func()) {
 func (e *Engine) CancelResign() {
 	e.loop.Post(func() {
 		e.resigning = false
+		if e.Presettling() {
+			e.presettling.pausedUntil = time.Now().Add(presettlePause)
+		}
 		for _, q := range e.queues {
 			q.Schedule()
 		}

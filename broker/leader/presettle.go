@@ -1,12 +1,18 @@
 package leader
 
 import (
+	"sync/atomic"
+	"time"
+
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
 // presettleAhead is the maximum number of undelivered messages that a queue presettles. A leader's failure loses them.
 const presettleAhead = 256
+
+// presettlePause is how long an engine opens no offer after a slow release has prevented a leadership transfer, so that a retry succeeds.
+const presettlePause = time.Minute
 
 // presettling lets a message reach a waiting no-ack consumer after the commit of its publish, without a second commit for its removal.
 //
@@ -21,7 +27,21 @@ const presettleAhead = 256
 type presettling struct {
 	offers    control.Offers
 	releasing map[queue.ID]struct{} // the queues whose release is not committed yet
+	// unreleased counts the offers that are open, or whose release is not committed yet.
+	unreleased  atomic.Int64
+	pausedUntil time.Time
+	behind      map[*sub][]heldDeliveries
 }
+
+// heldDeliveries are presettled deliveries that only wait for earlier events of their subscription.
+type heldDeliveries struct {
+	event   Deliveries
+	earlier int // the number of those events
+}
+
+// Presettling reports whether a change of the leader could lose messages that were presettled for a no-ack consumer, but not delivered. It
+// is false after a successful Resign. Any goroutine may call it.
+func (e *Engine) Presettling() bool { return e.presettling.unreleased.Load() > 0 }
 
 // reviewOffer opens, updates or withdraws the queue's offer after a pass.
 func (q *queueRuntime) reviewOffer(dispatched bool) {
@@ -39,7 +59,7 @@ func (q *queueRuntime) reviewOffer(dispatched bool) {
 		o.SetCredit(last, bytes)
 		return
 	}
-	if q.releasing() {
+	if q.releasing() || time.Now().Before(e.presettling.pausedUntil) {
 		return
 	}
 	var o *control.Offer
@@ -50,6 +70,7 @@ func (q *queueRuntime) reviewOffer(dispatched bool) {
 	})
 	if o != nil {
 		o.SetCredit(last, bytes)
+		e.presettling.unreleased.Add(1)
 		e.presettling.offers.Open(q.id, o)
 	}
 }
@@ -64,6 +85,7 @@ func (q *queueRuntime) withdrawOffer() {
 	p.offers.Close(q.id)
 	if !o.Pending() { // checked before the state, because an entry is applied before it stops being pending
 		if _, ok := q.presettled(); !ok {
+			p.unreleased.Add(-1)
 			return
 		}
 	}
@@ -71,8 +93,9 @@ func (q *queueRuntime) withdrawOffer() {
 		p.releasing = make(map[queue.ID]struct{})
 	}
 	p.releasing[q.id], e.control.releases = struct{}{}, true
-	e.control.Submit(queue.Presettle{Queue: q.id}, func(queue.Result) {
+	e.control.Submit(queue.Presettle{Queue: q.id, Term: e.cfg.Term}, func(queue.Result) {
 		delete(p.releasing, q.id)
+		p.unreleased.Add(-1)
 		q.Schedule()
 	})
 }
@@ -97,11 +120,16 @@ func (q *queueRuntime) presettled() (r queue.Range, ok bool) {
 // isPresettled reports whether the deliveries to s may be sent before their removal is committed.
 func (s *sub) isPresettled(list []Delivery) bool {
 	o := s.q.e.presettling.offers.Get(s.q.id)
-	if o == nil || !s.NoAck || s.awaitsOtherCommit() {
+	if o == nil || !s.NoAck || s.q.awaitsCommit() {
 		return false
 	}
-	r, ok := s.q.presettled()
-	if !ok || r.First != o.First {
+	var r queue.Range
+	s.q.e.cfg.Log.Locked(func(state *queue.State) {
+		if state.PresettledTerm(s.q.id) == s.q.e.cfg.Term { // a deposed engine can see the range of its successor
+			r, _ = state.Presettled(s.q.id)
+		}
+	})
+	if r.First != o.First {
 		return false
 	}
 	for i := range list {
@@ -110,6 +138,39 @@ func (s *sub) isPresettled(list []Delivery) bool {
 		}
 	}
 	return true
+}
+
+// sendPresettled sends deliveries without a commit of their own. They still follow the subscription's deferred events.
+func (s *sub) sendPresettled(event Deliveries) {
+	p := &s.q.e.presettling
+	s.q.e.control.gathering.add(len(event.List), GatherInterval)
+	if s.deferred == 0 {
+		s.at.out.Send(event)
+		return
+	}
+	if p.behind == nil {
+		p.behind = make(map[*sub][]heldDeliveries)
+	}
+	p.behind[s] = append(p.behind[s], heldDeliveries{event, s.deferred})
+}
+
+// sendHeld runs after each deferred event of s. It sends the presettled deliveries that have waited for it.
+func (s *sub) sendHeld() {
+	p := &s.q.e.presettling
+	held := p.behind[s]
+	for i := range held {
+		held[i].earlier--
+	}
+	for ; len(held) > 0 && held[0].earlier == 0; held = held[1:] {
+		if s.at.attached {
+			s.at.out.Send(held[0].event)
+		}
+	}
+	if len(held) == 0 {
+		delete(p.behind, s)
+	} else {
+		p.behind[s] = held
+	}
 }
 
 // removePresettled removes the messages that an earlier engine has presettled. It must precede the queue's first pass.

@@ -1,8 +1,10 @@
 package leader_test
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -124,6 +126,9 @@ func (r *steppedRig) resign() {
 		}
 	}
 	must(r.t, <-resigned)
+	if r.engine.Presettling() {
+		r.t.Fatal("messages are presettled after Resign")
+	}
 }
 
 // left returns what a new consumer gets.
@@ -208,6 +213,47 @@ func TestPresettledMessageSurvivesItsConsumer(t *testing.T) {
 			r.wantMessages(1)
 		})
 	}
+}
+
+func TestPresettledDeliveryBehindADeferredOneNeedsNoCommitOfItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _, o := waitingNoAck(t, presettleLevel, queue.Settings{})
+		r.publish("raises the mark")
+		r.commitAll()
+		o.take()
+
+		// A batch that is too large to be presettled, and a small one that is applied before the removal of the large one.
+		large := strings.Repeat("x", 129<<10)
+		r.publish(large)
+		r.publish("small")
+		r.steps.step(false)
+		r.steps.step(false)
+		want(t, "before the removal", o.take())
+		r.steps.step(false)
+		if got := o.take(); !slices.Equal(got, []string{"1:" + large, "1:small"}) {
+			t.Errorf("got %.10q after the removal of the large message", got)
+		}
+		r.commitAll()
+		r.wantMessages(0)
+	})
+}
+
+func TestSlowReleaseIsReportedAndTheEngineServesAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _, o := waitingNoAck(t, presettleLevel, queue.Settings{})
+		r.publish("a")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := r.engine.Resign(ctx); err == nil || !r.engine.Presettling() {
+			t.Fatalf("Resign returned %v, and Presettling %v", err, r.engine.Presettling())
+		}
+		r.engine.CancelResign()
+		r.commitAll()
+		want(t, "delivered", o.take(), "1:a")
+		if r.engine.Presettling() {
+			t.Error("the next transfer would have to wait for a release again")
+		}
+	})
 }
 
 // Raft can refuse one proposal and accept the next.

@@ -80,8 +80,7 @@ func (s *sub) Send() bool {
 	s.count(list, stats.Deliver, stats.DeliverNoAck, s.NoAck)
 	s.q.e.deliveryEvents.Add(1)
 	if s.isPresettled(list) {
-		s.q.e.control.gathering.add(len(list), GatherInterval)
-		s.at.out.Send(Deliveries{Sub: s.id, List: list})
+		s.sendPresettled(Deliveries{Sub: s.id, List: list})
 	} else {
 		s.deliver(Deliveries{Sub: s.id, List: list})
 	}
@@ -154,14 +153,14 @@ func (s *sub) count(list []Delivery, event, noAckEvent stats.Event, noAck bool) 
 }
 
 // awaitsCommit reports whether deliveries to s must wait for a commit. A no-ack delivery waits until its removal is committed, so that a
-// new leader cannot deliver it again. For the exception, see presettling.
-func (s *sub) awaitsCommit() bool { return s.NoAck || s.awaitsOtherCommit() }
+// new leader cannot deliver it again. For the exception, see presettling. To keep the order, a delivery also waits behind any earlier
+// waiting delivery.
+func (s *sub) awaitsCommit() bool { return s.NoAck || s.deferred > 0 || s.q.awaitsCommit() }
 
-// awaitsOtherCommit reports whether deliveries to s must wait for a commit other than their removal. In a reject-publish queue, they wait
-// for the unacknowledged totals to commit, so that later publishes see the freed capacity. To keep the order, a delivery also waits behind
-// any earlier waiting delivery.
-func (s *sub) awaitsOtherCommit() bool {
-	return s.q.msgs.ReportsUnacked() || s.deferred > 0 || s.q.dispatch.AwaitsCommit() || s.q.releasing()
+// awaitsCommit reports whether all deliveries of the queue must wait for a commit. In a reject-publish queue, they wait for the
+// unacknowledged totals to commit, so that later publishes see the freed capacity.
+func (q *queueRuntime) awaitsCommit() bool {
+	return q.msgs.ReportsUnacked() || q.dispatch.AwaitsCommit() || q.releasing()
 }
 
 // deliver sends an event with deliveries, now or after the next commit.

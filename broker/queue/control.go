@@ -32,7 +32,7 @@ import (
 //	drop dead letters 19, queue u64, counter u8, ranges
 //	interrupt 20, queue u64, ranges
 //	restore deduplication 21, queue u64, see restore_steps.go
-//	presettle 22, queue u64, first u64, last u64
+//	presettle 22, queue u64, first u64, last u64, term u64, bytes u64
 //	change flows 24, see flows.go
 //	change retained 30 and lose retained 31, see retained.go
 //	stream commands from 40, queue u64, see stream_state.go
@@ -298,7 +298,7 @@ func (r *reader) command() (Command, error) {
 	case tagMark:
 		c = Mark{Queue: q, Seq: r.Uint64(), Term: r.Uint64()}
 	case tagPresettle:
-		c = Presettle{Queue: q, Within: Range{First: r.Uint64(), Last: r.Uint64()}}
+		c = Presettle{Queue: q, Within: Range{First: r.Uint64(), Last: r.Uint64()}, Term: r.Uint64(), Bytes: r.Uint64()}
 	case tagUnseal:
 		c = Unseal{Queue: q}
 	case tagDeadLettered:

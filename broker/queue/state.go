@@ -109,11 +109,12 @@ func (s *State) Apply(e Entry) (answers []Result, touched []ID) {
 	m := moment{index: e.Index, term: e.Term, at: e.AppendedAt.UnixNano(), apply: s.applies, level: s.level, totals: &s.totals, accounting: &s.accounting}
 	m.segments = &s.segments
 	answers = make([]Result, len(e.Commands))
+	presettles := s.presettlesOf(e)
 	for i, c := range e.Commands {
 		answers[i] = s.apply(m, c)
 		s.openLedgers()
 	}
-	s.presettle(e.Commands)
+	s.presettle(presettles)
 	return answers, s.touched
 }
 

@@ -80,6 +80,9 @@ type Config struct {
 	// Resign, if set, is called before a leadership transfer. Entries logged before Resign returns reach the next leader. The
 	// returned function is called if this node remains the leader.
 	Resign func(ctx context.Context, group uint64) (stay func())
+	// Presettling, if set, is called after Resign. It reports whether a transfer could still lose messages. A transfer that can wait is then
+	// skipped.
+	Presettling func(group uint64) bool
 	// Life returns a group's current recovery epoch, and Queues returns the queues defined in the group. If these callbacks
 	// are nil, every group stays in epoch 0.
 	Life   func(group uint64) RecoveryEpoch

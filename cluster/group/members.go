@@ -64,7 +64,7 @@ func (g *Group) rebalance(ctx context.Context) {
 			timer.Reset(movingPause)
 			continue
 		}
-		err := g.transfer(ctx, g.transferCandidates(target)...)
+		err := g.transferVoluntarily(ctx, g.transferCandidates(target)...)
 		g.host.moving.Unlock()
 		if err != nil && ctx.Err() == nil {
 			g.logger.Debug("leadership transfer to the preferred node failed", "to", target, "error", err)
@@ -187,7 +187,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 		case slices.Contains(target, id):
 		case id == g.host.cfg.Self: // transfer leadership instead of removing this node; the next leader will remove it
 			to := slices.DeleteFunc(slices.Clone(s.Replicas), func(id string) bool { return !slices.Contains(target, id) })
-			return errors.Join(ErrMoving, g.transfer(ctx, to...))
+			return errors.Join(ErrMoving, g.transferVoluntarily(ctx, to...))
 		case slices.Contains(s.Replicas, id) && !(g.hasMajorityWithout(id, &s) && g.archive.MayRemove(ctx, id)):
 			return ErrMoving
 		default:

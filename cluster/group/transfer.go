@@ -88,6 +88,22 @@ var errNoTransferTarget = errors.New("no replica is eligible for leadership tran
 // transfer hands leadership to the first healthy, eligible candidate. It skips candidates with a recent failed transfer. It prefers
 // candidates that have all segment files. It takes little more than one election timeout.
 func (g *Group) transfer(ctx context.Context, candidates ...string) error {
+	return g.transferUnless(ctx, nil, candidates)
+}
+
+var errPresettling = errors.New("the release of presettled messages is not committed yet")
+
+// transferVoluntarily is like transfer, but fails if the transfer could lose presettled messages. The caller must retry. A leader that is
+// slow or flapping transfers anyway.
+func (g *Group) transferVoluntarily(ctx context.Context, candidates ...string) error {
+	if g.host.avoids(g.host.cfg.Self) {
+		return g.transfer(ctx, candidates...)
+	}
+	return g.transferUnless(ctx, g.host.cfg.Presettling, candidates)
+}
+
+// transferUnless implements transfer. It gives up if presettling, which may be nil, returns true after the engine has resigned.
+func (g *Group) transferUnless(ctx context.Context, presettling func(group uint64) bool, candidates []string) error {
 	if g.isCutOff.Load() {
 		return errNoTransferTarget // the replica is isolated; if its log is unreadable, Raft would busy-loop trying to update the target
 	}
@@ -104,7 +120,10 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 			}
 			allowPauses := g.pauses.suspend() // lift any backup pause, which would keep Resign from committing the last acknowledgements
 			stay := g.host.cfg.Resign(ctx, g.id)
-			err := g.transferTo(to)
+			err := errPresettling
+			if presettling == nil || !presettling(g.id) {
+				err = g.transferTo(to)
+			}
 			allowPauses()
 			if err != nil {
 				stay()

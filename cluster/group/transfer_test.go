@@ -45,3 +45,20 @@ func TestLeaderResignsBeforeTransferringLeadership(t *testing.T) {
 		awaitLeading(t, without(ps, rest[0]))
 	})
 }
+
+func TestOnlyAVoluntaryTransferWaitsForTheReleaseOfPresettledMessages(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		ps := w.startThree()
+		first := awaitLeading(t, ps)
+		first.host.cfg.Presettling = func(uint64) bool { return true }
+		w.prefer(without(ps, first)[0].id)
+		await(t, "two skipped transfers", time.Minute, func() bool { return first.stayed.Load() >= 2 })
+		if first.leads.Load() != 1 {
+			t.Fatal("leadership has moved")
+		}
+		if left := first.host.TransferLeadership(t.Context()); left != 0 {
+			t.Errorf("a node that must give up leadership still leads %d groups", left)
+		}
+	})
+}

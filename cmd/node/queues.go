@@ -94,14 +94,15 @@ func (b *builder) assembleHost() (err error) {
 		Transport: func(id uint64) group.Transport {
 			return adapt.GroupTransport{Transport: b.cluster.Transports.Transport(id)}
 		},
-		Lead:     b.lead,
-		Life:     b.view.RecoveryEpoch,
-		Queues:   b.view.QueuesIn,
-		Resign:   b.cluster.Engines.Resign,
-		Applied:  b.cluster.Engines.Applied,
-		Replicas: b.view.Replicas,
-		Expel:    b.cluster.Transports.RequestDemotion,
-		Conn:     b.conns.Conn,
+		Lead:        b.lead,
+		Life:        b.view.RecoveryEpoch,
+		Queues:      b.view.QueuesIn,
+		Resign:      b.cluster.Engines.Resign,
+		Presettling: b.cluster.Engines.Presettling,
+		Applied:     b.cluster.Engines.Applied,
+		Replicas:    b.view.Replicas,
+		Expel:       b.cluster.Transports.RequestDemotion,
+		Conn:        b.conns.Conn,
 		Wipe: func(id uint64) error {
 			return errors.Join(b.log.DropGroup(id), b.cfg.World.DropSnapshots(b.cfg.path("groups"), id))
 		},

@@ -33,7 +33,8 @@ func (o *Offer) Pending() bool { return o.inFlight.Load() > 0 || o.failed.Load()
 // Offers adds queue.Presettle commands to the publish batches for queues with an open Offer. Any goroutine may call Propose. Only the
 // engine's goroutine may call the other methods.
 type Offers struct {
-	Log Proposer
+	Log  Proposer
+	Term uint64
 
 	count atomic.Int64 // len(open)
 	mu    sync.RWMutex // read-locked while an entry that uses an offer is proposed
@@ -92,7 +93,8 @@ func (s *Offers) presettle(batch []byte, done func([]queue.Result, error)) bool 
 		for _, id := range sections[i].Queues {
 			if o := s.open[id]; o != nil && o.inFlight.Load()+size <= o.bytes.Load() && !slices.Contains(used, o) {
 				used = append(used, o)
-				commands = append(commands, queue.Presettle{Queue: id, Within: queue.Range{First: o.First, Last: o.last.Load()}})
+				within := queue.Range{First: o.First, Last: o.last.Load()}
+				commands = append(commands, queue.Presettle{Queue: id, Within: within, Term: s.Term, Bytes: uint64(max(o.bytes.Load(), 0))})
 			}
 		}
 	}
