@@ -67,32 +67,35 @@ func (r *Report) headlineRows() []row {
 	return r.rows(func(row row) bool { return row.isHeadline(IDClassic) || row.isHeadline(IDRabbitMQ) })
 }
 
-// readmeTable is the headline table without the spreads and RabbitMQ's own figures.
+// readmeTable is the headline table without RabbitMQ's own figures.
 func (r *Report) readmeTable() string {
 	lines := [][]string{{"Workload", "Figure", "Warren", "vs. quorum queues", "vs. classic queues"}}
 	for _, row := range r.headlineRows() {
 		ratio := func(reference string) string {
-			return formatRatio(r.pairedRatio(row.key, row.figure, IDWarren, reference).median)
+			return formatRatios(r.pairedRatio(row.key, row.figure, IDWarren, reference))
 		}
 		warren := number(r.summary(IDWarren, row.key, row.figure).median)
 		lines = append(lines, []string{row.title(), row.figure.title, warren, ratio(IDRabbitMQ), ratio(IDClassic)})
 	}
 	rabbitMQ, _ := r.broker(IDRabbitMQ)
 	version, _, _ := strings.Cut(rabbitMQ.Version, " ")
-	return fmt.Sprintf("%s\nA ratio above 1x means that Warren is better than RabbitMQ %s. Three nodes and the clients shared %d CPU cores.\n",
+	return fmt.Sprintf("%s\nA ratio above 1x means that Warren is better than RabbitMQ %s. A range that includes 1x is a tie.\n"+
+		"Three nodes and the clients shared %d CPU cores.\n",
 		markdownTable(lines, 2), version, r.Machine.Cores)
 }
 
-// slowerTable lists the workloads in which another broker beats Warren. It omits the figures that tend to repeat the first one.
+// slowerTable lists the workloads in which another broker beats Warren. Against RabbitMQ's replicated queues and streams, it compares
+// every figure. Against the others, it omits the figures that tend to repeat the first one.
 func (r *Report) slowerTable() string {
 	lines := [][]string{{"Workload", "Figure", "Warren vs. the brokers that beat it"}}
-	compared := func(row row) bool {
-		return row.first || row.figure.title == confirmP50.title || row.figure.title == memory.title
+	compared := func(row row, broker string) bool {
+		isMain := row.first || row.figure.title == confirmP50.title || row.figure.title == memory.title
+		return broker == IDRabbitMQ || (broker != IDFloor && isMain)
 	}
-	for _, row := range r.rows(compared) {
+	for _, row := range r.rows(func(row) bool { return true }) {
 		var losses []string
 		for _, b := range r.Brokers {
-			if ratio := r.pairedRatio(row.key, row.figure, IDWarren, b.ID); b.ID != IDFloor && ratio.valid > 0 && ratio.median < 1 {
+			if ratio := r.pairedRatio(row.key, row.figure, IDWarren, b.ID); compared(row, b.ID) && ratio.valid > 0 && ratio.median < 1 {
 				losses = append(losses, row.brokerTitle(b)+": "+formatRatios(ratio))
 			}
 		}

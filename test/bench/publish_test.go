@@ -110,10 +110,11 @@ func TestOneRunGeneratesThePageTheTablesAndTheReadme(t *testing.T) {
 		"| Saturated, 1 KiB | CPU µs per message | 200 ±0% | 400 ±0% | 100 ±0% | 2.0x (2.0–2.0) | **4.0x (4.0–4.0)** |",
 		"| floor | 500 ±0% | 80.0 ±0% | | | warren | 400 ±0% | 100 ±0% | **1.25x (1.25–1.25)** |",
 		"- | | Get and acknowledge | Operations/s | classic: 0.25x (0.25–0.25) | "+
-			"| Replay a stream, 1 KiB | CPU ns per message | RabbitMQ stream: 0.50x (0.50–0.50) | <!-- end generated: slower",
+			"| Replay a stream, 1 KiB | CPU ns per message | RabbitMQ stream: 0.50x (0.50–0.50) | "+
+			"| Replay a stream, 1 KiB | Messages/s | RabbitMQ stream: 0.50x (0.50–0.50) | <!-- end generated: slower",
 		"](../images/bench-patterns.svg)",
 	)
-	checkContains(t, readFile(t, root, readme), "| Saturated, 1 KiB | CPU µs per message | 100 | 4.0x | 2.0x |")
+	checkContains(t, readFile(t, root, readme), "| Saturated, 1 KiB | CPU µs per message | 100 | 4.0x (4.0–4.0) | 2.0x (2.0–2.0) |")
 	checkContains(t, readFile(t, root, referencePage),
 		"| `commit-each`, 32 clients | Operations/s | 200 ±0% | 100 ±0% | 400 ±0% |",
 		"### Streams on 3 nodes | Workload | Figure | RabbitMQ stream | warren | Warren vs. RabbitMQ |",
