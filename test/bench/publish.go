@@ -20,6 +20,10 @@ const (
 // minSamples is the smallest number of samples per broker and workload that the documentation shows.
 const minSamples = 3
 
+// maxDisturbedPercent limits the disturbed samples of a published run. Steal time does not slow all brokers equally, so it shifts the
+// ratios although they compare adjacent samples.
+const maxDisturbedPercent = 10
+
 // sections holds the Markdown of a page's generated sections, by name.
 type sections map[string]string
 
@@ -35,6 +39,10 @@ func Publish(root string, r *Report) error {
 	}
 	if err := r.checkSamples(append(DefaultWorkloads(0), r.measured()...), brokers...); err != nil {
 		return err
+	}
+	if _, disturbed := r.disturbances(); 100*disturbed > maxDisturbedPercent*len(r.Samples) {
+		return fmt.Errorf("%d of %d samples remained disturbed, which is more than %d%%; measure on a quieter machine",
+			disturbed, len(r.Samples), maxDisturbedPercent)
 	}
 	pages, images := r.pages()
 	return write(root, pages, images)

@@ -150,6 +150,11 @@ func TestPublishRefusesARunThatCannotBeTrusted(t *testing.T) {
 		"on floor":         without(IDFloor),
 		"on nats":          func(r *Report) { r.Brokers = append(r.Brokers, brokers(IDNATS)...) },
 		"workload fanout ": func(r *Report) { r.Samples = append(r.Samples, Result{Broker: IDWarren, Workload: "fanout"}) },
+		"remained disturbed": func(r *Report) {
+			for i := range len(r.Samples)/10 + 1 {
+				r.Samples[i].Disturbed = true
+			}
+		},
 	} {
 		r := completeRun()
 		spoil(r)

@@ -23,7 +23,7 @@ const usage = `Usage: test/bench/run [flags]
        test/bench/run -publish [FILE]
        test/bench/run -compare FILE FILE
 
-Compares Warren with RabbitMQ and NATS JetStream. Without flags, a run takes about 17 minutes.
+Compares Warren with RabbitMQ and NATS JetStream. Without flags, a run takes about 15 minutes.
 docs/start/benchmarks.md has the method and examples.
 
 `
