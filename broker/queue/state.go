@@ -34,6 +34,7 @@ type State struct {
 	claims flow.Claims
 
 	presettled presettled
+	freeze     FreezeState
 
 	retained retained.Store
 	segments archive.Index

@@ -68,7 +68,7 @@ var mayImport = map[string][]string{
 		"broker/auth", "broker/confirm", "broker/leader", "broker/queue", "broker/tlsfiles/tlstest", "broker/topology", "broker/wire",
 	},
 
-	"broker":             {"broker", "internal/health", "internal/inflight", "internal/removal", "internal/stream"},
+	"broker":             {"broker", "internal/health", "internal/inflight", "internal/removal", "internal/standby", "internal/stream"},
 	"cluster/log":        {"cluster/log", "cluster/tick"},
 	"cluster/tick":       {},
 	"cluster/security":   {"broker/tlsfiles"},
@@ -81,8 +81,10 @@ var mayImport = map[string][]string{
 	"cluster": {
 		"internal/health",
 		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/events", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/backup", "broker/mqttstate", "broker/quota", "broker/workerstate",
-		"internal/inflight",
+		"internal/inflight", "internal/standby",
 	},
+	"internal/standby":       {"internal/standby", "broker/queue"},
+	"internal/standby/pair":  {},
 	"internal":               {"internal"},
 	"internal/removal":       {"broker/format10", "broker/level", "broker/queue", "broker/topology", "broker/wire", "broker/wire10"},
 	"internal/stream/frame":  {},
@@ -184,7 +186,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"internal/backoff", "broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cluster/internal/dataloss", "cmd/conf", "internal/health", "internal/varint"}
+	pure := []string{"internal/backoff", "broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cluster/internal/dataloss", "cmd/conf", "internal/health", "internal/standby/pair", "internal/varint"}
 	for _, name := range []string{"archive", "entryinfo", "flow", "gaps", "ident", "keymap", "restoring", "retained", "tracking", "wirechunk"} {
 		pure = append(pure, "broker/queue/internal/"+name)
 	}

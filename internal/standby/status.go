@@ -1,0 +1,90 @@
+package standby
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/internal/standby/pair"
+)
+
+// Condition summarizes the state of a pair, as one cluster sees it.
+type Condition string
+
+// The conditions.
+const (
+	Unpaired  Condition = "unpaired"
+	Copying   Condition = "copying"   // the first copy is in progress
+	Following Condition = "following" // the lag is at most LagLimit
+	Lagging   Condition = "lagging"   // the lag is higher or unknown, or the first copy is failing
+	Stopped   Condition = "stopped"   // copying has stopped until an operator acts
+	Switching Condition = "switching" // a switchover or a promotion is in progress
+	// Diverged follows a forced promotion, until the old primary is made a standby or forgotten. Nothing is copied.
+	Diverged Condition = "diverged"
+)
+
+// LagLimit is the highest lag that counts as following.
+const LagLimit = 15 * time.Second
+
+// Status is the response of GET /api/standby. Unknown values are null. It contains no password.
+type Status struct {
+	Role       string    `json:"role"` // "none", "primary", "standby" or "fenced"
+	State      Condition `json:"state"`
+	Generation uint64    `json:"generation"`
+	Serving    bool      `json:"serving"` // whether the cluster admits clients
+
+	PeerName string   `json:"peer_name"`
+	PeerURLs []string `json:"peer_urls"`
+	PeerRole string   `json:"peer_role"` // as last reported; "unknown" if the peer has not responded in this generation
+
+	LagSeconds    *float64   `json:"lag_seconds"`
+	RecoveryPoint *time.Time `json:"recovery_point"`
+	BytesLeft     *uint64    `json:"bytes_left"`
+	LastError     string     `json:"last_error"`
+	MaxLagSeconds float64    `json:"max_lag_seconds"` // 0: publishers are never blocked
+}
+
+// Describe returns the status of a cluster at the given cluster time.
+func Describe(s pair.State, now time.Time) Status {
+	if s.Role == pair.None {
+		return Status{Role: "none", State: Unpaired, Serving: !s.Closed, PeerURLs: []string{}}
+	}
+	p := &s.Progress
+	status := Status{
+		Role: string(s.Role), State: condition(&s, now), Generation: s.Generation, Serving: !s.Closed,
+		PeerName: s.Peer.Name, PeerURLs: append([]string{}, s.Peer.URLs...), PeerRole: "unknown",
+		LastError: p.Error, MaxLagSeconds: s.MaxLag.Seconds(),
+	}
+	if s.Peer.Generation == s.Generation {
+		status.PeerRole = string(s.Peer.Role)
+	}
+	if lag, known := s.Lag(now); known {
+		status.LagSeconds = new(lag.Seconds())
+	}
+	if p.Copied() {
+		status.RecoveryPoint = new(p.Point.UTC())
+	}
+	if status.State == Following || status.State == Copying || (status.State == Lagging && s.Role == pair.Standby && p.Error == "") {
+		status.BytesLeft = p.BytesLeft
+	}
+	return status
+}
+
+func condition(s *pair.State, now time.Time) Condition {
+	p := &s.Progress
+	lag, known := s.Lag(now)
+	switch {
+	case s.Switchover.Active, s.Role == pair.Primary && s.Closed:
+		return Switching
+	case s.Diverged():
+		return Diverged
+	case p.Stopped:
+		return Stopped
+	case !p.Copied() && p.Error == "" && now.Sub(p.Reported) <= copyReportLimit:
+		return Copying
+	case p.Copied() && known && lag <= LagLimit:
+		return Following
+	}
+	return Lagging
+}
+
+// copyReportLimit is how long a first copy may go without a report. It exceeds the duration of a round.
+const copyReportLimit = time.Minute
