@@ -111,6 +111,8 @@ func kindOf(batch []byte) (byte, error) {
 type reader struct {
 	varint.Reader
 	vhost string // the last virtual host name read, reused to save allocations
+
+	promoted map[ID]*promotedPosition // from the head of a snapshot, until its queues are read
 }
 
 func newReader(b []byte) reader { return reader{Reader: varint.NewStrictReader(b)} }

@@ -36,6 +36,8 @@ import (
 //	change flows 24, see flows.go
 //	change retained 30 and lose retained 31, see retained.go
 //	stream commands from 40, queue u64, see stream_state.go
+//	freeze    80, epoch u64, frozen u8, forced epoch u64, copy epoch u64
+//	mirroring 81, epoch u64
 //
 // Ranges are a count u32, then gap u16 and extent u16 for each range. The gap is First minus the previous Last, and the
 // extent is Last minus First. A range that does not fit is written as a gap of 0xffff, First u64, Last u64.
@@ -81,6 +83,9 @@ const (
 	tagReturnSegment = 61
 
 	tagMarkCopy = 70
+
+	tagFreeze    = 80
+	tagMirroring = 81
 
 	commandBytes = 1 + 8 // minimum encoded size
 	rangeBytes   = 4
@@ -160,6 +165,10 @@ func appendCommand(dst []byte, c Command) []byte {
 		return c.append(appendTag(dst, tagRestoreDeduplication, c.Queue))
 	case Modify:
 		return c.append(appendTag(dst, tagModify, c.Queue))
+	case Freeze:
+		return c.append(dst)
+	case Mirroring:
+		return appendTag(dst, tagMirroring, ID(c.Epoch))
 	case Renew:
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagRenew, c.Queue), c.Life)
 	default:
@@ -348,6 +357,10 @@ func (r *reader) command() (Command, error) {
 		c = r.restoreDeduplication(q)
 	case tagModify:
 		c = r.modify(q)
+	case tagFreeze:
+		c = Freeze{Epoch: uint64(q), Frozen: r.Bool(), ForcedEpoch: r.Uint64(), CopyEpoch: r.Uint64()}
+	case tagMirroring:
+		c = Mirroring{Epoch: uint64(q)}
 	case tagRenew:
 		c = Renew{Queue: q, Life: r.Uint64()}
 		if c.(Renew).Life > maxEpoch {

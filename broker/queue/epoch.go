@@ -19,16 +19,23 @@ const (
 func (s *State) enterEpoch(c Renew) Result {
 	q, _ := s.getOrCreate(c.Queue)
 	epoch := c.Life
-	if q.RestoreProgress().Numbered { // a queue restored from a backup may already use this epoch or a later one, so go beyond the queue's epoch
-		epoch = max(epoch, min(q.next>>epochShift+1, maxEpoch))
+	if q.RestoreProgress().Numbered || s.freeze.Epoch > 0 { // a restored, copied or promoted queue may already use this epoch or a later one
+		epoch = max(epoch, q.nextEpoch())
 	}
-	q.next = max(q.next, epoch<<epochShift|withoutEpoch(q.next))
+	q.moveToEpoch(epoch)
 	q.abandonSegment(&s.segments, Range{First: 0, Last: highest})
 	if s.level >= level.Fourth { // the lost entries may have closed segments, whose numbers must not name different files now
 		s.segments.Last = max(s.segments.Last, c.Life<<epochShift)
 	}
 	s.touch(q)
 	return Result{Status: Applied}
+}
+
+// nextEpoch returns the recovery epoch above the queue's own.
+func (q *Queue) nextEpoch() uint64 { return min(q.next>>epochShift+1, maxEpoch) }
+
+func (q *Queue) moveToEpoch(epoch uint64) {
+	q.next = max(q.next, epoch<<epochShift|withoutEpoch(q.next))
 }
 
 // withoutEpoch returns a sequence number without its recovery epoch.

@@ -1,6 +1,12 @@
 package queue
 
-import "github.com/warrenmq/warren/broker/level"
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/varint"
+)
 
 // Freeze stops or resumes all changes to a group's messages, except those that follow a Mirroring command. The groups of a standby and of
 // a fenced cluster are frozen. The command has no effect unless its epoch is above the group's.
@@ -18,7 +24,7 @@ type Freeze struct {
 type FreezeState struct {
 	Epoch   uint64
 	Frozen  bool
-	Damaged bool // the group has lost messages while frozen, through corruption or a forced recovery
+	Damaged bool // the group has lost messages while frozen, through corruption or a forced recovery; a thaw clears it
 }
 
 // Mirroring, as the first command of an entry, lets the other commands of that entry change a frozen group. Unless the group is frozen in
@@ -36,3 +42,101 @@ func (Mirroring) Level() uint64 { return level.Fifth }
 
 // FreezeState reports whether the group is frozen.
 func (s *State) FreezeState() FreezeState { return s.freeze }
+
+func (c Freeze) append(dst []byte) []byte {
+	dst = varint.AppendBool(appendTag(dst, tagFreeze, ID(c.Epoch)), c.Frozen)
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, c.ForcedEpoch), c.CopyEpoch)
+}
+
+func (s *State) applyFreeze(c Freeze) Result {
+	s.level = max(s.level, c.Level())
+	before := s.freeze
+	if c.Epoch <= before.Epoch {
+		return Result{Status: Stale}
+	}
+	newCopy := c.CopyEpoch > before.Epoch
+	s.freeze = FreezeState{Epoch: c.Epoch, Frozen: c.Frozen, Damaged: before.Damaged && c.Frozen && !newCopy}
+	if newCopy {
+		s.clearPromoted()
+	}
+	if c.ForcedEpoch > max(before.Epoch, c.CopyEpoch) { // a later copy replaces the queues that a missed promotion concerned
+		s.promote()
+	}
+	if c.Frozen { // no deletion can begin or fail from here on, and a seal would keep the copy out
+		for _, id := range slices.Sorted(slices.Values(s.Unfinished())) {
+			s.on(id, s.unseal)
+		}
+	}
+	return Result{Status: Applied}
+}
+
+// beginMirroring reports whether an entry begins with Mirroring, and whether the group is frozen in that command's epoch.
+func (s *State) beginMirroring(commands []Command) (mirrored, current bool) {
+	if len(commands) == 0 {
+		return false, false
+	}
+	c, mirrored := commands[0].(Mirroring)
+	if !mirrored || !s.freeze.Frozen || c.Epoch != s.freeze.Epoch {
+		return mirrored, false
+	}
+	s.clearPromoted()
+	s.presettled = nil // from here on, only the source decides which messages are gone
+	return true, true
+}
+
+// applyFrozen applies a command that does not follow Mirroring to a frozen group. A command that is not listed here is refused.
+func (s *State) applyFrozen(m moment, c Command) Result {
+	switch c := c.(type) {
+	case Publish:
+		c.Refuse = true
+		return s.publish(m, c)
+	case Freeze, Level, Configure, Revise, Forget, Unseal, CloseSegment, CommitSegment, ReturnSegment:
+		return s.apply(m, c)
+	case Tx: // a prepared part must follow its decision, and beginPart refuses new ones
+		_, loses := c.Step.lossCounter()
+		s.freeze.Damaged = s.freeze.Damaged || (loses && s.txs.prepared[c.ID] != nil)
+		return s.apply(m, c)
+	case Renew:
+		s.freeze.Damaged = true
+		return s.apply(m, c)
+	}
+	if !recordsLoss(c) {
+		return Result{Status: ReadOnly}
+	}
+	result := s.apply(m, c)
+	s.freeze.Damaged = s.freeze.Damaged || result.Count > 0
+	return result
+}
+
+// recordsLoss reports whether a command removes messages that no replica can read any more.
+func recordsLoss(c Command) bool {
+	switch c := c.(type) {
+	case Settle:
+		return c.Kind == Corrupt || c.Kind == lostInRecovery
+	case DropScheduled:
+		return c.As == DiscardedCorrupt || c.As == DiscardedInRecovery
+	case DropDeadLetters:
+		return c.As == DeadLetterCorrupt || c.As == DeadLetterInRecovery
+	case LoseRetained, LoseSegment, GiveUpSegment:
+		return true
+	}
+	return false
+}
+
+// hasFreeze is set in a snapshot's level if the group has applied a Freeze. The encoding is:
+//
+//	epoch uv, frozen u8, damaged u8, promoted positions (see appendPromoted)
+const hasFreeze = 1 << 34
+
+func (s *State) appendFreeze(dst []byte) []byte {
+	dst = binary.AppendUvarint(dst, s.freeze.Epoch)
+	return s.appendPromoted(varint.AppendBool(varint.AppendBool(dst, s.freeze.Frozen), s.freeze.Damaged))
+}
+
+func (s *State) restoreFreeze(r *reader) {
+	s.freeze = FreezeState{Epoch: r.Uvarint(), Frozen: r.Bool(), Damaged: r.Bool()}
+	if s.freeze.Epoch == 0 || (s.freeze.Damaged && !s.freeze.Frozen) {
+		r.Fail()
+	}
+	r.readPromoted()
+}

@@ -65,6 +65,7 @@ const (
 	Gap                        // the publish batch is out of sequence; the edge must resend from Result.Seq + 1
 	Stale                      // the publish batch is from an old session epoch; it is rejected permanently
 	NoQueue                    // the command's queue is not in this group
+	ReadOnly                   // the group is frozen, and the command had no effect
 )
 
 func (s Status) String() string {
@@ -79,6 +80,8 @@ func (s Status) String() string {
 		return "stale"
 	case NoQueue:
 		return "no queue"
+	case ReadOnly:
+		return "read-only"
 	default:
 		return fmt.Sprintf("Status(%d)", uint8(s))
 	}

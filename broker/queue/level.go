@@ -43,6 +43,9 @@ func (s *State) appendLevel(dst []byte) []byte {
 	if len(s.presettled) > 0 {
 		flagged |= hasPresettled
 	}
+	if s.freeze.Epoch > 0 {
+		flagged |= hasFreeze
+	}
 	if s.segments.Last == 0 {
 		dst = binary.AppendUvarint(dst, flagged)
 	} else {
@@ -50,6 +53,9 @@ func (s *State) appendLevel(dst []byte) []byte {
 	}
 	if len(s.presettled) > 0 {
 		dst = s.presettled.append(dst)
+	}
+	if s.freeze.Epoch > 0 {
+		dst = s.appendFreeze(dst)
 	}
 	if s.level >= level.Third {
 		dst = s.txs.append(dst)
@@ -69,6 +75,10 @@ func (s *State) appendLevel(dst []byte) []byte {
 // restoreLevel decodes the output of appendLevel. It rejects levels that this version does not support.
 func (s *State) restoreLevel(r *reader) error {
 	s.level = r.Uvarint()
+	listsFreeze := s.level&hasFreeze != 0 && uint64(uint32(s.level)) >= level.Fifth
+	if listsFreeze {
+		s.level &^= hasFreeze
+	}
 	listsPresettled := s.level&hasPresettled != 0 && s.level&^(hasPresettled|hasSegments) >= level.Fifth
 	if listsPresettled {
 		s.level &^= hasPresettled
@@ -87,6 +97,9 @@ func (s *State) restoreLevel(r *reader) error {
 	}
 	if listsPresettled {
 		s.presettled = r.presettled()
+	}
+	if listsFreeze {
+		s.restoreFreeze(r)
 	}
 	s.accounting.enabled = s.level >= level.Fourth
 	if s.level >= level.Third {

@@ -34,6 +34,7 @@ type Queue struct {
 	stream *streamState // nil unless the queue has had segments, stored offsets or named publishers
 
 	restored *restoring.Record // nil if the queue was never restored from a backup
+	promoted *promotedPosition // nil unless the queue has seen a forced promotion
 
 	modified modifications
 	counts   *counts // ledger counters; nil while all are zero

@@ -17,6 +17,7 @@ import (
 // varint, and fixed-width numbers are little-endian:
 //
 //	version u8 = 1, level uv, [last segment number uv: see hasSegments], [presettled ranges: see hasPresettled],
+//	[freeze state: see hasFreeze],
 //	then the state added by later levels (tx_encoding.go, trial_nextlevel.go)
 //	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, batches with refusals uv
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
@@ -322,6 +323,9 @@ func RestoreState(snapshot []byte) (*State, error) {
 		}
 		s.queues[id] = q
 		s.count(q)
+	}
+	if err := s.attachPromoted(r.promoted); err != nil {
+		return nil, err
 	}
 	if s.level >= level.Fourth && r.Len() > 0 {
 		s.retained.Restore(&r.Reader)

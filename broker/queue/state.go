@@ -35,6 +35,7 @@ type State struct {
 
 	presettled presettled
 	freeze     FreezeState
+	promoted   bool // queues may have a PromotedPosition
 
 	retained retained.Store
 	segments archive.Index
@@ -110,12 +111,25 @@ func (s *State) Apply(e Entry) (answers []Result, touched []ID) {
 	m := moment{index: e.Index, term: e.Term, at: e.AppendedAt.UnixNano(), apply: s.applies, level: s.level, totals: &s.totals, accounting: &s.accounting}
 	m.segments = &s.segments
 	answers = make([]Result, len(e.Commands))
+	mirrored, current := s.beginMirroring(e.Commands)
+	if mirrored && !current {
+		for i := range answers {
+			answers[i].Status = Stale
+		}
+		return answers, s.touched
+	}
 	presettles := s.presettlesOf(e)
 	for i, c := range e.Commands {
-		answers[i] = s.apply(m, c)
+		if s.freeze.Frozen && !mirrored {
+			answers[i] = s.applyFrozen(m, c)
+		} else {
+			answers[i] = s.apply(m, c)
+		}
 		s.openLedgers()
 	}
-	s.presettle(presettles)
+	if !s.freeze.Frozen {
+		s.presettle(presettles)
+	}
 	return answers, s.touched
 }
 
@@ -168,6 +182,10 @@ func (s *State) apply(m moment, c Command) Result {
 		return s.restoreDeduplication(m, c)
 	case Renew:
 		return s.enterEpoch(c)
+	case Freeze:
+		return s.applyFreeze(c)
+	case Mirroring: // see beginMirroring
+		return Result{Status: Applied}
 	case ChangeFlows:
 		return s.changeFlows(c)
 	case ChangeRetained:

@@ -126,6 +126,9 @@ func (t *transactions) record(id TxID, result TxResult) TxResult {
 // beginPart validates this log's part of a new transaction, and then commits or prepares it. It aborts a part that fails validation.
 func (s *State) beginPart(m moment, c Tx) TxResult {
 	refusal := s.checkSettlements(c.Settlements)
+	if s.freeze.Frozen {
+		refusal = TxRefusal{Reason: TxTimedOut}
+	}
 	if refusal.Reason == 0 {
 		refusal = s.checkRoom(m, c.Messages.Sections)
 	}
