@@ -356,6 +356,9 @@ const sealTimeout = 3 * time.Second
 // Delete deletes a queue and its definition. The leader first checks if-unused and if-empty, and seals the queue so that these conditions
 // hold until the definition is gone. As in RabbitMQ, an unconditional delete succeeds even if the queue has no leader.
 func (d *Definitions) Delete(ctx context.Context, q topology.Queue, ifUnused, ifEmpty bool, connection string) (uint64, error) {
+	if err := d.checkOpen(&q); err != nil {
+		return 0, err
+	}
 	sealing, cancel := context.WithTimeout(ctx, sealTimeout)
 	defer cancel()
 	ready, err := d.cfg.Edge.Seal(sealing, q.ID, ifUnused, ifEmpty)
@@ -377,6 +380,15 @@ func (d *Definitions) Delete(ctx context.Context, q topology.Queue, ifUnused, if
 		}
 	}
 	return ready, err
+}
+
+// checkOpen refuses the deletion of a replicated queue in a closed cluster. The meta group would refuse it too, but only after the queue
+// has been sealed.
+func (d *Definitions) checkOpen(q *topology.Queue) (err error) {
+	if q.Group != TransientGroup {
+		d.View(func(t *topology.Topology) { err = t.Closed() })
+	}
+	return err
 }
 
 // Counts returns a queue's message and consumer counts. If a defined queue is missing from its group, Counts creates the queue.
@@ -412,7 +424,7 @@ func (d *Definitions) deleteUnused(ctx context.Context, id queue.ID, expired boo
 	var q *topology.Queue
 	d.View(func(t *topology.Topology) { q = t.QueueByID(id) })
 	switch {
-	case q == nil:
+	case q == nil, d.checkOpen(q) != nil:
 	case expired:
 		if err := d.deleteExpired(ctx, q); err != nil {
 			d.logger.Debug("expired queue not deleted; its leader will report it again", "queue", id, "error", err)

@@ -70,7 +70,7 @@ func (x MetaRetire_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MetaRetire_Step.Descriptor instead.
 func (MetaRetire_Step) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{25, 0}
+	return file_meta_proto_rawDescGZIP(), []int{27, 0}
 }
 
 type MetaLeasesRequest struct {
@@ -1105,7 +1105,13 @@ type MetaCommand struct {
 	//	*MetaCommand_Workers
 	//	*MetaCommand_Retire
 	//	*MetaCommand_Imported
-	Body          isMetaCommand_Body `protobuf_oneof:"body"`
+	//	*MetaCommand_SetPair
+	//	*MetaCommand_PairProgress
+	//	*MetaCommand_Mirror
+	Body isMetaCommand_Body `protobuf_oneof:"body"`
+	// From level 5: the epoch of the standby's follower that proposes the command. If it is set, the command applies
+	// only on a standby in that epoch, where it is exempt from the refusals of a closed or frozen cluster.
+	FollowerEpoch uint64 `protobuf:"varint,40,opt,name=follower_epoch,json=followerEpoch,proto3" json:"follower_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1379,6 +1385,40 @@ func (x *MetaCommand) GetImported() string {
 	return ""
 }
 
+func (x *MetaCommand) GetSetPair() []byte {
+	if x != nil {
+		if x, ok := x.Body.(*MetaCommand_SetPair); ok {
+			return x.SetPair
+		}
+	}
+	return nil
+}
+
+func (x *MetaCommand) GetPairProgress() *MetaPairProgress {
+	if x != nil {
+		if x, ok := x.Body.(*MetaCommand_PairProgress); ok {
+			return x.PairProgress
+		}
+	}
+	return nil
+}
+
+func (x *MetaCommand) GetMirror() *MetaMirror {
+	if x != nil {
+		if x, ok := x.Body.(*MetaCommand_Mirror); ok {
+			return x.Mirror
+		}
+	}
+	return nil
+}
+
+func (x *MetaCommand) GetFollowerEpoch() uint64 {
+	if x != nil {
+		return x.FollowerEpoch
+	}
+	return 0
+}
+
 type isMetaCommand_Body interface {
 	isMetaCommand_Body()
 }
@@ -1483,6 +1523,18 @@ type MetaCommand_Imported struct {
 	Imported string `protobuf:"bytes,30,opt,name=imported,proto3,oneof"` // digest of the definitions that were imported at startup
 }
 
+type MetaCommand_SetPair struct {
+	SetPair []byte `protobuf:"bytes,41,opt,name=set_pair,json=setPair,proto3,oneof"` // the next pair.State, as JSON; from level 5
+}
+
+type MetaCommand_PairProgress struct {
+	PairProgress *MetaPairProgress `protobuf:"bytes,42,opt,name=pair_progress,json=pairProgress,proto3,oneof"` // from level 5
+}
+
+type MetaCommand_Mirror struct {
+	Mirror *MetaMirror `protobuf:"bytes,43,opt,name=mirror,proto3,oneof"` // from level 5; needs follower_epoch
+}
+
 func (*MetaCommand_Topology) isMetaCommand_Body() {}
 
 func (*MetaCommand_Form) isMetaCommand_Body() {}
@@ -1533,6 +1585,134 @@ func (*MetaCommand_Retire) isMetaCommand_Body() {}
 
 func (*MetaCommand_Imported) isMetaCommand_Body() {}
 
+func (*MetaCommand_SetPair) isMetaCommand_Body() {}
+
+func (*MetaCommand_PairProgress) isMetaCommand_Body() {}
+
+func (*MetaCommand_Mirror) isMetaCommand_Body() {}
+
+// MetaPairProgress stores the progress of a standby's copy, if the pair is still the one that it names.
+type MetaPairProgress struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Epoch         uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Progress      []byte                 `protobuf:"bytes,4,opt,name=progress,proto3" json:"progress,omitempty"` // pair.Progress, as JSON
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MetaPairProgress) Reset() {
+	*x = MetaPairProgress{}
+	mi := &file_meta_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MetaPairProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MetaPairProgress) ProtoMessage() {}
+
+func (x *MetaPairProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MetaPairProgress.ProtoReflect.Descriptor instead.
+func (*MetaPairProgress) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *MetaPairProgress) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *MetaPairProgress) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *MetaPairProgress) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *MetaPairProgress) GetProgress() []byte {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+// MetaMirror changes a standby's definitions and then its users, in order. It stops at the first invalid step.
+type MetaMirror struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Definitions   []byte                 `protobuf:"bytes,1,opt,name=definitions,proto3" json:"definitions,omitempty"` // mirror steps in the encoding of broker/topology
+	Access        []*MetaCommand         `protobuf:"bytes,2,rep,name=access,proto3" json:"access,omitempty"`           // commands that change users, permissions and user limits
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MetaMirror) Reset() {
+	*x = MetaMirror{}
+	mi := &file_meta_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MetaMirror) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MetaMirror) ProtoMessage() {}
+
+func (x *MetaMirror) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MetaMirror.ProtoReflect.Descriptor instead.
+func (*MetaMirror) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *MetaMirror) GetDefinitions() []byte {
+	if x != nil {
+		return x.Definitions
+	}
+	return nil
+}
+
+func (x *MetaMirror) GetAccess() []*MetaCommand {
+	if x != nil {
+		return x.Access
+	}
+	return nil
+}
+
 // MetaForm is the first command of a cluster.
 type MetaForm struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1547,7 +1727,7 @@ type MetaForm struct {
 
 func (x *MetaForm) Reset() {
 	*x = MetaForm{}
-	mi := &file_meta_proto_msgTypes[20]
+	mi := &file_meta_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1739,7 @@ func (x *MetaForm) String() string {
 func (*MetaForm) ProtoMessage() {}
 
 func (x *MetaForm) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[20]
+	mi := &file_meta_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1752,7 @@ func (x *MetaForm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaForm.ProtoReflect.Descriptor instead.
 func (*MetaForm) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{20}
+	return file_meta_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *MetaForm) GetClusterId() string {
@@ -1621,7 +1801,7 @@ type MetaRegister struct {
 
 func (x *MetaRegister) Reset() {
 	*x = MetaRegister{}
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1633,7 +1813,7 @@ func (x *MetaRegister) String() string {
 func (*MetaRegister) ProtoMessage() {}
 
 func (x *MetaRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1646,7 +1826,7 @@ func (x *MetaRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaRegister.ProtoReflect.Descriptor instead.
 func (*MetaRegister) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{21}
+	return file_meta_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MetaRegister) GetNode() *MetaNode {
@@ -1673,7 +1853,7 @@ type MetaProcess struct {
 
 func (x *MetaProcess) Reset() {
 	*x = MetaProcess{}
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1685,7 +1865,7 @@ func (x *MetaProcess) String() string {
 func (*MetaProcess) ProtoMessage() {}
 
 func (x *MetaProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1698,7 +1878,7 @@ func (x *MetaProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaProcess.ProtoReflect.Descriptor instead.
 func (*MetaProcess) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{22}
+	return file_meta_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MetaProcess) GetId() string {
@@ -1725,7 +1905,7 @@ type MetaOverlap struct {
 
 func (x *MetaOverlap) Reset() {
 	*x = MetaOverlap{}
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1917,7 @@ func (x *MetaOverlap) String() string {
 func (*MetaOverlap) ProtoMessage() {}
 
 func (x *MetaOverlap) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1930,7 @@ func (x *MetaOverlap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaOverlap.ProtoReflect.Descriptor instead.
 func (*MetaOverlap) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{23}
+	return file_meta_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MetaOverlap) GetProcesses() []*MetaProcess {
@@ -1783,7 +1963,7 @@ type MetaNode struct {
 
 func (x *MetaNode) Reset() {
 	*x = MetaNode{}
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +1975,7 @@ func (x *MetaNode) String() string {
 func (*MetaNode) ProtoMessage() {}
 
 func (x *MetaNode) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +1988,7 @@ func (x *MetaNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaNode.ProtoReflect.Descriptor instead.
 func (*MetaNode) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{24}
+	return file_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MetaNode) GetId() string {
@@ -1921,7 +2101,7 @@ type MetaRetire struct {
 
 func (x *MetaRetire) Reset() {
 	*x = MetaRetire{}
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1933,7 +2113,7 @@ func (x *MetaRetire) String() string {
 func (*MetaRetire) ProtoMessage() {}
 
 func (x *MetaRetire) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1946,7 +2126,7 @@ func (x *MetaRetire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaRetire.ProtoReflect.Descriptor instead.
 func (*MetaRetire) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{25}
+	return file_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *MetaRetire) GetId() string {
@@ -1981,7 +2161,7 @@ type MetaMaintain struct {
 
 func (x *MetaMaintain) Reset() {
 	*x = MetaMaintain{}
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1993,7 +2173,7 @@ func (x *MetaMaintain) String() string {
 func (*MetaMaintain) ProtoMessage() {}
 
 func (x *MetaMaintain) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2006,7 +2186,7 @@ func (x *MetaMaintain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaMaintain.ProtoReflect.Descriptor instead.
 func (*MetaMaintain) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{26}
+	return file_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MetaMaintain) GetProcess() *MetaProcess {
@@ -2036,7 +2216,7 @@ type MetaEnsureGroups struct {
 
 func (x *MetaEnsureGroups) Reset() {
 	*x = MetaEnsureGroups{}
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2048,7 +2228,7 @@ func (x *MetaEnsureGroups) String() string {
 func (*MetaEnsureGroups) ProtoMessage() {}
 
 func (x *MetaEnsureGroups) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2061,7 +2241,7 @@ func (x *MetaEnsureGroups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaEnsureGroups.ProtoReflect.Descriptor instead.
 func (*MetaEnsureGroups) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27}
+	return file_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MetaEnsureGroups) GetNode() string {
@@ -2094,7 +2274,7 @@ type MetaReplicas struct {
 
 func (x *MetaReplicas) Reset() {
 	*x = MetaReplicas{}
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2106,7 +2286,7 @@ func (x *MetaReplicas) String() string {
 func (*MetaReplicas) ProtoMessage() {}
 
 func (x *MetaReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2119,7 +2299,7 @@ func (x *MetaReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaReplicas.ProtoReflect.Descriptor instead.
 func (*MetaReplicas) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{28}
+	return file_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MetaReplicas) GetIds() []string {
@@ -2144,7 +2324,7 @@ type MetaSetTarget struct {
 
 func (x *MetaSetTarget) Reset() {
 	*x = MetaSetTarget{}
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2336,7 @@ func (x *MetaSetTarget) String() string {
 func (*MetaSetTarget) ProtoMessage() {}
 
 func (x *MetaSetTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2349,7 @@ func (x *MetaSetTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaSetTarget.ProtoReflect.Descriptor instead.
 func (*MetaSetTarget) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29}
+	return file_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MetaSetTarget) GetGroup() uint64 {
@@ -2221,7 +2401,7 @@ type MetaSetReplicas struct {
 
 func (x *MetaSetReplicas) Reset() {
 	*x = MetaSetReplicas{}
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2233,7 +2413,7 @@ func (x *MetaSetReplicas) String() string {
 func (*MetaSetReplicas) ProtoMessage() {}
 
 func (x *MetaSetReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2246,7 +2426,7 @@ func (x *MetaSetReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaSetReplicas.ProtoReflect.Descriptor instead.
 func (*MetaSetReplicas) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{30}
+	return file_meta_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MetaSetReplicas) GetGroup() uint64 {
@@ -2291,7 +2471,7 @@ type MetaRenew struct {
 
 func (x *MetaRenew) Reset() {
 	*x = MetaRenew{}
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2483,7 @@ func (x *MetaRenew) String() string {
 func (*MetaRenew) ProtoMessage() {}
 
 func (x *MetaRenew) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2496,7 @@ func (x *MetaRenew) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaRenew.ProtoReflect.Descriptor instead.
 func (*MetaRenew) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{31}
+	return file_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MetaRenew) GetGroup() uint64 {
@@ -2358,7 +2538,7 @@ type MetaStand struct {
 
 func (x *MetaStand) Reset() {
 	*x = MetaStand{}
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2370,7 +2550,7 @@ func (x *MetaStand) String() string {
 func (*MetaStand) ProtoMessage() {}
 
 func (x *MetaStand) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2383,7 +2563,7 @@ func (x *MetaStand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaStand.ProtoReflect.Descriptor instead.
 func (*MetaStand) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{32}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MetaStand) GetClusterId() string {
@@ -2412,7 +2592,7 @@ type MetaUser struct {
 
 func (x *MetaUser) Reset() {
 	*x = MetaUser{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2424,7 +2604,7 @@ func (x *MetaUser) String() string {
 func (*MetaUser) ProtoMessage() {}
 
 func (x *MetaUser) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2437,7 +2617,7 @@ func (x *MetaUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaUser.ProtoReflect.Descriptor instead.
 func (*MetaUser) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MetaUser) GetName() string {
@@ -2481,7 +2661,7 @@ type MetaPermission struct {
 
 func (x *MetaPermission) Reset() {
 	*x = MetaPermission{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2673,7 @@ func (x *MetaPermission) String() string {
 func (*MetaPermission) ProtoMessage() {}
 
 func (x *MetaPermission) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2686,7 @@ func (x *MetaPermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaPermission.ProtoReflect.Descriptor instead.
 func (*MetaPermission) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MetaPermission) GetUser() string {
@@ -2557,7 +2737,7 @@ type MetaTopicPermission struct {
 
 func (x *MetaTopicPermission) Reset() {
 	*x = MetaTopicPermission{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2569,7 +2749,7 @@ func (x *MetaTopicPermission) String() string {
 func (*MetaTopicPermission) ProtoMessage() {}
 
 func (x *MetaTopicPermission) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2582,7 +2762,7 @@ func (x *MetaTopicPermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaTopicPermission.ProtoReflect.Descriptor instead.
 func (*MetaTopicPermission) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MetaTopicPermission) GetUser() string {
@@ -2630,7 +2810,7 @@ type MetaUserLimits struct {
 
 func (x *MetaUserLimits) Reset() {
 	*x = MetaUserLimits{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2822,7 @@ func (x *MetaUserLimits) String() string {
 func (*MetaUserLimits) ProtoMessage() {}
 
 func (x *MetaUserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2835,7 @@ func (x *MetaUserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaUserLimits.ProtoReflect.Descriptor instead.
 func (*MetaUserLimits) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *MetaUserLimits) GetUser() string {
@@ -2692,7 +2872,7 @@ type MetaGroup struct {
 
 func (x *MetaGroup) Reset() {
 	*x = MetaGroup{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2704,7 +2884,7 @@ func (x *MetaGroup) String() string {
 func (*MetaGroup) ProtoMessage() {}
 
 func (x *MetaGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2717,7 +2897,7 @@ func (x *MetaGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaGroup.ProtoReflect.Descriptor instead.
 func (*MetaGroup) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MetaGroup) GetId() uint64 {
@@ -2818,7 +2998,7 @@ type MetaOrigin struct {
 
 func (x *MetaOrigin) Reset() {
 	*x = MetaOrigin{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +3010,7 @@ func (x *MetaOrigin) String() string {
 func (*MetaOrigin) ProtoMessage() {}
 
 func (x *MetaOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +3023,7 @@ func (x *MetaOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaOrigin.ProtoReflect.Descriptor instead.
 func (*MetaOrigin) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *MetaOrigin) GetId() string {
@@ -2901,13 +3081,14 @@ type MetaSnapshot struct {
 	Mqtt             []byte                 `protobuf:"bytes,15,opt,name=mqtt,proto3" json:"mqtt,omitempty"`       // snapshot of broker/mqttstate; empty if MQTT was never used
 	Workers          []byte                 `protobuf:"bytes,16,opt,name=workers,proto3" json:"workers,omitempty"` // snapshot of broker/workerstate; empty if there never was a shovel or federation link
 	Imported         string                 `protobuf:"bytes,30,opt,name=imported,proto3" json:"imported,omitempty"`
+	Pair             []byte                 `protobuf:"bytes,40,opt,name=pair,proto3" json:"pair,omitempty"` // pair.State, as JSON; empty if the cluster was never paired
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *MetaSnapshot) Reset() {
 	*x = MetaSnapshot{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2919,7 +3100,7 @@ func (x *MetaSnapshot) String() string {
 func (*MetaSnapshot) ProtoMessage() {}
 
 func (x *MetaSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2932,7 +3113,7 @@ func (x *MetaSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaSnapshot.ProtoReflect.Descriptor instead.
 func (*MetaSnapshot) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *MetaSnapshot) GetApplied() uint64 {
@@ -3054,6 +3235,13 @@ func (x *MetaSnapshot) GetImported() string {
 	return ""
 }
 
+func (x *MetaSnapshot) GetPair() []byte {
+	if x != nil {
+		return x.Pair
+	}
+	return nil
+}
+
 // MetaLedger is the bootstrap state that a node stores outside the log: its cluster, or its promise.
 type MetaLedger struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3070,7 +3258,7 @@ type MetaLedger struct {
 
 func (x *MetaLedger) Reset() {
 	*x = MetaLedger{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3082,7 +3270,7 @@ func (x *MetaLedger) String() string {
 func (*MetaLedger) ProtoMessage() {}
 
 func (x *MetaLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3095,7 +3283,7 @@ func (x *MetaLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaLedger.ProtoReflect.Descriptor instead.
 func (*MetaLedger) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MetaLedger) GetClusterId() string {
@@ -3217,8 +3405,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05floor\x18\x03 \x01(\x04R\x05floor\x122\n" +
 	"\bcommands\x18\x04 \x03(\v2\x16.warren.v1.MetaCommandR\bcommands\x12%\n" +
-	"\x0edeleted_queues\x18\x05 \x03(\x04R\rdeletedQueues\"\x89\n" +
-	"\n" +
+	"\x0edeleted_queues\x18\x05 \x03(\x04R\rdeletedQueues\"\xc2\v\n" +
 	"\vMetaCommand\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
 	"\btopology\x18\x02 \x01(\fH\x00R\btopology\x12)\n" +
@@ -3248,8 +3435,23 @@ const file_meta_proto_rawDesc = "" +
 	"\x04mqtt\x18\x17 \x01(\fH\x00R\x04mqtt\x12\x1a\n" +
 	"\aworkers\x18\x18 \x01(\fH\x00R\aworkers\x12/\n" +
 	"\x06retire\x18\x1f \x01(\v2\x15.warren.v1.MetaRetireH\x00R\x06retire\x12\x1c\n" +
-	"\bimported\x18\x1e \x01(\tH\x00R\bimportedB\x06\n" +
-	"\x04body\"\xc5\x01\n" +
+	"\bimported\x18\x1e \x01(\tH\x00R\bimported\x12\x1b\n" +
+	"\bset_pair\x18) \x01(\fH\x00R\asetPair\x12B\n" +
+	"\rpair_progress\x18* \x01(\v2\x1b.warren.v1.MetaPairProgressH\x00R\fpairProgress\x12/\n" +
+	"\x06mirror\x18+ \x01(\v2\x15.warren.v1.MetaMirrorH\x00R\x06mirror\x12%\n" +
+	"\x0efollower_epoch\x18( \x01(\x04R\rfollowerEpochB\x06\n" +
+	"\x04body\"t\n" +
+	"\x10MetaPairProgress\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\x12\x14\n" +
+	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x1a\n" +
+	"\bprogress\x18\x04 \x01(\fR\bprogress\"^\n" +
+	"\n" +
+	"MetaMirror\x12 \n" +
+	"\vdefinitions\x18\x01 \x01(\fR\vdefinitions\x12.\n" +
+	"\x06access\x18\x02 \x03(\v2\x16.warren.v1.MetaCommandR\x06access\"\xc5\x01\n" +
 	"\bMetaForm\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
@@ -3364,7 +3566,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05floor\x18\x03 \x01(\x04R\x05floor\x12\x12\n" +
 	"\x04done\x18\x04 \x03(\x04R\x04done\x12\x1b\n" +
-	"\tlast_mqtt\x18\x05 \x01(\x04R\blastMqtt\"\x93\x05\n" +
+	"\tlast_mqtt\x18\x05 \x01(\x04R\blastMqtt\"\xa7\x05\n" +
 	"\fMetaSnapshot\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1d\n" +
 	"\n" +
@@ -3386,7 +3588,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x05level\x18\x0e \x01(\x04R\x05level\x12\x12\n" +
 	"\x04mqtt\x18\x0f \x01(\fR\x04mqtt\x12\x18\n" +
 	"\aworkers\x18\x10 \x01(\fR\aworkers\x12\x1a\n" +
-	"\bimported\x18\x1e \x01(\tR\bimported\"\xd8\x01\n" +
+	"\bimported\x18\x1e \x01(\tR\bimported\x12\x12\n" +
+	"\x04pair\x18( \x01(\fR\x04pair\"\xd8\x01\n" +
 	"\n" +
 	"MetaLedger\x12\x1d\n" +
 	"\n" +
@@ -3424,7 +3627,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_meta_proto_goTypes = []any{
 	(MetaRetire_Step)(0),             // 0: warren.v1.MetaRetire.Step
 	(*MetaLeasesRequest)(nil),        // 1: warren.v1.MetaLeasesRequest
@@ -3447,93 +3650,98 @@ var file_meta_proto_goTypes = []any{
 	(*MetaEntry)(nil),                // 18: warren.v1.MetaEntry
 	(*MetaBatch)(nil),                // 19: warren.v1.MetaBatch
 	(*MetaCommand)(nil),              // 20: warren.v1.MetaCommand
-	(*MetaForm)(nil),                 // 21: warren.v1.MetaForm
-	(*MetaRegister)(nil),             // 22: warren.v1.MetaRegister
-	(*MetaProcess)(nil),              // 23: warren.v1.MetaProcess
-	(*MetaOverlap)(nil),              // 24: warren.v1.MetaOverlap
-	(*MetaNode)(nil),                 // 25: warren.v1.MetaNode
-	(*MetaRetire)(nil),               // 26: warren.v1.MetaRetire
-	(*MetaMaintain)(nil),             // 27: warren.v1.MetaMaintain
-	(*MetaEnsureGroups)(nil),         // 28: warren.v1.MetaEnsureGroups
-	(*MetaReplicas)(nil),             // 29: warren.v1.MetaReplicas
-	(*MetaSetTarget)(nil),            // 30: warren.v1.MetaSetTarget
-	(*MetaSetReplicas)(nil),          // 31: warren.v1.MetaSetReplicas
-	(*MetaRenew)(nil),                // 32: warren.v1.MetaRenew
-	(*MetaStand)(nil),                // 33: warren.v1.MetaStand
-	(*MetaUser)(nil),                 // 34: warren.v1.MetaUser
-	(*MetaPermission)(nil),           // 35: warren.v1.MetaPermission
-	(*MetaTopicPermission)(nil),      // 36: warren.v1.MetaTopicPermission
-	(*MetaUserLimits)(nil),           // 37: warren.v1.MetaUserLimits
-	(*MetaGroup)(nil),                // 38: warren.v1.MetaGroup
-	(*MetaOrigin)(nil),               // 39: warren.v1.MetaOrigin
-	(*MetaSnapshot)(nil),             // 40: warren.v1.MetaSnapshot
-	(*MetaLedger)(nil),               // 41: warren.v1.MetaLedger
-	nil,                              // 42: warren.v1.MetaLeasesResponse.GrantedNanosEntry
-	nil,                              // 43: warren.v1.MetaUserLimits.LimitsEntry
+	(*MetaPairProgress)(nil),         // 21: warren.v1.MetaPairProgress
+	(*MetaMirror)(nil),               // 22: warren.v1.MetaMirror
+	(*MetaForm)(nil),                 // 23: warren.v1.MetaForm
+	(*MetaRegister)(nil),             // 24: warren.v1.MetaRegister
+	(*MetaProcess)(nil),              // 25: warren.v1.MetaProcess
+	(*MetaOverlap)(nil),              // 26: warren.v1.MetaOverlap
+	(*MetaNode)(nil),                 // 27: warren.v1.MetaNode
+	(*MetaRetire)(nil),               // 28: warren.v1.MetaRetire
+	(*MetaMaintain)(nil),             // 29: warren.v1.MetaMaintain
+	(*MetaEnsureGroups)(nil),         // 30: warren.v1.MetaEnsureGroups
+	(*MetaReplicas)(nil),             // 31: warren.v1.MetaReplicas
+	(*MetaSetTarget)(nil),            // 32: warren.v1.MetaSetTarget
+	(*MetaSetReplicas)(nil),          // 33: warren.v1.MetaSetReplicas
+	(*MetaRenew)(nil),                // 34: warren.v1.MetaRenew
+	(*MetaStand)(nil),                // 35: warren.v1.MetaStand
+	(*MetaUser)(nil),                 // 36: warren.v1.MetaUser
+	(*MetaPermission)(nil),           // 37: warren.v1.MetaPermission
+	(*MetaTopicPermission)(nil),      // 38: warren.v1.MetaTopicPermission
+	(*MetaUserLimits)(nil),           // 39: warren.v1.MetaUserLimits
+	(*MetaGroup)(nil),                // 40: warren.v1.MetaGroup
+	(*MetaOrigin)(nil),               // 41: warren.v1.MetaOrigin
+	(*MetaSnapshot)(nil),             // 42: warren.v1.MetaSnapshot
+	(*MetaLedger)(nil),               // 43: warren.v1.MetaLedger
+	nil,                              // 44: warren.v1.MetaLeasesResponse.GrantedNanosEntry
+	nil,                              // 45: warren.v1.MetaUserLimits.LimitsEntry
 }
 var file_meta_proto_depIdxs = []int32{
-	42, // 0: warren.v1.MetaLeasesResponse.granted_nanos:type_name -> warren.v1.MetaLeasesResponse.GrantedNanosEntry
+	44, // 0: warren.v1.MetaLeasesResponse.granted_nanos:type_name -> warren.v1.MetaLeasesResponse.GrantedNanosEntry
 	5,  // 1: warren.v1.MetaStatusResponse.attempt:type_name -> warren.v1.MetaAttempt
 	5,  // 2: warren.v1.MetaPromiseRequest.attempt:type_name -> warren.v1.MetaAttempt
-	25, // 3: warren.v1.MetaJoinRequest.node:type_name -> warren.v1.MetaNode
+	27, // 3: warren.v1.MetaJoinRequest.node:type_name -> warren.v1.MetaNode
 	19, // 4: warren.v1.MetaForwardRequest.batch:type_name -> warren.v1.MetaBatch
 	19, // 5: warren.v1.MetaEntry.batches:type_name -> warren.v1.MetaBatch
 	20, // 6: warren.v1.MetaBatch.commands:type_name -> warren.v1.MetaCommand
-	21, // 7: warren.v1.MetaCommand.form:type_name -> warren.v1.MetaForm
-	22, // 8: warren.v1.MetaCommand.register:type_name -> warren.v1.MetaRegister
-	28, // 9: warren.v1.MetaCommand.ensure_groups:type_name -> warren.v1.MetaEnsureGroups
-	30, // 10: warren.v1.MetaCommand.set_target:type_name -> warren.v1.MetaSetTarget
-	31, // 11: warren.v1.MetaCommand.set_replicas:type_name -> warren.v1.MetaSetReplicas
-	34, // 12: warren.v1.MetaCommand.put_user:type_name -> warren.v1.MetaUser
-	35, // 13: warren.v1.MetaCommand.put_permission:type_name -> warren.v1.MetaPermission
-	35, // 14: warren.v1.MetaCommand.delete_permission:type_name -> warren.v1.MetaPermission
-	36, // 15: warren.v1.MetaCommand.put_topic_permission:type_name -> warren.v1.MetaTopicPermission
-	36, // 16: warren.v1.MetaCommand.delete_topic_permission:type_name -> warren.v1.MetaTopicPermission
-	37, // 17: warren.v1.MetaCommand.set_user_limits:type_name -> warren.v1.MetaUserLimits
-	24, // 18: warren.v1.MetaCommand.overlap:type_name -> warren.v1.MetaOverlap
-	23, // 19: warren.v1.MetaCommand.end:type_name -> warren.v1.MetaProcess
-	27, // 20: warren.v1.MetaCommand.maintain:type_name -> warren.v1.MetaMaintain
-	32, // 21: warren.v1.MetaCommand.renew:type_name -> warren.v1.MetaRenew
-	33, // 22: warren.v1.MetaCommand.stand:type_name -> warren.v1.MetaStand
-	26, // 23: warren.v1.MetaCommand.retire:type_name -> warren.v1.MetaRetire
-	34, // 24: warren.v1.MetaForm.users:type_name -> warren.v1.MetaUser
-	35, // 25: warren.v1.MetaForm.permissions:type_name -> warren.v1.MetaPermission
-	25, // 26: warren.v1.MetaRegister.node:type_name -> warren.v1.MetaNode
-	23, // 27: warren.v1.MetaRegister.alive:type_name -> warren.v1.MetaProcess
-	23, // 28: warren.v1.MetaOverlap.processes:type_name -> warren.v1.MetaProcess
-	0,  // 29: warren.v1.MetaRetire.step:type_name -> warren.v1.MetaRetire.Step
-	23, // 30: warren.v1.MetaMaintain.process:type_name -> warren.v1.MetaProcess
-	29, // 31: warren.v1.MetaEnsureGroups.sets:type_name -> warren.v1.MetaReplicas
-	43, // 32: warren.v1.MetaUserLimits.limits:type_name -> warren.v1.MetaUserLimits.LimitsEntry
-	34, // 33: warren.v1.MetaSnapshot.users:type_name -> warren.v1.MetaUser
-	35, // 34: warren.v1.MetaSnapshot.permissions:type_name -> warren.v1.MetaPermission
-	25, // 35: warren.v1.MetaSnapshot.nodes:type_name -> warren.v1.MetaNode
-	38, // 36: warren.v1.MetaSnapshot.groups:type_name -> warren.v1.MetaGroup
-	39, // 37: warren.v1.MetaSnapshot.origins:type_name -> warren.v1.MetaOrigin
-	36, // 38: warren.v1.MetaSnapshot.topic_permissions:type_name -> warren.v1.MetaTopicPermission
-	37, // 39: warren.v1.MetaSnapshot.user_limits:type_name -> warren.v1.MetaUserLimits
-	5,  // 40: warren.v1.MetaLedger.attempt:type_name -> warren.v1.MetaAttempt
-	3,  // 41: warren.v1.Bootstrap.Status:input_type -> warren.v1.MetaStatusRequest
-	6,  // 42: warren.v1.Bootstrap.Promise:input_type -> warren.v1.MetaPromiseRequest
-	8,  // 43: warren.v1.Bootstrap.Join:input_type -> warren.v1.MetaJoinRequest
-	10, // 44: warren.v1.Meta.Forward:input_type -> warren.v1.MetaForwardRequest
-	12, // 45: warren.v1.Meta.AwaitApplied:input_type -> warren.v1.MetaAwaitAppliedRequest
-	14, // 46: warren.v1.Meta.ReadIndex:input_type -> warren.v1.MetaReadIndexRequest
-	16, // 47: warren.v1.Meta.Term:input_type -> warren.v1.MetaTermRequest
-	1,  // 48: warren.v1.MetaLeases.Remaining:input_type -> warren.v1.MetaLeasesRequest
-	4,  // 49: warren.v1.Bootstrap.Status:output_type -> warren.v1.MetaStatusResponse
-	7,  // 50: warren.v1.Bootstrap.Promise:output_type -> warren.v1.MetaPromiseResponse
-	9,  // 51: warren.v1.Bootstrap.Join:output_type -> warren.v1.MetaJoinResponse
-	11, // 52: warren.v1.Meta.Forward:output_type -> warren.v1.MetaForwardResponse
-	13, // 53: warren.v1.Meta.AwaitApplied:output_type -> warren.v1.MetaAwaitAppliedResponse
-	15, // 54: warren.v1.Meta.ReadIndex:output_type -> warren.v1.MetaReadIndexResponse
-	17, // 55: warren.v1.Meta.Term:output_type -> warren.v1.MetaTermResponse
-	2,  // 56: warren.v1.MetaLeases.Remaining:output_type -> warren.v1.MetaLeasesResponse
-	49, // [49:57] is the sub-list for method output_type
-	41, // [41:49] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	23, // 7: warren.v1.MetaCommand.form:type_name -> warren.v1.MetaForm
+	24, // 8: warren.v1.MetaCommand.register:type_name -> warren.v1.MetaRegister
+	30, // 9: warren.v1.MetaCommand.ensure_groups:type_name -> warren.v1.MetaEnsureGroups
+	32, // 10: warren.v1.MetaCommand.set_target:type_name -> warren.v1.MetaSetTarget
+	33, // 11: warren.v1.MetaCommand.set_replicas:type_name -> warren.v1.MetaSetReplicas
+	36, // 12: warren.v1.MetaCommand.put_user:type_name -> warren.v1.MetaUser
+	37, // 13: warren.v1.MetaCommand.put_permission:type_name -> warren.v1.MetaPermission
+	37, // 14: warren.v1.MetaCommand.delete_permission:type_name -> warren.v1.MetaPermission
+	38, // 15: warren.v1.MetaCommand.put_topic_permission:type_name -> warren.v1.MetaTopicPermission
+	38, // 16: warren.v1.MetaCommand.delete_topic_permission:type_name -> warren.v1.MetaTopicPermission
+	39, // 17: warren.v1.MetaCommand.set_user_limits:type_name -> warren.v1.MetaUserLimits
+	26, // 18: warren.v1.MetaCommand.overlap:type_name -> warren.v1.MetaOverlap
+	25, // 19: warren.v1.MetaCommand.end:type_name -> warren.v1.MetaProcess
+	29, // 20: warren.v1.MetaCommand.maintain:type_name -> warren.v1.MetaMaintain
+	34, // 21: warren.v1.MetaCommand.renew:type_name -> warren.v1.MetaRenew
+	35, // 22: warren.v1.MetaCommand.stand:type_name -> warren.v1.MetaStand
+	28, // 23: warren.v1.MetaCommand.retire:type_name -> warren.v1.MetaRetire
+	21, // 24: warren.v1.MetaCommand.pair_progress:type_name -> warren.v1.MetaPairProgress
+	22, // 25: warren.v1.MetaCommand.mirror:type_name -> warren.v1.MetaMirror
+	20, // 26: warren.v1.MetaMirror.access:type_name -> warren.v1.MetaCommand
+	36, // 27: warren.v1.MetaForm.users:type_name -> warren.v1.MetaUser
+	37, // 28: warren.v1.MetaForm.permissions:type_name -> warren.v1.MetaPermission
+	27, // 29: warren.v1.MetaRegister.node:type_name -> warren.v1.MetaNode
+	25, // 30: warren.v1.MetaRegister.alive:type_name -> warren.v1.MetaProcess
+	25, // 31: warren.v1.MetaOverlap.processes:type_name -> warren.v1.MetaProcess
+	0,  // 32: warren.v1.MetaRetire.step:type_name -> warren.v1.MetaRetire.Step
+	25, // 33: warren.v1.MetaMaintain.process:type_name -> warren.v1.MetaProcess
+	31, // 34: warren.v1.MetaEnsureGroups.sets:type_name -> warren.v1.MetaReplicas
+	45, // 35: warren.v1.MetaUserLimits.limits:type_name -> warren.v1.MetaUserLimits.LimitsEntry
+	36, // 36: warren.v1.MetaSnapshot.users:type_name -> warren.v1.MetaUser
+	37, // 37: warren.v1.MetaSnapshot.permissions:type_name -> warren.v1.MetaPermission
+	27, // 38: warren.v1.MetaSnapshot.nodes:type_name -> warren.v1.MetaNode
+	40, // 39: warren.v1.MetaSnapshot.groups:type_name -> warren.v1.MetaGroup
+	41, // 40: warren.v1.MetaSnapshot.origins:type_name -> warren.v1.MetaOrigin
+	38, // 41: warren.v1.MetaSnapshot.topic_permissions:type_name -> warren.v1.MetaTopicPermission
+	39, // 42: warren.v1.MetaSnapshot.user_limits:type_name -> warren.v1.MetaUserLimits
+	5,  // 43: warren.v1.MetaLedger.attempt:type_name -> warren.v1.MetaAttempt
+	3,  // 44: warren.v1.Bootstrap.Status:input_type -> warren.v1.MetaStatusRequest
+	6,  // 45: warren.v1.Bootstrap.Promise:input_type -> warren.v1.MetaPromiseRequest
+	8,  // 46: warren.v1.Bootstrap.Join:input_type -> warren.v1.MetaJoinRequest
+	10, // 47: warren.v1.Meta.Forward:input_type -> warren.v1.MetaForwardRequest
+	12, // 48: warren.v1.Meta.AwaitApplied:input_type -> warren.v1.MetaAwaitAppliedRequest
+	14, // 49: warren.v1.Meta.ReadIndex:input_type -> warren.v1.MetaReadIndexRequest
+	16, // 50: warren.v1.Meta.Term:input_type -> warren.v1.MetaTermRequest
+	1,  // 51: warren.v1.MetaLeases.Remaining:input_type -> warren.v1.MetaLeasesRequest
+	4,  // 52: warren.v1.Bootstrap.Status:output_type -> warren.v1.MetaStatusResponse
+	7,  // 53: warren.v1.Bootstrap.Promise:output_type -> warren.v1.MetaPromiseResponse
+	9,  // 54: warren.v1.Bootstrap.Join:output_type -> warren.v1.MetaJoinResponse
+	11, // 55: warren.v1.Meta.Forward:output_type -> warren.v1.MetaForwardResponse
+	13, // 56: warren.v1.Meta.AwaitApplied:output_type -> warren.v1.MetaAwaitAppliedResponse
+	15, // 57: warren.v1.Meta.ReadIndex:output_type -> warren.v1.MetaReadIndexResponse
+	17, // 58: warren.v1.Meta.Term:output_type -> warren.v1.MetaTermResponse
+	2,  // 59: warren.v1.MetaLeases.Remaining:output_type -> warren.v1.MetaLeasesResponse
+	52, // [52:60] is the sub-list for method output_type
+	44, // [44:52] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -3567,6 +3775,9 @@ func file_meta_proto_init() {
 		(*MetaCommand_Workers)(nil),
 		(*MetaCommand_Retire)(nil),
 		(*MetaCommand_Imported)(nil),
+		(*MetaCommand_SetPair)(nil),
+		(*MetaCommand_PairProgress)(nil),
+		(*MetaCommand_Mirror)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3574,7 +3785,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   43,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -175,7 +175,7 @@ func (t *Topology) removeExchange(v *vhost, x *Exchange, changes []Change) ([]st
 // autoDelete removes each named exchange that is auto-delete and has no outgoing bindings left. Removing an exchange also removes its
 // incoming bindings, so the deletion can cascade to the sources of those bindings.
 func (t *Topology) autoDelete(v *vhost, names []string, changes []Change) []Change {
-	for len(names) > 0 {
+	for len(names) > 0 && t.closed == nil {
 		x := v.exchanges[names[0]]
 		names = names[1:]
 		if x == nil || !x.AutoDelete || v.bindings.hasSource(x.Name) {

@@ -48,6 +48,8 @@ type Topology struct {
 	appliedIndex uint64 // the last applied log index; not in snapshots, see SetAppliedIndex
 
 	announced func(queue.ID) bool // not replicated; see DeletionAnnounced
+
+	closed error // not in snapshots; see SetClosed
 }
 
 // New returns the definitions of a new cluster: the vhost "/" with its predeclared exchanges.

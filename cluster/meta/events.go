@@ -26,6 +26,9 @@ func (e *eventSource) begin(s *state, b *pb.MetaBatch, c *pb.MetaCommand) (end f
 	if e == nil || e.to == nil || b.GetOrigin() != e.proposals.origin || b.GetEpoch() != e.proposals.epoch || !e.to.Wanted() {
 		return nil
 	}
+	if c.GetFollowerEpoch() != 0 {
+		return nil // the primary has published these events, and the standby receives them as messages
+	}
 	e.recorder.Actor = e.proposals.actor(c.GetNumber())
 	applied := e.prepare(s, c)
 	return func(out outcome) {

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/standby/pair"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -36,6 +37,8 @@ type fsm struct {
 	logBytes  atomic.Int64  // size of the entries since the last snapshot
 	lastBytes atomic.Int64  // size of the last snapshot
 
+	pair atomic.Pointer[pair.State] // state.pair, for readers that must not take mu; nil before the first entry
+
 	definitionBytes atomic.Int64 // size of the definitions in the latest snapshot that this process took
 
 	order      sync.Mutex // keeps calls to watchers in log order; taken before mu
@@ -45,6 +48,7 @@ type fsm struct {
 	limited    []func(user string, limits map[string]int64)
 	evicted    []func(mqttstate.Eviction)
 	reassigned []func()
+	paired     []func()
 
 	mu     sync.RWMutex
 	state  *state
@@ -76,6 +80,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if len(eff.changes)+len(eff.permitted)+len(eff.limited) > 0 {
 		f.defined.Store(l.Index)
 	}
+	f.pair.Store(f.state.pair)
 	unsupported := f.state.unsupported
 	f.mu.Unlock()
 	if f.halt(unsupported) {
@@ -146,6 +151,11 @@ func (f *fsm) notify(eff effects) {
 			watch()
 		}
 	}
+	if eff.paired {
+		for _, watch := range f.paired {
+			watch()
+		}
+	}
 	if eff.groups {
 		for _, watch := range f.groups {
 			watch(f.groupList())
@@ -207,10 +217,13 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 	limited := usersWithLimits(f.state, s)
 	s.topology.SetAppliedIndex(s.applied)
 	s.topology.SetAnnouncedDeletions(f.deletions.has)
+	paired := s.pair.Version != f.state.pair.Version
 	f.state = s
+	f.pair.Store(s.pair)
 	f.defined.Store(s.applied)
 	f.mu.Unlock()
-	f.notify(effects{changes: s.topology.Contents(), groups: true, permitted: []string{""}, limited: limited, evictions: evictions, reassigned: true})
+	f.notify(effects{changes: s.topology.Contents(), groups: true, permitted: []string{""}, limited: limited, evictions: evictions,
+		reassigned: true, paired: paired})
 	f.order.Unlock()
 	f.reach()
 

@@ -33,6 +33,15 @@ func (s *state) overlap(processes []*pb.MetaProcess) {
 	}
 }
 
+// keepVolatile makes every registered process keep all existing non-durable exchanges alive. A closed cluster drops none of them, and
+// calls this when it opens.
+func (s *state) keepVolatile() {
+	for id, n := range s.nodes {
+		n.Since = 0
+		s.nodes[id] = n
+	}
+}
+
 // end treats a long-unreachable process as exited, although it may still come back, and drops the non-durable exchanges that only this
 // process kept alive.
 func (s *state) end(p *pb.MetaProcess) (topology.Result, error) {
@@ -54,7 +63,7 @@ func (s *state) dropVolatile() (topology.Result, error) {
 			since, any = min(since, n.Since), true
 		}
 	}
-	if !any || since == 0 {
+	if !any || since == 0 || s.pair.Closed {
 		return topology.Result{}, nil
 	}
 	return s.topology.Apply(topology.DropVolatile{Through: since})

@@ -41,6 +41,7 @@ type Meta struct {
 	announcer *announcer
 	mqtt      *MQTTStore
 	workers   *WorkerStore
+	pair      *PairStore
 }
 
 // New creates this node's member of the meta group. Call Run to start it.
@@ -102,6 +103,7 @@ func (m *Meta) buildServices(bootstrap *bootstrapState) {
 		deletions: m.deletions, doubts: m.doubts, lease: lease, proposer: m.proposer, visibility: m.visibility}
 	m.userStore = &userStore{fsm: f, local: local, proposer: m.proposer}
 	m.workers = &WorkerStore{fsm: f, local: local, lease: lease, proposer: m.proposer, housekeeping: housekeeping}
+	m.pair = &PairStore{fsm: f, local: local, proposer: m.proposer, reads: m.readBarrier}
 	m.mqtt = &MQTTStore{fsm: f, node: node, lease: lease, mqttPipeline: &mqttPipeline{
 		cfg: cfg, local: local, proposer: m.proposer, visibility: m.visibility, process: f.self,
 		wake: make(chan struct{}, 1), applied: make(chan appliedMQTT, maxAwaitingVisibility),
@@ -206,6 +208,9 @@ func (m *Meta) MQTT() *MQTTStore { return m.mqtt }
 
 // Workers returns the store of shovels and federation links.
 func (m *Meta) Workers() *WorkerStore { return m.workers }
+
+// Pair returns the store of the cluster's role in a pair of a primary and a standby.
+func (m *Meta) Pair() *PairStore { return m.pair }
 
 // Register adds the meta group's services to the node's server. Nodes without a cluster may call Bootstrap too.
 func (m *Meta) Register(s grpc.ServiceRegistrar) {

@@ -167,7 +167,7 @@ func (p *mqttPipeline) send(ctx context.Context, requests []mqttRequest) {
 	for _, r := range requests {
 		batch = append(batch, r.encoded...)
 	}
-	out := p.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Mqtt{Mqtt: batch}})
+	out := p.proposer.proposeUnlessFrozen(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Mqtt{Mqtt: batch}})
 	if out.err != nil {
 		failAll(p.requeue(requests), mqttUnavailable(out.err))
 		wait.Sleep(ctx, retryPause)

@@ -195,7 +195,11 @@ func (s *state) prepareSnapshot(definitions func() []byte) func() ([]byte, error
 	}
 	encodeMQTT := s.mqtt.PrepareSnapshot()
 	p = proto.CloneOf(p) // until here, p shares slices and maps with the state
-	return func() ([]byte, error) {
+	paired := s.pair
+	return func() (_ []byte, err error) {
+		if p.Pair, err = encodePair(paired); err != nil {
+			return nil, err
+		}
 		p.Topology, p.Mqtt = definitions(), encodeMQTT()
 		return encode(p)
 	}
@@ -247,5 +251,5 @@ func restoreState(b []byte, known uint64) (*state, error) {
 	for _, g := range p.GetGroups() {
 		s.groups[g.GetId()] = groupFromProto(g)
 	}
-	return s, nil
+	return s, s.restorePair(p.GetPair())
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
+	"github.com/warrenmq/warren/internal/standby/pair"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -43,6 +44,7 @@ type state struct {
 	sessions    sessions
 	mqtt        *mqttstate.State
 	workers     *workerstate.State
+	pair        *pair.State // never nil, and never modified in place
 }
 
 type permissionKey struct{ user, vhost string }
@@ -63,6 +65,7 @@ func newState() *state {
 		sessions:    make(sessions),
 		mqtt:        mqttstate.New(),
 		workers:     workerstate.New(),
+		pair:        new(pair.State),
 		level:       level.First,
 		known:       level.Known,
 	}
@@ -74,6 +77,7 @@ type outcome struct {
 	result   topology.Result
 	mqtt     []mqttstate.Outcome // outcome of each command in an MQTT batch
 	accepted []bool              // whether each command in a workerstate batch was accepted
+	pair     *pair.State         // the pair state after the command
 	err      error
 }
 
@@ -93,6 +97,8 @@ type effects struct {
 	limited    []string // users whose limits may have changed
 	evictions  []mqttstate.Eviction
 	reassigned bool // whether the assignments of shovels or federation links changed
+	paired     bool // whether the pair state changed, apart from its progress
+	access     bool // whether users, permissions or user limits may have changed
 }
 
 // apply applies an entry. The event source may be nil and does not affect the state.
@@ -112,6 +118,10 @@ func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effect
 			if !rec.first(c.GetNumber()) {
 				continue
 			}
+			if err := s.checkRole(c); err != nil {
+				eff.results = append(eff.results, commandResult{b.GetOrigin(), b.GetEpoch(), c.GetNumber(), outcome{index: index, err: err}})
+				continue
+			}
 			out, recordEvents := outcome{index: index}, source.begin(s, b, c)
 			switch body := c.GetBody().(type) {
 			case *pb.MetaCommand_Mqtt:
@@ -124,6 +134,7 @@ func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effect
 			if s.unsupported != nil {
 				return effects{}
 			}
+			out.pair = s.pair
 			if recordEvents != nil {
 				recordEvents(out)
 			}
@@ -184,6 +195,10 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 	case *pb.MetaCommand_Renew:
 		eff.groups = true
 		return topology.Result{}, s.forceRecovery(body.Renew)
+	case *pb.MetaCommand_SetPair:
+		return topology.Result{}, s.setPair(body.SetPair, eff)
+	case *pb.MetaCommand_PairProgress:
+		return topology.Result{}, s.setPairProgress(body.PairProgress)
 	default:
 		return topology.Result{}, s.access(index, c, eff)
 	}

@@ -23,6 +23,7 @@ const (
 
 // access applies the commands that change users, permissions and user limits.
 func (s *state) access(index uint64, c *pb.MetaCommand, eff *effects) error {
+	eff.access = true
 	switch body := c.GetBody().(type) {
 	case *pb.MetaCommand_PutUser:
 		eff.permitted = append(eff.permitted, body.PutUser.GetName()) // the user may have lost a tag

@@ -99,7 +99,7 @@ func (w *WorkerStore) Apply(ctx context.Context, batch []workerstate.Command) ([
 	if err := level.Require("running shovels and federation links", level.Third, w.local.Level()); err != nil {
 		return nil, err // an older node cannot decode the command
 	}
-	out := w.proposer.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Workers{Workers: workerstate.EncodeBatch(batch)}})
+	out := w.proposer.proposeUnlessFrozen(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Workers{Workers: workerstate.EncodeBatch(batch)}})
 	if out.err == nil && len(out.accepted) != len(batch) { // the results are missing if this node received the batch as part of a snapshot
 		return nil, fmt.Errorf("%w: the result of the change is unknown", ErrUnavailable)
 	}
@@ -119,7 +119,7 @@ type workerTimers struct {
 func (t *leaderState) assignWorkers(ctx context.Context, v view) error {
 	store := t.workerStore
 	list := store.wanted.Load()
-	if list == nil {
+	if list == nil || v.frozen {
 		return nil
 	}
 	wanted := (*list)()

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 // Error is an error with its HTTP response.
@@ -102,6 +103,8 @@ func responseTo(err error) *Error {
 	}
 	if refusal, ok := errors.AsType[*topology.Error](err); ok {
 		switch {
+		case errors.Is(err, standby.ErrConflict):
+			return NewError(http.StatusConflict, "conflict", refusal.Text)
 		case errors.Is(err, topology.ErrNotFound):
 			return NotFound(refusal.Text)
 		case errors.Is(err, topology.ErrAccessRefused), errors.Is(err, topology.ErrNotAllowed):
