@@ -28,6 +28,25 @@ func (s source) Read(p []byte) (int, error) {
 		c.silentSince, c.rechecked = time.Now(), false
 	}
 	c.interrupted = false
+	for {
+		if n, err := c.readSocket(p); n > 0 || !c.isLateInterrupt(err) {
+			return n, err
+		}
+	}
+}
+
+// isLateInterrupt reports whether a read failed with err because of a wake-up that the reader has already handled. core.Client.Wake sets
+// its flag before it interrupts, so the reader can take the flag in between.
+func (c *conn) isLateInterrupt(err error) bool {
+	if !errors.Is(err, os.ErrDeadlineExceeded) || c.closing.Load() != 0 || c.client.Woken() {
+		return false
+	}
+	deadline := c.readDeadline()
+	return deadline.IsZero() || time.Now().Before(deadline)
+}
+
+// readSocket waits for data, a deadline or an interrupt.
+func (c *conn) readSocket(p []byte) (int, error) {
 	deadline := c.readDeadline()
 	shrinkAt, shrinks := c.shrinkDeadline(deadline)
 	if shrinks {
