@@ -1,0 +1,128 @@
+package follower
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/standby/round"
+)
+
+// apply applies the frames after the header. The reader guarantees their order by kind, and each kind is committed before the next one
+// begins. A promotion at any point therefore finds every addition that a removal depends on.
+func (c *copier) apply(ctx context.Context, h round.Header) (complete bool, err error) {
+	for last := round.KindHeader; ; {
+		f, err := c.in.Next(ctx, round.KindRemoval)
+		if err != nil || f.Kind != last {
+			err = cmp.Or(c.wrote(c.writer.Flush(ctx)), err)
+		}
+		if err != nil {
+			return false, err
+		}
+		if f.Kind == round.KindEnd {
+			if complete, err = c.readEnd(f); !complete {
+				return false, err
+			}
+		}
+		if f.Kind >= round.KindRemoval && last < round.KindRemoval {
+			if err := c.beginRemovals(ctx, h); c.wrote(err) != nil {
+				return false, err
+			}
+		}
+		if last = f.Kind; complete {
+			return true, c.wrote(c.definitions.removeDeleted(ctx))
+		}
+		if err := c.applyFrame(ctx, h, f); c.wrote(err) != nil {
+			return false, err
+		}
+	}
+}
+
+// beginRemovals runs once the primary has sent everything but the removals.
+func (c *copier) beginRemovals(ctx context.Context, h round.Header) error {
+	if h.Definitions != c.definitions.imported {
+		return fmt.Errorf("%w: the round lacks the changed definitions", round.ErrMalformed)
+	}
+	for _, part := range c.parts {
+		if err := part.Finish(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *copier) applyFrame(ctx context.Context, h round.Header, f round.Frame) error {
+	switch {
+	case f.Kind == round.KindDefinitions:
+		// Before the first recovery point there is no promise to keep, so queues that the primary lacks go at once and free their space.
+		if err := c.definitions.update(ctx, h.Definitions, f.Data, !c.progress.Copied()); err != nil {
+			return err
+		}
+		return c.queues.create(ctx)
+	case f.Kind == round.KindPart && f.Key < uint64(len(c.parts)):
+		return c.parts[f.Key].Apply(ctx, f.Data)
+	case f.Kind == round.KindAddition, f.Kind == round.KindRemoval:
+		target, err := c.queues.target(f.Key)
+		if err != nil {
+			return err
+		}
+		return c.writer.Write(ctx, target, f.Data)
+	}
+	return fmt.Errorf("%w: unexpected frame of kind %d with key %d", round.ErrMalformed, f.Kind, f.Key)
+}
+
+func (c *copier) readEnd(f round.Frame) (complete bool, err error) {
+	var end round.End
+	if err := f.JSON(round.KindEnd, &end); err != nil {
+		return false, err
+	}
+	c.ended = true
+	switch {
+	case end.Diverged:
+		return false, stopError{errors.New(end.Error)}
+	case end.Error != "":
+		return false, fmt.Errorf("the primary could not complete a round: %s", end.Error)
+	}
+	return end.Complete, nil
+}
+
+// definitionCopy remembers which definitions the standby has.
+type definitionCopy struct {
+	store round.Definitions
+	pair  pair.State
+
+	imported  string // their digest
+	revision  uint64 // the local revision after the import
+	unremoved []byte // the definitions, while the standby still has queues that they lack
+}
+
+// digest returns the digest to ask with. It is empty after a local change, which a new import then corrects.
+func (d *definitionCopy) digest() string {
+	if d.store.Revision() != d.revision {
+		return ""
+	}
+	return d.imported
+}
+
+func (d *definitionCopy) update(ctx context.Context, digest string, data []byte, remove bool) error {
+	kept, err := d.store.Import(ctx, d.pair, data, remove)
+	if err != nil {
+		return fmt.Errorf("copy the definitions: %w", err)
+	}
+	d.imported, d.revision, d.unremoved = digest, d.store.Revision(), nil
+	if kept {
+		d.unremoved = slices.Clone(data)
+	}
+	return nil
+}
+
+// removeDeleted deletes the queues that the primary has deleted. It is the last step of a complete round.
+func (d *definitionCopy) removeDeleted(ctx context.Context) error {
+	if d.unremoved == nil {
+		return nil
+	}
+	return d.update(ctx, d.imported, d.unremoved, true)
+}

@@ -1,0 +1,252 @@
+package follower_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/follower"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/source"
+	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/standby/round"
+)
+
+// world connects a real follower to a real source. Everything around them is a fake that records its steps. Each side has the groups 1
+// and 2, and each group has the queue with its number.
+type world struct {
+	t                *testing.T
+	primary, standby *store
+
+	mu            sync.Mutex
+	steps         []string
+	failures      map[string]error // the step fails once
+	primaryEpochs map[uint64]uint64
+	primaryLevel  uint64
+	deadLettering []queue.ID
+	slowAdditions bool
+	damaged       bool
+	cut           bool
+}
+
+// run runs a test in virtual time. The follower starts with the first call of world.sleep.
+func run(t *testing.T, test func(*world)) {
+	synctest.Test(t, func(t *testing.T) {
+		since := pair.Progress{Since: time.Now()}
+		w := &world{
+			t: t, failures: map[string]error{}, primaryEpochs: map[uint64]uint64{1: 0, 2: 0}, primaryLevel: 5,
+			primary: &store{state: pair.State{ID: "p", Generation: 1, Role: pair.Primary, Progress: since}},
+			standby: &store{state: pair.State{ID: "p", Generation: 1, Role: pair.Standby, Frozen: true, Progress: since}},
+		}
+		f := w.newFollower(w.newSource())
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { time.Sleep(time.Millisecond); f.Run(ctx) })
+		defer running.Wait()
+		defer cancel()
+		test(w)
+	})
+}
+
+func (w *world) newSource() *source.Source {
+	return source.New(source.Config{
+		Store: w.primary, Groups: groups{w}, Definitions: definitions{w}, Parts: []round.Part{part{w}}, Now: time.Now,
+		RecoveryEpochs: func() (m map[uint64]uint64) { w.set(func() { m = maps.Clone(w.primaryEpochs) }); return m },
+		Level:          func() (n uint64) { w.set(func() { n = w.primaryLevel }); return n },
+		Defined:        func(id queue.ID) bool { return id <= 3 }, Logger: slog.New(slog.DiscardHandler),
+	})
+}
+
+func (w *world) newFollower(s *source.Source) *follower.Follower {
+	defined := topology.New()
+	for group := range uint64(2) {
+		q := topology.Queue{VHost: "/", Name: fmt.Sprint("q", group), Durable: true, Group: group + 1}
+		if _, err := defined.Apply(topology.DeclareQueue{Queue: q}); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	return follower.New(follower.Config{
+		Store: w.standby, Caller: caller{w, s}, Groups: groups{w}, Definitions: definitions{w}, Parts: []round.Part{part{w}},
+		NewWriter:      func(pair.State) round.Writer { return &writer{w: w} },
+		View:           func(read func(*topology.Topology)) { read(defined) },
+		RecoveryEpochs: func() map[uint64]uint64 { return map[uint64]uint64{1: 0, 2: 0} }, MetaRecoveryEpoch: func() uint64 { return 0 },
+		Level: func() uint64 { return 5 }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
+	})
+}
+
+func (w *world) set(change func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	change()
+}
+
+func (w *world) step(name string) (err error) {
+	w.set(func() {
+		w.steps, err = append(w.steps, name), w.failures[name]
+		delete(w.failures, name)
+	})
+	return err
+}
+
+// sleep returns the steps of the next period, without repeating consecutive ones.
+func (w *world) sleep(d time.Duration) (steps string) {
+	time.Sleep(d)
+	synctest.Wait()
+	w.set(func() { steps, w.steps = strings.Join(slices.Compact(w.steps), ", "), nil })
+	return steps
+}
+
+type store struct {
+	mu    sync.Mutex
+	state pair.State
+}
+
+func (s *store) change(f func(*pair.State)) pair.State {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f(&s.state)
+	return s.state
+}
+
+func (s *store) Get() pair.State                             { return s.change(func(*pair.State) {}) }
+func (s *store) Current(context.Context) (pair.State, error) { return s.Get(), nil }
+func (s *store) Watch(func())                                {}
+
+func (s *store) Set(_ context.Context, next pair.State) (pair.State, error) {
+	return s.change(func(old *pair.State) { *old = old.Replace(next) }), nil
+}
+
+func (s *store) SetProgress(_ context.Context, _ pair.State, p pair.Progress) error {
+	s.change(func(old *pair.State) { old.Progress = p })
+	return nil
+}
+
+type caller struct {
+	w      *world
+	source *source.Source
+}
+
+type response struct{ bytes.Buffer }
+
+func (*response) Flush() error { return nil }
+
+func (c caller) Call(ctx context.Context, _ pair.Peer, _ string, request []byte) (io.ReadCloser, error) {
+	var cut bool
+	if c.w.set(func() { cut = c.w.cut }); cut {
+		return nil, errors.New("unreachable")
+	}
+	var r response
+	return io.NopCloser(&r), c.source.Serve(ctx, bytes.NewReader(request), &r)
+}
+
+type groups struct{ w *world }
+
+func (g groups) Start(_ context.Context, group, _ uint64) (round.Capture, error) {
+	return capture{g.w, queue.ID(group)}, g.w.step("start")
+}
+
+func (g groups) Status(_ context.Context, group, _ uint64) (s round.GroupStatus, _ error) {
+	s.Epoch, s.Frozen, s.Positions = g.w.standby.Get().Epoch, true, []round.QueuePosition{{Queue: queue.ID(group)}}
+	g.w.set(func() { s.Damaged = g.w.damaged })
+	return s, nil
+}
+
+func (groups) PromotedPositions(context.Context, uint64) ([]round.QueuePosition, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (groups) Propose(context.Context, uint64, []byte) ([]queue.Result, error) {
+	return nil, errors.ErrUnsupported
+}
+
+type capture struct {
+	w     *world
+	queue queue.ID
+}
+
+func (c capture) Started() (s round.GroupStatus) {
+	s.Epoch, s.Frozen = 7, c.w.primary.Get().Frozen
+	return s
+}
+
+func (c capture) Cut(context.Context) (cut round.Cut, _ error) {
+	c.w.set(func() { cut = round.Cut{Changed: []queue.ID{c.queue, 99}, DeadLettering: c.w.deadLettering} })
+	return cut, c.w.step("cut")
+}
+
+func (c capture) Select(_ context.Context, queues []round.QueuePosition) (uint64, error) {
+	if len(queues) != 1 || queues[0].Queue != c.queue {
+		c.w.t.Errorf("selected %v, want only queue %d", queues, c.queue)
+	}
+	return 1, nil
+}
+
+func (c capture) Additions(emit round.Emit) error {
+	var slow bool
+	if c.w.set(func() { slow = c.w.slowAdditions }); slow {
+		time.Sleep(20 * time.Second)
+	}
+	return errors.Join(emit(c.queue, []byte("add")), c.w.step("send additions"))
+}
+
+func (c capture) Removals(emit round.Emit) error { return emit(c.queue, []byte("remove")) }
+func (capture) Close()                           {}
+
+type definitions struct{ w *world }
+
+func (d definitions) Export(context.Context) (round.Export, error) {
+	return round.Export{Data: []byte("d"), Digest: "d", Queues: map[queue.ID]uint64{1: 1, 2: 2}}, d.w.step("export")
+}
+
+func (d definitions) Import(_ context.Context, _ pair.State, _ []byte, remove bool) (kept bool, _ error) {
+	if remove {
+		return false, d.w.step("import and delete")
+	}
+	return true, d.w.step("import")
+}
+
+func (definitions) Revision() uint64 { return 0 }
+
+type part struct{ w *world }
+
+func (p part) Read(context.Context, pair.State, []byte) (round.PartChanges, error) {
+	return p, p.w.step("read part")
+}
+
+func (p part) Copy(pair.State) round.PartCopy                      { return p }
+func (part) Send(_ context.Context, emit func([]byte) error) error { return emit([]byte("part")) }
+func (part) Close()                                                {}
+func (part) Cursor(context.Context) ([]byte, error)                { return nil, nil }
+func (p part) Apply(context.Context, []byte) error                 { return p.w.step("apply part") }
+func (p part) Finish(context.Context) error                        { return p.w.step("commit part") }
+
+type writer struct {
+	w       *world
+	pending bool
+}
+
+func (w *writer) Write(_ context.Context, _ round.Target, piece []byte) error {
+	w.pending = true
+	return w.w.step(string(piece))
+}
+
+func (w *writer) Flush(context.Context) error {
+	if !w.pending {
+		return nil
+	}
+	w.pending = false
+	return w.w.step("commit")
+}
+
+func (*writer) Close() {}

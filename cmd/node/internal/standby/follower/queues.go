@@ -1,0 +1,157 @@
+package follower
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/standby/round"
+)
+
+// ownQueues tracks how much the standby's queues have received. It reads that from their groups, so it cannot drift from the data.
+type ownQueues struct {
+	cfg  *Config
+	pair pair.State
+
+	read      map[uint64]uint64           // the index at which each group was last read
+	positions map[queue.ID]queue.Position // by local ID
+	unsent    map[queue.ID]struct{}       // the positions that have changed since the last request
+	sent      string                      // the token of the last request
+	base      string                      // the same, once the primary has responded to it
+}
+
+func newOwnQueues(cfg *Config, p pair.State) *ownQueues {
+	return &ownQueues{
+		cfg: cfg, pair: p, read: make(map[uint64]uint64),
+		positions: make(map[queue.ID]queue.Position), unsent: make(map[queue.ID]struct{}),
+	}
+}
+
+func (o *ownQueues) bytes() int64 { return int64(len(o.positions)) * round.PositionBytes }
+
+// refresh freezes every group in this epoch, and reads the positions that have changed.
+func (o *ownQueues) refresh(ctx context.Context) error {
+	groups := slices.Sorted(maps.Keys(o.cfg.RecoveryEpochs()))
+	statuses := make([]round.GroupStatus, len(groups))
+	err := each(groups, func(i int) (err error) {
+		statuses[i], err = o.frozenStatus(ctx, groups[i])
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for i, status := range statuses {
+		if status.Damaged {
+			return stopError{fmt.Errorf("queue group %d of the standby has lost messages through corruption or a forced recovery", groups[i])}
+		}
+		o.read[groups[i]] = status.Index
+		for _, p := range status.Positions {
+			if int64(p.Queue) > o.pair.Shift { // a lower ID is from before the copy began
+				o.positions[p.Queue], o.unsent[p.Queue] = p.Position, struct{}{}
+			}
+		}
+	}
+	return nil
+}
+
+// frozenStatus reads a group after this epoch has begun in it, so that no write of an earlier follower can commit afterward.
+func (o *ownQueues) frozenStatus(ctx context.Context, group uint64) (round.GroupStatus, error) {
+	status, err := o.cfg.Groups.Status(ctx, group, o.read[group])
+	if err == nil && status.Epoch < o.pair.Epoch {
+		freeze := queue.Freeze{Epoch: o.pair.Epoch, Frozen: true, ForcedEpoch: o.pair.ForcedEpoch, CopyEpoch: o.pair.CopyEpoch}
+		if _, err = o.cfg.Groups.Propose(ctx, group, queue.EncodeCommands(freeze)); err == nil {
+			status, err = o.cfg.Groups.Status(ctx, group, o.read[group])
+		}
+	}
+	if err == nil && status.Epoch != o.pair.Epoch {
+		err = pair.ErrChanged
+	}
+	return status, err
+}
+
+// describe adds the positions to a request: the changed ones if the primary has the others, and otherwise all.
+func (o *ownQueues) describe(r *round.Request) {
+	r.Base, r.Token = o.base, rand.Text()
+	ids := maps.Keys(o.unsent)
+	if o.base == "" {
+		ids = maps.Keys(o.positions)
+	}
+	for _, id := range slices.Sorted(ids) {
+		if p, exists := o.positions[id]; exists {
+			r.Positions = append(r.Positions, round.QueuePosition{Queue: queue.ID(int64(id) - o.pair.Shift), Position: p})
+		}
+	}
+	o.base, o.sent, o.unsent = "", r.Token, make(map[queue.ID]struct{})
+}
+
+// received notes that the primary has the positions of the last request.
+func (o *ownQueues) received() { o.base = o.sent }
+
+// target returns the standby's copy of a queue of the primary.
+func (o *ownQueues) target(source uint64) (target round.Target, err error) {
+	o.cfg.View(func(t *topology.Topology) {
+		if q := t.QueueByID(queue.ID(int64(source) + o.pair.Shift)); q != nil && q.Group != 0 && int64(source) > 0 {
+			target = round.Target{Queue: q.ID, Group: q.Group, Name: q.Name}
+		} else {
+			err = fmt.Errorf("%w: the round has data for queue %d, which the definitions lack", round.ErrMalformed, source)
+		}
+	})
+	return target, err
+}
+
+// createdPerEntry is the number of queues that one log entry creates.
+const createdPerEntry = 512
+
+// create runs after an import. It creates the new queues in their groups, and forgets the positions of deleted queues.
+func (o *ownQueues) create(ctx context.Context) error {
+	if err := o.refresh(ctx); err != nil { // the import may have created groups
+		return err
+	}
+	missing := make(map[uint64][]queue.Command)
+	o.cfg.View(func(t *topology.Topology) {
+		maps.DeleteFunc(o.positions, func(id queue.ID, _ queue.Position) bool { return t.QueueByID(id) == nil })
+		for group := range o.read {
+			for _, q := range t.QueuesIn(group) {
+				if _, exists := o.positions[q.ID]; !exists {
+					missing[group] = append(missing[group], queue.Revise{Queue: q.ID, Revision: t.SettingsRevision(), Settings: t.Settings(q)})
+				}
+			}
+		}
+	})
+	groups := slices.Sorted(maps.Keys(missing))
+	return each(groups, func(i int) error {
+		for commands := range slices.Chunk(missing[groups[i]], createdPerEntry) {
+			batch := queue.EncodeCommands(append([]queue.Command{queue.Mirroring{Epoch: o.pair.Epoch}}, commands...)...)
+			results, err := o.cfg.Groups.Propose(ctx, groups[i], batch)
+			if err != nil {
+				return err
+			}
+			if len(results) == 0 || results[0].Status != queue.Applied {
+				return pair.ErrChanged
+			}
+		}
+		return nil
+	})
+}
+
+// each runs a step for all groups at once, with each group's index in the list. It returns the error of the first group that has one.
+func each(groups []uint64, step func(i int) error) error {
+	errs := make([]error, len(groups))
+	var steps sync.WaitGroup
+	for i, id := range groups {
+		steps.Go(func() {
+			if err := step(i); err != nil {
+				errs[i] = fmt.Errorf("queue group %d of the standby: %w", id, err)
+			}
+		})
+	}
+	steps.Wait()
+	return cmp.Or(errs...)
+}

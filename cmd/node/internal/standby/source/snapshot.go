@@ -1,0 +1,166 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/standby/round"
+)
+
+// snapshot is what the primary sends in one round.
+type snapshot struct {
+	cfg     *Config
+	request *round.Request
+	pair    pair.State
+
+	header round.Header
+	export round.Export
+	groups []*groupCapture
+	parts  []round.PartChanges
+	// blocked, if set, says why the removals and deletions must wait for a later round.
+	blocked error
+}
+
+type groupCapture struct {
+	round.Capture
+	id       uint64
+	cut      round.Cut
+	selected bool // whether the group has anything to send
+	diverged error
+	bytes    uint64
+}
+
+// take reads everything that can remove a message from the standby before any group is cut. A message that was removed by then has
+// reached its next queue by then, and so is among the additions.
+func (s *snapshot) take(ctx context.Context, positions map[queue.ID]queue.Position) error {
+	if len(s.request.Cursors) < len(s.cfg.Parts) {
+		return fmt.Errorf("%w: the standby cannot copy all of the primary's state; upgrade the standby", standby.ErrConflict)
+	}
+	if err := s.start(ctx); err != nil {
+		return err
+	}
+	for i, part := range s.cfg.Parts {
+		changes, err := part.Read(ctx, s.pair, s.request.Cursors[i])
+		if err != nil {
+			return err
+		}
+		s.parts = append(s.parts, changes)
+	}
+	if err := s.readDefinitions(ctx); err != nil {
+		return err
+	}
+	err := each(s.groups, func(g *groupCapture) (err error) {
+		if g.cut, err = g.Cut(ctx); err != nil {
+			return err
+		}
+		return s.selectQueues(ctx, g, positions)
+	})
+	if err != nil {
+		return err
+	}
+	s.summarize()
+	return nil
+}
+
+func (s *snapshot) start(ctx context.Context) error {
+	for _, id := range slices.Sorted(maps.Keys(s.cfg.RecoveryEpochs())) {
+		s.groups = append(s.groups, &groupCapture{id: id})
+	}
+	return each(s.groups, func(g *groupCapture) error {
+		capture, err := s.cfg.Groups.Start(ctx, g.id, s.request.Since[g.id])
+		if err == nil {
+			g.Capture = capture
+		}
+		return err
+	})
+}
+
+var errNewGroup = errors.New("a queue group was created during the round")
+
+func (s *snapshot) readDefinitions(ctx context.Context) (err error) {
+	if s.export, err = s.cfg.Definitions.Export(ctx); err != nil {
+		return err
+	}
+	epochs := s.cfg.RecoveryEpochs()
+	if len(epochs) != len(s.groups) { // groups are never deleted
+		return errNewGroup
+	}
+	epochs[0] = s.export.RecoveryEpoch
+	s.header.RecoveryEpochs, s.header.Definitions = epochs, s.export.Digest
+	return nil
+}
+
+// selectQueues omits the queues that the definitions lack. Those are deleted, are not copied, or were declared after the start and so
+// belong to the next round.
+func (s *snapshot) selectQueues(ctx context.Context, g *groupCapture, positions map[queue.ID]queue.Position) (err error) {
+	var queues []round.QueuePosition
+	for _, id := range g.cut.Changed {
+		if s.export.Queues[id] == g.id {
+			queues = append(queues, round.QueuePosition{Queue: id, Position: positions[id]})
+		}
+	}
+	if g.selected = len(queues) > 0; g.selected {
+		g.bytes, err = g.Select(ctx, queues)
+	}
+	if errors.Is(err, round.ErrDiverged) { // tell the standby in the response, so that it can check for a forced recovery and stop
+		g.selected, g.diverged, err = false, err, nil
+	}
+	return err
+}
+
+var errDraining = errors.New("a deleted queue on the primary still has messages to dead-letter; check that their target queues accept them")
+
+func (s *snapshot) summarize() {
+	final := s.pair.Frozen && s.pair.Switchover.Active
+	s.header.Indexes = make(map[uint64]uint64, len(s.groups))
+	for _, g := range s.groups {
+		started := g.Started()
+		s.header.Indexes[g.id] = started.Index
+		s.header.Bytes += g.bytes
+		final = final && started.Frozen && started.Epoch == s.pair.Epoch && started.Prepared == 0
+		s.blocked = cmp.Or(g.diverged, s.blocked)
+		for _, id := range g.cut.DeadLettering {
+			// The standby would delete such a queue, while the targets of its dead letters may have been cut without them.
+			if _, copied := s.export.Queues[id]; !copied && !s.cfg.Defined(id) {
+				s.blocked = cmp.Or(s.blocked, errDraining)
+			}
+		}
+	}
+	if final {
+		s.header.Final = s.pair.Switchover.Attempt
+	}
+}
+
+func (s *snapshot) close() {
+	for _, g := range s.groups {
+		if g.Capture != nil {
+			g.Close()
+		}
+	}
+	for _, part := range s.parts {
+		part.Close()
+	}
+}
+
+// each runs a step in all groups at once, and returns the error of the first group that has one.
+func each(groups []*groupCapture, step func(*groupCapture) error) error {
+	errs := make([]error, len(groups))
+	var steps sync.WaitGroup
+	for i, g := range groups {
+		steps.Go(func() {
+			if err := step(g); err != nil {
+				errs[i] = fmt.Errorf("queue group %d of the primary: %w", g.id, err)
+			}
+		})
+	}
+	steps.Wait()
+	return cmp.Or(errs...)
+}

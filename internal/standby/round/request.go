@@ -1,0 +1,172 @@
+package round
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/varint"
+)
+
+// Ask begins the standby's request for a round.
+type Ask struct {
+	Pair       string `json:"pair"`
+	Generation uint64 `json:"generation"`
+	Level      uint64 `json:"level"`
+	Report     Report `json:"report"`
+	// ReportOnly asks for no round. A standby that has stopped uses it to tell the primary.
+	ReportOnly bool `json:"report_only,omitempty"`
+
+	Definitions string `json:"definitions,omitempty"` // the Export.Digest that the standby has
+	// Since has the index of each of the primary's groups at the start of the last complete round.
+	Since map[uint64]uint64 `json:"since,omitempty"`
+
+	// Token names the standby's positions as of this request. If Base is not empty, the request has only the positions that have changed
+	// since the request with that token.
+	Token string `json:"token,omitempty"`
+	Base  string `json:"base,omitempty"`
+}
+
+// Report is the standby's progress, for the primary's status.
+type Report struct {
+	Copied    bool      `json:"copied,omitempty"`
+	Point     time.Time `json:"point,omitzero"` // the Header.At of the last complete round; zero if there was none since a switchover
+	BytesLeft *uint64   `json:"bytes_left,omitempty"`
+	Error     string    `json:"error,omitempty"`
+	Stopped   bool      `json:"stopped,omitempty"`
+	// RecoveryEpochs are those of the standby's own groups, which the primary needs if the roles are reversed.
+	RecoveryEpochs map[uint64]uint64 `json:"recovery_epochs,omitempty"`
+}
+
+// Request is a whole request for a round.
+type Request struct {
+	Ask
+	Positions []QueuePosition // with the primary's queue IDs
+	Cursors   [][]byte        // by the index of the Part
+}
+
+// Header begins the response.
+type Header struct {
+	// Resend means that the primary's node does not have the positions that Ask.Base names. The response has nothing else.
+	Resend bool `json:"resend,omitempty"`
+
+	At time.Time `json:"at,omitzero"` // when the primary received the request, in its own time
+	// Indexes is the next Ask.Since if the round is completed.
+	Indexes        map[uint64]uint64 `json:"indexes,omitempty"`
+	RecoveryEpochs map[uint64]uint64 `json:"recovery_epochs,omitempty"` // by group; key 0 is the meta group
+	Definitions    string            `json:"definitions,omitempty"`     // the Export.Digest
+	Bytes          uint64            `json:"bytes,omitempty"`           // approximate size of the additions
+	// Final is the attempt of a switchover for which the primary was frozen throughout the round.
+	Final uint64 `json:"final,omitempty"`
+}
+
+// End is the last frame of a request or a response.
+type End struct {
+	// Complete means that the response had all additions, parts and removals.
+	Complete bool `json:"complete,omitempty"`
+	// Error says why a response is incomplete. It is empty if the round only ran out of time.
+	Error    string `json:"error,omitempty"`
+	Diverged bool   `json:"diverged,omitempty"` // the error is ErrDiverged
+}
+
+const (
+	// maxRequestBytes limits the memory of a decoded request. It is enough for about two million queues.
+	maxRequestBytes = 256 << 20
+	// PositionBytes estimates the memory of one position in a map, without its Rest.
+	PositionBytes = 96
+	maxParts      = 16
+)
+
+// WriteRequest writes a request as one stream.
+func (w *FrameWriter) WriteRequest(to io.Writer, r *Request) error {
+	if err := w.Begin(to); err != nil {
+		return err
+	}
+	if err := w.WriteJSON(KindAsk, r.Ask); err != nil {
+		return err
+	}
+	var data []byte
+	for i, p := range r.Positions {
+		data = varint.AppendUvarints(data, uint64(p.Queue), p.Next, p.Scheduled, p.DeadLetter, uint64(len(p.Rest)))
+		if data = append(data, p.Rest...); len(data) < PieceBytes && i < len(r.Positions)-1 {
+			continue
+		}
+		if err := w.Write(KindPositions, 0, data); err != nil {
+			return err
+		}
+		data = data[:0]
+	}
+	for i, cursor := range r.Cursors {
+		if err := w.Write(KindCursor, uint64(i), cursor); err != nil {
+			return err
+		}
+	}
+	return w.End(End{Complete: true})
+}
+
+// ReadRequest reads a request. It calls reserve with the size of each portion before keeping it.
+func (r *FrameReader) ReadRequest(ctx context.Context, from io.Reader, reserve func(bytes int64) error) (*Request, error) {
+	defer r.Release()
+	if err := r.Begin(from); err != nil {
+		return nil, err
+	}
+	request := new(Request)
+	f, err := r.Next(ctx, KindAsk)
+	if err == nil {
+		err = f.JSON(KindAsk, &request.Ask)
+	}
+	for total := int64(0); err == nil; {
+		if f, err = r.Next(ctx, KindCursor); err != nil || f.Kind == KindEnd {
+			break
+		}
+		size := decodedSize(f)
+		if total += size; total > maxRequestBytes {
+			return nil, fmt.Errorf("%w: the request exceeds %d bytes", ErrMalformed, maxRequestBytes)
+		}
+		if err = reserve(size); err == nil {
+			err = request.add(f)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return request, nil
+}
+
+// decodedSize returns about the memory that a frame of a request takes once it is decoded.
+func decodedSize(f Frame) int64 {
+	size := int64(len(f.Data)) + PositionBytes
+	for in := varint.NewReader(f.Data); f.Kind == KindPositions && in.Len() > 0; size += PositionBytes {
+		readPosition(&in)
+	}
+	return size
+}
+
+func (r *Request) add(f Frame) error {
+	if f.Kind == KindCursor && f.Key == uint64(len(r.Cursors)) && f.Key < maxParts {
+		r.Cursors = append(r.Cursors, slices.Clone(f.Data))
+		return nil
+	}
+	if f.Kind != KindPositions {
+		return fmt.Errorf("%w: unexpected frame of kind %d with key %d", ErrMalformed, f.Kind, f.Key)
+	}
+	for in := varint.NewReader(f.Data); in.Len() > 0; {
+		p := readPosition(&in)
+		if in.Failed() {
+			return fmt.Errorf("%w: a queue's position is cut off", ErrMalformed)
+		}
+		p.Rest = append([]byte(nil), p.Rest...)
+		r.Positions = append(r.Positions, p)
+	}
+	return nil
+}
+
+func readPosition(in *varint.Reader) QueuePosition {
+	return QueuePosition{
+		Queue:    queue.ID(in.Uvarint()),
+		Position: queue.Position{Next: in.Uvarint(), Scheduled: in.Uvarint(), DeadLetter: in.Uvarint(), Rest: in.Bytes()},
+	}
+}

@@ -1,0 +1,38 @@
+package standby
+
+import (
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/internal/standby/pair"
+)
+
+func TestOnlyARecentRecoveryPointCountsAsFollowing(t *testing.T) {
+	now := time.Unix(1_000_000, 0)
+	ago := func(seconds int) time.Time { return now.Add(-time.Duration(seconds) * time.Second) }
+	const unknown = -1
+	for name, c := range map[string]struct {
+		progress pair.Progress
+		state    Condition
+		lag      float64
+	}{
+		"recent":               {pair.Progress{Since: ago(900), Point: ago(1)}, Following, 1},
+		"old":                  {pair.Progress{Since: ago(900), Point: ago(60), Reported: now}, Lagging, 60},
+		"in the future":        {pair.Progress{Since: ago(900), Point: ago(-60)}, Lagging, unknown},
+		"nothing known":        {pair.Progress{}, Lagging, unknown},
+		"first copy":           {pair.Progress{Since: ago(900), Reported: ago(20)}, Copying, 900},
+		"silent first copy":    {pair.Progress{Since: ago(900), Reported: ago(90)}, Lagging, 900},
+		"failing first copy":   {pair.Progress{Since: ago(9), Reported: now, Error: "x"}, Lagging, 9},
+		"stopped a moment ago": {pair.Progress{Point: ago(1), Stopped: true}, Stopped, 1},
+	} {
+		for _, role := range []pair.Role{pair.Primary, pair.Standby} {
+			got, lag := Describe(pair.State{Role: role, Progress: c.progress}, now), float64(unknown)
+			if got.LagSeconds != nil {
+				lag = *got.LagSeconds
+			}
+			if got.State != c.state || lag != c.lag {
+				t.Errorf("%s, %s: %s with lag %v, want %s with lag %v", role, name, got.State, lag, c.state, c.lag)
+			}
+		}
+	}
+}
