@@ -346,6 +346,7 @@ const (
 	flagPaused
 	flagSinceLevel3
 	flagSinceLevel4
+	flagAside
 	flagsKnown
 )
 
@@ -356,6 +357,9 @@ func (w *writer) queueFlags(q *Queue) {
 	}
 	if q.Paused {
 		flags |= flagPaused
+	}
+	if q.aside {
+		flags |= flagAside
 	}
 	if q.sinceLevel4 {
 		flags |= flagSinceLevel4
@@ -373,6 +377,7 @@ func (r *reader) queueFlags(q *Queue) {
 	}
 	q.AutoDelete, q.Paused = flags&flagAutoDelete != 0, flags&flagPaused != 0
 	q.sinceLevel3, q.sinceLevel4 = flags&flagSinceLevel3 != 0, flags&flagSinceLevel4 != 0
+	q.aside = flags&flagAside != 0
 }
 
 func (w *writer) binding(b *Binding) {

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
 )
 
 const alternateExchange = "alternate-exchange"
@@ -92,20 +93,31 @@ func CheckExchangeDeletion(vhost, name string) error {
 
 // addHidden creates the hidden queue of an exchange that stores messages.
 func (t *Topology) addHidden(v *vhost, x *Exchange, group uint64, changes []Change) []Change {
+	return t.putHidden(v, x, t.lastID+1, group, changes)
+}
+
+// putHidden is like addHidden, with a given ID.
+func (t *Topology) putHidden(v *vhost, x *Exchange, id queue.ID, group uint64, changes []Change) []Change {
 	x.DelayQueue, x.HistoryQueue = 0, 0 // ignore any IDs in the command; this function assigns them
 	if !x.KeepsMessages() {
 		return changes
 	}
-	q := &Queue{VHost: x.VHost, Durable: true, Group: group}
-	t.lastID++
-	q.ID = t.lastID
+	q := &Queue{ID: id, VHost: x.VHost, Name: hiddenName(x), Durable: true, Group: group}
+	t.lastID = max(t.lastID, id)
 	if x.Type == Delayed {
-		q.Name, q.Delays, x.DelayQueue = "amq.delayed."+x.Name, x.Name, q.ID
+		q.Delays, x.DelayQueue = x.Name, q.ID
 	} else {
-		q.Name, q.Keeps, x.HistoryQueue = "amq.history."+x.Name, x.Name, q.ID
+		q.Keeps, x.HistoryQueue = x.Name, q.ID
 	}
 	t.keep(v, q)
 	return append(changes, Change{Kind: QueueAdded, VHost: x.VHost, Queue: q})
+}
+
+func hiddenName(x *Exchange) string {
+	if x.Type == Delayed {
+		return "amq.delayed." + x.Name
+	}
+	return "amq.history." + x.Name
 }
 
 // hiddenQueue returns the hidden queue of x, or nil if it has none.

@@ -63,7 +63,7 @@ func (r *rules) sorted() []*policy.Policy {
 // enter computes and stores a queue's effective policies.
 func (p *policies) enter(q *Queue) {
 	f := effectivePolicies{p.user.set.Match(q.kind(), q.Name), p.operator.set.Match(q.kind(), q.Name)}
-	if f == (effectivePolicies{}) {
+	if f == (effectivePolicies{}) || q.aside {
 		p.leave(q)
 		return
 	}
@@ -192,6 +192,9 @@ func (t *Topology) Settings(q *Queue) queue.Settings {
 	s := policy.Settings(base, q.EffectiveArguments(), user, operator)
 	if t.level < level.Third {
 		s.GroupKey = ""
+	}
+	if q.aside && !s.Stream {
+		s.Ageless, s.DeliveryLimit, s.DeadLettersWait = true, queue.Limit{}, s.DeadLetters
 	}
 	return s
 }

@@ -17,34 +17,44 @@ const snapshotVersion = 1
 // AppendSnapshot appends the whole state to dst. The snapshot starts with the format version, the last queue ID and the last serial number.
 // Each vhost follows, with its limits, policies, exchanges, queues and bindings. The parameters and their links come last. All lists are
 // sorted.
-func (t *Topology) AppendSnapshot(dst []byte) []byte { return t.outline().append(dst) }
+func (t *Topology) AppendSnapshot(dst []byte) []byte { return t.outline(t.Parameters()).append(dst) }
 
 // PrepareSnapshot returns a function that appends a snapshot of the current state, and that may run while later commands are applied. The
 // cost of PrepareSnapshot does not depend on the number of queues and bindings. It may run concurrently with reads, but not with itself.
 func (t *Topology) PrepareSnapshot() func(dst []byte) []byte {
-	s := t.outline()
-	for i, v := range s.vhosts {
-		s.vhosts[i].queues, s.vhosts[i].bindings = v.queues.Clone(), v.bindings.Clone() // copy-on-write
-	}
-	return s.append
+	return t.outline(t.Parameters()).detach().append
 }
 
-// snapshotOutline is a snapshot in which everything is encoded except the ordinary queues and the bindings.
+// snapshotOutline is a snapshot in which everything is encoded except the queues and the bindings.
 type snapshotOutline struct {
+	head   []byte // the version and the counters of IDs and serial numbers
 	vhosts []vhostOutline
 	tail   []byte
 }
 
 type vhostOutline struct {
-	head     []byte // the bytes between the previous vhost's bindings and this vhost's ordinary queues
+	head     []byte // the bytes between the previous vhost's bindings and this vhost's queues
+	hidden   []*Queue
 	queues   *btree.BTreeG[*Queue]
 	bindings *btree.BTreeG[*indexedBinding]
 }
 
+// detach makes the outline independent of later commands.
+func (s snapshotOutline) detach() snapshotOutline {
+	for i, v := range s.vhosts {
+		s.vhosts[i].queues, s.vhosts[i].bindings = v.queues.Clone(), v.bindings.Clone() // copy-on-write
+	}
+	return s
+}
+
 func (s snapshotOutline) append(dst []byte) []byte {
-	w := &writer{buf: dst}
+	w := &writer{buf: append(dst, s.head...)}
 	for _, v := range s.vhosts {
 		w.buf = append(w.buf, v.head...)
+		w.uint(uint64(len(v.hidden) + v.queues.Len()))
+		for _, q := range v.hidden {
+			w.queue(q)
+		}
 		for q := range v.queues.Ascend {
 			w.queue(q)
 		}
@@ -56,10 +66,11 @@ func (s snapshotOutline) append(dst []byte) []byte {
 	return append(w.buf, s.tail...)
 }
 
-func (t *Topology) outline() (s snapshotOutline) {
+func (t *Topology) outline(parameters []Parameter) (s snapshotOutline) {
 	w := &writer{buf: []byte{snapshotVersion}}
 	w.uint(uint64(t.lastID))
 	w.uint(t.serial)
+	s.head, w.buf = w.buf, nil
 	w.uint(uint64(len(t.vhosts)))
 	for _, name := range slices.Sorted(maps.Keys(t.vhosts)) {
 		v := t.vhosts[name]
@@ -77,13 +88,8 @@ func (t *Topology) outline() (s snapshotOutline) {
 		for _, x := range exchanges {
 			w.exchange(x)
 		}
-		w.uint(uint64(len(v.hidden) + len(v.queues)))
-		for _, q := range sortedQueues(v.hidden) {
-			w.queue(q)
-		}
-		s.vhosts, w.buf = append(s.vhosts, vhostOutline{w.buf, v.sorted, v.bindings.bySource}), nil
+		s.vhosts, w.buf = append(s.vhosts, vhostOutline{w.buf, sortedQueues(v.hidden), v.sorted, v.bindings.bySource}), nil
 	}
-	parameters := t.Parameters()
 	w.uint(uint64(len(parameters)))
 	for i := range parameters {
 		w.parameter(&parameters[i])

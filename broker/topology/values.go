@@ -77,6 +77,7 @@ type Queue struct {
 
 	sinceLevel3 bool // declared at level 3 or later; if not, the arguments alone cannot enable deduplication
 	sinceLevel4 bool // declared, or given a control argument, at level 4 or later; if not, its control arguments are ignored
+	aside       bool // set aside by a standby, from level 5; see setAside
 }
 
 // Hidden reports whether q is the internal queue of an exchange.

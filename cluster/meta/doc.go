@@ -20,7 +20,8 @@
 //     and proposer (commands).
 //   - Consistency: readBarrier, Lease and grants (linearizable reads), visibility (waiting for other nodes to apply a change), and
 //     deletions, announcer and doubts (deleting temporary queues without waiting for a commit).
-//   - Contents: definitionStore, userStore, MQTTStore and WorkerStore.
+//   - Contents: definitionStore, userStore, MQTTStore and WorkerStore. PairStore has the cluster's role as a primary or standby, which can
+//     refuse their changes (closed.go), and MirrorStore copies definitions and users between the two clusters.
 //   - Nodes: bootstrapper (finding or forming a cluster), membership (joining and voting), and nodeRemover (maintenance and removal).
 //   - Queue groups: groupAdmin (requested changes), placer (automatic placement), and groupRecovery (forced recovery).
 //   - The leader's periodic work: housekeeper.
@@ -47,6 +48,7 @@
 //
 //   - fsm.order is taken before fsm.mu. Watchers run under fsm.order, so it is also taken before the locks of routing.Table,
 //     cluster.Definitions, cluster.Engines and memory.Definitions, and before removal.Record.mu and quota.Limiter.mu.
+//   - fsm.preparing is taken before fsm.mu.
 //   - fsm.mu is taken before proposals.mu, deletions.mu, pendingBinds.mu and bootstrapState.mu, and before the lock of the queue index in
 //     package management.
 //   - bootstrapState.writing is taken before bootstrapState.mu and stallDetector.mu.

@@ -39,6 +39,9 @@ type fsm struct {
 
 	pair atomic.Pointer[pair.State] // state.pair, for readers that must not take mu; nil before the first entry
 
+	revision  atomic.Uint64 // see MirrorStore.Revision; changed under mu
+	preparing sync.Mutex    // held while the definitions are copied for a snapshot or an export; taken before mu
+
 	definitionBytes atomic.Int64 // size of the definitions in the latest snapshot that this process took
 
 	order      sync.Mutex // keeps calls to watchers in log order; taken before mu
@@ -79,6 +82,9 @@ func (f *fsm) Apply(l *raft.Log) any {
 	}
 	if len(eff.changes)+len(eff.permitted)+len(eff.limited) > 0 {
 		f.defined.Store(l.Index)
+	}
+	if eff.affectsExport() {
+		f.revision.Add(1)
 	}
 	f.pair.Store(f.state.pair)
 	unsupported := f.state.unsupported
@@ -181,6 +187,8 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted != nil {
 		return nil, f.halted // refuse, because Raft would label the snapshot with an index that the halted state never applied
 	}
+	f.preparing.Lock()
+	defer f.preparing.Unlock()
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	appendDefinitions := f.state.topology.PrepareSnapshot()
@@ -219,6 +227,7 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 	s.topology.SetAnnouncedDeletions(f.deletions.has)
 	paired := s.pair.Version != f.state.pair.Version
 	f.state = s
+	f.revision.Add(1)
 	f.pair.Store(s.pair)
 	f.defined.Store(s.applied)
 	f.mu.Unlock()

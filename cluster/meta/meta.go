@@ -42,6 +42,7 @@ type Meta struct {
 	mqtt      *MQTTStore
 	workers   *WorkerStore
 	pair      *PairStore
+	mirror    *MirrorStore
 }
 
 // New creates this node's member of the meta group. Call Run to start it.
@@ -104,6 +105,7 @@ func (m *Meta) buildServices(bootstrap *bootstrapState) {
 	m.userStore = &userStore{fsm: f, local: local, proposer: m.proposer}
 	m.workers = &WorkerStore{fsm: f, local: local, lease: lease, proposer: m.proposer, housekeeping: housekeeping}
 	m.pair = &PairStore{fsm: f, local: local, proposer: m.proposer, reads: m.readBarrier}
+	m.mirror = &MirrorStore{cfg: cfg, fsm: f, bootstrap: bootstrap, proposer: m.proposer, reads: m.readBarrier}
 	m.mqtt = &MQTTStore{fsm: f, node: node, lease: lease, mqttPipeline: &mqttPipeline{
 		cfg: cfg, local: local, proposer: m.proposer, visibility: m.visibility, process: f.self,
 		wake: make(chan struct{}, 1), applied: make(chan appliedMQTT, maxAwaitingVisibility),
@@ -211,6 +213,9 @@ func (m *Meta) Workers() *WorkerStore { return m.workers }
 
 // Pair returns the store of the cluster's role in a pair of a primary and a standby.
 func (m *Meta) Pair() *PairStore { return m.pair }
+
+// Mirror returns the store through which definitions and users are copied from a primary to its standby.
+func (m *Meta) Mirror() *MirrorStore { return m.mirror }
 
 // Register adds the meta group's services to the node's server. Nodes without a cluster may call Bootstrap too.
 func (m *Meta) Register(s grpc.ServiceRegistrar) {

@@ -197,6 +197,8 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 		return topology.Result{}, s.forceRecovery(body.Renew)
 	case *pb.MetaCommand_SetPair:
 		return topology.Result{}, s.setPair(body.SetPair, eff)
+	case *pb.MetaCommand_Mirror:
+		return s.mirror(index, body.Mirror, eff)
 	case *pb.MetaCommand_PairProgress:
 		return topology.Result{}, s.setPairProgress(body.PairProgress)
 	default:
