@@ -19,6 +19,8 @@ type ledgerJSON struct {
 	DeadLettered map[string]uint64 `json:"dead_lettered"`
 	DeadLetters  map[string]uint64 `json:"dead_letters"` // outcomes of the messages counted in DeadLettered
 	Duplicates   uint64            `json:"duplicates"`
+
+	SettledOnPrimary uint64 `json:"settled_on_primary,omitempty"` // removed while this cluster was a standby
 }
 
 // showLedger returns the API representation of a queue's message counters, or nil if they are unknown.
@@ -41,6 +43,8 @@ func showLedger(l *queue.Ledger) *ledgerJSON {
 		Discarded:    byReason(queue.ClassDiscarded),
 		DeadLettered: byReason(queue.ClassDeadLettered),
 		DeadLetters:  byReason(queue.ClassDeadLetterOutcome),
+
+		SettledOnPrimary: l.Count(queue.CountSettledOnPrimary),
 	}
 	if l.Pending > 0 {
 		j.DeadLetters["pending"] = l.Pending

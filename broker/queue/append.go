@@ -18,6 +18,7 @@ type moment struct {
 
 	accounting *accounting // nil if the entry's effects are not counted
 	segments   *archive.Index
+	recordings *recordings // nil if there are none
 
 	admitted     bool // skip the queue's length limits, because capacity for the messages is already reserved
 	refusesMoved bool // see State.refusesMoved
@@ -66,6 +67,9 @@ func (q *Queue) appendRun(m moment, l *load, i, j uint32, bytes uint64) {
 	q.next += uint64(count)
 	q.bytes += bytes
 	q.extend(r, q.extra(l, i, j).withOwner(l.owners.get(i), r.first))
+	if m.recordings != nil {
+		m.recordings.addRun(q, r)
+	}
 }
 
 // extra returns the per-message attributes to store for messages [i, j) of a section. It returns nil if the queue needs no attributes.

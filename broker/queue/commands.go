@@ -187,6 +187,7 @@ func (Interrupt) Level() uint64 { return level.Fourth }
 func (s *State) interrupt(c Interrupt) Result {
 	s.level = max(s.level, c.Level())
 	return s.on(c.Queue, func(q *Queue) (n uint64) {
+		q.countsChanged = s.index
 		exception := !q.settings.Quorum // a non-quorum queue computes failures as requeues minus interruptions, so record the interruption
 		for _, r := range q.tx.unlocked(c.Ranges) {
 			q.runsIn(r, func(c *chunk, i int, first, last uint64) { n += c.requeue(i, first, last, exception) })

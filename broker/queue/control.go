@@ -38,6 +38,7 @@ import (
 //	stream commands from 40, queue u64, see stream_state.go
 //	freeze    80, epoch u64, frozen u8, forced epoch u64, copy epoch u64
 //	mirroring 81, epoch u64
+//	mirror    82, queue u64, see mirror.go
 //
 // Ranges are a count u32, then gap u16 and extent u16 for each range. The gap is First minus the previous Last, and the
 // extent is Last minus First. A range that does not fit is written as a gap of 0xffff, First u64, Last u64.
@@ -86,6 +87,8 @@ const (
 
 	tagFreeze    = 80
 	tagMirroring = 81
+
+	tagMirror = 82
 
 	commandBytes = 1 + 8 // minimum encoded size
 	rangeBytes   = 4
@@ -163,6 +166,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return c.append(appendTag(dst, tagRestore, c.Queue))
 	case RestoreDeduplication:
 		return c.append(appendTag(dst, tagRestoreDeduplication, c.Queue))
+	case mirror:
+		return c.append(dst)
 	case Modify:
 		return c.append(appendTag(dst, tagModify, c.Queue))
 	case Freeze:
@@ -355,6 +360,8 @@ func (r *reader) command() (Command, error) {
 		c = r.restoreCommand(q)
 	case tagRestoreDeduplication:
 		c = r.restoreDeduplication(q)
+	case tagMirror:
+		c = r.mirror(q)
 	case tagModify:
 		c = r.modify(q)
 	case tagFreeze:

@@ -139,6 +139,9 @@ func (q *Queue) appendDeadLetters(m moment, r run, x *extra, seq uint64) {
 	}
 	q.died += uint64(r.count)
 	q.deadBytes += uint64(r.bytes)
+	if m.recordings != nil {
+		m.recordings.addDeadLetters(q, Range{First: r.first, Last: r.last()})
+	}
 }
 
 // overLimit returns the messages in r that have exceeded the delivery limit.

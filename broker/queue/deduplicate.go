@@ -53,7 +53,9 @@ func (q *Queue) isDuplicate(m moment, l *load, i uint32) bool {
 		if q.producers == nil {
 			q.producers = newProducers()
 		}
-		if q.producers.observe(l.stamps[i], m.at) {
+		duplicate := q.producers.observe(l.stamps[i], m.at)
+		q.producers.noteChange(m.index)
+		if duplicate {
 			return true
 		}
 	}

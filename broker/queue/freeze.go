@@ -80,7 +80,6 @@ func (s *State) beginMirroring(commands []Command) (mirrored, current bool) {
 		return mirrored, false
 	}
 	s.clearPromoted()
-	s.presettled = nil // from here on, only the source decides which messages are gone
 	return true, true
 }
 

@@ -44,6 +44,10 @@ const (
 	DeadLetterInRecovery
 	DeadLetterWithQueue
 
+	// A standby does not learn why its primary removed a message. These counters need level 5.
+	CountSettledOnPrimary
+	DeadLetterOnPrimary
+
 	counterCount
 )
 
@@ -90,6 +94,8 @@ var counters = [counterCount]struct {
 	DeadLetterCorrupt:         {ClassDeadLetterOutcome, "corrupt"},
 	DeadLetterInRecovery:      {ClassDeadLetterOutcome, "forced_recovery"},
 	DeadLetterWithQueue:       {ClassDeadLetterOutcome, "queue_deleted"},
+	CountSettledOnPrimary:     {ClassConsumed, "settled_on_primary"},
+	DeadLetterOnPrimary:       {ClassDeadLetterOutcome, "settled_on_primary"},
 }
 
 // Class returns the counter's class, or 0 if c is not a counter.
@@ -261,7 +267,7 @@ func (s *State) openLedgers() {
 	}
 	s.accounting.enabled = true
 	for _, q := range s.holding {
-		s.snapshot.keep(q)
+		s.willChange(q)
 		q.addCount(CountStored, q.messages+q.Scheduled()+q.dead.messages)
 		q.dead.runsIn(Range{First: 0, Last: highest}, func(c *chunk, i int, _, _ uint64) {
 			q.addCount(deadLetteredFor(c.extra(i).death.reason), uint64(c.runs[i].live))
@@ -342,7 +348,7 @@ func (r *reader) counts(present uint64) *counts {
 // counter reads a counter that must be of the given class.
 func (r *reader) counter(class CounterClass) Counter {
 	c := Counter(r.Byte())
-	if c.Class() != class {
+	if c.Class() != class || c == DeadLetterOnPrimary { // only a mirror command uses that outcome
 		r.Fail()
 	}
 	return c

@@ -96,6 +96,7 @@ func (l *list) extend(r run, x *extra) {
 		if last.index == r.index && last.at == r.at && last.ordinal+last.count == r.ordinal && last.first+uint64(last.count) == r.first && x.like(c.extra(i)) {
 			last.count += r.count // the current entry created this run, so it has no settled messages and no settlement bitmap to extend
 			last.live += r.count
+			c.image = nil
 			last.bytes = clamp32(uint64(last.bytes) + uint64(r.bytes))
 			l.messages += uint64(r.count)
 			l.owned.add(x, r.bytes)
@@ -277,7 +278,7 @@ func (c *chunk) pack() {
 	}
 	p.runs, p.tail = append(make([]byte, 0, len(b)), b...), before
 	c.packed = &p
-	c.runs, c.extras = nil, nil
+	c.runs, c.extras, c.image = nil, nil, nil
 }
 
 // unpack undoes pack.

@@ -132,6 +132,7 @@ func (s *State) modify(c Modify) Result {
 		if _, live := q.Lookup(c.Seq); !live {
 			return 0
 		}
+		q.countsChanged = s.index
 		var d Modification
 		if old := q.modified.bySeq[c.Seq]; old != nil {
 			d = *old

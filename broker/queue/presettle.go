@@ -126,6 +126,7 @@ func (s *State) presettlesOf(e Entry) (list []pendingPresettle) {
 func (s *State) presettle(list []pendingPresettle) {
 	for _, c := range list {
 		if c.Within == (Range{}) {
+			s.on(c.Queue, func(*Queue) uint64 { return 0 }) // a copy of the queue must learn of this change
 			delete(s.presettled, c.Queue)
 		} else {
 			s.on(c.Queue, func(q *Queue) uint64 { s.extendPresettled(q, c); return 0 })

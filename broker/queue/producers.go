@@ -36,6 +36,7 @@ type producer struct {
 	used    int64    // time of the last stamp, in Unix nanoseconds; producers.order is sorted by this field
 	floor   uint64   // the highest Stamp.Floor so far
 	numbers []uint64 // stored numbers at or above floor, ascending
+	changed uint64   // the last log entry that used the producer; see recording.go
 }
 
 func newProducers() *producers { return &producers{byID: make(map[ProducerID]*lru.Element)} }
@@ -62,6 +63,9 @@ func (t *producers) observe(s *Stamp, now int64) (duplicate bool) {
 	_, stored := slices.BinarySearch(p.numbers, s.Number)
 	return stored || s.Number < p.floor
 }
+
+// noteChange notes the log entry of the last call to observe.
+func (t *producers) noteChange(index uint64) { t.order.Back().Value.(*producer).changed = index }
 
 // record marks a stamp as stored. The stamp must be the last one passed to observe.
 func (t *producers) record(s *Stamp) {

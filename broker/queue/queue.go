@@ -39,6 +39,9 @@ type Queue struct {
 	modified modifications
 	counts   *counts // ledger counters; nil while all are zero
 
+	// The last log entries that changed the queue, and the counts or modifications of its messages; see recording.go.
+	changed, countsChanged uint64
+
 	place           int    // 1-based index in State.holding, or 0 if absent
 	touched         uint64 // number of the last Apply call that reported this queue as changed; prevents reporting it twice per call
 	deadLetterApply uint64 // number of the last Apply call (State.applies) in which the queue dead-lettered a message

@@ -136,7 +136,7 @@ func (q *Queue) loadSpans(m moment, c *Restore, l *load) {
 		q.account(m, CountStored, uint64(span.Count))
 		switch j := i + span.Count; {
 		case span.Reason != 0:
-			q.loadDeadLetters(m, span, l, i, j)
+			q.loadDeadLetters(m, span, 0, l, i, j)
 			q.account(m, deadLetteredFor(span.Reason), uint64(span.Count))
 		case span.Due != 0:
 			q.next = max(q.next, c.Next) // move q.next past the backup's sequence numbers, so that a message that becomes due mid-restore cannot take one
@@ -160,6 +160,7 @@ func (q *Queue) loadQueued(m moment, span *RestoreSpan, l *load, i, j uint32) {
 	if span.Returned == 0 && span.Failed == 0 {
 		return
 	}
+	q.countsChanged = m.index
 	q.runsIn(Range{First: first, Last: q.next - 1}, func(c *chunk, run int, first, last uint64) {
 		x := c.needExtra(run)
 		size := uint32(c.runs[run].last()-x.base) + 1
@@ -174,11 +175,11 @@ func (q *Queue) loadQueued(m moment, span *RestoreSpan, l *load, i, j uint32) {
 	})
 }
 
-// loadDeadLetters restores pending dead letters. Their sequence number is 0, as for a message rejected on publish.
-func (q *Queue) loadDeadLetters(m moment, span *RestoreSpan, l *load, i, j uint32) {
+// loadDeadLetters restores pending dead letters. seq is the first one's former sequence number, or 0 as for a message rejected on publish.
+func (q *Queue) loadDeadLetters(m moment, span *RestoreSpan, seq uint64, l *load, i, j uint32) {
 	for ; i < j; i++ {
 		size := l.sizes.get(i)
-		x := &extra{death: &death{reason: span.Reason, refused: true, at: span.Died}, returned: newColumn([]uint32{span.Returned})}
+		x := &extra{death: &death{reason: span.Reason, refused: seq == 0, at: span.Died}, returned: newColumn([]uint32{span.Returned})}
 		var d details
 		if n := q.restoredExceptions(m, span); q.settings.Quorum || n > 0 {
 			d.failed = newColumn([]uint32{n})
@@ -190,7 +191,10 @@ func (q *Queue) loadDeadLetters(m moment, span *RestoreSpan, l *load, i, j uint3
 			x.details = &d
 		}
 		r := run{index: m.index, at: m.at, ordinal: l.section.First + i, count: 1, bytes: size}
-		q.appendDeadLetters(m, r, x.withOwner(l.readOwners().get(i), 0), 0)
+		q.appendDeadLetters(m, r, x.withOwner(l.readOwners().get(i), 0), seq)
+		if seq != 0 {
+			seq++
+		}
 	}
 }
 

@@ -85,6 +85,7 @@ func (s *State) copyStream(m moment, q *Queue, c *Restore) Result {
 
 func (q *Queue) copyTracking(c *StreamCopy) {
 	for _, offset := range c.Offsets {
+		q.needStream().offsetsChanged = q.changed
 		if !q.needStream().offsets.Store(offset) {
 			q.restored.DroppedOffsets++
 		}
@@ -174,6 +175,7 @@ func (q *Queue) loadStamps(m moment, stamps []StoredStamp) {
 		}
 		stamp := Stamp{Producer: stored.Producer, Number: stored.Number}
 		known := q.producers.observe(&stamp, m.at)
+		q.producers.noteChange(m.index)
 		if !known {
 			q.producers.record(&stamp)
 		}

@@ -90,8 +90,9 @@ func (b bitmap) previousMissing(i uint32) uint32 {
 // queue.
 type chunk struct {
 	runs   []run
-	extras []*extra // either nil or parallel to the runs slice
-	packed *packed  // encoded form of the runs while the chunk is packed; see list.at
+	extras []*extra    // either nil or parallel to the runs slice
+	image  *chunkImage // cached for a Recording until the runs change
+	packed *packed     // encoded form of the runs while the chunk is packed; see list.at
 }
 
 const (
@@ -102,6 +103,7 @@ const (
 func (c *chunk) last() uint64 { return c.end().last() }
 
 func (c *chunk) push(r run, x *extra) {
+	c.image = nil
 	if n := len(c.runs); x != nil && n > 0 {
 		if before := c.extra(n - 1); x.like(before) {
 			before.shared = true
@@ -127,6 +129,7 @@ func (c *chunk) extra(i int) *extra {
 
 // needExtra returns the per-message data of run i for modification, creating it if necessary.
 func (c *chunk) needExtra(i int) *extra {
+	c.image = nil
 	if c.extras == nil {
 		c.extras = make([]*extra, len(c.runs), cap(c.runs))
 	}
@@ -149,7 +152,7 @@ type removed struct {
 // if the range may continue in the next chunk.
 func (c *chunk) settle(i int, first, last uint64, total *removed, of *list) (more bool) {
 	kept := i // runs[kept:i] is the gap left by removed runs
-	more = true
+	more, c.image = true, nil
 	for ; i < len(c.runs); i++ {
 		r := &c.runs[i]
 		if r.first > last {

@@ -20,6 +20,7 @@ type schedule struct {
 
 	earliest      int64 // earliest due time; valid only if earliestKnown is set
 	earliestKnown bool
+	duesChanged   uint64 // the last log entry that changed a due time; see recording.go
 }
 
 // scheduledRecord describes one scheduled message in 32 bytes. It contains no pointers, so the garbage collector does not scan it.
@@ -187,13 +188,28 @@ func (q *Queue) scheduleOrAppend(m moment, l *load, i, j uint32) {
 
 // addScheduled adds message k of a decoded section to the schedule.
 func (q *Queue) addScheduled(m moment, l *load, k uint32, tag dueTag) {
+	epoch := q.next - withoutEpoch(q.next) // in the high bits, so that numbers lost in a forced recovery are not reused
+	q.pushScheduled(m, l, k, max(q.LastScheduled(), epoch)+1, tag)
+}
+
+// pushScheduled is like addScheduled, with a given number above all earlier ones.
+func (q *Queue) pushScheduled(m moment, l *load, k uint32, number uint64, tag dueTag) {
+	s := q.needSchedule()
+	record := scheduledRecord{number: number, index: m.index, tag: tag, ordinal: l.section.First + k, size: l.sizes.get(k)}
+	s.last = number
+	s.push(record)
+	s.recordOwner(m, record.ordinal, record.size, l.readOwners().get(k))
+	if m.recordings != nil {
+		m.recordings.addScheduled(q, record)
+	}
+}
+
+// needSchedule returns the queue's schedule, creating it if necessary. The caller must set the last number of a new one.
+func (q *Queue) needSchedule() *schedule {
 	if q.schedule == nil {
 		q.schedule = new(schedule)
 	}
-	s := q.schedule
-	s.last = max(s.last, q.next-withoutEpoch(q.next)) + 1 // put the recovery epoch (from q.next) in the high bits, so that numbers lost in a forced recovery are not reused
-	s.push(scheduledRecord{number: s.last, index: m.index, tag: tag, ordinal: l.section.First + k, size: l.sizes.get(k)})
-	s.recordOwner(m, l.section.First+k, l.sizes.get(k), l.readOwners().get(k))
+	return q.schedule
 }
 
 // appendUnless appends messages [i, j) of a decoded section. It calls skip once for each message, in order, and omits the message if the

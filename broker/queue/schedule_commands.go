@@ -195,9 +195,12 @@ func (c Copies) replace(q *Queue, m moment, l *load, remove func(number uint64, 
 	return n
 }
 
-func (c Reschedule) applyTo(q *Queue, _ moment, _ *load) (n uint64) {
+func (c Reschedule) applyTo(q *Queue, m moment, _ *load) (n uint64) {
 	for _, r := range c.Ranges {
 		n += q.schedule.setDue(r, c.Due)
+	}
+	if n > 0 {
+		q.schedule.duesChanged = m.index
 	}
 	return n
 }

@@ -42,6 +42,10 @@ type State struct {
 
 	snapshot *Snapshot // the snapshot that is being encoded, or nil
 
+	// These fields are not replicated; see recording.go.
+	recordings     recordings
+	index, changed uint64 // the entry being applied, and the last one that changed a queue
+
 	applies uint64 // number of Apply calls, used to list each touched queue only once per call; not replicated
 	touched []ID
 	load    load // attributes of the section being applied
@@ -109,7 +113,10 @@ func (s *State) Apply(e Entry) (answers []Result, touched []ID) {
 	s.applies++
 	s.touched = s.touched[:0]
 	m := moment{index: e.Index, term: e.Term, at: e.AppendedAt.UnixNano(), apply: s.applies, level: s.level, totals: &s.totals, accounting: &s.accounting}
-	m.segments = &s.segments
+	m.segments, s.index = &s.segments, e.Index
+	if len(s.recordings) > 0 {
+		m.recordings = &s.recordings
+	}
 	answers = make([]Result, len(e.Commands))
 	mirrored, current := s.beginMirroring(e.Commands)
 	if mirrored && !current {
@@ -180,6 +187,8 @@ func (s *State) apply(m moment, c Command) Result {
 		return s.restoreBackup(m, c)
 	case RestoreDeduplication:
 		return s.restoreDeduplication(m, c)
+	case mirror:
+		return s.applyMirror(m, c)
 	case Renew:
 		return s.enterEpoch(c)
 	case Freeze:
@@ -210,7 +219,7 @@ func (s *State) on(id ID, command func(*Queue) uint64) Result {
 	if q == nil {
 		return Result{Status: NoQueue}
 	}
-	s.snapshot.keep(q)
+	s.willChange(q)
 	s.totals.remove(q)
 	count := command(q)
 	if s.queues[id] == q { // the command may have deleted the queue
@@ -296,12 +305,13 @@ func (s *State) publish(m moment, c Publish) Result {
 // getOrCreate returns a queue for modification, creating it if necessary.
 func (s *State) getOrCreate(id ID) (q *Queue, isNew bool) {
 	if q = s.queues[id]; q != nil {
-		s.snapshot.keep(q)
+		s.willChange(q)
 		return q, false
 	}
 	q = newQueue(id)
 	q.tx = s.txs.holds[id]
 	s.queues[id] = q
+	s.noteChange(q) // not willChange: a snapshot in progress has its own version of a forgotten queue, or none
 	s.count(q)
 	return q, true
 }
@@ -350,6 +360,7 @@ func (s *State) settle(m moment, q *Queue, c Settle) uint64 {
 
 func (s *State) requeue(m moment, q *Queue, c Requeue) (n uint64) {
 	var total removed
+	q.countsChanged = m.index
 	for _, r := range q.tx.unlocked(c.Ranges) {
 		n += q.requeue(r, c.Failed)
 		for _, over := range q.overLimit(r) {

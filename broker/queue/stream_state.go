@@ -13,6 +13,10 @@ type streamState struct {
 	archive    archive.List
 	offsets    tracking.Offsets
 	publishers tracking.Publishers
+
+	// These fields are not replicated.
+	offsetsChanged, publishersChanged uint64 // log indexes; see recording.go
+	caughtUpAt                        int64  // when old messages last arrived from another cluster, in Unix nanoseconds
 }
 
 // noStream stands in for a missing streamState. It is never modified.
@@ -59,6 +63,9 @@ func (s *State) applyStreamCommand(m moment, c streamCommand) Result {
 		before := s.segments.Changes()
 		if q.mayBeStream() {
 			answer = c.applyToStream(q, m)
+		}
+		if q.stream != nil { // most stream commands change offsets
+			q.stream.offsetsChanged = m.index
 		}
 		if s.segments.Changes() != before {
 			s.touch(q)

@@ -146,6 +146,7 @@ func (q *Queue) Sequence(reference string) (id uint64, ok bool) {
 func (q *Queue) importSequence(publisher NamedValue) {
 	if q.Declaration(publisher.Name).Generation == 0 {
 		q.needStream().publishers.Need(publisher.Name).Store(publisher.Value)
+		q.stream.publishersChanged = q.changed
 	}
 }
 
@@ -247,5 +248,8 @@ func (q *Queue) recordEntry(e *StreamEntry, publisher *tracking.Publisher) {
 		publisher.Store(e.ID)
 	case q.tracksPublisher(e):
 		q.needStream().publishers.Need(string(e.Publisher)).Store(e.ID)
+	default:
+		return
 	}
+	q.stream.publishersChanged = q.changed
 }

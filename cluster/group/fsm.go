@@ -29,11 +29,12 @@ type fsm struct {
 	onTooNew   func(error) // called if the data requires a newer release; must not block
 	restoreErr error       // error from the last Restore; owned by the Raft goroutine that calls Restore
 
-	mu      sync.Mutex
-	state   *queue.State
-	last    uint64 // index of the last entry that Raft passed to ApplyBatch
-	awaited awaited
-	halted  error // error that stopped the state machine, such as level.ErrUnknown or errCorruptReplica
+	mu         sync.Mutex
+	state      *queue.State
+	last       uint64 // index of the last entry that Raft passed to ApplyBatch
+	awaited    awaited
+	restoredAt uint64 // index of the last snapshot that replaced the state
+	halted     error  // error that stopped the state machine, such as level.ErrUnknown or errCorruptReplica
 
 	captures []*Capture // captures that have not copied their queues yet; guarded by mu
 	streams  streamarchive.Events
@@ -308,6 +309,7 @@ func (f *fsm) restore(r io.Reader) error {
 			f.group, errSnapshot, missing[0], len(missing)-1)
 	}
 	f.state, f.last, f.awaited.entries = state, last, missing
+	f.restoredAt = last
 	f.growth.restored(last, size)
 	f.streams.Restored(state)
 	return f.checkAwaited()

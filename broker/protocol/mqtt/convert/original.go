@@ -77,13 +77,22 @@ func parseOriginal(b []byte, m *Message) (topic, clientID []byte, ok bool) {
 // Readdress updates the extensions of a message that was copied directly into a session's queue (see Direct), so that they name the given
 // queue. For any other message, it returns e unchanged. The input must be valid and is never modified.
 func (Converter) Readdress(e queue.Extensions, to queue.ID) (changed queue.Extensions) {
+	return readdress(e, func(queue.ID) queue.ID { return to })
+}
+
+// ShiftQueue is like Readdress, but adds shift to the ID of the queue that the message names.
+func (Converter) ShiftQueue(e queue.Extensions, shift int64) queue.Extensions {
+	return readdress(e, func(id queue.ID) queue.ID { return id + queue.ID(shift) })
+}
+
+func readdress(e queue.Extensions, to func(queue.ID) queue.ID) (changed queue.Extensions) {
 	var m Message
 	original, _ := e.Get(queue.ExtensionMQTT)
 	topic, clientID, ok := parseOriginal(original, &m)
 	if !ok || m.Direct.Queue == 0 {
 		return e
 	}
-	m.Topic, m.ClientID, m.Direct.Queue = string(topic), string(clientID), to
+	m.Topic, m.ClientID, m.Direct.Queue = string(topic), string(clientID), to(m.Direct.Queue)
 	for len(e) > 0 {
 		length, n := binary.Uvarint(e[1:])
 		tag, value := queue.ExtensionTag(e[0]), e[1+n:][:length]

@@ -89,7 +89,7 @@ func (r *Recorder) Collect(f *metrics.Families, toDeletedQueues uint64) {
 			r.counts[c].Load(), "reason", c.Reason())
 	}
 	for c := range queue.ClassDeadLetterOutcome.Counters {
-		if c != queue.DeadLetterConfirmed {
+		if c != queue.DeadLetterConfirmed && c != queue.DeadLetterOnPrimary {
 			f.Counter("warren_dead_letters_dropped_total", "Dead-lettered messages that were dropped before their target queues confirmed them, by reason.",
 				r.counts[c].Load(), "reason", c.Reason())
 		}

@@ -1,0 +1,301 @@
+package queue
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// siteGroup is a group with its log and its segment files. It implements RecordedBodies.
+type siteGroup struct {
+	t          testing.TB
+	now        *time.Time
+	state      *State
+	log        [][]byte // by index - 1
+	files      map[uint64][]StreamChunk
+	restoredAt uint64
+	reads      int
+}
+
+func (g *siteGroup) commit(batch []byte) []Result {
+	g.t.Helper()
+	if err := Verify(batch); err != nil {
+		g.t.Fatal(err)
+	}
+	commands, _ := Decode(batch)
+	g.log, *g.now = append(g.log, batch), g.now.Add(7*time.Millisecond)
+	results, _ := g.state.Apply(Entry{Index: g.index(), Term: 1, AppendedAt: *g.now, Commands: commands})
+	return results
+}
+
+func (g *siteGroup) do(cs ...Command) []Result { return g.commit(EncodeCommands(cs...)) }
+func (g *siteGroup) index() uint64             { return uint64(len(g.log)) }
+
+func (g *siteGroup) publish(id ID, messages ...Message) {
+	var b Builder
+	for i := range messages {
+		b.Add([]ID{id}, &messages[i])
+	}
+	g.publishBuilt(&b)
+}
+
+func (g *siteGroup) publishBuilt(b *Builder) {
+	session := Session{Incarnation: 1, Epoch: 1}
+	g.commit(b.Seal(session, g.state.LastSeq(session)+1))
+}
+
+func (g *siteGroup) Payload(index uint64) ([]byte, error) {
+	g.reads++
+	return g.log[index-1], nil
+}
+
+func (g *siteGroup) ReadSegment(s Segment, from uint64, into *StreamBuffer, _ int) error {
+	for _, c := range g.files[s.Number] {
+		if c.Next() > from && len(into.Chunks) < 2 {
+			into.Chunks = append(into.Chunks, c)
+		}
+	}
+	return nil
+}
+
+// archive moves the oldest runs of a stream to a segment.
+func (g *siteGroup) archive(id ID, runs int) {
+	var chunks []StreamChunk
+	for r := range g.state.Queue(id).Runs(0) {
+		c, err := ReadChunk(g.log[r.Ref.Index-1], r.Ref.Ordinal, r.First, r.Count, 1<<30)
+		if err != nil || c.Count != r.Count {
+			g.t.Fatalf("run %+v yields %d messages: %v", r, c.Count, err)
+		}
+		if c.At = r.At; len(chunks) < runs {
+			chunks = append(chunks, c)
+		}
+	}
+	if len(chunks) == 0 {
+		return
+	}
+	if closed := g.do(CloseSegment{Queue: id, Last: chunks[len(chunks)-1].Next() - 1})[0]; closed.Status == Applied {
+		put(&g.files, closed.Seq, chunks)
+		g.do(CommitSegment{Queue: id, Number: closed.Seq, Size: 1, Checksum: 1})
+	}
+}
+
+// reload replaces the state with its snapshot.
+func (g *siteGroup) reload() {
+	g.t.Helper()
+	snapshot := g.state.AppendSnapshot(nil)
+	s, err := RestoreState(snapshot)
+	if err != nil || !bytes.Equal(s.AppendSnapshot(nil), snapshot) {
+		g.t.Fatalf("the snapshot changes when it is restored: %v", err)
+	}
+	g.state, g.restoredAt = s, g.index()
+}
+
+// message reads a message from the log or from a segment, and returns its append time if it is in a segment.
+func (g *siteGroup) message(ref Ref, seq uint64) (m Message, at int64) {
+	number, archived := ref.Segment()
+	if !archived {
+		m, err := ReadMessage(g.log[ref.Index-1], ref.Ordinal)
+		if err != nil {
+			g.t.Fatal(err)
+		}
+		m.ClearPosition()
+		return m, 0
+	}
+	var cursor StreamCursor
+	for i := range g.files[number] {
+		for cursor.Reset(&g.files[number][i]); cursor.Advance(); {
+			if m = cursor.Message(&m); cursor.Seq <= seq && seq < cursor.Seq+uint64(m.Ordinals()) {
+				return m, g.files[number][i].At
+			}
+		}
+	}
+	g.t.Fatalf("segment %d lacks message %d", number, seq)
+	return m, 0
+}
+
+// heldMessage is what a client can observe of one message.
+type heldMessage struct {
+	kind   listKind
+	number uint64
+	body   string
+	rest   string
+}
+
+// held lists a queue's messages. It describes their attributes only if detailed is set.
+func (g *siteGroup) held(id ID, detailed bool) (list []heldMessage) {
+	q := g.state.Queue(id)
+	if q == nil {
+		return nil
+	}
+	add := func(kind listKind, number uint64, it Item, more ...any) {
+		m, at := g.message(it.Ref, number)
+		h := heldMessage{kind: kind, number: number, body: string(m.Body)}
+		if detailed {
+			it.Modification.ApplyTo(&m)
+			if kind == queuedList && it.Modification != nil {
+				more = append(more, it.Modification.NotBefore, it.Modification.Uncounted)
+			}
+			if at != 0 {
+				it.At = time.Unix(0, at)
+			}
+			it.Ref, it.Modification = Ref{}, nil
+			h.rest = fmt.Sprint(m, it, more)
+		}
+		list = append(list, h)
+	}
+	for it, ok := q.After(0); ok; it, ok = q.After(it.Seq) {
+		add(queuedList, it.Seq, it)
+	}
+	for _, it := range q.ScheduledAfter(0, 1<<30) {
+		add(scheduledList, it.Number, Item{Ref: it.Ref}, it.Due, it.Size, q.schedule.find(it.Number).tag)
+	}
+	for _, d := range q.DeadLetters(0, 1<<30) {
+		add(deadList, d.Number, d.Item, d.Reason, d.Died)
+	}
+	return list
+}
+
+// describe returns everything that must be equal in a queue and its copy. It omits a stream's messages below from.
+func (g *siteGroup) describe(id ID, from uint64) string {
+	q := g.state.Queue(id)
+	var b strings.Builder
+	fmt.Fprintln(&b, q.lastNumbers(), "mark", q.mark, "scheduled", q.ScheduledBytes(), "duplicates", q.Duplicates(), q.restoreRecord())
+	fmt.Fprintln(&b, q.Offsets(), q.Publishers())
+	if !q.settings.Stream {
+		fmt.Fprintln(&b, "bytes", q.Bytes())
+	}
+	for _, h := range g.held(id, true) {
+		if h.kind != queuedList || h.number >= from {
+			fmt.Fprintln(&b, h)
+		}
+	}
+	cut := q.cutImage(0)
+	for _, w := range cut.windows {
+		for p := w.first; p != w.end; p++ {
+			fmt.Fprintf(&b, "window %d %x\n", w.exchange, w.entry(p))
+		}
+	}
+	slices.SortFunc(cut.producers, func(a, b producer) int { return bytes.Compare(a.id[:], b.id[:]) })
+	for _, p := range cut.producers {
+		fmt.Fprintln(&b, p.id, p.floor, p.numbers)
+	}
+	return b.String()
+}
+
+// site is a cluster. The queue with the number n has the ID n + shift.
+type site struct {
+	groups []*siteGroup
+	shift  ID
+	epoch  uint64
+}
+
+func newSite(t testing.TB, now *time.Time, groups int, shift ID, queues []Settings) *site {
+	s := &site{shift: shift}
+	for range groups {
+		g := &siteGroup{t: t, now: now, state: NewState()}
+		g.do(Level{Level: level.Fifth})
+		s.groups = append(s.groups, g)
+	}
+	for i, settings := range queues {
+		g, id := s.find(ID(i + 1))
+		settings.VHost, settings.Name = "/", fmt.Sprint("q", i+1)
+		g.do(Configure{Queue: id, Settings: settings})
+	}
+	return s
+}
+
+func (s *site) find(n ID) (*siteGroup, ID) { return s.groups[int(n)%len(s.groups)], n + s.shift }
+
+func (s *site) freeze(frozen bool) {
+	s.epoch++
+	for _, g := range s.groups {
+		g.do(Freeze{Epoch: s.epoch, Frozen: frozen})
+	}
+}
+
+// sitePiece is a piece for the queue with the given number.
+type sitePiece struct {
+	queue ID
+	data  []byte
+}
+
+// capture runs the source's side of a round, and calls between before each step. It returns the pieces, and the index of each start.
+func (s *site) capture(to *site, since []uint64, between func()) (pieces []sitePiece, started []uint64) {
+	recordings := make([]*Recording, len(s.groups))
+	for i, g := range s.groups {
+		between()
+		from := uint64(0)
+		if since != nil && since[i] >= g.restoredAt {
+			from = since[i]
+		}
+		recordings[i], started = g.state.Record(from), append(started, g.index())
+		for recordings[i].Copy(1) {
+			between()
+		}
+	}
+	emit := func(id ID, piece []byte) error {
+		pieces = append(pieces, sitePiece{id - s.shift, slices.Clone(piece)})
+		return nil
+	}
+	for i, g := range s.groups {
+		between()
+		changed, _, err := recordings[i].Cut()
+		between()
+		for _, id := range changed {
+			if copyGroup, copyID := to.find(id - s.shift); err == nil {
+				_, err = recordings[i].Select(id, copyGroup.state.Queue(copyID).Position())
+			}
+		}
+		if err == nil {
+			err = recordings[i].Additions(g, emit)
+		}
+		if err != nil {
+			g.t.Fatal(err)
+		}
+	}
+	for i, g := range s.groups {
+		if err := recordings[i].Removals(emit); err != nil {
+			g.t.Fatal(err)
+		}
+	}
+	return pieces, started
+}
+
+// write commits pieces, with as few entries as possible, and returns their statuses by group.
+func (s *site) write(pieces ...sitePiece) (statuses []Status) {
+	for _, g := range s.groups {
+		var b MirrorBuilder
+		seal := func() {
+			for _, r := range g.commit(b.Seal(s.epoch))[1:] {
+				statuses = append(statuses, r.Status)
+			}
+		}
+		for _, p := range pieces {
+			if target, id := s.find(p.queue); target == g {
+				if err := b.Add(id, p.data); err != nil {
+					g.t.Fatalf("piece %x: %v", p.data, err)
+				}
+			}
+			if b.Full() {
+				seal()
+			}
+		}
+		if len(b.commands) > 0 {
+			seal()
+		}
+	}
+	return statuses
+}
+
+// mustWrite is like write, but every piece must be applied.
+func (s *site) mustWrite(pieces ...sitePiece) {
+	s.groups[0].t.Helper()
+	if statuses := s.write(pieces...); slices.ContainsFunc(statuses, func(s Status) bool { return s != Applied }) {
+		s.groups[0].t.Fatalf("statuses %v of the pieces %x", statuses, pieces)
+	}
+}

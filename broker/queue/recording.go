@@ -1,0 +1,209 @@
+package queue
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+)
+
+// Each replica notes the log index at which a queue, or one kind of its state, last changed. These indexes are not replicated, and are zero
+// in a state from RestoreState. An index "since" is therefore valid only if the state has applied every later entry itself. The value 0
+// stands for all changes.
+
+func changedAfter(changed, since uint64) bool { return since == 0 || changed > since }
+
+// willChange must be called before a command changes q.
+func (s *State) willChange(q *Queue) {
+	s.snapshot.keep(q)
+	s.noteChange(q)
+}
+
+func (s *State) noteChange(q *Queue) {
+	for _, r := range s.recordings {
+		r.keep(q)
+	}
+	q.changed, s.changed = s.index, s.index
+}
+
+// ChangedAfter yields the queues that entries after the log index since have changed, in no particular order. If since is 0, it yields all
+// queues. Any other index must not precede the snapshot from which the state was restored.
+func (s *State) ChangedAfter(since uint64) iter.Seq[*Queue] {
+	return func(yield func(*Queue) bool) {
+		if !changedAfter(s.changed, since) {
+			return
+		}
+		for _, q := range s.queues {
+			if changedAfter(q.changed, since) && !yield(q) {
+				return
+			}
+		}
+	}
+}
+
+// ErrCopyAhead means that the copy of a queue has numbers that its source has not assigned.
+var ErrCopyAhead = errors.New("the copy is ahead of its source")
+
+// A Recording collects what a copy of a group's queues in another cluster lacks. It has each changed queue as it was at the start, every
+// message that was added until the cut, and the deduplication state at the cut. MirrorBuilder turns its pieces into log entries.
+//
+// Call Copy, Cut, Select, Additions and Removals in that order. Copy, Cut and End must not run concurrently with Apply. The others may.
+type Recording struct {
+	state *State
+	since uint64
+
+	uncopied      []*Queue // changed before the start; Copy or their next change copies them
+	queues        map[ID]*recordedQueue
+	deadLettering map[ID]struct{}
+	presettled    presettled // nil unless the group was frozen at the start
+	recordedBytes int        // memory of the added messages
+	copiedBytes   int        // memory of the rest
+
+	selected []*recordedQueue
+}
+
+// recordedQueue is one queue of a Recording.
+type recordedQueue struct {
+	id     ID
+	source *Queue // a later queue with the same ID is an orphan that a late publish has created, and is not recorded
+
+	start   queueImage
+	removes bool // whether the queue had changed before the start
+
+	runs      []run
+	scheduled []scheduledRecord
+	dead      []DeadLetter
+
+	cut  cutImage
+	copy copyPosition // set by Select
+}
+
+// The memory of a Recording's parts, and the limit for the added messages.
+const (
+	recordedQueueBytes      = 640
+	recordedRunBytes        = 40
+	recordedDeadLetterBytes = 136
+)
+
+var maxRecordedBytes = 32 << 20 // tests lower it
+
+// Record starts a Recording of the queues that change after the log index since; see ChangedAfter. The caller must end it.
+func (s *State) Record(since uint64) *Recording {
+	r := &Recording{state: s, since: since, queues: make(map[ID]*recordedQueue), deadLettering: make(map[ID]struct{})}
+	r.uncopied = slices.Collect(s.ChangedAfter(since))
+	if s.totals.DeadLetters > 0 {
+		for _, q := range s.holding {
+			if q.dead.messages > 0 {
+				r.deadLettering[q.id] = struct{}{}
+			}
+		}
+	}
+	if s.freeze.Frozen { // a running leader may still take a reservation back, and the copy must then deliver the messages
+		r.presettled = maps.Clone(s.presettled)
+		for id := range r.presettled {
+			if q := s.queues[id]; q != nil {
+				r.keep(q)
+				r.queues[id].removes = true
+			}
+		}
+	}
+	s.recordings = append(s.recordings, r)
+	return r
+}
+
+// Copy copies up to n queues as they were at the start, and reports whether any remain. Entries may be applied between the calls.
+func (r *Recording) Copy(n int) (more bool) {
+	n = min(n, len(r.uncopied))
+	for _, q := range r.uncopied[:n] {
+		r.keep(q)
+	}
+	r.uncopied = r.uncopied[n:]
+	return len(r.uncopied) > 0
+}
+
+// keep copies q, unless the recording has it already.
+func (r *Recording) keep(q *Queue) {
+	if r.queues[q.id] != nil {
+		return
+	}
+	recorded := &recordedQueue{id: q.id, source: q, start: q.image(r.since), removes: changedAfter(q.changed, r.since)}
+	recorded.start.presettled = r.presettled[q.id].Range
+	r.queues[q.id] = recorded
+	r.copiedBytes += recordedQueueBytes + recorded.start.memory()
+}
+
+// recordings are the open recordings of a state.
+type recordings []*Recording
+
+// add calls record for q in each recording that has room for the given bytes.
+func (rs *recordings) add(q *Queue, bytes int, record func(*recordedQueue)) {
+	for _, r := range *rs {
+		r.recordedBytes = min(r.recordedBytes+bytes, maxRecordedBytes+1)
+		if recorded := r.queues[q.id]; recorded != nil && recorded.source == q && r.recordedBytes <= maxRecordedBytes {
+			record(recorded)
+		}
+	}
+}
+
+func (rs *recordings) addRun(q *Queue, r run) {
+	rs.add(q, recordedRunBytes, func(to *recordedQueue) { to.runs = append(to.runs, r) })
+}
+
+func (rs *recordings) addScheduled(q *Queue, r scheduledRecord) {
+	rs.add(q, recordedRunBytes, func(to *recordedQueue) { to.scheduled = append(to.scheduled, r) })
+}
+
+// addDeadLetters records the pending dead letters in numbers.
+func (rs *recordings) addDeadLetters(q *Queue, numbers Range) {
+	for _, r := range *rs {
+		r.deadLettering[q.id] = struct{}{}
+	}
+	rs.add(q, recordedDeadLetterBytes*int(rangeSize(numbers)), func(to *recordedQueue) { to.dead = q.AppendDeadLetters(to.dead, numbers) })
+}
+
+// Cut ends the recording. It returns the changed queues, and the queues that had a pending dead letter at any time since the start, both in
+// ascending order. It fails if too many messages were added.
+func (r *Recording) Cut() (changed, deadLettering []ID, err error) {
+	r.Copy(len(r.uncopied))
+	r.End()
+	if r.recordedBytes > maxRecordedBytes {
+		return nil, nil, fmt.Errorf("the index of the messages added during one round exceeds %d MiB", maxRecordedBytes>>20)
+	}
+	for _, q := range r.queues {
+		q.cut, q.source = q.source.cutImage(r.since), nil
+		r.copiedBytes += q.cut.memory()
+	}
+	return slices.Sorted(maps.Keys(r.queues)), slices.Sorted(maps.Keys(r.deadLettering)), nil
+}
+
+// End stops recording. It may be called more than once.
+func (r *Recording) End() {
+	r.state.recordings = slices.DeleteFunc(r.state.recordings, func(other *Recording) bool { return other == r })
+}
+
+// Memory estimates the bytes that the recording holds. Before the cut, it must not run concurrently with Apply.
+func (r *Recording) Memory() int { return r.recordedBytes + r.copiedBytes }
+
+// Select includes a changed queue in Additions and Removals, given the untrusted position of its copy. It returns the approximate size of
+// the additions.
+func (r *Recording) Select(id ID, p Position) (bytes uint64, err error) {
+	q := r.queues[id]
+	if q == nil || q.source != nil || q.copy.known {
+		return 0, fmt.Errorf("%w: queue %d is selected twice, or is not among the changed queues of the cut", ErrMalformed, id)
+	}
+	position, err := readPosition(p)
+	if err != nil {
+		return 0, fmt.Errorf("queue %d: %w", id, err)
+	}
+	for kind, last := range position.last {
+		if last > q.cut.last[kind] {
+			return 0, fmt.Errorf("queue %d: %w: it has %v up to number %d, and the source up to %d",
+				id, ErrCopyAhead, listKind(kind), last, q.cut.last[kind])
+		}
+	}
+	q.copy = position
+	q.copy.messages, q.copy.bytes = q.lacking()
+	r.selected = append(r.selected, q)
+	return q.copy.bytes, nil
+}

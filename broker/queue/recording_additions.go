@@ -1,0 +1,402 @@
+package queue
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"math"
+	"math/bits"
+	"slices"
+)
+
+// RecordedBodies reads the messages of a Recording.
+type RecordedBodies interface {
+	// Payload reads a log entry. The result is valid until the next call.
+	Payload(index uint64) ([]byte, error)
+	// ReadSegment appends about maxBytes of a segment file's chunks to the buffer, starting at a sequence number.
+	ReadSegment(s Segment, from uint64, into *StreamBuffer, maxBytes int) error
+}
+
+const (
+	// prefetchBytes limits the messages of several queues that are read in one pass over the log, and prefetchOverhead estimates the memory
+	// of such a message without its body.
+	prefetchBytes    = 8 << 20
+	prefetchOverhead = 256
+	segmentReadBytes = 1 << 20
+)
+
+var errInsideSubBatch = fmt.Errorf("%w: it ends inside a sub-batch", ErrCopyAhead)
+
+var pieceBytes = 256 << 10 // the usual limit for a piece; tests lower it
+
+// Additions emits the messages that the selected copies lack, and then their deduplication state. Any prefix of the pieces is safe to
+// apply. A piece is valid only until emit returns.
+func (r *Recording) Additions(bodies RecordedBodies, emit func(id ID, piece []byte) error) error {
+	w := additionWriter{log: logReader{bodies: bodies}, emit: emit}
+	for queues := r.selected; len(queues) > 0; {
+		n := smallQueues(queues)
+		if err := w.log.prefetch(queues[:n]); err != nil {
+			return err
+		}
+		for _, q := range queues[:n] {
+			if err := w.writeQueue(q); err != nil {
+				return err
+			}
+		}
+		queues = queues[n:]
+	}
+	return r.emitSteps((*recordedQueue).deduplicationSteps, emit)
+}
+
+// emitSteps emits a piece for each step of each selected queue.
+func (r *Recording) emitSteps(steps func(*recordedQueue, func(mirrorStep) bool), emit func(ID, []byte) error) (err error) {
+	var piece []byte
+	for _, q := range r.selected {
+		steps(q, func(step mirrorStep) bool {
+			piece = appendPiece(piece[:0], step)
+			err = emit(q.id, piece)
+			return err == nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// smallQueues returns how many queues from the start of the list fit in prefetchBytes together, but at least 1.
+func smallQueues(queues []*recordedQueue) int {
+	size := uint64(0)
+	for i, q := range queues {
+		if size += q.copy.bytes + prefetchOverhead*q.copy.messages; size > prefetchBytes {
+			return max(i, 1)
+		}
+	}
+	return len(queues)
+}
+
+// lacking estimates the messages that the copy lacks, and their size.
+func (q *recordedQueue) lacking() (messages, bytes uint64) {
+	after := q.copy.last
+	for i := range q.start.segments {
+		s := &q.start.segments[i]
+		n := s.Overlap(Range{First: after[queuedList] + 1, Last: highest})
+		messages, bytes = messages+n, bytes+share(s.Bytes, 0, n, s.Messages())
+	}
+	for r := range q.queuedRuns() {
+		n := min(uint64(r.live), r.last()-after[queuedList])
+		messages, bytes = messages+n, bytes+share(uint64(r.bytes), 0, n, uint64(r.live))
+	}
+	for r := range q.scheduledRecords() {
+		messages, bytes = messages+1, bytes+uint64(r.size)
+	}
+	for r := range q.start.dead.after(after[deadList]).runs(true) {
+		messages, bytes = messages+uint64(r.live), bytes+uint64(r.bytes)
+	}
+	return messages + uint64(len(q.dead)), bytes
+}
+
+// share returns the part of total that belongs to the items [from, to) of n. The shares of consecutive ranges add up to the total.
+func share(total, from, to, n uint64) uint64 {
+	upTo := func(i uint64) uint64 {
+		high, low := bits.Mul64(total, min(i, n))
+		part, _ := bits.Div64(high, low, n)
+		return part
+	}
+	return upTo(to) - upTo(from)
+}
+
+// queuedRuns yields the runs that have messages which the copy lacks.
+func (q *recordedQueue) queuedRuns() iter.Seq2[*run, *extra] {
+	return func(yield func(*run, *extra) bool) {
+		after := q.copy.last[queuedList]
+		for r, x := range q.start.queued.after(after).runs(false) {
+			if r.last() > after && !yield(r, x) {
+				return
+			}
+		}
+		for i := range q.runs {
+			if q.runs[i].last() > after && !yield(&q.runs[i], nil) {
+				return
+			}
+		}
+	}
+}
+
+// scheduledRecords yields the scheduled messages that the copy lacks.
+func (q *recordedQueue) scheduledRecords() iter.Seq[*scheduledRecord] {
+	return func(yield func(*scheduledRecord) bool) {
+		after := q.copy.last[scheduledList]
+		for r := range q.start.schedule.after(after) {
+			if !yield(r) {
+				return
+			}
+		}
+		for i := range q.scheduled {
+			if q.scheduled[i].number > after && !yield(&q.scheduled[i]) {
+				return
+			}
+		}
+	}
+}
+
+// addition is one message in the log that a copy lacks.
+type addition struct {
+	mirrorSpan
+	ref          Ref
+	modification *Modification // only for a dead letter, whose annotations become part of the message
+}
+
+// additions yields the messages of one list that are in the log and that the copy lacks, in order.
+func (q *recordedQueue) additions(kind listKind) iter.Seq[addition] {
+	switch kind {
+	case queuedList:
+		return q.queuedAdditions
+	case scheduledList:
+		return q.scheduledAdditions
+	default:
+		return q.deadAdditions
+	}
+}
+
+func (q *recordedQueue) queuedAdditions(yield func(addition) bool) {
+	for r, x := range q.queuedRuns() {
+		n := uint64(0)
+		for i := range r.count {
+			seq := r.first + uint64(i)
+			if x != nil && x.settledAt(uint32(seq-x.base)) {
+				continue
+			}
+			n++
+			a := addition{mirrorSpan: mirrorSpan{first: seq, at: r.at}, ref: Ref{Index: r.index, Ordinal: r.ordinal + i}}
+			a.bytes = share(uint64(r.bytes), n-1, n, uint64(r.live))
+			if seq > q.copy.last[queuedList] && !yield(a) {
+				return
+			}
+		}
+	}
+}
+
+func (q *recordedQueue) scheduledAdditions(yield func(addition) bool) {
+	for r := range q.scheduledRecords() {
+		if !yield(addition{mirrorSpan: mirrorSpan{first: r.number, at: r.tag.due()}, ref: Ref{Index: r.index, Ordinal: r.ordinal}}) {
+			return
+		}
+	}
+}
+
+func (q *recordedQueue) deadAdditions(yield func(addition) bool) {
+	after := q.copy.last[deadList]
+	visit := func(d DeadLetter) bool {
+		span := mirrorSpan{
+			first: d.Number, at: d.At.UnixNano(), seq: d.Seq, died: d.Died.UnixNano(), reason: d.Reason, returned: d.Returned, failed: d.Failed,
+		}
+		return d.Number <= after || yield(addition{span, d.Ref, d.Modification})
+	}
+	source := Queue{settings: q.start.settings, modified: q.start.modified}
+	for r, x := range q.start.dead.after(after).runs(true) {
+		c := chunk{runs: []run{*r}, extras: []*extra{x}}
+		for number := r.first; number <= r.last(); number++ {
+			if number = c.nextIn(0, number); !visit(source.deadLetterAt(&c, 0, number)) {
+				return
+			}
+		}
+	}
+	for _, d := range q.dead {
+		if !visit(d) {
+			return
+		}
+	}
+}
+
+// logReader reads recorded messages from the log.
+type logReader struct {
+	bodies     RecordedBodies
+	messages   MessageReader
+	prefetched map[uint64][]byte // log entries by index, reduced to the prefetched messages
+	index      uint64            // the entry in batch, or 0
+	batch      []byte
+}
+
+// prefetch reads the messages of several queues in log order, because queues share entries. If the messages are larger than estimated, it
+// leaves the rest to be read on demand.
+func (r *logReader) prefetch(queues []*recordedQueue) error {
+	r.prefetched, r.index = nil, 0
+	if len(queues) < 2 {
+		return nil
+	}
+	var refs []Ref
+	for _, q := range queues {
+		for kind := range listKinds {
+			for a := range q.additions(kind) {
+				refs = append(refs, a.ref)
+			}
+		}
+	}
+	slices.SortFunc(refs, func(a, b Ref) int { return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Ordinal, b.Ordinal)) })
+	refs = slices.Compact(refs)
+	var ordinals []uint32
+	for size := 0; len(refs) > 0 && size < prefetchBytes; {
+		index := refs[0].Index
+		for ordinals = ordinals[:0]; len(refs) > 0 && refs[0].Index == index; refs = refs[1:] {
+			ordinals = append(ordinals, refs[0].Ordinal)
+		}
+		batch, err := r.bodies.Payload(index)
+		if err != nil {
+			return fmt.Errorf("log entry %d: %w", index, err)
+		}
+		if batch = CompactBatch(batch, ordinals); len(batch) <= prefetchBytes {
+			put(&r.prefetched, index, slices.Clone(batch)) // CompactBatch may return its argument, which the next read overwrites
+			size += len(batch)
+		}
+	}
+	return nil
+}
+
+func (r *logReader) read(ref Ref) (m Message, err error) {
+	if ref.Index != r.index {
+		batch, ok := r.prefetched[ref.Index]
+		if !ok {
+			batch, err = r.bodies.Payload(ref.Index)
+		}
+		r.index, r.batch = ref.Index, batch
+	}
+	if err == nil {
+		m, err = r.messages.Read(r.batch, ref.Ordinal)
+	}
+	if err != nil {
+		return m, fmt.Errorf("log entry %d: %w", ref.Index, err)
+	}
+	return m, nil
+}
+
+// additionWriter gathers the messages of one list at a time into pieces.
+type additionWriter struct {
+	log   logReader
+	emit  func(ID, []byte) error
+	space []byte // for reading segments
+
+	queue    ID
+	step     addMessages // step.through is the last number that was added
+	messages []byte
+	ordinals int
+	owner    Owner // of the last message
+	piece    []byte
+}
+
+func (w *additionWriter) writeQueue(q *recordedQueue) error {
+	for kind := range listKinds {
+		after := q.copy.last[kind]
+		if after == q.cut.last[kind] {
+			continue
+		}
+		w.queue, w.step = q.id, addMessages{kind: kind, after: after, through: after, spans: w.step.spans[:0]}
+		for i := 0; kind == queuedList && i < len(q.start.segments); i++ {
+			if err := w.addSegment(&q.start.segments[i]); err != nil {
+				return err
+			}
+		}
+		for a := range q.additions(kind) {
+			if err := w.addFromLog(&a); err != nil {
+				return err
+			}
+		}
+		w.step.through = max(w.step.through, q.cut.last[kind]) // the remaining numbers were settled before the start, or never used
+		if err := w.flush(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *additionWriter) addFromLog(a *addition) error {
+	if a.first <= w.step.through { // a further record of the last sub-batch
+		if n := len(w.step.spans); n > 0 {
+			w.step.spans[n-1].bytes += a.bytes
+		}
+		return nil
+	}
+	m, err := w.log.read(a.ref)
+	if err != nil {
+		return err
+	}
+	var entry StreamEntry
+	if m.IsSubBatch() && m.Extensions.StreamEntry(&entry) {
+		a.first -= uint64(entry.Position) // not 0 if the first records were removed; a sub-batch can be stored only whole
+		m.ClearPosition()
+		if a.first <= w.step.through {
+			return errInsideSubBatch
+		}
+	}
+	a.modification.ApplyTo(&m)
+	return w.add(a.mirrorSpan, &m)
+}
+
+// addSegment adds the messages of a segment that the copy lacks. They share the segment's recorded size equally.
+func (w *additionWriter) addSegment(s *Segment) error {
+	var (
+		buffer StreamBuffer
+		cursor StreamCursor
+		m      Message
+	)
+	for w.step.through < s.Last {
+		if w.space == nil {
+			w.space = make([]byte, 2*segmentReadBytes) // a read ends with a whole block, so it can exceed the requested size
+		}
+		buffer.Reuse(w.space)
+		before := w.step.through
+		err := w.log.bodies.ReadSegment(*s, s.Next(before+1), &buffer, segmentReadBytes)
+		for i := 0; err == nil && i < len(buffer.Chunks); i++ {
+			for cursor.Reset(&buffer.Chunks[i]); err == nil && cursor.Advance(); {
+				m = cursor.Message(&m)
+				err = w.addArchived(s, cursor.Seq, buffer.Chunks[i].At, &m)
+			}
+			err = cmp.Or(err, cursor.Err())
+		}
+		if err == nil && w.step.through == before {
+			err = fmt.Errorf("no message at offset %d", s.Next(before+1)-1)
+		}
+		if err != nil {
+			return fmt.Errorf("stream segment %d: %w", s.Number, err)
+		}
+	}
+	return nil
+}
+
+func (w *additionWriter) addArchived(s *Segment, seq uint64, at int64, m *Message) error {
+	if seq+uint64(m.Ordinals())-1 <= w.step.through {
+		return nil
+	}
+	if seq <= w.step.through {
+		return errInsideSubBatch
+	}
+	if w.step.through >= s.Last || seq != s.Next(w.step.through+1) {
+		return fmt.Errorf("unexpected message at offset %d", seq-1)
+	}
+	earlier := s.Overlap(Range{First: 0, Last: seq - 1})
+	return w.add(mirrorSpan{first: seq, at: at, bytes: share(s.Bytes, earlier, earlier+uint64(m.Ordinals()), s.Messages())}, m)
+}
+
+func (w *additionWriter) add(span mirrorSpan, m *Message) error {
+	if len(w.step.spans) > 0 && len(w.messages)+m.PayloadSize()+4*w.ordinals+spanBytes*len(w.step.spans) > pieceBytes {
+		if err := w.flush(); err != nil {
+			return err
+		}
+	}
+	span.count = uint32(m.Ordinals())
+	owner, spans := m.Extensions.Owner(), w.step.spans
+	if n := len(spans); n > 0 && owner == w.owner && spans[n-1].continuesWith(span) && spans[n-1].bytes+span.bytes <= math.MaxUint32 {
+		spans[n-1].count, spans[n-1].bytes = spans[n-1].count+span.count, spans[n-1].bytes+span.bytes
+	} else {
+		w.step.spans = append(spans, span)
+	}
+	w.messages = appendMessage(w.messages, messageFlags(m), m)
+	w.owner, w.ordinals, w.step.through = owner, w.ordinals+int(span.count), span.first+uint64(span.count)-1
+	return nil
+}
+
+func (w *additionWriter) flush() error {
+	w.piece = append(appendPiece(w.piece[:0], &w.step), w.messages...)
+	w.step.after, w.step.spans, w.messages, w.ordinals = w.step.through, w.step.spans[:0], w.messages[:0], 0
+	return w.emit(w.queue, w.piece)
+}

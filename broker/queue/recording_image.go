@@ -1,0 +1,249 @@
+package queue
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"sort"
+
+	"github.com/warrenmq/warren/broker/queue/internal/restoring"
+)
+
+// listKind names one of a queue's three sequences of numbers.
+type listKind uint8
+
+const (
+	queuedList listKind = iota
+	scheduledList
+	deadList
+	listKinds
+)
+
+func (k listKind) String() string {
+	return [...]string{"messages", "scheduled messages", "dead letters"}[k]
+}
+
+// lastNumbers has the last number that a queue has assigned in each list.
+type lastNumbers [listKinds]uint64
+
+func (q *Queue) lastNumbers() lastNumbers { return lastNumbers{q.next - 1, q.LastScheduled(), q.died} }
+
+func rangeSize(r Range) uint64 { return r.Last - r.First + 1 }
+
+// queueImage is an immutable copy of a queue at the start of a Recording.
+type queueImage struct {
+	settings    *Settings
+	last        lastNumbers
+	first       uint64 // see Queue.First
+	mark, bytes uint64
+	presettled  Range
+
+	segments     []Segment
+	queued, dead listImage
+	schedule     *schedule // nil if no message was ever scheduled
+
+	// These kinds of state are sent only if they have changed.
+	countsChanged, duesChanged, offsetsChanged bool
+	modified                                   modifications // also copied for dead letters
+	offsets                                    []NamedValue
+}
+
+// image copies the queue. It takes one step per chunk, page and segment, and encodes only the chunks that have changed.
+func (q *Queue) image(since uint64) queueImage {
+	im := queueImage{
+		settings: q.settings, last: q.lastNumbers(), first: q.First(), mark: q.mark, bytes: q.bytes,
+		queued: q.list.image(false), dead: q.dead.image(true),
+		countsChanged:  changedAfter(q.countsChanged, since),
+		offsetsChanged: q.mayBeStream() && changedAfter(q.streamOrEmpty().offsetsChanged, since),
+	}
+	if q.stream != nil {
+		im.segments = slices.Collect(q.Segments(0))
+	}
+	if q.schedule != nil {
+		im.schedule, im.duesChanged = q.schedule.freeze(), changedAfter(q.schedule.duesChanged, since)
+	}
+	if im.countsChanged || q.dead.messages > 0 {
+		im.modified.bySeq = maps.Clone(q.modified.bySeq)
+	}
+	if im.offsetsChanged {
+		im.offsets = q.Offsets()
+	}
+	return im
+}
+
+// memory estimates the bytes that the image does not share with its queue.
+func (im *queueImage) memory() int {
+	return 16*(len(im.queued)+len(im.dead)) + 48*len(im.schedule.pageList()) + 96*len(im.segments) + 32*(len(im.modified.bySeq)+len(im.offsets))
+}
+
+// pageList returns the pages. The receiver may be nil.
+func (s *schedule) pageList() []schedulePage {
+	if s == nil {
+		return nil
+	}
+	return s.pages
+}
+
+// chunkImage is an immutable encoding of a chunk. Unlike a packed chunk, its runs may have per-message data.
+type chunkImage struct {
+	*packed
+	counted bool // whether a message may have been requeued
+}
+
+// listImage is an immutable copy of a list.
+type listImage []chunkImage
+
+func (l *list) image(dead bool) listImage {
+	im := make(listImage, len(l.chunks))
+	for n, c := range l.chunks {
+		if c.packed != nil {
+			im[n].packed = c.packed
+			continue
+		}
+		if c.image == nil {
+			c.image = c.newImage(dead)
+		}
+		im[n] = *c.image
+	}
+	return im
+}
+
+func (c *chunk) newImage(dead bool) *chunkImage {
+	im := &chunkImage{packed: &packed{size: len(c.runs), first: c.runs[0].first}}
+	var room [1024]byte
+	b := room[:0]
+	for i := range c.runs {
+		r, x := &c.runs[i], c.extra(i)
+		b = appendRun(b, r, &im.tail, x, dead)
+		im.tail, im.messages = *r, im.messages+uint64(r.live)
+		im.counted = im.counted || (x != nil && (x.returned != nil || x.detail().failed != nil))
+	}
+	im.runs = append(make([]byte, 0, len(b)), b...)
+	return im
+}
+
+// after returns the chunks that have numbers above the given one.
+func (im listImage) after(number uint64) listImage {
+	return im[sort.Search(len(im), func(i int) bool { return im[i].tail.last() > number }):]
+}
+
+// runs yields each run with its per-message data, which may be nil. The run is reused.
+func (im listImage) runs(dead bool) iter.Seq2[*run, *extra] {
+	return func(yield func(*run, *extra) bool) {
+		var current run
+		for _, c := range im {
+			r := newReader(c.runs)
+			current = run{}
+			for range c.size {
+				next, x, err := r.run(&current, dead)
+				if err != nil {
+					panic("queue: a recorded run is malformed") // impossible: the bytes come from newImage or pack
+				}
+				if current = next; !yield(&current, x) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// liveRanges yields ascending ranges, possibly adjacent, with the numbers of all messages. It decodes only the chunks that have gaps.
+func (im listImage) liveRanges(dead bool) iter.Seq[Range] {
+	return func(yield func(Range) bool) {
+		for n, c := range im {
+			if all := (Range{First: c.first, Last: c.tail.last()}); rangeSize(all) == c.messages {
+				if !yield(all) {
+					return
+				}
+				continue
+			}
+			for r, x := range im[n : n+1].runs(dead) {
+				for first := r.first; first <= r.last(); {
+					part := r.intactPart(x, first)
+					if first = part.Next(); !yield(Range{First: part.First, Last: first - 1}) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// liveRanges is like listImage.liveRanges. The receiver may be nil.
+func (s *schedule) liveRanges(yield func(Range) bool) {
+	for _, p := range s.pageList() {
+		if all := (Range{First: p.records[0].number, Last: p.last().number}); rangeSize(all) == uint64(len(p.records)) {
+			if !yield(all) {
+				return
+			}
+			continue
+		}
+		for i := range p.records {
+			if number := p.records[i].number; !yield(Range{First: number, Last: number}) {
+				return
+			}
+		}
+	}
+}
+
+// after yields the records with numbers above the given one. The receiver may be nil.
+func (s *schedule) after(number uint64) iter.Seq[*scheduledRecord] {
+	return func(yield func(*scheduledRecord) bool) {
+		if s == nil {
+			return
+		}
+		for page, i := s.seek(number + 1); page < len(s.pages); page, i = page+1, 0 {
+			for records := s.pages[page].records; i < len(records); i++ {
+				if !yield(&records[i]) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// cutImage is an immutable copy of the state that says which messages a queue has accepted, at the cut of a Recording.
+type cutImage struct {
+	last       lastNumbers
+	windows    []window // without their maps
+	duplicates uint64
+	restored   *restoring.Record
+	producers  []producer   // those that have changed, least recently used first
+	publishers []NamedValue // nil unless one has changed
+}
+
+func (q *Queue) cutImage(since uint64) cutImage {
+	im := cutImage{last: q.lastNumbers(), duplicates: q.Duplicates()}
+	if q.restored != nil {
+		im.restored = new(*q.restored)
+	}
+	if q.windows != nil && !q.unconfigured() { // see captureDeduplication
+		for _, w := range q.windows.list {
+			im.windows = append(im.windows,
+				window{exchange: w.exchange, settings: w.settings, blocks: slices.Clone(w.blocks), base: w.base, first: w.first, end: w.end})
+		}
+	}
+	if q.producers != nil {
+		for e := q.producers.order.Back(); e != nil && changedAfter(e.Value.(*producer).changed, since); e = e.Prev() {
+			p := *e.Value.(*producer)
+			p.numbers = slices.Clone(p.numbers)
+			im.producers = append(im.producers, p)
+		}
+		slices.Reverse(im.producers)
+	}
+	if q.stream != nil && changedAfter(q.stream.publishersChanged, since) {
+		im.publishers = q.stream.publishers.ByUse()
+	}
+	return im
+}
+
+func (im *cutImage) memory() int {
+	bytes := 24 * len(im.publishers)
+	for i := range im.windows {
+		bytes += 96 + 24*len(im.windows[i].blocks)
+	}
+	for i := range im.producers {
+		bytes += 64 + 8*len(im.producers[i].numbers)
+	}
+	return bytes
+}
