@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -68,7 +69,8 @@ type Cluster struct {
 	silenced map[[2]int]int // number of active faults that block gossip, by source and destination
 	failures []string
 
-	delays rpcDelays
+	delays    rpcDelays
+	linkBytes atomic.Int64 // sent and received on the connections that nodes have opened to an HTTP API
 
 	faults      outages // the periods of all faults
 	unreachable outages // periods in which a machine may be unreachable from some peer

@@ -364,6 +364,9 @@ func (p *process) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if strings.HasSuffix(addr, amqpPort) { // a shovel or federation link
 		return nc, nil
 	}
+	if strings.HasSuffix(addr, ":"+workload.HTTPPort) { // the link between a primary and its standby
+		return countedConn{nc, &p.machine.c.linkBytes}, nil
+	}
 	return newRPCConn(nc, &p.machine.c.delays), nil
 }
 

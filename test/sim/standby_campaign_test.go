@@ -1,0 +1,151 @@
+//go:build system
+
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/test/chaos/promotion"
+	"github.com/warrenmq/warren/test/roundtrip"
+)
+
+var (
+	standbyCampaigns  = flag.Int("standby-campaigns", 6, "how many campaigns with a warm standby to run")
+	standbyRoundTrips = flag.Int("standby-round-trips", 3, "how many random states to copy to a standby")
+)
+
+func TestStandbyCampaigns(t *testing.T) {
+	var mu sync.Mutex
+	var total promotion.Stats
+	t.Cleanup(func() { // runs after the parallel subtests
+		t.Logf("checked %+v", total)
+		if err := total.Covered(); err != nil && !t.Failed() && total.Forced >= 4 {
+			t.Error(err)
+		}
+	})
+	runSeeds(t, *standbyCampaigns, func(t testing.TB, seed uint64, trace bool) {
+		stats := StandbyCampaign(t, seed, trace)
+		mu.Lock()
+		defer mu.Unlock()
+		total.Add(stats)
+	})
+}
+
+// Each state is built twice. One copy is observed where it was built, and the other one after a switchover.
+func TestRandomStatesSurviveASwitchover(t *testing.T) {
+	for n := *from; n < *from+uint64(*standbyRoundTrips); n++ {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			t.Parallel()
+			state := roundtrip.Draw(n, roundtrip.AllFeatures)
+			want := observeRandomState(t, state, false)
+			for _, d := range roundtrip.Compare(observeRandomState(t, state, true), want) {
+				t.Error(d)
+			}
+			if t.Failed() {
+				t.Log(state)
+			}
+		})
+	}
+}
+
+func observeRandomState(t *testing.T, state *roundtrip.State, switchover bool) (o roundtrip.Observation) {
+	withRegions(t, 1, func(p pairTest) {
+		broker := func(c region) roundtrip.Broker {
+			n, quiet := c.site.Nodes[0], 100*time.Millisecond
+			return roundtrip.Broker{VHost: "shop", Dial: c.site.Dial, AMQP: n.AMQP, MQTT: n.MQTT, HTTP: n.HTTP, Quiet: quiet}
+		}
+		built, serving := state.Build(p.T, broker(p.east)), p.east
+		built.Disconnect()
+		if switchover {
+			p.follow()
+			p.check(p.west.site.Switchover(p.Context()))
+			p.check(p.west.site.Permit(p.Context(), "shop", "guest"))
+			serving = p.west
+		}
+		o = built.Observe(p.T, broker(serving))
+	})
+	return o
+}
+
+// switchoverSteps describes the steps of a switchover by the first state that shows them.
+var switchoverSteps = []struct {
+	name      string
+	onPrimary bool // which side's status is watched
+	role      string
+}{
+	{name: "requested", role: "standby"},
+	{name: "the primary is fenced", onPrimary: true, role: "fenced"},
+	{name: "the standby is promoted", role: "primary"},
+	{name: "the old primary follows", onPrimary: true, role: "standby"},
+}
+
+func TestSwitchoversUnderLoadSurviveAKillAtEachStep(t *testing.T) {
+	for _, nodes := range []int{3, 1} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			t.Parallel()
+			withRegions(t, nodes, switchTenTimes)
+		})
+	}
+}
+
+// switchTenTimes switches over twice without a fault, and then with a kill on either side at each step.
+func switchTenTimes(p pairTest) {
+	const ballast = 2 << 20
+	k := p.campaign(rand.New(rand.NewPCG(uint64(len(p.west.Machines)), 3)))
+	p.check(k.Start(p.Context()))
+	p.publishRandom(p.east, "ballast", ballast)
+	for i := range 2 + 2*len(switchoverSteps) {
+		var kill func()
+		if i >= 2 {
+			kill = p.killAtStep(k, (i-2)/2, i%2 == i/2%2)
+		}
+		before := p.linkBytes()
+		if err := k.Switchover(p.Context(), nil, kill); err != nil {
+			p.Fatalf("switchover %d: %v", i+1, err)
+		}
+		p.check(k.Standby.CatchUp(p.Context()))
+		switch sent := p.linkBytes() - before; {
+		case i == 0 && sent < ballast:
+			p.Errorf("the first copy of %d random bytes took only %d bytes on the link", ballast, sent)
+		case i > 0 && sent > ballast/2:
+			p.Errorf("switchover %d took %d bytes on the link, which looks like a full copy of %d bytes", i+1, sent, ballast)
+		}
+		if kill == nil && k.Pause >= 10*time.Second {
+			p.Errorf("switchover %d paused the clients for %v, want less than 10 s", i+1, k.Pause)
+		}
+	}
+	p.check(k.Finish(p.Context()))
+	p.check(k.Stats().Covered())
+}
+
+// killAtStep returns a function that waits for a step of the switchover, and then kills and restarts the meta leader of one side.
+func (p pairTest) killAtStep(k *promotion.Campaign, index int, killPrimary bool) func() {
+	step, watched, victim := switchoverSteps[index], k.Standby, p.of(k.Standby)
+	if step.onPrimary {
+		watched = k.Primary
+	}
+	if killPrimary {
+		victim = p.of(k.Primary)
+	}
+	return func() {
+		for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+			s, err := watched.Status(p.Context(), 0)
+			if err == nil && s.Role == step.role && (index > 0 || s.State == "switching") {
+				break
+			}
+			if time.Since(began) > time.Minute {
+				p.Errorf("the step %q never showed on %s: %s, error %v", step.name, watched.Name, promotion.Describe(s), err)
+				return
+			}
+		}
+		p.logf("step: %s", step.name)
+		leader := slices.IndexFunc(victim.Machines, func(m *Machine) bool { return m.Node() != nil && leadsMetaGroup(m) })
+		victim.Inject(Fault{Kind: "kill", On: max(leader, 0), For: time.Second})
+	}
+}
