@@ -16,7 +16,11 @@ const trimAtOnce = 8 * queue.TrimLimit
 // longer deduplicate. It costs nothing in a group without deduplication windows.
 func (r *reconciler) trimWindows(ctx context.Context) error {
 	var ids uint64
-	r.log.Locked(func(s *queue.State) { ids = s.Totals().DeduplicationIDs })
+	r.log.Locked(func(s *queue.State) {
+		if !s.FreezeState().Frozen {
+			ids = s.Totals().DeduplicationIDs
+		}
+	})
 	if ids == 0 {
 		return nil
 	}

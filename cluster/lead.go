@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,9 @@ import (
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/wait"
 )
+
+// leadRetry is the delay after an engine or a Freeze command has failed.
+const leadRetry = 100 * time.Millisecond
 
 // Leading holds the dependencies that a node needs to lead groups.
 type Leading struct {
@@ -40,6 +44,9 @@ type Leading struct {
 
 	// Lease is the node's metadata lease. If it is nil, an engine verifies its settings only when it starts.
 	Lease Lease
+	// Freeze returns the command that the cluster's standby state asks of every queue group. Call Engines.FreezeChanged when its result
+	// changes. It may be nil.
+	Freeze func() queue.Freeze
 	// DroppedOutcomes is the counter for leader.Config.
 	DroppedOutcomes atomic.Uint64
 
@@ -49,13 +56,19 @@ type Leading struct {
 }
 
 // Lead serves a group for the given term, until ctx is canceled. All entries from earlier terms must already be applied. If the engine
-// fails while this node is still the leader, Lead starts a new engine.
+// fails while this node is still the leader, or if the group must freeze or thaw, Lead starts a new engine.
 func (l *Leading) Lead(ctx context.Context, group, term uint64, log leader.Log) {
 	for ctx.Err() == nil {
-		if err := l.leadOnce(ctx, group, term, log); err == nil {
+		err := l.applyFreeze(ctx, group, log)
+		if err == nil {
+			err = l.leadOnce(ctx, group, term, log)
+		}
+		if err == nil {
 			return
 		}
-		wait.Sleep(ctx, 100*time.Millisecond)
+		if !errors.Is(err, errFreezeChanged) {
+			wait.Sleep(ctx, leadRetry)
+		}
 		settled(ctx, log)
 	}
 }
@@ -76,6 +89,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 		Log:        log,
 		Memory:     l.Memory,
 		Term:       term,
+		Frozen:     freezeStateOf(log).Frozen,
 		Clock:      l.Clock,
 		EdgeGone:   l.Liveness.Exited,
 		Unused:     l.Unused,
@@ -114,10 +128,11 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 	rec.clock, rec.guard = l.Clock, guard
 	l.Engines.add(group, term, engine, rec)
 	defer l.Engines.remove(group, engine)
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
 	var reconciling sync.WaitGroup
 	defer reconciling.Wait()
-	defer cancel()
+	defer cancel(nil)
+	reconciling.Go(func() { cancel(l.followFreeze(ctx, rec, cfg.Frozen)) })
 	reconciling.Go(func() { rec.run(ctx) })
 	reconciling.Go(func() { guard.run(ctx, rec) })
 	reconciling.Go(func() {
@@ -125,7 +140,11 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 			close(verified)
 		}
 	})
-	return engine.Run(ctx)
+	err := engine.Run(ctx)
+	if cause := context.Cause(ctx); errors.Is(cause, errFreezeChanged) {
+		return cause
+	}
+	return err
 }
 
 // move forwards a message that was dead-lettered from a transient queue.

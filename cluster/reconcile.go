@@ -57,13 +57,15 @@ type reconciler struct {
 
 	clock leader.TimeSource
 	guard *settingsGuard
+
+	freezeChanged chan struct{} // signals Leading.followFreeze
 }
 
 func newReconciler(group uint64, self leader.EdgeID, m Meta, log leader.Log, engine *leader.Engine, logger *slog.Logger) *reconciler {
 	return &reconciler{
 		group: group, self: self, meta: m, log: log, engine: engine, logger: logger,
 		sealed: make(map[queue.ID]time.Time), wake: make(chan struct{}, 1),
-		noted: make(map[queue.ID]struct{}), all: true, guard: newSettingsGuard(nil),
+		noted: make(map[queue.ID]struct{}), all: true, guard: newSettingsGuard(nil), freezeChanged: make(chan struct{}, 1),
 	}
 }
 

@@ -114,6 +114,8 @@ func Classify(err error) *Error {
 		kind, text = AccessRefused, resource(err)+" in exclusive use"
 	case errors.Is(err, leader.ErrFilterWithGroups):
 		kind, text = PreconditionFailed, leader.ErrFilterWithGroups.Error()+": remove the filter, or x-group-key from "+resource(err)
+	case errors.Is(err, leader.ErrFrozen):
+		kind, text = PreconditionFailed, resource(err)+": "+leader.ErrFrozen.Error()
 	case errors.Is(err, leader.ErrInUse):
 		kind, text = PreconditionFailed, resource(err)+" in use"
 	case errors.Is(err, leader.ErrNotEmpty):

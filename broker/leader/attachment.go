@@ -90,7 +90,7 @@ func (e *Engine) handle(at *attachment, r Request) {
 }
 
 func (e *Engine) do(at *attachment, r Request) {
-	if at.waits(e, r) {
+	if at.waits(e, r) || (e.cfg.Frozen && at.refuseFrozen(r)) {
 		return
 	}
 	switch r := r.(type) {

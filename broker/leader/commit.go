@@ -121,7 +121,7 @@ func (e *Engine) proposeControl(log control.Proposer) {
 // in the batch, so the totals exclude messages settled in it. A delivery included in the totals is sent only after the batch commits. If
 // the client then publishes, the state machine already knows that the delivered message is no longer ready.
 func (e *Engine) flushUnackedReports() {
-	if !e.serving {
+	if !e.serving || e.cfg.Frozen {
 		return
 	}
 	for id := range e.control.toReport {

@@ -18,6 +18,8 @@ type Config struct {
 	Memory *budget.Budget
 	// Term is the Raft term of this leader, or 0 if the log is not replicated.
 	Term uint64
+	// Frozen must be set if the group is frozen (see queue.Freeze). The caller replaces the engine when the group freezes or thaws.
+	Frozen bool
 	// Edges lists the edges that may hold deliveries from an earlier leader. The engine calls Announce for each. The func may be nil.
 	Edges func() []EdgeID
 	// Announce notifies an edge that this node is the new leader. attached is true if the edge will resume

@@ -27,6 +27,9 @@ func (l *lifecycle) draining() bool { return !l.drainDeadline.IsZero() }
 // Seal starts the deletion of a queue. If the ifUnused and ifEmpty conditions hold, the queue rejects further
 // publishes. Seal returns the number of ready messages. The caller then deletes the definition and calls Forget.
 func (e *Engine) Seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool) (uint64, error) {
+	if e.cfg.Frozen {
+		return 0, ErrFrozen
+	}
 	ready, err := call(ctx, e, func(done func(uint64, error)) {
 		seal := func() { e.afterDeliveries(id, func() { e.seal(ctx, id, ifUnused, ifEmpty, done) }) }
 		switch {
@@ -147,7 +150,7 @@ func (e *Engine) Forget(ctx context.Context, id queue.ID) error {
 func (e *Engine) beginDrain(id queue.ID) bool {
 	q := e.queues[id]
 	switch {
-	case q == nil || e.cfg.DeadLetter == nil:
+	case q == nil || e.cfg.DeadLetter == nil || e.cfg.Frozen:
 		return false
 	case q.deadLetters.Pending() == 0 && !q.mayDeadLetter():
 		return false

@@ -108,7 +108,11 @@ func (e *Engine) Run(ctx context.Context) error {
 			q.msgs.ReleaseMemory()
 		}
 	}()
-	e.takeOver(ctx)
+	if e.cfg.Frozen {
+		e.startFrozen(ctx)
+	} else {
+		e.takeOver(ctx)
+	}
 	for {
 		e.work()
 		e.loop.Arm()
@@ -164,6 +168,10 @@ func (e *Engine) Applied(touched []queue.ID) { e.loop.Touch(touched) }
 // creates that state only if the queue now has work to do, such as enforcing a TTL.
 func (e *Engine) touched(id queue.ID) {
 	e.stats.lengths.changed(id)
+	if e.cfg.Frozen {
+		e.dropRuntime(id)
+		return
+	}
 	q := e.queues[id]
 	if q == nil {
 		e.cfg.Log.Locked(func(s *queue.State) {

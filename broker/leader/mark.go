@@ -75,7 +75,7 @@ func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func()) {
 	}
 	for id, q := range e.queues {
 		q.withdrawOffer()
-		if e.cfg.Term == 0 || !include(q) {
+		if e.cfg.Term == 0 || e.cfg.Frozen || !include(q) {
 			continue
 		}
 		to := q.msgs.FinalMark()

@@ -14,6 +14,9 @@ type Flows struct{ Engine *Engine }
 
 // Change commits the changes in the same log entry as the pending settlements. After an error, the outcome is unknown.
 func (f Flows) Change(ctx context.Context, c queue.ChangeFlows) ([]queue.FlowResult, error) {
+	if f.Engine.cfg.Frozen {
+		return nil, ErrFrozen
+	}
 	return call(ctx, f.Engine, func(done func([]queue.FlowResult, error)) {
 		f.Engine.control.Submit(c, func(a queue.Result) { done(a.Flows, nil) })
 	})

@@ -47,6 +47,9 @@ var ErrNotMoved = errors.New("not moved")
 // Operate drops or moves messages, unless a consumer holds them. A moved message leaves its queue only after the target has stored it. If
 // leadership is lost between these two steps, the message may end up in both queues.
 func (e *Engine) Operate(ctx context.Context, id queue.ID, o Operation) (Operated, error) {
+	if e.cfg.Frozen {
+		return Operated{}, ErrFrozen
+	}
 	return callQueue(ctx, e, id, func(q *queueRuntime, done func(Operated, error)) {
 		switch {
 		case q.dispatch.Traits().KeepsMessages:

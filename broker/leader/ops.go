@@ -136,6 +136,9 @@ func (e *Engine) Configure(ctx context.Context, id queue.ID, settings queue.Sett
 
 // Purge drops the ready and scheduled messages and returns the number dropped. Unacknowledged messages stay.
 func (e *Engine) Purge(ctx context.Context, id queue.ID) (uint64, error) {
+	if e.cfg.Frozen {
+		return 0, ErrFrozen
+	}
 	return call(ctx, e, func(done func(uint64, error)) {
 		e.afterTakeover(func() { e.afterDeliveries(id, onQueue(e, id, (*queueRuntime).purge, done)) })
 	})

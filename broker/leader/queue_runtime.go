@@ -98,6 +98,9 @@ func (q *queueRuntime) upToDate() {
 // neither expire nor count toward a limit.
 func (q *queueRuntime) serve() {
 	e := q.e
+	if e.cfg.Frozen {
+		return
+	}
 	q.applyPostponed()
 	dispatched := false
 	switch {

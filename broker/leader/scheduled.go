@@ -90,6 +90,9 @@ func (e *Engine) ListScheduled(ctx context.Context, id queue.ID, query ScheduleQ
 // ChangeScheduled cancels or reschedules up to MaxOperated messages. Call it again for the remaining range. A message that has already
 // become due and entered the queue is not counted, so a message reported as canceled is never delivered.
 func (e *Engine) ChangeScheduled(ctx context.Context, id queue.ID, c ScheduleChange) (ScheduleChanged, error) {
+	if e.cfg.Frozen {
+		return ScheduleChanged{}, ErrFrozen
+	}
 	source, err := e.scheduleOf(ctx, id)
 	if err != nil {
 		return ScheduleChanged{}, err

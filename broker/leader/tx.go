@@ -122,7 +122,9 @@ func (h txHost) Queue(id queue.ID) *tracker.Queue {
 }
 
 func (h txHost) Unpin(msgs *tracker.Queue, t *queue.TxSettlement, committed bool) {
-	if q := h.e.queues[t.Queue]; q != nil && q.msgs == msgs {
+	if h.e.cfg.Frozen {
+		h.e.touched(t.Queue)
+	} else if q := h.e.queues[t.Queue]; q != nil && q.msgs == msgs {
 		settle := func(by *tracker.Holder, seq uint64, f control.Fate) {
 			h.e.settleOrPostpone(q, by, outcome{seq: seq, fate: f}, t.Returned)
 		}

@@ -54,6 +54,9 @@ func (q *queueRuntime) expired() bool {
 // SealExpired starts deleting a queue that Config.Expired has reported (see Seal). It returns ErrInUse if the queue has been used since the
 // report. If queue.declare races with the expiry, at most one of them succeeds.
 func (e *Engine) SealExpired(ctx context.Context, id queue.ID) error {
+	if e.cfg.Frozen {
+		return ErrFrozen
+	}
 	_, err := callQueue(ctx, e, id, func(q *queueRuntime, done func(uint64, error)) {
 		if !q.expired() || !q.SettingsCurrent() {
 			done(0, ErrInUse)

@@ -222,6 +222,9 @@ func (s *State) on(id ID, command func(*Queue) uint64) Result {
 	s.willChange(q)
 	s.totals.remove(q)
 	count := command(q)
+	if s.freeze.Frozen { // a frozen engine proposes no removals, so it must be told of them
+		s.touch(q)
+	}
 	if s.queues[id] == q { // the command may have deleted the queue
 		s.count(q)
 	}

@@ -365,6 +365,16 @@ func (a *Alarms) Blocked(to []queue.ID) (reason string, changed <-chan struct{},
 	return why.Reason(), s.changed, true
 }
 
+// BlockedOn is like Blocked, for a queue group with the given leader and replicas.
+func (a *Alarms) BlockedOn(leader string, replicas []string) (reason string, changed <-chan struct{}, blocked bool) {
+	if s := a.alarmed.Load(); s != nil {
+		if why := s.blocks(leader, replicas); why != None {
+			return why.Reason(), s.changed, true
+		}
+	}
+	return "", nil, false
+}
+
 // blocks returns the alarms that block publishes to a queue. Alarms on the leader always count, because the leader holds the messages in
 // memory. Alarms on other replicas count only if a majority of all replicas have an alarm.
 func (s *alarmedNodes) blocks(leader string, replicas []string) Kind {

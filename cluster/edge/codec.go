@@ -148,6 +148,7 @@ var outcomes = []error{
 	8:  leader.ErrStream,
 	9:  leader.ErrDeleting,
 	10: leader.ErrFilterWithGroups,
+	11: leader.ErrFrozen,
 }
 
 func toOutcome(err error) *pb.Outcome {

@@ -168,7 +168,7 @@ func FuzzEvents(f *testing.F) {
 }
 
 func TestOutcomes(t *testing.T) {
-	for _, err := range []error{nil, leader.ErrNoQueue, leader.ErrExclusive, leader.ErrUnavailable, leader.ErrNotLeading, leader.ErrInUse, leader.ErrNotEmpty, leader.ErrSingleActive, leader.ErrStream, leader.ErrDeleting} {
+	for _, err := range []error{nil, leader.ErrNoQueue, leader.ErrExclusive, leader.ErrUnavailable, leader.ErrNotLeading, leader.ErrInUse, leader.ErrNotEmpty, leader.ErrSingleActive, leader.ErrStream, leader.ErrDeleting, leader.ErrFrozen} {
 		if got := fromOutcome(toOutcome(err)); !errors.Is(got, err) {
 			t.Errorf("%v came back as %v", err, got)
 		}

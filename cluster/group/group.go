@@ -63,6 +63,8 @@ type Group struct {
 	latency  atomic.Int64 // propose-to-apply time of this node's last applied proposal
 	ledSince atomic.Int64 // start of the current leadership, in Unix nanoseconds; 0 if not the leader
 
+	readThrough atomic.Uint64 // a commit index that AwaitCommitted has found to be applied
+
 	leadership    atomic.Pointer[leadership] // most recent period as leader; nil if this replica has never led
 	steppedDownIn atomic.Uint64              // the last term in which stepDown was called
 
@@ -190,7 +192,7 @@ func (p *proposal) settle() {
 	case err == nil:
 		switch r := p.future.Response().(type) {
 		case []queue.Result:
-			p.done(r, nil)
+			p.done(unlessRefused(r))
 		case error: // the batch is committed, but this replica has halted and did not apply it
 			p.done(nil, fmt.Errorf("%w: %w", leader.ErrUnavailable, r))
 		default:

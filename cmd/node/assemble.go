@@ -142,6 +142,7 @@ func (b *builder) assemble(keys *security.Keys, incarnation string) error {
 		removals.ForgetEarlierVHosts(b.removed, changes)
 	})
 	b.cluster.Meta.WatchGroups(func([]meta.GroupInfo) { b.cluster.Engines.LevelChanged() })
+	b.cluster.Meta.Pair().Watch(b.cluster.Engines.FreezeChanged)
 	return b.assembleFeatures(apiLogins)
 }
 

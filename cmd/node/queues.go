@@ -71,6 +71,10 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 		CountReturns: b.cfg.CountReturns, VHosts: &b.stats.VHosts, Filters: &b.stats.Filters, Releases: &b.stats.Releases, Logger: queueLogger,
 		DroppedAnnotations: &b.stats.DroppedAnnotations, Stopping: func() bool { return b.ineligible.Is(nodestate.ShuttingDown) },
 		Lease: b.cluster.Meta.Lease(),
+		Freeze: func() queue.Freeze {
+			p := b.cluster.Meta.Pair().Get()
+			return queue.Freeze{Epoch: p.Epoch, Frozen: p.Frozen, ForcedEpoch: p.ForcedEpoch, CopyEpoch: p.CopyEpoch}
+		},
 	}
 	b.transient = transient.NewLog(b.cfg.transientBytes(), func(touched []queue.ID) { b.cluster.Engines.Applied(cluster.TransientGroup, touched) })
 	b.transient.Clock = b.clock.Now

@@ -1,0 +1,124 @@
+package groups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/standby/round"
+)
+
+const (
+	maxCaptureTime = 10 * time.Minute
+	// diskPoll is how often a capture checks the disk. A shorter round is never ended, so a primary with a disk alarm can still switch over.
+	diskPoll = time.Second
+	// maxHeldBytes limits the growth of a group's log during a capture.
+	maxHeldBytes = 2 << 30
+	// headroomFactor is the free disk space that a capture needs for each byte of that growth. It allows for the other groups, whose
+	// entries share the pinned segments.
+	headroomFactor = 4
+)
+
+var (
+	errClosed    = errors.New("the capture is closed")
+	errTooSlow   = fmt.Errorf("the standby took more than %v to read a round", maxCaptureTime)
+	errHoldsDisk = errors.New("the round was ended, because it kept the primary from freeing disk space")
+)
+
+// guarded adds barriers and limits to the capture of a local replica.
+type guarded struct {
+	ctx     context.Context // its cause is why the capture has ended
+	cancel  context.CancelCauseFunc
+	closed  chan struct{}
+	replica replica
+	inner   round.Capture
+}
+
+// guard takes over a capture. It closes the capture and calls release when ctx ends, or earlier at a limit.
+func guard(ctx context.Context, inner round.Capture, r replica, alarms Alarms, release func()) *guarded {
+	c := &guarded{inner: inner, replica: r, closed: make(chan struct{})}
+	c.ctx, c.cancel = context.WithCancelCause(ctx)
+	before := r.AppliedBytes()
+	go func() {
+		defer close(c.closed)
+		c.cancel(c.watch(alarms, before))
+		inner.Close()
+		release()
+	}()
+	return c
+}
+
+// watch returns when the capture must end.
+func (c *guarded) watch(alarms Alarms, before int64) error {
+	ticker, began := time.NewTicker(diskPoll), time.Now()
+	defer ticker.Stop()
+	for {
+		select {
+		case <-c.ctx.Done():
+			return nil
+		case <-ticker.C:
+		}
+		switch grown := c.replica.AppliedBytes() - before; {
+		case time.Since(began) >= maxCaptureTime:
+			return errTooSlow
+		case alarms.LowDisk(), grown > maxHeldBytes, grown > 0 && alarms.CheckHeadroom(headroomFactor*grown) != nil:
+			return errHoldsDisk
+		}
+	}
+}
+
+// call runs one step unless the capture has ended. The step's context also ends with the capture.
+func (c *guarded) call(ctx context.Context, step func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.ctx, cancel)()
+	err := c.ctx.Err()
+	if err == nil {
+		err = step(ctx)
+	}
+	if err != nil && c.ctx.Err() != nil {
+		return context.Cause(c.ctx)
+	}
+	return err
+}
+
+func (c *guarded) Started() round.GroupStatus { return c.inner.Started() }
+
+func (c *guarded) Cut(ctx context.Context) (cut round.Cut, err error) {
+	err = c.call(ctx, func(ctx context.Context) (err error) {
+		if err = catchUp(ctx, c.replica, false); err == nil {
+			cut, err = c.inner.Cut(ctx)
+		}
+		return err
+	})
+	return cut, err
+}
+
+func (c *guarded) Select(ctx context.Context, queues []round.QueuePosition) (bytes uint64, err error) {
+	err = c.call(ctx, func(ctx context.Context) (err error) {
+		bytes, err = c.inner.Select(ctx, queues)
+		return err
+	})
+	return bytes, err
+}
+
+func (c *guarded) Additions(emit round.Emit) error { return c.pieces(c.inner.Additions, emit) }
+func (c *guarded) Removals(emit round.Emit) error  { return c.pieces(c.inner.Removals, emit) }
+
+func (c *guarded) pieces(produce func(round.Emit) error, emit round.Emit) error {
+	return c.call(c.ctx, func(ctx context.Context) error {
+		return produce(func(id queue.ID, piece []byte) error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			return emit(id, piece)
+		})
+	})
+}
+
+func (c *guarded) Close() {
+	c.cancel(errClosed)
+	<-c.closed
+}
