@@ -1,0 +1,147 @@
+package pair
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Offer is a cluster's request to be a primary's standby. Both clusters derive their states from it.
+type Offer struct {
+	// Standby is the requester's report. For a new copy, its Shift is the requester's last queue ID.
+	Standby Report `json:"standby"`
+	Name    string `json:"name"`
+	// NewCopy is false if the offer only updates the settings of an existing pair.
+	NewCopy   bool `json:"new_copy"`
+	HasQueues bool `json:"has_queues"`
+
+	PrimaryURLs []string      `json:"primary_urls"`
+	URLs        []string      `json:"urls"`
+	User        string        `json:"user"`
+	Password    string        `json:"password"`
+	CACert      string        `json:"ca_cert"` // verifies the standby
+	LocalUsers  []string      `json:"local_users"`
+	MaxLag      time.Duration `json:"max_lag"`
+}
+
+// Acceptance is the primary's response to an Offer.
+type Acceptance struct {
+	Primary Report `json:"primary"`
+	Name    string `json:"name"`
+}
+
+// CheckFollow returns an error if the cluster may not follow a primary. Otherwise it reports whether a new copy must begin. The caller
+// must check that an unpaired cluster is empty, unless overwrite is set.
+func (s *State) CheckFollow(overwrite bool) (newCopy bool, err error) {
+	switch {
+	case s.Role == Primary:
+		return false, fmt.Errorf("this cluster is the primary of %q; to make it a standby, run switchover on that cluster, "+
+			"or run forget_standby here first", s.Peer.Name)
+	case s.Role == Fenced && !overwrite:
+		return false, errors.New("this cluster is fenced, and may have messages that were never copied; " +
+			"save them with backup --unreplicated, and then run follow with --overwrite")
+	case s.Role == Standby && s.Switchover.Active:
+		return false, errors.New("a switchover is in progress; wait for it, or run switchover --abort")
+	}
+	return overwrite || s.Role == None, nil
+}
+
+// Accept makes the cluster the primary of the offering one. The ID is used if that begins a new pair.
+func (s *State) Accept(o Offer, id string, hasQueues bool, now time.Time) error {
+	if err := s.checkOffer(&o, hasQueues); err != nil {
+		return err
+	}
+	if s.Role == None { // a later shift is taken from the standby's reports, because the copy that it offers may never begin
+		s.ID, s.Role, s.Generation, s.Odd, s.Shift = id, Primary, 1, true, -o.Standby.Shift
+	}
+	s.Peer = Peer{
+		ClusterID: o.Standby.ClusterID, Name: o.Name, URLs: o.URLs, User: o.User, Password: o.Password, CACert: o.CACert,
+		Role: s.Peer.Role, Generation: s.Peer.Generation,
+	}
+	s.URLs, s.MaxLag = o.PrimaryURLs, o.MaxLag
+	if o.Standby.ID == s.ID { // the offering cluster has ended its attempts, so a late report of one must not fence this cluster
+		s.Switchover = Switchover{Attempt: max(s.Switchover.Attempt, o.Standby.Attempt)}
+	}
+	if o.NewCopy {
+		s.LocalUsers = o.LocalUsers
+		s.Progress = Progress{Since: now, Reported: now}
+	}
+	return nil
+}
+
+func (s *State) checkOffer(o *Offer, hasQueues bool) error {
+	if err := o.Standby.check(); err != nil {
+		return err
+	}
+	known := s.Role != None && o.Standby.ID == s.ID && o.Standby.ClusterID == s.Peer.ClusterID
+	switch {
+	case s.Role == Standby:
+		return fmt.Errorf("the cluster to follow is itself a standby of %q; follow a primary", s.Peer.Name)
+	case s.Role == Fenced:
+		return fmt.Errorf("the cluster to follow is fenced; follow its peer %q, or promote it first", s.Peer.Name)
+	case s.Role == Primary && o.Standby.ClusterID != s.Peer.ClusterID:
+		return fmt.Errorf("the cluster to follow already has the standby %q; run forget_standby on the primary first", s.Peer.Name)
+	case !known && o.HasQueues && !hasQueues:
+		return errors.New("the cluster to follow has no queues and is not this cluster's primary, so following it would " +
+			"delete all queues here; check the address, or run promote --force if the primary is lost")
+	case !known && !o.NewCopy:
+		return errors.New("the cluster to follow is not this standby's primary, or has forgotten it; check the address, " +
+			"or use --overwrite to replace this standby's data")
+	case known && o.Standby.Generation > s.Generation, known && !o.NewCopy && o.Standby.Generation != s.Generation:
+		return errors.New("one of the clusters has been promoted, and the other has not learned of it yet; " +
+			"check standby_status on both")
+	}
+	return nil
+}
+
+// Follow makes the cluster the standby of the primary that has accepted its offer. caCert verifies the primary.
+func (s *State) Follow(o Offer, a Acceptance, caCert string, now time.Time) error {
+	p := a.Primary
+	if err := p.check(); err != nil {
+		return err
+	}
+	if p.Role != Primary || p.ID == "" || p.Generation == 0 || (!o.NewCopy && (p.ID != s.ID || p.Generation != s.Generation)) {
+		return errors.New("the primary's response does not match the request; check that both clusters run the same release")
+	}
+	was, is := o.Standby, s.Report(o.Standby.ClusterID)
+	if was.Shift = is.Shift; was != is {
+		return errors.New("this cluster's role changed while it contacted the primary; check standby_status, and try again")
+	}
+	s.Switchover = Switchover{Attempt: max(s.Switchover.Attempt, p.Attempt)}
+	s.Peer = Peer{
+		ClusterID: p.ClusterID, Name: a.Name, URLs: o.PrimaryURLs, User: o.User, Password: o.Password, CACert: caCert,
+		Role: Primary, Generation: p.Generation,
+	}
+	s.URLs, s.MaxLag = o.URLs, o.MaxLag
+	if !o.NewCopy {
+		return nil
+	}
+	s.ID, s.Role, s.Generation, s.Odd = p.ID, Standby, p.Generation, p.Generation%2 == 0
+	s.Shift, s.LocalUsers, s.Promotion = o.Standby.Shift, o.LocalUsers, Promotion{}
+	s.Closed, s.Frozen, s.ClosedAt = true, true, now
+	s.Epoch++
+	s.CopyEpoch = s.Epoch
+	s.Progress = Progress{Since: now, Reported: now}
+	return nil
+}
+
+// WithLocalUsers returns the local users of a new copy: the existing ones, and the given names that are not empty.
+func (s *State) WithLocalUsers(names ...string) []string {
+	all := slices.DeleteFunc(slices.Concat(s.LocalUsers, names), func(name string) bool { return name == "" })
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// Forget ends the pair on a primary. The epochs remain, because the queue groups have them.
+func (s *State) Forget() error {
+	switch {
+	case s.Role == Standby, s.Role == Fenced:
+		return fmt.Errorf("only a primary can forget its peer, and this cluster's role is %s; "+
+			"to use it on its own, run promote --force first", s.Role)
+	case s.Closed:
+		return errors.New("this cluster is still opening after a change of roles; try again in a few seconds")
+	}
+	*s = State{Version: s.Version, Epoch: s.Epoch, ForcedEpoch: s.ForcedEpoch, CopyEpoch: s.CopyEpoch}
+	return nil
+}
