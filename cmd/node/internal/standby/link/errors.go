@@ -1,0 +1,110 @@
+package link
+
+import (
+	"bytes"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"unicode"
+
+	"github.com/warrenmq/warren/internal/standby"
+)
+
+// maxErrorBytes limits how much of an error response is read.
+const maxErrorBytes = 2 << 10
+
+// class orders failures by how much they tell an operator. A call reports the highest.
+type class int
+
+const (
+	unreachable class = iota
+	unavailable
+	misconfigured
+	refused
+)
+
+// failure describes why one URL did not serve a call.
+type failure struct {
+	class    class
+	conflict bool
+	text     string
+}
+
+func (f *failure) toError(call string, urls int) error {
+	switch {
+	case f.conflict:
+		return standby.Conflict("%s", f.text)
+	case f.class == refused, f.class == misconfigured && call == standby.CallPair: // later on, the same failure may be temporary
+		return standby.Invalid("%s", f.text)
+	case urls > 1:
+		return fmt.Errorf("none of %d URLs works: %s", urls, f.text)
+	}
+	return errors.New(f.text)
+}
+
+func (a *attempt) fail(c class, format string, args ...any) *failure {
+	return &failure{class: c, text: printable(a.base + " " + fmt.Sprintf(format, args...))}
+}
+
+// explainError describes a request that got no response.
+func (a *attempt) explainError(err error) *failure {
+	if _, is := errors.AsType[tls.RecordHeaderError](err); is {
+		return a.fail(misconfigured, "does not use TLS; give the port of the TLS management listener, or an http:// URL")
+	}
+	if bad, is := errors.AsType[*tls.CertificateVerificationError](err); is {
+		return a.fail(misconfigured, "has a certificate that cannot be verified (%v); "+
+			"give follow its CA certificate, and use a host name that the certificate has", bad.Err)
+	}
+	if op, is := errors.AsType[*net.OpError](err); is && op.Op == "remote error" {
+		return a.fail(misconfigured, "refused the TLS handshake (%v); the listener must allow TLS 1.2 or later, "+
+			"and must not require a client certificate", op.Err)
+	}
+	if strings.Contains(err.Error(), "malformed HTTP") { // net/http has no type for this error
+		return a.fail(misconfigured, "does not respond with HTTP; give the management port, and use https:// if it has TLS")
+	}
+	return a.fail(unreachable, "is unreachable (%v); check the scheme, the address, the network and that the node is running", err)
+}
+
+// explainResponse describes a response that does not come from the link's handler.
+func (a *attempt) explainResponse(r *http.Response) *failure {
+	text, _ := io.ReadAll(io.LimitReader(r.Body, maxErrorBytes)) // the status alone is enough for a description
+	var problem struct{ Error, Reason string }
+	fromAPI := json.Unmarshal(text, &problem) == nil && problem.Error != "" && problem.Reason != ""
+	switch code := r.StatusCode; {
+	case code == http.StatusBadRequest && !fromAPI && bytes.Contains(text, []byte("HTTPS")):
+		return a.fail(misconfigured, "uses TLS; change the URL to https://")
+	case code >= 300 && code < 400:
+		return a.fail(misconfigured, "redirects to another address; give the final URL, with its path prefix")
+	case code == http.StatusUnauthorized && problem.Reason == "Login failed":
+		return a.fail(refused, "refused the login of user %q; check the user name and the password", a.peer.User)
+	case code == http.StatusUnauthorized && fromAPI:
+		return a.fail(refused, "refused user %q: %s", a.peer.User, problem.Reason)
+	case (code == http.StatusBadRequest || code == http.StatusConflict) && fromAPI:
+		f := a.fail(refused, "refused the request: %s", problem.Reason)
+		f.conflict = code == http.StatusConflict
+		return f
+	case code >= 500 && fromAPI:
+		return a.fail(unavailable, "cannot serve the request now: %s", problem.Reason)
+	case code >= 500:
+		return a.fail(unavailable, "responded with HTTP status %d; check that the node behind this address is running", code)
+	case code == http.StatusNotFound && fromAPI:
+		return a.fail(misconfigured, "has no standby routes; check the URL's path prefix, and that the server is Warren 0.4.0 or later")
+	}
+	return a.fail(misconfigured, "is not the HTTP API of Warren 0.4.0 or later (HTTP status %d); "+
+		"check the port and the path prefix", r.StatusCode)
+}
+
+// printable removes control characters, because a peer's text ends up in terminals and logs.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return ' '
+		}
+		return r
+	}, text)
+}

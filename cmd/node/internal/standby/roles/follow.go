@@ -1,0 +1,101 @@
+package roles
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/standby/pair"
+)
+
+const (
+	followTimeout = 45 * time.Second
+	// maxOffers limits how often Follow starts over because a client has declared a queue meanwhile.
+	maxOffers = 5
+)
+
+var errQueueDeclared = errors.New("clients keep declaring queues on this cluster; stop them, and run follow again")
+
+// Follow implements standby.Operator. It changes two clusters, so it continues if ctx ends.
+func (r *Roles) Follow(ctx context.Context, request standby.FollowRequest, caller string) (standby.Status, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), followTimeout)
+	defer cancel()
+	s, err := r.follow(ctx, &request, caller)
+	for offers := 1; errors.Is(err, errQueueDeclared) && offers < maxOffers; offers++ {
+		s, err = r.follow(ctx, &request, caller)
+	}
+	return r.describe(s, err)
+}
+
+func (r *Roles) follow(ctx context.Context, request *standby.FollowRequest, caller string) (pair.State, error) {
+	s, err := r.current(ctx)
+	if err != nil {
+		return s, err
+	}
+	o, err := r.newOffer(ctx, &s, request, caller)
+	if err != nil {
+		return s, err
+	}
+	var accepted pair.Acceptance
+	primary := pair.Peer{URLs: request.URLs, User: request.User, Password: request.Password, CACert: request.CACert}
+	if err := r.call(ctx, primary, standby.CallPair, o, &accepted); err != nil {
+		return s, err
+	}
+	accepted.Name = clip(accepted.Name)
+	s, err = r.update(ctx, func(s *pair.State) (bool, error) {
+		if _, last := r.cfg.Cluster.Queues(); o.NewCopy && last != o.Standby.Shift {
+			return false, errQueueDeclared
+		}
+		return true, s.Follow(o.Offer, accepted, request.CACert, r.cfg.Cluster.Now())
+	})
+	if err != nil {
+		return s, fmt.Errorf("the primary has accepted this standby, but this cluster could not store that; "+
+			"run follow again, or forget_standby on the primary: %w", err)
+	}
+	return s, nil
+}
+
+// newOffer checks everything that can be checked without the primary.
+func (r *Roles) newOffer(ctx context.Context, s *pair.State, request *standby.FollowRequest, caller string) (*offer, error) {
+	c := r.cfg.Cluster
+	maxLag, err := duration("max_lag_seconds", request.MaxLagSeconds)
+	if err != nil {
+		return nil, err
+	}
+	queues, last := c.Queues() // before the check for data, so that a queue declared after that check is noticed
+	o := &offer{Level: c.Level(), AllowPlaintext: request.AllowPlaintext, Offer: pair.Offer{
+		Standby: s.Report(c.ID()), Name: clip(c.Name()), HasQueues: queues > 0, MaxLag: maxLag,
+		PrimaryURLs: request.URLs, URLs: request.OwnURLs, User: request.User, Password: request.Password,
+		CACert: cmp.Or(request.OwnCACert, request.CACert),
+	}}
+	if len(o.URLs) == 0 {
+		if o.URLs = s.URLs; len(o.URLs) == 0 {
+			o.URLs = c.URLs(ctx)
+			o.URLs = o.URLs[:min(len(o.URLs), maxURLs)]
+		}
+	}
+	if o.NewCopy, err = s.CheckFollow(request.Overwrite); err != nil {
+		return nil, standby.Conflict("%w", err)
+	}
+	if o.NewCopy {
+		o.Standby.Shift, o.LocalUsers = last, s.WithLocalUsers(r.cfg.DefaultUser, caller)
+	}
+	if err := cmp.Or(checkCert("the primary", request.CACert), o.validate()); err != nil {
+		return nil, err
+	}
+	if err := level.Require("a standby", level.Fifth, o.Level); err != nil {
+		return nil, standby.Conflict("%w", err)
+	}
+	if s.Role != pair.None || request.Overwrite {
+		return o, nil
+	}
+	data, err := c.UserData(ctx)
+	if err == nil && data != "" {
+		err = standby.Conflict("this cluster is not empty: it has %s; use --overwrite to replace all its data with the primary's", data)
+	}
+	return o, err
+}

@@ -1,0 +1,127 @@
+package roles
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/standby/pair"
+)
+
+// The size limits of the calls' requests and responses. Only an offer is large, because of its CA certificate.
+const (
+	maxMessageBytes = 16 << 10
+	maxOfferBytes   = 256 << 10
+)
+
+// offer is the request of standby.CallPair. The response is a pair.Acceptance.
+type offer struct {
+	pair.Offer
+	Level          uint64 `json:"level"`
+	AllowPlaintext bool   `json:"allow_plaintext"`
+}
+
+// Serve implements standby.Link.
+func (r *Roles) Serve(ctx context.Context, name string, request io.Reader, response standby.Response) error {
+	var result any
+	var err error
+	switch handler := r.cfg.Handlers[name]; {
+	case name == standby.CallPair:
+		result, err = r.serveOffer(ctx, request)
+	case name == standby.CallExchange:
+		result, err = r.serveExchange(ctx, request)
+	case handler != nil:
+		return handler(ctx, request, response)
+	default:
+		return standby.Invalid("this release does not support the call %q; upgrade this cluster", name)
+	}
+	if err != nil {
+		return err
+	}
+	if err := json.NewEncoder(response).Encode(result); err != nil {
+		r.cfg.Logger.Debug("cannot respond to the peer cluster", "call", name, "error", err) // the peer repeats its call
+	}
+	return nil
+}
+
+// serveExchange always passes a read barrier, so that a node without a majority does not deny its cluster's promotion.
+func (r *Roles) serveExchange(ctx context.Context, request io.Reader) (response exchange, err error) {
+	var e exchange
+	if err := decode(request, maxMessageBytes, &e); err != nil {
+		return response, err
+	}
+	s, err := r.reconcile(context.WithoutCancel(ctx), e.Report)
+	if err != nil {
+		return response, err
+	}
+	response.Report = s.Report(r.cfg.Cluster.ID())
+	if e.CallBack {
+		if _, err := r.ask(ctx, s, false); err != nil {
+			response.CallBackError = err.Error()
+		}
+	}
+	return response, nil
+}
+
+func (r *Roles) serveOffer(ctx context.Context, request io.Reader) (a pair.Acceptance, err error) {
+	var o offer
+	if err := decode(request, maxOfferBytes, &o); err != nil {
+		return a, err
+	}
+	if err := o.validate(); err != nil {
+		return a, err
+	}
+	c := r.cfg.Cluster
+	s, err := r.update(ctx, func(s *pair.State) (bool, error) {
+		if err := level.Require("a primary with a standby", level.Fifth, c.Level()); err != nil {
+			return false, err
+		}
+		switch {
+		case o.Standby.ClusterID == c.ID():
+			return false, errors.New("a cluster cannot follow itself; give the URL of the other cluster")
+		case o.Level < c.Level():
+			return false, fmt.Errorf("the standby is at cluster level %d, below the primary's level %d; upgrade the standby first",
+				o.Level, c.Level())
+		}
+		queues, _ := c.Queues()
+		return true, s.Accept(o.Offer, rand.Text(), queues > 0, c.Now())
+	})
+	if err != nil {
+		return a, err
+	}
+	r.cfg.Logger.Info("standby accepted", "peer", o.Name, "urls", o.URLs, "user", o.User, "new_copy", o.NewCopy)
+	return pair.Acceptance{Primary: s.Report(c.ID()), Name: clip(c.Name())}, nil
+}
+
+// call sends a request to the peer, and decodes the response.
+func (r *Roles) call(ctx context.Context, peer pair.Peer, name string, request, response any) error {
+	encoded, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	body, err := r.cfg.Caller.Call(ctx, peer, name, encoded)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	return decode(body, maxMessageBytes, response)
+}
+
+// decode reads an untrusted message. Its errors do not quote the message, which may contain a password.
+func decode(from io.Reader, limit int, message any) error {
+	data, err := io.ReadAll(io.LimitReader(from, int64(limit)+1))
+	switch {
+	case err != nil:
+		return fmt.Errorf("cannot read the other cluster's message: %w", err)
+	case len(data) > limit:
+		return standby.Invalid("the other cluster's message exceeds %d bytes; check that both clusters run the same release", limit)
+	case json.Unmarshal(data, message) != nil:
+		return standby.Invalid("the other cluster's message is malformed; check that both clusters run the same release")
+	}
+	return nil
+}
