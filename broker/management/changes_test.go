@@ -27,6 +27,8 @@ type change struct {
 
 // exampleBodies holds valid request bodies by route prefix.
 var exampleBodies = map[string]string{
+	"PUT /api/standby":                                            `{"urls":["https://east:15671"],"user":"u","password":"p"}`,
+	"POST /api/standby/promote":                                   `{"force":true}`,
 	"PUT /api/cluster-name":                                       `{"name":"c"}`,
 	"PUT /api/vhosts/{vhost}":                                     `{"description":"d","tags":"x"}`,
 	"PUT /api/users/{user}":                                       `{"password_hash":"","tags":"monitoring"}`,
@@ -172,7 +174,7 @@ func TestMutatingRoutesMatchGoldenResponses(t *testing.T) {
 	}
 	now := make(map[string][]change)
 	for _, r := range newWorld(t).server.gate.Endpoints() {
-		if r.Method == http.MethodGet || slices.Contains(unrecorded, r.Pattern) {
+		if r.Method == http.MethodGet || r.Tag == api.Standby || slices.Contains(unrecorded, r.Pattern) {
 			continue
 		}
 		name := r.Method + " " + r.Pattern

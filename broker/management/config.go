@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
 	"github.com/warrenmq/warren/internal/removal"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 // Definitions holds the cluster's virtual hosts, exchanges, queues and bindings. It is shared with broker/core.
@@ -150,6 +151,10 @@ type Config struct {
 	AwaitDeletions func(context.Context)
 	// Workers returns the supervisor of shovels and federation links, or nil while the node starts. It is optional.
 	Workers func() *worker.Supervisor
+
+	// StandbyOperator and StandbyLink serve the routes of the warm standby. They are optional.
+	StandbyOperator standby.Operator
+	StandbyLink     standby.Link
 
 	Authenticator Authenticator
 	// Penalty delays the response to a failed login. It is optional.

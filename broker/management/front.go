@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/gzipped"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 // Front configures how the HTTP API is exposed on a network listener.
@@ -74,6 +75,10 @@ func (s *Server) Handler(f Front) http.Handler {
 		s.addCORSHeaders(h, r, &f)
 		if err := ours.Check(r); err != nil && !(slices.Contains(f.Origins, "*") && needsPreflight(r)) {
 			api.WriteError(w, api.NewError(http.StatusForbidden, "forbidden", err.Error()))
+			return
+		}
+		if strings.HasPrefix(path, standby.LinkPath) { // the link compresses its own data
+			s.ServeHTTP(w, r)
 			return
 		}
 		compressed.ServeHTTP(w, r)

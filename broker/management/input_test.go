@@ -16,6 +16,9 @@ func TestEveryRouteRefusesAmbiguousInput(t *testing.T) {
 	w := newWorld(t)
 	variable := regexp.MustCompile(`\{\w+\}`)
 	for _, r := range w.server.gate.Endpoints() {
+		if r.Tag == api.Standby { // refuses the control socket
+			continue
+		}
 		request := r.Method + " " + variable.ReplaceAllString(r.Pattern, "x")
 		refused := func(suffix, reason string) { w.steps([]step{{request + suffix, 400, reason}}) }
 		refused("?name=a&name=b", "more than once")

@@ -39,6 +39,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/sse"
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 // Server serves HTTP requests under /api.
@@ -96,9 +97,10 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// ServeHTTP handles a request within Config.Timeout. Event streams, backups and restores have no time limit.
+// ServeHTTP handles a request within Config.Timeout. Event streams, backups, restores and the standby link have no time limit.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path == sse.Path || strings.TrimSuffix(r.URL.Path, "/") == backupPath || r.URL.Path == transfer.RestoreMessagesPath {
+	if r.URL.Path == sse.Path || strings.TrimSuffix(r.URL.Path, "/") == backupPath || r.URL.Path == transfer.RestoreMessagesPath ||
+		strings.HasPrefix(r.URL.Path, standby.LinkPath) {
 		s.gate.ServeHTTP(w, r)
 		return
 	}

@@ -77,6 +77,8 @@ func requiredTag(route string, r api.Tag) string {
 		return "monitoring"
 	case api.Administrator:
 		return "administrator"
+	case api.Standby:
+		return "standby"
 	case api.Owner:
 		if strings.HasPrefix(route, http.MethodDelete) {
 			return "administrator, or management for your own user"

@@ -5,6 +5,7 @@ import (
 	"path"
 	"reflect"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -20,6 +21,9 @@ type schemas object
 func (s schemas) of(t reflect.Type) object {
 	if t == reflect.TypeFor[statsMap]() {
 		return object{"type": "object", "additionalProperties": s.figure()}
+	}
+	if t == reflect.TypeFor[time.Time]() {
+		return object{"type": "string", "format": "date-time"}
 	}
 	switch t.Kind() {
 	case reflect.Bool:
@@ -93,7 +97,9 @@ func (s schemas) keep(name string, schema object) object {
 }
 
 // schemaPrefixes maps a package to the prefix of its schema names. These packages have type names that others use too, such as Report.
-var schemaPrefixes = map[string]string{"doctor": "Doctor", "explain": "Explain", "find": "Find", "removal": "Removal", "streams": "Stream"}
+var schemaPrefixes = map[string]string{
+	"doctor": "Doctor", "explain": "Explain", "find": "Find", "removal": "Removal", "standby": "Standby", "streams": "Stream",
+}
 
 // schemaName returns the schema name of a type, such as Queue for queueJSON.
 func schemaName(t reflect.Type) string {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -13,6 +14,9 @@ func TestEveryRouteRefusesNamesThatAreNotUTF8(t *testing.T) {
 	w := newWorld(t)
 	variable := regexp.MustCompile(`\{\w+\}`)
 	for _, r := range w.server.gate.Endpoints() {
+		if r.Tag == api.Standby { // refuses the control socket
+			continue
+		}
 		valid := func(pattern string) string {
 			return variable.ReplaceAllString(strings.Replace(pattern, "{vhost}", "%2F", 1), "x")
 		}

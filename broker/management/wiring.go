@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/mqtt"
 	"github.com/warrenmq/warren/broker/management/internal/parameters"
 	"github.com/warrenmq/warren/broker/management/internal/sse"
+	"github.com/warrenmq/warren/broker/management/internal/standbyapi"
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
@@ -102,6 +103,8 @@ func (s *Server) wire() error {
 			nodeTags: cfg.NodeTags, version: cfg.Version, rabbitMQVersion: cfg.RabbitMQVersion,
 			clients: clients, globals: globals, queues: s.queues, nodeAPI: s.nodeAPI,
 		}).routes(),
+		(&standbyapi.Commands{Operator: cfg.StandbyOperator, Audit: s.audit}).Routes(),
+		standbyapi.LinkRoutes(cfg.StandbyLink),
 		s.stuck.routes(),
 		s.login.routes(),
 		(&documentAPI{version: cfg.Version, gate: s.gate}).routes(),

@@ -91,6 +91,7 @@ type builder struct {
 	eventExchange *outboxes.EventExchange
 	frontEnds     frontEnds
 	links         links.Links
+	standby       standbyRoles
 }
 
 // assemble creates the components without starting them.

@@ -148,6 +148,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Engines: b.cluster.Engines.All, Restarted: b.cluster.Self.Epoch > 1, Streams: b.streamManagement(),
 		Retirements: operator.Retirements{Meta: b.cluster.Meta, Self: b.retirement},
 		Capture:     capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
+		StandbyOperator: b.standby.operator, StandbyLink: b.standby.link,
 		Passwords: c.Auth.Passwords, Settings: managementSettings(c.Settings), DefaultQueueType: c.First.QueueType, ReviseQueues: c.ReviseQueues,
 		ClusterTags: m.ClusterTags, NodeTags: m.NodeTags, MaxBodyBytes: m.MaxBodyBytes, SessionTimeout: m.SessionTimeout,
 		Version: c.Version, RabbitMQVersion: c.ProductVersion, ClusterName: c.ClusterName, Logger: b.cfg.Logger,

@@ -68,6 +68,9 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 			p.start("seeds", seeds.Run)
 		}
 	}
+	if b.startStandby(ctx, p); ctx.Err() != nil {
+		return nil
+	}
 	prepare := b.importDefinitions
 	if inMaintenance {
 		prepare = b.drainer.StayInMaintenance

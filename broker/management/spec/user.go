@@ -168,7 +168,7 @@ func (f Object) Patterns(keys ...string) ([]string, error) {
 }
 
 // knownTags lists the user tags that have an effect.
-var knownTags = []string{"administrator", "monitoring", "policymaker", "management", "impersonator", "protected"}
+var knownTags = []string{"administrator", "monitoring", "policymaker", "management", "impersonator", "protected", "standby"}
 
 // TagWarnings describes the probable mistakes in a user's tags. Other unknown tags cause no warning, because operators use them as labels.
 func TagWarnings(tags []string) (warnings []string) {

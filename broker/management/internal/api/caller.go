@@ -144,6 +144,11 @@ const realm = `Basic realm="RabbitMQ Management"`
 
 // Authenticate returns a request's caller. It fails unless one of the caller's user tags grants API access. It may set response headers.
 func (s *Gate) Authenticate(w http.ResponseWriter, r *http.Request) (*Caller, error) {
+	return s.authenticateFor(Management, w, r)
+}
+
+// authenticateFor is like Authenticate, but leaves the check of the user's tags to the route if that needs Standby.
+func (s *Gate) authenticateFor(tag Tag, w http.ResponseWriter, r *http.Request) (*Caller, error) {
 	if _, _, given := credentials(r); !given {
 		w.Header().Set("WWW-Authenticate", realm)
 		return nil, &Error{Status: http.StatusUnauthorized}
@@ -159,7 +164,7 @@ func (s *Gate) Authenticate(w http.ResponseWriter, r *http.Request) (*Caller, er
 		s.RefuseLogin(w, r, err)
 		w.Header().Set("WWW-Authenticate", realm)
 		return nil, NewError(http.StatusUnauthorized, "not_authorized", "Login failed")
-	case !c.CanManage():
+	case tag != Standby && !c.CanManage():
 		return nil, Refuse(c, "Not management user")
 	}
 	return c, nil

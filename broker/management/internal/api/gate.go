@@ -116,7 +116,7 @@ func (s *Gate) serveAdmitted(e *Endpoint, w http.ResponseWriter, r *http.Request
 
 // handle checks the objects in the path, and runs the handler.
 func (s *Gate) handle(e *Endpoint, w http.ResponseWriter, r *http.Request, p Params) error {
-	if s.AwaitDeletions != nil && e.Tag > LoggingIn {
+	if s.AwaitDeletions != nil && e.Tag > LoggingIn && e.Tag != Standby {
 		s.AwaitDeletions(r.Context())
 	}
 	if e.MustExist && !s.Defs.Exists(p, s.FindUser) {
@@ -154,7 +154,7 @@ func (s *Gate) admit(x *Route, w http.ResponseWriter, r *http.Request, p Params)
 	login := x.Tag > LoggingIn && !c.Operator && !c.Watching
 	if login {
 		var err error
-		if c, err = s.Authenticate(w, r); err != nil {
+		if c, err = s.authenticateFor(x.Tag, w, r); err != nil {
 			s.CountAttempt(r, false)
 			return nil, err
 		}

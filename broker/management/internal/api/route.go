@@ -5,7 +5,10 @@ package api
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 const get, put, post, del = http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete
@@ -47,7 +50,7 @@ type Endpoint struct {
 // Tag is the user tag that a route requires. The zero value is invalid.
 type Tag int
 
-// The values of Route.Tag. An administrator passes every check.
+// The values of Route.Tag. An administrator passes every check except Standby.
 const (
 	Anyone     Tag = iota + 1 // including unauthenticated clients
 	LoggingIn                 // the credentials are in the body, and the handler checks them
@@ -56,6 +59,7 @@ const (
 	Owner // the user named in the path; other users need "monitoring" to read and "administrator" to delete
 	Monitoring
 	Administrator
+	Standby // the peer cluster of a warm standby; this user tag grants nothing else
 )
 
 // vhostCheck specifies how to check the caller's access to the virtual host in the URL path. Routes with {vhost} in their pattern must set
@@ -92,6 +96,9 @@ func (x *Route) refusal(defs Catalog, c *Caller, method string, p Params) string
 	exempt := x.VHost == AnyVHost || x.VHost == VHostOrEmpty || (x.VHost == VHostOrMonitor && c.CanMonitor())
 	denied := named && !exempt && defs.HasVHost(vhost) && !c.CanAccess(vhost)
 	switch {
+	case x.Tag == Standby && !slices.Contains(c.Tags, standby.Tag):
+		return `the standby link needs a user with the tag "standby"; create one on the primary with ` +
+			`"warrenctl add_user NAME" and "warrenctl set_user_tags NAME standby", and give it to follow`
 	case x.Tag == Administrator && !c.IsAdministrator():
 		return "Not administrator user"
 	case x.Tag == Monitoring && !c.CanMonitor():

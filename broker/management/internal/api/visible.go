@@ -117,6 +117,7 @@ func changesDefinitions(method, pattern string) bool {
 		!slices.ContainsFunc([]string{
 			"/api/warren/nodes/{node}/", "/api/warren/queues/", "/api/warren/exchanges/", "/api/warren/authenticate",
 			"/api/connections/", "/api/stream/connections/", "/api/warren/streams/", "/api/reset", "/api/auth/", "/api/login",
+			"/api/standby/link/", // the link passes its own barriers
 		}, begins) &&
 		!slices.ContainsFunc([]string{"/publish", "/get", "/contents", "/actions", "/leader", "/start/{node}"}, ends)
 }
