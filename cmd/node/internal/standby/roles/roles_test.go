@@ -80,6 +80,7 @@ func TestFollowSurvivesItsRequestAndANewQueue(t *testing.T) {
 func TestAnIdlePairWritesNothingAndOnlyTheStandbyCalls(t *testing.T) {
 	withSites(t, func(t *testing.T, a, b *site) {
 		b.mustFollow(t, b.request())
+		time.Sleep(exchangeInterval / 2) // count between two calls
 		versions, toA, toB := a.Get().Version+b.Get().Version, a.calls.Load(), b.calls.Load()
 		time.Sleep(time.Minute)
 		if n := a.calls.Load() - toA; a.Get().Version+b.Get().Version != versions || n != 60 || b.calls.Load() != toB {
