@@ -55,6 +55,8 @@ type Definitions struct {
 	logger *slog.Logger
 	unused *unused
 
+	postponed sync.Map // has the IDs of the auto-delete queues whose deletion a closed cluster has postponed
+
 	mu     sync.Mutex
 	queues map[uint64]int // number of replicated queues in each group
 	groups map[queue.ID]uint64
@@ -382,15 +384,6 @@ func (d *Definitions) Delete(ctx context.Context, q topology.Queue, ifUnused, if
 	return ready, err
 }
 
-// checkOpen refuses the deletion of a replicated queue in a closed cluster. The meta group would refuse it too, but only after the queue
-// has been sealed.
-func (d *Definitions) checkOpen(q *topology.Queue) (err error) {
-	if q.Group != TransientGroup {
-		d.View(func(t *topology.Topology) { err = t.Closed() })
-	}
-	return err
-}
-
 // Counts returns a queue's message and consumer counts. If a defined queue is missing from its group, Counts creates the queue.
 func (d *Definitions) Counts(ctx context.Context, id queue.ID) (leader.Counts, error) {
 	c, err := d.cfg.Edge.Counts(ctx, id)
@@ -424,12 +417,16 @@ func (d *Definitions) deleteUnused(ctx context.Context, id queue.ID, expired boo
 	var q *topology.Queue
 	d.View(func(t *topology.Topology) { q = t.QueueByID(id) })
 	switch {
-	case q == nil, d.checkOpen(q) != nil:
+	case q == nil:
+		d.postponed.Delete(id)
 	case expired:
 		if err := d.deleteExpired(ctx, q); err != nil {
 			d.logger.Debug("expired queue not deleted; its leader will report it again", "queue", id, "error", err)
 		}
 	case q.AutoDelete:
+		if due, err := d.autoDeleteDue(ctx, q); !due {
+			return err
+		}
 		if _, err := d.Delete(ctx, *q, true, false, q.Owner); !errors.Is(err, topology.ErrPreconditionFailed) {
 			return err
 		}
@@ -439,7 +436,7 @@ func (d *Definitions) deleteUnused(ctx context.Context, id queue.ID, expired boo
 
 // deleteExpired deletes q if the leader confirms that q is still expired.
 func (d *Definitions) deleteExpired(ctx context.Context, q *topology.Queue) error {
-	if !settingsOf(d.cfg.Meta, q).Expires.Set {
+	if d.checkOpen(q) != nil || !settingsOf(d.cfg.Meta, q).Expires.Set {
 		return nil
 	}
 	switch err := d.cfg.Edge.SealExpired(ctx, q.ID); {

@@ -356,7 +356,8 @@ func TestRecreatedQueueIsKeptAsideUntilRemoved(t *testing.T) {
 	primary, standby := newSite(), newSite()
 	must(t, primary.apply(durable("orders"), durable("old")))
 	standby.copy(t, primary, 0, true)
-	must(t, primary.apply(topology.DeleteQueue{VHost: "/", Name: "orders"}, topology.DeleteQueue{VHost: "/", Name: "old"}, durable("orders")))
+	must(t, primary.apply(topology.DeleteQueue{VHost: "/", Name: "orders"}, topology.DeleteQueue{VHost: "/", Name: "old"}))
+	must(t, primary.apply(durable("orders")))
 	names := func() (list []string) {
 		for _, q := range standby.defs.Queues("/") {
 			list = append(list, fmt.Sprint(q.Name, "=", q.ID))
