@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -58,6 +59,7 @@ type Client struct {
 
 	request    *Request // nil for a connection
 	turnedAway bool     // Login or Open has failed
+	closed     *Error   // set if Login found the cluster closed
 
 	// Used only by the client's goroutine.
 	identity      *auth.Identity
@@ -136,6 +138,9 @@ func (c *Client) Logger() *slog.Logger {
 // Login checks the client's credentials. If they are rejected, the error matches auth.ErrRefused, and the front end
 // waits for Config.LoginPenalty before closing the connection.
 func (c *Client) Login(ctx context.Context, a auth.Attempt) error {
+	if c.skipLogin() {
+		return nil
+	}
 	id, err := c.cfg.Authenticator.Login(ctx, a)
 	if c.turnedAway = err != nil; err == nil {
 		c.SetIdentity(id)
@@ -156,6 +161,10 @@ func (c *Client) Identity() *auth.Identity { return c.identity }
 
 // Open admits the client to a virtual host after checking the user's access and the connection limits. Call it at most once.
 func (c *Client) Open(ctx context.Context, vhost string) error {
+	if closed := cmp.Or(c.closed, c.b.closedError()); closed != nil {
+		c.turnedAway = true
+		return closed
+	}
 	err := c.open(ctx, vhost)
 	if err != nil {
 		c.turnedAway = true
@@ -201,6 +210,9 @@ func (c *Client) Start(ctx context.Context) context.Context {
 		c.b.mu.Lock()
 		c.b.clients[c.Info.Name] = c
 		c.b.mu.Unlock()
+		if closed := c.b.closedError(); closed != nil { // the cluster has closed since Open
+			c.Disconnect(closed)
+		}
 	}
 	if c.reportsEvents() {
 		c.cfg.Events.ConnectionOpened(c.withProperties())

@@ -59,6 +59,9 @@ type Config struct {
 	Replicas func(*topology.Queue) (leader string, replicas []string)
 	// ClusterID returns the cluster ID, which helps shovels identify a stream. If ClusterID is nil, Subscriber.Origin stays empty.
 	ClusterID func() string
+	// Closed returns the reason why the cluster admits no clients, such as being a standby, or "". It may be nil. See
+	// Broker.DisconnectIfClosed.
+	Closed func() string
 
 	Node string // this node's name in error texts and in the header x-routed-by; default "warren"
 

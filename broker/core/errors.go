@@ -37,6 +37,7 @@ type Error struct {
 	TxAborted bool
 
 	commitFailed bool // a commit failed, whether or not it took effect
+	closed       bool // see IsClosed
 }
 
 func (e *Error) Error() string {

@@ -67,7 +67,7 @@ func assess(names []string, h Health, plans []GroupPlan, unused map[uint64]bool,
 	for i := range views {
 		names = append(names, views[i].Node)
 	}
-	f := health.Facts{Meta: metaFacts(h, views)}
+	f := health.Facts{Meta: metaFacts(h, views), Pair: h.Pair}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		f.Nodes = append(f.Nodes, factsOfNode(name, views))
 	}

@@ -149,6 +149,9 @@ type Config struct {
 	// AwaitDeletions runs before each request. It waits until the definitions omit the temporary queues that clients have deleted. It is
 	// optional.
 	AwaitDeletions func(context.Context)
+	// Closed returns the reason why the cluster refuses changes, such as being a standby, or "". The listed users may still be changed.
+	// It is optional.
+	Closed func() (reason string, localUsers []string)
 	// Workers returns the supervisor of shovels and federation links, or nil while the node starts. It is optional.
 	Workers func() *worker.Supervisor
 

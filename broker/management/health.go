@@ -78,6 +78,7 @@ type Health struct {
 
 	MetadataReplaced []string      // names of the meta group's voters that MetadataNodes omits
 	Report           health.Report // the node's facts for the health model
+	Pair             health.Pair   // the cluster's standby or primary; InService does not depend on it
 }
 
 func healthy(w http.ResponseWriter) error { return api.Reply(w, map[string]any{"status": "ok"}) }
@@ -112,8 +113,18 @@ func refusalFields(r *health.Report) map[string]any {
 }
 
 func (s *healthAPI) inService(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
-	if h := s.health(); !h.InService {
+	h := s.health()
+	if !h.InService {
 		return unhealthy("this rabbit node is not currently available to serve", refusalFields(&h.Report))
+	}
+	return healthyIfOpen(w, &h)
+}
+
+// healthyIfOpen is the last step of the checks for load balancers. It must be the last, because warrenctl await_startup takes its failure
+// to mean that the node itself is ready.
+func healthyIfOpen(w http.ResponseWriter, h *Health) error {
+	if h.Pair.Refusal != "" {
+		return unhealthy(h.Pair.Refusal, map[string]any{"cause": health.ClusterClosed})
 	}
 	return healthy(w)
 }
@@ -139,7 +150,7 @@ func (s *healthAPI) readyToServe(w http.ResponseWriter, _ *http.Request, _ api.P
 	case h.Report.Unready().Cause != "":
 		return unhealthy(h.Report.Unready().Text, map[string]any{"cause": h.Report.Unready().Cause})
 	default:
-		return healthy(w)
+		return healthyIfOpen(w, &h)
 	}
 }
 
@@ -344,6 +355,9 @@ func (n *Node) alarms() (list []alarm) {
 	}
 	if n.DiskFreeAlarm {
 		list = append(list, alarm{n.Name, "disk space"})
+	}
+	if n.StandbyLagAlarm {
+		list = append(list, alarm{n.Name, "standby lag"})
 	}
 	return list
 }

@@ -111,6 +111,8 @@ type Node struct {
 	Connections    int        `json:"connections"`
 	Listeners      []Listener `json:"listeners"`
 
+	StandbyLagAlarm bool `json:"standby_lag_alarm,omitempty"` // max-lag blocks publishers
+
 	SocketsTotal   uint64    `json:"sockets_total"`
 	MemStrategy    string    `json:"mem_calculation_strategy"`
 	NetTicktime    int       `json:"net_ticktime"` // seconds

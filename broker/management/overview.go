@@ -28,6 +28,7 @@ type overviewAPI struct {
 	globals                *parameters.Globals
 	queues                 *queueAPI
 	nodeAPI                *nodeAPI
+	health                 func() Health
 }
 
 func (s *overviewAPI) routes() []api.Route {
@@ -63,6 +64,8 @@ type overviewJSON struct {
 	RequireExtension  bool              `json:"require_definition_json_extension"`
 	Node              string            `json:"node"`
 	ObjectTotals      objectTotals      `json:"object_totals"`
+	StandbyRole       string            `json:"standby_role,omitempty"`  // only in a paired cluster
+	ClosedReason      string            `json:"closed_reason,omitempty"` // why the cluster refuses clients and changes
 	*activityJSON
 	*nodeListenersJSON
 }
@@ -125,13 +128,14 @@ func (s *overviewAPI) overview(w http.ResponseWriter, r *http.Request, _ api.Par
 	}
 	global, basic := s.observer.Retention()
 	ctx, query, caller := r.Context(), r.URL.Query(), api.CallerOf(r.Context())
+	pair := s.health().Pair
 	o := overviewJSON{
 		ManagementVersion: s.rabbitMQVersion, RatesMode: "basic", ProductVersion: s.version, ProductName: "Warren",
 		Retention:     retentionJSON{ages(global), ages(basic), []int64{}},
 		ExchangeTypes: exchangeTypes(), RabbitMQVersion: s.rabbitMQVersion, ClusterName: s.globals.ClusterName(),
 		ClusterTags: s.globals.ClusterTags(), NodeTags: s.nodeTags,
 		ErlangVersion: "n/a", ErlangFullVersion: "n/a", CryptoLibVersion: "Go crypto", SupportStatus: "supported", DefaultQueueType: s.defaultQueueType,
-		OperatorUpdates: !s.operatorPoliciesClosed, Node: s.nodes.Self(),
+		OperatorUpdates: !s.operatorPoliciesClosed, Node: s.nodes.Self(), StandbyRole: pair.Role, ClosedReason: pair.Refusal,
 		DisableStats: query.Get("disable_stats") == "true", EnableQueueTotals: query.Get("enable_queue_totals") == "true",
 	}
 	visible := s.defs.VHosts(caller.CanSeeVHost)

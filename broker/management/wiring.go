@@ -101,7 +101,7 @@ func (s *Server) wire() error {
 			defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer,
 			operatorPoliciesClosed: cfg.Restrictions.OperatorPolicies, defaultQueueType: cfg.DefaultQueueType,
 			nodeTags: cfg.NodeTags, version: cfg.Version, rabbitMQVersion: cfg.RabbitMQVersion,
-			clients: clients, globals: globals, queues: s.queues, nodeAPI: s.nodeAPI,
+			clients: clients, globals: globals, queues: s.queues, nodeAPI: s.nodeAPI, health: cfg.Health,
 		}).routes(),
 		(&standbyapi.Commands{Operator: cfg.StandbyOperator, Audit: s.audit}).Routes(),
 		standbyapi.LinkRoutes(cfg.StandbyLink),
@@ -117,7 +117,7 @@ func newGate(cfg *Config, defs api.Catalog) *api.Gate {
 		LoginPassword: cfg.Authenticator.LoginPassword, Penalty: cfg.Penalty,
 		TokensOnly: cfg.Restrictions.Passwords, Counters: cfg.Attempts, FindUser: cfg.Access.User,
 		ResolveNode: func(name string) string { return resolveNode(cfg.Nodes.Names(), name) },
-		Logger:      cfg.Logger,
+		Logger:      cfg.Logger, Closed: cfg.Closed,
 	}
 	counts := new(stats.Admission)
 	if cfg.Core.Stats != nil {

@@ -32,6 +32,7 @@ type fixture struct {
 	delay      time.Duration // the workers' ReconnectDelay
 	leftovers  string
 	noLease    atomic.Bool
+	closed     atomic.Pointer[string]
 	calls      atomic.Int64 // number of calls to Specs and Current
 	batches    atomic.Int64
 
@@ -55,8 +56,9 @@ func withSupervisor(t *testing.T, test func(t *testing.T, f *fixture)) {
 			<-ctx.Done()
 			return nil
 		}
+		f.closed.Store(new(""))
 		f.supervisor = New(Config{Self: self, Store: fakeStore{f}, Definitions: f, Providers: map[Kind]Provider{Shovel: f},
-			NodeName: strings.ToUpper, Events: f, Logger: slog.New(slog.DiscardHandler)})
+			NodeName: strings.ToUpper, Events: f, Closed: func() string { return *f.closed.Load() }, Logger: slog.New(slog.DiscardHandler)})
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- f.supervisor.Run(ctx) }()

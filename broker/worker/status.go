@@ -112,9 +112,12 @@ func (s *Supervisor) Statuses(match func(Key) bool, collect func() []Report) []S
 			records[i], _ = state.Record(key)
 		}
 	})
-	list := make([]Status, len(keys))
+	list, closed := make([]Status, len(keys)), s.cfg.Closed()
 	for i, key := range keys {
 		list[i] = s.status(workers[key], &records[i], reports)
+		if closed != "" && list[i].State != Paused {
+			list[i].State, list[i].Reason = Paused, closed
+		}
 	}
 	return list
 }

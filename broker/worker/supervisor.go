@@ -26,7 +26,7 @@ const (
 	shutdownWait = 3 * time.Second
 )
 
-// Config holds the dependencies of a Supervisor. All are required.
+// Config holds the dependencies of a Supervisor. All but Closed are required.
 type Config struct {
 	Self        workerstate.Process
 	Store       Store
@@ -35,6 +35,8 @@ type Config struct {
 	NodeName    func(serverID string) string
 	Events      events.Publisher
 	Logger      *slog.Logger
+	// Closed returns the reason why the cluster runs no workers, such as being a standby, or "". Call Recheck when the result changes.
+	Closed func() string
 }
 
 // Supervisor runs the workers that are assigned to this node.
@@ -56,6 +58,9 @@ type Supervisor struct {
 
 // New returns a supervisor that watches the definitions. No worker starts until Run is called.
 func New(cfg Config) *Supervisor {
+	if cfg.Closed == nil {
+		cfg.Closed = func() string { return "" }
+	}
 	s := &Supervisor{
 		cfg:       cfg,
 		catalog:   catalog{definitions: cfg.Definitions, providers: cfg.Providers},
@@ -72,6 +77,9 @@ func New(cfg Config) *Supervisor {
 	cfg.Store.Watch(func() { wait.Signal(s.wake) })
 	return s
 }
+
+// Recheck makes the supervisor call Config.Closed again. It does not block.
+func (s *Supervisor) Recheck() { wait.Signal(s.wake) }
 
 // Run supervises the workers until ctx ends, and then stops them.
 func (s *Supervisor) Run(ctx context.Context) error {
@@ -151,20 +159,24 @@ func (s *Supervisor) reconcile() (active bool) {
 		s.planned = wanted
 		s.cfg.Store.Replan()
 	}
+	closed := s.cfg.Closed() != "" // read after the definitions, so that a copied deletion cannot trigger a cleanup upstream
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, slot := range s.slots {
 		r, d := records[key], workers[key]
-		if cause := s.stopCause(slot, &r, d, owned); cause != nil {
+		if cause := s.stopCause(slot, &r, d, owned, closed); cause != nil {
 			slot.stop(cause)
 		}
-		if slot.idle() && (d == nil || r.Owner.Process != s.cfg.Self) {
+		if slot.idle() && (closed || d == nil || r.Owner.Process != s.cfg.Self) {
 			delete(s.slots, key)
 			if d == nil {
 				slot.removed()
 			}
 		}
+	}
+	if closed {
+		return false
 	}
 	for key, r := range records {
 		s.release(&r)
@@ -191,13 +203,15 @@ func (s *Supervisor) ownRecords() map[Key]workerstate.Record {
 
 // stopCause returns the reason to stop a slot's worker, or nil if the worker may continue. If the worker's stored record no longer lists
 // this process, the caller passes a zero r.
-func (s *Supervisor) stopCause(slot *slot, r *workerstate.Record, d *defined, owned bool) error {
+func (s *Supervisor) stopCause(slot *slot, r *workerstate.Record, d *defined, owned, closed bool) error {
 	run := slot.run
 	switch {
 	case run == nil:
 		return nil
 	case r.Key == Key{} && d != nil:
 		return ErrFenced // the worker still exists but its record no longer lists this process, so it may be running elsewhere
+	case closed:
+		return errClosed
 	case d == nil:
 		return ErrDeleted
 	case d.Pause != topology.NotPaused:

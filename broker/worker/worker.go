@@ -52,6 +52,14 @@ var (
 	ErrShutdown  = errors.New("this node is shutting down")
 )
 
+// errClosed stops a worker when the cluster closes. As in a shutdown, the worker must stop at once, and may save a last checkpoint.
+var errClosed error = closedError{}
+
+type closedError struct{}
+
+func (closedError) Error() string { return "the cluster admits no clients" }
+func (closedError) Unwrap() error { return ErrShutdown }
+
 // ErrFinished means that a worker has completed its job. The supervisor then deletes the worker's runtime parameter.
 var ErrFinished = errors.New("finished")
 

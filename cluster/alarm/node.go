@@ -62,6 +62,9 @@ type Config struct {
 	// MemoryTarget is an optional callback that receives the memory use for the garbage collector to stay below: the watermark plus an
 	// allowance for InFlight. It is called after each change, and must not call Alarms.
 	MemoryTarget func(bytes uint64)
+	// ClusterAlarm is an optional callback that returns a reason to block all publishers, or "". Every node computes it by itself, so it is
+	// not sent to the peers.
+	ClusterAlarm func() string
 	Logger       *slog.Logger
 }
 
@@ -85,6 +88,8 @@ type Alarms struct {
 	status Status
 	failed map[string]string // the error for each resource that could not be measured
 	others map[string]report
+
+	clusterAlarm string // the latest result of Config.ClusterAlarm
 }
 
 // report is the alarms that another node last reported.
@@ -96,6 +101,7 @@ type report struct {
 // alarmedNodes holds the alarms of each node that has any. Nodes without an alarm have no entry.
 type alarmedNodes struct {
 	nodes   map[string]Kind
+	cluster string        // the reason that blocks all publishers, if any
 	changed chan struct{} // closed when this set is replaced, which happens within a second
 }
 
@@ -122,6 +128,9 @@ func New(cfg Config) (*Alarms, error) {
 	if cfg.DiskShortage == nil {
 		cfg.DiskShortage = func() string { return "" }
 	}
+	if cfg.ClusterAlarm == nil {
+		cfg.ClusterAlarm = func() string { return "" }
+	}
 	if cfg.InFlight == nil {
 		cfg.InFlight = func() uint64 { return 0 }
 	}
@@ -141,6 +150,7 @@ func New(cfg Config) (*Alarms, error) {
 // Run measures until ctx ends.
 func (a *Alarms) Run(ctx context.Context) error {
 	for {
+		a.setClusterAlarm(a.cfg.ClusterAlarm())
 		a.poll()
 		if !a.awaitPoll(ctx, tick.Next(measureEvery)) {
 			return nil
@@ -226,6 +236,20 @@ func (a *Alarms) poll() {
 	}
 }
 
+// setClusterAlarm records the reason to block all publishers. It takes effect with the next poll.
+func (a *Alarms) setClusterAlarm(reason string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case reason == a.clusterAlarm:
+	case reason != "":
+		a.cfg.Logger.Warn("cluster alarm set; blocking all publishers", "reason", reason)
+	default:
+		a.cfg.Logger.Warn("cluster alarm cleared", "reason", a.clusterAlarm)
+	}
+	a.clusterAlarm = reason
+}
+
 // announce logs a change of alarms and notifies the other nodes.
 func (a *Alarms) announce(s Status, before Kind, shortage string) {
 	for _, k := range []Kind{Memory, Disk} {
@@ -273,8 +297,8 @@ func (a *Alarms) publish(renew bool) {
 		return
 	}
 	var now *alarmedNodes
-	if len(nodes) > 0 {
-		now = &alarmedNodes{nodes: nodes, changed: make(chan struct{})}
+	if len(nodes) > 0 || a.clusterAlarm != "" {
+		now = &alarmedNodes{nodes: nodes, cluster: a.clusterAlarm, changed: make(chan struct{})}
 	}
 	a.alarmed.Store(now)
 	if before != nil {
@@ -359,10 +383,13 @@ func (a *Alarms) Blocked(to []queue.ID) (reason string, changed <-chan struct{},
 			why |= s.blocks(leader, replicas)
 		}
 	}
-	if why == None {
-		return "", nil, false
+	switch {
+	case why != None:
+		return why.Reason(), s.changed, true
+	case s.cluster != "" && len(to) > 0:
+		return s.cluster, s.changed, true
 	}
-	return why.Reason(), s.changed, true
+	return "", nil, false
 }
 
 // BlockedOn is like Blocked, for a queue group with the given leader and replicas.

@@ -128,6 +128,7 @@ type view struct {
 	nodes     []Node
 	forgotten []string
 	level     uint64
+	closed    bool // see pair.State.Closed
 	frozen    bool // see pair.State.Frozen
 	groups    []GroupInfo
 	queues    map[uint64]int // number of queues in each group
@@ -148,7 +149,7 @@ func (t *leaderState) inspect(ctx context.Context) view {
 	t.fsm.view(func(s *state) {
 		v.clusterID, v.expect, v.nodes, v.groups = s.clusterID, s.expect, s.sortedNodes(), s.sortedGroups()
 		v.forgotten, v.level, v.sizes = s.forgotten, s.level, s.topology.GroupSizes()
-		v.frozen = s.pair.Frozen
+		v.closed, v.frozen = s.pair.Closed, s.pair.Frozen
 		for _, g := range v.groups {
 			v.queues[g.ID] = s.topology.CountIn(g.ID)
 		}

@@ -174,7 +174,7 @@ func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r t
 // mqttSessions disconnects the MQTT sessions of dead processes and expires MQTT state that is due. A process counts as dead at once if it
 // is known to have exited, and otherwise after DropAfter. An idle round reads only one record per process and a single deadline.
 func (t *leaderState) mqttSessions(ctx context.Context, v view) error {
-	if v.frozen {
+	if v.closed {
 		return nil
 	}
 	if ready := t.cfg.ClockReady; ready != nil {

@@ -49,6 +49,7 @@ func (c *Client) Self(ctx context.Context) (*Self, error) {
 		}
 		if json.Unmarshal(r.Body, &why) == nil { // a proxy may send another body
 			s.Waiting, s.Drained = why.Waiting, why.Cause == health.Maintenance || why.Cause == health.Retiring
+			s.Ready = why.Cause == health.ClusterClosed // the node of a standby has started, although it refuses clients
 		}
 		return &s, nil
 	}

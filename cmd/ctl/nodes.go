@@ -49,7 +49,7 @@ func nodeCommands() []*command {
 	}
 }
 
-// alarm is a memory or disk alarm on a node.
+// alarm is a memory, disk or standby lag alarm on a node.
 type alarm struct {
 	Type     string `json:"type"`
 	Resource string `json:"resource"`
@@ -57,8 +57,11 @@ type alarm struct {
 }
 
 func (a alarm) String() string {
-	if a.Resource == "disk" {
+	switch a.Resource {
+	case "disk":
 		return "Free disk space alarm on node " + a.Node
+	case "standby_lag":
+		return "Standby lag alarm on node " + a.Node
 	}
 	return "Memory alarm on node " + a.Node
 }
@@ -88,7 +91,8 @@ type nodeJSON struct {
 	Listeners      []listener `json:"listeners"`
 	EnabledPlugins []string   `json:"enabled_plugins"`
 
-	MemoryBudget *memoryBudget `json:"memory_budget"`
+	MemoryBudget    *memoryBudget `json:"memory_budget"`
+	StandbyLagAlarm bool          `json:"standby_lag_alarm,omitempty"`
 }
 
 // maintenance returns the maintenance status in rabbitmqctl's wording.
@@ -108,6 +112,9 @@ func alarms(nodes []nodeJSON) []alarm {
 		}
 		if n.DiskFreeAlarm {
 			list = append(list, alarm{"resource_limit", "disk", n.Name})
+		}
+		if n.StandbyLagAlarm {
+			list = append(list, alarm{"resource_limit", "standby_lag", n.Name})
 		}
 	}
 	return list

@@ -42,6 +42,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/removals"
 	"github.com/warrenmq/warren/cmd/node/internal/slownode"
 	"github.com/warrenmq/warren/cmd/node/internal/spilling"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/gate"
 )
 
 // metaGroup is the meta group's number among the Raft groups.
@@ -66,6 +67,7 @@ type builder struct {
 	conns     *peer.Conns
 	server    *peer.Server
 	slowNodes *slownode.Watcher
+	gate      *gate.Gate
 
 	edge        *edge.Edge
 	mqttFlows   *mqttflows.Store
@@ -249,6 +251,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		return err
 	}
 	b.cluster.Meta = m
+	b.gate = &gate.Gate{Store: m.Pair(), Now: b.clock.Now, Logger: b.cfg.Logger}
 	m.Register(b.server)
 	b.slowNodes = slownode.New(slownode.Config{Self: b.cluster.Self.Node, Log: b.log, Meta: m, Conns: b.conns, Flags: b.cluster.Flags, Logger: b.cfg.Logger})
 	return nil
@@ -267,7 +270,8 @@ func (b *builder) assembleAlarms() (err error) {
 		DiskNeeded: uint64(b.log.NeedsFor(int64(b.cfg.MaxMessageBytes))), MemoryLimit: b.followWatermark,
 		DiskShortage: func() string { return diskwatch.Shortage(b.log, b.cluster.Host) },
 		InFlight:     b.memory.Budget.Traffic, MemoryTarget: b.cfg.MemoryTarget,
-		Tell: b.announceAlarms, Locate: b.view.StoredAt, Logger: b.cfg.Logger,
+		ClusterAlarm: func() string { return b.gate.LagAlarm() }, // a closure, because the gate is created later
+		Tell:         b.announceAlarms, Locate: b.view.StoredAt, Logger: b.cfg.Logger,
 	})
 	return err
 }

@@ -28,7 +28,7 @@ func (b *builder) startCore(p *parts) (*core.Broker, error) {
 	cfg.Alarms, cfg.Stats, cfg.Changed, cfg.Logger = b.cluster.Alarms, &b.stats, b.management.ClientChanged, b.cfg.Logger
 	cfg.Quotas, cfg.Memory, cfg.Clock = b.quotas.Limiter, b.memory.Budget, b.clock.Now
 	cfg.Replicas = operator.NewQueues(b.queues(), b.view).Replicas
-	cfg.ClusterID = b.view.ClusterID
+	cfg.ClusterID, cfg.Closed = b.view.ClusterID, b.gate.Refusal
 	cfg.Removals = b.removed
 	cfg.Streams = core.Streams{Readers: b.queues(), Tracking: b.tracker.Tracking, Groups: b.tracker.Groups}
 	cfg.Events = outbox.ClientEvents{Publisher: b.outboxes.Events, Node: b.cfg.Name}
@@ -43,6 +43,7 @@ func (b *builder) startCore(p *parts) (*core.Broker, error) {
 	b.cluster.Meta.WatchPermissions(broker.Revise)
 	b.cluster.Meta.Watch(broker.DefinitionsChanged)
 	p.start("broker core", broker.Run)
+	p.start("standby gate", func(ctx context.Context) error { return b.gate.Run(ctx, broker.DisconnectIfClosed) })
 	p.start("MQTT wills", b.mqttJanitor(broker).Run)
 	b.clients.Broker.Store(broker)
 	return broker, nil
@@ -97,7 +98,7 @@ func (b *builder) serveClients(p *parts) error {
 	}
 	if b.cfg.Log != nil && b.cfg.Log.Published() != nil {
 		p.start("log exchange", outboxes.LogExchange{
-			Name: b.cfg.Name, VHost: b.cfg.First.VHost, Lines: b.cfg.Log.Published,
+			Name: b.cfg.Name, VHost: b.cfg.First.VHost, Lines: b.cfg.Log.Published, Closed: b.gate.Closed,
 			Meta: b.cluster.Meta, Definitions: b.definitions, Routes: b.routes, Edge: b.edge, Logger: b.cfg.Logger,
 		}.Run)
 	}
@@ -109,8 +110,9 @@ func (b *builder) serveClients(p *parts) error {
 	supervisor := b.links.Open(links.Config{
 		ClusterName: b.cfg.ClusterName, PredeclaredShovels: b.cfg.PredeclaredShovels, Dial: b.cfg.World.Dial, Local: local, Memory: b.memory.Budget,
 		Meta: b.cluster.Meta, View: b.view, Edge: b.edge, Clock: b.clock, Events: b.outboxes.Events, Logger: b.cfg.Logger,
-		TLS: linkTLS.config, TLSCheck: linkTLS.check, TLS10: linkTLS10.config, TLSCheck10: linkTLS10.check,
+		TLS: linkTLS.config, TLSCheck: linkTLS.check, TLS10: linkTLS10.config, TLSCheck10: linkTLS10.check, Closed: b.gate.Refusal,
 	})
+	b.cluster.Meta.Pair().Watch(supervisor.Recheck)
 	p.start("shovels and federation links", supervisor.Run)
 	p.start("maintenance", b.drainer.Run)
 	p.start("retirement", b.retirement.Run)

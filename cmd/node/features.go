@@ -47,7 +47,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		MaxConnections: b.cfg.MaxConnections, Expect: b.cfg.Expect, Meta: b.cluster.Meta, View: b.view, Host: b.cluster.Host,
 		Disk: b.disk, Log: b.log, Alarms: b.cluster.Alarms, Conns: b.conns, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
 		CaughtUp:  func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
-		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() },
+		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() }, Pair: b.gate.Health,
 	})
 	b.settler = &settling.Settler{Edge: b.edge, Tracker: b.tracker, Liveness: b.cluster.Liveness, View: b.view, Flags: b.cluster.Flags}
 	b.drainer = maintenance.New(maintenance.Config{
@@ -119,6 +119,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Process: &operator.Process{
 			Name: c.Name, Version: c.Version, DataDir: c.DataDir, ConfigFiles: c.ConfigFiles, Started: b.started, Budget: b.memory.Budget,
 			Alarms: b.cluster.Alarms, Clients: b.clients, Endpoints: b.endpoints, Ineligible: b.ineligible, Logs: c.Log,
+			LagAlarm: b.gate.LagAlarm,
 		},
 	}
 	b.recorder = observe.New(observe.Config{
@@ -149,6 +150,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Retirements: operator.Retirements{Meta: b.cluster.Meta, Self: b.retirement},
 		Capture:     capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
 		StandbyOperator: b.standby.operator, StandbyLink: b.standby.link,
+		Closed:    func() (string, []string) { return b.gate.Refusal(), b.gate.LocalUsers() },
 		Passwords: c.Auth.Passwords, Settings: managementSettings(c.Settings), DefaultQueueType: c.First.QueueType, ReviseQueues: c.ReviseQueues,
 		ClusterTags: m.ClusterTags, NodeTags: m.NodeTags, MaxBodyBytes: m.MaxBodyBytes, SessionTimeout: m.SessionTimeout,
 		Version: c.Version, RabbitMQVersion: c.ProductVersion, ClusterName: c.ClusterName, Logger: b.cfg.Logger,

@@ -20,7 +20,8 @@ func (b *builder) startMetrics(p *parts) error {
 	}
 	collectors := []func(*metrics.Families){ // metrics are written in this order
 		replication.Add,
-		(&collect.Health{Name: b.cfg.Name, Report: b.health.Report, Assess: b.management.Assess}).Collect,
+		(&collect.Health{Name: b.cfg.Name, Report: b.health.Report, Assess: b.management.Assess, Closed: b.gate.Closed}).Collect,
+		b.gate.Collect,
 		b.disk.Collect,
 		b.slowNodes.Collect,
 		b.clock.AddMetrics,

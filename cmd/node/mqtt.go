@@ -62,7 +62,8 @@ func (b *builder) mqttJanitor(broker *core.Broker) *janitor.Janitor {
 		b.awaitRetainedWills(ctx, wills)
 		publisher.Publish(ctx, vhost, wills, outcomes)
 	}
-	return janitor.New(janitor.Config{Store: store, Leads: store.Leads, Publish: publish, Logger: b.cfg.Logger})
+	leads := func() bool { return store.Leads() && !b.gate.Closed() }
+	return janitor.New(janitor.Config{Store: store, Leads: leads, Publish: publish, Logger: b.cfg.Logger})
 }
 
 func (b *builder) mqttManagement() management.MQTT {

@@ -138,7 +138,8 @@ func (b *builder) startQueues(p *parts) {
 	p.start("definitions", b.definitions.Run)
 	// Start the event outboxes before the core, so that they stop after it and can still report connections closed during shutdown.
 	b.eventExchange.Watch()
-	forEvents, forTraces := outboxes.Targets(b.routes, b.edge, b.cluster.Alarms)
+	forEvents, forTraces := outboxes.Targets(b.routes, b.edge, b.cluster.Alarms, b.gate.Closed)
+	b.cluster.Meta.Pair().Watch(b.cluster.Alarms.Measure) // max-lag may have changed
 	p.start("events", func(ctx context.Context) error { return b.outboxes.Events.Run(ctx, forEvents) })
 	p.start("firehose", func(ctx context.Context) error { return b.outboxes.Firehose.Run(ctx, forTraces) })
 	p.start("event exchange", b.eventExchange.Run)
@@ -197,7 +198,19 @@ func (b *builder) stopWhenFenced(ctx context.Context) error {
 // importDefinitions imports the configured definitions. A failure does not keep clients out if the definitions are optional, or if the node
 // has returned to its previous configuration, because that configuration may name the very file that has failed.
 func (b *builder) importDefinitions(ctx context.Context) error {
-	err := b.importer.Import(ctx)
+	var err error
+	closed := b.gate.Refusal()
+	if closed == "" {
+		if err = b.importer.Import(ctx); err != nil {
+			closed = b.gate.Refusal() // the cluster may have closed during the import
+		}
+	}
+	if closed != "" {
+		if b.cfg.Definitions != nil {
+			b.cfg.Logger.Warn("definitions import skipped until this node starts in a cluster that admits clients", "reason", closed)
+		}
+		return nil
+	}
 	if err != nil && ctx.Err() == nil && (b.cfg.DefinitionsOptional || b.cfg.Reload.Failure != "") {
 		b.cfg.Logger.Error("definitions import failed; continuing with the existing definitions", "error", err)
 		return nil

@@ -40,7 +40,7 @@ groups:
           summary: "{{ $value }} queue groups led by {{ $labels.instance }} are missing a working replica"
           description: The groups are available, but one more failure may stop them. warrenctl doctor names the replica and the reason.
       - alert: WarrenNoNodeServes
-        expr: max by (job) (warren_node_serving) == 0
+        expr: max by (job) (warren_node_serving) == 0 unless on (job) warren_standby_role{role!="primary"} == 1
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -159,15 +159,37 @@ groups:
         expr: |
           sum by (job) (rabbitmq_queue_messages_ready - warren_stream_messages or rabbitmq_queue_messages_ready) > 100000
           and deriv(sum by (job) (rabbitmq_queue_messages_ready - warren_stream_messages or rabbitmq_queue_messages_ready)[30m:1m]) > 0
+          unless on (job) warren_standby_role{role!="primary"} == 1
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} messages are ready, and the backlog is growing"
           description: Consumers are not keeping up. Add consumers, or find out why they are slow or stuck. A policy can limit queue length.
       - alert: WarrenOldMessages
-        expr: warren_oldest_message_age_seconds > 86400
+        expr: warren_oldest_message_age_seconds > 86400 unless on (job) warren_standby_role{role!="primary"} == 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "A queue led by {{ $labels.instance }} has a message that is {{ $value | humanizeDuration }} old"
           description: No consumer has received the message, or its consumer has not acknowledged it. Find the queue with `warrenctl list_queues name oldest_message_age`.
+      - alert: WarrenStandbyLagging
+        expr: max by (job) (warren_standby_lag_seconds) > 60 unless on (job) warren_standby_state{state=~"copying|diverged"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} reports a standby lag of {{ $value | humanizeDuration }} (+Inf means unknown)"
+          description: A promotion now would lose the messages of that period. warrenctl standby_status shows the last error. Check that both clusters run and reach each other's management port.
+      - alert: WarrenStandbyNotFollowing
+        expr: max by (job, state) (warren_standby_state{state=~"stopped|switching|diverged"}) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The pair of {{ $labels.job }} is in the state {{ $labels.state }}"
+          description: No standby follows the primary, and an operator must act. warrenctl doctor gives the remedy.
+      - alert: WarrenStandbyBlocksPublishers
+        expr: max by (job) (warren_standby_lag_alarm) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} blocks publishers, because its standby's lag exceeds max-lag"
+          description: Repair the standby or its link. To go on without a standby, run warrenctl forget_standby on the primary.

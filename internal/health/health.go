@@ -27,6 +27,7 @@ type Facts struct {
 	Nodes  []NodeFacts
 	Meta   GroupFacts // its Leader is not used, because every node reports whether it knows the leader
 	Groups []GroupFacts
+	Pair   Pair
 }
 
 // Cluster is the result of Assess.
@@ -34,6 +35,7 @@ type Cluster struct {
 	Nodes  []Node
 	Meta   Group
 	Groups []Group // in the order of Facts.Groups
+	Pair   Pair
 
 	Tolerance Tolerance
 	Problems  []Problem
@@ -52,7 +54,7 @@ type Tolerance struct {
 
 // Assess computes the health of a cluster.
 func Assess(f *Facts) *Cluster {
-	c := new(Cluster)
+	c := &Cluster{Pair: f.Pair}
 	for i := range f.Nodes {
 		c.Nodes = append(c.Nodes, assessNode(&f.Nodes[i]))
 	}

@@ -63,7 +63,7 @@ func (c *Cluster) problems() (found []Problem) {
 	if ids := c.groupsWhere(func(g *Group) bool { return len(g.Replicas) < g.Wanted }); len(ids) > 0 {
 		found = append(found, Problem{Kind: UnderReplicated, Summary: "Too few replicas in " + queueGroups(len(ids)), Groups: ids})
 	}
-	return slices.Concat(found, c.unavailableMessages(), c.fragile(), c.clockSkew())
+	return slices.Concat(found, c.unavailableMessages(), c.fragile(), c.clockSkew(), c.Pair.problems())
 }
 
 func (c *Cluster) nodeProblems(n *Node) (found []Problem) {

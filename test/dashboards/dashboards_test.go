@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -33,6 +34,7 @@ func TestEveryDashboardAndAlertQueryUsesExistingMetrics(t *testing.T) {
 	if err := w.Nodes[0].LimitVHost(ctx, "/", "max-stored-bytes", 1<<30); err != nil { // quota metrics exist only while a quota is set
 		t.Fatal(err)
 	}
+	cluster.RunStandbyForTest(ctx, t, w) // only a paired cluster has the standby's metrics
 	for _, n := range w.Nodes {
 		publish(t, ctx, n.AMQP)
 	}
@@ -66,6 +68,13 @@ func TestEveryDashboardAndAlertQueryUsesExistingMetrics(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestStandbyAlertsFireOnlyForAPairInTrouble(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", "testdata/standby_rules.yml").CombinedOutput()
+	if err != nil {
+		t.Errorf("%v: %s", err, out)
 	}
 }
 

@@ -102,6 +102,7 @@ func clusterWithAllMetrics(ctx context.Context, t *testing.T) *cluster.Warren {
 		"--track-auth-attempt-source=true", "--xmpp-server=" + silentXMPP.Addr().String(),
 		"--xmpp-domain=amqp.localhost", "--xmpp-secret=secret", "--xmpp-user=guest", "--xmpp-allow-senders=*@localhost",
 	}})
+	cluster.RunStandbyForTest(ctx, t, w)
 	run(ctx, t, t.TempDir(), programs(t, t.TempDir()), `
 		warrenctl add_vhost other
 		warrenctl set_vhost_limits -p other '{"max-publish-rate": 1000}'

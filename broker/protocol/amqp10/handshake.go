@@ -183,7 +183,9 @@ func (c *conn) acceptOpen(ctx context.Context, reply *wire10.Open) error {
 		vhost = cfg.DefaultVHost
 	}
 	c.nc.AwaitServer()
-	if err := c.client.Open(ctx, vhost); err != nil {
+	if err := c.client.Open(ctx, vhost); core.IsClosed(err) {
+		return atLeast(connectionScope, err)
+	} else if err != nil {
 		// As in RabbitMQ, refuse without sending an open frame, because several clients take that frame to mean success.
 		c.penalize(ctx)
 		return refusal{err}

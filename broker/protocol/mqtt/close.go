@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
@@ -44,6 +45,9 @@ func (c *conn) checkExpiryChange(expiry uint32) error {
 func (c *conn) close(cause error, connected bool) {
 	if reason := c.stopReason(); reason != nil && cause != errDisconnected {
 		cause = reason
+	}
+	if core.IsClosed(cause) { // a closed cluster publishes no will, and the will would be stale when the cluster opens again
+		c.session.dropWill = true
 	}
 	c.setCloseStatus(cause)
 	c.box.close()

@@ -139,8 +139,8 @@ func (s *Server) mapping(parameter, key string) (value string, ok bool) {
 
 func (c *conn) openVHost(ctx context.Context) error {
 	err := c.client.Open(ctx, c.key.VHost)
-	if err == nil {
-		return nil
+	if err == nil || core.IsClosed(err) {
+		return err
 	}
 	exists := false
 	c.server.node.Definitions.View(func(t *topology.Topology) { exists = t.VHost(c.key.VHost) != nil })

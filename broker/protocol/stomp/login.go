@@ -186,7 +186,7 @@ func loginError(a *auth.Attempt, err error) error {
 // openError returns the error to send when a vhost cannot be opened. The error names any exceeded limit, but does not reveal whether the
 // vhost exists.
 func (c *conn) openError(vhost string, err error) error {
-	if core.Classify(err).Kind == core.Internal {
+	if core.Classify(err).Kind == core.Internal || core.IsClosed(err) {
 		return err
 	}
 	e := errorf("Bad CONNECT", "Virtual host '%.255s' access denied", vhost)

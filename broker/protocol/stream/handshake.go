@@ -122,6 +122,11 @@ func (h handshake) open(ctx context.Context) (uint32, error) {
 	}
 	c.nc.AwaitServer()
 	err = c.client.Open(ctx, m.VHost)
+	if core.IsClosed(err) { // only a Close frame can carry the reason
+		c.out.send(id, &frame.OpenResponse{Code: frame.Unavailable})
+		c.out.send(1, &frame.Close{Code: frame.Unavailable, Reason: err.Error()})
+		return 0, &refusal{frame.Unavailable, err}
+	}
 	if err == nil {
 		c.session, err = c.client.NewSession(ctx, core.SessionOptions{})
 	}

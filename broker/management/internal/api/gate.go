@@ -27,6 +27,7 @@ type Gate struct {
 	FindUser       func(name string) (auth.User, bool)
 	ResolveNode    func(name string) string // expands the short name of a node
 	Admission      *admission.Window
+	Closed         func() (reason string, localUsers []string) // see checkOpen; may be nil
 	Logger         *slog.Logger
 
 	router   router
@@ -93,6 +94,9 @@ func (s *Gate) serve(e *Endpoint, w http.ResponseWriter, r *http.Request, p Para
 	}
 	r, err := s.admit(&e.Route, w, r, p)
 	if err != nil {
+		return err
+	}
+	if err := s.checkOpen(e, p); err != nil {
 		return err
 	}
 	r, err = e.checkInput(&s.router, r)

@@ -44,7 +44,12 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 		if p.Cause == "disk" {
 			f.Evidence = append(f.Evidence, "Its replicas do not count toward the failure tolerance.")
 			f.Remedy = "Consume or purge messages, or give the node more disk space."
+		} else if p.Cause == health.StandbyLag {
+			set(Critical, "All publishers are blocked until the standby has caught up.",
+				"Repair the standby or its link. To go on without a standby, run warrenctl forget_standby on the primary.")
 		}
+	case health.StandbyNotFollowing:
+		explainStandby(f)
 	case health.SlowNode:
 		evidence, remedy := slowness(c.Health.Node(p.Node))
 		set(Warning, evidence, remedy)

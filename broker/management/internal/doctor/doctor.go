@@ -89,6 +89,9 @@ func (f *Finding) CauseName() string {
 
 // Diagnose applies all rules to the facts.
 func Diagnose(f *Facts) Report {
+	if f.Cluster.Health.Pair.Refusal != "" { // without clients, stopped links and unconsumed queues are normal
+		f = &Facts{Cluster: f.Cluster}
+	}
 	outcomes, unproven := f.outcomeFindings()
 	outcomes, silenced := f.splitSilenced(outcomes)
 	unproven, _ = f.splitSilenced(unproven)

@@ -8,6 +8,7 @@ import { cluster } from "./lib/figures.js";
 import { Dialogs } from "./parts/dialog.js";
 import { ClusterState } from "./parts/health.js";
 import { Badge } from "./parts/small.js";
+import { StandbyBanner } from "./parts/standby.js";
 import { Login } from "./pages/login.js";
 import { Overview } from "./pages/overview.js";
 import { Nodes, OneNode } from "./pages/nodes.js";
@@ -89,7 +90,7 @@ function App() {
         ${entries.filter(allowed).map(([name, where]) => html`<a href=${"#/" + where} aria-current=${where === at ? "page" : undefined}>${name}</a>`)}
       </div>`)}
     </nav>
-    <main id="main" tabindex="-1"><${Warnings} />${Page ? html`<${Page} key=${segments.join("/")} name=${rest} />` : html`<h1>Page not found</h1>`}</main>
+    <main id="main" tabindex="-1"><${StandbyBanner} /><${Warnings} />${Page ? html`<${Page} key=${segments.join("/")} name=${rest} />` : html`<h1>Page not found</h1>`}</main>
     <${Dialogs} />`;
 }
 

@@ -20,6 +20,7 @@ type Health struct {
 	Name   string
 	Report func() health.Report
 	Assess func(context.Context) *health.Cluster
+	Closed func() bool // reports whether the cluster refuses clients; may be nil
 
 	degradedGroups atomic.Int64 // as of the latest assessment
 
@@ -36,7 +37,8 @@ type assessment struct {
 // warren_groups_degraded, which keeps its value so that a pending alert is not reset.
 func (h *Health) Collect(f *metrics.Families) {
 	report := h.Report()
-	f.Gauge("warren_node_serving", "1 if clients can connect to this node and work, otherwise 0.", gauge(report.Refusal().Cause == ""))
+	serving := report.Refusal().Cause == "" && (h.Closed == nil || !h.Closed())
+	f.Gauge("warren_node_serving", "1 if clients can connect to this node and work, otherwise 0.", gauge(serving))
 	verdict := health.Degraded
 	if report.Waiting == "" { // a starting node may have no cluster to query
 		verdict = health.Unknown

@@ -23,6 +23,7 @@ type Cluster struct {
 // Standing returns the facts that decide whether this node should connect to the XMPP server, such as its rank among reachable peers.
 func (c Cluster) Standing() xmpp.Standing {
 	s := xmpp.Standing{Eligible: !c.Ineligible.Is(nodestate.Maintenance | nodestate.ShuttingDown), Majority: c.Meta.Leader() != ""}
+	s.Eligible = s.Eligible && !c.Meta.Pair().Get().Closed
 	for _, m := range c.View.Members() {
 		if m.ID == c.View.Self().Node || !m.Alive || !c.Conns.Up(m.ID) {
 			continue

@@ -38,6 +38,7 @@ type Config struct {
 	Clients                *clients.Clients
 	CaughtUp               func(context.Context) bool // reports whether the local replicas are up to date
 	ClaimedBy              func() string              // see model.Report
+	Pair                   func() model.Pair
 }
 
 // Checker tracks a node's startup progress and responds to health probes.
@@ -144,7 +145,7 @@ func (c *Checker) Health() management.Health {
 	s := c.cfg.Meta.Status()
 	r := c.report(&s)
 	h := management.Health{
-		InService: r.InService(), MetadataReady: r.Waiting == "", Report: r,
+		InService: r.InService(), MetadataReady: r.Waiting == "", Report: r, Pair: c.cfg.Pair(),
 		MostConnections: c.cfg.MaxConnections, Listeners: c.cfg.Endpoints.Listeners(),
 		Members: len(c.cfg.View.Names()), Target: c.cfg.Expect, FirstStart: c.cfg.View.Self().Epoch <= 1,
 	}

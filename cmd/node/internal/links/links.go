@@ -40,6 +40,7 @@ type Config struct {
 	Clock                *cluster.Clock
 	Events               events.Publisher
 	Memory               *budget.Budget
+	Closed               func() string // see worker.Config
 	Logger               *slog.Logger
 }
 
@@ -70,7 +71,7 @@ func (l *Links) Open(cfg Config) *worker.Supervisor {
 		Self:      workerstate.Process{Node: self.Node, Epoch: self.Epoch},
 		Providers: map[worker.Kind]worker.Provider{worker.Shovel: shovels, worker.Federation: federated},
 		NodeName:  func(serverID string) string { return serverID[:max(0, strings.LastIndexByte(serverID, '@'))] },
-		Store:     cfg.Meta.Workers(), Definitions: cfg.Meta, Events: cfg.Events, Logger: cfg.Logger,
+		Store:     cfg.Meta.Workers(), Definitions: cfg.Meta, Events: cfg.Events, Closed: cfg.Closed, Logger: cfg.Logger,
 	}))
 	return l.Supervisor()
 }

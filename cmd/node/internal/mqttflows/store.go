@@ -81,6 +81,9 @@ func (s *Store) Run(ctx context.Context) error {
 			return nil
 		case <-tick.Next(cleanupEvery):
 		}
+		if s.Meta.Pair().Get().Closed { // a standby may have a session's records before it has the session
+			continue
+		}
 		for _, g := range s.Meta.Groups() {
 			if engine, _, leads := s.Engines.Engine(g.ID); leads {
 				positions[g.ID] = s.cleanUp(ctx, g.ID, leader.Flows{Engine: engine}, positions[g.ID])

@@ -28,7 +28,8 @@ type Process struct {
 	Clients                *clients.Clients
 	Endpoints              *endpoints.Set
 	Ineligible             *nodestate.Ineligibility
-	Logs                   Log // may be nil
+	Logs                   Log           // may be nil
+	LagAlarm               func() string // the reason why max-lag blocks publishers, or ""
 }
 
 // Node describes this node, and returns its statistics in the order of observe.NodeSchema.
@@ -46,6 +47,7 @@ func (p *Process) Node() (management.Node, []uint64) {
 		MemoryBudget: management.DescribeMemoryBudget(p.Budget), RatesMode: "basic", Version: p.Version, DataDir: p.DataDir, DBDir: p.DataDir,
 		Connections: clients, Listeners: p.Endpoints.Listeners(), Contexts: p.Endpoints.Contexts(), BeingDrained: p.Ineligible.Is(nodestate.Maintenance),
 		EnabledPlugins: p.Endpoints.Plugins.Status().Running, OS: runtime.GOOS, MemStrategy: "rss", ConfigFiles: p.ConfigFiles, LogFiles: p.logPlaces(),
+		StandbyLagAlarm: p.LagAlarm() != "",
 	}, row
 }
 

@@ -55,12 +55,17 @@ func (e *EventExchange) Watch() {
 		}
 	})
 	e.cfg.Meta.WatchGroups(func([]meta.GroupInfo) { wait.Signal(e.check) }) // also fires when the cluster level rises, which may allow the exchange to be declared
+	e.cfg.Meta.Pair().Watch(func() { wait.Signal(e.check) })
 }
 
 // PluginsChanged turns events on or off. When turning them on, it waits up to eventExchangeWait for the exchange to be declared.
 func (e *EventExchange) PluginsChanged(running []string) {
 	enabled := slices.Contains(running, plugins.EventExchange)
 	if changed := e.cfg.Outboxes.Events.SetEnabled(enabled); !changed || !enabled {
+		return
+	}
+	if e.cfg.Meta.Pair().Get().Closed {
+		e.cfg.Logger.Info("declaration of the event exchange postponed until the cluster admits clients", "vhost", e.cfg.VHost)
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), eventExchangeWait)
@@ -85,7 +90,7 @@ func (e *EventExchange) PluginsChanged(running []string) {
 	}
 }
 
-// Run declares the exchange when the cluster level rises or the exchange's virtual host is re-created.
+// Run declares the exchange when the cluster level rises, the cluster opens, or the exchange's virtual host is re-created.
 func (e *EventExchange) Run(ctx context.Context) error {
 	var retry <-chan time.Time
 	for {
@@ -96,7 +101,7 @@ func (e *EventExchange) Run(ctx context.Context) error {
 			return nil
 		}
 		retry = nil
-		if !e.cfg.Outboxes.Events.Enabled() || e.canDeclare() != nil {
+		if !e.cfg.Outboxes.Events.Enabled() || e.cfg.Meta.Pair().Get().Closed || e.canDeclare() != nil {
 			continue
 		}
 		if err := e.declare(ctx); err != nil {

@@ -22,6 +22,7 @@ type LogExchange struct {
 	Name        string // the node's name
 	VHost       string
 	Lines       func() <-chan logs.Line
+	Closed      func() bool // reports whether the cluster refuses changes
 	Meta        *meta.Meta
 	Definitions *cluster.Definitions
 	Routes      *routing.Table
@@ -56,7 +57,7 @@ func (l LogExchange) declare(ctx context.Context) {
 	l.Meta.View(func(t *topology.Topology) {
 		missing = t.VHost(l.VHost) != nil && t.Exchange(l.VHost, topology.LogExchange) == nil
 	})
-	if !missing {
+	if !missing || l.Closed() {
 		return
 	}
 	if _, err := l.Definitions.Apply(ctx, topology.DeclareExchange{Exchange: topology.NewLogExchange(l.VHost)}); err != nil && ctx.Err() == nil {
@@ -72,6 +73,9 @@ var noWait = func() context.Context {
 }()
 
 func (l LogExchange) publish(line *logs.Line) {
+	if l.Closed() {
+		return
+	}
 	p := wire.Properties{
 		Present: wire.HasContentType | wire.HasTimestamp | wire.HasHeaders, ContentType: "text/plain",
 		Timestamp: line.At, Headers: map[string]any{"node": l.Name},

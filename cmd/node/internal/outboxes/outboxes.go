@@ -29,18 +29,19 @@ func New(node, eventVHost string, maxPropertyBytes int) *Outboxes {
 }
 
 // Targets returns the destinations for events and traces. Events bypass resource alarms. Otherwise an alarm would block the event that
-// reports it.
-func Targets(routes *routing.Table, e *edge.Edge, alarms *alarm.Alarms) (forEvents, forTraces outbox.Target) {
+// reports it. A closed cluster drops both kinds.
+func Targets(routes *routing.Table, e *edge.Edge, alarms *alarm.Alarms, closed func() bool) (forEvents, forTraces outbox.Target) {
 	forEvents = outbox.Target{
 		Route: func(vhost string, m *queue.Message) []queue.ID {
 			return deadletter.Queues(routes, vhost, m.Exchange, m)
 		},
 		Publisher: e,
+		Blocked:   func([]queue.ID) bool { return closed() },
 	}
 	forTraces = forEvents
 	forTraces.Blocked = func(to []queue.ID) bool {
 		_, _, blocked := alarms.Blocked(to)
-		return blocked
+		return blocked || closed()
 	}
 	return forEvents, forTraces
 }

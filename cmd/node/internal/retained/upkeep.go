@@ -42,14 +42,21 @@ func (u *upkeep) round(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, upkeepTimeout)
 	defer cancel()
 	s, id := u.store, u.store.group()
+	pair := s.cfg.Meta.Pair().Get()
 	if id == 0 {
-		if s.Leads() && s.cfg.Meta.Level() >= level.Fourth && s.Ledger().Messages > 0 {
+		if !pair.Closed && s.Leads() && s.cfg.Meta.Level() >= level.Fourth && s.Ledger().Messages > 0 {
 			return s.move(ctx)
 		}
 		return nil
 	}
 	if engine, _, leads := s.cfg.Engines.Engine(id); leads {
 		log := leader.RetainedLog(engine)
+		switch {
+		case pair.Frozen:
+			return nil
+		case pair.Closed: // the forwards were accepted before the cluster closed
+			return u.finishForwards(ctx, log)
+		}
 		return errors.Join(u.finishForwards(ctx, log), u.expire(ctx, log))
 	}
 	if _, hosted := s.cfg.Replica(id); hosted {

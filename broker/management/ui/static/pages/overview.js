@@ -8,6 +8,7 @@ import { Chart, TimeRange } from "../parts/chart.js";
 import { ask } from "../parts/dialog.js";
 import { Figure, Section, Node, Trouble } from "../parts/small.js";
 import { NodeState } from "../parts/health.js";
+import { StandbyPanel } from "../parts/standby.js";
 import { Table } from "../parts/table.js";
 import { Verdict } from "../parts/verdict.js";
 
@@ -26,6 +27,7 @@ export function Overview() {
     <h1>${o?.cluster_name || "Overview"} ${o && may.administer.value && html`<button type="button" class="quiet" onClick=${() => rename(o.cluster_name)}>Rename</button>`}</h1>
     <${Trouble} error=${errors.overview || errors.nodes} />
     <${Verdict} />
+    ${o?.standby_role && may.monitor.value && html`<${StandbyPanel} />`}
     <div class="figures">
       <${Figure} name="Ready" value=${lengths.messages_backlog ?? lengths.messages_ready} note=${objects.streams > 0 && (lengths.messages_backlog === undefined ? "including streams" : "without streams")} href="#/queues?sort=messages_ready&down=1" />
       <${Figure} name="Unacked" value=${o?.queue_totals?.messages_unacknowledged} href="#/queues?sort=messages_unacknowledged&down=1" />

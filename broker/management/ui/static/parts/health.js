@@ -4,7 +4,7 @@ import { cluster } from "../lib/figures.js";
 import { connected } from "../lib/live.js";
 import { Badge } from "./small.js";
 
-/** @typedef {{name: string, running: boolean, being_drained?: boolean, mem_alarm?: boolean, disk_free_alarm?: boolean}} NodeInfo */
+/** @typedef {{name: string, running: boolean, being_drained?: boolean, mem_alarm?: boolean, disk_free_alarm?: boolean, standby_lag_alarm?: boolean}} NodeInfo */
 
 /**
  * A node that did not respond is down, unless its peers are still connected to it.
@@ -53,6 +53,7 @@ const labels = {
   no_leader: ["bad", "Queues without a leader"],
   no_failure_tolerance: ["warn", "No failure tolerance"],
   clock_skew: ["warn", "Clock skew"],
+  standby_not_following: ["warn", "Standby not following"],
   stream_messages_unavailable: ["bad", "Stream messages unavailable"],
   log_messages_unavailable: ["bad", "Messages unavailable"],
   stream_files_set_aside: ["warn", "Stream files set aside"],
@@ -77,6 +78,7 @@ export function ClusterState({ nodes }) {
   const alarmed = nodes.filter((n) => n.mem_alarm || n.disk_free_alarm);
   const resources = [alarmed.some((n) => n.mem_alarm) && "Memory", alarmed.some((n) => n.disk_free_alarm) && "Disk"].filter(Boolean);
   if (alarmed.length) badges.push(["bad", `${resources.join(" / ")} alarm on ${names(alarmed)}`]);
+  if (nodes.some((n) => n.standby_lag_alarm)) badges.push(["bad", "Standby lag blocks publishers"]);
   const running = nodes.filter((n) => stateOf(n) === "running");
   const drained = running.filter((n) => n.being_drained);
   if (drained.length) badges.push([drained.length === running.length ? "bad" : "warn", `${names(drained)} in maintenance mode`]);

@@ -1,0 +1,58 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/internal/health"
+)
+
+func diagnosePair(p health.Pair, f Facts) (verdict, findings string, r Report) {
+	node := health.NodeFacts{Name: "a", Contact: health.Responded, Report: new(health.Report)}
+	voters := health.GroupFacts{Replicas: []health.ReplicaFacts{{Node: "a", Voter: true, Reported: true}}}
+	f.Cluster.Health = *health.Assess(&health.Facts{Nodes: []health.NodeFacts{node}, Meta: voters, Pair: p})
+	r = Diagnose(&f)
+	var causes []string
+	for _, x := range r.Findings {
+		causes = append(causes, x.Cause)
+	}
+	return string(f.Cluster.Health.Verdict()), strings.Join(causes, " "), r
+}
+
+func TestPairIsHealthyOnlyWhileTheStandbyFollows(t *testing.T) {
+	for p, want := range map[health.Pair]string{
+		{}: "",
+		{Role: "standby", State: "following", LagKnown: true}:                 "",
+		{Role: "primary", State: "following", LagKnown: true}:                 "",
+		{Role: "primary", State: "following", LagKnown: true, Blocking: true}: "standby_lag",
+		{Role: "primary", State: "lagging", LagKnown: true}:                   "lagging",
+		{Role: "primary", State: "lagging"}:                                   "lag_unknown",
+		{Role: "standby", State: "copying", LagKnown: true}:                   "copying",
+		{Role: "standby", State: "stopped", LagKnown: true}:                   "stopped",
+		{Role: "fenced", State: "switching", LagKnown: true}:                  "switching",
+		{Role: "fenced", State: "diverged", LagKnown: true}:                   "fenced",
+		{Role: "primary", State: "diverged", LagKnown: true}:                  "diverged",
+	} {
+		verdict, got, r := diagnosePair(p, Facts{})
+		if got != want || (verdict == Healthy) != (want == "") {
+			t.Errorf("%+v is %s with the causes %q, want %q", p, verdict, got, want)
+		}
+		for _, f := range r.Findings {
+			if f.Remedy == "" || len(f.Evidence) == 0 {
+				t.Errorf("%+v lacks evidence or a remedy", f)
+			}
+		}
+	}
+}
+
+func TestStoppedLinksOfAStandbyAreNoFindings(t *testing.T) {
+	facts := Facts{Links: []Link{{VHost: "/", Name: "s", Shovel: true, Cause: LinkFailed}}}
+	p := health.Pair{Role: "primary", State: "following", LagKnown: true}
+	if _, _, r := diagnosePair(p, facts); r.Verdict != HasFindings {
+		t.Errorf("the primary's verdict is %s", r.Verdict)
+	}
+	p.Role, p.Refusal = "standby", "this cluster is a standby"
+	if _, _, r := diagnosePair(p, facts); r.Verdict != Healthy {
+		t.Errorf("the standby's report is %+v", r)
+	}
+}

@@ -1,0 +1,59 @@
+// The cluster's role in a pair of a primary and a standby.
+import { html } from "../lib/html.js";
+import { cluster } from "../lib/figures.js";
+import { bytes, duration, when } from "../lib/format.js";
+import { useWatched } from "../lib/watch.js";
+import { connected } from "../lib/live.js";
+import { Badge, Facts, Section, Trouble } from "./small.js";
+
+/**
+ * The response of GET /api/standby. Unknown values are null.
+ * @typedef {object} StandbyStatus
+ * @property {string} role
+ * @property {string} state
+ * @property {string} peer_name
+ * @property {string[]} peer_urls
+ * @property {number | null} lag_seconds
+ * @property {string | null} recovery_point
+ * @property {number | null} bytes_left
+ * @property {string} last_error
+ * @property {number} max_lag_seconds
+ */
+
+/**
+ * Tells every user, on every page, why the cluster refuses clients and changes.
+ * @returns {unknown}
+ */
+export function StandbyBanner() {
+  /** @type {string | undefined} */
+  const reason = cluster.value.overview?.closed_reason;
+  return reason && html`<p class="trouble warn" role="status">Read-only: ${reason}</p>`;
+}
+
+/**
+ * Shows the state of the pair. It shows no old values while the status cannot be read, because the lag would look too small.
+ * @returns {unknown}
+ */
+export function StandbyPanel() {
+  const { data, error } = /** @type {{data?: StandbyStatus, error?: Error}} */ (useWatched("standby"));
+  const trouble = error ?? (connected.value ? undefined : new Error("The state is unknown while the page reconnects."));
+  return html`<${Section} title="Warm standby"><${Trouble} error=${trouble} />${data && !trouble && html`<${Facts} of=${facts(data)} />`}<//>`;
+}
+
+/** @type {Record<string, string>} */
+const looks = { following: "ok", copying: "warn", switching: "warn" };
+
+/**
+ * @param {StandbyStatus} s
+ * @returns {unknown[]}
+ */
+const facts = (s) => [
+  ["Role", s.role],
+  ["State", html`<${Badge} is=${looks[s.state] ?? "bad"}>${s.state}<//>`],
+  ["Other cluster", `${s.peer_name} (${s.peer_urls.join(", ")})`],
+  ["Lag", s.lag_seconds === null ? "unknown" : duration(1000 * s.lag_seconds)],
+  s.max_lag_seconds > 0 && ["Publishers are blocked above", duration(1000 * s.max_lag_seconds)],
+  ["Recovery point", s.recovery_point ? when(Date.parse(s.recovery_point)) : "none"],
+  ["Left to copy", s.bytes_left === null ? "unknown" : bytes(s.bytes_left)],
+  ["Last error", s.last_error],
+];

@@ -1,0 +1,53 @@
+package health
+
+import (
+	"fmt"
+	"time"
+)
+
+// StandbyNotFollowing is the kind of Problem for a pair in any state but following. Its cause is that state, "fenced" or "lag_unknown".
+const StandbyNotFollowing = "standby_not_following"
+
+// StandbyLag is the cause of the ResourceAlarm that max-lag raises.
+const StandbyLag = "standby_lag"
+
+// ClusterClosed is the cause for which the nodes of a standby or a fenced cluster are not in service. It is not a Problem, and Report does
+// not have it, because those nodes are ready to serve after a promotion.
+const ClusterClosed Cause = "cluster_closed"
+
+// Pair holds the facts about a cluster and its standby or primary. The zero value describes a cluster that has neither.
+type Pair struct {
+	Role, State string // as in standby.Status
+	Lag         time.Duration
+	LagKnown    bool
+	Refusal     string // the reason that clients get; "" if the cluster admits them
+	Blocking    bool   // max-lag blocks publishers
+}
+
+func (p *Pair) problems() (found []Problem) {
+	if p.Blocking {
+		found = append(found, Problem{Kind: ResourceAlarm, Cause: StandbyLag, Summary: "The standby's lag exceeds max-lag"})
+	}
+	cause, summary := p.State, ""
+	switch {
+	case p.Role == "":
+		return found
+	case p.State == "switching":
+		summary = "A switchover or a promotion is in progress"
+	case p.Role == "fenced":
+		cause, summary = "fenced", "This cluster is fenced, because its standby was promoted"
+	case p.State == "diverged":
+		summary = "This cluster has no standby since its forced promotion"
+	case p.State == "stopped":
+		summary = "Copying to the standby has stopped"
+	case p.State == "copying":
+		summary = "The standby's first copy is not complete"
+	case !p.LagKnown:
+		cause, summary = "lag_unknown", "The standby's lag is unknown"
+	case p.State == "following":
+		return found
+	default:
+		summary = fmt.Sprintf("The standby is %v behind the primary", p.Lag.Round(time.Second))
+	}
+	return append(found, Problem{Kind: StandbyNotFollowing, Cause: cause, Summary: summary})
+}

@@ -1,0 +1,20 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"testing"
+)
+
+// RunStandbyForTest starts a cluster of one node, and makes it the standby of primary. It does not wait for the first copy.
+func RunStandbyForTest(ctx context.Context, t testing.TB, primary *Warren) *Warren {
+	t.Helper()
+	standby := RunForTest(ctx, t, Options{Size: 1})
+	request := fmt.Sprintf(`{"urls":["http://%s"],"own_urls":["http://%s"],"user":"guest","password":"guest"}`,
+		primary.Nodes[0].HTTP, standby.Nodes[0].HTTP)
+	if err := standby.Nodes[0].call(ctx, http.MethodPut, "/api/standby", request, nil); err != nil {
+		t.Fatal(err)
+	}
+	return standby
+}
