@@ -30,6 +30,8 @@ const (
 
 	kindMoveRetained      uint8 = 30
 	kindRetainedForwarded uint8 = 31
+
+	kindMirrorSessions uint8 = 40
 )
 
 // AppendHeader appends an encoded batch header to buf. The encoded commands must follow the header directly.
@@ -82,6 +84,8 @@ func kindOf(command Command) uint8 {
 		return kindMoveRetained
 	case RetainedForwarded:
 		return kindRetainedForwarded
+	case MirrorSessions:
+		return kindMirrorSessions
 	case Claim:
 		return kindClaim
 	case Unclaim:
@@ -156,6 +160,10 @@ func (c *coder) command(kind uint8, in Command) Command {
 	case kindRetainedForwarded:
 		v, _ := in.(RetainedForwarded)
 		number(c, &v.Through)
+		return v
+	case kindMirrorSessions:
+		v, _ := in.(MirrorSessions)
+		c.mirrorSessions(&v)
 		return v
 	case kindClaim:
 		v, _ := in.(Claim)

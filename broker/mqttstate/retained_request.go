@@ -11,11 +11,12 @@ import (
 )
 
 // RetainedRequest is a node's request to the leader of the queue group that stores the retained messages. It is safe to resend. It has
-// commands, a query, or neither.
+// commands, a query, a scan, or none of them.
 type RetainedRequest struct {
 	// Serial is the sender's State.Serial. The leader first applies all forwards up to this number.
 	Serial uint64
 	Query  *RetainedQuery
+	Scan   []byte // a read for a warm standby, opaque to this package; needs cluster level 5
 
 	Header
 	Number   uint64    // increases with each batch of commands from Header.Process
@@ -27,6 +28,7 @@ type RetainedReply struct {
 	Statuses []queue.RetainedStatus // one for each command
 	Page     RetainedPage
 	Ledger   queue.RetainedLedger
+	Scan     []byte // the response to RetainedRequest.Scan
 }
 
 // MessageBytes returns the total size of the messages in the request.
@@ -127,6 +129,18 @@ func (c *coder) retainedRequest(v *RetainedRequest) {
 		number(c, &q.MaxBytes)
 	})
 	list(c, &v.Commands, (*coder).retainedCommand)
+	c.trailer(&v.Scan)
+}
+
+// trailer encodes or decodes a last field. An empty one is omitted, so that earlier releases can read the result.
+func (c *coder) trailer(v *[]byte) {
+	if (c.decoding && c.in.Len() == 0) || (!c.decoding && len(*v) == 0) {
+		return
+	}
+	text(c, v)
+	if len(*v) == 0 {
+		c.fail()
+	}
 }
 
 func (c *coder) retainedCommand(v *Command) {
@@ -151,4 +165,5 @@ func (c *coder) retainedReply(v *RetainedReply) {
 	text(c, &p.Next)
 	number(c, &p.NeedBytes)
 	list(c, &p.Messages, func(c *coder, v **Retained) { required(c, v, (*coder).retained) })
+	c.trailer(&v.Scan)
 }

@@ -82,14 +82,10 @@ func Restore(buf []byte) (*State, error) {
 		s.shares[e.shareKey] = &e.share
 	}
 	for _, session := range snap.sessions {
-		if _, duplicate := s.sessions.ReplaceOrInsert(session); duplicate {
+		if s.sessions.Has(session) {
 			return nil, errEncoding
 		}
-		s.countRecord(session.Key, 1)
-		s.index(session)
-		for _, sub := range session.Shares {
-			s.join(session.VHost, sub)
-		}
+		s.insert(session)
 	}
 	s.moved.group = snap.moved.group
 	for _, f := range snap.moved.forwards {

@@ -26,6 +26,8 @@ type State struct {
 	retained     map[string]*topicfilter.Topics[*Retained] // by virtual host
 	moved        retainedMove
 
+	revision uint64 // see Revision
+
 	// The remaining fields are derived from those above.
 	owned         map[Process]map[*Session]struct{}
 	timers        *btree.BTreeG[timer]
@@ -64,6 +66,7 @@ type change struct {
 // Apply applies a batch and returns one outcome for each command. hasVHost reports whether a virtual host exists.
 func (s *State) Apply(b *Batch, hasVHost func(string) bool) ([]Outcome, Effects) {
 	c := change{State: s, Header: b.Header, level: b.Level, hasVHost: hasVHost}
+	s.revision++
 	outcomes := make([]Outcome, len(b.Commands))
 	for i, command := range b.Commands {
 		outcomes[i].Result, outcomes[i].Err = command.apply(&c)
@@ -92,6 +95,7 @@ func (c *change) newProducer() queue.ProducerID {
 
 // DeleteVHost removes everything in a virtual host, including its wills, and returns the evicted connections.
 func (s *State) DeleteVHost(name string) []Eviction {
+	s.revision++
 	c := change{State: s}
 	for _, session := range slices.Collect(s.Sessions(Key{VHost: name})) {
 		c.evict(session, Removed)
@@ -118,6 +122,7 @@ func (s *State) Recover() {
 	if s.serial == 0 {
 		return
 	}
+	s.revision++
 	s.serial += recoveryJump
 	s.sessions.Ascend(func(session *Session) bool {
 		session.NextNumber += recoveryJump
@@ -217,7 +222,7 @@ func (t timer) less(other timer) bool {
 }
 
 func sessionTimer(s *Session) (timer, bool) {
-	if s.Connected() || (s.Will == nil && s.Expiry == NeverExpires) {
+	if s.Connected() || s.Disconnected.IsZero() || (s.Will == nil && s.Expiry == NeverExpires) {
 		return timer{}, false
 	}
 	seconds := s.Expiry

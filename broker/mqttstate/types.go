@@ -178,7 +178,7 @@ type Session struct {
 	Owner        Owner            // zero while disconnected
 	User         string
 	Expiry       uint32    // Session Expiry Interval in seconds
-	Disconnected time.Time // zero while connected
+	Disconnected time.Time // zero while connected, here or on a standby's primary
 	Will         *Will
 	HasQueue     bool         // the session's queue was created; if it no longer exists, the session has lost its subscriptions
 	NextNumber   uint64       // the next inbound publish number
@@ -197,7 +197,7 @@ func (s *Session) Connected() bool { return s.Owner != Owner{} }
 
 // ExpiresAt returns the session's expiration time, or the zero time if the session is connected or never expires.
 func (s *Session) ExpiresAt() time.Time {
-	if s.Connected() || s.Expiry == NeverExpires {
+	if s.Connected() || s.Disconnected.IsZero() || s.Expiry == NeverExpires {
 		return time.Time{}
 	}
 	return after(s.Disconnected, s.Expiry)

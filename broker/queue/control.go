@@ -35,6 +35,7 @@ import (
 //	presettle 22, queue u64, first u64, last u64, term u64, bytes u64
 //	change flows 24, see flows.go
 //	change retained 30 and lose retained 31, see retained.go
+//	mirror claims 90, see mirror_claims.go
 //	stream commands from 40, queue u64, see stream_state.go
 //	freeze    80, epoch u64, frozen u8, forced epoch u64, copy epoch u64
 //	mirroring 81, epoch u64
@@ -89,6 +90,8 @@ const (
 	tagMirroring = 81
 
 	tagMirror = 82
+
+	tagMirrorClaims = 90
 
 	commandBytes = 1 + 8 // minimum encoded size
 	rangeBytes   = 4
@@ -152,6 +155,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return c.appendKind(appendTag(dst, tagSchedule, c.queue()))
 	case TrimWindows:
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagTrimWindows, c.Queue), c.Exchange)
+	case MirrorClaims:
+		return c.append(dst)
 	case ChangeFlows:
 		return c.append(dst)
 	case ChangeRetained:
@@ -328,6 +333,8 @@ func (r *reader) command() (Command, error) {
 		c = r.scheduleCommand(q)
 	case tagTrimWindows:
 		c = TrimWindows{Queue: q, Exchange: r.Uint64()}
+	case tagMirrorClaims:
+		c = r.mirrorClaims(q)
 	case tagChangeFlows:
 		c = r.changeFlows(uint64(q))
 	case tagChangeRetained:

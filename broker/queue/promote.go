@@ -22,6 +22,7 @@ func (q *Queue) PromotedPosition() (Position, bool) {
 // come next.
 func (s *State) promote() {
 	s.promoted = true
+	clear(s.claims) // the stamp of a stale claim could make a queue drop the message
 	for _, id := range s.ids() {
 		s.on(id, func(q *Queue) uint64 {
 			if s.freeze.Frozen && q.next == 1 { // a new group of a standby, whose queues must get the numbers of their source

@@ -197,6 +197,8 @@ func (s *State) apply(m moment, c Command) Result {
 		return Result{Status: Applied}
 	case ChangeFlows:
 		return s.changeFlows(c)
+	case MirrorClaims:
+		return s.mirrorClaims(c)
 	case ChangeRetained:
 		s.level = max(s.level, c.Level())
 		return s.changeRetained(m.index, &c)

@@ -32,7 +32,7 @@ func DecodeBatch(b []byte) (batch []Command, err error) {
 	r := newReader(b)
 	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
 		action := r.Uvarint()
-		r.require(action >= uint64(Assign) && action <= uint64(Finish))
+		r.require(action >= uint64(Assign) && action <= uint64(Mirror))
 		batch = append(batch, Command{Action: Action(action), Revision: r.Uvarint(), Sequence: r.Uvarint(), Key: r.key(),
 			Assignment: r.assignment(), KeepCheckpoint: r.bool(), Checkpoint: r.clone(), Parameter: r.string()})
 	}

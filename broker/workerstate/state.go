@@ -124,6 +124,9 @@ const (
 	Save
 	// Finish deletes the worker's runtime parameter if that parameter is still at Command.Revision.
 	Finish
+	// Mirror stores a standby's copy of a checkpoint, or deletes the worker if Command.Checkpoint is empty. Command.Revision must be 0, or
+	// at most the revision of the parameter that has the worker's name. It needs cluster level 5.
+	Mirror
 )
 
 // Command is one change to the State. The Action determines which other fields are used.
@@ -155,6 +158,8 @@ func (s *State) Apply(definitions *topology.Topology, batch []Command) Result {
 		switch {
 		case c.Action == Assign:
 			ok = s.assign(&r, c)
+		case c.Action == Mirror:
+			ok = s.mirror(definitions, &r, c)
 		case !known:
 		case c.Action == Finish:
 			changes := finish(definitions, &r, c)

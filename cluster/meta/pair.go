@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"time"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/standby"
@@ -104,12 +103,6 @@ func (s *state) setPair(encoded []byte, eff *effects) error {
 		s.promoted(next.Promotion.Forced, next.Promotion.At, eff)
 	}
 	return nil
-}
-
-// promoted runs in the entry in which a frozen standby or fenced cluster becomes the primary of a new generation. s.pair is already the
-// new state. Changes of definitions belong in eff.changes.
-func (s *state) promoted(forced bool, at time.Time, eff *effects) {
-	eff.reassigned = true
 }
 
 func (s *state) storePair(p *pair.State) {

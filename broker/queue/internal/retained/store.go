@@ -64,6 +64,15 @@ func (s *View) Count(vhost string) uint64 {
 	return 0
 }
 
+// VHosts returns the sorted names of the virtual hosts that may have retained messages.
+func (s *View) VHosts() []string {
+	names := make([]string, len(s.vhosts))
+	for i, x := range s.vhosts {
+		names[i] = x.vhost
+	}
+	return names
+}
+
 // Get returns the message of a topic, even if it has expired.
 func (s *View) Get(vhost, topic string) (Entry, bool) {
 	if i, found := s.find(vhost); found {

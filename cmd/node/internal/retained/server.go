@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/mqttcopy"
 	"github.com/warrenmq/warren/internal/budget"
 )
 
@@ -42,7 +43,7 @@ func (s *server) serve(ctx context.Context, log leader.Log, r *mqttstate.Retaine
 		return nil, err
 	}
 	reply = new(mqttstate.RetainedReply)
-	if behind || len(r.Commands) > 0 {
+	if (behind && !frozen(log)) || len(r.Commands) > 0 {
 		reply.Statuses, err = s.commit(ctx, log, r, 0)
 	}
 	switch {
@@ -51,6 +52,8 @@ func (s *server) serve(ctx context.Context, log leader.Log, r *mqttstate.Retaine
 		err = compareRestored(log, r.Commands, reply.Statuses)
 	case !log.Leased():
 		err = leader.ErrUnavailable
+	case len(r.Scan) > 0:
+		reply.Scan, err = mqttcopy.ServeScan(log, r.Scan)
 	case r.Query != nil:
 		reply.Page, err = readPage(log, r.Query, r.Now)
 	default:

@@ -185,10 +185,18 @@ func (s *Store) move(ctx context.Context) error {
 			return fmt.Errorf("%w: the cluster has no queue group yet", mqttstate.ErrUnavailable)
 		}
 	}
-	groups, replicas := s.cfg.Meta.Groups(), s.cfg.Meta.Replicas()
-	g := slices.MaxFunc(groups, func(a, b meta.GroupInfo) int { return cmp.Compare(min(a.Size, replicas), min(b.Size, replicas)) })
-	_, err := s.MQTTStore.Apply(ctx, mqttstate.MoveRetained{Group: g.ID, Epoch: g.Life})
+	_, err := s.MQTTStore.Apply(ctx, s.Placement())
 	return err
+}
+
+// Placement returns the command that chooses the group for the messages. Its Group is 0 if the cluster has no queue group yet.
+func (s *Store) Placement() mqttstate.MoveRetained {
+	groups, replicas := s.cfg.Meta.Groups(), s.cfg.Meta.Replicas()
+	if len(groups) == 0 {
+		return mqttstate.MoveRetained{}
+	}
+	g := slices.MaxFunc(groups, func(a, b meta.GroupInfo) int { return cmp.Compare(min(a.Size, replicas), min(b.Size, replicas)) })
+	return mqttstate.MoveRetained{Group: g.ID, Epoch: g.Life}
 }
 
 func unavailable(cause error) error { return fmt.Errorf("%w: %w", mqttstate.ErrUnavailable, cause) }
