@@ -40,7 +40,7 @@ var mayImport = map[string][]string{
 		"broker/level", "broker/mqttstate", "broker/queue", "broker/topicfilter",
 	},
 	"broker/topicfilter": {},
-	"broker/workerstate": {"broker/topology"},
+	"broker/workerstate": {"broker/level", "broker/topology"},
 	"broker/worker":      {"broker/events", "broker/level", "broker/metrics", "broker/topology", "broker/workerstate"},
 	"broker/transient": {
 		"broker/queue", "broker/leader", "broker/transient",
