@@ -245,7 +245,8 @@ type pairModel struct {
 // round runs one round, which may break off. It commits the pieces in entries of random sizes, some of them twice.
 func (m *pairModel) round(busy bool) {
 	point := m.site.recoveryPoint()
-	point.contents[mirroredStream-1] = slices.DeleteFunc(point.contents[mirroredStream-1], func(h heldMessage) bool { return h.number < m.trimmed })
+	stream := &point.contents[mirroredStream-1]
+	*stream = slices.DeleteFunc(*stream, func(h heldMessage) bool { return h.number < m.trimmed })
 	pieces, started := m.site.capture(m.standby, m.since, func() {
 		for busy && m.IntN(3) > 0 {
 			m.step()

@@ -264,7 +264,8 @@ func (c *setDelivery) append(dst []byte) []byte {
 }
 
 func (r *reader) setDelivery() *setDelivery {
-	c := &setDelivery{last: r.numberAfter(0), mark: r.Uvarint(), bytes: r.numberAfter(0), presettled: Range{First: r.Uvarint(), Last: r.Uvarint()}}
+	c := &setDelivery{last: r.numberAfter(0), mark: r.Uvarint(), bytes: r.numberAfter(0)}
+	c.presettled = Range{First: r.Uvarint(), Last: r.Uvarint()}
 	if c.presettled.First > c.presettled.Last || c.presettled.Last > c.last {
 		r.Fail()
 	}

@@ -266,7 +266,8 @@ func FuzzMirrorCommands(f *testing.F) {
 	apply := fuzzMirror(p)
 	f.Fuzz(func(t *testing.T, batch []byte) {
 		commands, _ := Decode(batch)
-		if Verify(batch) != nil || len(commands) == 0 || slices.ContainsFunc(commands[1:], func(c Command) bool { _, ok := c.(mirror); return !ok }) {
+		other := func(c Command) bool { _, ok := c.(mirror); return !ok }
+		if Verify(batch) != nil || len(commands) == 0 || slices.ContainsFunc(commands[1:], other) {
 			return
 		}
 		if IsControl(batch) && !bytes.Equal(EncodeCommands(commands...), batch) {

@@ -189,7 +189,8 @@ func (q *recordedQueue) deadAdditions(yield func(addition) bool) {
 	after := q.copy.last[deadList]
 	visit := func(d DeadLetter) bool {
 		span := mirrorSpan{
-			first: d.Number, at: d.At.UnixNano(), seq: d.Seq, died: d.Died.UnixNano(), reason: d.Reason, returned: d.Returned, failed: d.Failed,
+			first: d.Number, at: d.At.UnixNano(), seq: d.Seq, died: d.Died.UnixNano(), reason: d.Reason,
+			returned: d.Returned, failed: d.Failed,
 		}
 		return d.Number <= after || yield(addition{span, d.Ref, d.Modification})
 	}

@@ -54,7 +54,7 @@ func (q *Queue) image(since uint64) queueImage {
 		settings: q.settings, last: q.lastNumbers(), first: q.First(), mark: q.mark, bytes: q.bytes,
 		queued: q.list.image(false), dead: q.dead.image(true),
 		countsChanged:  changedAfter(q.countsChanged, since),
-		offsetsChanged: q.mayBeStream() && changedAfter(q.streamOrEmpty().offsetsChanged, since),
+		offsetsChanged: q.settings.Stream && changedAfter(q.streamOrEmpty().offsetsChanged, since),
 	}
 	if q.stream != nil {
 		im.segments = slices.Collect(q.Segments(0))
@@ -73,7 +73,8 @@ func (q *Queue) image(since uint64) queueImage {
 
 // memory estimates the bytes that the image does not share with its queue.
 func (im *queueImage) memory() int {
-	return 16*(len(im.queued)+len(im.dead)) + 48*len(im.schedule.pageList()) + 96*len(im.segments) + 32*(len(im.modified.bySeq)+len(im.offsets))
+	index := 16*(len(im.queued)+len(im.dead)) + 48*len(im.schedule.pageList()) + 96*len(im.segments)
+	return index + 32*(len(im.modified.bySeq)+len(im.offsets))
 }
 
 // pageList returns the pages. The receiver may be nil.
@@ -219,8 +220,9 @@ func (q *Queue) cutImage(since uint64) cutImage {
 	}
 	if q.windows != nil && !q.unconfigured() { // see captureDeduplication
 		for _, w := range q.windows.list {
-			im.windows = append(im.windows,
-				window{exchange: w.exchange, settings: w.settings, blocks: slices.Clone(w.blocks), base: w.base, first: w.first, end: w.end})
+			copied := *w
+			copied.blocks, copied.newest = slices.Clone(w.blocks), nil
+			im.windows = append(im.windows, copied)
 		}
 	}
 	if q.producers != nil {

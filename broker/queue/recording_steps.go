@@ -88,14 +88,12 @@ func (r *Recording) Removals(emit func(id ID, piece []byte) error) error {
 
 func (q *recordedQueue) removalSteps(yield func(mirrorStep) bool) {
 	im := &q.start
-	switch {
-	case !q.removes:
-	case im.offsetsChanged && !im.settings.Stream && len(im.offsets) == 0: // a queue without settings, which need not become a stream
-		im.queueSteps(yield)
-	case im.offsetsChanged && !yield(&setOffsets{im.offsets}):
-	case im.settings.Stream:
+	if !q.removes || (im.offsetsChanged && !yield(&setOffsets{im.offsets})) {
+		return
+	}
+	if im.settings.Stream {
 		yield(im.trimStep(q.copy.first))
-	default:
+	} else {
 		im.queueSteps(yield)
 	}
 }
@@ -121,7 +119,7 @@ func (im *queueImage) queueSteps(yield func(mirrorStep) bool) {
 			return
 		}
 	}
-	if im.countsChanged && im.last[queuedList] > 0 && !(im.countSteps(yield) && im.modificationSteps(yield)) {
+	if im.countsChanged && im.last[queuedList] > 0 && (!im.countSteps(yield) || !im.modificationSteps(yield)) {
 		return
 	}
 	if im.duesChanged && !im.dueSteps(yield) {

@@ -28,11 +28,24 @@ var (
 	errReplaced = errors.New("the replica fell behind and installed a snapshot")
 )
 
+// replica is the part of group.Group that a capture uses.
+type replica interface {
+	InspectChanges(since uint64, inspect func(s *queue.State, applied, since uint64)) error
+	Locked(inspect func(*queue.State))
+}
+
+// hold is the part of group.Capture that keeps messages readable.
+type hold interface {
+	queue.RecordedBodies
+	Cut() (map[queue.ID]*queue.Capture, error)
+	Release()
+}
+
 // Capture implements round.Capture on a replica. The caller must pass a read barrier before Start and before Cut.
 type Capture struct {
-	group     *group.Group
+	group     replica
 	state     *queue.State
-	hold      *group.Capture
+	hold      hold
 	recording *queue.Recording
 	started   round.GroupStatus
 	memory    *budget.Account
@@ -42,7 +55,11 @@ type Capture struct {
 
 // Start begins a capture of the queues that change after the log index since, or of all queues if that is 0. The caller must close it.
 func Start(g *group.Group, since uint64, memory *budget.Budget) (*Capture, error) {
-	c := &Capture{group: g, hold: g.StartCapture(nil), memory: memory.Account(budget.Reading, "")}
+	return start(g, g.StartCapture(nil), since, memory)
+}
+
+func start(g replica, h hold, since uint64, memory *budget.Budget) (*Capture, error) {
+	c := &Capture{group: g, hold: h, memory: memory.Account(budget.Reading, "")}
 	err := g.InspectChanges(since, func(s *queue.State, applied, since uint64) {
 		c.state, c.recording, c.started = s, s.Record(since), statusOf(s, applied)
 	})
