@@ -315,6 +315,7 @@ type BackupCaptureRequest struct {
 	Queues         []uint64               `protobuf:"varint,2,rep,packed,name=queues,proto3" json:"queues,omitempty"` // start, CUT and read
 	Step           *BackupStep            `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"`
 	OnlyIfComplete bool                   `protobuf:"varint,4,opt,name=only_if_complete,json=onlyIfComplete,proto3" json:"only_if_complete,omitempty"` // start: fail with FAILED_PRECONDITION if the replica lacks data; earlier releases ignore it
+	Copied         []*BackupPosition      `protobuf:"bytes,5,rep,name=copied,proto3" json:"copied,omitempty"`                                          // read: leave out the messages up to these positions
 	Format         uint32                 `protobuf:"varint,15,opt,name=format,proto3" json:"format,omitempty"`                                        // read: the newest backup format that the caller reads; 0 means 1
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -378,9 +379,85 @@ func (x *BackupCaptureRequest) GetOnlyIfComplete() bool {
 	return false
 }
 
+func (x *BackupCaptureRequest) GetCopied() []*BackupPosition {
+	if x != nil {
+		return x.Copied
+	}
+	return nil
+}
+
 func (x *BackupCaptureRequest) GetFormat() uint32 {
 	if x != nil {
 		return x.Format
+	}
+	return 0
+}
+
+// BackupPosition says how much of a queue another cluster has received.
+type BackupPosition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Queue         uint64                 `protobuf:"varint,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	Scheduled     uint64                 `protobuf:"varint,3,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	DeadLetter    uint64                 `protobuf:"varint,4,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupPosition) Reset() {
+	*x = BackupPosition{}
+	mi := &file_backup_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupPosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupPosition) ProtoMessage() {}
+
+func (x *BackupPosition) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupPosition.ProtoReflect.Descriptor instead.
+func (*BackupPosition) Descriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *BackupPosition) GetQueue() uint64 {
+	if x != nil {
+		return x.Queue
+	}
+	return 0
+}
+
+func (x *BackupPosition) GetNext() uint64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *BackupPosition) GetScheduled() uint64 {
+	if x != nil {
+		return x.Scheduled
+	}
+	return 0
+}
+
+func (x *BackupPosition) GetDeadLetter() uint64 {
+	if x != nil {
+		return x.DeadLetter
 	}
 	return 0
 }
@@ -401,7 +478,7 @@ type BackupCaptureReply struct {
 
 func (x *BackupCaptureReply) Reset() {
 	*x = BackupCaptureReply{}
-	mi := &file_backup_proto_msgTypes[5]
+	mi := &file_backup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -413,7 +490,7 @@ func (x *BackupCaptureReply) String() string {
 func (*BackupCaptureReply) ProtoMessage() {}
 
 func (x *BackupCaptureReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[5]
+	mi := &file_backup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -426,7 +503,7 @@ func (x *BackupCaptureReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupCaptureReply.ProtoReflect.Descriptor instead.
 func (*BackupCaptureReply) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{5}
+	return file_backup_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BackupCaptureReply) GetMessages() uint64 {
@@ -503,13 +580,20 @@ const file_backup_proto_rawDesc = "" +
 	"\x04step\x18\x02 \x01(\v2\x15.warren.v1.BackupStepR\x04step\"S\n" +
 	"\x14BackupReadIndexReply\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12%\n" +
-	"\x0esupports_steps\x18\x02 \x01(\bR\rsupportsSteps\"\xb1\x01\n" +
+	"\x0esupports_steps\x18\x02 \x01(\bR\rsupportsSteps\"\xe4\x01\n" +
 	"\x14BackupCaptureRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x16\n" +
 	"\x06queues\x18\x02 \x03(\x04R\x06queues\x12)\n" +
 	"\x04step\x18\x03 \x01(\v2\x15.warren.v1.BackupStepR\x04step\x12(\n" +
-	"\x10only_if_complete\x18\x04 \x01(\bR\x0eonlyIfComplete\x12\x16\n" +
-	"\x06format\x18\x0f \x01(\rR\x06format\"\x9a\x02\n" +
+	"\x10only_if_complete\x18\x04 \x01(\bR\x0eonlyIfComplete\x121\n" +
+	"\x06copied\x18\x05 \x03(\v2\x19.warren.v1.BackupPositionR\x06copied\x12\x16\n" +
+	"\x06format\x18\x0f \x01(\rR\x06format\"y\n" +
+	"\x0eBackupPosition\x12\x14\n" +
+	"\x05queue\x18\x01 \x01(\x04R\x05queue\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x1c\n" +
+	"\tscheduled\x18\x03 \x01(\x04R\tscheduled\x12\x1f\n" +
+	"\vdead_letter\x18\x04 \x01(\x04R\n" +
+	"deadLetter\"\x9a\x02\n" +
 	"\x12BackupCaptureReply\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x12\n" +
@@ -535,7 +619,7 @@ func file_backup_proto_rawDescGZIP() []byte {
 }
 
 var file_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_backup_proto_goTypes = []any{
 	(BackupStep_Kind)(0),           // 0: warren.v1.BackupStep.Kind
 	(*BackupStep)(nil),             // 1: warren.v1.BackupStep
@@ -543,23 +627,25 @@ var file_backup_proto_goTypes = []any{
 	(*BackupReadIndexRequest)(nil), // 3: warren.v1.BackupReadIndexRequest
 	(*BackupReadIndexReply)(nil),   // 4: warren.v1.BackupReadIndexReply
 	(*BackupCaptureRequest)(nil),   // 5: warren.v1.BackupCaptureRequest
-	(*BackupCaptureReply)(nil),     // 6: warren.v1.BackupCaptureReply
+	(*BackupPosition)(nil),         // 6: warren.v1.BackupPosition
+	(*BackupCaptureReply)(nil),     // 7: warren.v1.BackupCaptureReply
 }
 var file_backup_proto_depIdxs = []int32{
 	0, // 0: warren.v1.BackupStep.kind:type_name -> warren.v1.BackupStep.Kind
 	1, // 1: warren.v1.BackupReadIndexRequest.step:type_name -> warren.v1.BackupStep
 	1, // 2: warren.v1.BackupCaptureRequest.step:type_name -> warren.v1.BackupStep
-	2, // 3: warren.v1.BackupCaptureReply.prepared:type_name -> warren.v1.BackupTransaction
-	2, // 4: warren.v1.BackupCaptureReply.decided:type_name -> warren.v1.BackupTransaction
-	3, // 5: warren.v1.Backup.ReadIndex:input_type -> warren.v1.BackupReadIndexRequest
-	5, // 6: warren.v1.Backup.Capture:input_type -> warren.v1.BackupCaptureRequest
-	4, // 7: warren.v1.Backup.ReadIndex:output_type -> warren.v1.BackupReadIndexReply
-	6, // 8: warren.v1.Backup.Capture:output_type -> warren.v1.BackupCaptureReply
-	7, // [7:9] is the sub-list for method output_type
-	5, // [5:7] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	6, // 3: warren.v1.BackupCaptureRequest.copied:type_name -> warren.v1.BackupPosition
+	2, // 4: warren.v1.BackupCaptureReply.prepared:type_name -> warren.v1.BackupTransaction
+	2, // 5: warren.v1.BackupCaptureReply.decided:type_name -> warren.v1.BackupTransaction
+	3, // 6: warren.v1.Backup.ReadIndex:input_type -> warren.v1.BackupReadIndexRequest
+	5, // 7: warren.v1.Backup.Capture:input_type -> warren.v1.BackupCaptureRequest
+	4, // 8: warren.v1.Backup.ReadIndex:output_type -> warren.v1.BackupReadIndexReply
+	7, // 9: warren.v1.Backup.Capture:output_type -> warren.v1.BackupCaptureReply
+	8, // [8:10] is the sub-list for method output_type
+	6, // [6:8] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_backup_proto_init() }
@@ -573,7 +659,7 @@ func file_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backup_proto_rawDesc), len(file_backup_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -34,11 +34,14 @@ type backupAPI struct {
 	version   string
 	timeout   time.Duration
 	exporter  *transfer.Export
+
+	unreplicated UnreplicatedFunc
 }
 
 func (s *backupAPI) routes() []api.Route {
 	return []api.Route{
-		{Match: "GET " + backupPath, Tag: api.Administrator, Handler: s.getBackup, Query: "vhost queue", Response: "", Media: backup.ContentType},
+		{Match: "GET " + backupPath, Tag: api.Administrator, Handler: s.getBackup, Query: "vhost queue unreplicated",
+			Response: "", Media: backup.ContentType},
 	}
 }
 
@@ -49,7 +52,10 @@ const (
 )
 
 // backupScope limits a backup's messages to one virtual host or queue. An empty field means no limit.
-type backupScope struct{ vhost, queue string }
+type backupScope struct {
+	vhost, queue string
+	unreplicated bool // only the messages that a fenced cluster's standby lacked
+}
 
 // backupContents holds the definitions selected by a backupScope.
 type backupContents struct {
@@ -102,11 +108,18 @@ func (scope backupScope) check(c backupContents) error {
 func backupScopeOf(r *http.Request) (scope backupScope, reason string) {
 	query := r.URL.Query()
 	for key, values := range query {
+		if key == "unreplicated" {
+			if len(values) != 1 || (values[0] != "true" && values[0] != "false") {
+				return scope, "the unreplicated parameter must be true or false"
+			}
+			continue
+		}
 		if (key != "vhost" && key != "queue") || len(values) != 1 || values[0] == "" {
 			return scope, fmt.Sprintf("invalid query parameter %q; a backup takes at most one vhost and one queue, which must not be empty", key)
 		}
 	}
-	if scope = (backupScope{query.Get("vhost"), query.Get("queue")}); scope.queue != "" && scope.vhost == "" {
+	scope = backupScope{query.Get("vhost"), query.Get("queue"), query.Get("unreplicated") == "true"}
+	if scope.queue != "" && scope.vhost == "" {
 		return scope, "the queue parameter requires the vhost parameter"
 	}
 	return scope, ""
@@ -152,6 +165,8 @@ type startedBackup struct {
 	backupContents
 	capture  Capture
 	progress backupProgress
+
+	recoveryPoint time.Time // set for a backup of unreplicated messages
 }
 
 // startBackup captures the queues and the definitions.
@@ -166,6 +181,9 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 	s.defs.View(list)
 	if err := scope.check(b.backupContents); err != nil {
 		return nil, err
+	}
+	if scope.unreplicated {
+		return s.startUnreplicated(ctx, b)
 	}
 	var d transfer.DefinitionsJSON
 	paused := s.pauses(scope)
@@ -252,6 +270,9 @@ func (s *backupAPI) writeRecords(ctx context.Context, w *backup.Writer, b *start
 			return err
 		}
 	}
+	if scope.unreplicated {
+		return s.writeUnreplicated(ctx, w, b, scope)
+	}
 	for _, c := range b.progress.checkpoints {
 		if err := w.Write(c); err != nil {
 			return err
@@ -298,9 +319,18 @@ func writeMQTTState(ctx context.Context, w *backup.Writer, store mqttstate.Store
 	if onlyQueue != "" {
 		return nil
 	}
+	return writeRetained(ctx, w, store, vhost, now, func(*mqttstate.Retained) bool { return true })
+}
+
+// writeRetained writes the selected retained messages of a virtual host.
+func writeRetained(ctx context.Context, w *backup.Writer, store mqttstate.Store, vhost string, now func() time.Time,
+	selected func(*mqttstate.Retained) bool) error {
 	for r, err := range mqttstate.AllRetained(ctx, store, vhost, "", now) {
 		if err != nil {
 			return fmt.Errorf("cannot read the retained messages for a backup: %w", err)
+		}
+		if !selected(r) {
+			continue
 		}
 		if err := w.Write(&backup.Retained{VHost: vhost, Retained: *r}); err != nil {
 			return err

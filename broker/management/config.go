@@ -142,6 +142,8 @@ type Config struct {
 	Restore     *restore.Service // optional
 	Firehose    Firehose         // optional
 	Removals    *removal.Record  // this node's record of recent removals; optional
+	// Unreplicated serves the backups of a fenced cluster's unreplicated messages. It is optional.
+	Unreplicated UnreplicatedFunc
 	// Engines returns this node's running engines by group, for message searches. It is optional.
 	Engines func() map[uint64]*leader.Engine
 	// Restarted is set if this node has run before. Searches then report that it has lost its earlier record of removals.

@@ -91,7 +91,7 @@ func (s *Server) wire() error {
 		(&backupAPI{
 			defs: defs, audit: s.audit, mqttStore: cfg.MQTT.Store, mqttFlows: cfg.MQTT.Flows, capture: cfg.Capture, cut: cfg.Cut,
 			restore: cfg.Restore, now: cfg.Core.Clock.Now, version: cfg.Version, timeout: cfg.Timeout,
-			exporter: exporter,
+			exporter: exporter, unreplicated: cfg.Unreplicated,
 		}).routes(),
 		s.queues.routes(),
 		(&exchangeAPI{defs: defs, peers: peers, operations: operations, queues: s.queues}).routes(),

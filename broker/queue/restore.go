@@ -203,6 +203,8 @@ type RestoreBuilder struct {
 	command  Restore
 	to       []ID
 	messages Builder
+
+	toStream bool // see AppendToStream
 }
 
 // NewRestoreBuilder returns a builder that takes its initial Queue, Backup, From and Next from the given command.
@@ -214,6 +216,9 @@ func NewRestoreBuilder(first Restore) (*RestoreBuilder, error) {
 	return &RestoreBuilder{command: first, to: []ID{first.Queue}}, nil
 }
 
+// AppendToStream declares that the queue is a stream, so that Add accepts sub-batches although the messages are renumbered.
+func (b *RestoreBuilder) AppendToStream() { b.toStream = true }
+
 // Add copies m into the batch, with the timestamps and delivery counts in history. It ignores history.Count, and uses history.Seq only if
 // sequence numbers are preserved. A sub-batch is added once, with the sequence number of its first record.
 func (b *RestoreBuilder) Add(m *Message, history RestoreSpan) error {
@@ -224,7 +229,7 @@ func (b *RestoreBuilder) Add(m *Message, history RestoreSpan) error {
 	if b.command.Next == 0 || history.Due != 0 || history.Reason != 0 {
 		history.Seq = 0
 	}
-	if history.Seq == 0 && m.IsSubBatch() {
+	if history.Seq == 0 && m.IsSubBatch() && !b.toStream {
 		return fmt.Errorf("%w: a sub-batch can be restored only into a stream, at its offset", ErrMalformed)
 	}
 	if !validSpan(&history) || (history.Seq != 0 && history.Seq+uint64(history.Count) > b.command.Next) || m.PayloadSize() > MaxBatchBytes/2 {

@@ -43,6 +43,9 @@ type Queue struct {
 	// Send the following fields only to a node whose Report.Format is nonzero. Older nodes do not accept them.
 	SessionNextSeq       uint64 `json:"session_next_seq,omitempty"` // set only for an MQTT session's queue
 	DeduplicationRecords uint64 `json:"deduplication_records,omitempty"`
+
+	// Append adds the messages to a queue that may be in use, with new sequence numbers. It needs cluster level 5.
+	Append bool `json:"append,omitempty"`
 }
 
 // Records returns the number of records that follow the queue's header record in the backup.

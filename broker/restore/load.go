@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 const (
@@ -25,7 +26,8 @@ const (
 )
 
 // Load restores a backup's queue contents, MQTT state and checkpoints. The queues must already exist. Messages already loaded from this
-// backup are skipped. If overwrite is set, Load replaces existing MQTT state and shovel progress.
+// backup are skipped. If overwrite is set, Load replaces existing MQTT state and shovel progress. The messages of a fenced
+// cluster's backup of unreplicated messages are appended; see Queue.Append.
 //
 // The report is valid even if Load fails. Its last entry then describes the queue that was being loaded.
 func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (report Report, err error) {
@@ -41,6 +43,10 @@ func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (rep
 	if err := s.requireLevel(header.Level); err != nil {
 		return report, err
 	}
+	_, appending := standby.CutUnreplicated(header.Definitions)
+	if appending && overwrite {
+		return report, fmt.Errorf("%w: a backup of unreplicated messages cannot overwrite anything", ErrInvalid)
+	}
 	mqtt := mqttLoader{service: s, backup: IDOf(&header), overwrite: overwrite}
 	links := checkpointLoader{service: s, backup: IDOf(&header), overwrite: overwrite}
 	defer func() {
@@ -51,7 +57,7 @@ func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (rep
 		record, err := r.Next()
 		switch record := record.(type) {
 		case *backup.Queue:
-			status, loadErr := s.loadQueue(ctx, IDOf(&header), record, r)
+			status, loadErr := s.loadQueue(ctx, IDOf(&header), record, r, appending)
 			status, err = outcome(NameOf(record), status, loadErr)
 			report.Queues = append(report.Queues, status)
 		case *backup.Retained:
@@ -72,8 +78,9 @@ func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (rep
 	}
 }
 
-func (s *Service) loadQueue(ctx context.Context, id uint64, section *backup.Queue, r *backup.Reader) (Status, error) {
+func (s *Service) loadQueue(ctx context.Context, id uint64, section *backup.Queue, r *backup.Reader, appending bool) (Status, error) {
 	want := QueueOf(section)
+	want.Append = appending
 	q, err := s.findReplicated(want)
 	if err != nil {
 		return Status{}, err
@@ -97,6 +104,9 @@ func (s *Service) loadQueue(ctx context.Context, id uint64, section *backup.Queu
 	if b.builder, err = queue.NewRestoreBuilder(first); err != nil {
 		return status, err
 	}
+	if b.toStream = appending && want.NextSeq != 0; b.toStream {
+		b.builder.AppendToStream()
+	}
 	err = s.Groups.Restore(ctx, q.ID, func() ([]byte, error) {
 		if b.done {
 			return nil, io.EOF
@@ -110,7 +120,7 @@ func (s *Service) loadQueue(ctx context.Context, id uint64, section *backup.Queu
 		return status, err
 	}
 	warnings := []string{limitWarning(s.settings(&q), section.Queued, b.queuedBytes), b.windows.warning()}
-	if b.session != 0 && first.Next == 0 && want.Messages > 0 {
+	if b.session != 0 && first.Next == 0 && want.Messages > 0 && !appending {
 		warnings = append(warnings, renumberedWarning)
 	}
 	if want.NextSeq != 0 && want.DeduplicationRecords > 0 {
@@ -172,6 +182,7 @@ type batcher struct {
 	left      uint64 // unread messages
 	records   uint64 // unread deduplication records
 	done      bool
+	toStream  bool // the messages are appended to a stream that is in use
 	windows   windowMapper
 	session   queue.ID  // queue ID; set only for an MQTT session's queue
 	converter Converter // set only for an MQTT session's queue
@@ -183,6 +194,7 @@ func (b *batcher) next() ([]byte, error) {
 	if b.left == 0 {
 		return b.nextDeduplication()
 	}
+	now := time.Now()
 	for b.left > 0 && b.builder.Bytes() < batchBytes {
 		record, err := b.reader.Next()
 		m, ok := record.(*backup.Message)
@@ -196,6 +208,9 @@ func (b *batcher) next() ([]byte, error) {
 		}
 		if b.converter != nil && !m.Died { // an MQTT message may name its session's queue, whose ID has changed; dead letters name another session, so skip them
 			m.Extensions = b.converter.Readdress(m.Extensions, b.session)
+		}
+		if b.toStream { // retention and subscriptions by time rely on ascending timestamps
+			m.Enqueued = now
 		}
 		switch {
 		case b.skip >= n:
@@ -266,6 +281,9 @@ func isSessionQueue(name string) bool {
 
 // nextSeq returns the queue's next sequence number from the backup, or 0 if the restored messages must get new numbers.
 func (s *Service) nextSeq(want Queue, have leader.RestoreStatus, backup uint64) uint64 {
+	if want.Append {
+		return 0
+	}
 	if want.SessionNextSeq == 0 {
 		return want.NextSeq
 	}

@@ -79,7 +79,7 @@ type source interface {
 	// step performs one step of Service.Cut. The last step copies the queues, so a caller that uses step does not also call cut.
 	step(*pb.BackupCaptureRequest) (*pb.BackupCaptureReply, error)
 	// read emits a backup section for each queue, in order. The caller fills in the queue names.
-	read(queues []queue.ID, emit func(backup.Record) error) error
+	read(queues []queue.ID, copied map[queue.ID]queue.Position, emit func(backup.Record) error) error
 	close()
 }
 
@@ -87,7 +87,8 @@ type source interface {
 type Capture struct {
 	service    *Service
 	cancel     context.CancelFunc
-	needsSteps bool // whether replicas must support the steps of Service.Cut; older releases lack them
+	needsSteps bool                        // whether replicas must support the steps of Service.Cut; older releases lack them
+	copied     map[queue.ID]queue.Position // see SkipCopied
 
 	mu              sync.Mutex // guards the fields below until Service.Capture returns
 	sources         map[uint64]source
@@ -254,7 +255,7 @@ func (c *Capture) readGroup(id uint64, queues []*topology.Queue, emit func(backu
 	delete(c.sources, id) // free the source's buffers and queue copies
 	defer src.close()
 	sections := 0
-	err := src.read(idsOf(queues), func(r backup.Record) error {
+	err := src.read(idsOf(queues), c.copied, func(r backup.Record) error {
 		if section, ok := r.(*backup.Queue); ok {
 			sections++
 			if sections <= len(queues) {

@@ -159,12 +159,15 @@ func (src *localSource) size() (messages, bytes uint64) {
 	return messages, bytes
 }
 
-func (src *localSource) read(queues []queue.ID, emit func(backup.Record) error) error {
-	copies := make([]*queue.Capture, len(queues))
+func (src *localSource) read(queues []queue.ID, copied map[queue.ID]queue.Position, emit func(backup.Record) error) error {
+	copies := make([]section, len(queues))
 	for i, id := range queues {
-		copies[i] = src.copies[id]
-		if copies[i] == nil { // the queue has not been configured or published to yet
-			copies[i] = &queue.Capture{NextSeq: 1}
+		copies[i].Capture = src.copies[id]
+		if copies[i].Capture == nil { // the queue has not been configured or published to yet
+			copies[i].Capture = &queue.Capture{NextSeq: 1}
+		}
+		if p, ok := copied[id]; ok {
+			copies[i].copied = &p
 		}
 	}
 	return writeSections(copies, src.cutAt, storage{payload: src.payload, segment: src.segment}, emit)

@@ -114,8 +114,10 @@ func (src *remoteSource) cut() (messages, bytes uint64, err error) {
 	return reply.GetMessages(), reply.GetBytes(), err
 }
 
-func (src *remoteSource) read(queues []queue.ID, emit func(backup.Record) error) error {
-	reply, err := src.call(&pb.BackupCaptureRequest{Queues: convert[uint64](queues), Format: backup.Version2})
+func (src *remoteSource) read(queues []queue.ID, copied map[queue.ID]queue.Position, emit func(backup.Record) error) error {
+	reply, err := src.call(&pb.BackupCaptureRequest{
+		Queues: convert[uint64](queues), Copied: encodePositions(queues, copied), Format: backup.Version2,
+	})
 	if err != nil {
 		return err
 	}
@@ -192,7 +194,7 @@ func (s server) capture(stream pb.Backup_CaptureServer) error {
 	if err != nil {
 		return err
 	}
-	if err := src.read(convert[queue.ID](request.Queues), w.WriteSupported); err != nil {
+	if err := src.read(convert[queue.ID](request.Queues), decodePositions(request.Copied), w.WriteSupported); err != nil {
 		return err
 	}
 	return w.Close()

@@ -30,7 +30,7 @@ type storage struct {
 //
 // Queues share log entries, so reading the queues separately would fetch the same entry repeatedly. Consecutive small queues are therefore
 // read in one pass over the log.
-func writeSections(queues []*queue.Capture, at time.Time, from storage, emit func(backup.Record) error) error {
+func writeSections(queues []section, at time.Time, from storage, emit func(backup.Record) error) error {
 	r := entryReader{payload: from.payload, segments: segmentReader{read: from.segment}}
 	for len(queues) > 0 {
 		n := smallQueues(queues)
@@ -48,7 +48,7 @@ func writeSections(queues []*queue.Capture, at time.Time, from storage, emit fun
 }
 
 // smallQueues returns how many queues from the start of the list fit in prefetchBytes together. The result is at least 1.
-func smallQueues(queues []*queue.Capture) int {
+func smallQueues(queues []section) int {
 	size := uint64(0)
 	for i, q := range queues {
 		size += q.Bytes + messageOverhead*(q.QueuedCount+q.ScheduledCount+q.DeadLetterCount)
@@ -67,10 +67,13 @@ type location struct {
 
 // messagesOf yields the location and backup record of each message in the log. The record is reused between iterations. The caller must read
 // the record's remaining fields from the log.
-func messagesOf(q *queue.Capture) iter.Seq2[location, *backup.Message] {
+func messagesOf(q section) iter.Seq2[location, *backup.Message] {
 	return func(yield func(location, *backup.Message) bool) {
 		var m backup.Message
 		for it := range q.QueuedInLog() {
+			if !q.hasQueued(it.Seq) {
+				continue
+			}
 			m = backup.Message{
 				State: backup.Queued, Seq: it.Seq, Enqueued: it.At,
 				Returned: it.Returned, Failed: it.Failed, Delivered: it.Delivered || it.Seq <= q.Mark || it.Returned > 0,
@@ -80,11 +83,17 @@ func messagesOf(q *queue.Capture) iter.Seq2[location, *backup.Message] {
 			}
 		}
 		for it := range q.Scheduled() {
+			if !q.hasScheduled(it.Number) {
+				continue
+			}
 			if m = (backup.Message{State: backup.Scheduled, Due: it.Due}); !yield(location{Ref: it.Ref}, &m) {
 				return
 			}
 		}
 		for it := range q.DeadLetters() {
+			if !q.hasDeadLetter(it.Number) {
+				continue
+			}
 			m = backup.Message{
 				State: backup.DeadLettered, Reason: it.Reason, DeadLetteredAt: it.Died,
 				Enqueued: it.At, Returned: it.Returned, Failed: it.Failed,
@@ -108,7 +117,7 @@ type entryReader struct {
 
 // prefetch reads the messages of several queues in log order. It stops early if the messages are larger than estimated. The remaining
 // messages are then read on demand.
-func (r *entryReader) prefetch(queues []*queue.Capture) error {
+func (r *entryReader) prefetch(queues []section) error {
 	r.prefetched, r.index = nil, 0
 	if len(queues) < 2 {
 		return nil
@@ -140,17 +149,27 @@ func (r *entryReader) prefetch(queues []*queue.Capture) error {
 	return nil
 }
 
-func (r *entryReader) writeSection(q *queue.Capture, at time.Time, emit func(backup.Record) error) error {
-	deduplication := deduplicationRecords(q)
+func (r *entryReader) writeSection(q section, at time.Time, emit func(backup.Record) error) error {
+	var deduplication []backup.Record
+	if q.copied == nil {
+		deduplication = deduplicationRecords(q.Capture)
+	}
+	queued, scheduled, deadLetters := q.counts()
 	err := emit(&backup.Queue{
 		Kind: backup.KindQueue, Captured: at, NextSeq: q.NextSeq, DeduplicationRecords: uint64(len(deduplication)),
-		Queued: q.QueuedCount, Scheduled: q.ScheduledCount, DeadLettered: q.DeadLetterCount,
+		Queued: queued, Scheduled: scheduled, DeadLettered: deadLetters,
 	})
 	if err != nil {
 		return err
 	}
-	for _, s := range q.Segments {
-		if err := r.segments.write(s, q.Mark, emit); err != nil {
+	for _, s := range q.segments() {
+		err := r.segments.write(s, q.Mark, func(m backup.Record) error {
+			if !q.hasQueued(m.(*backup.Message).Seq) {
+				return nil
+			}
+			return emit(m)
+		})
+		if err != nil {
 			return err
 		}
 	}

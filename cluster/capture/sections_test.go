@@ -12,7 +12,7 @@ import (
 )
 
 // interleaved builds a log in which every entry has one message per queue. It returns the queues' captures and the log.
-func interleaved(t *testing.T, queues, entries int) (captures []*queue.Capture, log [][]byte) {
+func interleaved(t *testing.T, queues, entries int) (captures []section, log [][]byte) {
 	s := queue.NewState()
 	for n := range uint64(entries) {
 		var b queue.Builder
@@ -27,7 +27,7 @@ func interleaved(t *testing.T, queues, entries int) (captures []*queue.Capture, 
 		s.Apply(queue.Entry{Index: n + 1, Commands: commands})
 	}
 	for id := range s.Queues() {
-		captures = append(captures, s.Queue(id).Capture(nil))
+		captures = append(captures, section{Capture: s.Queue(id).Capture(nil)})
 	}
 	return captures, log
 }
@@ -81,7 +81,7 @@ func TestBackupIncludesAnnotationsAddedByConsumers(t *testing.T) {
 		queue.Settle{Queue: 2, Kind: queue.Reject, Ranges: []queue.Range{{First: 1, Last: 1}}},
 	)})
 	var got []string
-	err = writeSections([]*queue.Capture{s.Queue(1).Capture(nil), s.Queue(2).Capture(nil)}, time.Time{},
+	err = writeSections([]section{{Capture: s.Queue(1).Capture(nil)}, {Capture: s.Queue(2).Capture(nil)}}, time.Time{},
 		storage{payload: func(uint64) ([]byte, error) { return log[0], nil }},
 		func(r backup.Record) error {
 			if m, ok := r.(*backup.Message); ok {

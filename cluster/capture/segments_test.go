@@ -52,7 +52,7 @@ func archivedStream(t *testing.T) (*queue.Capture, storage) {
 func TestBackupHasEachEntryOfAStreamOnceWithItsTime(t *testing.T) {
 	capture, files := archivedStream(t)
 	var got []string
-	err := writeSections([]*queue.Capture{capture}, time.Time{}, files, func(r backup.Record) error {
+	err := writeSections([]section{{Capture: capture}}, time.Time{}, files, func(r backup.Record) error {
 		switch r := r.(type) {
 		case *backup.Queue:
 			got = append(got, fmt.Sprint(r.Queued, " messages"))
@@ -80,7 +80,7 @@ func TestAnIncompleteSegmentFailsTheBackup(t *testing.T) {
 		"offset 4 instead of 0":      func(s queue.Segment, _ uint64, into *queue.StreamBuffer, n int) error { return intact(s, 5, into, n) },
 	} {
 		files.segment = read
-		err := writeSections([]*queue.Capture{capture}, time.Time{}, files, func(backup.Record) error { return nil })
+		err := writeSections([]section{{Capture: capture}}, time.Time{}, files, func(backup.Record) error { return nil })
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

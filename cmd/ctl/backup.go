@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/restore"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 const (
@@ -27,19 +28,22 @@ const (
 const errBackupFromTerminal = misuse("- reads the backup from standard input; redirect a file or a pipe to it.")
 
 func backupCommand() *command {
-	var verify, force bool
+	var verify, force, unreplicated bool
 	var queue string
 	return &command{
-		use: "backup <file_path | \"-\"> [--vhost <vhost>] [--queue <queue>] [--force] [--verify]", minArgs: 1, maxArgs: 1,
+		use: "backup <file_path | \"-\"> [--vhost <vhost>] [--queue <queue>] [--unreplicated] [--force] [--verify]", minArgs: 1, maxArgs: 1,
 		section: definitions, tools: inCtl, defaultTimeout: year,
 		offline: true, // --verify needs no node
 		short:   "Writes the definitions and all replicated messages to a file (- for standard output), or verifies such a file",
 		long: "The cluster keeps running, and no message is consumed. The backup covers all virtual hosts unless --vhost or --queue is given. " +
 			"These options limit only the messages: a backup always has all definitions, including password hashes.\n\n" +
-			"Queues that are not replicated are left out, with a warning.",
+			"Queues that are not replicated are left out, with a warning.\n\n" +
+			"After a standby was promoted by force, run the command with --unreplicated on the fenced old primary. " +
+			"It asks the new primary which messages it had received, and saves the others. restore appends them to the new primary's queues.",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&verify, "verify", false, "check an existing backup (- for standard input) and list its contents, without contacting a node")
 			f.BoolVar(&force, "force", false, "replace an existing file")
+			f.BoolVar(&unreplicated, "unreplicated", false, "on a fenced cluster, back up only the messages that its standby had not received")
 			f.StringVar(&queue, "queue", "", "back up the messages of only this queue")
 		},
 		run: func(c *call, args []string) error {
@@ -50,7 +54,12 @@ func backupCommand() *command {
 			if c.changed("queue") || c.changed("vhost") {
 				query.Set("vhost", c.vhost)
 			}
+			if unreplicated {
+				query.Set("unreplicated", "true")
+			}
 			switch {
+			case verify && unreplicated:
+				return misuse("--verify cannot be combined with --unreplicated.")
 			case verify && (force || len(query) > 0):
 				return misuse("--verify cannot be combined with --force, --vhost or --queue.")
 			case verify:
@@ -223,6 +232,9 @@ func describeBackup(s *backup.Summary) string {
 	} else if h.VHost != "" {
 		fmt.Fprintf(&b, "Limited to virtual host %q\n", h.VHost)
 	}
+	if isUnreplicated(h) {
+		b.WriteString("Limited to unreplicated messages, which restore appends to their queues\n")
+	}
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprint(table, "\n", tableRows(backupColumns(), backupRows(s), true), "\n")
 	table.Flush() // a strings.Builder cannot fail
@@ -230,6 +242,11 @@ func describeBackup(s *backup.Summary) string {
 		fmt.Fprintf(&b, "Left out queue %q in virtual host %q: it is %s\n", o.Name, o.VHost, escape(o.Reason))
 	}
 	return b.String() + "The backup is intact. It has " + backupTotals(s)
+}
+
+func isUnreplicated(h *backup.Header) bool {
+	_, marked := standby.CutUnreplicated(h.Definitions)
+	return marked
 }
 
 func backupJSON(s *backup.Summary) map[string]any {
@@ -243,5 +260,6 @@ func backupJSON(s *backup.Summary) map[string]any {
 		"warren_version": h.WarrenVersion, "vhost": h.VHost, "queue": h.Queue, "bytes": s.Bytes,
 		"messages": t.Messages, "retained_messages": t.Retained, "mqtt_sessions": t.Sessions,
 		"queues": backupRows(s), "omitted": omitted, "format": s.Version, "link_checkpoints": t.Checkpoints,
+		"unreplicated": isUnreplicated(h),
 	}
 }

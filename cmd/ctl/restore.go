@@ -29,7 +29,9 @@ func restoreCommand() *command {
 		long: "Restores everything in the backup, or only the virtual host given with --vhost, or only one of its queues. " +
 			"The command verifies the whole backup and checks for conflicts before it changes anything. --dry-run stops there.\n\n" +
 			"If a restore is interrupted, run the same command again without --overwrite. It continues where it stopped. " +
-			"Shovels and federation upstreams are restored as paused.",
+			"Shovels and federation upstreams are restored as paused.\n\n" +
+			"The messages of a file from backup --unreplicated are appended to their queues and streams, which may be in use. " +
+			"Only missing queues are declared, and --overwrite is refused.",
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&opts.Queue, "queue", "", "restore only this queue, with its bindings and the definitions that it needs")
 			f.BoolVar(&opts.Overwrite, "overwrite", false, "replace conflicting definitions, and delete the current messages of the restored queues")
@@ -158,7 +160,7 @@ func restoreRefusal(err error) error {
 		}
 	}
 	code := exitData
-	if errors.Is(err, restore.ErrLimit) {
+	if errors.Is(err, restore.ErrLimit) || errors.Is(err, restore.ErrCannotAppend) {
 		code = exitSoftware
 	} else if _, invalid := errors.AsType[*backup.Error](err); !invalid && !errors.Is(err, restore.ErrNotInBackup) {
 		return err
@@ -205,6 +207,9 @@ func restoreSummary(r *restore.Result, dryRun bool) string {
 		verb, replaced = "Would restore", "Would replace"
 	}
 	text := fmt.Sprintf("%s %d definition(s) and %d queue(s) with %d message(s) (%d bytes).", verb, r.Definitions, r.Queues, r.Messages, r.BodyBytes)
+	if r.Appended {
+		text += "\nThe backup has only unreplicated messages, which go to the end of their queues."
+	}
 	if r.Retained.Restored+r.Sessions.Restored > 0 {
 		text += fmt.Sprintf("\n%s %d MQTT retained message(s) and %d MQTT session(s).", verb, r.Retained.Restored, r.Sessions.Restored)
 	}
@@ -213,7 +218,11 @@ func restoreSummary(r *restore.Result, dryRun bool) string {
 	}
 	if r.Skipped > 0 {
 		text += fmt.Sprintf("\nThese totals include %d queue(s) that an earlier run restored from this backup. "+
-			"This run added no messages to them; --overwrite restores them again.", r.Skipped)
+			"This run added no messages to them", r.Skipped)
+		if !r.Appended {
+			text += "; --overwrite restores them again"
+		}
+		text += "."
 	}
 	return text
 }

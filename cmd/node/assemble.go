@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cluster/capture"
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/membership"
@@ -66,6 +67,7 @@ type builder struct {
 	memory    *memory.Monitor
 	conns     *peer.Conns
 	server    *peer.Server
+	captures  *capture.Service
 	slowNodes *slownode.Watcher
 	gate      *gate.Gate
 

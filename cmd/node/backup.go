@@ -22,18 +22,14 @@ func (b *builder) assembleCapture() (management.CaptureFunc, management.CutFunc)
 			return slices.DeleteFunc(slices.Clone(b.view.Replicas(group)), func(id string) bool { return !b.view.Alive(id) && !b.conns.Up(id) })
 		},
 		DiskAlarm: func() bool { return b.view.HasDiskAlarm(b.cluster.Self.Node) },
-		Groups: func() (ids []uint64) {
-			for _, g := range b.cluster.Meta.Groups() {
-				ids = append(ids, g.ID)
-			}
-			return ids
-		},
+		Groups:    b.queueGroupIDs,
 		Defined: func(id queue.ID) (defined bool) {
 			b.definitions.View(func(t *topology.Topology) { defined = t.QueueByID(id) != nil })
 			return defined
 		},
 	})
 	service.Register(b.server)
+	b.captures = service
 	separately := func(ctx context.Context, queues []*topology.Queue) (management.Capture, error) {
 		return asCapture(service.Capture(ctx, queues))
 	}
@@ -41,6 +37,13 @@ func (b *builder) assembleCapture() (management.CaptureFunc, management.CutFunc)
 		return asCapture(service.Cut(ctx, expected, view))
 	}
 	return separately, together
+}
+
+func (b *builder) queueGroupIDs() (ids []uint64) {
+	for _, g := range b.cluster.Meta.Groups() {
+		ids = append(ids, g.ID)
+	}
+	return ids
 }
 
 // asCapture converts c to a management.Capture, making sure that a nil pointer does not become a non-nil interface value.

@@ -23,6 +23,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/definitions"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 // statusTimeout is the timeout for querying the progress of an interrupted restore.
@@ -63,6 +64,9 @@ type Result struct {
 	Checkpoints restore.Counts `json:"link_checkpoints,omitzero"`
 	Incomplete  []Incomplete   `json:"incomplete"`
 	Failures    []string       `json:"failures"` // errors from restoring definitions, MQTT records and checkpoints
+
+	// Appended is set for a backup of unreplicated messages, which are added to queues that are in use.
+	Appended bool `json:"appended,omitempty"`
 }
 
 // Incomplete describes a queue that did not receive all of its messages from the backup.
@@ -108,6 +112,9 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 	if err != nil {
 		return nil, err
 	}
+	if len(p.conflicts) > 0 && r.result.Appended {
+		return nil, fmt.Errorf("%w, but %s; select other queues with --queue", ErrCannotAppend, strings.Join(p.conflicts, "; "))
+	}
 	if len(p.conflicts) > 0 {
 		return nil, &ConflictError{p.conflicts}
 	}
@@ -135,7 +142,11 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 
 func (r *run) plan(ctx context.Context) (plan, error) {
 	header := &r.summary.Header
-	saved, err := parseExport(header.Definitions)
+	text, appending := standby.CutUnreplicated(header.Definitions)
+	if r.result.Appended = appending; appending && r.Overwrite {
+		return plan{}, fmt.Errorf("%w; leave out --overwrite, which would delete all other messages", ErrCannotAppend)
+	}
+	saved, err := parseExport(text)
 	if err != nil {
 		return plan{}, &backup.Error{Cause: backup.ErrCorrupt, Detail: "invalid definitions: " + err.Error()}
 	}
@@ -144,7 +155,9 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 	}
 	for _, q := range r.summary.Queues {
 		if r.scope.has(restore.NameOf(&q.Queue)) {
-			r.queues = append(r.queues, restore.QueueOf(&q.Queue))
+			selected := restore.QueueOf(&q.Queue)
+			selected.Append = appending
+			r.queues = append(r.queues, selected)
 		}
 	}
 	if err := r.checkFormat(ctx); err != nil {
@@ -156,7 +169,7 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 	}
 	c := cluster{queues: r.status, defaultUser: report.DefaultUser, defaultVHost: report.DefaultVHost,
 		maxImportBytes: report.MaxImportBytes, limits: report.Limits}
-	text, err := r.node.Exchange(ctx, http.MethodGet, control.Path("definitions")+"?exact=true", nil, nil)
+	text, err = r.node.Exchange(ctx, http.MethodGet, control.Path("definitions")+"?exact=true", nil, nil)
 	if err != nil {
 		return plan{}, err
 	}
@@ -165,6 +178,10 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 	}
 	if err := saved.adapt(c.export, r.queues); err != nil {
 		return plan{}, err
+	}
+	if appending {
+		p := makeAppendPlan(saved, r.queues, c)
+		return p, p.checkLimits(c)
 	}
 	opts := r.Options
 	opts.VHost, opts.Queue = r.scope.vhost, r.scope.queue

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/standby"
 )
 
 // keepAliveInterval is the interval between empty keepalive records. An upload sends them while skipping a large part of the file, because
@@ -89,7 +90,11 @@ func (r *run) loadMQTT(ctx context.Context) error {
 
 func (r *run) reportMQTT(what string, c restore.Counts) {
 	if c.Kept > 0 {
-		r.Warn(fmt.Sprintf("%d existing MQTT %s differ from the backup and were kept; --overwrite replaces them", c.Kept, what))
+		text := fmt.Sprintf("%d existing MQTT %s differ from the backup and were kept", c.Kept, what)
+		if !r.result.Appended {
+			text += "; --overwrite replaces them"
+		}
+		r.Warn(text)
 	}
 	if c.Failed > 0 {
 		r.result.Failures = append(r.result.Failures, fmt.Sprintf("%d MQTT %s: %s", c.Failed, what, c.Reason))
@@ -133,6 +138,9 @@ func (r *run) copyRecords(from io.Reader, to io.Writer, choose filter) error {
 		return errors.New("the file has changed since it was verified")
 	}
 	header.Definitions = nil
+	if r.result.Appended {
+		header.Definitions = standby.MarkUnreplicated([]byte("{}"))
+	}
 	writer, err := backup.NewWriterVersion(to, header, reader.Version())
 	if err != nil {
 		return err

@@ -1,0 +1,71 @@
+package management
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/standby"
+)
+
+// UnreplicatedFunc captures the messages of a fenced cluster that its standby lacked when it was promoted. It also returns the standby's
+// recovery point.
+type UnreplicatedFunc func(ctx context.Context, queues []*topology.Queue) (c Capture, recoveryPoint time.Time, err error)
+
+// clockMargin allows for the difference between the clocks of two clusters.
+const clockMargin = time.Minute
+
+// startUnreplicated captures the unreplicated messages. A fenced cluster does not change, so it needs no pause for a consistent cut.
+func (s *backupAPI) startUnreplicated(ctx context.Context, b *startedBackup) (*startedBackup, error) {
+	if s.unreplicated == nil {
+		return nil, api.NewError(http.StatusNotImplemented, "not_implemented", "this server cannot have a standby")
+	}
+	definitions := s.exporter.ClusterDefinitions(ctx, func(*topology.Topology) {})
+	text, err := json.Marshal(definitions.Exact())
+	if err != nil {
+		return nil, err
+	}
+	b.header.Cluster, b.header.Definitions = definitions.ClusterName, standby.MarkUnreplicated(text)
+	b.progress.format = backup.VersionFor(b.header.Level)
+	b.capture, b.recoveryPoint, err = s.unreplicated(ctx, b.queues)
+	switch {
+	case errors.Is(err, standby.ErrConflict), errors.Is(err, standby.ErrInvalid):
+		return nil, api.NewError(http.StatusConflict, "conflict", err.Error())
+	case err != nil:
+		return nil, api.NewError(http.StatusServiceUnavailable, "service_unavailable", err.Error())
+	}
+	b.header.EstimatedMessages, b.header.EstimatedBytes = b.capture.Size()
+	return b, nil
+}
+
+// writeUnreplicated writes the recent retained messages, and the queues that have unreplicated messages. It leaves out the state that the
+// new primary has advanced on its own: sessions, checkpoints, deduplication windows and stored offsets.
+func (s *backupAPI) writeUnreplicated(ctx context.Context, w *backup.Writer, b *startedBackup, scope backupScope) error {
+	for _, vhost := range b.vhosts {
+		if s.mqttStore == nil || scope.queue != "" {
+			break
+		}
+		if err := writeRetained(ctx, w, s.mqttStore, vhost, s.now, func(r *mqttstate.Retained) bool {
+			return r.Stored.After(b.recoveryPoint.Add(-clockMargin))
+		}); err != nil {
+			return err
+		}
+	}
+	return b.capture.Read(b.queues, func(r backup.Record) error {
+		switch r := r.(type) {
+		case *backup.Queue:
+			if r.DeduplicationRecords = 0; r.Messages() > 0 {
+				return w.Write(r)
+			}
+		case *backup.Message:
+			return w.Write(r)
+		}
+		return nil
+	})
+}

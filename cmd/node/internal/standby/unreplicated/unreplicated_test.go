@@ -1,0 +1,105 @@
+package unreplicated
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/standby/pair"
+	"github.com/warrenmq/warren/internal/standby/round"
+)
+
+type store struct{ pair.State }
+
+func (s *store) Current(context.Context) (pair.State, error) { return s.State, nil }
+
+type response struct{ bytes.Buffer }
+
+func (*response) Flush() error { return nil }
+
+// world is a fenced cluster and its new primary, whose queue IDs are higher by 10.
+type world struct {
+	fenced, primary store
+	groupErr        error
+	lostBytes       int
+}
+
+func newWorld() *world {
+	promotion := pair.Promotion{Forced: true, FromStandby: true, RecoveryPoint: time.UnixMilli(5000)}
+	return &world{
+		fenced:  store{pair.State{ID: "p", Role: pair.Fenced, Generation: 2, Shift: -10}},
+		primary: store{pair.State{ID: "p", Role: pair.Primary, Generation: 2, Shift: 10, Promotion: promotion}},
+	}
+}
+
+func (w *world) PromotedPositions(_ context.Context, group uint64) ([]round.QueuePosition, error) {
+	return []round.QueuePosition{
+		{Queue: queue.ID(group), Position: queue.Position{Next: 99}},
+		{Queue: queue.ID(10 + group), Position: queue.Position{Next: group, Scheduled: 7, DeadLetter: 8}},
+	}, w.groupErr
+}
+
+func (w *world) Call(ctx context.Context, _ pair.Peer, _ string, request []byte) (io.ReadCloser, error) {
+	var out response
+	server := Server{Store: &w.primary, Groups: w, GroupIDs: func() []uint64 { return []uint64{1, 2, 3} }}
+	if err := server.Serve(ctx, bytes.NewReader(request), &out); err != nil {
+		return nil, err
+	}
+	out.Truncate(out.Len() - w.lostBytes)
+	return io.NopCloser(&out), nil
+}
+
+func TestPositionsHaveTheFencedClustersIDs(t *testing.T) {
+	w := newWorld()
+	got, err := Ask(t.Context(), &w.fenced, w, []queue.ID{1, 3, 4})
+	want := Copied{RecoveryPoint: time.UnixMilli(5000), Positions: map[queue.ID]queue.Position{
+		1: {Next: 1, Scheduled: 7, DeadLetter: 8}, 3: {Next: 3, Scheduled: 7, DeadLetter: 8},
+	}}
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+}
+
+func TestUnknownPositionsAreAnErrorThatRecommendsAFullBackup(t *testing.T) {
+	for _, c := range []struct {
+		want   string
+		change func(*world)
+	}{
+		{"not fenced", func(w *world) { w.fenced.Role = pair.Primary }},
+		{"no longer belongs", func(w *world) { w.primary.ID = "other" }},
+		{"not the primary of generation 2", func(w *world) { w.primary.Generation = 4 }},
+		{"not the primary of generation 2", func(w *world) { w.primary.Role = pair.Standby }},
+		{"forced promotion of a standby", func(w *world) { w.primary.Promotion.Forced = false }},
+		{"forced promotion of a standby", func(w *world) { w.primary.Promotion.FromStandby = false }},
+		{"no leader", func(w *world) { w.groupErr = errors.New("no leader") }},
+		{"EOF", func(w *world) { w.lostBytes = 32 }},
+	} {
+		w := newWorld()
+		c.change(w)
+		_, err := Ask(t.Context(), &w.fenced, w, []queue.ID{1})
+		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), fullBackup) {
+			t.Errorf("got %v, want %q", err, c.want)
+		}
+	}
+}
+
+func FuzzPositions(f *testing.F) {
+	f.Add([]byte(`{"pair":"p","generation":2}`))
+	f.Add(append([]byte{8: 1, 16: 1}, make([]byte, 31)...))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if copied, _ := decode(bytes.NewReader(data), []queue.ID{1}); len(copied.Positions) > 1 {
+			t.Errorf("kept %d positions for one queue", len(copied.Positions))
+		}
+		_, err := newWorld().Call(t.Context(), pair.Peer{}, standby.CallPositions, data)
+		if err != nil && !errors.Is(err, standby.ErrInvalid) && !errors.Is(err, standby.ErrConflict) {
+			t.Errorf("the request failed with %v", err)
+		}
+	})
+}

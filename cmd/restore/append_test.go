@@ -1,0 +1,183 @@
+package restore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/restore"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/standby"
+)
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// liveNode is a restore.Service on one state machine. Its only queue is a stream.
+type liveNode struct {
+	core.Definitions
+	topology *topology.Topology
+	state    *queue.State
+	index    uint64
+	budget   int // number of batches until the node fails once
+	requests []string
+}
+
+func (n *liveNode) View(read func(*topology.Topology)) { read(n.topology) }
+
+func (n *liveNode) Blocked([]queue.ID) (string, <-chan struct{}, bool) { return "", nil, false }
+
+func (n *liveNode) RestoreStatus(_ context.Context, id queue.ID) (leader.RestoreStatus, error) {
+	q := n.state.Queue(id)
+	p := q.RestoreProgress()
+	return leader.RestoreStatus{Backup: p.Backup, Loaded: p.Messages, Complete: p.Complete, Stored: q.Messages(), NextSeq: q.NextSeq()}, nil
+}
+
+func (n *liveNode) Restore(_ context.Context, _ queue.ID, next func() ([]byte, error)) error {
+	for {
+		batch, err := next()
+		if err == io.EOF {
+			return nil
+		} else if n.budget--; err != nil || n.budget == -1 {
+			return cmp.Or(err, leader.ErrUnavailable)
+		}
+		if err := n.apply(batch); err != nil {
+			return err
+		}
+	}
+}
+
+func (n *liveNode) apply(batch []byte) error {
+	commands, err := queue.Decode(slices.Clone(batch))
+	n.index++
+	n.state.Apply(queue.Entry{Index: n.index, AppendedAt: time.Now(), Commands: commands})
+	return errors.Join(err, queue.Verify(batch))
+}
+
+func (n *liveNode) Exchange(ctx context.Context, method, target string, _ http.Header, body io.Reader) ([]byte, error) {
+	operation, _, _ := strings.Cut(path.Base(target), "?")
+	n.requests = append(n.requests, method+" "+operation)
+	service := restore.Service{Definitions: n, Groups: n, Alarms: n}
+	var report restore.Report
+	var request restore.Request
+	var err error
+	switch method + " " + operation {
+	case "GET definitions":
+		return []byte(`{"exact":{},"queues":[{"vhost":"/","name":"s"}]}`), nil
+	case "POST messages":
+		report, err = service.Load(ctx, body, false)
+	case "POST check", "POST begin":
+		step := map[string]func(context.Context, restore.Request) (restore.Report, error){"check": service.Check, "begin": service.Begin}
+		if err = json.NewDecoder(body).Decode(&request); err == nil {
+			report, err = step[operation](ctx, request)
+		}
+	default:
+		err = fmt.Errorf("unexpected request %s %s", method, target)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(report)
+}
+
+// newLiveNode returns a node whose stream has one message.
+func newLiveNode(t *testing.T) (*liveNode, *queue.Queue) {
+	n := &liveNode{topology: topology.New(), state: queue.NewState()}
+	for _, c := range []topology.Command{
+		topology.DeclareVHost{VHost: topology.VHost{Name: "/"}},
+		topology.DeclareQueue{Queue: topology.Queue{
+			VHost: "/", Name: "s", Durable: true, Group: 1, Arguments: topology.Arguments{"x-queue-type": "stream"},
+		}},
+	} {
+		_, err := n.topology.Apply(c)
+		must(t, err)
+	}
+	q := n.topology.Queue("/", "s")
+	var b queue.Builder
+	b.Add([]queue.ID{q.ID}, &queue.Message{Body: []byte("live"), TTL: queue.NoTTL})
+	must(t, n.apply(queue.EncodeCommands(queue.Configure{Queue: q.ID, Settings: n.topology.Settings(q)})))
+	must(t, n.apply(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, 1)))
+	return n, n.state.Queue(q.ID)
+}
+
+// unreplicatedStream returns a backup of a stream with 3 sub-batches of 10 messages, each of which fills a batch.
+func unreplicatedStream(t *testing.T) []byte {
+	var file bytes.Buffer
+	header := backup.Header{ID: [16]byte{1}, Level: level.Fourth, Definitions: standby.MarkUnreplicated([]byte(backedUp))}
+	w, err := backup.NewWriterVersion(&file, header, backup.Version2)
+	must(t, err)
+	must(t, w.Write(&backup.Queue{VHost: "/", Name: "s", Kind: backup.KindStream, Paused: true, NextSeq: 200, Queued: 30}))
+	for i := range uint64(3) {
+		m := queue.Message{Body: make([]byte, 256<<10), TTL: queue.NoTTL, Extensions: (&queue.StreamEntry{Records: 10}).AppendTo(nil)}
+		must(t, w.Write(&backup.Message{Message: m, State: backup.Queued, Seq: 101 + 10*i, Enqueued: time.Unix(1, 0)}))
+	}
+	must(t, w.Close())
+	return file.Bytes()
+}
+
+func TestUnreplicatedMessagesAreAppendedOnceToAStreamInUse(t *testing.T) {
+	n, q := newLiveNode(t)
+	file, opts := unreplicatedStream(t), Options{Warn: func(string) {}, Progress: func(string, int64) {}}
+	n.budget = 2 // the beginning and one sub-batch
+	if _, err := Run(t.Context(), n, bytes.NewReader(file), opts); !errors.Is(err, leader.ErrUnavailable) || q.Messages() != 11 {
+		t.Fatalf("the interrupted restore: %v, with %d messages", err, q.Messages())
+	}
+	for skipped := range 2 {
+		result, err := Run(t.Context(), n, bytes.NewReader(file), opts)
+		must(t, err)
+		if !result.Appended || result.Skipped != skipped || q.Messages() != 31 || q.NextSeq() != 32 {
+			t.Errorf("%+v, with %d messages up to %d", result, q.Messages(), q.NextSeq()-1)
+		}
+	}
+	var previous time.Time
+	for it := range q.Capture(nil).Queued() {
+		if it.At.Before(previous.Add(-time.Hour)) {
+			t.Fatalf("message %d has the old timestamp %v", it.Seq, it.At)
+		}
+		previous = it.At
+	}
+}
+
+func TestUnreplicatedMessagesCannotOverwrite(t *testing.T) {
+	n, _ := newLiveNode(t)
+	file := unreplicatedStream(t)
+	_, err := Run(t.Context(), n, bytes.NewReader(file), Options{Overwrite: true, Progress: func(string, int64) {}})
+	if !errors.Is(err, ErrCannotAppend) || len(n.requests) > 0 {
+		t.Errorf("got %v after the requests %q", err, n.requests)
+	}
+	if _, err := parseExport(standby.MarkUnreplicated([]byte(backedUp))); err == nil {
+		t.Error("a release that does not know the mark would accept the definitions")
+	}
+}
+
+func TestAppendingDeclaresOnlyMissingQueues(t *testing.T) {
+	saved, err := parseExport([]byte(backedUp))
+	must(t, err)
+	q, x := restore.Name{VHost: "v", Name: "q"}, restore.Name{VHost: "v", Name: "x", Exchange: true}
+	for state, want := range map[restore.State]string{restore.Missing: "q", restore.Empty: "", restore.Partial: "", restore.Complete: ""} {
+		c := cluster{queues: map[restore.Name]restore.Status{q: {State: state}, x: {State: state}}}
+		p := makeAppendPlan(saved, []restore.Queue{{Name: q}, {Name: x}}, c)
+		if names(p.definitions) != want || len(p.bindings)+len(p.deletions)+len(p.login)+len(p.conflicts) > 0 {
+			t.Errorf("%s: %+v", state, p)
+		}
+	}
+}
