@@ -40,35 +40,36 @@ func (c *command) selectsColumns() bool { return c.columns != nil && c.maxArgs <
 type section string
 
 const (
-	help          section = "Help"
-	nodes         section = "Nodes"
-	clustering    section = "Cluster"
-	replication   section = "Queue replicas and leaders"
-	users         section = "Users"
-	access        section = "Permissions"
-	vhosts        section = "Virtual hosts"
-	queues        section = "Queues, exchanges and bindings"
-	messages      section = "Messages"
-	streams       section = "Streams"
-	connections   section = "Connections, channels and consumers"
-	policies      section = "Policies"
-	parameters    section = "Runtime parameters"
-	definitions   section = "Definitions"
-	healthChecks  section = "Health checks"
-	observability section = "Monitoring and diagnostics"
-	configuration section = "Configuration"
-	featureFlags  section = "Feature flags and deprecated features"
-	pluginSection section = "Plugins"
-	partial       section = "RabbitMQ commands that are partly supported"
-	noEffect      section = "RabbitMQ commands that succeed but do nothing"
-	notSupported  section = "RabbitMQ commands that are not supported"
+	help           section = "Help"
+	nodes          section = "Nodes"
+	clustering     section = "Cluster"
+	replication    section = "Queue replicas and leaders"
+	users          section = "Users"
+	access         section = "Permissions"
+	vhosts         section = "Virtual hosts"
+	queues         section = "Queues, exchanges and bindings"
+	messages       section = "Messages"
+	streams        section = "Streams"
+	connections    section = "Connections, channels and consumers"
+	policies       section = "Policies"
+	parameters     section = "Runtime parameters"
+	definitions    section = "Definitions"
+	standbySection section = "Warm standby"
+	healthChecks   section = "Health checks"
+	observability  section = "Monitoring and diagnostics"
+	configuration  section = "Configuration"
+	featureFlags   section = "Feature flags and deprecated features"
+	pluginSection  section = "Plugins"
+	partial        section = "RabbitMQ commands that are partly supported"
+	noEffect       section = "RabbitMQ commands that succeed but do nothing"
+	notSupported   section = "RabbitMQ commands that are not supported"
 )
 
 // sections returns the help sections in display order.
 func sections() []section {
 	return []section{
 		help, nodes, clustering, replication, users, access, vhosts, queues, messages, streams, connections, policies, parameters,
-		definitions, healthChecks, observability, configuration, featureFlags, pluginSection, partial, noEffect, notSupported,
+		definitions, standbySection, healthChecks, observability, configuration, featureFlags, pluginSection, partial, noEffect, notSupported,
 	}
 }
 
@@ -89,6 +90,6 @@ func allCommands() []*command {
 		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(),
 		machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), scheduleCommands(), declareCommands(), stubCommands(),
 		checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(), mqttStateCommands(), protocolConnectionCommands(),
-		migrateCommands(), doctorCommands(), findCommands(), explainRouteCommands(), streamingCommands(), streamCommands(),
+		migrateCommands(), doctorCommands(), findCommands(), explainRouteCommands(), streamingCommands(), streamCommands(), standbyCommands(),
 	)
 }

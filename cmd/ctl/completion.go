@@ -72,7 +72,7 @@ func (t *Tool) known(kind string, c *command, begun string) []string {
 	case kind == "name" && c != nil && strings.HasPrefix(c.name(), "clear_policy"):
 		path = []string{"policies", t.vhost}
 	case kind == "tag" && c != nil && c.name() == "set_user_tags":
-		return []string{"administrator", "monitoring", "policymaker", "management"}
+		return []string{"administrator", "monitoring", "policymaker", "management", "standby"}
 	}
 	if path == nil {
 		return nil

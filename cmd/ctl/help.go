@@ -278,6 +278,7 @@ func exampleArguments() map[string][]string {
 		"encrypt_conf_value":           {"'s3cret' 'my passphrase'"},
 		"export_definitions":           {"definitions.json", "--only-vhost shop shop.json"},
 		"find_message":                 {"--message-id order-17", "-p shop --header customer=42 --queue orders"},
+		"follow":                       {"https://standby@east:15671 --from-password-file secret.txt"},
 		"forget_cluster_node":          {"n3"},
 		"grow":                         {`n4 all --queue-pattern '^orders\.'`},
 		"grow_to_count":                {"5 all"},
@@ -314,6 +315,7 @@ func exampleArguments() map[string][]string {
 		"set_vhost_limits":             {`-p shop '{"max-connections":100,"max-queues":1000}'`, `-p shop '{"max-publish-rate":1000,"max-stored-bytes":1000000000}'`},
 		"set_vm_memory_high_watermark": {"0.6", "absolute 4GiB"},
 		"transfer_leadership":          {"orders n2", "--group 3 n2"},
+		"switchover":                   {"--timeout 120", "--abort"},
 		"update_vhost_metadata":        {"shop --tags production,eu"},
 		"wait":                         {"--pid 4242"},
 	}

@@ -70,7 +70,7 @@ func userCommands() []*command {
 		},
 		{
 			use: "set_user_tags <username> <tag> [...]", minArgs: 1, maxArgs: -1, section: users, tools: inCtl,
-			short: "Sets a user's tags, such as administrator, monitoring, policymaker or management",
+			short: "Sets a user's tags, such as administrator, monitoring, policymaker, management or standby",
 			run: func(c *call, args []string) error {
 				c.out.banner("Setting tags for user %q to [%s] ...", args[0], strings.Join(args[1:], ", "))
 				return changeUser(c, args[0], func(u user) user {

@@ -1,0 +1,168 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/standby"
+)
+
+const (
+	// switchoverGrace is how long the tool waits beyond --timeout, so that the node can report how the attempt has ended.
+	switchoverGrace = 20 * time.Second
+	// outcomeTimeout limits the query for the outcome of a request that has failed.
+	outcomeTimeout = 5 * time.Second
+)
+
+func switchoverCommand() *command {
+	var abort bool
+	return &command{
+		use: "switchover [--abort]", section: standbySection, tools: inCtl,
+		short: "Makes this standby the primary, and the primary its standby, without losing a message",
+		long: "Run it on the standby, while both clusters are running. The primary closes its client connections, and this cluster " +
+			"copies the last changes and then accepts clients. The old primary follows it without a new copy.\n\n" +
+			"If the switchover is not complete within --timeout, the standby gives up, and the primary accepts clients again once " +
+			"it learns that. Interrupting the command does not stop the switchover, but --abort does.",
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&abort, "abort", false, "end a switchover that is in progress, and keep the roles")
+		},
+		run: func(c *call, _ []string) error {
+			if abort {
+				return abortSwitchover(c)
+			}
+			return switchover(c)
+		},
+	}
+}
+
+func promoteCommand() *command {
+	var force bool
+	return &command{
+		use: "promote --force", section: standbySection, tools: inCtl,
+		short: "Makes this standby the primary after the loss of the primary, which can lose messages",
+		long: "The command first prints the recovery point. Messages that the primary confirmed after it may be missing, and messages " +
+			"that were acknowledged after it may be delivered again. Without --force, the command stops there. " +
+			"If the primary is running, use switchover, which loses nothing.\n\n" +
+			"The old primary is fenced as soon as the clusters reach each other. Until then, both can accept clients. " +
+			"Shovels and federation upstreams are paused.\n\n" +
+			"On a fenced cluster, the command opens it to clients again. Use that only if the other cluster is lost.",
+		flags: func(f *pflag.FlagSet) { f.BoolVar(&force, "force", false, "promote the cluster, and accept the loss") },
+		run:   func(c *call, _ []string) error { return promote(c, force) },
+	}
+}
+
+func switchover(c *call) error {
+	before, err := standbyStatus(c.ctx, c)
+	if err != nil {
+		return err
+	}
+	deadline, _ := c.ctx.Deadline()
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(c.ctx), deadline.Add(switchoverGrace))
+	defer cancel()
+	defer context.AfterFunc(c.ctx, func() {
+		if errors.Is(c.ctx.Err(), context.Canceled) {
+			cancel()
+		}
+	})()
+	c.out.banner("Switching over ...")
+	s, err := becomePrimary(ctx, c, before, "switchover", standby.SwitchoverRequest{TimeoutSeconds: c.timeout})
+	if err != nil || c.dryRun {
+		return err
+	}
+	return printOutcome(c, s, "This cluster is the primary, and accepts clients. Its standby is now "+peerOf(s)+".")
+}
+
+func abortSwitchover(c *call) error {
+	var s standby.Status
+	if err := c.node.Request(c.ctx, http.MethodDelete, standbyPath+"/switchover", struct{}{}, &s); err != nil || c.dryRun {
+		return err
+	}
+	if s.Role != roleStandby || s.State == standby.Switching {
+		return outcomeFailure(exitUnavailable, "The switchover was not aborted. "+describeRole(s), &s)
+	}
+	return printOutcome(c, s, "No switchover is in progress, and this cluster remains the standby. "+
+		"If the primary was closed, it accepts clients again once it learns that.")
+}
+
+func promote(c *call, force bool) error {
+	before, err := standbyStatus(c.ctx, c)
+	if err != nil {
+		return err
+	}
+	switch {
+	case before.Role == roleFenced:
+		c.out.warn("this cluster is fenced, and lacks everything that the other cluster has accepted since. " +
+			"If that cluster is the primary, it will be fenced in turn.")
+	case before.Role == roleStandby && before.RecoveryPoint != nil:
+		c.out.warn(fmt.Sprintf("the recovery point is %s (lag: %s). Messages and definitions that the primary confirmed after it may be "+
+			"lost, and messages that were acknowledged after it may be delivered again.",
+			formatPoint(*before.RecoveryPoint), known(before.LagSeconds, formatSeconds)))
+	case before.Role == roleStandby:
+		return outcomeFailure(exitUnavailable, "The first copy is incomplete, so there is no recovery point. Nothing was changed.", &before)
+	case before.Role != rolePrimary || before.Serving: // the node decides about a primary whose promotion is unfinished
+		return outcomeFailure(exitUnavailable, "Only a standby or a fenced cluster can be promoted. "+describeRole(before), &before)
+	}
+	if !force {
+		return outcomeFailure(exitUsage, "Nothing was changed. Pass --force to promote, or use switchover if the primary is running.", &before)
+	}
+	s, err := becomePrimary(c.ctx, c, before, "promote", standby.PromoteRequest{Force: true})
+	if err != nil || c.dryRun {
+		return err
+	}
+	text := "This cluster is the primary, and accepts clients."
+	if before.Role == roleStandby {
+		text += "\nRecovery point used: " + known(s.RecoveryPoint, formatPoint)
+	}
+	return printOutcome(c, s, text+"\nNext steps:"+bullets([]string{
+		"Direct the clients to this cluster. If the old primary is only cut off, BOTH accept clients until they reach each other.",
+		"Shovels and federation upstreams are paused. Start them with resume_shovel and resume_federation_upstream.",
+		"When the old primary is fenced, run backup --unreplicated there and restore the file here. Then run follow --overwrite there.",
+	}))
+}
+
+// becomePrimary posts a request that promotes the cluster. A request that fails may still take effect, so the outcome is then taken from
+// the cluster's status.
+func becomePrimary(ctx context.Context, c *call, before standby.Status, operation string, request any) (standby.Status, error) {
+	var s standby.Status
+	err := c.node.Post(ctx, standbyPath+"/"+operation, request, &s)
+	switch refusal, refused := errors.AsType[*control.Refusal](err); {
+	case c.dryRun, err == nil && s.Role == rolePrimary && s.Serving:
+		return s, err
+	case err == nil:
+		return s, outcomeFailure(exitUnavailable, "The command did not complete. "+describeRole(s), &s)
+	case refused && refusal.Code < http.StatusInternalServerError:
+		return s, err
+	}
+	code, text := c.failureOf(err).code, fmt.Sprintf("The request failed: %v.\n", err)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), outcomeTimeout)
+	defer cancel()
+	switch s, err = standbyStatus(ctx, c); {
+	case err != nil:
+		return s, outcomeFailure(code, text+"The outcome is unknown. Run standby_status on another node.", nil)
+	case s.Role == rolePrimary && s.Serving && s.Generation > before.Generation:
+		return s, nil
+	}
+	return s, outcomeFailure(code, text+describeRole(s)+" The request may still take effect, so check with standby_status.", &s)
+}
+
+// describeRole says where a change of roles stands.
+func describeRole(s standby.Status) string {
+	switch {
+	case s.Role == rolePrimary && !s.Serving:
+		return "This cluster is the primary, but does not accept clients yet."
+	case s.State == standby.Switching:
+		return "A switchover is in progress; switchover --abort on the standby ends it."
+	}
+	return fmt.Sprintf("This cluster has the role %s, and the state %s.", s.Role, s.State)
+}
+
+// outcomeFailure returns an error whose JSON form has the cluster's status, which is nil if it is unknown.
+func outcomeFailure(code int, text string, s *standby.Status) error {
+	return &failure{code: code, text: text, json: map[string]any{"result": "error", "message": text, "status": s}}
+}

@@ -1,0 +1,145 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/internal/standby"
+)
+
+// followOptions holds the flags of follow.
+type followOptions struct {
+	standby.FollowRequest
+	passwordFile, ca, ownCA string
+	maxLag                  time.Duration
+	yes, ifUnpaired         bool
+}
+
+func followCommand() *command {
+	var o followOptions
+	return &command{
+		use:     "follow <url>[,<url>...] [--own-url <url>[,<url>...]] [--max-lag <duration>] [--overwrite [--yes]]",
+		minArgs: 1, maxArgs: 1, section: standbySection, tools: inCtl,
+		short: "Makes this cluster the standby of another cluster",
+		long: "Give the management URLs of one or more nodes of the primary, or of its load balancer, and a user of the primary " +
+			"that has the tag standby. This cluster must be empty. It closes its client connections, and copies the primary's " +
+			"definitions, users and messages from then on. standby_status shows the progress.\n\n" +
+			"Run the command again, with all options, to change the addresses, the password or --max-lag. " +
+			"That does not start a new copy.",
+		flags: o.flags,
+		run:   func(c *call, args []string) error { return follow(c, &o, args[0]) },
+	}
+}
+
+func (o *followOptions) flags(f *pflag.FlagSet) {
+	f.StringVar(&o.User, "from-username", "", "user of the primary, unless the URL names it (env WARREN_FROM_USERNAME)")
+	f.StringVar(&o.passwordFile, "from-password-file", "",
+		"file that contains that user's password; the URL or WARREN_FROM_PASSWORD can hold it instead")
+	f.StringVar(&o.ca, "from-cacert", "", "PEM file of CA certificates used to verify the primary (default: the system's)")
+	f.StringSliceVar(&o.OwnURLs, "own-url", nil,
+		"management URLs at which the primary can reach this cluster (default: the addresses of its nodes)")
+	f.StringVar(&o.ownCA, "own-cacert", "",
+		"PEM file of CA certificates with which the primary verifies this cluster (default: --from-cacert)")
+	f.DurationVar(&o.maxLag, "max-lag", 0, "lag, such as 5m, at which the primary blocks publishers (default: never)")
+	f.BoolVar(&o.AllowPlaintext, "allow-plaintext", false,
+		"permit http:// URLs of other hosts, which send the password and all messages unencrypted")
+	f.BoolVar(&o.Overwrite, "overwrite", false, "replace this cluster's definitions, users and messages with the primary's")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation of --overwrite")
+	f.BoolVar(&o.ifUnpaired, "if-unpaired", false, "do nothing if this cluster already has a primary or a standby")
+}
+
+// setURLs moves the credentials out of a list of URLs. Its errors quote nothing, because any part of a malformed URL may be a password.
+func (o *followOptions) setURLs(list string) error {
+	for address := range strings.SplitSeq(list, ",") {
+		u, err := url.Parse(address)
+		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") {
+			return &failure{code: exitUsage, text: "Each URL must be a management address of the primary, such as " +
+				"https://standby@east.example.org:15671. Percent-encode special characters in a password, including commas."}
+		}
+		user := u.User.Username()
+		password, _ := u.User.Password()
+		o.User, o.Password = cmp.Or(o.User, user), cmp.Or(o.Password, password)
+		if (user != "" && user != o.User) || (password != "" && password != o.Password) {
+			return &failure{code: exitUsage, text: "The URLs and --from-username must not name different users or passwords."}
+		}
+		u.User = nil
+		o.URLs = append(o.URLs, u.String())
+	}
+	return nil
+}
+
+// complete fills in the request from the argument, the files and the environment.
+func (o *followOptions) complete(c *call, urls string) (err error) {
+	if err := o.setURLs(urls); err != nil {
+		return err
+	}
+	o.User, o.MaxLagSeconds = cmp.Or(o.User, c.env("WARREN_FROM_USERNAME")), o.maxLag.Seconds()
+	if o.Password == "" {
+		text, err := readFlagFile("from-password-file", o.passwordFile)
+		if err != nil {
+			return err
+		}
+		o.Password = cmp.Or(strings.TrimRight(text, "\r\n"), c.env("WARREN_FROM_PASSWORD"))
+	}
+	switch {
+	case o.User == "":
+		return misuse("name the primary's user in the URL, or with --from-username.")
+	case o.Password == "":
+		return misuse("give the user's password with --from-password-file or WARREN_FROM_PASSWORD.")
+	case o.maxLag < 0:
+		return misuse("--max-lag must not be negative.")
+	}
+	if o.CACert, err = readFlagFile("from-cacert", o.ca); err != nil {
+		return err
+	}
+	o.OwnCACert, err = readFlagFile("own-cacert", o.ownCA)
+	return err
+}
+
+// readFlagFile returns the text of the file that a flag names, or "" if it names none.
+func readFlagFile(flag, path string) (string, error) {
+	if path == "" {
+		return "", nil
+	}
+	text, err := tlsfiles.ReadText(path)
+	switch {
+	case err != nil:
+		return "", &failure{code: exitData, text: fmt.Sprintf("Cannot read --%s: %v", flag, err)}
+	case len(text) == 0:
+		return "", &failure{code: exitData, text: fmt.Sprintf("The file %s of --%s is empty.", path, flag)}
+	}
+	return string(text), nil
+}
+
+func follow(c *call, o *followOptions, urls string) error {
+	if err := o.complete(c, urls); err != nil {
+		return err
+	}
+	s, err := standbyStatus(c.ctx, c)
+	if err != nil {
+		return err
+	}
+	if o.ifUnpaired && s.State != standby.Unpaired {
+		return printOutcome(c, s, fmt.Sprintf("This cluster already has the role %s. Nothing was changed.", s.Role))
+	}
+	if o.Overwrite {
+		const question = "Replace all definitions, users and messages of this cluster with those of %s?"
+		if s.Role == roleFenced {
+			c.out.warn("this deletes the messages that the new primary lacks; save them first with backup --unreplicated")
+		}
+		if err := c.confirm(o.yes, question, o.URLs[0]); err != nil {
+			return err
+		}
+	}
+	if err := c.node.Request(c.ctx, http.MethodPut, standbyPath, o.FollowRequest, &s); err != nil || c.dryRun {
+		return err
+	}
+	return printOutcome(c, s, "This cluster is the standby of "+peerOf(s)+", and refuses clients. standby_status shows the progress.")
+}

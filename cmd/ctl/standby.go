@@ -1,0 +1,137 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/standby/pair"
+)
+
+const (
+	standbyPath = "/api/standby"
+
+	rolePrimary = string(pair.Primary)
+	roleStandby = string(pair.Standby)
+	roleFenced  = string(pair.Fenced)
+)
+
+func standbyCommands() []*command {
+	return []*command{followCommand(), switchoverCommand(), promoteCommand(), forgetStandbyCommand(), {
+		use: "standby_status", section: standbySection, tools: inBoth,
+		short: "Shows this cluster's role, its peer and the standby's lag",
+		long: "Works on the primary and on the standby. The lag is the time since the recovery point: " +
+			"the standby has every unsettled message that was confirmed before that point. " +
+			"An unknown value is shown as unknown, and is null in JSON.\n\n" +
+			"The state is unpaired, copying (the first copy), following, lagging, stopped (until an operator acts), " +
+			"switching, or diverged (after a forced promotion).",
+		run: func(c *call, _ []string) error {
+			s, err := standbyStatus(c.ctx, c)
+			if err != nil {
+				return err
+			}
+			if c.formatter == "csv" {
+				return c.out.rows(columns("role state serving generation peer_name peer_urls peer_role lag_seconds recovery_point "+
+					"bytes_left max_lag_seconds last_error"), []row{standbyRow(s)})
+			}
+			return c.out.print(describeStandby(s), s)
+		},
+	}}
+}
+
+func forgetStandbyCommand() *command {
+	var yes bool
+	return &command{
+		use: "forget_standby [--yes]", section: standbySection, tools: inCtl,
+		short: "Makes a primary forget its standby",
+		long: "Run it on the primary when the other cluster is gone for good. The primary then stops reporting a lag, " +
+			"and can get another standby. It no longer fences the other cluster, or is fenced by it.",
+		flags: func(f *pflag.FlagSet) { f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation") },
+		run: func(c *call, _ []string) error {
+			s, err := standbyStatus(c.ctx, c)
+			if err != nil {
+				return err
+			}
+			if s.Role == rolePrimary { // in any other role, the node refuses or changes nothing
+				if s.State == standby.Diverged {
+					c.out.warn("unless the old primary is fenced already, it will accept clients when it returns; " +
+						"backup --unreplicated will no longer work there")
+				}
+				if err := c.confirm(yes, "Forget %s? To pair it again, it needs a full copy.", peerOf(s)); err != nil {
+					return err
+				}
+			}
+			if err := c.node.Request(c.ctx, http.MethodDelete, standbyPath, struct{}{}, &s); err != nil || c.dryRun {
+				return err
+			}
+			return printOutcome(c, s, "This cluster has no standby.")
+		},
+	}
+}
+
+func standbyStatus(ctx context.Context, c *call) (s standby.Status, err error) {
+	err = c.node.Get(ctx, standbyPath, &s)
+	return s, orMissing(err, &failure{code: exitUnavailable, text: "This node does not support a standby. Upgrade it first."})
+}
+
+// printOutcome prints the result of a change. JSON output also has the resulting status.
+func printOutcome(c *call, s standby.Status, text string) error {
+	return c.out.print(text, map[string]any{"result": "ok", "message": text, "status": s})
+}
+
+func peerOf(s standby.Status) string {
+	return fmt.Sprintf("cluster %q at %s", s.PeerName, strings.Join(s.PeerURLs, ", "))
+}
+
+// known formats a value, which is unknown if it is nil.
+func known[T any](v *T, format func(T) string) string {
+	if v == nil {
+		return "unknown"
+	}
+	return format(*v)
+}
+
+func formatSeconds(seconds float64) string {
+	return time.Duration(seconds * float64(time.Second)).Round(100 * time.Millisecond).String()
+}
+
+func formatPoint(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z07:00") }
+
+func describeStandby(s standby.Status) string {
+	clients := "refused"
+	if s.Serving {
+		clients = "accepted"
+	}
+	text := fmt.Sprintf("Role: %s\nState: %s\nClients: %s\n", s.Role, s.State, clients)
+	if s.State == standby.Unpaired {
+		return text
+	}
+	point, maxLag := known(s.RecoveryPoint, formatPoint), "none"
+	if s.RecoveryPoint == nil && s.State == standby.Copying {
+		point = "none until the first copy is complete"
+	}
+	if s.MaxLagSeconds > 0 {
+		maxLag = formatSeconds(s.MaxLagSeconds)
+	}
+	return text + fmt.Sprintf("Generation: %d\nPeer: %s\nPeer's role: %s\nLag: %s\nRecovery point: %s\n"+
+		"Bytes left: %s\nMaximum lag: %s\nLast error: %s\n",
+		s.Generation, peerOf(s), cmp.Or(s.PeerRole, "unknown"), known(s.LagSeconds, formatSeconds), point,
+		known(s.BytesLeft, func(n uint64) string { return fmt.Sprint(n) }), maxLag, cmp.Or(escape(s.LastError), "none"))
+}
+
+func standbyRow(s standby.Status) row {
+	return row{
+		"role": s.Role, "state": string(s.State), "serving": s.Serving, "generation": s.Generation,
+		"peer_name": s.PeerName, "peer_urls": strings.Join(s.PeerURLs, " "), "peer_role": s.PeerRole,
+		"lag_seconds":     known(s.LagSeconds, func(seconds float64) string { return cell(seconds) }),
+		"recovery_point":  known(s.RecoveryPoint, formatPoint),
+		"bytes_left":      known(s.BytesLeft, func(n uint64) string { return fmt.Sprint(n) }),
+		"max_lag_seconds": s.MaxLagSeconds, "last_error": s.LastError,
+	}
+}
