@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	apps "k8s.io/api/apps/v1"
+	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
 	networking "k8s.io/api/networking/v1"
 	policy "k8s.io/api/policy/v1"
@@ -29,7 +30,7 @@ var types = map[string]func() any{
 	"ConfigMap": func() any { return &core.ConfigMap{} }, "NetworkPolicy": func() any { return &networking.NetworkPolicy{} },
 	"Pod": func() any { return &core.Pod{} }, "PodDisruptionBudget": func() any { return &policy.PodDisruptionBudget{} },
 	"Secret": func() any { return &core.Secret{} }, "Service": func() any { return &core.Service{} },
-	"StatefulSet": func() any { return &apps.StatefulSet{} },
+	"StatefulSet": func() any { return &apps.StatefulSet{} }, "Job": func() any { return &batch.Job{} },
 }
 
 const prometheusOperator = "github.com/prometheus-operator/prometheus-operator@v0.94.1"
@@ -249,6 +250,8 @@ func TestNetworkPolicyAllowsOnlyConfiguredPeers(t *testing.T) {
 	}{
 		{"", "amqp: management: prometheus:"},
 		{clients, "amqp:test,orders management:test,orders prometheus:"},
+		{`networkPolicy: {clients: [{podSelector: {matchLabels: {uses: orders}}}], standby: [{podSelector: {matchLabels: {uses: west}}}]}`,
+			"amqp:test,orders management:test,orders,west prometheus:"},
 		{everything, "amqp:test,orders amqps:test,orders management:test,people management-tls:test,people prometheus:monitors"},
 	} {
 		var got []string

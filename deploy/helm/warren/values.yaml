@@ -33,6 +33,16 @@ cluster:
   # How long a node may be down before it is removed from the cluster, such as 1h. If empty, nodes are never removed automatically.
   forgetAfter: ""
 
+# Makes a new release the warm standby of another cluster. See docs/operate/standby.md.
+# These values apply only at installation. To change them later, run warrenctl follow.
+standby:
+  primaryUrls: [] # management URLs of the primary, such as https://east.example.org:15671
+  ownUrls: [] # management URLs at which the primary can reach this release
+  existingSecret: "" # a Secret with the keys username and password, of a user of the primary with the tag standby
+  caKey: "" # the key in that Secret, such as ca.crt, of the CA certificates that verify both clusters; if empty, the system's
+  maxLag: "" # the lag, such as 5m, at which the primary blocks publishers; if empty, never
+  allowPlaintext: false # permit http:// URLs, which send the password and all messages unencrypted
+
 # Protocols besides AMQP 0-9-1. Each one adds its port to the pods, the Services and the NetworkPolicy, and its TLS port if tls is set.
 # STOMP and MQTT are also served over WebSocket on the management port, at /ws/stomp and /ws/mqtt.
 protocols:
@@ -107,6 +117,7 @@ networkPolicy:
   enabled: true
   clients: [] # peers that may use AMQP and the enabled protocols; if empty, all
   management: [] # peers that may use the management UI and the HTTP API; if empty, the same as clients
+  standby: [] # the other cluster of a standby pair, which may also use the HTTP API; set it in both releases
   metrics: [] # peers that may scrape metrics; if empty, all
 
 # A ServiceMonitor and alert rules for the Prometheus Operator, and a dashboard for Grafana's sidecar.

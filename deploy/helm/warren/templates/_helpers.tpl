@@ -15,7 +15,7 @@ app.kubernetes.io/part-of: warren
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{- /* Labels of the helm test pod, which the NetworkPolicy admits. */ -}}
+{{- /* Labels of the helm test pod and the standby job, which the NetworkPolicy admits. */ -}}
 {{- define "warren.testLabels" -}}
 {app.kubernetes.io/name: warren-test, app.kubernetes.io/instance: {{ .Release.Name }}}
 {{- end }}

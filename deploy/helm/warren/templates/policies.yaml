@@ -48,7 +48,7 @@ spec:
       {{- with .Values.networkPolicy.management | default .Values.networkPolicy.clients }}
       from:
         - podSelector: {matchLabels: {{ include "warren.testLabels" $ }}}
-        {{- toYaml . | nindent 8 }}
+        {{- concat . (get $.Values.networkPolicy "standby" | default list) | toYaml | nindent 8 }}
       {{- end }}
     - ports:
         - {port: prometheus}

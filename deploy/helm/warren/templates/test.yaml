@@ -11,6 +11,9 @@
       valueFrom: {secretKeyRef: {name: {{ include "warren.authSecret" .root }}, key: username}}
     - name: WARREN_PASSWORD
       valueFrom: {secretKeyRef: {name: {{ include "warren.authSecret" .root }}, key: password}}
+    {{- with get . "variable" }}
+    - {{ toJson . }}
+    {{- end }}
   resources:
     requests: {cpu: 50m, memory: 64Mi, ephemeral-storage: 1Mi}
     limits: {memory: 64Mi, ephemeral-storage: 1Mi}
