@@ -31,7 +31,7 @@ export GOFLAGS := $(USER_GOFLAGS) -trimpath -gcflags=all=-dwarf=false '-toolexec
 endif
 release: export GOFLAGS := $(USER_GOFLAGS)
 
-.PHONY: all build run test test-system test-full actionlint chaos compat-record stomp-record stream-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes nodejs check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools linux-binary rootfs rootfs-shell image image-shell release release-tools charts manifests deps clean
+.PHONY: all build run run-standby test test-system test-full actionlint chaos compat-record stomp-record stream-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes nodejs check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools linux-binary rootfs rootfs-shell image image-shell release release-tools charts manifests deps clean
 
 all: build
 
@@ -63,6 +63,9 @@ pgo-profile: build ## record deploy/pgo/cpu.pprof, the CPU profile that images a
 
 run: build ## start a local three-node cluster with its data in ./data; OFFSET is added to every port
 	@exec '$(BIN)/warren' dev --nodes 3 --data ./data --offset $(OFFSET)
+
+run-standby: build ## like run, with a second cluster as the warm standby of the first
+	@exec '$(BIN)/warren' dev --standby --data ./data --offset $(OFFSET)
 
 test: ## run the unit tests and a short test of a real cluster; needs only Go
 	$(GO) test -vet=off -timeout 60m ./...

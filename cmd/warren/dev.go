@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,10 +43,13 @@ const (
 	devStopTimeout = 25 * time.Second
 	// restartPause is the delay between a node's exit and its restart.
 	restartPause = 2 * time.Second
+	// devReadyLine ends the output of the start. Do not change its beginning: scripts wait for it to detect that the cluster is ready.
+	devReadyLine = "\nCtrl-C stops the cluster; its messages are kept for the next start."
 )
 
 // dev is a cluster of processes on this machine.
 type dev struct {
+	side   string // the cluster's name, if it is one of a pair
 	nodes  int
 	data   string
 	offset int // added to every port
@@ -69,6 +73,8 @@ type devNode struct {
 
 func devCommand() *cobra.Command {
 	d := &dev{}
+	var withStandby bool
+	var down, up string
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a development cluster on this machine",
@@ -78,40 +84,60 @@ localhost. A node that exits is restarted, so you can kill one to try failover.
 The first node serves AMQP on port 5672, STOMP on 61613, MQTT on 1883, the stream protocol on 5552,
 and the management UI and WebSocket on 15672. Each further node uses the next ports.
 
+With --standby, two clusters run: east, and its warm standby west, whose ports are higher by 100.
+They keep their roles when you start them again. From another terminal, --down kills one of them,
+and --up starts it again.
+
 The nodes read no configuration file. Use WARREN_* variables, which apply to every node.`,
 		Example: `  warren dev
-  warren dev --nodes 5 --offset 100`,
+  warren dev --nodes 5 --offset 100
+  warren dev --standby
+  warren dev --down east`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			d.out = cmd.OutOrStdout()
+			switch {
+			case cmd.Flags().Changed("down"), cmd.Flags().Changed("up"):
+				return d.switchSide(cmd.Context(), cmp.Or(down, up), down != "")
+			case withStandby:
+				return d.runPair(cmd.Context())
+			}
 			return d.run(cmd.Context())
 		},
 	}
 	cmd.Flags().IntVar(&d.nodes, "nodes", 3, "Number of nodes, from 1 to 9")
 	cmd.Flags().StringVar(&d.data, "data", "data", "Directory for the data and logs of all nodes")
 	cmd.Flags().IntVar(&d.offset, "offset", 0, "Number to add to every port, if the default ports are in use")
+	cmd.Flags().BoolVar(&withStandby, "standby", false, "Run two clusters: a primary and its warm standby")
+	cmd.Flags().StringVar(&down, "down", "", "Kill east or west of a running --standby pair, and keep it down")
+	cmd.Flags().StringVar(&up, "up", "", "Start east or west again after --down")
+	cmd.MarkFlagsMutuallyExclusive("standby", "down", "up")
 	return cmd
+}
+
+func (d *dev) checkFlags(maxOffset int) error {
+	if d.nodes < 1 || d.nodes > 9 {
+		return fmt.Errorf("--nodes is %d; use 1 to 9", d.nodes)
+	}
+	if d.offset < 0 || d.offset > maxOffset {
+		return fmt.Errorf("--offset is %d; use 0 to %d", d.offset, maxOffset)
+	}
+	return nil
 }
 
 // run starts the nodes, waits until they are ready, supervises them until ctx ends, and stops them.
 func (d *dev) run(ctx context.Context) error {
-	if d.nodes < 1 || d.nodes > 9 {
-		return fmt.Errorf("--nodes is %d; use 1 to 9", d.nodes)
-	}
-	if d.offset < 0 || d.offset > devMaxOffset {
-		return fmt.Errorf("--offset is %d; use 0 to %d", d.offset, devMaxOffset)
+	if err := d.checkFlags(devMaxOffset); err != nil {
+		return err
 	}
 	lock, err := lockDataDir(d.data, d.address(devManagement))
 	if err != nil {
 		return err
 	}
 	defer lock.Close() // runs after the nodes have exited
-	d.ended = make(chan *devNode, d.nodes)
 	defer d.stop()
-	for i := range d.nodes {
-		if err := d.start(i); err != nil {
-			return err
-		}
+	if err := d.startAll(); err != nil {
+		return err
 	}
 	if err := d.waitReady(ctx); err != nil || ctx.Err() != nil {
 		return err
@@ -119,7 +145,18 @@ func (d *dev) run(ctx context.Context) error {
 	if err := d.table(ctx); err != nil {
 		return err
 	}
+	fmt.Fprintln(d.out, devReadyLine)
 	return d.follow(ctx)
+}
+
+func (d *dev) startAll() error {
+	d.ended = make(chan *devNode, d.nodes)
+	for i := range d.nodes {
+		if err := d.start(i); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // follow restarts any node that exits, such as a node that the user has killed to try out failover.
@@ -134,6 +171,9 @@ func (d *dev) follow(ctx context.Context) error {
 			fmt.Fprintln(d.out, "stopping")
 			return nil
 		case <-tick.C:
+			if d.isDown() {
+				d.stayDown(ctx)
+			}
 			for n, since := range ended {
 				if n.serves(ctx) {
 					fmt.Fprintf(d.out, "%s is ready again, %.1f s after it exited\n", n.name, time.Since(since).Seconds())
@@ -240,7 +280,7 @@ func (d *dev) start(i int) error {
 	if err != nil {
 		return err
 	}
-	n := &devNode{index: i, name: "node" + strconv.Itoa(i+1), done: make(chan struct{})}
+	n := &devNode{index: i, name: cmp.Or(d.side, "node") + strconv.Itoa(i+1), done: make(chan struct{})}
 	n.dir = filepath.Join(d.data, n.name)
 	n.log = filepath.Join(d.data, n.name+".log")
 	logs, err := os.OpenFile(n.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o640)
@@ -257,6 +297,9 @@ func (d *dev) start(i int) error {
 		"--management", d.address(devManagement+i), "--metrics", d.address(devMetrics+i),
 		"--seeds", strings.Join(seeds, ","), "--expect", strconv.Itoa(d.nodes))
 	n.cmd.Args = append(n.cmd.Args, d.protocolFlags(n)...)
+	if d.side != "" {
+		n.cmd.Args = append(n.cmd.Args, "--cluster-name", d.side)
+	}
 	n.cmd.Stdout, n.cmd.Stderr = n.output, n.output
 	n.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a separate process group keeps Ctrl-C from reaching the node, so that this process controls the shutdown
 	if err := n.cmd.Start(); err != nil {
@@ -342,8 +385,6 @@ func (d *dev) table(ctx context.Context) error {
 			n.name, s.AMQP, d.address(devManagement+n.index), d.address(devMetrics+n.index), s.Role(), s.Leads(), len(s.Groups), n.log)
 	}
 	d.protocolTable(w)
-	// Do not change the start of this line: scripts wait for it to detect that the cluster is ready.
-	fmt.Fprintln(w, "\nCtrl-C stops the cluster; its messages are kept for the next start.")
 	return w.Flush()
 }
 

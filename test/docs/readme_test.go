@@ -36,7 +36,7 @@ func TestReadme(t *testing.T) {
 	folder := t.TempDir()
 	bin := programs(t, folder)
 	begin := time.Now()
-	stop := makeRun(ctx, t, folder, offset)
+	stop := makeRun(ctx, t, folder, "run", offset)
 	t.Logf("make run serves after %.1f s", time.Since(begin).Seconds())
 
 	readme := read(t, "../../README.md")
@@ -70,12 +70,13 @@ func moved(program string, offset int) string {
 	})
 }
 
-// makeRun starts `make run` with prebuilt binaries and waits until the cluster is ready. The returned function simulates Ctrl-C.
-func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop func()) {
+// makeRun starts a target such as `make run` with prebuilt binaries and waits until the cluster is ready. The
+// returned function simulates Ctrl-C.
+func makeRun(ctx context.Context, t *testing.T, folder, target string, offset int) (stop func()) {
 	t.Helper()
 	root, err := cluster.Root()
 	check(t, err)
-	cmd := exec.CommandContext(ctx, "make", "-f", filepath.Join(root, "Makefile"), "run", "GO=true", fmt.Sprintf("OFFSET=%d", offset))
+	cmd := exec.CommandContext(ctx, "make", "-f", filepath.Join(root, "Makefile"), target, "GO=true", fmt.Sprintf("OFFSET=%d", offset))
 	cmd.Dir = folder
 	// Use a separate process group, as a terminal does. Pdeathsig stops the cluster if the test dies.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}

@@ -86,6 +86,7 @@ func Elsewhere() map[string][]string {
 		"O15": {"test/sim TestShovelsSurviveTheLossOfTheirNode", "test/sim TestAnExchangeLinkLosesNothingThroughFailuresAndPauses"},
 		"O16": {"cluster/security TestClientWithoutACertificateOrWithTLS12IsRefused", "test/proof stranger"},
 		"O17": {"broker/management TestQueueReplicaRoutes", "broker/management TestMessagesAreBrowsed", "cmd/ctl TestScripts"},
+		"O18": {"test/docs TestStandbyPage"},
 		"P1":  {"broker/protocol/amqp10 TestManagementErrorsCloseOnlyTheAffectedEndpoint", "broker/protocol/amqp10 TestTokenRefresh"},
 		"P2":  {"broker/protocol/mqtt TestResumedSessionCompletesUnfinishedQoS1AndQoS2Deliveries", "test/sim TestMQTTAcrossNodes", "test/sim TestMQTTQoS2UnderFaults", "test/clients TestMQTTExample"},
 		"P3":  {"broker/protocol/stomp TestReceiptsAreSentInOrderAfterTheirMessagesAreConfirmed", "test/compat/stomp TestScenarios", "test/clients TestStompPy"},
