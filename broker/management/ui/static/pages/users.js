@@ -14,7 +14,7 @@ const tagsOf = (u) => (Array.isArray(u.tags) ? u.tags : String(u.tags || "").spl
 const tagsIn = (text) => text.split(/[\s,]+/).filter(Boolean);
 
 const tagField = (value) => ({
-  name: "tags", label: "Tags", value, hint: "Comma-separated: administrator, monitoring, policymaker or management. Leave empty for a user that only connects over AMQP.",
+  name: "tags", label: "Tags", value, hint: "Comma-separated: administrator, monitoring, policymaker, management or standby. Leave empty for a user that only connects over AMQP.",
 });
 
 const change = (user, done) =>
