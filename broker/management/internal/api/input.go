@@ -237,6 +237,7 @@ var QueryParameters = map[string]parameter{
 	"overwrite":    {"boolean", "Replaces existing MQTT state."},
 	"copy_from":    {"integer", "Appends one part of a stream that migrate copies. The value is the source offset at which the part starts."},
 	"continued":    {"boolean", "With copy_from, marks a part that is not the first of its run. The audit log omits such parts."},
+	"unreplicated": {"boolean", "On a fenced cluster, backs up only the messages that its standby had not received."},
 	"links":        {"string", "The value paused stores new and changed shovels and federation upstreams as paused."},
 	"server_named": {"string", "The value true imports server-named queues instead of ignoring them."},
 	"node":         {"string", "Applies the change only to this node."},
