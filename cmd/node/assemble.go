@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/deadletter"
+	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/stats"
@@ -44,6 +45,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/slownode"
 	"github.com/warrenmq/warren/cmd/node/internal/spilling"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/gate"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
 )
 
 // metaGroup is the meta group's number among the Raft groups.
@@ -95,7 +97,8 @@ type builder struct {
 	eventExchange *outboxes.EventExchange
 	frontEnds     frontEnds
 	links         links.Links
-	standby       standbyRoles
+	roles         *roles.Roles
+	unreplicated  management.UnreplicatedFunc
 }
 
 // assemble creates the components without starting them.

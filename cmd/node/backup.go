@@ -6,7 +6,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
-	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/capture"
@@ -23,10 +22,7 @@ func (b *builder) assembleCapture() (management.CaptureFunc, management.CutFunc)
 		},
 		DiskAlarm: func() bool { return b.view.HasDiskAlarm(b.cluster.Self.Node) },
 		Groups:    b.queueGroupIDs,
-		Defined: func(id queue.ID) (defined bool) {
-			b.definitions.View(func(t *topology.Topology) { defined = t.QueueByID(id) != nil })
-			return defined
-		},
+		Defined:   b.isDefined,
 	})
 	service.Register(b.server)
 	b.captures = service

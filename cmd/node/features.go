@@ -62,6 +62,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		Transactions: collect.Transactions{Edge: b.edge, Engines: b.cluster.Engines}.Stats,
 		Conns:        b.conns, Slowness: b.slowNodes.Slowness, Disk: func() stall.State { return b.disk.State() },
 	}
+	b.assembleStandby()
 	if err := b.assembleManagement(apiLogins); err != nil {
 		return err
 	}
@@ -149,7 +150,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Engines: b.cluster.Engines.All, Restarted: b.cluster.Self.Epoch > 1, Streams: b.streamManagement(),
 		Retirements: operator.Retirements{Meta: b.cluster.Meta, Self: b.retirement},
 		Capture:     capture, Cut: cut, Restore: b.restoreService(), AwaitDeletions: b.cluster.Meta.AwaitDeletions,
-		StandbyOperator: b.standby.operator, StandbyLink: b.standby.link,
+		StandbyOperator: b.roles, StandbyLink: b.roles, Unreplicated: b.unreplicated,
 		Closed:    func() (string, []string) { return b.gate.Refusal(), b.gate.LocalUsers() },
 		Passwords: c.Auth.Passwords, Settings: managementSettings(c.Settings), DefaultQueueType: c.First.QueueType, ReviseQueues: c.ReviseQueues,
 		ClusterTags: m.ClusterTags, NodeTags: m.NodeTags, MaxBodyBytes: m.MaxBodyBytes, SessionTimeout: m.SessionTimeout,

@@ -2,129 +2,86 @@ package node
 
 import (
 	"context"
-	"math"
-	"net"
-	"strconv"
-	"strings"
-	"time"
 
-	"github.com/warrenmq/warren/broker/management"
-	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/definitions"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/follower"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/groups"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/link"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/queuecopy"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/source"
 	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
 
-// standbyRoles holds the component that changes the cluster's role, also as the backends of the HTTP API. assembleRoles sets it.
-type standbyRoles struct {
-	roles    *roles.Roles
-	operator standby.Operator
-	link     standby.Link
-}
-
-// newStandbyCaller returns the caller that the roles and the follower share.
-func (b *builder) newStandbyCaller() standby.Caller {
+// assembleStandby creates both ends of the warm standby, because a node's cluster can take either role. It must run before
+// assembleManagement.
+func (b *builder) assembleStandby() {
 	caller := link.NewCaller(link.Config{Dial: b.cfg.World.Dial})
 	b.closers = append(b.closers, caller)
-	return caller
+	m, memory, leaders := b.cluster.Meta, b.memory.Budget, b.newGroupLeaders()
+	copies, parts := definitions.New(definitions.Config{Store: m.Mirror(), Place: b.definitions.PlaceCopies, Memory: memory}), b.standbyParts(leaders)
+	rounds := source.New(source.Config{
+		Store: m.Pair(), Groups: leaders, Definitions: copies, Parts: parts, RecoveryEpochs: b.recoveryEpochs, Defined: b.isDefined,
+		Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
+	})
+	follow := follower.New(follower.Config{
+		Store: m.Pair(), Caller: caller, Groups: leaders, Definitions: copies, Parts: parts, View: m.View,
+		RecoveryEpochs: b.recoveryEpochs, MetaRecoveryEpoch: m.Mirror().RecoveryEpoch,
+		Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
+		NewWriter: func(p pair.State) round.Writer {
+			return queuecopy.NewWriter(queuecopy.WriterConfig{
+				Epoch: p.Epoch, Shift: p.Shift, Propose: leaders.Propose, Memory: memory, Readdress: convert.Converter{}.ShiftQueue,
+			})
+		},
+	})
+	b.unreplicated = b.unreplicatedCapture(caller)
+	b.roles = roles.New(roles.Config{
+		Store: m.Pair(), Caller: caller, Cluster: pairedCluster{b, leaders}, DefaultUser: b.cfg.First.User, Follow: follow.Run,
+		Handlers: map[string]roles.Handler{standby.CallRound: rounds.Serve, standby.CallPositions: b.positionsHandler(leaders)},
+		Logger:   b.cfg.Logger,
+	})
 }
 
-// assembleRoles must run before assembleManagement. See roles.Config for follow and handlers.
-func (b *builder) assembleRoles(
-	caller standby.Caller, groups round.Groups, follow func(context.Context), handlers map[string]roles.Handler,
-) {
-	r := roles.New(roles.Config{
-		Store: b.cluster.Meta.Pair(), Caller: caller, Cluster: pairedCluster{b, groups}, DefaultUser: b.cfg.First.User,
-		Follow: follow, Handlers: handlers, Logger: b.cfg.Logger,
+// newGroupLeaders makes this node's queue groups available to rounds on all nodes.
+func (b *builder) newGroupLeaders() round.Groups {
+	service := groups.New(groups.Config{
+		Self: b.cluster.Self.Node, Leaders: edge.Leaders{Edge: b.edge}, Conn: b.conns.Conn, Group: b.cluster.Host.Group,
+		Replicas: b.view.Replicas, Alarms: b.cluster.Alarms, Memory: b.memory.Budget, Status: queuecopy.Status,
+		Start: func(g *group.Group, since uint64) (round.Capture, error) {
+			capture, err := queuecopy.Start(g, since, b.memory.Budget)
+			if err != nil {
+				return nil, err
+			}
+			return capture, nil
+		},
 	})
-	b.standby = standbyRoles{roles: r, operator: r, link: r}
+	service.Register(b.server)
+	return service
+}
+
+func (b *builder) recoveryEpochs() map[uint64]uint64 {
+	epochs := make(map[uint64]uint64)
+	for _, g := range b.cluster.Meta.Groups() {
+		epochs[g.ID] = g.Life
+	}
+	return epochs
+}
+
+func (b *builder) isDefined(id queue.ID) (defined bool) {
+	b.definitions.View(func(t *topology.Topology) { defined = t.QueueByID(id) != nil })
+	return defined
 }
 
 // startStandby returns when the node may admit clients, if its cluster is open. It needs the metadata and the cluster time.
 func (b *builder) startStandby(ctx context.Context, p *parts) {
-	if b.standby.roles == nil {
-		return
-	}
-	p.start("standby roles", b.standby.roles.Run)
+	p.start("standby roles", b.roles.Run)
 	b.waitsFor("a response from its cluster's standby")
-	b.standby.roles.AwaitPeer(ctx)
-}
-
-// pairedCluster implements roles.Cluster.
-type pairedCluster struct {
-	b      *builder
-	groups round.Groups
-}
-
-func (c pairedCluster) ID() string     { return c.b.view.ClusterID() }
-func (c pairedCluster) Name() string   { return c.b.view.ClusterName(c.b.cfg.ClusterName) }
-func (c pairedCluster) Level() uint64  { return c.b.cluster.Meta.Level() }
-func (c pairedCluster) Now() time.Time { return c.b.clock.Now() }
-func (c pairedCluster) Leads() bool    { return c.b.cluster.Meta.MQTT().Leads() } // that store is in the meta group
-
-func (c pairedCluster) UserData(ctx context.Context) (string, error) {
-	return c.b.resetter.UserData(ctx)
-}
-func (c pairedCluster) AwaitSettled(ctx context.Context) error { return c.b.settler.Await(ctx) }
-
-func (c pairedCluster) Loaded() bool {
-	select {
-	case <-c.b.cluster.Meta.Ready():
-		return true
-	default:
-		return false
-	}
-}
-
-func (c pairedCluster) Queues() (count int, lastID int64) {
-	c.b.cluster.Meta.View(func(t *topology.Topology) { count, lastID = t.QueueCount(), int64(t.LastID()) })
-	return count, lastID
-}
-
-func (c pairedCluster) Groups() (ids []uint64) {
-	for _, g := range c.b.cluster.Meta.Groups() {
-		ids = append(ids, g.ID)
-	}
-	return ids
-}
-
-func (c pairedCluster) Thawed(ctx context.Context, group, epoch uint64) (bool, error) {
-	s, err := c.groups.Status(ctx, group, math.MaxUint64) // no queue has changed after that index
-	return err == nil && !s.Frozen && s.Epoch >= epoch, err
-}
-
-// URLs returns a URL for each node that responds, which is that of its TLS listener if it has one.
-func (c pairedCluster) URLs(ctx context.Context) (urls []string) {
-	peers := nodequery.Client{Broadcast: c.b.roster.AskAll, Logger: c.b.cfg.Logger}
-	for _, n := range nodequery.Collect[management.Node](ctx, peers, nodequery.Request{Kind: nodequery.Node}) {
-		url := ""
-		for _, l := range n.Listeners {
-			if l.Protocol == "https" || (l.Protocol == "http" && url == "") {
-				url = l.Protocol + "://" + net.JoinHostPort(c.hostOf(&l), strconv.Itoa(l.Port)) + c.b.cfg.Management.Front.Prefix
-			}
-		}
-		if url != "" {
-			urls = append(urls, url)
-		}
-	}
-	return urls
-}
-
-// hostOf returns the host at which another cluster most likely reaches a listener.
-func (c pairedCluster) hostOf(l *management.Listener) string {
-	named := func(node string) string { return node[strings.LastIndex(node, "@")+1:] }
-	if l.Protocol == "https" && c.b.endpoints.Management.HasCertificateFor(named(c.b.cfg.Name)) {
-		return named(l.Node) // the other nodes' certificates presumably have their names too
-	}
-	if ip := net.ParseIP(l.IPAddress); l.IPAddress != "" && !ip.IsUnspecified() {
-		return l.IPAddress
-	}
-	for _, m := range c.b.view.Members() {
-		if host, _, err := net.SplitHostPort(m.GossipAddr); m.Name == l.Node && m.Alive && err == nil {
-			return host
-		}
-	}
-	return named(l.Node)
+	b.roles.AwaitPeer(ctx)
 }

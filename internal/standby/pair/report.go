@@ -73,7 +73,7 @@ func (s *State) supersede(r Report, now time.Time) {
 	s.Switchover = Switchover{Attempt: max(s.Switchover.Attempt, r.Attempt)}
 	if switchedOver {
 		s.Role, s.Promotion = Standby, Promotion{}
-		s.Progress = Progress{Since: now, Reported: now, Point: s.ClosedAt}
+		s.Progress = Progress{Since: now, Reported: now, Point: s.ClosedAt, RecoveryEpochs: s.Progress.RecoveryEpochs}
 		return
 	}
 	if !s.Frozen || s.Role == Standby { // a standby's follower must write no more

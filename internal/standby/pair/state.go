@@ -96,8 +96,7 @@ type Progress struct {
 	PrimaryPoint time.Time `json:"primary_point,omitzero"`
 	// Final, on a standby, is the switchover attempt for which it has copied the frozen primary completely.
 	Final uint64 `json:"final,omitempty"`
-	// RecoveryEpochs, on a standby, has the number of forced recoveries of each group of the primary, as last copied. Key 0 is the meta
-	// group.
+	// RecoveryEpochs has the recovery epoch of each of the peer's groups, as of the last round. Key 0 is the meta group.
 	RecoveryEpochs map[uint64]uint64 `json:"recovery_epochs,omitempty"`
 
 	BytesLeft *uint64 `json:"bytes_left,omitempty"` // an estimate; nil if unknown

@@ -1,0 +1,87 @@
+package node
+
+import (
+	"context"
+	"math"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/standby/round"
+)
+
+// pairedCluster implements roles.Cluster.
+type pairedCluster struct {
+	b      *builder
+	groups round.Groups
+}
+
+func (c pairedCluster) ID() string     { return c.b.view.ClusterID() }
+func (c pairedCluster) Name() string   { return c.b.view.ClusterName(c.b.cfg.ClusterName) }
+func (c pairedCluster) Level() uint64  { return c.b.cluster.Meta.Level() }
+func (c pairedCluster) Now() time.Time { return c.b.clock.Now() }
+func (c pairedCluster) Leads() bool    { return c.b.cluster.Meta.MQTT().Leads() } // that store is in the meta group
+
+func (c pairedCluster) UserData(ctx context.Context) (string, error) {
+	return c.b.resetter.UserData(ctx)
+}
+func (c pairedCluster) AwaitSettled(ctx context.Context) error { return c.b.settler.Await(ctx) }
+
+func (c pairedCluster) Loaded() bool {
+	select {
+	case <-c.b.cluster.Meta.Ready():
+		return true
+	default:
+		return false
+	}
+}
+
+func (c pairedCluster) Queues() (count int, lastID int64) {
+	c.b.cluster.Meta.View(func(t *topology.Topology) { count, lastID = t.QueueCount(), int64(t.LastID()) })
+	return count, lastID
+}
+
+func (c pairedCluster) Groups() []uint64 { return c.b.queueGroupIDs() }
+
+func (c pairedCluster) Thawed(ctx context.Context, group, epoch uint64) (bool, error) {
+	s, err := c.groups.Status(ctx, group, math.MaxUint64) // no queue has changed after that index
+	return err == nil && !s.Frozen && s.Epoch >= epoch, err
+}
+
+// URLs returns a URL for each node that responds, which is that of its TLS listener if it has one.
+func (c pairedCluster) URLs(ctx context.Context) (urls []string) {
+	peers := nodequery.Client{Broadcast: c.b.roster.AskAll, Logger: c.b.cfg.Logger}
+	for _, n := range nodequery.Collect[management.Node](ctx, peers, nodequery.Request{Kind: nodequery.Node}) {
+		url := ""
+		for _, l := range n.Listeners {
+			if l.Protocol == "https" || (l.Protocol == "http" && url == "") {
+				url = l.Protocol + "://" + net.JoinHostPort(c.hostOf(&l), strconv.Itoa(l.Port)) + c.b.cfg.Management.Front.Prefix
+			}
+		}
+		if url != "" {
+			urls = append(urls, url)
+		}
+	}
+	return urls
+}
+
+// hostOf returns the host at which another cluster most likely reaches a listener.
+func (c pairedCluster) hostOf(l *management.Listener) string {
+	named := func(node string) string { return node[strings.LastIndex(node, "@")+1:] }
+	if l.Protocol == "https" && c.b.endpoints.Management.HasCertificateFor(named(c.b.cfg.Name)) {
+		return named(l.Node) // the other nodes' certificates presumably have their names too
+	}
+	if ip := net.ParseIP(l.IPAddress); l.IPAddress != "" && !ip.IsUnspecified() {
+		return l.IPAddress
+	}
+	for _, m := range c.b.view.Members() {
+		if host, _, err := net.SplitHostPort(m.GossipAddr); m.Name == l.Node && m.Alive && err == nil {
+			return host
+		}
+	}
+	return named(l.Node)
+}
