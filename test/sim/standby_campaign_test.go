@@ -60,6 +60,7 @@ func observeRandomState(t *testing.T, state *roundtrip.State, switchover bool) (
 			n, quiet := c.site.Nodes[0], 100*time.Millisecond
 			return roundtrip.Broker{VHost: "shop", Dial: c.site.Dial, AMQP: n.AMQP, MQTT: n.MQTT, HTTP: n.HTTP, Quiet: quiet}
 		}
+		time.Sleep(time.Until(p.east.log.began.Add(20 * time.Second))) // due times are absolute, so both builds must begin at the same time
 		built, serving := state.Build(p.T, broker(p.east)), p.east
 		built.Disconnect()
 		if switchover {

@@ -133,9 +133,11 @@ func (p pairTest) expectResumedSession(id string, payloads ...string) {
 		p.Fatalf("the session is not present: %v, error %v", connack, err)
 	}
 	for _, want := range payloads {
-		if got, err := device.Next(); err != nil || string(got.Payload) != want {
+		got, err := device.Next()
+		if err != nil || string(got.Payload) != want {
 			p.Fatalf("the session receives %v, error %v; want %q", got, err, want)
 		}
+		p.check(device.Send(mc.Ack(packet.PUBACK, got.ID)))
 	}
 }
 

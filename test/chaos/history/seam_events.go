@@ -70,4 +70,6 @@ type Counts struct {
 	Discarded    map[string]int `json:"discarded"`
 	DeadLettered map[string]int `json:"dead_lettered"`
 	DeadLetters  map[string]int `json:"dead_letters"`
+
+	SettledOnPrimary int `json:"settled_on_primary,omitempty"`
 }

@@ -168,7 +168,7 @@ func (t *topology) checkLedger(ctx context.Context, s *Site, node int, q *queue)
 	if c == nil {
 		return fmt.Errorf("%s reports no ledger", s.Name)
 	}
-	if c.Stored != c.Held+c.Removed || c.Removed != c.Acknowledged+c.Moved+sum(c.Discarded)+sum(c.DeadLettered) ||
+	if c.Stored != c.Held+c.Removed || c.Removed != c.Acknowledged+c.SettledOnPrimary+c.Moved+sum(c.Discarded)+sum(c.DeadLettered) ||
 		sum(c.DeadLetters) != sum(c.DeadLettered) {
 		return fmt.Errorf("it does not add up on %s: %+v", s.Name, *c)
 	}

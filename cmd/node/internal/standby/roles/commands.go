@@ -77,12 +77,24 @@ func (r *Roles) await(ctx context.Context, limit time.Duration, done func(*pair.
 	for {
 		s, changed := r.watch()
 		if done(&s) {
-			return s, nil
+			return s, r.awaitOpenEverywhere(ctx, &s)
 		}
 		if !pause(ctx, changed, 0) {
 			return s, fmt.Errorf("the role change has begun and continues in the background; check standby_status: %w", ctx.Err())
 		}
 	}
+}
+
+// awaitOpenEverywhere returns when all nodes of a cluster that has opened admit clients. The meta leader's write has reached this node,
+// but perhaps not the others, so it writes the state again, which waits for them.
+func (r *Roles) awaitOpenEverywhere(ctx context.Context, s *pair.State) error {
+	if s.Closed {
+		return nil
+	}
+	if _, err := r.update(ctx, func(*pair.State) (bool, error) { return true, nil }); err != nil {
+		return fmt.Errorf("this cluster is the primary, but some of its nodes may not know that yet; check standby_status: %w", err)
+	}
+	return nil
 }
 
 // Switchover implements standby.Operator. If an attempt is active, it waits for that one.
