@@ -31,38 +31,53 @@ func TestRandomStatesSurviveBackupAndRestore(t *testing.T) {
 	}
 }
 
-// backupRoundTrip checks that a cluster restored from a backup behaves like the original. Each cluster runs in its own synctest bubble, so
-// that the time spent inspecting the original does not pass on the restored cluster's clock.
-func backupRoundTrip(t *testing.T, seed uint64) {
-	var (
-		rng   = rand.New(rand.NewPCG(seed, 5))
-		state = roundtrip.Draw(seed, roundtrip.AllFeatures)
-		built *roundtrip.Built
-		file  []byte
-		taken time.Time
-		want  roundtrip.Observation
-	)
+// original is a random state, with its backup and what clients then observed in the cluster that it was built in.
+type original struct {
+	state    *roundtrip.State
+	built    *roundtrip.Built
+	backup   []byte
+	taken    time.Time
+	observed roundtrip.Observation
+}
+
+// buildOriginal uses a synctest bubble of its own, so that the time spent inspecting the original does not pass on a copy's clock.
+func buildOriginal(t *testing.T, rng *rand.Rand, state *roundtrip.State) *original {
+	o := &original{state: state}
 	synctest.Test(t, func(t *testing.T) {
 		inRandomCluster(t, rng, func(api restoreNode, broker roundtrip.Broker) {
-			built = state.Build(t, broker)
-			file, taken = api.must(t, "GET", "/api/warren/backup", ""), time.Now().Round(0)
-			built.Disconnect()
-			want = built.Observe(t, broker)
+			o.built = state.Build(t, broker)
+			o.backup, o.taken = api.must(t, "GET", "/api/warren/backup", ""), time.Now().Round(0)
+			o.built.Disconnect()
+			o.observed = o.built.Observe(t, broker)
 		})
 	})
+	return o
+}
+
+// compare checks that a copy behaves like the original.
+func (o *original) compare(t *testing.T, copied roundtrip.Broker) {
+	for _, d := range roundtrip.Compare(o.built.Observe(t, copied), o.observed) {
+		t.Error(d)
+	}
+	if t.Failed() {
+		t.Log(o.state)
+	}
+}
+
+// backupRoundTrip checks that a cluster restored from a backup behaves like the original.
+func backupRoundTrip(t *testing.T, seed uint64) {
+	rng := rand.New(rand.NewPCG(seed, 5))
+	o := buildOriginal(t, rng, roundtrip.Draw(seed, roundtrip.AllFeatures))
 	synctest.Test(t, func(t *testing.T) {
 		downtime := time.Duration(rng.IntN(2)) * 10 * time.Minute // makes scheduled messages overdue
-		time.Sleep(time.Until(taken) + downtime)
+		time.Sleep(time.Until(o.taken) + downtime)
 		inRandomCluster(t, rng, func(api restoreNode, broker roundtrip.Broker) {
-			result, warnings, err := api.restore(t, file, restore.Options{})
+			result, warnings, err := api.restore(t, o.backup, restore.Options{})
 			if err != nil {
 				t.Fatalf("restore: %v: %+v", err, result)
 			}
-			for _, d := range roundtrip.Compare(built.Observe(t, broker), want) {
-				t.Error(d)
-			}
-			if t.Failed() {
-				t.Logf("restored %v after the backup\n%s%v", downtime, warnings, state)
+			if o.compare(t, broker); t.Failed() {
+				t.Logf("restored %v after the backup\n%s", downtime, warnings)
 			}
 		})
 	})

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/restore"
 	"github.com/warrenmq/warren/test/chaos/promotion"
 	"github.com/warrenmq/warren/test/roundtrip"
 )
@@ -37,41 +38,27 @@ func TestStandbyCampaigns(t *testing.T) {
 	})
 }
 
-// Each state is built twice. One copy is observed where it was built, and the other one after a switchover.
+// The original is observed where it was built. Its copy is restored from a backup, and observed after a switchover.
 func TestRandomStatesSurviveASwitchover(t *testing.T) {
 	for n := *from; n < *from+uint64(*standbyRoundTrips); n++ {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
-			state := roundtrip.Draw(n, roundtrip.AllFeatures)
-			want := observeRandomState(t, state, false)
-			for _, d := range roundtrip.Compare(observeRandomState(t, state, true), want) {
-				t.Error(d)
-			}
-			if t.Failed() {
-				t.Log(state)
-			}
+			o := buildOriginal(t, rand.New(rand.NewPCG(n, 5)), roundtrip.Draw(n, roundtrip.AllFeatures))
+			withRegions(t, 1, func(p pairTest) {
+				time.Sleep(time.Until(o.taken))
+				p.follow()
+				result, _, err := restoreNode{m: p.east.Machines[0]}.restore(p.T, o.backup, restore.Options{})
+				if err != nil {
+					p.Fatalf("restore: %v: %+v", err, result)
+				}
+				p.check(p.west.site.Switchover(p.Context()))
+				p.check(p.west.site.Permit(p.Context(), "shop", "guest"))
+				n := p.west.site.Nodes[0]
+				west := roundtrip.Broker{VHost: "shop", Dial: p.west.site.Dial, AMQP: n.AMQP, MQTT: n.MQTT, HTTP: n.HTTP, Quiet: 100 * time.Millisecond}
+				o.compare(p.T, west)
+			})
 		})
 	}
-}
-
-func observeRandomState(t *testing.T, state *roundtrip.State, switchover bool) (o roundtrip.Observation) {
-	withRegions(t, 1, func(p pairTest) {
-		broker := func(c region) roundtrip.Broker {
-			n, quiet := c.site.Nodes[0], 100*time.Millisecond
-			return roundtrip.Broker{VHost: "shop", Dial: c.site.Dial, AMQP: n.AMQP, MQTT: n.MQTT, HTTP: n.HTTP, Quiet: quiet}
-		}
-		time.Sleep(time.Until(p.east.log.began.Add(20 * time.Second))) // due times are absolute, so both builds must begin at the same time
-		built, serving := state.Build(p.T, broker(p.east)), p.east
-		built.Disconnect()
-		if switchover {
-			p.follow()
-			p.check(p.west.site.Switchover(p.Context()))
-			p.check(p.west.site.Permit(p.Context(), "shop", "guest"))
-			serving = p.west
-		}
-		o = built.Observe(p.T, broker(serving))
-	})
-	return o
 }
 
 // switchoverSteps describes the steps of a switchover by the first state that shows them.
