@@ -221,6 +221,7 @@ func (s setAside) apply(t *Topology) ([]Change, error) {
 		ID: old.ID, VHost: old.VHost, Name: s.name, Durable: true, Arguments: t.asideArguments(old), Group: old.Group, User: old.User,
 		Paused: old.Paused, sinceLevel3: true, sinceLevel4: true, aside: true,
 	}
+	bindings := slices.Collect(v.bindings.to(end{old.Name, false}))
 	changes, err := dropQueue{s.id}.apply(t)
 	if err != nil {
 		return nil, err
@@ -228,7 +229,14 @@ func (s setAside) apply(t *Topology) ([]Change, error) {
 	t.keep(v, q)
 	t.revisions++
 	// Watchers that index queues by name need the removal and the addition. QueueChanged brings the new settings to the queue's group.
-	return append(changes, Change{Kind: QueueAdded, VHost: v.name, Queue: q}, Change{Kind: QueueChanged, VHost: v.name, Queue: q}), nil
+	changes = append(changes, Change{Kind: QueueAdded, VHost: v.name, Queue: q}, Change{Kind: QueueChanged, VHost: v.name, Queue: q})
+	slices.SortFunc(bindings, func(a, b *Binding) int { return cmp.Compare(a.Serial, b.Serial) })
+	for _, b := range bindings {
+		moved := *b
+		moved.Destination = q.Name
+		changes = append(changes, v.bindingChange(BindingAdded, v.link(moved)))
+	}
+	return changes, nil
 }
 
 // asideArguments returns the arguments that describe how q stores its messages, and where its pending dead letters go.

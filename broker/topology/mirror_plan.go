@@ -25,8 +25,9 @@ const (
 // MirrorOptions are the inputs of PlanMirror, besides the definitions.
 type MirrorOptions struct {
 	Shift int64 // a queue's ID on the standby minus its ID on the primary
-	// Remove deletes the replicated queues that the primary lacks. Otherwise they stay unbound, and are renamed if the primary needs
-	// their name or its policies would change their settings.
+	// Remove applies all changes. Otherwise the plan postpones those that could lose a message that the standby already has: removals of
+	// virtual hosts, replicated queues, exchanges and bindings, and the policies and queue arguments that could discard more. A queue is
+	// renamed if the primary needs its name. An exchange is replaced at once only by one that has a hidden queue.
 	Remove bool
 	// Place chooses the standby's group for a new queue. The argument belongs to the primary's definitions.
 	Place func(*Queue) (group uint64, err error)
@@ -38,10 +39,11 @@ type MirrorBatch struct {
 	Added Command // declares the last queue, exchange or binding that the steps add, for a check of the memory budget; may be nil
 }
 
-// PlanMirror returns the batches that make a standby's definitions equal to its primary's, and reports whether queues were kept. There
-// are no batches if there is no difference. It modifies both arguments, so they must be private copies.
+// PlanMirror returns the batches that make a standby's definitions equal to its primary's, and reports whether changes were postponed.
+// There are no batches if there is no difference. It modifies both arguments, so they must be private copies.
 func PlanMirror(standby, primary *Topology, o MirrorOptions) (batches []MirrorBatch, kept bool, err error) {
 	p := &mirrorPlan{MirrorOptions: o, have: standby, want: primary}
+	p.postponedBindings, p.postponedPolicies = make(map[string]bool), make(map[string]bool)
 	last := int64(primary.lastID) + o.Shift
 	if primary.lastID > maxCounter || (o.Shift > 0 && last < 0) {
 		return nil, false, refuse(ErrPreconditionFailed, "the primary's last queue ID, %d, is out of range", primary.lastID)
@@ -60,8 +62,10 @@ func PlanMirror(standby, primary *Topology, o MirrorOptions) (batches []MirrorBa
 		p.putRoutes(name)
 	}
 	for _, name := range deleted {
-		if len(standby.vhosts[name].queues) == 0 {
+		if o.Remove {
 			p.add(dropVHost{name})
+		} else {
+			p.kept = true
 		}
 	}
 	if c := (raiseCounters{queue.ID(max(last, 0)), primary.serial, primary.linkRevision}); c.lastID > standby.lastID ||
@@ -83,6 +87,8 @@ type mirrorPlan struct {
 	steps      int // in the last batch
 	kept       bool
 	err        error // the first error; no steps are added after it
+
+	postponedBindings, postponedPolicies map[string]bool // by virtual host
 }
 
 func encodeStep(s mirrorStep) []byte {
@@ -153,7 +159,8 @@ func (p *mirrorPlan) removeQueues() {
 			p.add(dropQueue{id})
 		case want == nil:
 			p.kept = true
-			if v := p.want.vhosts[q.VHost]; q.Hidden() || v.hasQueueNamed(q.Name) || !p.keepsPolicies(q, v) {
+			v := p.want.vhosts[q.VHost]
+			if x := v.exchanges[q.Delays+q.Keeps]; v.hasQueueNamed(q.Name) || (q.Hidden() && x != nil && x.KeepsMessages()) {
 				p.add(setAside{id, p.asideName(q)})
 			}
 		case !sameQueue(q, want):
@@ -164,16 +171,6 @@ func (p *mirrorPlan) removeQueues() {
 
 func (p *mirrorPlan) conflict(r resource) {
 	p.err = cmp.Or(p.err, fmt.Errorf("%v: %w", r, ErrMirrorConflict))
-}
-
-// keepsPolicies reports whether the primary's virtual host would give q the policies that it has now.
-func (p *mirrorPlan) keepsPolicies(q *Queue, want *vhost) bool {
-	same := func(a *policy.Policy, r *rules) bool {
-		b := r.set.Match(q.kind(), q.Name)
-		return a == b || (a != nil && b != nil && sameJSON(a.Definition, b.Definition))
-	}
-	user, operator := p.have.QueuePolicies(q)
-	return q.aside || (same(user, &want.policies.user) && same(operator, &want.policies.operator))
 }
 
 // asideName returns a name that neither cluster uses, such as amq.kept.17.orders.
@@ -197,20 +194,27 @@ func (p *mirrorPlan) localExchange(x *Exchange) putExchange {
 }
 
 // removeRoutes removes the exchanges and bindings that differ from the primary's. All removals precede the additions, because the routing
-// table tells the bindings of an exchange apart by their serial numbers, which two bindings can swap.
+// table tells the bindings of an exchange apart by their serial numbers, which two bindings can swap. So if a removal is postponed, the
+// new bindings of the virtual host are too.
 func (p *mirrorPlan) removeRoutes(have, want *vhost) {
 	for _, x := range p.have.Exchanges(have.name) {
 		switch w := want.exchanges[x.Name]; {
 		case w != nil && sameStep(putExchange{exchange: *x}, p.localExchange(w)):
-		case x.KeepsMessages(): // removeQueues has removed the exchange unless the primary has its hidden queue
+		case x.KeepsMessages() && p.want.byID[(x.DelayQueue|x.HistoryQueue)-queue.ID(p.Shift)] != nil:
 			p.conflict(exchangeNamed(x.VHost, x.Name))
-		default:
+		case p.Remove, w != nil && w.KeepsMessages(): // the additions need the new exchange's hidden queue
 			p.add(dropExchange{x.VHost, x.Name})
+		default:
+			p.postponedBindings[have.name], p.kept = true, true
 		}
 	}
 	for _, b := range p.have.Bindings(have.name) {
-		if w := want.bindings.find(b); w == nil || w.Serial != b.Serial {
+		switch w := want.bindings.find(b); {
+		case w != nil && w.Serial == b.Serial:
+		case p.Remove:
 			p.add(dropBinding{*b})
+		default:
+			p.postponedBindings[have.name], p.kept = true, true
 		}
 	}
 }
@@ -229,6 +233,10 @@ func (p *mirrorPlan) matchPolicies(have, want *vhost) {
 				changes = append(changes, policyChange{operator: operator, clear: true, policy: policy.Policy{Name: one.Name}})
 			}
 		}
+	}
+	if len(changes) > 0 && !p.Remove && !p.harmlessPolicies(have, want) {
+		p.postponedPolicies[have.name], p.kept = true, true
+		return
 	}
 	p.addPolicies(have.name, changes)
 }
@@ -281,8 +289,11 @@ func (p *mirrorPlan) putQueues() {
 			s := p.localExchange(p.want.Exchange(q.VHost, q.Delays+q.Keeps))
 			s.group = q.Group
 			p.add(s)
-		case old == nil, !q.Hidden() && !sameStep(putQueue{*old}, putQueue{q}):
+		case old != nil && (q.Hidden() || sameStep(putQueue{*old}, putQueue{q})):
+		case old == nil, p.Remove, !p.postponedPolicies[q.VHost] && harmless(p.have.Settings(old), p.have.Settings(&q)):
 			p.add(putQueue{q})
+		default:
+			p.kept = true
 		}
 	}
 }
@@ -292,6 +303,9 @@ func (p *mirrorPlan) putRoutes(vhost string) {
 		if p.have.Exchange(vhost, x.Name) == nil {
 			p.add(p.localExchange(x))
 		}
+	}
+	if p.postponedBindings[vhost] {
+		return
 	}
 	for b := range p.want.vhosts[vhost].bindings.all {
 		if !p.have.Bound(b) {

@@ -62,7 +62,7 @@ type (
 	putQueue     struct{ queue Queue }
 	dropQueue    struct{ id queue.ID }
 	// setAside renames a queue that the primary has deleted, and removes everything that could make it lose messages: its policies, its
-	// limits and all expiry. A hidden queue becomes an ordinary one, and its exchange is removed.
+	// limits and all expiry. It keeps its bindings. A hidden queue becomes an ordinary one, and its exchange is removed.
 	setAside struct {
 		id   queue.ID
 		name string

@@ -74,9 +74,9 @@ const PieceBytes = 256 << 10
 type Definitions interface {
 	// Export passes a read barrier on the primary, and returns what is copied. It is cheap if nothing has changed.
 	Export(ctx context.Context) (Export, error)
-	// Import makes the standby's definitions equal to the exported data, in the epoch of p. Unless remove is set, it keeps the replicated
-	// queues that the data lacks, unbound and under another name if necessary, and returns true if there are any. It can be repeated
-	// after a failure at any step, and it writes nothing if there is no difference.
+	// Import makes the standby's definitions equal to the exported data, in the epoch of p. Unless remove is set, it postpones the changes
+	// that could lose a message (see topology.MirrorOptions), and returns true if there are any. It can be repeated after a failure at
+	// any step, and it writes nothing if there is no difference.
 	Import(ctx context.Context, p pair.State, data []byte, remove bool) (kept bool, err error)
 	// Revision returns a number that changes whenever this node's definitions, users or permissions do.
 	Revision() uint64

@@ -157,7 +157,7 @@ func randomCommand(r *rand.Rand) topology.Command {
 		Arguments: topology.Arguments{"x-delayed-type": topology.Fanout}}
 	p := policy.Policy{Name: pick(r, "p", "r"), Pattern: pick(r, "", "^q[12]", "kept"), ApplyTo: policy.All, Priority: r.Int64N(2),
 		Definition: pick(r, map[string]any{"max-length": r.Int64N(3)}, map[string]any{"alternate-exchange": "a"},
-			map[string]any{"expires": int64(9)})}
+			map[string]any{"expires": int64(9)}, map[string]any{"dead-letter-exchange": pick(r, "a", "b")})}
 	shovel := topology.Parameter{VHost: vhost, Component: topology.ShovelComponent, Name: pick(r, "s", "t"), Value: r.Int64N(3)}
 	switch r.IntN(12) {
 	case 0:
@@ -252,7 +252,7 @@ func (s *site) checkRoutes(t *testing.T) {
 
 // checkUsable checks the state that a promotion would find. The queues in before must still exist, and lose no messages that they would
 // have kept under their earlier settings.
-func (s *site) checkUsable(t *testing.T, before map[queue.ID]queue.Settings, primary round.Export, shift int64) {
+func (s *site) checkUsable(t *testing.T, before map[queue.ID]queue.Settings) {
 	t.Helper()
 	restored, err := store{s}.Definitions()
 	must(t, err)
@@ -266,7 +266,12 @@ func (s *site) checkUsable(t *testing.T, before map[queue.ID]queue.Settings, pri
 		if now != s.settings[id] {
 			t.Fatalf("queue %d has the settings %+v, but the last reported ones are %+v", id, now, s.settings[id])
 		}
-		if _, copied := primary.Queues[id-queue.ID(shift)]; copied || now == old {
+		if now.Name == old.Name {
+			lower := func(a, b queue.Limit) bool { return a.Set && (!b.Set || a.N < b.N) }
+			if lower(now.MaxLength, old.MaxLength) || lower(now.MessageTTL, old.MessageTTL) || lower(now.Expires, old.Expires) ||
+				(old.DeadLetters && (!now.DeadLetters || now.DeadLetterExchange != old.DeadLetterExchange)) {
+				t.Fatalf("the settings of a queue changed from %+v to %+v", old, now)
+			}
 			continue
 		}
 		if !strings.HasPrefix(q.Name, "amq.kept.") || now.MaxLength.Set || now.MessageTTL.Set || now.Expires.Set || now.DeliveryLimit.Set ||
@@ -274,6 +279,35 @@ func (s *site) checkUsable(t *testing.T, before map[queue.ID]queue.Settings, pri
 			t.Fatalf("the settings of a kept queue changed from %+v to %+v", old, now)
 		}
 	}
+}
+
+// listRoutes lists the exchanges, their alternate exchanges and their bindings. It omits the exchanges whose name the primary uses for
+// an exchange with a hidden queue, because that one replaces them at once.
+func (s *site) listRoutes(primary *site) (lines []string) {
+	omit := func(vhost, name string) bool {
+		x := primary.defs.Exchange(vhost, name)
+		return x != nil && x.KeepsMessages()
+	}
+	for _, vhost := range s.defs.VHosts() {
+		for _, x := range s.defs.Exchanges(vhost) {
+			if omit(vhost, x.Name) {
+				continue
+			}
+			lines = append(lines, fmt.Sprintln(vhost, x.Name, x.Type))
+			user, operator := s.defs.ExchangePolicies(x)
+			if alternate, ok := policy.Alternate(x.Arguments, user, operator); ok {
+				lines = append(lines, fmt.Sprintln(vhost, x.Name, "alternate", alternate))
+			}
+			for _, b := range s.defs.BindingsFrom(vhost, x.Name) {
+				if !b.ToExchange {
+					lines = append(lines, fmt.Sprintln(vhost, x.Name, b.RoutingKey, "to queue", s.defs.Queue(vhost, b.Destination).ID))
+				} else if !omit(vhost, b.Destination) {
+					lines = append(lines, fmt.Sprintln(vhost, x.Name, b.RoutingKey, "to exchange", b.Destination))
+				}
+			}
+		}
+	}
+	return lines
 }
 
 func TestStandbyBecomesEqualAndKeepsQueuesWhenInterrupted(t *testing.T) {
@@ -304,6 +338,7 @@ func copyRound(t *testing.T, r *rand.Rand, primary, standby *site, shift int64) 
 	for id := range standby.export(t).Queues {
 		before[id] = standby.settings[id]
 	}
+	routes := standby.listRoutes(primary)
 	if r.IntN(2) == 0 {
 		standby.cut = func(steps []byte) int { return r.IntN(len(steps)) }
 	}
@@ -312,7 +347,13 @@ func copyRound(t *testing.T, r *rand.Rand, primary, standby *site, shift int64) 
 	if !errors.Is(err, errInterrupted) {
 		must(t, err)
 	}
-	standby.checkUsable(t, before, e, shift)
+	standby.checkUsable(t, before)
+	remaining := standby.listRoutes(primary)
+	for _, route := range routes {
+		if !slices.Contains(remaining, route) {
+			t.Fatalf("a route is gone: %s", route)
+		}
+	}
 	for id := range e.Queues {
 		if local := id + queue.ID(shift); standby.defs.QueueByID(local) == nil && local <= standby.defs.LastID() {
 			t.Fatalf("queue %d is still missing, but the last ID is already %d", local, standby.defs.LastID())
@@ -370,6 +411,25 @@ func TestRecreatedQueueIsKeptAsideUntilRemoved(t *testing.T) {
 	}
 	if kept := standby.copy(t, primary, 0, true); kept || !slices.Equal(names(), []string{"orders=3"}) {
 		t.Fatalf("kept %v, queues %v", kept, names())
+	}
+}
+
+func TestOnlyHarmlessChangesApplyBeforeTheAdditions(t *testing.T) {
+	primary, standby := newSite(), newSite()
+	limit := func(n int64) topology.Command {
+		p := policy.Policy{Name: "p", ApplyTo: policy.All, Definition: map[string]any{"max-length": n}}
+		return topology.SetPolicy{VHost: "/", Policy: p}
+	}
+	b := topology.Binding{VHost: "/", Source: "amq.topic", Destination: "q"}
+	must(t, primary.apply(durable("q"), limit(10)))
+	standby.copy(t, primary, 0, true)
+	must(t, primary.apply(limit(20), topology.Bind{Binding: b}))
+	if kept := standby.copy(t, primary, 0, false); kept || standby.settings[1].MaxLength.N != 20 || !standby.defs.Bound(&b) {
+		t.Fatalf("a higher limit or a new binding was postponed; kept %v", kept)
+	}
+	must(t, primary.apply(limit(5), topology.Unbind{Binding: b}))
+	if kept := standby.copy(t, primary, 0, false); !kept || standby.settings[1].MaxLength.N != 20 || !standby.defs.Bound(&b) {
+		t.Fatalf("a lower limit or the removal of a binding was not postponed; kept %v", kept)
 	}
 }
 
@@ -454,6 +514,6 @@ func FuzzImport(f *testing.F) {
 		if _, err := standby.Import(t.Context(), pair.State{Shift: shift}, data, remove); err != nil && standby.commits > 0 {
 			t.Fatalf("a planned step failed: %v", err)
 		}
-		standby.checkUsable(t, nil, round.Export{}, shift)
+		standby.checkUsable(t, nil)
 	})
 }

@@ -33,7 +33,7 @@ func (c *copier) apply(ctx context.Context, h round.Header) (complete bool, err 
 			}
 		}
 		if last = f.Kind; complete {
-			return true, c.wrote(c.definitions.removeDeleted(ctx))
+			return true, nil
 		}
 		if err := c.applyFrame(ctx, h, f); c.wrote(err) != nil {
 			return false, err
@@ -51,7 +51,7 @@ func (c *copier) beginRemovals(ctx context.Context, h round.Header) error {
 			return err
 		}
 	}
-	return nil
+	return c.definitions.applyPostponed(ctx)
 }
 
 func (c *copier) applyFrame(ctx context.Context, h round.Header, f round.Frame) error {
@@ -96,7 +96,7 @@ type definitionCopy struct {
 
 	imported  string // their digest
 	revision  uint64 // the local revision after the import
-	unremoved []byte // the definitions, while the standby still has queues that they lack
+	unremoved []byte // the definitions, while some of their changes are postponed
 }
 
 // digest returns the digest to ask with. It is empty after a local change, which a new import then corrects.
@@ -119,8 +119,9 @@ func (d *definitionCopy) update(ctx context.Context, digest string, data []byte,
 	return nil
 }
 
-// removeDeleted deletes the queues that the primary has deleted. It is the last step of a complete round.
-func (d *definitionCopy) removeDeleted(ctx context.Context) error {
+// applyPostponed makes the definitions equal to the primary's. It follows the additions, because until then a message may need its old
+// route. It precedes the removals, because after them a message may need its new route.
+func (d *definitionCopy) applyPostponed(ctx context.Context) error {
 	if d.unremoved == nil {
 		return nil
 	}

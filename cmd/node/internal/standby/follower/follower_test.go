@@ -38,7 +38,7 @@ func (w *world) expectBoth(state standby.Condition, text string) {
 func TestRemovalsAreReadBeforeTheCutAndAppliedAfterAllAdditions(t *testing.T) {
 	run(t, func(w *world) {
 		w.standby.change(func(s *pair.State) { s.Progress.Point = time.Now() })
-		w.expect(time.Second, primarySteps+"import, "+standbySteps+", import and delete")
+		w.expect(time.Second, primarySteps+"import, add, commit, apply part, commit part, import and delete, remove, commit")
 		w.expect(time.Second, primarySteps+standbySteps)
 		w.expectBoth(standby.Following, "")
 	})
