@@ -21,7 +21,7 @@ func TestClosedClusterSealsNoReplicatedQueue(t *testing.T) {
 	d := NewDefinitions(DefinitionsConfig{Meta: definedHere{top}})
 	_, deleted := d.Delete(t.Context(), *r.Queue, false, false, "")
 	expired, unused := d.deleteUnused(t.Context(), r.Queue.ID, true), d.deleteUnused(t.Context(), r.Queue.ID, false)
-	if !errors.Is(deleted, refusal) || expired != nil || !errors.Is(unused, refusal) {
+	if !errors.Is(deleted, refusal) || expired != nil || unused != nil {
 		t.Errorf("delete: %v; expiry: %v; auto-delete: %v", deleted, expired, unused)
 	}
 }

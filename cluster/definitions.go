@@ -55,8 +55,6 @@ type Definitions struct {
 	logger *slog.Logger
 	unused *unused
 
-	postponed sync.Map // has the IDs of the auto-delete queues whose deletion a closed cluster has postponed
-
 	mu     sync.Mutex
 	queues map[uint64]int // number of replicated queues in each group
 	groups map[queue.ID]uint64
@@ -418,15 +416,14 @@ func (d *Definitions) deleteUnused(ctx context.Context, id queue.ID, expired boo
 	d.View(func(t *topology.Topology) { q = t.QueueByID(id) })
 	switch {
 	case q == nil:
-		d.postponed.Delete(id)
 	case expired:
 		if err := d.deleteExpired(ctx, q); err != nil {
 			d.logger.Debug("expired queue not deleted; its leader will report it again", "queue", id, "error", err)
 		}
+	case d.checkOpen(q) != nil:
+		// A switchover closes all consumers, which must not delete their queues. The queue gets a new engine before the cluster opens
+		// again, and that engine knows of no consumer.
 	case q.AutoDelete:
-		if due, err := d.autoDeleteDue(ctx, q); !due {
-			return err
-		}
 		if _, err := d.Delete(ctx, *q, true, false, q.Owner); !errors.Is(err, topology.ErrPreconditionFailed) {
 			return err
 		}

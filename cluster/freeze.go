@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/internal/wait"
 )
 
-// A leader freezes, thaws or promotes its group between two engines. A mere change of the epoch leaves the engine running. A leader whose
-// metadata lags proposes nothing, because a group's epoch only rises. If a standby's follower freezes the group first, the engine stops when
-// the metadata arrives, or at its first refused command.
+// A leader freezes, thaws or promotes its group between two engines. A mere change of the epoch leaves a frozen engine running. A leader
+// whose metadata lags proposes nothing, because a group's epoch only rises. If a standby's follower freezes the group first, the engine
+// stops when the metadata arrives, or at its first refused command.
 
 var errFreezeChanged = errors.New("the queue group must freeze or thaw")
 
@@ -74,7 +74,7 @@ func (l *Leading) followFreeze(ctx context.Context, r *reconciler, frozen bool) 
 		case have.Frozen != frozen:
 			return errFreezeChanged
 		case !due:
-		case want.Frozen != have.Frozen || want.ForcedEpoch > have.Epoch:
+		case !want.Frozen || !have.Frozen || want.ForcedEpoch > have.Epoch: // also if the group has missed a short freeze
 			// Commit the last settlements and the delivery marks. A failure only causes more redeliveries.
 			resigning, cancel := context.WithTimeout(ctx, resignTime)
 			_ = r.engine.Resign(resigning)

@@ -53,11 +53,13 @@ func TestLeaderFollowsTheStandbyState(t *testing.T) {
 		expect(queue.FreezeState{Epoch: 5, Frozen: true}, true)
 		change(queue.Freeze{Epoch: 6})
 		expect(queue.FreezeState{Epoch: 6}, true)
-		first := queue.Freeze{Epoch: 7, Frozen: true} // a follower proposes it before the metadata arrives
+		change(queue.Freeze{Epoch: 8}) // the freeze in between was missed
+		expect(queue.FreezeState{Epoch: 8}, true)
+		first := queue.Freeze{Epoch: 9, Frozen: true} // a follower proposes it before the metadata arrives
 		if err := l.commitFreeze(ctx, group, log, first); err != nil {
 			t.Fatal(err)
 		}
 		change(first)
-		expect(queue.FreezeState{Epoch: 7, Frozen: true}, true)
+		expect(queue.FreezeState{Epoch: 9, Frozen: true}, true)
 	})
 }

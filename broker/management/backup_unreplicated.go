@@ -15,7 +15,7 @@ import (
 )
 
 // UnreplicatedFunc captures the messages of a fenced cluster that its standby lacked when it was promoted. It also returns the standby's
-// recovery point.
+// recovery point, which is zero if the new primary cannot tell what it has. The capture then has whole queues.
 type UnreplicatedFunc func(ctx context.Context, queues []*topology.Queue) (c Capture, recoveryPoint time.Time, err error)
 
 // clockMargin allows for the difference between the clocks of two clusters.
@@ -39,6 +39,8 @@ func (s *backupAPI) startUnreplicated(ctx context.Context, b *startedBackup) (*s
 		return nil, api.NewError(http.StatusConflict, "conflict", err.Error())
 	case err != nil:
 		return nil, api.NewError(http.StatusServiceUnavailable, "service_unavailable", err.Error())
+	case b.recoveryPoint.IsZero():
+		b.header.Definitions = standby.MarkWholeQueues(text)
 	}
 	b.header.EstimatedMessages, b.header.EstimatedBytes = b.capture.Size()
 	return b, nil

@@ -27,6 +27,9 @@ const (
 
 const errBackupFromTerminal = misuse("- reads the backup from standard input; redirect a file or a pipe to it.")
 
+const wholeQueuesWarning = "the new primary cannot tell which messages it has, so the backup has whole queues; " +
+	"restore appends them, which loses nothing but can duplicate messages"
+
 func backupCommand() *command {
 	var verify, force, unreplicated bool
 	var queue string
@@ -136,6 +139,9 @@ func downloadBackup(c *call, request string, w io.Writer) (*backup.Summary, erro
 	if s.Version < backup.Version2 {
 		c.out.warn(restore.Format1Warning)
 	}
+	if standby.HasWholeQueues(s.Header.Definitions) {
+		c.out.warn(wholeQueuesWarning)
+	}
 	for _, o := range s.Omitted[:min(len(s.Omitted), omittedWarnings)] {
 		c.out.warn(fmt.Sprintf("left out queue %q in virtual host %q: it is %s", o.Name, o.VHost, o.Reason))
 	}
@@ -232,7 +238,9 @@ func describeBackup(s *backup.Summary) string {
 	} else if h.VHost != "" {
 		fmt.Fprintf(&b, "Limited to virtual host %q\n", h.VHost)
 	}
-	if isUnreplicated(h) {
+	if standby.HasWholeQueues(h.Definitions) {
+		b.WriteString("Warning: " + wholeQueuesWarning + "\n")
+	} else if isUnreplicated(h) {
 		b.WriteString("Limited to unreplicated messages, which restore appends to their queues\n")
 	}
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)

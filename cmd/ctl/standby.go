@@ -38,7 +38,7 @@ func standbyCommands() []*command {
 			}
 			if c.formatter == "csv" {
 				return c.out.rows(columns("role state serving generation peer_name peer_urls peer_role lag_seconds recovery_point "+
-					"bytes_left max_lag_seconds last_error"), []row{standbyRow(s)})
+					"bytes_left max_lag_seconds last_error local_users"), []row{standbyRow(s)})
 			}
 			return c.out.print(describeStandby(s), s)
 		},
@@ -51,7 +51,8 @@ func forgetStandbyCommand() *command {
 		use: "forget_standby [--yes]", section: standbySection, tools: inCtl,
 		short: "Makes a primary forget its standby",
 		long: "Run it on the primary when the other cluster is gone for good. The primary then stops reporting a lag, " +
-			"and can get another standby. It no longer fences the other cluster, or is fenced by it.",
+			"and can get another standby. The other cluster keeps its data, and can no longer fence this one. " +
+			"An old primary that returns after a forced promotion is still fenced.",
 		flags: func(f *pflag.FlagSet) { f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation") },
 		run: func(c *call, _ []string) error {
 			s, err := standbyStatus(c.ctx, c)
@@ -60,8 +61,8 @@ func forgetStandbyCommand() *command {
 			}
 			if s.Role == rolePrimary { // in any other role, the node refuses or changes nothing
 				if s.State == standby.Diverged {
-					c.out.warn("unless the old primary is fenced already, it will accept clients when it returns; " +
-						"backup --unreplicated will no longer work there")
+					c.out.warn("keep the link's user and this cluster's addresses: " +
+						"if the old primary returns, it accepts clients until it reaches this cluster")
 				}
 				if err := c.confirm(yes, "Forget %s? To pair it again, it needs a full copy.", peerOf(s)); err != nil {
 					return err
@@ -120,9 +121,10 @@ func describeStandby(s standby.Status) string {
 		maxLag = formatSeconds(s.MaxLagSeconds)
 	}
 	return text + fmt.Sprintf("Generation: %d\nPeer: %s\nPeer's role: %s\nLag: %s\nRecovery point: %s\n"+
-		"Bytes left: %s\nMaximum lag: %s\nLast error: %s\n",
+		"Bytes left: %s\nMaximum lag: %s\nLocal users: %s\nLast error: %s\n",
 		s.Generation, peerOf(s), cmp.Or(s.PeerRole, "unknown"), known(s.LagSeconds, formatSeconds), point,
-		known(s.BytesLeft, func(n uint64) string { return fmt.Sprint(n) }), maxLag, cmp.Or(escape(s.LastError), "none"))
+		known(s.BytesLeft, func(n uint64) string { return fmt.Sprint(n) }), maxLag,
+		cmp.Or(escape(strings.Join(s.LocalUsers, ", ")), "none"), cmp.Or(escape(s.LastError), "none"))
 }
 
 func standbyRow(s standby.Status) row {
@@ -132,6 +134,6 @@ func standbyRow(s standby.Status) row {
 		"lag_seconds":     known(s.LagSeconds, func(seconds float64) string { return cell(seconds) }),
 		"recovery_point":  known(s.RecoveryPoint, formatPoint),
 		"bytes_left":      known(s.BytesLeft, func(n uint64) string { return fmt.Sprint(n) }),
-		"max_lag_seconds": s.MaxLagSeconds, "last_error": s.LastError,
+		"max_lag_seconds": s.MaxLagSeconds, "last_error": s.LastError, "local_users": strings.Join(s.LocalUsers, " "),
 	}
 }

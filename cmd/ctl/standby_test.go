@@ -14,8 +14,9 @@ import (
 const (
 	getStandby = "GET /api/standby"
 
-	unpairedJSON  = `{"role":"none","state":"unpaired","serving":true}`
-	copyingJSON   = `{"role":"standby","state":"copying","generation":1,"peer_name":"east","peer_urls":["https://e"]}`
+	unpairedJSON = `{"role":"none","state":"unpaired","serving":true}`
+	copyingJSON  = `{"role":"standby","state":"copying","generation":1,"peer_name":"east","peer_urls":["https://e"],` +
+		`"local_users":["a","b"]}`
 	followingJSON = `{"role":"standby","state":"following","generation":1,"lag_seconds":2.5,"recovery_point":"2030-01-02T03:04:05Z"}`
 	switchingJSON = `{"role":"standby","state":"switching","generation":1}`
 	promotedJSON  = `{"role":"primary","state":"diverged","serving":true,"generation":2,"recovery_point":"2030-01-02T03:04:06Z"}`
@@ -62,6 +63,7 @@ func TestStandbyCommands(t *testing.T) {
 		{"standby_status", `404 {"reason":"Not Found"}`, "", "", exitUnavailable, "Upgrade it"},
 		{"standby_status", followingJSON, "", "", 0, "Lag: 2.5s\nRecovery point: 2030-01-02T03:04:05.000Z\nBytes left: unknown\n"},
 		{"standby_status", copyingJSON, "", "", 0, "Lag: unknown\nRecovery point: none until"},
+		{"standby_status", copyingJSON, "", "", 0, "Local users: a, b\n"},
 		{"standby_status --formatter json", copyingJSON, "", "", 0, `"lag_seconds":null`},
 		{"standby_status --formatter csv", copyingJSON, "", "", 0, "unknown"},
 	} {

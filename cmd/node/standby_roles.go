@@ -45,6 +45,11 @@ func (c pairedCluster) Queues() (count int, lastID int64) {
 	return count, lastID
 }
 
+func (c pairedCluster) HasUser(name string) bool {
+	_, exists := c.b.cluster.Meta.User(name)
+	return exists
+}
+
 func (c pairedCluster) Groups() []uint64 { return c.b.queueGroupIDs() }
 
 func (c pairedCluster) Thawed(ctx context.Context, group, epoch uint64) (bool, error) {

@@ -40,18 +40,20 @@ type Status struct {
 	BytesLeft     *uint64    `json:"bytes_left"`
 	LastError     string     `json:"last_error"`
 	MaxLagSeconds float64    `json:"max_lag_seconds"` // 0: publishers are never blocked
+
+	LocalUsers []string `json:"local_users"` // the users that are not copied
 }
 
 // Describe returns the status of a cluster at the given cluster time.
 func Describe(s pair.State, now time.Time) Status {
 	if s.Role == pair.None {
-		return Status{Role: "none", State: Unpaired, Serving: !s.Closed, PeerURLs: []string{}}
+		return Status{Role: "none", State: Unpaired, Serving: !s.Closed, PeerURLs: []string{}, LocalUsers: []string{}}
 	}
 	p := &s.Progress
 	status := Status{
 		Role: string(s.Role), State: condition(&s, now), Generation: s.Generation, Serving: !s.Closed,
 		PeerName: s.Peer.Name, PeerURLs: append([]string{}, s.Peer.URLs...), PeerRole: "unknown",
-		LastError: p.Error, MaxLagSeconds: s.MaxLag.Seconds(),
+		LastError: p.Error, MaxLagSeconds: s.MaxLag.Seconds(), LocalUsers: append([]string{}, s.LocalUsers...),
 	}
 	if s.Peer.Generation == s.Generation {
 		status.PeerRole = string(s.Peer.Role)

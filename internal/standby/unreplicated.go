@@ -17,7 +17,20 @@ func MarkUnreplicated(definitions []byte) []byte {
 // CutUnreplicated returns the definitions of a backup without the mark of MarkUnreplicated, and reports whether they had it.
 func CutUnreplicated(definitions []byte) (plain []byte, marked bool) {
 	if plain, marked = bytes.CutPrefix(definitions, []byte(unreplicatedPrefix)); marked {
-		plain = bytes.TrimSuffix(plain, []byte("]"))
+		plain = bytes.TrimSuffix(bytes.TrimSuffix(plain, []byte("]")), []byte(wholeQueuesMark))
 	}
 	return plain, marked
+}
+
+// wholeQueuesMark follows the definitions if the new primary could not tell which messages it has.
+const wholeQueuesMark = `,"whole queues"`
+
+// MarkWholeQueues is like MarkUnreplicated, for a backup that has all messages of its queues.
+func MarkWholeQueues(definitions []byte) []byte {
+	return MarkUnreplicated(slices.Concat(definitions, []byte(wholeQueuesMark)))
+}
+
+// HasWholeQueues reports whether the definitions of a backup have the mark of MarkWholeQueues.
+func HasWholeQueues(definitions []byte) bool {
+	return bytes.HasSuffix(definitions, []byte(wholeQueuesMark+"]"))
 }

@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -21,8 +22,11 @@ type Offer struct {
 	User        string        `json:"user"`
 	Password    string        `json:"password"`
 	CACert      string        `json:"ca_cert"` // verifies the standby
-	LocalUsers  []string      `json:"local_users"`
 	MaxLag      time.Duration `json:"max_lag"`
+
+	// A new copy has LocalUsers as its local users if the requester is already part of the primary's pair, and otherwise NewPairUsers.
+	LocalUsers   []string `json:"local_users"`
+	NewPairUsers []string `json:"new_pair_users"`
 }
 
 // Acceptance is the primary's response to an Offer.
@@ -52,6 +56,14 @@ func (s *State) Accept(o Offer, id string, hasQueues bool, now time.Time) error 
 	if err := s.checkOffer(&o, hasQueues); err != nil {
 		return err
 	}
+	local := s.LocalUsers
+	if o.NewCopy {
+		local = o.localUsers(cmp.Or(s.ID, id))
+	}
+	if slices.Contains(local, o.User) {
+		return fmt.Errorf("the user %q is one of the standby's local users, which are not copied, so it cannot be the user of the link; "+
+			"create a user with another name and the tag \"standby\" on the primary", o.User)
+	}
 	if s.Role == None { // a later shift is taken from the standby's reports, because the copy that it offers may never begin
 		s.ID, s.Role, s.Generation, s.Odd, s.Shift = id, Primary, 1, true, -o.Standby.Shift
 	}
@@ -64,7 +76,7 @@ func (s *State) Accept(o Offer, id string, hasQueues bool, now time.Time) error 
 		s.Switchover = Switchover{Attempt: max(s.Switchover.Attempt, o.Standby.Attempt)}
 	}
 	if o.NewCopy {
-		s.LocalUsers = o.LocalUsers
+		s.LocalUsers = local
 		s.Progress = Progress{Since: now, Reported: now}
 	}
 	return nil
@@ -74,14 +86,15 @@ func (s *State) checkOffer(o *Offer, hasQueues bool) error {
 	if err := o.Standby.check(); err != nil {
 		return err
 	}
-	known := s.Role != None && o.Standby.ID == s.ID && o.Standby.ClusterID == s.Peer.ClusterID
+	known := s.Role != None && o.Standby.ID == s.ID // a forced recovery changes only the cluster's ID
 	switch {
 	case s.Role == Standby:
 		return fmt.Errorf("the cluster to follow is itself a standby of %q; follow a primary", s.Peer.Name)
 	case s.Role == Fenced:
 		return fmt.Errorf("the cluster to follow is fenced; follow its peer %q, or promote it first", s.Peer.Name)
-	case s.Role == Primary && o.Standby.ClusterID != s.Peer.ClusterID:
-		return fmt.Errorf("the cluster to follow already has the standby %q; run forget_standby on the primary first", s.Peer.Name)
+	case s.Role == Primary && !known && o.Standby.ClusterID != s.Peer.ClusterID:
+		return fmt.Errorf("the cluster to follow already has the standby %q; to replace it, run forget_standby on the primary first. "+
+			"The forgotten cluster keeps its data and receives no more; an old primary is still fenced if it returns", s.Peer.Name)
 	case !known && o.HasQueues && !hasQueues:
 		return errors.New("the cluster to follow has no queues and is not this cluster's primary, so following it would " +
 			"delete all queues here; check the address, or run promote --force if the primary is lost")
@@ -118,7 +131,7 @@ func (s *State) Follow(o Offer, a Acceptance, caCert string, now time.Time) erro
 		return nil
 	}
 	s.ID, s.Role, s.Generation, s.Odd = p.ID, Standby, p.Generation, p.Generation%2 == 0
-	s.Shift, s.LocalUsers, s.Promotion = o.Standby.Shift, o.LocalUsers, Promotion{}
+	s.Shift, s.LocalUsers, s.Promotion = o.Standby.Shift, o.localUsers(p.ID), Promotion{}
 	s.Closed, s.Frozen, s.ClosedAt = true, true, now
 	s.Epoch++
 	s.CopyEpoch = s.Epoch
@@ -126,22 +139,10 @@ func (s *State) Follow(o Offer, a Acceptance, caCert string, now time.Time) erro
 	return nil
 }
 
-// WithLocalUsers returns the local users of a new copy: the existing ones, and the given names that are not empty.
-func (s *State) WithLocalUsers(names ...string) []string {
-	all := slices.DeleteFunc(slices.Concat(s.LocalUsers, names), func(name string) bool { return name == "" })
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
-// Forget ends the pair on a primary. The epochs remain, because the queue groups have them.
-func (s *State) Forget() error {
-	switch {
-	case s.Role == Standby, s.Role == Fenced:
-		return fmt.Errorf("only a primary can forget its peer, and this cluster's role is %s; "+
-			"to use it on its own, run promote --force first", s.Role)
-	case s.Closed:
-		return errors.New("this cluster is still opening after a change of roles; try again in a few seconds")
+// localUsers returns the local users of a new copy in the pair with the given ID.
+func (o *Offer) localUsers(pairID string) []string {
+	if o.Standby.ID == pairID {
+		return o.LocalUsers
 	}
-	*s = State{Version: s.Version, Epoch: s.Epoch, ForcedEpoch: s.ForcedEpoch, CopyEpoch: s.CopyEpoch}
-	return nil
+	return o.NewPairUsers
 }

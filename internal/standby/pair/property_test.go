@@ -12,19 +12,22 @@ import (
 // model runs two clusters. Each step is one atomic write or one message, and nothing else is remembered, so the schedules include a crash
 // between any two steps. Messages stay in flight forever, and each may be delivered any number of times.
 type model struct {
-	t        *testing.T
-	rng      *rand.Rand
-	now      time.Time
-	s        [2]State
-	data     [2]string // the writes that each cluster has
-	inFlight [2][]func()
-	ended    map[[2]uint64]bool // by generation and attempt
-	owner    map[uint64]int     // the primary of each generation
-	forced   bool
-	counts   map[string]int
+	t          *testing.T
+	rng        *rand.Rand
+	now        time.Time
+	s          [2]State
+	data       [2]string // the writes that each cluster has
+	inFlight   [2][]func()
+	ended      map[[2]uint64]bool // by generation and attempt
+	owner      map[uint64]int     // the primary of each generation
+	forced     bool
+	recoveries [2]int // each forced recovery changes the cluster's ID
+	counts     map[string]int
 }
 
-var clusterIDs = [2]string{"a", "b"}
+var names = [2]string{"a", "b"}
+
+func (m *model) id(i int) string { return fmt.Sprint(names[i], m.recoveries[i]) }
 
 func (m *model) send(to int, deliver func()) { m.inFlight[to] = append(m.inFlight[to], deliver) }
 
@@ -62,6 +65,7 @@ func (m *model) check(i int, old, s *State, overwrite bool) {
 		m.counts["completed"]++
 	case old.Role == Fenced && s.Role == Primary && same:
 		require(m.ended[[2]uint64{s.Generation, old.Switchover.Attempt}], "reopened before the attempt had ended")
+		require(old.Frozen, "reopened without a freeze")
 		m.counts["reopened"]++
 	case old.Role != Standby && s.Role == Standby && !overwrite:
 		require(strings.HasPrefix(m.data[1-i], m.data[i]), "a diverged cluster became a standby")
@@ -75,7 +79,7 @@ func (m *model) check(i int, old, s *State, overwrite bool) {
 func (m *model) reconcile(i int, r Report) {
 	m.write(i, false, func(s *State) bool {
 		before := *s
-		changed, err := s.Reconcile(r, m.now)
+		changed, err := s.Reconcile(r, m.id(i), m.now)
 		if changed == reflect.DeepEqual(before, *s) || (err != nil && changed) {
 			m.t.Fatalf("Reconcile(%+v) = %v, %v\nold %+v\nnew %+v", r, changed, err, before, *s)
 		}
@@ -89,7 +93,7 @@ func (m *model) follow(i int, overwrite bool) {
 	if err != nil {
 		return
 	}
-	o, waiting := Offer{Standby: m.s[i].Report(clusterIDs[i]), NewCopy: newCopy}, true
+	o, waiting := Offer{Standby: m.s[i].Report(m.id(i)), NewCopy: newCopy}, true
 	if newCopy {
 		o.Standby.Shift = m.rng.Int64N(1000)
 	}
@@ -98,7 +102,7 @@ func (m *model) follow(i int, overwrite bool) {
 			if s.Accept(o, "pair", true, m.now) != nil {
 				return false
 			}
-			a := Acceptance{Primary: s.Report(clusterIDs[1-i])}
+			a := Acceptance{Primary: s.Report(m.id(1 - i))}
 			m.send(i, func() {
 				m.write(i, overwrite, func(s *State) bool { return waiting && s.Follow(o, a, "", m.now) == nil })
 				waiting = false
@@ -132,20 +136,23 @@ func (m *model) advance(i int) {
 
 func (m *model) step(force bool) {
 	i := m.rng.IntN(2)
+	if m.rng.IntN(300) == 0 {
+		m.recoveries[i]++
+	}
 	switch n, flying := m.rng.IntN(100), m.inFlight[i]; {
 	case n < 30 && len(flying) > 0:
 		flying[max(0, len(flying)-1-m.rng.IntN(3))]()
 	case n < 40 && len(flying) > 0:
 		flying[m.rng.IntN(len(flying))]()
 	case n < 58:
-		r := m.s[i].Report(clusterIDs[i])
+		r := m.s[i].Report(m.id(i))
 		m.send(1-i, func() { m.reconcile(1-i, r) })
 	case n < 68:
 		m.round(i)
 	case n < 80:
 		m.advance(i)
 	case n < 88 && !m.s[i].Frozen:
-		m.data[i] += clusterIDs[i]
+		m.data[i] += names[i]
 	case n < 94:
 		m.write(i, false, func(s *State) bool { return s.BeginSwitchover(m.now) == nil })
 	case n < 96:
@@ -178,12 +185,15 @@ func TestRolesAreSafeInAnyOrderOfMessages(t *testing.T) {
 			for turn := range 12 { // messages flow, and the deadline of any attempt passes
 				i := turn % 2
 				m.write(i, false, func(s *State) bool { return s.AbortSwitchover(s.Switchover.Attempt) })
-				m.reconcile(1-i, m.s[i].Report(clusterIDs[i]))
+				m.reconcile(1-i, m.s[i].Report(m.id(i)))
 				m.advance(i)
 			}
 			a, b := m.s[0], m.s[1]
 			if a.Closed == b.Closed || a.Generation != b.Generation || a.Peer.Role != b.Role || b.Peer.Role != a.Role {
 				t.Fatalf("the clusters did not converge on one primary:\n%+v\n%+v", a, b)
+			}
+			if a.Peer.ClusterID != m.id(1) || b.Peer.ClusterID != m.id(0) {
+				t.Fatalf("the clusters have not learned the IDs %s and %s:\n%+v\n%+v", m.id(0), m.id(1), a, b)
 			}
 		})
 	}

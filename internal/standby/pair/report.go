@@ -40,17 +40,20 @@ func (r *Report) check() error {
 	return nil
 }
 
-// Reconcile applies the peer's report, and returns whether the state has changed. Generations and attempts only advance, so a stale
-// report changes no role.
-func (s *State) Reconcile(r Report, now time.Time) (changed bool, err error) {
+// Reconcile applies the peer's report to the cluster with the given ID, and returns whether the state has changed. Generations and
+// attempts only advance, so a stale report changes no role.
+//
+// The pair's ID identifies the peer, because a forced recovery changes a cluster's ID. Cluster IDs have no order, so a late report of the
+// same generation can bring back the earlier one until the next exchange.
+func (s *State) Reconcile(r Report, clusterID string, now time.Time) (changed bool, err error) {
 	if err := r.check(); err != nil {
 		return false, err
 	}
-	if s.Role == None || r.Role == None || r.ID != s.ID || r.ClusterID != s.Peer.ClusterID {
+	if s.Role == None || r.Role == None || r.ID != s.ID || r.ClusterID == clusterID {
 		return false, ErrNoSuchPair
 	}
-	if r.Generation >= s.Peer.Generation && (r.Generation != s.Peer.Generation || r.Role != s.Peer.Role) {
-		s.Peer.Role, s.Peer.Generation, changed = r.Role, r.Generation, true
+	if r.Generation >= s.Peer.Generation && (r.Generation != s.Peer.Generation || r.Role != s.Peer.Role || r.ClusterID != s.Peer.ClusterID) {
+		s.Peer.Role, s.Peer.Generation, s.Peer.ClusterID, changed = r.Role, r.Generation, r.ClusterID, true
 	}
 	switch {
 	case r.Generation > s.Generation:
@@ -94,16 +97,17 @@ func (s *State) followAttempt(r Report, now time.Time) (changed bool) {
 	if !newer || (s.Role != Primary && !steppedDown) {
 		return false
 	}
+	if steppedDown && !r.Active && !s.Frozen {
+		// Only a freeze makes auto-delete queues forget the consumers that the closing has disconnected. The standby repeats its report.
+		return false
+	}
 	s.Switchover = Switchover{Attempt: r.Attempt, Active: r.Active}
 	switch {
 	case r.Active && !steppedDown:
 		s.Role, s.Closed, s.ClosedAt = Fenced, true, now
 	case !r.Active && steppedDown:
-		s.Role = Primary
-		if s.Frozen {
-			s.Frozen = false
-			s.Epoch++
-		}
+		s.Role, s.Frozen = Primary, false
+		s.Epoch++
 	}
 	return true
 }

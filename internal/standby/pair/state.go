@@ -53,6 +53,7 @@ type State struct {
 
 	Switchover Switchover `json:"switchover"`
 	Promotion  Promotion  `json:"promotion"`
+	Forgotten  Forgotten  `json:"forgotten,omitzero"`
 
 	Progress Progress `json:"progress"`
 }

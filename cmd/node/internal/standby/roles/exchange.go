@@ -47,7 +47,7 @@ func (r *Roles) exchange(ctx context.Context, s pair.State) error {
 		return err
 	}
 	local := r.cfg.Store.Get()
-	if changed, err := local.Reconcile(response.Report, r.cfg.Cluster.Now()); err == nil && !changed {
+	if changed, err := local.Reconcile(response.Report, r.cfg.Cluster.ID(), r.cfg.Cluster.Now()); err == nil && !changed {
 		return nil
 	}
 	_, err = r.reconcile(ctx, response.Report)
@@ -55,7 +55,7 @@ func (r *Roles) exchange(ctx context.Context, s pair.State) error {
 }
 
 func (r *Roles) reconcile(ctx context.Context, report pair.Report) (pair.State, error) {
-	return r.update(ctx, func(s *pair.State) (bool, error) { return s.Reconcile(report, r.cfg.Cluster.Now()) })
+	return r.update(ctx, func(s *pair.State) (bool, error) { return s.Reconcile(report, r.cfg.Cluster.ID(), r.cfg.Cluster.Now()) })
 }
 
 // keepExchanging calls the peer at once when this cluster's report changes, and otherwise once per exchangeInterval.

@@ -34,6 +34,8 @@ type site struct {
 
 	level, queues, lastID, followers, follows, calls atomic.Int64
 	deposed, hung, noMajority, noRounds, staysFrozen atomic.Bool
+	recoveries                                       atomic.Int64
+	missingUser                                      string
 	onCall                                           func(name string)
 
 	lock     sync.Mutex
@@ -197,7 +199,8 @@ func (s *site) SetProgress(_ context.Context, of pair.State, p pair.Progress) er
 	return nil
 }
 
-func (s *site) ID() string                         { return "id-" + s.name }
+func (s *site) ID() string                         { return "id-" + s.name + strings.Repeat("+", int(s.recoveries.Load())) }
+func (s *site) HasUser(name string) bool           { return name != "" && name != s.missingUser }
 func (s *site) Name() string                       { return s.name }
 func (s *site) Level() uint64                      { return uint64(s.level.Load()) }
 func (s *site) Now() time.Time                     { return time.Now() }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -82,7 +83,7 @@ func (r *Roles) newOffer(ctx context.Context, s *pair.State, request *standby.Fo
 		return nil, standby.Conflict("%w", err)
 	}
 	if o.NewCopy {
-		o.Standby.Shift, o.LocalUsers = last, s.WithLocalUsers(r.cfg.DefaultUser, caller)
+		o.Standby.Shift, o.LocalUsers, o.NewPairUsers = last, r.existingUsers(s.LocalUsers...), r.existingUsers(r.cfg.DefaultUser, caller)
 	}
 	if err := cmp.Or(checkCert("the primary", request.CACert), o.validate()); err != nil {
 		return nil, err
@@ -98,4 +99,10 @@ func (r *Roles) newOffer(ctx context.Context, s *pair.State, request *standby.Fo
 		err = standby.Conflict("this cluster is not empty: it has %s; use --overwrite to replace all its data with the primary's", data)
 	}
 	return o, err
+}
+
+// existingUsers returns the names that belong to users of this cluster, sorted and without duplicates.
+func (r *Roles) existingUsers(names ...string) []string {
+	sorted := slices.Compact(slices.Sorted(slices.Values(names)))
+	return slices.DeleteFunc(sorted, func(name string) bool { return !r.cfg.Cluster.HasUser(name) })
 }

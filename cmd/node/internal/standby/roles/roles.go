@@ -35,6 +35,8 @@ type Cluster interface {
 	Queues() (count int, lastID int64)
 	// UserData describes the data that an operator has created, or returns "" if there is none.
 	UserData(ctx context.Context) (string, error)
+	// HasUser reports whether a user exists.
+	HasUser(name string) bool
 	// URLs returns the management URLs of the nodes.
 	URLs(ctx context.Context) []string
 	// Groups lists the queue groups.
@@ -50,7 +52,7 @@ type Config struct {
 	Store   standby.Store
 	Caller  standby.Caller
 	Cluster Cluster
-	// DefaultUser is the cluster's default user. It remains a local user on a standby.
+	// DefaultUser is the cluster's default user. If it exists, it becomes a local user when the cluster joins a pair as the standby.
 	DefaultUser string
 	// Follow copies the primary until ctx ends. It runs while this node leads the meta group of a standby.
 	Follow func(ctx context.Context)

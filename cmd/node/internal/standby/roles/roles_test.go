@@ -32,6 +32,7 @@ func TestARefusedFollowChangesNeitherCluster(t *testing.T) {
 		"are required":          func(_, _ *site, r *request) { r.Password = "" },
 		"PEM":                   func(_, _ *site, r *request) { r.CACert = "x" },
 		"max_lag_seconds":       func(_, _ *site, r *request) { r.MaxLagSeconds = -1 },
+		"local users":           func(_, _ *site, r *request) { r.User = "guest" },
 		"follow itself":         func(_, _ *site, r *request) { r.URLs = []string{"http://b"} },
 		"a standby needs":       func(_, b *site, _ *request) { b.level.Add(-1) },
 		"a primary with a":      func(a, _ *site, _ *request) { a.level.Add(-1) },

@@ -49,11 +49,15 @@ func (r *Roles) Serve(ctx context.Context, name string, request io.Reader, respo
 	return nil
 }
 
-// serveExchange always passes a read barrier, so that a node without a majority does not deny its cluster's promotion.
+// serveExchange passes a read barrier, so that a node without a majority does not deny its cluster's promotion.
 func (r *Roles) serveExchange(ctx context.Context, request io.Reader) (response exchange, err error) {
 	var e exchange
 	if err := decode(request, maxMessageBytes, &e); err != nil {
 		return response, err
+	}
+	forgotten := r.cfg.Store.Get().Forgotten // it needs no barrier, because the promotion that it records is final
+	if report, ok := forgotten.Fence(e.Report, r.cfg.Cluster.ID()); ok {
+		return exchange{Report: report}, nil
 	}
 	s, err := r.reconcile(context.WithoutCancel(ctx), e.Report)
 	if err != nil {

@@ -29,15 +29,16 @@ func (o *offer) validate() error {
 	if err := checkURLs("the standby (--own-url)", o.URLs, o.AllowPlaintext); err != nil {
 		return err
 	}
+	texts := slices.Concat([]string{o.User, o.Password, o.Name, o.Standby.ClusterID}, o.LocalUsers, o.NewPairUsers)
 	switch {
 	case o.User == "" || o.Password == "":
 		return standby.Invalid("a user and a password are required; create a user with the tag %q on the primary", standby.Tag)
 	case strings.Contains(o.User, ":"):
 		return standby.Invalid("a user name with a colon cannot log in over HTTP; create another user with the tag %q", standby.Tag)
-	case slices.ContainsFunc(append([]string{o.User, o.Password, o.Name, o.Standby.ClusterID}, o.LocalUsers...), tooLong):
+	case slices.ContainsFunc(texts, tooLong):
 		return standby.Invalid("a name or the password exceeds %d bytes; use a shorter one", maxTextBytes)
-	case len(o.LocalUsers) > maxLocalUsers:
-		return standby.Invalid("a pair can have at most %d local users; run follow as one of the existing ones", maxLocalUsers)
+	case max(len(o.LocalUsers), len(o.NewPairUsers)) > maxLocalUsers:
+		return standby.Invalid("a pair can have at most %d local users; check that both clusters run the same release", maxLocalUsers)
 	case o.MaxLag < 0:
 		return standby.Invalid("the maximum lag must not be negative; use 0 for no limit")
 	}

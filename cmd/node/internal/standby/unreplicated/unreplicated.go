@@ -21,7 +21,7 @@ const (
 	maxRequestBytes = 1 << 10
 	maxPositions    = 1 << 24
 
-	fullBackup = "take a full backup instead"
+	fullBackup = "take a full backup instead, which cannot be appended to queues that are in use"
 )
 
 // request names the promotion that fenced the caller.
@@ -65,55 +65,47 @@ func (s Server) Serve(ctx context.Context, body io.Reader, response standby.Resp
 	if err := json.NewDecoder(io.LimitReader(body, maxRequestBytes)).Decode(&r); err != nil {
 		return fmt.Errorf("%w: %w", standby.ErrInvalid, err)
 	}
-	p, err := s.promoted(ctx, r)
+	positions, point, err := s.positions(ctx, r)
 	if err != nil {
 		return err
 	}
-	var positions []position
-	for _, group := range s.GroupIDs() {
-		found, err := s.Groups.PromotedPositions(ctx, group)
-		if err != nil {
-			return fmt.Errorf("read the positions of queue group %d: %w", group, err)
-		}
-		for _, q := range found {
-			if id := int64(q.Queue) - p.Shift; id > 0 { // a lower ID belongs to a queue from before the copy
-				positions = append(positions, position{queue.ID(id), q.Next, q.Scheduled, q.DeadLetter})
-			}
-		}
-	}
-	if _, err := s.promoted(ctx, r); err != nil { // a later promotion would have replaced the positions
-		return err
-	}
 	// The caller detects a response that breaks off, so write errors need no report.
-	if binary.Write(response, binary.LittleEndian, header{p.Promotion.RecoveryPoint.UnixMilli(), uint64(len(positions))}) == nil {
+	if binary.Write(response, binary.LittleEndian, header{point.UnixMilli(), uint64(len(positions))}) == nil {
 		_ = binary.Write(response, binary.LittleEndian, positions)
 	}
 	return nil
 }
 
-// promoted returns the cluster's state if it became the primary by the forced promotion that r names.
-func (s Server) promoted(ctx context.Context, r request) (pair.State, error) {
+// positions returns the positions and the recovery point of the promotion that r names. It returns neither if this cluster does not have
+// them. The caller then saves whole queues, which repeats messages but loses none.
+func (s Server) positions(ctx context.Context, r request) (positions []position, point time.Time, err error) {
 	p, err := s.Store.Current(ctx)
-	var reason string
-	switch {
-	case err != nil:
-		return p, err
-	case p.Role == pair.None || p.ID != r.Pair:
-		reason = "the other cluster no longer belongs to this pair"
-	case p.Role != pair.Primary || p.Generation != r.Generation:
-		reason = fmt.Sprintf("the other cluster is not the primary of generation %d", r.Generation)
-	case !p.Promotion.Forced || !p.Promotion.FromStandby:
-		reason = "the other cluster did not become the primary by the forced promotion of a standby"
-	default:
-		return p, nil
+	shift, point, ok := p.PromotedCopy(r.Pair, r.Generation)
+	if err != nil || !ok {
+		return nil, time.Time{}, err
 	}
-	return p, fmt.Errorf("%w: %s", standby.ErrConflict, reason)
+	for _, group := range s.GroupIDs() {
+		found, err := s.Groups.PromotedPositions(ctx, group)
+		if err != nil {
+			return nil, time.Time{}, fmt.Errorf("read the positions of queue group %d: %w", group, err)
+		}
+		for _, q := range found {
+			if id := int64(q.Queue) - shift; id > 0 { // a lower ID belongs to a queue from before the copy
+				positions = append(positions, position{queue.ID(id), q.Next, q.Scheduled, q.DeadLetter})
+			}
+		}
+	}
+	p, err = s.Store.Current(ctx)
+	if _, _, ok := p.PromotedCopy(r.Pair, r.Generation); err != nil || !ok { // a later promotion would have replaced the positions
+		return nil, time.Time{}, err
+	}
+	return positions, point, nil
 }
 
 // Copied describes what the standby had received.
 type Copied struct {
 	Positions     map[queue.ID]queue.Position // by the fenced cluster's IDs; a queue that is missing was not copied, or was deleted since
-	RecoveryPoint time.Time
+	RecoveryPoint time.Time                   // zero if the new primary has no positions
 }
 
 // Ask returns the positions that the new primary reports for the given queues of this fenced cluster.
@@ -125,6 +117,10 @@ func Ask(ctx context.Context, store Store, caller standby.Caller, queues []queue
 	if p.Role != pair.Fenced {
 		return Copied{}, fmt.Errorf("%w: only a fenced cluster has unreplicated messages, and this one is not fenced; "+
 			"run the command on the old primary once standby_status shows it as fenced, or %s", standby.ErrConflict, fullBackup)
+	}
+	if p.Switchover.Active {
+		return Copied{}, fmt.Errorf("%w: this cluster is fenced only for a switchover, which loses no messages; "+
+			"if the standby is lost, run promote --force here", standby.ErrConflict)
 	}
 	copied, err := call(ctx, caller, &p, queues)
 	if err != nil {

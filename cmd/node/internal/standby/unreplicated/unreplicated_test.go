@@ -73,11 +73,6 @@ func TestUnknownPositionsAreAnErrorThatRecommendsAFullBackup(t *testing.T) {
 		change func(*world)
 	}{
 		{"not fenced", func(w *world) { w.fenced.Role = pair.Primary }},
-		{"no longer belongs", func(w *world) { w.primary.ID = "other" }},
-		{"not the primary of generation 2", func(w *world) { w.primary.Generation = 4 }},
-		{"not the primary of generation 2", func(w *world) { w.primary.Role = pair.Standby }},
-		{"forced promotion of a standby", func(w *world) { w.primary.Promotion.Forced = false }},
-		{"forced promotion of a standby", func(w *world) { w.primary.Promotion.FromStandby = false }},
 		{"no leader", func(w *world) { w.groupErr = errors.New("no leader") }},
 		{"EOF", func(w *world) { w.lostBytes = 32 }},
 	} {
@@ -87,6 +82,33 @@ func TestUnknownPositionsAreAnErrorThatRecommendsAFullBackup(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), fullBackup) {
 			t.Errorf("got %v, want %q", err, c.want)
 		}
+	}
+}
+
+func TestAPrimaryWithoutValidPositionsReturnsNone(t *testing.T) {
+	for name, change := range map[string]func(*pair.State){
+		"another pair":       func(s *pair.State) { s.ID = "other" },
+		"a later generation": func(s *pair.State) { s.Generation = 4 },
+		"a standby":          func(s *pair.State) { s.Role = pair.Standby },
+		"not forced":         func(s *pair.State) { s.Promotion.Forced = false },
+		"was fenced":         func(s *pair.State) { s.Promotion.FromStandby = false },
+		"frozen since":       func(s *pair.State) { _ = s.Forget(); s.Epoch++ },
+	} {
+		w := newWorld()
+		change(&w.primary.State)
+		if got, err := Ask(t.Context(), &w.fenced, w, []queue.ID{1}); err != nil || len(got.Positions) > 0 || !got.RecoveryPoint.IsZero() {
+			t.Errorf("%s: got %+v, %v", name, got, err)
+		}
+	}
+}
+
+func TestPositionsOutliveThePair(t *testing.T) {
+	w := newWorld()
+	if err := w.primary.Forget(); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Ask(t.Context(), &w.fenced, w, []queue.ID{3}); err != nil || got.Positions[3].Next != 3 {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }
 

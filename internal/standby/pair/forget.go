@@ -1,0 +1,55 @@
+package pair
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Forgotten describes the last pair that was forgotten while it was diverged. Its other cluster may return and act as a primary.
+type Forgotten struct {
+	ID         string    `json:"id"`
+	Generation uint64    `json:"generation"`
+	Shift      int64     `json:"shift"`
+	Epoch      uint64    `json:"epoch"`
+	Promotion  Promotion `json:"promotion"`
+}
+
+// Forget ends the pair on a primary. The epochs remain, because the queue groups have them.
+func (s *State) Forget() error {
+	switch {
+	case s.Role == Standby, s.Role == Fenced:
+		return fmt.Errorf("only a primary can forget its peer, and this cluster's role is %s; "+
+			"to use it on its own, run promote --force first", s.Role)
+	case s.Closed:
+		return errors.New("this cluster is still opening after a change of roles; try again in a few seconds")
+	case s.Diverged():
+		s.Forgotten = Forgotten{ID: s.ID, Generation: s.Generation, Shift: s.Shift, Epoch: s.Epoch, Promotion: s.Promotion}
+	}
+	*s = State{Version: s.Version, Epoch: s.Epoch, ForcedEpoch: s.ForcedEpoch, CopyEpoch: s.CopyEpoch, Forgotten: s.Forgotten}
+	return nil
+}
+
+// Fence returns the report that fences the sender of r, if the sender belongs to the forgotten pair and has not been promoted past it.
+func (f *Forgotten) Fence(r Report, clusterID string) (Report, bool) {
+	if f.ID == "" || r.ID != f.ID || r.Generation > f.Generation {
+		return Report{}, false
+	}
+	return Report{ID: f.ID, ClusterID: clusterID, Generation: f.Generation, Role: Primary, Forced: true, Shift: f.Shift}, true
+}
+
+// PromotedCopy returns the shift and the recovery point of the copy that was promoted by force in the given pair and generation. It
+// returns false if there was no such copy, or if the queue groups may no longer have its positions.
+func (s *State) PromotedCopy(id string, generation uint64) (shift int64, point time.Time, ok bool) {
+	var p Promotion
+	switch f := &s.Forgotten; {
+	case s.Role == Primary && id == s.ID && generation == s.Generation:
+		shift, p = s.Shift, s.Promotion
+	case id == f.ID && generation == f.Generation && s.Epoch == f.Epoch:
+		shift, p = f.Shift, f.Promotion
+	}
+	if !p.Forced || !p.FromStandby {
+		return 0, time.Time{}, false
+	}
+	return shift, p.RecoveryPoint, true
+}
