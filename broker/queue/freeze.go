@@ -13,7 +13,7 @@ import (
 type Freeze struct {
 	Epoch  uint64 // the cluster's pair epoch
 	Frozen bool
-	// ForcedEpoch is the epoch of the cluster's latest forced promotion. A group that had not reached it moves its queues to a new
+	// ForcedEpoch is the epoch of the cluster's latest forced promotion. A frozen group that had not reached it moves its queues to a new
 	// recovery epoch, and marks all their messages as possibly delivered.
 	ForcedEpoch uint64
 	// CopyEpoch is the epoch in which the cluster last began a new copy. A group that had not reached it clears FreezeState.Damaged.
@@ -59,7 +59,9 @@ func (s *State) applyFreeze(c Freeze) Result {
 	if newCopy {
 		s.clearPromoted()
 	}
-	if c.ForcedEpoch > max(before.Epoch, c.CopyEpoch) { // a later copy replaces the queues that a missed promotion concerned
+	// A group that was not frozen holds no copies, although its queues can have the IDs of the old primary's. A later copy replaces the
+	// queues that a missed promotion concerned.
+	if before.Frozen && c.ForcedEpoch > max(before.Epoch, c.CopyEpoch) {
 		s.promote()
 	}
 	if c.Frozen { // no deletion can begin or fail from here on, and a seal would keep the copy out

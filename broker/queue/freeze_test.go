@@ -146,6 +146,21 @@ func TestForcedThawRenumbersOnceAndRemembersThePosition(t *testing.T) {
 	}
 }
 
+func TestQueuesCreatedAfterAPromotionClaimNoCopiedMessages(t *testing.T) {
+	f := newFreezer(t, 2) // a new group, which gets messages before its first Freeze
+	f.do(Freeze{Epoch: 2, ForcedEpoch: 2})
+	if p, ok := f.state.Queue(1).PromotedPosition(); ok || f.state.Queue(1).Mark() != 0 {
+		t.Errorf("in a group that was never frozen, the position is %+v and the mark is %d", p, f.state.Queue(1).Mark())
+	}
+	f = newFreezer(t, 0) // a group that thaws late
+	f.do(Freeze{Epoch: 1, Frozen: true})
+	f.publish()
+	f.do(Freeze{Epoch: 2, ForcedEpoch: 2})
+	if p, _ := f.state.Queue(1).PromotedPosition(); p.Next > 1 || p.Scheduled+p.DeadLetter > 0 {
+		t.Errorf("after a late thaw, the position is %+v", p)
+	}
+}
+
 // contentsOf encodes everything about a queue's messages.
 func contentsOf(q *Queue) any {
 	lists := q.schedule.append(q.modified.append(q.dead.append(q.list.append(nil, false), true)))

@@ -19,13 +19,14 @@ func (q *Queue) PromotedPosition() (Position, bool) {
 }
 
 // promote applies a forced promotion in O(queues). The old primary may have delivered any message, and may have used the numbers that
-// come next.
+// come next. If the group thaws late, it may have a queue that was created after the promotion. That queue has refused all messages, so
+// its position says that nothing was copied.
 func (s *State) promote() {
 	s.promoted = true
 	clear(s.claims) // the stamp of a stale claim could make a queue drop the message
 	for _, id := range s.ids() {
 		s.on(id, func(q *Queue) uint64 {
-			if s.freeze.Frozen && q.next == 1 { // a new group of a standby, whose queues must get the numbers of their source
+			if s.freeze.Frozen && q.next == 1 { // a standby again, whose queues must get the numbers of their source
 				return 0
 			}
 			q.promoted = &promotedPosition{next: q.next, deadLetter: q.died}
