@@ -143,6 +143,32 @@ func TestRecordingIsBounded(t *testing.T) {
 	}
 }
 
+func TestDeduplicationFollowsTheAdditionsOfAllGroups(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	primary, standby := newSite(t, &now, 3, 0, mirroredQueues), newSite(t, &now, 1, 0, mirroredQueues)
+	standby.freeze(true)
+	first, second, copied := primary.groups[1], primary.groups[2], standby.groups[0].state
+	first.publish(1, withID("x"))
+	second.publish(2, withID("x"))
+	first.do(ackOf(1, 1, 1))
+	for _, complete := range []bool{false, true} {
+		pieces, _ := primary.capture(standby, nil, func() {})
+		for _, piece := range pieces {
+			standby.mustWrite(piece)
+			arrived := copied.Queue(2).Messages() > 0
+			if copied.Queue(1).windows.find(0) != nil && !arrived {
+				t.Fatal("the standby would drop a resent message that it lacks")
+			}
+			if arrived && !complete {
+				break
+			}
+		}
+	}
+	if copied.Queue(1).windows.find(0) == nil {
+		t.Error("the round after an incomplete one did not send the window")
+	}
+}
+
 func TestMirrorReportsWhatItCannotApply(t *testing.T) {
 	for _, stream := range []bool{false, true} {
 		p := newTestPair(t, Settings{Stream: stream, Deduplication: Deduplication{TTL: 60_000, Size: 9}})

@@ -29,8 +29,8 @@ var errInsideSubBatch = fmt.Errorf("%w: it ends inside a sub-batch", ErrCopyAhea
 
 var pieceBytes = 256 << 10 // the usual limit for a piece; tests lower it
 
-// Additions emits the messages that the selected copies lack, and then their deduplication state. Any prefix of the pieces is safe to
-// apply. A piece is valid only until emit returns.
+// Additions emits the messages that the selected copies lack. Any prefix of the pieces is safe to apply. A piece is valid only until emit
+// returns.
 func (r *Recording) Additions(bodies RecordedBodies, emit func(id ID, piece []byte) error) error {
 	w := additionWriter{log: logReader{bodies: bodies}, emit: emit}
 	for queues := r.selected; len(queues) > 0; {
@@ -44,22 +44,6 @@ func (r *Recording) Additions(bodies RecordedBodies, emit func(id ID, piece []by
 			}
 		}
 		queues = queues[n:]
-	}
-	return r.emitSteps((*recordedQueue).deduplicationSteps, emit)
-}
-
-// emitSteps emits a piece for each step of each selected queue.
-func (r *Recording) emitSteps(steps func(*recordedQueue, func(mirrorStep) bool), emit func(ID, []byte) error) (err error) {
-	var piece []byte
-	for _, q := range r.selected {
-		steps(q, func(step mirrorStep) bool {
-			piece = appendPiece(piece[:0], step)
-			err = emit(q.id, piece)
-			return err == nil
-		})
-		if err != nil {
-			return err
-		}
 	}
 	return nil
 }

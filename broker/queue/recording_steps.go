@@ -80,10 +80,25 @@ func inPieces[T any](items iter.Seq[T], size func(*T) int, flush func(part []T, 
 	return flush(part, true)
 }
 
-// Removals emits the state at the start that makes the selected copies drop or change messages, or a consumer skip them. The pieces are
-// safe to apply only after the additions of all groups. A piece is valid only until emit returns.
-func (r *Recording) Removals(emit func(id ID, piece []byte) error) error {
-	return r.emitSteps((*recordedQueue).removalSteps, emit)
+// Removals emits the state that makes the selected copies drop or change messages, or a consumer skip them: each queue's deduplication
+// state at the cut, and then the rest as of the start. The pieces are safe to apply only after the additions of all groups. That includes
+// the deduplication state, because a message that it covers may have moved on to another group. A piece is valid only until emit returns.
+func (r *Recording) Removals(emit func(id ID, piece []byte) error) (err error) {
+	var piece []byte
+	for _, q := range r.selected {
+		yield := func(step mirrorStep) bool {
+			piece = appendPiece(piece[:0], step)
+			err = emit(q.id, piece)
+			return err == nil
+		}
+		if q.deduplicationSteps(yield); err == nil {
+			q.removalSteps(yield)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (q *recordedQueue) removalSteps(yield func(mirrorStep) bool) {

@@ -47,11 +47,12 @@ type Capture interface {
 	// Select names the queues to send, which are among Cut.Changed, with the positions of their copies. A zero position means that nothing
 	// was copied. It returns the approximate size of the additions.
 	Select(ctx context.Context, queues []QueuePosition) (bytes uint64, err error)
-	// Additions emits what the copies lack: the messages that were live at the start or appended before the cut, and after a queue's
-	// messages, its deduplication state as of the cut. Any prefix of the pieces is safe to apply. The log is released afterward.
+	// Additions emits what the copies lack: the messages that were live at the start or appended before the cut. Any prefix of the
+	// pieces is safe to apply. The log is released afterward.
 	Additions(emit Emit) error
-	// Removals emits the state at the start that makes the copies drop or change messages, or a consumer skip them: the live ranges,
-	// counts, due times, annotations, marks and stored offsets. They are safe to apply only after the additions of all groups.
+	// Removals emits the state that makes the copies drop or change messages, or a consumer skip them: the deduplication state as of the
+	// cut, and the live ranges, counts, due times, annotations, marks and stored offsets as of the start. They are safe to apply only
+	// after the additions of all groups.
 	Removals(emit Emit) error
 	Close()
 }
