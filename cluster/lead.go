@@ -46,7 +46,8 @@ type Leading struct {
 	Lease Lease
 	// Freeze returns the command that the cluster's standby state asks of every queue group. Call Engines.FreezeChanged when its result
 	// changes. It may be nil.
-	Freeze func() queue.Freeze
+	Freeze  func() queue.Freeze
+	Standby func() bool // as in leader.Config
 	// DroppedOutcomes is the counter for leader.Config.
 	DroppedOutcomes atomic.Uint64
 
@@ -90,6 +91,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 		Memory:     l.Memory,
 		Term:       term,
 		Frozen:     freezeStateOf(log).Frozen,
+		Standby:    l.Standby,
 		Clock:      l.Clock,
 		EdgeGone:   l.Liveness.Exited,
 		Unused:     l.Unused,

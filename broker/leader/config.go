@@ -20,6 +20,9 @@ type Config struct {
 	Term uint64
 	// Frozen must be set if the group is frozen (see queue.Freeze). The caller replaces the engine when the group freezes or thaws.
 	Frozen bool
+	// Standby reports whether the cluster is a standby. Only then does a frozen engine discard the dead letters of a deleted queue. The
+	// func may be nil.
+	Standby func() bool
 	// Edges lists the edges that may hold deliveries from an earlier leader. The engine calls Announce for each. The func may be nil.
 	Edges func() []EdgeID
 	// Announce notifies an edge that this node is the new leader. attached is true if the edge will resume

@@ -136,14 +136,23 @@ const drainTimeout = 30 * time.Second
 
 // Forget drops the queue and all its messages, and cancels its consumers. If the queue has pending dead letters, the removal is deferred
 // until they reach their targets or drainTimeout passes. Forget does not wait for a deferred removal.
+//
+// A frozen engine cannot forward dead letters. Unless they are a standby's copies, it keeps such a queue, and the caller must try again
+// later. The queue blocks a switchover, and drains after the thaw.
 func (e *Engine) Forget(ctx context.Context, id queue.ID) error {
+	keeps := e.cfg.Frozen && (e.cfg.Standby == nil || !e.cfg.Standby())
 	return e.exec(ctx, func(done func()) {
-		if e.beginDrain(id) {
+		if (keeps && e.hasDeadLetters(id)) || e.beginDrain(id) {
 			done()
 			return
 		}
 		e.control.Submit(queue.Forget{Queue: id}, func(queue.Result) { done() })
 	})
+}
+
+func (e *Engine) hasDeadLetters(id queue.ID) (yes bool) {
+	e.store.With(id, func(q *queue.Queue) { yes = q.PendingDeadLetters() > 0 })
+	return yes
 }
 
 // beginDrain gives a deleted queue time to forward its dead letters. It returns false if no dead letter is pending.

@@ -2,6 +2,7 @@ package leader_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,7 +18,7 @@ func (r *rig) commit(cs ...queue.Command) {
 }
 
 // frozenRig has a frozen queue with one pending dead letter and three messages, which exceed its limit and its TTL.
-func frozenRig(t *testing.T) *rig {
+func frozenRig(t *testing.T, standby func() bool) *rig {
 	r := newRig(t, leader.Config{})
 	r.publish("a", "b", "c", "d")
 	r.end()
@@ -25,13 +26,13 @@ func frozenRig(t *testing.T) *rig {
 	r.commit(queue.Configure{Queue: q1, Settings: settings},
 		queue.Settle{Queue: q1, Kind: queue.Reject, Ranges: []queue.Range{{First: 1, Last: 1}}, Bytes: 1},
 		queue.Freeze{Epoch: 1, Frozen: true})
-	r.start(leader.Config{Frozen: true, Term: 1})
+	r.start(leader.Config{Frozen: true, Term: 1, Standby: standby})
 	return r
 }
 
 func TestFrozenEngineWritesNothingAndRefusesChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := frozenRig(t)
+		r := frozenRig(t, nil)
 		applies := func() (n uint64) { r.log.Locked(func(s *queue.State) { n = s.Applies() }); return n }
 		before := applies()
 		page, err := r.engine.Browse(t.Context(), q1, leader.Browse{Limit: 10})
@@ -57,7 +58,7 @@ func TestFrozenEngineWritesNothingAndRefusesChanges(t *testing.T) {
 
 func TestFrozenEngineFollowsMirroredChangesAndForgetsQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := frozenRig(t)
+		r := frozenRig(t, func() bool { return true })
 		_, _, err := r.engine.Changed(t.Context())
 		must(t, err)
 		r.counts()
@@ -76,6 +77,24 @@ func TestFrozenEngineFollowsMirroredChangesAndForgetsQueues(t *testing.T) {
 				t.Error("the deleted queue waits for its dead letter")
 			}
 		})
+	})
+}
+
+func TestFencedEngineKeepsTheDeadLettersOfADeletedQueueUntilTheThaw(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := frozenRig(t, func() bool { return false })
+		exists := func() (yes bool) { r.log.Locked(func(s *queue.State) { yes = s.Queue(q1) != nil }); return yes }
+		must(t, r.engine.Forget(t.Context(), q1))
+		if time.Sleep(time.Hour); !exists() {
+			t.Fatal("the dead letter was discarded")
+		}
+		r.end()
+		r.commit(queue.Freeze{Epoch: 2})
+		r.start(leader.Config{Term: 1})
+		must(t, r.engine.Forget(t.Context(), q1))
+		if got := r.router.take(); len(got) == 0 || !strings.HasPrefix(got[0], "q1:a ") || exists() {
+			t.Errorf("after the thaw, %q was forwarded; the queue remains: %v", got, exists())
+		}
 	})
 }
 

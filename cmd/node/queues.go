@@ -28,6 +28,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/removals"
 	"github.com/warrenmq/warren/cmd/node/internal/spilling"
+	"github.com/warrenmq/warren/internal/standby/pair"
 )
 
 func (b *builder) assembleQueues(incarnation string) (err error) {
@@ -75,6 +76,7 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 			p := b.cluster.Meta.Pair().Get()
 			return queue.Freeze{Epoch: p.Epoch, Frozen: p.Frozen, ForcedEpoch: p.ForcedEpoch, CopyEpoch: p.CopyEpoch}
 		},
+		Standby: func() bool { return b.cluster.Meta.Pair().Get().Role == pair.Standby },
 	}
 	b.transient = transient.NewLog(b.cfg.transientBytes(), func(touched []queue.ID) { b.cluster.Engines.Applied(cluster.TransientGroup, touched) })
 	b.transient.Clock = b.clock.Now
