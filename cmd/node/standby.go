@@ -32,7 +32,7 @@ func (b *builder) assembleStandby() {
 		Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
 	})
 	follow := follower.New(follower.Config{
-		Store: m.Pair(), Caller: caller, Groups: leaders, Definitions: copies, Parts: parts, View: m.View,
+		Store: m.Pair(), Caller: caller, Groups: leaders, Definitions: copies, Parts: parts, View: m.View, BeginRound: leaders.BeginRound,
 		RecoveryEpochs: b.recoveryEpochs, MetaRecoveryEpoch: m.Mirror().RecoveryEpoch,
 		Level: m.Level, Now: b.clock.Now, Memory: memory, Logger: b.cfg.Logger,
 		NewWriter: func(p pair.State) round.Writer {
@@ -50,7 +50,7 @@ func (b *builder) assembleStandby() {
 }
 
 // newGroupLeaders makes this node's queue groups available to rounds on all nodes.
-func (b *builder) newGroupLeaders() round.Groups {
+func (b *builder) newGroupLeaders() *groups.Groups {
 	service := groups.New(groups.Config{
 		Self: b.cluster.Self.Node, Leaders: edge.Leaders{Edge: b.edge}, Conn: b.conns.Conn, Group: b.cluster.Host.Group,
 		Replicas: b.view.Replicas, Alarms: b.cluster.Alarms, Memory: b.memory.Budget, Status: queuecopy.Status,

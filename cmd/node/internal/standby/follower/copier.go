@@ -79,6 +79,7 @@ func (c *copier) round(ctx context.Context) (complete bool, err error) {
 	if err := c.begin(ctx, header); err != nil {
 		return false, err
 	}
+	c.cfg.BeginRound(header.Bytes)
 	if complete, err = c.apply(ctx, header); err != nil {
 		return false, err
 	}

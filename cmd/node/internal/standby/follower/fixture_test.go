@@ -34,6 +34,7 @@ type world struct {
 	failures      map[string]error // the step fails once
 	primaryEpochs map[uint64]uint64
 	primaryLevel  uint64
+	roundBytes    uint64
 	deadLettering []queue.ID
 	slowAdditions bool
 	damaged       bool
@@ -79,6 +80,7 @@ func (w *world) newFollower(s *source.Source) *follower.Follower {
 	return follower.New(follower.Config{
 		Store: w.standby, Caller: caller{w, s}, Groups: groups{w}, Definitions: definitions{w}, Parts: []round.Part{part{w}},
 		NewWriter:      func(pair.State) round.Writer { return &writer{w: w} },
+		BeginRound:     func(bytes uint64) { w.set(func() { w.roundBytes = bytes }) },
 		View:           func(read func(*topology.Topology)) { read(defined) },
 		RecoveryEpochs: func() map[uint64]uint64 { return map[uint64]uint64{1: 0, 2: 0} }, MetaRecoveryEpoch: func() uint64 { return 0 },
 		Level: func() uint64 { return 5 }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),

@@ -38,6 +38,7 @@ type Config struct {
 	Definitions round.Definitions
 	Parts       []round.Part
 	NewWriter   func(pair.State) round.Writer
+	BeginRound  func(bytes uint64) // receives Header.Bytes before a round is applied
 	View        func(func(*topology.Topology))
 	// RecoveryEpochs returns the number of forced recoveries of each of the standby's queue groups, and so lists the groups.
 	RecoveryEpochs func() map[uint64]uint64

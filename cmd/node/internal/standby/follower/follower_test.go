@@ -44,6 +44,17 @@ func TestRemovalsAreReadBeforeTheCutAndAppliedAfterAllAdditions(t *testing.T) {
 	})
 }
 
+func TestTheSizeOfARoundIsAnnounced(t *testing.T) {
+	run(t, func(w *world) {
+		w.sleep(time.Second)
+		w.set(func() {
+			if w.roundBytes != 2 {
+				t.Errorf("announced %d bytes, want 1 for each of the 2 groups", w.roundBytes)
+			}
+		})
+	})
+}
+
 func TestTheFirstCopyDeletesOldQueuesAtOnce(t *testing.T) {
 	run(t, func(w *world) { w.expect(time.Second, primarySteps+"import and delete, "+standbySteps) })
 }

@@ -65,6 +65,8 @@ type Config struct {
 type Groups struct {
 	cfg   Config
 	local *local
+
+	allowance allowance
 }
 
 var _ round.Groups = (*Groups)(nil)
@@ -103,12 +105,12 @@ func (g *Groups) PromotedPositions(ctx context.Context, group uint64) ([]round.Q
 	return read(ctx, g, group, func(ctx context.Context, n node) ([]round.QueuePosition, error) { return n.promoted(ctx, group) })
 }
 
-// Propose implements round.Groups, and takes ownership of the batch. A batch with messages first waits for resource alarms. Other batches
-// do not, because they may be what clears the alarm.
+// Propose implements round.Groups, and takes ownership of the batch. A batch with messages first waits for resource alarms, unless
+// alarmAllowance covers it. Other batches never wait, because they may be what clears the alarm.
 func (g *Groups) Propose(ctx context.Context, group uint64, batch []byte) (results []queue.Result, err error) {
 	err = g.atLeader(ctx, group, leader.ErrNotLeading, func(ctx context.Context, id string, n node) (err error) {
 		if !queue.IsControl(batch) {
-			if err := g.awaitAlarms(ctx, id, group); err != nil {
+			if err := g.awaitAlarms(ctx, id, group, len(batch)); err != nil {
 				return err
 			}
 		}
@@ -120,11 +122,11 @@ func (g *Groups) Propose(ctx context.Context, group uint64, batch []byte) (resul
 	return results, err
 }
 
-func (g *Groups) awaitAlarms(ctx context.Context, leaderID string, group uint64) error {
+func (g *Groups) awaitAlarms(ctx context.Context, leaderID string, group uint64, bytes int) error {
 	var timeout <-chan time.Time
 	for {
 		reason, changed, blocked := g.cfg.Alarms.BlockedOn(leaderID, g.cfg.Replicas(group))
-		if !blocked {
+		if !blocked || g.allowance.take(destination{group, leaderID}, uint64(bytes)) {
 			return nil
 		}
 		if timeout == nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"reflect"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -55,12 +56,18 @@ func (f *fake) AwaitCommitted(_ context.Context, trustLease bool) error {
 }
 
 func (f *fake) LowDisk() bool                           { return f.lowDisk.Load() }
-func (f *fake) CheckHeadroom(int64) error               { return nil }
 func (f *fake) AwaitTransactions(context.Context) error { return nil }
 func (f *fake) AppliedBytes() int64                     { return f.applied.Load() }
 func (f *fake) start(uint64) (round.Capture, error)     { f.open.Add(1); return f, nil }
 func (f *fake) Close()                                  { f.open.Add(-1) }
 func (f *fake) Removals(emit round.Emit) error          { return emit(2, []byte("removal")) }
+
+func (f *fake) CheckHeadroom(int64) error {
+	if f.lowDisk.Load() {
+		return errors.New("no headroom")
+	}
+	return nil
+}
 
 func (f *fake) Started() round.GroupStatus {
 	return round.GroupStatus{FreezeState: queue.FreezeState{Epoch: 1, Frozen: true, Damaged: true}, Index: 2, Level: 5, Prepared: 3}
@@ -190,7 +197,7 @@ func TestBlockedStandbyCannotKeepACaptureOpen(t *testing.T) {
 		f.pieces = [][]byte{{1}, make([]byte, 32<<20), {2}} // more than gRPC buffers
 		for name, provoke := range map[string]func(){
 			"time":   func() { time.Sleep(maxCaptureTime) },
-			"alarm":  func() { f.lowDisk.Store(true) },
+			"alarm":  func() { f.lowDisk.Store(true); f.applied.Add(minHeldBytes + 1) },
 			"growth": func() { f.applied.Add(maxHeldBytes + 1) },
 		} {
 			c, err := g.Start(t.Context(), 1, 0)
@@ -210,6 +217,48 @@ func TestBlockedStandbyCannotKeepACaptureOpen(t *testing.T) {
 			}
 			c.Close()
 			f.lowDisk.Store(false)
+		}
+	})
+}
+
+func TestDiskAlarmSparesACaptureThatHoldsLittle(t *testing.T) {
+	onBothNodes(t, func(t *testing.T, g *Groups, f *fake) {
+		f.lowDisk.Store(true)
+		c, err := g.Start(t.Context(), 1, 0)
+		must(t, err)
+		defer c.Close()
+		discard := func(queue.ID, []byte) error { return nil }
+		f.applied.Add(minHeldBytes)
+		time.Sleep(5 * diskPoll)
+		must(t, c.Additions(discard))
+		f.applied.Add(maxHeldBytes) // the log is released by now
+		time.Sleep(5 * diskPoll)
+		must(t, c.Removals(discard))
+	})
+}
+
+func TestSmallRoundsPassAnAlarmUpToALimit(t *testing.T) {
+	onBothNodes(t, func(t *testing.T, g *Groups, f *fake) {
+		const size = alarmAllowance / 16
+		passes := func(group uint64) bool {
+			var b queue.Builder
+			b.Add([]queue.ID{9}, &queue.Message{TTL: queue.NoTTL, Body: make([]byte, size-1024)})
+			_, err := g.Propose(t.Context(), group, b.SealCarried())
+			return !strings.Contains(fmt.Sprint(err), "resource alarm") // the fake log may be full
+		}
+		for range 2 {
+			f.blocked.Store(true)
+			if g.BeginRound(alarmAllowance); passes(1) {
+				t.Fatal("a large round has passed")
+			}
+			g.BeginRound(size) // too low an estimate
+			for i := range uint64(17) {
+				if got := passes(1 + i%2); got != (i < 16) {
+					t.Fatalf("batch %d passed: %v", i, got)
+				}
+			}
+			f.blocked.Store(false)
+			g.BeginRound(0)
 		}
 	})
 }
@@ -236,9 +285,9 @@ func TestProposeReturnsResultsAndOnlyMessagesWaitForAlarms(t *testing.T) {
 	onBothNodes(t, func(t *testing.T, g *Groups, f *fake) {
 		f.blocked.Store(true)
 		f.notLeading.Store(1)
-		results, err := g.Propose(t.Context(), 1, queue.EncodeCommands(
-			queue.Configure{Queue: 9}, queue.Freeze{Epoch: 1, ForcedEpoch: 1}, queue.Forget{Queue: 8}))
-		want := []queue.Result{{Status: queue.Applied}, {Status: queue.Applied}, {Status: queue.NoQueue}}
+		results, err := g.Propose(t.Context(), 1, queue.EncodeCommands(queue.Freeze{Epoch: 1, Frozen: true},
+			queue.Configure{Queue: 9}, queue.Freeze{Epoch: 2, ForcedEpoch: 2}, queue.Forget{Queue: 8}))
+		want := []queue.Result{{Status: queue.Applied}, {Status: queue.Applied}, {Status: queue.Applied}, {Status: queue.NoQueue}}
 		if !reflect.DeepEqual(results, want) {
 			t.Errorf("Propose returned %+v, %v", results, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -12,8 +13,10 @@ import (
 
 const (
 	maxCaptureTime = 10 * time.Minute
-	// diskPoll is how often a capture checks the disk. A shorter round is never ended, so a primary with a disk alarm can still switch over.
+	// diskPoll is how often a capture checks the disk.
 	diskPoll = time.Second
+	// minHeldBytes is the growth of a group's log that a capture may always hold, so a primary with a disk alarm can still switch over.
+	minHeldBytes = 4 << 20
 	// maxHeldBytes limits the growth of a group's log during a capture.
 	maxHeldBytes = 2 << 30
 	// headroomFactor is the free disk space that a capture needs for each byte of that growth. It allows for the other groups, whose
@@ -34,6 +37,8 @@ type guarded struct {
 	closed  chan struct{}
 	replica replica
 	inner   round.Capture
+
+	released atomic.Bool // the capture no longer holds the log
 }
 
 // guard takes over a capture. It closes the capture and calls release when ctx ends, or earlier at a limit.
@@ -63,7 +68,8 @@ func (c *guarded) watch(alarms Alarms, before int64) error {
 		switch grown := c.replica.AppliedBytes() - before; {
 		case time.Since(began) >= maxCaptureTime:
 			return errTooSlow
-		case alarms.LowDisk(), grown > maxHeldBytes, grown > 0 && alarms.CheckHeadroom(headroomFactor*grown) != nil:
+		case c.released.Load(), grown <= minHeldBytes:
+		case alarms.LowDisk(), grown > maxHeldBytes, alarms.CheckHeadroom(headroomFactor*grown) != nil:
 			return errHoldsDisk
 		}
 	}
@@ -104,8 +110,12 @@ func (c *guarded) Select(ctx context.Context, queues []round.QueuePosition) (byt
 	return bytes, err
 }
 
-func (c *guarded) Additions(emit round.Emit) error { return c.pieces(c.inner.Additions, emit) }
-func (c *guarded) Removals(emit round.Emit) error  { return c.pieces(c.inner.Removals, emit) }
+func (c *guarded) Additions(emit round.Emit) error {
+	defer c.released.Store(true)
+	return c.pieces(c.inner.Additions, emit)
+}
+
+func (c *guarded) Removals(emit round.Emit) error { return c.pieces(c.inner.Removals, emit) }
 
 func (c *guarded) pieces(produce func(round.Emit) error, emit round.Emit) error {
 	return c.call(c.ctx, func(ctx context.Context) error {
