@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strconv"
@@ -65,24 +67,26 @@ func (p *regions) catchUp(ctx context.Context) error {
 
 // promoteBacklog measures a forced promotion with a long queue. The -n flag sets the millions of messages.
 func promoteBacklog(ctx context.Context, r *run, p *regions) error {
-	count, backlog := r.size(10_000_000, 200_000, 1_000_000), &pump{queue: "backlog", size: 16, window: 10_000, deaths: 1}
-	if err := errors.Join(declare(ctx, p.east.Nodes[0], backlog.queue), p.west.site.Follow(ctx, p.east.site, false)); err != nil {
+	count := r.size(10_000_000, 200_000, 1_000_000)
+	if err := fillQuickly(ctx, p.east.Nodes[0], "backlog", count); err != nil {
 		return err
 	}
-	if err := backlog.fill(ctx, p.east.Nodes[0], count); err != nil {
+	began := time.Now()
+	if err := p.west.site.Insist(ctx, http.MethodPut, "/api/standby", p.west.site.FollowRequest(p.east.site)); err != nil {
 		return err
 	}
 	if err := p.catchUp(ctx); err != nil {
 		return err
 	}
+	r.printf("first copy of %d messages: %.1f s", count, time.Since(began).Seconds())
 	p.east.kill(p.east.Nodes)
-	began := time.Now()
+	began = time.Now()
 	if _, err := p.west.site.Promote(ctx); err != nil {
 		return err
 	}
 	promoted := time.Since(began)
 	return withChannel(ctx, p.west.Nodes[0].AMQP, pumpHeartbeat, func(ch *amqp.Channel) error {
-		d, err := backlog.get(ch)
+		d, _, err := ch.Get("backlog", false)
 		if err != nil {
 			return err
 		}
@@ -94,6 +98,20 @@ func promoteBacklog(ctx context.Context, r *run, p *regions) error {
 		}
 		return nil
 	})
+}
+
+// fillQuickly publishes messages of 16 bytes with "warren bench", which is much faster than a client library.
+func fillQuickly(ctx context.Context, n *cluster.Node, queue string, count int) error {
+	binary, err := cluster.Binary()
+	if err != nil {
+		return err
+	}
+	out, err := exec.CommandContext(ctx, binary, "bench", "--url", "amqp://"+n.AMQP, "--queue", queue, "--count", strconv.Itoa(count),
+		"--size", "16", "--confirm", "10000", "--consumers", "0", "--timeout", "2m").CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("warren bench: %w: %s", err, out)
+	}
+	return nil
 }
 
 // linkOutage cuts the link while messages pass through the primary. The -n flag sets the volume in GB.

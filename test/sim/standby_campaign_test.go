@@ -52,7 +52,6 @@ func TestRandomStatesSurviveASwitchover(t *testing.T) {
 					p.Fatalf("restore: %v: %+v", err, result)
 				}
 				p.check(p.west.site.Switchover(p.Context()))
-				p.check(p.west.site.Permit(p.Context(), "shop", "guest"))
 				n := p.west.site.Nodes[0]
 				west := roundtrip.Broker{VHost: "shop", Dial: p.west.site.Dial, AMQP: n.AMQP, MQTT: n.MQTT, HTTP: n.HTTP, Quiet: 100 * time.Millisecond}
 				o.compare(p.T, west)

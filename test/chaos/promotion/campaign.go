@@ -183,9 +183,6 @@ func (c *Campaign) verify(ctx context.Context, p promoted) error {
 		return err
 	}
 	c.h.check(p)
-	if err := c.Primary.Permit(ctx, c.t.vhost, "guest"); err != nil {
-		return errors.Join(err, c.violations("before that"))
-	}
 	for _, q := range c.t.all() {
 		check := func(node int) error { return c.t.checkLedger(ctx, c.Primary, node, q) }
 		if _, listed := p.contents[q.brokerName()]; !listed {

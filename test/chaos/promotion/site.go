@@ -150,8 +150,7 @@ func (s *Site) AddLinkUser(ctx context.Context) error {
 	return s.Insist(ctx, http.MethodPut, "/api/users/"+User, map[string]string{"password": Password, "tags": standby.Tag})
 }
 
-// Permit grants a user all permissions in a virtual host. The standby's own administrator needs that after a promotion, because its
-// permissions are not copied.
+// Permit grants a user all permissions in a virtual host.
 func (s *Site) Permit(ctx context.Context, vhost, user string) error {
 	everything := map[string]string{"configure": ".*", "write": ".*", "read": ".*"}
 	return s.Insist(ctx, http.MethodPut, "/api/permissions/"+vhost+"/"+user, everything)
