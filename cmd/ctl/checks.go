@@ -26,7 +26,7 @@ func checkCommands() []*command {
 		},
 		{
 			use: "check_running", section: healthChecks, whileStarting: true, tools: inDiagnostics,
-			short: "Checks that the node has started and is serving clients",
+			short: "Checks that the node has started (also passes on a standby or a fenced cluster)",
 			run: func(c *call, _ []string) error {
 				self, err := c.node.Self(c.ctx)
 				if err != nil {
@@ -41,7 +41,7 @@ func checkCommands() []*command {
 		},
 		{
 			use: "check_ready", section: healthChecks, whileStarting: true, tools: inDiagnostics,
-			short: "Checks that the node is serving clients and its replicas have caught up (same as /healthz/ready)",
+			short: "Checks that the node has started and its replicas have caught up (same as /healthz/ready)",
 			run: func(c *call, _ []string) error {
 				_, err := c.node.Read(c.ctx, "/ready")
 				if r := refusedWith(err, http.StatusServiceUnavailable); r != nil {
@@ -53,7 +53,7 @@ func checkCommands() []*command {
 				return c.out.message("Node is ready")
 			},
 		},
-		isCommand("is_running", "Reports whether the node has started and is serving clients", "Asking node %s for its status ...",
+		isCommand("is_running", "Reports whether the node has started", "Asking node %s for its status ...",
 			func(s *control.Self) (bool, string) {
 				if s.Ready {
 					return true, fmt.Sprintf("RabbitMQ on node %s is fully booted and running", s.Name)

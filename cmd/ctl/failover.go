@@ -28,7 +28,8 @@ func switchoverCommand() *command {
 		long: "Run it on the standby, while both clusters are running. The primary closes its client connections, and this cluster " +
 			"copies the last changes and then accepts clients. The old primary follows it without a new copy.\n\n" +
 			"If the switchover is not complete within --timeout, the standby gives up, and the primary accepts clients again once " +
-			"it learns that. Interrupting the command does not stop the switchover, but --abort does.",
+			"it learns that. The attempt begins when the lag is small. From then on, interrupting the command does not stop it, " +
+			"but --abort does.",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&abort, "abort", false, "end a switchover that is in progress, and keep the roles")
 		},
@@ -108,6 +109,9 @@ func promote(c *call, force bool) error {
 	case before.Role != rolePrimary || before.Serving: // the node decides about a primary whose promotion is unfinished
 		return outcomeFailure(exitUnavailable, "Only a standby or a fenced cluster can be promoted. "+describeRole(before), &before)
 	}
+	if !force && before.Role != roleStandby {
+		return outcomeFailure(exitUsage, "Nothing was changed. Pass --force only if the other cluster is lost.", &before)
+	}
 	if !force {
 		return outcomeFailure(exitUsage, "Nothing was changed. Pass --force to promote, or use switchover if the primary is running.", &before)
 	}
@@ -140,6 +144,9 @@ func becomePrimary(ctx context.Context, c *call, before standby.Status, operatio
 		return s, err
 	}
 	code, text := c.failureOf(err).code, fmt.Sprintf("The request failed: %v.\n", err)
+	if errors.Is(ctx.Err(), context.Canceled) {
+		text = "The command was interrupted.\n"
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), outcomeTimeout)
 	defer cancel()
 	switch s, err = standbyStatus(ctx, c); {

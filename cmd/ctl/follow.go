@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/internal/standby/pair"
 )
 
 // followOptions holds the flags of follow.
@@ -118,6 +119,20 @@ func readFlagFile(flag, path string) (string, error) {
 	return string(text), nil
 }
 
+// describeOverwrite says what --overwrite deletes. Counts that cannot be read are unknown, and do not prevent the command.
+func describeOverwrite(c *call, s standby.Status) string {
+	var o struct {
+		Objects struct{ Queues *int64 }   `json:"object_totals"`
+		Queues  struct{ Messages *int64 } `json:"queue_totals"`
+	}
+	text := "--overwrite deletes this cluster's definitions, users and messages, and copies the primary's (role: " + s.Role
+	if err := c.node.Get(c.ctx, "/api/overview", &o); err != nil {
+		return fmt.Sprintf("%s; cannot count its queues and messages: %v)", text, err)
+	}
+	count := func(n int64) string { return fmt.Sprint(n) }
+	return fmt.Sprintf("%s, queues: %s, messages: %s)", text, known(o.Objects.Queues, count), known(o.Queues.Messages, count))
+}
+
 func follow(c *call, o *followOptions, urls string) error {
 	if err := o.complete(c, urls); err != nil {
 		return err
@@ -129,8 +144,16 @@ func follow(c *call, o *followOptions, urls string) error {
 	if o.ifUnpaired && s.State != standby.Unpaired {
 		return printOutcome(c, s, fmt.Sprintf("This cluster already has the role %s. Nothing was changed.", s.Role))
 	}
+	if o.Overwrite || c.dryRun { // otherwise the node refuses, before anything misleading is printed
+		state := pair.State{Peer: pair.Peer{Name: s.PeerName}, Switchover: pair.Switchover{Active: s.State == standby.Switching}}
+		state.Role = pair.Role(s.Role)
+		if _, err := state.CheckFollow(o.Overwrite); err != nil {
+			return outcomeFailure(exitUnavailable, "Nothing was changed: "+err.Error(), &s)
+		}
+	}
 	if o.Overwrite {
 		const question = "Replace all definitions, users and messages of this cluster with those of %s?"
+		c.out.warn(describeOverwrite(c, s))
 		if s.Role == roleFenced {
 			c.out.warn("this deletes the messages that the new primary lacks; save them first with backup --unreplicated")
 		}

@@ -230,7 +230,7 @@ func awaitCommands() []*command {
 	var process int
 	return []*command{
 		{
-			use: "await_startup", section: nodes, tools: inCtl, defaultTimeout: 300, short: "Waits until the node has started and is serving clients",
+			use: "await_startup", section: nodes, tools: inCtl, defaultTimeout: 300, short: "Waits until the node has started",
 			run: func(c *call, _ []string) error {
 				return c.succeeded(c.until(func() (bool, error) { return isReady(c) }))
 			},
@@ -265,7 +265,7 @@ func awaitCommands() []*command {
 		},
 		{
 			use: "wait [<pidfile>] [--pid|-P <pid>]", maxArgs: 1, section: nodes, tools: inBoth, defaultTimeout: 10,
-			short: "Waits until the node is serving clients, and fails if the given process exits first",
+			short: "Waits until the node has started, and fails if the given process exits first",
 			flags: func(f *pflag.FlagSet) { f.IntVarP(&process, "pid", "P", 0, "process ID of the node") },
 			run: func(c *call, args []string) error {
 				switch {

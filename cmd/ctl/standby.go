@@ -59,7 +59,9 @@ func forgetStandbyCommand() *command {
 			if err != nil {
 				return err
 			}
+			outcome := "This cluster has no standby. Nothing was changed."
 			if s.Role == rolePrimary { // in any other role, the node refuses or changes nothing
+				outcome = "Forgot " + peerOf(s) + ". This cluster now has no standby."
 				if s.State == standby.Diverged {
 					c.out.warn("keep the link's user and this cluster's addresses: " +
 						"if the old primary returns, it accepts clients until it reaches this cluster")
@@ -71,7 +73,7 @@ func forgetStandbyCommand() *command {
 			if err := c.node.Request(c.ctx, http.MethodDelete, standbyPath, struct{}{}, &s); err != nil || c.dryRun {
 				return err
 			}
-			return printOutcome(c, s, "This cluster has no standby.")
+			return printOutcome(c, s, outcome)
 		},
 	}
 }
@@ -109,6 +111,9 @@ func describeStandby(s standby.Status) string {
 	if s.Serving {
 		clients = "accepted"
 	}
+	if s.Serving && s.PublishersBlocked {
+		clients += ", but publishers are blocked because the lag exceeds the maximum"
+	}
 	text := fmt.Sprintf("Role: %s\nState: %s\nClients: %s\n", s.Role, s.State, clients)
 	if s.State == standby.Unpaired {
 		return text
@@ -117,12 +122,19 @@ func describeStandby(s standby.Status) string {
 	if s.RecoveryPoint == nil && s.State == standby.Copying {
 		point = "none until the first copy is complete"
 	}
+	lag := known(s.LagSeconds, formatSeconds)
+	if s.State == standby.Diverged {
+		lag = "nothing is copied (diverged since: " + known(s.DivergedAt, formatPoint) + ")"
+		if s.RecoveryPoint == nil {
+			point = "none"
+		}
+	}
 	if s.MaxLagSeconds > 0 {
 		maxLag = formatSeconds(s.MaxLagSeconds)
 	}
 	return text + fmt.Sprintf("Generation: %d\nPeer: %s\nPeer's role: %s\nLag: %s\nRecovery point: %s\n"+
 		"Bytes left: %s\nMaximum lag: %s\nLocal users: %s\nLast error: %s\n",
-		s.Generation, peerOf(s), cmp.Or(s.PeerRole, "unknown"), known(s.LagSeconds, formatSeconds), point,
+		s.Generation, peerOf(s), cmp.Or(s.PeerRole, "unknown"), lag, point,
 		known(s.BytesLeft, func(n uint64) string { return fmt.Sprint(n) }), maxLag,
 		cmp.Or(escape(strings.Join(s.LocalUsers, ", ")), "none"), cmp.Or(escape(s.LastError), "none"))
 }

@@ -18,6 +18,7 @@ const (
 	copyingJSON  = `{"role":"standby","state":"copying","generation":1,"peer_name":"east","peer_urls":["https://e"],` +
 		`"local_users":["a","b"]}`
 	followingJSON = `{"role":"standby","state":"following","generation":1,"lag_seconds":2.5,"recovery_point":"2030-01-02T03:04:05Z"}`
+	fencedJSON    = `{"role":"fenced","state":"diverged","generation":2,"diverged_at":"2030-01-02T03:04:05Z"}`
 	switchingJSON = `{"role":"standby","state":"switching","generation":1}`
 	promotedJSON  = `{"role":"primary","state":"diverged","serving":true,"generation":2,"recovery_point":"2030-01-02T03:04:06Z"}`
 )
@@ -35,9 +36,14 @@ func TestStandbyCommands(t *testing.T) {
 		{"follow https://u:hunter2@a,https://b", unpairedJSON, copyingJSON, put + "}", 0, `standby of cluster "east"`},
 		{"follow https://a,https://b --from-username u --from-password-file " + secret + " --own-url https://w --max-lag 1m --allow-plaintext",
 			unpairedJSON, copyingJSON, put + `,"own_urls":["https://w"],"allow_plaintext":true,"max_lag_seconds":60}`, 0, "standby of"},
-		{"follow https://u:hunter2@a,https://b --overwrite -y", promotedJSON, copyingJSON, put + `,"overwrite":true}`, 0, "standby of"},
+		{"follow https://u:hunter2@a,https://b --overwrite -y", fencedJSON, copyingJSON, put + `,"overwrite":true}`, 0, "standby of"},
 		{"follow https://u:hunter2@a,https://b", unpairedJSON, `409 {"reason":"not empty"}`, put + "}", exitUnavailable, "not empty"},
-		{"follow https://u:hunter2@a --overwrite", promotedJSON, "", "", exitUsage, "Pass --yes"},
+		{"follow https://u:hunter2@a --overwrite", fencedJSON, "", "", exitUsage, "Pass --yes"},
+		{"follow https://u:hunter2@a --overwrite --dry-run", fencedJSON, "", "", 0, "role: fenced, queues: 2, messages: 7"},
+		{"follow https://u:hunter2@a --overwrite --dry-run", promotedJSON, "", "", exitUnavailable, "is the primary"},
+		{"promote", fencedJSON, "", "", exitUsage, "only if the other cluster is lost"},
+		{"standby_status", fencedJSON, "", "", 0, "Lag: nothing is copied (diverged since: 2030-01-02T03:04:05.000Z)"},
+		{"standby_status", `{"role":"primary","serving":true,"publishers_blocked":true}`, "", "", 0, "publishers are blocked"},
 		{"follow https://u:hunter2@a --if-unpaired", promotedJSON, "", "", 0, "Nothing was changed"},
 		{"follow https://u:hunter2@a --dry-run", unpairedJSON, "", "", 0, "would send PUT"},
 		{"follow https://u:hunter2@a --max-lag=-1s", unpairedJSON, "", "", exitUsage, "negative"},
@@ -58,7 +64,7 @@ func TestStandbyCommands(t *testing.T) {
 		{"promote --force -q", followingJSON, `409 {"reason":"no"}`, `POST /api/standby/promote {"force":true}`, exitUnavailable, "03:04:05"},
 
 		{"forget_standby", promotedJSON, "", "", exitUsage, "Pass --yes"},
-		{"forget_standby -y", promotedJSON, unpairedJSON, "DELETE /api/standby {}", 0, "has no standby"},
+		{"forget_standby -y", promotedJSON, unpairedJSON, "DELETE /api/standby {}", 0, "Forgot cluster"},
 
 		{"standby_status", `404 {"reason":"Not Found"}`, "", "", exitUnavailable, "Upgrade it"},
 		{"standby_status", followingJSON, "", "", 0, "Lag: 2.5s\nRecovery point: 2030-01-02T03:04:05.000Z\nBytes left: unknown\n"},
@@ -68,6 +74,7 @@ func TestStandbyCommands(t *testing.T) {
 		{"standby_status --formatter csv", copyingJSON, "", "", 0, "unknown"},
 	} {
 		f := &fake{answers: map[string]string{getStandby: c.status}}
+		f.answers["GET /api/overview"] = `{"object_totals":{"queues":2},"queue_totals":{"messages":7}}`
 		if words := strings.Fields(c.change); len(words) > 0 {
 			f.answers[words[0]+" "+words[1]] = c.response
 		}

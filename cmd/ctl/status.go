@@ -13,6 +13,8 @@ import (
 
 // overview holds the fields of /api/overview that the tool uses.
 type overview struct {
+	ClosedReason string `json:"closed_reason,omitempty"` // set on a standby or a fenced cluster
+
 	Node           string            `json:"node"`
 	ClusterName    string            `json:"cluster_name"`
 	ClusterTags    map[string]string `json:"cluster_tags"`
@@ -110,6 +112,9 @@ func (s *nodeStatus) text(unit string) string {
 		n.OSPid, osName(n.OS), n.Uptime/1000, n.BeingDrained, s.ProductName, s.ProductVersion, s.RabbitMQ, n.Name)
 	if s.control != nil {
 		fmt.Fprintf(&b, "Cluster level: %d (this node supports up to %d)\n", s.control.Level, s.control.Known)
+	}
+	if s.ClosedReason != "" {
+		fmt.Fprintf(&b, "Clients are refused: %s\n", escape(s.ClosedReason))
 	}
 	fmt.Fprintf(&b, "\nPlugins\n\nEnabled plugins:\n\n * %s\n", strings.Join(n.EnabledPlugins, "\n * "))
 	fmt.Fprintf(&b, "\nData directory\n\nNode data directory: %s\n", n.DataDir)

@@ -6,6 +6,7 @@ import (
 )
 
 // StandbyNotFollowing is the kind of Problem for a pair in any state but following. Its cause is that state, "fenced" or "lag_unknown".
+// A standby that follows has it with the cause "standby_unreachable" if the primary cannot call it.
 const StandbyNotFollowing = "standby_not_following"
 
 // StandbyLag is the cause of the ResourceAlarm that max-lag raises.
@@ -22,6 +23,8 @@ type Pair struct {
 	LagKnown    bool
 	Refusal     string // the reason that clients get; "" if the cluster admits them
 	Blocking    bool   // max-lag blocks publishers
+	CallsFail   bool   // the primary cannot call the other cluster
+	PeerFenced  bool   // the other cluster has reported that it is fenced
 }
 
 func (p *Pair) problems() (found []Problem) {
@@ -36,14 +39,18 @@ func (p *Pair) problems() (found []Problem) {
 		summary = "A switchover or a promotion is in progress"
 	case p.Role == "fenced":
 		cause, summary = "fenced", "This cluster is fenced, because its standby was promoted"
+	case p.State == "diverged" && p.PeerFenced:
+		summary = "This cluster has no standby since its forced promotion, and the old primary is fenced"
 	case p.State == "diverged":
-		summary = "This cluster has no standby since its forced promotion"
+		summary = "This cluster has no standby since its forced promotion, and the old primary may still serve clients"
 	case p.State == "stopped":
 		summary = "Copying to the standby has stopped"
 	case p.State == "copying":
 		summary = "The standby's first copy is not complete"
 	case !p.LagKnown:
 		cause, summary = "lag_unknown", "The standby's lag is unknown"
+	case p.State == "following" && p.CallsFail:
+		cause, summary = "standby_unreachable", "The primary cannot call its standby"
 	case p.State == "following":
 		return found
 	default:

@@ -41,6 +41,9 @@ type Status struct {
 	LastError     string     `json:"last_error"`
 	MaxLagSeconds float64    `json:"max_lag_seconds"` // 0: publishers are never blocked
 
+	PublishersBlocked bool       `json:"publishers_blocked,omitempty"` // by max-lag
+	DivergedAt        *time.Time `json:"diverged_at,omitempty"`        // when this cluster was promoted by force, or closed
+
 	LocalUsers []string `json:"local_users"` // the users that are not copied
 }
 
@@ -53,7 +56,15 @@ func Describe(s pair.State, now time.Time) Status {
 	status := Status{
 		Role: string(s.Role), State: condition(&s, now), Generation: s.Generation, Serving: !s.Closed,
 		PeerName: s.Peer.Name, PeerURLs: append([]string{}, s.Peer.URLs...), PeerRole: "unknown",
-		LastError: p.Error, MaxLagSeconds: s.MaxLag.Seconds(), LocalUsers: append([]string{}, s.LocalUsers...),
+		LastError: lastError(&s), MaxLagSeconds: s.MaxLag.Seconds(), LocalUsers: append([]string{}, s.LocalUsers...),
+	}
+	status.PublishersBlocked = BlocksPublishers(s, now)
+	at := s.Promotion.At
+	if s.Role == pair.Fenced {
+		at = s.ClosedAt
+	}
+	if status.State == Diverged && !at.IsZero() {
+		status.DivergedAt = new(at.UTC())
 	}
 	if s.Peer.Generation == s.Generation {
 		status.PeerRole = string(s.Peer.Role)
@@ -68,6 +79,18 @@ func Describe(s pair.State, now time.Time) Status {
 		status.BytesLeft = p.BytesLeft
 	}
 	return status
+}
+
+// lastError combines the error of the last round with that of the primary's last call.
+func lastError(s *pair.State) string {
+	if s.Peer.CallError == "" || s.Role == pair.Fenced {
+		return s.Progress.Error
+	}
+	text := "the primary cannot call the other cluster: " + s.Peer.CallError
+	if s.Progress.Error != "" {
+		return s.Progress.Error + "; " + text
+	}
+	return text
 }
 
 func condition(s *pair.State, now time.Time) Condition {

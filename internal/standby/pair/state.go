@@ -69,6 +69,8 @@ type Peer struct {
 	// Role and Generation are what the peer last reported.
 	Role       Role   `json:"role,omitempty"`
 	Generation uint64 `json:"generation,omitempty"`
+	// CallError is why the primary cannot call the other cluster. A standby stores what its primary last reported.
+	CallError string `json:"call_error,omitempty"`
 }
 
 // Switchover is the latest attempt at a planned switchover. The standby numbers the attempts from 1, and decides when one ends.

@@ -14,14 +14,19 @@ func explainStandby(f *Finding) {
 			"If the standby is lost, run warrenctl promote --force on the fenced cluster."
 	case "stopped":
 		remedy = "warrenctl standby_status shows the reason. " +
-			"On the standby, run warrenctl follow --overwrite to copy again, or promote --force to use its data."
+			"On the standby, run warrenctl promote --force to use its data, or follow --overwrite to delete it and copy again. " +
+			"Take a backup of the standby first if the primary has lost messages."
 	case "fenced":
 		evidence = "It refuses clients, and may hold messages that the new primary lacks."
-		remedy = "Save those messages with warrenctl backup --unreplicated. " +
+		remedy = "Save those messages with warrenctl backup --unreplicated, and restore the file on the new primary. " +
 			"Then make this cluster the standby with warrenctl follow --overwrite."
 	case "diverged":
-		evidence = "Nothing is copied, and the old primary may serve clients until this cluster reaches it."
-		remedy = "Run warrenctl follow --overwrite on the old primary. If it is gone for good, run warrenctl forget_standby here."
+		evidence = "Nothing is copied, and the old primary may hold messages that this cluster lacks."
+		remedy = "When the old primary is fenced, save those messages there with warrenctl backup --unreplicated, and restore the file here. " +
+			"Only then run warrenctl follow --overwrite there. If it is gone for good, run warrenctl forget_standby here."
+	case "standby_unreachable":
+		evidence = "Copying works, but a switchover is refused, and the primary would not learn of a forced promotion by itself."
+		remedy = "warrenctl standby_status shows the error. If the address is wrong, run warrenctl follow on the standby again, with --own-url."
 	}
 	f.Evidence, f.Remedy = []string{evidence}, remedy
 }

@@ -22,16 +22,17 @@ func diagnosePair(p health.Pair, f Facts) (verdict, findings string, r Report) {
 func TestPairIsHealthyOnlyWhileTheStandbyFollows(t *testing.T) {
 	for p, want := range map[health.Pair]string{
 		{}: "",
-		{Role: "standby", State: "following", LagKnown: true}:                 "",
-		{Role: "primary", State: "following", LagKnown: true}:                 "",
-		{Role: "primary", State: "following", LagKnown: true, Blocking: true}: "standby_lag",
-		{Role: "primary", State: "lagging", LagKnown: true}:                   "lagging",
-		{Role: "primary", State: "lagging"}:                                   "lag_unknown",
-		{Role: "standby", State: "copying", LagKnown: true}:                   "copying",
-		{Role: "standby", State: "stopped", LagKnown: true}:                   "stopped",
-		{Role: "fenced", State: "switching", LagKnown: true}:                  "switching",
-		{Role: "fenced", State: "diverged", LagKnown: true}:                   "fenced",
-		{Role: "primary", State: "diverged", LagKnown: true}:                  "diverged",
+		{Role: "standby", State: "following", LagKnown: true}:                  "",
+		{Role: "primary", State: "following", LagKnown: true}:                  "",
+		{Role: "primary", State: "following", LagKnown: true, Blocking: true}:  "standby_lag",
+		{Role: "primary", State: "lagging", LagKnown: true}:                    "lagging",
+		{Role: "primary", State: "following", LagKnown: true, CallsFail: true}: "standby_unreachable",
+		{Role: "primary", State: "lagging"}:                                    "lag_unknown",
+		{Role: "standby", State: "copying", LagKnown: true}:                    "copying",
+		{Role: "standby", State: "stopped", LagKnown: true}:                    "stopped",
+		{Role: "fenced", State: "switching", LagKnown: true}:                   "switching",
+		{Role: "fenced", State: "diverged", LagKnown: true}:                    "fenced",
+		{Role: "primary", State: "diverged", LagKnown: true}:                   "diverged",
 	} {
 		verdict, got, r := diagnosePair(p, Facts{})
 		if got != want || (verdict == Healthy) != (want == "") {

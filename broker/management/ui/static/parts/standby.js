@@ -51,7 +51,7 @@ const facts = (s) => [
   ["Role", s.role],
   ["State", html`<${Badge} is=${looks[s.state] ?? "bad"}>${s.state}<//>`],
   ["Other cluster", `${s.peer_name} (${s.peer_urls.join(", ")})`],
-  ["Lag", s.lag_seconds === null ? "unknown" : duration(1000 * s.lag_seconds)],
+  ["Lag", s.state === "diverged" ? "nothing is copied" : s.lag_seconds === null ? "unknown" : duration(1000 * s.lag_seconds)],
   s.max_lag_seconds > 0 && ["Publishers are blocked above", duration(1000 * s.max_lag_seconds)],
   ["Recovery point", s.recovery_point ? when(Date.parse(s.recovery_point)) : "none"],
   ["Left to copy", s.bytes_left === null ? "unknown" : bytes(s.bytes_left)],

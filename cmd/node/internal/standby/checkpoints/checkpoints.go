@@ -19,6 +19,9 @@ import (
 // maxWorkers bounds what a faulty primary can make the standby store.
 const maxWorkers = 1 << 20
 
+// maxWriteBytes bounds the items of one write. A correct piece has at most round.PieceBytes, or a single item.
+const maxWriteBytes = round.PieceBytes + workerstate.MaxCheckpointBytes
+
 // Workers is the replicated state of shovels and federation links. It is implemented by meta.WorkerStore.
 type Workers interface {
 	Read(read func(*workerstate.State))
@@ -96,7 +99,11 @@ func (v view) Scan(_ context.Context, buckets *setsync.Selection, visit func(set
 // Write implements setsync.Store.
 func (s store) Write(ctx context.Context, p pair.State, puts []setsync.Item, deletes [][]byte) error {
 	var batch []workerstate.Command
+	size := 0
 	for _, item := range puts {
+		if size += len(item.Key) + len(item.Value); size > maxWriteBytes {
+			return round.ErrMalformed
+		}
 		key, ok := parseKey(item.Key)
 		value := varint.NewStrictReader(item.Value)
 		c := workerstate.Command{Action: workerstate.Mirror, Key: key, Revision: value.Uvarint(), Checkpoint: value.Rest()}

@@ -75,6 +75,7 @@ func (g *Gate) Health() health.Pair {
 	if s.Role != pair.None {
 		p.Role, p.State = string(s.Role), string(standby.Describe(s, now).State)
 		p.Lag, p.LagKnown = s.Lag(now)
+		p.CallsFail, p.PeerFenced = s.Peer.CallError != "", s.Peer.Role == pair.Fenced && s.Peer.Generation == s.Generation
 	}
 	return p
 }

@@ -3,6 +3,8 @@ package roles
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/internal/standby"
@@ -14,8 +16,11 @@ const (
 	exchangeInterval = time.Second
 	// exchangeTimeout limits an exchange with all URLs. The next one continues with the URL that this one had not reached.
 	exchangeTimeout = 10 * time.Second
-	// quietLag is the lag up to which a primary relies on the standby's calls, and makes none itself.
-	quietLag = 3 * time.Second
+	// quietLag is the lag up to which a primary relies on the standby's calls, and calls only once per checkInterval.
+	quietLag      = 3 * time.Second
+	checkInterval = time.Minute
+	// maxCallError limits the bytes of pair.Peer.CallError.
+	maxCallError = 1024
 	// startTimeout is how long a starting node tries to reach the peer.
 	startTimeout = 5 * time.Second
 )
@@ -26,6 +31,8 @@ type exchange struct {
 	// CallBack asks the peer to call the requester before it responds. CallBackError is the result.
 	CallBack      bool   `json:"call_back,omitempty"`
 	CallBackError string `json:"call_back_error,omitempty"`
+	// CallError, in a response, is the responder's pair.Peer.CallError.
+	CallError string `json:"call_error,omitempty"`
 }
 
 // ask sends the report of s to the peer. It does not act on the response.
@@ -47,11 +54,39 @@ func (r *Roles) exchange(ctx context.Context, s pair.State) error {
 		return err
 	}
 	local := r.cfg.Store.Get()
-	if changed, err := local.Reconcile(response.Report, r.cfg.Cluster.ID(), r.cfg.Cluster.Now()); err == nil && !changed {
-		return nil
+	if changed, err := local.Reconcile(response.Report, r.cfg.Cluster.ID(), r.cfg.Cluster.Now()); err != nil || changed {
+		if _, err := r.reconcile(ctx, response.Report); err != nil {
+			return err
+		}
 	}
-	_, err = r.reconcile(ctx, response.Report)
-	return err
+	if s.Role == pair.Standby {
+		r.storeCallError(ctx, &s, response.CallError)
+	}
+	return nil
+}
+
+// storeCallError stores a changed pair.Peer.CallError, unless the role or the addresses are no longer those of s.
+func (r *Roles) storeCallError(ctx context.Context, s *pair.State, text string) {
+	text = strings.ToValidUTF8(text[:min(len(text), maxCallError)], "")
+	if text == s.Peer.CallError {
+		return
+	}
+	_, err := r.update(ctx, func(next *pair.State) (bool, error) {
+		if next.Role != s.Role || callTarget(next) != callTarget(s) || next.Peer.CallError == text {
+			return false, nil
+		}
+		next.Peer.CallError = text
+		return true, nil
+	})
+	if err != nil {
+		r.cfg.Logger.Debug("cannot store the result of the primary's call", "error", err) // a later exchange tries again
+	}
+}
+
+// callTarget changes whenever the result of the last call may no longer hold.
+func callTarget(s *pair.State) string {
+	p := &s.Peer
+	return fmt.Sprintf("%q %q %q %q %q %t", s.ID, p.URLs, p.User, p.Password, p.CACert, s.Progress.Copied())
 }
 
 func (r *Roles) reconcile(ctx context.Context, report pair.Report) (pair.State, error) {
@@ -61,14 +96,28 @@ func (r *Roles) reconcile(ctx context.Context, report pair.Report) (pair.State, 
 // keepExchanging calls the peer at once when this cluster's report changes, and otherwise once per exchangeInterval.
 func (r *Roles) keepExchanging(ctx context.Context) {
 	var sent pair.Report
-	var due time.Time
+	var due, called, stored time.Time
+	var target string
 	for failing := false; ; {
 		s, changed := r.watch()
 		report := s.Report(r.cfg.Cluster.ID())
 		if news := report != sent; s.Role != pair.None && (news || !time.Now().Before(due)) {
 			sent, due = report, time.Now().Add(exchangeInterval)
-			if news || !r.peerFollows(&s) {
+			check := failing || s.Peer.CallError != "" || callTarget(&s) != target || time.Since(called) >= checkInterval
+			if news || check || !r.peerFollows(&s) {
+				called, target = time.Now(), callTarget(&s)
 				err := r.exchange(ctx, s)
+				if s.Role == pair.Primary && !s.Progress.Copied() && !s.Diverged() {
+					err = nil // the login fails until the first copy has brought the link's user to the standby
+				}
+				switch {
+				case s.Role != pair.Primary, ctx.Err() != nil:
+				case err == nil:
+					r.storeCallError(ctx, &s, "")
+				case s.Peer.CallError == "" || time.Since(stored) >= checkInterval: // the text can differ in every call
+					stored = time.Now()
+					r.storeCallError(ctx, &s, err.Error())
+				}
 				switch {
 				case err != nil && !failing && ctx.Err() == nil:
 					r.cfg.Logger.Warn("cannot exchange roles with the peer cluster; retrying", "peer", s.Peer.Name, "error", err)

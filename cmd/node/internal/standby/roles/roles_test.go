@@ -84,7 +84,7 @@ func TestAnIdlePairWritesNothingAndOnlyTheStandbyCalls(t *testing.T) {
 		time.Sleep(exchangeInterval / 2) // count between two calls
 		versions, toA, toB := a.Get().Version+b.Get().Version, a.calls.Load(), b.calls.Load()
 		time.Sleep(time.Minute)
-		if n := a.calls.Load() - toA; a.Get().Version+b.Get().Version != versions || n != 60 || b.calls.Load() != toB {
+		if n := a.calls.Load() - toA; a.Get().Version+b.Get().Version != versions || n != 60 || b.calls.Load() != toB+1 {
 			t.Errorf("%d calls to the primary, and %d to the standby\n%+v\n%+v", n, b.calls.Load()-toB, a.Get(), b.Get())
 		}
 	})

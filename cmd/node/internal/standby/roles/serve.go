@@ -63,7 +63,7 @@ func (r *Roles) serveExchange(ctx context.Context, request io.Reader) (response 
 	if err != nil {
 		return response, err
 	}
-	response.Report = s.Report(r.cfg.Cluster.ID())
+	response.Report, response.CallError = s.Report(r.cfg.Cluster.ID()), s.Peer.CallError
 	if e.CallBack {
 		if _, err := r.ask(ctx, s, false); err != nil {
 			response.CallBackError = err.Error()
