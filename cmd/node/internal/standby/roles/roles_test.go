@@ -78,10 +78,10 @@ func TestFollowSurvivesItsRequestAndANewQueue(t *testing.T) {
 	})
 }
 
-func TestAnIdlePairWritesNothingAndOnlyTheStandbyCalls(t *testing.T) {
+func TestAnIdlePairWritesNothingAndThePrimaryCallsOnceAMinute(t *testing.T) {
 	withSites(t, func(t *testing.T, a, b *site) {
 		b.mustFollow(t, b.request())
-		time.Sleep(exchangeInterval / 2) // count between two calls
+		time.Sleep(5 * exchangeInterval / 2) // count between two calls, after the first copy
 		versions, toA, toB := a.Get().Version+b.Get().Version, a.calls.Load(), b.calls.Load()
 		time.Sleep(time.Minute)
 		if n := a.calls.Load() - toA; a.Get().Version+b.Get().Version != versions || n != 60 || b.calls.Load() != toB+1 {
@@ -288,6 +288,28 @@ func FuzzServe(f *testing.F) {
 			err := r.Serve(t.Context(), call, bytes.NewReader(data), flusher{out})
 			if err != nil && (out.Body.Len() > 0 || s.Get().Version > 0) {
 				t.Errorf("%s failed after it had an effect: %v", call, err)
+			}
+		}
+	})
+}
+
+func TestBothClustersShowThatThePrimaryCannotCallTheStandby(t *testing.T) {
+	withSites(t, func(t *testing.T, a, b *site) {
+		wrong, right := b.request(), b.request()
+		wrong.OwnURLs, right.OwnURLs = []string{"http://nowhere"}, []string{"http://b"}
+		for _, r := range []standby.FollowRequest{wrong, right, wrong} {
+			b.mustFollow(t, r)
+			time.Sleep(5 * time.Second)
+			versions := a.Get().Version + b.Get().Version
+			time.Sleep(2 * checkInterval)
+			for _, s := range []*site{a, b} {
+				got := standby.Describe(s.Get(), time.Now()).LastError
+				if want := r.OwnURLs[0] == wrong.OwnURLs[0]; (got != "") != want {
+					t.Errorf("%s has the error %q with the URLs %q", s.name, got, r.OwnURLs)
+				}
+			}
+			if a.Get().Version+b.Get().Version != versions {
+				t.Error("an unchanged result was stored again")
 			}
 		}
 	})
