@@ -43,7 +43,7 @@ type MirrorBatch struct {
 // There are no batches if there is no difference. It modifies both arguments, so they must be private copies.
 func PlanMirror(standby, primary *Topology, o MirrorOptions) (batches []MirrorBatch, kept bool, err error) {
 	p := &mirrorPlan{MirrorOptions: o, have: standby, want: primary}
-	p.postponedBindings, p.postponedPolicies = make(map[string]bool), make(map[string]bool)
+	p.postponedRoutes, p.postponedPolicies = make(map[postponedRoute]bool), make(map[string]bool)
 	last := int64(primary.lastID) + o.Shift
 	if primary.lastID > maxCounter || (o.Shift > 0 && last < 0) {
 		return nil, false, refuse(ErrPreconditionFailed, "the primary's last queue ID, %d, is out of range", primary.lastID)
@@ -57,7 +57,9 @@ func PlanMirror(standby, primary *Topology, o MirrorOptions) (batches []MirrorBa
 		}
 	}
 	p.matchParameters()
-	p.putQueues()
+	if p.putQueues(); p.kept {
+		p.liftLimits()
+	}
 	for _, name := range primary.VHosts() {
 		p.putRoutes(name)
 	}
@@ -88,7 +90,14 @@ type mirrorPlan struct {
 	kept       bool
 	err        error // the first error; no steps are added after it
 
-	postponedBindings, postponedPolicies map[string]bool // by virtual host
+	postponedRoutes   map[postponedRoute]bool
+	postponedPolicies map[string]bool // by virtual host
+}
+
+// postponedRoute is a binding whose removal is postponed, or with serial number 0, such an exchange.
+type postponedRoute struct {
+	vhost, exchange string
+	serial          uint64
 }
 
 func encodeStep(s mirrorStep) []byte {
@@ -194,8 +203,7 @@ func (p *mirrorPlan) localExchange(x *Exchange) putExchange {
 }
 
 // removeRoutes removes the exchanges and bindings that differ from the primary's. All removals precede the additions, because the routing
-// table tells the bindings of an exchange apart by their serial numbers, which two bindings can swap. So if a removal is postponed, the
-// new bindings of the virtual host are too.
+// table tells the bindings of an exchange apart by their serial numbers, which two bindings can swap.
 func (p *mirrorPlan) removeRoutes(have, want *vhost) {
 	for _, x := range p.have.Exchanges(have.name) {
 		switch w := want.exchanges[x.Name]; {
@@ -205,7 +213,7 @@ func (p *mirrorPlan) removeRoutes(have, want *vhost) {
 		case p.Remove, w != nil && w.KeepsMessages(): // the additions need the new exchange's hidden queue
 			p.add(dropExchange{x.VHost, x.Name})
 		default:
-			p.postponedBindings[have.name], p.kept = true, true
+			p.postponedRoutes[postponedRoute{x.VHost, x.Name, 0}], p.kept = true, true
 		}
 	}
 	for _, b := range p.have.Bindings(have.name) {
@@ -214,7 +222,7 @@ func (p *mirrorPlan) removeRoutes(have, want *vhost) {
 		case p.Remove:
 			p.add(dropBinding{*b})
 		default:
-			p.postponedBindings[have.name], p.kept = true, true
+			p.postponedRoutes[postponedRoute{b.VHost, b.Source, b.Serial}], p.kept = true, true
 		}
 	}
 }
@@ -304,11 +312,9 @@ func (p *mirrorPlan) putRoutes(vhost string) {
 			p.add(p.localExchange(x))
 		}
 	}
-	if p.postponedBindings[vhost] {
-		return
-	}
 	for b := range p.want.vhosts[vhost].bindings.all {
-		if !p.have.Bound(b) {
+		waits := p.postponedRoutes[postponedRoute{vhost, b.Source, 0}] || p.postponedRoutes[postponedRoute{vhost, b.Source, b.Serial}]
+		if !waits && !p.have.Bound(b) {
 			p.add(putBinding{*b})
 		}
 	}

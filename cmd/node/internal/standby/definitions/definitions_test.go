@@ -433,6 +433,33 @@ func TestOnlyHarmlessChangesApplyBeforeTheAdditions(t *testing.T) {
 	}
 }
 
+func TestPostponedChangesKeepNoLowerLimitAndWithholdNoNewRoute(t *testing.T) {
+	primary, standby := newSite(), newSite()
+	set := func(name, pattern string, definition map[string]any) topology.Command {
+		return topology.SetPolicy{VHost: "/", Policy: policy.Policy{Name: name, Pattern: pattern, ApplyTo: policy.All, Definition: definition}}
+	}
+	old := topology.Binding{VHost: "/", Source: "amq.topic", Destination: "q"}
+	added := topology.Binding{VHost: "/", Source: "amq.topic", Destination: "new"}
+	must(t, primary.apply(durable("q"), topology.Bind{Binding: old}, set("n", "^new", map[string]any{"message-ttl": int64(5)}),
+		set("q", "^q", map[string]any{"max-length": int64(10), "dead-letter-exchange": "a"})))
+	standby.copy(t, primary, 0, true)
+	must(t, primary.apply(set("q", "^q", map[string]any{"max-length": int64(20)}), topology.ClearPolicy{VHost: "/", Name: "n"},
+		durable("new"), topology.Unbind{Binding: old}, topology.Bind{Binding: added}))
+	for range 2 {
+		kept := standby.copy(t, primary, 0, false)
+		if q := standby.settings[1]; !kept || !q.DeadLetters || (q.MaxLength.Set && q.MaxLength.N < 20) || standby.settings[2].MessageTTL.Set {
+			t.Fatalf("kept %v, with the settings %+v", kept, standby.settings)
+		}
+		if !standby.defs.Bound(&old) || !standby.defs.Bound(&added) {
+			t.Fatal("the old or the new binding is missing")
+		}
+	}
+	standby.copy(t, primary, 0, true)
+	if q := standby.settings[1]; q.DeadLetters || q.MaxLength.N != 20 || standby.defs.Bound(&old) {
+		t.Fatalf("the postponed changes were not applied: %+v", q)
+	}
+}
+
 func TestExportOmitsIdentityAndTemporaryQueues(t *testing.T) {
 	primary, standby := newSite(), newSite()
 	named := func(name string) topology.Command {
