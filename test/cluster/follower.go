@@ -11,7 +11,10 @@ import (
 func RunStandbyForTest(ctx context.Context, t testing.TB, primary *Warren) *Warren {
 	t.Helper()
 	standby := RunForTest(ctx, t, Options{Size: 1})
-	request := fmt.Sprintf(`{"urls":["http://%s"],"own_urls":["http://%s"],"user":"guest","password":"guest"}`,
+	if err := primary.Nodes[0].call(ctx, http.MethodPut, "/api/users/link", `{"password":"link","tags":"standby"}`, nil); err != nil {
+		t.Fatal(err)
+	}
+	request := fmt.Sprintf(`{"urls":["http://%s"],"own_urls":["http://%s"],"user":"link","password":"link"}`,
 		primary.Nodes[0].HTTP, standby.Nodes[0].HTTP)
 	if err := standby.Nodes[0].call(ctx, http.MethodPut, "/api/standby", request, nil); err != nil {
 		t.Fatal(err)
