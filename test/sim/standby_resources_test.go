@@ -5,6 +5,7 @@ package sim
 import (
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/standby"
+	"github.com/warrenmq/warren/test/chaos/promotion"
 )
 
 // alsoConfigure adds a change to the configuration of each node.
@@ -78,5 +81,51 @@ func TestABacklogLargerThanTheMemoryBudgetIsCopied(t *testing.T) {
 		for _, c := range []region{r.east, r.west} {
 			c.alsoConfigure(func(cfg *node.Config) { cfg.Watermark = alarm.Limit{Bytes: 2 * smallestBudget} })
 		}
+	})
+}
+
+// alarmingDisk reports no free space while its files exceed a size. Writes still succeed, as they do just below a real disk's limit.
+type alarmingDisk struct {
+	ampleResources
+	machine *Machine
+	size    *atomic.Int64 // 0: no limit
+}
+
+func (d alarmingDisk) DiskFree() (uint64, error) {
+	if p, size := d.machine.running(), d.size.Load(); p != nil && size > 0 && p.files.Used() > size {
+		return 0, nil
+	}
+	return d.ampleResources.DiskFree()
+}
+
+func TestAStandbyWithADiskAlarmCatchesUpAfterThePrimaryDrains(t *testing.T) {
+	var size atomic.Int64
+	withSingleNodes(t, func(p pairTest) {
+		s := p.east.client()
+		s.fillQueue("orders", nil, "1")
+		p.follow()
+		size.Store(p.west.Machines[0].running().files.Used() + 3<<20)
+		p.publishRandom(p.east, "backlog", 4<<20)
+		p.catchUp()
+		p.west.Await(time.Minute, "the standby has a disk alarm", func() bool { return p.resources(p.west).DiskAlarm })
+
+		heal := p.cutLink()
+		p.publishRandom(p.east, "backlog", 9<<20) // more than one round may write despite an alarm
+		heal()
+		time.Sleep(90 * time.Second)
+		if s := p.status(p.west); s.State != standby.Lagging || !strings.Contains(s.LastError, "alarm") {
+			p.Errorf("the standby reports %s, want a lag because of the alarm", promotion.Describe(s))
+		}
+
+		s.Must(&wire.QueuePurge{Queue: "backlog"})
+		s.fillQueue("orders", nil, "2")
+		p.catchUp()
+		p.expectQueue(p.west, "orders", "1 2")
+		p.expectQueue(p.west, "backlog", "")
+		p.west.Await(2*time.Minute, "the alarm clears", func() bool { return !p.resources(p.west).DiskAlarm })
+	}, func(r *regions) {
+		r.west.alsoConfigure(func(cfg *node.Config) {
+			cfg.World.Resources = func(...string) alarm.Resources { return alarmingDisk{machine: r.west.Machines[0], size: &size} }
+		})
 	})
 }

@@ -180,7 +180,12 @@ func (c *copier) begin(ctx context.Context, h round.Header) error {
 		return nil
 	}
 	next := c.progress
-	next.RecoveryEpochs, next.BytesLeft, next.Error = h.RecoveryEpochs, &h.Bytes, ""
+	next.RecoveryEpochs, next.BytesLeft = h.RecoveryEpochs, &h.Bytes
+	// A header shows that the link works again, but not that writes do. A failed write ends its epoch, so an error from an earlier epoch
+	// stays until the round has ended.
+	if next.Error != c.pair.Progress.Error {
+		next.Error = ""
+	}
 	return c.store(ctx, next)
 }
 
