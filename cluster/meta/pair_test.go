@@ -191,7 +191,7 @@ func TestMirroredDeletionOfAVHostRevokesItsPermissions(t *testing.T) {
 		must(t, err)
 		own, err := m.Mirror().Definitions()
 		must(t, err)
-		batches, _, err := topology.PlanMirror(own, primary, topology.MirrorOptions{})
+		batches, _, err := topology.PlanMirror(own, primary, topology.MirrorOptions{Remove: true})
 		must(t, err)
 		must(t, m.Mirror().ApplyDefinitions(t.Context(), makeStandby(t, m), batches))
 		if s := snapshotAndRestore(t, nodes[1].running()); len(s.topology.VHosts())+len(s.permissions) > 0 {
