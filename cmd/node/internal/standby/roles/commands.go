@@ -19,14 +19,13 @@ const (
 	openTimeout = 30 * time.Second
 )
 
-// Status implements standby.Operator. It asks no other node, so it works without a majority.
+// Status implements standby.Operator. It asks no other node, so it works without a majority once the node has started.
 func (r *Roles) Status(context.Context) (standby.Status, error) {
-	loaded := r.cfg.Cluster.Loaded()
-	s := r.cfg.Store.Get()
-	if s.Role == pair.None && !loaded {
-		return standby.Status{}, errors.New("this node is starting and does not know its cluster's role yet; try again shortly")
+	if !r.cfg.Cluster.Loaded() { // the stored role may be one that the cluster had long ago
+		return standby.Status{}, errors.New("this node is starting and does not know its cluster's role yet; " +
+			"it needs a majority of its cluster's nodes")
 	}
-	return r.describe(s, nil)
+	return r.describe(r.cfg.Store.Get(), nil)
 }
 
 func (r *Roles) describe(s pair.State, err error) (standby.Status, error) {

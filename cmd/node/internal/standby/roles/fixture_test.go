@@ -34,6 +34,7 @@ type site struct {
 
 	level, queues, lastID, followers, follows, calls atomic.Int64
 	deposed, hung, noMajority, noRounds, staysFrozen atomic.Bool
+	starting                                         atomic.Bool
 	recoveries                                       atomic.Int64
 	missingUser                                      string
 	onCall                                           func(name string)
@@ -204,7 +205,7 @@ func (s *site) HasUser(name string) bool           { return name != "" && name !
 func (s *site) Name() string                       { return s.name }
 func (s *site) Level() uint64                      { return uint64(s.level.Load()) }
 func (s *site) Now() time.Time                     { return time.Now() }
-func (s *site) Loaded() bool                       { return true }
+func (s *site) Loaded() bool                       { return !s.starting.Load() }
 func (s *site) Leads() bool                        { return !s.deposed.Load() }
 func (s *site) Queues() (int, int64)               { return int(s.queues.Load()), s.lastID.Load() }
 func (s *site) URLs(context.Context) []string      { return []string{"http://" + s.name} }

@@ -250,6 +250,17 @@ func TestAStartingPrimaryAsksItsPeer(t *testing.T) {
 	})
 }
 
+// A starting node passes through the cluster's earlier roles while it replays its log.
+func TestAStartingNodeReportsNoRole(t *testing.T) {
+	withSites(t, func(t *testing.T, a, b *site) {
+		b.mustFollow(t, b.request())
+		a.starting.Store(true)
+		if status, err := a.Status(t.Context()); err == nil {
+			t.Errorf("a starting node reports %+v", status)
+		}
+	})
+}
+
 func TestTheLinkSkipsAHungURLButWaitsForASlowRound(t *testing.T) {
 	withSites(t, func(t *testing.T, _, b *site) {
 		began := time.Now()
