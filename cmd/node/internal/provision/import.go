@@ -85,12 +85,6 @@ func (i *Importer) Import(ctx context.Context) error {
 		i.Logger.Info("definitions import skipped; the cluster has already imported these definitions", "files", len(files))
 		return nil
 	}
-	var closed error
-	i.Meta.View(func(t *topology.Topology) { closed = t.Closed() })
-	if closed != nil {
-		i.Logger.Warn("definitions import skipped; a standby gets its definitions from the primary", "files", len(files), "reason", closed)
-		return nil
-	}
 	if files, err = Decode(files); err != nil {
 		return err
 	}
