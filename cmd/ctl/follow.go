@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -48,12 +49,27 @@ func (o *followOptions) flags(f *pflag.FlagSet) {
 		"management URLs at which the primary can reach this cluster (default: the addresses of its nodes)")
 	f.StringVar(&o.ownCA, "own-cacert", "",
 		"PEM file of CA certificates with which the primary verifies this cluster (default: --from-cacert)")
-	f.DurationVar(&o.maxLag, "max-lag", 0, "lag, such as 5m, at which the primary blocks publishers (default: never)")
+	f.Var((*secondsOrDuration)(&o.maxLag), "max-lag", "lag, in seconds or such as 5m, at which the primary blocks publishers (default: never)")
 	f.BoolVar(&o.AllowPlaintext, "allow-plaintext", false,
 		"permit http:// URLs of other hosts, which send the password and all messages unencrypted")
 	f.BoolVar(&o.Overwrite, "overwrite", false, "replace this cluster's definitions, users and messages with the primary's")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation of --overwrite")
 	f.BoolVar(&o.ifUnpaired, "if-unpaired", false, "do nothing if this cluster already has a primary or a standby")
+}
+
+// secondsOrDuration is a flag that takes seconds, as the tool's other times do, or a duration with a unit.
+type secondsOrDuration time.Duration
+
+func (d *secondsOrDuration) String() string { return time.Duration(*d).String() }
+func (*secondsOrDuration) Type() string     { return "duration" }
+
+func (d *secondsOrDuration) Set(text string) error {
+	if _, err := strconv.ParseFloat(text, 64); err == nil {
+		text += "s"
+	}
+	parsed, err := time.ParseDuration(text)
+	*d = secondsOrDuration(parsed)
+	return err
 }
 
 // setURLs moves the credentials out of a list of URLs. Its errors quote nothing, because any part of a malformed URL may be a password.
