@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/links"
 	"github.com/warrenmq/warren/cmd/node/internal/operator"
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
+	"github.com/warrenmq/warren/cmd/node/internal/standby/gate"
 )
 
 // startCore starts the broker that all protocols share.
@@ -28,7 +29,7 @@ func (b *builder) startCore(p *parts) (*core.Broker, error) {
 	cfg.Alarms, cfg.Stats, cfg.Changed, cfg.Logger = b.cluster.Alarms, &b.stats, b.management.ClientChanged, b.cfg.Logger
 	cfg.Quotas, cfg.Memory, cfg.Clock = b.quotas.Limiter, b.memory.Budget, b.clock.Now
 	cfg.Replicas = operator.NewQueues(b.queues(), b.view).Replicas
-	cfg.ClusterID, cfg.Closed = b.view.ClusterID, b.gate.Refusal
+	cfg.ClusterID, cfg.Closed = b.view.ClusterID, (&gate.Logins{Gate: b.gate, Lease: b.cluster.Meta.Lease()}).Refusal
 	cfg.Removals = b.removed
 	cfg.Streams = core.Streams{Readers: b.queues(), Tracking: b.tracker.Tracking, Groups: b.tracker.Groups}
 	cfg.Events = outbox.ClientEvents{Publisher: b.outboxes.Events, Node: b.cfg.Name}

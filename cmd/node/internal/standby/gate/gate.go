@@ -46,13 +46,16 @@ func (g *Gate) LagAlarm() string {
 	return ""
 }
 
-// Run calls disconnect after each change of the pair, until ctx ends. That function disconnects the clients if the cluster is closed, and
+// Run calls disconnect after each change that leaves the cluster closed, until ctx ends. That function disconnects the clients, and
 // returns their number.
 func (g *Gate) Run(ctx context.Context, disconnect func() int) error {
 	changed := make(chan struct{}, 1)
 	g.Store.Watch(func() { wait.Signal(changed) })
 	for logged := ""; ; {
-		clients := disconnect()
+		clients := 0
+		if g.Closed() {
+			clients = disconnect()
+		}
 		if reason := g.Refusal(); reason != logged {
 			if logged = reason; reason != "" {
 				g.Logger.Warn("refusing clients and changes", "reason", reason, "closed_connections", clients)
