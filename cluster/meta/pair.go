@@ -87,7 +87,7 @@ func (s *state) setPair(encoded []byte, eff *effects) error {
 	old := s.pair
 	newCopy := next.Role == pair.Standby && next.CopyEpoch != old.CopyEpoch
 	switch {
-	case next.Version != old.Version, newCopy && next.Shift != int64(s.topology.LastID()):
+	case next.Version != old.Version, newCopy && next.UsedIDs != int64(s.topology.LastID()):
 		return pair.ErrChanged
 	case next.Frozen && !next.Closed:
 		return fmt.Errorf("%w standby state: a frozen cluster must be closed", ErrInvalid)

@@ -68,7 +68,7 @@ func TestPairStoreComparesAndSets(t *testing.T) {
 		old := makeStandby(t, m)
 		p := changePair(t, m, func(p *pair.State) { p.Epoch++ })
 		revision, wrongShift := other.Mirror().Revision(), p
-		wrongShift.CopyEpoch, wrongShift.Shift = p.Epoch, 5
+		wrongShift.CopyEpoch, wrongShift.UsedIDs = p.Epoch, 5
 		_, stale := m.Pair().Set(t.Context(), old)
 		_, shifted := m.Pair().Set(t.Context(), wrongShift)
 		for i, err := range []error{stale, shifted, m.Pair().SetProgress(t.Context(), old, pair.Progress{})} {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/standby/round"
 )
@@ -48,6 +49,20 @@ func (c pairedCluster) Queues() (count int, lastID int64) {
 func (c pairedCluster) HasUser(name string) bool {
 	_, exists := c.b.cluster.Meta.User(name)
 	return exists
+}
+
+func (c pairedCluster) PastQueueIDs() int64 {
+	var past queue.ID
+	c.b.cluster.Meta.View(func(t *topology.Topology) { past = t.LastID() })
+	groups := c.Groups() // a queue in a later group has a later ID
+	c.b.cluster.Meta.View(func(t *topology.Topology) {
+		for _, group := range groups {
+			if queues := t.QueuesIn(group); len(queues) > 0 {
+				past = min(past, queues[0].ID-1)
+			}
+		}
+	})
+	return int64(past)
 }
 
 func (c pairedCluster) Groups() []uint64 { return c.b.queueGroupIDs() }

@@ -19,7 +19,7 @@ type Store interface {
 	// Watch registers a callback that runs after the state has changed, except for its progress. The callback must not block.
 	Watch(changed func())
 	// Set stores next (see pair.State.Replace) if the stored version is next.Version, and returns the result. It returns once every node
-	// has applied the change or lost its lease. If next begins a new copy, the cluster's last queue ID must still be next.Shift.
+	// has applied the change or lost its lease. If next begins a new copy, the cluster's last queue ID must still be next.UsedIDs.
 	Set(ctx context.Context, next pair.State) (pair.State, error)
 	// SetProgress stores the progress if the pair's ID, generation and epoch are still those of the given state. It waits only until this
 	// node has applied it.

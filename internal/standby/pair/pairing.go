@@ -33,6 +33,9 @@ type Offer struct {
 type Acceptance struct {
 	Primary Report `json:"primary"`
 	Name    string `json:"name"`
+	// PastIDs is the highest ID below all of the primary's present and future queues. The shift need not make room for those IDs. If it
+	// did, each new copy would add the last IDs of both clusters, which would then grow exponentially.
+	PastIDs int64 `json:"past_ids"`
 }
 
 // CheckFollow returns an error if the cluster may not follow a primary. Otherwise it reports whether a new copy must begin. The caller
@@ -114,7 +117,8 @@ func (s *State) Follow(o Offer, a Acceptance, caCert string, now time.Time) erro
 	if err := p.check(); err != nil {
 		return err
 	}
-	if p.Role != Primary || p.ID == "" || p.Generation == 0 || (!o.NewCopy && (p.ID != s.ID || p.Generation != s.Generation)) {
+	if p.Role != Primary || p.ID == "" || p.Generation == 0 || a.PastIDs < 0 || a.PastIDs > maxNumber ||
+		(!o.NewCopy && (p.ID != s.ID || p.Generation != s.Generation)) {
 		return errors.New("the primary's response does not match the request; check that both clusters run the same release")
 	}
 	was, is := o.Standby, s.Report(o.Standby.ClusterID)
@@ -131,7 +135,8 @@ func (s *State) Follow(o Offer, a Acceptance, caCert string, now time.Time) erro
 		return nil
 	}
 	s.ID, s.Role, s.Generation, s.Odd = p.ID, Standby, p.Generation, p.Generation%2 == 0
-	s.Shift, s.LocalUsers, s.Promotion = o.Standby.Shift, o.localUsers(p.ID), Promotion{}
+	s.UsedIDs, s.Shift = o.Standby.Shift, o.Standby.Shift-a.PastIDs
+	s.LocalUsers, s.Promotion = o.localUsers(p.ID), Promotion{}
 	s.Closed, s.Frozen, s.ClosedAt = true, true, now
 	s.Epoch++
 	s.CopyEpoch = s.Epoch

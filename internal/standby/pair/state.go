@@ -35,6 +35,8 @@ type State struct {
 
 	// Shift is the ID of a queue in this cluster minus its ID in the peer. A standby therefore never reuses one of its own earlier IDs.
 	Shift int64 `json:"shift,omitempty"`
+	// UsedIDs is this cluster's last queue ID when its latest copy began. All copied queues have higher IDs.
+	UsedIDs int64 `json:"used_ids,omitempty"`
 	// LocalUsers are the standby's own administrators. They are not copied or deleted in either direction.
 	LocalUsers []string      `json:"local_users,omitempty"`
 	MaxLag     time.Duration `json:"max_lag,omitempty"` // the lag at which the primary blocks publishers; 0: never

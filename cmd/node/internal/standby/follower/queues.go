@@ -53,7 +53,7 @@ func (o *ownQueues) refresh(ctx context.Context) error {
 		}
 		o.read[groups[i]] = status.Index
 		for _, p := range status.Positions {
-			if int64(p.Queue) > o.pair.Shift { // a lower ID is from before the copy began
+			if int64(p.Queue) > max(o.pair.UsedIDs, o.pair.Shift) { // a lower ID is from before the copy began
 				o.positions[p.Queue], o.unsent[p.Queue] = p.Position, struct{}{}
 			}
 		}

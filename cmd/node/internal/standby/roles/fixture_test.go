@@ -180,7 +180,7 @@ func (s *site) Set(_ context.Context, next pair.State) (pair.State, error) {
 	time.Sleep(5 * time.Millisecond)
 	s.lock.Lock()
 	defer s.lock.Unlock()
-	if next.Version != s.state.Version || (next.CopyEpoch != s.state.CopyEpoch && next.Shift != s.lastID.Load()) {
+	if next.Version != s.state.Version || (next.CopyEpoch != s.state.CopyEpoch && next.UsedIDs != s.lastID.Load()) {
 		return pair.State{}, pair.ErrChanged
 	}
 	s.state = s.state.Replace(next)
@@ -207,6 +207,7 @@ func (s *site) Level() uint64                      { return uint64(s.level.Load(
 func (s *site) Now() time.Time                     { return time.Now() }
 func (s *site) Loaded() bool                       { return !s.starting.Load() }
 func (s *site) Leads() bool                        { return !s.deposed.Load() }
+func (s *site) PastQueueIDs() int64                { return 0 }
 func (s *site) Queues() (int, int64)               { return int(s.queues.Load()), s.lastID.Load() }
 func (s *site) URLs(context.Context) []string      { return []string{"http://" + s.name} }
 func (s *site) Groups() []uint64                   { return []uint64{1, 2} }

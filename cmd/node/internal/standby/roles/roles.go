@@ -33,6 +33,7 @@ type Cluster interface {
 	Leads() bool
 	// Queues returns the number of queues, and the highest queue ID assigned so far.
 	Queues() (count int, lastID int64)
+	PastQueueIDs() int64 // see pair.Acceptance.PastIDs
 	// UserData describes the data that an operator has created, or returns "" if there is none.
 	UserData(ctx context.Context) (string, error)
 	// HasUser reports whether a user exists.

@@ -93,13 +93,17 @@ func (r *Roles) serveOffer(ctx context.Context, request io.Reader) (a pair.Accep
 				o.Level, c.Level())
 		}
 		queues, _ := c.Queues()
-		return true, s.Accept(o.Offer, rand.Text(), queues > 0, c.Now())
+		offer := o.Offer
+		if a.PastIDs = c.PastQueueIDs(); offer.NewCopy {
+			offer.Standby.Shift -= a.PastIDs
+		}
+		return true, s.Accept(offer, rand.Text(), queues > 0, c.Now())
 	})
 	if err != nil {
 		return a, err
 	}
 	r.cfg.Logger.Info("standby accepted", "peer", o.Name, "urls", o.URLs, "user", o.User, "new_copy", o.NewCopy)
-	return pair.Acceptance{Primary: s.Report(c.ID()), Name: clip(c.Name())}, nil
+	return pair.Acceptance{Primary: s.Report(c.ID()), Name: clip(c.Name()), PastIDs: a.PastIDs}, nil
 }
 
 // call sends a request to the peer, and decodes the response.
