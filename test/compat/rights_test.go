@@ -59,6 +59,9 @@ var refusals = map[string]byte{
 	"401 access to queue 'q' in vhost 'v' refused for user 'user'":                                   'Q',
 	"401 access to exchange 'later' in vhost 'v' refused for user 'user'":                            'X',
 	"401 access to exchange 'amq.default' in vhost 'v' refused for user 'user'":                      'D',
+
+	`401 the standby link needs a user with the tag "standby"; create one on the primary with "warrenctl add_user NAME" and ` +
+		`"warrenctl set_user_tags NAME standby", and give it to follow`: 's',
 }
 
 // whichAccess matches the name of the missing permission in an error. RabbitMQ has included the name since 3.12.
