@@ -22,9 +22,9 @@ func TestLeaderFollowsTheStandbyState(t *testing.T) {
 		want.Store(&queue.Freeze{Epoch: 2, Frozen: true})
 		engines := new(Engines)
 		log := transient.NewLog(1<<20, func(touched []queue.ID) { engines.Applied(group, touched) })
-		nobody := func() []Peer { return nil }
+		noPeers := func() []Peer { return nil }
 		l := &Leading{
-			Meta: definedHere{topology.New()}, Engines: engines, Edge: new(edge.Edge), Liveness: &Liveness{Peers: nobody, Registered: nobody},
+			Meta: definedHere{topology.New()}, Engines: engines, Edge: new(edge.Edge), Liveness: &Liveness{Peers: noPeers, Registered: noPeers},
 			Logger: slog.New(slog.DiscardHandler), Freeze: func() queue.Freeze { return *want.Load() },
 		}
 		ctx, cancel := context.WithCancel(t.Context())
