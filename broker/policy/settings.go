@@ -115,12 +115,24 @@ func streamSettings(s queue.Settings, o origin) queue.Settings {
 	s.MaxLengthBytes = limit(value("max-length-bytes"))
 	s.SegmentBytes = limit(value("stream-max-segment-size-bytes"))
 	s.ConsumerTimeout = limit(value("consumer-timeout"))
-	if text, ok := value("max-age").value.(string); ok {
-		if age, valid := Age(text); valid {
-			s.MaxAge = queue.Limit{Set: true, N: age.Milliseconds()}
-		}
-	}
+	s.MaxAge = ageLimit(value("max-age"))
+	s.Local = queue.LocalLimits{MaxAge: ageLimit(o.policy(localMaxAge)), MaxBytes: limit(o.policy(localMaxBytes))}
 	return s
+}
+
+// The policy keys that move a stream's older segments to the object store.
+const (
+	localMaxAge   = "local-max-age"
+	localMaxBytes = "local-max-length-bytes"
+)
+
+// ageLimit converts v to a Limit in milliseconds. The result is unset unless v is a valid age, such as "7D".
+func ageLimit(v sourced) queue.Limit {
+	text, _ := v.value.(string)
+	if age, valid := Age(text); valid {
+		return queue.Limit{Set: true, N: age.Milliseconds()}
+	}
+	return queue.Limit{}
 }
 
 // limit converts v to a Limit. The result is unset if v is negative or not a number.

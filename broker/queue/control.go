@@ -84,6 +84,9 @@ const (
 	tagGiveUpSegment = 60
 	tagReturnSegment = 61
 
+	tagOffloadSegment = 62
+	tagRecallSegment  = 63
+
 	tagMarkCopy = 70
 
 	tagFreeze    = 80
@@ -351,6 +354,10 @@ func (r *reader) command() (Command, error) {
 		c = GiveUpSegment{Queue: q, Number: r.Uint64(), ByOperator: r.Bool(), Keep: r.keptSegments(q), LastChunks: r.lastChunks()}
 	case tagReturnSegment:
 		c = ReturnSegment{Queue: q, Number: r.Uint64()}
+	case tagOffloadSegment:
+		c = r.offloadSegment(q)
+	case tagRecallSegment:
+		c = RecallSegment{Queue: q, Number: r.Uint64()}
 	case tagStoreOffsets:
 		c = StoreOffsets{Queue: q, Offsets: tracking.ReadValues(&r.Reader)}
 	case tagDeleteOffset:

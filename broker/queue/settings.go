@@ -61,6 +61,7 @@ type Settings struct {
 	Stream       bool
 	MaxAge       Limit // milliseconds
 	SegmentBytes Limit // total body size of a segment, the unit of retention
+	Local        LocalLimits
 
 	// Paused stops deliveries from the queue. Only the leader reads this setting.
 	Paused bool
@@ -74,6 +75,9 @@ type Settings struct {
 
 // level returns the lowest level that supports the settings.
 func (s *Settings) level() uint64 {
+	if s.Local != (LocalLimits{}) {
+		return level.Fifth
+	}
 	if s.Controls != (Controls{}) {
 		return level.Fourth
 	}
@@ -204,6 +208,8 @@ const (
 	fieldRetryMultiplier
 	fieldRetryJitter
 	fieldConsumerTimeoutMax
+	fieldLocalMaxAge
+	fieldLocalMaxBytes
 	fieldsKnown
 )
 
@@ -242,6 +248,8 @@ func (s *Settings) append(dst []byte) []byte {
 		dst = appendName(dst, fieldDeduplication, string(s.Deduplication.append(nil)))
 	}
 	dst = s.Controls.append(dst)
+	dst = appendLimit(dst, fieldLocalMaxAge, s.Local.MaxAge)
+	dst = appendLimit(dst, fieldLocalMaxBytes, s.Local.MaxBytes)
 	dst = append(dst, s.unknown...)
 	binary.LittleEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
 	return dst
@@ -384,6 +392,10 @@ func (s *Settings) field(tag byte, v *reader) {
 		s.Controls.RetryJitter = v.positive()
 	case fieldConsumerTimeoutMax:
 		s.Controls.ConsumerTimeoutMax = v.limit()
+	case fieldLocalMaxAge:
+		s.Local.MaxAge = v.limit()
+	case fieldLocalMaxBytes:
+		s.Local.MaxBytes = v.limit()
 	case fieldCounting:
 		s.Counting = Counting(v.nonzero())
 		if s.Counting > CountReturns {

@@ -61,15 +61,15 @@ func (s *State) PendingSegments() (list []Segment) { return s.segments.PendingSe
 // LastSegment returns the highest segment number assigned so far. A lower number that is neither committed nor pending never returns.
 func (s *State) LastSegment() uint64 { return s.segments.Last }
 
-// SegmentChanges returns a counter that increases whenever a segment is closed, committed, abandoned or removed. It is not replicated, so
-// only values from the same State can be compared.
+// SegmentChanges returns a counter that increases whenever a segment is closed, committed, offloaded, recalled, abandoned or removed.
+// It is not replicated, so only values from the same State can be compared.
 func (s *State) SegmentChanges() uint64 { return s.segments.Changes() }
 
 // losingSegments returns a LoseSegment for each key of lost that is the Ref.Index of a committed segment.
 func (s *State) losingSegments(lost map[uint64][]uint32, inRecovery bool) (cs []Command) {
 	for _, index := range slices.Sorted(maps.Keys(lost)) {
 		number, archived := Ref{Index: index}.Segment()
-		if segment, ok := s.Segment(number); archived && ok {
+		if segment, ok := s.Segment(number); archived && ok && !segment.Offloaded {
 			cs = append(cs, LoseSegment{Queue: segment.Queue, Number: number, InRecovery: inRecovery})
 		}
 	}

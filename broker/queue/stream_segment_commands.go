@@ -169,7 +169,8 @@ func (q *Queue) PendingSegment() (s Segment, ok bool) {
 const MaxKeptSegments = 64
 
 // LoseSegment removes a committed segment of which no replica has an intact copy. The ledger counts the lost messages as corrupt, or as lost
-// in a forced recovery. Result.Count is their number. Result.Status is Stale if the stream has no such segment, or if Keep is invalid.
+// in a forced recovery. Result.Count is their number. Result.Status is Stale if the stream has no such segment, if the segment is
+// offloaded, or if Keep is invalid.
 type LoseSegment struct {
 	Queue      ID
 	Number     uint64
@@ -200,7 +201,7 @@ func (c LoseSegment) applyToStream(q *Queue, m moment) Result {
 // loseSegment replaces a segment with its intact parts. From level 5, the state remembers it for ReturnSegment.
 func (q *Queue) loseSegment(m moment, number uint64, keep []Segment, lastChunks []uint64, as Counter) Result {
 	committed := m.segments.Committed(number)
-	if committed == nil || committed.Queue != q.id || !committed.CanKeep(keep) {
+	if committed == nil || committed.Queue != q.id || committed.Offloaded || !committed.CanKeep(keep) {
 		return Result{Status: Stale}
 	}
 	old, a := *committed, &q.stream.archive

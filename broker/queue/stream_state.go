@@ -82,6 +82,8 @@ func (s *State) applyStreamCommand(m moment, c streamCommand) Result {
 //	lose segment     number u64, in recovery u8, kept segments u32, each: first, last, bytes, oldest, newest, size, checksum as u64
 //	give up segment  like lose segment, with "by operator" as the flag
 //	return segment   number u64
+//	offload segment  number u64, checksum u64, uploader as a name
+//	recall segment   number u64
 //	store offsets    named values
 //	delete offset    name
 //	declare publisher reference and node as names, epoch u64, replaced generation u64

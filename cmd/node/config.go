@@ -31,6 +31,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/logs"
+	"github.com/warrenmq/warren/internal/objectstore"
 )
 
 // Config holds a node's settings. Name and DataDir are required. For the other fields, the zero value selects the
@@ -257,6 +258,7 @@ type World struct {
 	DropSnapshots  func(dir string, group uint64) error
 	SnapshotLimits group.SnapshotLimits // the zero value selects the defaults of cluster/group
 	SegmentLimits  group.SegmentLimits  // when streams move to segment files; the zero value selects the defaults
+	ObjectStore    objectstore.Store    // replaces the configured object store
 	// Resources measures the node's memory and the free disk space in the given directories.
 	Resources func(folders ...string) alarm.Resources
 	// WallClock reads the machine's wall clock.

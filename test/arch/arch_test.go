@@ -167,12 +167,12 @@ func checkFile(t *testing.T, rel, path string) {
 
 // rule returns the allowed imports of pkg: the mayImport entry with the longest matching prefix, that prefix's
 // internal packages, the memory budget, admission control, the reader of typed values, the record of refusals, and the backoff,
-// varint and wait packages.
+// objectstore, varint and wait packages.
 func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {
 			shared := []string{
-				"internal/wait", "internal/backoff", "internal/varint", "internal/budget", "internal/typed",
+				"internal/wait", "internal/backoff", "internal/varint", "internal/budget", "internal/typed", "internal/objectstore",
 				"broker/internal/admission", "broker/internal/refusal",
 			}
 			return slices.Concat(allowed, []string{p + "/internal"}, shared), true

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/objectstore"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -23,6 +24,9 @@ type StorageConfig struct {
 	// CheckSpace fails if writing the given number of bytes would raise the disk alarm. Nil means that there is always space.
 	CheckSpace func(bytes int64) error
 	Memory     *budget.Budget // the budget for large messages that are being copied; nil means unlimited
+
+	Objects   objectstore.Store // the store for offloaded segments; nil if the node has none
+	ClusterID func() string     // the cluster's current ID, or "" while it is unknown; required with Objects
 }
 
 // Limits control when a stream's messages move from the log to a segment file. Zero fields select the defaults.

@@ -78,7 +78,7 @@ func (x *Index) Commit(a *List, f File) {
 // Has reports whether a committed or pending segment has the given number.
 func (x *Index) Has(number uint64) bool { return x.places[number].list != nil }
 
-// Changes returns a counter that every Add, Commit and Remove increases.
+// Changes returns a counter that every change of a segment increases.
 func (x *Index) Changes() uint64 { return x.changes }
 
 // Segments lists the committed segments by number.

@@ -9,14 +9,17 @@ import (
 	"github.com/warrenmq/warren/internal/varint"
 )
 
-// List holds the segments of one stream. They are always taken from the oldest runs, so every segment precedes every run. A segment never
-// changes. It is removed as a whole. The zero value is an empty list.
+// List holds the segments of one stream. They are always taken from the oldest runs, so every segment precedes every run. A segment's
+// messages never change. It is removed as a whole. The zero value is an empty list.
 type List struct {
 	files   []File // ascending by sequence number
 	Pending *File  // nil unless a segment is closed but not committed
 
 	messages, bytes, runs uint64 // sums over files
 	owned                 map[ident.Owner]uint64
+
+	offloaded      int // number of offloaded files
+	offloadedBytes uint64
 }
 
 // Files returns the committed files in order. The caller must not change them.
@@ -41,6 +44,7 @@ func (a *List) Empty() bool { return len(a.files) == 0 && a.Pending == nil }
 func (a *List) Insert(i int, f File) {
 	a.files = slices.Insert(a.files, i, f)
 	a.messages, a.bytes, a.runs = a.messages+f.Messages(), a.bytes+f.Bytes, a.runs+f.Runs
+	a.countOffloaded(&f, 1)
 	for _, share := range f.Owners {
 		if a.owned == nil {
 			a.owned = make(map[ident.Owner]uint64)
@@ -53,6 +57,7 @@ func (a *List) Insert(i int, f File) {
 func (a *List) Delete(i, j int) {
 	for _, f := range a.files[i:j] {
 		a.messages, a.bytes, a.runs = a.messages-f.Messages(), a.bytes-f.Bytes, a.runs-f.Runs
+		a.countOffloaded(&f, -1)
 		for _, share := range f.Owners {
 			a.owned[share.Owner] -= share.Bytes
 			if a.owned[share.Owner] == 0 {
@@ -116,6 +121,9 @@ func (a *List) Restore(r *varint.Reader, q ident.ID) {
 		if r.Failed() || f.Number == 0 || f.First <= before.Last {
 			r.Fail()
 			return
+		}
+		if f.Uploader == before.Uploader {
+			f.Uploader = before.Uploader // shares the string's memory
 		}
 		a.Insert(len(a.files), f)
 		before = f

@@ -31,6 +31,12 @@ type Segment struct {
 	// Chunked is set for a pending segment whose file must have format 2, which requires level 5. A committed file states its own format.
 	Chunked bool
 
+	// Offloaded is set while the object store has the file, so that replicas need no copy. It requires level 5.
+	Offloaded bool
+	// Uploader is the ID of the cluster that has uploaded the file, which is part of the object's key. It is empty if the segment was never
+	// offloaded, and stays set if the segment is recalled. A cluster's ID can change in a forced recovery.
+	Uploader string
+
 	gaps *gaps.List // known only to the state
 }
 
@@ -141,16 +147,16 @@ const (
 // append encodes the file for a snapshot:
 //
 //	number uv, first uv, last - first uv, bytes uv, oldest zigzag uv, newest zigzag uv, size uv, checksum u64,
-//	runs uv, last - last chunk uv, owners uv, each by owner: owner u64, bytes uv; gaps: uv length and bytes
+//	runs uv (see hasUploader), last - last chunk uv, owners uv, each by owner: owner u64, bytes uv; gaps: uv length and bytes; [uploader]
 func (f *File) append(dst []byte) []byte {
 	dst = varint.AppendUvarints(dst, f.Number, f.First, f.Last-f.First, f.Bytes)
 	dst = binary.AppendVarint(binary.AppendVarint(dst, f.Oldest), f.Newest)
 	dst = binary.LittleEndian.AppendUint64(binary.AppendUvarint(dst, f.Size), f.Checksum)
-	dst = varint.AppendUvarints(dst, f.Runs, f.Last-f.LastChunk, uint64(len(f.Owners)))
+	dst = varint.AppendUvarints(dst, f.Runs|f.tierFlags(), f.Last-f.LastChunk, uint64(len(f.Owners)))
 	for _, share := range f.Owners {
 		dst = binary.AppendUvarint(binary.LittleEndian.AppendUint64(dst, uint64(share.Owner)), share.Bytes)
 	}
-	return f.gaps.Append(dst)
+	return f.appendUploader(f.gaps.Append(dst))
 }
 
 func readFile(r *varint.Reader, q ident.ID) File {
@@ -158,7 +164,8 @@ func readFile(r *varint.Reader, q ident.ID) File {
 	extent := r.Uvarint()
 	f.Last, f.Bytes, f.Oldest, f.Newest = f.First+extent, r.Uvarint(), r.Varint(), r.Varint()
 	f.Size, f.Checksum, f.Runs = r.Uvarint(), r.Uint64(), r.Uvarint()
-	lastRun := r.Uvarint()
+	tier, lastRun := f.Runs&(hasUploader|isOffloaded), r.Uvarint()
+	f.Runs &^= tier
 	f.LastChunk = f.Last - lastRun
 	valid := extent < MaxMessages && f.First < math.MaxInt64-extent && f.Oldest <= f.Newest
 	valid = valid && f.Runs > 0 && f.Runs <= extent+1 && lastRun <= extent
@@ -172,5 +179,6 @@ func readFile(r *varint.Reader, q ident.ID) File {
 		r.Fail()
 	}
 	f.gaps = gaps.Read(r, extent)
+	f.readTier(r, tier)
 	return f
 }
