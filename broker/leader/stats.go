@@ -37,6 +37,9 @@ type Figures struct {
 	Duplicates       uint64 // messages dropped by deduplication since the queue was created
 	DeduplicationIDs uint64 // the number of IDs in the queue's deduplication windows
 
+	RemoteBytes uint64 `json:",omitempty"` // the part of a stream's Bytes that is in the object store
+	RemoteKnown bool   `json:",omitempty"` // false unless the queue is a stream, and in the reports of older releases
+
 	RestoreIncomplete bool `json:",omitempty"` // a restore has begun and is not complete
 	Copying           bool `json:",omitempty"` // see queue.Queue.Copying
 
@@ -121,6 +124,10 @@ func (t *statistics) of(sq *queue.Queue) Figures {
 	f.Duplicates, f.DeduplicationIDs = sq.Duplicates(), sq.DeduplicationIDs()
 	f.RestoreIncomplete = sq.RestoreProgress().Backup != 0 && !sq.RestoreProgress().Complete
 	f.GroupKey, f.IsStream, f.Copying = sq.Settings().GroupKey, sq.Settings().Stream, sq.Copying()
+	if f.IsStream {
+		_, f.RemoteBytes = sq.Offloaded()
+		f.RemoteKnown = true
+	}
 	q := t.queues[f.Queue]
 	if q == nil {
 		return f

@@ -27,6 +27,7 @@ type UnavailableFile struct {
 	Stream    string `json:"stream"`
 	File      string `json:"file"`
 	Condition string `json:"condition"`
+	Object    string `json:"object,omitempty"` // the URL of the file's missing or corrupt object, if the file was offloaded
 
 	Messages uint64        `json:"messages"` // that no replica can serve
 	Offsets  []OffsetRange `json:"offsets"`  // of those messages; if there are many ranges, the last one spans the rest
@@ -87,6 +88,10 @@ func (c *Cluster) unavailableMessages() (found []Problem) {
 
 func (f *UnavailableFile) problem() (kind, summary string) {
 	switch {
+	case f.Object != "":
+		return MessagesUnavailable, fmt.Sprintf(
+			"No replica can serve some messages of stream '%s' in vhost '%s', from offset %d in the object %s",
+			f.Stream, f.VHost, f.firstOffset(), f.Object)
 	case f.LogEntry == 0:
 		return MessagesUnavailable, fmt.Sprintf(
 			"No replica can serve some messages of stream '%s' in vhost '%s', from offset %d in the file %s",

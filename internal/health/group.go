@@ -16,7 +16,9 @@ type GroupFacts struct {
 	Unused   bool   // the group has no queues and gets none by default, so it does not limit the cluster's tolerance
 	Replicas []ReplicaFacts
 
-	Unavailable []UnavailableFile // according to the leader
+	// These fields are according to the leader.
+	Unavailable []UnavailableFile
+	Tiering     Tiering
 }
 
 // ReplicaFacts holds the facts about one member of a Raft group.
@@ -32,6 +34,7 @@ type ReplicaFacts struct {
 	Behind  uint64 // entries
 
 	MissingSegments uint64 // stream segment files, without those that no node has
+	KeptFiles       uint64 // see Tiering
 }
 
 // votes reports whether the replica takes part in commits, although it may be slow to do so.
@@ -83,6 +86,7 @@ type Group struct {
 	Tolerated int // node failures
 
 	Unavailable []UnavailableFile
+	Tiering     Tiering
 
 	meta bool
 }
@@ -119,7 +123,8 @@ func assessReplica(f *ReplicaFacts, n *Node) Replica {
 }
 
 func (c *Cluster) assessGroup(f *GroupFacts, meta bool) Group {
-	g := Group{ID: f.ID, Leader: f.Leader, Unused: f.Unused, Wanted: min(f.Size, len(c.Nodes)), Unavailable: f.Unavailable, meta: meta}
+	g := Group{ID: f.ID, Leader: f.Leader, Unused: f.Unused, Wanted: min(f.Size, len(c.Nodes)), meta: meta}
+	g.Unavailable, g.Tiering = f.Unavailable, f.Tiering
 	voting, running := 0, 0
 	for i := range f.Replicas {
 		r := &f.Replicas[i]

@@ -63,7 +63,7 @@ func (c *Cluster) problems() (found []Problem) {
 	if ids := c.groupsWhere(func(g *Group) bool { return len(g.Replicas) < g.Wanted }); len(ids) > 0 {
 		found = append(found, Problem{Kind: UnderReplicated, Summary: "Too few replicas in " + queueGroups(len(ids)), Groups: ids})
 	}
-	return slices.Concat(found, c.unavailableMessages(), c.fragile(), c.clockSkew(), c.Pair.problems())
+	return slices.Concat(found, c.unavailableMessages(), c.tieringProblems(), c.fragile(), c.clockSkew(), c.Pair.problems())
 }
 
 func (c *Cluster) nodeProblems(n *Node) (found []Problem) {
@@ -168,7 +168,7 @@ func (c *Cluster) unknowns() (texts []string) {
 	if ids := c.groupsWhere(func(g *Group) bool { return g.Status == GroupUnknown || g.Majority == UnconfirmedMajority }); len(ids) > 0 {
 		texts = append(texts, "The state of "+queueGroups(len(ids))+" could not be confirmed.")
 	}
-	return texts
+	return append(texts, c.uncheckedStores()...)
 }
 
 func (c *Cluster) groupsWhere(match func(*Group) bool) (ids []uint64) {

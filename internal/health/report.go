@@ -27,6 +27,8 @@ type Report struct {
 	SetAsideFiles uint64 `json:"set_aside_files,omitempty"`
 	SetAsideBytes uint64 `json:"set_aside_bytes,omitempty"`
 
+	ObjectStore *ObjectStore `json:"object_store,omitempty"` // nil if the node has none
+
 	// Partial marks a report that was pieced together for a node of an older release. It covers only maintenance mode, alarms and stalls.
 	Partial bool `json:"-"`
 }
