@@ -107,7 +107,7 @@ func fillQuickly(ctx context.Context, n *cluster.Node, queue string, count int) 
 		return err
 	}
 	out, err := exec.CommandContext(ctx, binary, "bench", "--url", "amqp://"+n.AMQP, "--queue", queue, "--count", strconv.Itoa(count),
-		"--size", "16", "--confirm", "10000", "--consumers", "0", "--timeout", "2m").CombinedOutput()
+		"--size", "16", "--confirm", "10000", "--consumers", "0", "--keep", "--timeout", "2m").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("warren bench: %w: %s", err, out)
 	}
