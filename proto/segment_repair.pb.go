@@ -212,12 +212,13 @@ func (x *SegmentInventoryRequest) GetVerify() bool {
 
 type SegmentInventoryReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Copies        []SegmentCopy          `protobuf:"varint,1,rep,packed,name=copies,proto3,enum=warren.v1.SegmentCopy" json:"copies,omitempty"` // in the order of the request
-	Open          bool                   `protobuf:"varint,2,opt,name=open,proto3" json:"open,omitempty"`                                       // the node's replica is open; applied, missing and removed are set only then
-	Applied       uint64                 `protobuf:"varint,3,opt,name=applied,proto3" json:"applied,omitempty"`                                 // log index
-	Missing       uint64                 `protobuf:"varint,4,opt,name=missing,proto3" json:"missing,omitempty"`                                 // files that the replica should have, but lacks
-	Removed       []uint32               `protobuf:"varint,5,rep,packed,name=removed,proto3" json:"removed,omitempty"`                          // positions of the files whose messages retention or a deletion has removed
-	Unreadable    []uint32               `protobuf:"varint,6,rep,packed,name=unreadable,proto3" json:"unreadable,omitempty"`                    // positions of the corrupt files that the system refuses to read
+	Copies        []SegmentCopy          `protobuf:"varint,1,rep,packed,name=copies,proto3,enum=warren.v1.SegmentCopy" json:"copies,omitempty"`                                               // in the order of the request
+	Open          bool                   `protobuf:"varint,2,opt,name=open,proto3" json:"open,omitempty"`                                                                                     // the node's replica is open; applied, missing and removed are set only then
+	Applied       uint64                 `protobuf:"varint,3,opt,name=applied,proto3" json:"applied,omitempty"`                                                                               // log index
+	Missing       uint64                 `protobuf:"varint,4,opt,name=missing,proto3" json:"missing,omitempty"`                                                                               // files that the replica should have, but lacks
+	Removed       []uint32               `protobuf:"varint,5,rep,packed,name=removed,proto3" json:"removed,omitempty"`                                                                        // positions of the files whose messages retention or a deletion has removed
+	Unreadable    []uint32               `protobuf:"varint,6,rep,packed,name=unreadable,proto3" json:"unreadable,omitempty"`                                                                  // positions of the corrupt files that the system refuses to read
+	Uploaders     map[uint32]string      `protobuf:"bytes,7,rep,name=uploaders,proto3" json:"uploaders,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of the files that are offloaded, by position; set only if the replica is open
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -290,6 +291,13 @@ func (x *SegmentInventoryReply) GetRemoved() []uint32 {
 func (x *SegmentInventoryReply) GetUnreadable() []uint32 {
 	if x != nil {
 		return x.Unreadable
+	}
+	return nil
+}
+
+func (x *SegmentInventoryReply) GetUploaders() map[uint32]string {
+	if x != nil {
+		return x.Uploaders
 	}
 	return nil
 }
@@ -628,7 +636,7 @@ const file_segment_repair_proto_rawDesc = "" +
 	"\x17SegmentInventoryRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12/\n" +
 	"\x05files\x18\x02 \x03(\v2\x19.warren.v1.SegmentFileKeyR\x05files\x12\x16\n" +
-	"\x06verify\x18\x03 \x01(\bR\x06verify\"\xc9\x01\n" +
+	"\x06verify\x18\x03 \x01(\bR\x06verify\"\xd6\x02\n" +
 	"\x15SegmentInventoryReply\x12.\n" +
 	"\x06copies\x18\x01 \x03(\x0e2\x16.warren.v1.SegmentCopyR\x06copies\x12\x12\n" +
 	"\x04open\x18\x02 \x01(\bR\x04open\x12\x18\n" +
@@ -637,7 +645,11 @@ const file_segment_repair_proto_rawDesc = "" +
 	"\aremoved\x18\x05 \x03(\rR\aremoved\x12\x1e\n" +
 	"\n" +
 	"unreadable\x18\x06 \x03(\rR\n" +
-	"unreadable\"\x85\x01\n" +
+	"unreadable\x12M\n" +
+	"\tuploaders\x18\a \x03(\v2/.warren.v1.SegmentInventoryReply.UploadersEntryR\tuploaders\x1a<\n" +
+	"\x0eUploadersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x85\x01\n" +
 	"\x12SegmentReadRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12-\n" +
 	"\x04file\x18\x02 \x01(\v2\x19.warren.v1.SegmentFileKeyR\x04file\x12\x16\n" +
@@ -682,7 +694,7 @@ func file_segment_repair_proto_rawDescGZIP() []byte {
 }
 
 var file_segment_repair_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_segment_repair_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_segment_repair_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_segment_repair_proto_goTypes = []any{
 	(SegmentCopy)(0),                  // 0: warren.v1.SegmentCopy
 	(*SegmentFileKey)(nil),            // 1: warren.v1.SegmentFileKey
@@ -694,24 +706,26 @@ var file_segment_repair_proto_goTypes = []any{
 	(*SegmentUnavailableReply)(nil),   // 7: warren.v1.SegmentUnavailableReply
 	(*SegmentGiveUpRequest)(nil),      // 8: warren.v1.SegmentGiveUpRequest
 	(*SegmentGiveUpReply)(nil),        // 9: warren.v1.SegmentGiveUpReply
+	nil,                               // 10: warren.v1.SegmentInventoryReply.UploadersEntry
 }
 var file_segment_repair_proto_depIdxs = []int32{
-	1, // 0: warren.v1.SegmentInventoryRequest.files:type_name -> warren.v1.SegmentFileKey
-	0, // 1: warren.v1.SegmentInventoryReply.copies:type_name -> warren.v1.SegmentCopy
-	1, // 2: warren.v1.SegmentReadRequest.file:type_name -> warren.v1.SegmentFileKey
-	2, // 3: warren.v1.SegmentRepair.Inventory:input_type -> warren.v1.SegmentInventoryRequest
-	4, // 4: warren.v1.SegmentRepair.Read:input_type -> warren.v1.SegmentReadRequest
-	6, // 5: warren.v1.SegmentRepair.Unavailable:input_type -> warren.v1.SegmentUnavailableRequest
-	8, // 6: warren.v1.SegmentLoss.GiveUp:input_type -> warren.v1.SegmentGiveUpRequest
-	3, // 7: warren.v1.SegmentRepair.Inventory:output_type -> warren.v1.SegmentInventoryReply
-	5, // 8: warren.v1.SegmentRepair.Read:output_type -> warren.v1.SegmentReadChunk
-	7, // 9: warren.v1.SegmentRepair.Unavailable:output_type -> warren.v1.SegmentUnavailableReply
-	9, // 10: warren.v1.SegmentLoss.GiveUp:output_type -> warren.v1.SegmentGiveUpReply
-	7, // [7:11] is the sub-list for method output_type
-	3, // [3:7] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	1,  // 0: warren.v1.SegmentInventoryRequest.files:type_name -> warren.v1.SegmentFileKey
+	0,  // 1: warren.v1.SegmentInventoryReply.copies:type_name -> warren.v1.SegmentCopy
+	10, // 2: warren.v1.SegmentInventoryReply.uploaders:type_name -> warren.v1.SegmentInventoryReply.UploadersEntry
+	1,  // 3: warren.v1.SegmentReadRequest.file:type_name -> warren.v1.SegmentFileKey
+	2,  // 4: warren.v1.SegmentRepair.Inventory:input_type -> warren.v1.SegmentInventoryRequest
+	4,  // 5: warren.v1.SegmentRepair.Read:input_type -> warren.v1.SegmentReadRequest
+	6,  // 6: warren.v1.SegmentRepair.Unavailable:input_type -> warren.v1.SegmentUnavailableRequest
+	8,  // 7: warren.v1.SegmentLoss.GiveUp:input_type -> warren.v1.SegmentGiveUpRequest
+	3,  // 8: warren.v1.SegmentRepair.Inventory:output_type -> warren.v1.SegmentInventoryReply
+	5,  // 9: warren.v1.SegmentRepair.Read:output_type -> warren.v1.SegmentReadChunk
+	7,  // 10: warren.v1.SegmentRepair.Unavailable:output_type -> warren.v1.SegmentUnavailableReply
+	9,  // 11: warren.v1.SegmentLoss.GiveUp:output_type -> warren.v1.SegmentGiveUpReply
+	8,  // [8:12] is the sub-list for method output_type
+	4,  // [4:8] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_segment_repair_proto_init() }
@@ -725,7 +739,7 @@ func file_segment_repair_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_segment_repair_proto_rawDesc), len(file_segment_repair_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

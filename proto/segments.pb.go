@@ -229,6 +229,206 @@ func (x *SegmentReadIndexReply) GetIndex() uint64 {
 	return 0
 }
 
+type SegmentHoldRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SegmentHoldRequest) Reset() {
+	*x = SegmentHoldRequest{}
+	mi := &file_segments_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SegmentHoldRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SegmentHoldRequest) ProtoMessage() {}
+
+func (x *SegmentHoldRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_segments_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SegmentHoldRequest.ProtoReflect.Descriptor instead.
+func (*SegmentHoldRequest) Descriptor() ([]byte, []int) {
+	return file_segments_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SegmentHoldRequest) GetGroup() uint64 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *SegmentHoldRequest) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+type SegmentHoldReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Applied       uint64                 `protobuf:"varint,1,opt,name=applied,proto3" json:"applied,omitempty"` // the replica's log index when the oldest hold began; the highest value if there is none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SegmentHoldReply) Reset() {
+	*x = SegmentHoldReply{}
+	mi := &file_segments_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SegmentHoldReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SegmentHoldReply) ProtoMessage() {}
+
+func (x *SegmentHoldReply) ProtoReflect() protoreflect.Message {
+	mi := &file_segments_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SegmentHoldReply.ProtoReflect.Descriptor instead.
+func (*SegmentHoldReply) Descriptor() ([]byte, []int) {
+	return file_segments_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SegmentHoldReply) GetApplied() uint64 {
+	if x != nil {
+		return x.Applied
+	}
+	return 0
+}
+
+type SegmentObjectRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SegmentObjectRequest) Reset() {
+	*x = SegmentObjectRequest{}
+	mi := &file_segments_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SegmentObjectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SegmentObjectRequest) ProtoMessage() {}
+
+func (x *SegmentObjectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_segments_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SegmentObjectRequest.ProtoReflect.Descriptor instead.
+func (*SegmentObjectRequest) Descriptor() ([]byte, []int) {
+	return file_segments_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *SegmentObjectRequest) GetGroup() uint64 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *SegmentObjectRequest) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *SegmentObjectRequest) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+type SegmentObjectReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seen          bool                   `protobuf:"varint,1,opt,name=seen,proto3" json:"seen,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SegmentObjectReply) Reset() {
+	*x = SegmentObjectReply{}
+	mi := &file_segments_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SegmentObjectReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SegmentObjectReply) ProtoMessage() {}
+
+func (x *SegmentObjectReply) ProtoReflect() protoreflect.Message {
+	mi := &file_segments_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SegmentObjectReply.ProtoReflect.Descriptor instead.
+func (*SegmentObjectReply) Descriptor() ([]byte, []int) {
+	return file_segments_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SegmentObjectReply) GetSeen() bool {
+	if x != nil {
+		return x.Seen
+	}
+	return false
+}
+
 var File_segments_proto protoreflect.FileDescriptor
 
 const file_segments_proto_rawDesc = "" +
@@ -245,10 +445,25 @@ const file_segments_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"-\n" +
 	"\x15SegmentReadIndexReply\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index2\xa7\x01\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"@\n" +
+	"\x12SegmentHoldRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\",\n" +
+	"\x10SegmentHoldReply\x12\x18\n" +
+	"\aapplied\x18\x01 \x01(\x04R\aapplied\"Z\n" +
+	"\x14SegmentObjectRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\"(\n" +
+	"\x12SegmentObjectReply\x12\x12\n" +
+	"\x04seen\x18\x01 \x01(\bR\x04seen2\xbf\x02\n" +
 	"\bSegments\x12H\n" +
 	"\x06Synced\x12\x1f.warren.v1.SegmentSyncedRequest\x1a\x1d.warren.v1.SegmentSyncedReply\x12Q\n" +
-	"\tReadIndex\x12\".warren.v1.SegmentReadIndexRequest\x1a .warren.v1.SegmentReadIndexReplyB%Z#github.com/warrenmq/warren/proto;pbb\x06proto3"
+	"\tReadIndex\x12\".warren.v1.SegmentReadIndexRequest\x1a .warren.v1.SegmentReadIndexReply\x12H\n" +
+	"\n" +
+	"OldestHold\x12\x1d.warren.v1.SegmentHoldRequest\x1a\x1b.warren.v1.SegmentHoldReply\x12L\n" +
+	"\n" +
+	"SeesObject\x12\x1f.warren.v1.SegmentObjectRequest\x1a\x1d.warren.v1.SegmentObjectReplyB%Z#github.com/warrenmq/warren/proto;pbb\x06proto3"
 
 var (
 	file_segments_proto_rawDescOnce sync.Once
@@ -262,20 +477,28 @@ func file_segments_proto_rawDescGZIP() []byte {
 	return file_segments_proto_rawDescData
 }
 
-var file_segments_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_segments_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_segments_proto_goTypes = []any{
 	(*SegmentSyncedRequest)(nil),    // 0: warren.v1.SegmentSyncedRequest
 	(*SegmentSyncedReply)(nil),      // 1: warren.v1.SegmentSyncedReply
 	(*SegmentReadIndexRequest)(nil), // 2: warren.v1.SegmentReadIndexRequest
 	(*SegmentReadIndexReply)(nil),   // 3: warren.v1.SegmentReadIndexReply
+	(*SegmentHoldRequest)(nil),      // 4: warren.v1.SegmentHoldRequest
+	(*SegmentHoldReply)(nil),        // 5: warren.v1.SegmentHoldReply
+	(*SegmentObjectRequest)(nil),    // 6: warren.v1.SegmentObjectRequest
+	(*SegmentObjectReply)(nil),      // 7: warren.v1.SegmentObjectReply
 }
 var file_segments_proto_depIdxs = []int32{
 	0, // 0: warren.v1.Segments.Synced:input_type -> warren.v1.SegmentSyncedRequest
 	2, // 1: warren.v1.Segments.ReadIndex:input_type -> warren.v1.SegmentReadIndexRequest
-	1, // 2: warren.v1.Segments.Synced:output_type -> warren.v1.SegmentSyncedReply
-	3, // 3: warren.v1.Segments.ReadIndex:output_type -> warren.v1.SegmentReadIndexReply
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
+	4, // 2: warren.v1.Segments.OldestHold:input_type -> warren.v1.SegmentHoldRequest
+	6, // 3: warren.v1.Segments.SeesObject:input_type -> warren.v1.SegmentObjectRequest
+	1, // 4: warren.v1.Segments.Synced:output_type -> warren.v1.SegmentSyncedReply
+	3, // 5: warren.v1.Segments.ReadIndex:output_type -> warren.v1.SegmentReadIndexReply
+	5, // 6: warren.v1.Segments.OldestHold:output_type -> warren.v1.SegmentHoldReply
+	7, // 7: warren.v1.Segments.SeesObject:output_type -> warren.v1.SegmentObjectReply
+	4, // [4:8] is the sub-list for method output_type
+	0, // [0:4] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -292,7 +515,7 @@ func file_segments_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_segments_proto_rawDesc), len(file_segments_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

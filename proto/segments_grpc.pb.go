@@ -19,8 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Segments_Synced_FullMethodName    = "/warren.v1.Segments/Synced"
-	Segments_ReadIndex_FullMethodName = "/warren.v1.Segments/ReadIndex"
+	Segments_Synced_FullMethodName     = "/warren.v1.Segments/Synced"
+	Segments_ReadIndex_FullMethodName  = "/warren.v1.Segments/ReadIndex"
+	Segments_OldestHold_FullMethodName = "/warren.v1.Segments/OldestHold"
+	Segments_SeesObject_FullMethodName = "/warren.v1.Segments/SeesObject"
 )
 
 // SegmentsClient is the client API for Segments service.
@@ -34,6 +36,10 @@ type SegmentsClient interface {
 	Synced(ctx context.Context, in *SegmentSyncedRequest, opts ...grpc.CallOption) (*SegmentSyncedReply, error)
 	// ReadIndex returns a log index that covers every entry committed before the call. It fails unless the replica is the leader.
 	ReadIndex(ctx context.Context, in *SegmentReadIndexRequest, opts ...grpc.CallOption) (*SegmentReadIndexReply, error)
+	// OldestHold reports since when a backup or a standby has been reading the replica.
+	OldestHold(ctx context.Context, in *SegmentHoldRequest, opts ...grpc.CallOption) (*SegmentHoldReply, error)
+	// SeesObject reports whether the node's object store has the object of an offloaded segment.
+	SeesObject(ctx context.Context, in *SegmentObjectRequest, opts ...grpc.CallOption) (*SegmentObjectReply, error)
 }
 
 type segmentsClient struct {
@@ -64,6 +70,26 @@ func (c *segmentsClient) ReadIndex(ctx context.Context, in *SegmentReadIndexRequ
 	return out, nil
 }
 
+func (c *segmentsClient) OldestHold(ctx context.Context, in *SegmentHoldRequest, opts ...grpc.CallOption) (*SegmentHoldReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SegmentHoldReply)
+	err := c.cc.Invoke(ctx, Segments_OldestHold_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *segmentsClient) SeesObject(ctx context.Context, in *SegmentObjectRequest, opts ...grpc.CallOption) (*SegmentObjectReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SegmentObjectReply)
+	err := c.cc.Invoke(ctx, Segments_SeesObject_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SegmentsServer is the server API for Segments service.
 // All implementations must embed UnimplementedSegmentsServer
 // for forward compatibility.
@@ -75,6 +101,10 @@ type SegmentsServer interface {
 	Synced(context.Context, *SegmentSyncedRequest) (*SegmentSyncedReply, error)
 	// ReadIndex returns a log index that covers every entry committed before the call. It fails unless the replica is the leader.
 	ReadIndex(context.Context, *SegmentReadIndexRequest) (*SegmentReadIndexReply, error)
+	// OldestHold reports since when a backup or a standby has been reading the replica.
+	OldestHold(context.Context, *SegmentHoldRequest) (*SegmentHoldReply, error)
+	// SeesObject reports whether the node's object store has the object of an offloaded segment.
+	SeesObject(context.Context, *SegmentObjectRequest) (*SegmentObjectReply, error)
 	mustEmbedUnimplementedSegmentsServer()
 }
 
@@ -90,6 +120,12 @@ func (UnimplementedSegmentsServer) Synced(context.Context, *SegmentSyncedRequest
 }
 func (UnimplementedSegmentsServer) ReadIndex(context.Context, *SegmentReadIndexRequest) (*SegmentReadIndexReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadIndex not implemented")
+}
+func (UnimplementedSegmentsServer) OldestHold(context.Context, *SegmentHoldRequest) (*SegmentHoldReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method OldestHold not implemented")
+}
+func (UnimplementedSegmentsServer) SeesObject(context.Context, *SegmentObjectRequest) (*SegmentObjectReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method SeesObject not implemented")
 }
 func (UnimplementedSegmentsServer) mustEmbedUnimplementedSegmentsServer() {}
 func (UnimplementedSegmentsServer) testEmbeddedByValue()                  {}
@@ -148,6 +184,42 @@ func _Segments_ReadIndex_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Segments_OldestHold_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SegmentHoldRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SegmentsServer).OldestHold(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Segments_OldestHold_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SegmentsServer).OldestHold(ctx, req.(*SegmentHoldRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Segments_SeesObject_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SegmentObjectRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SegmentsServer).SeesObject(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Segments_SeesObject_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SegmentsServer).SeesObject(ctx, req.(*SegmentObjectRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Segments_ServiceDesc is the grpc.ServiceDesc for Segments service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +234,14 @@ var Segments_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadIndex",
 			Handler:    _Segments_ReadIndex_Handler,
+		},
+		{
+			MethodName: "OldestHold",
+			Handler:    _Segments_OldestHold_Handler,
+		},
+		{
+			MethodName: "SeesObject",
+			Handler:    _Segments_SeesObject_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -65,6 +65,10 @@ func (s *State) LastSegment() uint64 { return s.segments.Last }
 // It is not replicated, so only values from the same State can be compared.
 func (s *State) SegmentChanges() uint64 { return s.segments.Changes() }
 
+// SegmentRepairs is like SegmentChanges, but counts only the segments that are recalled, replaced by their parts or returned. Nothing else
+// makes an older range of a stream need a local file.
+func (s *State) SegmentRepairs() uint64 { return s.segments.Repairs() }
+
 // losingSegments returns a LoseSegment for each key of lost that is the Ref.Index of a committed segment.
 func (s *State) losingSegments(lost map[uint64][]uint32, inRecovery bool) (cs []Command) {
 	for _, index := range slices.Sorted(maps.Keys(lost)) {

@@ -14,6 +14,7 @@ type Index struct {
 	places  map[uint64]location // by the numbers of committed and pending segments
 	recent  []uint64            // numbers of all pending segments, and of some that no longer are
 	changes uint64
+	repairs uint64
 }
 
 // location is a segment's list and first sequence number.
@@ -36,6 +37,9 @@ func (x *Index) Add(a *List, s *Segment) {
 	x.places[s.Number] = location{a, s.First}
 	x.recent = slices.DeleteFunc(append(x.recent, s.Number), func(number uint64) bool { return x.pending(number) == nil })
 	x.changes++
+	if x.pending(s.Number) == nil {
+		x.repairs++
+	}
 }
 
 // Remove forgets a segment. It does not change its list.
@@ -80,6 +84,9 @@ func (x *Index) Has(number uint64) bool { return x.places[number].list != nil }
 
 // Changes returns a counter that every change of a segment increases.
 func (x *Index) Changes() uint64 { return x.changes }
+
+// Repairs returns a counter that increases when a segment is recalled, or is added without having been pending.
+func (x *Index) Repairs() uint64 { return x.repairs }
 
 // Segments lists the committed segments by number.
 func (x *Index) Segments() []Segment {

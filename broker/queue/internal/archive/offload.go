@@ -30,6 +30,7 @@ func (x *Index) Offload(number uint64, uploader string) {
 // Recall marks a committed segment as no longer offloaded.
 func (x *Index) Recall(number uint64) {
 	x.changeTier(number, func(f *File) { f.Offloaded = false })
+	x.repairs++
 }
 
 func (x *Index) changeTier(number uint64, change func(*File)) {
