@@ -26,6 +26,8 @@ type (
 	SegmentRepairConfig = streamarchive.RepairConfig
 	// SegmentRepairStats counts the repairs of segment files on a node since it started.
 	SegmentRepairStats = streamarchive.RepairStats
+	// TieringStatus describes the tiered streams of a group.
+	TieringStatus = streamarchive.TieringStatus
 	// SegmentUsage describes the segment files on a node.
 	SegmentUsage = streamfile.Usage
 )
@@ -77,6 +79,9 @@ func (h *Host) LacksSpaceForFiles() bool {
 // MissingSegments returns the number of segment files that this replica lacks or has found corrupt. A replica that lacks files votes, but
 // it is not a complete copy of its group.
 func (g *Group) MissingSegments() (n uint64) { return g.archive.MissingSegments() }
+
+// Tiering describes the group's tiered streams. It is cheap, and also works on a node without an object store.
+func (g *Group) Tiering() TieringStatus { return g.archive.Tiering() }
 
 // Incomplete reports whether another replica is a better source for a backup. That is the case if this replica lacks segment files, or
 // lacks the disk space for the next file or entry.

@@ -88,8 +88,8 @@ func (f *fullFollower) ask(request *pb.LiveDataRequest) (*pb.LiveDataReply, erro
 	return reply, nil
 }
 
-// free lets compaction use the leader's state, and deletes the segment files that the leader has removed. It returns false if the replica
-// has caught up.
+// free lets compaction use the leader's state, and deletes the segment files that the leader has removed or offloaded. It returns
+// false if the replica has caught up.
 func (f *fullFollower) free(ctx context.Context) (behind bool, err error) {
 	reply, err := f.ask(&pb.LiveDataRequest{})
 	f.asking.Store(reply != nil)
@@ -102,7 +102,10 @@ func (f *fullFollower) free(ctx context.Context) (behind bool, err error) {
 			return true, err
 		}
 	}
-	return true, f.removeFiles()
+	if err := f.removeFiles(); err != nil {
+		return true, err
+	}
+	return true, f.group.archive.RemoveOffloadedFiles(ctx)
 }
 
 // removeFiles deletes the files of the segments that this replica lists and the leader no longer does.

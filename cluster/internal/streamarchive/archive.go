@@ -11,11 +11,18 @@
 //   - The leader checks who has which files before it promotes or removes a member, or transfers leadership (copies.go).
 //   - A forced recovery commits files again (recovery.go).
 //
+// Tiered streams move their older files to an object store (tiering.go):
+//
+//   - The leader's offloader uploads and verifies them (offloader.go), and each replica's evictor then deletes its copy (evictor.go).
+//   - The leader deletes the objects of removed messages (object_deleter.go), and compares the store with its state (object_auditor.go).
+//   - The leader recalls a segment whose object is damaged (recaller.go), and ends the recall if the object is back (object_repair.go).
+//
 // The tests need real groups, so they are in package group.
 //
 // # Locks
 //
-// Archive.changing and Repairer.mu are taken before the group's state lock, and before the locks of the streamfile.Store.
+// Archive.changing and Repairer.mu are taken before the group's state lock, and before the locks of the streamfile.Store. No lock is taken
+// under those of the other parts.
 package streamarchive
 
 import (
@@ -100,7 +107,9 @@ type Archive struct {
 	writer  segmentWriter
 	sweeper sweeper
 	wanted  chan struct{} // signaled when the replica may lack a file that its state lists
-	keepers atomic.Int64  // number of KeepFiles calls that are not released
+	holds   holds
+	evictor evictor
+	tiering atomic.Pointer[tiering] // nil unless this replica leads
 
 	// changing is held while the writer adds a file, and while the sweeper checks and deletes one.
 	// It is a channel, because virtual time stops while a goroutine waits for a mutex.
@@ -113,9 +122,11 @@ func (n *Node) NewArchive(g Group, r Replica) *Archive {
 	a := &Archive{Replica: r, node: n, group: g, wanted: make(chan struct{}, 1), changing: make(chan struct{}, 1)}
 	a.writer.archive, a.writer.wake = a, make(chan struct{}, 1)
 	a.sweeper.archive, a.sweeper.wake = a, make(chan struct{}, 1)
+	a.evictor.archive, a.evictor.wake = a, make(chan struct{}, 1)
 	a.Events.onSegments = []chan<- struct{}{a.writer.wake, a.sweeper.wake, a.wanted}
 	if n.Files != nil && r.Repairs {
 		a.Repairer = &Repairer{archive: a, files: n.Files, checks: make(moveChecks), requests: make(chan *giveUpRequest)}
+		a.Repairer.objects = objectFinder{archive: a, known: make(map[streamfile.ID]objectCopy)}
 	}
 	return a
 }
@@ -128,17 +139,24 @@ func (a *Archive) Run(ctx context.Context) {
 	var parts sync.WaitGroup
 	defer parts.Wait()
 	parts.Go(func() { a.sweeper.run(ctx) })
+	if a.node.objects() != nil {
+		parts.Go(func() { a.evictor.run(ctx) })
+	}
 	if a.Repairer != nil {
 		parts.Go(func() { a.Repairer.run(ctx) })
 	}
 	a.writer.run(ctx)
 }
 
-// Lead closes and commits segments until ctx ends.
+// Lead closes, commits and offloads segments until ctx ends.
 func (a *Archive) Lead(ctx context.Context) {
-	if a.node.Files != nil {
-		newArchiver(a).run(ctx)
+	if a.node.Files == nil {
+		return
 	}
+	var tiering sync.WaitGroup
+	defer tiering.Wait()
+	tiering.Go(func() { a.leadTiering(ctx) })
+	newArchiver(a).run(ctx)
 }
 
 // Close stops this replica from adding and deleting files.
@@ -158,15 +176,6 @@ func (a *Archive) change(f func() error) error {
 	return f()
 }
 
-// KeepFiles protects every file that the state lists now or later from deletion, until release is called. Release may be called repeatedly.
-func (a *Archive) KeepFiles() (release func()) {
-	a.keepers.Add(1)
-	return sync.OnceFunc(func() {
-		a.keepers.Add(-1)
-		wait.Signal(a.sweeper.wake)
-	})
-}
-
 // isWriting reports whether the replica is copying the segment that starts at the given sequence number from its log.
 func (a *Archive) isWriting(stream queue.ID, first uint64) bool {
 	current := a.writer.current.Load()
@@ -184,7 +193,7 @@ func (a *Archive) StoredFiles() []streamfile.ID {
 // RemoveFile deletes a file although the state lists it. It does nothing while KeepFiles protects the files.
 func (a *Archive) RemoveFile(id streamfile.ID) error {
 	return a.change(func() error {
-		if a.keepers.Load() > 0 {
+		if a.holds.oldest() != noHold {
 			return nil
 		}
 		return a.node.Files.Remove(id)
@@ -260,10 +269,12 @@ func (a *Archive) voters() []string {
 type Events struct {
 	readers map[queue.ID]chan struct{} // closed when the stream changes
 
-	onSegments []chan<- struct{} // signaled when a segment is closed, committed or removed
+	onSegments []chan<- struct{} // signaled when a segment is closed, committed, offloaded, recalled or removed
 	segments   uint64            // the last result of State.SegmentChanges
 
-	archiver *archiver // nil unless this replica leads
+	// These fields are nil unless this replica leads.
+	archiver  *archiver
+	offloader *offloader
 }
 
 // Applied is called after a batch of entries.
@@ -278,6 +289,9 @@ func (e *Events) Applied(s *queue.State, touched []queue.ID) {
 	}
 	if e.archiver != nil {
 		e.archiver.appliedLocked(s, touched)
+	}
+	if e.offloader != nil {
+		e.offloader.appliedLocked(s, touched)
 	}
 	if e.segments != s.SegmentChanges() {
 		e.segmentsChanged(s)

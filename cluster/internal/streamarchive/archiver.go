@@ -220,10 +220,7 @@ func (ar *archiver) inspect(ctx context.Context, q *queue.Queue, now time.Time) 
 // close proposes the commands, and reports whether they were applied.
 func (ar *archiver) close(ctx context.Context, closes []queue.Command) bool {
 	a := ar.archive
-	err := a.proposeAndWait(ctx, closes...)
-	if err == nil {
-		_, err = a.group.ReadIndex(ctx, false) // appends a barrier: a follower learns of a commit only from the next append
-	}
+	err := a.proposeToAll(ctx, closes...)
 	if err == nil {
 		return true
 	}

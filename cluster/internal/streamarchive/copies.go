@@ -69,6 +69,17 @@ func (c census) unreadable(i int) bool {
 	return false
 }
 
+// uploader returns Segment.Uploader of file i, if it is offloaded in the newest state that a replica has reported.
+func (c census) uploader(i int) (uploader string) {
+	var applied uint64
+	for _, reply := range c {
+		if reply.GetApplied() > applied {
+			uploader, applied = reply.Uploaders[uint32(i)], reply.Applied
+		}
+	}
+	return uploader
+}
+
 // complete reports whether a node's replica is known to have all its files.
 func (c census) complete(node string) bool { return c[node].GetOpen() && c[node].GetMissing() == 0 }
 
@@ -114,6 +125,7 @@ func (n *Node) localSegmentGaps(ctx context.Context, group uint64) (gaps peer.Se
 	if err != nil {
 		return gaps, err
 	}
+	segments = slices.DeleteFunc(segments, isOffloaded)
 	ids := FileIDs(group, segments)
 	messages := make(map[streamfile.ID]uint64, len(ids))
 	for i, id := range ids {
@@ -138,6 +150,13 @@ func (a *Archive) Segments() (list []queue.Segment) {
 	a.group.Locked(func(s *queue.State) { list = s.Segments() })
 	return list
 }
+
+// localSegments lists the committed segments that need a file on each replica, by number.
+func (a *Archive) localSegments() []queue.Segment {
+	return slices.DeleteFunc(a.Segments(), isOffloaded)
+}
+
+func isOffloaded(s queue.Segment) bool { return s.Offloaded }
 
 // FileIDs returns the IDs of the segments' files.
 func FileIDs(group uint64, segments []queue.Segment) []streamfile.ID {
@@ -206,7 +225,7 @@ func (a *Archive) MayPromote(ctx context.Context, id string) bool {
 	if !due || time.Since(previous.at) > Grace {
 		return false
 	}
-	segments := slices.DeleteFunc(a.Segments(), func(segment queue.Segment) bool { return segment.Number > previous.highest })
+	segments := slices.DeleteFunc(a.localSegments(), func(segment queue.Segment) bool { return segment.Number > previous.highest })
 	nodes := append(a.responsiveVoters(id), id)
 	for batch := range slices.Chunk(FileIDs(a.ID, segments), inventoryMax) {
 		c := a.node.takeCensus(ctx, a.ID, nodes, batch)
@@ -246,7 +265,7 @@ func (a *Archive) CheckSpare(ctx context.Context, id string) error {
 	}
 	voters := len(slices.DeleteFunc(a.voters(), func(voter string) bool { return voter == id }))
 	nodes := append(a.responsiveVoters(id), id)
-	for batch := range slices.Chunk(FileIDs(a.ID, a.Segments()), inventoryMax) {
+	for batch := range slices.Chunk(FileIDs(a.ID, a.localSegments()), inventoryMax) {
 		c := a.node.takeCensus(ctx, a.ID, nodes, batch)
 		for i := range batch {
 			others := slices.DeleteFunc(c.holders(i, copyIntact), func(node string) bool { return node == id })

@@ -81,6 +81,7 @@ func (r *Repairer) serve(ctx context.Context, request *giveUpRequest) {
 func (r *Repairer) searchAgain(ctx context.Context, missing []*missingSegment) (hopeless []*missingSegment, err error) {
 	for _, m := range missing {
 		m.attempt = attempt{}
+		r.objects.expire(m.id)
 	}
 	hopeless, _, err = r.repairAll(ctx, missing)
 	return hopeless, err
@@ -150,7 +151,7 @@ func DescribeLoss(s *queue.State, losses []queue.GiveUpSegment) dataloss.Report 
 	report := dataloss.Report{Text: "messages lost: no replica has an intact copy of their stream segment file"}
 	for _, c := range losses {
 		segment, listed := s.Segment(c.Number)
-		if !listed {
+		if !listed || segment.Offloaded {
 			continue
 		}
 		c.Keep = limitBytes(keptAt(s.Level(), c.Keep), segment.Bytes)
@@ -184,8 +185,8 @@ func limitBytes(parts []queue.Segment, limit uint64) []queue.Segment {
 	return parts
 }
 
-// returnSegments puts back the segments that were given up and whose files some node has again, if this replica leads. It reports whether
-// the state has segments that can return.
+// returnSegments puts back the segments that were given up and whose files some node or the object store has again, if this
+// replica leads. It reports whether the state has segments that can return.
 func (r *Repairer) returnSegments(ctx context.Context) (waiting bool, failed error) {
 	a := r.archive
 	var lost []queue.Segment
@@ -202,7 +203,11 @@ func (r *Repairer) returnSegments(ctx context.Context) (waiting bool, failed err
 		var found []queue.Segment
 		for i, id := range ids {
 			err := r.obtain(ctx, &batch[i], c.holders(i, copyIntact))
-			if err == nil && r.files.Has(id) {
+			var object objectCopy
+			if err == nil && !r.files.Has(id) && batch[i].Uploader != "" && a.node.objects() != nil {
+				object, err = r.objects.find(ctx, &batch[i]) // the repair that follows the return marks the segment as offloaded
+			}
+			if err == nil && (r.files.Has(id) || object.condition == copyIntact) {
 				found = append(found, batch[i])
 			}
 			failed = errors.Join(failed, err)

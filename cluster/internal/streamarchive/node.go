@@ -69,15 +69,18 @@ type Config struct {
 type Node struct {
 	Files *streamfile.Store // nil if StorageConfig has no file system
 
-	cfg     Config
-	copying chan struct{} // holds one element for each segment file that is being written
-	repairs nodeRepairs
-	watcher watcher
+	cfg       Config
+	copying   chan struct{} // holds one element for each segment file that is being written
+	uploading chan struct{} // the same for uploads
+	repairs   nodeRepairs
+	watcher   watcher
 }
 
 // Open opens the node's segment files, if it is configured to have any.
 func Open(cfg Config) (n *Node, err error) {
 	n, c := &Node{cfg: cfg, copying: make(chan struct{}, maxCopies)}, cfg.Storage
+	n.watcher.corruptObjects = make(map[streamfile.ID]string)
+	n.uploading = make(chan struct{}, maxUploads)
 	n.watcher.node, n.watcher.wake = n, make(chan struct{}, 1)
 	c.Limits = c.Limits.withDefaults()
 	if c.CheckSpace == nil {

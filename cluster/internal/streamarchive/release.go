@@ -21,8 +21,9 @@ var (
 func (n *Node) HasFiles(group uint64) bool { return n.Files != nil && len(n.Files.List(group)) > 0 }
 
 // ReleaseGroup disposes of the files of a group that has no replica on this node. It deletes a file if an open replica verifies its own
-// copy, or proves that the messages were removed. It sets the other files aside, unless a replica is unreachable or lacks files, because
-// replicas cannot salvage a corrupt file that is set aside. It ends early if wanted returns true.
+// copy, proves that the messages were removed, or lists it as offloaded while this node sees its object. It sets the other files aside,
+// unless a replica is unreachable or lacks files, because replicas cannot salvage a corrupt file that is set aside. It ends early if wanted
+// returns true.
 func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() bool) (postponed error) {
 	if n.Files == nil {
 		return nil
@@ -31,6 +32,7 @@ func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() boo
 	slices.SortFunc(all, func(a, b streamfile.ID) int { // a file precedes its parts
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last))
 	})
+	var storeFailure error
 	var copied streamfile.ID // the last deleted file that is no part of an earlier one
 	for batch := range slices.Chunk(all, inventoryMax) {
 		if wanted() {
@@ -45,7 +47,13 @@ func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() boo
 		for i, id := range batch {
 			spare, err := id.IsPartOf(copied), error(nil)
 			if !spare {
-				if spare, err = n.isSpare(ctx, c, i, id); spare {
+				if storeFailure == nil && c.uploader(i) != "" {
+					spare, storeFailure = n.seesObject(ctx, id, c.uploader(i))
+				}
+				if !spare {
+					spare, err = n.isSpare(ctx, c, i, id)
+				}
+				if spare {
 					copied = id
 				}
 			}
@@ -54,6 +62,8 @@ func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() boo
 				return err
 			case spare:
 				err = n.Files.Remove(id)
+			case storeFailure != nil:
+				postponed = storeFailure
 			case incomplete || len(c.holders(i, copyIntact)) > 0: // holders that have failed the verification lack the file too
 				postponed = errReplicaIncomplete
 			default:
@@ -86,11 +96,16 @@ func (n *Node) isSpare(ctx context.Context, c census, i int, id streamfile.ID) (
 
 // releaseAside deletes the files of a group that are set aside, if an open replica verifies its copy of the same file. If this node has
 // an open replica, only that replica counts, and so does the file that a part was cut from. Retention proves nothing here, because the
-// file may come from another cluster.
+// file may come from another cluster. The object of an offloaded segment counts like a replica's copy.
 func (n *Node) releaseAside(ctx context.Context, group uint64, ids []streamfile.ID) (failed error) {
 	if a, open := n.cfg.Archive(group); open {
 		for _, id := range ids {
-			if listed, ok := a.listedCopyOf(id); ok && n.Files.Has(listed) {
+			var segment queue.Segment
+			offloaded := false
+			a.group.Locked(func(s *queue.State) { segment, offloaded = offloadedCopyOf(s, id) })
+			if offloaded && failed == nil {
+				failed = n.removeAsideIfUploaded(ctx, id, streamfile.IDOf(group, &segment), segment.Uploader)
+			} else if listed, ok := a.listedCopyOf(id); ok && n.Files.Has(listed) {
 				failed = cmp.Or(failed, n.removeAsideIfCopied(ctx, id, listed, []string{n.cfg.Self}))
 			}
 		}
@@ -100,7 +115,11 @@ func (n *Node) releaseAside(ctx context.Context, group uint64, ids []streamfile.
 		c := n.takeCensus(ctx, group, n.otherNodes(n.cfg.Replicas(group)), batch)
 		maps.DeleteFunc(c, func(_ string, reply *pb.SegmentInventoryReply) bool { return !reply.GetOpen() })
 		for i, id := range batch {
-			failed = cmp.Or(failed, n.removeAsideIfCopied(ctx, id, id, c.holders(i, copyIntact)))
+			if uploader := c.uploader(i); uploader != "" && failed == nil {
+				failed = n.removeAsideIfUploaded(ctx, id, id, uploader)
+			} else {
+				failed = cmp.Or(failed, n.removeAsideIfCopied(ctx, id, id, c.holders(i, copyIntact)))
+			}
 		}
 	}
 	return failed
@@ -117,6 +136,27 @@ func (n *Node) removeAsideIfCopied(ctx context.Context, id, other streamfile.ID,
 		failed = errors.Join(failed, err)
 	}
 	return failed
+}
+
+// removeAsideIfUploaded deletes the set-aside copies of a file, if this node verifies an object that has all its messages. It reads each
+// version of a corrupt object only once.
+func (n *Node) removeAsideIfUploaded(ctx context.Context, id, other streamfile.ID, uploader string) error {
+	if n.objects() == nil {
+		return nil
+	}
+	o, found, err := n.statObject(ctx, other, uploader)
+	if etag, corrupt := n.watcher.corruptObjects[other]; !found || (corrupt && etag == o.ETag) {
+		return err
+	}
+	if err := n.verifyObject(ctx, other, uploader, o.Size); err != nil {
+		if errors.Is(err, streamfile.ErrCorrupt) {
+			n.watcher.corruptObjects[other] = o.ETag
+		}
+		return err
+	}
+	delete(n.watcher.corruptObjects, other)
+	n.cfg.Logger.Info("deleting a stream segment file that was set aside; the object store has an intact copy", "file", id.String())
+	return n.Files.RemoveAside(id)
 }
 
 // listedCopyOf returns the file itself if the state lists it, or else the listed file that it was cut from.

@@ -67,7 +67,8 @@ func (n *Node) RepairStats() RepairStats {
 // Raft, and tries these remedies in order:
 //
 //  1. Fetch the file from any node that has an intact copy.
-//  2. Combine the intact blocks of the corrupt copies, or of the file that it was cut from (salvage.go).
+//  2. On the leader, mark the segment as offloaded if its object is intact (object_repair.go).
+//  3. Combine the intact blocks of the corrupt copies, or of the file that it was cut from (salvage.go).
 //
 // If no remedy applies, it reports the file as unavailable and tries again later. The leader's Repairer also gives up the unreadable
 // messages, and puts them back if their file returns (giveup.go).
@@ -75,6 +76,7 @@ type Repairer struct {
 	archive *Archive
 	files   *streamfile.Store
 	checks  moveChecks
+	objects objectFinder
 
 	requests chan *giveUpRequest
 	returnAt time.Time // the earliest time of the next search for files that were given up; owned by run
@@ -91,6 +93,7 @@ type Repairer struct {
 type scanVersion struct {
 	state            *queue.State // a restored snapshot replaces it
 	changes, damaged uint64
+	repairs          uint64
 	last             uint64 // the highest segment number
 	pending          []queue.Segment
 }
@@ -100,7 +103,7 @@ func (v *scanVersion) precedesCommit(number uint64) bool {
 	return number > v.last || slices.ContainsFunc(v.pending, func(s queue.Segment) bool { return s.Number == number })
 }
 
-// missingSegment is a committed segment without an intact local file.
+// missingSegment is a committed segment that is not offloaded, and has no intact local file.
 type missingSegment struct {
 	queue.Segment
 	id         streamfile.ID
@@ -119,6 +122,7 @@ type missingSegment struct {
 type attempt struct {
 	nodes   string // those with a corrupt copy, and those that did not respond
 	changes uint64 // of local files
+	object  string // the ETag of a corrupt object
 }
 
 // MissingSegments returns the number of segment files that this replica lacks or has found corrupt. A replica that lacks files votes, but
@@ -158,7 +162,8 @@ func (r *Repairer) Scan(all bool) []*missingSegment {
 	changed := false
 	r.archive.group.Locked(func(s *queue.State) {
 		now.state, now.changes, now.last, applied = s, s.SegmentChanges(), s.LastSegment(), r.archive.group.ProgressLocked().Applied
-		all = all || now.state != before.state || now.damaged != before.damaged
+		now.repairs = s.SegmentRepairs()
+		all = all || now.state != before.state || now.damaged != before.damaged || now.repairs != before.repairs
 		changed = all || now.changes != before.changes
 		if !changed {
 			return
@@ -204,10 +209,10 @@ func (r *Repairer) compareLocked(segments []queue.Segment, applied uint64, sameS
 	var missing []*missingSegment
 	for _, s := range segments {
 		id := streamfile.IDOf(r.archive.ID, &s)
-		if r.files.Has(id) {
+		if s.Offloaded || r.files.Has(id) {
 			continue
 		}
-		if known := r.missingLocked(s.Number); known != nil && known.id == id {
+		if known := r.missingLocked(s.Number); known != nil && known.id == id && known.Uploader == s.Uploader {
 			missing = append(missing, known)
 			continue
 		}
@@ -275,6 +280,9 @@ func (r *Repairer) pass(ctx context.Context) (pause time.Duration, err error) {
 		return left, err
 	}
 	waiting, failed := r.returnSegments(ctx)
+	if !waiting && len(missing) == 0 {
+		clear(r.objects.known)
+	}
 	if waiting {
 		pause, r.returnAt = returnPoll, time.Now().Add(returnPoll)
 	}
@@ -293,11 +301,11 @@ func (r *Repairer) repairAll(ctx context.Context, missing []*missingSegment) (ho
 			if ctx.Err() != nil {
 				return nil, nil, ctx.Err()
 			}
-			if r.files.Has(m.id) || !r.isListed(&m.Segment) {
+			if r.files.Has(m.id) || !r.archive.needsFile(&m.Segment) {
 				continue
 			}
 			switch err := r.repair(ctx, m, c, i); {
-			case err == nil || !r.isListed(&m.Segment):
+			case err == nil || !r.archive.needsFile(&m.Segment):
 				wait.Signal(r.archive.sweeper.wake) // the sweeper may have kept a file for this one, or could not delete the open download
 			case errors.Is(err, errNoCopySpace) || log.NoSpace(err):
 				r.lacksSpace.Store(true)
@@ -318,22 +326,30 @@ func (r *Repairer) repair(ctx context.Context, m *missingSegment, c census, i in
 		r.clearOutage(m)
 		return r.fetch(ctx, m, sources)
 	}
+	object, err := r.objects.find(ctx, &m.Segment)
+	if object.condition == copyIntact {
+		return r.useObject(ctx, m, object)
+	}
+	if err != nil { // not ErrNoCopy, because the object may be intact
+		return fmt.Errorf("%v; cannot check its object: %w", r.noteOutage(m, c, i, object.condition, false), err)
+	}
 	corrupt, silent := c.holders(i, copyCorrupt), c.holders(i, copyUnknown)
-	now := attempt{fmt.Sprint(corrupt, silent), r.archive.node.watcher.changes.Load()}
+	now := attempt{fmt.Sprint(corrupt, silent), r.archive.node.watcher.changes.Load(), object.ETag}
 	if now != m.attempt {
-		repaired, err := r.salvage(ctx, m, corrupt, len(silent) == 0)
+		repaired, err := r.salvage(ctx, m, corrupt, object, len(silent) == 0)
 		if err == nil && !repaired {
 			repaired, err = r.extractPart(ctx, m.id)
 		}
 		if repaired {
 			return nil
 		}
-		if err != nil {
-			return fmt.Errorf("%v; cannot salvage the file: %w", r.noteOutage(m, c, i), err) // not ErrNoCopy, because parts may be missing
+		if err != nil { // not ErrNoCopy, because parts may be missing
+			r.objects.failed(err)
+			return fmt.Errorf("%v; cannot salvage the file: %w", r.noteOutage(m, c, i, object.condition, true), err)
 		}
 		m.attempt = now
 	}
-	return r.noteOutage(m, c, i)
+	return r.noteOutage(m, c, i, object.condition, true)
 }
 
 // await waits for a repair if err reports a missing or corrupt file. It returns true if the read should be repeated.
@@ -355,7 +371,13 @@ func (r *Repairer) await(segment *queue.Segment, err error) bool {
 	return true
 }
 
-// isListed reports whether the replica still needs a file. Retention may have removed its segment.
+// needsFile reports whether the replica still needs a segment's file. The segment may have been offloaded or removed.
+func (a *Archive) needsFile(segment *queue.Segment) (yes bool) {
+	a.group.Locked(func(s *queue.State) { yes = isLocal(s, segment.Number) })
+	return yes
+}
+
+// isListed reports whether the state still lists a segment. Retention may have removed it.
 func (r *Repairer) isListed(segment *queue.Segment) (yes bool) {
 	r.archive.group.Locked(func(s *queue.State) { _, yes = s.Segment(segment.Number) })
 	return yes
@@ -369,7 +391,7 @@ func idsOf(missing []*missingSegment) []streamfile.ID {
 	return ids
 }
 
-var errSegmentRemoved = errors.New("the segment was removed from its stream")
+var errSegmentRemoved = errors.New("the segment was offloaded, or removed from its stream")
 
 // fetch downloads a file from the given nodes. All copies have the same bytes, so it continues where any earlier attempt stopped.
 func (r *Repairer) fetch(ctx context.Context, m *missingSegment, sources []string) (err error) {
@@ -395,7 +417,7 @@ func (r *Repairer) fetchFrom(ctx context.Context, m *missingSegment, node string
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
 	err = r.archive.receive(ctx, node, m.id, d.Offset(), int64(m.Size)-d.Offset(), func(data []byte) error {
-		if !m.givenUp && !r.isListed(&m.Segment) {
+		if !m.givenUp && !r.archive.needsFile(&m.Segment) {
 			return errSegmentRemoved
 		}
 		return d.Append(data)
@@ -461,7 +483,7 @@ func (r *Repairer) ScrubOnce(ctx context.Context, rate int64) (failed error) {
 		wait.Sleep(ctx, r.archive.node.repairs.reserveScrub(bytes, rate))
 		return ctx.Err()
 	}
-	ids := FileIDs(r.archive.ID, r.archive.Segments())
+	ids := FileIDs(r.archive.ID, r.archive.localSegments())
 	first := rand.IntN(len(ids) + 1)
 	for _, id := range slices.Concat(ids[first:], ids[:first]) {
 		err := r.files.Verify(id, pace)

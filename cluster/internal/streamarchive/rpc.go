@@ -105,7 +105,7 @@ func (s segmentRepairServer) Inventory(ctx context.Context, request *pb.SegmentI
 		wait.Signal(s.node.watcher.wake) // an operator may put the file back on this node
 	}
 	if open {
-		reply.Removed = a.removedAmong(request.Files)
+		reply.Removed, reply.Uploaders = a.removedAmong(request.Files), a.uploadersAmong(request.Files)
 	}
 	return reply, nil
 }
@@ -114,8 +114,7 @@ func (s segmentRepairServer) Inventory(ctx context.Context, request *pb.SegmentI
 func (a *Archive) removedAmong(files []*pb.SegmentFileKey) (positions []uint32) {
 	a.group.Locked(func(s *queue.State) {
 		for i, key := range files {
-			id := fileID(a.ID, key)
-			if !listsFile(s, id) && s.SegmentRemoved(id.Queue, queue.Range{First: id.First, Last: id.Last}) {
+			if provesRemoval(s, fileID(a.ID, key)) {
 				positions = append(positions, uint32(i))
 			}
 		}

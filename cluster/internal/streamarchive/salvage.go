@@ -28,9 +28,16 @@ func (a *Archive) readers(ctx context.Context, id streamfile.ID, nodes []string)
 
 // salvage combines the intact blocks of all copies of a file. If they do not add up to the file, it writes each intact range to a file of
 // its own. Readers use those parts, and they replace the segment if the rest is given up. It fails if a copy could not be examined.
-func (r *Repairer) salvage(ctx context.Context, m *missingSegment, corruptOn []string, allResponded bool) (repaired bool, err error) {
+func (r *Repairer) salvage(
+	ctx context.Context, m *missingSegment, corruptOn []string, object objectCopy, allResponded bool,
+) (repaired bool, err error) {
 	a := r.archive
 	copies := slices.Concat(a.readers(ctx, m.id, corruptOn), r.files.CopiesAside(m.id), r.files.MisnamedCopies(m.id))
+	if object.condition == copyCorrupt {
+		read, done := a.node.scanObject(ctx, m.id.ObjectKey(object.uploader), object.Size)
+		defer done()
+		copies = append(copies, read)
+	}
 	// The download has what an earlier salvage or fetch has found. It is not worth cutting up while the fetch may still resume.
 	if len(copies) == 0 && (!allResponded || !r.files.HasDownload(m.id)) {
 		return false, nil

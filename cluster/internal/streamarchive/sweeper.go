@@ -27,7 +27,7 @@ const (
 var errUnsettled = errors.New("the file has changed recently")
 
 // sweeper disposes of the files that a replica's state does not list. It deletes a file only if the state proves that its messages were
-// removed, or if a listed file has the same messages. It sets the others aside.
+// removed, or if a listed file has the same messages. It sets the others aside. It passes the files of offloaded segments to the evictor.
 //
 // The state only moves forward, and holds only committed changes. But a replica that has just been opened may have files from a later state:
 // it starts from a snapshot, or from nothing if it is resynchronizing. The sweeper therefore does nothing until the replica has applied
@@ -61,19 +61,25 @@ func (s *sweeper) run(ctx context.Context) {
 // sweep returns false if it has to be repeated.
 func (s *sweeper) sweep(ctx context.Context) (done bool) {
 	a := s.archive
-	var unlisted []streamfile.ID
+	var unlisted, offloaded []streamfile.ID
 	for part := range slices.Chunk(a.node.Files.List(a.ID), filesPerLock) {
 		a.group.Locked(func(state *queue.State) {
-			unlisted = append(unlisted, slices.DeleteFunc(part, func(id streamfile.ID) bool { return listsFile(state, id) })...)
+			for _, id := range part {
+				if _, ok := offloadedCopyOf(state, id); ok {
+					offloaded = append(offloaded, id)
+				} else if !listsFile(state, id) {
+					unlisted = append(unlisted, id)
+				}
+			}
 		})
 	}
-	if len(unlisted) == 0 {
-		return true
+	if len(unlisted) > 0 || (len(offloaded) > 0 && a.node.objects() != nil) {
+		if err := s.checkCaughtUp(ctx); err != nil {
+			a.Logger.Debug("deletion of stream segment files postponed", "error", err)
+			return false
+		}
 	}
-	if err := s.checkCaughtUp(ctx); err != nil {
-		a.Logger.Debug("deletion of stream segment files postponed", "error", err)
-		return false
-	}
+	a.evictor.setFiles(offloaded)
 	done, warned := true, false
 	for _, id := range unlisted {
 		err := s.dispose(ctx, id)
@@ -93,7 +99,10 @@ func (s *sweeper) sweep(ctx context.Context) (done bool) {
 func (s *sweeper) standingOf(id streamfile.ID) (is standing, segment queue.Segment) {
 	a := s.archive
 	a.group.Locked(func(state *queue.State) {
-		if a.group.ProgressLocked().Halted || a.keepers.Load() > 0 || listsFile(state, id) {
+		if a.group.ProgressLocked().Halted || a.holds.oldest() != noHold || listsFile(state, id) {
+			return
+		}
+		if _, ok := offloadedCopyOf(state, id); ok { // the evictor decides
 			return
 		}
 		if state.SegmentRemoved(id.Queue, queue.Range{First: id.First, Last: id.Last}) {
@@ -141,7 +150,7 @@ func (s *sweeper) dispose(ctx context.Context, id streamfile.ID) error {
 	}
 	switch is {
 	case removed:
-		defer wait.Sleep(ctx, time.Duration(float64(id.Size)/deleteRate*float64(time.Second)))
+		defer pauseAfterDeleting(ctx, id)
 		return unlessChanged(files.Remove)
 	case covered:
 		same, err := a.hasSameMessages(ctx, id, &segment)
@@ -168,6 +177,11 @@ func (s *sweeper) dispose(ctx context.Context, id streamfile.ID) error {
 		}
 		return a.node.setAside(id)
 	})
+}
+
+// pauseAfterDeleting enforces deleteRate.
+func pauseAfterDeleting(ctx context.Context, id streamfile.ID) {
+	wait.Sleep(ctx, time.Duration(float64(id.Size)/deleteRate*float64(time.Second)))
 }
 
 // mayBeLostForGood reports whether a file covers messages that its stream lacks, and the stream has lost messages to corruption. Below
@@ -252,7 +266,7 @@ func overlapsMissing(s *queue.State, files *streamfile.Store, id streamfile.ID) 
 		if segment.First > id.Last {
 			break
 		}
-		if !files.Has(streamfile.IDOf(id.Group, &segment)) {
+		if !segment.Offloaded && !files.Has(streamfile.IDOf(id.Group, &segment)) {
 			return true
 		}
 	}

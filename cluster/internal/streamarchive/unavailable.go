@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/dataloss"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/internal/health"
+	pb "github.com/warrenmq/warren/proto"
 )
 
 // DefaultLossWait is the default of RepairConfig.LossWait.
@@ -21,12 +22,14 @@ type outage struct {
 	condition string   // see health.UnavailableFile
 	undecided []string // the nodes that may have an intact copy
 	corruptOn []string // the other nodes that have a corrupt copy
-	// provenAt is the time since which every voter has had a copy that is readable, but corrupt. It is zero if that is not the case.
+	// provenAt is the time since which every voter has had a copy that is readable, but corrupt, or since which the object of a
+	// recalled segment has been corrupt. It is zero if neither is the case.
 	provenAt time.Time
 }
 
-// noteOutage records what a census says about file i, which nothing could repair. The error explains the outage.
-func (r *Repairer) noteOutage(m *missingSegment, c census, i int) error {
+// noteOutage records what a census says about file i, which nothing could repair. The error explains the outage. The object's
+// condition is not current if the store has failed.
+func (r *Repairer) noteOutage(m *missingSegment, c census, i int, object pb.SegmentCopy, current bool) error {
 	a := r.archive
 	o := outage{condition: health.FileCorrupt, undecided: r.undecided(c, m), corruptOn: c.holders(i, copyCorrupt)}
 	own := copyOf(r.files, m.id) != copyAbsent
@@ -34,9 +37,13 @@ func (r *Repairer) noteOutage(m *missingSegment, c census, i int) error {
 	switch {
 	case r.files.Damage(m.id).Unreadable || c.unreadable(i):
 		o.condition = health.FileUnreadable
+	case object == copyCorrupt && m.Uploader != "":
+		if current && len(o.undecided) == 0 {
+			o.provenAt = time.Now()
+		}
 	case !own && len(o.corruptOn) == 0:
 		o.condition = health.FileAbsent
-	case own && len(o.undecided) == 0 && !slices.ContainsFunc(a.voters(), lacks):
+	case own && current && len(o.undecided) == 0 && !slices.ContainsFunc(a.voters(), lacks):
 		o.provenAt = time.Now()
 	}
 	r.mu.Lock()
@@ -93,13 +100,13 @@ func (r *Repairer) describe(m *missingSegment) (f health.UnavailableFile, ok boo
 	if m.outage == nil {
 		return f, false
 	}
-	f.File, f.Condition = fileName(m.id), m.outage.condition
+	f.File, f.Condition, f.Object = fileName(m.id), m.outage.condition, r.archive.node.objectURL(m)
 	for _, node := range m.outage.undecided {
 		f.WaitingFor = append(f.WaitingFor, security.NodeName(node))
 	}
 	slices.Sort(f.WaitingFor)
 	r.archive.group.Locked(func(s *queue.State) {
-		if _, ok = s.Segment(m.Number); !ok {
+		if ok = isLocal(s, m.Number); !ok {
 			return
 		}
 		settings := s.Queue(m.Queue).Settings()

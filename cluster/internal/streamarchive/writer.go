@@ -247,7 +247,7 @@ func (w *segmentWriter) status(segment *queue.Segment) (needed, pending bool) {
 		committed, needed = s.Segment(segment.Number)
 		pending = isPending(s, segment)
 	})
-	return pending || (needed && !w.archive.node.Files.Has(streamfile.IDOf(w.archive.ID, &committed))), pending
+	return pending || (needed && !committed.Offloaded && !w.archive.node.Files.Has(streamfile.IDOf(w.archive.ID, &committed))), pending
 }
 
 // check fails if the copy is no longer needed, or if the rest of it would leave too little disk space. The copy frees no space until the

@@ -1,0 +1,7 @@
+package streamfile
+
+// VerifyContent is like Store.Verify for a copy of a file that is elsewhere. It reads the header, the index, and then the rest in order.
+func VerifyContent(id ID, read ReadFunc, pace Pace) error {
+	_, err := verify(id, readFunc(read), pace)
+	return err
+}
