@@ -31,7 +31,7 @@ export GOFLAGS := $(USER_GOFLAGS) -trimpath -gcflags=all=-dwarf=false '-toolexec
 endif
 release: export GOFLAGS := $(USER_GOFLAGS)
 
-.PHONY: all build run run-standby test test-system test-full actionlint chaos compat-record stomp-record stream-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes nodejs check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools linux-binary rootfs rootfs-shell image image-shell release release-tools charts manifests deps clean
+.PHONY: all build run run-standby test test-system test-full actionlint seaweedfs chaos compat-record stomp-record stream-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes nodejs check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools linux-binary rootfs rootfs-shell image image-shell release release-tools charts manifests deps clean
 
 all: build
 
@@ -101,6 +101,11 @@ $(BIN)/kubernetes/.made: test/kubernetes/programs.yaml
 nodejs: $(BIN)/nodejs/.made ## install the Node.js release that Testcontainers needs in test-compose
 
 $(BIN)/nodejs/.made: test/compose/testcontainers/node/nodejs.yaml
+	$(from-conda-forge)
+
+seaweedfs: $(BIN)/seaweedfs/.made ## install SeaweedFS, the object store of the tests, from conda-forge in bin/seaweedfs
+
+$(BIN)/seaweedfs/.made: test/internal/seaweed/seaweedfs.yaml
 	$(from-conda-forge)
 
 actionlint: $(BIN)/actionlint/.made

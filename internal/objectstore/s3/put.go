@@ -1,0 +1,179 @@
+package s3
+
+import (
+	"bytes"
+	"context"
+	"crypto/md5"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/warrenmq/warren/internal/objectstore"
+)
+
+const (
+	maxParts = 10_000 // the limit of S3
+	// After smallParts, parts are largePartFactor times as large. Most uploads thus need little memory, and the largest has over 1 TiB.
+	smallParts      = 5_000
+	largePartFactor = 16
+	// uploadAttempts lets Upload outlast an outage of some seconds, because its caller would have to start over.
+	uploadAttempts = 8
+	abortTimeout   = 10 * time.Second
+)
+
+// Content-MD5 protects the content. Other checksums need chunked encodings that not all stores support.
+var putOptions = minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true}
+
+// Put implements objectstore.Store.
+func (s *Store) Put(ctx context.Context, key string, content io.ReaderAt, size int64, digest [md5.Size]byte) error {
+	return s.call(ctx, objectstore.OpPut, key).put(content, size, digest)
+}
+
+func (c call) put(content io.ReaderAt, size int64, digest [md5.Size]byte) error {
+	_, err := c.send(content, size, func(body io.Reader) (string, error) {
+		info, err := c.client.PutObject(c.ctx, c.location.Bucket, c.name(c.key), body, size, base64.StdEncoding.EncodeToString(digest[:]), "", putOptions)
+		return info.ETag, err
+	})
+	return err
+}
+
+// send makes a request with a body, and returns the response's ETag.
+func (c call) send(content io.ReaderAt, size int64, request func(body io.Reader) (etag string, err error)) (etag string, err error) {
+	err = c.do(func() (err error) {
+		body := &requestBody{content: io.NewSectionReader(content, 0, size), left: size}
+		etag, err = request(body)
+		if err := body.detach(); err != nil {
+			return finalError{fmt.Errorf("put %q: read the content: %w", c.key, err)}
+		}
+		if err == nil && etag == "" {
+			return errNotS3
+		}
+		return err
+	})
+	return etag, err
+}
+
+// requestBody tells the content's errors from the store's. It also keeps the transport from reading the content after the call.
+type requestBody struct {
+	mu      sync.Mutex
+	content io.Reader // nil once detached
+	left    int64
+	err     error
+}
+
+func (b *requestBody) Read(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.content == nil {
+		return 0, io.ErrClosedPipe
+	}
+	n, err := b.content.Read(p)
+	if b.left -= int64(n); err == io.EOF && b.left > 0 {
+		err = io.ErrUnexpectedEOF
+	}
+	if err != nil && err != io.EOF {
+		b.err = err
+	}
+	return n, err
+}
+
+// detach returns the error of reading the content, if any.
+func (b *requestBody) detach() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.content = nil
+	return b.err
+}
+
+// Upload stores everything that r yields, with one part in memory at a time. The object appears only once r has returned io.EOF. After a
+// failure, Upload removes the parts that it has sent. An error of r is returned unchanged.
+func (s *Store) Upload(ctx context.Context, key string, r io.Reader) error {
+	c := s.call(ctx, objectstore.OpPut, key)
+	part, err := readPart(r, make([]byte, s.partBytes))
+	if err == io.EOF {
+		c.attempts = uploadAttempts
+		return c.put(bytes.NewReader(part), int64(len(part)), md5.Sum(part))
+	} else if err != nil {
+		return err
+	}
+	var id string
+	if err := c.do(func() (err error) {
+		id, err = s.client.NewMultipartUpload(ctx, s.location.Bucket, s.name(key), putOptions)
+		if err == nil && id == "" {
+			return errNotS3
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	c.attempts = uploadAttempts
+	if err := c.sendParts(id, part, r); err != nil {
+		if abortErr := c.abort(id); abortErr != nil {
+			return errors.Join(err, fmt.Errorf("the incomplete multipart upload remains in the bucket: %v", abortErr))
+		}
+		return err
+	}
+	return nil
+}
+
+// readPart fills buf, or returns less with an error. Unlike io.ReadFull, it does not confuse the end with r's own io.ErrUnexpectedEOF.
+func readPart(r io.Reader, buf []byte) (part []byte, err error) {
+	filled := 0
+	for filled < len(buf) && err == nil {
+		var n int
+		n, err = r.Read(buf[filled:])
+		filled += n
+	}
+	return buf[:filled], err
+}
+
+// sendParts sends a first part and the rest of r, and completes the upload.
+func (c call) sendParts(id string, part []byte, r io.Reader) error {
+	var parts []minio.CompletePart
+	for last := false; len(part) > 0; {
+		if len(parts) == maxParts {
+			return fmt.Errorf("put %q: the content exceeds the limit of %d parts", c.key, maxParts)
+		}
+		number, size, digest := len(parts)+1, int64(len(part)), md5.Sum(part)
+		options := minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(digest[:]), DisableContentSha256: true}
+		etag, err := c.send(bytes.NewReader(part), size, func(body io.Reader) (string, error) {
+			sent, err := c.client.PutObjectPart(c.ctx, c.location.Bucket, c.name(c.key), id, number, body, size, options)
+			return sent.ETag, err
+		})
+		if err != nil {
+			return err
+		}
+		if parts = append(parts, minio.CompletePart{PartNumber: number, ETag: etag}); last {
+			break
+		}
+		if number == smallParts {
+			part = make([]byte, len(part)*largePartFactor)
+		}
+		if part, err = readPart(r, part); err != nil && err != io.EOF {
+			return err
+		}
+		last = err == io.EOF
+	}
+	return c.do(func() error {
+		_, err := c.client.CompleteMultipartUpload(c.ctx, c.location.Bucket, c.name(c.key), id, parts, putOptions)
+		return err
+	})
+}
+
+// abort removes the parts of an upload, even if the call's context has ended.
+func (c call) abort(id string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), abortTimeout)
+	defer cancel()
+	return c.call(ctx, objectstore.OpDelete, c.key).do(func() error {
+		err := c.client.AbortMultipartUpload(ctx, c.location.Bucket, c.name(c.key), id)
+		if minio.ToErrorResponse(err).Code == minio.NoSuchUpload {
+			return nil
+		}
+		return err
+	})
+}
