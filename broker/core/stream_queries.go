@@ -130,7 +130,7 @@ func (sq *StreamQueries) AwaitStores(ctx context.Context) {
 func (sq *StreamQueries) Resolve(ctx context.Context, stream string, start leader.Start) (seq uint64, err error) {
 	c := sq.Session.c
 	err = sq.query(ctx, stream, func(ctx context.Context, q *topology.Queue) error {
-		reader, err := c.openStreamReader(ctx, q.ID, "stream.resolve-offset", start)
+		reader, err := c.openStreamReader(ctx, q.ID, leader.Consumer{Tag: "stream.resolve-offset", Start: start})
 		if err != nil {
 			return err
 		}

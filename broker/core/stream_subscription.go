@@ -61,12 +61,13 @@ func streamSubscriptionBytes(args map[string]any) int64 {
 	return 4*consumerBytes + 3*budget.SizeOf(args)
 }
 
-func (c *Client) openStreamReader(ctx context.Context, q queue.ID, tag string, start leader.Start) (leader.StreamReader, error) {
-	start, err := c.resolveChunkStart(ctx, q, start)
+func (c *Client) openStreamReader(ctx context.Context, q queue.ID, consumer leader.Consumer) (_ leader.StreamReader, err error) {
+	consumer.Start, err = c.resolveChunkStart(ctx, q, consumer.Start)
 	if err != nil {
 		return nil, err
 	}
-	return c.cfg.Streams.Readers.OpenReader(ctx, q, leader.Consumer{Tag: tag, Since: c.cfg.Clock.Now(), Start: start})
+	consumer.Since = c.cfg.Clock.Now()
+	return c.cfg.Streams.Readers.OpenReader(ctx, q, consumer)
 }
 
 // resolveChunkStart converts StreamSubscriptionOptions.Start to a reader's start. It gets the bounds from the stream's leader, because a

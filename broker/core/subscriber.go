@@ -229,7 +229,7 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	defer cancel()
 	if k.chunks == nil {
 		sub, err = k.open(ctx, messages, bytes, sink)
-	} else if k.chunks.reader, err = c.openStreamReader(ctx, k.Queue.ID, k.Tag, k.start); err == nil {
+	} else if k.chunks.reader, err = c.openStreamReader(ctx, k.Queue.ID, leader.Consumer{Tag: k.Tag, Start: k.start, SeekLater: true}); err == nil {
 		if err = k.chunks.checkStart(ctx, k.start); err != nil {
 			k.chunks.reader.Close()
 		}

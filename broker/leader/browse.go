@@ -63,10 +63,16 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s BrowsePag
 				s.Next = b.After
 				return s, nil
 			}
-			scanned++
 			m := &page[i]
-			b.After = m.Number
 			matches, err := e.readBrowsed(id, m, &b)
+			for err != nil && awaitFetch(ctx, err) {
+				if scanned > 0 && time.Now().After(end) {
+					s.Next = b.After
+					return s, nil
+				}
+				matches, err = e.readBrowsed(id, m, &b)
+			}
+			scanned, b.After = scanned+1, m.Number
 			if err != nil {
 				if e.settledMeanwhile(id, m, b.Letters) {
 					continue

@@ -60,6 +60,10 @@ const repairRetry = time.Second
 // Unreadable handles a failed read of a consumer's next message. The message is never skipped, because another
 // replica may have an intact copy. ErrAwaitsRepair pauses only this queue. Any other error stops the engine.
 func (q *queueRuntime) Unreadable(seq uint64, err error) {
+	if isFetching(err) {
+		q.ScheduleIn(fetchRetry)
+		return
+	}
 	if errors.Is(err, ErrAwaitsRepair) {
 		q.ScheduleIn(repairRetry)
 		return

@@ -56,6 +56,9 @@ type Consumer struct {
 
 	// Direct is set by an edge that reads the stream from a replica itself. The leader sends StreamStatus instead of deliveries.
 	Direct bool
+	// SeekLater lets the opening of a StreamReader return before it has found a start by time, if the search must wait for an object store.
+	// The reader's position is then too low until Await has returned. The leader does not read this field.
+	SeekLater bool
 }
 
 // Start is a position in a stream or a browsed queue. It is zero for a consumer that removes messages.

@@ -144,6 +144,9 @@ func (s *Search) examine(ctx context.Context, listed *queue.DeadLetter) (more bo
 		return false, err
 	}
 	m, _, err := s.Engine.store.Message(&listed.Item)
+	for err != nil && awaitFetch(ctx, err) {
+		m, _, err = s.Engine.store.Message(&listed.Item)
+	}
 	switch {
 	case err != nil && s.removed(listed):
 		return true, nil

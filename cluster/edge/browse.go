@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/objectcache"
 	"github.com/warrenmq/warren/internal/varint"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -24,6 +25,9 @@ func (e *Edge) Browse(ctx context.Context, id queue.ID, b leader.Browse, filter 
 	}}})
 	if err != nil {
 		return s, err
+	}
+	if r.Cause != "" {
+		return s, fmt.Errorf("%w: %s", leader.ErrUnavailable, r.Cause)
 	}
 	s.Next = r.Next
 	for _, m := range r.Browsed {
@@ -66,6 +70,9 @@ func (e *Edge) browse(ctx context.Context, engine *leader.Engine, id queue.ID, c
 		}
 	}
 	s, err := engine.Browse(ctx, id, b)
+	if errors.Is(err, objectcache.ErrUnavailable) { // an outcome would lose the text, and the caller would retry until its deadline
+		return &pb.CallReply{Cause: validText(err.Error())}, nil
+	}
 	reply := &pb.CallReply{Next: s.Next}
 	for i := range s.Messages {
 		reply.Browsed = append(reply.Browsed, toBrowsed(&s.Messages[i]))

@@ -72,6 +72,8 @@ func (e *Edge) readsReplicas() bool {
 type directRead struct {
 	cursor *streamread.Cursor
 	wake   chan struct{} // signals a change of the credit, the drains or the memory
+	// seek is the search for the start, if it had to wait for the object store. Only the goroutine that reads may use it.
+	seek func(context.Context) error
 
 	// guarded by attachment.mu
 	stopPump   context.CancelFunc // nil without a streamPump
@@ -82,6 +84,18 @@ type directRead struct {
 }
 
 func (d *directRead) signal() { wait.Signal(d.wake) }
+
+// finishSeek completes a search for the start that has been postponed.
+func (d *directRead) finishSeek(ctx context.Context) error {
+	if d.seek == nil {
+		return nil
+	}
+	err := d.seek(ctx)
+	if err == nil {
+		d.seek = nil
+	}
+	return err
+}
 
 // stop ends the reading. It does nothing if d is nil. The caller holds attachment.mu.
 func (d *directRead) stop(cause error) {
@@ -114,7 +128,7 @@ func (e *Edge) subscribeDirect(
 		direct := &directRead{cursor: cursor, wake: make(chan struct{}, 1)}
 		h, err := e.subscribe(ctx, &subscription{queue: id, consumer: c, memory: m, sink: sink, direct: direct})
 		if err == nil {
-			return h.positioned(ctx, start)
+			return h.positioned(ctx, start, c.SeekLater)
 		}
 		cursor.Close(err)
 		if !errors.Is(err, leader.ErrUnavailable) || !pause(ctx, tries) { // a leader without its Raft lease cannot tell where the stream ends
@@ -123,14 +137,22 @@ func (e *Edge) subscribeDirect(
 	}
 }
 
-// positioned moves a new direct consumer to its start. It releases the consumer if that fails.
-func (h *Subscription) positioned(ctx context.Context, start leader.Start) (*Subscription, error) {
+// positioned moves a new direct consumer to its start. It releases the consumer if that fails. With seekLater, it leaves a search that
+// must wait for the object store to finishSeek, because the caller holds up the client's connection.
+func (h *Subscription) positioned(ctx context.Context, start leader.Start, seekLater bool) (*Subscription, error) {
 	cursor, next := h.s.direct.cursor, h.NextSeq()
 	cursor.SetPosition(next)
 	if start.From != leader.FromTime {
 		return h, nil
 	}
-	if err := cursor.SeekTime(ctx, start.At, next); err != nil {
+	seek := func(ctx context.Context) error { return cursor.SeekTime(ctx, start.At, next) }
+	var err error
+	if !seekLater {
+		err = seek(ctx)
+	} else if err = cursor.TrySeekTime(ctx, start.At, next); errors.Is(err, streamread.ErrSlowSeek) {
+		h.s.direct.seek, err = seek, nil
+	}
+	if err != nil {
 		h.Release(leader.Interrupt)
 		return nil, err
 	}

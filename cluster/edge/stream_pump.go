@@ -93,6 +93,7 @@ func (e *Edge) subscribeStream(
 	if !ok {
 		return nil, leader.ErrNoQueue
 	}
+	c.SeekLater = true
 	if h, err = e.subscribeDirect(ctx, id, c, m, sink); err != nil {
 		return nil, err
 	}
@@ -118,6 +119,10 @@ func (p *streamPump) run(ctx context.Context) {
 	r.buffer = p.s.a.e.streams.NewBuffer(ctx, p.s.queue)
 	defer r.buffer.Close()
 	defer p.unreserve()
+	if p.s.direct.finishSeek(ctx) != nil { // it fails only when the consumer ends
+		return
+	}
+	r.reset(r.cursor.Position())
 	r.cursor.Stalled = p.drop
 	for ctx.Err() == nil && r.cursor.Err() == nil {
 		more, paused, changed := r.cursor.Poll()

@@ -22,7 +22,7 @@ type noDeliveries struct{}
 func (noDeliveries) Deliver([]leader.Delivery) {}
 func (noDeliveries) Cancelled(error)           {}
 
-// OpenReader adds a consumer that reads a stream's chunks, beginning at c.Start. It uses only the Tag and Start of c.
+// OpenReader adds a consumer that reads a stream's chunks, beginning at c.Start. It uses only the Tag, Start and SeekLater of c.
 func (e *Edge) OpenReader(ctx context.Context, id queue.ID, c leader.Consumer) (leader.StreamReader, error) {
 	if !e.readsReplicas() {
 		return nil, errors.Join(leader.ErrUnavailable, errNoDirectRead)
@@ -30,7 +30,7 @@ func (e *Edge) OpenReader(ctx context.Context, id queue.ID, c leader.Consumer) (
 	if c.Start.From == 0 {
 		c.Start.From = leader.FromNext
 	}
-	h, err := e.subscribeDirect(ctx, id, leader.Consumer{Tag: c.Tag, Start: c.Start}, inflight.Unlimited, noDeliveries{})
+	h, err := e.subscribeDirect(ctx, id, leader.Consumer{Tag: c.Tag, Start: c.Start, SeekLater: c.SeekLater}, inflight.Unlimited, noDeliveries{})
 	if err != nil {
 		return nil, err
 	}
@@ -51,12 +51,23 @@ func (r *streamReader) Seek(ctx context.Context, start leader.Start) error {
 		seq = probe.Position()
 		probe.Close()
 	}
+	r.s.direct.seek = nil
 	r.SetPosition(seq)
 	r.Delivered(0)
 	return nil
 }
 
+func (r *streamReader) Await(ctx context.Context) error {
+	if err := r.s.direct.finishSeek(ctx); err != nil {
+		return err
+	}
+	return r.Cursor.Await(ctx)
+}
+
 func (r *streamReader) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes int) error {
+	if err := r.s.direct.finishSeek(ctx); err != nil {
+		return err
+	}
 	before := r.Position()
 	r.Stalled = into.Stalled
 	err := r.Cursor.Read(ctx, into, maxBytes)

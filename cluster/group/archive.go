@@ -45,6 +45,9 @@ func (h *Host) SegmentUsage() SegmentUsage {
 	return h.archives.Files.Usage()
 }
 
+// ObjectCacheBytes returns the memory of the cache for offloaded segments. The cache charges it to StreamConfig.Memory itself.
+func (h *Host) ObjectCacheBytes() int64 { return h.archives.Objects.Bytes() }
+
 // SegmentGaps asks a node which segment files its replica of a group lacks. The node may be local or remote.
 func (h *Host) SegmentGaps(ctx context.Context, serverID string, group uint64) (peer.SegmentGaps, error) {
 	return h.archives.SegmentGaps(ctx, serverID, group)
@@ -83,9 +86,11 @@ func (g *Group) MissingSegments() (n uint64) { return g.archive.MissingSegments(
 // Tiering describes the group's tiered streams. It is cheap, and also works on a node without an object store.
 func (g *Group) Tiering() TieringStatus { return g.archive.Tiering() }
 
-// Incomplete reports whether another replica is a better source for a backup. That is the case if this replica lacks segment files, or
-// lacks the disk space for the next file or entry.
-func (g *Group) Incomplete() bool { return g.space.refused.Load() || g.archive.Incomplete() }
+// Incomplete reports whether another replica is a better source for a backup. That is the case if this replica lacks segment files, the
+// disk space for the next file or entry, or an object store for its offloaded segments.
+func (g *Group) Incomplete() bool {
+	return g.space.refused.Load() || g.archive.Incomplete() || g.archive.CannotReadObjects()
+}
 
 func (h *Host) openArchives() (err error) {
 	h.archives, err = streamarchive.Open(streamarchive.Config{

@@ -3,6 +3,7 @@ package group
 import (
 	"bytes"
 	"context"
+	"context"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/objectcache"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/internal/testtier"
 )
@@ -132,12 +134,23 @@ type streamMessage struct {
 	encoded string
 }
 
+// awaitsFetch waits if a read has started a fetch from the object store, and reports whether to repeat the read.
+func awaitsFetch(err error) bool {
+	pending, fetching := errors.AsType[*objectcache.Pending](err)
+	if fetching {
+		pending.Wait(context.Background())
+	}
+	return fetching
+}
+
 // replayStream reads a stream to its end in small pieces.
 func replayStream(g *Group, from uint64) (list []streamMessage, err error) {
 	var cursor queue.StreamCursor
 	for {
 		var into queue.StreamBuffer
-		if err := g.ReadStream(theQueue, from, &into, 10_000); err != nil || len(into.Chunks) == 0 {
+		if err := g.ReadStream(theQueue, from, &into, 10_000); awaitsFetch(err) {
+			continue
+		} else if err != nil || len(into.Chunks) == 0 {
 			return list, err
 		}
 		for _, chunk := range into.Chunks {

@@ -101,7 +101,9 @@ type Capture struct {
 	group *Group
 	hold  *log.Hold
 
-	releaseFiles func() // lets the replica delete segment files again
+	releaseFiles func()          // lets the replica delete segment files again
+	ctx          context.Context // ends with Release
+	cancel       context.CancelFunc
 
 	// The remaining fields are guarded by the state's lock.
 	state     *queue.State                    // state at StartCapture; used to detect a later snapshot restore
@@ -114,6 +116,7 @@ type Capture struct {
 func (g *Group) StartCapture(queues []queue.ID) *Capture {
 	c := &Capture{group: g, hold: g.entries.Hold(), waiting: make(map[queue.ID][]queue.DeadLetter, len(queues))}
 	c.releaseFiles = g.archive.KeepFiles()
+	c.ctx, c.cancel = context.WithCancel(context.Background())
 	for _, id := range queues {
 		c.waiting[id] = nil
 	}
@@ -231,14 +234,15 @@ func (c *Capture) Payload(index uint64) ([]byte, error) {
 }
 
 // ReadSegment appends about maxBytes of a captured segment to into, starting at a sequence number. Retention does not affect it. If the
-// file is missing or corrupt, it waits briefly for a repair.
+// file is missing or corrupt, or if the object store fails, it waits briefly.
 func (c *Capture) ReadSegment(s queue.Segment, from uint64, into *queue.StreamBuffer, maxBytes int) error {
-	return c.group.archive.ReadRepaired(&s, from, into, maxBytes)
+	return c.group.archive.ReadCaptured(c.ctx, &s, from, into, maxBytes)
 }
 
 // Release lets compaction and the deletion of segment files continue. It may be called more than once, and from any goroutine.
 func (c *Capture) Release() {
 	c.stopObserving()
+	c.cancel()
 	c.hold.Release()
 	c.releaseFiles()
 }

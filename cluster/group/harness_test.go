@@ -553,6 +553,9 @@ func bodies(t testing.TB, p *process) (numbers []uint64) {
 	})
 	for _, it := range items {
 		m, _, err := p.group.Message(it.Ref)
+		for awaitsFetch(err) {
+			m, _, err = p.group.Message(it.Ref)
+		}
 		if err != nil {
 			t.Fatalf("message %d at %s: %v", it.Seq, p.id, err)
 		}

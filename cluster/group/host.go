@@ -258,6 +258,7 @@ func (h *Host) Run(ctx context.Context) error {
 	go func() {
 		stopping.Wait()
 		h.running.Wait()
+		h.archives.Objects.Close()
 		if h.archives.Files != nil {
 			h.archives.Files.Close()
 		}

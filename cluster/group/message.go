@@ -1,6 +1,7 @@
 package group
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -9,11 +10,15 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/objectcache"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
 // Message reads a message from its log entry or its segment file.
+//
+// Message, AppendTime and Encoded never wait for the object store. While they fetch an offloaded message, their error has a method
+// Wait(context.Context), after which the caller can read again.
 func (g *Group) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error) {
 	if _, archived := ref.Segment(); !archived {
 		m, fromDisk, err = g.logMessage(ref)
@@ -63,10 +68,23 @@ func (g *Group) archivedEntry(ref queue.Ref) (entry streamfile.Entry, seq uint64
 		entry, err = g.archive.Entry(&segment, seq)
 	}
 	if err != nil {
-		return entry, 0, fmt.Errorf("group %d segment %d: %w: %w", g.id, number, leader.ErrAwaitsRepair, err)
+		return entry, 0, fmt.Errorf("group %d segment %d: %w", g.id, number, retryLater(err))
 	}
 	return entry, seq, nil
 }
+
+// retryLater wraps an error in leader.ErrAwaitsRepair.
+func retryLater(err error) error {
+	if _, fetching := errors.AsType[*objectcache.Pending](err); fetching || errors.Is(err, objectcache.ErrUnavailable) {
+		return awaitsStore{err}
+	}
+	return fmt.Errorf("%w: %w", leader.ErrAwaitsRepair, err)
+}
+
+// awaitsStore matches leader.ErrAwaitsRepair without its text, because nothing is corrupt.
+type awaitsStore struct{ error }
+
+func (e awaitsStore) Unwrap() []error { return []error{e.error, leader.ErrAwaitsRepair} }
 
 // retryIfArchived wraps a failed read of the log in leader.ErrAwaitsRepair if the message may have moved to a segment file since the caller
 // looked it up. The archiver runs beside the engine, and compaction may then remove the message from the log at any time.

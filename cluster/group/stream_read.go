@@ -12,7 +12,8 @@ import (
 
 var (
 	// ErrCannotServe means that this replica cannot read the stream now, but another replica may. A file or a log entry is missing or
-	// corrupt, or the replica is closed, halted or stale.
+	// corrupt, or the replica is closed, halted or stale. It also wraps the errors of package objectcache, because reads do not wait
+	// for the object store.
 	ErrCannotServe = errors.New("this replica cannot serve the stream")
 	// ErrNoStream means that this replica's state has no such stream. The stream was deleted, or the replica has yet to apply its creation.
 	ErrNoStream = errors.New("this replica has no such stream")

@@ -68,14 +68,15 @@ var mayImport = map[string][]string{
 		"broker/auth", "broker/confirm", "broker/leader", "broker/queue", "broker/tlsfiles/tlstest", "broker/topology", "broker/wire",
 	},
 
-	"broker":             {"broker", "internal/health", "internal/inflight", "internal/removal", "internal/standby", "internal/stream"},
-	"cluster/log":        {"cluster/log", "cluster/tick"},
-	"cluster/tick":       {},
-	"cluster/security":   {"broker/tlsfiles"},
-	"cluster/membership": {"cluster/membership", "cluster/security", "cluster/tick", "broker/tlsfiles"},
-	"cluster/placement":  {},
+	"broker":                       {"broker", "internal/health", "internal/inflight", "internal/removal", "internal/standby", "internal/stream"},
+	"cluster/log":                  {"cluster/log", "cluster/tick"},
+	"cluster/tick":                 {},
+	"cluster/security":             {"broker/tlsfiles"},
+	"cluster/membership":           {"cluster/membership", "cluster/security", "cluster/tick", "broker/tlsfiles"},
+	"cluster/placement":            {},
+	"cluster/internal/objectcache": {"cluster/internal/streamfile", "cluster/log", "broker/queue"},
 	"cluster/internal/streamarchive": {
-		"cluster/internal/dataloss", "cluster/internal/streamfile", "cluster/log", "cluster/peer", "cluster/security", "proto",
+		"cluster/internal/dataloss", "cluster/internal/objectcache", "cluster/internal/streamfile", "cluster/log", "cluster/peer", "cluster/security", "proto",
 		"broker/leader", "broker/level", "broker/queue", "internal/health",
 	},
 	"cluster": {

@@ -209,12 +209,15 @@ func (a *Archive) Incomplete() bool {
 }
 
 // Read appends about maxBytes of a segment to into, starting at a sequence number. It also reads what was salvaged of a corrupt file.
+//
+// Read, SeekTime and Entry fall back to the segment's object. They fail with an *objectcache.Pending instead of waiting for it.
 func (a *Archive) Read(s *queue.Segment, from uint64, into *queue.StreamBuffer, maxBytes int) error {
-	id := streamfile.IDOf(a.ID, s)
-	if part, ok := a.salvagedPart(s, from); ok {
-		id, from = part, max(from, part.First)
-	}
-	return a.node.Files.Read(id, from, into, maxBytes)
+	return a.readEither(s, func() error {
+		if part, ok := a.salvagedPart(s, from); ok {
+			return a.node.Files.Read(part, max(from, part.First), into, maxBytes)
+		}
+		return a.node.Files.Read(streamfile.IDOf(a.ID, s), from, into, maxBytes)
+	}, func(object streamfile.Copy) error { return object.Read(from, into, maxBytes) })
 }
 
 // salvagedPart returns the file to read instead of a segment's own, if that one is missing or corrupt.
@@ -225,33 +228,38 @@ func (a *Archive) salvagedPart(s *queue.Segment, seq uint64) (part streamfile.ID
 	return a.Repairer.partAt(s, seq)
 }
 
-// ReadRepaired is like Read, but waits briefly for a repair if the file is missing or corrupt.
-func (a *Archive) ReadRepaired(s *queue.Segment, from uint64, into *queue.StreamBuffer, maxBytes int) error {
-	err := a.Read(s, from, into, maxBytes)
-	if a.Repairer.await(s, err) {
-		err = a.Read(s, from, into, maxBytes)
-	}
-	return err
-}
-
 // SeekTime finds a segment's first message that was appended at or after a time, in Unix nanoseconds. It also searches what was salvaged
 // of a corrupt file.
 func (a *Archive) SeekTime(s *queue.Segment, at int64) (seq uint64, found bool, err error) {
-	seq, found, err = a.node.Files.Seek(streamfile.IDOf(a.ID, s), s.First, at)
-	if a.Repairer != nil && streamfile.IsCorruptOrMissing(err) {
-		if seq, found := a.Repairer.seekParts(s, at); found {
-			return seq, true, nil
+	err = a.readEither(s, func() (err error) {
+		seq, found, err = a.node.Files.Seek(streamfile.IDOf(a.ID, s), s.First, at)
+		if a.Repairer != nil && streamfile.IsCorruptOrMissing(err) {
+			if seq, found = a.Repairer.seekParts(s, at); found {
+				return nil
+			}
 		}
-	}
+		return err
+	}, func(object streamfile.Copy) (err error) {
+		seq, found, err = object.Seek(s.First, at)
+		return err
+	})
 	return seq, found, err
 }
 
 // Entry reads the entry of a segment that holds a sequence number.
-func (a *Archive) Entry(s *queue.Segment, seq uint64) (streamfile.Entry, error) {
-	if part, ok := a.salvagedPart(s, seq); ok {
-		return a.node.Files.Entry(part, seq)
-	}
-	return a.node.Files.Entry(streamfile.IDOf(a.ID, s), seq)
+func (a *Archive) Entry(s *queue.Segment, seq uint64) (entry streamfile.Entry, err error) {
+	err = a.readEither(s, func() (err error) {
+		id, salvaged := a.salvagedPart(s, seq)
+		if !salvaged {
+			id = streamfile.IDOf(a.ID, s)
+		}
+		entry, err = a.node.Files.Entry(id, seq)
+		return err
+	}, func(object streamfile.Copy) (err error) {
+		entry, err = a.node.Files.EntryOf(object, seq)
+		return err
+	})
+	return entry, err
 }
 
 func (a *Archive) progress() (p Progress) {

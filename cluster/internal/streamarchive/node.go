@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/objectcache"
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/internal/budget"
@@ -68,6 +69,8 @@ type Config struct {
 // Node holds what the archives of a node share: the files, the limit on concurrent copies, and the gRPC services.
 type Node struct {
 	Files *streamfile.Store // nil if StorageConfig has no file system
+	// Objects reads offloaded segments. It is nil if the node has no object store. The owner of the Node must close it.
+	Objects *objectcache.Cache
 
 	cfg       Config
 	copying   chan struct{} // holds one element for each segment file that is being written
@@ -88,6 +91,7 @@ func Open(cfg Config) (n *Node, err error) {
 	}
 	if c.FS != nil {
 		n.Files, err = streamfile.Open(c.FS, c.Dir, streamfile.Config{OnDamage: n.segmentDamaged})
+		n.Objects = objectcache.New(c.Objects, c.Memory)
 	}
 	return n, err
 }

@@ -1,7 +1,6 @@
 package streamfile
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -19,22 +18,13 @@ type Entry struct {
 	FromDisk  bool
 }
 
-func (s *Store) openAt(id ID, seq uint64) (*file, *index, error) {
-	if seq < id.First || seq > id.Last {
-		return nil, nil, fmt.Errorf("%s: sequence number %d is not in the file", id, seq)
-	}
-	return s.open(id)
-}
-
 // Read appends the chunks from a sequence number on to into. It reads whole blocks: at least one, and more if they fit in maxBytes. The
 // first chunk starts before from only with into.Whole, or if from is inside a sub-batch. After an error, into has no new chunks.
-//
-// Read, Seek and Entry fail with ErrMissing or ErrCorrupt if they cannot return verified data. A nil Store has no files.
-func (s *Store) Read(id ID, from uint64, into *queue.StreamBuffer, maxBytes int) error {
-	f, x, err := s.openAt(id, from)
-	if err != nil {
+func (c Copy) Read(from uint64, into *queue.StreamBuffer, maxBytes int) error {
+	if err := c.check(from); err != nil {
 		return err
 	}
+	x := c.index
 	first := x.find(from)
 	start := x.block(first)
 	end, size := first+1, start.Size
@@ -45,21 +35,19 @@ func (s *Store) Read(id ID, from uint64, into *queue.StreamBuffer, maxBytes int)
 		}
 		size += more
 	}
-	data, err := into.Alloc(int(size))
+	data, err := c.source.Load(start.Offset, size, into)
 	if err != nil {
 		return err
 	}
-	if err := s.readAt(f, data, start.Offset); err != nil {
-		return s.failed(f, err)
-	}
 	chunks, had := into.Chunks, len(into.Chunks)
-	for i := first; i < end && err == nil; i++ {
-		b := x.block(i)
+	var b Block
+	for i := first; len(data) > 0 && err == nil; i++ {
+		b = x.block(i)
 		chunks, err = b.appendChunks(chunks, data[:b.Size], from)
 		data = data[b.Size:]
 	}
 	if err != nil {
-		err = s.failed(f, err)
+		err = c.source.Corrupt(b, err)
 		if len(chunks) == had {
 			return err
 		} // otherwise return the intact chunks, and let the next read report the corrupt one
@@ -68,10 +56,10 @@ func (s *Store) Read(id ID, from uint64, into *queue.StreamBuffer, maxBytes int)
 		// The message form is usually a little larger than the wire form, but it can be many times as large.
 		n, err := toMessages(chunks[had:], 2*max(maxBytes, blockTarget), into.Alloc)
 		if err != nil {
-			return s.malformed(f, err)
+			return c.malformed(start, err)
 		}
 		if err := chunks[had].SkipTo(from); err != nil {
-			return s.malformed(f, err)
+			return c.malformed(start, err)
 		}
 		chunks = chunks[:had+n]
 	}
@@ -107,21 +95,10 @@ func toMessages(chunks []queue.StreamChunk, maxBytes int, alloc func(int) ([]byt
 	return n, err
 }
 
-// malformed reports a file as corrupt if err means that its verified bytes cannot be decoded. It returns other errors unchanged.
-func (s *Store) malformed(f *file, err error) error {
-	if !errors.Is(err, queue.ErrMalformed) {
-		return err
-	}
-	return s.failed(f, fmt.Errorf("%w: %w", ErrCorrupt, err))
-}
-
 // Seek returns the first sequence number, not below from, whose message was appended at or after a time in Unix nanoseconds.
 // It scans the index, because clock skew between leaders can put times out of order.
-func (s *Store) Seek(id ID, from uint64, at int64) (seq uint64, found bool, err error) {
-	f, x, err := s.open(id)
-	if err != nil {
-		return 0, false, err
-	}
+func (c Copy) Seek(from uint64, at int64) (seq uint64, found bool, err error) {
+	x := c.index
 	for i := x.find(from); i < x.blocks(); i++ {
 		b := x.block(i)
 		if b.Newest < at {
@@ -130,33 +107,34 @@ func (s *Store) Seek(id ID, from uint64, at int64) (seq uint64, found bool, err 
 		if b.Size > 2*blockTarget { // the block is one large chunk, so the index has its time; the result may be in a gap just before it
 			return max(b.First, from), true, nil
 		}
-		chunks, err := s.readBlock(f, &b)
+		chunks, err := c.readBlock(&b)
 		if err != nil {
 			return 0, false, err
 		}
-		for _, c := range chunks {
-			if c.At >= at && c.Next() > from {
-				return max(c.First, from), true, nil
+		for _, chunk := range chunks {
+			if chunk.At >= at && chunk.Next() > from {
+				return max(chunk.First, from), true, nil
 			}
 		}
 	}
 	return 0, false, nil
 }
 
-func (s *Store) readBlock(f *file, b *Block) ([]queue.StreamChunk, error) {
-	data := make([]byte, b.Size)
-	if err := s.readAt(f, data, b.Offset); err != nil {
-		return nil, s.failed(f, err)
+func (c Copy) readBlock(b *Block) ([]queue.StreamChunk, error) {
+	data, err := c.source.Load(b.Offset, b.Size, new(queue.StreamBuffer))
+	if err != nil {
+		return nil, err
 	}
 	chunks, err := b.appendChunks(nil, data, 0)
 	if err != nil {
-		return nil, s.failed(f, err)
+		return nil, c.source.Corrupt(*b, err)
 	}
 	return chunks, nil
 }
 
 type blockKey struct {
-	file  *file
+	id    ID
+	file  *file // nil for a copy outside the store
 	block int
 }
 
@@ -179,20 +157,20 @@ const (
 	parsedChunkBytes = 80
 )
 
-// Entry returns the entry that holds a sequence number.
+// EntryOf returns the entry of a copy that holds a sequence number.
 // It caches the block, so that reading consecutive messages reads and parses each block once.
-func (s *Store) Entry(id ID, seq uint64) (Entry, error) {
-	f, x, err := s.openAt(id, seq)
-	if err != nil {
+func (s *Store) EntryOf(from Copy, seq uint64) (_ Entry, err error) {
+	if err := from.check(seq); err != nil {
 		return Entry{}, err
 	}
-	key := blockKey{f, x.find(seq)}
+	x := from.index
+	key := blockKey{x.id, from.file, x.find(seq)}
 	b := x.block(key.block)
 	s.mu.Lock()
 	parsed, cached := s.blocks.get(key)
 	s.mu.Unlock()
 	if !cached {
-		if parsed, err = s.parseBlock(f, &b); err != nil {
+		if parsed, err = from.parseBlock(&b); err != nil {
 			return Entry{}, err
 		}
 		cost := parsed.bytes + cap(parsed.chunks)*parsedChunkBytes + cap(parsed.entries)*parsedEntryBytes + cacheOverhead
@@ -207,7 +185,7 @@ func (s *Store) Entry(id ID, seq uint64) (Entry, error) {
 	c := &parsed.chunks[e.chunk]
 	first := c.First
 	if first > seq {
-		return Entry{}, fmt.Errorf("%s: sequence number %d is unused", id, seq)
+		return Entry{}, fmt.Errorf("%s: sequence number %d is unused", x.id, seq)
 	}
 	if e.start > 0 {
 		first = b.First + uint64(parsed.entries[i-1].next)
@@ -215,8 +193,8 @@ func (s *Store) Entry(id ID, seq uint64) (Entry, error) {
 	return Entry{Encoded: c.Data[e.start:e.end:e.end], First: first, At: c.At, BlockSize: parsed.bytes, FromDisk: !cached}, nil
 }
 
-func (s *Store) parseBlock(f *file, b *Block) (*parsedBlock, error) {
-	chunks, err := s.readBlock(f, b)
+func (c Copy) parseBlock(b *Block) (*parsedBlock, error) {
+	chunks, err := c.readBlock(b)
 	if err != nil {
 		return nil, err
 	}
@@ -239,7 +217,7 @@ func (s *Store) parseBlock(f *file, b *Block) (*parsedBlock, error) {
 		err = cursor.Err()
 	}
 	if err != nil {
-		return nil, s.malformed(f, err)
+		return nil, c.malformed(*b, err)
 	}
 	return parsed, nil
 }

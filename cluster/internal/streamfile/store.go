@@ -63,6 +63,7 @@ type Store struct {
 
 // file is an entry of the catalog. A repair replaces the entry, so a late result of reading the old copy cannot affect the new one.
 type file struct {
+	store   *Store
 	id      ID
 	corrupt bool   // guarded by Store.mu
 	damage  Damage // guarded by Store.mu
@@ -236,7 +237,7 @@ func (s *Store) addLocked(id ID) {
 	if s.catalog[id.Group] == nil {
 		s.catalog[id.Group] = make(map[ID]*file)
 	}
-	s.catalog[id.Group][id] = &file{id: id}
+	s.catalog[id.Group][id] = &file{store: s, id: id}
 	s.usage.Files++
 	s.usage.Bytes += id.Size
 }

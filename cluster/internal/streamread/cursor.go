@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/objectcache"
 	"github.com/warrenmq/warren/internal/backoff"
 )
 
@@ -33,7 +34,7 @@ type Cursor struct {
 
 	memory readMemory
 
-	// Stalled, if set, is called before Read waits for a reachable replica. It must free all memory that this Read has reserved.
+	// Stalled, if set, is called before Read waits for a reachable replica, or waits long for the object store. It must free all memory that this Read has reserved.
 	Stalled func()
 }
 
@@ -98,12 +99,19 @@ func (c *Cursor) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes in
 	into.Removed = 0
 	memory.begin(into)
 	defer memory.end(into)
-	for attempt := 0; c.Err() == nil; attempt++ {
+	var fetch fetchWait
+	for attempt := 0; c.Err() == nil; {
 		if from >= c.Committed() || w.tail.Load().paused {
 			return nil
 		}
 		memory.used = 0
 		next, err := w.streams.readLocal(w.group, w.id, from, into, maxBytes, memory)
+		if err != nil && memory.err == nil && fetch.await(ctx, err) {
+			if fetch.isLong() {
+				c.stall()
+			}
+			continue
+		}
 		if err != nil && memory.err == nil {
 			local := err
 			memory.used = 0
@@ -119,22 +127,53 @@ func (c *Cursor) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes in
 			return nil
 		case memory.err != nil:
 			return memory.err
-		case c.Stalled != nil:
-			c.Stalled()
-			memory.reserved, c.sizes = 0, remoteSizes{}
 		}
+		c.stall()
 		if err := c.backOff(ctx, attempt, err); err != nil {
 			return err
 		}
+		attempt++
 	}
 	return c.cause
+}
+
+// stall frees the memory of the current read.
+func (c *Cursor) stall() {
+	if c.Stalled != nil {
+		c.Stalled()
+		c.memory.reserved, c.sizes = 0, remoteSizes{}
+	}
+}
+
+// ErrSlowSeek means that a search by time would have to wait for the object store.
+var ErrSlowSeek = errors.New("the search for a time is waiting for the object store")
+
+// TrySeekTime is like SeekTime, but fails with ErrSlowSeek if the object store fails or is slow. The cursor is then at or before the
+// wanted message.
+func (c *Cursor) TrySeekTime(ctx context.Context, t time.Time, end uint64) error {
+	err := c.seekTime(ctx, t, end, false)
+	if errors.Is(err, ErrSlowSeek) {
+		c.SetPosition(min(c.w.streams.earliestAt(c.w.group, c.w.id, t), end))
+	}
+	return err
 }
 
 // SeekTime moves the cursor to the first message that was appended at or after t, or to end if that is earlier. The caller must have
 // learned end from the leader.
 func (c *Cursor) SeekTime(ctx context.Context, t time.Time, end uint64) error {
-	for attempt := 0; c.Err() == nil; attempt++ {
+	return c.seekTime(ctx, t, end, true)
+}
+
+func (c *Cursor) seekTime(ctx context.Context, t time.Time, end uint64, patient bool) error {
+	var fetch fetchWait
+	for attempt := 0; c.Err() == nil; {
 		seq, err := c.w.streams.seekLocal(c.w.group, c.w.id, t, end)
+		if !patient && (errors.Is(err, objectcache.ErrUnavailable) || (err != nil && fetch.isLong())) {
+			return ErrSlowSeek
+		}
+		if fetch.await(ctx, err) {
+			continue
+		}
 		if err != nil {
 			local := err
 			seq, err = c.w.remote.seek(ctx, t, end)
@@ -146,9 +185,13 @@ func (c *Cursor) SeekTime(ctx context.Context, t time.Time, end uint64) error {
 			c.SetPosition(min(seq, end))
 			return nil
 		}
+		if !patient && errors.Is(err, errRemoteStore) {
+			return ErrSlowSeek
+		}
 		if err := c.backOff(ctx, attempt, err); err != nil {
 			return err
 		}
+		attempt++
 	}
 	return c.cause
 }

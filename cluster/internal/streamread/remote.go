@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/status"
+
 	"github.com/warrenmq/warren/broker/queue"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -226,6 +228,7 @@ func (r *remote) seek(ctx context.Context, t time.Time, end uint64) (seq uint64,
 // tryReplicas runs call for one replica after the other, until it succeeds.
 func (r *remote) tryReplicas(ctx context.Context, timeout time.Duration, call func(context.Context, pb.StreamReadClient) error) error {
 	var failures []error
+	replace := false // whether the preferred node has failed in a way that also affects readers of local messages
 	for i, node := range r.nodes() {
 		conn, err := r.cfg.Conn(node)
 		if err == nil {
@@ -234,12 +237,21 @@ func (r *remote) tryReplicas(ctx context.Context, timeout time.Duration, call fu
 			cancel()
 		}
 		if err == nil {
-			if i > 0 {
+			if replace {
 				r.preferred.Store(new(node))
 			}
 			return nil
 		}
+		code := status.Code(err)
+		if code == codeFetching || code == codeStoreFails {
+			err = fmt.Errorf("%w: %s", errRemoteStore, status.Convert(err).Message())
+		} else if i == 0 {
+			replace = true
+		}
 		failures = append(failures, fmt.Errorf("read from %s: %w", node, err))
+		if code == codeFetching { // the next replica would fetch the same bytes again
+			break
+		}
 	}
 	if len(failures) == 0 {
 		return errNoOtherReplica

@@ -61,7 +61,8 @@ const (
 )
 
 // estimateSize returns the size of the entry that holds seq, or of the first entry if seq was removed. That is the average body size in
-// its run, or the size of a large run in the log. It returns 0 in a gap.
+// its run, or the size of a large run in the log. It returns 0 in a gap, and for an offloaded entry, which must not take memory
+// before it has been fetched.
 func estimateSize(r Replica, id queue.ID, seq uint64) (bytes int) {
 	r.Locked(func(s *queue.State) {
 		q := s.Queue(id)
@@ -70,7 +71,10 @@ func estimateSize(r Replica, id queue.ID, seq uint64) (bytes int) {
 		}
 		seq = max(seq, q.First())
 		messages, average := q.RunAt(seq)
-		_, archived := q.SegmentFrom(seq)
+		segment, archived := q.SegmentFrom(seq)
+		if segment.Offloaded {
+			return
+		}
 		bytes = average
 		if total := messages * average; !archived && average <= largeBytes && total >= largeRunBytes {
 			bytes = total
@@ -113,6 +117,18 @@ func (s *Streams) readLocal(group uint64, id queue.ID, from uint64, into *queue.
 			return 0, errBehind
 		}
 	}
+}
+
+// earliestAt returns a lower bound for the result of a search by time. It reads no file.
+func (s *Streams) earliestAt(group uint64, id queue.ID, t time.Time) (seq uint64) {
+	if r, err := s.replica(group); err == nil {
+		r.Locked(func(s *queue.State) {
+			if q := s.Queue(id); q != nil {
+				seq = q.Since(t)
+			}
+		})
+	}
+	return seq
 }
 
 // seekLocal returns the first sequence number that was appended at or after t. The replica must have all messages below end.

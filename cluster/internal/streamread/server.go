@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/warrenmq/warren/broker/queue"
 	pb "github.com/warrenmq/warren/proto"
@@ -44,12 +42,17 @@ func (s *server) Read(r *pb.StreamReadRequest, stream grpc.ServerStreamingServer
 	}
 	var memory readMemory
 	memory.begin(&buffer.StreamBuffer)
-	next, err := s.streams.readLocal(r.Group, id, r.From, &buffer.StreamBuffer, int(min(r.MaxBytes, maxReadBytes)), &memory)
+	var next uint64
+	err := withFetches(stream.Context(), func() (err error) {
+		memory.used = 0
+		next, err = s.streams.readLocal(r.Group, id, r.From, &buffer.StreamBuffer, int(min(r.MaxBytes, maxReadBytes)), &memory)
+		return err
+	})
 	switch {
 	case errors.Is(err, errOverLimit):
 		return stream.Send(&pb.StreamReadReply{Needed: uint32(needed)})
 	case err != nil:
-		return status.Error(codes.Unavailable, err.Error())
+		return toStatus(err)
 	}
 	return send(buffer.Chunks, next, limit, func(reply *pb.StreamReadReply) error {
 		reply.Removed, reply.LastChunk = buffer.Removed, buffer.LastChunk
@@ -95,10 +98,14 @@ func send(chunks []queue.StreamChunk, next uint64, limit int, sendReply func(*pb
 }
 
 // Seek finds the first message that was appended at or after a time.
-func (s *server) Seek(_ context.Context, r *pb.StreamSeekRequest) (*pb.StreamSeekReply, error) {
-	seq, err := s.streams.seekLocal(r.Group, queue.ID(r.Queue), time.Unix(0, r.Time), r.End)
+func (s *server) Seek(ctx context.Context, r *pb.StreamSeekRequest) (*pb.StreamSeekReply, error) {
+	var seq uint64
+	err := withFetches(ctx, func() (err error) {
+		seq, err = s.streams.seekLocal(r.Group, queue.ID(r.Queue), time.Unix(0, r.Time), r.End)
+		return err
+	})
 	if err != nil {
-		return nil, status.Error(codes.Unavailable, err.Error())
+		return nil, toStatus(err)
 	}
 	return &pb.StreamSeekReply{Seq: seq}, nil
 }
