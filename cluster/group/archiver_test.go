@@ -3,7 +3,6 @@ package group
 import (
 	"bytes"
 	"context"
-	"context"
 	"encoding/binary"
 	"errors"
 	"slices"
