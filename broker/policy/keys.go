@@ -58,8 +58,8 @@ var keys = map[string]key{
 	"stream-filter-size-bytes":      {check: filterSize},
 	"initial-cluster-size":          {noClassic: true, noQuorum: true, check: notNegative("cluster size")},
 
-	localMaxAge:   {operator: true, level: level.Fifth, noClassic: true, noQuorum: true, check: maxAge},
-	localMaxBytes: {operator: true, level: level.Fifth, noClassic: true, noQuorum: true, check: notNegative("maximum local length in bytes")},
+	LocalMaxAge:   {operator: true, level: level.Fifth, noClassic: true, noQuorum: true, check: maxAge},
+	LocalMaxBytes: {operator: true, level: level.Fifth, noClassic: true, noQuorum: true, check: notNegative("maximum local length in bytes")},
 
 	"target-group-size":    {operator: true, noStream: true, check: number("qq target count value", 1, maxNumber)},
 	"member-placement-tag": {operator: true, check: placementTag},

@@ -47,6 +47,14 @@ func higher(a, b sourced) sourced {
 	return a
 }
 
+// lowerAge is like lower for ages, such as "7D".
+func lowerAge(a, b sourced) sourced {
+	if x, y := ageLimit(a), ageLimit(b); y.Set && (!x.Set || y.N < x.N) {
+		return b
+	}
+	return a
+}
+
 // stricterLimit picks the stricter delivery limit. A negative limit means unlimited.
 func stricterLimit(a, b sourced) sourced {
 	x, _ := whole(a.value)
@@ -72,6 +80,8 @@ var merges = map[string]rule{
 	"delayed-retry-min":    higher,
 	deliveryRate.Key:       lowerFractional,
 	consumerTimeoutMax.Key: lower,
+	LocalMaxAge:            lowerAge,
+	LocalMaxBytes:          lower,
 	SilenceKey:             joinLists,
 }
 
@@ -158,8 +168,14 @@ func Explain(args map[string]any, user, operator *Policy) []Effect {
 	if v := o.groupKey(); v.source != "" {
 		effects = append(effects, Effect{groupKey, v.value, v.source})
 	}
-	if v := o.policy(deliveryCountSemantics); v.source != "" {
-		effects = append(effects, Effect{deliveryCountSemantics, v.value, v.source})
+	policyOnly := []string{deliveryCountSemantics}
+	if KindOf(args) == Stream {
+		policyOnly = append(policyOnly, LocalMaxAge, LocalMaxBytes)
+	}
+	for _, key := range policyOnly {
+		if v := o.policy(key); v.source != "" {
+			effects = append(effects, Effect{key, v.value, v.source})
+		}
 	}
 	for key, resolve := range resolves {
 		v := o.value(key, "x-"+key, resolve)

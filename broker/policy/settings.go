@@ -116,14 +116,14 @@ func streamSettings(s queue.Settings, o origin) queue.Settings {
 	s.SegmentBytes = limit(value("stream-max-segment-size-bytes"))
 	s.ConsumerTimeout = limit(value("consumer-timeout"))
 	s.MaxAge = ageLimit(value("max-age"))
-	s.Local = queue.LocalLimits{MaxAge: ageLimit(o.policy(localMaxAge)), MaxBytes: limit(o.policy(localMaxBytes))}
+	s.Local = queue.LocalLimits{MaxAge: ageLimit(o.policy(LocalMaxAge)), MaxBytes: limit(o.policy(LocalMaxBytes))}
 	return s
 }
 
-// The policy keys that move a stream's older segments to the object store.
+// The policy keys that move a stream's older segments to the object store. They have no queue arguments.
 const (
-	localMaxAge   = "local-max-age"
-	localMaxBytes = "local-max-length-bytes"
+	LocalMaxAge   = "local-max-age"
+	LocalMaxBytes = "local-max-length-bytes"
 )
 
 // ageLimit converts v to a Limit in milliseconds. The result is unset unless v is a valid age, such as "7D".

@@ -195,6 +195,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(NewState().AppendSnapshot(nil))
 	f.Add(seedState(f).AppendSnapshot(nil))
 	f.Add(archivedStream(f).state.AppendSnapshot(nil))
+	f.Add(offloadedStream(f).state.AppendSnapshot(nil))
 	f.Add(extendedState(f).AppendSnapshot(nil))
 	f.Add(deduplicatingState(f).AppendSnapshot(nil))
 	f.Add(restoredState(f).AppendSnapshot(nil))

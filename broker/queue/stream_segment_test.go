@@ -54,6 +54,7 @@ func streamSeeds() [][]byte {
 		EncodeCommands(Restore{Queue: 1, Backup: 7, Next: 3, Copy: &StreamCopy{Offsets: []NamedValue{{Name: "a", Value: 1}}}}),
 		EncodeCommands(CommitSegment{1, 3, 10, 11}, CloseSegment{1, 8}),
 		EncodeCommands(LoseSegment{Queue: 1, Number: 1, Keep: []Segment{{First: 1, Last: 1, Bytes: 2}, {First: 3, Last: 4, Bytes: 4}}}),
+		EncodeCommands(OffloadSegment{1, 1, 7, "c"}, OffloadSegment{1, 2, 7, "d"}, RecallSegment{1, 2}),
 		EncodeCommands(StoreOffsets{1, []NamedValue{{Name: "a", Value: 1}, {Name: "", Value: 2}}}, DeleteOffset{1, "c"}),
 		EncodeCommands(Restore{Queue: 1, Backup: 5},
 			RestoreTracking{1, 5, 0, []NamedValue{{Name: "a", Value: 1}}, []NamedValue{{Name: "q", Value: 2}}}),

@@ -31,8 +31,8 @@ func (p *mirrorPlan) harmlessPolicies(have, want *vhost) bool {
 	return true
 }
 
-// harmless reports whether a change of settings at most raises limits, or pauses or resumes the queue. Any other change counts as harmful,
-// so a new setting is safe by default.
+// harmless reports whether a change of settings at most raises limits, pauses or resumes the queue, or changes which segments stay local.
+// Any other change counts as harmful, so a new setting is safe by default.
 func harmless(old, now queue.Settings) bool {
 	limits := func(s *queue.Settings) [6]*queue.Limit {
 		return [...]*queue.Limit{&s.MessageTTL, &s.Expires, &s.MaxLength, &s.MaxLengthBytes, &s.DeliveryLimit, &s.MaxAge}
@@ -43,7 +43,7 @@ func harmless(old, now queue.Settings) bool {
 			*before[i] = *limit
 		}
 	}
-	old.Paused = now.Paused
+	old.Paused, old.Local = now.Paused, now.Local
 	return old == now
 }
 

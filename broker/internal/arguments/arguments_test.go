@@ -98,3 +98,14 @@ func TestArgumentsOfRabbitMQAndItsPluginsCauseNoWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestLocalLimitsArePolicyKeysOnly(t *testing.T) {
+	got := Queue.Warnings(topology.Arguments{"x-local-max-age": "1D"})
+	if want := `unknown argument "x-local-max-age" has no effect; set local-max-age in a policy`; len(got) != 1 || got[0] != want {
+		t.Errorf("the warnings are %q, want %q", got, want)
+	}
+	p := Policy(map[string]any{"local-max-age": " 1D", "local-max-length-bytes": "42"})
+	if p["local-max-age"] != "1D" || p["local-max-length-bytes"] != int64(42) {
+		t.Errorf("the policy is converted to %v", p)
+	}
+}

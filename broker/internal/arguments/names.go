@@ -61,7 +61,9 @@ func (k Kind) Suggest(name string) string {
 // Warnings describes the probable mistakes in arguments that are accepted nonetheless.
 func (k Kind) Warnings(declared topology.Arguments) (warnings []string) {
 	for key, v := range declared {
-		if suggestion := k.Suggest(key); suggestion != "" {
+		if name := strings.TrimPrefix(key, "x-"); k == Queue && (name == policy.LocalMaxAge || name == policy.LocalMaxBytes) {
+			warnings = append(warnings, fmt.Sprintf("unknown argument %q has no effect; set %s in a policy", key, name))
+		} else if suggestion := k.Suggest(key); suggestion != "" {
 			warnings = append(warnings, fmt.Sprintf("unknown argument %.64q has no effect; did you mean %q?", key, suggestion))
 		} else if k == Queue || k == Exchange {
 			warnings = append(warnings, spacesInTarget(key, v)...)

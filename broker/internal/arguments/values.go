@@ -33,6 +33,8 @@ var converters = map[string]converter{
 	"hash-property": name, "max-age": name, "member-placement-tag": name, "overflow": name, "queue-leader-locator": name,
 	"queue-master-locator": name, "queue-mode": name, "queue-type": name,
 
+	policy.LocalMaxAge: name, policy.LocalMaxBytes: integer,
+
 	"single-active-consumer": boolean, policy.IncludeClassicKey: boolean, "group-key": groupKey,
 
 	"max-delivery-rate": fractional, "delayed-retry-multiplier": fractional, "delayed-retry-jitter": fractional, "consumer-timeout-max": integer,
