@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -157,6 +158,27 @@ func (d Delivery) compare(other Delivery) int {
 type Pinned struct {
 	Delivery
 	QoS uint8
+}
+
+// CompletedMark returns the entry of Session.Pinned that marks a released message as completed. No message in flight has QoS 0, so that
+// value is free. A node of an earlier release ignores the pin of a released message and resends PUBREL, which is harmless.
+func CompletedMark(d Delivery) Pinned { return Pinned{Delivery: d} }
+
+// Completed reports whether the client has sent PUBCOMP for a message in s.Released. Such a message stays listed until it has left its
+// queue.
+func (s *Session) Completed(d Delivery) bool {
+	i, found := slices.BinarySearchFunc(s.Pinned, CompletedMark(d), byDelivery)
+	return found && s.Pinned[i] == CompletedMark(d)
+}
+
+// AwaitingPubcomp counts the released messages that the client has not completed.
+func (s *Session) AwaitingPubcomp() (n int) {
+	for _, d := range s.Released {
+		if !s.Completed(d) {
+			n++
+		}
+	}
+	return n
 }
 
 // Share is a session's shared subscription.

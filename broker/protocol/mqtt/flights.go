@@ -167,6 +167,6 @@ func (b *outbox) finish(id uint16, f flight, rejected bool) {
 		}
 	}
 	if f.noted {
-		b.queue.completed(f.seq, f.lease, f.held)
+		b.queue.completed(completion{seq: f.seq, lease: f.lease, pubcomp: f.step == released}, f.held)
 	}
 }

@@ -22,6 +22,9 @@ const sweepDelay = 50 * time.Millisecond
 // A durable session's record lists the messages that need special treatment if the queue redelivers them. A "released" message has been
 // acknowledged with PUBREC, so a resend must use PUBREL instead of PUBLISH. A "pinned" message was in flight when the subscriptions
 // changed, so a resend must use its original QoS. Each stays listed until it is known to have left the queue.
+//
+// PUBCOMP can arrive while the queue cannot take the acknowledgement, such as before a resumed session's consumer is attached. The record
+// then marks the message as "completed" (mqttstate.Session.Completed), so that later connections send neither PUBLISH nor PUBREL.
 type sessionQueue struct {
 	*source
 
@@ -35,6 +38,8 @@ type sessionQueue struct {
 	uncertain    map[uint64]struct{} // messages listed in the session record that may or may not still be in the queue
 	gone         []uint64            // messages that have left the queue; the next sweep removes them from the session record
 	sweeping     bool
+	// lingering holds the completed QoS 2 messages that may still be in the queue. The value is true once the session record has the mark.
+	lingering map[uint64]bool
 
 	// floor is the lowest sequence number of a sent message that the queue may still redeliver, or 0 before the first send. Packet IDs are
 	// derived from sequence numbers and wrap around, so an ID can be reused only once the last message that had it is below the floor.
@@ -45,8 +50,9 @@ type sessionQueue struct {
 }
 
 type completion struct {
-	seq   uint64
-	lease *leader.Lease
+	seq     uint64
+	lease   *leader.Lease
+	pubcomp bool // the client's final acknowledgement was PUBCOMP
 }
 
 // openQueue starts consuming from the session's queue. The record is nil unless the session is being resumed.
@@ -78,11 +84,17 @@ func (q *sessionQueue) restore(record *mqttstate.Session) {
 		}
 	}
 	for _, d := range record.Released {
-		if d == q.delivery(d.Seq) {
-			delete(q.pinned, d.Seq)
+		if d != q.delivery(d.Seq) {
+			continue
+		}
+		delete(q.pinned, d.Seq)
+		q.lowerFloor(d.Seq)
+		if record.Completed(d) {
+			q.finished.add(d.Seq)
+			q.linger(d.Seq, true)
+		} else {
 			delete(q.uncertain, d.Seq)
 			q.box.addFlight(queueID(d.Seq), flight{from: q.source, seq: d.Seq, qos: 2, step: released, noted: true})
-			q.lowerFloor(d.Seq)
 		}
 	}
 }
@@ -102,6 +114,30 @@ func (q *sessionQueue) markUncertain(seq uint64) {
 		q.uncertain = make(map[uint64]struct{})
 	}
 	q.uncertain[seq] = struct{}{}
+}
+
+// linger notes that a completed QoS 2 message may still be in the queue. Unless the session record has the mark, the next sweep adds it.
+func (q *sessionQueue) linger(seq uint64, recorded bool) {
+	if q.lingering == nil {
+		q.lingering = make(map[uint64]bool)
+	}
+	q.lingering[seq] = q.lingering[seq] || recorded
+}
+
+// lingers reports whether seq is a completed QoS 2 message. Unlike source.finished, it never forgets one that the queue may redeliver.
+func (q *sessionQueue) lingers(seq uint64) bool {
+	_, ok := q.lingering[seq]
+	return ok
+}
+
+// unrecorded returns the marks of completed messages that the session record lacks.
+func (q *sessionQueue) unrecorded() (marks []mqttstate.Pinned) {
+	for seq, recorded := range q.lingering {
+		if !recorded {
+			marks = append(marks, mqttstate.CompletedMark(q.delivery(seq)))
+		}
+	}
+	return marks
 }
 
 // arrived infers from the new delivery d which messages in the session record (q.uncertain) have left the queue. The queue delivers in
@@ -146,7 +182,7 @@ func (q *sessionQueue) send(d *leader.Delivery) bool {
 	q.lowerFloor(d.Seq)
 	q.source.send(d, &m, g, dup, noted)
 	if noted && q.finished.has(d.Seq) {
-		q.completed(d.Seq, d.Lease, true)
+		q.completed(completion{seq: d.Seq, lease: d.Lease}, true)
 	}
 	q.handover.progress++
 	return true
@@ -196,19 +232,28 @@ func (q *sessionQueue) idIsFree(seq uint64) bool {
 
 // completed records the client's final acknowledgement of a message listed in the session record. settled is false if the acknowledgement
 // could not be forwarded to the queue, because the queue has not delivered the message to this connection.
-func (q *sessionQueue) completed(seq uint64, lease *leader.Lease, settled bool) {
+func (q *sessionQueue) completed(c completion, settled bool) {
 	switch {
 	case !q.box.conn.session.durable:
 	case settled:
-		q.acknowledged = append(q.acknowledged, completion{seq, lease})
+		q.acknowledged = append(q.acknowledged, c)
 		q.scheduleSweep()
 	default:
-		q.markUncertain(seq)
+		q.unsettled(c)
+		q.scheduleSweep()
+	}
+}
+
+// unsettled handles a finished message whose acknowledgement has not reached the queue, or may have been ignored there.
+func (q *sessionQueue) unsettled(c completion) {
+	q.markUncertain(c.seq)
+	if c.pubcomp {
+		q.linger(c.seq, false)
 	}
 }
 
 func (q *sessionQueue) needsSweep() bool {
-	return len(q.acknowledged)+len(q.gone) > 0 || q.nextFloor > 0
+	return len(q.acknowledged)+len(q.gone) > 0 || q.nextFloor > 0 || len(q.unrecorded()) > 0
 }
 
 func (q *sessionQueue) scheduleSweep() {
@@ -234,22 +279,26 @@ func (q *sessionQueue) scheduleSweep() {
 }
 
 // sweep waits until the queue has committed all earlier acknowledgements. It then removes the acknowledged messages from the session
-// record, and raises q.floor so that their packet IDs can be reused. The caller must not hold outbox.mu.
+// record, and raises q.floor so that their packet IDs can be reused. It also marks the completed messages that must stay in the record. The
+// caller must not hold outbox.mu.
 func (q *sessionQueue) sweep(ctx context.Context) error {
 	b := q.box
 	b.mu.Lock()
-	needed, n, floor := q.needsSweep(), len(q.acknowledged), q.nextFloor
+	needed, n, floor, sub := q.needsSweep(), len(q.acknowledged), q.nextFloor, q.sub
 	q.nextFloor = 0
 	q.flushSettlements()
 	b.mu.Unlock()
 	if !needed {
 		return nil
 	}
-	if err := q.sub.Settled(ctx); err != nil {
-		return err
+	if sub != nil { // without a consumer, there are no acknowledgements
+		if err := sub.Settled(ctx); err != nil {
+			return err
+		}
 	}
 	b.mu.Lock()
 	u := q.removals(n, floor)
+	u.Pin = q.unrecorded()
 	b.mu.Unlock()
 	if err := b.conn.flows.apply(ctx, u); err != nil {
 		return err
@@ -258,6 +307,9 @@ func (q *sessionQueue) sweep(ctx context.Context) error {
 	defer b.mu.Unlock()
 	q.gone = slices.Delete(q.gone, 0, len(u.Complete))
 	q.floor = max(q.floor, floor)
+	for _, mark := range u.Pin {
+		q.linger(mark.Seq, true)
+	}
 	return nil
 }
 
@@ -268,15 +320,17 @@ func (q *sessionQueue) removals(n int, floor uint64) mqttstate.Update {
 	now := time.Now()
 	for _, c := range q.acknowledged[:n] {
 		if c.lease.Expired(now) {
-			q.markUncertain(c.seq)
+			q.unsettled(c)
 		} else {
 			q.gone = append(q.gone, c.seq)
 		}
 	}
 	q.acknowledged = slices.Delete(q.acknowledged, 0, n)
 	maps.DeleteFunc(q.uncertain, func(seq uint64, _ struct{}) bool { return seq < floor })
+	maps.DeleteFunc(q.lingering, func(seq uint64, _ bool) bool { return seq < floor })
 	u := mqttstate.Update{CompleteBelow: q.delivery(floor)}
 	for _, seq := range q.gone {
+		delete(q.lingering, seq)
 		u.Complete = append(u.Complete, q.delivery(seq))
 	}
 	return u

@@ -165,10 +165,10 @@ func (s *source) receive(ds []leader.Delivery) {
 
 // absorb reports whether d is a redelivery of an in-flight or finished message. If so, it handles d without resending the message.
 func (s *source) absorb(d *leader.Delivery) bool {
-	if s.finished.has(d.Seq) {
+	if s.finished.has(d.Seq) || (s.share == nil && s.box.queue.lingers(d.Seq)) {
 		s.discard(d, leader.Ack)
 		if s.share == nil {
-			s.box.queue.completed(d.Seq, d.Lease, true)
+			s.box.queue.completed(completion{seq: d.Seq, lease: d.Lease}, true)
 		}
 		return true
 	}

@@ -67,7 +67,7 @@ func (s *API) countFlows(ctx context.Context, list []mqttSessionJSON, groups []u
 		if result.Err != nil {
 			j.AwaitingPubrel, j.AwaitingComp = nil, nil
 		} else if session := result.Sessions[mqttstate.Key{VHost: j.VHost, ClientID: j.ClientID}]; session != nil {
-			j.AwaitingPubrel, j.AwaitingComp = new(len(session.Inbound)), new(len(session.Released))
+			j.AwaitingPubrel, j.AwaitingComp = new(len(session.Inbound)), new(session.AwaitingPubcomp())
 		}
 	}
 }

@@ -237,7 +237,7 @@ func showMQTTSession(s *mqttstate.Session, c *api.Caller) mqttSessionJSON {
 	j := mqttSessionJSON{
 		VHost: s.VHost, ClientID: s.ClientID, Queue: mqttstate.QueueName(s.ClientID), Connected: s.Connected(), Node: s.Owner.Process.Node,
 		ExpiryInterval: int64(s.Expiry), DisconnectedAt: api.Milliseconds(s.Disconnected), ExpiresAt: api.Milliseconds(s.ExpiresAt()),
-		HasWill: s.Will != nil, AwaitingPubrel: new(len(s.Inbound)), AwaitingComp: new(len(s.Released)), Shared: []string{},
+		HasWill: s.Will != nil, AwaitingPubrel: new(len(s.Inbound)), AwaitingComp: new(s.AwaitingPubcomp()), Shared: []string{},
 	}
 	if i := strings.LastIndexByte(j.Node, '@'); i >= 0 { // a ServerID is the node name, "@" and a suffix
 		j.Node = j.Node[:i]
