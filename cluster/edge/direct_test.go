@@ -31,11 +31,15 @@ type logReplica struct {
 	*transient.Log
 	absent, broken, stale atomic.Bool
 	reads, bytes, delay   atomic.Int64
+	fault                 storeFault
 }
 
 func (r *logReplica) ReadStream(id queue.ID, from uint64, into *queue.StreamBuffer, maxBytes int) (err error) {
 	if r.broken.Load() {
 		return errors.New("the file is missing")
+	}
+	if err := r.fault.get(); err != nil && from <= lastCold {
+		return err
 	}
 	r.reads.Add(1)
 	time.Sleep(time.Duration(r.delay.Load()))
@@ -74,7 +78,7 @@ func (r *logReplica) ReadStream(id queue.ID, from uint64, into *queue.StreamBuff
 
 func (r *logReplica) SeekStream(id queue.ID, t time.Time) (seq uint64, err error) {
 	r.Locked(func(s *queue.State) { seq = s.Queue(id).Since(t) })
-	return seq, nil
+	return seq, r.fault.get()
 }
 
 func (r *logReplica) AwaitStream(context.Context, queue.ID, uint64) error {

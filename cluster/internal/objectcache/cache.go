@@ -103,7 +103,7 @@ type object struct {
 	File
 	index   *streamfile.Index // nil until it is fetched
 	extents []*extent         // ascending and disjoint
-	scan    *scan             // the scan that has read ahead into this file from the previous one, or nil
+	ahead   readAhead         // the pass that has reached this file before its index had arrived
 }
 
 type state uint8

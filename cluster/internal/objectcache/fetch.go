@@ -125,6 +125,9 @@ func (c *Cache) fetch(e *extent) {
 	c.failing = errors.Is(e.err, ErrUnavailable)
 	c.refresh(e)
 	c.startQueued()
+	if ahead := e.object.ahead; index != nil && ahead.left > 0 && c.objects[f] == e.object && c.ctx.Err() == nil {
+		ahead.passFile(c)
+	}
 }
 
 // transfer is the state of one fetch.

@@ -56,7 +56,7 @@ func (c *Cache) plan(f File, index *streamfile.Index, offset, size int64) (s *sc
 	i, _ := o.locate(offset)
 	switch {
 	case offset == index.Start():
-		s = o.scan
+		s = o.ahead.scan
 	case i > 0 && o.extents[i-1].end() == offset && o.extents[i-1].used:
 		before := o.extents[i-1]
 		s = &scan{reachedAt: before.wantedAt, current: before.size}
@@ -102,11 +102,13 @@ func (c *Cache) reach(e *extent) readAhead {
 	return r
 }
 
-// run requests the missing extents of the window. The caller does not hold the lock.
+// run requests the missing extents of the window. An index takes two round trips, so it also requests those of the files that begin in
+// the next half window. The caller does not hold the lock.
 func (r *readAhead) run(c *Cache, stream Stream) {
+	end := -r.left / 2
 	for more := r.left > 0; more; r.offset = 0 {
 		c.mu.Lock()
-		more = c.ctx.Err() == nil && r.passFile(c)
+		more = c.ctx.Err() == nil && r.passFile(c) && r.left > end
 		c.mu.Unlock()
 		if more {
 			r.file, more = stream.After(r.file)
@@ -114,16 +116,16 @@ func (r *readAhead) run(c *Cache, stream Stream) {
 	}
 }
 
-// passFile covers the part of the window that is in the current file. It reports whether the window continues in the next one.
+// passFile covers the part of the window that is in the current file. It reports whether the pass may continue in the next one.
 func (r *readAhead) passFile(c *Cache) bool {
 	o := c.objects[r.file]
-	if o == nil || o.index == nil { // a later pass finds the index, and requests the blocks
+	if o == nil || o.index == nil { // the fetch of the index continues the pass in this file
 		if o == nil && !r.request(c, nil, 0, 1) {
 			return false
 		}
-		c.objects[r.file].scan = r.scan
+		c.objects[r.file].ahead = *r
 		r.left -= max(int64(r.file.ID.Size), minExtent)
-		return r.left > 0
+		return true
 	}
 	index := o.index
 	r.offset = max(r.offset, index.Start())
@@ -135,12 +137,16 @@ func (r *readAhead) passFile(c *Cache) bool {
 			size = o.extents[i].end() - r.offset
 		} else if size = o.span(index, i, r.offset, r.extent); size == 0 {
 			return true
-		} else if size > r.left || !r.request(c, index, r.offset, size) {
+		} else if size > r.left {
+			r.left = 0
+			break
+		} else if !r.request(c, index, r.offset, size) {
 			return false
 		}
 		r.offset, r.left = r.offset+size, r.left-size
 	}
-	return false
+	r.left -= index.Span(r.offset, math.MaxInt64) // the rest of the file
+	return r.left <= 0
 }
 
 // request starts a fetch, unless it would delay or evict bytes that a reader needs.

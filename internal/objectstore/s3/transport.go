@@ -41,7 +41,7 @@ func newTransport() (*http.Transport, error) {
 		DialContext:         (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
 		TLSClientConfig:     config,
 		TLSHandshakeTimeout: 10 * time.Second,
-		MaxIdleConnsPerHost: 16,
+		MaxIdleConnsPerHost: 48,
 		IdleConnTimeout:     time.Minute,
 		DisableCompression:  true,
 	}, nil
