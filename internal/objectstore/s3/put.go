@@ -36,8 +36,8 @@ func (s *Store) Put(ctx context.Context, key string, content io.ReaderAt, size i
 
 func (c call) put(content io.ReaderAt, size int64, digest [md5.Size]byte) error {
 	_, err := c.send(content, size, func(body io.Reader) (string, error) {
-		info, err := c.client.PutObject(c.ctx, c.location.Bucket, c.name(c.key), body, size, base64.StdEncoding.EncodeToString(digest[:]), "", putOptions)
-		return info.ETag, err
+		info, err := c.client.PutObject(c.ctx, c.location.Bucket, c.name(c.key), body, size, base64.StdEncoding.EncodeToString(digest[:]), "", c.createOptions())
+		return info.ETag, c.conditionError(err)
 	})
 	return err
 }
@@ -93,32 +93,40 @@ func (b *requestBody) detach() error {
 // Upload stores everything that r yields, with one part in memory at a time. The object appears only once r has returned io.EOF. After a
 // failure, Upload removes the parts that it has sent. An error of r is returned unchanged.
 func (s *Store) Upload(ctx context.Context, key string, r io.Reader) error {
-	c := s.call(ctx, objectstore.OpPut, key)
-	part, err := readPart(r, make([]byte, s.partBytes))
+	return s.call(ctx, objectstore.OpPut, key).upload(r)
+}
+
+func (c call) upload(r io.Reader) error {
+	part, err := readPart(r, make([]byte, c.partBytes))
 	if err == io.EOF {
 		c.attempts = uploadAttempts
-		return c.put(bytes.NewReader(part), int64(len(part)), md5.Sum(part))
+		return c.create(func(c call) error { return c.put(bytes.NewReader(part), int64(len(part)), md5.Sum(part)) })
 	} else if err != nil {
 		return err
 	}
-	var id string
-	if err := c.do(func() (err error) {
-		id, err = s.client.NewMultipartUpload(ctx, s.location.Bucket, s.name(key), putOptions)
-		if err == nil && id == "" {
-			return errNotS3
-		}
-		return err
-	}); err != nil {
+	id, err := c.startUpload()
+	if err != nil {
 		return err
 	}
 	c.attempts = uploadAttempts
 	if err := c.sendParts(id, part, r); err != nil {
 		if abortErr := c.abort(id); abortErr != nil {
-			return errors.Join(err, fmt.Errorf("the incomplete multipart upload remains in the bucket: %v", abortErr))
+			return errors.Join(err, fmt.Errorf("%w: %v", ErrPartsRemain, abortErr))
 		}
 		return err
 	}
 	return nil
+}
+
+func (c call) startUpload() (id string, err error) {
+	err = c.do(func() (err error) {
+		id, err = c.client.NewMultipartUpload(c.ctx, c.location.Bucket, c.name(c.key), putOptions)
+		if err == nil && id == "" {
+			return errNotS3
+		}
+		return err
+	})
+	return id, err
 }
 
 // readPart fills buf, or returns less with an error. Unlike io.ReadFull, it does not confuse the end with r's own io.ErrUnexpectedEOF.
@@ -159,9 +167,11 @@ func (c call) sendParts(id string, part []byte, r io.Reader) error {
 		}
 		last = err == io.EOF
 	}
-	return c.do(func() error {
-		_, err := c.client.CompleteMultipartUpload(c.ctx, c.location.Bucket, c.name(c.key), id, parts, putOptions)
-		return err
+	return c.create(func(c call) error {
+		return c.do(func() error {
+			_, err := c.client.CompleteMultipartUpload(c.ctx, c.location.Bucket, c.name(c.key), id, parts, c.createOptions())
+			return c.conditionError(err)
+		})
 	})
 }
 

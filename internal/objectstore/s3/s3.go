@@ -85,6 +85,7 @@ type call struct {
 	op       objectstore.Op
 	key      string
 	attempts int
+	onlyNew  bool // whether the store must keep an existing object
 }
 
 func (s *Store) call(ctx context.Context, op objectstore.Op, key string) call {
@@ -107,6 +108,9 @@ func (c call) do(request func() error) error {
 			return final.error
 		}
 		v := classify(err, used, c.credentials.latest())
+		if c.attempts == uploadAttempts && errors.Is(err, errStalled) { // Upload's caller cannot retry
+			v.transient = true
+		}
 		if !v.transient || attempt == c.attempts || !wait.Sleep(c.ctx, c.retryDelay<<(attempt-1)) {
 			return c.failure(v)
 		}
