@@ -116,6 +116,10 @@ func TestTiersAgainstAModel(t *testing.T) {
 			if rng.IntN(3) == 0 {
 				f.restart()
 			}
+			local := slices.DeleteFunc(f.state.Segments(), func(s Segment) bool { return s.Offloaded })
+			if got := f.state.LocalSegments(); !slices.Equal(got, local) {
+				t.Fatalf("seed %d: the local segments are %v, want %v", seed, got, local)
+			}
 			count, size := 0, uint64(0)
 			for _, s := range slices.Concat(f.state.Segments(), f.state.LostSegments()) {
 				if got := (tier{s.Offloaded, s.Uploader}); got != model[s.Checksum] {

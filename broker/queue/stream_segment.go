@@ -55,6 +55,9 @@ func (s *State) Segment(number uint64) (segment Segment, ok bool) {
 // Segments lists the group's committed segments by number. The cost does not depend on the number of queues.
 func (s *State) Segments() []Segment { return s.segments.Segments() }
 
+// LocalSegments lists the committed segments that are not offloaded, by number. The cost does not depend on the offloaded ones.
+func (s *State) LocalSegments() []Segment { return s.segments.LocalSegments() }
+
 // PendingSegments lists the group's pending segments by number. See Queue.PendingSegment. The cost does not depend on the committed ones.
 func (s *State) PendingSegments() (list []Segment) { return s.segments.PendingSegments() }
 

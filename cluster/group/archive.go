@@ -115,10 +115,11 @@ func (h *Host) conn(serverID string) (*grpc.ClientConn, error) {
 	return h.cfg.Conn(serverID)
 }
 
-// storedSegments lists the committed segments of the local replica. For a closed replica, it uses the newest snapshot.
-func (h *Host) storedSegments(group uint64) ([]queue.Segment, error) {
+// storedSegments lists the segments that need a file on the local replica. For a closed replica, it uses the newest snapshot.
+func (h *Host) storedSegments(group uint64) (list []queue.Segment, err error) {
 	if g, ok := h.Group(group); ok {
-		return g.archive.Segments(), nil
+		g.Locked(func(s *queue.State) { list = s.LocalSegments() })
+		return list, nil
 	}
 	if h.CorruptReplicas()[group] == nil {
 		return nil, errors.New("the node has no replica of the queue group")
@@ -140,7 +141,7 @@ func (h *Host) storedSegments(group uint64) ([]queue.Segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	return state.Segments(), nil
+	return state.LocalSegments(), nil
 }
 
 // archivedGroup implements streamarchive.Group, without adding exported methods to Group.

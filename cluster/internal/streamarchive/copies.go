@@ -125,7 +125,6 @@ func (n *Node) localSegmentGaps(ctx context.Context, group uint64) (gaps peer.Se
 	if err != nil {
 		return gaps, err
 	}
-	segments = slices.DeleteFunc(segments, isOffloaded)
 	ids := FileIDs(group, segments)
 	messages := make(map[streamfile.ID]uint64, len(ids))
 	for i, id := range ids {
@@ -152,11 +151,10 @@ func (a *Archive) Segments() (list []queue.Segment) {
 }
 
 // localSegments lists the committed segments that need a file on each replica, by number.
-func (a *Archive) localSegments() []queue.Segment {
-	return slices.DeleteFunc(a.Segments(), isOffloaded)
+func (a *Archive) localSegments() (list []queue.Segment) {
+	a.group.Locked(func(s *queue.State) { list = s.LocalSegments() })
+	return list
 }
-
-func isOffloaded(s queue.Segment) bool { return s.Offloaded }
 
 // FileIDs returns the IDs of the segments' files.
 func FileIDs(group uint64, segments []queue.Segment) []streamfile.ID {

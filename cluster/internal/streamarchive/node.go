@@ -62,7 +62,7 @@ type Config struct {
 	Conn     func(serverID string) (*grpc.ClientConn, error)
 	Replicas func(group uint64) []string         // the nodes that are assigned to a group
 	Archive  func(group uint64) (*Archive, bool) // finds the archive of an open replica
-	// Segments lists the committed segments of the local replica, even if it is closed.
+	// Segments lists the segments that need a file on the local replica, even if it is closed.
 	Segments func(group uint64) ([]queue.Segment, error)
 }
 

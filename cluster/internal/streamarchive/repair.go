@@ -170,7 +170,7 @@ func (r *Repairer) Scan(all bool) []*missingSegment {
 		}
 		now.pending = s.PendingSegments()
 		if all || now.last-before.last > maxNewSegments || time.Since(r.scannedAll) > fullScanEvery {
-			segments, r.scannedAll = s.Segments(), time.Now()
+			segments, r.scannedAll = s.LocalSegments(), time.Now()
 		} else {
 			segments = r.newAndMissingLocked(s)
 		}

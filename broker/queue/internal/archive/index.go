@@ -12,6 +12,7 @@ type Index struct {
 	History History
 
 	places  map[uint64]location // by the numbers of committed and pending segments
+	local   map[uint64]struct{} // the numbers in places that are not offloaded
 	recent  []uint64            // numbers of all pending segments, and of some that no longer are
 	changes uint64
 	repairs uint64
@@ -32,9 +33,12 @@ func (x *Index) NextNumber() uint64 {
 // Add records a segment that is already in the given list, as a committed or pending file.
 func (x *Index) Add(a *List, s *Segment) {
 	if x.places == nil {
-		x.places = make(map[uint64]location)
+		x.places, x.local = make(map[uint64]location), make(map[uint64]struct{})
 	}
 	x.places[s.Number] = location{a, s.First}
+	if !s.Offloaded {
+		x.local[s.Number] = struct{}{}
+	}
 	x.recent = slices.DeleteFunc(append(x.recent, s.Number), func(number uint64) bool { return x.pending(number) == nil })
 	x.changes++
 	if x.pending(s.Number) == nil {
@@ -45,6 +49,7 @@ func (x *Index) Add(a *List, s *Segment) {
 // Remove forgets a segment. It does not change its list.
 func (x *Index) Remove(number uint64) {
 	delete(x.places, number)
+	delete(x.local, number)
 	x.changes++
 }
 
@@ -89,9 +94,14 @@ func (x *Index) Changes() uint64 { return x.changes }
 func (x *Index) Repairs() uint64 { return x.repairs }
 
 // Segments lists the committed segments by number.
-func (x *Index) Segments() []Segment {
-	list := make([]Segment, 0, len(x.places))
-	for _, number := range slices.Sorted(maps.Keys(x.places)) {
+func (x *Index) Segments() []Segment { return x.committedAmong(slices.Sorted(maps.Keys(x.places))) }
+
+// LocalSegments is like Segments, without the offloaded ones.
+func (x *Index) LocalSegments() []Segment { return x.committedAmong(slices.Sorted(maps.Keys(x.local))) }
+
+func (x *Index) committedAmong(numbers []uint64) []Segment {
+	list := make([]Segment, 0, len(numbers))
+	for _, number := range numbers {
 		if f := x.Committed(number); f != nil {
 			list = append(list, f.Segment)
 		}

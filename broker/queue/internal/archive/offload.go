@@ -25,11 +25,13 @@ func (a *List) countOffloaded(f *File, sign int) {
 // Offload marks a committed segment as offloaded.
 func (x *Index) Offload(number uint64, uploader string) {
 	x.changeTier(number, func(f *File) { f.Offloaded, f.Uploader = true, uploader })
+	delete(x.local, number)
 }
 
 // Recall marks a committed segment as no longer offloaded.
 func (x *Index) Recall(number uint64) {
 	x.changeTier(number, func(f *File) { f.Offloaded = false })
+	x.local[number] = struct{}{}
 	x.repairs++
 }
 
