@@ -1,7 +1,8 @@
 // Package streamfile stores the segment files of streams. A segment file is an immutable copy of a range of one stream's messages.
 //
 // The package knows nothing of Raft, and does not decide which files are needed. It never returns a message that it has not verified. Its
-// memory and its open files are bounded, apart from one catalog entry per file.
+// memory and its open files are bounded, apart from one catalog entry per file. A Copy reads and verifies a file from any
+// Source, such as the local disk or an object store.
 //
 // # Names
 //
