@@ -243,7 +243,7 @@ func TestBackupWaitsForTheRepairOfAFile(t *testing.T) {
 		_, _, l := archived(t, 0, 1, three...)
 		flipBit(t, l, fileOf(l, 0), inMessage(0))
 		var buffer queue.StreamBuffer
-		must(t, (&Capture{group: l.group}).ReadSegment(l.group.archive.Segments()[0], 1, &buffer, 1))
+		must(t, (&Capture{group: l.group, ctx: t.Context()}).ReadSegment(l.group.archive.Segments()[0], 1, &buffer, 1))
 		if len(buffer.Chunks) != 1 || buffer.Chunks[0].First != 1 {
 			t.Errorf("read %d chunks, want the first one", len(buffer.Chunks))
 		}

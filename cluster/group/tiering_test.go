@@ -531,3 +531,21 @@ func TestTieringFreesTheDiskOfAFullFollower(t *testing.T) {
 		}
 	})
 }
+
+func TestTieringDeletesASetAsideFileOnlyIfItsObjectIsIntact(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newTieredCluster(t, 1)
+		c.keepLocal(0)
+		c.await(1, 0, c.ps...)
+		c.store.SetContent(c.key(0), make([]byte, c.ids[0].Size))
+		p, reads := c.follower(), c.store.Requests(objectstore.OpGet)
+		putFile(t, p, "streams/"+c.ids[0].String()+".orphan", c.contents[0])
+		p = c.restartWith(p, c.store)
+		time.Sleep(time.Minute)
+		if reads = c.store.Requests(objectstore.OpGet) - reads; len(setAside(t, p)) != 1 || reads != 1 {
+			t.Errorf("after %d reads of the corrupt object, the files %v are set aside", reads, setAside(t, p))
+		}
+		c.store.SetContent(c.key(0), c.contents[0])
+		c.await(1, 0, p)
+	})
+}

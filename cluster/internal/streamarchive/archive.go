@@ -17,7 +17,7 @@
 //   - The leader deletes the objects of removed messages (object_deleter.go), and compares the store with its state (object_auditor.go).
 //   - The leader recalls a segment whose object is damaged (recaller.go), and ends the recall if the object is back (object_repair.go).
 //
-// The tests need real groups, so they are in package group.
+// Most tests need real groups, so they are in package group.
 //
 // # Locks
 //
