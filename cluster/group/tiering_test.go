@@ -466,8 +466,12 @@ func TestTieringCopiesOnlyLocalFilesToANewReplica(t *testing.T) {
 		if got := repairStats(added).FetchedBytes; got > c.ids[3].Size {
 			t.Errorf("the new replica fetched %d bytes", got)
 		}
+		reads := c.store.Requests(objectstore.OpGet)
 		must(t, leaving.host.Discard(theGroup))
 		await(t, "the release of the files", time.Minute, func() bool { return len(c.filesOn(leaving)) == 0 })
+		if c.store.Requests(objectstore.OpGet) != reads {
+			t.Error("the removed replica downloaded objects")
+		}
 	})
 }
 
