@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/varint"
 )
 
@@ -103,30 +104,38 @@ func (s dropParameter) apply(t *Topology) ([]Change, error) {
 	return r.Changes, err
 }
 
-func (s putExchange) apply(t *Topology) (changes []Change, err error) {
+func (s putExchange) apply(t *Topology) ([]Change, error) {
 	x := s.exchange
 	v, err := t.vhost(x.VHost)
 	if err != nil {
 		return nil, err
 	}
-	err = cmp.Or(CheckDeclared(&x), checkLength("exchange", x.Name), checkExchangeArguments(&x), t.checkFederationExchange(&x))
-	if err != nil {
+	if err := t.checkCopiedExchange(&x); err != nil {
 		return nil, err
 	}
 	r, id := exchangeNamed(x.VHost, x.Name), x.DelayQueue|x.HistoryQueue
 	switch {
 	case v.exchanges[x.Name] != nil:
 		return nil, cannotMirror(r, "it already exists")
-	case x.Serial > maxCounter, id > maxCounter:
-		return nil, cannotMirror(r, "its serial number or queue ID is out of range")
 	case x.KeepsMessages() && (id == 0 || s.group == 0 || t.byID[id] != nil || v.hasQueueNamed(hiddenName(&x))):
 		return nil, cannotMirror(r, "the ID, group or name of its hidden queue is missing or in use")
 	}
-	changes = t.putHidden(v, &x, id, s.group, nil)
+	return t.addCopiedExchange(v, x, s.group, nil), nil
+}
+
+func (t *Topology) checkCopiedExchange(x *Exchange) error {
+	if x.Serial > maxCounter || x.DelayQueue|x.HistoryQueue > maxCounter {
+		return cannotMirror(exchangeNamed(x.VHost, x.Name), "its serial number or queue ID is out of range")
+	}
+	return cmp.Or(CheckDeclared(x), checkLength("exchange", x.Name), checkExchangeArguments(x), t.checkFederationExchange(x))
+}
+
+func (t *Topology) addCopiedExchange(v *vhost, x Exchange, group uint64, changes []Change) []Change {
+	changes = t.putHidden(v, &x, x.DelayQueue|x.HistoryQueue, group, changes)
 	x.alternate, x.hasAlternate = v.policies.alternate(&x)
 	x.deduplication = v.exchangeDeduplication(&x)
 	v.exchanges[x.Name], t.serial = &x, max(t.serial, x.Serial)
-	return append(changes, Change{Kind: ExchangeAdded, VHost: v.name, Exchange: &x}), nil
+	return append(changes, Change{Kind: ExchangeAdded, VHost: v.name, Exchange: &x})
 }
 
 func (s dropExchange) apply(t *Topology) ([]Change, error) {
@@ -139,6 +148,55 @@ func (s dropExchange) apply(t *Topology) ([]Change, error) {
 	}
 	_, changes := t.removeExchange(t.vhosts[s.vhost], x, nil)
 	return changes, nil
+}
+
+// ownerOf returns the exchange that has the given hidden queue, or nil.
+func (t *Topology) ownerOf(id queue.ID) *Exchange {
+	if q := t.byID[id]; q != nil && q.Hidden() {
+		return t.Exchange(q.VHost, q.Delays+q.Keeps)
+	}
+	return nil
+}
+
+func (s renameExchange) apply(t *Topology) (changes []Change, err error) {
+	x := s.exchange
+	if err := t.checkCopiedExchange(&x); err != nil {
+		return nil, err
+	}
+	v, old := t.vhosts[x.VHost], t.ownerOf(x.DelayQueue|x.HistoryQueue)
+	if old == nil || !sameExchange(old, &x) || v.queues[hiddenName(&x)] != nil {
+		return nil, cannotMirror(exchangeNamed(x.VHost, x.Name), "its hidden queue is missing, has another exchange, or cannot be renamed")
+	}
+	if old.Name != x.Name {
+		if changes, err = (dropExchange{x.VHost, x.Name}).apply(t); err != nil {
+			return nil, err
+		}
+	}
+	bindings := slices.AppendSeq(slices.Collect(v.bindings.from(old.Name)), v.bindings.to(end{old.Name, true}))
+	group := t.hiddenQueue(old).Group
+	_, changes = t.removeExchange(v, old, changes)
+	changes = t.addCopiedExchange(v, x, group, changes)
+	t.revisions++
+	changes = append(changes, Change{Kind: QueueChanged, VHost: v.name, Queue: t.hiddenQueue(&x)}) // as in setAside
+	slices.SortFunc(bindings, func(a, b *Binding) int { return cmp.Compare(a.Serial, b.Serial) })
+	for _, b := range bindings {
+		moved := *b
+		if b.Source == old.Name {
+			moved.Source = x.Name
+		}
+		if b.ToExchange && b.Destination == old.Name {
+			moved.Destination = x.Name
+		}
+		if v.bindings.find(&moved) == nil { // a binding of the exchange to itself is listed twice
+			changes = append(changes, v.bindingChange(BindingAdded, v.link(moved)))
+		}
+	}
+	return changes, nil
+}
+
+// sameExchange compares the properties that renameExchange cannot change.
+func sameExchange(a, b *Exchange) bool {
+	return a.VHost == b.VHost && a.Serial == b.Serial && a.Type == b.Type && a.RoutingType() == b.RoutingType()
 }
 
 func (v *vhost) hasQueueNamed(name string) bool {
@@ -214,8 +272,8 @@ func (s setAside) apply(t *Topology) ([]Change, error) {
 		return nil, nil
 	}
 	v := t.vhosts[old.VHost]
-	if !old.Copied() || s.name == "" || len(s.name) > maxName || v.hasQueueNamed(s.name) {
-		return nil, cannotMirror(queueNamed(old.VHost, old.Name), "it is not replicated, or its new name is invalid or in use")
+	if old.Hidden() || !old.Copied() || s.name == "" || len(s.name) > maxName || v.hasQueueNamed(s.name) {
+		return nil, cannotMirror(queueNamed(old.VHost, old.Name), "it is hidden or not replicated, or its new name is invalid or in use")
 	}
 	q := &Queue{
 		ID: old.ID, VHost: old.VHost, Name: s.name, Durable: true, Arguments: t.asideArguments(old), Group: old.Group, User: old.User,
@@ -249,9 +307,6 @@ func (t *Topology) asideArguments(q *Queue) Arguments {
 		if s.HasDeadLetterKey {
 			args["x-dead-letter-routing-key"] = s.DeadLetterKey
 		}
-	}
-	if q.Delays != "" {
-		args[deadLetterExchange] = q.Delays // messages that were already due wait for the exchange
 	}
 	if len(args) == 0 {
 		return nil // as after decoding

@@ -27,7 +27,7 @@ type MirrorOptions struct {
 	Shift int64 // a queue's ID on the standby minus its ID on the primary
 	// Remove applies all changes. Otherwise the plan postpones those that could lose a message that the standby already has: removals of
 	// virtual hosts, replicated queues, exchanges and bindings, and the policies and queue arguments that could discard more. A queue is
-	// renamed if the primary needs its name. An exchange is replaced at once only by one that has a hidden queue.
+	// renamed if the primary needs its name. A new exchange with a hidden queue gets a temporary name if its own is still in use.
 	Remove bool
 	// Place chooses the standby's group for a new queue. The argument belongs to the primary's definitions.
 	Place func(*Queue) (group uint64, err error)
@@ -49,6 +49,7 @@ func PlanMirror(standby, primary *Topology, o MirrorOptions) (batches []MirrorBa
 		return nil, false, refuse(ErrPreconditionFailed, "the primary's last queue ID, %d, is out of range", primary.lastID)
 	}
 	deleted := p.matchVHosts()
+	p.matchPendingExchanges()
 	p.removeQueues()
 	for _, name := range primary.VHosts() {
 		if p.err == nil {
@@ -168,8 +169,7 @@ func (p *mirrorPlan) removeQueues() {
 			p.add(dropQueue{id})
 		case want == nil:
 			p.kept = true
-			v := p.want.vhosts[q.VHost]
-			if x := v.exchanges[q.Delays+q.Keeps]; v.hasQueueNamed(q.Name) || (q.Hidden() && x != nil && x.KeepsMessages()) {
+			if p.want.vhosts[q.VHost].hasQueueNamed(q.Name) {
 				p.add(setAside{id, p.asideName(q)})
 			}
 		case !sameQueue(q, want):
@@ -184,12 +184,18 @@ func (p *mirrorPlan) conflict(r resource) {
 
 // asideName returns a name that neither cluster uses, such as amq.kept.17.orders.
 func (p *mirrorPlan) asideName(q *Queue) string {
-	for n := q.ID; ; n++ {
-		name := fmt.Sprintf("%s%d.%s", asidePrefix, n, q.Name)
+	return unusedName(asidePrefix, q.ID, q.Name, func(name string) bool {
+		return p.have.vhosts[q.VHost].hasQueueNamed(name) || p.want.vhosts[q.VHost].hasQueueNamed(name)
+	})
+}
+
+func unusedName(prefix string, first queue.ID, base string, used func(string) bool) string {
+	for n := first; ; n++ {
+		name := fmt.Sprintf("%s%d.%s", prefix, n, base)
 		if len(name) > maxName {
 			name = strings.ToValidUTF8(name[:maxName], "")
 		}
-		if !p.have.vhosts[q.VHost].hasQueueNamed(name) && !p.want.vhosts[q.VHost].hasQueueNamed(name) {
+		if !used(name) {
 			return name
 		}
 	}
@@ -210,7 +216,7 @@ func (p *mirrorPlan) removeRoutes(have, want *vhost) {
 		case w != nil && sameStep(putExchange{exchange: *x}, p.localExchange(w)):
 		case x.KeepsMessages() && p.want.byID[(x.DelayQueue|x.HistoryQueue)-queue.ID(p.Shift)] != nil:
 			p.conflict(exchangeNamed(x.VHost, x.Name))
-		case p.Remove, w != nil && w.KeepsMessages(): // the additions need the new exchange's hidden queue
+		case p.Remove:
 			p.add(dropExchange{x.VHost, x.Name})
 		default:
 			p.postponedRoutes[postponedRoute{x.VHost, x.Name, 0}], p.kept = true, true

@@ -22,6 +22,7 @@ const (
 	stepPutBinding
 	stepDropBinding
 	stepRaiseCounters
+	stepRenameExchange
 )
 
 // maxCounter limits the IDs, serial numbers and revisions in mirror steps, so that no counter can wrap around after a promotion.
@@ -59,10 +60,13 @@ type (
 		group    uint64 // of the hidden queue
 	}
 	dropExchange struct{ vhost, name string }
-	putQueue     struct{ queue Queue }
-	dropQueue    struct{ id queue.ID }
+	// renameExchange gives a new name and new arguments to the exchange that has the same hidden queue. It keeps that queue and all its
+	// bindings, and replaces any other exchange of that name.
+	renameExchange struct{ exchange Exchange }
+	putQueue       struct{ queue Queue }
+	dropQueue      struct{ id queue.ID }
 	// setAside renames a queue that the primary has deleted, and removes everything that could make it lose messages: its policies, its
-	// limits and all expiry. It keeps its bindings. A hidden queue becomes an ordinary one, and its exchange is removed.
+	// limits and all expiry. It keeps its bindings.
 	setAside struct {
 		id   queue.ID
 		name string
@@ -112,6 +116,11 @@ func (s putExchange) encode(w *writer) {
 }
 
 func (s dropExchange) encode(w *writer) { w.begin(stepDropExchange, s.vhost, s.name) }
+
+func (s renameExchange) encode(w *writer) {
+	w.begin(stepRenameExchange, s.exchange.VHost)
+	w.exchange(&s.exchange)
+}
 
 func (s putQueue) encode(w *writer) {
 	w.begin(stepPutQueue, s.queue.VHost)
@@ -166,6 +175,8 @@ func (r *reader) mirrorStep() mirrorStep {
 		return putExchange{r.exchange(r.string()), r.uint(math.MaxUint64)}
 	case stepDropExchange:
 		return dropExchange{r.string(), r.string()}
+	case stepRenameExchange:
+		return renameExchange{r.exchange(r.string())}
 	case stepPutQueue:
 		return putQueue{r.queue(r.string())}
 	case stepDropQueue:

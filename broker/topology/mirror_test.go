@@ -40,6 +40,10 @@ func TestInvalidMirrorStepsChangeNothing(t *testing.T) {
 	if _, err := top.ApplyMirror(encodeStep(putQueue{Queue{ID: 1, VHost: "/", Name: "q", Group: 1}})); err != nil {
 		t.Fatal(err)
 	}
+	history := Exchange{VHost: "/", Name: "h", Type: RecentHistory, HistoryQueue: 3}
+	if _, err := top.ApplyMirror(encodeStep(putExchange{history, 1})); err != nil {
+		t.Fatal(err)
+	}
 	before := top.AppendSnapshot(nil)
 	for _, s := range []mirrorStep{
 		putVHost{},
@@ -55,6 +59,11 @@ func TestInvalidMirrorStepsChangeNothing(t *testing.T) {
 		putBinding{Binding{VHost: "/", Source: "amq.topic", Destination: "missing"}},
 		putParameter{parameter: Parameter{VHost: "missing", Component: "c", Name: "n"}},
 		setAside{1, "q"},
+		setAside{3, "hidden"},
+		renameExchange{Exchange{VHost: "/", Name: "x", Type: RecentHistory, HistoryQueue: 1}},
+		renameExchange{Exchange{VHost: "/", Name: "x", Type: Fanout, HistoryQueue: 3}},
+		renameExchange{Exchange{VHost: "missing", Name: "x", Type: RecentHistory, HistoryQueue: 3}},
+		renameExchange{Exchange{VHost: "/", Name: "amq.topic", Type: RecentHistory, HistoryQueue: 3}},
 	} {
 		if changes, err := top.ApplyMirror(encodeStep(s)); err == nil || changes != nil || !bytes.Equal(top.AppendSnapshot(nil), before) {
 			t.Errorf("%+v: changes %v, error %v", s, changes, err)

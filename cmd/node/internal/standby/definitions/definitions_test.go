@@ -281,18 +281,10 @@ func (s *site) checkUsable(t *testing.T, before map[queue.ID]queue.Settings) {
 	}
 }
 
-// listRoutes lists the exchanges, their alternate exchanges and their bindings. It omits the exchanges whose name the primary uses for
-// an exchange with a hidden queue, because that one replaces them at once.
-func (s *site) listRoutes(primary *site) (lines []string) {
-	omit := func(vhost, name string) bool {
-		x := primary.defs.Exchange(vhost, name)
-		return x != nil && x.KeepsMessages()
-	}
+// listRoutes lists the exchanges, their alternate exchanges and their bindings.
+func (s *site) listRoutes() (lines []string) {
 	for _, vhost := range s.defs.VHosts() {
 		for _, x := range s.defs.Exchanges(vhost) {
-			if omit(vhost, x.Name) {
-				continue
-			}
 			lines = append(lines, fmt.Sprintln(vhost, x.Name, x.Type))
 			user, operator := s.defs.ExchangePolicies(x)
 			if alternate, ok := policy.Alternate(x.Arguments, user, operator); ok {
@@ -301,7 +293,7 @@ func (s *site) listRoutes(primary *site) (lines []string) {
 			for _, b := range s.defs.BindingsFrom(vhost, x.Name) {
 				if !b.ToExchange {
 					lines = append(lines, fmt.Sprintln(vhost, x.Name, b.RoutingKey, "to queue", s.defs.Queue(vhost, b.Destination).ID))
-				} else if !omit(vhost, b.Destination) {
+				} else {
 					lines = append(lines, fmt.Sprintln(vhost, x.Name, b.RoutingKey, "to exchange", b.Destination))
 				}
 			}
@@ -338,7 +330,7 @@ func copyRound(t *testing.T, r *rand.Rand, primary, standby *site, shift int64) 
 	for id := range standby.export(t).Queues {
 		before[id] = standby.settings[id]
 	}
-	routes := standby.listRoutes(primary)
+	routes := standby.listRoutes()
 	if r.IntN(2) == 0 {
 		standby.cut = func(steps []byte) int { return r.IntN(len(steps)) }
 	}
@@ -348,7 +340,7 @@ func copyRound(t *testing.T, r *rand.Rand, primary, standby *site, shift int64) 
 		must(t, err)
 	}
 	standby.checkUsable(t, before)
-	remaining := standby.listRoutes(primary)
+	remaining := standby.listRoutes()
 	for _, route := range routes {
 		if !slices.Contains(remaining, route) {
 			t.Fatalf("a route is gone: %s", route)
@@ -365,6 +357,15 @@ func copyRound(t *testing.T, r *rand.Rand, primary, standby *site, shift int64) 
 	commits := standby.commits
 	if standby.copy(t, primary, shift, false) != kept || standby.commits != commits {
 		t.Fatal("a repeated import found a difference")
+	}
+	if kept && r.IntN(4) == 0 {
+		standby.cut = func(steps []byte) int { return r.IntN(len(steps)) }
+		if _, err := standby.Import(t.Context(), pair.State{Shift: shift}, e.Data, true); !errors.Is(err, errInterrupted) {
+			t.Fatalf("the postponed changes returned %v", err)
+		}
+		standby.cut, standby.revision = nil, standby.revision+1
+		standby.checkUsable(t, nil)
+		return false
 	}
 	if kept && standby.copy(t, primary, shift, true) {
 		t.Fatal("an import that removes has kept queues")
@@ -411,6 +412,62 @@ func TestRecreatedQueueIsKeptAsideUntilRemoved(t *testing.T) {
 	}
 	if kept := standby.copy(t, primary, 0, true); kept || !slices.Equal(names(), []string{"orders=3"}) {
 		t.Fatalf("kept %v, queues %v", kept, names())
+	}
+}
+
+// redeclared returns a standby with an exchange x that routes to queue 1, and a primary that has replaced x with a delayed exchange.
+// That one routes to queue 2, and through the alternate exchange of a policy to queue 3.
+func redeclared(t *testing.T, oldType string) (primary, standby *site) {
+	declare := func(kind string) topology.Command {
+		x := topology.Exchange{VHost: "/", Name: "x", Type: kind, Arguments: topology.Arguments{"x-delayed-type": topology.Direct}}
+		return topology.DeclareExchange{Exchange: x, Group: 1}
+	}
+	bind := func(source, destination string) topology.Command {
+		return topology.Bind{Binding: topology.Binding{VHost: "/", Source: source, Destination: destination, RoutingKey: "k"}}
+	}
+	p := policy.Policy{Name: "p", Pattern: "^x$", ApplyTo: policy.All, Definition: map[string]any{"alternate-exchange": "amq.fanout"}}
+	primary, standby = newSite(), newSite()
+	must(t, primary.apply(durable("old"), durable("new"), durable("unrouted"), declare(oldType), bind("x", "old"),
+		bind("amq.fanout", "unrouted"), topology.SetPolicy{VHost: "/", Policy: p}))
+	standby.copy(t, primary, 0, true)
+	must(t, primary.apply(topology.DeleteExchange{VHost: "/", Name: "x"}, declare(topology.Delayed), bind("x", "new")))
+	return primary, standby
+}
+
+func TestRedeclaredExchangeRoutesAfterEveryStep(t *testing.T) {
+	for _, oldType := range []string{topology.Direct, topology.Delayed, topology.RecentHistory} {
+		for _, remove := range []bool{false, true} {
+			for n, done := 0, false; !done; n++ {
+				primary, standby := redeclared(t, oldType)
+				if remove {
+					standby.copy(t, primary, 0, false)
+				}
+				standby.cut = func(steps []byte) int { done = n == len(steps); return n }
+				if _, err := standby.Import(t.Context(), pair.State{}, primary.export(t).Data, remove); !errors.Is(err, errInterrupted) {
+					t.Fatalf("the import returned %v", err)
+				}
+				routes := func(exchange, key string, to queue.ID) bool {
+					return slices.Contains(standby.routes.RouteDelayed("/", exchange, key, nil, nil).Queues, to)
+				}
+				if !routes("x", "k", 1) && !(remove && routes("x", "k", 2)) {
+					t.Fatalf("%s, remove %v, after %d bytes: the exchange has no route", oldType, remove, n)
+				}
+				owner := standby.settings[primary.defs.Exchange("/", "x").DelayQueue].Delays
+				if (remove || done) && !(routes(owner, "k", 2) && routes(owner, "other", 3)) {
+					t.Fatalf("%s, remove %v, after %d bytes: the delayed messages of %q lack a route", oldType, remove, n, owner)
+				}
+				standby.checkUsable(t, nil)
+			}
+		}
+	}
+}
+
+func TestPendingExchangeCanBeDeletedAfterAPromotion(t *testing.T) {
+	primary, standby := redeclared(t, topology.Direct)
+	standby.copy(t, primary, 0, false)
+	must(t, standby.apply(topology.DeleteExchange{VHost: "/", Name: standby.settings[4].Delays}))
+	if name := standby.settings[4].Delays; name != "warren.pending.4.x" || standby.defs.QueueByID(4) != nil {
+		t.Fatalf("the exchange was named %q, and left the queue %v", name, standby.defs.QueueByID(4))
 	}
 }
 
