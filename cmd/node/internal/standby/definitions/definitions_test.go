@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -495,6 +496,7 @@ func TestPostponedChangesKeepNoLowerLimitAndWithholdNoNewRoute(t *testing.T) {
 	set := func(name, pattern string, definition map[string]any) topology.Command {
 		return topology.SetPolicy{VHost: "/", Policy: policy.Policy{Name: name, Pattern: pattern, ApplyTo: policy.All, Definition: definition}}
 	}
+	const tenYears = 315_360_000_000
 	old := topology.Binding{VHost: "/", Source: "amq.topic", Destination: "q"}
 	added := topology.Binding{VHost: "/", Source: "amq.topic", Destination: "new"}
 	must(t, primary.apply(durable("q"), topology.Bind{Binding: old}, set("n", "^new", map[string]any{"message-ttl": int64(5)}),
@@ -504,7 +506,8 @@ func TestPostponedChangesKeepNoLowerLimitAndWithholdNoNewRoute(t *testing.T) {
 		durable("new"), topology.Unbind{Binding: old}, topology.Bind{Binding: added}))
 	for range 2 {
 		kept := standby.copy(t, primary, 0, false)
-		if q := standby.settings[1]; !kept || !q.DeadLetters || (q.MaxLength.Set && q.MaxLength.N < 20) || standby.settings[2].MessageTTL.Set {
+		q, ttl := standby.settings[1], standby.settings[2].MessageTTL
+		if !kept || !q.DeadLetters || (q.MaxLength.Set && q.MaxLength.N < 20) || (ttl.Set && ttl.N < tenYears) {
 			t.Fatalf("kept %v, with the settings %+v", kept, standby.settings)
 		}
 		if !standby.defs.Bound(&old) || !standby.defs.Bound(&added) {
@@ -514,6 +517,32 @@ func TestPostponedChangesKeepNoLowerLimitAndWithholdNoNewRoute(t *testing.T) {
 	standby.copy(t, primary, 0, true)
 	if q := standby.settings[1]; q.DeadLetters || q.MaxLength.N != 20 || standby.defs.Bound(&old) {
 		t.Fatalf("the postponed changes were not applied: %+v", q)
+	}
+}
+
+func TestLiftingALimitDoesNotChangeWhichPolicyApplies(t *testing.T) {
+	set := func(name string, priority int64, definition map[string]any) topology.Command {
+		return topology.SetPolicy{VHost: "/", Policy: policy.Policy{Name: name, Priority: priority, ApplyTo: policy.All, Definition: definition}}
+	}
+	stream := durable("stream")
+	stream.Queue.Arguments = topology.Arguments{"x-queue-type": "stream"}
+	for name, definition := range map[string]map[string]any{
+		"without its only key, it would uncover the other policy": {"message-ttl": int64(5)},
+		"without the TTL, it would apply to streams":              {"message-ttl": int64(5), "max-length-bytes": int64(9)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			primary, standby := newSite(), newSite()
+			low := map[string]any{"max-length": int64(1), "max-length-bytes": int64(9)}
+			must(t, primary.apply(durable("q"), stream, set("high", 1, definition), set("low", 0, low)))
+			standby.copy(t, primary, 0, true)
+			before := maps.Clone(standby.settings)
+			must(t, primary.apply(topology.ClearPolicy{VHost: "/", Name: "high"}, set("bytes", -1, map[string]any{"max-length-bytes": int64(5)})))
+			standby.copy(t, primary, 0, false)
+			standby.checkUsable(t, before)
+			if standby.settings[1].MessageTTL.N == 5 || standby.settings[2] != before[2] {
+				t.Fatalf("the settings are %+v", standby.settings)
+			}
+		})
 	}
 }
 
