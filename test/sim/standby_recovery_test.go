@@ -193,3 +193,45 @@ func TestABackupOfAStandbyRestores(t *testing.T) {
 		}
 	})
 }
+
+func TestARedeclaredExchangeDeliversItsDelayedMessagesAfterAPromotion(t *testing.T) {
+	for _, interrupted := range []bool{true, false} {
+		t.Run(fmt.Sprint("interrupted=", interrupted), func(t *testing.T) {
+			withSingleNodes(t, func(p pairTest) {
+				s := p.east.client()
+				s.fillQueue("old", nil)
+				s.fillQueue("new", nil)
+				s.Must(&wire.ExchangeDeclare{Exchange: "x", Type: "fanout", Durable: true}, &wire.QueueBind{Exchange: "x", Queue: "old"})
+				s.fillQueue("expiring", wire.Table{"x-message-ttl": int32(600_000), "x-dead-letter-exchange": "x"}, "dead")
+				p.followWithShift()
+				heal := p.cutLink()
+				s.Must(&wire.ExchangeDelete{Exchange: "x"},
+					&wire.ExchangeDeclare{Exchange: "x", Type: "x-delayed-message", Durable: true, Arguments: wire.Table{"x-delayed-type": "fanout"}},
+					&wire.QueueBind{Exchange: "x", Queue: "new"})
+				s.publishIDs("x", "", wire.Table{"x-delay": int32(300_000)}, "delayed")
+				s.AwaitConfirms(10 * time.Second)
+				p.publishRandom(p.east, "backlog", 8<<20)
+				p.west.SlowDisks(50 * time.Millisecond)
+				heal()
+				p.west.pollPeriod = 10 * time.Millisecond
+				if !p.west.Await(time.Minute, "the standby has the delayed message under a temporary name", func() bool {
+					exchanges := p.expectStatus(p.west, "GET", "/api/exchanges/%2F", nil, http.StatusOK)
+					return strings.Contains(exchanges, "warren.pending.") &&
+						strings.Contains(p.expectStatus(p.west, "GET", "/api/queues/%2F/new", nil, http.StatusOK), `"messages_delayed":1`)
+				}) {
+					return
+				}
+				wantOld, wantNew := "dead", "delayed"
+				if !interrupted {
+					p.catchUp()
+					wantOld, wantNew = "", "delayed dead"
+				}
+				p.cutLink()
+				p.promote()
+				time.Sleep(11 * time.Minute)
+				p.expectQueue(p.west, "old", wantOld)
+				p.expectQueue(p.west, "new", wantNew)
+			})
+		})
+	}
+}
