@@ -26,7 +26,7 @@ jobs:
           persist-credentials: false
       - name: Let git use the checkout, which belongs to another user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2 # the linters install actionlint with it
+      - uses: mamba-org/setup-micromamba@v2 # installs actionlint and SeaweedFS
         with:
           init-shell: none
       - run: .ci/run

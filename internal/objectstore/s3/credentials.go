@@ -41,7 +41,8 @@ type credentialCache struct {
 // get returns valid credentials. It waits for a fetch only if it has none.
 func (c *credentialCache) get(ctx context.Context) (credentials.Value, error) {
 	c.mu.Lock()
-	if c.fetching == nil && !time.Now().Before(c.renewAt) {
+	expiredEarly := c.err == nil && !isValid(c.current) // after a jump of the wall clock
+	if c.fetching == nil && (expiredEarly || !time.Now().Before(c.renewAt)) {
 		c.fetching = make(chan struct{})
 		go c.renew()
 	}

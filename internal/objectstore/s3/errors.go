@@ -102,11 +102,13 @@ var knownCodes = map[string]verdict{
 	"TokenRefreshRequired":  {cause: objectstore.Denied, detail: "the session token has expired"},
 	"InvalidToken":          {cause: objectstore.Denied, detail: "the session token is invalid"},
 	"RequestTimeTooSkewed":  {cause: objectstore.Denied, detail: "the clocks of this machine and the store differ too much; synchronize them"},
+	"InternalError":         {cause: objectstore.Failed, transient: true},
 	"InvalidObjectState":    {cause: objectstore.Failed, detail: "the object is in an archive storage class; restore it"},
 
 	"AuthorizationHeaderMalformed": wrongRegion, "InvalidRegion": wrongRegion, "PermanentRedirect": wrongRegion, "IllegalLocationConstraintException": wrongRegion,
 
 	"SlowDown": throttled, "SlowDownRead": throttled, "SlowDownWrite": throttled, "RequestLimitExceeded": throttled, "RequestTimeout": throttled,
+	"ServiceUnavailable": throttled,
 
 	"QuotaExceeded": full, "InsufficientCapacity": full, "XMinioStorageFull": full, "XMinioAdminBucketQuotaExceeded": full,
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"time"
 
@@ -55,6 +56,9 @@ func (c call) send(content io.ReaderAt, size int64, request func(body io.Reader)
 		}
 		return err
 	})
+	if e, ok := err.(*objectstore.Error); ok && strings.Contains(e.Detail, "InternalError") {
+		e.Detail += "; check the store's log and free space" // SeaweedFS has no other response for full volumes
+	}
 	return etag, err
 }
 

@@ -50,6 +50,7 @@ type Server struct {
 
 	dir     string
 	command []string
+	sockets []string    // files that SeaweedFS always creates in /tmp
 	process *os.Process // nil while stopped
 	exited  chan struct{}
 }
@@ -98,6 +99,9 @@ func Start(ctx context.Context, dir string, options Options) (*Server, error) {
 			return nil, err
 		}
 		s.command, s.Endpoint = append(s.command, "-"+flag+"="+port), "http://"+address
+		if service, ok := strings.CutSuffix(flag, ".port.grpc"); ok {
+			s.sockets = append(s.sockets, "/tmp/seaweedfs-"+service+"-grpc-"+port+".sock")
+		}
 	}
 	if err := s.Restart(ctx); err != nil {
 		return nil, err
@@ -157,6 +161,9 @@ func (s *Server) Stop() {
 		_ = s.process.Kill() // fails only if the process has exited
 		<-s.exited
 		s.process = nil
+		for _, path := range s.sockets {
+			_ = os.Remove(path) // may not exist, and a leftover does no harm
+		}
 	}
 }
 

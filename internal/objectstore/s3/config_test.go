@@ -1,0 +1,48 @@
+package s3
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestParseURL(t *testing.T) {
+	for text, want := range map[string]Location{"s3://bucket": {"bucket", ""}, "s3://bucket/": {"bucket", ""}, "s3://my.bucket/a/b%20c/": {"my.bucket", "a/b%20c"}} {
+		if got, err := ParseURL(text); err != nil || got != want {
+			t.Errorf("%s: %+v, %v", text, got, err)
+		}
+	}
+}
+
+func TestInvalidURLsAreNotRepeated(t *testing.T) {
+	isolate(t)
+	for _, text := range []string{
+		"", "HIDDEN", "https://HIDDEN/x", "s3://", "s3://b/HIDDEN", "s3://id:HIDDEN@bucket", "s3://HIDDEN:se/cret@bucket", "s3://id:HIDDEN/x",
+		"s3://bucket?key=HIDDEN", "s3://bucket//HIDDEN", "s3://bucket/../HIDDEN", "s3://bucket/HIDDEN\n",
+	} {
+		if _, err := Open(Config{URL: text}); err == nil || strings.Contains(err.Error(), "HIDDEN") {
+			t.Errorf("URL %q: %v", text, err)
+		}
+	}
+	for _, text := range []string{
+		"HIDDEN:9000", "ftp://HIDDEN", "https://", "https://HIDDEN@host", "https://id:HIDDEN/x@host", "https://id:HIDDEN", "https://host/HIDDEN",
+		"https://host?HIDDEN", "https://HIDDEN:70000", "https://-HIDDEN",
+	} {
+		t.Setenv("AWS_ENDPOINT_URL", text)
+		for _, endpoint := range []string{text, ""} {
+			if _, err := Open(Config{URL: "s3://bucket", Endpoint: endpoint}); err == nil || strings.Contains(err.Error(), "HIDDEN") {
+				t.Errorf("endpoint %q: %v", text, err)
+			}
+		}
+	}
+}
+
+func FuzzParseURL(f *testing.F) {
+	f.Add("s3://bucket/a/b/")
+	f.Fuzz(func(t *testing.T, text string) {
+		if location, err := ParseURL(text); err == nil {
+			if again, err := ParseURL(location.String()); err != nil || again != location {
+				t.Errorf("%+v became %+v: %v", location, again, err)
+			}
+		}
+	})
+}
