@@ -58,7 +58,7 @@ func Topics() []Topic {
 		{"oauth2", "Authentication with OAuth 2 tokens", "To enable this backend, add oauth2 to --auth-backends."},
 		{"definitions", "Default user, default virtual host and definitions import", ""},
 		{"limits", "Limits and timeouts for connections, channels and messages", ""},
-		{"resources", "Memory and disk alarms, buffers and rate limits", ""},
+		{"resources", "Memory and disk alarms, buffers, rate limits and the object store", ""},
 		{"management", "Management UI and HTTP API", ""},
 		{"metrics", "Prometheus metrics, health probes and tracing", ""},
 		{"logging", "Log levels, log files and syslog", ""},

@@ -57,7 +57,7 @@ func (s *Settings) load(from conf.Sources) error {
 	s.warnOfOptionalClientCerts(lines)
 	s.joins()
 	s.Node.Origins = s.origins()
-	return errors.Join(s.checkDiscovery(), s.complete(from))
+	return errors.Join(s.checkDiscovery(), s.complete(from), s.Node.ValidateObjectStore()) // before a URL with credentials can be shown
 }
 
 // imageDefaults is the path of a container image's default settings. Every other configuration file overrides them.

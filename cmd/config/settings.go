@@ -127,6 +127,7 @@ func (s *Settings) parts() []part {
 		{"oauth2", "OAuth 2", s.tokens()},
 		{"oauth2", "OAuth 2 login to the management UI", s.signIn()},
 		{"resources", "Memory and disk", s.resources()},
+		{"resources", "Object store", s.objectStore()},
 		{"logging", "Logging", append(s.logs(), outgoingTLS("log.syslog.ssl_options", "the syslog server", &s.syslogTLS)...)},
 		{"settings", "Encrypted values", s.decoder()},
 	}

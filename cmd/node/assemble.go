@@ -46,6 +46,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/spilling"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/gate"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
+	"github.com/warrenmq/warren/internal/objectstore"
 )
 
 // metaGroup is the meta group's number among the Raft groups.
@@ -72,6 +73,8 @@ type builder struct {
 	captures  *capture.Service
 	slowNodes *slownode.Watcher
 	gate      *gate.Gate
+
+	objectStore *objectstore.Monitor // nil if the node has no object store
 
 	edge        *edge.Edge
 	mqttFlows   *mqttflows.Store

@@ -39,6 +39,7 @@ func (c Config) Check() error {
 	return errors.Join(
 		c.checkLimits(), cmp.Or(c.checkClientLimits(), c.validateClientLimits()), c.checkPathPrefix(),
 		c.checkCertificates(), cmp.Or(errBackends, errLogin), cmp.Or(c.checkListeners(), c.checkPeering()), c.checkRequiredPlugins(), c.checkXMPP(),
+		c.checkObjectStoreClient(),
 	)
 }
 

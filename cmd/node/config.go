@@ -179,6 +179,8 @@ type Config struct {
 	// LogLossWait is like StreamLossWait for the messages of a log entry. Default: 1 minute.
 	LogLossWait time.Duration
 
+	ObjectStore ObjectStore // holds the older segments of tiered streams
+
 	// Metrics and MetricsTLS are the HTTP and HTTPS addresses for Prometheus and health probes. An empty address disables the listener.
 	// HTTPS uses the certificate in MetricsFiles, and falls back to the certificate in the TLS field.
 	Metrics, MetricsTLS string
@@ -341,7 +343,7 @@ func (c Config) Validate() error {
 	case c.Expect > 1 && len(c.Seeds) == 0:
 		return c.invalid("expect", "a cluster of %d nodes needs seeds; set seeds to the gossip addresses of the other nodes", c.Expect)
 	}
-	return c.Auth.Validate()
+	return cmp.Or(c.Auth.Validate(), c.ValidateObjectStore())
 }
 
 // Events configures the event exchange and the message interceptors.

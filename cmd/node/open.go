@@ -58,6 +58,9 @@ func (b *builder) open() (err error) {
 	if err := b.openDisk(); err != nil {
 		return err
 	}
+	if err := b.openObjectStore(); err != nil {
+		return err
+	}
 	if err := b.assemble(keys, identity.Incarnation()); err != nil {
 		return err
 	}

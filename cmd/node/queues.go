@@ -128,7 +128,7 @@ func (b *builder) assembleHost() (err error) {
 		Streams: group.StreamConfig{
 			FS: b.cfg.World.FS, Dir: b.cfg.path(datadir.StreamsDir), Limits: b.cfg.World.SegmentLimits,
 			CheckSpace: b.cluster.Alarms.CheckHeadroom, Memory: b.memory.Budget,
-			Objects: b.cfg.World.ObjectStore, ClusterID: func() string { return b.cluster.Meta.Status().ClusterID },
+			Objects: b.objects(), ClusterID: func() string { return b.cluster.Meta.Status().ClusterID },
 		},
 	})
 	if err != nil {

@@ -32,6 +32,9 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 	p.start("alarms", b.cluster.Alarms.Run)
 	p.start("memory budget", b.memory.Run)
 	p.start("statistics", b.recorder.Run)
+	if b.objectStore != nil {
+		p.start("object store probe", b.objectStore.Run)
+	}
 	p.start("meta group", b.runMeta)
 	b.health.SetWaiting(b.awaitedCluster)
 	b.startControl(p)

@@ -44,6 +44,9 @@ func configCheck() *cobra.Command {
 		if err == nil {
 			err = errors.Join(settings.Check(), settings.CheckPlugins())
 		}
+		if err == nil {
+			err = settings.Node.CheckObjectStore(cmd.Context())
+		}
 		out := cmd.OutOrStdout()
 		for _, w := range settings.Warnings {
 			fmt.Fprintln(out, "warning:", w)

@@ -1,0 +1,19 @@
+package config
+
+// objectStore returns the settings for the store of tiered streams. The node validates the URLs, because an error from a flag's value
+// would repeat any credentials in it.
+func (s *Settings) objectStore() []Setting {
+	o := &s.Node.ObjectStore
+	return []Setting{
+		{Flag: "object-store", Value: text(&o.URL),
+			Meaning: "Bucket and prefix for the older segments of tiered streams, as s3://bucket/prefix. Use the same value on all nodes (default: no object store). " +
+				"Credentials come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, from a web identity token, " +
+				"from the access keys of an AWS profile, or from the container credentials service, in that order. " +
+				"AWS_REGION or the profile sets the region."},
+		{Flag: "object-store-endpoint", Value: text(&o.Endpoint),
+			Meaning: "Address of an S3-compatible object store, such as https://s3.example.com:9000 (default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or else Amazon S3). " +
+				"For a private certificate authority, set AWS_CA_BUNDLE to its PEM file."},
+		{Flag: "object-store-instance-credentials", Default: "false", Value: boolean(&o.InstanceCredentials),
+			Meaning: "Ask the EC2 instance metadata service for the object store's credentials, if there are no others."},
+	}
+}

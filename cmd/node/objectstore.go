@@ -1,0 +1,117 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/internal/objectstore"
+	"github.com/warrenmq/warren/internal/objectstore/s3"
+)
+
+// ObjectStore configures the S3-compatible store of tiered streams. The credentials come from the usual AWS variables and files.
+type ObjectStore struct {
+	URL      string // s3://bucket/prefix; "" means that the node has no store
+	Endpoint string // default: Amazon S3
+	// InstanceCredentials permits asking the EC2 instance metadata service for credentials.
+	InstanceCredentials bool
+}
+
+// objectStoreCheckTimeout limits CheckObjectStore.
+const objectStoreCheckTimeout = 20 * time.Second
+
+// ValidateObjectStore is the part of Validate that concerns the object store. Its errors do not repeat a URL, which could have credentials.
+func (c Config) ValidateObjectStore() error {
+	o := c.ObjectStore
+	if o.Endpoint != "" {
+		if _, err := s3.ParseEndpoint(o.Endpoint); err != nil {
+			return c.invalid("object-store-endpoint", "%w", err)
+		}
+	}
+	const unused = "has no effect without an object store; set object_store to s3://bucket/prefix"
+	switch {
+	case o.URL == "" && o.Endpoint != "":
+		return c.invalid("object-store-endpoint", unused)
+	case o.URL == "" && o.InstanceCredentials:
+		return c.invalid("object-store-instance-credentials", unused)
+	case o.URL == "":
+		return nil
+	}
+	if _, err := s3.ParseURL(o.URL); err != nil {
+		return c.invalid("object-store", "%w", err)
+	}
+	return nil
+}
+
+// checkObjectStoreClient checks the AWS variables that would keep the node from starting.
+func (c *Config) checkObjectStoreClient() (err error) {
+	if c.ObjectStore.URL != "" {
+		_, err = c.newObjectStore()
+	}
+	return err
+}
+
+func (c *Config) newObjectStore() (*s3.Store, error) {
+	o := c.ObjectStore
+	store, err := s3.Open(s3.Config{URL: o.URL, Endpoint: o.Endpoint, InstanceCredentials: o.InstanceCredentials})
+	if err != nil {
+		return nil, c.invalid("object-store", "%w", err)
+	}
+	return store, nil
+}
+
+// CheckObjectStore writes, reads, lists and deletes a temporary object in the configured store, if there is one. It is not part of Check,
+// because a node starts even if its store fails.
+func (c Config) CheckObjectStore(ctx context.Context) error {
+	if c.ObjectStore.URL == "" {
+		return nil
+	}
+	store, err := c.newObjectStore()
+	if err != nil {
+		return err
+	}
+	defer store.CloseIdleConnections()
+	ctx, cancel := context.WithTimeout(ctx, objectStoreCheckTimeout)
+	defer cancel()
+	err = objectstore.Check(ctx, store)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("%s (no result within %v): %w", objectstore.Slow.Text(), objectStoreCheckTimeout, err)
+	}
+	if err != nil {
+		return c.invalid("object-store", "the test of %s failed: %w", store.URL(), err)
+	}
+	return nil
+}
+
+// openObjectStore does not use the network, so that the node starts even if the store is down.
+func (b *builder) openObjectStore() error {
+	store := b.cfg.World.ObjectStore
+	if store == nil && b.cfg.ObjectStore.URL != "" {
+		configured, err := b.cfg.newObjectStore()
+		if err != nil {
+			return err
+		}
+		b.closers = append(b.closers, idleConnections{configured})
+		store = configured
+	}
+	if store != nil {
+		b.objectStore = objectstore.NewMonitor(store, b.cfg.Logger)
+	}
+	return nil
+}
+
+// objects returns the monitored store as an interface, which is nil if the node has no store.
+func (b *builder) objects() objectstore.Store {
+	if b.objectStore == nil {
+		return nil
+	}
+	return b.objectStore
+}
+
+type idleConnections struct{ store *s3.Store }
+
+func (c idleConnections) Close() error {
+	c.store.CloseIdleConnections()
+	return nil
+}
