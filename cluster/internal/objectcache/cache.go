@@ -319,6 +319,9 @@ func (c *Cache) want(f File, index *streamfile.Index, offset, size int64) (*exte
 	if len(c.queue) >= maxQueued {
 		return nil, errBusy
 	}
+	if c.isStalled(f) { // a reader that continues on another replica must not wait here again for each range
+		return nil, tooSlow(f, stallTime)
+	}
 	var sequential *scan
 	if index != nil {
 		sequential, size = c.plan(f, index, offset, size)

@@ -371,6 +371,28 @@ func TestAnOutageIsNotDamageAndCausesFewRequests(t *testing.T) {
 	}
 }
 
+// The reader gets each range from another replica, and must not wait for this node's store again before each one.
+func TestAStoreThatHangsInTheMiddleOfAFileDelaysAReaderOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 1<<30)
+		r.upload(1, 500, 16<<10)
+		must(t, r.with(1, func(streamfile.Copy) error { return nil }))
+		r.store.SetFault(hang)
+		began := time.Now()
+		for seq := uint64(1); seq <= r.last(); seq += 20 {
+			if _, err := r.read(seq); objectstore.CauseOf(err) != objectstore.Slow {
+				t.Fatalf("got %v for message %d", err, seq)
+			}
+		}
+		if took := time.Since(began); took > stallTime+Patience {
+			t.Errorf("the reader has waited for %v", took)
+		}
+		r.store.SetFault(nil)
+		time.Sleep(abortTime + maxRetryPause)
+		must(t, r.replay(1, r.last()))
+	})
+}
+
 func TestOneFailingObjectDoesNotHoldUpOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 1<<30)

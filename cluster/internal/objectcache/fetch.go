@@ -32,6 +32,14 @@ func tooSlow(f File, after time.Duration) error {
 	return fmt.Errorf("%w: %w", ErrUnavailable, cause)
 }
 
+// isStalled reports whether the store has stopped sending data during a fetch from a file.
+func (c *Cache) isStalled(f File) bool {
+	o := c.objects[f]
+	return o != nil && time.Since(c.progressAt) >= stallTime && slices.ContainsFunc(o.extents, func(e *extent) bool {
+		return e.state == fetching && time.Since(e.progressAt) >= stallTime
+	})
+}
+
 // mayRetry reports whether a failed extent may be fetched again now. If so, it uses up the node's turn.
 func (c *Cache) mayRetry(e *extent) bool {
 	now := time.Now()
