@@ -104,6 +104,45 @@ func TestANameNeverStoresAStartBeyondTheEnd(t *testing.T) {
 	})
 }
 
+// slowSeek is a stream whose search by time must wait for the object store. The result is sequence number 3.
+type slowSeek struct{ core.Queues }
+
+type positioned struct {
+	core.Subscription
+	next uint64
+}
+
+func (p positioned) NextSeq() uint64 { return p.next }
+
+func (q slowSeek) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, d core.Deliveries) (core.Subscription, error) {
+	sub, err := q.Queues.Subscribe(ctx, id, c, d)
+	if c.SeekLater {
+		return positioned{sub, 1}, err
+	}
+	time.Sleep(time.Second)
+	return positioned{sub, 3}, err
+}
+
+func TestOnlyANewNameWaitsForASearchByTime(t *testing.T) {
+	o := new(oneOffset)
+	withQueue(t, func(cfg *core.Config) {
+		cfg.Queues, cfg.Streams = slowSeek{cfg.Queues}, core.Streams{Readers: o, Tracking: o, Groups: o}
+	}, func(f *fixture) {
+		if _, err := f.session.DeclareQueue(f.ctx, core.QueueSpec{Name: "s", Durable: true, Arguments: map[string]any{"x-queue-type": "stream"}}); err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		arguments := map[string]any{"x-stream-offset": began}
+		if _, err := f.session.Consume(f.ctx, "s", core.ConsumeOptions{Prefetch: 10, Arguments: arguments}, f); err != nil || time.Since(began) >= time.Second {
+			t.Errorf("a consumer without a name took %v: %v", time.Since(began), err)
+		}
+		arguments = map[string]any{"x-stream-offset": began, core.StreamConsumerName: "app"}
+		if _, err := f.session.Consume(f.ctx, "s", core.ConsumeOptions{Prefetch: 10, Arguments: arguments}, f); err != nil || leader.ResumeSeq(o.offset) != 3 {
+			t.Errorf("the name resumes at sequence number %d, want 3: %v", leader.ResumeSeq(o.offset), err)
+		}
+	})
+}
+
 func TestFailedStoreIsReportedAndRepeated(t *testing.T) {
 	withNamedConsumer(t, func(f *fixture, o *oneOffset, consume func() (*core.Consumer, error)) {
 		k, err := consume()

@@ -274,7 +274,7 @@ func (k *Subscriber) open(ctx context.Context, messages int, bytes int64, sink D
 	}
 	sub, err := k.session.c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{
 		Tag: k.Tag, NoAck: k.NoAck && k.localFilter == nil, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
-		Messages: messages, Bytes: bytes, Start: k.start, Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse,
+		Messages: messages, Bytes: bytes, Start: k.start, Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse, SeekLater: true,
 	}, k.Memory, sink)
 	if err != nil {
 		return nil, err

@@ -56,8 +56,8 @@ type Consumer struct {
 
 	// Direct is set by an edge that reads the stream from a replica itself. The leader sends StreamStatus instead of deliveries.
 	Direct bool
-	// SeekLater lets the opening of a StreamReader return before it has found a start by time, if the search must wait for an object store.
-	// The reader's position is then too low until Await has returned. The leader does not read this field.
+	// SeekLater lets an edge confirm a stream consumer before it has found a start by time, if the search must wait for an object store.
+	// The consumer's position is too low until then, so a caller that uses the position must not set it. The leader ignores this field.
 	SeekLater bool
 }
 

@@ -93,7 +93,6 @@ func (e *Edge) subscribeStream(
 	if !ok {
 		return nil, leader.ErrNoQueue
 	}
-	c.SeekLater = true
 	if h, err = e.subscribeDirect(ctx, id, c, m, sink); err != nil {
 		return nil, err
 	}
