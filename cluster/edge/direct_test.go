@@ -70,6 +70,9 @@ func (r *logReplica) ReadStream(id queue.ID, from uint64, into *queue.StreamBuff
 		if err := into.Retain(len(c.Data)); err != nil {
 			return err
 		}
+		if err := r.fault.get(); err != nil && from <= lastCold { // evicted during the wait for memory
+			return err
+		}
 		r.bytes.Add(int64(len(c.Data)))
 		into.Chunks = append(into.Chunks, c)
 	}

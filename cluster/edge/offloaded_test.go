@@ -57,8 +57,8 @@ func TestColdConsumersWaitForTheStoreAndHoldUpNothing(t *testing.T) {
 				leaders.fault.set(fault)
 				began, byTime := time.Now(), leader.Start{From: leader.FromTime, At: between}
 				cold := r.consume(leader.Consumer{Start: fromFirst, Messages: 10})
-				canceled := r.consume(leader.Consumer{Start: byTime, Messages: 10})
-				seeking := r.consume(leader.Consumer{Start: byTime, Messages: 10})
+				canceled := r.consume(leader.Consumer{Start: byTime, Messages: 10, SeekLater: true})
+				seeking := r.consume(leader.Consumer{Start: byTime, Messages: 10, SeekLater: true})
 				reader, err := r.far.OpenReader(t.Context(), rigQueue, leader.Consumer{Start: byTime, SeekLater: true})
 				must(t, err)
 				hot := r.consume(leader.Consumer{Start: leader.Start{From: leader.FromNext}, Messages: 10})
@@ -99,6 +99,48 @@ func TestANodeThatCannotReachTheStoreReadsThroughAnotherReplica(t *testing.T) {
 		time.Sleep(time.Second)
 		wantBodies(t, "through the leader", k.read(), "1", "2", "3")
 	})
+}
+
+// A named consumer stores this position, and a shovel copies from it.
+func TestAConsumerWithoutSeekLaterKnowsItsStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, own, leaders, between := newColdRig(t)
+		own.absent.Store(true)
+		leaders.fault.set(errFetching)
+		time.AfterFunc(2*time.Second, func() { leaders.fault.set(nil) })
+		k := r.consume(leader.Consumer{Start: leader.Start{From: leader.FromTime, At: between}})
+		if next := k.sub.NextSeq(); next != 2 {
+			t.Errorf("the consumer starts at %d, want 2", next)
+		}
+	})
+}
+
+func TestAReadKeepsItsMemoryIfTheMessagesWereEvictedWhileItWaited(t *testing.T) {
+	for _, remote := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newStreamRig(t)
+			r.publish(strings.Repeat("x", 200<<10))
+			synctest.Wait()
+			replica := r.own
+			if r.own.absent.Store(remote); remote {
+				replica = r.leaders
+			}
+			waits := 0
+			buffer := queue.StreamBuffer{Stalled: func() {}, Reserve: func(int) error {
+				if waits++; waits > 2 {
+					return fmt.Errorf("remote %v: the read keeps waiting for its memory", remote)
+				}
+				time.Sleep(time.Minute)
+				replica.fault.set(errFetching)
+				time.AfterFunc(2*time.Second, func() { replica.fault.set(nil) })
+				return nil
+			}}
+			must(t, r.open(fromFirst).Read(t.Context(), &buffer, 1))
+			if len(buffer.Chunks) == 0 {
+				t.Errorf("remote %v: the read has no messages", remote)
+			}
+		})
+	}
 }
 
 func TestAReadFreesItsMemoryWhenTheStoreIsSlow(t *testing.T) {

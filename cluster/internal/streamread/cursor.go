@@ -34,7 +34,8 @@ type Cursor struct {
 
 	memory readMemory
 
-	// Stalled, if set, is called before Read waits for a reachable replica, or waits long for the object store. It must free all memory that this Read has reserved.
+	// Stalled, if set, is called before Read waits for a reachable replica, or waits long for the object store. It must free all
+	// memory that this Read has reserved.
 	Stalled func()
 }
 
@@ -107,7 +108,8 @@ func (c *Cursor) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes in
 		memory.used = 0
 		next, err := w.streams.readLocal(w.group, w.id, from, into, maxBytes, memory)
 		if err != nil && memory.err == nil && fetch.await(ctx, err) {
-			if fetch.isLong() {
+			// A read that has reserved memory has lost its bytes to an eviction while it waited. Another wait could lose them again.
+			if fetch.isLong() && memory.reserved == 0 {
 				c.stall()
 			}
 			continue
@@ -128,7 +130,10 @@ func (c *Cursor) Read(ctx context.Context, into *queue.StreamBuffer, maxBytes in
 		case memory.err != nil:
 			return memory.err
 		}
-		c.stall()
+		// After a stall, a remote read reserves memory only for bytes that the replica had. It keeps that memory for the reason above.
+		if attempt == 0 || memory.reserved == 0 || !errors.Is(err, errRemoteFetching) {
+			c.stall()
+		}
 		if err := c.backOff(ctx, attempt, err); err != nil {
 			return err
 		}

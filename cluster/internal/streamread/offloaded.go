@@ -3,6 +3,7 @@ package streamread
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -19,7 +20,10 @@ const (
 	codeStoreFails = codes.OutOfRange // the replica cannot read from the object store
 )
 
-var errRemoteStore = errors.New("the replica is waiting for the object store")
+var (
+	errRemoteStore    = errors.New("the replica is waiting for the object store")
+	errRemoteFetching = fmt.Errorf("%w", errRemoteStore) // and its fetch makes progress
+)
 
 // fetchWait waits for the fetches of one read.
 type fetchWait struct{ since time.Time }

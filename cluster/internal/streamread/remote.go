@@ -243,9 +243,12 @@ func (r *remote) tryReplicas(ctx context.Context, timeout time.Duration, call fu
 			return nil
 		}
 		code := status.Code(err)
-		if code == codeFetching || code == codeStoreFails {
+		switch {
+		case code == codeFetching:
+			err = errRemoteFetching
+		case code == codeStoreFails:
 			err = fmt.Errorf("%w: %s", errRemoteStore, status.Convert(err).Message())
-		} else if i == 0 {
+		case i == 0:
 			replace = true
 		}
 		failures = append(failures, fmt.Errorf("read from %s: %w", node, err))
