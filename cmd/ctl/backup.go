@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -33,21 +34,23 @@ const wholeQueuesWarning = "the new primary cannot tell which messages it has, s
 func backupCommand() *command {
 	var verify, force, unreplicated bool
 	var queue string
+	var store storeOptions
 	return &command{
-		use: "backup <file_path | \"-\"> [--vhost <vhost>] [--queue <queue>] [--unreplicated] [--force] [--verify]", minArgs: 1, maxArgs: 1,
+		use: "backup <file_path | s3://bucket/key | \"-\"> [--vhost <vhost>] [--queue <queue>] [--unreplicated] [--force] [--verify]", minArgs: 1, maxArgs: 1,
 		section: definitions, tools: inCtl, defaultTimeout: year,
 		offline: true, // --verify needs no node
-		short:   "Writes the definitions and all replicated messages to a file (- for standard output), or verifies such a file",
+		short:   "Writes the definitions and all replicated messages to a file (- for standard output) or an object store, or verifies such a backup",
 		long: "The cluster keeps running, and no message is consumed. The backup covers all virtual hosts unless --vhost or --queue is given. " +
 			"These options limit only the messages: a backup always has all definitions, including password hashes.\n\n" +
-			"Queues that are not replicated are left out, with a warning.\n\n" +
+			"Queues that are not replicated are left out, with a warning.\n\n" + objectHelp + "\n\n" +
 			"After a standby was promoted by force, run the command with --unreplicated on the fenced old primary. " +
 			"It asks the new primary which messages it had received, and saves the others. restore appends them to the new primary's queues.",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&verify, "verify", false, "check an existing backup (- for standard input) and list its contents, without contacting a node")
-			f.BoolVar(&force, "force", false, "replace an existing file")
+			f.BoolVar(&force, "force", false, "replace an existing file or object")
 			f.BoolVar(&unreplicated, "unreplicated", false, "on a fenced cluster, back up only the messages that its standby had not received")
 			f.StringVar(&queue, "queue", "", "back up the messages of only this queue")
+			store.flags(f)
 		},
 		run: func(c *call, args []string) error {
 			query := url.Values{}
@@ -60,20 +63,24 @@ func backupCommand() *command {
 			if unreplicated {
 				query.Set("unreplicated", "true")
 			}
+			object, err := store.locate(c, args[0])
 			switch {
+			case err != nil:
+				return err
 			case verify && unreplicated:
 				return misuse("--verify cannot be combined with --unreplicated.")
 			case verify && (force || len(query) > 0):
 				return misuse("--verify cannot be combined with --force, --vhost or --queue.")
 			case verify:
-				return verifyBackupFile(c, args[0])
+				return verifyBackupFile(c, args[0], object)
 			}
-			return takeBackup(c, args[0], query, force)
+			return takeBackup(c, args[0], object, query, force)
 		},
 	}
 }
 
-func takeBackup(c *call, path string, query url.Values, force bool) (err error) {
+// takeBackup writes a backup to object, or to path if object is nil.
+func takeBackup(c *call, path string, object *backupObject, query url.Values, force bool) (err error) {
 	if path == "-" && isTerminal(c.out.stdout) {
 		return misuse("a backup is binary; redirect standard output to a file or a pipe.")
 	}
@@ -85,6 +92,11 @@ func takeBackup(c *call, path string, query url.Values, force bool) (err error) 
 		request += "?" + query.Encode()
 	}
 	if c.dryRun {
+		if object != nil {
+			if err := object.check(c, force); err != nil {
+				return err
+			}
+		}
 		fmt.Fprintln(c.out.stderr, printable(fmt.Sprintf("Dry run: would write GET %s to %s", request, path)))
 		return nil
 	}
@@ -95,23 +107,33 @@ func takeBackup(c *call, path string, query url.Values, force bool) (err error) 
 		}
 		return err
 	}
+	var s *backup.Summary
+	if object != nil {
+		s, err = object.save(c, request, force)
+	} else {
+		s, err = saveBackupFile(c, request, path, force)
+	}
+	if err != nil || (c.out.terse() && !c.out.machineReadable()) {
+		return err
+	}
+	return c.out.print("Backed up "+backupTotals(s), backupJSON(s))
+}
+
+func saveBackupFile(c *call, request, path string, force bool) (*backup.Summary, error) {
 	file, err := createAtomic(path, force)
 	if err != nil {
-		return &failure{code: exitData, text: fmt.Sprintf("Could not write to file %s: %v", path, err)}
+		return nil, &failure{code: exitData, text: fmt.Sprintf("Could not write to file %s: %v", path, err)}
 	}
 	defer file.discard()
 	c.out.banner("Writing a backup to %q ...", path)
 	s, err := downloadBackup(c, request, file)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := file.commit(); err != nil {
-		return &failure{code: exitData, text: fmt.Sprintf("Could not write to file %s: %v", path, err)}
+		return nil, &failure{code: exitData, text: fmt.Sprintf("Could not write to file %s: %v", path, err)}
 	}
-	if c.out.terse() && !c.out.machineReadable() {
-		return nil
-	}
-	return c.out.print("Backed up "+backupTotals(s), backupJSON(s))
+	return s, nil
 }
 
 // downloadBackup streams a backup from the node to w, and verifies the backup during the copy.
@@ -126,11 +148,17 @@ func downloadBackup(c *call, request string, w io.Writer) (*backup.Summary, erro
 		return nil, err
 	}
 	defer body.Close()
-	s, err := scanBackup(c, "backing up", io.TeeReader(body, w))
-	if write, ok := errors.AsType[*os.PathError](err); ok {
-		err = write // TeeReader reports a failed write as a failed read, so unwrap the error to show the real cause
-	}
-	switch {
+	var writeErr error // kept apart, because the scan would report it as a failed read
+	s, err := scanBackup(c, "backing up", readerFunc(func(p []byte) (int, error) {
+		n, err := body.Read(p)
+		if n > 0 {
+			if _, writeErr = w.Write(p[:n]); writeErr != nil {
+				return 0, writeErr
+			}
+		}
+		return n, err
+	}))
+	switch err = cmp.Or(writeErr, err); {
 	case err != nil && c.ctx.Err() != nil:
 		return nil, c.ctx.Err()
 	case err != nil:
@@ -151,12 +179,20 @@ func downloadBackup(c *call, request string, w io.Writer) (*backup.Summary, erro
 	return s, nil
 }
 
-func verifyBackupFile(c *call, path string) error {
+// verifyBackupFile verifies object, or path if object is nil.
+func verifyBackupFile(c *call, path string, object *backupObject) error {
 	in := c.tool.In
 	if path == "-" && isTerminal(in) {
 		return errBackupFromTerminal
 	}
-	if path != "-" {
+	if object != nil {
+		r, err := object.open(c)
+		if err != nil {
+			return err
+		}
+		defer r.Close()
+		in = r
+	} else if path != "-" {
 		file, err := os.Open(path)
 		if err != nil {
 			return &failure{code: exitData, text: fmt.Sprintf("Could not read file %s: %v", path, errors.Unwrap(err))}
@@ -168,6 +204,8 @@ func verifyBackupFile(c *call, path string) error {
 	switch {
 	case err != nil && c.ctx.Err() != nil:
 		return c.ctx.Err()
+	case storeFailure(err) != nil:
+		return object.failure(c, "read", err)
 	case err != nil:
 		return &failure{code: exitData, text: "Invalid backup: " + err.Error()}
 	case c.formatter == "csv":

@@ -168,7 +168,7 @@ func hidePasswords(args []string) []string {
 			}
 		}
 		scheme, _, _ := strings.Cut(value, "://")
-		isAddress := slices.Contains([]string{"--url", "--from", "--from-amqp", "--from-stream", "--to-amqp"}, flag) ||
+		isAddress := slices.Contains([]string{"--url", "--from", "--from-amqp", "--from-stream", "--to-amqp", "--" + endpointFlag}, flag) ||
 			slices.Contains([]string{"http", "https", "amqp", "amqps"}, scheme)
 		if flag == "--password" || (isAddress && strings.ContainsAny(value, "@?")) {
 			shown[i] = prefix + hidden

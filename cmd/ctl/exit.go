@@ -82,6 +82,9 @@ func (o *options) failureOf(err error) *failure {
 				" * Does --data or WARREN_DATA point to the node's data directory, and can this user access it?\n" +
 				" * To reach a node on another machine, use --url."}
 	}
+	if f := storeFailure(err); f != nil {
+		return f
+	}
 	if r, ok := errors.AsType[*control.Refusal](err); ok {
 		if r.Code == http.StatusUnauthorized || r.Code == http.StatusForbidden {
 			return &failure{code: exitNoPerm, text: r.Reason}

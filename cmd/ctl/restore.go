@@ -21,15 +21,16 @@ const maxListed = 50
 func restoreCommand() *command {
 	var opts restore.Options
 	var tempDir string
+	var store storeOptions
 	return &command{
-		use:     `restore <file_path | "-"> [--vhost <vhost> [--queue <queue>]] [--overwrite] [--keep-definitions] [--accept-loss] [--temp-dir <directory>]`,
+		use:     `restore <file_path | s3://bucket/key | "-"> [--vhost <vhost> [--queue <queue>]] [--overwrite] [--keep-definitions] [--accept-loss] [--temp-dir <directory>]`,
 		minArgs: 1, maxArgs: 1,
 		section: definitions, tools: inCtl, defaultTimeout: year,
 		short: "Restores definitions and messages from a backup (- for standard input)",
 		long: "Restores everything in the backup, or only the virtual host given with --vhost, or only one of its queues. " +
 			"The command verifies the whole backup and checks for conflicts before it changes anything. --dry-run stops there.\n\n" +
 			"If a restore is interrupted, run the same command again without --overwrite. It continues where it stopped. " +
-			"Shovels and federation upstreams are restored as paused.\n\n" +
+			"Shovels and federation upstreams are restored as paused.\n\n" + objectHelp + "\n\n" +
 			"The messages of a file from backup --unreplicated are appended to their queues and streams, which may be in use. " +
 			"Only missing queues are declared, and --overwrite is refused.",
 		flags: func(f *pflag.FlagSet) {
@@ -38,6 +39,7 @@ func restoreCommand() *command {
 			f.BoolVar(&opts.KeepDefinitions, "keep-definitions", false, "leave out the definitions that differ from existing ones or would change existing queues")
 			f.BoolVar(&opts.AcceptLoss, "accept-loss", false, "restore even if a stricter limit or a missing dead-letter route in the cluster drops restored messages")
 			f.StringVar(&tempDir, "temp-dir", "", "directory for a temporary copy of a backup that is read from a pipe (default: the system's temporary directory)")
+			store.flags(f)
 		},
 		run: func(c *call, args []string) error {
 			if c.changed("vhost") || c.changed("queue") {
@@ -46,12 +48,27 @@ func restoreCommand() *command {
 			if (c.changed("vhost") && c.vhost == "") || (c.changed("queue") && opts.Queue == "") {
 				return misuse("--vhost and --queue must not be empty")
 			}
-			return restoreBackup(c, args[0], tempDir, opts)
+			object, err := store.locate(c, args[0])
+			if err != nil {
+				return err
+			} else if object != nil {
+				return restoreObject(c, object, opts)
+			}
+			return restoreFile(c, args[0], tempDir, opts)
 		},
 	}
 }
 
-func restoreBackup(c *call, path, tempDir string, opts restore.Options) error {
+func restoreObject(c *call, object *backupObject, opts restore.Options) error {
+	r, err := object.open(c)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	return restoreBackup(c, r, r.Size(), opts)
+}
+
+func restoreFile(c *call, path, tempDir string, opts restore.Options) error {
 	file, closeFile, err := openForRestore(c, path, tempDir)
 	if err != nil {
 		return err
@@ -61,7 +78,11 @@ func restoreBackup(c *call, path, tempDir string, opts restore.Options) error {
 	if err != nil {
 		return err
 	}
-	progress := restoreProgress{out: &c.out, size: info.Size(), terminal: isTerminal(c.out.stderr)}
+	return restoreBackup(c, file, info.Size(), opts)
+}
+
+func restoreBackup(c *call, file io.ReadSeeker, size int64, opts restore.Options) error {
+	progress := restoreProgress{out: &c.out, size: size, terminal: isTerminal(c.out.stderr)}
 	opts.User, _ = c.node.Login()
 	opts.DryRun, c.node.Dry = c.dryRun, nil // let restore.Run handle the dry run: the client's dry-run mode would block the POST that checks the restore
 	opts.Progress = progress.show
@@ -160,7 +181,9 @@ func restoreRefusal(err error) error {
 		}
 	}
 	code := exitData
-	if errors.Is(err, restore.ErrLimit) || errors.Is(err, restore.ErrCannotAppend) {
+	if f := storeFailure(err); f != nil {
+		code, err = f.code, f
+	} else if errors.Is(err, restore.ErrLimit) || errors.Is(err, restore.ErrCannotAppend) {
 		code = exitSoftware
 	} else if _, invalid := errors.AsType[*backup.Error](err); !invalid && !errors.Is(err, restore.ErrNotInBackup) {
 		return err
