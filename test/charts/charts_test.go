@@ -91,6 +91,8 @@ podAnnotations: {c: d}
 nodeSelector: {disk: ssd}
 tolerations: [{key: broker, operator: Exists}]
 priorityClassName: high
+serviceAccountName: broker
+objectStore: {url: "s3://bucket/prefix", endpoint: "https://store:9000", region: eu-west-1, existingSecret: keys}
 networkPolicy:
   clients: [{podSelector: {matchLabels: {uses: orders}}}]
   management: [{podSelector: {matchLabels: {uses: people}}}]

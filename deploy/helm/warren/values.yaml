@@ -43,6 +43,17 @@ standby:
   maxLag: "" # the lag, such as 5m, at which the primary blocks publishers; if empty, never
   allowPlaintext: false # permit http:// URLs, which send the password and all messages unencrypted
 
+# An S3-compatible store for the older messages of tiered streams. See docs/operate/tiering.md.
+# The other values need url. In the pods, warrenctl uses the same endpoint and credentials for backups to s3:// URLs.
+objectStore:
+  url: "" # such as s3://bucket/prefix; the bucket must exist
+  endpoint: "" # such as https://s3.example.org:9000; if empty, Amazon S3
+  region: "" # such as eu-west-1
+  # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The pods read it when they start.
+  # To use an IAM role instead, leave it empty and set serviceAccountName.
+  existingSecret: ""
+  instanceCredentials: false # use the role of the EC2 instance if there are no other credentials
+
 # Protocols besides AMQP 0-9-1. Each one adds its port to the pods, the Services and the NetworkPolicy, and its TLS port if tls is set.
 # STOMP and MQTT are also served over WebSocket on the management port, at /ws/stomp and /ws/mqtt.
 protocols:
@@ -109,6 +120,7 @@ podAnnotations: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+serviceAccountName: "" # an existing ServiceAccount, such as one that is bound to an IAM role for objectStore
 # A terminating pod waits until every queue would keep its majority without it. The wait is limited to this value minus 60 s.
 terminationGracePeriodSeconds: 120
 

@@ -2,6 +2,12 @@
 {{- $tls := include "warren.tlsSecret" . }}
 {{- $listeners := include "warren.listeners" . | fromJsonArray }}
 {{- $protocols := get .Values "protocols" | default dict }}
+{{- $store := get .Values "objectStore" | default dict }}
+{{- range $key, $value := $store }}
+{{- if and $value (not (get $store "url")) }}
+{{- fail (printf "objectStore.%s has no effect without objectStore.url; set that to s3://bucket/prefix" $key) }}
+{{- end }}
+{{- end }}
 {{- $expect := min .Values.cluster.expect .Values.replicas }}
 {{- if le (mul 2 $expect) (int .Values.replicas) }}
 {{- fail (printf "cluster.expect is %v, but must be more than half of replicas (%v) so that two clusters cannot form; raise cluster.expect" .Values.cluster.expect .Values.replicas) }}
@@ -34,6 +40,9 @@ spec:
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
+      {{- with get .Values "serviceAccountName" }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
@@ -120,6 +129,24 @@ spec:
             {{- end }}
             {{- with get $protocols "webSocketOrigins" }}
             - {name: WARREN_WEBSOCKET_ORIGINS, value: {{ join "," . | quote }}}
+            {{- end }}
+            {{- with get $store "url" }}
+            - {name: WARREN_OBJECT_STORE, value: {{ . | quote }}}
+            {{- end }}
+            {{- with get $store "endpoint" }}
+            - {name: WARREN_OBJECT_STORE_ENDPOINT, value: {{ . | quote }}}
+            {{- end }}
+            {{- with get $store "region" }}
+            - {name: AWS_REGION, value: {{ . | quote }}}
+            {{- end }}
+            {{- if get $store "instanceCredentials" }}
+            - {name: WARREN_OBJECT_STORE_INSTANCE_CREDENTIALS, value: "true"}
+            {{- end }}
+            {{- with get $store "existingSecret" }}
+            - name: AWS_ACCESS_KEY_ID
+              valueFrom: {secretKeyRef: {name: {{ . | quote }}, key: AWS_ACCESS_KEY_ID}}
+            - name: AWS_SECRET_ACCESS_KEY
+              valueFrom: {secretKeyRef: {name: {{ . | quote }}, key: AWS_SECRET_ACCESS_KEY}}
             {{- end }}
             {{- with .Values.env }}{{- toYaml . | nindent 12 }}{{- end }}
           ports:
