@@ -7,10 +7,14 @@
 # The management port also serves WebSocket at /ws/stomp, /ws/mqtt and /ws/amqp.
 # The image is built from source unless `make image` has already built it.
 # --profile monitoring adds Prometheus on port 9090 and Grafana on port 3000.
+# To add an object store, and move the older messages of streams to it:
+#
+#   WARREN_TIERING=on docker compose --profile tiering up
 
 x-node: &node
   image: &image "${WARREN_IMAGE:-warren}"
   pull_policy: never # the project publishes no image
+  env_file: "tiering/${WARREN_TIERING:-off}.env" # a profile can add services, but cannot change the settings of others
   environment:
     WARREN_EXPECT: "3"
     WARREN_SEEDS: node1:7946,node2:7946,node3:7946
@@ -93,7 +97,39 @@ services:
       - ./grafana:/etc/grafana/provisioning:ro
       - ../grafana:/var/lib/grafana/dashboards:ro
 
+  # One SeaweedFS process with one copy of each object, which is enough to try tiering. Only containers of this project can reach it.
+  store:
+    image: chrislusf/seaweedfs:4.18
+    profiles: ["tiering"]
+    env_file: tiering/on.env # SeaweedFS takes its credentials from the same variables as the nodes
+    entrypoint: ["weed", "server", "-dir=/data", "-ip=127.0.0.1", "-s3", "-s3.ip.bind=0.0.0.0", "-s3.port.iceberg=0",
+      "-volume.max=0", "-volume.preStopSeconds=0", "-master.volumeSizeLimitMB=256"]
+    healthcheck: # also creates the bucket
+      test: ["CMD-SHELL", "echo s3.bucket.list | weed shell | grep -qw warren || { echo s3.bucket.create -name warren | weed shell; false; }"]
+      interval: 5s
+      timeout: 20s
+      retries: 24
+    volumes: ["store:/data"]
+    restart: unless-stopped
+
+  # Sets the policy and exits. Any other policy that matches a stream takes precedence.
+  tiering-policy:
+    image: *image
+    pull_policy: never
+    profiles: ["tiering"]
+    command: ["ctl", "set_policy", "tiering", ".*", '{"local-max-length-bytes": ${WARREN_LOCAL_BYTES:-1000000000} }',
+      "--apply-to", "streams", "--priority=-1"]
+    environment:
+      WARREN_URL: http://guest:guest@node1:15672
+    healthcheck:
+      disable: true
+    depends_on:
+      node1: {condition: service_healthy}
+      store: {condition: service_healthy}
+    restart: on-failure
+
 volumes:
   node1:
   node2:
   node3:
+  store:

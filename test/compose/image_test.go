@@ -20,6 +20,8 @@ type service struct {
 	PullPolicy string `json:"pull_policy"`
 	DependsOn  any    `json:"depends_on"` // a list of names, or an object keyed by name
 	Volumes    []string
+	Profiles   []string
+	EnvFile    string `json:"env_file"`
 }
 
 // Compose builds services in parallel. If two services build the same image, one build fails with "image already exists".

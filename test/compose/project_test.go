@@ -44,8 +44,8 @@ type project struct {
 }
 
 // up builds the image and runs `docker compose up` in a clean copy of the source tree. The project gets a unique name and unique ports. up
-// returns when clients can connect. The project is removed when the test ends.
-func up(ctx context.Context, t *testing.T) *project {
+// returns when clients can connect. The project is removed when the test ends. The options can change its command and its environment.
+func up(ctx context.Context, t *testing.T, options ...func(*project)) *project {
 	t.Helper()
 	p := &project{name: fmt.Sprintf("warren-test-%d", os.Getpid()), command: []string{"docker-compose"}, ids: make(map[string]string)}
 	free, err := ports.Addresses(5)
@@ -60,6 +60,9 @@ func up(ctx context.Context, t *testing.T) *project {
 	p.env = append(os.Environ(), "WARREN_IMAGE="+p.name, "WARREN_AMQP_PORT="+p.amqp, "WARREN_MANAGEMENT_PORT="+p.management,
 		"WARREN_STOMP_PORT="+p.stomp, "WARREN_MQTT_PORT="+p.mqtt, "WARREN_STREAM_BIND="+streamHost+":", "WARREN_STREAM_HOST="+streamHost, "WARREN_STREAM_PORT="+streamPort)
 	p.env = append(p.env, "PGO=off") // the builder image has only packages that were compiled without a profile
+	for _, option := range options {
+		option(p)
+	}
 	p.clone(ctx, t)
 	t.Cleanup(func() { p.down(t) })
 	p.must(ctx, t, p.compose("up", "-d")...)

@@ -70,7 +70,7 @@ func ForTest(t testing.TB, options Options) *Server {
 
 // Start starts a server with its data and its log in dir, and returns once Bucket accepts objects. The caller must call Stop.
 func Start(ctx context.Context, dir string, options Options) (*Server, error) {
-	weed, err := program(ctx)
+	weed, err := Program(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -109,8 +109,8 @@ func Start(ctx context.Context, dir string, options Options) (*Server, error) {
 	return s, nil
 }
 
-// program returns the path of weed, and installs it if necessary.
-func program(ctx context.Context) (string, error) {
+// Program returns the path of weed, and installs it if necessary.
+func Program(ctx context.Context) (string, error) {
 	if path := os.Getenv("WARREN_WEED"); path != "" {
 		return filepath.Abs(path)
 	}
