@@ -231,8 +231,10 @@ func (s *Server) awaitBucket(ctx context.Context) error {
 		if exists, err = admin.BucketExists(ctx, Bucket); err == nil && !exists {
 			err = admin.MakeBucket(ctx, Bucket, minio.MakeBucketOptions{})
 		}
-		if err == nil {
-			err = store.Put(ctx, "ready", bytes.NewReader(content), int64(len(content)), md5.Sum(content))
+		for range 2 { // once it has a volume, SeaweedFS delays writes until 15 seconds after its start
+			if err == nil {
+				err = store.Put(ctx, "ready", bytes.NewReader(content), int64(len(content)), md5.Sum(content))
+			}
 		}
 		if err == nil {
 			return store.Delete(ctx, "ready")
