@@ -139,6 +139,10 @@ func TestANodeWithoutAnObjectStoreLeavesOffloadedSegmentsToOthers(t *testing.T) 
 		c.w.streams.Objects = nil
 		p = c.restart(p)
 		await(t, "an incomplete replica", time.Minute, p.group.archive.CannotReadObjects)
+		time.Sleep(5 * time.Second)
+		for _, id := range p.host.archives.Files.List(theGroup) { // the power cut may have undone their deletion
+			must(t, p.host.archives.Files.Remove(id))
+		}
 		_, err := replayStream(p.group, 0)
 		if !errors.Is(err, ErrCannotServe) || !errors.Is(err, objectcache.ErrUnavailable) || !strings.Contains(err.Error(), "object_store") {
 			t.Errorf("replay: %v", err)
