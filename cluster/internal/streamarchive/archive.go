@@ -73,6 +73,8 @@ type Group interface {
 	Propose(batch []byte, done func([]queue.Result, error))
 	// ReadIndex commits a barrier, and returns an index that covers every entry committed before the call. It works only on the leader.
 	ReadIndex(ctx context.Context, forFollower bool) (uint64, error)
+	// AwaitApplied returns when the replica has applied the entry at index.
+	AwaitApplied(ctx context.Context, index uint64) error
 	// RequestLoss makes the leader stop its engine, log a loss or a return, and commit it.
 	RequestLoss(ctx context.Context, describe func(*queue.State) dataloss.Report) error
 }
@@ -182,12 +184,16 @@ func (a *Archive) isWriting(stream queue.ID, first uint64) bool {
 	return current != nil && current.Queue == stream && current.First == first
 }
 
-// StoredFiles lists the files of the committed segments that this node has.
+// StoredFiles lists the files of the committed segments that this node has. The cost does not depend on the offloaded ones that it lacks.
 func (a *Archive) StoredFiles() []streamfile.ID {
 	if a.node.Files == nil {
 		return nil
 	}
-	return slices.DeleteFunc(FileIDs(a.ID, a.Segments()), func(id streamfile.ID) bool { return !a.node.Files.Has(id) })
+	ids := slices.DeleteFunc(a.node.Files.List(a.ID), func(id streamfile.ID) bool { return !a.node.Files.Has(id) })
+	a.group.Locked(func(s *queue.State) {
+		ids = slices.DeleteFunc(ids, func(id streamfile.ID) bool { return !commitsFile(s, id) })
+	})
+	return ids
 }
 
 // RemoveFile deletes a file although the state lists it. It does nothing while KeepFiles protects the files.

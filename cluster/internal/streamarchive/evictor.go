@@ -38,8 +38,7 @@ type eviction struct {
 	retryAt time.Time
 }
 
-// setFiles replaces the list of offloaded files. If the node has a store, the replica must have caught up, because an old state may lack a
-// recall.
+// setFiles replaces the list of offloaded files.
 func (e *evictor) setFiles(ids []streamfile.ID) {
 	var files map[streamfile.ID]*eviction
 	var applied uint64
@@ -89,6 +88,7 @@ func (e *evictor) pass(ctx context.Context) (done bool, failed error) {
 	e.mu.Unlock()
 	done = true
 	var storeFailure error
+	catchUp := sync.OnceValue(func() error { return a.catchUp(ctx) })
 	for id, f := range files { // in random order, so that one object cannot hold up the others
 		segment, ok := e.mayDelete(id, f)
 		if !ok { // whatever changes that also wakes the sweeper
@@ -108,6 +108,10 @@ func (e *evictor) pass(ctx context.Context) (done bool, failed error) {
 		f.unseen = !seen
 		e.mu.Unlock()
 		if seen {
+			if err := catchUp(); err != nil { // an old state may lack the recall of a corrupt object, which makes this file the last copy
+				a.Logger.Debug("deletion of offloaded stream segment files postponed", "error", err)
+				return false, nil
+			}
 			err := e.remove(id, f)
 			done, failed = done && err == nil, cmp.Or(failed, err)
 			pauseAfterDeleting(ctx, id)

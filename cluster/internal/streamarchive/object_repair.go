@@ -99,7 +99,7 @@ func (f *objectFinder) examine(ctx context.Context, id streamfile.ID, uploader s
 	switch {
 	case !found:
 		c.condition = copyAbsent
-	case known.condition != copyCorrupt || known.uploader != uploader || known.ETag != o.ETag:
+	case known.condition != copyCorrupt || known.uploader != uploader || versionOf(known.Object) != versionOf(o):
 		if err = n.verifyObject(ctx, id, uploader, o.Size); errors.Is(err, streamfile.ErrCorrupt) {
 			err = nil
 		} else {

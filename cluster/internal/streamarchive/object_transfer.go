@@ -50,6 +50,10 @@ func (n *Node) statObject(ctx context.Context, id streamfile.ID, uploader string
 	return o, err == nil, err
 }
 
+// versionOf returns a text that changes when an object is written. The ETag is not enough: a store computes it from the uploaded bytes, so
+// an object that has rotted and its restored copy have the same one.
+func versionOf(o objectstore.Object) string { return fmt.Sprint(o.ETag, " ", o.Modified.UnixNano()) }
+
 // seesObject reports whether this node has a store in which a file's object has the right size.
 func (n *Node) seesObject(ctx context.Context, id streamfile.ID, uploader string) (bool, error) {
 	if n.objects() == nil {

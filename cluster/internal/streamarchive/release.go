@@ -47,7 +47,7 @@ func (n *Node) ReleaseGroup(ctx context.Context, group uint64, wanted func() boo
 		for i, id := range batch {
 			spare, err := id.IsPartOf(copied), error(nil)
 			if !spare {
-				if storeFailure == nil && c.uploader(i) != "" {
+				if !incomplete && storeFailure == nil && c.uploader(i) != "" { // an unreachable replica may know of a recall
 					spare, storeFailure = n.seesObject(ctx, id, c.uploader(i))
 				}
 				if !spare {
@@ -145,12 +145,12 @@ func (n *Node) removeAsideIfUploaded(ctx context.Context, id, other streamfile.I
 		return nil
 	}
 	o, found, err := n.statObject(ctx, other, uploader)
-	if etag, corrupt := n.watcher.corruptObjects[other]; !found || (corrupt && etag == o.ETag) {
+	if version, corrupt := n.watcher.corruptObjects[other]; !found || (corrupt && version == versionOf(o)) {
 		return err
 	}
 	if err := n.verifyObject(ctx, other, uploader, o.Size); err != nil {
 		if errors.Is(err, streamfile.ErrCorrupt) {
-			n.watcher.corruptObjects[other] = o.ETag
+			n.watcher.corruptObjects[other] = versionOf(o)
 		}
 		return err
 	}

@@ -122,7 +122,7 @@ type missingSegment struct {
 type attempt struct {
 	nodes   string // those with a corrupt copy, and those that did not respond
 	changes uint64 // of local files
-	object  string // the ETag of a corrupt object
+	object  string // the version of a corrupt object
 }
 
 // MissingSegments returns the number of segment files that this replica lacks or has found corrupt. A replica that lacks files votes, but
@@ -334,7 +334,7 @@ func (r *Repairer) repair(ctx context.Context, m *missingSegment, c census, i in
 		return fmt.Errorf("%v; cannot check its object: %w", r.noteOutage(m, c, i, object.condition, false), err)
 	}
 	corrupt, silent := c.holders(i, copyCorrupt), c.holders(i, copyUnknown)
-	now := attempt{fmt.Sprint(corrupt, silent), r.archive.node.watcher.changes.Load(), object.ETag}
+	now := attempt{fmt.Sprint(corrupt, silent), r.archive.node.watcher.changes.Load(), versionOf(object.Object)}
 	if now != m.attempt {
 		repaired, err := r.salvage(ctx, m, corrupt, object, len(silent) == 0)
 		if err == nil && !repaired {

@@ -314,3 +314,14 @@ func (a *Archive) leaderReadIndex(ctx context.Context) (uint64, error) {
 	reply, err := pb.NewSegmentsClient(conn).ReadIndex(ctx, &pb.SegmentReadIndexRequest{Group: a.ID, Epoch: a.Epoch})
 	return reply.GetIndex(), err
 }
+
+// catchUp is a read barrier. It returns when the replica has applied every entry committed before the call.
+func (a *Archive) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, segmentsTimeout)
+	defer cancel()
+	index, err := a.leaderReadIndex(ctx)
+	if err != nil {
+		return err
+	}
+	return a.group.AwaitApplied(ctx, index)
+}

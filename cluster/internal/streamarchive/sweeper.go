@@ -73,13 +73,13 @@ func (s *sweeper) sweep(ctx context.Context) (done bool) {
 			}
 		})
 	}
-	if len(unlisted) > 0 || (len(offloaded) > 0 && a.node.objects() != nil) {
+	a.evictor.setFiles(offloaded)
+	if len(unlisted) > 0 {
 		if err := s.checkCaughtUp(ctx); err != nil {
 			a.Logger.Debug("deletion of stream segment files postponed", "error", err)
 			return false
 		}
 	}
-	a.evictor.setFiles(offloaded)
 	done, warned := true, false
 	for _, id := range unlisted {
 		err := s.dispose(ctx, id)
@@ -251,6 +251,15 @@ func listsFile(s *queue.State, id streamfile.ID) bool {
 	}
 	if pending, ok := q.PendingSegment(); ok && pending.First == id.First && pending.Last == id.Last {
 		return true
+	}
+	return commitsFile(s, id)
+}
+
+// commitsFile reports whether a file belongs to a committed segment.
+func commitsFile(s *queue.State, id streamfile.ID) bool {
+	q := s.Queue(id.Queue)
+	if q == nil {
+		return false
 	}
 	segment, ok := q.SegmentFrom(id.First)
 	return ok && streamfile.IDOf(id.Group, &segment) == id

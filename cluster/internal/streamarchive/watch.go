@@ -28,7 +28,7 @@ type watcher struct {
 	recheckAt time.Time // the earliest time for checking the unchanged files again; owned by Run
 	releaseAt time.Time // the same for the files that are set aside
 
-	corruptObjects map[streamfile.ID]string // the ETags of the objects that cannot replace such files; owned by Run
+	corruptObjects map[streamfile.ID]string // the versions of the objects that cannot replace such files; owned by Run
 }
 
 // Run watches the directory of the segment files until ctx ends.
