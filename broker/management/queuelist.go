@@ -220,6 +220,9 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 		Duplicates: q.Duplicates, DeduplicationIDs: q.DeduplicationIDs, Ledger: showLedger(q.Ledger), RestoreIncomplete: q.RestoreIncomplete,
 	}
 	f.messageGroupsJSON = showMessageGroups(q.GroupStats)
+	if q.RemoteKnown || (j.Type == "stream" && q.Bytes == 0) { // a leader leaves an unused stream out of its report
+		f.tiersJSON = &tiersJSON{Local: q.Bytes - q.RemoteBytes, Remote: q.RemoteBytes}
+	}
 	f.Messages["disk_writes"], f.Messages["disk_writes_details"] = f.Messages["publish"], f.Messages["publish_details"]
 	if j.Leader == "" { // a transient queue has no Raft leader and is held in memory, so it reports no disk writes
 		f.Messages["disk_writes"], f.Messages["disk_writes_details"] = 0, detail(stats.QueueSchema, zeroed(&q.Sampled, r), r, stats.Publishes)

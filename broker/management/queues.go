@@ -136,9 +136,16 @@ type queueStats struct {
 	Ledger *ledgerJSON `json:"ledger,omitempty"`
 
 	*messageGroupsJSON
+	*tiersJSON
 
 	from       *observe.Queue
 	publishers int // set only when a single queue is requested
+}
+
+// tiersJSON divides a stream's message_bytes between the replicas' disks and the object store.
+type tiersJSON struct {
+	Local  uint64 `json:"message_bytes_local"`
+	Remote uint64 `json:"message_bytes_remote"`
 }
 
 // queueDetails holds the extra fields that are returned when a single queue is requested.

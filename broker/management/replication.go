@@ -96,6 +96,8 @@ type GroupMember struct {
 	// all nodes have confirmed to lack.
 	Unavailable     []UnavailableFile `json:"unavailable,omitempty"`
 	SegmentsNowhere uint64            `json:"segments_nowhere,omitempty"`
+
+	Tiering health.Tiering `json:"tiering,omitzero"`
 }
 
 // Follower is a follower's replication progress.
@@ -283,7 +285,7 @@ func groupOf(plan GroupPlan, views []LocalView) (groupJSON, health.GroupFacts) {
 	}
 	g.Term, g.LeaderSince, g.Elections, g.Last, g.Bytes = leader.Term, leader.LedSince, leader.Elections, leader.Last, leader.Bytes
 	g.Snapshot, g.SnapshotBytes, g.SnapshotAt = leader.Snapshot, leader.SnapshotBytes, leader.SnapshotAt
-	facts := health.GroupFacts{ID: plan.ID, Leader: g.Leader, Size: plan.Size, Unavailable: leader.Unavailable}
+	facts := health.GroupFacts{ID: plan.ID, Leader: g.Leader, Size: plan.Size, Unavailable: leader.Unavailable, Tiering: leader.Tiering}
 	replaced := slices.Clone(plan.Replaced)
 	for _, node := range voterNames(plan, leader) {
 		if i := slices.Index(replaced, node); i >= 0 { // this replica is gone, even if a new node has taken over the name
@@ -303,7 +305,7 @@ func groupOf(plan GroupPlan, views []LocalView) (groupJSON, health.GroupFacts) {
 		g.Replicas = append(g.Replicas, r)
 		facts.Replicas = append(facts.Replicas, health.ReplicaFacts{
 			Node: node, Reported: alive, Voter: r.Voter, Corrupt: r.Damaged, Silent: r.Heard != 0, Overdue: overdue, Behind: r.Behind,
-			MissingSegments: r.MissingSegments - min(leader.SegmentsNowhere, r.MissingSegments),
+			MissingSegments: r.MissingSegments - min(leader.SegmentsNowhere, r.MissingSegments), KeptFiles: m.Tiering.KeptFiles,
 		})
 	}
 	return g, facts

@@ -180,3 +180,18 @@ func TestStreamsAreNotListedAsUnconsumedOrUndelivered(t *testing.T) {
 	}
 	w.steps([]step{{"GET /api/warren/stuck", 200, `"unconsumed":[],"undelivered":[]`}})
 }
+
+func TestLocalAndRemoteBytesAreOmittedUnlessKnown(t *testing.T) {
+	w := newWorld(t)
+	id := w.addStream("/", "s", "u", "c", "r")
+	const columns = "?columns=message_bytes,message_bytes_local,message_bytes_remote"
+	for want, f := range map[string]leader.Figures{
+		`{"message_bytes":70,"message_bytes_local":20,"message_bytes_remote":50}`: {Bytes: 70, RemoteBytes: 50, RemoteKnown: true},
+		`{"message_bytes":0,"message_bytes_local":0,"message_bytes_remote":0}`:    {},
+		`{"message_bytes":70}`: {Bytes: 70}, // the leader runs an older release
+	} {
+		f.Queue = id
+		w.all = []observe.Queue{{Figures: f}}
+		w.steps([]step{{"GET /api/queues/%2F/s" + columns, 200, want}, {"GET /api/queues" + columns, 200, want}})
+	}
+}

@@ -54,6 +54,7 @@ type stuckJSON struct {
 	Findings []doctor.Finding `json:"findings"`
 	Unknown  []string         `json:"unknown"`
 	Silenced []doctor.Finding `json:"silenced,omitempty"`
+	Notes    []string         `json:"notes,omitempty"`
 
 	Blocked        []stuckClient       `json:"blocked"` // blocked publishers
 	Leaderless     []leaderlessQueue   `json:"leaderless"`
@@ -140,7 +141,7 @@ func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, p api.Params) e
 	facts := s.gatherFacts(r.Context(), &request, &reports, cluster.Cluster, &sum)
 	s.outcomes.addTo(r.Context(), facts, reports.facts, <-links)
 	report := doctor.Diagnose(facts)
-	sum.Silenced = report.Silenced
+	sum.Silenced, sum.Notes = report.Silenced, report.Notes
 	sum.Verdict, sum.Summary, sum.Findings, sum.Unknown = report.Verdict, report.Summary, report.Findings, report.Unknown
 	return api.Reply(w, &sum)
 }

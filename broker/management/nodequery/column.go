@@ -100,6 +100,8 @@ var queueColumns = func() map[string]observe.Column {
 	now("message_bytes_ready", func(_ uint64, f *leader.Figures) float64 { return float64(f.Bytes - f.OutBytes) })
 	now("message_bytes_unacknowledged", func(_ uint64, f *leader.Figures) float64 { return float64(f.OutBytes) })
 	now("message_bytes_dlx", func(_ uint64, f *leader.Figures) float64 { return float64(f.DeadBytes) })
+	now("message_bytes_local", localBytesOf)
+	now("message_bytes_remote", func(_ uint64, f *leader.Figures) float64 { return float64(f.RemoteBytes) })
 	now("message_bytes_persistent", where(false, bytesOf))
 	residentBytes := where(true, func(_ uint64, f *leader.Figures) float64 { return float64(f.Resident().Bytes) })
 	now("message_bytes_ram", residentBytes)
@@ -133,6 +135,13 @@ var queueColumns = func() map[string]observe.Column {
 
 func bytesOf(_ uint64, f *leader.Figures) float64    { return float64(f.Bytes) }
 func messagesOf(_ uint64, f *leader.Figures) float64 { return float64(f.Ready + f.Unacked) }
+
+func localBytesOf(_ uint64, f *leader.Figures) float64 {
+	if !f.IsStream {
+		return 0
+	}
+	return float64(f.Bytes - f.RemoteBytes)
+}
 
 // where restricts a statistic to transient queues if inMemory is set, and otherwise to replicated queues. Other queues get 0.
 func where(inMemory bool, of statistic) statistic {

@@ -81,6 +81,8 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 		explainEntries(f, p.Files)
 	case health.FilesSetAside:
 		explainSetAside(f, c.Health.Node(p.Node).Report)
+	case health.StoreFailing, health.StoreNotConfigured, health.StoresDiffer, health.UploadsOverdue, health.ObjectsNotVisible:
+		c.explainTiering(f, p)
 	case health.SecondCluster:
 		set(Warning, "Both clusters have the same secret and this node name, so clients may be using both.",
 			"Stop the cluster that you do not want, and keep its data until you have saved its messages. To keep both, remove this name from the other cluster.")

@@ -55,6 +55,7 @@ type Report struct {
 	Unknown  []string  `json:"unknown"`  // what could not be checked
 
 	Silenced []Finding `json:"silenced,omitempty"` // findings that a policy keeps out of the verdict
+	Notes    []string  `json:"notes,omitempty"`    // facts that an operator should know, but that are no problems
 }
 
 // Finding is one problem. Programs may rely on Kind, Severity and Cause. The texts are for people.
@@ -98,7 +99,7 @@ func Diagnose(f *Facts) Report {
 	found := slices.Concat(f.Cluster.findings(), blockedPublishers(f.Blocked), starvedConsumers(f.Starved), outcomes)
 	slices.SortStableFunc(found, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) }) // "critical" sorts before "warning"
 	r := Report{Verdict: Healthy, Summary: "No problems found", Findings: limitKinds(found), Unknown: append(f.Cluster.unknowns(), f.Unknown...)}
-	r.Unknown = append(r.Unknown, shortHistories(unproven)...)
+	r.Unknown, r.Notes = append(r.Unknown, shortHistories(unproven)...), f.Cluster.notes()
 	for i := range r.Findings {
 		f.explainByPolicies(&r.Findings[i])
 	}

@@ -19,7 +19,14 @@ func explainUnavailable(f *Finding, files []health.UnavailableFile) {
 	f.Severity, f.Evidence = Critical, []string{"Consumers wait when they reach these messages. Publishers are not affected."}
 	f.Remedy = "Put an intact copy of each file into log/streams in the data directory of any replica, under the same name. " +
 		"No restart is needed. To continue without the messages, run warrenctl give_up_stream_messages with the stream's name."
+	if slices.ContainsFunc(files, func(file health.UnavailableFile) bool { return file.Object != "" }) {
+		f.Remedy = "Restore each object under the same key, for example from an earlier version, and check the bucket's lifecycle rules. Otherwise: " + f.Remedy
+	}
 	addFiles(f, files, func(file *health.UnavailableFile) string {
+		if file.Object != "" {
+			return fmt.Sprintf("at offsets %s in the object %s: the object is missing or corrupt, and no responding node has an intact file",
+				file.OffsetsText(), file.Object)
+		}
 		return fmt.Sprintf("at offsets %s in %s: %s", file.OffsetsText(), file.File, fileConditions[file.Condition])
 	})
 }

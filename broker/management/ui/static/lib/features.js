@@ -61,6 +61,8 @@ export function featuresOf(q) {
   if (q.type === "stream") {
     add("Age", "Max age", policyFirst("max-age"));
     add("Lim B", "Size limit", policyFirst("max-length-bytes"), bytes);
+    add("Local age", "Local max age", policy["local-max-age"]);
+    add("Local B", "Local size limit", policy["local-max-length-bytes"], bytes);
     return features;
   }
   add("TTL", "Message TTL", lower("message-ttl"), duration);

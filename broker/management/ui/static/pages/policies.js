@@ -24,7 +24,7 @@ const change = (kind, vhosts, p, done) => {
       { name: "pattern", label: "Pattern", value: p?.pattern ?? "^", required: true, hint: "A regular expression that matches queue or exchange names" },
       { name: "apply", label: "Apply to", options: kind === "policies" ? scopes : scopes.filter((s) => s !== "exchanges" && s !== "all"), value: p?.["apply-to"] ?? "queues" },
       { name: "priority", label: "Priority", type: "number", value: p?.priority ?? 0 },
-      { name: "definition", label: "Definition", type: "textarea", value: p ? JSON.stringify(p.definition, null, 1) : '{"max-length": 10000}', hint: "A JSON object with keys such as message-ttl, max-length, max-length-bytes, overflow, expires, dead-letter-exchange, message-deduplication, group-key and delivery-limit" },
+      { name: "definition", label: "Definition", type: "textarea", value: p ? JSON.stringify(p.definition, null, 1) : '{"max-length": 10000}', hint: "A JSON object with keys such as message-ttl, max-length, max-length-bytes, overflow, expires, dead-letter-exchange, message-deduplication, group-key and delivery-limit. Streams take max-age, and local-max-age or local-max-length-bytes to move older messages to the object store" },
     ],
     command: (v) => ctl(set, ...inVHost(p?.vhost ?? v.vhost), ...option("--apply-to", v.apply), ...option("--priority", v.priority), p?.name ?? (v.name || "NAME"), v.pattern, v.definition.replace(/\s+/g, " ")),
     action: async (v) => {

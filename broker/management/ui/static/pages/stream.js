@@ -30,7 +30,7 @@ import { queueState, removeQueues } from "./queues.js";
  */
 
 const columns = "name,vhost,type,durable,arguments,effective_policy_definition,deduplication,deduplication_ids,messages_deduplicated,ledger,node,members,online,state," +
-  "policy,operator_policy,consumers,publishers,messages,message_bytes,messages_scheduled,message_stats,oldest_ready_at,commit_latency,first_offset,committed_offset,segments,super_streams";
+  "policy,operator_policy,consumers,publishers,messages,message_bytes,message_bytes_local,message_bytes_remote,messages_scheduled,message_stats,oldest_ready_at,commit_latency,first_offset,committed_offset,segments,super_streams";
 
 /** Gets the largest lags of a stream's named consumers, and of its other stream protocol consumers.
  * @param {string} stream the stream's path @param {AbortSignal} signal @returns {Promise<Consumer[]>} */
@@ -110,6 +110,10 @@ const subscriptionColumns = [
   { name: "Lag", number: true, show: (/** @type {Subscription} */ s) => (s.active ? count(s.offset_lag) : "–") },
 ];
 
+/** Whether a stream moves messages to the object store, or has done so.
+ * @param {{message_bytes_remote?: number, effective_policy_definition?: Record<string, unknown>}} q */
+const tiered = (q) => (q.message_bytes_remote ?? 0) > 0 || ["local-max-age", "local-max-length-bytes"].some((key) => q.effective_policy_definition?.[key] !== undefined);
+
 /** @param {{q: any, vhost: string, name: string, past: object, at: number, lags: object, allowed: Allowed}} props */
 function Overview({ q, vhost, name, past, at, lags, allowed }) {
   /** @param {number} offset */
@@ -118,6 +122,8 @@ function Overview({ q, vhost, name, past, at, lags, allowed }) {
     <div class="figures">
       <${Figure} name="Messages" value=${q.messages ?? "–"} />
       <${Figure} name="Size" value=${bytes(q.message_bytes)} />
+      ${tiered(q) && html`<${Figure} name="Local" value=${bytes(q.message_bytes_local)} />
+        <${Figure} name="Remote" value=${bytes(q.message_bytes_remote)} />`}
       <${Figure} name="Oldest offset" value=${offsetText(q.first_offset)} />
       <${Figure} name="Newest offset" value=${offsetText(q.committed_offset)} />
       <${Figure} name="Oldest message" value=${html`<${Age} of=${q.oldest_ready_at} />`} />

@@ -25,7 +25,7 @@ import { Badge, Node, Section } from "./small.js";
  * @property {string} remedy
  */
 
-/** @typedef {{verdict?: string, summary?: string, findings?: Finding[], unknown?: string[], silenced?: Finding[]}} Diagnosis */
+/** @typedef {{verdict?: string, summary?: string, findings?: Finding[], unknown?: string[], silenced?: Finding[], notes?: string[]}} Diagnosis */
 
 /**
  * The report to show when there is no current one.
@@ -48,12 +48,13 @@ export function VerdictBadge({ of: { verdict = "unknown", findings = [] } }) {
  * @returns {unknown}
  */
 export function Report({ of: report }) {
-  const { summary, findings = [], unknown = [], silenced = [] } = report;
+  const { summary, findings = [], unknown = [], silenced = [], notes = [] } = report;
   /** @param {Finding} f */
   const show = (f) => html`<${OneFinding} key=${[f.kind, f.vhost, f.summary].join()} of=${f} />`;
   return html`
     <${Section} title=${summary} aside=${html`<${VerdictBadge} of=${report} />`}>
       ${unknown.map((text) => html`<p><${Badge} is="warn">unknown<//> ${text}</p>`)}
+      ${notes.map((text) => html`<p><${Badge}>note<//> ${text}</p>`)}
       <p><code>warrenctl doctor</code> prints the same report.</p>
     <//>
     ${findings.map(show)}

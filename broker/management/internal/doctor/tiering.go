@@ -1,0 +1,114 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/objectstore"
+)
+
+var storeRemedies = map[objectstore.Cause]string{
+	objectstore.Unreachable: "Check that the store runs, and check the node's object_store_endpoint, its network and the store's certificate.",
+	objectstore.Slow:        "Check the store's load and request limits, and the network between the node and the store.",
+	objectstore.Denied:      "Check the node's credentials and clock. The credentials must allow listing the bucket, and reading, writing and deleting objects.",
+	objectstore.NoBucket:    "Create the bucket, or correct the node's object_store and object_store_endpoint.",
+	objectstore.Full:        "Add space to the store, raise the bucket's quota, or shorten the streams' retention.",
+}
+
+// explainTiering adds the evidence and the remedy to a finding about tiered streams.
+func (c *Cluster) explainTiering(f *Finding, p *health.Problem) {
+	sum := c.sumTiering(p)
+	switch p.Kind {
+	case health.StoreFailing:
+		f.Evidence = storeEvidence(c.Health.Node(p.Node).ObjectStore(), len(p.Groups) > 0)
+		f.Remedy = cmp.Or(storeRemedies[objectstore.Cause(p.Cause)], "Look for the error in the store's log.")
+	case health.StoreNotConfigured:
+		f.Evidence = []string{"It uploads nothing, deletes no offloaded file, and cannot read remote messages."}
+		f.Remedy = "Set the same object_store on every node, and restart them one at a time. " +
+			"If no stream has remote bytes, you can remove local-max-age and local-max-length-bytes from the policies instead."
+	case health.StoresDiffer:
+		f.Evidence = []string{"A node cannot read what another node has uploaded elsewhere: " + list(c.storeURLs()) + "."}
+		f.Remedy = "Copy all objects to one of these locations, set it as object_store on every node, and restart them one at a time."
+	case health.UploadsOverdue:
+		f.Evidence = []string{fmt.Sprintf("Segments have been waiting for more than %d minutes, and stay on the replicas' disks.", health.MaxUploadDelay/time.Minute)}
+		f.Remedy = "If the amount falls, as after a new policy or an outage, wait. Otherwise, check the node's log, " +
+			"its permission to write objects, and its bandwidth to the store."
+	case health.ObjectsNotVisible:
+		f.Evidence = []string{"It keeps " + count(sum.KeptFiles, "file") + " that a leader has uploaded, so its disk use grows."}
+		f.Remedy = "Check that object_store and object_store_endpoint name the same store as on the other nodes, and that the node may read the objects."
+	}
+	if sum.WaitingBytes > 0 && p.Kind != health.ObjectsNotVisible {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("The streams that it leads have %.1f MiB waiting for upload.", float64(sum.WaitingBytes)/(1<<20)))
+	}
+	if sum.Error != "" && p.Kind == health.UploadsOverdue {
+		f.Evidence = append(f.Evidence, "The last error was: "+sum.Error+".")
+	}
+	f.Evidence = append(f.Evidence, affected(p, "", "This affects these queue groups: %s.")...)
+}
+
+// sumTiering sums what the problem's node reports about the problem's groups.
+func (c *Cluster) sumTiering(p *health.Problem) (sum health.Tiering) {
+	for _, g := range c.Health.Groups {
+		if !slices.Contains(p.Groups, g.ID) {
+			continue
+		}
+		if g.Leader == p.Node {
+			sum.WaitingBytes, sum.Error = sum.WaitingBytes+g.Tiering.WaitingBytes, cmp.Or(sum.Error, g.Tiering.Error)
+		}
+		for _, r := range g.Replicas {
+			if r.Node == p.Node {
+				sum.KeptFiles += r.KeptFiles
+			}
+		}
+	}
+	return sum
+}
+
+func storeEvidence(s *health.ObjectStore, used bool) []string {
+	since := "The store has been failing since " + time.UnixMilli(s.Since).UTC().Format(time.RFC3339)
+	if s.Detail != "" {
+		since += ": " + s.Detail
+	}
+	if !used {
+		return []string{since + ".", "The node holds no tiered stream."}
+	}
+	return []string{since + ".", "Old data stays on the local disks, which can fill up. Consumers of remote messages wait if no replica can read them. " +
+		"Publishers and consumers of local messages continue."}
+}
+
+func (c *Cluster) storeURLs() (urls []string) {
+	for _, n := range c.Health.Nodes {
+		if s := n.ObjectStore(); s != nil {
+			urls = append(urls, n.Name+" uses "+s.URL)
+		}
+	}
+	return urls
+}
+
+// notes describes objects that take up space in the store. They harm no client, so they do not change the verdict.
+func (c *Cluster) notes() (texts []string) {
+	var orphans, former uint64
+	var withOrphans []uint64
+	for _, g := range c.Health.Groups {
+		t := g.Tiering
+		orphans, former = orphans+t.Orphans, former+t.FormerCluster
+		if t.Orphans > 0 {
+			withOrphans = append(withOrphans, g.ID)
+		}
+		if t.Deletions > 0 && t.Error != "" {
+			texts = append(texts, fmt.Sprintf("Queue group %d has %s left to delete. Its last error was: %s.", g.ID, count(t.Deletions, "object"), t.Error))
+		}
+	}
+	if orphans > 0 {
+		texts = append(texts, fmt.Sprintf("The object store has %s that no stream uses, in these queue groups: %s. "+
+			"Warren keeps an orphan, because it may be the last copy of its messages.", count(orphans, "orphan"), list(withOrphans)))
+	}
+	if former > 0 {
+		texts = append(texts, fmt.Sprintf("Streams use %s below a former cluster ID. Warren never deletes objects there, "+
+			"so delete that prefix yourself once a healthy report lacks this note, unless another cluster uses it.", count(former, "object")))
+	}
+	return texts
+}

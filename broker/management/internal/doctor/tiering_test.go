@@ -1,0 +1,84 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/internal/health"
+)
+
+// diagnoseTiered reports on three nodes with a tiered stream, after a change to their facts.
+func diagnoseTiered(change func(stores []*health.ObjectStore, g *health.GroupFacts)) Report {
+	var f health.Facts
+	var stores []*health.ObjectStore
+	g := health.GroupFacts{ID: 4, Leader: "n1", Size: 3, Tiering: health.Tiering{Streams: 1}}
+	for _, name := range []string{"n1", "n2", "n3"} {
+		replica := health.ReplicaFacts{Node: name, Reported: true, Voter: true}
+		f.Meta.Replicas, g.Replicas = append(f.Meta.Replicas, replica), append(g.Replicas, replica)
+		stores = append(stores, &health.ObjectStore{URL: "s3://b/p", Checked: true})
+	}
+	change(stores, &g)
+	for i, r := range g.Replicas {
+		f.Nodes = append(f.Nodes, health.NodeFacts{Name: r.Node, Contact: health.Responded, Report: &health.Report{ObjectStore: stores[i]}})
+	}
+	f.Groups = []health.GroupFacts{g}
+	return Diagnose(&Facts{Cluster: Cluster{Health: *health.Assess(&f)}})
+}
+
+func TestFindingsAboutTieringHaveEvidenceAndARemedy(t *testing.T) {
+	type change = func([]*health.ObjectStore, *health.GroupFacts)
+	failing := func(cause string) change {
+		return func(s []*health.ObjectStore, g *health.GroupFacts) {
+			s[0].Cause, s[0].Text, s[0].Detail, s[0].Since, g.Tiering.WaitingBytes = cause, "it fails", "the detail", 1000, 3<<20
+		}
+	}
+	for _, tc := range []struct {
+		change change
+		kind   string
+		want   []string
+	}{
+		{failing("unreachable"), health.StoreFailing, []string{
+			"Node n1 cannot use s3://b/p, because it fails", "since 1970-01-01T00:00:01Z: the detail", "Old data stays", "3.0 MiB waiting", "object_store_endpoint",
+		}},
+		{failing("slow"), health.StoreFailing, []string{"request limits"}},
+		{failing("denied"), health.StoreFailing, []string{"credentials"}},
+		{failing("no_bucket"), health.StoreFailing, []string{"Create the bucket"}},
+		{failing("full"), health.StoreFailing, []string{"Add space"}},
+		{failing("failed"), health.StoreFailing, []string{"the store's log"}},
+		{func(s []*health.ObjectStore, _ *health.GroupFacts) { s[1] = nil }, health.StoreNotConfigured, []string{"Node n2", "Set the same", "groups: 4."}},
+		{func(s []*health.ObjectStore, _ *health.GroupFacts) { s[2].URL = "s3://c" }, health.StoresDiffer, []string{"n2 uses s3://b/p, n3 uses s3://c"}},
+		{func(_ []*health.ObjectStore, g *health.GroupFacts) {
+			g.Tiering.WaitingBytes, g.Tiering.WaitingFor, g.Tiering.Error = 1<<20, time.Hour, "read-only"
+		}, health.UploadsOverdue, []string{"more than 10 minutes", "1.0 MiB", "last error was: read-only"}},
+		{func(_ []*health.ObjectStore, g *health.GroupFacts) { g.Replicas[2].KeptFiles = 7 }, health.ObjectsNotVisible, []string{"Node n3", "keeps 7 files"}},
+		{func(_ []*health.ObjectStore, g *health.GroupFacts) {
+			g.Unavailable = []health.UnavailableFile{{Stream: "s", File: "f", Object: "s3://b/p/f", Condition: health.FileAbsent}}
+		}, health.MessagesUnavailable, []string{"in the object s3://b/p/f: the object is missing or corrupt", "Restore each object", "give_up_stream_messages"}},
+	} {
+		found := diagnoseTiered(tc.change).Findings
+		if len(found) != 1 || found[0].Kind != tc.kind || found[0].Remedy == "" {
+			t.Errorf("want one finding of the kind %s, got %+v", tc.kind, found)
+		}
+		for _, want := range tc.want {
+			if !strings.Contains(fmt.Sprint(found), want) {
+				t.Errorf("the findings lack %q: %+v", want, found)
+			}
+		}
+	}
+}
+
+func TestLeftoverObjectsAreNotedWithoutChangingTheVerdict(t *testing.T) {
+	if r := diagnoseTiered(func(_ []*health.ObjectStore, g *health.GroupFacts) { g.Tiering.Deletions = 1 }); len(r.Notes) > 0 {
+		t.Errorf("a deletion in progress has the notes %q", r.Notes)
+	}
+	r := diagnoseTiered(func(_ []*health.ObjectStore, g *health.GroupFacts) {
+		g.Tiering = health.Tiering{Orphans: 2, FormerCluster: 3, Deletions: 1, Error: "locked"}
+	})
+	for _, want := range []string{"2 orphans", "3 objects below a former cluster ID", "1 object left to delete. Its last error was: locked"} {
+		if r.Verdict != Healthy || !strings.Contains(fmt.Sprint(r.Notes), want) {
+			t.Errorf("the verdict is %s, and the notes should have %q: %q", r.Verdict, want, r.Notes)
+		}
+	}
+}
