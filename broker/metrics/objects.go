@@ -48,7 +48,8 @@ type Queue struct {
 	Published      uint64      // messages ever enqueued
 	Events         stats.Tally // event counts since this node became the queue's leader
 
-	Ledger *queue.Ledger // nil if it is unknown
+	Ledger      *queue.Ledger // nil if it is unknown
+	RemoteBytes *uint64       // the part of Bytes that is in the object store; nil unless the queue is a stream that has been used
 }
 
 // family is one of RabbitMQ's metric groups, selected by the family parameter of /metrics/detailed.
@@ -232,6 +233,7 @@ func (s *scrape) queueSizes() {
 		func(h *head) float64 { return float64(h.stamp) })
 	s.messageGroups()
 	s.ledgers()
+	s.streamTiers()
 	s.perQueue("warren_queue_paused", "1 if deliveries from the queue are paused, otherwise 0.", func(q *Queue) float64 { return flag(q.Paused) })
 	s.perQueue("warren_queue_messages_deduplicated_total", "Duplicate messages that the queue has confirmed and dropped.",
 		func(q *Queue) float64 { return float64(q.Duplicates) })

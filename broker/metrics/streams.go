@@ -58,6 +58,19 @@ func (f *Families) streamErrors(protocol string, s *stats.Protocol) {
 	}
 }
 
+func (s *scrape) streamTiers() {
+	streams := sync.OnceValue(func() (list []Queue) {
+		for _, q := range s.queues() {
+			if q.RemoteBytes != nil {
+				list = append(list, q)
+			}
+		}
+		return list
+	})
+	addColumn(s, streams, queueLabels, "warren_stream_remote_bytes", "Size of the stream's messages that are in the object store. The rest is on the replicas' disks.",
+		func(q *Queue) float64 { return float64(*q.RemoteBytes) })
+}
+
 // namedConsumer is a stored offset. Its name is escaped.
 type namedConsumer struct {
 	stream *Queue

@@ -24,6 +24,7 @@ type diagnosis struct {
 	Findings []finding `json:"findings"`
 	Unknown  []string  `json:"unknown"`
 	Silenced []finding `json:"silenced,omitempty"`
+	Notes    []string  `json:"notes,omitempty"`
 }
 
 type finding struct {
@@ -128,6 +129,9 @@ func (d *diagnosis) text() string {
 	}
 	for _, line := range d.Unknown {
 		lines = append(lines, "", "UNKNOWN: "+line)
+	}
+	for _, line := range d.Notes {
+		lines = append(lines, "", "NOTE: "+line)
 	}
 	for i, line := range lines { // a name chosen by a client must not add a line to the report
 		lines[i] = strings.ReplaceAll(line, "\n", `\n`)

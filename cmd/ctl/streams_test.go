@@ -110,8 +110,9 @@ func TestStreamClientsAreVisibleThroughAnyNode(t *testing.T) {
 	p.lists("activate_stream_consumer --stream s-0 --reference workers", `^OK$`)
 	p.lists("list_stream_tracking s-0", `^offset\tbilling\t1\nwriter\tapp\t1152921504606846980$`)
 	p.lists("stream_status --tracking s-0", `^offset\tbilling\t1\nsequence\tapp\t1152921504606846980$`)
-	p.lists("stream_status s-0", `^Node Name\t.*\trole\tnode\tepoch\toffset\tcommitted_offset\tfirst_offset\treaders\tsegments$`,
-		`\tleader\t.*\twriter\tnode\d\t\d+\t4\t4\t0\t\d\t0$`, `\tfollower\t.*\treplica\tnode\d\t\d+\t4\t4\t0\t\d\t0$`)
+	p.lists("stream_status s-0", `^Node Name\t.*\trole\tnode\tepoch\toffset\tcommitted_offset\tfirst_offset\treaders\tsegments\tlocal_bytes\tremote_bytes$`,
+		`\tleader\t.*\twriter\tnode\d\t\d+\t4\t4\t0\t\d\t0\t[1-9]\d*\t0$`, `\tfollower\t.*\treplica\tnode\d\t\d+\t4\t4\t0\t\d\t0\t[1-9]\d*\t0$`)
+	p.lists("list_queues name message_bytes_local message_bytes_remote", `^s-0\t[1-9]\d*\t0$`)
 	p.lists("list_stream_offsets s-0", `^billing\t1\t3$`)
 	p.lists("list_consumers consumer_tag activity_status", `^stream.subid-1\tsingle_active$`, `^stream.subid-2\twaiting$`)
 

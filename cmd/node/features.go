@@ -47,7 +47,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		MaxConnections: b.cfg.MaxConnections, Expect: b.cfg.Expect, Meta: b.cluster.Meta, View: b.view, Host: b.cluster.Host,
 		Disk: b.disk, Log: b.log, Alarms: b.cluster.Alarms, Conns: b.conns, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
 		CaughtUp:  func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
-		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() }, Pair: b.gate.Health,
+		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() }, Pair: b.gate.Health, ObjectStore: b.objectStore,
 	})
 	b.settler = &settling.Settler{Edge: b.edge, Tracker: b.tracker, Liveness: b.cluster.Liveness, View: b.view, Flags: b.cluster.Flags}
 	b.drainer = maintenance.New(maintenance.Config{

@@ -71,6 +71,7 @@ func Elsewhere() map[string][]string {
 		"N3":  {"broker/leader TestFilteredReaderDoesBoundedWorkPerPass", "test/sim TestFilteredStreamConsumersSurviveLeaderFailover"},
 		"N4":  {"broker/queue TestNamedPublishers", "test/sim TestUnreadFramesOfALostConnectionCannotUseUpTheSuccessorsIDs"},
 		"N5":  {"test/sim TestStreamsSurviveLeaderFailover"},
+		"N6":  {"cmd/ctl TestTieringIsVisibleThroughAnyNode"},
 		"O1":  {"test/compat TestBroker"},
 		"O3":  {"cluster/group TestConfirmedMessagesSurviveRepeatedLeaderKills"},
 		"O4":  {"cluster/group TestLeadershipMovesToThePreferredNode"},

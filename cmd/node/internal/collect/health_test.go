@@ -18,12 +18,17 @@ import (
 
 func expectMetrics(t *testing.T, h *Health, lines ...string) (scraped string) {
 	t.Helper()
+	return expectCollected(t, h.Collect, lines...)
+}
+
+func expectCollected(t *testing.T, collect func(*metrics.Families), lines ...string) (scraped string) {
+	t.Helper()
 	fine := func() error { return nil }
 	s, err := metrics.New(metrics.Config{
 		Identity: func() metrics.Identity { return metrics.Identity{} }, Node: func() metrics.Node { return metrics.Node{} },
 		Stats: &stats.Node{}, Attempts: &auth.Attempts{}, Queues: func(context.Context) []metrics.Queue { return nil }, View: func(func(*topology.Topology)) {},
 		Connections: func() []metrics.Connection { return nil }, Channels: func() []metrics.Channel { return nil },
-		Health: metrics.Health{Live: fine, Ready: fine, Started: fine}, Replication: h.Collect,
+		Health: metrics.Health{Live: fine, Ready: fine, Started: fine}, Replication: collect,
 	})
 	if err != nil {
 		t.Fatal(err)

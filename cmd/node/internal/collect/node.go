@@ -94,6 +94,9 @@ func (n *Node) Queues(ctx context.Context) (list []metrics.Queue) {
 			}
 			one.Grouped, one.KeysOwned, one.KeyWaiting = f.GroupKey != "", f.KeysOwned, f.KeyWaiting
 			one.Duplicates, one.WindowIDs = f.Duplicates, f.DeduplicationIDs
+			if f.RemoteKnown {
+				one.RemoteBytes = new(f.RemoteBytes)
+			}
 			if one.InMemory {
 				resident := f.Resident().Bytes
 				one.Memory += resident

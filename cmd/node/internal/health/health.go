@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	model "github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/objectstore"
 )
 
 var errBehind = errors.New("some replicas on this node have not caught up or are not voters yet, or a queue group has no leader")
@@ -39,6 +40,7 @@ type Config struct {
 	CaughtUp               func(context.Context) bool // reports whether the local replicas are up to date
 	ClaimedBy              func() string              // see model.Report
 	Pair                   func() model.Pair
+	ObjectStore            *objectstore.Monitor // nil if the node has none
 }
 
 // Checker tracks a node's startup progress and responds to health probes.
@@ -92,7 +94,7 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		Waiting: c.Waiting(), Stopping: c.cfg.Ineligible.Is(nodestate.ShuttingDown), Drained: c.cfg.Ineligible.Is(nodestate.Maintenance),
 		Suspended: c.cfg.Endpoints.Suspended(), NoMetaLeader: s.Leader == "", LeaseFailing: s.LeaseFailing, MetaIndex: s.Last,
 		MemoryAlarm: alarms&alarm.Memory != 0, DiskAlarm: alarms&alarm.Disk != 0, DiskFull: c.cfg.Log.Stats().Full, DiskStalled: c.cfg.Disk.Stalled(),
-		ClaimedBy: c.cfg.ClaimedBy(),
+		ClaimedBy: c.cfg.ClaimedBy(), ObjectStore: c.objectStore(),
 	}
 	files := c.cfg.Host.SegmentUsage()
 	r.SetAsideFiles, r.SetAsideBytes = files.SetAside, files.SetAsideBytes
@@ -106,6 +108,18 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		if m.Alive && m.ID != self && c.cfg.Conns.LinkStatus(m.ID).Relayed {
 			r.Relayed = append(r.Relayed, m.Name)
 		}
+	}
+	return r
+}
+
+func (c *Checker) objectStore() *model.ObjectStore {
+	if c.cfg.ObjectStore == nil {
+		return nil
+	}
+	s := c.cfg.ObjectStore.Status()
+	r := &model.ObjectStore{URL: s.URL, Checked: s.Checked}
+	if s.Cause != "" {
+		r.Cause, r.Text, r.Detail, r.Since = string(s.Cause), s.Cause.Text(), s.Detail, s.Since.UnixMilli()
 	}
 	return r
 }

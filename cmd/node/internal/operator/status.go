@@ -157,7 +157,7 @@ func (r *Replication) Sight() management.LocalView {
 			Group: f.Group, Leading: f.Leading, Term: f.Term, LedSince: sinceEpoch(f.LedSince), Elections: f.Elections, Lately: f.Lately,
 			Last: f.Last, Bytes: sizes[f.Group], NoLeader: f.Leader == "",
 			Snapshot: f.Snapshot, SnapshotBytes: f.SnapshotBytes, SnapshotAt: sinceEpoch(f.SnapshotAt), Followers: []management.Follower{},
-			MissingSegments: g.MissingSegments(),
+			MissingSegments: g.MissingSegments(), Tiering: tieringOf(g.Tiering()),
 		}
 		if f.Leading {
 			m.Unavailable, m.SegmentsNowhere = g.UnavailableFiles()
@@ -179,6 +179,17 @@ func (r *Replication) Sight() management.LocalView {
 		s.Groups = append(s.Groups, management.GroupMember{Group: id, Damaged: true, Followers: []management.Follower{}})
 	}
 	return s
+}
+
+func tieringOf(s group.TieringStatus) health.Tiering {
+	t := health.Tiering{
+		Streams: uint64(s.Streams), Offloaded: uint64(s.OffloadedSegments), WaitingBytes: s.DueBytes, Error: s.Error,
+		Deletions: uint64(s.AwaitingDeletion), Orphans: uint64(s.Orphans), FormerCluster: uint64(s.FormerSegments), KeptFiles: uint64(s.KeptFiles),
+	}
+	if !s.DueSince.IsZero() {
+		t.WaitingFor = time.Since(s.DueSince)
+	}
+	return t
 }
 
 // addSlowness adds the facts that tell a slow node from one that is down.
