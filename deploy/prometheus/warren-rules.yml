@@ -193,3 +193,17 @@ groups:
         annotations:
           summary: "{{ $labels.job }} blocks publishers, because its standby's lag exceeds max-lag"
           description: Repair the standby or its link. To go on without a standby, run warrenctl forget_standby on the primary.
+      - alert: WarrenObjectStoreFailing
+        expr: sum without (state) (warren_object_store_state{state!~"none|working"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its object store"
+          description: Old stream data stays on the local disks, and consumers of remote messages may wait. warrenctl doctor gives the cause and the remedy.
+      - alert: WarrenUploadsOverdue
+        expr: warren_tiering_upload_delay_seconds > 600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Stream segments on {{ $labels.instance }} have waited {{ $value | humanizeDuration }} for their upload"
+          description: They stay on the replicas' disks, which can fill up. warrenctl doctor shows the last error. Check the node's permissions and its bandwidth to the store.

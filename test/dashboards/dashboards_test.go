@@ -72,7 +72,16 @@ func TestEveryDashboardAndAlertQueryUsesExistingMetrics(t *testing.T) {
 }
 
 func TestStandbyAlertsFireOnlyForAPairInTrouble(t *testing.T) {
-	out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", "testdata/standby_rules.yml").CombinedOutput()
+	checkRules(t, "testdata/standby_rules.yml")
+}
+
+func TestTieringAlertsFireOnlyForLastingFailures(t *testing.T) {
+	checkRules(t, "testdata/tiering_rules.yml")
+}
+
+func checkRules(t *testing.T, file string) {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", file).CombinedOutput()
 	if err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
