@@ -54,6 +54,7 @@ func TestTieringIsVisibleThroughAnyNode(t *testing.T) {
 
 	operator.do(t, "declare_queue", "s", "--arguments", `{"x-queue-type": "stream", "x-stream-max-segment-size-bytes": 1048576}`)
 	operator.do(t, "transfer_leadership", "s", "node1")
+	p.lists("list_queues name leader", `^s\tnode1$`)
 	operator.do(t, "set_policy", "tiered", "^s$", `{"local-max-length-bytes": 0}`)
 	fillStream(t, cluster.URL(), "s")
 	p.lists("list_queues name message_bytes_local message_bytes_remote", `^s\t\d+\t[1-9]\d{6}$`)
