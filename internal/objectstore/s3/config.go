@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/url"
 	"os"
 	"strconv"
@@ -17,7 +18,7 @@ import (
 // Config names a store. The region, the credentials and additional certificate authorities come from the usual AWS variables and files.
 type Config struct {
 	URL      string // s3://bucket/prefix
-	Endpoint string // http(s)://host[:port]; default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or else Amazon S3
+	Endpoint string // http(s)://host[:port]; default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, the profile's endpoint_url, or else Amazon S3
 
 	// InstanceCredentials permits asking the EC2 instance metadata service, if there are no other credentials.
 	InstanceCredentials bool
@@ -98,7 +99,24 @@ func (c Config) endpoint() (*url.URL, error) {
 			return u, nil
 		}
 	}
+	// A profile's keys belong to the store that it names, so a profile that cannot be understood must not lead to Amazon S3.
+	switch profile, err := readProfile(); {
+	case err != nil && !errors.Is(err, fs.ErrNotExist): // a credentials file may be written later
+		return nil, err
+	case profile["services"] != "":
+		return nil, fmt.Errorf("the AWS profile %q has a services section, which is not supported; set AWS_ENDPOINT_URL_S3", profileName())
+	case profile["endpoint_url"] != "":
+		u, err := ParseEndpoint(profile["endpoint_url"])
+		if err != nil {
+			return nil, fmt.Errorf("endpoint_url of the AWS profile %q: %w", profileName(), err)
+		}
+		return u, nil
+	}
 	return &url.URL{Scheme: "https", Host: amazon}, nil
+}
+
+func isAmazon(endpoint *url.URL) bool {
+	return strings.HasSuffix(strings.TrimSuffix(endpoint.Hostname(), ".cn"), ".amazonaws.com")
 }
 
 // region returns the region for signatures. If it is "", the client asks Amazon S3 for the bucket's region.

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -45,4 +46,21 @@ func FuzzParseURL(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestEndpointOfTheProfileIsNotIgnored(t *testing.T) {
+	const profile = "[default]\nendpoint_url = http://127.0.0.1:1\n"
+	for want, variables := range map[string]map[string]string{
+		"https://" + amazon:  {},
+		"http://127.0.0.1:1": {"AWS_CONFIG_FILE": writeFile(t, profile), "AWS_SHARED_CREDENTIALS_FILE": t.TempDir() + "/not-yet-written"},
+		"http://127.0.0.1:2": {"AWS_CONFIG_FILE": writeFile(t, profile), "AWS_ENDPOINT_URL": "http://127.0.0.1:2"},
+		"must have the form": {"AWS_CONFIG_FILE": writeFile(t, "[default]\nendpoint_url = store\n")},
+		"not supported":      {"AWS_CONFIG_FILE": writeFile(t, "[default]\nservices = own\n[services own]\ns3 =\n  endpoint_url = http://127.0.0.1:1\n")},
+		"syntax error":       {"AWS_CONFIG_FILE": writeFile(t, profile+"[")},
+	} {
+		setenv(t, variables)
+		if got := fmt.Sprint(Config{}.endpoint()); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
 }

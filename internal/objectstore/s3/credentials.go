@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -30,6 +31,7 @@ const (
 type credentialCache struct {
 	cfg    Config
 	client *http.Client
+	amazon bool // whether the store is Amazon S3
 
 	mu       sync.Mutex
 	current  credentials.Value
@@ -99,7 +101,11 @@ func (c *credentialCache) fetch(ctx context.Context) (credentials.Value, error) 
 		return staticKeys("the environment", id, secret, os.Getenv("AWS_SESSION_TOKEN"))
 	}
 	if os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "" {
-		return c.request(ctx, "web identity", os.Getenv("AWS_ENDPOINT_URL_STS"))
+		sts := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL"))
+		if sts == "" && !c.amazon { // the provider would send the token to Amazon
+			return credentials.Value{}, errors.New("a web identity for a store other than Amazon S3 needs a token service; set AWS_ENDPOINT_URL_STS")
+		}
+		return c.request(ctx, "web identity", sts)
 	}
 	profile, err := readProfile()
 	switch id, secret := profile["aws_access_key_id"], profile["aws_secret_access_key"]; {
@@ -122,6 +128,9 @@ func (c *credentialCache) fetch(ctx context.Context) (credentials.Value, error) 
 func staticKeys(source, id, secret, token string) (credentials.Value, error) {
 	if id == "" || secret == "" {
 		return credentials.Value{}, fmt.Errorf("%s has only one of the access key ID and the secret access key; set both", source)
+	}
+	if strings.ContainsAny(id+secret+token, "\r\n") { // common in Kubernetes Secrets that were made with echo
+		return credentials.Value{}, fmt.Errorf("%s has a line break in a key or in the session token; remove it", source)
 	}
 	return credentials.Value{AccessKeyID: id, SecretAccessKey: secret, SessionToken: token}, nil
 }
@@ -167,7 +176,8 @@ func (c *credentialCache) latest() credentials.Value {
 
 func profileName() string { return cmp.Or(os.Getenv("AWS_PROFILE"), "default") }
 
-// readProfile returns the selected profile's keys from the AWS configuration and credentials files.
+// readProfile returns the selected profile's keys from the AWS configuration and credentials files. With an error, it returns the keys
+// of the files that it has read.
 func readProfile() (map[string]string, error) {
 	name, keys := profileName(), make(map[string]string)
 	for _, f := range []struct{ variable, base string }{{"AWS_CONFIG_FILE", "config"}, {"AWS_SHARED_CREDENTIALS_FILE", "credentials"}} {
@@ -184,11 +194,11 @@ func readProfile() (map[string]string, error) {
 		if !named && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR)) {
 			continue // or one that it cannot use
 		} else if err != nil {
-			return nil, fmt.Errorf("cannot read the AWS %s file: %w", f.base, err)
+			return keys, fmt.Errorf("cannot read the AWS %s file: %w", f.base, err)
 		}
 		file, err := ini.LoadSources(ini.LoadOptions{SpaceBeforeInlineComment: true, AllowNestedValues: true}, data)
 		if err != nil { // the parser's error quotes the line
-			return nil, fmt.Errorf("the AWS %s file %s has a syntax error", f.base, path)
+			return keys, fmt.Errorf("the AWS %s file %s has a syntax error", f.base, path)
 		}
 		maps.Copy(keys, file.Section(name).KeysHash())
 		maps.Copy(keys, file.Section("profile "+name).KeysHash())

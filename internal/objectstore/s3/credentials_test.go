@@ -69,6 +69,7 @@ func TestUnusableCredentialsAreDeniedWithoutARequest(t *testing.T) {
 	for want, variables := range map[string]map[string]string{
 		"no credentials found": {},
 		"set both":             {"AWS_ACCESS_KEY_ID": testKeyID},
+		"line break":           {"AWS_ACCESS_KEY_ID": testKeyID + "\n", "AWS_SECRET_ACCESS_KEY": testSecret},
 		"does not exist":       {"AWS_PROFILE": "ops"},
 		"cannot read":          {"AWS_SHARED_CREDENTIALS_FILE": t.TempDir()},
 		"syntax error":         {"AWS_SHARED_CREDENTIALS_FILE": writeFile(t, "[default]\n"+testSecret+"\n")},
@@ -144,4 +145,35 @@ func TestCallerNeedNotWaitForTheCredentialsService(t *testing.T) {
 			t.Errorf("%d fetches: %v", fetches.Load(), err)
 		}
 	}
+}
+
+// hostRecorder is a transport that connects to nothing.
+type hostRecorder struct{ host string }
+
+func (h *hostRecorder) RoundTrip(req *http.Request) (*http.Response, error) {
+	h.host = req.URL.Host
+	return nil, http.ErrNotSupported
+}
+
+func TestWebIdentityTokenGoesToAmazonOnlyForAnAmazonStore(t *testing.T) {
+	for _, c := range []struct{ endpoint, variable, host, text string }{
+		{"", "", "sts.amazonaws.com", "cannot get"},
+		{"https://s3.eu-west-1.amazonaws.com", "", "sts.amazonaws.com", "cannot get"},
+		{"", "http://127.0.0.1:1", "127.0.0.1:1", "cannot get"},
+		{"http://127.0.0.1:1", "", "", "set AWS_ENDPOINT_URL_STS"},
+	} {
+		setenv(t, map[string]string{"AWS_WEB_IDENTITY_TOKEN_FILE": writeFile(t, testToken), "AWS_ENDPOINT_URL": c.variable})
+		cache, asked := open(t, Config{Endpoint: c.endpoint}).credentials, new(hostRecorder)
+		cache.client.Transport = asked
+		if _, err := cache.fetch(t.Context()); asked.host != c.host || !strings.Contains(fmt.Sprint(err), c.text) {
+			t.Errorf("%+v: asked %q: %v", c, asked.host, err)
+		}
+	}
+}
+
+func TestShortKeysDoNotHideErrorCodes(t *testing.T) {
+	setenv(t, map[string]string{"AWS_ACCESS_KEY_ID": "minio", "AWS_SECRET_ACCESS_KEY": "key"})
+	_, err := mock(t, when("list-type", page(""), s3Error(404, "NoSuchKey", ""))).Stat(t.Context(), "key")
+	wantFailure(t, err, objectstore.NotFound, "")
+	everyCallFails(t, mock(t, s3Error(400, "XMinioAdminBucketQuotaExceeded", "")), objectstore.Full, "")
 }

@@ -39,7 +39,10 @@ type verdict struct {
 // classify interprets an error of the client. The detail has none of the given credentials.
 func classify(err error, used ...credentials.Value) verdict {
 	if r, ok := errors.AsType[minio.ErrorResponse](err); ok {
-		r.Code, r.Message, r.Region = withoutSecrets(r.Code, used), withoutSecrets(r.Message, used), withoutSecrets(r.Region, used)
+		if _, known := knownCodes[r.Code]; !known { // a short key, such as "minio", can be part of a known code by chance
+			r.Code = withoutSecrets(r.Code, used)
+		}
+		r.Message, r.Region = withoutSecrets(r.Message, used), withoutSecrets(r.Region, used)
 		return classifyResponse(r)
 	}
 	if e, ok := errors.AsType[protocolError](err); ok {

@@ -51,7 +51,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	cfg.StallTimeout = cmp.Or(cfg.StallTimeout, 30*time.Second)
-	cache := &credentialCache{cfg: cfg, client: &http.Client{Transport: transport}}
+	cache := &credentialCache{cfg: cfg, client: &http.Client{Transport: transport}, amazon: isAmazon(endpoint)}
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
 		Creds: credentials.New(cache), Secure: endpoint.Scheme == "https", Region: region(endpoint),
 		Transport:  apiGuard{stallGuard{transport, cfg.StallTimeout}},
