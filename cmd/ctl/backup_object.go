@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -60,8 +59,12 @@ func (o *storeOptions) locate(c *call, path string) (*backupObject, error) {
 	if !c.changed(endpointFlag) {
 		cfg.Endpoint = os.Getenv(endpointVariable)
 	}
-	if text := os.Getenv(instanceVariable); text != "" && !c.changed(instanceFlag) {
-		if cfg.InstanceCredentials, err = strconv.ParseBool(text); err != nil {
+	if !c.changed(instanceFlag) {
+		switch os.Getenv(instanceVariable) { // a node reads the same variable
+		case "true", "on":
+			cfg.InstanceCredentials = true
+		case "false", "off", "":
+		default:
 			return nil, misuse(instanceVariable + " must be true or false.")
 		}
 	}

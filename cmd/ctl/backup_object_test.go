@@ -194,6 +194,14 @@ func TestStoreProblemsAreFoundBeforeTheClusterIsPaused(t *testing.T) {
 	}
 }
 
+func TestInstanceCredentialsVariableTakesTheValuesOfTheNode(t *testing.T) {
+	newMockBucket(t) // its access keys take precedence over instance credentials
+	for value, code := range map[string]int{"": exitData, "true": exitData, "false": exitData, "on": exitData, "off": exitData, "maybe": exitUsage} {
+		t.Setenv(instanceVariable, value)
+		expectExit(t, runAs(t, "warrenctl", "backup", "--verify", objectURL), code, "")
+	}
+}
+
 func TestBackupToAnObjectSurvivesFaults(t *testing.T) {
 	b := newMockBucket(t)
 	for size, last := range map[int]string{100: "put", multipartBytes: "complete"} {
