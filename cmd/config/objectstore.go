@@ -11,7 +11,7 @@ func (s *Settings) objectStore() []Setting {
 				"from the access keys of an AWS profile, or from the container credentials service, in that order. " +
 				"AWS_REGION or the profile sets the region."},
 		{Flag: "object-store-endpoint", Value: text(&o.Endpoint),
-			Meaning: "Address of an S3-compatible object store, such as https://s3.example.com:9000 (default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or else Amazon S3). " +
+			Meaning: "Address of an S3-compatible object store, such as https://s3.example.com:9000 (default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, the AWS profile's endpoint_url, or else Amazon S3). " +
 				"For a private certificate authority, set AWS_CA_BUNDLE to its PEM file."},
 		{Flag: "object-store-instance-credentials", Default: "false", Value: boolean(&o.InstanceCredentials),
 			Meaning: "Ask the EC2 instance metadata service for the object store's credentials, if there are no others."},

@@ -30,7 +30,7 @@ type storeOptions struct {
 
 func (o *storeOptions) flags(f *pflag.FlagSet) {
 	f.StringVar(&o.endpoint, endpointFlag, "", "address of the store for an s3:// URL, such as https://host:9000 "+
-		"(env "+endpointVariable+", AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL; default: Amazon S3)")
+		"(env "+endpointVariable+", AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL; default: the AWS profile's endpoint_url, or Amazon S3)")
 	f.BoolVar(&o.instanceCredentials, instanceFlag, false, "without other credentials for an s3:// URL, use the EC2 instance's role (env "+instanceVariable+")")
 }
 
