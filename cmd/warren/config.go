@@ -55,6 +55,9 @@ func configCheck() *cobra.Command {
 			fmt.Fprintln(out, "error:", strings.ReplaceAll(err.Error(), "\n", "\nerror: "))
 			return errSettings
 		}
+		if url := settings.Node.ObjectStore.URL; url != "" {
+			fmt.Fprintln(out, "object store works:", url)
+		}
 		_, err = fmt.Fprintln(out, "configuration is valid:", cmp.Or(strings.Join(settings.Files, ", "), "no configuration files found"))
 		return err
 	}

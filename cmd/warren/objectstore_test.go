@@ -1,12 +1,17 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/test/ports"
@@ -40,6 +45,47 @@ func TestConfigCheckNamesWhatIsWrongWithTheObjectStore(t *testing.T) {
 		if err == nil || !strings.HasPrefix(out, "error: --object-store: the test of s3://bucket/prefix failed") || !strings.Contains(out, want) || strings.Contains(out, "HIDDEN") {
 			t.Errorf("want %q: %v\n%s", want, err, out)
 		}
+	}
+}
+
+func TestConfigCheckSaysThatItTestedTheObjectStore(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", storeKeyID)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", storeSecret)
+	t.Setenv("AWS_REGION", "us-east-1")
+	var object atomic.Pointer[string] // the key of the only object
+	var content atomic.Pointer[[]byte]
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("ETag", `"1"`)
+		switch key := object.Load(); {
+		case r.Method == http.MethodPut:
+			var body io.Reader = r.Body
+			if strings.HasPrefix(r.Header.Get("X-Amz-Content-Sha256"), "STREAMING") {
+				body = httputil.NewChunkedReader(body)
+			}
+			data, err := io.ReadAll(body)
+			if err != nil {
+				t.Error(err)
+			}
+			content.Store(&data)
+			object.Store(new(strings.TrimPrefix(r.URL.Path, "/bucket/")))
+		case r.Method == http.MethodDelete:
+			object.Store(nil)
+			w.WriteHeader(http.StatusNoContent)
+		case r.URL.Query().Has("prefix") && key == nil:
+			fmt.Fprint(w, "<ListBucketResult></ListBucketResult>")
+		case r.URL.Query().Has("prefix"):
+			fmt.Fprintf(w, "<ListBucketResult><Contents><Key>%s</Key></Contents></ListBucketResult>", *key)
+		case key == nil:
+			w.WriteHeader(http.StatusNotFound)
+			fmt.Fprint(w, "<Error><Code>NoSuchKey</Code></Error>")
+		default:
+			http.ServeContent(w, r, "", time.Unix(1, 0), bytes.NewReader(*content.Load()))
+		}
+	}))
+	defer server.Close()
+	out, err := run("config", "check", "--config", "none", "--object-store", "s3://bucket/prefix", "--object-store-endpoint", server.URL)
+	if err != nil || !strings.HasPrefix(out, "object store works: s3://bucket/prefix\n") {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
 
