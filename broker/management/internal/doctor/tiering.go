@@ -73,7 +73,7 @@ func storeEvidence(s *health.ObjectStore, used bool) []string {
 		since += ": " + s.Detail
 	}
 	if !used {
-		return []string{since + ".", "The node holds no tiered stream."}
+		return []string{since + ".", "No leader reports a tiered stream on this node."}
 	}
 	return []string{since + ".", "Old data stays on the local disks, which can fill up. Consumers of remote messages wait if no replica can read them. " +
 		"Publishers and consumers of local messages continue."}
