@@ -84,7 +84,7 @@ func (h *Host) LacksSpaceForFiles() bool {
 func (g *Group) MissingSegments() (n uint64) { return g.archive.MissingSegments() }
 
 // Tiering describes the group's tiered streams. It is cheap, and also works on a node without an object store.
-func (g *Group) Tiering() TieringStatus { return g.archive.Tiering() }
+func (g *Group) Tiering() TieringStatus { return g.archive.Tiering(g.raft.State() == raft.Leader) }
 
 // Incomplete reports whether another replica is a better source for a backup. That is the case if this replica lacks segment files, the
 // disk space for the next file or entry, or an object store for its offloaded segments.

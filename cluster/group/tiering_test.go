@@ -257,6 +257,29 @@ func TestTieringDeletesAnUploadThatWasOvertaken(t *testing.T) {
 	}
 }
 
+func TestANewLeaderReportsThatItHasNotListedItsObjects(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newTieredCluster(t, 3)
+		c.keepLocal(0)
+		c.await(3, 0, c.ps...)
+		c.store.SetFault(memstore.Failing(objectstore.Slow, objectstore.OpList))
+		if err := c.leader().group.raft.LeadershipTransfer().Error(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		for _, p := range c.ps {
+			if s := p.group.Tiering(); s.Unlisted != (p == c.leader()) {
+				t.Errorf("only the leader's objects should be unlisted: %+v", s)
+			}
+		}
+		c.store.SetFault(nil)
+		time.Sleep(2 * time.Minute)
+		if s := c.leader().group.Tiering(); s.Unlisted {
+			t.Errorf("after the listing, the status is %+v", s)
+		}
+	})
+}
+
 func TestTieringDeletesOnlyObjectsThatAreProvenRemoved(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newTieredCluster(t, 3)

@@ -39,6 +39,7 @@ type Tiering struct {
 	WaitingFor   time.Duration `json:"waiting_for,omitempty"`
 	Error        string        `json:"error,omitempty"` // of the last upload or deletion
 
+	Unlisted      bool   `json:"unlisted,omitempty"`       // the leader has yet to list its objects, so missing objects and these counts are unknown
 	Deletions     uint64 `json:"deletions,omitempty"`      // objects that await deletion
 	Orphans       uint64 `json:"orphans,omitempty"`        // objects that are neither in use nor known to be removed
 	FormerCluster uint64 `json:"former_cluster,omitempty"` // segments whose objects are below a former cluster ID
@@ -108,6 +109,9 @@ func (c *Cluster) uncheckedStores() (texts []string) {
 		if s := c.Nodes[i].ObjectStore(); s != nil && !s.Checked {
 			texts = append(texts, "Node "+c.Nodes[i].Name+" has had no response from its object store yet.")
 		}
+	}
+	if ids := c.groupsWhere(func(g *Group) bool { return g.Tiering.Unlisted }); len(ids) > 0 {
+		texts = append(texts, "The objects of "+queueGroups(len(ids))+" have not been checked since the last leader election.")
 	}
 	return texts
 }

@@ -30,6 +30,7 @@ func TestFaultsOfTieringLeaveNodesReadyAndRestartable(t *testing.T) {
 	}{
 		"none":                {func(*Facts) {}, Healthy, "", ""},
 		"unchecked":           {func(f *Facts) { store(f, 1).Checked = false }, Unknown, "", ""},
+		"unlisted":            {func(f *Facts) { f.Groups[0].Tiering = Tiering{Unlisted: true} }, Unknown, "", ""},
 		"failing":             {func(f *Facts) { store(f, 1).Cause = "denied" }, Degraded, "object_store_failing:denied", "n2"},
 		"failing, and unused": {func(f *Facts) { store(f, 3).Cause = "full" }, Degraded, "object_store_failing:full", "n4"},
 		"failing, with its effects": {

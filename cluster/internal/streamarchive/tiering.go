@@ -22,6 +22,7 @@ type TieringStatus struct {
 
 	AwaitingDeletion int  // objects whose messages were removed
 	Listed           bool // whether this leader has compared the store with its state, so that Orphans is known
+	Unlisted         bool // whether this replica is a leader with a store, and has yet to do that
 	Orphans          int  // objects that the state neither lists nor proves removed
 
 	Error string // why an upload, a deletion or a check of the objects has failed; empty once it has succeeded
@@ -30,13 +31,14 @@ type TieringStatus struct {
 }
 
 // Tiering returns the latest results of the replica's background work. It uses neither the state nor the store.
-func (a *Archive) Tiering() (s TieringStatus) {
+func (a *Archive) Tiering(leading bool) (s TieringStatus) {
 	if t := a.tiering.Load(); t != nil {
 		s = *t.offloader.status.Load()
 		t.deleter.addStatus(&s)
 		t.auditor.addStatus(&s)
 		t.recaller.addStatus(&s)
 	}
+	s.Unlisted = leading && !s.Listed && a.node.Files != nil && a.node.objects() != nil
 	s.KeptFiles = a.evictor.kept()
 	return s
 }

@@ -70,7 +70,7 @@ func addObjectStore(f *metrics.Families, store *objectstore.Monitor) {
 	f.Counter("warren_object_store_downloaded_bytes_total", "Bytes that this node has read from the object store, also to verify uploads.", s.BytesDown)
 }
 
-// addTiering omits the number of orphans until every leader with remote segments has listed its objects.
+// addTiering omits the number of orphans until every leader has listed its objects.
 func addTiering(f *metrics.Families, groups []group.TieringStatus) {
 	var sum group.TieringStatus
 	var delay time.Duration
@@ -79,7 +79,7 @@ func addTiering(f *metrics.Families, groups []group.TieringStatus) {
 		sum.OffloadedSegments, sum.OffloadedBytes = sum.OffloadedSegments+g.OffloadedSegments, sum.OffloadedBytes+g.OffloadedBytes
 		sum.DueBytes, sum.KeptFiles = sum.DueBytes+g.DueBytes, sum.KeptFiles+g.KeptFiles
 		sum.AwaitingDeletion, sum.Orphans = sum.AwaitingDeletion+g.AwaitingDeletion, sum.Orphans+g.Orphans
-		listed = listed && (g.Listed || g.OffloadedSegments == 0)
+		listed = listed && !g.Unlisted && (g.Listed || g.OffloadedSegments == 0)
 		if !g.DueSince.IsZero() {
 			delay = max(delay, time.Since(g.DueSince))
 		}

@@ -33,7 +33,7 @@ func TestOrphansAreOmittedUntilTheyAreKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		groups := []group.TieringStatus{
 			{OffloadedSegments: 2, Listed: true, Orphans: 3, DueBytes: 5, DueSince: time.Now().Add(-time.Minute)},
-			{OffloadedSegments: 1, DueBytes: 6, DueSince: time.Now().Add(-time.Second)},
+			{OffloadedSegments: 1, Unlisted: true, DueBytes: 6, DueSince: time.Now().Add(-time.Second)},
 			{KeptFiles: 4},
 		}
 		collect := func(f *metrics.Families) { addTiering(f, groups) }
@@ -42,7 +42,11 @@ func TestOrphansAreOmittedUntilTheyAreKnown(t *testing.T) {
 		if strings.Contains(scraped, "warren_tiering_orphans") {
 			t.Error("the orphans are reported although a leader has not listed its objects")
 		}
-		groups[1].Listed = true
+		groups[1].OffloadedSegments = 0 // a group without remote segments can still have orphans
+		if strings.Contains(expectCollected(t, collect), "warren_tiering_orphans") {
+			t.Error("the orphans are reported although a leader without remote segments has not listed its objects")
+		}
+		groups[1].Listed, groups[1].Unlisted = true, false
 		expectCollected(t, collect, "warren_tiering_orphans 3")
 	})
 }
