@@ -83,8 +83,9 @@ type campaign struct {
 	events  bytes.Buffer
 	rec     *history.Recorder
 	clients *workload.Clients
-	raw     *rawClients    // nil unless startRawClients was called
-	running sync.WaitGroup // the clients
+	raw     *rawClients      // nil unless startRawClients was called
+	tiering *campaignTiering // nil without an object store
+	running sync.WaitGroup   // the clients
 	// replayLogs makes the campaign replay the first machine's Raft logs and compare them with the history. Log truncation must be off.
 	replayLogs bool
 	// afterClients, if set, runs when the clients have stopped. It can add events to the history.
@@ -117,6 +118,7 @@ func (c *Cluster) runCampaign(seed uint64, episodes []episode, trace bool) {
 		for _, e := range episodes {
 			healthy = healthy && k.inject(ctx, e) && k.recover(ctx)
 		}
+		k.tiering.audit(ctx)
 		audit()
 	})
 	c.report(seed, fmt.Sprintf("%s, episodes %v", summary, episodes), trace)
@@ -169,6 +171,7 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	k.running.Go(func() { k.clients.Run(ctx) })
+	k.tiering = k.startTiering(ctx, seed)
 	script(ctx, k)
 	k.drain(ctx)
 	stop()
@@ -179,6 +182,7 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	if k.raw != nil {
 		k.checkRawHistory()
 	}
+	k.tiering.finish()
 	k.rec.Record(history.Event{Type: history.End})
 	events := k.history()
 	if k.replayLogs && len(c.Failed()) == 0 {
@@ -193,6 +197,9 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	}
 	if streams := history.MeasureStreams(events); streams.Reads > 0 {
 		summary += fmt.Sprintf(", streams: %s", streams)
+	}
+	if c.objects != nil {
+		summary += fmt.Sprintf(", object store: %s", c.objects.Stats())
 	}
 	if len(c.Failed()) == 0 {
 		return summary
@@ -230,6 +237,7 @@ func (k *campaign) inject(ctx context.Context, e episode) bool {
 		time.Sleep(featureQuietTime)
 	}
 	k.rec.Record(history.Event{Type: history.Fault, Name: e[0].Kind, Nodes: e.victims()})
+	defer k.tiering.failStore()()
 	if last := e[len(e)-1]; last.Kind == toleranceKind {
 		return k.runFaults(ctx, e[:len(e)-1]) && k.killIfTolerated(ctx, verdictTime, last.On+1)
 	}

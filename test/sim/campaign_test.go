@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 
@@ -22,6 +23,7 @@ var (
 	featureCampaigns  = flag.Int("feature-campaigns", 1, "how many campaigns with the feature workloads to run")
 	seamCampaigns     = flag.Int("seam-campaigns", 8, "how many campaigns with the seam workload to run")
 	streamsEvery      = flag.Uint64("streams-every", 3, "add the streams workload to the seam campaigns whose seed is divisible by this number; 0 for none")
+	withTiering       = flag.Bool("tiering", true, "tier the streams of the seam and standby campaigns, unless the seed is divisible by 5")
 	onlyFeatures      = flag.String("features", strings.Join(workload.Features(), ","), "the comma-separated workloads of TestFeatureCampaigns")
 	onlyFault         = flag.String("fault", "", "begin every episode of a campaign with this kind of fault")
 )
@@ -45,9 +47,33 @@ func TestFeatureCampaigns(t *testing.T) {
 }
 
 func TestSeamCampaigns(t *testing.T) {
+	count := countTiering(t, 8)
 	runSeeds(t, *seamCampaigns, func(t testing.TB, seed uint64, trace bool) {
-		SeamCampaign(t, seed, *onlyFault, *streamsEvery > 0 && seed%*streamsEvery == 0, trace)
+		streams := *streamsEvery > 0 && seed%*streamsEvery == 0
+		count(SeamCampaign(t, seed, SeamOptions{Fault: *onlyFault, Streams: streams, Tiering: isTiered(seed)}, trace))
 	})
+}
+
+func isTiered(seed uint64) bool { return *withTiering && seed%5 != 0 }
+
+// countTiering sums the requests to the object stores of a batch of campaigns. It fails a batch that lacks a kind of request,
+// unless it has too few campaigns to rule out chance.
+func countTiering(t *testing.T, enough int) (count func(TieringStats)) {
+	var mu sync.Mutex
+	var total TieringStats
+	ran := 0
+	t.Cleanup(func() { // runs after the parallel subtests
+		t.Logf("object store: %s", total)
+		if *withTiering && ran >= enough && min(total.Uploads, total.ColdReads, total.Deletions, total.Failed) == 0 {
+			t.Errorf("%d campaigns have not exercised tiering: %s", ran, total)
+		}
+	})
+	return func(s TieringStats) {
+		mu.Lock()
+		defer mu.Unlock()
+		ran++
+		total.Add(s)
+	}
 }
 
 func runCampaigns(t *testing.T, count int, workloads ...string) {

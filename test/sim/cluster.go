@@ -59,6 +59,7 @@ type Cluster struct {
 	groupsPerNode      int           // number of groups per node that awaitConverged expects
 	pollPeriod         time.Duration // polling interval of Await
 	clusterLimits      topology.Limits
+	objects            *objectStore // the nodes' object store, or nil
 
 	configure func(*node.Config) // optional hook to change each node's configuration
 	// onChange is called with history.Returning before a process starts, and with history.Unavailable after it has ended.

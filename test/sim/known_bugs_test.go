@@ -63,7 +63,7 @@ func TestSeamCampaignsCatchKnownBugs(t *testing.T) {
 			const seeds, wanted = 100, 3
 			var caught []int
 			for seed := 1; seed <= seeds && len(caught) < wanted; seed++ {
-				cmd := exec.CommandContext(t.Context(), binary, "-test.run=^TestSeamCampaigns$", "-seam-campaigns=1", fmt.Sprint("-from=", seed), "-fault="+bug.fault)
+				cmd := exec.CommandContext(t.Context(), binary, "-test.run=^TestSeamCampaigns$", "-seam-campaigns=1", fmt.Sprint("-from=", seed), "-fault="+bug.fault, "-tiering=false")
 				cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir())
 				out, err := cmd.CombinedOutput()
 				if err != nil && regexp.MustCompile(bug.violation).Match(out) {

@@ -24,6 +24,7 @@ import (
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/internal/objectstore"
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
@@ -38,6 +39,8 @@ type Machine struct {
 	host string
 
 	joins bool // joins an existing cluster instead of forming one
+	// otherStore, if set, replaces the cluster's object store. Change it only while the node is stopped.
+	otherStore func(*process) objectstore.Store
 
 	clockOffset atomic.Int64 // see SetClock
 	capacity    atomic.Int64 // see shrinkDisk
@@ -313,6 +316,12 @@ func (m *Machine) config(p *process) node.Config {
 	}
 	if m.c.serveHTTP {
 		cfg.Management.Listen = m.host + ":" + workload.HTTPPort
+	}
+	if m.c.objects != nil {
+		cfg.World.ObjectStore = storeClient{m.c.objects, p}
+	}
+	if m.otherStore != nil {
+		cfg.World.ObjectStore = m.otherStore(p)
 	}
 	if m.c.configure != nil {
 		m.c.configure(&cfg)

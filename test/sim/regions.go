@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/test/chaos/promotion"
 	"github.com/warrenmq/warren/test/chaos/workload"
@@ -28,8 +30,9 @@ type region struct {
 
 // regions are two clusters on one network, with one log. The nodes of east are named e1 to e3, and those of west w1 to w3.
 type regions struct {
-	tb         testing.TB
-	east, west region
+	tb          testing.TB
+	east, west  region
+	storeFaults *rand.Rand // nil without an object store
 
 	mu   sync.Mutex
 	cuts int // number of active cutLink calls
@@ -61,6 +64,24 @@ func newRegion(c *Cluster, name string, subnet int) region {
 		c.delay(m, linkLatency)
 	}
 	return region{c, site}
+}
+
+// shareObjectStore gives both clusters the same object store. Call it before they start.
+func (r *regions) shareObjectStore(seed uint64, limits group.SegmentLimits) {
+	store := newObjectStore(seed)
+	r.storeFaults = rand.New(rand.NewPCG(seed, 7))
+	for _, c := range []region{r.east, r.west} {
+		c.objects = store
+		c.alsoConfigure(func(cfg *node.Config) { cfg.World.SegmentLimits = limits })
+	}
+}
+
+func (c region) alsoConfigure(change func(*node.Config)) {
+	before := c.configure
+	c.configure = func(cfg *node.Config) {
+		before(cfg)
+		change(cfg)
+	}
 }
 
 func (r *regions) of(s *promotion.Site) region {

@@ -24,7 +24,7 @@ var (
 func (k *campaign) auditStreams(ctx context.Context) {
 	err := k.clients.AuditStreams(ctx)
 	if err == nil {
-		err = k.clients.AuditStreamFiles(ctx, func(node int) ([]string, error) { return k.c.Machines[node-1].streamFiles() })
+		err = k.clients.AuditStreamFiles(ctx, func(node int) ([]string, error) { return k.c.Machines[node-1].reachableFiles() })
 	}
 	if err != nil {
 		k.c.failure("%v", err)

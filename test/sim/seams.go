@@ -18,10 +18,16 @@ const (
 	seamWarmUp = 1600 * time.Millisecond
 )
 
+// SeamOptions select the optional parts of a seam campaign.
+type SeamOptions struct {
+	Fault   string // if set, every episode begins with a fault of this kind
+	Streams bool   // the streams workload runs too
+	Tiering bool   // all streams are tiered, and their object store fails
+}
+
 // SeamCampaign runs one round of the feature interaction ("seam") workload, with faults generated from seed. It must be called in a
-// synctest bubble. Every eighth seed uses five nodes. If kind is not empty, every fault episode begins with a fault of that kind.
-// If streams is true, the streams workload runs too.
-func SeamCampaign(tb testing.TB, seed uint64, kind string, streams, trace bool) {
+// synctest bubble. Every eighth seed uses five nodes.
+func SeamCampaign(tb testing.TB, seed uint64, o SeamOptions, trace bool) TieringStats {
 	machines := 3
 	if seed%8 == 0 {
 		machines = 5
@@ -30,7 +36,10 @@ func SeamCampaign(tb testing.TB, seed uint64, kind string, streams, trace bool) 
 	defer c.Close()
 	rng := rand.New(rand.NewPCG(seed, 3))
 	c.protocols, c.serveHTTP, c.stallTimeout = []string{workload.Seams, workload.Health}, true, scheduleStallTimeout
-	if streams {
+	if o.Tiering {
+		c.objects = newObjectStore(seed)
+	}
+	if o.Streams {
 		c.protocols = append(c.protocols, workload.Streams)
 	}
 	c.groupsPerNode = 1 // makes queues share groups, and avoids simulating idle groups
@@ -39,6 +48,9 @@ func SeamCampaign(tb testing.TB, seed uint64, kind string, streams, trace bool) 
 		host := cfg.Listen[:len(cfg.Listen)-len(amqpPort)]
 		cfg.Protocols.STOMP.Listen, cfg.Protocols.MQTT.Listen = host+":"+workload.STOMPPort, host+mqttPort
 		cfg.GroupsPerNode, cfg.World.Segments = c.groupsPerNode, seamSegmentBytes
+		if o.Tiering && !o.Streams {
+			cfg.World.SegmentLimits = tinySegments
+		}
 	}
 	if rng.IntN(2) == 0 {
 		c.limits = shortLogs
@@ -48,11 +60,12 @@ func SeamCampaign(tb testing.TB, seed uint64, kind string, streams, trace bool) 
 			m.SlowDisk(time.Duration(5+rng.IntN(30)) * time.Millisecond)
 		}
 	}
-	episodes, err := drawSeamEpisodes(rng, machines, kind, streams)
+	episodes, err := drawSeamEpisodes(rng, machines, o.Fault, o.Streams)
 	if err != nil {
 		tb.Fatal(err)
 	}
 	c.runCampaign(seed, episodes, trace)
+	return c.objects.Stats()
 }
 
 // startSeams starts a round of the feature interaction ("seam") workload, if the campaign includes that workload.

@@ -20,7 +20,8 @@ var singleNodeKinds = []string{"kill", "powercut", "restart", "slowdisk", "flap"
 
 // StandbyCampaign promotes two clusters in turn, with a topology and faults generated from seed. It must be called in a synctest bubble.
 // With an odd seed, the first standby has one node. One of the two promotions is forced, and the other one may be a switchover.
-func StandbyCampaign(tb testing.TB, seed uint64, trace bool) promotion.Stats {
+// With tiering, both clusters offload their streams to one object store, which fails too.
+func StandbyCampaign(tb testing.TB, seed uint64, tiering, trace bool) (promotion.Stats, TieringStats) {
 	r := newRegions(tb, seed, []int{3, 1}[seed%2])
 	defer r.close(trace)
 	rng := rand.New(rand.NewPCG(seed, 3))
@@ -33,13 +34,17 @@ func StandbyCampaign(tb testing.TB, seed uint64, trace bool) promotion.Stats {
 		}
 	}
 	k := r.campaign(rng)
+	if tiering {
+		r.shareObjectStore(seed, tinySegments)
+		k.Tiered = true
+	}
 	err := r.runCampaign(k, [][]bool{{true, true}, {true, false}, {false, true}}[seed/2%3])
 	if err != nil {
 		tb.Errorf("seed %d fails: %v", seed, err)
 	} else if s := k.Stats(); s.Present == 0 || s.Ordered == 0 {
 		tb.Errorf("seed %d has checked nothing: %+v", seed, s)
 	}
-	return k.Stats()
+	return k.Stats(), r.east.objects.Stats()
 }
 
 func (r *regions) campaign(rng *rand.Rand) *promotion.Campaign {
@@ -74,7 +79,7 @@ func (r *regions) runCampaign(k *promotion.Campaign, forced []bool) error {
 	return k.Finish(ctx)
 }
 
-// drawFaults returns a function that injects overlapping faults: at most one in each cluster, and one on the link.
+// drawFaults returns a function that injects overlapping faults: at most one in each cluster, one on the link, and one in the object store.
 func (r *regions) drawFaults(rng *rand.Rand) func() {
 	var faults []func()
 	for _, draw := range []func(*rand.Rand) func(){r.east.drawFault, r.west.drawFault, r.drawLinkFault} {
@@ -84,6 +89,9 @@ func (r *regions) drawFaults(rng *rand.Rand) func() {
 				inject()
 			})
 		}
+	}
+	if r.east.objects != nil {
+		faults = append(faults, r.east.drawStoreFault(r.storeFaults, standbyFaultTime))
 	}
 	return func() {
 		var running sync.WaitGroup

@@ -30,8 +30,10 @@ func TestStandbyCampaigns(t *testing.T) {
 			t.Error(err)
 		}
 	})
+	count := countTiering(t, 20)
 	runSeeds(t, *standbyCampaigns, func(t testing.TB, seed uint64, trace bool) {
-		stats := StandbyCampaign(t, seed, trace)
+		stats, tiering := StandbyCampaign(t, seed, isTiered(seed), trace)
+		count(tiering)
 		mu.Lock()
 		defer mu.Unlock()
 		total.Add(stats)

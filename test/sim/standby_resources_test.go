@@ -19,14 +19,6 @@ import (
 )
 
 // alsoConfigure adds a change to the configuration of each node.
-func (c region) alsoConfigure(change func(*node.Config)) {
-	before := c.configure
-	c.configure = func(cfg *node.Config) {
-		before(cfg)
-		change(cfg)
-	}
-}
-
 // nodeResources is a part of the response of GET /api/nodes/{name}.
 type nodeResources struct {
 	Budget    management.MemoryBudget `json:"memory_budget"`

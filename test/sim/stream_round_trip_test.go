@@ -23,12 +23,16 @@ func TestStreamsKeepTheirOffsetsInABackup(t *testing.T) {
 	runSeeds(t, *streamRoundTrips, func(tb testing.TB, seed uint64, trace bool) {
 		c := newStreamCluster(tb, seed, 3)
 		defer c.Close()
+		if isTiered(seed) { // the restored cluster has no object store
+			c.objects = newObjectStore(seed)
+		}
 		episodes, err := drawSeamEpisodes(rand.New(rand.NewPCG(seed, 3)), len(c.Machines), *onlyFault, true)
 		if err != nil {
 			tb.Fatal(err)
 		}
 		summary := c.campaign(seed, func(ctx context.Context, k *campaign) {
 			if k.recover(ctx) && k.inject(ctx, episodes[0]) && k.recover(ctx) {
+				k.tiering.audit(ctx)
 				k.afterClients = func() { auditRestoredStreams(tb.(*testing.T), k, seed) }
 			}
 		})
@@ -54,6 +58,8 @@ func auditRestoredStreams(t *testing.T, k *campaign, seed uint64) {
 		if err != nil {
 			t.Fatalf("restore: %v: %+v\n%s", err, result, warnings)
 		}
+		original := k.clients.Dial
+		defer func() { k.clients.Dial = original }()
 		k.clients.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
 			_, port, err := net.SplitHostPort(addr)
 			if err != nil {

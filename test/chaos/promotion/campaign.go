@@ -29,6 +29,7 @@ type Campaign struct {
 	Random           *rand.Rand
 	PublishPeriod    time.Duration // between the messages of each of the two publishers
 	Began            time.Time     // the origin of the times in failure messages
+	Tiered           bool          // streams offload all their segments; both clusters need an object store
 	Logf             func(format string, args ...any)
 	// Recover waits until both clusters are fully replicated.
 	Recover func() error
@@ -55,7 +56,11 @@ func (c *Campaign) Start(ctx context.Context) error {
 	c.topologies++
 	c.t, c.contents = drawTopology(c.Random, fmt.Sprint("standby", c.topologies)), nil
 	c.h.began, c.h.messages = c.Began, map[string]*message{}
-	return errors.Join(c.Primary.AddLinkUser(ctx), c.t.create(ctx, c.Primary))
+	if err := errors.Join(c.Primary.AddLinkUser(ctx), c.t.create(ctx, c.Primary)); err != nil || !c.Tiered {
+		return err
+	}
+	policy := map[string]any{"pattern": ".*", "apply-to": "streams", "definition": map[string]int{"local-max-length-bytes": 0}}
+	return c.Primary.Insist(ctx, http.MethodPut, "/api/policies/"+c.t.vhost+"/tiering", policy)
 }
 
 // Force runs one cycle that ends in a forced promotion. It starts fault, and calls disaster at a random moment. That must stop or isolate

@@ -17,7 +17,7 @@ func (c *Clients) AuditStreams(ctx context.Context) error {
 	if c.streams == nil {
 		return nil
 	}
-	for _, stream := range []string{eventStream, retainedStream, partition0, partition1} {
+	for _, stream := range allStreams {
 		if err := c.streams.audit(ctx, stream); err != nil {
 			return fmt.Errorf("audit the stream %s: %w", stream, err)
 		}

@@ -27,6 +27,8 @@ const (
 	partition1     = superStream + "-1"
 )
 
+var allStreams = []string{eventStream, retainedStream, partition0, partition1}
+
 const (
 	// The other readers of eventStream that must get each of its messages, or each one with the value filterValue.
 	amqpReader     = eventStream + "/amqp"
