@@ -80,6 +80,17 @@ func (c census) uploader(i int) (uploader string) {
 	return uploader
 }
 
+// explainsAbsence reports whether file i is offloaded or removed in the newest state that a replica has reported.
+func (c census) explainsAbsence(i int) (yes bool) {
+	var applied uint64
+	for _, reply := range c {
+		if reply.GetApplied() > applied {
+			yes, applied = reply.Uploaders[uint32(i)] != "" || slices.Contains(reply.Removed, uint32(i)), reply.Applied
+		}
+	}
+	return yes
+}
+
 // complete reports whether a node's replica is known to have all its files.
 func (c census) complete(node string) bool { return c[node].GetOpen() && c[node].GetMissing() == 0 }
 

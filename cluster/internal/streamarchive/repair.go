@@ -326,6 +326,10 @@ func (r *Repairer) repair(ctx context.Context, m *missingSegment, c census, i in
 		r.clearOutage(m)
 		return r.fetch(ctx, m, sources)
 	}
+	if !r.archive.leads() && c.explainsAbsence(i) { // this replica has yet to apply the entry that makes the file unnecessary
+		r.clearOutage(m)
+		return nil
+	}
 	object, err := r.objects.find(ctx, &m.Segment)
 	if object.condition == copyIntact {
 		return r.useObject(ctx, m, object)
