@@ -30,25 +30,10 @@ func standbyPhases(ctx context.Context, r *run) error {
 	phase := func(westNodes int, do func(context.Context, *run, *regions) error) func() error {
 		return func() error { return withRegions(ctx, r, westNodes, func(p *regions) error { return do(ctx, r, p) }) }
 	}
-	phases := map[string]func() error{
-		"lag": phase(3, standbyCost), "lag-one": phase(1, standbyCost),
-		"promotion": phase(3, promoteBacklog), "outage": phase(3, linkOutage),
-	}
-	all := []string{"lag", "lag-one", "promotion", "outage"}
-	selected := r.phases
-	if len(selected) == 0 {
-		selected = all
-	}
-	var failures error
-	for _, name := range selected {
-		if !slices.Contains(all, name) {
-			return fmt.Errorf("no phase is named %q; the phases are %v", name, all)
-		}
-		if err := phases[name](); err != nil {
-			failures = errors.Join(failures, fmt.Errorf("%s: %w", name, err))
-		}
-	}
-	return failures
+	return r.runPhases([]namedPhase{
+		{"lag", phase(3, standbyCost)}, {"lag-one", phase(1, standbyCost)},
+		{"promotion", phase(3, promoteBacklog)}, {"outage", phase(3, linkOutage)},
+	})
 }
 
 func againstTarget(met bool) string {
