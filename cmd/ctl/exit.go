@@ -142,7 +142,7 @@ func policyHint(text string, operator bool) string {
 	case strings.Contains(text, "should be regular expression"):
 		return `the pattern must be a regular expression, not a wildcard. For example, '.*' matches every name, and '^orders\.' matches a prefix.`
 	case strings.Contains(text, "is not a valid max age"):
-		return `max-age is a string with a positive whole number and one of the case-sensitive units Y, M (months), D, h, m and s, such as "7D".`
+		return `an age is a string with a positive whole number and one of the case-sensitive units Y, M (months), D, h, m and s, such as "7D".`
 	case strings.Contains(text, policy.SilenceKey): // the error has the details
 	case quotedNumber.MatchString(text):
 		return "the value is a string. Write a number without quotes."

@@ -52,8 +52,11 @@ func (r *Repairer) noteOutage(m *missingSegment, c census, i int, object pb.Segm
 	}
 	m.outage = &o
 	r.mu.Unlock()
+	if silent := c.holders(i, copyUnknown); len(silent) > 0 {
+		return dataloss.Waiting(silent)
+	}
 	if len(o.undecided) > 0 {
-		return dataloss.Waiting(slices.Clone(o.undecided))
+		return fmt.Errorf("waiting for replicas to catch up, because they may still write %s", fileName(m.id))
 	}
 	return fmt.Errorf("%w of %s, which is %s; put the file back, or run warrenctl give_up_stream_messages",
 		dataloss.ErrNoCopy, fileName(m.id), o.condition)

@@ -25,11 +25,16 @@ func explainUnavailable(f *Finding, files []health.UnavailableFile) {
 	}
 	addFiles(f, files, func(file *health.UnavailableFile) string {
 		if file.Object != "" {
-			return fmt.Sprintf("at offsets %s in the object %s: the object is missing or corrupt, and no responding node has an intact file",
-				file.OffsetsText(), file.Object)
+			return fmt.Sprintf("at offsets %s in the object %s: %s", file.OffsetsText(), file.Object, objectConditions[file.Condition])
 		}
 		return fmt.Sprintf("at offsets %s in %s: %s", file.OffsetsText(), file.File, fileConditions[file.Condition])
 	})
+}
+
+var objectConditions = map[string]string{
+	health.FileAbsent:     "the object is missing, and no responding node has the file",
+	health.FileUnreadable: "the object is missing or corrupt, and a node cannot read its file, which may be intact",
+	health.FileCorrupt:    "no copy is intact, in the object store or on a responding node",
 }
 
 var entryConditions = map[string]string{

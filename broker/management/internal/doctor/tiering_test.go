@@ -55,7 +55,7 @@ func TestFindingsAboutTieringHaveEvidenceAndARemedy(t *testing.T) {
 		{func(_ []*health.ObjectStore, g *health.GroupFacts) { g.Replicas[2].KeptFiles = 7 }, health.ObjectsNotVisible, []string{"Node n3", "keeps 7 files"}},
 		{func(_ []*health.ObjectStore, g *health.GroupFacts) {
 			g.Unavailable = []health.UnavailableFile{{Stream: "s", File: "f", Object: "s3://b/p/f", Condition: health.FileAbsent}}
-		}, health.MessagesUnavailable, []string{"in the object s3://b/p/f: the object is missing or corrupt", "Check that object_store", "Restore each object", "give_up_stream_messages"}},
+		}, health.MessagesUnavailable, []string{"in the object s3://b/p/f: the object is missing, and", "Check that object_store", "Restore each object", "give_up_stream_messages"}},
 	} {
 		found := diagnoseTiered(tc.change).Findings
 		if len(found) != 1 || found[0].Kind != tc.kind || found[0].Remedy == "" {
