@@ -12,7 +12,7 @@ import (
 
 // Settings are a queue's effective settings, derived from its arguments and matching policies. They are stored in the group's log, because
 // the log is the only input to Apply.
-type Settings struct {
+type Settings struct { // small fields are adjacent, because padding would count against the decoder's limit on allocations
 	VHost, Name string // for inspection
 
 	// Quorum is set for a queue declared with x-queue-type=quorum. In such a queue, a requeue counts toward the
@@ -23,6 +23,10 @@ type Settings struct {
 	// whether to log each requeue as a failure.
 	Counting Counting
 
+	SingleActive bool
+	// Paused stops deliveries from the queue. Only the leader reads this setting.
+	Paused bool
+
 	MessageTTL     Limit // milliseconds
 	Expires        Limit // idle time in milliseconds before the queue is deleted
 	MaxLength      Limit // ready messages
@@ -31,21 +35,20 @@ type Settings struct {
 
 	// DeadLetters is set if the queue has a dead-letter exchange. The flag is needed because "" is a valid DeadLetterExchange: it names the
 	// default exchange.
-	DeadLetters        bool
-	DeadLetterExchange string
-	// HasDeadLetterKey is set if DeadLetterKey replaces the original routing key. The replacement may be "".
-	HasDeadLetterKey bool
-	DeadLetterKey    string
+	DeadLetters bool
 	// DeadLettersWait makes an unroutable dead letter wait for a matching binding instead of being dropped.
 	DeadLettersWait bool
+	// HasDeadLetterKey is set if DeadLetterKey replaces the original routing key. The replacement may be "".
+	HasDeadLetterKey   bool
+	DeadLetterExchange string
+	DeadLetterKey      string
 
 	MaxPriority     uint8 // 0 disables priorities
 	DefaultPriority uint8 // for messages without a priority
-	DeliveryLimit   Limit // maximum number of failed deliveries allowed per message
 	Retry           Retry // which requeued messages are delayed
 	RetryMin        Limit // base delay in milliseconds; multiplied by max(1, failed deliveries)
 	RetryMax        Limit // the maximum delay in milliseconds
-	SingleActive    bool
+	DeliveryLimit   Limit // maximum number of failed deliveries allowed per message
 	ConsumerTimeout Limit // milliseconds
 
 	// Delays is the name of the x-delayed-message exchange that owns this internal queue, or "" for an ordinary queue. The exchange routes
@@ -62,9 +65,6 @@ type Settings struct {
 	MaxAge       Limit // milliseconds
 	SegmentBytes Limit // total body size of a segment, the unit of retention
 	Local        LocalLimits
-
-	// Paused stops deliveries from the queue. Only the leader reads this setting.
-	Paused bool
 
 	GroupKey      GroupKey      // requires cluster level 3
 	Deduplication Deduplication // the queue's own deduplication window; requires cluster level 3
