@@ -163,7 +163,7 @@ func TestEveryKindOfReaderReadsOffloadedMessages(t *testing.T) {
 					c.t.Errorf("a search for message 7 finds %v", found.Messages)
 				}
 
-				shovel := shovelScript{c.Cluster, c.t}
+				shovel := shovelScript(c)
 				shovel.set(`"src-uri":"amqp://","src-queue":"s","dest-uri":"amqp://","dest-queue":"dst","src-consumer-args":{"x-stream-offset":"first"}`)
 				shovel.awaitState("running", "")
 				time.Sleep(5 * time.Second)
