@@ -456,10 +456,11 @@ const file_segments_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\x04R\x06number\"(\n" +
 	"\x12SegmentObjectReply\x12\x12\n" +
-	"\x04seen\x18\x01 \x01(\bR\x04seen2\xbf\x02\n" +
+	"\x04seen\x18\x01 \x01(\bR\x04seen2\xa7\x01\n" +
 	"\bSegments\x12H\n" +
 	"\x06Synced\x12\x1f.warren.v1.SegmentSyncedRequest\x1a\x1d.warren.v1.SegmentSyncedReply\x12Q\n" +
-	"\tReadIndex\x12\".warren.v1.SegmentReadIndexRequest\x1a .warren.v1.SegmentReadIndexReply\x12H\n" +
+	"\tReadIndex\x12\".warren.v1.SegmentReadIndexRequest\x1a .warren.v1.SegmentReadIndexReply2\xa8\x01\n" +
+	"\x0eSegmentObjects\x12H\n" +
 	"\n" +
 	"OldestHold\x12\x1d.warren.v1.SegmentHoldRequest\x1a\x1b.warren.v1.SegmentHoldReply\x12L\n" +
 	"\n" +
@@ -491,12 +492,12 @@ var file_segments_proto_goTypes = []any{
 var file_segments_proto_depIdxs = []int32{
 	0, // 0: warren.v1.Segments.Synced:input_type -> warren.v1.SegmentSyncedRequest
 	2, // 1: warren.v1.Segments.ReadIndex:input_type -> warren.v1.SegmentReadIndexRequest
-	4, // 2: warren.v1.Segments.OldestHold:input_type -> warren.v1.SegmentHoldRequest
-	6, // 3: warren.v1.Segments.SeesObject:input_type -> warren.v1.SegmentObjectRequest
+	4, // 2: warren.v1.SegmentObjects.OldestHold:input_type -> warren.v1.SegmentHoldRequest
+	6, // 3: warren.v1.SegmentObjects.SeesObject:input_type -> warren.v1.SegmentObjectRequest
 	1, // 4: warren.v1.Segments.Synced:output_type -> warren.v1.SegmentSyncedReply
 	3, // 5: warren.v1.Segments.ReadIndex:output_type -> warren.v1.SegmentReadIndexReply
-	5, // 6: warren.v1.Segments.OldestHold:output_type -> warren.v1.SegmentHoldReply
-	7, // 7: warren.v1.Segments.SeesObject:output_type -> warren.v1.SegmentObjectReply
+	5, // 6: warren.v1.SegmentObjects.OldestHold:output_type -> warren.v1.SegmentHoldReply
+	7, // 7: warren.v1.SegmentObjects.SeesObject:output_type -> warren.v1.SegmentObjectReply
 	4, // [4:8] is the sub-list for method output_type
 	0, // [0:4] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
@@ -517,7 +518,7 @@ func file_segments_proto_init() {
 			NumEnums:      0,
 			NumMessages:   8,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_segments_proto_goTypes,
 		DependencyIndexes: file_segments_proto_depIdxs,

@@ -19,10 +19,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Segments_Synced_FullMethodName     = "/warren.v1.Segments/Synced"
-	Segments_ReadIndex_FullMethodName  = "/warren.v1.Segments/ReadIndex"
-	Segments_OldestHold_FullMethodName = "/warren.v1.Segments/OldestHold"
-	Segments_SeesObject_FullMethodName = "/warren.v1.Segments/SeesObject"
+	Segments_Synced_FullMethodName    = "/warren.v1.Segments/Synced"
+	Segments_ReadIndex_FullMethodName = "/warren.v1.Segments/ReadIndex"
 )
 
 // SegmentsClient is the client API for Segments service.
@@ -36,10 +34,6 @@ type SegmentsClient interface {
 	Synced(ctx context.Context, in *SegmentSyncedRequest, opts ...grpc.CallOption) (*SegmentSyncedReply, error)
 	// ReadIndex returns a log index that covers every entry committed before the call. It fails unless the replica is the leader.
 	ReadIndex(ctx context.Context, in *SegmentReadIndexRequest, opts ...grpc.CallOption) (*SegmentReadIndexReply, error)
-	// OldestHold reports since when a backup or a standby has been reading the replica.
-	OldestHold(ctx context.Context, in *SegmentHoldRequest, opts ...grpc.CallOption) (*SegmentHoldReply, error)
-	// SeesObject reports whether the node's object store has the object of an offloaded segment.
-	SeesObject(ctx context.Context, in *SegmentObjectRequest, opts ...grpc.CallOption) (*SegmentObjectReply, error)
 }
 
 type segmentsClient struct {
@@ -70,26 +64,6 @@ func (c *segmentsClient) ReadIndex(ctx context.Context, in *SegmentReadIndexRequ
 	return out, nil
 }
 
-func (c *segmentsClient) OldestHold(ctx context.Context, in *SegmentHoldRequest, opts ...grpc.CallOption) (*SegmentHoldReply, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(SegmentHoldReply)
-	err := c.cc.Invoke(ctx, Segments_OldestHold_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *segmentsClient) SeesObject(ctx context.Context, in *SegmentObjectRequest, opts ...grpc.CallOption) (*SegmentObjectReply, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(SegmentObjectReply)
-	err := c.cc.Invoke(ctx, Segments_SeesObject_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // SegmentsServer is the server API for Segments service.
 // All implementations must embed UnimplementedSegmentsServer
 // for forward compatibility.
@@ -101,10 +75,6 @@ type SegmentsServer interface {
 	Synced(context.Context, *SegmentSyncedRequest) (*SegmentSyncedReply, error)
 	// ReadIndex returns a log index that covers every entry committed before the call. It fails unless the replica is the leader.
 	ReadIndex(context.Context, *SegmentReadIndexRequest) (*SegmentReadIndexReply, error)
-	// OldestHold reports since when a backup or a standby has been reading the replica.
-	OldestHold(context.Context, *SegmentHoldRequest) (*SegmentHoldReply, error)
-	// SeesObject reports whether the node's object store has the object of an offloaded segment.
-	SeesObject(context.Context, *SegmentObjectRequest) (*SegmentObjectReply, error)
 	mustEmbedUnimplementedSegmentsServer()
 }
 
@@ -120,12 +90,6 @@ func (UnimplementedSegmentsServer) Synced(context.Context, *SegmentSyncedRequest
 }
 func (UnimplementedSegmentsServer) ReadIndex(context.Context, *SegmentReadIndexRequest) (*SegmentReadIndexReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadIndex not implemented")
-}
-func (UnimplementedSegmentsServer) OldestHold(context.Context, *SegmentHoldRequest) (*SegmentHoldReply, error) {
-	return nil, status.Error(codes.Unimplemented, "method OldestHold not implemented")
-}
-func (UnimplementedSegmentsServer) SeesObject(context.Context, *SegmentObjectRequest) (*SegmentObjectReply, error) {
-	return nil, status.Error(codes.Unimplemented, "method SeesObject not implemented")
 }
 func (UnimplementedSegmentsServer) mustEmbedUnimplementedSegmentsServer() {}
 func (UnimplementedSegmentsServer) testEmbeddedByValue()                  {}
@@ -184,42 +148,6 @@ func _Segments_ReadIndex_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Segments_OldestHold_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(SegmentHoldRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(SegmentsServer).OldestHold(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Segments_OldestHold_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SegmentsServer).OldestHold(ctx, req.(*SegmentHoldRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _Segments_SeesObject_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(SegmentObjectRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(SegmentsServer).SeesObject(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Segments_SeesObject_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SegmentsServer).SeesObject(ctx, req.(*SegmentObjectRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Segments_ServiceDesc is the grpc.ServiceDesc for Segments service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -235,13 +163,153 @@ var Segments_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "ReadIndex",
 			Handler:    _Segments_ReadIndex_Handler,
 		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "segments.proto",
+}
+
+const (
+	SegmentObjects_OldestHold_FullMethodName = "/warren.v1.SegmentObjects/OldestHold"
+	SegmentObjects_SeesObject_FullMethodName = "/warren.v1.SegmentObjects/SeesObject"
+)
+
+// SegmentObjectsClient is the client API for SegmentObjects service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// SegmentObjects answers a leader's questions before it deletes an object or recalls its segment.
+type SegmentObjectsClient interface {
+	// OldestHold reports since when a backup or a standby has been reading the replica.
+	OldestHold(ctx context.Context, in *SegmentHoldRequest, opts ...grpc.CallOption) (*SegmentHoldReply, error)
+	// SeesObject reports whether the node's object store has the object of an offloaded segment.
+	SeesObject(ctx context.Context, in *SegmentObjectRequest, opts ...grpc.CallOption) (*SegmentObjectReply, error)
+}
+
+type segmentObjectsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewSegmentObjectsClient(cc grpc.ClientConnInterface) SegmentObjectsClient {
+	return &segmentObjectsClient{cc}
+}
+
+func (c *segmentObjectsClient) OldestHold(ctx context.Context, in *SegmentHoldRequest, opts ...grpc.CallOption) (*SegmentHoldReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SegmentHoldReply)
+	err := c.cc.Invoke(ctx, SegmentObjects_OldestHold_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *segmentObjectsClient) SeesObject(ctx context.Context, in *SegmentObjectRequest, opts ...grpc.CallOption) (*SegmentObjectReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SegmentObjectReply)
+	err := c.cc.Invoke(ctx, SegmentObjects_SeesObject_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// SegmentObjectsServer is the server API for SegmentObjects service.
+// All implementations must embed UnimplementedSegmentObjectsServer
+// for forward compatibility.
+//
+// SegmentObjects answers a leader's questions before it deletes an object or recalls its segment.
+type SegmentObjectsServer interface {
+	// OldestHold reports since when a backup or a standby has been reading the replica.
+	OldestHold(context.Context, *SegmentHoldRequest) (*SegmentHoldReply, error)
+	// SeesObject reports whether the node's object store has the object of an offloaded segment.
+	SeesObject(context.Context, *SegmentObjectRequest) (*SegmentObjectReply, error)
+	mustEmbedUnimplementedSegmentObjectsServer()
+}
+
+// UnimplementedSegmentObjectsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedSegmentObjectsServer struct{}
+
+func (UnimplementedSegmentObjectsServer) OldestHold(context.Context, *SegmentHoldRequest) (*SegmentHoldReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method OldestHold not implemented")
+}
+func (UnimplementedSegmentObjectsServer) SeesObject(context.Context, *SegmentObjectRequest) (*SegmentObjectReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method SeesObject not implemented")
+}
+func (UnimplementedSegmentObjectsServer) mustEmbedUnimplementedSegmentObjectsServer() {}
+func (UnimplementedSegmentObjectsServer) testEmbeddedByValue()                        {}
+
+// UnsafeSegmentObjectsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to SegmentObjectsServer will
+// result in compilation errors.
+type UnsafeSegmentObjectsServer interface {
+	mustEmbedUnimplementedSegmentObjectsServer()
+}
+
+func RegisterSegmentObjectsServer(s grpc.ServiceRegistrar, srv SegmentObjectsServer) {
+	// If the following call panics, it indicates UnimplementedSegmentObjectsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&SegmentObjects_ServiceDesc, srv)
+}
+
+func _SegmentObjects_OldestHold_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SegmentHoldRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SegmentObjectsServer).OldestHold(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SegmentObjects_OldestHold_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SegmentObjectsServer).OldestHold(ctx, req.(*SegmentHoldRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SegmentObjects_SeesObject_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SegmentObjectRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SegmentObjectsServer).SeesObject(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SegmentObjects_SeesObject_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SegmentObjectsServer).SeesObject(ctx, req.(*SegmentObjectRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// SegmentObjects_ServiceDesc is the grpc.ServiceDesc for SegmentObjects service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var SegmentObjects_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "warren.v1.SegmentObjects",
+	HandlerType: (*SegmentObjectsServer)(nil),
+	Methods: []grpc.MethodDesc{
 		{
 			MethodName: "OldestHold",
-			Handler:    _Segments_OldestHold_Handler,
+			Handler:    _SegmentObjects_OldestHold_Handler,
 		},
 		{
 			MethodName: "SeesObject",
-			Handler:    _Segments_SeesObject_Handler,
+			Handler:    _SegmentObjects_SeesObject_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -13,16 +13,21 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-func (s segmentsServer) OldestHold(_ context.Context, request *pb.SegmentHoldRequest) (*pb.SegmentHoldReply, error) {
-	a, err := s.replica(request.Group, request.Epoch)
+type segmentObjectsServer struct {
+	pb.UnimplementedSegmentObjectsServer
+	node *Node
+}
+
+func (s segmentObjectsServer) OldestHold(_ context.Context, request *pb.SegmentHoldRequest) (*pb.SegmentHoldReply, error) {
+	a, err := s.node.replica(request.Group, request.Epoch)
 	if err != nil {
 		return nil, err
 	}
 	return &pb.SegmentHoldReply{Applied: a.holds.oldest()}, nil
 }
 
-func (s segmentsServer) SeesObject(ctx context.Context, request *pb.SegmentObjectRequest) (*pb.SegmentObjectReply, error) {
-	a, err := s.replica(request.Group, request.Epoch)
+func (s segmentObjectsServer) SeesObject(ctx context.Context, request *pb.SegmentObjectRequest) (*pb.SegmentObjectReply, error) {
+	a, err := s.node.replica(request.Group, request.Epoch)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +56,7 @@ func (a *Archive) uploadersAmong(files []*pb.SegmentFileKey) map[uint32]string {
 
 // oldestHold returns the lowest result of holds.oldest among the replicas that respond.
 func (a *Archive) oldestHold(ctx context.Context) (oldest uint64, allResponded bool) {
-	replies, allResponded := askReplicas(ctx, a, a.otherMembers(), func(ctx context.Context, c pb.SegmentsClient) (*pb.SegmentHoldReply, error) {
+	replies, allResponded := askReplicas(ctx, a, a.otherMembers(), func(ctx context.Context, c pb.SegmentObjectsClient) (*pb.SegmentHoldReply, error) {
 		return c.OldestHold(ctx, &pb.SegmentHoldRequest{Group: a.ID, Epoch: a.Epoch})
 	})
 	oldest = a.holds.oldest()
@@ -64,7 +69,7 @@ func (a *Archive) oldestHold(ctx context.Context) (oldest uint64, allResponded b
 // objectWitness returns another replica whose store has the object of an offloaded segment, or "".
 func (a *Archive) objectWitness(ctx context.Context, number uint64) (node string) {
 	nodes := slices.DeleteFunc(a.otherMembers(), func(node string) bool { return !a.responsive(node) })
-	replies, _ := askReplicas(ctx, a, nodes, func(ctx context.Context, c pb.SegmentsClient) (*pb.SegmentObjectReply, error) {
+	replies, _ := askReplicas(ctx, a, nodes, func(ctx context.Context, c pb.SegmentObjectsClient) (*pb.SegmentObjectReply, error) {
 		return c.SeesObject(ctx, &pb.SegmentObjectRequest{Group: a.ID, Epoch: a.Epoch, Number: number})
 	})
 	for _, node := range nodes {
@@ -83,7 +88,7 @@ func (a *Archive) otherMembers() []string {
 // askReplicas sends a request to nodes concurrently, and returns the replies by node. A node without an open replica has no reply, but
 // counts as having responded.
 func askReplicas[R any](
-	ctx context.Context, a *Archive, nodes []string, ask func(context.Context, pb.SegmentsClient) (*R, error),
+	ctx context.Context, a *Archive, nodes []string, ask func(context.Context, pb.SegmentObjectsClient) (*R, error),
 ) (replies map[string]*R, allResponded bool) {
 	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
@@ -95,7 +100,7 @@ func askReplicas[R any](
 			var reply *R
 			conn, err := a.node.cfg.Conn(node)
 			if err == nil {
-				reply, err = ask(ctx, pb.NewSegmentsClient(conn))
+				reply, err = ask(ctx, pb.NewSegmentObjectsClient(conn))
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -55,6 +55,7 @@ func (n *Node) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterSegmentsServer(r, segmentsServer{node: n})
 	pb.RegisterSegmentRepairServer(r, segmentRepairServer{node: n})
 	pb.RegisterSegmentLossServer(r, segmentLossServer{node: n})
+	pb.RegisterSegmentObjectsServer(r, segmentObjectsServer{node: n})
 }
 
 type segmentRepairServer struct {
@@ -246,16 +247,16 @@ type segmentsServer struct {
 	node *Node
 }
 
-func (s segmentsServer) replica(group, epoch uint64) (*Archive, error) {
-	a, open := s.node.cfg.Archive(group)
-	if !open || a.Epoch != epoch || s.node.Files == nil {
+func (n *Node) replica(group, epoch uint64) (*Archive, error) {
+	a, open := n.cfg.Archive(group)
+	if !open || a.Epoch != epoch || n.Files == nil {
 		return nil, status.Errorf(codes.FailedPrecondition, "this node has no open replica of group %d in recovery epoch %d", group, epoch)
 	}
 	return a, nil
 }
 
 func (s segmentsServer) Synced(ctx context.Context, request *pb.SegmentSyncedRequest) (*pb.SegmentSyncedReply, error) {
-	a, err := s.replica(request.Group, request.Epoch)
+	a, err := s.node.replica(request.Group, request.Epoch)
 	if err != nil {
 		return nil, err
 	}
@@ -269,7 +270,7 @@ func (s segmentsServer) Synced(ctx context.Context, request *pb.SegmentSyncedReq
 }
 
 func (s segmentsServer) ReadIndex(ctx context.Context, request *pb.SegmentReadIndexRequest) (*pb.SegmentReadIndexReply, error) {
-	a, err := s.replica(request.Group, request.Epoch)
+	a, err := s.node.replica(request.Group, request.Epoch)
 	if err != nil {
 		return nil, err
 	}
