@@ -56,7 +56,8 @@ type txRig struct {
 	client *Edge
 	crash  context.CancelFunc // stops client
 
-	settleFault txFault // fault to inject into the next Settle command
+	settleFault txFault        // fault to inject into the next Settle command
+	slowSteps   sync.WaitGroup // delayed steps that have yet to be proposed
 }
 
 type txGroup struct {
@@ -170,6 +171,9 @@ func (g *txGroup) Propose(batch []byte, done func([]queue.Result, error)) {
 		if _, ok := commands[0].(queue.Settle); ok {
 			fault, r.settleFault = r.settleFault, noFault
 		}
+		if fault == slowStep || fault == crashAndLateStep {
+			r.slowSteps.Add(1)
+		}
 		r.mu.Unlock()
 	}
 	if fault == crashBefore || fault == crashAfter || fault == crashAndLateStep {
@@ -186,6 +190,7 @@ func (g *txGroup) Propose(batch []byte, done func([]queue.Result, error)) {
 			time.Sleep(8 * time.Second)
 			g.Log.Propose(batch, done)
 			<-g.order
+			r.slowSteps.Done()
 		})
 	default:
 		g.Log.Propose(batch, done)
@@ -278,7 +283,8 @@ func (r *txRig) transfer(bodies []string, to ...queue.ID) {
 	r.mu.Lock()
 	r.fault = nil
 	r.mu.Unlock()
-	time.Sleep(20 * time.Second)
+	r.slowSteps.Wait() // several may be queued, and the recovery's time starts after the last fault
+	time.Sleep(12 * time.Second)
 	for _, id := range to {
 		r.want(id, bodies...)
 	}
