@@ -43,7 +43,7 @@ type Stats struct {
 }
 
 // Monitor is a Store that tracks the failures of another. It tracks each operation separately, because a full store fails only Put.
-// Neither a missing object nor the end of the caller's context is a failure.
+// A missing object is not a failure. Neither is the end of the caller's context, unless its cause is an *Error, such as for a timeout.
 type Monitor struct {
 	store  Store
 	logger *slog.Logger
@@ -149,7 +149,10 @@ func (m *Monitor) begin(ctx context.Context, op Op) request {
 // end records the result of a call.
 func (r request) end(err error) {
 	e, ok := errors.AsType[*Error](err)
-	if err != nil && (!ok || r.ctx.Err() != nil) {
+	if err != nil && r.ctx.Err() != nil {
+		e, ok = errors.AsType[*Error](context.Cause(r.ctx))
+	}
+	if err != nil && !ok {
 		return // says nothing about the store
 	}
 	m := r.m

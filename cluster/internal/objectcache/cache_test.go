@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -326,6 +327,23 @@ func TestAReaderThatWaitsForMemoryHoldsNothing(t *testing.T) {
 func hang(ctx context.Context, _ objectstore.Op, _ string) (objectstore.Cause, bool) {
 	<-ctx.Done()
 	return "", false
+}
+
+func TestAStoreThatHangsOnlyOnReadsIsReportedAsSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 1<<30)
+		r.upload(1, 10, 100)
+		monitor := objectstore.NewMonitor(r.store, slog.New(slog.DiscardHandler))
+		r.Cache.store = monitor
+		r.store.SetFault(hang)
+		if _, err := r.read(1); err == nil {
+			t.Fatal("the read succeeded")
+		}
+		time.Sleep(abortTime + time.Second)
+		if status := monitor.Status(); status.Cause != objectstore.Slow {
+			t.Errorf("the store's status is %+v", status)
+		}
+	})
 }
 
 func TestAnOutageIsNotDamageAndCausesFewRequests(t *testing.T) {

@@ -99,11 +99,11 @@ func (c *Cache) start(e *extent) {
 
 // fetch runs on its own goroutine, without the lock.
 func (c *Cache) fetch(e *extent) {
-	ctx, cancel := context.WithCancel(c.ctx)
-	defer cancel()
-	t := transfer{cache: c, extent: e, watchdog: time.AfterFunc(abortTime, cancel)}
-	defer t.watchdog.Stop()
 	f := e.object.File
+	ctx, cancel := context.WithCancelCause(c.ctx)
+	defer cancel(nil)
+	t := transfer{cache: c, extent: e, watchdog: time.AfterFunc(abortTime, func() { cancel(tooSlow(f, abortTime)) })}
+	defer t.watchdog.Stop()
 	var index *streamfile.Index
 	var err error
 	if e.isIndex() {
@@ -126,7 +126,7 @@ func (c *Cache) fetch(e *extent) {
 	case c.ctx.Err() != nil:
 		c.fail(e, errClosed)
 	case ctx.Err() != nil:
-		c.fail(e, tooSlow(f, abortTime))
+		c.fail(e, context.Cause(ctx))
 	default:
 		c.fail(e, fmt.Errorf("%w: %w", ErrUnavailable, err))
 	}
