@@ -320,7 +320,7 @@ func TestTieringNeverDeletesBelowAFormerClusterID(t *testing.T) {
 		}
 		c.keepLocal(0)
 		c.await(3, 0, c.ps...)
-		if s := c.leader().group.Tiering(); s.FormerSegments != 2 || c.store.Content(c.ids[2].ObjectKey("recovered")) == nil {
+		if s := c.leader().group.Tiering(); s.FormerSegments != 2 || s.FormerID == "" || s.FormerID == "recovered" || c.store.Content(c.ids[2].ObjectKey("recovered")) == nil {
 			t.Errorf("the store has %v, and the status is %+v", c.store.Keys(), s)
 		}
 		c.propose(queue.EncodeCommands(queue.Forget{Queue: theQueue}))

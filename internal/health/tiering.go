@@ -43,6 +43,7 @@ type Tiering struct {
 	Deletions     uint64 `json:"deletions,omitempty"`      // objects that await deletion
 	Orphans       uint64 `json:"orphans,omitempty"`        // objects that are neither in use nor known to be removed
 	FormerCluster uint64 `json:"former_cluster,omitempty"` // segments whose objects are below a former cluster ID
+	FormerID      string `json:"former_id,omitempty"`      // one of those IDs
 
 	KeptFiles uint64 `json:"kept_files,omitempty"` // offloaded files that the replica keeps because it cannot see their objects
 }

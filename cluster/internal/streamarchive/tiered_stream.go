@@ -21,12 +21,13 @@ type tieredStream struct {
 	offloaded      int
 	offloadedBytes uint64
 
-	scanned uint64                   // the sequence number at which the scan of the segments continues
-	repairs uint64                   // State.SegmentRepairs at the start of the scan
-	local   []*localSegment          // the segments that are not offloaded, ascending
-	earlier map[uint64]*localSegment // the result of the previous scan, by number, until this one is complete
-	objects []streamObject           // the objects that may exist, ascending
-	former  int                      // the number of those that have a former uploader
+	scanned  uint64                   // the sequence number at which the scan of the segments continues
+	repairs  uint64                   // State.SegmentRepairs at the start of the scan
+	local    []*localSegment          // the segments that are not offloaded, ascending
+	earlier  map[uint64]*localSegment // the result of the previous scan, by number, until this one is complete
+	objects  []streamObject           // the objects that may exist, ascending
+	former   int                      // the number of those that have a former uploader
+	formerID string                   // one such uploader
 
 	uploading []*localSegment
 	startedAt time.Time // of the latest upload
@@ -115,6 +116,9 @@ func (t *tieredStream) add(s *queue.Segment, group uint64, uploader string) {
 	t.scanned = s.Last + 1
 	if s.Uploader != "" && uploader != "" {
 		t.addObject(streamObject{streamfile.IDOf(group, s), s.Uploader != uploader})
+		if s.Uploader != uploader {
+			t.formerID = s.Uploader
+		}
 	}
 	if s.Offloaded {
 		return
@@ -196,7 +200,9 @@ func (t *tieredStream) addStatus(status *TieringStatus) {
 	}
 	status.OffloadedSegments += t.offloaded
 	status.OffloadedBytes += t.offloadedBytes
-	status.FormerSegments += t.former
+	if t.former > 0 {
+		status.FormerSegments, status.FormerID = status.FormerSegments+t.former, t.formerID
+	}
 	var failed error
 	for _, s := range t.local {
 		if s.dueSince.IsZero() || (s.Uploader != "" && s.err == nil) { // a recalled segment may have no file to upload

@@ -16,6 +16,7 @@ type TieringStatus struct {
 	OffloadedSegments int
 	OffloadedBytes    uint64 // as in Queue.Bytes
 	FormerSegments    int    // offloaded segments whose objects are below a former cluster ID, and are never deleted
+	FormerID          string // one of those cluster IDs
 
 	DueBytes uint64    // of the segments that should be offloaded, but are still local
 	DueSince time.Time // when this leader first found the oldest of them due; zero if there is none

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/internal/health"
@@ -92,9 +93,13 @@ func (c *Cluster) storeURLs() (urls []string) {
 func (c *Cluster) notes() (texts []string) {
 	var orphans, former uint64
 	var withOrphans []uint64
+	var formerIDs []string
 	for _, g := range c.Health.Groups {
 		t := g.Tiering
 		orphans, former = orphans+t.Orphans, former+t.FormerCluster
+		if t.FormerID != "" && !slices.Contains(formerIDs, t.FormerID) {
+			formerIDs = append(formerIDs, t.FormerID)
+		}
 		if t.Orphans > 0 {
 			withOrphans = append(withOrphans, g.ID)
 		}
@@ -107,8 +112,9 @@ func (c *Cluster) notes() (texts []string) {
 			"Warren keeps an orphan, because it may be the last copy of its messages.", count(orphans, "orphan"), list(withOrphans)))
 	}
 	if former > 0 {
-		texts = append(texts, fmt.Sprintf("Streams use %s below a former cluster ID. Warren never deletes objects there, "+
-			"so delete that prefix yourself once a healthy report lacks this note, unless another cluster uses it.", count(former, "object")))
+		texts = append(texts, fmt.Sprintf("Streams use %s below a former cluster ID (%s). Warren never deletes objects there, "+
+			"so delete that prefix yourself once a healthy report lacks this note, unless another cluster uses it.",
+			count(former, "object"), strings.Join(formerIDs, ", ")))
 	}
 	return texts
 }

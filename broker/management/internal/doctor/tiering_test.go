@@ -74,9 +74,9 @@ func TestLeftoverObjectsAreNotedWithoutChangingTheVerdict(t *testing.T) {
 		t.Errorf("a deletion in progress has the notes %q", r.Notes)
 	}
 	r := diagnoseTiered(func(_ []*health.ObjectStore, g *health.GroupFacts) {
-		g.Tiering = health.Tiering{Orphans: 2, FormerCluster: 3, Deletions: 1, Error: "locked"}
+		g.Tiering = health.Tiering{Orphans: 2, FormerCluster: 3, FormerID: "old", Deletions: 1, Error: "locked"}
 	})
-	for _, want := range []string{"2 orphans", "3 objects below a former cluster ID", "1 object left to delete. Its last error was: locked"} {
+	for _, want := range []string{"2 orphans", "3 objects below a former cluster ID (old)", "1 object left to delete. Its last error was: locked"} {
 		if r.Verdict != Healthy || !strings.Contains(fmt.Sprint(r.Notes), want) {
 			t.Errorf("the verdict is %s, and the notes should have %q: %q", r.Verdict, want, r.Notes)
 		}

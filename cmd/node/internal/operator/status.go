@@ -184,7 +184,8 @@ func (r *Replication) Sight() management.LocalView {
 func tieringOf(s group.TieringStatus) health.Tiering {
 	t := health.Tiering{
 		Streams: uint64(s.Streams), Offloaded: uint64(s.OffloadedSegments), WaitingBytes: s.DueBytes, Error: s.Error, Unlisted: s.Unlisted,
-		Deletions: uint64(s.AwaitingDeletion), Orphans: uint64(s.Orphans), FormerCluster: uint64(s.FormerSegments), KeptFiles: uint64(s.KeptFiles),
+		Deletions: uint64(s.AwaitingDeletion), Orphans: uint64(s.Orphans), KeptFiles: uint64(s.KeptFiles),
+		FormerCluster: uint64(s.FormerSegments), FormerID: s.FormerID,
 	}
 	if !s.DueSince.IsZero() {
 		t.WaitingFor = time.Since(s.DueSince)
