@@ -151,6 +151,9 @@ func storeFailure(err error) *failure {
 	if e.Detail != "" {
 		f.text += " (" + e.Detail + ")"
 	}
+	if errors.Is(err, s3.ErrPartsRemain) {
+		f.text += "; " + s3.ErrPartsRemain.Error()
+	}
 	switch e.Cause {
 	case objectstore.NotFound, objectstore.NoBucket:
 		f.code = exitData
