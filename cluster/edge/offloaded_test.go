@@ -65,7 +65,7 @@ func TestColdConsumersWaitForTheStoreAndHoldUpNothing(t *testing.T) {
 				r.publish("4")
 				wantBodies(t, "hot", hot.read(), "4")
 				must(t, canceled.sub.Cancel(t.Context()))
-				if took := time.Since(began); took > 4*objectcache.Patience {
+				if took := time.Since(began); took > 4*objectcache.MaxWait {
 					t.Errorf("%v, remote %v: the other operations took %v", fault, remote, took)
 				}
 				time.Sleep(10 * time.Second)
@@ -150,7 +150,7 @@ func TestAReadFreesItsMemoryWhenTheStoreIsSlow(t *testing.T) {
 		began := time.Now()
 		buffer := queue.StreamBuffer{Stalled: func() { own.fault.set(nil) }}
 		must(t, r.open(fromFirst).Read(t.Context(), &buffer, 1))
-		if took := time.Since(began); len(buffer.Chunks) == 0 || took > 2*objectcache.Patience {
+		if took := time.Since(began); len(buffer.Chunks) == 0 || took > 2*objectcache.MaxWait {
 			t.Errorf("got %d chunks after %v", len(buffer.Chunks), took)
 		}
 	})

@@ -52,7 +52,7 @@ func checkObject(ctx context.Context, store Store, key string, content []byte) e
 	if got, err := io.ReadAll(body); err != nil {
 		return err
 	} else if !bytes.Equal(got, content[offset:offset+length]) {
-		return &Error{Op: OpGet, Key: key, Cause: Failed, Detail: "the store returned other bytes than were written"}
+		return &Error{Op: OpGet, Key: key, Cause: Failed, Detail: "the data read back differs from the data written"}
 	}
 	listed, err := isListed(ctx, store, key)
 	if err == nil && !listed {

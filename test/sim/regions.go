@@ -76,6 +76,7 @@ func (r *regions) shareObjectStore(seed uint64, limits group.SegmentLimits) {
 	}
 }
 
+// alsoConfigure adds a change to the configuration of each node.
 func (c region) alsoConfigure(change func(*node.Config)) {
 	before := c.configure
 	c.configure = func(cfg *node.Config) {

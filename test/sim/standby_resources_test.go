@@ -18,7 +18,6 @@ import (
 	"github.com/warrenmq/warren/test/chaos/promotion"
 )
 
-// alsoConfigure adds a change to the configuration of each node.
 // nodeResources is a part of the response of GET /api/nodes/{name}.
 type nodeResources struct {
 	Budget    management.MemoryBudget `json:"memory_budget"`

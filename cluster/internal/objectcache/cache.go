@@ -28,8 +28,8 @@ import (
 	"github.com/warrenmq/warren/internal/objectstore"
 )
 
-// Patience is the longest time that Pending.Wait blocks.
-const Patience = 250 * time.Millisecond
+// MaxWait is the longest time that Pending.Wait blocks.
+const MaxWait = 250 * time.Millisecond
 
 // ErrUnavailable means that this node cannot read from the object store now. It says nothing about the object, or about local files.
 var ErrUnavailable = errors.New("cannot read offloaded messages")
@@ -46,9 +46,9 @@ type Pending struct{ done <-chan struct{} }
 
 func (*Pending) Error() string { return "the messages are being fetched from the object store" }
 
-// Wait returns when the fetch has ended, when ctx ends, or after Patience.
+// Wait returns when the fetch has ended, when ctx ends, or after MaxWait.
 func (p *Pending) Wait(ctx context.Context) {
-	timer := time.NewTimer(Patience)
+	timer := time.NewTimer(MaxWait)
 	defer timer.Stop()
 	select {
 	case <-p.done:
@@ -407,8 +407,8 @@ func (c *Cache) finish(e *extent) {
 	}
 }
 
-// settle moves an extent to a state in which readers do not wait for it.
-func (c *Cache) settle(e *extent, to state) {
+// endWait moves an extent to a state in which readers do not wait for it.
+func (c *Cache) endWait(e *extent, to state) {
 	if e.state == queued {
 		c.queue = slices.DeleteFunc(c.queue, func(other *extent) bool { return other == e })
 	}
@@ -420,7 +420,7 @@ func (c *Cache) settle(e *extent, to state) {
 
 // drop removes an extent that is not being fetched.
 func (c *Cache) drop(e *extent) {
-	c.settle(e, dropped)
+	c.endWait(e, dropped)
 	c.free(e)
 	c.recent.Remove(e.place)
 	o := e.object

@@ -376,7 +376,7 @@ func TestAnOutageIsNotDamageAndCausesFewRequests(t *testing.T) {
 						return nil
 					case !errors.Is(err, ErrUnavailable) || streamfile.IsCorruptOrMissing(err) || objectstore.CauseOf(err) == "":
 						return fmt.Errorf("%s: %w", name, err)
-					case tries == 0 && time.Since(began) > stallTime+Patience:
+					case tries == 0 && time.Since(began) > stallTime+MaxWait:
 						return fmt.Errorf("%s: the first error came after %v", name, time.Since(began))
 					}
 					time.Sleep(100 * time.Millisecond)
@@ -402,7 +402,7 @@ func TestAStoreThatHangsInTheMiddleOfAFileDelaysAReaderOnce(t *testing.T) {
 				t.Fatalf("got %v for message %d", err, seq)
 			}
 		}
-		if took := time.Since(began); took > stallTime+Patience {
+		if took := time.Since(began); took > stallTime+MaxWait {
 			t.Errorf("the reader has waited for %v", took)
 		}
 		r.store.SetFault(nil)
@@ -487,7 +487,7 @@ func TestCloseDoesNotWaitForTheStore(t *testing.T) {
 			}
 			return nil
 		})
-		if took := time.Since(began); took >= Patience {
+		if took := time.Since(began); took >= MaxWait {
 			t.Errorf("the readers ended after %v", took)
 		}
 	})

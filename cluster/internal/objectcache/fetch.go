@@ -51,7 +51,7 @@ func (c *Cache) mayRetry(e *extent) bool {
 }
 
 func (c *Cache) fail(e *extent, err error) {
-	c.settle(e, failed)
+	c.endWait(e, failed)
 	c.free(e)
 	e.pause = backoff.Exponential{First: minRetryPause, Limit: maxRetryPause}.After(e.pause)
 	if streamfile.IsCorruptOrMissing(err) {
@@ -120,7 +120,7 @@ func (c *Cache) fetch(e *extent) {
 	switch {
 	case err == nil:
 		c.setIndex(e.object, index)
-		c.settle(e, ready)
+		c.endWait(e, ready)
 	case streamfile.IsCorruptOrMissing(err):
 		c.fail(e, fmt.Errorf("object %s: %w", f.key(), err))
 	case c.ctx.Err() != nil:

@@ -66,8 +66,8 @@ func (a *Archive) oldestHold(ctx context.Context) (oldest uint64, allResponded b
 	return oldest, allResponded
 }
 
-// objectWitness returns another replica whose store has the object of an offloaded segment, or "".
-func (a *Archive) objectWitness(ctx context.Context, number uint64) (node string) {
+// replicaWithObject returns another replica whose store has the object of an offloaded segment, or "".
+func (a *Archive) replicaWithObject(ctx context.Context, number uint64) (node string) {
 	nodes := slices.DeleteFunc(a.otherMembers(), func(node string) bool { return !a.responsive(node) })
 	replies, _ := askReplicas(ctx, a, nodes, func(ctx context.Context, c pb.SegmentObjectsClient) (*pb.SegmentObjectReply, error) {
 		return c.SeesObject(ctx, &pb.SegmentObjectRequest{Group: a.ID, Epoch: a.Epoch, Number: number})

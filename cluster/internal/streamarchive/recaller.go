@@ -115,7 +115,7 @@ func (r *recaller) check(ctx context.Context, s *queue.Segment, cause error) (da
 	case err != nil:
 		return nil, err
 	case !found || o.Size != int64(id.Size):
-		if node := a.objectWitness(ctx, s.Number); node != "" {
+		if node := a.replicaWithObject(ctx, s.Number); node != "" {
 			return nil, fmt.Errorf("%w: %s lacks %q, which node %s sees",
 				errStoresDiffer, a.node.objects().URL(), id.ObjectKey(s.Uploader), security.NodeName(node))
 		}

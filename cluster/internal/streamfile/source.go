@@ -13,7 +13,7 @@ type Source interface {
 	// Load returns the whole blocks in a range, or only the first ones, but at least one. The memory comes from into.Alloc, or is immutable
 	// and counted with into.Retain.
 	Load(offset, size int64, into *queue.StreamBuffer) ([]byte, error)
-	// Corrupt is told that a block has failed its verification. It returns the error to report.
+	// Corrupt is called when a block has failed its verification. It returns the error to report.
 	Corrupt(b Block, err error) error
 }
 

@@ -169,11 +169,11 @@ func (c *Cursor) SeekTime(ctx context.Context, t time.Time, end uint64) error {
 	return c.seekTime(ctx, t, end, true)
 }
 
-func (c *Cursor) seekTime(ctx context.Context, t time.Time, end uint64, patient bool) error {
+func (c *Cursor) seekTime(ctx context.Context, t time.Time, end uint64, waitForStore bool) error {
 	var fetch fetchWait
 	for attempt := 0; c.Err() == nil; {
 		seq, err := c.w.streams.seekLocal(c.w.group, c.w.id, t, end)
-		if !patient && (errors.Is(err, objectcache.ErrUnavailable) || (err != nil && fetch.isLong())) {
+		if !waitForStore && (errors.Is(err, objectcache.ErrUnavailable) || (err != nil && fetch.isLong())) {
 			return ErrSlowSeek
 		}
 		if fetch.await(ctx, err) {
@@ -190,7 +190,7 @@ func (c *Cursor) seekTime(ctx context.Context, t time.Time, end uint64, patient 
 			c.SetPosition(min(seq, end))
 			return nil
 		}
-		if !patient && errors.Is(err, errRemoteStore) {
+		if !waitForStore && errors.Is(err, errRemoteStore) {
 			return ErrSlowSeek
 		}
 		if err := c.backOff(ctx, attempt, err); err != nil {

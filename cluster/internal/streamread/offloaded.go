@@ -43,7 +43,7 @@ func (w *fetchWait) await(ctx context.Context, err error) bool {
 
 // isLong reports whether the read has waited longer than a working store usually takes.
 func (w *fetchWait) isLong() bool {
-	return !w.since.IsZero() && time.Since(w.since) >= objectcache.Patience
+	return !w.since.IsZero() && time.Since(w.since) >= objectcache.MaxWait
 }
 
 // withFetches repeats a read for another node while its messages are being fetched. It returns well within responseTimeout, because a

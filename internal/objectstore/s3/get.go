@@ -87,7 +87,7 @@ func objectSize(contentRange string, contentLength, offset, length int64) (int64
 	}
 	var first, last, size int64
 	if _, err := fmt.Sscanf(contentRange, "bytes %d-%d/%d", &first, &last, &size); err != nil || first != offset || last < first || last != min(offset+length, size)-1 {
-		return 0, protocolError("the store returned another range than the requested one")
+		return 0, protocolError("the store returned a different range than requested")
 	}
 	return size, nil
 }

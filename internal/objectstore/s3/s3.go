@@ -184,7 +184,7 @@ func (c call) list(pageSize int, yield func(objectstore.Object) bool) error {
 		return nil
 	})
 	if objectstore.CauseOf(err) == objectstore.NotFound {
-		return c.failure(verdict{cause: objectstore.Failed, detail: fmt.Sprintf("the store takes the bucket %q for an object; remove the bucket from the endpoint's host name", c.location.Bucket)})
+		return c.failure(verdict{cause: objectstore.Failed, detail: fmt.Sprintf("the store treats the bucket name %q as an object key; remove the bucket from the endpoint's host name", c.location.Bucket)})
 	}
 	return err
 }

@@ -55,7 +55,7 @@ type Report struct {
 	Unknown  []string  `json:"unknown"`  // what could not be checked
 
 	Silenced []Finding `json:"silenced,omitempty"` // findings that a policy keeps out of the verdict
-	Notes    []string  `json:"notes,omitempty"`    // facts that an operator should know, but that are no problems
+	Notes    []string  `json:"notes,omitempty"`    // remarks that do not affect the verdict
 }
 
 // Finding is one problem. Programs may rely on Kind, Severity and Cause. The texts are for people.

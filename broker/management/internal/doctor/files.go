@@ -21,7 +21,8 @@ func explainUnavailable(f *Finding, files []health.UnavailableFile) {
 		"No restart is needed. To continue without the messages, run warrenctl give_up_stream_messages with the stream's name."
 	if slices.ContainsFunc(files, func(file health.UnavailableFile) bool { return file.Object != "" }) {
 		f.Remedy = "Check that object_store and object_store_endpoint name the location that has the objects. " +
-			"Restore each object that is lost under the same key, for example from an earlier version, and check the bucket's lifecycle rules. Otherwise: " + f.Remedy
+			"Restore each object that is lost under the same key, for example from an earlier version, and check the bucket's lifecycle rules. " +
+			"A segment file can replace its object. " + f.Remedy
 	}
 	addFiles(f, files, func(file *health.UnavailableFile) string {
 		if file.Object != "" {
