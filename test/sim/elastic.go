@@ -15,6 +15,9 @@ import (
 // elasticTime is the time allowed for the cluster to converge after a membership change or a lost disk.
 const elasticTime = 2 * time.Minute
 
+// returnTime is the time allowed for leadership to return to a node after its backoff, which can be longer than elasticTime.
+const returnTime = 15 * time.Second
+
 // Elastic adds, wipes, restarts and removes nodes under load, with faults generated from the seed. It must be called in a
 // synctest bubble.
 func Elastic(tb testing.TB, seed uint64, trace bool) {
@@ -127,7 +130,7 @@ func (c *Cluster) removeNode(rng *rand.Rand, m *Machine) bool {
 // leader, and the replicas must be balanced.
 func (c *Cluster) awaitConverged() bool {
 	why := ""
-	ok := c.Await(elasticTime, "the cluster has converged", func() bool {
+	converged := func() bool {
 		var running []*control.Status
 		for _, m := range c.all() {
 			if m.running() == nil {
@@ -148,7 +151,12 @@ func (c *Cluster) awaitConverged() bool {
 			}
 		}
 		return true
-	})
+	}
+	deadline := time.Now().Add(elasticTime)
+	for c.log.inBackoff() && !converged() {
+		time.Sleep(c.pollPeriod)
+	}
+	ok := c.Await(max(time.Until(deadline), returnTime), "the cluster has converged", converged)
 	if !ok {
 		c.failure("%s", why)
 	}

@@ -21,6 +21,22 @@ type record struct {
 	mu    sync.Mutex
 	lines []string
 	next  int
+
+	backoffEnd time.Time // the latest time until which a node has announced to keep leadership from a peer
+}
+
+func (r *record) noteBackoff(end time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if end.After(r.backoffEnd) {
+		r.backoffEnd = end
+	}
+}
+
+func (r *record) inBackoff() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Now().Before(r.backoffEnd)
 }
 
 func (r *record) add(line string) {
@@ -59,6 +75,9 @@ func (h *nodeHandler) Handle(_ context.Context, r slog.Record) error {
 	r.AddAttrs(h.attrs...)
 	r.Attrs(func(a slog.Attr) bool {
 		fmt.Fprintf(&b, " %s=%v", a.Key, a.Value)
+		if a.Key == "delay" && strings.HasPrefix(r.Message, "node has failed repeatedly") {
+			h.record.noteBackoff(r.Time.Add(a.Value.Duration()))
+		}
 		return true
 	})
 	h.record.add(b.String())
