@@ -119,8 +119,8 @@ func (b *outbox) pump() {
 		b.replay.sendPage()
 		b.backlog.sendHeld(b)
 	}
-	if b.running && !b.replay.holdsQueues() {
-		for idle := 0; idle < len(b.sources) && b.hasRoom(); idle++ {
+	if b.running {
+		for idle := 0; idle < len(b.sources) && b.hasRoom() && !b.replay.holdsQueues(); idle++ {
 			b.turn = (b.turn + 1) % len(b.sources)
 			if b.sources[b.turn].sendNext() {
 				idle = -1

@@ -64,6 +64,8 @@ type search struct {
 	ordered uint64
 	// routed is the store version of the last page that waited for publishers. Values up to that version need no new wait for publishers.
 	routed uint64
+	// lastLive is the digest of the last live update that was sent for a lookup's topic, or 0 if none is known.
+	lastLive uint64
 }
 
 func (b *outbox) ensureReplay() *replay {
@@ -134,7 +136,7 @@ func (r *replay) holdsQueues() bool {
 	case r == nil:
 		return false
 	case r.phase == replayWaiting:
-		return len(r.resends) > 0
+		return len(r.resends) > 0 || (r.page != nil && r.page.due)
 	}
 	return r.hasUnread() || (r.page != nil && len(r.page.entries) > 0)
 }

@@ -1,7 +1,6 @@
 package mqtt
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"math"
@@ -22,7 +21,7 @@ import (
 // First, older live messages precede the page. After reading a page, the replay waits until all nodes have routed the earlier values of the
 // page's topics. It then sends the messages that are in the feed and in the session's queue at that moment.
 //
-// Second, newer live messages update the page. A live update overwrites the page's unsent entry for the same topic.
+// Second, an entry is not sent after a different live value of its topic. The topic is read again instead (replaylive.go).
 //
 // Both rules depend only on the current page, so they also hold when another node continues the replay.
 
@@ -46,14 +45,10 @@ func (p *replayPage) checkOrder(s *search, result *mqttstate.RetainedPage) {
 
 // readInOrder reads a page, and waits until the live messages that must precede it are sent.
 //
-// Those live messages can overwrite the page with an outdated value, for example if a full queue refused the latest value, or if they come
-// from a publisher's previous connection on another node. A page that they have changed is therefore read once more after they are sent.
-//
-// A page that was released during a long wait is also read again. If it then has newer values, it needs another wait. The hold limit grows
+// A page that was released during a long wait is read again. If it then has newer values, it needs another wait. The hold limit grows
 // with each release, so that the page eventually outlasts the delay of a publisher that is always behind.
 func (r *replay) readInOrder(ctx context.Context, memory *budget.Account) (*replayPage, error) {
-	again, holdLimit := false, firstHoldLimit
-	for {
+	for holdLimit := firstHoldLimit; ; holdLimit *= 4 {
 		p, err := r.readPage(ctx, memory, replayReading)
 		if err != nil {
 			return nil, err
@@ -67,22 +62,12 @@ func (r *replay) readInOrder(ctx context.Context, memory *budget.Account) (*repl
 			return nil, err
 		}
 		if released {
-			holdLimit *= 4
 			continue
 		}
 		if err := r.awaitFeed(ctx); err != nil {
 			return nil, err
 		}
-		if err := r.awaitQueue(ctx, p); err != nil {
-			return nil, err
-		}
-		r.box.mu.Lock()
-		final := again || !p.overtaken
-		r.box.mu.Unlock()
-		if final {
-			return p, nil
-		}
-		again = true
+		return p, r.awaitQueue(ctx, p)
 	}
 }
 
@@ -109,10 +94,14 @@ func (r *replay) awaitPublishers(ctx context.Context, p *replayPage, memory *bud
 		if localDone && othersDone {
 			break
 		}
-		canceled := false
-		r.update(func() { r.phase, canceled = replayWaiting, p.hasEndedSearch() })
+		canceled, due := false, false
+		r.update(func() { r.phase, canceled, due = replayWaiting, p.hasEndedSearch(), p.due })
 		if canceled {
 			return released, errSearchEnded
+		}
+		if due && !released {
+			r.update(func() { r.phase = replayOrdering })
+			return false, nil
 		}
 		if !released && time.Since(readAt) >= holdLimit {
 			r.update(func() { r.page, p.entries = nil, nil })
@@ -169,7 +158,7 @@ func (r *replay) awaitQueue(ctx context.Context, p *replayPage) error {
 		counted := false
 		q.countReady(func(ready uint64) {
 			r.update(func() {
-				if first {
+				if first && !p.due {
 					p.older = math.MaxUint64
 				}
 				p.older, counted = min(p.older, q.countOlder(ready)), true
@@ -238,34 +227,11 @@ func (r *replay) sendOlder() {
 		if !sent {
 			break
 		}
-		if !repeated {
+		if !repeated && !p.due {
 			p.older--
 		}
 	}
 	if p.older == 0 {
 		r.notify()
 	}
-}
-
-// observe copies a live retained update into the page's entries for the same topic, just before the update is sent. It removes an entry
-// instead if the update clears the topic or exceeds the entry's maxBytes. The client then gets only the live message.
-func (r *replay) observe(live *item) {
-	if r == nil || r.page == nil || !live.update {
-		return
-	}
-	r.dropEntries(func(e *pageEntry) bool {
-		if e.search == nil || e.Topic != live.topic || (bytes.Equal(e.Payload, live.payload) && bytes.Equal(e.Properties, live.properties)) {
-			return false
-		}
-		r.page.overtaken = true
-		if len(live.payload) == 0 || len(live.payload)+len(live.properties) > e.maxBytes {
-			return true
-		}
-		e.Payload, e.Properties = bytes.Clone(live.payload), bytes.Clone(live.properties)
-		e.QoS, e.ExpiresAt = min(live.qos, e.search.options.QoS()), time.Time{}
-		if live.expires {
-			e.ExpiresAt = r.box.conn.server.node.Clock.Now().Add(time.Duration(live.expiry) * time.Second)
-		}
-		return false
-	})
 }

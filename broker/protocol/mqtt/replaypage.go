@@ -20,10 +20,8 @@ const (
 	journaledPageMessages = 64
 	// pageReads limits the number of queries for one page, because SUBACK waits for the first page.
 	pageReads = 16
-	// entryBytes is the approximate memory of a page's entry without its contents. It includes entryGrowth.
-	entryBytes = 640
-	// entryGrowth is how many bytes a live update may add to an entry.
-	entryGrowth = 128
+	// entryBytes is the approximate memory of a page's entry without its contents.
+	entryBytes = 512
 )
 
 // replayPage holds the next retained messages for a client. They are either all resends, or all found by searches.
@@ -40,14 +38,17 @@ type replayPage struct {
 	unordered bool   // a live message that is older than an entry may remain to be sent
 	unrouted  bool   // a live message that is older than an entry may not have reached its queues
 	older     uint64 // number of queued messages that must be sent before the page
-	overtaken bool   // a live message has changed or removed an entry
+	due       bool   // the page stops waiting, because an entry must precede the next queued messages
 }
 
 type pageEntry struct {
 	convert.Message
-	maxBytes int         // limits the payload and properties of a live update that replaces the message
-	search   *search     // nil for a resend
-	note     *replayNote // nil unless the message is in the journal
+	search *search     // nil for a resend
+	note   *replayNote // nil unless the message is in the journal
+
+	// See replaylive.go.
+	live     liveState
+	lastLive uint64 // like search.lastLive
 }
 
 type searchProgress struct {
@@ -92,7 +93,8 @@ func (r *replay) install(p *replayPage) {
 	r.update(func() {
 		r.phase, r.page = replayOrdering, p
 		r.dropEntries(func(e *pageEntry) bool { return e.search != nil && e.search.ended })
-		p.unordered = p.unordered && len(p.entries) > 0
+		r.compareLookups()
+		p.unordered = p.unordered && len(p.entries) > 0 && !p.due
 	})
 }
 
@@ -137,7 +139,10 @@ func (p *replayPage) readResends(ctx context.Context, c *conn, notes []*replayNo
 
 // readSearches continues the searches in order, until the page is full or a search has more to read.
 func (p *replayPage) readSearches(ctx context.Context, c *conn, searches []*search) error {
-	for _, s := range searches {
+	for i, s := range searches {
+		if i > 0 && (s.kind == noteLookup) != (searches[0].kind == noteLookup) { // a lookup can cut short its page's wait
+			break
+		}
 		q := s.query()
 		q.MaxMessages, q.MaxBytes = pageMessages-len(p.entries), p.free
 		if s.journaled {
@@ -167,7 +172,6 @@ func (p *replayPage) readSearches(ctx context.Context, c *conn, searches []*sear
 }
 
 func (p *replayPage) add(e *pageEntry, stored *mqttstate.Retained) {
-	e.maxBytes = len(e.Payload) + len(e.Properties) + entryGrowth
 	p.entries = append(p.entries, e)
 	p.free -= int64(stored.Size())
 }
@@ -194,6 +198,7 @@ func (r *replay) advance(p *replayPage) (noted bool) {
 		}
 	}
 	r.endSearches(func(s *search) bool { return slices.Contains(complete, s) })
+	noted = r.deferOvertaken()
 	for _, e := range p.entries {
 		s := e.search
 		if s == nil || !s.journaled {
@@ -248,6 +253,7 @@ func (r *replay) sendPage() {
 	if r == nil || r.phase != replaySending || r.page == nil {
 		return
 	}
+	r.deferOvertaken()
 	for p := r.page; len(p.entries) > 0 && (p.entries[0].QoS == 0 || r.box.hasRoom()); p.entries = p.entries[1:] {
 		r.send(p.entries[0])
 	}
