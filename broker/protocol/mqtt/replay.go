@@ -66,6 +66,8 @@ type search struct {
 	routed uint64
 	// lastLive is the digest of the last live update that was sent for a lookup's topic, or 0 if none is known.
 	lastLive uint64
+	// overtaken counts the earlier reads of a lookup's topic that a live update has overtaken.
+	overtaken int
 }
 
 func (b *outbox) ensureReplay() *replay {

@@ -4,17 +4,22 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 )
 
 // A live update does not say whether it is older or newer than a page's entry. Even after the page's wait, an old one can arrive from a
-// publisher's previous connection on another node. A replay therefore sends only values that it has read from the store. If a different
+// publisher's previous connection on another node. A replay therefore prefers values that it has read from the store. If a different
 // live value overtakes an entry, the replay looks the topic up again. An update is stored before it is routed, so the lookup finds that
 // value or a later one.
 //
 // A busy publisher could overtake every lookup. However, the value that a lookup finds also arrives live, and no wait is needed once the
 // client has it. A lookup's entry is then sent before the topic's next update.
+
+// maxOvertaken limits the lookups of a topic, because a value that a full queue refuses or drops never arrives live. The last lookup's
+// entry takes the value of an update that overtakes it.
+const maxOvertaken = 3
 
 // liveState relates a page's entry to the last live update of its topic that the client was sent.
 type liveState uint8
@@ -49,13 +54,27 @@ func (r *replay) observe(live *item) {
 			r.markSame(e)
 		case e.live == liveSame && e.search.kind == noteLookup && e.sendsAtOnce():
 			r.send(e)
+			r.endSearches(func(s *search) bool { return s == e.search })
 			return true
+		case e.search.overtaken >= maxOvertaken:
+			r.takeLiveValue(e, live)
+			return len(live.payload) == 0 // the update clears the topic
 		default:
 			e.live = liveDifferent
 		}
 		e.lastLive = valueDigest(live.payload, live.properties)
 		return false
 	})
+}
+
+// takeLiveValue replaces e's value. It keeps the QoS, which the journal may already have recorded.
+func (r *replay) takeLiveValue(e *pageEntry, live *item) {
+	r.page.memory.Charge(int64(max(0, len(live.payload)+len(live.properties)-e.charged)))
+	e.charged = max(e.charged, len(live.payload)+len(live.properties))
+	e.Payload, e.Properties, e.ExpiresAt, e.live = bytes.Clone(live.payload), bytes.Clone(live.properties), time.Time{}, liveSame
+	if live.expires {
+		e.ExpiresAt = r.box.conn.server.node.Clock.Now().Add(time.Duration(live.expiry) * time.Second)
+	}
 }
 
 // sendsAtOnce reports whether sending e needs neither room in the client's window nor a commit of the journal.
@@ -92,9 +111,12 @@ func (r *replay) deferOvertaken() (journaled bool) {
 		if s == nil || e.live == liveSame || (e.live == liveNone && !r.page.due) {
 			return false
 		}
-		lookup := &search{journaled: s.journaled, lastLive: e.lastLive, replayNote: replayNote{
+		lookup := &search{journaled: s.journaled, lastLive: e.lastLive, overtaken: s.overtaken, replayNote: replayNote{
 			kind: noteLookup, options: s.options, subscriptionID: s.subscriptionID, filter: s.filter, topic: strings.Clone(e.Topic),
 		}}
+		if e.live == liveDifferent {
+			lookup.overtaken++
+		}
 		if s.journaled {
 			r.journal.put(&lookup.replayNote)
 			journaled = true

@@ -3,6 +3,8 @@ package mqtt
 import (
 	"context"
 	"strconv"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -122,4 +124,66 @@ func TestBusyPublisherDoesNotStarveAReplay(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestLookupThatDoesNotFitItsPageMovesToTheNext(t *testing.T) {
+	forEachSubscriberKind(t, func(r *rig, connect packet.Connect, qos packet.Options) {
+		updated := make(chan error)
+		r.afterEachRead(func() error { return <-updated })
+		r.retain("a", "old", 1)
+		r.retain("b", "old", 1)
+		c := r.subscriber(v5, connect, "#", qos)
+		a, b := strings.Repeat("a", 40<<10), strings.Repeat("b", 40<<10)
+		r.publish(retained(mc.Publish(1, "a", a, 1)), retained(mc.Publish(1, "b", b, 1)))
+		close(updated)
+		c.expectValues(a + " " + b + " " + a + "* " + b + "*")
+	})
+}
+
+// Every read finds a value that never arrives live, as if a full queue had refused it.
+func TestReplayEndsIfEveryLookupIsOvertaken(t *testing.T) {
+	forEachSubscriberKind(t, func(r *rig, connect packet.Connect, qos packet.Options) {
+		read := make(chan error)
+		defer close(read)
+		r.afterEachRead(func() error { return <-read })
+		r.retain("a", "refused", 1)
+		r.retain("b", "later", 1)
+		c := r.subscriber(v5, connect, "a", qos)
+		for _, value := range []string{"1", "2", "3", "longer than the stored value"} {
+			r.publish(retained(mc.Publish(1, "a", value, 1)))
+			r.retain("a", "refused", 1)
+			read <- nil
+			time.Sleep(time.Millisecond)
+		}
+		c.expectValues("1 2 3 longer than the stored value longer than the stored value*")
+		c.send(mc.Subscribe("b", qos))
+		read <- nil
+		c.expectValues("later*")
+	})
+}
+
+func TestLookupThatWasSentEarlyIsNotRepeated(t *testing.T) {
+	runReplay(t, func(t *testing.T, r *rig) {
+		var reads atomic.Int32
+		updated := make(chan error)
+		r.afterEachRead(func() error {
+			reads.Add(1)
+			return <-updated
+		})
+		r.cluster.AwaitRouted = func(_ context.Context, _ string, _ []string, minAge time.Duration) bool {
+			if reads.Load() != 2 || minAge > 5*firstHoldLimit { // only the first lookup waits, until its page is released
+				return true
+			}
+			time.Sleep(routedTimeout)
+			return false
+		}
+		r.retain("a", "old", 1)
+		c := r.subscriber(v5, mc.Clean("c"), "a", 0)
+		r.publish(retained(mc.Publish(1, "a", "1", 1)))
+		close(updated)
+		time.Sleep(time.Millisecond)
+		r.publish(retained(mc.Publish(1, "a", "2", 1)))
+		time.Sleep(time.Minute)
+		c.expectValues("1 1* 2")
+	})
 }

@@ -29,6 +29,7 @@ type replayPage struct {
 	entries   []*pageEntry // not sent yet
 	free      int64        // the reserved bytes that no message uses
 	needBytes int64        // the size of the message that did not fit
+	memory    *budget.Account
 
 	resends  []*replayNote // the resends that the page covers
 	obsolete []*replayNote // the resends whose message is no longer stored
@@ -49,6 +50,7 @@ type pageEntry struct {
 	// See replaylive.go.
 	live     liveState
 	lastLive uint64 // like search.lastLive
+	charged  int    // bytes that takeLiveValue has added to the page's memory
 }
 
 type searchProgress struct {
@@ -69,7 +71,7 @@ func (r *replay) readPage(ctx context.Context, memory *budget.Account, phase rep
 			r.phase, resends = phase, r.resends[:min(len(r.resends), pageReads)]
 			searches = slices.Clone(r.searches[:min(len(r.searches), pageReads)])
 		})
-		p := &replayPage{free: limit}
+		p := &replayPage{free: limit, memory: memory}
 		var err error
 		if len(resends) > 0 {
 			err = p.readResends(ctx, r.box.conn, resends)
@@ -154,6 +156,10 @@ func (p *replayPage) readSearches(ctx context.Context, c *conn, searches []*sear
 		result, err := c.readRetained(ctx, q)
 		if err != nil {
 			return err
+		}
+		if s.kind == noteLookup && result.NeedBytes > 0 { // a lookup has no position, so any progress would complete it
+			p.needBytes = result.NeedBytes
+			break
 		}
 		p.searches = append(p.searches, searchProgress{s, result.Next, result.Version})
 		p.checkOrder(s, &result)
