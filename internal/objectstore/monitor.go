@@ -20,8 +20,9 @@ const (
 	probeTimeout         = 15 * time.Second
 	probePrefix          = "probe/" // has no objects, so listing it is cheap
 
-	// staleAfter is how long a failure counts if its operation is not tried again. Callers that still need the operation retry sooner.
-	staleAfter = 2 * time.Minute
+	// staleAfter is how long a failure counts if its operation is not tried again. Callers that still need the operation retry within
+	// a minute, and give up on a request within 30 s.
+	staleAfter = 90 * time.Second
 
 	// opProbe keeps the probe's failures apart from those of real listings.
 	opProbe Op = "probe"

@@ -141,7 +141,7 @@ func TestStaleFailureClears(t *testing.T) {
 	withMonitor(t, func(_ *testing.T, m *monitored) {
 		m.store.SetFault(memstore.Failing(objectstore.Full, objectstore.OpPut))
 		m.putFails()
-		m.after(119*time.Second, objectstore.Full)
+		m.after(89*time.Second, objectstore.Full)
 		m.after(6*time.Second, "")
 	})
 }
