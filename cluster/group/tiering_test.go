@@ -411,7 +411,7 @@ func TestTieringWaitsForAMissingObjectAndTakesItBack(t *testing.T) {
 		}
 		lose()
 		if list, _ := c.leader().group.UnavailableFiles(); list[0].Object != "s3://memory/"+c.key(0) {
-			t.Errorf("the operator is told about the object %q", list[0].Object)
+			t.Errorf("the report names the wrong object: %q", list[0].Object)
 		}
 		c.store.SetContent(c.key(0), c.contents[0])
 		c.await(2, 0, c.ps...)
