@@ -125,6 +125,8 @@ services:
       disable: true
     depends_on:
       node1: {condition: service_healthy}
+      node2: {condition: service_healthy}
+      node3: {condition: service_healthy}
       store: {condition: service_healthy}
     restart: on-failure
 
