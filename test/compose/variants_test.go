@@ -58,6 +58,7 @@ func (v *images) entryPoint(ctx context.Context, t *testing.T) {
 		{[]string{"--entrypoint", "rabbitmq-server", v.bare, "--help"}, "warren server"},
 		{[]string{v.shell, "config", "show"}, "/var/lib/rabbitmq/mnesia/warren"},
 		{[]string{v.shell, "bash", "-c", "grep -c 'built using' /usr/share/doc/SOURCES"}, "2"},
+		{[]string{v.shell, "bash", "-c", "grep ===== /usr/share/doc/warren/THIRD_PARTY_LICENSES"}, "github.com/hashicorp/raft@"},
 	} {
 		if got := v.must(ctx, t, append([]string{"docker", "run", "--rm"}, c.command...)...); !strings.Contains(got, c.want) {
 			t.Errorf("%q printed %q, want %q", c.command, got, c.want)

@@ -140,14 +140,22 @@ func unpacked(t *testing.T, made, platform string) string {
 	return filepath.Join(dir, name)
 }
 
-// materials compares the SBOM with the binary's modules and the UI's libraries.
+// materials compares the SBOM with the binary's modules and the UI's libraries. The archive must have the license of each module.
 func materials(t *testing.T, made, platform string) {
-	program, err := buildinfo.ReadFile(filepath.Join(unpacked(t, made, platform), "warren"))
+	dir := unpacked(t, made, platform)
+	program, err := buildinfo.ReadFile(filepath.Join(dir, "warren"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	licenses, err := os.ReadFile(filepath.Join(dir, "THIRD_PARTY_LICENSES"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := []string{"std@" + program.GoVersion}
 	for _, m := range program.Deps {
+		if !bytes.Contains(licenses, []byte("===== "+m.Path+"@"+m.Version+": ")) {
+			t.Errorf("THIRD_PARTY_LICENSES lacks %s", m.Path)
+		}
 		if m.Replace != nil {
 			m = m.Replace
 		}
