@@ -144,13 +144,13 @@ func (e *Edge) ListScheduled(ctx context.Context, id queue.ID, q leader.Schedule
 	return page, nil
 }
 
-// errOutcomeUnknown means that a scheduled message may or may not have been canceled, because the leader's response was lost.
-var errOutcomeUnknown = fmt.Errorf("%w: the request was interrupted, and the message is no longer scheduled; it was either canceled or released",
+// errOutcomeUnknown means that a scheduled message may or may not have been changed, because the leader's response was lost.
+var errOutcomeUnknown = fmt.Errorf("%w: the request was interrupted, and the message is no longer scheduled; either the request took effect, or the message was already due",
 	leader.ErrUnavailable)
 
 // ChangeScheduled asks the queue's leader to cancel or reschedule messages, and returns the number affected. It needs cluster level 3. If a
-// response is lost, the call retries and counts only what the retry did. If a retried cancellation finds no messages, the call returns an
-// error, because the messages may have been either canceled by the first attempt or already released.
+// response is lost, the call retries and counts only what the retry did. If the retry finds no messages, the call returns an error, because
+// the first attempt may have canceled them or made them due.
 func (e *Edge) ChangeScheduled(ctx context.Context, id queue.ID, c leader.ScheduleChange) (count uint64, err error) {
 	t, ok := e.target(id)
 	if !ok {
@@ -174,7 +174,7 @@ func (e *Edge) ChangeScheduled(ctx context.Context, id queue.ID, c leader.Schedu
 			return count, fmt.Errorf("queue %d: %w: %w", id, leader.ErrUnavailable, err)
 		}
 	}
-	if interrupted && c.Cancel && count == 0 {
+	if interrupted && count == 0 {
 		return 0, errOutcomeUnknown
 	}
 	return count, nil

@@ -56,7 +56,7 @@ type txRig struct {
 	client *Edge
 	crash  context.CancelFunc // stops client
 
-	settleFault txFault        // fault to inject into the next Settle command
+	settleFault txFault        // fault to inject into the next command that settles, reschedules or cancels messages
 	slowSteps   sync.WaitGroup // delayed steps that have yet to be proposed
 }
 
@@ -168,7 +168,8 @@ func (g *txGroup) Propose(batch []byte, done func([]queue.Result, error)) {
 			fault = r.fault(r.steps)
 			r.steps++
 		}
-		if _, ok := commands[0].(queue.Settle); ok {
+		switch commands[0].(type) {
+		case queue.Settle, queue.Reschedule, queue.CancelScheduled:
 			fault, r.settleFault = r.settleFault, noFault
 		}
 		if fault == slowStep || fault == crashAndLateStep {
