@@ -152,14 +152,19 @@ func limitsOfUsers() []Scenario {
 // vhostLifecycle covers compatibility row K6: creating and deleting virtual hosts.
 func vhostLifecycle() []Scenario {
 	return []Scenario{
-		{Name: "K6,B15/a virtual host comes and goes", Upgrade: func(line string) string {
-			return strings.Replace(line, "vhost 'v' is down", "vhost 'v' is deleted", 1)
-		}, Source: "rabbit_connection_tracking.erl and rabbit_reader.erl (3.10): the virtual host is reported as deleted or as down, depending on which event reaches the connection first", Run: func(s *S) {
+		{Name: "K6,B15/a virtual host comes and goes", Run: func(s *S) {
 			v := s.VHost("v")
 			c := s.Connect(VHost(v))
 			c.Channel().Do(&wire.QueueDeclare{Queue: "q", Durable: true})
 			s.HTTP("DELETE", "/api/vhosts/"+v, nil)
-			c.Within(8 * time.Second)
+			for _, line := range s.Silently(func() { c.Within(8 * time.Second) }) {
+				// RabbitMQ reports the virtual host as deleted or as down, depending on which event reaches the connection first
+				// (rabbit_connection_tracking.erl and rabbit_reader.erl in 3.10). A recording must not vary.
+				if !s.OnWarren() {
+					line = strings.Replace(line, "vhost 'v' is down", "vhost 'v' is deleted", 1)
+				}
+				s.Record("%s", line)
+			}
 			s.Connect(VHost(v))
 		}},
 		{Name: "K6/a virtual host that comes again is empty", Run: func(s *S) {
