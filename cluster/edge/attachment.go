@@ -227,7 +227,7 @@ func (a *attachment) resumption() []leader.Request {
 		case s.state == subscribing:
 			after = append(after, s.startRequest())
 			continue
-		case s.state == getting: // repeat the unanswered Get after the Resume, which requeues any message that the first Get took
+		case s.state == getting: // repeat the unanswered Get after the Resume, which requeues any message that the first Get left unacknowledged
 			after = append(after, s.startRequest())
 		case s.state == cancelling:
 			after = append(after, leader.Cancel{Sub: id, Closing: s.closing})

@@ -145,8 +145,7 @@ func (e *Edge) ListScheduled(ctx context.Context, id queue.ID, q leader.Schedule
 }
 
 // errOutcomeUnknown means that a scheduled message may or may not have been changed, because the leader's response was lost.
-var errOutcomeUnknown = fmt.Errorf("%w: the request was interrupted, and the message is no longer scheduled; either the request took effect, or the message was already due",
-	leader.ErrUnavailable)
+var errOutcomeUnknown = fmt.Errorf("%w: the request was interrupted and may have taken effect; list the scheduled messages", leader.ErrUnavailable)
 
 // ChangeScheduled asks the queue's leader to cancel or reschedule messages, and returns the number affected. It needs cluster level 3. If a
 // response is lost, the call retries and counts only what the retry did. If the retry finds no messages, the call returns an error, because
