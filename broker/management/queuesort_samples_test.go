@@ -146,3 +146,33 @@ func TestSortByAverageIsUpdatedAsSamplesLeaveTheTimeWindow(t *testing.T) {
 		})
 	}
 }
+
+// A node can lose a group and lead it again between two polls. A list then shows nothing from the earlier leadership's samples, so a page
+// must not be sorted by them either.
+func TestSortIgnoresSamplesOfAnEarlierLeadership(t *testing.T) {
+	for column, age := range map[string]time.Duration{
+		"messages_ready_details.rate": 2 * time.Second, "consumer_capacity": 2 * time.Second, "idle_since": 10 * time.Second,
+	} {
+		t.Run(column, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := &shaker{ledWorld: newLedWorld(t)}
+				var queues []*topology.Queue
+				for _, name := range []string{"a", "b", "c"} {
+					queues = append(queues, s.declare(topology.Queue{VHost: "/", Name: name, Group: 1}))
+				}
+				time.Sleep(1500 * time.Millisecond)
+				s.publish(queues[1], 5)
+				time.Sleep(age)
+
+				s.lead(1, s.led[1].node)
+				_, err := s.led[1].engine.Purge(t.Context(), queues[1].ID)
+				s.must(err)
+				for _, q := range queues {
+					s.consume(q, 1)
+				}
+				synctest.Wait()
+				s.comparePage(0, "GET /api/queues?columns=vhost,name&sort="+column, "")
+			})
+		})
+	}
+}

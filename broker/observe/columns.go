@@ -63,8 +63,8 @@ func (r *Recorder) Column(ctx context.Context, c Column) map[uint64]leader.Colum
 	if c.Kind == Capacity {
 		c.Of = backlogOf
 	}
-	groups := make(map[uint64]leader.Column)
-	for group, e := range r.cfg.Engines() { // query the engines outside r.with, so that waiting for them does not block sampling
+	engines, groups := r.cfg.Engines(), make(map[uint64]leader.Column)
+	for group, e := range engines { // query the engines outside r.with, so that waiting for them does not block sampling
 		if c.Of == nil {
 			groups[group] = leader.Column{}
 		} else if values, err := e.Values(ctx, c.Kind == Age, func(f *leader.Figures) float64 { return c.Of(group, f) }); err == nil {
@@ -74,7 +74,7 @@ func (r *Recorder) Column(ctx context.Context, c Column) map[uint64]leader.Colum
 	if c.Averages() {
 		r.refresh(ctx)
 	}
-	if c.Kind != Figure && c.Kind != Age && !r.with(ctx, func() { r.applySamples(&c, groups) }) {
+	if c.Kind != Figure && c.Kind != Age && !r.with(ctx, func() { r.applySamples(&c, engines, groups) }) {
 		return nil
 	}
 	return groups
@@ -82,7 +82,7 @@ func (r *Recorder) Column(ctx context.Context, c Column) map[uint64]leader.Colum
 
 // applySamples combines the engines' values with the recorded samples. A queue without samples has not changed since this
 // node became its leader, so its average equals its current value, if any of the samples is known.
-func (r *Recorder) applySamples(c *Column, groups map[uint64]leader.Column) {
+func (r *Recorder) applySamples(c *Column, engines map[uint64]*leader.Engine, groups map[uint64]leader.Column) {
 	if c.Kind == RecentLosses {
 		r.losses.addTo(groups)
 		return
@@ -90,20 +90,20 @@ func (r *Recorder) applySamples(c *Column, groups map[uint64]leader.Column) {
 	if c.Kind == Capacity {
 		for group, g := range groups {
 			for i, v := range g.Values {
-				g.Values[i].Value = r.served(r.queues[v.Queue], v.Value)
+				g.Values[i].Value = r.served(r.recordOf(v.Queue, group, engines[group]), v.Value)
 			}
 			groups[group] = leader.Column{Values: slices.DeleteFunc(g.Values, func(v leader.Value) bool { return v.Value == 0 })}
 		}
 		return
 	}
 	for group, g := range groups {
-		unknown := c.Kind == Average && r.newRecord(group, r.leads.groups[group].since, []uint64{1}).Averages(0, c.Samples).Value == 0
+		unknown := c.Kind == Average && r.newRecord(group, r.leads.since(group, engines[group]), []uint64{1}).Averages(0, c.Samples).Value == 0
 		groups[group] = leader.Column{Values: slices.DeleteFunc(g.Values, func(v leader.Value) bool { return unknown || r.queues[v.Queue] != nil })}
 	}
 	now := time.Now()
 	for id, q := range r.queues {
 		g, led := groups[q.group]
-		if v := c.sampled(q, r.second, now); led && v != 0 {
+		if v := c.sampled(q, r.second, now); v != 0 && led && r.leads.unchanged(q.group, engines[q.group]) {
 			groups[q.group] = leader.Column{Values: append(g.Values, leader.Value{Queue: id, Value: v})}
 		}
 	}

@@ -1,6 +1,8 @@
 package observe
 
 import (
+	"math"
+
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -36,6 +38,14 @@ func (l lengths) add(more lengths) {
 // unchanged reports whether this node has led the group without interruption since the last poll, and so still runs the same engine.
 func (l *leadership) unchanged(group uint64, e *leader.Engine) bool {
 	return l.groups[group].engine == e
+}
+
+// since returns the second in which the histories of a group's queues begin. No second is known until the engine has been polled.
+func (l *leadership) since(group uint64, e *leader.Engine) int64 {
+	if !l.unchanged(group, e) {
+		return math.MaxInt64
+	}
+	return l.groups[group].since
 }
 
 // restart makes the histories of all groups begin at the given second.

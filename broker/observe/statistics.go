@@ -92,11 +92,16 @@ func (r *Recorder) sampled(ctx context.Context, ranges *stats.Ranges, read func(
 	return queues
 }
 
-func (r *Recorder) addSamples(to *Queue, group uint64, e *leader.Engine, ranges *stats.Ranges) {
-	q, since := r.queues[to.Queue], r.leads.groups[group].since
+// recordOf returns a queue's record under the leadership of the given engine, or nil if it has none.
+func (r *Recorder) recordOf(id queue.ID, group uint64, e *leader.Engine) *record {
 	if !r.leads.unchanged(group, e) { // this leadership has not been polled, so a record is from an earlier one
-		q, since = nil, math.MaxInt64
+		return nil
 	}
+	return r.queues[id]
+}
+
+func (r *Recorder) addSamples(to *Queue, group uint64, e *leader.Engine, ranges *stats.Ranges) {
+	q, since := r.recordOf(to.Queue, group, e), r.leads.since(group, e)
 	to.RecentLosses = r.losses.of(to.Queue)
 	to.Served = r.served(q, backlogOf(0, &to.Figures))
 	if q == nil && !ranges.Any() {
