@@ -27,6 +27,13 @@ func archived(t *testing.T, rate int64, files int, ids ...string) (w *world, ps 
 func archivedAt(t *testing.T, at uint64, rate int64, files int, ids ...string) (w *world, ps []*process, l *process) {
 	t.Helper()
 	w = frequentSnapshots(newWorld(t))
+	ps, l = archivedIn(t, w, at, rate, files, ids...)
+	return w, ps, l
+}
+
+// archivedIn is like archivedAt, with the snapshot limits of the given world.
+func archivedIn(t *testing.T, w *world, at uint64, rate int64, files int, ids ...string) (ps []*process, l *process) {
+	t.Helper()
 	w.lossWait = shortLossWait
 	w.repairs, w.rate, w.segments, w.replicas = true, rate, 16<<20, ids
 	w.streams.Limits.Bytes = messagesPerFile * 64 << 10
@@ -39,7 +46,7 @@ func archivedAt(t *testing.T, at uint64, rate int64, files int, ids ...string) (
 	pacedRange(t, l, large, 1, uint64(files*messagesPerFile))
 	awaitFiles(t, files, ps...)
 	time.Sleep(time.Minute) // lets the replicas take snapshots
-	return w, ps, l
+	return ps, l
 }
 
 // awaitFiles waits until the replicas list the given number of segments and have their files.
@@ -304,9 +311,12 @@ func TestForcedRecoveryFetchesFilesFromSurvivorsAndWaitsForTheRest(t *testing.T)
 	})
 }
 
+// The first scan after a snapshot is restored grants no grace period. The default snapshot limits keep this test's whole log, so a follower
+// that lags is never sent a snapshot.
 func TestOnlyANewlyCommittedSegmentHasAGracePeriod(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w, ps, l := archived(t, 16<<10, 1, three...)
+		w := newWorld(t)
+		ps, l := archivedIn(t, w, level.Fourth, 16<<10, 1, three...)
 		p := without(ps, l)[0]
 		w.disks[p.id].fs.FailOpens(errors.New("no new files"))
 		pacedRange(t, l, large, messagesPerFile+1, 2*messagesPerFile)

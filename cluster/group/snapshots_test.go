@@ -23,7 +23,7 @@ func frequentSnapshots(w *world) *world {
 }
 
 // paced proposes a batch and waits until all nodes are idle. Otherwise a node that gets less CPU time would lag and be
-// sent a snapshot.
+// sent a snapshot. That can still happen if one batch exceeds SnapshotLimits.Trailing, because a lag of one entry is then enough.
 func paced(t testing.TB, p *process, batch []byte) {
 	t.Helper()
 	mustPropose(t, p, batch)
