@@ -22,7 +22,8 @@ type fakeStreams struct {
 	lags        []leader.ConsumerLag
 	members     []leader.GroupMemberInfo
 	connections []core.StreamConnectionInfo
-	readers     int // open ones
+	readers     int  // open ones
+	replyLost   bool // DeleteOffset reports the result of a retry
 	err         error
 }
 
@@ -32,7 +33,7 @@ func (f *fakeStreams) config() Streams {
 		GiveUp: func(context.Context, uint64, queue.ID, bool) ([]UnavailableFile, error) {
 			file := UnavailableFile{VHost: "/", Stream: "s", File: "1-2-1-9-99-00000000000000ab.stream", Condition: "absent", Returnable: true}
 			file.Add(0, 8, 9)
-			return []UnavailableFile{file}, nil
+			return []UnavailableFile{file}, f.err
 		},
 		Connections: func(name string) []core.StreamConnectionInfo {
 			return slices.DeleteFunc(slices.Clone(f.connections), func(c core.StreamConnectionInfo) bool { return name != "" && name != c.Name })
@@ -66,7 +67,7 @@ func (f *fakeStreams) StoreOffset(_ queue.ID, name string, offset uint64, done f
 func (f *fakeStreams) DeleteOffset(_ context.Context, _ queue.ID, name string) (bool, error) {
 	_, ok := f.offsets[name]
 	delete(f.offsets, name)
-	return ok, f.err
+	return ok && !f.replyLost, f.err
 }
 
 func (f *fakeStreams) Members(context.Context, queue.ID) ([]leader.GroupMemberInfo, error) {
@@ -130,6 +131,28 @@ func TestStreamOffsetsAndLag(t *testing.T) {
 		{"GET /api/stream/%2F/s/tracking", 503, "service_unavailable"},
 		{"GET /api/stream/consumers", 200, `"offset_lag":3`},
 	})
+}
+
+func TestRetriedOffsetDeletionSucceedsAndIsAudited(t *testing.T) {
+	w := newWorld(t)
+	w.addStream("/", "s", "u", "c", "r")
+	w.streams.replyLost = true
+	const request = "DELETE /api/warren/streams/%2F/s/offsets/r"
+	w.steps([]step{{request, 204, ""}, {request, 404, "no stored offset"}})
+	if log := w.log.String(); strings.Count(log, "what=stream.offset.deleted") != 1 {
+		t.Errorf("want one audit event: %s", log)
+	}
+}
+
+func TestFailedGiveUpIsAuditedAsUnknown(t *testing.T) {
+	w := newWorld(t)
+	w.addStream("/", "s", "u", "c", "r")
+	w.streams.err = leader.ErrUnavailable
+	const path = "/api/warren/streams/%2F/s/unavailable"
+	w.steps([]step{{"GET " + path, 503, "service_unavailable"}, {"POST " + path + "/give-up", 503, "service_unavailable"}})
+	if log := w.log.String(); strings.Count(log, "what=stream.give_up") != 1 || !strings.Contains(log, "outcome=unknown") {
+		t.Errorf("want one audit event with an unknown outcome: %s", log)
+	}
 }
 
 func TestStreamConnectionRoutesIgnoreOtherConnections(t *testing.T) {

@@ -182,7 +182,7 @@ func (t *outages) giveUp(ctx context.Context, id queue.ID, confirm bool) (files 
 			return entryLoss(s, index, operatorRemovals(s, index, id), true)
 		})
 		if err != nil {
-			return nil, fmt.Errorf("log entry %d was not given up; try again: %w", index, err)
+			return nil, fmt.Errorf("log entry %d may not have been given up: %w", index, err)
 		}
 	}
 	return files, nil

@@ -195,6 +195,23 @@ func TestOperatorGivesUpALogEntry(t *testing.T) {
 	}
 }
 
+func TestFailedRemovalOfALogEntryHasAnUnknownOutcome(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps, l := lossWorld(t, -1, queue.Settings{}, three...)
+		for _, p := range ps {
+			corruptMessage(t, p, 3, 0xff)
+		}
+		follower := without(ps, l)[0] // stands for a leader that has just lost its leadership
+		if readSeq(follower, 3) == nil {
+			t.Fatal("a corrupt message was read")
+		}
+		time.Sleep(10 * time.Second)
+		if _, err := follower.group.giveUpEntries(t.Context(), theQueue, true); err == nil || !strings.Contains(err.Error(), "may not have been") {
+			t.Errorf("got the error %v, want an unknown outcome", err)
+		}
+	})
+}
+
 func TestOperatorRemovalsAreCountedAsSuch(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps, l := repairWorld(t, newWorld(t), three[0])

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -31,12 +32,23 @@ func (s segmentLossServer) GiveUp(ctx context.Context, request *pb.SegmentGiveUp
 	return &pb.SegmentGiveUpReply{Files: encoded}, err
 }
 
-// GiveUp calls Archive.GiveUp on a group's leader, which may be on any node.
+// GiveUp calls Archive.GiveUp on a group's leader, which may be on any node. It sends a confirming request only once, because a leader
+// that fails may have committed the loss, and the next leader would report that there was nothing to give up.
 func (n *Node) GiveUp(ctx context.Context, group uint64, stream queue.ID, confirm bool) ([]health.UnavailableFile, error) {
 	failed := errors.New("no reachable node leads the stream's queue group")
+	request := &pb.SegmentGiveUpRequest{Group: group, Queue: uint64(stream), Confirm: confirm}
+	listing := request
+	if confirm { // only finds the leader; no stream has the ID 0, so the leader reads no files
+		listing = &pb.SegmentGiveUpRequest{Group: group}
+	}
 	for _, node := range n.cfg.Replicas(group) {
-		files, err := n.giveUpOn(ctx, node, &pb.SegmentGiveUpRequest{Group: group, Queue: uint64(stream), Confirm: confirm})
+		files, err := n.giveUpOn(ctx, node, listing)
 		switch code := status.Code(err); {
+		case err == nil && confirm:
+			if files, err = n.giveUpOn(ctx, node, request); err != nil {
+				return nil, fmt.Errorf("%s; some messages may have been given up, so list the unavailable messages again", status.Convert(err).Message())
+			}
+			return files, nil
 		case err == nil:
 			return files, nil
 		case errors.Is(err, errNotLeader), code == codes.FailedPrecondition, code == codes.Unavailable:

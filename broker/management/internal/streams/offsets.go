@@ -189,9 +189,13 @@ func (s *Offsets) delete(w http.ResponseWriter, r *http.Request, p api.Params) e
 	if err != nil {
 		return err
 	}
-	existed, err := s.Tracking.DeleteOffset(r.Context(), q.ID, p["name"])
-	if err == nil && !existed {
+	_, exists, err := s.Tracking.Offset(r.Context(), q.ID, p["name"])
+	if err != nil {
+		return leaderError(err)
+	}
+	if !exists {
 		return errNoOffset
 	}
+	_, err = s.Tracking.DeleteOffset(r.Context(), q.ID, p["name"]) // a retry finds no offset if the first attempt has deleted it
 	return s.Audit.Finish(w, r, leaderError(err), false, "stream.offset.deleted", "vhost", q.VHost, "queue", q.Name, "name", p["name"])
 }

@@ -43,6 +43,9 @@ func (s *Unavailable) serve(w http.ResponseWriter, r *http.Request, p api.Params
 	confirm := r.Method == http.MethodPost
 	files, err := s.GiveUp(api.LiftLimits(w, r), q.Group, q.ID, confirm) // the leader reads every corrupt copy once more
 	if err != nil {
+		if confirm { // the leader may have committed the loss before the request failed
+			s.Audit.Record(r, "stream.give_up", "vhost", q.VHost, "queue", q.Name, "outcome", "unknown", "error", err.Error())
+		}
 		return api.Unavailable(err)
 	}
 	if confirm {
