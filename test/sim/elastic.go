@@ -152,15 +152,14 @@ func (c *Cluster) awaitConverged() bool {
 		}
 		return true
 	}
-	deadline := time.Now().Add(elasticTime)
-	for c.log.inBackoff() && !converged() {
-		time.Sleep(c.pollPeriod)
+	for began := time.Now(); !converged(); time.Sleep(c.pollPeriod) {
+		// A backoff can be announced during the wait, because a node does that only when its peer is back.
+		if time.Since(began) > elasticTime && time.Since(c.log.endOfBackoff()) > returnTime {
+			c.failure("the cluster has not converged after %v: %s", time.Since(began), why)
+			return false
+		}
 	}
-	ok := c.Await(max(time.Until(deadline), returnTime), "the cluster has converged", converged)
-	if !ok {
-		c.failure("%s", why)
-	}
-	return ok
+	return true
 }
 
 func notConverged(s *control.Status, running []*control.Status, groupsPerNode int) string {

@@ -33,10 +33,10 @@ func (r *record) noteBackoff(end time.Time) {
 	}
 }
 
-func (r *record) inBackoff() bool {
+func (r *record) endOfBackoff() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return time.Now().Before(r.backoffEnd)
+	return r.backoffEnd
 }
 
 func (r *record) add(line string) {
