@@ -6,6 +6,9 @@ TOOLS   := $(BIN)/tools
 VERSION ?=
 COMMIT  ?= $(if $(wildcard .git),$(shell git rev-parse --short=8 HEAD 2>/dev/null)$(if $(shell git status --porcelain 2>/dev/null),-dirty))
 LDFLAGS := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
+# gRPC's trace pages, which Warren does not serve, execute templates. A template can call any method, so with those pages the linker
+# keeps all unused methods. That makes the binary a tenth larger, and adds about 5 MB to a node's resident memory.
+TAGS    := grpcnotrace
 # PGO names a CPU profile for profile-guided optimization, or is "off". Compiling with a profile recompiles every package,
 # so by default only images and releases use one, which is deploy/pgo/cpu.pprof.
 PGO     ?=
@@ -22,7 +25,7 @@ BENCH_FLAGS ?=
 export CGO_ENABLED ?= 0
 export PATH := $(TOOLS):$(PATH)
 
-# With the same flags, the binaries, the tests and the linters share compiled packages. Leaving out the debugger's
+# With the same flags, the tests, the linters and mostly the binaries share compiled packages. Leaving out the debugger's
 # information makes compiling faster, and does not affect stack traces or profiles. So does less frequent garbage
 # collection, and -toolexec keeps that setting from the programs under test.
 ifeq ($(origin USER_GOFLAGS),undefined)
@@ -36,11 +39,11 @@ release: export GOFLAGS := $(USER_GOFLAGS)
 all: build
 
 build: ## build the static binaries bin/warren and bin/warrenctl, and link RabbitMQ's tool names to warrenctl
-	$(GO) build -trimpath $(if $(PGO),-pgo='$(PGO)') -ldflags '$(LDFLAGS)' -o '$(BIN)/' ./cmd/warren ./cmd/warrenctl
+	$(GO) build -trimpath -tags $(TAGS) $(if $(PGO),-pgo='$(PGO)') -ldflags '$(LDFLAGS)' -o '$(BIN)/' ./cmd/warren ./cmd/warrenctl
 	@for tool in ctl admin -diagnostics -plugins -queues -streams -upgrade; do command -p ln -sf warrenctl '$(BIN)'/rabbitmq$$tool || exit; done
 
 linux-binary:
-	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -pgo='$(or $(PGO),deploy/pgo/cpu.pprof)' -ldflags '$(LDFLAGS)' -o '$(BIN)/linux/warren' ./cmd/warren
+	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -tags $(TAGS) -pgo='$(or $(PGO),deploy/pgo/cpu.pprof)' -ldflags '$(LDFLAGS)' -o '$(BIN)/linux/warren' ./cmd/warren
 
 rootfs: linux-binary ## lay out the container image's files in bin/rootfs
 	@./deploy/docker/rootfs '$(BIN)/linux/warren' '$(BIN)/rootfs'
@@ -78,7 +81,7 @@ test-full: ## run everything, including the long suites, or a selection: make te
 
 chaos: ## run a 30-minute fault campaign on real processes; uses sudo when not run as root
 	@./test/deps
-	$(GO) build -trimpath -tags clockfault -ldflags '$(LDFLAGS)' -o '$(BIN)/warren-clockfault' ./cmd/warren
+	$(GO) build -trimpath -tags $(TAGS),clockfault -ldflags '$(LDFLAGS)' -o '$(BIN)/warren-clockfault' ./cmd/warren
 	WARREN_BIN="$${WARREN_BIN:-$(BIN)/warren-clockfault}" $(GO) run -exec $(CURDIR)/test/as-root ./test/chaos/cmd -duration 30m $(CHAOS_FLAGS)
 
 test-compose: deps nodejs ## test the images, the Compose file and Testcontainers on a Docker engine

@@ -35,8 +35,15 @@ func addHelpTopics(root *cobra.Command) {
 		}
 		return names, directive
 	}
-	// Subcommands inherit this template, so it checks .HasParent to show the topic list only in the root command's help.
-	root.SetUsageTemplate(root.UsageTemplate() + "{{if not .HasParent}}\n" + topicList() + "{{end}}")
+	// Do not use a usage template. It would link text/template, which keeps the linker from removing unused methods (see TAGS in the Makefile).
+	usage := root.UsageFunc()
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		err := usage(cmd)
+		if !cmd.HasParent() { // subcommands inherit this function
+			cmd.Print("\n" + topicList())
+		}
+		return err
+	})
 }
 
 func topicList() string {
