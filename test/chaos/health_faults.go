@@ -20,6 +20,7 @@ func diskFill(f *injection) {
 	f.outage(f.a)
 	f.disks(func(d *testbed.Disk) error { return d.Shrink(fillRoom) }, f.a)
 	f.step(func(ctx context.Context) error { return backlog.Fill(ctx, fillBacklog) })
+	f.fullDisk = f.a
 	f.wait(f.hold)
 	f.killIfTolerated(0, f.c, f.a)
 	f.heal()
@@ -68,7 +69,7 @@ func (f *injection) killIfTolerated(within time.Duration, victim int, impaired .
 	f.outage(down...)
 	f.kill(victim)
 	f.step(func(ctx context.Context) error {
-		return f.checkpoint(ctx, recoveryLimit, history.Event{Name: history.ToleranceTest, Nodes: down})
+		return f.checkpoint(ctx, recoveryLimit, history.Event{Name: history.ToleranceTest, Nodes: down, Node: f.fullDisk})
 	})
 	f.start(victim)
 }

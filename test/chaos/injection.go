@@ -17,6 +17,8 @@ type injection struct {
 	*campaign
 	plannedFault
 	rng *rand.Rand
+	// fullDisk is the node whose disk a backlog has filled, or 0.
+	fullDisk int
 	// step runs one step unless an earlier one has failed.
 	step func(func(context.Context) error)
 }

@@ -86,6 +86,8 @@ type campaign struct {
 	raw     *rawClients      // nil unless startRawClients was called
 	tiering *campaignTiering // nil without an object store
 	running sync.WaitGroup   // the clients
+	// fullDisk is the number of the node whose disk a backlog is filling, or 0.
+	fullDisk int
 	// replayLogs makes the campaign replay the first machine's Raft logs and compare them with the history. Log truncation must be off.
 	replayLogs bool
 	// afterClients, if set, runs when the clients have stopped. It can add events to the history.

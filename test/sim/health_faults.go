@@ -47,7 +47,7 @@ func (k *campaign) killIfTolerated(ctx context.Context, within time.Duration, vi
 	m := k.c.Machines[victim-1]
 	m.Kill()
 	defer m.Start()
-	return k.checkpoint(history.Event{Name: history.ToleranceTest, Nodes: append(impaired, victim)})
+	return k.checkpoint(history.Event{Name: history.ToleranceTest, Nodes: append(impaired, victim), Node: k.fullDisk})
 }
 
 // fillDisk lets a backlog fill one disk, and then removes the backlog. The node must free the space without help, unless the cluster is set
@@ -56,6 +56,8 @@ func (k *campaign) fillDisk(ctx context.Context, f Fault) bool {
 	m, next := k.c.Machines[f.On], k.c.other(f.On)
 	m.shrinkDisk(fillRoom)
 	defer m.fill(false)
+	k.fullDisk = f.On + 1
+	defer func() { k.fullDisk = 0 }()
 	backlog := k.clients.Backlog(next + 1)
 	if !k.succeeded(backlog.Fill(ctx, fillBacklog)) {
 		return false

@@ -154,6 +154,8 @@ func (l *Ledger) Apply(e Event) {
 // Each reader of retained messages must have received a message on a subscription made after checkpoint.Since.
 //
 // If checkpoint.Nodes lists down nodes, only one rule applies: each publisher on the other nodes must have a new message confirmed.
+// checkpoint.Node may name one of them that is running with a full disk. Its alarm also blocks the publishers of its readers of retained
+// messages, because it leads those readers' queues.
 func (l *Ledger) Overdue(checkpoint Event) []Violation {
 	var found []Violation
 	add := func(c copyID, format string, args ...any) {
@@ -161,8 +163,9 @@ func (l *Ledger) Overdue(checkpoint Event) []Violation {
 	}
 	degraded := len(checkpoint.Nodes) > 0
 	for name, p := range l.publishers {
+		_, readOnFullDisk := l.lastRead[retainedReader{name, checkpoint.Node}]
 		switch {
-		case checkpoint.Final || slices.Contains(checkpoint.Nodes, p.node):
+		case checkpoint.Final || slices.Contains(checkpoint.Nodes, p.node) || readOnFullDisk:
 		case p.confirmed < checkpoint.Since:
 			add(copyID{}, "publisher %s on n%d got no confirm for any message sent after %s", name, p.node, seconds(checkpoint.Since))
 		case !degraded && p.consumed && p.delivered < checkpoint.Since:

@@ -14,6 +14,9 @@ func TestVerdicts(t *testing.T) {
 	probe := events{declare("p", Rules{Probe: true}), publish(1, 1), confirm(1, 1), verdict(2, 2, Healthy)}
 	steady := Event{Type: Publisher, Client: "p", Node: 1}
 	afterKill := Event{At: at(70), Since: at(10), Type: Checkpoint, Nodes: []int{2}, Name: ToleranceTest}
+	reader := Event{Type: RetainedReader, Client: "p", Node: 3}
+	withFullDisk := afterKill
+	withFullDisk.Nodes, withFullDisk.Node = []int{3, 2}, 3
 	for _, tc := range []struct {
 		name   string
 		events events
@@ -30,6 +33,9 @@ func TestVerdicts(t *testing.T) {
 		{"the stall was reported", slices.Concat(probe, events{verdict(5, 5, "unknown"), verdict(8, 8, Healthy)}), false},
 		{"a tolerated kill stops a publisher", events{steady, afterKill}, true},
 		{"a tolerated kill stops nothing", events{steady, publish(11, 1), confirm(11, 1), afterKill}, false},
+		{"a full disk blocks the publisher of its reader", events{steady, reader, withFullDisk}, false},
+		{"a full disk blocks no other publisher", events{steady, withFullDisk}, true},
+		{"a reader excuses nothing without a full disk", events{steady, reader, afterKill}, true},
 		{"never healthy again", events{{At: at(9), Type: HealthOverdue}}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
