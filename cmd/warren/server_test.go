@@ -110,6 +110,7 @@ func TestNodeRunsWithATypicalRabbitMQConf(t *testing.T) {
 	t.Setenv("RABBITMQ_CONFIG_FILE", file)
 	t.Setenv("RABBITMQ_CONFIG_FILES", filepath.Join(dir, "conf.d"))
 	out, ctx, stop := serve(t, "--data", data)
+	awaitStartupLine(t, filepath.Join(dir, "rabbit.log"))
 	if got := out.String(); !strings.Contains(got, "cluster_partition_handling has no effect in Warren") || strings.Count(got, "Server startup complete") != 1 {
 		t.Error(got)
 	}
@@ -142,6 +143,7 @@ func TestLogFileIsReopenedAfterRotation(t *testing.T) {
 	dir := t.TempDir()
 	file, data := filepath.Join(dir, "n.log"), filepath.Join(dir, "data")
 	_, ctx, stop := serve(t, "--config", "none", "--name", "n", "--data", data, "--listen", "127.0.0.1:0", "--log-file", file)
+	awaitStartupLine(t, file)
 	must(t, os.Rename(file, file+".1"))
 	must(t, control.NewClient(data).Post(ctx, control.Path("warren", "nodes", "n", "log", "rotation"), nil, nil))
 	stop()
@@ -226,6 +228,21 @@ func serve(t *testing.T, flags ...string) (out *console, ctx context.Context, st
 	})
 	t.Cleanup(stop)
 	return out, ctx, stop
+}
+
+// awaitStartupLine waits until the line that serve has seen on the console has also reached a log file.
+func awaitStartupLine(t *testing.T, file string) {
+	t.Helper()
+	for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(time.Millisecond) {
+		written, err := os.ReadFile(file)
+		must(t, err)
+		if strings.Contains(string(written), "Server startup complete") {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("the log file lacks the startup line:\n%s", written)
+		}
+	}
 }
 
 // nodeStatus is like control.Get, without its time limit of a few seconds.
