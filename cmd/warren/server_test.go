@@ -172,7 +172,7 @@ func TestSetLogLevelChangesWhatIsLogged(t *testing.T) {
 }
 
 func TestNackCountsTowardTheDeliveryLimitUnderRabbitMQ42Semantics(t *testing.T) {
-	for semantics, left := range map[string]bool{"4.2": false, "4.3": true} {
+	for semantics, want := range map[string]string{"4.2": "failed", "4.3": "work"} {
 		t.Run(semantics, func(t *testing.T) {
 			data := filepath.Join(t.TempDir(), "data")
 			_, ctx, _ := serve(t, "--config", "none", "--data", data, "--listen", "127.0.0.1:0", "--delivery-count-semantics", semantics)
@@ -182,19 +182,26 @@ func TestNackCountsTowardTheDeliveryLimitUnderRabbitMQ42Semantics(t *testing.T) 
 			defer c.Close()
 			ch, err := c.Channel()
 			must(t, err)
-			_, err = ch.QueueDeclare("q", true, false, false, false, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 0})
-			must(t, err)
-			must(t, ch.Qos(1, 0, false))
-			for _, body := range []string{"first", "second"} {
-				must(t, ch.PublishWithContext(ctx, "", "q", false, false, amqp.Publishing{Body: []byte(body)}))
+			deliveries := map[string]<-chan amqp.Delivery{}
+			for name, arguments := range map[string]amqp.Table{
+				"work":   {"x-queue-type": "quorum", "x-delivery-limit": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "failed"},
+				"failed": nil,
+			} {
+				_, err = ch.QueueDeclare(name, true, false, false, false, arguments)
+				must(t, err)
+				deliveries[name], err = ch.Consume(name, "", false, false, false, false, nil)
+				must(t, err)
 			}
-			deliveries, err := ch.Consume("q", "", false, false, false, false, nil)
-			must(t, err)
-			must(t, (<-deliveries).Nack(false, true))
-			must(t, (<-deliveries).Ack(false))
-			must(t, ch.PublishWithContext(ctx, "", "q", false, false, amqp.Publishing{Body: []byte("last")}))
-			if third := string((<-deliveries).Body); (third != "last") != left {
-				t.Errorf("the third delivery is %q", third)
+			must(t, ch.PublishWithContext(ctx, "", "work", false, false, amqp.Publishing{Body: []byte("job")}))
+			must(t, (<-deliveries["work"]).Nack(false, true))
+			var next amqp.Delivery
+			select {
+			case next = <-deliveries["work"]:
+			case next = <-deliveries["failed"]:
+			case <-time.After(5 * time.Minute):
+			}
+			if string(next.Body) != "job" || next.RoutingKey != want {
+				t.Errorf("after the nack, got %q from queue %q; want the message from %q", next.Body, next.RoutingKey, want)
 			}
 		})
 	}
