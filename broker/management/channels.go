@@ -126,7 +126,7 @@ func (s *clientAPI) getChannel(w http.ResponseWriter, r *http.Request, p api.Par
 		return api.Refuse(caller, "User not authorised to access object")
 	}
 	c.channelDetails = &channelDetails{ConsumerDetails: []Consumer{}, Publishes: []any{}, Deliveries: []any{}}
-	for _, k := range s.consumers(r.Context(), api.Params{"vhost": c.VHost}) {
+	for _, k := range s.consumers(api.WithoutWarnings(r.Context()), api.Params{"vhost": c.VHost}) { // other nodes have none of its consumers
 		if k.ChannelDetails.Name == c.Name {
 			c.ConsumerDetails = append(c.ConsumerDetails, k)
 		}

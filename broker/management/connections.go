@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"crypto/x509"
 	"net"
 	"net/http"
@@ -244,8 +246,11 @@ func (s *clientAPI) deleteConnection(w http.ResponseWriter, r *http.Request, p a
 	if _, err := s.findConnection(r, p); err != nil {
 		return err
 	}
-	if !s.closeConnection(r.Context(), p["name"], reason(r)) {
-		return api.ErrMissing
+	if !s.closeConnection(r.Context(), p["name"], reason(r)) { // either it has just closed, or its node did not respond
+		if _, err := s.findConnection(r, p); err != nil {
+			return err
+		}
+		return api.Unavailable(errors.New("the connection's node did not respond in time; try again"))
 	}
 	s.audit.Record(r, "connection.close", "connection", p["name"], "reason", reason(r))
 	return api.Done(w, false)
@@ -257,11 +262,21 @@ func (s *clientAPI) deleteConnectionsOf(w http.ResponseWriter, r *http.Request, 
 	return api.Done(w, false)
 }
 
-// closeWhere closes the matching connections on all nodes and returns the number closed.
+// closeWhere closes the matching connections on all nodes and returns the number closed. It warns of those that remain.
 func (s *clientAPI) closeWhere(ctx context.Context, which func(*Connection) bool, reason string) (n int) {
+	unconfirmed := make(map[string]bool)
 	for _, c := range s.connections(ctx, nil) {
-		if which(&c) && s.closeConnection(ctx, c.Name, reason) {
+		switch {
+		case !which(&c):
+		case s.closeConnection(ctx, c.Name, reason):
 			n++
+		default: // either it has just closed, or its node did not respond
+			unconfirmed[c.Name] = true
+		}
+	}
+	if len(unconfirmed) > 0 {
+		if open := slices.DeleteFunc(s.connections(ctx, nil), func(c Connection) bool { return !unconfirmed[c.Name] }); len(open) > 0 {
+			api.Warn(ctx, fmt.Sprintf("%d connection(s) may still be open, because their nodes did not respond in time", len(open)))
 		}
 	}
 	return n

@@ -297,7 +297,8 @@ func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params
 	s.place(&j, &q)
 	list := []queueJSON{j}
 	s.addStats(r.Context(), list, []queue.ID{q.ID}, nodequery.Request{Kind: nodequery.Queues, Ranges: sampling, Heads: readsHeads(r, 1), Publishers: true})
-	details := queueDetails{ConsumerDetails: s.clients.consumersOf(r.Context(), &q), Incoming: []any{}, Deliveries: []any{}, OpenFiles: make(map[string]int),
+	consumers := s.clients.consumersOf(api.WithoutWarnings(r.Context()), &q) // most commands that read a queue ignore its consumers
+	details := queueDetails{ConsumerDetails: consumers, Incoming: []any{}, Deliveries: []any{}, OpenFiles: make(map[string]int),
 		delayedJSON: s.delayed(r.Context(), s.delaysFor(&q), sampling)}
 	for _, c := range details.ConsumerDetails {
 		if c.ActivityStatus == "single_active" && !q.Stream() { // a stream has one active consumer per group

@@ -34,7 +34,7 @@ func (s *Server) wire() error {
 		ClientLogger: cfg.Logger.With("category", "definitions"),
 	}
 	operations := &auditlog.Operations{Defs: defs, Audit: s.audit, QueueAdmin: cfg.Queues, Core: rules}
-	clients := &clientAPI{defs: defs, audit: s.audit, peers: peers, closeConnection: cfg.Clients.CloseConnection}
+	clients := &clientAPI{defs: defs, audit: s.audit, peers: warningOfSilentNodes(peers, cfg.Nodes), closeConnection: cfg.Clients.CloseConnection}
 	users := &accounts.Users{Defs: defs, Audit: s.audit, Access: cfg.Access, Passwords: cfg.Passwords, Disconnect: clients.closeOfUser}
 	permissions := &accounts.Permissions{Defs: defs, Audit: s.audit, Access: cfg.Access}
 	s.attempts = &accounts.Attempts{Audit: s.audit, Peers: peers, Nodes: cfg.Nodes, Counters: cfg.Attempts, Logger: cfg.Logger}

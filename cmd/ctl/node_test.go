@@ -51,19 +51,32 @@ func (n realNode) do(t *testing.T, args ...string) string {
 	return r.out
 }
 
-// until repeats a command until its output contains want, and returns that output.
-func (n realNode) until(t *testing.T, want string, args ...string) string {
+// until repeats a command until its output contains want.
+func (n realNode) until(t *testing.T, want string, args ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), live.Patience)
 	defer cancel()
-	out := n.do(t, args...)
-	for ; !strings.Contains(out, want); out = n.do(t, args...) {
+	for out := n.do(t, args...); !strings.Contains(out, want); out = n.do(t, args...) {
 		if ctx.Err() != nil {
 			t.Fatalf("%q says %q, want %q", args, out, want)
 		}
 		time.Sleep(pollPause)
 	}
-	return out
+}
+
+// onAllNodes is like do, but repeats a command that reports a node as too slow, which can happen on a busy machine.
+func (n realNode) onAllNodes(t *testing.T, args ...string) string {
+	t.Helper()
+	for deadline := time.Now().Add(live.Patience); ; time.Sleep(pollPause) {
+		r := run(t, n.dir, append([]string{"-q"}, args...)...)
+		if strings.Contains(r.err, "did not respond in time") && time.Now().Before(deadline) {
+			continue
+		}
+		if r.code != 0 || r.err != "" {
+			t.Fatalf("%q: %d %s", args, r.code, r.err)
+		}
+		return r.out
+	}
 }
 
 func (n realNode) dial(user, password, vhost string) (*amqp.Connection, error) {
@@ -305,11 +318,10 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 	closed := c1.NotifyClose(make(chan *amqp.Error, 1))
 	_, err = n2.dial("guest", "guest", "v")
 	refused(t, err, 530, "access to vhost 'v' refused for user 'guest': connection limit (1) is reached")
-	// These commands leave out a node that responds too late, which can happen on a slow machine.
-	if out := n3.until(t, "n1", "list_connections", "vhost", "node"); out != "vhost\tnode\nv\tn1\n" {
+	if out := n3.onAllNodes(t, "list_connections", "vhost", "node"); out != "vhost\tnode\nv\tn1\n" {
 		t.Errorf("list_connections: %q", out)
 	}
-	if out := n3.until(t, "Closed 1", "close_all_connections", "-p", "v", "enough"); out != "Closed 1 connections\n" {
+	if out := n3.onAllNodes(t, "close_all_connections", "-p", "v", "enough"); out != "Closed 1 connections\n" {
 		t.Errorf("close_all_connections: %q", out)
 	}
 	if e := <-closed; e == nil || e.Reason != "CONNECTION_FORCED - enough" {

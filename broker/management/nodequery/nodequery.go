@@ -98,6 +98,8 @@ type Client struct {
 	// responses that arrive in time.
 	Broadcast func(ctx context.Context, request []byte) [][]byte
 	Logger    *slog.Logger
+	// Responded is called with the responses to each query. It may be nil.
+	Responded func(context.Context, *Request, []Response)
 }
 
 // Query sends a request to all nodes and returns the responses that arrived.
@@ -112,6 +114,9 @@ func (c Client) Query(ctx context.Context, req Request) (responses []Response) {
 			continue
 		}
 		responses = append(responses, resp)
+	}
+	if c.Responded != nil {
+		c.Responded(ctx, &req, responses)
 	}
 	return responses
 }

@@ -132,7 +132,7 @@ func (s *Gate) handle(e *Endpoint, w http.ResponseWriter, r *http.Request, p Par
 	if node, named := p["node"]; named {
 		p["node"] = s.ResolveNode(node)
 	}
-	return e.Handler(w, withTypoCheck(&e.Route, w, r), p)
+	return e.Handler(w, withWarnings(w, withTypoCheck(&e.Route, w, r)), p)
 }
 
 func (s *Gate) checkRestrictions(e *Endpoint, r *http.Request) error {

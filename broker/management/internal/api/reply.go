@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -50,12 +49,6 @@ func Done(w http.ResponseWriter, created bool) error {
 func Reply(w http.ResponseWriter, body any) error {
 	writeJSON(w, http.StatusOK, body)
 	return nil
-}
-
-// AddWarning adds a Warning header in the form that Kubernetes uses (RFC 7234, code 299). Warnings go in a header because clients depend on
-// the status and body being the same as RabbitMQ's.
-func AddWarning(w http.ResponseWriter, text string) {
-	w.Header().Add("Warning", "299 - "+strconv.QuoteToASCII(text))
 }
 
 // NextLinkSuffix is the suffix of a Link header pointing to the next part of a response (RFC 8288).
