@@ -244,7 +244,7 @@ func (s *overviewAPI) countObjects(ctx context.Context, vhosts []string, all *to
 	})
 	if caller := api.CallerOf(ctx); !caller.CanMonitor() {
 		n.Connections, n.Channels, n.Consumers = 0, 0, 0
-		for _, c := range s.clients.connections(ctx, nil) {
+		for _, c := range s.clients.connections(api.WithoutWarnings(ctx), nil) {
 			if caller.CanSeeUser(c.User) {
 				n.Connections++
 				n.Channels += c.Channels

@@ -29,7 +29,7 @@ func warningOfSilentNodes(peers nodequery.Client, nodes api.NodeSet) nodequery.C
 			silent = slices.DeleteFunc(silent, func(name string) bool { return name == r.Node })
 		}
 		if len(silent) > 0 {
-			api.Warn(ctx, "this request does not cover the clients of nodes that are stopped or did not respond in time: "+strings.Join(silent, ", "))
+			api.Warn(ctx, "connections were not listed or closed on nodes that are stopped or did not respond in time: "+strings.Join(silent, ", "))
 		}
 	}
 	return peers

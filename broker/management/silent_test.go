@@ -11,7 +11,7 @@ import (
 
 // The node n2 does not respond.
 func TestRequestsAboutClientsNameTheNodesThatDidNotRespond(t *testing.T) {
-	const want = `299 - "this request does not cover the clients of nodes that are stopped or did not respond in time: n2"`
+	const want = `299 - "connections were not listed or closed on nodes that are stopped or did not respond in time: n2"`
 	for request, code := range map[string]int{
 		"GET /api/connections":               200,
 		"GET /api/connections/other":         404,

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -86,12 +87,16 @@ func closeAllConnections(c *call, explanation string, o closing) error {
 	if err := c.node.Get(c.ctx, path+"?columns=name,node", &found); err != nil {
 		return orMissing(err, noVHost(c.vhost))
 	}
-	closed := 0
+	closed, unconfirmed := 0, 0
 	for _, f := range found {
-		if (o.global && f.Node != self) || (!o.global && o.limit > 0 && closed == o.limit) {
+		if (o.global && f.Node != self) || (!o.global && o.limit > 0 && closed+unconfirmed == o.limit) {
 			continue
 		}
-		if err := c.node.Delete(c.ctx, control.Path("connections", f.Name), explanation); err != nil && !isMissing(err) {
+		switch err := c.node.Delete(c.ctx, control.Path("connections", f.Name), explanation); {
+		case refusedWith(err, http.StatusServiceUnavailable) != nil: // one slow node must not keep the connections of the others open
+			unconfirmed++
+			continue
+		case err != nil && !isMissing(err):
 			return err
 		}
 		closed++
@@ -104,6 +109,10 @@ func closeAllConnections(c *call, explanation string, o closing) error {
 	}
 	if c.dryRun {
 		return wouldClose(c, closed)
+	}
+	if unconfirmed > 0 {
+		text := fmt.Sprintf("closed %d connection(s), but %d may still be open, because their nodes did not respond in time; try again", closed, unconfirmed)
+		return &failure{code: exitUnavailable, text: text}
 	}
 	return c.printValue(fmt.Sprintf("Closed %d connections", closed))
 }

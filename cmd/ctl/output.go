@@ -46,6 +46,16 @@ func (p *printer) note(format string, args ...any) {
 // warn writes a warning to standard error, even with --quiet.
 func (p *printer) warn(text string) { fmt.Fprintln(p.stderr, "Warning:", printable(text)) }
 
+// distinctWarnings returns a function like warn that prints each text once. A command may send many requests that get the same warning.
+func (p *printer) distinctWarnings() func(text string) {
+	var printed sync.Map
+	return func(text string) {
+		if _, repeated := printed.LoadOrStore(text, true); !repeated {
+			p.warn(text)
+		}
+	}
+}
+
 // terse reports whether informational lines are suppressed.
 func (p *printer) terse() bool { return p.quiet || p.silent }
 

@@ -132,7 +132,7 @@ func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
 		if run.node.Client, err = t.find(); err != nil {
 			return err
 		}
-		run.node.Warn = run.out.warn
+		run.node.Warn = run.out.distinctWarnings()
 		if t.dryRun {
 			run.node.Dry = func(method, path string) { fmt.Fprintf(t.Err, "Dry run: would send %s %s\n", method, path) }
 		}
