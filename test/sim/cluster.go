@@ -51,6 +51,8 @@ type Cluster struct {
 	running sync.WaitGroup // processes that have been started
 	limits  group.SnapshotLimits
 
+	diskWasFull atomic.Bool // whether any machine's disk has been full
+
 	protocols          []string      // enabled protocols, using the names in test/chaos/workload; AMQP is always enabled
 	serveHTTP          bool          // if true, the nodes serve the HTTP API
 	replicateTransient bool          // sets node.Config.ReplicateTransient

@@ -189,6 +189,7 @@ func (c *Cluster) Inject(f Fault) {
 		time.Sleep(f.For)
 	case "full":
 		c.logger.Info("-- disk is full", "node", m.Name)
+		c.diskWasFull.Store(true)
 		m.fill(true)
 		time.Sleep(f.For)
 		c.logger.Info("-- disk has room", "node", m.Name)

@@ -36,7 +36,7 @@ type loggedQueue struct {
 }
 
 // verifyLogs kills the nodes, replays the first machine's Raft logs, and compares the result with the history. Event times are relative to
-// `began`.
+// `began`. A node with a full disk truncates its logs despite completeLogs, so after that fault, another machine's log may stand in.
 func (c *Cluster) verifyLogs(events []history.Event, began time.Time) {
 	hashes := c.VerifyReplicas()
 	queues := map[queue.ID]*loggedQueue{}
@@ -48,17 +48,23 @@ func (c *Cluster) verifyLogs(events []history.Event, began time.Time) {
 	for _, m := range c.Machines {
 		m.Kill()
 	}
-	l, err := log.Open(c.Machines[0].disk.files, "/data/log", log.Config{SegmentBytes: segmentBytes, Logger: c.logger})
-	if err != nil {
-		c.failure("cannot open the log: %v", err)
-		return
+	var logs []*log.Log
+	for _, m := range c.Machines {
+		l, err := log.Open(m.disk.files, "/data/log", log.Config{SegmentBytes: segmentBytes, Logger: c.logger})
+		if err != nil {
+			c.failure("cannot open the log of %s: %v", m.Name, err)
+			return
+		}
+		defer l.Close()
+		if corrupt := l.Corrupt(); len(corrupt) > 0 {
+			c.failure("corrupt groups on %s: %v", m.Name, corrupt)
+		}
+		if logs = append(logs, l); !c.diskWasFull.Load() {
+			break
+		}
 	}
-	defer l.Close()
-	if corrupt := l.Corrupt(); len(corrupt) > 0 {
-		c.failure("corrupt groups: %v", corrupt)
-	}
-	for _, id := range l.Groups() {
-		last, err := replay(l.Group(id), queues)
+	for _, id := range logs[0].Groups() {
+		last, err := replay(completeLog(logs, id), queues)
 		if err != nil || !slices.Contains(last, hashes[id]) {
 			c.failure("the log of group %d does not replay to the state of its replicas (error: %v)", id, err)
 		}
@@ -66,6 +72,19 @@ func (c *Cluster) verifyLogs(events []history.Event, began time.Time) {
 	for _, q := range queues {
 		c.verifyQueue(q, events, began)
 	}
+}
+
+// completeLog returns the first of a group's logs that starts at the first entry, or else the first machine's.
+func completeLog(logs []*log.Log, id uint64) *log.Group {
+	for _, l := range logs {
+		if !slices.Contains(l.Groups(), id) {
+			continue
+		}
+		if first, err := l.Group(id).FirstIndex(); err == nil && first == 1 {
+			return l.Group(id)
+		}
+	}
+	return logs[0].Group(id) // replay reports what is wrong with it
 }
 
 // replay applies a group's log to an empty state and adds the logged messages to the queues map. It returns the state hash after each of
@@ -79,6 +98,9 @@ func replay(g *log.Group, queues map[queue.ID]*loggedQueue) (hashes []uint64, er
 	last, err := g.LastIndex()
 	if err != nil {
 		return nil, err
+	}
+	if first != 1 {
+		return nil, fmt.Errorf("the log is incomplete: it has the entries %d to %d", first, last)
 	}
 	for i := first; i <= last; i++ {
 		if i+lateEntries > last {
