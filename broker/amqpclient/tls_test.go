@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
@@ -15,7 +16,10 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-func TestTLS(t *testing.T) {
+// Virtual time keeps a slow machine from reaching the connection timeout.
+func TestTLS(t *testing.T) { synctest.Test(t, testTLS) }
+
+func testTLS(t *testing.T) {
 	dir, ca := t.TempDir(), tlstest.NewCA(t)
 	files := tlsfiles.Files{CA: filepath.Join(dir, "ca"), Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key")}
 	ca.Write(t, files, "ann", time.Now())
