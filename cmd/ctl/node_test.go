@@ -315,8 +315,6 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 	n1.do(t, "set_vhost_limits", "-p", "v", `{"max-connections":1}`)
 	c1, err := n1.dial("guest", "guest", "v")
 	must(t, err)
-	_, err = c1.Channel() // a node lists a connection only after it has sent connection.open-ok, but before it reads another frame
-	must(t, err)
 	closed := c1.NotifyClose(make(chan *amqp.Error, 1))
 	_, err = n2.dial("guest", "guest", "v")
 	refused(t, err, 530, "access to vhost 'v' refused for user 'guest': connection limit (1) is reached")

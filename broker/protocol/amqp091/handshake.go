@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/internal/wait"
 )
 
-// handshake runs the connection handshake, from the protocol header to connection.open-ok. It runs entirely on the reader goroutine and
+// handshake runs the connection handshake, from the protocol header until connection.open-ok is queued. It runs entirely on the reader goroutine and
 // enforces the initial frame size limit and the login deadline. If it fails, it sends the reason to the client.
 func (c *conn) handshake(ctx context.Context, socket *listener.Conn, greeting [8]byte) error {
 	if g := wire.ParseGreeting(greeting); g != wire.GreetingAMQP091 {
@@ -71,8 +71,9 @@ func (c *conn) negotiate(ctx context.Context, socket *listener.Conn) error {
 		return causedBy(open, err)
 	}
 	socket.LoggedIn()
-	c.handshakeEnd = socket.LoginDeadline()
-	return c.writeMethod(&wire.ConnectionOpenOk{})
+	// The writer goroutine starts after the connection is registered, so a client that receives open-ok can already list or close it.
+	c.send(0, &wire.ConnectionOpenOk{})
+	return nil
 }
 
 // awaitClient records that the client must act next. It postpones the deadline by the time that the client has waited for this node.

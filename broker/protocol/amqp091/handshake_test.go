@@ -438,3 +438,25 @@ func (l *pipeListener) Close() error {
 }
 
 func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }
+
+// A client that has received open-ok may list or close its connection at once. The pipe holds back open-ok until the client reads it.
+func TestAConnectionIsListedBeforeItsClientReceivesOpenOk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ln := newPipeListener()
+		broker, stop := amqptest.Run(t, ln, amqptest.NewConfig(coretest.New(t)))
+		defer stop()
+		c := amqptest.NewClient(t, ln.dial())
+		c.Login(amqptest.DefaultStartOk())
+		c.Send(0, &wire.ConnectionTuneOk{ChannelMax: c.Tune.ChannelMax, FrameMax: c.Tune.FrameMax})
+		c.Send(0, &wire.ConnectionOpen{VirtualHost: "/"})
+		synctest.Wait()
+		listed := broker.Connections("")
+		if len(listed) != 1 || !broker.Close(listed[0].Name, "enough") {
+			t.Fatalf("cannot close the connection; the broker lists %v", listed)
+		}
+		amqptest.Expect[*wire.ConnectionOpenOk](c, 0)
+		if closed := amqptest.Expect[*wire.ConnectionClose](c, 0); closed.ReplyText != "CONNECTION_FORCED - enough" {
+			t.Errorf("the client received %+v", closed)
+		}
+	})
+}
