@@ -87,16 +87,19 @@ func closeAllConnections(c *call, explanation string, o closing) error {
 	if err := c.node.Get(c.ctx, path+"?columns=name,node", &found); err != nil {
 		return orMissing(err, noVHost(c.vhost))
 	}
-	closed, unconfirmed := 0, 0
+	tried, closed, unconfirmed := 0, 0, 0
 	for _, f := range found {
-		if (o.global && f.Node != self) || (!o.global && o.limit > 0 && closed+unconfirmed == o.limit) {
+		if (o.global && f.Node != self) || (!o.global && o.limit > 0 && tried == o.limit) {
 			continue
 		}
+		tried++
 		switch err := c.node.Delete(c.ctx, control.Path("connections", f.Name), explanation); {
 		case refusedWith(err, http.StatusServiceUnavailable) != nil: // one slow node must not keep the connections of the others open
 			unconfirmed++
 			continue
-		case err != nil && !isMissing(err):
+		case isMissing(err): // it has closed by itself, or a warning names its node, which has stopped responding
+			continue
+		case err != nil:
 			return err
 		}
 		closed++
