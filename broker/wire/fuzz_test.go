@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"reflect"
+	"runtime"
 	"runtime/metrics"
 	"slices"
 	"strings"
@@ -30,25 +31,34 @@ func seedGolden(f *testing.F, frameType uint8) {
 
 // allocated returns the total number of bytes that the process has allocated.
 func allocated() uint64 {
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return stats.TotalAlloc
+}
+
+// allocatedSoFar is like allocated, but leaves out the last few small objects of each size since the previous call of allocated.
+func allocatedSoFar() uint64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()
 }
 
-// checkAllocations fails if f allocates more than 64 KiB plus 4 times the input size. Other goroutines' allocations can inflate a
-// measurement, so it measures again before failing.
+// checkAllocations fails if f allocates more than 64 KiB plus 4 times the input size by the count of allocatedSoFar, or a fifth more
+// by the exact count (see mapCost). Other goroutines and a garbage collection can inflate a measurement, so it measures again before failing.
 func checkAllocations(t *testing.T, input int, f func()) {
 	t.Helper()
 	limit := uint64(4*input + 64<<10)
-	var spent uint64
+	var counted, exact uint64
 	for range 3 {
 		before := allocated()
 		f()
-		if spent = allocated() - before; spent <= limit {
+		counted, exact = allocatedSoFar()-before, allocated()-before
+		if counted <= limit && exact <= limit+limit/5 {
 			return
 		}
+		runtime.GC() // so that none runs during the next measurement
 	}
-	t.Fatalf("%d octets of input cost %d of memory, at most %d are allowed", input, spent, limit)
+	t.Fatalf("%d octets of input cost %d of memory (exactly %d), at most %d are allowed", input, counted, exact, limit)
 }
 
 func FuzzReader(f *testing.F) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The decoder's estimate (scan.cost) must be at least the real memory use. For each table shape, the test builds the worst case that fits
+// The decoder's estimate (scan.cost) must bound the real memory use. For each table shape, the test builds the worst case that fits
 // in a default-size frame and passes validation.
 func TestTableMemory(t *testing.T) {
 	const frame = 128 << 10

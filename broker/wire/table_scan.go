@@ -169,6 +169,8 @@ func (s *scan) finish(slot, entries, cost int) {
 // boxCost is the memory cost of storing a value in an interface, in bytes, rounded up.
 const boxCost = 24
 
+// mapCost leaves out the allocator's rounding, which adds up to a fifth. It must not grow, because tables that earlier releases have
+// accepted and stored would then be rejected.
 func mapCost(entries int) int {
 	const group = 8 // slots per Go map group; a slot has a 16-byte key and a 16-byte value
 	switch {

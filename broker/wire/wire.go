@@ -2,7 +2,8 @@
 // and reply codes.
 //
 // The package has no sockets, goroutines or broker state. Every decoder validates lengths before allocating memory. No input can make a
-// decoder panic or exceed frame-max. A decoder's memory use is at most 4 times the input size plus 64 KiB.
+// decoder panic or exceed frame-max. A decoder's memory use is at most 4 times the input size plus 64 KiB, and up to a fifth more
+// after the allocator's rounding.
 //
 // A frame's payload is valid until the next ReadFrame. PropertyView and ContentHeader point into the payload and have the same lifetime.
 // Decoded methods and tables own their memory.
