@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	collector "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
 	trace "go.opentelemetry.io/proto/slim/otlp/trace/v1"
@@ -19,6 +20,47 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 )
+
+// tracerFor starts a collector that calls export, and returns a Tracer for it and the Tracer's log.
+func tracerFor(t *testing.T, export grpc.MethodHandler) (*Tracer, *bytes.Buffer) {
+	server := grpc.NewServer()
+	server.RegisterService(&grpc.ServiceDesc{
+		ServiceName: "opentelemetry.proto.collector.trace.v1.TraceService", HandlerType: (*any)(nil),
+		Methods: []grpc.MethodDesc{{MethodName: "Export", Handler: export}},
+	}, struct{}{})
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	go server.Serve(ln)
+	t.Cleanup(server.Stop)
+
+	var log bytes.Buffer
+	tracer, err := New(Config{
+		Endpoint: "http://" + ln.Addr().String(), Headers: " Authorization = Bearer%20a= ,",
+		QueueName: func(queue.ID) (string, bool) { return "q", true }, Logger: slog.New(slog.NewTextHandler(&log, nil)),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	tracer.timeout = 5 * time.Minute
+	return tracer, &log
+}
+
+func TestAStopDoesNotInterruptAnExport(t *testing.T) {
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	tracer, log := tracerFor(t, func(any, context.Context, func(any) error, grpc.UnaryServerInterceptor) (any, error) {
+		stop()
+		return &collector.ExportTraceServiceResponse{}, nil
+	})
+	for range batchMax {
+		tracer.add(&trace.Span{Name: "s"})
+	}
+	if err := tracer.Run(ctx); err != nil || log.Len() > 0 {
+		t.Errorf("Run returned %v and logged %q", err, log)
+	}
+}
 
 func TestExportRetriesTemporaryErrorsAndReportsRejections(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -47,30 +89,11 @@ func TestExportRetriesTemporaryErrorsAndReportsRejections(t *testing.T) {
 				}
 				return &collector.ExportTraceServiceResponse{PartialSuccess: c.partial}, nil
 			}
-			server := grpc.NewServer()
-			server.RegisterService(&grpc.ServiceDesc{
-				ServiceName: "opentelemetry.proto.collector.trace.v1.TraceService", HandlerType: (*any)(nil),
-				Methods: []grpc.MethodDesc{{MethodName: "Export", Handler: export}},
-			}, struct{}{})
-			ln, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			go server.Serve(ln)
-			defer server.Stop()
-
-			var log bytes.Buffer
-			tracer, err := New(Config{
-				Endpoint: "http://" + ln.Addr().String(), Headers: " Authorization = Bearer%20a= ,",
-				QueueName: func(queue.ID) (string, bool) { return "q", true }, Logger: slog.New(slog.NewTextHandler(&log, nil)),
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			tracer, log := tracerFor(t, export)
 			defer tracer.conn.Close()
 			tracer.send(t.Context(), []*trace.Span{{Name: "s"}})
 			if attempts.Load() != c.attempts || !strings.Contains(log.String(), c.logged) || (c.logged == "" && log.Len() > 0) {
-				t.Errorf("%d attempts and the log %q, want %d and %q", attempts.Load(), &log, c.attempts, c.logged)
+				t.Errorf("%d attempts and the log %q, want %d and %q", attempts.Load(), log, c.attempts, c.logged)
 			}
 		})
 	}

@@ -66,6 +66,7 @@ type Tracer struct {
 	headers metadata.MD
 	spans   chan *trace.Span
 	dropped atomic.Uint64
+	timeout time.Duration // exportTime, except in tests
 }
 
 // ParseEndpoint returns an endpoint's address and whether it uses TLS.
@@ -103,7 +104,7 @@ func New(cfg Config) (*Tracer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("tracing: %w", err)
 	}
-	return &Tracer{cfg: cfg, conn: conn, headers: headers, spans: make(chan *trace.Span, spansMax)}, nil
+	return &Tracer{cfg: cfg, conn: conn, headers: headers, spans: make(chan *trace.Span, spansMax), timeout: exportTime}, nil
 }
 
 // add queues a finished span for export. If the export queue is full, it drops the span instead of blocking.
@@ -115,9 +116,12 @@ func (t *Tracer) add(s *trace.Span) {
 	}
 }
 
-// Run exports spans until ctx ends, then flushes the remaining spans.
+// Run exports spans until ctx ends, then flushes the remaining spans. The flush and an export in progress share one timeout.
 func (t *Tracer) Run(ctx context.Context) error {
 	defer t.conn.Close()
+	exporting, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(t.timeout, cancel) })()
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	var batch []*trace.Span
@@ -133,10 +137,10 @@ func (t *Tracer) Run(ctx context.Context) error {
 			for len(t.spans) > 0 && len(batch) < spansMax {
 				batch = append(batch, <-t.spans)
 			}
-			t.send(context.WithoutCancel(ctx), batch)
+			t.send(exporting, batch)
 			return nil
 		}
-		t.send(ctx, batch)
+		t.send(exporting, batch)
 		batch = nil
 	}
 }
@@ -149,7 +153,7 @@ func (t *Tracer) send(ctx context.Context, batch []*trace.Span) {
 	if len(batch) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(ctx, t.headers), exportTime)
+	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(ctx, t.headers), t.timeout)
 	defer cancel()
 	request := &collector.ExportTraceServiceRequest{ResourceSpans: []*trace.ResourceSpans{{
 		Resource: &resource.Resource{Attributes: []*common.KeyValue{

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"testing"
+	"time"
 
 	trace "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 
@@ -66,6 +67,7 @@ func newTracer(t testing.TB, endpoint string) *Tracer {
 	if err != nil {
 		t.Fatal(err)
 	}
+	tracer.timeout = 5 * time.Minute
 	return tracer
 }
 
