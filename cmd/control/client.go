@@ -55,6 +55,14 @@ func NewClient(dir string) *Client {
 	}}}
 }
 
+// DataDir returns the data directory of a local node, or "" for a client from NewRemote.
+func (c *Client) DataDir() string {
+	if c.base != localBase {
+		return ""
+	}
+	return c.location
+}
+
 // NewRemote returns a client for the HTTP API at a URL such as https://user:password@host:15671. Only the paths under
 // /api are available remotely.
 func NewRemote(address string, secure *tls.Config) (*Client, error) {

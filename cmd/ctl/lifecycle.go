@@ -124,7 +124,7 @@ func sendAdminCommand(c *call, method, value string, what ...string) error {
 	return c.node.Send(c.ctx, method, control.Path(append([]string{"warren", "nodes", name}, what...)...), body)
 }
 
-// stopNode asks the node to exit. If wait is true, it blocks until the node stops responding.
+// stopNode asks the node to exit. If wait is true, it blocks until the node has released its data directory, and with it its ports.
 func stopNode(c *call, wait bool) error {
 	err := c.node.Post(c.ctx, "/stop", nil, nil)
 	if errors.Is(err, control.ErrUnreachable) && c.ctx.Err() == nil {
@@ -133,9 +133,18 @@ func stopNode(c *call, wait bool) error {
 	if err != nil || !wait || c.dryRun {
 		return err
 	}
+	socketClosed := false
 	return c.until(func() (bool, error) {
 		_, err := c.node.Self(c.ctx)
-		return errors.Is(err, control.ErrUnreachable) && c.ctx.Err() == nil, c.ctx.Err()
+		switch {
+		case c.ctx.Err() != nil:
+			return false, c.ctx.Err()
+		case !errors.Is(err, control.ErrUnreachable):
+			return socketClosed, nil // if it had closed, a service manager has already restarted the node
+		}
+		socketClosed = true
+		inUse, err := dataDirInUse(c.node.DataDir())
+		return !inUse, err
 	})
 }
 

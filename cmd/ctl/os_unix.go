@@ -9,10 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/warrenmq/warren/cmd/config"
+	"github.com/warrenmq/warren/cmd/datadir"
 )
 
 // configuredDataDir returns the data directory that `warren server` would use on this machine, or "" if it is unknown.
 func configuredDataDir() string { return config.OfLocalServer(config.Machine()).Node.DataDir }
+
+func dataDirInUse(dir string) (bool, error) { return datadir.InUse(dir) }
 
 // configuredPlugins returns the plugins enabled by the local configuration files and environment variables.
 func configuredPlugins() []string {

@@ -5,6 +5,8 @@ import "os"
 // configuredDataDir returns "" because no node runs on Windows.
 func configuredDataDir() string { return "" }
 
+func dataDirInUse(string) (bool, error) { return false, nil }
+
 func configuredPlugins() []string { return nil }
 
 // terminalSize treats every file as a non-terminal, because some Windows consoles do not interpret escape sequences.

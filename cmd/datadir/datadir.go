@@ -87,6 +87,22 @@ func Open(path, name string) (*Dir, error) {
 	return d, nil
 }
 
+// InUse reports whether a process has locked the data directory.
+func InUse(path string) (bool, error) {
+	lock, err := os.Open(filepath.Join(path, "lock"))
+	if err == nil {
+		defer lock.Close()
+		err = syscall.Flock(int(lock.Fd()), syscall.LOCK_SH|syscall.LOCK_NB)
+	}
+	switch {
+	case errors.Is(err, syscall.EWOULDBLOCK):
+		return true, nil
+	case err == nil, errors.Is(err, os.ErrNotExist):
+		return false, nil
+	}
+	return false, fmt.Errorf("cannot check whether data directory %s is in use: %w", path, withoutPath(err))
+}
+
 // writeOwner writes the process ID into the lock file, for `kill $(cat data/lock)`.
 func (d *Dir) writeOwner() error {
 	err := d.lock.Truncate(0)

@@ -12,10 +12,10 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -196,7 +196,11 @@ func (d *dev) switchSide(ctx context.Context, name string, down bool) error {
 		return fmt.Errorf("there is no cluster %q; use %s or %s", name, devEast, devWest)
 	}
 	side := d.newSide(name, 0)
-	if _, err := os.Stat(filepath.Join(d.data, name+"1")); err != nil || !isLocked(d.data) {
+	running, err := datadir.InUse(d.data) // lockDataDir uses the same kind of lock as a node
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(filepath.Join(d.data, name+"1")); err != nil || !running {
 		return fmt.Errorf("warren dev --standby is not running in %s; start it, or name its directory with --data", d.data)
 	}
 	if err := side.setDown(down); err != nil {
@@ -216,14 +220,4 @@ func (d *dev) switchSide(ctx context.Context, name string, down bool) error {
 			}
 		}
 	})
-}
-
-// isLocked reports whether another process holds the lock of lockDataDir.
-func isLocked(data string) bool {
-	lock, err := os.Open(filepath.Join(data, "lock"))
-	if err != nil {
-		return false
-	}
-	defer lock.Close()
-	return errors.Is(syscall.Flock(int(lock.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }
