@@ -68,6 +68,8 @@ func closeAllConnections(c *call, explanation string, o closing) error {
 	switch {
 	case o.limit < 0:
 		return misuse("--limit must not be negative")
+	case o.delay < 0:
+		return misuse("--per-connection-delay must not be negative")
 	case o.global:
 		if c.changed("vhost") || o.limit > 0 {
 			c.out.warn("--vhost and --limit are ignored with --global, as in RabbitMQ")
@@ -83,21 +85,25 @@ func closeAllConnections(c *call, explanation string, o closing) error {
 	default:
 		c.out.banner("Closing all connections in vhost %s, reason: %s...", c.vhost, explanation)
 	}
+	var silent string // the latest warning, which names the nodes that do not respond
+	warn := c.node.Warn
+	c.node.Warn = func(text string) { silent = text; warn(text) }
 	var found []struct{ Name, Node string }
 	if err := c.node.Get(c.ctx, path+"?columns=name,node", &found); err != nil {
 		return orMissing(err, noVHost(c.vhost))
 	}
+	silentAtListing := silent
 	tried, closed, unconfirmed := 0, 0, 0
 	for _, f := range found {
 		if (o.global && f.Node != self) || (!o.global && o.limit > 0 && tried == o.limit) {
 			continue
 		}
-		tried++
+		tried, silent = tried+1, silentAtListing
 		switch err := c.node.Delete(c.ctx, control.Path("connections", f.Name), explanation); {
-		case refusedWith(err, http.StatusServiceUnavailable) != nil: // one slow node must not keep the connections of the others open
-			unconfirmed++
+		case refusedWith(err, http.StatusServiceUnavailable) != nil, isMissing(err) && silent != silentAtListing:
+			unconfirmed++ // one slow node must not keep the connections of the others open
 			continue
-		case isMissing(err): // it has closed by itself, or a warning names its node, which has stopped responding
+		case isMissing(err): // the connection has already closed
 			continue
 		case err != nil:
 			return err

@@ -26,23 +26,39 @@ func TestCloseAllConnectionsContinuesPastASlowNode(t *testing.T) {
 	}
 }
 
-// A node that stops responding after the listing causes a 404 with a warning.
+// A 404 means that the connection has closed by itself, unless it comes with a warning that the listing did not have.
 func TestCloseAllConnectionsCountsOnlyThoseThatItClosed(t *testing.T) {
-	dir := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case r.Method == http.MethodGet:
-			_, _ = io.WriteString(w, `[{"name":"paused","node":"n2"},{"name":"a","node":"n1"},{"name":"b","node":"n1"}]`) // the result shows a failure
-		case strings.HasSuffix(r.URL.Path, "/paused"):
-			w.Header().Add("Warning", `299 - "n2 is left out"`)
-			w.WriteHeader(http.StatusNotFound)
-		default:
-			w.WriteHeader(http.StatusNoContent)
+	for _, tc := range []struct {
+		limit, silent string
+		code          int
+		want          string
+	}{
+		{"0", "n3", 0, "Closed 2 connections"},
+		{"2", "n3", 0, "Closed 1 connections"},
+		{"0", "n2, n3", exitUnavailable, "closed 2 connection(s), but 1 may still be open"},
+	} {
+		dir := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case r.Method == http.MethodGet:
+				w.Header().Add("Warning", `299 - "left out: n3"`)
+				_, _ = io.WriteString(w, `[{"name":"missing","node":"n2"},{"name":"a","node":"n1"},{"name":"b","node":"n1"}]`) // the result shows a failure
+			case strings.HasSuffix(r.URL.Path, "/missing"):
+				w.Header().Add("Warning", `299 - "left out: `+tc.silent+`"`)
+				w.WriteHeader(http.StatusNotFound)
+			default:
+				w.WriteHeader(http.StatusNoContent)
+			}
+		}))
+		r := run(t, dir, "close_all_connections", "--limit", tc.limit, "why")
+		if r.code != tc.code || !strings.Contains(r.out+r.err, tc.want) || !strings.Contains(r.err, "Warning: left out: "+tc.silent) {
+			t.Errorf("%+v: got %+v", tc, r)
 		}
-	}))
-	for limit, want := range map[string]string{"0": "Closed 2 connections\n", "2": "Closed 1 connections\n"} {
-		r := run(t, dir, "close_all_connections", "--limit", limit, "why")
-		if !strings.HasSuffix(r.out, want) || !strings.Contains(r.err, "Warning: n2 is left out") {
-			t.Errorf("--limit %s: got %q and %q, want %q and the warning", limit, r.out, r.err, want)
-		}
+	}
+}
+
+func TestCloseAllConnectionsRefusesNegativeOptions(t *testing.T) {
+	dir := serve(t, http.NotFoundHandler())
+	for _, flag := range []string{"--limit", "--per-connection-delay"} {
+		expectExit(t, run(t, dir, "close_all_connections", flag+"=-1", "why"), exitUsage, flag+" must not be negative")
 	}
 }
