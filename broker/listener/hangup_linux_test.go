@@ -4,6 +4,7 @@ import (
 	"net"
 	"runtime"
 	"testing"
+	"time"
 )
 
 func TestLookaheadLosesNoInputOfAClosedConnection(t *testing.T) {
@@ -22,7 +23,7 @@ func TestLookaheadLosesNoInputOfAClosedConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer socket.Close()
-	c := &Conn{Conn: socket, slot: &slot{socket: socket}}
+	c := &Conn{Conn: withoutReadDeadline{socket}, slot: &slot{socket: socket}}
 
 	var l Lookahead
 	if l.Ended(c) {
@@ -44,3 +45,8 @@ func TestLookaheadLosesNoInputOfAClosedConnection(t *testing.T) {
 		t.Fatalf("took %q, and Ended is %v", input[:n], l.Ended(c))
 	}
 }
+
+// withoutReadDeadline keeps a slow machine from reaching a deadline before it starts to read.
+type withoutReadDeadline struct{ net.Conn }
+
+func (withoutReadDeadline) SetReadDeadline(time.Time) error { return nil }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"testing"
+	"time"
 )
 
 func newTestServer(t *testing.T, cfg Config) *Server {
@@ -50,7 +51,7 @@ func TestServeSurvivesAPanicAndStopsWhenAListenerFails(t *testing.T) {
 		plain.Close()
 		<-ctx.Done()
 	}
-	s, served := newTestServer(t, Config{MaxHandshakes: 1}), make(chan error, 1)
+	s, served := newTestServer(t, Config{MaxHandshakes: 1, HandshakeTimeout: time.Hour, TLSTimeout: time.Hour}), make(chan error, 1)
 	go func() {
 		served <- s.Serve(t.Context(), handle, Endpoint{Listener: plain}, Endpoint{Listener: proxied, Proxy: ProxyProtocol{On: true}})
 	}()

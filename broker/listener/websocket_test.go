@@ -163,6 +163,8 @@ func TestWebSocketsCloseWhenServeStops(t *testing.T) {
 	for _, port := range append(portKinds, "shared") {
 		c := rig.send(port, upgradeRequest())
 		c.expectResponse(http.StatusSwitchingProtocols, "")
+		io.WriteString(c, frame(ws.OpBinary, true, "x"))
+		expectFrame(t, c, ws.OpBinary, "x") // the handler is running; before that, a stop only closes the socket
 		clients = append(clients, c)
 	}
 	rig.send("dedicated", "GET /ws HTTP/1.1\r\n") // this incomplete request must not delay Serve's return

@@ -86,20 +86,22 @@ func TestWebSocketIdleTimerRunsOnlyDuringReads(t *testing.T) {
 }
 
 func TestEachWriteIsOneMessage(t *testing.T) {
-	large := strings.Repeat("x", 3*coalesceBytes)
-	for textFrames, op := range map[bool]ws.OpCode{true: ws.OpText, false: ws.OpBinary} {
-		client, server := wsPipe(t, WebSocketOptions{TextFrames: textFrames})
-		go func() {
-			for _, s := range []string{"é", "", "\xc3", large} {
-				io.WriteString(server, s)
-			}
-			server.Close()
-		}()
-		expectFrame(t, client, op, "é")
-		expectFrame(t, client, ws.OpBinary, "\xc3")
-		expectFrame(t, client, op, large)
-		expectFrame(t, client, ws.OpClose, normalClosure)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		large := strings.Repeat("x", 3*coalesceBytes)
+		for textFrames, op := range map[bool]ws.OpCode{true: ws.OpText, false: ws.OpBinary} {
+			client, server := wsPipe(t, WebSocketOptions{TextFrames: textFrames})
+			go func() {
+				for _, s := range []string{"é", "", "\xc3", large} {
+					io.WriteString(server, s)
+				}
+				server.Close()
+			}()
+			expectFrame(t, client, op, "é")
+			expectFrame(t, client, ws.OpBinary, "\xc3")
+			expectFrame(t, client, op, large)
+			expectFrame(t, client, ws.OpClose, normalClosure)
+		}
+	})
 }
 
 func TestPongBypassesTheWriteDeadlineWithoutClearingIt(t *testing.T) {

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,6 +77,8 @@ type Config struct {
 	Transport memberlist.Transport                                         // default: real sockets
 	Resolve   func(ctx context.Context, host string) ([]netip.Addr, error) // default: DNS
 	Logger    *slog.Logger                                                 // default: slog.Default()
+
+	streamTimeout time.Duration // if set, replaces the constant; for tests in real time
 }
 
 // Validate checks c. Its errors are written for operators.
@@ -170,7 +173,7 @@ func (c *Config) gossip() (*memberlist.Config, error) {
 	g.SecretKey = c.Key
 	g.GossipVerifyIncoming = true
 	g.GossipVerifyOutgoing = true
-	g.TCPTimeout = streamTimeout
+	g.TCPTimeout = cmp.Or(c.streamTimeout, streamTimeout)
 	g.ProbeInterval = time.Second
 	g.ProbeTimeout = 500 * time.Millisecond
 	g.SuspicionMult = 3

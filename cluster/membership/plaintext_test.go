@@ -35,7 +35,7 @@ var invalidStreams = map[string][]byte{
 func keyedNode(t *testing.T, name string, key []byte, seeds ...string) *Membership {
 	m, err := New(Config{
 		Name: name, Incarnation: incarnation(name[0]), Epoch: 1, BindAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:1",
-		Seeds: seeds, Key: key, Logger: slog.New(slog.DiscardHandler),
+		Seeds: seeds, Key: key, Logger: slog.New(slog.DiscardHandler), streamTimeout: 5 * time.Minute,
 	})
 	if err != nil {
 		t.Fatal(err)

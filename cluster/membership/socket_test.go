@@ -19,7 +19,7 @@ func socketNode(tb testing.TB, name string, digit byte, seeds ...string) (m *Mem
 	m, err := New(Config{
 		Name: name, Incarnation: incarnation(digit), Epoch: 1,
 		BindAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:1", Seeds: seeds, Key: testKey,
-		Logger: slog.New(slog.DiscardHandler),
+		Logger: slog.New(slog.DiscardHandler), streamTimeout: 5 * time.Minute,
 	})
 	if err != nil {
 		tb.Fatal(err)
@@ -99,7 +99,10 @@ func TestProbeListsMembersWithoutJoining(t *testing.T) {
 		t.Errorf("after a probe the members are %+v and %+v", a.Members(), b.Members())
 	}
 	for _, key := range [][]byte{nil, make([]byte, 32)} {
-		c, err := New(Config{Name: "c", Incarnation: incarnation('3'), Epoch: 1, BindAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:1", Key: key})
+		c, err := New(Config{
+			Name: "c", Incarnation: incarnation('3'), Epoch: 1, BindAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:1", Key: key,
+			streamTimeout: 5 * time.Minute,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+
+	"github.com/warrenmq/warren/test/ports"
 )
 
 // echo starts a fake node that sends its name and then echoes its input until EOF.
@@ -44,7 +46,7 @@ func listen(t *testing.T) net.Listener {
 // balancer starts a Balancer and returns its address.
 func balancer(t *testing.T, nodes ...net.Listener) string {
 	t.Helper()
-	cfg := Config{}
+	cfg := Config{Dial: new(net.Dialer).DialContext} // without a timeout, which a slow machine could reach
 	for _, n := range nodes {
 		cfg.Nodes = append(cfg.Nodes, n.Addr().String())
 	}
@@ -95,7 +97,14 @@ func TestConnectionsAreSpreadAcrossNodes(t *testing.T) {
 }
 
 func TestUnreachableNodeIsSkipped(t *testing.T) {
-	gone := listen(t)
+	reserved, err := ports.Address() // no other test can take this port
+	if err != nil {
+		t.Fatal(err)
+	}
+	gone, err := net.Listen("tcp", reserved)
+	if err != nil {
+		t.Fatal(err)
+	}
 	gone.Close()
 	address := balancer(t, gone, echo(t, "b"))
 	for range 3 {

@@ -47,7 +47,7 @@ func atHome(s *control.Status) bool {
 // A drained node closes its connections with RabbitMQ's error text, refuses new connections and leads no groups. A revived node serves
 // clients and leads its groups again.
 func TestDrainAndRevive(t *testing.T) {
-	t.Parallel()
+	// Not parallel: a process that another test forks would briefly keep a closed listener open.
 	nodes := startNodes(t, "a", "b", "c")
 	a, b := nodes[0], nodes[1]
 	for _, n := range nodes {

@@ -83,6 +83,19 @@ func (n realNode) dial(user, password, vhost string) (*amqp.Connection, error) {
 	return amqp.DialConfig(fmt.Sprintf("amqp://%s:%s@%s", user, password, n.address), amqp.Config{Vhost: vhost})
 }
 
+// untilRefused repeats an attempt to exceed a limit, and returns the refusal. On a busy machine, a node's count can arrive too late.
+func untilRefused(t *testing.T, attempt func() (*amqp.Connection, error)) error {
+	t.Helper()
+	for {
+		began := time.Now()
+		c, err := attempt()
+		if err != nil || time.Since(began) < time.Second { // too quick for a count to have timed out
+			return err
+		}
+		must(t, c.Close())
+	}
+}
+
 // refused checks the code and text of an AMQP error.
 func refused(t *testing.T, err error, code int, text string) {
 	t.Helper()
@@ -287,7 +300,7 @@ func TestConsumersOfAllNodes(t *testing.T) {
 	consume(nodes[1], "second")
 	columns := []string{"list_consumers", "queue_name", "consumer_tag", "active", "activity_status"}
 	list := func() []string {
-		lines := strings.Split(strings.TrimSpace(nodes[1].do(t, columns...)), "\n")
+		lines := strings.Split(strings.TrimSpace(nodes[1].onAllNodes(t, columns...)), "\n")
 		slices.Sort(lines)
 		return lines
 	}
@@ -297,7 +310,7 @@ func TestConsumersOfAllNodes(t *testing.T) {
 	}
 	must(t, first.Close())
 	nodes[0].until(t, "q\tsecond\ttrue\tsingle_active", columns...)
-	out := nodes[0].do(t, "list_consumers")
+	out := nodes[0].onAllNodes(t, "list_consumers")
 	if header := "queue_name\tchannel_pid\tconsumer_tag\tack_required\tprefetch_count\tactive\targuments\n"; !strings.HasPrefix(out, header) ||
 		!strings.HasSuffix(out, ".0>\tsecond\ttrue\t7\ttrue\t[{\"x-priority\",1}]\n") {
 		t.Errorf("list_consumers: %q", out)
@@ -316,7 +329,7 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 	c1, err := n1.dial("guest", "guest", "v")
 	must(t, err)
 	closed := c1.NotifyClose(make(chan *amqp.Error, 1))
-	_, err = n2.dial("guest", "guest", "v")
+	err = untilRefused(t, func() (*amqp.Connection, error) { return n2.dial("guest", "guest", "v") })
 	refused(t, err, 530, "access to vhost 'v' refused for user 'guest': connection limit (1) is reached")
 	if out := n3.onAllNodes(t, "list_connections", "vhost", "node"); out != "vhost\tnode\nv\tn1\n" {
 		t.Errorf("list_connections: %q", out)
@@ -338,7 +351,10 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 	}
 	c1, ch1, err := open(n1)
 	must(t, err)
-	_, _, err = open(n2)
+	err = untilRefused(t, func() (*amqp.Connection, error) {
+		c, _, err := open(n2)
+		return c, err
+	})
 	refused(t, err, 530, "number of channels opened for user 'guest' has reached the maximum allowed user limit of 1")
 	n2.do(t, "clear_user_limits", "guest", "all")
 

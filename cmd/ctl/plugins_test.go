@@ -11,7 +11,7 @@ import (
 )
 
 func TestPluginsOfARunningNode(t *testing.T) {
-	t.Parallel()
+	// Not parallel: a process that another test forks would briefly keep a closed listener open.
 	address, err := testports.Address()
 	must(t, err)
 	n := live.Start(t, node.Config{Protocols: node.Protocols{MQTT: node.Listeners{Listen: address}, STOMP: node.Listeners{Listen: node.Nowhere}}}, "n1")[0]

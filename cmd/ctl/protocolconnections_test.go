@@ -175,7 +175,7 @@ func TestAMQP10ClientsAreVisibleThroughAnotherNode(t *testing.T) {
 		"list_consumers queue_name consumer_tag":           `s\treceiver-3`,
 		"list_channels":                                    `\A\z`,
 	} {
-		if got := other.do(t, append([]string{"-s"}, strings.Fields(command)...)...); !regexp.MustCompile(`(?m)^` + want + `$`).MatchString(got) {
+		if got := other.onAllNodes(t, append([]string{"-s"}, strings.Fields(command)...)...); !regexp.MustCompile(`(?m)^` + want + `$`).MatchString(got) {
 			t.Errorf("%s: no line matches %s in:\n%s", command, want, got)
 		}
 	}

@@ -28,8 +28,6 @@ func TestRabbitmqadmin(t *testing.T) {
 	conn, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
 	must(t, err)
 	defer conn.Close()
-	_, err = conn.Channel() // the node lists a connection just after open-ok
-	must(t, err)
 	closed := conn.NotifyClose(make(chan *amqp.Error, 1))
 	got := runAs(t, "rabbitmqadmin", "-c", config, "close", "connection", "name="+conn.LocalAddr().String()+" -> "+n.AMQP)
 	if got.out != "connection closed\n" {

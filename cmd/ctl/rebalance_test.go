@@ -1,12 +1,28 @@
 package ctl
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"testing"
 )
+
+// expiring is a context whose deadline passes when trigger is canceled.
+type expiring struct {
+	context.Context
+	trigger context.Context
+}
+
+func (e expiring) Done() <-chan struct{} { return e.trigger.Done() }
+
+func (e expiring) Err() error {
+	if e.trigger.Err() != nil {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
 
 func TestRebalanceReportsItsOutcome(t *testing.T) {
 	t.Parallel()
@@ -21,19 +37,23 @@ func TestRebalanceReportsItsOutcome(t *testing.T) {
 		{"stream --vhost-pattern ^v --queue-pattern q$", `"complete":true`, 0, []string{`{"queue_pattern":"q$","type":"stream","vhost_pattern":"^v"}`}},
 		{"all --queue-pattern (", `"complete":true`, exitUsage, []string{"--queue-pattern: "}},
 		{"all", `"pending":[{"group":3,"queues":4,"reason":"no leader"}]`, exitUnavailable, []string{"│ n2 ", "incomplete", "Group 3 (selected queues: 4): no leader"}},
-		{"all --timeout 4", `"pending":[{"group":3,"target":"n2","reason":"copying"}]`, exitTempFail, []string{"│ n2 ", "did not finish in time", ": copying"}},
+		{"all", `"pending":[{"group":3,"target":"n2","reason":"copying"}]`, exitTempFail, []string{"│ n2 ", "did not finish in time", ": copying"}},
 	} {
 		requests := make(chan string, 1)
+		ctx, expire := context.WithCancel(t.Context())
+		defer expire()
 		dir := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
 			if r.URL.Path == "/api/warren/rebalance" && len(requests) == 0 {
 				requests <- string(body)
+			} else if r.URL.Path == "/api/warren/rebalance" && tc.code == exitTempFail { // the command has its first report
+				expire()
 			}
 			fmt.Fprintf(w, "{%s,%s}", tc.report, nodes)
 		}))
 		var out strings.Builder
 		tool := Tool{Program: "warrenctl", Out: &out, Err: &out}
-		code := tool.Run(t.Context(), append([]string{"--data", dir, "rebalance"}, strings.Fields(tc.args)...))
+		code := tool.Run(expiring{context.Background(), ctx}, append([]string{"--data", dir, "rebalance"}, strings.Fields(tc.args)...))
 		if len(requests) > 0 {
 			out.WriteString(<-requests)
 		}

@@ -64,7 +64,7 @@ func (n *relayNode) startTail(t *testing.T, args ...string) (out, errs lineWrite
 }
 
 func TestPublishConsumeAndTail(t *testing.T) {
-	t.Parallel()
+	// Not parallel: a process that another test forks would briefly keep a closed listener open.
 	started := live.Start(t, node.Config{}, "n1")[0]
 	n := &relayNode{realNode: realNode{started.Dir, started.AMQP}, http: started.HTTP}
 	conn, err := n.dial("guest", "guest", "/")

@@ -14,82 +14,86 @@ import (
 )
 
 func TestSettingTheLogLevelOverridesTheConsoleAndFileLevels(t *testing.T) {
-	var console bytes.Buffer
-	name := filepath.Join(t.TempDir(), "new", "n.log")
-	l, err := Open(Config{Console: &console, OnConsole: Output{Level: slog.LevelWarn}, InFile: Output{JSON: true}, File: File{Name: name}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	logger := l.Logger().With("node", "n")
-	logger.Info("first")
-	logger.Warn("second")
-	if err := l.SetLevel("debug"); err != nil {
-		t.Fatal(err)
-	}
-	logger.Debug("third")
-	if err := l.SetLevel("none"); err != nil {
-		t.Fatal(err)
-	}
-	logger.Error("fourth")
-	if err := l.SetLevel("loud"); err == nil {
-		t.Error("an invalid level was accepted")
-	}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
-	b, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := console.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "msg=second node=n") || !strings.Contains(got, "msg=third node=n") {
-		t.Errorf("console: %s", got)
-	}
-	if got := string(b); strings.Count(got, "\n") != 3 || !strings.Contains(got, `"msg":"first","node":"n"`) {
-		t.Errorf("file: %s", got)
-	}
-}
-
-func TestCategoryLevelOverridesOutputLevel(t *testing.T) {
-	for _, tt := range []struct{ category, set, want string }{
-		{"", "", "warn"},
-		{"connection", "", "debug info warn"},
-		{"queue", "", ""},
-		{"channel", "", "warn"},
-		{"connection", "warning", "warn"},
-		{"channel", "info", "info warn"},
-		{"queue", "debug", ""}, // a disabled category stays disabled
-	} {
+	synctest.Test(t, func(t *testing.T) {
 		var console bytes.Buffer
-		l, err := Open(Config{Console: &console, OnConsole: Output{Level: slog.LevelWarn},
-			Categories: map[string]slog.Level{"connection": slog.LevelDebug, "queue": None}})
+		name := filepath.Join(t.TempDir(), "new", "n.log")
+		l, err := Open(Config{Console: &console, OnConsole: Output{Level: slog.LevelWarn}, InFile: Output{JSON: true}, File: File{Name: name}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		logger := l.Logger()
-		if tt.category != "" {
-			logger = logger.With("node", "n", "category", "another").With("category", tt.category, "a", 1)
+		logger := l.Logger().With("node", "n")
+		logger.Info("first")
+		logger.Warn("second")
+		if err := l.SetLevel("debug"); err != nil {
+			t.Fatal(err)
 		}
-		if tt.set != "" {
-			if err := l.SetLevel(tt.set); err != nil {
+		logger.Debug("third")
+		if err := l.SetLevel("none"); err != nil {
+			t.Fatal(err)
+		}
+		logger.Error("fourth")
+		if err := l.SetLevel("loud"); err == nil {
+			t.Error("an invalid level was accepted")
+		}
+		if err := l.Close(); err != nil {
+			t.Fatal(err)
+		}
+		b, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := console.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "msg=second node=n") || !strings.Contains(got, "msg=third node=n") {
+			t.Errorf("console: %s", got)
+		}
+		if got := string(b); strings.Count(got, "\n") != 3 || !strings.Contains(got, `"msg":"first","node":"n"`) {
+			t.Errorf("file: %s", got)
+		}
+	})
+}
+
+func TestCategoryLevelOverridesOutputLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, tt := range []struct{ category, set, want string }{
+			{"", "", "warn"},
+			{"connection", "", "debug info warn"},
+			{"queue", "", ""},
+			{"channel", "", "warn"},
+			{"connection", "warning", "warn"},
+			{"channel", "info", "info warn"},
+			{"queue", "debug", ""}, // a disabled category stays disabled
+		} {
+			var console bytes.Buffer
+			l, err := Open(Config{Console: &console, OnConsole: Output{Level: slog.LevelWarn},
+				Categories: map[string]slog.Level{"connection": slog.LevelDebug, "queue": None}})
+			if err != nil {
 				t.Fatal(err)
 			}
-		}
-		logger.Debug("debug")
-		logger.Info("info")
-		logger.Warn("warn")
-		var got []string
-		for line := range strings.Lines(console.String()) {
-			_, text, _ := strings.Cut(line, "msg=")
-			text, rest, _ := strings.Cut(strings.TrimSpace(text), " ")
-			got = append(got, text)
-			if tt.category != "" && rest != "node=n a=1 category="+tt.category {
-				t.Errorf("%+v: %s", tt, line)
+			logger := l.Logger()
+			if tt.category != "" {
+				logger = logger.With("node", "n", "category", "another").With("category", tt.category, "a", 1)
+			}
+			if tt.set != "" {
+				if err := l.SetLevel(tt.set); err != nil {
+					t.Fatal(err)
+				}
+			}
+			logger.Debug("debug")
+			logger.Info("info")
+			logger.Warn("warn")
+			var got []string
+			for line := range strings.Lines(console.String()) {
+				_, text, _ := strings.Cut(line, "msg=")
+				text, rest, _ := strings.Cut(strings.TrimSpace(text), " ")
+				got = append(got, text)
+				if tt.category != "" && rest != "node=n a=1 category="+tt.category {
+					t.Errorf("%+v: %s", tt, line)
+				}
+			}
+			if got := strings.Join(got, " "); got != tt.want {
+				t.Errorf("%+v: %q", tt, got)
 			}
 		}
-		if got := strings.Join(got, " "); got != tt.want {
-			t.Errorf("%+v: %q", tt, got)
-		}
-	}
+	})
 }
 
 // unwilling is a writer whose first writes fail.
@@ -106,17 +110,19 @@ func (u *unwilling) Write(b []byte) (int, error) {
 }
 
 func TestLostLinesAreCounted(t *testing.T) {
-	w := &unwilling{fails: 2}
-	l, err := Open(Config{Console: w})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range 4 {
-		l.Logger().Info(fmt.Sprint("line", i))
-	}
-	if got := w.String(); strings.Count(got, "\n") != 3 || !strings.Contains(got, "lines=2") {
-		t.Error(got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := &unwilling{fails: 2}
+		l, err := Open(Config{Console: w})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range 4 {
+			l.Logger().Info(fmt.Sprint("line", i))
+		}
+		if got := w.String(); strings.Count(got, "\n") != 3 || !strings.Contains(got, "lines=2") {
+			t.Error(got)
+		}
+	})
 }
 
 func read(t *testing.T, name string) string {
@@ -177,25 +183,27 @@ func TestFileIsRotatedOnSchedule(t *testing.T) {
 }
 
 func TestReopenAfterExternalRotation(t *testing.T) {
-	name := filepath.Join(t.TempDir(), "n.log")
-	l, err := Open(Config{File: File{Name: name}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Logger().Info("old")
-	if err := os.Rename(name, name+".old"); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Reopen(); err != nil {
-		t.Fatal(err)
-	}
-	l.Logger().Info("new")
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(read(t, name), "msg=new") || !strings.Contains(read(t, name+".old"), "msg=old") {
-		t.Errorf("%s\n%s", read(t, name), read(t, name+".old"))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		name := filepath.Join(t.TempDir(), "n.log")
+		l, err := Open(Config{File: File{Name: name}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.Logger().Info("old")
+		if err := os.Rename(name, name+".old"); err != nil {
+			t.Fatal(err)
+		}
+		if err := l.Reopen(); err != nil {
+			t.Fatal(err)
+		}
+		l.Logger().Info("new")
+		if err := l.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(read(t, name), "msg=new") || !strings.Contains(read(t, name+".old"), "msg=old") {
+			t.Errorf("%s\n%s", read(t, name), read(t, name+".old"))
+		}
+	})
 }
 
 func TestSchedules(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/testtier"
+	"github.com/warrenmq/warren/test/ports"
 )
 
 // On each transport, the server receives the lines at or above the configured level. Each line has the correct header.
@@ -120,12 +121,10 @@ func listen(t *testing.T, cfg Syslog) (address string, heard <-chan string) {
 
 // An unreachable server does not block logging, and the dropped lines are counted.
 func TestUnreachableSyslogServer(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := ports.Address()
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := ln.Addr().String()
-	ln.Close()
 	l, err := Open(Config{Syslog: Syslog{Address: address, Network: "tcp"}})
 	if err != nil {
 		t.Fatal(err)

@@ -6,8 +6,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/core/coretest"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 	"github.com/warrenmq/warren/broker/queue"
@@ -129,31 +131,40 @@ func TestQ3OneConsumerCanUseTheWholeGlobalPrefetch(t *testing.T) {
 // Under a global prefetch limit, a queue delivers to its consumers in order, round-robin and without requeues. Each acknowledgement allows
 // another delivery, even while older messages remain unacknowledged (compatibility row Q3).
 func TestQ3ConsumersOfOneQueueShareTheGlobalPrefetch(t *testing.T) {
-	b, c := open(t)
-	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
-	c.Send(1, &wire.BasicQos{PrefetchCount: 3, Global: true})
-	amqptest.Expect[*wire.BasicQosOk](c, 1)
-	for _, tag := range []string{"one", "two"} {
-		c.Consume(1, &wire.BasicConsume{Queue: "q", ConsumerTag: tag})
-	}
-	fill(c, 1, "q", 0, 40)
-	got := make(map[string]int)
-	for i := range 40 {
-		d, body := c.Delivery(1)
-		if body != fmt.Sprint(i) || d.Redelivered {
-			t.Fatalf("got %q, redelivered %v, want %d", body, d.Redelivered, i)
+	synctest.Test(t, func(t *testing.T) {
+		b := coretest.New(t)
+		ln, _, stop := servePipes(t, amqptest.NewConfig(b))
+		defer stop()
+		c := amqptest.NewClient(t, ln.dial())
+		c.Login(amqptest.DefaultStartOk())
+		c.OpenVHost("/")
+		c.Channel(1)
+		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
+		c.Send(1, &wire.BasicQos{PrefetchCount: 3, Global: true})
+		amqptest.Expect[*wire.BasicQosOk](c, 1)
+		for _, tag := range []string{"one", "two"} {
+			c.Consume(1, &wire.BasicConsume{Queue: "q", ConsumerTag: tag})
 		}
-		got[d.ConsumerTag]++
-		if held := b.Held("/", "q"); held > 3 {
-			t.Fatalf("%d handed out", held)
+		fill(c, 1, "q", 0, 40)
+		got := make(map[string]int)
+		for i := range 40 {
+			d, body := c.Delivery(1)
+			if body != fmt.Sprint(i) || d.Redelivered {
+				t.Fatalf("got %q, redelivered %v, want %d", body, d.Redelivered, i)
+			}
+			got[d.ConsumerTag]++
+			synctest.Wait() // an ack can free credit before it reaches the queue
+			if held := b.Held("/", "q"); held > 3 {
+				t.Fatalf("%d handed out", held)
+			}
+			if i >= 1 && i != 20 {
+				c.Send(1, &wire.BasicAck{DeliveryTag: d.DeliveryTag})
+			}
 		}
-		if i >= 1 && i != 20 {
-			c.Send(1, &wire.BasicAck{DeliveryTag: d.DeliveryTag})
+		if got["one"] < 10 || got["two"] < 10 {
+			t.Errorf("shared out as %v", got)
 		}
-	}
-	if got["one"] < 10 || got["two"] < 10 {
-		t.Errorf("shared out as %v", got)
-	}
+	})
 }
 
 // When a consumer is canceled, the other consumers get its credit (compatibility row Q3).

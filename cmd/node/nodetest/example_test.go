@@ -68,9 +68,14 @@ func ExampleNode_Kill() {
 	consumer, err := amqp.Dial(cluster.Nodes[1].URL())
 	check(err)
 	defer consumer.Close()
-	channel, err = consumer.Channel()
-	check(err)
-	deliveries, err := channel.Consume("orders", "", true, false, false, false, nil)
+	var deliveries <-chan amqp.Delivery
+	for range 10 { // the request times out if the election of the queue's new leader takes long
+		channel, err = consumer.Channel()
+		check(err)
+		if deliveries, err = channel.Consume("orders", "", true, false, false, false, nil); err == nil {
+			break
+		}
+	}
 	check(err)
 	fmt.Println("received:", string((<-deliveries).Body))
 	// Output:

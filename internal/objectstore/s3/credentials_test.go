@@ -101,12 +101,17 @@ func TestInstanceCredentialsIfConfigured(t *testing.T) {
 // renewNow makes the credentials due for renewal, and waits for it.
 func renewNow(t *testing.T, s *Store) {
 	c := s.credentials
+	awaitFetch(c) // an earlier one may have read outdated credentials
 	c.mu.Lock()
 	c.renewAt = time.Time{}
 	c.mu.Unlock()
 	if _, err := c.get(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	awaitFetch(c)
+}
+
+func awaitFetch(c *credentialCache) {
 	c.mu.Lock()
 	fetching := c.fetching
 	c.mu.Unlock()

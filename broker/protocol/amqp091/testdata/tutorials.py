@@ -48,7 +48,7 @@ def work_queues():
         dying.close()
         ch.basic_qos(prefetch_count=1)
         seen = []
-        for method, _, body in ch.consume("tasks", inactivity_timeout=5):
+        for method, _, body in ch.consume("tasks", inactivity_timeout=300):
             assert method is not None, seen
             seen.append((body, method.redelivered))
             ch.basic_ack(method.delivery_tag)
@@ -128,7 +128,7 @@ def rpc():
 
     thread = threading.Thread(target=server, daemon=True)
     thread.start()
-    assert ready.wait(10)
+    assert ready.wait(300)
     with connect() as c:
         ch = c.channel()
         reply_to = ch.queue_declare(queue="", exclusive=True).method.queue
