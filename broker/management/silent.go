@@ -28,7 +28,7 @@ func warningOfSilentNodes(peers nodequery.Client, nodes api.NodeSet) nodequery.C
 			}
 			silent = slices.DeleteFunc(silent, func(name string) bool { return name == r.Node })
 		}
-		if len(silent) > 0 {
+		if len(silent) > 0 { // warrenctl reads the names after the colon
 			api.Warn(ctx, "connections were not listed or closed on nodes that are stopped or did not respond in time: "+strings.Join(silent, ", "))
 		}
 	}

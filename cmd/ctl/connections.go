@@ -3,6 +3,7 @@ package ctl
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -85,22 +86,25 @@ func closeAllConnections(c *call, explanation string, o closing) error {
 	default:
 		c.out.banner("Closing all connections in vhost %s, reason: %s...", c.vhost, explanation)
 	}
-	var silent string // the latest warning, which names the nodes that do not respond
+	var silent []string // the nodes that did not respond to the latest request; its warning ends with their names
 	warn := c.node.Warn
-	c.node.Warn = func(text string) { silent = text; warn(text) }
+	c.node.Warn = func(text string) {
+		_, names, _ := strings.Cut(text, ": ")
+		silent = strings.Split(names, ", ")
+		warn(text)
+	}
 	var found []struct{ Name, Node string }
 	if err := c.node.Get(c.ctx, path+"?columns=name,node", &found); err != nil {
 		return orMissing(err, noVHost(c.vhost))
 	}
-	silentAtListing := silent
 	tried, closed, unconfirmed := 0, 0, 0
 	for _, f := range found {
 		if (o.global && f.Node != self) || (!o.global && o.limit > 0 && tried == o.limit) {
 			continue
 		}
-		tried, silent = tried+1, silentAtListing
+		tried, silent = tried+1, nil
 		switch err := c.node.Delete(c.ctx, control.Path("connections", f.Name), explanation); {
-		case refusedWith(err, http.StatusServiceUnavailable) != nil, isMissing(err) && silent != silentAtListing:
+		case refusedWith(err, http.StatusServiceUnavailable) != nil, isMissing(err) && slices.Contains(silent, f.Node):
 			unconfirmed++ // one slow node must not keep the connections of the others open
 			continue
 		case isMissing(err): // the connection has already closed

@@ -26,7 +26,7 @@ func TestCloseAllConnectionsContinuesPastASlowNode(t *testing.T) {
 	}
 }
 
-// A 404 means that the connection has closed by itself, unless it comes with a warning that the listing did not have.
+// A 404 means that the connection has closed by itself, unless its warning names the connection's node.
 func TestCloseAllConnectionsCountsOnlyThoseThatItClosed(t *testing.T) {
 	for _, tc := range []struct {
 		limit, silent string
@@ -34,6 +34,7 @@ func TestCloseAllConnectionsCountsOnlyThoseThatItClosed(t *testing.T) {
 		want          string
 	}{
 		{"0", "n3", 0, "Closed 2 connections"},
+		{"0", "n22, n3", 0, "Closed 2 connections"},
 		{"2", "n3", 0, "Closed 1 connections"},
 		{"0", "n2, n3", exitUnavailable, "closed 2 connection(s), but 1 may still be open"},
 	} {
