@@ -21,7 +21,7 @@ func lifecycleCommands() []*command {
 	return []*command{
 		{
 			use: "stop [--idempotent] [<pidfile>]", maxArgs: 1, section: nodes, tools: inCtl, defaultTimeout: 120,
-			short: "Moves the node's queue leaders to other nodes, then stops the node",
+			short: "Moves the node's queue leaders to other nodes, stops the node and waits for it to exit",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&idempotent, "idempotent", false, "succeed even if the node is not running")
 			},
@@ -124,7 +124,7 @@ func sendAdminCommand(c *call, method, value string, what ...string) error {
 	return c.node.Send(c.ctx, method, control.Path(append([]string{"warren", "nodes", name}, what...)...), body)
 }
 
-// stopNode asks the node to exit. If wait is true, it blocks until the node has released its data directory, and with it its ports.
+// stopNode asks the node to exit. If wait is true, it blocks until the node has unlocked its data directory, which is its last step.
 func stopNode(c *call, wait bool) error {
 	err := c.node.Post(c.ctx, "/stop", nil, nil)
 	if errors.Is(err, control.ErrUnreachable) && c.ctx.Err() == nil {
@@ -140,7 +140,7 @@ func stopNode(c *call, wait bool) error {
 		case c.ctx.Err() != nil:
 			return false, c.ctx.Err()
 		case !errors.Is(err, control.ErrUnreachable):
-			return socketClosed, nil // if it had closed, a service manager has already restarted the node
+			return socketClosed, nil // a socket that is open again belongs to a restarted node
 		}
 		socketClosed = true
 		inUse, err := dataDirInUse(c.node.DataDir())

@@ -52,7 +52,7 @@ func (b *builder) startCore(p *parts) (*core.Broker, error) {
 
 // serveClients starts the core and the front ends, and announces that the node is ready.
 func (b *builder) serveClients(p *parts) error {
-	// This stops after the front ends, and before the control socket, whose closing tells warrenctl that the node has stopped.
+	// This stops after the front ends, and before the control socket, whose closing tells an older warrenctl that the node has stopped.
 	p.start("last settlements", func(ctx context.Context) error {
 		<-ctx.Done()
 		if b.finishSettling != nil {

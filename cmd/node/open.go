@@ -145,6 +145,7 @@ func (n *Node) withRecoveryAdvice(err error) error {
 }
 
 func (n *Node) close() error {
+	n.endpoints.CloseAMQP()
 	var errs []error
 	for i := len(n.closers) - 1; i >= 0; i-- {
 		err := n.closers[i].Close()
@@ -152,6 +153,5 @@ func (n *Node) close() error {
 			errs = append(errs, err)
 		}
 	}
-	n.endpoints.CloseAMQP()
 	return errors.Join(errs...)
 }
