@@ -36,14 +36,14 @@ func allocated() uint64 {
 	return stats.TotalAlloc
 }
 
-// allocatedSoFar is like allocated, but leaves out the last few small objects of each size since the previous call of allocated.
-func allocatedSoFar() uint64 {
+// allocatedAtLeast is like allocated, but leaves out the last few small objects of each size since the previous call of allocated.
+func allocatedAtLeast() uint64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()
 }
 
-// checkAllocations fails if f allocates more than 64 KiB plus 4 times the input size by the count of allocatedSoFar, or a fifth more
+// checkAllocations fails if f allocates more than 64 KiB plus 4 times the input size by the count of allocatedAtLeast, or a fifth more
 // by the exact count (see mapCost). Other goroutines and a garbage collection can inflate a measurement, so it measures again before failing.
 func checkAllocations(t *testing.T, input int, f func()) {
 	t.Helper()
@@ -52,7 +52,7 @@ func checkAllocations(t *testing.T, input int, f func()) {
 	for range 3 {
 		before := allocated()
 		f()
-		counted, exact = allocatedSoFar()-before, allocated()-before
+		counted, exact = allocatedAtLeast()-before, allocated()-before
 		if counted <= limit && exact <= limit+limit/5 {
 			return
 		}

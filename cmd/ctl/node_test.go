@@ -86,10 +86,10 @@ func (n realNode) dial(user, password, vhost string) (*amqp.Connection, error) {
 // untilRefused repeats an attempt to exceed a limit, and returns the refusal. On a busy machine, a node's count can arrive too late.
 func untilRefused(t *testing.T, attempt func() (*amqp.Connection, error)) error {
 	t.Helper()
-	for {
+	for deadline := time.Now().Add(live.Patience); ; {
 		began := time.Now()
 		c, err := attempt()
-		if err != nil || time.Since(began) < time.Second { // too quick for a count to have timed out
+		if err != nil || time.Since(began) < time.Second || began.After(deadline) { // no count times out within a second
 			return err
 		}
 		must(t, c.Close())

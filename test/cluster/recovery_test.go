@@ -38,6 +38,8 @@ func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 		}
 		publish(ctx, t, ch, queue, messages)
 	}
+	_, err := w.QueueLeader(ctx, "pair") // waits until every node knows the queue
+	must(t, err)
 
 	lost := w.Nodes[1+slices.IndexFunc(w.Nodes[1:], func(n *Node) bool { return n.holds(ctx, t, "pair") })]
 	if err := lost.Kill(); err != nil {

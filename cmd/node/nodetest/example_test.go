@@ -65,11 +65,12 @@ func ExampleNode_Kill() {
 
 	cluster.Nodes[0].Kill()
 
-	consumer, err := amqp.Dial(cluster.Nodes[1].URL())
-	check(err)
-	defer consumer.Close()
 	var deliveries <-chan amqp.Delivery
-	for range 10 { // the request times out if the election of the queue's new leader takes long
+	for range 10 { // if the election of the queue's new leader takes long, the request times out and closes the connection
+		var consumer *amqp.Connection
+		consumer, err = amqp.Dial(cluster.Nodes[1].URL())
+		check(err)
+		defer consumer.Close()
 		channel, err = consumer.Channel()
 		check(err)
 		if deliveries, err = channel.Consume("orders", "", true, false, false, false, nil); err == nil {

@@ -137,7 +137,14 @@ func (r *Runner) transcript(ctx context.Context, b *Broker, sc *Scenario, k Kind
 		away:   b.warren != nil && k.away() && !sc.Faults,
 		suffix: fmt.Sprintf("-%s%04x", r.run, n&0xffff), seen: make(map[string]string),
 	}
-	s.play(sc.Run)
+	s.play(func(s *S) {
+		if sc.Alone && b.warren != nil { // an earlier scenario's disk alarm may have moved leaders
+			if err := b.warren.AwaitHome(s.ctx); err != nil {
+				s.stop("%v", err)
+			}
+		}
+		sc.Run(s)
+	})
 	ending, cancel2 := context.WithTimeout(ctx, waitLimit) // give the cleanup its own timeout: it must run even if the scenario timed out, or an alarm could block later scenarios
 	defer cancel2()
 	lines = s.lines // cleanup is not recorded

@@ -237,7 +237,10 @@ func targetsOfDeaths() []Scenario {
 		{Name: "J9,Q8/dead letters of every reason arrive", Kinds: Everywhere(), Run: func(s *S) {
 			ch, dead, q := declareWithDLQ(s, T{"x-max-length": int32(1)})
 			s.Put(q, "dropped")
-			s.PutWith("", q, P{Expiration: "200"}, "expires")
+			s.Race(200*time.Millisecond, func() {
+				s.PutWith("", q, P{Expiration: "200"}, "expires")
+				s.Silently(func() { count(ch, q) }) // the leader has applied the length limit
+			})
 			ch.Await(dead, 2, 0)
 			s.Put(q, "rejected")
 			ch.Await(q, 1, 0)

@@ -84,6 +84,11 @@ c1.1 < basic.get-ok delivery-tag=1 exchange="" routing-key=q message-count=0 "st
 	}
 }
 
+// putWithinGrace publishes to a queue with a TTL of zero. Warren has one second to commit and deliver the message, and the commit gets half.
+func putWithinGrace(s *S, queue, body string) {
+	s.Race(500*time.Millisecond, func() { s.Put(queue, body) })
+}
+
 // expiredAtOnce covers compatibility rows J2 and J3: a TTL of zero, and the TTL of requeued messages.
 func expiredAtOnce() []Scenario {
 	return []Scenario{
@@ -91,7 +96,7 @@ func expiredAtOnce() []Scenario {
 			ch := s.Connect().Channel()
 			q := ch.Queue("q", T{"x-message-ttl": int32(0)})
 			ch.ConsumeNoAck(q, "tag", nil)
-			s.Put(q, "now")
+			putWithinGrace(s, q, "now")
 			ch.Expect()
 		}},
 		{Name: "J2/a message of no time is gone without a consumer", Kinds: Everywhere(), Run: func(s *S) {
@@ -106,7 +111,7 @@ func expiredAtOnce() []Scenario {
 			q := ch.Queue("q", T{"x-message-ttl": int32(0)})
 			ch.Qos(1)
 			ch.Consume(q, "tag", nil)
-			s.Put(q, "first")
+			putWithinGrace(s, q, "first")
 			tag := ch.Expect().Tag()
 			s.Put(q, "second")
 			ch.Await(q, 0, 1)
