@@ -114,6 +114,44 @@ func TestLeaderWithoutContactDeliversOnlyMessagesWithinTheirTTL(t *testing.T) {
 	}
 }
 
+// The expiry scan passes a message that a consumer holds, and does not return to it by itself.
+func TestMessageRequeuedPastItsTTLExpiresAfterAVerification(t *testing.T) {
+	for name, test := range map[string]struct {
+		settings queue.Settings
+		own      time.Duration
+	}{
+		"queue TTL":   {queue.Settings{MessageTTL: limit(1000)}, time.Hour},
+		"message TTL": {queue.Settings{}, time.Second},
+		"priorities":  {queue.Settings{MaxPriority: 3}, time.Second},
+		"groups":      {queue.Settings{GroupKey: "header:key"}, time.Second},
+	} {
+		for _, removed := range []bool{false, true} {
+			subtest(t, name, func(t *testing.T) {
+				test.settings.DeadLetters = true
+				r, c := queueWithContact(t, test.settings)
+				r.send(withTTL("late", test.own))
+				at, o := r.connect("a", subscription(1, consumer(1)))
+				want(t, "delivered", o.take(), "1:subscribed <nil>", "1:late")
+				time.Sleep(time.Minute)
+				c.lose()
+				request(t, at, leader.Release{Sub: 1})
+				time.Sleep(time.Minute)
+				want(t, "without contact", r.router.take())
+				if removed {
+					r.configure(queue.Settings{DeadLetters: true})
+				}
+				c.regain()
+				if removed && test.settings.MessageTTL.Set {
+					r.wantMessages(1)
+					return
+				}
+				want(t, "with contact", r.router.take(), "q1:late expired")
+				r.wantMessages(0)
+			})
+		}
+	}
+}
+
 // An idle node holds no lease, so the first removal usually waits for one round trip. Clients must not notice.
 func TestBriefVerificationIsInvisibleToClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

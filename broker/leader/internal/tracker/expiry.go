@@ -23,7 +23,8 @@ const (
 
 // expiryState tracks when the messages of a queue expire. Messages with a per-message TTL are in a heap until
 // their deadline. The queue's TTL needs only a cursor, because messages are ordered by age. A message that is
-// unacknowledged at its deadline is skipped, and checked again if it is requeued.
+// unacknowledged at its deadline is skipped, and checked again if it is requeued. If it cannot expire
+// at that time, it is added to the heap.
 type expiryState struct {
 	timed   bool   // some message may have a TTL of its own
 	fresh   uint64 // only messages from this sequence number on get ExpiryGrace; earlier ones already had a chance to be delivered

@@ -202,9 +202,12 @@ func (q *Queue) makeReady(ranges []queue.Range) {
 	}
 	now := q.env.Now().UnixNano()
 	for it := range q.env.Store.Live(q.id, ranges) {
-		if !it.Deadline.IsZero() && q.over(it.Seq, it.Deadline.UnixNano(), now, false) {
-			q.discard(control.Expired, it)
-			continue
+		if deadline := it.Deadline.UnixNano(); !it.Deadline.IsZero() && q.expiry.overdue(it.Seq, deadline, now, false) {
+			if q.over(it.Seq, deadline, now, false) {
+				q.discard(control.Expired, it)
+				continue
+			}
+			q.expiry.own.Push(ttlEntry{min(deadline, now), it.Seq}) // expiry is paused, and Expire may have passed the message already
 		}
 		q.PutBack(it.Seq, it.Priority)
 	}
