@@ -3,6 +3,7 @@ package leader_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -170,6 +171,99 @@ func TestBriefVerificationIsInvisibleToClients(t *testing.T) {
 		c.regain()
 		want(t, "after it", o.take(), "1:5")
 	})
+}
+
+func TestExpiredMessagesDoNotCountTowardTheLimitAfterAVerification(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c := queueWithContact(t, queue.Settings{MaxLength: limit(1), DeadLetters: true})
+		r.publish("live")
+		c.lose()
+		r.send(withTTL("brief", 0))
+		synctest.Wait()
+		r.send(withTTL("during the wait", 0))
+		synctest.Wait()
+		c.regain()
+		want(t, "dead-lettered", r.router.take(), "q1:brief expired", "q1:during the wait expired")
+		r.wantMessages(1)
+	})
+}
+
+func TestMessageWithoutTimeReachesAConsumerThatArrivesDuringAVerification(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c := queueWithContact(t, queue.Settings{MaxLength: limit(1)})
+		c.lose()
+		r.publish("1", "2")
+		synctest.Wait()
+		_, o := r.connect("a", subscription(1, consumer(10)))
+		r.send(withTTL("now", 0))
+		synctest.Wait()
+		c.regain()
+		if got := o.take(); !slices.Contains(got, "1:now") {
+			t.Errorf("the consumer got %q", got)
+		}
+	})
+}
+
+func TestPurgeForgetsTheMessagesThatWaitForAVerification(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, log := new(contact), new(heldLog)
+		r := newRig(t, leader.Config{})
+		r.end()
+		r.start(leader.Config{CheckSettings: c.check, Log: log})
+		c.lose()
+		r.send(withTTL("late", time.Second))
+		time.Sleep(time.Minute)
+		log.holding.Store(true)
+		go func() {
+			if _, err := r.engine.Purge(t.Context(), q1); err != nil {
+				t.Error(err)
+			}
+		}()
+		synctest.Wait()
+		_, err := r.engine.StatsOf(t.Context(), []queue.ID{q1}) // sets the overdue message aside
+		must(t, err)
+		log.release()
+		r.publish("fresh")
+		if got := r.counts().Ready; got != 1 {
+			t.Errorf("%d messages are ready, want 1", got)
+		}
+	})
+}
+
+// A new leader does not know yet which messages are ready, so it must not set any aside.
+func TestStatisticsDuringATakeoverLeaveDeliveriesWithTheirConsumers(t *testing.T) {
+	for name, s := range map[string]queue.Settings{
+		"past the TTL": {MessageTTL: limit(10_000), DeadLetters: true},
+		"retried":      {Quorum: true, Retry: queue.RetryAll, RetryMin: limit(1000), RetryMax: limit(1000), MaxLength: limit(10)},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			r := newQueue(t, s)
+			r.publish("1")
+			at, o := r.connect("a", subscription(1, consumer(2)))
+			want(t, "delivered", o.take(), "1:subscribed <nil>", "1:1")
+			request(t, at, settle(1, 1, leader.Fail, 1, 1))
+			time.Sleep(time.Minute)
+			if got := o.take(); !slices.Contains(got, "1:1*") {
+				t.Fatalf("the message was not delivered again: %q", got)
+			}
+			r.end()
+			verified := make(chan struct{})
+			r.start(leader.Config{
+				SettingsVerified: verified,
+				Edges:            func() []leader.EdgeID { return []leader.EdgeID{{Node: "a", Epoch: 1}} },
+				Announce:         func(context.Context, leader.EdgeID) (bool, error) { return true, nil },
+			})
+			_, err := r.engine.StatsOf(t.Context(), []queue.ID{q1})
+			must(t, err)
+			held := []leader.Span{{First: 1, Last: 1, Returned: 1}}
+			at, _ = r.attach("a")
+			request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: held}, leader.Resumed{},
+				leader.Settle{Sub: 1, Queue: q1, Number: 2, Answer: leader.Ack, Spans: held})
+			r.wantMessages(0)
+			close(verified)
+			want(t, "dead-lettered", r.router.take())
+		})
+	}
 }
 
 func TestMessagesKeepTheirOrderIfTheTTLTurnsOutToBeRemoved(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -80,7 +81,8 @@ func (e *Engine) settingsVerified() {
 			continue
 		}
 		if overflowed := q.msgs.Resume(); overflowed && brief && !q.draining() && !q.msgs.Revising() {
-			q.msgs.EnforceLimits() // the consumers that arrived during the wait must not get the messages that were over the limit
+			// The consumers that arrived during the wait must not get the messages that were over the limit.
+			q.msgs.CatchUp(e.releaser.Restoring(q.id, q.partlyLoaded), q.dispatch.Find((*dispatch.Consumer).HasCredit) != nil)
 		}
 	}
 }

@@ -53,11 +53,13 @@ func (q *Queue) Usage(sq *queue.Queue) (unacked, bytes, delayed uint64) {
 
 // Oldest returns the publish times of the oldest ready and the oldest unacknowledged message. If a priority queue has
 // no ready message among the first scanLimit messages, Oldest uses the next message to be delivered instead.
-func (q *Queue) Oldest(sq *queue.Queue, scanLimit int, stream bool) (ready, unacked time.Time) {
+//
+// Finding the next message can set others aside. Set scanOnly to avoid that for a stream, and while consumers may still claim messages.
+func (q *Queue) Oldest(sq *queue.Queue, scanLimit int, scanOnly bool) (ready, unacked time.Time) {
 	if it, ok := q.oldestUnacked(sq); ok {
 		unacked = it.At
 	}
-	if q.hasPriorities || stream {
+	if q.hasPriorities || scanOnly {
 		it, ok := sq.After(0)
 		for n := 0; ok && n < scanLimit; it, ok = sq.After(it.Seq) {
 			if !q.Taken(it.Seq) {
@@ -66,7 +68,10 @@ func (q *Queue) Oldest(sq *queue.Queue, scanLimit int, stream bool) (ready, unac
 			n++
 		}
 	}
-	if it, ok := q.peek(sq); ok && !stream {
+	if scanOnly {
+		return ready, unacked
+	}
+	if it, ok := q.peek(sq); ok {
 		ready = it.At
 	}
 	return ready, unacked

@@ -1,6 +1,7 @@
 package tracker
 
 import (
+	"maps"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader/internal/control"
@@ -112,17 +113,16 @@ func (q *Queue) EndDelays() {
 	}
 }
 
-// dropSettledRetries removes the retry delays of purged messages. Purge clears all delays when it starts, but a requeue that commits while
-// the purge is in flight can add a new one.
+// dropSettledRetries removes the retry delays of purged messages. Purge clears all delays when it starts, but a requeue or holdOverdue
+// can add a new one while the purge is in flight.
 func (q *Queue) dropSettledRetries() {
 	r := &q.retries
-	r.due.Keep(func(next retry) bool {
-		_, live := q.env.Store.Lookup(q.id, next.seq)
-		if !live {
-			delete(r.until, next.seq)
-		}
-		return live
-	})
+	live := func(seq uint64) bool {
+		_, ok := q.env.Store.Lookup(q.id, seq)
+		return ok
+	}
+	maps.DeleteFunc(r.until, func(seq uint64, _ int64) bool { return !live(seq) })
+	r.due.Keep(func(next retry) bool { return live(next.seq) })
 }
 
 // ScheduleDelays schedules q for the time when its next delayed retry is due.

@@ -64,6 +64,16 @@ func (q *Queue) Resume() (overflowed bool) {
 	return overflowed
 }
 
+// CatchUp applies the TTLs and then the length limits, so that an expired message does not push a live one out of the queue. If wanted is
+// set, a consumer is waiting, and the messages that arrived during the suspension keep their ExpiryGrace. See Expire for restoring.
+func (q *Queue) CatchUp(restoring, wanted bool) {
+	stalled := q.Stalled
+	q.Stalled = stalled || wanted
+	q.Expire(restoring)
+	q.Stalled = stalled
+	q.EnforceLimits()
+}
+
 // BeginRevision keeps messages from expiring while a change of the settings is in flight.
 func (q *Queue) BeginRevision() { q.expiry.revising++ }
 
