@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -188,20 +189,35 @@ func TestExpiredMessagesDoNotCountTowardTheLimitAfterAVerification(t *testing.T)
 	})
 }
 
-func TestMessageWithoutTimeReachesAConsumerThatArrivesDuringAVerification(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, c := queueWithContact(t, queue.Settings{MaxLength: limit(1)})
-		c.lose()
-		r.publish("1", "2")
-		synctest.Wait()
-		_, o := r.connect("a", subscription(1, consumer(10)))
-		r.send(withTTL("now", 0))
-		synctest.Wait()
-		c.regain()
-		if got := o.take(); !slices.Contains(got, "1:now") {
-			t.Errorf("the consumer got %q", got)
-		}
-	})
+func TestNewMessageDoesNotExpireWhileAClientWaitsForAVerification(t *testing.T) {
+	for name, test := range map[string]struct {
+		singleActive   bool
+		before, during []leader.Request
+	}{
+		"consumer": {during: []leader.Request{subscription(1, consumer(10))}},
+		"get":      {during: []leader.Request{leader.Get{Sub: 1, Queue: q1}}},
+		"standby consumer": {
+			singleActive: true,
+			before:       []leader.Request{subscription(2, consumer(0)), subscription(1, consumer(10))},
+			during:       []leader.Request{leader.Cancel{Sub: 2}},
+		},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			r, c := queueWithContact(t, queue.Settings{MaxLength: limit(1), SingleActive: test.singleActive})
+			at, o := r.connect("a", test.before...)
+			c.lose()
+			r.publish("1", "2")
+			synctest.Wait()
+			r.send(withTTL("brief", 100*time.Millisecond))
+			synctest.Wait()
+			request(t, at, test.during...)
+			time.Sleep(200 * time.Millisecond)
+			c.regain()
+			if got := o.take(); !strings.Contains(strings.Join(got, " "), "brief") {
+				t.Errorf("the client got %q", got)
+			}
+		})
+	}
 }
 
 func TestPurgeForgetsTheMessagesThatWaitForAVerification(t *testing.T) {

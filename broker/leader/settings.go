@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -82,7 +81,8 @@ func (e *Engine) settingsVerified() {
 		}
 		if overflowed := q.msgs.Resume(); overflowed && brief && !q.draining() && !q.msgs.Revising() {
 			// The consumers that arrived during the wait must not get the messages that were over the limit.
-			q.msgs.CatchUp(e.releaser.Restoring(q.id, q.partlyLoaded), q.dispatch.Find((*dispatch.Consumer).HasCredit) != nil)
+			q.dispatch.Elect()
+			q.msgs.CatchUp(e.releaser.Restoring(q.id, q.partlyLoaded), q.dispatch.ClientWaits() && !q.settings.Paused)
 		}
 	}
 }

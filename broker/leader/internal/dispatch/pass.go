@@ -37,11 +37,16 @@ func (q *Queue) servePaused() {
 	q.limit.beginPass() // no get waits for its turn any longer
 }
 
+// ClientWaits reports whether a basic.get or a consumer with credit waits for a message.
+func (q *Queue) ClientWaits() bool {
+	return len(q.gets) > 0 || slices.ContainsFunc(q.consumers, (*Consumer).HasCredit)
+}
+
 // beginDelivery reports whether a pass may deliver: a consumer or basic.get is waiting, the dispatcher has not set blocked, and
 // Host.MayDeliver agrees. If a client is waiting, beginDelivery also sets the tracker's Stalled flag until serveGets succeeds. That keeps
 // TTLs and length limits from removing messages that the client is about to receive.
 func (q *Queue) beginDelivery(blocked bool) bool {
-	if len(q.gets) == 0 && !slices.ContainsFunc(q.consumers, (*Consumer).HasCredit) {
+	if !q.ClientWaits() {
 		return false
 	}
 	q.msgs.Stalled = true

@@ -67,6 +67,9 @@ func (q *Queue) Oldest(sq *queue.Queue, scanLimit int, scanOnly bool) (ready, un
 			}
 			n++
 		}
+		if ok && scanOnly { // no ready message is older
+			ready = it.At
+		}
 	}
 	if scanOnly {
 		return ready, unacked

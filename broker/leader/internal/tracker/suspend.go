@@ -65,7 +65,7 @@ func (q *Queue) Resume() (overflowed bool) {
 }
 
 // CatchUp applies the TTLs and then the length limits, so that an expired message does not push a live one out of the queue. If wanted is
-// set, a consumer is waiting, and the messages that arrived during the suspension keep their ExpiryGrace. See Expire for restoring.
+// set, a client is waiting, and the messages that arrived during the suspension keep their ExpiryGrace. See Expire for restoring.
 func (q *Queue) CatchUp(restoring, wanted bool) {
 	stalled := q.Stalled
 	q.Stalled = stalled || wanted
