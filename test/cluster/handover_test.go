@@ -8,25 +8,12 @@ import (
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
-
-	"github.com/warrenmq/warren/internal/testtier"
 )
 
 // On a graceful shutdown, a queue's leader tells the next leader how far it has delivered. The next leader then marks a message as
 // redelivered only if a client may have received it.
 func TestGracefulStopMarksOnlyDeliveredMessagesRedelivered(t *testing.T) {
 	t.Parallel()
-	var n int
-	for range testtier.Size(3, 1) { // a stopping leader has only a second to commit its position, which a busy machine can miss
-		if n = redeliveredAfterStop(t); n <= 1 { // one delivery was in flight at shutdown, so allow one redelivery
-			return
-		}
-	}
-	t.Errorf("%d undelivered messages are marked redelivered", n)
-}
-
-// redeliveredAfterStop stops the leader of a partly consumed queue, and counts the remaining messages that are marked redelivered.
-func redeliveredAfterStop(t *testing.T) int {
 	const messages, seen = 500, 100
 	ctx := guarded(t)
 	w := RunForTest(ctx, t, Options{})
@@ -44,7 +31,9 @@ func redeliveredAfterStop(t *testing.T) int {
 		t.Errorf("%d of the first %d messages are marked redelivered", n, seen)
 	}
 	must(t, leader.Stop(ctx))
-	return consume(ctx, t, openChannel(t, other), messages-seen)
+	if n := consume(ctx, t, openChannel(t, other), messages-seen); n > 1 { // one delivery was in flight at shutdown, so allow one redelivery
+		t.Errorf("%d of %d undelivered messages are marked redelivered", n, messages-seen)
+	}
 }
 
 // consume receives the given number of messages, one at a time. It returns the number of redelivered messages.

@@ -37,8 +37,6 @@ func TestShellBlocksRun(t *testing.T) {
 		}
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			commands = strings.ReplaceAll(commands, "localhost:15672", w.Nodes[0].HTTP)
-			// On a busy machine, doctor can report a slow node for a while.
-			commands = strings.ReplaceAll(commands, "warrenctl doctor\n", "until warrenctl doctor; do sleep 1; done\n")
 			home := t.TempDir()
 			adminConfig := "[default]\nbase_uri = http://" + w.Nodes[0].HTTP + "\n"
 			check(t, os.WriteFile(filepath.Join(home, ".rabbitmqadmin.conf"), []byte(adminConfig), 0o600))
