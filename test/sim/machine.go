@@ -64,7 +64,7 @@ type process struct {
 	detached     atomic.Bool // disconnected from the disk; set under the disk's lock
 	exitExpected atomic.Bool
 	ready        chan struct{}
-	ended        chan struct{} // node.Run has returned
+	ended        chan struct{} // node.Run has returned, and the machine can start another process
 	err          error         // the result of node.Run
 	node         *node.Node    // set before the ready channel is closed
 }
@@ -99,8 +99,8 @@ func (m *Machine) Start() {
 	m.c.onChange(m, history.Returning)
 	m.c.logger.Info("-- process starts", "node", m.Name, "epoch", m.disk.epoch)
 	m.c.running.Go(func() {
+		defer close(p.ended) // last, because Start does nothing while the machine still has this process
 		p.err = node.Run(ctx, m.config(p))
-		close(p.ended)
 		if !p.exitExpected.Load() {
 			m.c.failure("%s: the process ended by itself: %v", m.Name, p.err)
 		}
@@ -133,7 +133,6 @@ func (m *Machine) Stop() {
 		p.exitExpected.Store(true)
 		p.cancel()
 		<-p.ended
-		m.end(p, false)
 	}
 }
 
