@@ -34,6 +34,8 @@ func connectionCommands() []*command {
 		{
 			use:     "close_all_connections [--vhost <vhost> --limit <limit>] [-n <node> --global] [--per-connection-delay <delay>] <explanation>",
 			minArgs: 1, maxArgs: 1, section: connections, tools: inCtl, short: "Closes all connections in a virtual host, or all connections to the node with --global",
+			long: "A node that does not respond to the listing is named in a warning, and its connections are left out. " +
+				"If a node stops responding later, the command closes the other connections and exits with 69.",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&o.global, "global", false, "close the node's connections in all virtual hosts")
 				f.IntVar(&o.limit, "limit", 0, "maximum number of connections to close; 0 means no limit (ignored with --global)")
