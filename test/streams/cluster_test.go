@@ -58,6 +58,7 @@ type route struct {
 	resolver   bool           // the client always connects to this address, and reconnects until it reaches the node that it wants
 	roots      *x509.CertPool // nil without TLS
 	caFile     string
+	api        *cluster.Node // any node of the cluster; set by startRoutes and startBalanced
 }
 
 func plain(t *testing.T, name, address string) route {

@@ -235,9 +235,13 @@ func goKeyRouting(t *testing.T, r route) {
 
 func goDeletion(t *testing.T, r route) {
 	c := declare(t, r)
-	producer, err := c.NewProducer(c.name, nil)
+	producer, err := c.NewProducer(c.name, stream.NewProducerOptions().SetClientProvidedName(c.name))
 	check(t, err)
-	consumer, _ := c.consume(from(at.First()))
+	consumer, _ := c.consume(from(at.First()).SetClientProvidedName(c.name))
+	connections := func() int {
+		return bytes.Count(api(t, r.api, "GET", "connections?columns=client_properties.connection_name", ""), []byte(strconv.Quote(c.name)))
+	}
+	await(t, "both connections are listed", func() bool { return connections() == 2 })
 	closed := []stream.ChannelClose{producer.NotifyClose(), consumer.NotifyClose()}
 	check(t, c.DeleteStream(c.name))
 	for _, events := range closed {
@@ -246,6 +250,8 @@ func goDeletion(t *testing.T, r route) {
 			t.Errorf("closed because of %q, want %q", reason, stream.MetaDataUpdate)
 		}
 	}
+	// The client reports the event before its cleanup ends, and the cleanup would also close a new producer or consumer of the stream.
+	await(t, "the client has closed both connections", func() bool { return connections() == 0 })
 	check(t, c.DeclareStream(c.name, nil))
 	c.publish(nil, numbered(0, 5))
 	c.read(at.First()).expect(t, 0, 5)

@@ -46,7 +46,11 @@ func startRoutes(t *testing.T) (routes []route) {
 	balanced.resolver, balancedTLS.resolver = true, true
 	balance(t, balanced, streamAddresses(w))
 	balance(t, balancedTLS, tlsAddresses)
-	return append(routes, balanced, balancedTLS)
+	routes = append(routes, balanced, balancedTLS)
+	for i := range routes {
+		routes[i].api = w.Nodes[0]
+	}
+	return routes
 }
 
 // startBalanced starts three nodes that all advertise one load balancer.
@@ -54,6 +58,7 @@ func startBalanced(t *testing.T) (*cluster.Warren, route) {
 	r := plain(t, "advertised balancer", freeAddress(t))
 	w := start(t, cluster.Options{Args: []string{"--stream-advertised-host", r.host, "--stream-advertised-port", strconv.Itoa(r.port)}})
 	balance(t, r, streamAddresses(w))
+	r.api = w.Nodes[0]
 	return w, r
 }
 
