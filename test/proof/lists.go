@@ -132,12 +132,13 @@ func (l listing) try(ctx context.Context, r *run, patience time.Duration) error 
 	return nil
 }
 
-// define creates queues by importing definitions.
+// define creates queues by importing definitions. It spreads them over the nodes, because automatic balancing would otherwise move their
+// leaders during the measurement, and a new leader has no samples from which to compute an average.
 func define(ctx context.Context, n *cluster.Node, names []string) error {
 	type object = map[string]any
-	queues := make([]object, len(names))
+	queues, arguments := make([]object, len(names)), object{"x-queue-leader-locator": "balanced"}
 	for i, name := range names {
-		queues[i] = object{"name": name, "vhost": "/", "durable": true, "auto_delete": false, "arguments": object{}}
+		queues[i] = object{"name": name, "vhost": "/", "durable": true, "auto_delete": false, "arguments": arguments}
 	}
 	_, err := httpRequest(ctx, http.MethodPost, "http://guest:guest@"+n.HTTP+"/api/definitions", object{"queues": queues})
 	return err
