@@ -178,7 +178,12 @@ func withOptions(ctx context.Context, t *testing.T, install string) {
 		segments=("$(k get pv "$volume" --output jsonpath='{.spec.local.path}')"/*.seg)
 		test "$(stat --format %u "${segments[0]}")" = 10001
 		password=$(k get secret warren-auth --output go-template='{{.data.password | base64decode}}')
-		try() { bin/linux/warren check_delivery "amqp://admin:$password@warren-0.other.svc.cluster.local"; }
+		try() { # a ready pod must serve at once, but kube-proxy routes a new Service some time later
+			bin/linux/warren check_delivery "amqp://admin:$password@$(k get pod warren-0 --output jsonpath='{.status.podIP}')"
+			service=warren-0.other.svc.cluster.local
+			timeout 2m bash -c "until timeout 2 bash -c ': >/dev/tcp/$service/5672'; do sleep 1; done"
+			bin/linux/warren check_delivery "amqp://admin:$password@$service"
+		}
 		try
 		helm uninstall warren --namespace other
 		k wait --for=delete pod/warren-0 --timeout 2m
@@ -215,7 +220,9 @@ func explain(t *testing.T) {
 	out, err := exec.CommandContext(ctx, "bash", "-c", `
 		kubectl get pods --all-namespaces --output wide
 		kubectl get events --all-namespaces --sort-by .lastTimestamp | tail -n 40
-		kubectl logs --selector app.kubernetes.io/name=warren --prefix --tail 20
+		for namespace in default plain other; do
+			kubectl logs --namespace $namespace --selector app.kubernetes.io/name=warren --prefix --tail 20
+		done
 		tail -n 5 "$CLUSTER"/*.log`).CombinedOutput()
 	t.Logf("%s\n%v", out, err)
 }
