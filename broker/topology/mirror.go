@@ -209,7 +209,7 @@ func (s putQueue) apply(t *Topology) ([]Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkCopiedQueue(&q); err != nil {
+	if err := t.checkCopiedQueue(&q); err != nil {
 		return nil, err
 	}
 	kind := QueueAdded
@@ -233,7 +233,7 @@ func sameQueue(a, b *Queue) bool {
 }
 
 // checkCopiedQueue accepts an ordinary replicated queue whose arguments are valid at some level, because an upgrade keeps existing queues.
-func checkCopiedQueue(q *Queue) (err error) {
+func (t *Topology) checkCopiedQueue(q *Queue) (err error) {
 	r := queueNamed(q.VHost, q.Name)
 	switch {
 	case q.ID == 0 || q.ID > maxCounter || q.Name == "" || len(q.Name) > maxName:
@@ -241,7 +241,7 @@ func checkCopiedQueue(q *Queue) (err error) {
 	case q.Hidden() || !q.Copied() || q.Home != "" || q.Owner != "":
 		return cannotMirror(r, "it is not an ordinary replicated queue")
 	}
-	for at := uint64(level.Fifth); at >= level.First; at-- {
+	for at := t.level; at >= level.First; at-- {
 		invalid := checkQueueArguments(q, at)
 		if invalid == nil {
 			return nil
