@@ -1,28 +1,57 @@
 package erlang
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
 )
 
-// depthMax bounds how deep terms may be nested.
-const depthMax = 64
+const (
+	// MaxBytes is the size of the longest text that a Reader accepts.
+	MaxBytes = 1 << 20
+	// depthMax bounds how deep terms may be nested.
+	depthMax = 64
+)
 
-var errEnds = errors.New("unexpected end of the Erlang term")
+// Error is a syntax error. Its text quotes the input, which may be secret, but Problem does not.
+type Error struct {
+	Problem string
+	quoting string
+}
 
-// Reader parses a sequence of terms and punctuation. Its errors quote the input, which may be secret.
+func (e *Error) Error() string { return cmp.Or(e.quoting, e.Problem) }
+
+var errEnds error = &Error{Problem: "unexpected end of the Erlang term"}
+
+// Lines has the line on which each tuple starts, by the address of the tuple's first element.
+type Lines map[*any]int
+
+// Of returns the line of a tuple or of a map's entry, and 0 for any other term.
+func (l Lines) Of(term any) int {
+	if t, _ := term.(Tuple); len(t) > 0 {
+		return l[&t[0]]
+	}
+	return 0
+}
+
+// Reader parses a sequence of terms and punctuation. All its errors have the type *Error.
 type Reader struct {
 	// Extension, if set, is tried before each term. It lets the caller read something else in place of a term.
 	Extension func() (value any, found bool)
+	// Call, if set, makes the reader accept expressions too: arithmetic, ++, calls and funs. It returns the result of a function
+	// such as "os:getenv", or an Opaque.
+	Call func(function string, arguments []any) any
+	// Lines covers the terms that have been read.
+	Lines Lines
 
-	text, rest string
-	depth      int
+	text, rest      string
+	depth           int
+	counted, breaks int // text[:counted] has this many line breaks
 }
 
 // NewReader returns a Reader for text.
-func NewReader(text string) *Reader { return &Reader{text: text, rest: text} }
+func NewReader(text string) *Reader { return &Reader{text: text, rest: text, Lines: make(Lines)} }
 
 // Parse parses one term with an optional final period.
 func Parse(text string) (any, error) {
@@ -38,18 +67,23 @@ func Parse(text string) (any, error) {
 func (r *Reader) End() error {
 	r.Skip(".")
 	if r.space(); r.rest != "" {
-		return fmt.Errorf("unexpected %.20q after the Erlang term", r.rest)
+		return &Error{Problem: "unexpected text after the Erlang term", quoting: fmt.Sprintf("unexpected %.20q after the Erlang term", r.rest)}
 	}
 	return nil
 }
 
 // Line returns the number of the line that the reader has reached.
-func (r *Reader) Line() int { return 1 + strings.Count(r.text[:len(r.text)-len(r.rest)], "\n") }
+func (r *Reader) Line() int {
+	offset := max(r.counted, len(r.text)-len(r.rest))
+	r.breaks += strings.Count(r.text[r.counted:offset], "\n")
+	r.counted = offset
+	return 1 + r.breaks
+}
 
 // space skips whitespace and comments.
 func (r *Reader) space() {
 	for {
-		r.rest = strings.TrimLeft(r.rest, " \t\r\n")
+		r.rest = strings.TrimLeftFunc(r.rest, func(c rune) bool { return c <= ' ' || (c >= 0x80 && c <= 0xa0) })
 		if !strings.HasPrefix(r.rest, "%") {
 			return
 		}
@@ -71,96 +105,158 @@ func (r *Reader) Skip(tokens ...string) (found bool) {
 	return true
 }
 
-var (
-	number   = regexp.MustCompile(`^[-+]?\d+(_\d+)*(\.\d+([eE][-+]?\d+)?)?`)
-	function = regexp.MustCompile(`^fun\s+\w+:\w+/\d+`)
-)
+// take consumes a match of pattern, which must start with ^, and returns its groups.
+func (r *Reader) take(pattern *regexp.Regexp) []string {
+	groups := pattern.FindStringSubmatch(r.rest)
+	if groups != nil {
+		r.rest = r.rest[len(groups[0]):]
+	}
+	return groups
+}
 
 // Term reads the next term.
 func (r *Reader) Term() (any, error) {
+	if len(r.text) > MaxBytes {
+		return nil, &Error{Problem: fmt.Sprintf("the Erlang term is longer than the maximum of %d bytes", MaxBytes)}
+	}
+	if r.Call != nil {
+		return r.nested(r.concatenation)
+	}
+	return r.nested(r.operand)
+}
+
+// nested calls read one level deeper. Every recursion goes through it.
+func (r *Reader) nested(read func() (any, error)) (any, error) {
+	if r.depth > depthMax {
+		return nil, &Error{Problem: fmt.Sprintf("the Erlang term is nested more than %d levels deep", depthMax)}
+	}
+	r.depth++
+	defer func() { r.depth-- }()
+	return read()
+}
+
+// operand reads a term without a binary operator.
+func (r *Reader) operand() (any, error) {
 	if r.Extension != nil {
 		if value, found := r.Extension(); found {
 			return value, nil
 		}
 	}
-	switch {
-	case r.Skip("{"):
-		items, err := r.items("}", r.Term)
-		return Tuple(items), err
-	case r.Skip("["):
-		items, err := r.items("]", r.Term)
-		return List(items), err
-	case r.Skip("#{"):
-		items, err := r.items("}", r.association)
-		return Map(items), err
-	case r.Skip("<<", ">>"):
-		return String(""), nil
-	case r.Skip("<<", `"`):
-		s, err := r.quoted('"')
-		if err == nil && !r.Skip(">>") && !r.Skip("/", "utf8", ">>") {
-			err = errors.New("missing >> at the end of an Erlang binary")
-		}
-		return String(s), err
-	case r.Skip(`"`):
-		s, err := r.quoted('"')
-		return String(s), err
-	case r.Skip("'"):
-		s, err := r.quoted('\'')
-		return Atom(s), err
-	}
-	return r.unquoted()
-}
-
-// unquoted reads a number, a reference to a function, or an atom.
-func (r *Reader) unquoted() (any, error) {
-	if text := number.FindString(r.rest); text != "" {
-		r.rest = r.rest[len(text):]
-		return Number(strings.TrimPrefix(strings.ReplaceAll(text, "_", ""), "+")), nil
-	}
-	if text := function.FindString(r.rest); text != "" {
-		r.rest = r.rest[len(text):]
-		return Function(text), nil
-	}
-	end := 0
-	for end < len(r.rest) && isAtomChar(r.rest[end]) {
-		end++
-	}
-	switch {
+	switch r.space(); {
 	case r.rest == "":
 		return nil, errEnds
-	case end == 0 || r.rest[0] < 'a' || r.rest[0] > 'z':
-		return nil, fmt.Errorf("%.20q is not a valid Erlang term", r.rest)
+	case r.rest[0] == '"':
+		return r.strings(false)
+	case r.rest[0] == '$' || isDigit(r.rest[0]):
+		return r.number()
+	case r.Skip("{"):
+		return r.tuple()
+	case r.Skip("["):
+		return r.list()
+	case r.Skip("#", "{"):
+		items, err := r.items("}", r.association)
+		return Map(items), err
+	case r.Skip("<<"):
+		return r.binary()
+	case r.Skip("~"):
+		return r.sigil()
+	case r.Skip("("):
+		term, err := r.Term()
+		return term, r.closing(")", err)
+	case r.rest[0] == '-' || r.rest[0] == '+':
+		return r.signed()
 	}
-	name := r.rest[:end]
-	r.rest = r.rest[end:]
-	return Atom(name), nil
+	if reference := r.take(externalFun); reference != nil {
+		return Function(reference[0]), nil
+	}
+	quoted := r.rest[0] == '\''
+	name, err := r.atom()
+	switch {
+	case err != nil || r.Call == nil:
+		return name, err
+	case name == "fun" && !quoted:
+		return r.funBody()
+	}
+	return r.atomOrCall(name)
+}
+
+const atomSyntax = `[a-zß-öø-ÿ][\w@À-ÖØ-öø-ÿ]*`
+
+var (
+	bareAtom    = regexp.MustCompile(`^` + atomSyntax)
+	externalFun = regexp.MustCompile(`^fun\s+(?:` + atomSyntax + `|'[^']*')\s*:\s*(?:` + atomSyntax + `|'[^']*')\s*/\s*\d+`)
+)
+
+func (r *Reader) atom() (Atom, error) {
+	if r.Skip("'") {
+		name, err := r.quoted("'", quoting{})
+		return Atom(name), err
+	}
+	if name := r.take(bareAtom); name != nil {
+		return Atom(name[0]), nil
+	}
+	return "", &Error{Problem: "expected an Erlang term", quoting: fmt.Sprintf("%.20q is not a valid Erlang term", r.rest)}
+}
+
+func (r *Reader) tuple() (Tuple, error) {
+	line := r.Line()
+	items, err := r.items("}", r.Term)
+	return r.at(line, items), err
+}
+
+// at records the line of a tuple.
+func (r *Reader) at(line int, t Tuple) Tuple {
+	if len(t) > 0 {
+		r.Lines[&t[0]] = line
+	}
+	return t
+}
+
+// list reads the rest of [a, b] or [a | Tail].
+func (r *Reader) list() (any, error) {
+	var list List
+	if r.Skip("]") {
+		return list, nil
+	}
+	for more := true; more; more = r.Skip(",") {
+		item, err := r.Term()
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, item)
+	}
+	if r.Skip("]") {
+		return list, nil
+	}
+	if !r.Skip("|") {
+		return nil, r.expected("a comma or ]")
+	}
+	tail, err := r.Term()
+	return concatenate(list, tail), r.closing("]", err)
 }
 
 // association reads one entry of a map.
 func (r *Reader) association() (any, error) {
+	r.space()
+	line := r.Line()
 	key, err := r.Term()
-	if err != nil {
+	if err := r.closing("=>", err); err != nil {
 		return nil, err
 	}
-	if !r.Skip("=>") {
-		return nil, fmt.Errorf("found %.20q, expected =>", r.rest)
-	}
 	value, err := r.Term()
-	return Tuple{key, value}, err
+	return r.at(line, Tuple{key, value}), err
 }
 
-func isAtomChar(c byte) bool {
-	letter := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
-	return letter || (c >= '0' && c <= '9') || c == '_' || c == '@'
+// closing consumes the token that must follow a term. err is the result of reading that term.
+func (r *Reader) closing(token string, err error) error {
+	if err == nil && !r.Skip(token) {
+		return r.expected(token)
+	}
+	return err
 }
 
 // items reads comma-separated items up to the closing delimiter.
 func (r *Reader) items(closing string, next func() (any, error)) (items []any, err error) {
-	r.depth++
-	if r.depth > depthMax {
-		return nil, fmt.Errorf("the Erlang term is nested more than %d levels deep", depthMax)
-	}
-	defer func() { r.depth-- }()
 	if r.Skip(closing) {
 		return nil, nil
 	}
@@ -173,30 +269,18 @@ func (r *Reader) items(closing string, next func() (any, error)) (items []any, e
 		switch {
 		case r.Skip(closing):
 			return items, nil
-		case r.rest == "":
-			return nil, errEnds
-		case !r.Skip(","):
-			return nil, fmt.Errorf("found %.20q, expected a comma or %s", r.rest, closing)
+		case r.Skip(","):
+		case closing == ">>":
+			return nil, &Error{Problem: "missing >> at the end of an Erlang binary"}
+		default:
+			return nil, r.expected("a comma or " + closing)
 		}
 	}
 }
 
-// quoted reads up to the closing quote. A backslash escapes the next character.
-func (r *Reader) quoted(quote byte) (string, error) {
-	var b strings.Builder
-	for i := 0; i < len(r.rest); i++ {
-		c := r.rest[i]
-		switch {
-		case c == quote:
-			r.rest = r.rest[i+1:]
-			return b.String(), nil
-		case c == '\\' && i+1 < len(r.rest):
-			i++
-			if c = r.rest[i]; isAtomChar(c) {
-				return "", fmt.Errorf(`unknown escape sequence \%c in a string`, c)
-			}
-		}
-		b.WriteByte(c)
+func (r *Reader) expected(what string) error {
+	if r.rest == "" {
+		return errEnds
 	}
-	return "", errEnds
+	return &Error{Problem: "expected " + what, quoting: fmt.Sprintf("found %.20q, expected %s", r.rest, what)}
 }

@@ -118,7 +118,7 @@ func TestInvalidLDAPQueriesAreRejected(t *testing.T) {
 		`{in_group, "a", "b", c}`: `{in_group, "a", "b", c} is not a valid LDAP query`, `{in_group_nested, "a", "b", c}`: `{in_group_nested, "a", "b", c} is not a valid LDAP query`, `{exists, []}`: "{exists, []} is not a valid LDAP query",
 		"{constant, true} {": `unexpected "{" after the Erlang term`, "{constant true}": `found "true}", expected a comma or }`, "Constant": `"Constant" is not a valid Erlang term`,
 		"{'and', {constant, true}}": "{constant, true} is not a list of queries", "{for, [{a, b}]}": "{a, b} is not a {Variable, Value, Query} tuple", "{for, a}": "a is not a list of {Variable, Value, Query} tuples",
-		`{equals, a, "b"}`: "a is not a string or attribute query", `{exists, "\d"}`: `unknown escape sequence \d in a string`, `{exists, <<"a"}`: "missing >> at the end of an Erlang binary",
+		`{equals, a, "b"}`: "a is not a string or attribute query", `{exists, "\xg"}`: `found "xg\"}", expected a valid escape sequence`, `{exists, <<"a"}`: "missing >> at the end of an Erlang binary",
 		strings.Repeat("[", 65): "the Erlang term is nested more than 64 levels deep",
 	} {
 		if err := CheckQuery(text); err == nil || err.Error() != want {
