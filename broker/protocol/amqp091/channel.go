@@ -33,7 +33,7 @@ type channel struct {
 
 	// Guarded by the outbox.
 	mode          mode // written only by the reader goroutine, so that goroutine may read it without locking
-	shut          bool // if set, only channel.close or close-ok may be sent
+	shut          bool // if set, only channel.close or close-ok may be queued
 	paused        bool // the client has paused deliveries with channel.flow
 	tag           uint64
 	unacked       unacked.List[subscription]
@@ -41,7 +41,7 @@ type channel struct {
 	shared        sharedPrefetch
 	timedOut      subscription // placeholder owner of timed-out deliveries, so that late acknowledgements are accepted
 	timedOutCount int
-	outcomes      outcomes
+	openConfirms  int                        // 1 + the index in outbox.confirms of the group that new outcomes join; 0 if there is none
 	subscriptions map[*subscription]struct{} // not released yet
 	cancelled     []*subscription            // subscriptions canceled by the broker since the last basic.consume
 	failure       error                      // consumer error from a queue's leader; if set, the channel must be closed
@@ -58,7 +58,19 @@ func newChannel(ctx context.Context, c *conn, id uint16) (ch *channel, err error
 	return ch, err
 }
 
-func (ch *channel) send(m wire.Method) { ch.c.send(ch.id, m) }
+func (ch *channel) send(m wire.Method) { ch.sendFrames(wire.AppendMethodFrame(nil, ch.id, m)) }
+
+func (ch *channel) sendFrames(frames []byte) {
+	ch.out.mu.Lock()
+	ch.put(frames)
+	ch.out.unlockAndWake()
+}
+
+// put queues a response between the channel's earlier and later confirms. The caller must hold the outbox lock.
+func (ch *channel) put(frames []byte) {
+	ch.sealConfirms()
+	ch.out.put(frames)
+}
 
 // respond sends m, unless the operation failed or the client asked for no response. It returns err.
 func (ch *channel) respond(err error, noWait bool, m wire.Method) error {
@@ -199,7 +211,7 @@ func (ch *channel) shutDown() (released []core.Subscription) {
 		k.dropWaiting()
 	}
 	subscriptions := ch.subscriptions
-	ch.subscriptions, ch.cancelled, ch.consumers, ch.unacked, ch.outcomes = nil, nil, nil, unacked.List[subscription]{}, outcomes{}
+	ch.subscriptions, ch.cancelled, ch.consumers, ch.unacked = nil, nil, nil, unacked.List[subscription]{}
 	ch.out.mu.Unlock()
 	outcome := leader.Fail // count the requeues as failed deliveries, since a message may have crashed the client
 	if ch.blameless || (ch.c.brokerEnds.Load() && !ch.c.lost.Load()) || ch.c.client.IsMover() {

@@ -153,22 +153,4 @@ func (c *conn) confirmBeforeError(ctx context.Context) {
 			return // give up; the client treats its remaining publishes as unconfirmed
 		}
 	}
-	c.out.awaitConfirmsTaken(ctx)
-}
-
-// awaitConfirmsTaken waits until the writer goroutine has dequeued the pending confirms, so that later frames cannot overtake them.
-func (o *outbox) awaitConfirmsTaken(ctx context.Context) {
-	for ctx.Err() == nil {
-		o.mu.Lock()
-		queued := len(o.confirming) > 0
-		o.full = queued
-		o.mu.Unlock()
-		if !queued {
-			return
-		}
-		select {
-		case <-o.room:
-		case <-ctx.Done():
-		}
-	}
 }

@@ -15,7 +15,19 @@ type span = queue.Range
 // outcomes are confirms that have not been sent.
 type outcomes struct{ acks, nacks []span }
 
-func (o *outcomes) empty() bool { return len(o.acks) == 0 && len(o.nacks) == 0 }
+// confirms is a group of one channel's outcomes that are written together, at the position where the first of them was queued. Nothing
+// may overtake a confirm, because some RPC clients drop a reply that precedes the confirm of its request.
+//
+// Later outcomes join the group even if deliveries were queued meanwhile, so a busy connection still gets few frames. A response on the
+// same channel seals the group, because a confirm must follow its message's basic.return.
+type confirms struct {
+	ch       *channel
+	position int // the number of items that precede the group
+	outcomes outcomes
+}
+
+// sealConfirms makes the channel's next outcome start a new group. The caller must hold the outbox lock.
+func (ch *channel) sealConfirms() { ch.openConfirms = 0 }
 
 // confirmSelect turns on publisher confirms.
 func (ch *channel) confirmSelect(m *wire.ConfirmSelect) error {
@@ -34,12 +46,14 @@ func (ch *channel) Confirmed(tags []uint64, err error) {
 	if o.ended || ch.shut {
 		return
 	}
-	if ch.outcomes.empty() {
-		o.confirming = append(o.confirming, ch)
+	if ch.openConfirms == 0 {
+		o.confirms = append(o.confirms, confirms{ch: ch, position: len(o.items)})
+		ch.openConfirms = len(o.confirms)
 	}
-	spans := &ch.outcomes.acks
+	group := &o.confirms[ch.openConfirms-1].outcomes
+	spans := &group.acks
 	if err != nil {
-		spans = &ch.outcomes.nacks
+		spans = &group.nacks
 	}
 	for _, tag := range tags {
 		*spans = unacked.AppendSeq(*spans, tag)

@@ -94,7 +94,7 @@ func (ch *channel) start(k *consumer, sub core.Subscription, noWait bool) {
 	k.sub = sub
 	ch.subscriptions[&k.subscription] = struct{}{}
 	if !noWait {
-		o.put(wire.AppendMethodFrame(nil, ch.id, &wire.BasicConsumeOk{ConsumerTag: k.Tag}))
+		ch.put(wire.AppendMethodFrame(nil, ch.id, &wire.BasicConsumeOk{ConsumerTag: k.Tag}))
 	}
 	k.started = true
 	unseen, bytes := k.sendWaiting()

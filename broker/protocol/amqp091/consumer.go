@@ -239,6 +239,6 @@ func (k *consumer) dropWaiting() {
 // notifyCancelled sends basic.cancel if the client has the consumer_cancel_notify capability.
 func (k *consumer) notifyCancelled() {
 	if k.ch.c.cancelNotify {
-		k.ch.out.put(wire.AppendMethodFrame(nil, k.ch.id, &wire.BasicCancel{ConsumerTag: k.Tag, NoWait: true}))
+		k.ch.put(wire.AppendMethodFrame(nil, k.ch.id, &wire.BasicCancel{ConsumerTag: k.Tag, NoWait: true}))
 	}
 }

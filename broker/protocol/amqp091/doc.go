@@ -10,7 +10,7 @@
 //   - A client error closes only that client's channel or connection, with RabbitMQ's reply code and text.
 //   - Client input cannot make memory use exceed the limits in Config and core.Config.
 //   - A publisher confirm is sent only after the core has reported the outcome, and after any basic.return
-//     for the same message.
+//     for the same message. It precedes every frame that is queued after it.
 //
 // # Locks
 //

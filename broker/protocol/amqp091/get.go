@@ -77,6 +77,7 @@ func (ch *channel) respondToGet(got core.Fetched, ok bool, err error) error {
 		ch.subscriptions[&s] = struct{}{}
 		s.track(d.Seq, now)
 	}
+	ch.sealConfirms()
 	ch.out.putGetOk(ch.id, &got, wire.AppendMethodFrame(nil, ch.id, &wire.BasicGetOk{
 		DeliveryTag: ch.tag, Redelivered: d.Redelivered, Exchange: d.Message.Exchange, RoutingKey: d.Message.RoutingKey, MessageCount: clamp(got.Remaining),
 	}))

@@ -18,7 +18,7 @@ type outbox struct {
 
 	mu            sync.Mutex
 	items         []item
-	confirming    []*channel // channels with confirms to send
+	confirms      []confirms // ordered by position
 	responseBytes int        // total size of the response frames that are queued or being written
 	idle          bool       // the writer waits
 	full          bool       // the reader waits
@@ -66,7 +66,7 @@ func (o *outbox) end(frames []byte) {
 func (o *outbox) abandon() {
 	o.mu.Lock()
 	o.ended = true
-	o.items, o.confirming, o.responseBytes = nil, nil, 0
+	o.items, o.confirms, o.responseBytes = nil, nil, 0
 	o.share.Close()
 	o.mu.Unlock()
 	wait.Signal(o.room)
@@ -125,17 +125,11 @@ func (o *outbox) awaitRoom(ctx context.Context) {
 	}
 }
 
-// batch is the output returned by one call to outbox.take. Confirms are written after the items, so that a message's basic.return precedes
-// its confirm.
+// batch is the output returned by one call to outbox.take.
 type batch struct {
 	items    []item
 	confirms []confirms
 	ended    bool
-}
-
-type confirms struct {
-	ch       *channel
-	outcomes outcomes
 }
 
 // take moves the pending output into b, reusing b's memory. The "written" argument is the number of response bytes that the writer has sent
@@ -143,8 +137,6 @@ type confirms struct {
 func (o *outbox) take(b *batch, written int) (some bool) {
 	clear(b.items)
 	clear(b.confirms)
-	spare := b.items[:0]
-	b.confirms = b.confirms[:0]
 
 	o.mu.Lock()
 	o.responseBytes -= written
@@ -153,15 +145,11 @@ func (o *outbox) take(b *batch, written int) (some bool) {
 	if room {
 		o.full = false
 	}
-	b.items, o.items = o.items, spare
-	for _, ch := range o.confirming {
-		if !ch.shut {
-			b.confirms = append(b.confirms, confirms{ch, ch.outcomes})
-		}
-		ch.outcomes = outcomes{}
+	b.items, o.items = o.items, b.items[:0]
+	b.confirms, o.confirms = o.confirms, b.confirms[:0]
+	for i := range b.confirms {
+		b.confirms[i].ch.sealConfirms()
 	}
-	clear(o.confirming)
-	o.confirming = o.confirming[:0]
 	b.ended = o.ended
 	some = len(b.items) > 0 || len(b.confirms) > 0
 	o.idle = !some && !o.ended
@@ -179,5 +167,8 @@ func (o *outbox) trim(b *batch) {
 	defer o.mu.Unlock()
 	if len(o.items) == 0 {
 		o.items = nil
+	}
+	if len(o.confirms) == 0 {
+		o.confirms = nil
 	}
 }

@@ -27,7 +27,7 @@ func (ch *channel) flow(active bool) {
 	o.mu.Lock()
 	ch.paused = !active
 	if active {
-		o.put(wire.AppendMethodFrame(nil, ch.id, &wire.ChannelFlowOk{Active: true}))
+		ch.put(wire.AppendMethodFrame(nil, ch.id, &wire.ChannelFlowOk{Active: true}))
 	}
 	for _, k := range ch.consumers {
 		unseen, bytes := k.sendWaiting()

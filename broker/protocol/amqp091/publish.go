@@ -61,7 +61,7 @@ func (ch *channel) sendReturn(m *queue.Message) {
 	frames := wire.AppendMethodFrame(nil, ch.id, &wire.BasicReturn{
 		ReplyCode: wire.NoRoute, ReplyText: wire.Name(wire.NoRoute), Exchange: m.Exchange, RoutingKey: m.RoutingKey,
 	})
-	ch.out.send(wire.AppendContent(frames, ch.id, ch.c.client.Info.FrameMax, wire.ClassBasic, m.Properties, m.Body))
+	ch.sendFrames(wire.AppendContent(frames, ch.id, ch.c.client.Info.FrameMax, wire.ClassBasic, m.Properties, m.Body))
 }
 
 // openEnvelope unwraps p in place if it is an envelope, which migrations use to carry an AMQP 1.0 message over AMQP 0-9-1. It returns the

@@ -255,7 +255,7 @@ func (ch *channel) respondToExtension(body []byte, failure error) error {
 		e := exception(failure)
 		text := strings.ToValidUTF8(e.Text[:min(len(e.Text), math.MaxUint8)], "") // the text must fit a short string
 		frames := wire.AppendMethodFrame(nil, ch.id, &wire.BasicReturn{ReplyCode: e.Code, ReplyText: text, RoutingKey: m.RoutingKey})
-		ch.out.send(wire.AppendContent(frames, ch.id, ch.c.client.Info.FrameMax, wire.ClassBasic, ch.content.header.Properties, body))
+		ch.sendFrames(wire.AppendContent(frames, ch.id, ch.c.client.Info.FrameMax, wire.ClassBasic, ch.content.header.Properties, body))
 		failure = nil // a returned publish is confirmed
 	}
 	if ch.mode.confirms {

@@ -88,8 +88,24 @@ func (w *writer) encode() error {
 	if len(w.batch.items)+len(w.batch.confirms) > idleWriteItems {
 		w.large.noteUse()
 	}
-	for i := range w.batch.items {
-		p := &w.batch.items[i]
+	encoded := 0
+	for i := range w.batch.confirms {
+		c := &w.batch.confirms[i]
+		if err := w.encodeItems(w.batch.items[encoded:c.position]); err != nil {
+			return err
+		}
+		encoded = c.position
+		w.buf = c.ch.window.append(w.buf, c.ch.id, &c.outcomes)
+		if err := w.flushFull(); err != nil {
+			return err
+		}
+	}
+	return w.encodeItems(w.batch.items[encoded:])
+}
+
+func (w *writer) encodeItems(items []item) error {
+	for i := range items {
+		p := &items[i]
 		encode := w.encodeDelivery
 		if p.get != nil {
 			encode = w.encodeGetOk
@@ -100,13 +116,6 @@ func (w *writer) encode() error {
 			return err
 		}
 		*p = item{} // do not keep the body in memory while later items wait for the socket
-		if err := w.flushFull(); err != nil {
-			return err
-		}
-	}
-	for i := range w.batch.confirms {
-		c := &w.batch.confirms[i]
-		w.buf = c.ch.window.append(w.buf, c.ch.id, &c.outcomes)
 		if err := w.flushFull(); err != nil {
 			return err
 		}

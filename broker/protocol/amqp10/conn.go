@@ -41,6 +41,7 @@ type conn struct {
 	// Used by any goroutine.
 	writer      socket.Writer[output]
 	encoder     encoder
+	outcomes    atomic.Uint64 // the sum of session.outcomes, including ended sessions
 	congested   atomic.Bool   // set while too many bytes are buffered under backpressure; stops the renewal of session windows
 	interrupted chan struct{} // lets Interrupt wake the reader goroutine while backpressure blocks it
 

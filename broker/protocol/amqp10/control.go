@@ -37,7 +37,7 @@ func (s *session) scheduleLocked() {
 	added := len(s.control.encoded) - s.control.counted
 	if added > 0 || !s.scheduled {
 		s.scheduled, s.control.counted = true, len(s.control.encoded)
-		s.c.writer.Send(output{session: s}, added+outputBytes)
+		s.c.writer.Send(output{session: s, follows: s.otherOutcomesLocked()}, added+outputBytes)
 	}
 }
 
@@ -69,7 +69,13 @@ func (s *session) sendOutcomeLocked(id uint32, state wire10.DeliveryState) {
 		s.encodeDispositionLocked(wire10.Receiver, id, id, state)
 	}
 	s.scheduleLocked()
+	s.outcomes++
+	s.c.outcomes.Add(1) // only now, because every counted outcome must already have its turn in the writer's queue
 }
+
+// otherOutcomesLocked returns the number of outcomes that the connection's other sessions have ever queued. Each message and each turn
+// records it. A message waits for a turn whose number is at least its own, so that a reply cannot overtake the outcome of its request.
+func (s *session) otherOutcomesLocked() uint64 { return s.c.outcomes.Load() - s.outcomes }
 
 func (s *session) encodeOutcomesLocked() {
 	c := &s.control

@@ -33,8 +33,9 @@ type outgoing struct {
 // queued is an item in a sendQueue: a message or a flow frame. Flow frames are queued to keep them from overtaking earlier messages.
 type queued struct {
 	outgoing
-	link *link
-	flow *linkFlow
+	link    *link
+	flow    *linkFlow
+	follows uint64 // see session.otherOutcomesLocked
 }
 
 // responseBytes returns the memory used by a flow frame or response. It returns 0 for a delivery, because credit limits deliveries.
@@ -115,7 +116,8 @@ func (l *link) sendLocked(o outgoing) {
 	atOnce := o.payload != nil && s.queue.empty()
 	if l.enqueueLocked(&queued{outgoing: o, link: l}) && atOnce {
 		// Encode the response now, so that it is not dropped if its link ends right afterward.
-		s.control.encoded = s.appendQueuedLocked(s.control.encoded, nil, time.Time{})
+		s.encodeOutcomesLocked()
+		s.control.encoded = s.appendQueuedLocked(s.control.encoded, nil, s.otherOutcomesLocked(), time.Time{})
 		s.scheduleLocked()
 	}
 }
@@ -142,6 +144,7 @@ func (l *link) enqueueLocked(item *queued) bool {
 			"more than %d bytes of responses wait for the session's incoming-window", maxQueuedResponseBytes))
 		return false
 	}
+	item.follows = s.otherOutcomesLocked()
 	s.queue.push(item)
 	if s.remoteIncomingWindow > 0 {
 		s.scheduleLocked()
@@ -150,20 +153,20 @@ func (l *link) enqueueLocked(item *queued) bool {
 }
 
 // appendOutput appends the frames that the session can send now. It runs on the writer.
-func (s *session) appendOutput(dst []byte, b *batch, now time.Time) []byte {
+func (s *session) appendOutput(dst []byte, b *batch, follows uint64, now time.Time) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.scheduled = false
-	dst = s.appendQueuedLocked(s.appendControlLocked(dst), b, now)
+	dst = s.appendQueuedLocked(s.appendControlLocked(dst), b, follows, now)
 	if !s.queue.empty() && s.remoteIncomingWindow > 0 {
 		s.scheduleLocked()
 	}
 	return dst
 }
 
-// appendQueuedLocked appends queued items until the client's window closes or about turnBytes have been added. b may be nil if no delivery
-// is queued.
-func (s *session) appendQueuedLocked(dst []byte, b *batch, now time.Time) []byte {
+// appendQueuedLocked appends queued items until the client's window closes, about turnBytes have been added, or a message must wait
+// for another session's outcome. b may be nil if no delivery is queued.
+func (s *session) appendQueuedLocked(dst []byte, b *batch, follows uint64, now time.Time) []byte {
 	q, limit := &s.queue, len(dst)+turnBytes
 	for !q.empty() {
 		item := q.front()
@@ -172,7 +175,7 @@ func (s *session) appendQueuedLocked(dst []byte, b *batch, now time.Time) []byte
 			q.pop()
 			continue
 		}
-		if s.remoteIncomingWindow == 0 || len(dst) >= limit {
+		if s.remoteIncomingWindow == 0 || len(dst) >= limit || item.follows > follows {
 			break
 		}
 		t, first := wire10.Transfer{Handle: item.link.handle, Settled: item.settled}, !q.started

@@ -14,10 +14,11 @@ import (
 type output struct {
 	frame   []byte
 	session *session
+	follows uint64 // see session.otherOutcomesLocked
 }
 
 // outputBytes is the approximate memory used by one value of type output.
-const outputBytes = 32
+const outputBytes = 40
 
 // batch is the writer's scratch space for one write.
 type batch struct {
@@ -41,7 +42,7 @@ func (e *encoder) Encode(out *socket.Output, o *output) {
 		if e.batch == nil {
 			e.batch = batches.Get().(*batch)
 		}
-		if err := e.c.guarded(func() error { out.B = o.session.appendOutput(out.B, e.batch, out.Now); return nil }); err != nil {
+		if err := e.c.guarded(func() error { out.B = o.session.appendOutput(out.B, e.batch, o.follows, out.Now); return nil }); err != nil {
 			e.c.abort(err)
 		}
 	}

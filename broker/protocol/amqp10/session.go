@@ -46,6 +46,7 @@ type session struct {
 	control    controlFrames
 	queue      sendQueue
 	scheduled  bool               // the writer will call appendOutput
+	outcomes   uint64             // the number of outcomes that were ever queued; see otherOutcomesLocked
 	deliveries uint64             // next delivery ID, extended to 64 bits so that it does not wrap around
 	unsettled  unacked.List[link] // Tag is the unwrapped delivery ID; Seq is the link's delivery tag
 	revokedEnd uint64             // exclusive upper bound on the IDs of deliveries that were requeued by a detach or a consumer timeout
