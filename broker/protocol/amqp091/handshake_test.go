@@ -108,6 +108,28 @@ func TestA11Heartbeats(t *testing.T) {
 	})
 }
 
+func TestA11AHeartbeatFollowsHalfAnIntervalAfterTheLastWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ln, _, stop := servePipes(t, amqptest.NewConfig(coretest.New(t)))
+		defer stop()
+		c := amqptest.NewClient(t, ln.dial())
+		c.Login(amqptest.DefaultStartOk())
+		c.Send(0, &wire.ConnectionTuneOk{ChannelMax: 10, FrameMax: 4096, Heartbeat: 4}, &wire.ConnectionOpen{VirtualHost: "/"})
+		amqptest.Expect[*wire.ConnectionOpenOk](c, 0)
+		for i := range uint16(4) {
+			for range 2 {
+				began := time.Now()
+				n, err := c.Conn.Read(make([]byte, 64))
+				if err != nil || n != wire.FrameOverhead || time.Since(began) != 2*time.Second {
+					t.Fatalf("read %d bytes after %v (%v), want a heartbeat after 2s", n, time.Since(began), err)
+				}
+			}
+			time.Sleep(time.Duration(i) * 600 * time.Millisecond)
+			c.Channel(i + 1)
+		}
+	})
+}
+
 // Heartbeats alone keep a connection open, even if they are late (compatibility row A11). Real clients such as py-amqp send them late.
 func TestA11HeartbeatsAloneKeepAConnectionOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -35,16 +35,17 @@ type writer struct {
 	responses int             // response bytes buffered or written since the last call to outbox.take
 	consumers []*consumer     // consumers with deliveries in buf
 	fresh     []freshDelivery // buffered deliveries whose redelivered flag is not set
-	wrote     bool            // something was written since the last tick
+	wroteAt   time.Time       // when the last socket write began
 }
 
 // run is the write loop. It returns when the socket fails, or when the outbox is closed and empty.
 func (w *writer) run() error {
+	var timer *time.Timer
 	var ticks <-chan time.Time
 	if w.heartbeat > 0 {
-		ticker := time.NewTicker(w.heartbeat)
-		defer ticker.Stop()
-		ticks = ticker.C
+		timer = time.NewTimer(w.heartbeat)
+		defer timer.Stop()
+		ticks = timer.C
 	}
 	for {
 		some := w.out.take(&w.batch, w.responses)
@@ -66,21 +67,19 @@ func (w *writer) run() error {
 			if err := w.tick(); err != nil {
 				return err
 			}
+			timer.Reset(w.heartbeat - time.Since(w.wroteAt))
 		}
 	}
 }
 
-// tick sends a heartbeat and frees memory, if nothing was written since the last tick.
+// tick sends a heartbeat and frees memory, if nothing was written for w.heartbeat.
 func (w *writer) tick() error {
-	if w.wrote {
-		w.wrote = false
+	if time.Since(w.wroteAt) < w.heartbeat {
 		return nil
 	}
 	w.trim()
 	w.buf = wire.AppendHeartbeat(w.buf)
-	err := w.flush()
-	w.wrote = false
-	return err
+	return w.flush()
 }
 
 // encode turns the batch into frames, and writes when the buffer is full.
@@ -248,14 +247,14 @@ func (w *writer) flush() error {
 // write gives each chunk of b its own deadline, so that a slow client does not time out on a large message.
 func (w *writer) write(b []byte) error {
 	for part := range slices.Chunk(b, deadlineBytes) {
-		if err := w.nc.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
+		w.wroteAt = time.Now()
+		if err := w.nc.SetWriteDeadline(w.wroteAt.Add(w.timeout)); err != nil {
 			return fmt.Errorf("set write deadline: %w", err)
 		}
 		if _, err := w.nc.Write(part); err != nil {
 			return fmt.Errorf("write %d bytes: %w", len(b), err)
 		}
 	}
-	w.wrote = true
 	w.sent(len(b))
 	return nil
 }

@@ -2,7 +2,6 @@ package amqp10
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -31,8 +30,7 @@ var batches = sync.Pool{New: func() any { return new(batch) }}
 // encoder implements socket.Encoder.
 type encoder struct {
 	c     *conn
-	batch *batch      // nil between writes
-	wrote atomic.Bool // something was written since the last heartbeat check
+	batch *batch // nil between writes
 }
 
 func (e *encoder) Encode(out *socket.Output, o *output) {
@@ -45,9 +43,6 @@ func (e *encoder) Encode(out *socket.Output, o *output) {
 		if err := e.c.guarded(func() error { out.B = o.session.appendOutput(out.B, e.batch, o.follows, out.Now); return nil }); err != nil {
 			e.c.abort(err)
 		}
-	}
-	if len(out.B) > 0 {
-		e.wrote.Store(true)
 	}
 }
 
@@ -76,5 +71,5 @@ func (e *encoder) Failed(err error) { e.c.cancel(writeError{err}) }
 var emptyFrame = wire10.AppendFrame(nil, 0, nil)
 
 func (c *conn) sendHeartbeats(interval time.Duration) (stop func()) {
-	return socket.SendHeartbeats(interval, &c.encoder.wrote, func() bool { return c.writer.Send(output{frame: emptyFrame}, outputBytes) })
+	return c.writer.SendHeartbeats(interval, output{frame: emptyFrame}, outputBytes)
 }

@@ -26,6 +26,7 @@ type Output struct {
 	client  *core.Client
 	timeout time.Duration
 	err     error
+	wrote   bool        // Now is the end of a write
 	vector  net.Buffers // of the current vectored write; a local variable would be allocated
 }
 
@@ -80,7 +81,7 @@ func (o *Output) write(b []byte) {
 		}
 	}
 	o.client.Sent(len(b))
-	o.Now = time.Now()
+	o.Now, o.wrote = time.Now(), true
 }
 
 // directBytes is the size above which a separate write costs less than a copy.
@@ -128,5 +129,5 @@ func (o *Output) writeVector(parts [][]byte, size int) {
 		return
 	}
 	o.client.Sent(size)
-	o.Now = time.Now()
+	o.Now, o.wrote = time.Now(), true
 }

@@ -108,3 +108,17 @@ func TestBlockedWriteIsReportedAsStalledAndThenTimesOut(t *testing.T) {
 		}
 	})
 }
+
+func TestAHeartbeatFollowsHalfAnIntervalAfterTheLastWrite(t *testing.T) {
+	withConn(t, func(t *testing.T, _ context.Context, c *conn, peer net.Conn) {
+		defer c.out.SendHeartbeats(10*time.Second, []byte("h"), 1)()
+		began := time.Now()
+		time.AfterFunc(11*time.Second, func() { c.out.Send([]byte("m"), 0) })
+		time.AfterFunc(18*time.Second, func() { c.out.Send(nil, 0) }) // writes nothing
+		for _, want := range []float64{5, 10, 11, 16, 21} {
+			if _, err := peer.Read(make([]byte, 1)); err != nil || time.Since(began).Seconds() != want {
+				t.Fatalf("a write after %v (%v), want one after %vs", time.Since(began), err, want)
+			}
+		}
+	})
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -39,6 +38,7 @@ type Writer[T any] struct {
 	queued  int           // response bytes in queue
 	pending int           // total size of the responses that are queued or being written
 	share   *budget.Share // the memory of the pending responses; nil before Init
+	wroteAt time.Time     // when the last batch with any bytes was written
 	running bool
 	closed  bool
 	room    chan struct{} // non-nil while AwaitRoom is blocked
@@ -159,7 +159,7 @@ func (w *Writer[T]) wakeReader() {
 func (w *Writer[T]) run() {
 	out := newOutput(w.conn, w.client, w.timeout)
 	defer out.free()
-	for queue, bytes := w.take(0); queue != nil; queue, bytes = w.take(bytes) {
+	for queue, bytes := w.take(out, 0); queue != nil; queue, bytes = w.take(out, bytes) {
 		if err := w.write(out, *queue); err != nil {
 			w.mu.Lock()
 			w.closed, w.queue, w.queued, w.pending, bytes = true, nil, 0, 0, 0
@@ -172,9 +172,12 @@ func (w *Writer[T]) run() {
 
 // take subtracts the response bytes just written from w.pending. It returns the next items to write and the size of the responses among
 // them. If there are none, it marks the writer goroutine as stopped and returns nil, so run must exit.
-func (w *Writer[T]) take(written int) (queue *[]T, bytes int) {
+func (w *Writer[T]) take(out *Output, written int) (queue *[]T, bytes int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if out.wrote {
+		w.wroteAt = out.Now
+	}
 	w.pending -= written
 	w.wakeReader()
 	queue, bytes, w.queue, w.queued = w.queue, w.queued, nil, 0
@@ -201,30 +204,4 @@ func (w *Writer[T]) write(out *Output, items []T) error {
 		first = i + 1
 	}
 	return nil
-}
-
-// SendHeartbeats ensures that something is written in every interval, until stop is called or send returns false. An interval of 0 disables
-// heartbeats. The caller sets wrote on every write, and send queues one heartbeat. A timer calls send, because an alarm can block the
-// connection's goroutine.
-func SendHeartbeats(interval time.Duration, wrote *atomic.Bool, send func() bool) (stop func()) {
-	if interval == 0 {
-		return func() {}
-	}
-	var mu sync.Mutex
-	var timer *time.Timer
-	mu.Lock()
-	defer mu.Unlock()
-	timer = time.AfterFunc(interval/2, func() {
-		mu.Lock()
-		defer mu.Unlock()
-		if timer != nil && (wrote.Swap(false) || send()) {
-			timer.Reset(interval / 2)
-		}
-	})
-	return func() {
-		mu.Lock()
-		defer mu.Unlock()
-		timer.Stop()
-		timer = nil
-	}
 }

@@ -221,7 +221,7 @@ func TestHeartbeats(t *testing.T) {
 		b := r.dialRaw()
 		must(b.Connect("heart-beat:0,2000"))
 		for range 10 {
-			if err := b.Conn.SetReadDeadline(time.Now().Add(2*time.Second + 1)); err != nil {
+			if err := b.Conn.SetReadDeadline(time.Now().Add(time.Second + 1)); err != nil {
 				t.Fatal(err)
 			}
 			must(b.Conn.Read(make([]byte, 1)))

@@ -21,7 +21,6 @@ type output struct {
 type encoder struct {
 	c       *conn
 	scratch []byte
-	wrote   atomic.Bool // something was written since the last heartbeat check
 	closing atomic.Bool // set once the closing connection has requeued its unacknowledged messages
 }
 
@@ -68,7 +67,6 @@ func (e *encoder) encodeMessage(out *socket.Output, d *core.Delivery) {
 }
 
 func (e *encoder) Written(items []output) {
-	e.wrote.Store(true)
 	var written core.Written
 	for i := range items {
 		if d := &items[i].delivery; d.Consumer != nil {
@@ -86,5 +84,5 @@ func (e *encoder) Failed(err error) { e.c.cancel(&writeError{err}) }
 var heartbeat = []byte(frame.Heartbeat)
 
 func (c *conn) sendHeartbeats(interval time.Duration) (stop func()) {
-	return socket.SendHeartbeats(interval, &c.encoder.wrote, func() bool { return c.writer.Send(output{encoded: heartbeat}, len(heartbeat)) })
+	return c.writer.SendHeartbeats(interval, output{encoded: heartbeat}, len(heartbeat))
 }

@@ -211,7 +211,9 @@ func TestB19Heartbeats(t *testing.T) {
 		r.cfg.Heartbeat = 10 * time.Second
 		c := r.connect()
 		for range 5 {
+			began := time.Now()
 			c.expect(new(frame.Heartbeat))
+			equal(t, time.Since(began), 5*time.Second)
 			c.send(new(frame.Heartbeat))
 		}
 		time.Sleep(24 * time.Second)

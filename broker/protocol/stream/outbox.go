@@ -29,7 +29,6 @@ type outbox struct {
 	held   heldResponses
 	failed func(error)
 	counts *stats.Protocol
-	wrote  atomic.Bool // something was written since the last heartbeat check
 	closed atomic.Bool
 }
 
@@ -60,7 +59,6 @@ func (o *outbox) Encode(out *socket.Output, item *output) {
 }
 
 func (o *outbox) Written(items []output) {
-	o.wrote.Store(true)
 	for _, item := range items {
 		item.pooled.free()
 		wait.Signal(item.written)
@@ -71,7 +69,7 @@ func (o *outbox) Failed(err error) { o.failed(err) }
 
 func (o *outbox) sendHeartbeats(interval time.Duration) (stop func()) {
 	heartbeat := output{frames: frame.Append(nil, 0, new(frame.Heartbeat))} // never held back
-	return socket.SendHeartbeats(interval, &o.wrote, func() bool { return o.writer.Send(heartbeat, outputBytes) })
+	return o.writer.SendHeartbeats(interval, heartbeat, outputBytes)
 }
 
 // Pooled buffers have capacities from 64 bytes to 1 MiB, in powers of two.
