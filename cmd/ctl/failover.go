@@ -76,6 +76,9 @@ func switchover(c *call) error {
 	if err != nil || c.dryRun {
 		return err
 	}
+	if s.LastError != "" {
+		c.out.warn(s.LastError)
+	}
 	return printOutcome(c, s, "This cluster is the primary, and accepts clients. Its standby is now "+peerOf(s)+".")
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -103,7 +104,8 @@ func (r *Roles) Switchover(ctx context.Context, request standby.SwitchoverReques
 		return standby.Status{}, err
 	}
 	deadline := r.cfg.Cluster.Now().Add(cmp.Or(timeout, defaultSwitchoverTimeout))
-	if err := r.prepareSwitchover(ctx, deadline); err != nil {
+	warning, err := r.prepareSwitchover(ctx, deadline)
+	if err != nil {
 		return standby.Status{}, err
 	}
 	begun, err := r.update(ctx, func(s *pair.State) (bool, error) {
@@ -126,6 +128,7 @@ func (r *Roles) Switchover(ctx context.Context, request standby.SwitchoverReques
 	default:
 		err = standby.Conflict("the switchover was aborted or timed out, and the primary resumes when it learns of that%s", lastError(&s))
 	}
+	s.Progress.Error = cmp.Or(warning, s.Progress.Error) // the stored state has it only after the new standby's first round has failed
 	return r.describe(s, err)
 }
 
@@ -137,33 +140,48 @@ func lastError(s *pair.State) string {
 }
 
 // prepareSwitchover waits for a small lag, and checks that the link will also work with the roles reversed. It changes nothing.
-func (r *Roles) prepareSwitchover(ctx context.Context, deadline time.Time) error {
+func (r *Roles) prepareSwitchover(ctx context.Context, deadline time.Time) (warning string, err error) {
 	s, err := r.current(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if err := s.CheckStandby(); err != nil {
-		return standby.Conflict("%w", err)
+		return "", standby.Conflict("%w", err)
 	}
 	if s.Switchover.Active {
-		return nil
+		return "", nil
 	}
 	const noPrimary = "the switchover was not started, because it needs the primary; if the primary is lost, use promote --force: %w"
 	if err := r.exchange(ctx, s); err != nil { // before the wait, so that an absent primary is reported at once
-		return standby.Conflict(noPrimary, err)
+		return "", standby.Conflict(noPrimary, err)
 	}
 	if s, err = r.awaitSmallLag(ctx, deadline); err != nil {
-		return err
+		return "", err
 	}
 	response, err := r.ask(ctx, s, true)
 	switch {
 	case err != nil:
-		return standby.Conflict(noPrimary, err)
+		return "", standby.Conflict(noPrimary, err)
 	case response.CallBackError != "":
-		return standby.Conflict("the switchover was not started, because the primary cannot call this cluster and so could not follow it; "+
+		return "", standby.Conflict("the switchover was not started, because the primary cannot call this cluster and so could not follow it; "+
 			"correct the address with follow --own-url. The primary reports: %q", response.CallBackError)
 	}
-	return nil
+	return checkReversedLevels(r.cfg.Cluster.Level(), cmp.Or(response.Level, level.Fifth), s.MaxLag)
+}
+
+// checkReversedLevels warns if the primary's level is too low to follow this cluster. The switchover is still allowed, because the only
+// other way to leave a failing primary loses messages. With max-lag it is refused, because the new primary would block its publishers.
+func checkReversedLevels(own, primary uint64, maxLag time.Duration) (warning string, err error) {
+	switch {
+	case primary >= own:
+		return "", nil
+	case maxLag > 0:
+		return "", standby.Conflict("the switchover was not started, because the primary is at cluster level %d and could not follow this "+
+			"cluster at level %d, so publishers would be blocked after %v; upgrade the primary, or run follow again without --max-lag",
+			primary, own, maxLag)
+	}
+	return fmt.Sprintf("the new standby is at cluster level %d, below this cluster's level %d; nothing is copied until you upgrade the standby",
+		primary, own), nil
 }
 
 // awaitSmallLag also returns if the state allows no switchover at all, which pair.State.BeginSwitchover then explains.

@@ -33,6 +33,8 @@ type exchange struct {
 	CallBackError string `json:"call_back_error,omitempty"`
 	// CallError, in a response, is the responder's pair.Peer.CallError.
 	CallError string `json:"call_error,omitempty"`
+	// Level, in a response, is the responder's cluster level. Release 0.4.0 omits it.
+	Level uint64 `json:"level,omitempty"`
 }
 
 // ask sends the report of s to the peer. It does not act on the response.

@@ -325,3 +325,26 @@ func TestBothClustersShowThatThePrimaryCannotCallTheStandby(t *testing.T) {
 		}
 	})
 }
+
+func TestSwitchoverFromAPrimaryAtALowerLevel(t *testing.T) {
+	withSites(t, func(t *testing.T, a, b *site) {
+		b.level.Add(1)
+		limited := b.request()
+		limited.MaxLagSeconds = 30
+		b.mustFollow(t, limited)
+		refused(t, errorOf(b.Switchover(t.Context(), standby.SwitchoverRequest{})), "--max-lag")
+		a.expect(t, pair.Primary, standby.Following)
+
+		b.mustFollow(t, b.request())
+		status, err := b.Switchover(t.Context(), standby.SwitchoverRequest{})
+		if err != nil || !status.Serving || !strings.Contains(status.LastError, "level 5") {
+			t.Fatalf("got %+v, %v; want a primary and a warning", status, err)
+		}
+
+		a.level.Add(1)
+		time.Sleep(2 * time.Second)
+		if status, err := a.Switchover(t.Context(), standby.SwitchoverRequest{}); err != nil || status.LastError != "" {
+			t.Fatalf("at the same level: %+v, %v", status, err)
+		}
+	})
+}

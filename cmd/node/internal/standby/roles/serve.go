@@ -63,7 +63,7 @@ func (r *Roles) serveExchange(ctx context.Context, request io.Reader) (response 
 	if err != nil {
 		return response, err
 	}
-	response.Report, response.CallError = s.Report(r.cfg.Cluster.ID()), s.Peer.CallError
+	response.Report, response.CallError, response.Level = s.Report(r.cfg.Cluster.ID()), s.Peer.CallError, r.cfg.Cluster.Level()
 	if e.CallBack {
 		if _, err := r.ask(ctx, s, false); err != nil {
 			response.CallBackError = err.Error()
