@@ -31,7 +31,7 @@ func TestReleasedRoutesFieldsAndMetricsExist(t *testing.T) {
 		old := startSample(t, released, released.level)
 		compare := func(kind string, collect func(*testing.T, sample) names, samples []string, level4Samples ...string) {
 			t.Run(kind, func(t *testing.T) {
-				samples = append(samples, released.since(level.Fourth, level4Samples...)...)
+				samples = slices.Concat(samples, released.since(level.Fourth, level4Samples...), released.since(level.Fifth, level5Samples[kind]...))
 				var want names
 				eventually(t, func() error { // retry, because some fields appear only after the node has sampled its statistics
 					want = collect(t, old)
@@ -74,6 +74,13 @@ func TestReleasedRoutesFieldsAndMetricsExist(t *testing.T) {
 	})
 }
 
+var level5Samples = map[string][]string{
+	"OpenAPI":        {"PUT /api/standby request .max_lag_seconds", "GET /api/warren/nodes/{}/removal 200 .state"},
+	"HTTP responses": {"GET /api/standby: .recovery_point", "GET /api/queues: [].message_bytes_remote"},
+	"metrics":        {"/metrics: warren_standby_state{state}"},
+	"command output": {"standby_status: .lag_seconds"},
+}
+
 const sampleFixture fixture = "sample"
 
 // sample is a running node with objects, connections and consumers of every kind.
@@ -86,7 +93,7 @@ type sample struct {
 
 // startSample starts a node with the features of a cluster level. The node and its clients run until t ends.
 func startSample(t *testing.T, b build, clusterLevel uint64) sample {
-	o := featureCluster(1, 1, clusterLevel)
+	o := featureCluster(t, 1, 1, clusterLevel)
 	o.Args = append(o.Args, "--track-auth-attempt-source=true")
 	w := newCluster(t, b, o)
 	check(t, w.Serve(within(t, testPatience)))
@@ -117,6 +124,9 @@ func startSample(t *testing.T, b build, clusterLevel uint64) sample {
 		streams.Subscribe(0, stream, 1, "single-active-consumer", "true", "name", "sample")
 		streams.AcceptActivation()
 		s.streamConnection = streams.Name()
+	}
+	if clusterLevel >= level.Fifth {
+		follow(t, startSite(within(t, testPatience), t, b, 1).Nodes, w.Nodes, noMaxLag)
 	}
 	return s
 }

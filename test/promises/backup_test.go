@@ -19,7 +19,7 @@ func TestBackupFromAReleasedVersionCanBeRestored(t *testing.T) {
 	const saved fixture = "backup"
 	someReleases(t, func(r release) bool { return r.backupFormat > 0 }, func(t *testing.T, released, current build) {
 		start := func(b build) *cluster.Node {
-			w := newCluster(t, b, featureCluster(1, 2, released.level))
+			w := newCluster(t, b, featureCluster(t, 1, 2, released.level))
 			check(t, w.Serve(within(t, testPatience)))
 			return w.Nodes[0]
 		}

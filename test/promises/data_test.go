@@ -30,7 +30,7 @@ func TestReleasedDataDirectoryOpens(t *testing.T) {
 		for _, ending := range []string{"clean stop", "kill -9"} {
 			t.Run(ending, func(t *testing.T) {
 				ctx := within(t, testPatience)
-				w := newCluster(t, released, featureCluster(1, 2, released.level))
+				w := newCluster(t, released, featureCluster(t, 1, 2, released.level))
 				n := w.Nodes[0]
 				writeDirectory(ctx, t, w, released)
 				if ending == "clean stop" {
@@ -40,7 +40,7 @@ func TestReleasedDataDirectoryOpens(t *testing.T) {
 				if released.level >= level.Fourth {
 					requireSegmentFormat(t, n, released.segmentFormat)
 					if ending == "kill -9" {
-						requireLevel4Commands(t, n)
+						requireCommands(t, n, released.release)
 					}
 				}
 				saved := filepath.Join(w.Dir, "saved")

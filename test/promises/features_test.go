@@ -17,7 +17,7 @@ import (
 )
 
 // fixtureLevel is the highest cluster level whose features the test data uses.
-const fixtureLevel = level.Fourth
+const fixtureLevel = level.Fifth
 
 // features is a virtual host with test data for the features added from cluster level 2 on. The node needs the options of featureCluster.
 type features struct {
@@ -32,10 +32,13 @@ func (f fixture) features(t *testing.T, n *cluster.Node, clusterLevel uint64) fe
 }
 
 // featureCluster returns the options of a cluster that can store the features of a level.
-func featureCluster(size, groupsPerNode int, clusterLevel uint64) cluster.Options {
+func featureCluster(t *testing.T, size, groupsPerNode int, clusterLevel uint64) cluster.Options {
 	o := cluster.Options{Size: size, Protocols: true, Args: []string{"--groups-per-node", strconv.Itoa(groupsPerNode)}}
 	if clusterLevel >= level.Fourth {
 		o.Args = append(o.Args, "--on-mismatch", "update") // for the queue "updated" in writeControls
+	}
+	if clusterLevel >= level.Fifth {
+		addBucket(t, &o)
 	}
 	return o
 }
@@ -148,6 +151,9 @@ func (f features) write(b build) {
 		f.writeMQTTFlows()
 		f.writeShovelCheckpoint()
 	}
+	if f.level >= level.Fifth {
+		f.writeLevel5()
+	}
 }
 
 // withID returns a message with a deduplication ID.
@@ -218,6 +224,9 @@ func (f features) verify() {
 		f.verifyLedger()
 		f.verifySegmentFiles()
 	}
+	if f.level >= level.Fifth {
+		f.verifyStreamRecords()
+	}
 	eventually(f.t, func() error {
 		limits := object(list(f.api("GET /user-limits/@-owner"))[0])
 		if object(limits["usage"])["max-stored-bytes"] != float64(ownedBytes) {
@@ -252,6 +261,16 @@ func (f features) verifyRestored() {
 		f.verifyInboundQoS2("offline")
 		f.resendDuplicates()
 	}
+	f.verifyContents()
+}
+
+// verifyCopied is like verify, but for a standby after a switchover. The permissions of its local user, guest, were not copied.
+func (f features) verifyCopied() {
+	for _, vhost := range []string{"@", "@-streams", "@-upstream"} {
+		f.api(`PUT /permissions/` + vhost + `/guest {"configure":".*","write":".*","read":".*"}`)
+	}
+	f.verifyInboundQoS2("offline")
+	f.resendDuplicates()
 	f.verifyContents()
 }
 
@@ -295,6 +314,9 @@ func (f features) verifyContents() {
 		f.verifyRetained()
 		f.verifyMQTTFlows()
 		f.verifyShovelCheckpoint()
+	}
+	if f.level >= level.Fifth {
+		f.verifyLevel5()
 	}
 }
 

@@ -8,12 +8,15 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 func TestReleasedHelmValuesExist(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		want := helmValues(t, released)
 		want.require(t, "replicas", "image.tag", "resources.limits.memory", "metrics.dashboards.labels.grafana_dashboard")
+		check(t, want.lacks(released.since(level.Fifth, "standby.primaryUrls", "networkPolicy.standby")))
 		check(t, want.missing(helmValues(t, current)))
 	})
 }

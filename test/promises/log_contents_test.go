@@ -11,14 +11,28 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// requireLevel4Commands checks that a stopped node will replay every command that level 4 added, so that the test data cannot lose one
-// unnoticed. The exceptions are the commands that follow the loss of all intact copies, such as queue.LoseSegment.
-func requireLevel4Commands(t *testing.T, n *cluster.Node) {
+// requireCommands checks that a stopped node will replay every command that was added from level 4 on, so that the test data cannot lose
+// one unnoticed. The exceptions are a standby's commands, and those that follow the loss of all intact copies, such as queue.LoseSegment.
+func requireCommands(t *testing.T, n *cluster.Node, r release) {
+	found := commandsInLog(t, n)
+	found.require(t,
+		"queue.CloseSegment", "queue.CommitSegment", "queue.StoreOffsets", "queue.DeleteOffset", "queue.DeclarePublisher",
+		"queue.RestoreTracking", "queue.RestoreDeduplication", "queue.ChangeRetained", "queue.Interrupt", "queue.DropDeadLetters",
+		"queue.DropScheduled", "deleted by an operator", "moved by an operator", "worker controls", "copy of a stream", "publishing ID",
+		"sub-batch", "QoS 2 step", "claim")
+	check(t, found.lacks(r.since(level.Fifth, "queue.OffloadSegment", "queue.MarkCopy", "queue.Presettle")))
+	// Whether the leader joins acknowledgements and a publish batch depends on timing.
+	t.Logf("an entry has a publish batch and other commands: %v", found["publish batch with other commands"])
+}
+
+// commandsInLog returns the types and variants of the commands that a stopped node will replay.
+func commandsInLog(t *testing.T, n *cluster.Node) names {
 	found := make(names)
 	for _, commands := range entriesAfterSnapshots(t, n) {
 		for _, command := range commands {
@@ -45,13 +59,7 @@ func requireLevel4Commands(t *testing.T, n *cluster.Node) {
 			}
 		}
 	}
-	found.require(t,
-		"queue.CloseSegment", "queue.CommitSegment", "queue.StoreOffsets", "queue.DeleteOffset", "queue.DeclarePublisher",
-		"queue.RestoreTracking", "queue.RestoreDeduplication", "queue.ChangeRetained", "queue.Interrupt", "queue.DropDeadLetters",
-		"queue.DropScheduled", "deleted by an operator", "moved by an operator", "worker controls", "copy of a stream", "publishing ID",
-		"sub-batch", "QoS 2 step", "claim")
-	// Whether the leader joins acknowledgements and a publish batch depends on timing.
-	t.Logf("an entry has a publish batch and other commands: %v", found["publish batch with other commands"])
+	return found
 }
 
 // entriesAfterSnapshots returns the commands of each entry that a queue group's newest snapshot does not cover.

@@ -75,6 +75,7 @@ func TestCurrentBinaryContainsEveryMetricNameFromEarlierReleases(t *testing.T) {
 		}))
 		want.require(t, append(released.since(level.Fourth, "warren_stream_segments_lost_total", "warren_mqtt_retained_stored_total"),
 			"warren_raft_snapshot_bytes", "warren_log_damages_total")...)
+		check(t, want.lacks(released.since(level.Fifth, "warren_standby_lag_seconds", "warren_stream_segment_set_aside_bytes")))
 		check(t, want.missing(got))
 	})
 }

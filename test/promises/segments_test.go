@@ -22,6 +22,8 @@ func segmentFiles(t *testing.T, n *cluster.Node) []string {
 	return files
 }
 
+func segmentHeader(format byte) []byte { return append([]byte("WSF"), format) }
+
 // requireSegmentFormat checks the version in the header of every segment file.
 func requireSegmentFormat(t *testing.T, n *cluster.Node, format byte) {
 	files := segmentFiles(t, n)
@@ -31,7 +33,7 @@ func requireSegmentFormat(t *testing.T, n *cluster.Node, format byte) {
 	for _, file := range files {
 		content, err := os.ReadFile(file)
 		check(t, err)
-		if want := append([]byte("WSF"), format); !bytes.HasPrefix(content, want) {
+		if want := segmentHeader(format); !bytes.HasPrefix(content, want) {
 			t.Fatalf("%s starts with %.4q, want %q", file, content, want)
 		}
 	}

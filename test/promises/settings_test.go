@@ -51,7 +51,7 @@ func TestConfigKeysAndEnvVarsFromEarlierReleasesAreStillRecognized(t *testing.T)
 		}
 		samples := append(released.since(level.Fourth, "stream.frame_max", "WARREN_STREAM_LISTEN"),
 			"heartbeat", "listeners.tcp", "listeners.tcp.1", "WARREN_SEEDS", "WARREN_SECRET_FILE", "RABBITMQ_DEFAULT_USER")
-		documented.require(t, samples...)
+		documented.require(t, append(samples, released.since(level.Fifth, "object_store", "WARREN_STREAM_LOSS_WAIT")...)...)
 
 		// Probing takes many processes, so ask the release only about the names that the current build does not read.
 		dropRead := func() {

@@ -22,11 +22,11 @@ import (
 func TestReleasedStreamsUpgradeUnderLoad(t *testing.T) {
 	someReleases(t, func(r release) bool { return r.segmentFormat > 0 }, func(t *testing.T, released, current build) {
 		ctx := within(t, testPatience)
-		u := &upgrade{Warren: newCluster(t, released, featureCluster(3, 1, released.level)), t: t}
+		u := &upgrade{Warren: newCluster(t, released, featureCluster(t, 3, 1, released.level)), t: t}
 		check(t, u.Serve(ctx))
 		call(t, u.Nodes[0], "PUT", "/queues/%2F/"+loadedStream, streamArguments)
 		load := startStreamLoad(t, u.Nodes)
-		writeLimitedStream(ctx, t, u.Nodes[0])
+		writeLimitedStream(ctx, t, u.Nodes[0], released.level)
 		u.awaitSegmentFiles(2) // one of each stream
 		oldFiles := readSegmentFiles(t, u.Nodes)
 
@@ -42,7 +42,7 @@ func TestReleasedStreamsUpgradeUnderLoad(t *testing.T) {
 			load.awaitProgress(20)
 		}
 		u.awaitLevel(ctx, level.Known)
-		u.awaitSegmentFormatAfter(released.segmentFormat)
+		u.awaitNewSegmentFiles()
 		load.awaitProgress(20)
 		end := load.finish()
 
@@ -61,7 +61,8 @@ func TestReleasedStreamsUpgradeUnderLoad(t *testing.T) {
 	})
 }
 
-// The bodies in limitedStream stay below its size limit, although its messages exceed the limit by more than a segment.
+// limitedStream stays just below its size limit, as the release counts it. Below level 5, only the bodies count, and the whole messages
+// exceed the limit by more than a segment.
 const (
 	limitedStream   = "limited"
 	limitedMessages = 50
@@ -75,11 +76,15 @@ func limitedMessage(offset int64) amqp.Publishing {
 	return m
 }
 
-func writeLimitedStream(ctx context.Context, t *testing.T, n *cluster.Node) {
+func writeLimitedStream(ctx context.Context, t *testing.T, n *cluster.Node, clusterLevel uint64) {
+	limit := 2 << 20
+	if clusterLevel >= level.Fifth {
+		limit = 5 << 20
+	}
 	c := connect(t, n)
 	defer c.conn.Close()
 	_, err := c.QueueDeclare(limitedStream, true, false, false, false,
-		amqp.Table{"x-queue-type": "stream", "x-max-length-bytes": 2 << 20, "x-stream-max-segment-size-bytes": 1 << 20})
+		amqp.Table{"x-queue-type": "stream", "x-max-length-bytes": limit, "x-stream-max-segment-size-bytes": 1 << 20})
 	check(t, err)
 	for offset := range int64(limitedMessages) {
 		c.publish("", limitedStream, limitedMessage(offset))
@@ -151,16 +156,18 @@ func readSegmentFiles(t *testing.T, nodes []*cluster.Node) map[string][]byte {
 	return files
 }
 
-// awaitSegmentFormatAfter waits until every node has a segment file of a later format.
-func (u *upgrade) awaitSegmentFormatAfter(format byte) {
+// awaitNewSegmentFiles waits until every node has written another segment file, in the current format.
+func (u *upgrade) awaitNewSegmentFiles() {
+	const format = 2
+	before := readSegmentFiles(u.t, u.Nodes)
 	for _, n := range u.Nodes {
 		eventually(u.t, func() error {
-			for _, content := range readSegmentFiles(u.t, []*cluster.Node{n}) {
-				if content[len("WSF")] > format {
+			for name, content := range readSegmentFiles(u.t, []*cluster.Node{n}) {
+				if before[name] == nil && bytes.HasPrefix(content, segmentHeader(format)) {
 					return nil
 				}
 			}
-			return fmt.Errorf("%s has only segment files of format %d", n.Name, format)
+			return fmt.Errorf("%s has no new segment file of format %d", n.Name, format)
 		})
 	}
 }

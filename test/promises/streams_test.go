@@ -152,7 +152,7 @@ func (f features) writeStream(s streamFixture) {
 	defer c.conn.Close()
 	c.do(sc.DeclarePublisher, uint8(0), "writer", s.name)
 	for _, e := range f.streamEntries(s) {
-		if e.Offset == 8 && s == archivedStream {
+		if e.Offset == 8 && s.padding == archivedStream.padding {
 			f.awaitSegment(s.name)
 		}
 		c.publish(100+e.Offset, e)

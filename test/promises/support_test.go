@@ -129,12 +129,13 @@ func (b build) run(t *testing.T, program string, env []string, args ...string) o
 }
 
 // ctl runs a warrenctl command that must succeed.
-func (b build) ctl(t *testing.T, n *cluster.Node, args ...string) {
+func (b build) ctl(t *testing.T, n *cluster.Node, args ...string) output {
 	t.Helper()
 	out := b.run(t, "warrenctl", []string{"WARREN_DATA=" + n.Dir}, args...)
 	if out.code != 0 {
 		t.Fatalf("warrenctl %q: exit code %d\n%s%s", args, out.code, out.stdout, out.stderr)
 	}
+	return out
 }
 
 // newCluster creates a cluster of build b, but does not start it.

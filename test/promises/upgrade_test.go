@@ -19,7 +19,7 @@ import (
 func TestRollingUpgradeFromRelease(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		ctx := within(t, testPatience)
-		u := &upgrade{Warren: newCluster(t, released, featureCluster(3, 1, released.level)), t: t}
+		u := &upgrade{Warren: newCluster(t, released, featureCluster(t, 3, 1, released.level)), t: t}
 		check(t, u.Serve(ctx))
 		stored := fixture("upgrade").features(t, u.Nodes[0], released.level)
 		if released.level >= level.Third {

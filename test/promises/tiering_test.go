@@ -1,0 +1,147 @@
+//go:build system
+
+package promises
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+func hasLevel5(r release) bool { return r.level >= level.Fifth }
+
+func TestReleasedObjectsAreReadAfterACrash(t *testing.T) {
+	someReleases(t, hasLevel5, func(t *testing.T, released, current build) {
+		testReleasedObjects(t, released, current, func(n *cluster.Node) {
+			check(t, n.Kill())
+			commandsInLog(t, n).require(t, "queue.OffloadSegment", "queue.RecallSegment", "queue.GiveUpSegment", "queue.ReturnSegment")
+		})
+	})
+}
+
+// A release moves three segments to the object store. It gives up two whose objects are missing, and gets one of them back. The current
+// build must take back the other, read all objects under their keys, add its own beside them, and delete them with the stream.
+func testReleasedObjects(t *testing.T, released, current build, end func(*cluster.Node)) {
+	ctx := within(t, testPatience)
+	o := cluster.Options{Size: 1, Args: []string{"--groups-per-node", "1"}}
+	store := addBucket(t, &o)
+	w := newCluster(t, released, o)
+	n := w.Nodes[0]
+	check(t, w.Serve(ctx))
+	s := &remoteStream{t: t, node: n, store: store}
+	s.declare()
+	s.grow(3)
+	objects := store.contents()
+	keys := slices.Sorted(maps.Keys(objects))
+
+	check(t, w.Stop(ctx)) // a new leader looks for missing objects
+	store.delete(keys[0])
+	store.delete(keys[1])
+	check(t, w.Serve(ctx))
+	s.giveUp(2)
+	store.put(keys[0], objects[keys[0]])
+	s.awaitHeld(2)
+	s.awaitEviction()
+	end(n)
+
+	n.Become(current.binary)
+	check(t, w.Serve(ctx))
+	s.awaitHeld(2)
+	store.put(keys[1], objects[keys[1]])
+	s.awaitHeld(3)
+	s.grow(1)
+	s.replay(ctx)
+	now := store.contents()
+	for key, content := range objects {
+		if !bytes.Equal(now[key], content) || !bytes.HasPrefix(content, segmentHeader(released.segmentFormat)) {
+			t.Errorf("object %s was changed or removed, or does not have format %d", key, released.segmentFormat)
+		}
+	}
+	for key := range now {
+		if path.Dir(key) != path.Dir(keys[0]) {
+			t.Errorf("object %s is not beside the released object %s", key, keys[0])
+		}
+	}
+	call(t, n, "DELETE", "/queues/%2F/remote", "")
+	s.awaitObjects(0)
+}
+
+// remoteStream is the only stream of its cluster. Each of its messages fills a segment, which moves to the object store.
+type remoteStream struct {
+	t     *testing.T
+	node  *cluster.Node
+	store *bucket
+	end   int64
+}
+
+func remoteMessage(offset int64) amqp.Publishing {
+	return amqp.Publishing{Body: bytes.Repeat(streamBody(offset), 33)}
+}
+
+func (s *remoteStream) declare() {
+	call(s.t, s.node, "PUT", "/policies/%2F/remote", `{"pattern":"^remote$","definition":{"local-max-length-bytes":0}}`)
+	call(s.t, s.node, "PUT", "/queues/%2F/remote", streamArguments)
+}
+
+// grow returns when the store has the only copy of every message.
+func (s *remoteStream) grow(messages int) {
+	c := connect(s.t, s.node)
+	defer c.conn.Close()
+	for range messages {
+		c.publish("", "remote", remoteMessage(s.end))
+		s.end++
+		s.awaitObjects(int(s.end))
+	}
+	s.awaitEviction()
+}
+
+func (s *remoteStream) replay(ctx context.Context) {
+	replayOverAMQP(ctx, s.t, s.node, "remote", 0, s.end, remoteMessage)
+}
+
+func (s *remoteStream) awaitObjects(want int) {
+	s.t.Helper()
+	eventually(s.t, func() error {
+		if keys := slices.Sorted(maps.Keys(s.store.contents())); len(keys) != want {
+			return fmt.Errorf("the bucket has the objects %q, want %d", keys, want)
+		}
+		return nil
+	})
+}
+
+func (s *remoteStream) awaitEviction() {
+	s.t.Helper()
+	eventually(s.t, func() error {
+		if files := segmentFiles(s.t, s.node); len(files) > 0 {
+			return fmt.Errorf("%s still has the segment files %q", s.node.Name, files)
+		}
+		return nil
+	})
+}
+
+func (s *remoteStream) awaitHeld(want int64) {
+	s.t.Helper()
+	features{t: s.t, node: s.node, vhost: "%2F"}.awaitLedger("remote", fmt.Sprintf(`{"stored":%d,"held":%d}`, s.end, want))
+}
+
+// giveUp waits until the given number of segments is unavailable, and gives them up.
+func (s *remoteStream) giveUp(segments int) {
+	const route = "/warren/streams/%2F/remote/unavailable"
+	eventually(s.t, func() error {
+		if files := list(call(s.t, s.node, "GET", route, "")); len(files) != segments {
+			return fmt.Errorf("the unavailable files are %v, want %d", files, segments)
+		}
+		return nil
+	})
+	call(s.t, s.node, "POST", route+"/give-up", "{}")
+	s.awaitHeld(s.end - int64(segments))
+}
