@@ -26,20 +26,21 @@ type rotating struct {
 
 	mu   sync.Mutex
 	file *os.File
+	info os.FileInfo // identifies file
 	size int64
 	due  time.Time // time of the next rotation; zero means never
 }
 
 func openFile(f File) (*rotating, error) {
-	if err := os.MkdirAll(filepath.Dir(f.Name), 0o750); err != nil {
-		return nil, err
-	}
 	r := &rotating{File: f}
 	return r, r.open()
 }
 
 // open opens the file for appending. The caller must hold mu, unless r is not shared yet.
 func (r *rotating) open() error {
+	if err := os.MkdirAll(filepath.Dir(r.Name), 0o750); err != nil {
+		return err
+	}
 	file, err := os.OpenFile(r.Name, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o640)
 	if err != nil {
 		return err
@@ -52,7 +53,7 @@ func (r *rotating) open() error {
 	if info.Size() > 0 {
 		began = info.ModTime()
 	}
-	r.file, r.size, r.due = file, info.Size(), r.Each.After(began)
+	r.file, r.info, r.size, r.due = file, info, info.Size(), r.Each.After(began)
 	return nil
 }
 
@@ -61,15 +62,28 @@ func (r *rotating) open() error {
 func (r *rotating) Write(line []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	err := r.follow()
 	full := r.Size > 0 && r.size > 0 && r.size+int64(len(line)) > r.Size
 	over := !r.due.IsZero() && !time.Now().Before(r.due)
-	var err error
-	if full || over {
+	if err == nil && (full || over) {
 		err = r.next()
 	}
 	n, errWrite := r.file.Write(line)
 	r.size += int64(n)
 	return n, errors.Join(err, errWrite)
+}
+
+// follow notices that another program, such as logrotate, has removed, replaced or truncated the file. It runs before every line, because
+// a periodic check would lose the lines in between.
+func (r *rotating) follow() error {
+	info, err := os.Stat(r.Name)
+	switch {
+	case err == nil && os.SameFile(info, r.info):
+		r.size = info.Size()
+	case err == nil, errors.Is(err, fs.ErrNotExist):
+		return r.again()
+	}
+	return nil // if the path cannot be inspected, the open file still works
 }
 
 // next rotates the log: name becomes name.0, name.0 becomes name.1, and so on, up to Keep files. It then opens a new log file.
@@ -95,11 +109,11 @@ func (r *rotating) numbered(i int) string { return r.Name + "." + strconv.Itoa(i
 
 // again reopens the file by name, and closes the old handle on success.
 func (r *rotating) again() error {
-	old := r.file
+	old, oldInfo := r.file, r.info
 	if err := r.open(); err != nil {
 		return fmt.Errorf("reopen the log file: %w", err)
 	}
-	return old.Close()
+	return errors.Join(moveStderr(oldInfo, r.file), old.Close())
 }
 
 func (r *rotating) reopen() error {
