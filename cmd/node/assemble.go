@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/auth/oauth2"
 	"github.com/warrenmq/warren/broker/deadletter"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/observe"
@@ -75,6 +76,7 @@ type builder struct {
 	gate      *gate.Gate
 
 	objectStore *objectstore.Monitor // nil if the node has no object store
+	tokens      *oauth2.Backend      // nil without OAuth 2
 
 	edge        *edge.Edge
 	mqttFlows   *mqttflows.Store
@@ -127,6 +129,7 @@ func (b *builder) assemble(keys *security.Keys, incarnation string) error {
 	if err != nil {
 		return err
 	}
+	b.tokens = tokenBackend(clients, api)
 	users := auth.Config{
 		Backends:        clients,
 		User:            b.cluster.Meta.User,

@@ -188,3 +188,18 @@ func (b *backends) one(which Backend) (made auth.Backend, err error) {
 	b.made[which] = made
 	return made, nil
 }
+
+// tokenBackend returns the OAuth 2 backend that the chains share, or nil if none uses it.
+func tokenBackend(chains ...[]auth.Step) *oauth2.Backend {
+	for _, step := range slices.Concat(chains...) {
+		for _, b := range append([]auth.Backend{step.Authenticates}, step.Authorizes...) {
+			if cache, ok := b.(*auth.Cache); ok {
+				b = cache.Of
+			}
+			if tokens, ok := b.(*oauth2.Backend); ok {
+				return tokens
+			}
+		}
+	}
+	return nil
+}

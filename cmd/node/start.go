@@ -35,6 +35,9 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 	if b.objectStore != nil {
 		p.start("object store probe", b.objectStore.Run)
 	}
+	if b.tokens != nil {
+		p.start("OAuth 2 signing keys", b.tokens.Run)
+	}
 	p.start("meta group", b.runMeta)
 	b.health.SetWaiting(b.awaitedCluster)
 	b.startControl(p)

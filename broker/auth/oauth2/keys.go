@@ -14,11 +14,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"math/big"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
@@ -34,6 +34,9 @@ const (
 	keysAge       = 5 * time.Minute  // cached keys older than this are fetched again, so that revoked keys stop working
 	minRSABits    = 2048
 	discoveryPath = ".well-known/openid-configuration"
+
+	refreshInterval = time.Minute // between background fetches, which keep the keys from reaching keysAge
+	oldKeyWait      = time.Second // how long a login waits for the provider to confirm a key that has reached keysAge
 )
 
 // keys caches an identity provider's signing keys. A token with an unknown key ID triggers a fetch, so a rotated key
@@ -43,16 +46,12 @@ type keys struct {
 	metadata, url string         // discovery URL and JWKS URL; if url is "", discovery supplies it; if both are "", no keys are fetched
 	client        *http.Client
 
-	turn chan struct{} // held during a fetch
-
-	mu      sync.Mutex
-	known   map[string]any // by kid
-	fetched time.Time
-	next    time.Time // rate limiter state; see mayFetch
+	set  document[map[string]any] // by kid
+	next time.Time                // rate limiter state, guarded by the lock of set; see mayFetch
 }
 
 func newKeys(p Provider) *keys {
-	return &keys{given: p.Keys, metadata: p.Metadata(), url: p.KeysURL, client: p.Client, turn: make(chan struct{}, 1)}
+	return &keys{given: p.Keys, metadata: p.Metadata(), url: p.KeysURL, client: p.Client}
 }
 
 // signer combines an identity provider's configuration with its cached signing keys.
@@ -88,48 +87,50 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	if key, given := k.given[id]; given || (k.metadata == "" && k.url == "") {
 		return key, missing(key)
 	}
-	if key, fetched := k.cached(id); key != nil && time.Since(fetched) < keysAge {
-		return key, nil
+	last, limit := k.set.cached(), fetchTime
+	if key := last.value[id]; key != nil {
+		if time.Since(last.at) < keysAge {
+			return key, nil
+		}
+		limit = oldKeyWait // the process was paused, or keepFresh is not running
 	}
-	ctx, cancel := context.WithTimeout(ctx, fetchTime)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	select {
-	case k.turn <- struct{}{}:
-		defer func() { <-k.turn }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	done, joined := k.set.refresh(ctx, k.fetch, k.mayFetch)
+	known, err := k.set.await(ctx, done)
+	if joined && err == nil && known[id] == nil { // that fetch may have begun before the provider published the key
+		done, _ = k.set.refresh(ctx, k.fetch, k.mayFetch)
+		known, err = k.set.await(ctx, done)
 	}
-	key, fetched := k.cached(id) // another goroutine may have fetched the key meanwhile
-	if key != nil && time.Since(fetched) < keysAge {
-		return key, nil
-	}
-	if !k.mayFetch() {
-		return key, missing(key)
-	}
-	// Finish the fetch even if this caller cancels, because other logins need the keys too.
-	fetching, end := context.WithTimeout(context.WithoutCancel(ctx), fetchTime)
-	defer end()
-	known, err := k.fetch(fetching)
-	k.mu.Lock()
-	k.fetched = time.Now()
-	if err == nil {
-		k.known = known
-	}
-	k.mu.Unlock()
-	switch {
-	case err != nil && key != nil: // the refresh failed, so keep using the cached key despite its age
-		return key, nil
-	case err != nil:
+	if err != nil && known[id] == nil {
 		return nil, fmt.Errorf("fetch signing keys from the identity provider: %w: %w", auth.ErrUnavailable, err)
 	}
 	return known[id], missing(known[id])
 }
 
+// keepFresh fetches the keys periodically, from the first login that needs them until ctx ends.
+func (k *keys) keepFresh(ctx context.Context, logger *slog.Logger) {
+	ticker := time.NewTicker(refreshInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		if k.fetchedAt().IsZero() {
+			continue
+		}
+		done, _ := k.set.refresh(ctx, k.fetch, nil)
+		if known, err := k.set.await(ctx, done); err != nil && ctx.Err() == nil {
+			logger.Warn("cannot refresh the OAuth 2 signing keys; cached keys stay valid until the identity provider responds", "cached_keys", len(known), "error", err)
+		}
+	}
+}
+
 // mayFetch reports whether the rate limit allows fetching keys now. The limit keeps tokens with made-up key IDs from overloading the
 // provider. Short bursts are allowed, so that a key rotation right after a fetch does not make logins fail.
 func (k *keys) mayFetch() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
 	now := time.Now()
 	if k.next.Sub(now) > (fetchBurst-1)*fetchPause {
 		return false
@@ -141,17 +142,8 @@ func (k *keys) mayFetch() bool {
 	return true
 }
 
-func (k *keys) cached(id string) (any, time.Time) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.known[id], k.fetched
-}
-
 // fetchedAt returns the time of the last fetch, or zero if there was none.
-func (k *keys) fetchedAt() time.Time {
-	_, at := k.cached("")
-	return at
-}
+func (k *keys) fetchedAt() time.Time { return k.set.cached().at }
 
 // missing returns an error for a nil key. It does not quote the key ID, which comes from a token that is not verified.
 func missing(key any) error {

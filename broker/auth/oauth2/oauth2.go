@@ -16,6 +16,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -167,6 +168,21 @@ func New(cfg Config) (*Backend, error) {
 		}
 	}
 	return b, nil
+}
+
+// Run refreshes the signing keys until ctx ends, so that a withdrawn key stops working although no login with a cached key waits for the
+// provider. Without Run, logins refresh old keys. A fetch in progress is left to its own timeout.
+func (b *Backend) Run(ctx context.Context) error {
+	var refreshing sync.WaitGroup
+	started := make(map[*signer]bool) // resource servers can share a provider
+	for _, s := range b.servers {
+		if !started[s.signer] {
+			started[s.signer] = true
+			refreshing.Go(func() { s.signer.keys.keepFresh(ctx, b.logger) })
+		}
+	}
+	refreshing.Wait()
+	return nil
 }
 
 // Name returns RabbitMQ's name for the backend.

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -32,9 +31,7 @@ type SignInConfig struct {
 type SignIn struct {
 	SignInConfig
 
-	mu    sync.Mutex
-	known metadata
-	since time.Time // when the metadata was fetched
+	discovery document[metadata]
 }
 
 // NewSignIn returns a SignIn. The provider's metadata is fetched on first use.
@@ -55,23 +52,27 @@ type metadata struct {
 	Keys          string `json:"jwks_uri"`
 }
 
-// provider returns the provider's metadata, which is cached for keysAge.
+// provider returns the provider's metadata. It waits only if none is cached. Metadata older than keysAge is refreshed in the background.
 func (s *SignIn) provider(ctx context.Context) (metadata, error) {
-	s.mu.Lock()
-	known, since := s.known, s.since
-	s.mu.Unlock()
-	if time.Since(since) < keysAge {
-		return known, nil
+	last := s.discovery.cached()
+	if last.value == (metadata{}) {
+		done, _ := s.discovery.refresh(ctx, s.discover, nil)
+		return s.discovery.await(ctx, done)
 	}
+	if time.Since(last.at) >= keysAge || last.err != nil {
+		s.discovery.refresh(ctx, s.discover, nil)
+	}
+	return last.value, nil
+}
+
+func (s *SignIn) discover(ctx context.Context) (metadata, error) {
+	var known metadata
 	if err := getJSON(ctx, s.Client, s.MetadataURL, &known); err != nil {
 		return metadata{}, fmt.Errorf("query the identity provider: %w", err)
 	}
 	if known.Authorization == "" || known.Token == "" {
 		return metadata{}, errors.New("the identity provider's discovery document has no login endpoint")
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.known, s.since = known, time.Now()
 	return known, nil
 }
 
@@ -120,6 +121,8 @@ func (s *SignIn) Token(ctx context.Context, code, verifier, redirect string) (to
 	}
 	form := make(url.Values)
 	set(form, params)
+	ctx, cancel := context.WithTimeout(ctx, fetchTime)
+	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.Token, strings.NewReader(form.Encode()))
 	if err != nil {
 		return "", 0, err
