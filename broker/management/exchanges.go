@@ -37,7 +37,7 @@ func (s *exchangeAPI) routes() []api.Route {
 		},
 		{
 			Match: "PUT /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.putExchange, Body: "type:string durable:boolean auto_delete:boolean internal:boolean arguments:object",
+			Handler: s.putExchange, Creates: true, Body: "type:string durable:boolean auto_delete:boolean internal:boolean arguments:object",
 		},
 		{Match: "DELETE /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess, Handler: s.deleteExchange, Query: "if-unused"},
 	}
@@ -165,6 +165,7 @@ func (s *exchangeAPI) putExchange(w http.ResponseWriter, r *http.Request, p api.
 		created, err := session.DeclareExchange(r.Context(), x)
 		if err == nil {
 			s.operations.WarnOfArguments(w, arguments.Exchange, x.VHost, x.Name, x.Arguments)
+			err = api.CheckNew(r, !created, "exchange %q in virtual host %q", x.Name, x.VHost)
 		}
 		return created, err
 	})

@@ -104,6 +104,12 @@ func parameterRefs(r *api.Endpoint) []any {
 	for name := range strings.FieldsSeq(r.Query) {
 		list = append(list, object{"$ref": "#/components/parameters/" + name})
 	}
+	if r.Creates {
+		list = append(list, object{
+			"name": "If-None-Match", "in": "header", "schema": object{"type": "string"},
+			"description": "With the value *, the request fails with status 412 if the object already exists.",
+		})
+	}
 	return list
 }
 
@@ -113,6 +119,9 @@ func responsesOf(r *api.Endpoint, named schemas) object {
 		list[strconv.Itoa(code)] = object{"$ref": "#/components/responses/" + strconv.Itoa(code)}
 	}
 	done := func(code int, text string) { list[strconv.Itoa(code)] = object{"description": text} }
+	if r.Creates {
+		list["412"] = object{"description": "The object already exists.", "content": inMedia("", named.of(reflect.TypeFor[api.Problem]()))}
+	}
 	switch {
 	case r.Response != nil:
 		t := reflect.TypeOf(r.Response)

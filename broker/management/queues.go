@@ -51,7 +51,7 @@ func (s *queueAPI) routes() []api.Route {
 		},
 		{
 			Match: "PUT /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.putQueue, Body: "durable:boolean auto_delete:boolean arguments:object",
+			Handler: s.putQueue, Creates: true, Body: "durable:boolean auto_delete:boolean arguments:object",
 		},
 		{
 			Match: "DELETE /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
@@ -384,6 +384,7 @@ func (s *queueAPI) putQueue(w http.ResponseWriter, r *http.Request, p api.Params
 			s.operations.WarnOfArguments(w, arguments.Queue, q.VHost, q.Name, q.Arguments)
 			s.operations.WarnOfRetries(w, info.Queue)
 			s.warnOfIgnoredType(w, p, f)
+			err = api.CheckNew(r, !info.Created, "queue %q in virtual host %q", q.Name, q.VHost)
 		}
 		return info.Created, err
 	})

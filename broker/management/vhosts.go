@@ -47,8 +47,8 @@ func (s *vhostAPI) routes() []api.Route {
 		},
 		{
 			Match: "PUT /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.putVHost,
-			Body:    "description:string tags:array|string default_queue_type:string protected_from_deletion:boolean tracing:boolean",
+			Handler: s.putVHost, Creates: true,
+			Body: "description:string tags:array|string default_queue_type:string protected_from_deletion:boolean tracing:boolean",
 		},
 		{Match: "DELETE /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.deleteVHost},
 		{
@@ -174,6 +174,9 @@ func (s *vhostAPI) putVHost(w http.ResponseWriter, r *http.Request, p api.Params
 		return err
 	}
 	old, known := s.findVHost(p["vhost"])
+	if err := api.CheckNew(r, known, "virtual host %q", p["vhost"]); err != nil {
+		return err
+	}
 	v, reason := spec.VHost(p["vhost"], f, old)
 	if reason != "" {
 		return api.BadRequest(reason)

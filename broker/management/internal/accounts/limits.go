@@ -29,7 +29,7 @@ func (s *Limits) Routes() []api.Route {
 		},
 		{
 			Match: "PUT /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.changeVHostLimit, Body: "value:integer!",
+			Handler: s.changeVHostLimit, Creates: true, Body: "value:integer!",
 		},
 		{Match: "DELETE /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.changeVHostLimit},
 		{Match: "GET /api/user-limits", Tag: api.Administrator, Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{}},
@@ -37,7 +37,7 @@ func (s *Limits) Routes() []api.Route {
 			Match: "GET /api/user-limits/{user}", Tag: api.Owner, MustExist: true,
 			Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{},
 		},
-		{Match: "PUT /api/user-limits/{user}/{name}", Tag: api.Administrator, Handler: s.changeUserLimit, Body: "value:integer!"},
+		{Match: "PUT /api/user-limits/{user}/{name}", Tag: api.Administrator, Handler: s.changeUserLimit, Creates: true, Body: "value:integer!"},
 		{Match: "DELETE /api/user-limits/{user}/{name}", Tag: api.Administrator, Handler: s.changeUserLimit},
 	}
 }
@@ -132,6 +132,10 @@ func (s *Limits) changeVHostLimit(w http.ResponseWriter, r *http.Request, p api.
 	}
 	var limits map[string]int64
 	s.Defs.View(func(t *topology.Topology) { limits = t.Limits(p["vhost"]) })
+	_, known := limits[p["name"]]
+	if err := api.CheckNew(r, known, "limit %q of virtual host %q", p["name"], p["vhost"]); err != nil {
+		return err
+	}
 	limits = withLimit(limits, p["name"], value)
 	_, err = s.Defs.Apply(r.Context(), topology.SetVHostLimits{VHost: p["vhost"], Limits: limits})
 	return s.Audit.Finish(w, r, err, false, limitsEvent("vhost", value), "vhost", p["vhost"], "limits", limits)
@@ -145,7 +149,12 @@ func (s *Limits) changeUserLimit(w http.ResponseWriter, r *http.Request, p api.P
 	if err != nil {
 		return err
 	}
-	limits := withLimit(s.Access.UserLimits(p["user"]), p["name"], value)
+	limits := s.Access.UserLimits(p["user"])
+	_, known := limits[p["name"]]
+	if err := api.CheckNew(r, known, "limit %q of user %q", p["name"], p["user"]); err != nil {
+		return err
+	}
+	limits = withLimit(limits, p["name"], value)
 	if value == nil && p["name"] == "all" {
 		limits = map[string]int64{}
 	}

@@ -38,7 +38,7 @@ func (s *Permissions) Routes() []api.Route {
 		},
 		{
 			Match: "PUT /api/permissions/{vhost}/{user}", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.putPermission, Body: "configure:string! write:string! read:string!",
+			Handler: s.putPermission, Creates: true, Body: "configure:string! write:string! read:string!",
 		},
 		{Match: "DELETE /api/permissions/{vhost}/{user}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.deletePermission},
 		{
@@ -50,7 +50,7 @@ func (s *Permissions) Routes() []api.Route {
 		{
 			Match: "PUT /api/topic-permissions/{vhost}/{user} /api/topic-permissions/{vhost}/{user}/{exchange}",
 			Tag:   api.Administrator, VHost: api.VHostAccess,
-			Handler: s.putTopicPermission, Body: "exchange:string! write:string! read:string!",
+			Handler: s.putTopicPermission, Creates: true, Body: "exchange:string! write:string! read:string!",
 		},
 		{
 			Match: "DELETE /api/topic-permissions/{vhost}/{user} /api/topic-permissions/{vhost}/{user}/{exchange}",
@@ -138,6 +138,9 @@ func (s *Permissions) putPermission(w http.ResponseWriter, r *http.Request, p ap
 		return api.BadRequest(err.Error())
 	}
 	created := len(s.List(r.Context(), p)) == 0
+	if err := api.CheckNew(r, !created, "a permission for user %q in virtual host %q", p["user"], p["vhost"]); err != nil {
+		return err
+	}
 	x := auth.Permission{User: p["user"], VHost: p["vhost"], Configure: rules[0], Write: rules[1], Read: rules[2]}
 	err = s.Access.SetPermission(r.Context(), x)
 	return s.Audit.Finish(w, r, err, created, "permission.created", audit.PermissionAttrs(&x)...)
@@ -166,6 +169,10 @@ func (s *Permissions) putTopicPermission(w http.ResponseWriter, r *http.Request,
 	rules, err := f.Patterns("write", "read")
 	if err != nil {
 		return api.BadRequest(err.Error())
+	}
+	known := len(s.ListTopic(r.Context(), api.Params{"vhost": p["vhost"], "user": p["user"], "exchange": exchange})) > 0
+	if err := api.CheckNew(r, known, "a topic permission for user %q on exchange %q", p["user"], exchange); err != nil {
+		return err
 	}
 	created := len(s.ListTopic(r.Context(), p)) == 0
 	x := auth.TopicPermission{User: p["user"], VHost: p["vhost"], Exchange: exchange, Write: rules[0], Read: rules[1]}

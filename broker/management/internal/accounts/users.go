@@ -37,8 +37,8 @@ func (s *Users) Routes() []api.Route {
 		{Match: "GET /api/users/{user}", Tag: api.Administrator, Handler: s.getUser, Response: UserJSON{}},
 		{
 			Match: "PUT /api/users/{user}", Tag: api.Administrator,
-			Handler: s.putUser,
-			Body:    "password:string password_hash:string hashing_algorithm:string tags:array|string! limits:object permissions:object",
+			Handler: s.putUser, Creates: true,
+			Body: "password:string password_hash:string hashing_algorithm:string tags:array|string! limits:object permissions:object",
 		},
 		{Match: "DELETE /api/users/{user}", Tag: api.Administrator, Handler: s.deleteUser},
 		{Match: "GET /api/auth/hash_password/{password}", Tag: api.Administrator, Handler: s.hashPassword, Response: map[string]string{}},
@@ -117,6 +117,9 @@ func (s *Users) putUser(w http.ResponseWriter, r *http.Request, p api.Params) er
 		return &api.Error{Status: http.StatusBadRequest, Body: api.DetailedProblem{Problem: api.Problem{Error: "bad_request", Reason: reason}, Detail: detail}}
 	}
 	_, known := s.Access.User(u.Name)
+	if err := api.CheckNew(r, known, "user %q", u.Name); err != nil {
+		return err
+	}
 	g, err := spec.UserGrants(u.Name, known, f, s.Defs.HasVHost)
 	if err != nil {
 		return api.BadRequest(err.Error())

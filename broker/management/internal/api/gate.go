@@ -33,6 +33,7 @@ type Gate struct {
 	router   router
 	served   []Endpoint
 	refusals auth.Refusals
+	creating creations
 }
 
 // Register adds routes. It fails if a route does not set Tag or a required VHost check.
@@ -131,6 +132,16 @@ func (s *Gate) handle(e *Endpoint, w http.ResponseWriter, r *http.Request, p Par
 	}
 	if node, named := p["node"]; named {
 		p["node"] = s.ResolveNode(node)
+	}
+	if createsOnly(r) {
+		if !e.Creates {
+			return BadRequest("this route does not support If-None-Match; send the request without that header")
+		}
+		leave, err := s.creating.enter(r.Context(), r.URL.Path)
+		if err != nil {
+			return err
+		}
+		defer leave()
 	}
 	return e.Handler(w, withWarnings(w, withTypoCheck(&e.Route, w, r)), p)
 }

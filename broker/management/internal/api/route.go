@@ -29,6 +29,7 @@ type Route struct {
 	Form     string // media type of the request body, if it is not JSON
 	Response any    // an example value whose Go type describes the 200 response body; nil if there is no body
 	Media    string // media type of the response, if it is not JSON
+	Creates  bool   // the handler calls CheckNew, so a request may have the header If-None-Match: *
 	Async    bool   // the operation continues after the response
 
 	Nested map[string]string // for an object in Body, the names of its fields, separated by spaces

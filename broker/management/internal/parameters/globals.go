@@ -28,7 +28,7 @@ func (s *Globals) Routes() []api.Route {
 		{Match: "PUT /api/cluster-name", Tag: api.Administrator, Handler: s.putClusterName, Body: "name:string!"},
 		{Match: "GET /api/global-parameters", Tag: api.Policymaker, Handler: api.ListOf(s.globals), Query: api.Listing, Response: []GlobalJSON{}},
 		{Match: "GET /api/global-parameters/{name}", Tag: api.Policymaker, Handler: s.getGlobal, Response: GlobalJSON{}},
-		{Match: "PUT /api/global-parameters/{name}", Tag: api.Policymaker, Handler: s.putGlobal, Body: "value:any!"},
+		{Match: "PUT /api/global-parameters/{name}", Tag: api.Policymaker, Handler: s.putGlobal, Creates: true, Body: "value:any!"},
 		{Match: "DELETE /api/global-parameters/{name}", Tag: api.Policymaker, Handler: s.deleteGlobal},
 	}
 }
@@ -81,6 +81,9 @@ func (s *Globals) putGlobal(w http.ResponseWriter, r *http.Request, p api.Params
 		return err
 	}
 	_, known := s.findGlobal(p["name"])
+	if err := api.CheckNew(r, known, "global parameter %q", p["name"]); err != nil {
+		return err
+	}
 	if _, err := s.Audit.Apply(r, topology.SetParameter{Parameter: topology.Parameter{Name: p["name"], Value: f["value"]}}); err != nil {
 		return err
 	}

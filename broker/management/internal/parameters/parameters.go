@@ -38,7 +38,7 @@ func (s *Runtime) Routes() []api.Route {
 		},
 		{
 			Match: "PUT /api/parameters/{component}/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess,
-			Handler: s.putParameter, Body: "value:any!",
+			Handler: s.putParameter, Creates: true, Body: "value:any!",
 		},
 		{Match: "DELETE /api/parameters/{component}/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: s.Delete},
 	}
@@ -130,6 +130,9 @@ func (s *Runtime) putParameter(w http.ResponseWriter, r *http.Request, p api.Par
 		return api.BadRequest(reason)
 	}
 	_, known := s.Find(p)
+	if err := api.CheckNew(r, known, "%s %q in virtual host %q", x.Component, x.Name, x.VHost); err != nil {
+		return err
+	}
 	if _, err := s.Audit.Apply(r, c); err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func (s *Policies) Routes() []api.Route {
 		{Match: "GET " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, Handler: s.get, Response: PolicyJSON{}},
 		{
 			Match: "PUT " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed,
-			Handler: s.put, Body: "pattern:string! definition:object! priority:integer apply-to:string",
+			Handler: s.put, Creates: true, Body: "pattern:string! definition:object! priority:integer apply-to:string",
 		},
 		{Match: "DELETE " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, Handler: s.del},
 	}
@@ -108,6 +108,9 @@ func (s *Policies) put(w http.ResponseWriter, r *http.Request, p api.Params) err
 		return api.BadRequest(reason)
 	}
 	_, known := s.one(p)
+	if err := api.CheckNew(r, known, "policy %q in virtual host %q", x.Name, p["vhost"]); err != nil {
+		return err
+	}
 	if _, err := s.Audit.Apply(r, topology.SetPolicy{VHost: p["vhost"], Operator: s.Operator, Policy: x}); err != nil {
 		return err
 	}

@@ -1,0 +1,42 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync"
+)
+
+// createsOnly reports whether a request has the precondition that its object does not exist (RFC 9110, section 13.1.2).
+func createsOnly(r *http.Request) bool {
+	return r.Method == put && r.Header.Get("If-None-Match") == "*"
+}
+
+// CheckNew returns a 412 error if the object exists and the request may only create it. The format and its arguments name the object.
+func CheckNew(r *http.Request, exists bool, format string, args ...any) error {
+	if !exists || !createsOnly(r) {
+		return nil
+	}
+	return NewError(http.StatusPreconditionFailed, "precondition_failed", fmt.Sprintf(format, args...)+" already exists, and was not changed")
+}
+
+// creations runs the create-only requests for one path in turn, so that each sees the result of the previous one.
+// The read barrier covers the changes that other nodes have completed.
+type creations struct {
+	running sync.Map // by path, a channel that is closed when the request ends
+}
+
+func (c *creations) enter(ctx context.Context, path string) (leave func(), err error) {
+	done := make(chan struct{})
+	for {
+		other, busy := c.running.LoadOrStore(path, done)
+		if !busy {
+			return func() { c.running.Delete(path); close(done) }, nil
+		}
+		select {
+		case <-other.(chan struct{}):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
