@@ -645,9 +645,12 @@ await test("users_vhosts_and_policies_are_made", async () => {
   await dialog.getByRole("button", { name: "Save" }).click();
   await page.getByRole("link", { name: "app" }).click();
   await page.getByRole("button", { name: "Set permissions" }).click();
+  await dialog.getByLabel("Virtual host").selectOption("/");
+  await dialog.getByLabel("Read regexp").fill(".*");
   await dialog.getByRole("button", { name: "Save" }).click();
   await page.getByRole("button", { name: "Clear" }).waitFor();
   await page.getByRole("button", { name: "Set topic permissions" }).click();
+  await dialog.getByLabel("Virtual host").selectOption("/");
   await dialog.getByLabel("Write regexp").fill("^own\\.");
   await dialog.getByText("warrenctl set_topic_permissions app amq.topic '^own\\.' '^'").waitFor();
   await dialog.getByRole("button", { name: "Save" }).click();
@@ -672,6 +675,7 @@ await test("users_vhosts_and_policies_are_made", async () => {
   await page.getByRole("button", { name: "Add" }).first().click();
   await dialog.getByLabel("Name", { exact: true }).fill("limits");
   await dialog.getByLabel("Pattern").fill("^orders");
+  await dialog.getByLabel("Definition").fill('{"max-length": 10000}');
   await dialog.getByRole("button", { name: "Save" }).click();
   await goto("queues/%2F/orders.eu?tab=settings");
   for (const setting of [/^max-length 10000 policy$/, /^queue-type quorum argument$/]) await page.getByRole("row", { name: setting }).waitFor();
@@ -811,6 +815,8 @@ await test("policies_are_changed_and_deleted", async () => {
   await page.getByRole("link", { name: "Operator policies" }).click();
   await page.getByRole("button", { name: "Add", exact: true }).click();
   await dialog.getByLabel("Name", { exact: true }).fill("ceiling");
+  await dialog.getByLabel("Pattern").fill("^");
+  await dialog.getByLabel("Definition").fill('{"max-length": 10000}');
   await dialog.getByText(/^warrenctl set_operator_policy /).waitFor();
   await dialog.getByRole("button", { name: "Save" }).click();
   await page.getByRole("row", { name: /^ceiling/ }).getByRole("button", { name: "Delete" }).click();

@@ -60,5 +60,8 @@ export async function request(method, target, body, { headers = {}, signal } = {
 
 export const get = (target, options) => request("GET", target, undefined, options);
 export const put = (target, body = {}) => request("PUT", target, body);
+/** Like put, but the node refuses to replace an existing object.
+ * @param {string} target @param {object} body */
+export const create = (target, body) => request("PUT", target, body, { headers: { "if-none-match": "*" } });
 export const post = (target, body = {}) => request("POST", target, body);
 export const del = (target, options) => request("DELETE", target, undefined, options);

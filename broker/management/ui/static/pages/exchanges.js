@@ -1,5 +1,5 @@
 import { html } from "../lib/html.js";
-import { path, query, put, del } from "../lib/api.js";
+import { path, query, create, del } from "../lib/api.js";
 import { link, go, route } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
 import { count, rate, trend } from "../lib/format.js";
@@ -32,7 +32,7 @@ const add = (vhosts, done) =>
     ],
     button: "Add",
     command: (v) => ctl("declare_exchange", ...inVHost(v.vhost), ...option("--type", v.type), ...living(v), ...(v.internal ? option("--internal") : []), ...given("--arguments", v.arguments), v.name || "NAME"),
-    action: async ({ vhost, name, ...v }) => (await put(path("exchanges", vhost, name), { ...v, arguments: JSON.parse(v.arguments.trim() || "{}") }), done()),
+    action: async ({ vhost, name, ...v }) => (await create(path("exchanges", vhost, name), { ...v, arguments: JSON.parse(v.arguments.trim() || "{}") }), done()),
   });
 
 export function Exchanges() {

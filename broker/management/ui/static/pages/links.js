@@ -1,6 +1,6 @@
 // Shovels and federation links: their state, and the actions on them.
 import { html } from "../lib/html.js";
-import { path, put, del } from "../lib/api.js";
+import { path, create, get, put, del } from "../lib/api.js";
 import { when } from "../lib/format.js";
 import { may } from "../lib/session.js";
 import { ctl, inVHost } from "../lib/shell.js";
@@ -19,14 +19,16 @@ const kinds = { shovel: "Shovel", federation: "Federation link", upstream: "Upst
 /** @type {Values} */
 const colors = { running: "ok", failed: "bad", starting: "warn", paused: "warn" };
 const ackMode = { name: "ack-mode", label: "Acknowledgement mode", options: ["on-confirm", "on-publish", "no-ack"], hint: "Only on-confirm never loses a message" };
+const uriHint = "Leave empty for the selected virtual host in this cluster";
 
 const forms = {
   shovel: {
     title: "Add a shovel",
+    text: "The shovel starts immediately, and moves all messages out of the source queue.",
     fields: [
-      { name: "src-uri", label: "Source URI", value: "amqp://", required: true, hint: "A URI without a host means this cluster" },
+      { name: "src-uri", label: "Source URI", hint: uriHint },
       { name: "src-queue", label: "Source queue", required: true },
-      { name: "dest-uri", label: "Destination URI", value: "amqp://", required: true },
+      { name: "dest-uri", label: "Destination URI", hint: uriHint },
       { name: "dest-queue", label: "Destination queue", required: true },
     ],
   },
@@ -41,14 +43,27 @@ const forms = {
 function add(component, vhosts, done) {
   const form = forms[component];
   const keys = [...form.fields, ackMode];
-  /** @type {(v: Values) => Values} */
-  const value = (v) => Object.fromEntries(keys.map(({ name }) => [name, v[name]]));
+  /** A bare amqp:// would mean the default virtual host, whichever one is selected.
+   * @type {(v: Values) => Values} */
+  const value = (v) => Object.fromEntries(keys.map(({ name }) => [name, name.endsWith("-uri") && !v[name] ? "amqp:///" + path(v.vhost) : v[name]]));
   ask({
     ...form,
     fields: [{ name: "vhost", label: "Virtual host", options: vhosts }, { name: "name", label: "Name", required: true, autofocus: true }, ...keys],
     command: (/** @type {Values} */ v) => ctl("set_parameter", ...inVHost(v.vhost), component, v.name || "NAME", JSON.stringify(value(v))),
-    action: (/** @type {Values} */ v) => put(path("parameters", component, v.vhost, v.name), { value: value(v) }).then(done),
+    action: (/** @type {Values} */ v) => create(path("parameters", component, v.vhost, v.name), { value: value(v) }).then(done),
   });
+}
+
+/** Edits the whole definition, which can have keys that the form for adding lacks.
+ * @type {(component: keyof forms, link: Link, done: () => void) => Promise<unknown>} */
+function edit(component, { vhost, parameter }, done) {
+  const title = `Edit ${parameter}`, target = path("parameters", component, vhost, parameter);
+  return get(target).then(({ value }) => ask({
+    title,
+    fields: [{ name: "definition", label: "Definition", type: "textarea", required: true, value: JSON.stringify(value, null, 1) }],
+    command: (/** @type {Values} */ v) => ctl("set_parameter", ...inVHost(vhost), component, parameter, v.definition.replace(/\n\s*/g, " ")),
+    action: (/** @type {Values} */ v) => put(target, { value: JSON.parse(v.definition) }).then(done),
+  }), (error) => ask({ title, idle: true, body: html`<${Trouble} error=${error} />` }));
 }
 
 /** @param {{link: Link, done: () => void}} props */
@@ -76,6 +91,7 @@ function Actions({ link, done }) {
         shovel ? ctl("pause_shovel", ...inVHost(vhost), parameter) : ctl("pause_federation_upstream", ...inVHost(vhost), parameter), () => put(target + "/pause"))}
     ${!link.paused_by && kind !== "upstream" && action("Restart", name, "It closes its connections and connects again.",
       shovel ? ctl("restart_shovel", ...inVHost(vhost), name) : ctl("restart_federation_link", link.info?.id), () => del(path("warren", "links", vhost, kind, name, "restart")))}
+    <button type="button" onClick=${() => edit(component, link, done)}>Edit</button>${" "}
     <button type="button" class="danger" onClick=${remove}>Delete</button>`;
 }
 

@@ -1,5 +1,5 @@
 import { html } from "../lib/html.js";
-import { path, put, del } from "../lib/api.js";
+import { path, create, put, del } from "../lib/api.js";
 import { link, route } from "../lib/route.js";
 import { ctl, inVHost, option } from "../lib/shell.js";
 import { may } from "../lib/session.js";
@@ -19,16 +19,17 @@ const change = (kind, vhosts, p, done) => {
   const { one, set } = kinds[kind];
   ask({
     title: p ? `Edit ${p.name}` : `Add an ${one}`.replace("an p", "a p"),
+    text: "The settings apply immediately to everything that matches. A length limit, a TTL or an expiry can delete existing messages.",
     fields: [
       ...(p ? [] : [{ name: "vhost", label: "Virtual host", options: vhosts }, { name: "name", label: "Name", required: true, autofocus: true }]),
-      { name: "pattern", label: "Pattern", value: p?.pattern ?? "^", required: true, hint: "A regular expression that matches queue or exchange names" },
+      { name: "pattern", label: "Pattern", value: p?.pattern ?? "", required: p?.pattern !== "", hint: "A regular expression that matches queue or exchange names, such as ^orders" },
       { name: "apply", label: "Apply to", options: kind === "policies" ? scopes : scopes.filter((s) => s !== "exchanges" && s !== "all"), value: p?.["apply-to"] ?? "queues" },
       { name: "priority", label: "Priority", type: "number", value: p?.priority ?? 0 },
-      { name: "definition", label: "Definition", type: "textarea", value: p ? JSON.stringify(p.definition, null, 1) : '{"max-length": 10000}', hint: "A JSON object with keys such as message-ttl, max-length, max-length-bytes, overflow, expires, dead-letter-exchange, message-deduplication, group-key and delivery-limit. Streams take max-age, and local-max-age or local-max-length-bytes to move older messages to the object store" },
+      { name: "definition", label: "Definition", type: "textarea", value: p ? JSON.stringify(p.definition, null, 1) : "", required: true, hint: "A JSON object with keys such as message-ttl, max-length, max-length-bytes, overflow, expires, dead-letter-exchange, message-deduplication, group-key and delivery-limit. Streams take max-age, and local-max-age or local-max-length-bytes to move older messages to the object store" },
     ],
-    command: (v) => ctl(set, ...inVHost(p?.vhost ?? v.vhost), ...option("--apply-to", v.apply), ...option("--priority", v.priority), p?.name ?? (v.name || "NAME"), v.pattern, v.definition.replace(/\s+/g, " ")),
+    command: (v) => ctl(set, ...inVHost(p?.vhost ?? v.vhost), ...option("--apply-to", v.apply), ...option("--priority", v.priority), p?.name ?? (v.name || "NAME"), p ? v.pattern : v.pattern || "PATTERN", v.definition.replace(/\s+/g, " ") || "DEFINITION"),
     action: async (v) => {
-      await put(path(kind, p?.vhost ?? v.vhost, p?.name ?? v.name), { pattern: v.pattern, "apply-to": v.apply, priority: Number(v.priority), definition: JSON.parse(v.definition) });
+      await (p ? put : create)(path(kind, p?.vhost ?? v.vhost, p?.name ?? v.name), { pattern: v.pattern, "apply-to": v.apply, priority: Number(v.priority), definition: JSON.parse(v.definition) });
       done();
     },
   });

@@ -1,5 +1,5 @@
 import { html } from "../lib/html.js";
-import { del, path, put } from "../lib/api.js";
+import { del, path, create } from "../lib/api.js";
 import { go, link, route, adjust } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
 import { featuresOf, refusesPublishes } from "../lib/features.js";
@@ -51,7 +51,7 @@ export const addQueue = (vhosts, done) =>
     button: "Add",
     command: (v) => ctl("declare_queue", ...inVHost(v.vhost), ...option("--type", v.type), ...living(v), ...given("--arguments", v.arguments), v.name || "NAME"),
     action: async ({ durable, auto_delete, ...v }) => {
-      await put(path("queues", v.vhost, v.name), { durable, auto_delete, arguments: { ...parseArguments(v.arguments), "x-queue-type": v.type } });
+      await create(path("queues", v.vhost, v.name), { durable, auto_delete, arguments: { ...parseArguments(v.arguments), "x-queue-type": v.type } });
       v.type === "stream" ? go(["streams", v.vhost, v.name]) : done?.();
     },
   });

@@ -1,6 +1,6 @@
 // The list of streams, and the page of a super stream.
 import { html, useRef, useState } from "../lib/html.js";
-import { del, get, path, put } from "../lib/api.js";
+import { del, get, path, create, put } from "../lib/api.js";
 import { bytes, count, rate } from "../lib/format.js";
 import { interval, useFetched } from "../lib/poll.js";
 import { go, link, route } from "../lib/route.js";
@@ -82,7 +82,7 @@ function addStream(writable, done) {
       : ctl("declare_queue", ...inVHost(v.vhost), ...option("--type", "stream"), ...given("--arguments", (v.days || v.size) && JSON.stringify(limits(v, "x-"))), v.name || "NAME")),
     action: async (/** @type {Values} */ v) => {
       if (isSuper(v)) await put(path("stream", "super-streams", v.vhost, v.name), { partitions: Number(v.partitions), arguments: limits(v, "") });
-      else await put(path("queues", v.vhost, v.name), { durable: true, arguments: { ...limits(v, "x-"), "x-queue-type": "stream" } });
+      else await create(path("queues", v.vhost, v.name), { durable: true, arguments: { ...limits(v, "x-"), "x-queue-type": "stream" } });
       done();
     },
   });

@@ -1,10 +1,10 @@
 import { html } from "../lib/html.js";
-import { path, put, del } from "../lib/api.js";
+import { path, create, get, put, del } from "../lib/api.js";
 import { link, go } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
 import { ctl, inVHost, lines } from "../lib/shell.js";
 import { ask, destroy } from "../parts/dialog.js";
-import { Limits, quotas } from "../parts/limits.js";
+import { Limits, limitSaver, quotas } from "../parts/limits.js";
 import { Arguments, Badge, Section, Trouble } from "../parts/small.js";
 import { Listing, Paged, usePage } from "../parts/table.js";
 import { useVHosts } from "./queues.js";
@@ -16,6 +16,17 @@ const tagsIn = (text) => text.split(/[\s,]+/).filter(Boolean);
 const tagField = (value) => ({
   name: "tags", label: "Tags", value, hint: "Comma-separated: administrator, monitoring, policymaker, management or standby. Leave empty for a user that only connects over AMQP.",
 });
+
+/**
+ * The API replaces a whole user, so the unedited values are read again. Those on the page could restore an old password or a revoked tag.
+ * @param {{name: string}} shown @param {string} password empty to keep it @param {string} tags
+ */
+async function update(shown, password, tags) {
+  const target = path("users", shown.name);
+  const current = await get(target);
+  const secret = password ? { password } : { password_hash: current.password_hash, hashing_algorithm: current.hashing_algorithm };
+  await put(target, { ...secret, tags: tags === tagsOf(shown).join(",") ? current.tags : tags });
+}
 
 const change = (user, done) =>
   ask({
@@ -31,8 +42,7 @@ const change = (user, done) =>
     },
     action: async (v) => {
       const tags = tagsIn(v.tags).join(",");
-      const secret = v.password ? { password: v.password } : { password_hash: user.password_hash, hashing_algorithm: user.hashing_algorithm };
-      await put(path("users", user?.name ?? v.name), { ...secret, tags });
+      await (user ? update(user, v.password, tags) : create(path("users", v.name), { password: v.password, tags }));
       done();
     },
   });
@@ -46,11 +56,11 @@ export const Users = () => html`
       { name: "Limits", show: (u) => html`<${Arguments} of=${u.limits} />` },
     ]} />`;
 
-const vhostField = (vhosts) => ({ name: "vhost", label: "Virtual host", options: vhosts });
+const vhostField = (vhosts) => ({ name: "vhost", label: "Virtual host", required: true, options: vhosts.length === 1 ? vhosts : [["", "Select a virtual host"], ...vhosts] });
 
 const permissionFields = (vhosts, p) => [
   ...(p ? [] : [vhostField(vhosts)]),
-  ...["configure", "write", "read"].map((name) => ({ name, label: `${name[0].toUpperCase()}${name.slice(1)} regexp`, value: p ? p[name] : ".*", hint: name === "configure" && "Each regular expression matches queue and exchange names. An empty expression grants no access." })),
+  ...["configure", "write", "read"].map((name) => ({ name, label: `${name[0].toUpperCase()}${name.slice(1)} regexp`, value: p ? p[name] : "", hint: name === "configure" && "Each regular expression matches queue and exchange names. An empty expression matches no name, and .* matches all." })),
 ];
 
 export function OneUser({ name: [name] }) {
@@ -64,8 +74,12 @@ export function OneUser({ name: [name] }) {
     ask({
       title: p ? `Permissions for ${name} in ${p.vhost}` : `Set permissions for ${name}`,
       fields: permissionFields(vhosts, p),
-      command: (v) => ctl("set_permissions", ...inVHost(p?.vhost ?? v.vhost), name, v.configure, v.write, v.read),
-      action: async ({ vhost, ...rights }) => (await put(path("permissions", p?.vhost ?? vhost, name), rights), permissions.reload()),
+      command: (v) => ctl("set_permissions", ...inVHost(p?.vhost ?? (v.vhost || "VHOST")), name, v.configure, v.write, v.read),
+      action: async ({ vhost, ...rights }) => {
+        if (!p && !Object.values(rights).some(Boolean)) throw new Error("Enter at least one expression. To let the user only connect to the virtual host and view it, enter ^$.");
+        await (p ? put : create)(path("permissions", p?.vhost ?? vhost, name), rights);
+        permissions.reload();
+      },
     });
   const restrict = (p) =>
     ask({
@@ -75,8 +89,8 @@ export function OneUser({ name: [name] }) {
         ...(p ? [] : [vhostField(vhosts), { name: "exchange", label: "Topic exchange", value: "amq.topic", required: true }]),
         ...["write", "read"].map((right) => ({ name: right, label: right === "write" ? "Write regexp" : "Read regexp", value: p ? p[right] : "^", hint: right === "write" && "A regular expression for routing keys, such as ^orders\\.{username}\\." })),
       ],
-      command: (v) => ctl("set_topic_permissions", ...inVHost(p?.vhost ?? v.vhost), name, p?.exchange ?? v.exchange, v.write, v.read),
-      action: async (v) => (await put(path("topic-permissions", p?.vhost ?? v.vhost, name), { exchange: p?.exchange ?? v.exchange, write: v.write, read: v.read }), topics.reload()),
+      command: (v) => ctl("set_topic_permissions", ...inVHost(p?.vhost ?? (v.vhost || "VHOST")), name, p?.exchange ?? v.exchange, v.write, v.read),
+      action: async (v) => (await (p ? put : create)(path("topic-permissions", p?.vhost ?? v.vhost, name), { exchange: p?.exchange ?? v.exchange, write: v.write, read: v.read }), topics.reload()),
     });
   /** Without the name of an exchange the API would lift all restrictions in a virtual host: the default one's is made to allow everything. */
   const lift = ({ vhost, exchange }) => {
@@ -95,14 +109,7 @@ export function OneUser({ name: [name] }) {
         const lifted = Object.keys(user.limits || {}).filter((key) => v[key] === "");
         return lines(set.length > 0 && ctl("set_user_limits", name, JSON.stringify(Object.fromEntries(set))), lifted.map((key) => ctl("clear_user_limits", name, key)));
       },
-      action: async (v) => {
-        for (const [key, n] of Object.entries(v)) {
-          if (n !== "") await put(path("user-limits", name, key), { value: Number(n) });
-          else if (user.limits?.[key] !== undefined) await del(path("user-limits", name, key));
-        }
-        reload();
-        reloadLimits();
-      },
+      action: limitSaver(path("user-limits", name), user.limits, () => (reload(), reloadLimits())),
     });
   const remove = () =>
     destroy({
@@ -118,7 +125,7 @@ export function OneUser({ name: [name] }) {
       <button type="button" class="danger" onClick=${remove}>Delete</button>
     </div>
     ${limits?.[0]?.usage && html`<${Section} title="Quotas"><${Limits} of=${limits[0]} /><//>`}
-    <${Section} title="Permissions" aside=${html`<button type="button" onClick=${() => allow()}>Set permissions</button>`}>
+    <${Section} title="Permissions" aside=${html`<button type="button" disabled=${!vhosts.length} onClick=${() => allow()}>Set permissions</button>`}>
       <${Paged} list=${permissions} by="virtual host" caption="Permissions" empty="This user has no access to any virtual host." columns=${[
         { name: "Virtual host", show: (p) => p.vhost },
         ...["configure", "write", "read"].map((right) => ({ name: `${right[0].toUpperCase()}${right.slice(1)} regexp`, show: (p) => html`<code>${p[right] || "(no access)"}</code>` })),
@@ -126,7 +133,7 @@ export function OneUser({ name: [name] }) {
           destroy({ title: `Clear permissions for ${name} in ${p.vhost}`, name: p.vhost, what: "The user loses access to this virtual host. This also applies to open connections.", button: "Clear", command: ctl("clear_permissions", ...inVHost(p.vhost), name), action: async () => (await del(path("permissions", p.vhost, name)), permissions.reload()) })}>Clear</button>` },
       ]} />
     <//>
-    <${Section} title="Topic permissions" aside=${html`<button type="button" onClick=${() => restrict()}>Set topic permissions</button>`}>
+    <${Section} title="Topic permissions" aside=${html`<button type="button" disabled=${!vhosts.length} onClick=${() => restrict()}>Set topic permissions</button>`}>
       <${Paged} list=${topics} by="virtual host or exchange" at="topic-" caption="Topic permissions" empty="No topic permissions are set, so all routing keys are allowed." columns=${[
         { name: "Virtual host", show: (p) => p.vhost }, { name: "Exchange", show: (p) => p.exchange || "(default)" },
         { name: "Write regexp", show: (p) => html`<code>${p.write}</code>` }, { name: "Read regexp", show: (p) => html`<code>${p.read}</code>` },

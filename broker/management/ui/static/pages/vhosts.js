@@ -1,10 +1,10 @@
 import { html } from "../lib/html.js";
-import { path, put, del } from "../lib/api.js";
+import { path, create, put, del } from "../lib/api.js";
 import { link } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { ask, destroy } from "../parts/dialog.js";
-import { Limits, quotas } from "../parts/limits.js";
+import { Limits, limitSaver, quotas } from "../parts/limits.js";
 import { Trouble } from "../parts/small.js";
 import { Listing } from "../parts/table.js";
 
@@ -13,16 +13,20 @@ const types = [["", "Not set"], "quorum", "classic", "stream"];
 const change = (v, done) => {
   const type = v?.default_queue_type && v.default_queue_type !== "undefined" ? v.default_queue_type : "";
   const said = v ? option : given; // an empty one takes away what there was
+  /** The API reports an unset type as classic, so sending it back would override the node's default.
+   * @param {{type: string}} f */
+  const newType = (f) => (f.type === type ? "" : f.type);
   ask({
     title: v ? `Edit ${v.name}` : "Add a virtual host",
+    text: !v && "If your user is stored in this cluster, it gets full permissions in the new virtual host.",
     fields: [
       ...(v ? [] : [{ name: "name", label: "Name", required: true, autofocus: true }]),
       { name: "description", label: "Description", value: v?.description ?? "" },
       { name: "tags", label: "Tags", value: (v?.tags || []).join(", ") },
       { name: "type", label: "Default queue type", options: type ? types.slice(1) : types, value: type }, // there is no way back
     ],
-    command: (f) => ctl(v ? "update_vhost_metadata" : "add_vhost", v?.name ?? (f.name || "NAME"), ...said("--description", f.description), ...said("--tags", f.tags), ...given("--default-queue-type", f.type)),
-    action: async (f) => (await put(path("vhosts", v?.name ?? f.name), { description: f.description, tags: f.tags, ...(f.type ? { default_queue_type: f.type } : {}) }), done()),
+    command: (f) => ctl(v ? "update_vhost_metadata" : "add_vhost", v?.name ?? (f.name || "NAME"), ...said("--description", f.description), ...said("--tags", f.tags), ...given("--default-queue-type", newType(f))),
+    action: async (f) => (await (v ? put : create)(path("vhosts", v?.name ?? f.name), { description: f.description, tags: f.tags, ...(newType(f) ? { default_queue_type: f.type } : {}) }), done()),
   });
 };
 
@@ -34,13 +38,7 @@ export function VHosts() {
       title: `Limits for ${name}`,
       fields: [["max-connections", "Max connections"], ["max-queues", "Max queues"], ...quotas].map(([key, label]) => ({ name: key, label, type: "number", value: limitsOf(name)[key] ?? "", hint: "Leave empty for no limit" })),
       command: (v) => ctl("set_vhost_limits", ...inVHost(name), JSON.stringify(Object.fromEntries(Object.entries(v).filter(([, n]) => n !== "").map(([k, n]) => [k, Number(n)])))),
-      action: async (v) => {
-        for (const [key, n] of Object.entries(v)) {
-          if (n !== "") await put(path("vhost-limits", name, key), { value: Number(n) });
-          else if (limitsOf(name)[key] !== undefined) await del(path("vhost-limits", name, key));
-        }
-        limitsAgain();
-      },
+      action: limitSaver(path("vhost-limits", name), limitsOf(name), limitsAgain),
     });
   return html`
     <h1>Virtual hosts</h1>
@@ -50,7 +48,7 @@ export function VHosts() {
       { name: "Messages", key: "messages", number: true },
       { name: "Default queue type", key: "default_queue_type", show: (v) => (v.default_queue_type && v.default_queue_type !== "undefined" ? v.default_queue_type : "not set") },
       { name: "Limits", show: (v) => html`<${Limits} of=${limits?.find((l) => l.vhost === v.name)} />` },
-      { name: "", show: (v, reload) => html`<button type="button" onClick=${() => change(v, reload)}>Edit</button> <button type="button" onClick=${() => limit(v.name)}>Limits</button> <button type="button" class="danger" onClick=${() =>
+      { name: "", show: (v, reload) => html`<button type="button" onClick=${() => change(v, reload)}>Edit</button> <button type="button" disabled=${!limits} onClick=${() => limit(v.name)}>Limits</button> <button type="button" class="danger" onClick=${() =>
         destroy({ title: `Delete ${v.name}`, name: v.name, what: "This deletes all queues, messages, exchanges, policies and permissions in the virtual host, and closes its connections.", command: ctl("delete_vhost", v.name), action: async () => (await del(path("vhosts", v.name)), reload()) })}>Delete</button>` },
     ]} />`;
 }

@@ -1,5 +1,6 @@
 // Questions to the user. What destroys something asks for the name of it, and
-// everything shows the command that does the same.
+// everything shows the command that does the same. A form that adds an object
+// uses create() of lib/api.js. Examples belong in hints, never in initial values.
 import { html, signal, useEffect, useRef, useState } from "../lib/html.js";
 import { lines } from "../lib/shell.js";
 import { Command, Trouble } from "./small.js";
@@ -95,6 +96,6 @@ export function Field({ name, label, type = "text", options, value, set, hint, r
       ? html`<textarea ...${common} rows="4" value=${value} spellcheck="false" />`
       : type === "checkbox"
         ? html`<input type="checkbox" id=${id} checked=${value} onChange=${(e) => set(e.target.checked)} />`
-        : html`<input type=${type} ...${common} value=${value} autocomplete="off" spellcheck="false" list=${list} />`;
+        : html`<input type=${type} ...${common} value=${value} autocomplete=${type === "password" ? "new-password" : "off"} spellcheck="false" list=${list} />`;
   return html`<div class="field ${type}"><label for=${id}>${label}</label>${input}${hint && html`<small>${hint}</small>`}</div>`;
 }

@@ -42,7 +42,7 @@ export function Scheduled({ q, vhost, name, reload }) {
   /** @param {Row} [row] */
   const reschedule = (row) => {
     const { title, fields, url } = selection(row);
-    const due = (/** @type {Values} */ v) => new Date(v.at || "").getTime();
+    const due = (/** @type {Values} */ v) => (row && v.at === localTime(row.deliver_at) ? row.deliver_at : new Date(v.at || "").getTime()); // the field has no seconds
     ask({
       title: `Reschedule ${title}`, text: "A time in the past makes the message due now.", button: "Reschedule",
       fields: [...fields, { name: "at", label: "Due (local time)", type: "datetime-local", required: true, value: row ? localTime(row.deliver_at) : "" }],
