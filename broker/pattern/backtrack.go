@@ -17,12 +17,7 @@ type capture struct {
 
 func accept(int) bool { return true }
 
-// search reports whether t matches anywhere in name within MaxSteps.
-func (t *tree) search(name string) bool {
-	matched, _ := t.searchBounded(name)
-	return matched
-}
-
+// searchBounded reports whether t matches anywhere in name within MaxSteps.
 func (t *tree) searchBounded(name string) (matched, finished bool) {
 	m := backtracker{s: name}
 	if t.references {

@@ -65,7 +65,9 @@ func size(re *syntax.Regexp) int {
 }
 
 // Pattern is a compiled expression. It is safe for concurrent use.
-type Pattern struct{ match func(name string) bool }
+type Pattern struct {
+	match func(name string) (matched, finished bool)
+}
 
 // Error is a syntax error in an expression, with its byte offset.
 type Error struct {
@@ -99,8 +101,14 @@ func CompileLevel1(expression string) (*Pattern, error) {
 	if e, ok := errors.AsType[*level1.Error](err); ok {
 		return nil, (*Error)(e)
 	}
-	return &Pattern{match}, nil
+	return &Pattern{func(name string) (bool, bool) { return match(name), true }}, nil
 }
 
 // Match says whether the expression matches anywhere in name.
-func (p *Pattern) Match(name string) bool { return p.match(name) }
+func (p *Pattern) Match(name string) bool {
+	matched, _ := p.match(name)
+	return matched
+}
+
+// TryMatch is like Match, and also says whether the matcher finished within MaxSteps. Use it where a failure to match grants access.
+func (p *Pattern) TryMatch(name string) (matched, finished bool) { return p.match(name) }

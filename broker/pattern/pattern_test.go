@@ -109,7 +109,8 @@ func TestBacktrackingMatcherAgreesWithGoRegexp(t *testing.T) {
 		tried++
 		for range 4 {
 			name := strings.Map(func(rune) rune { return rune("ab.c"[rng.IntN(4)]) }, "......"[:rng.IntN(7)])
-			if got, want := tree.search(name), linear.MatchString(name); got != want {
+			got, _ := tree.searchBounded(name)
+			if want := linear.MatchString(name); got != want {
 				t.Fatalf("%q matches %q: %v, want %v", pattern.String(), name, got, want)
 			}
 		}

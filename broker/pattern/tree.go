@@ -109,20 +109,20 @@ func (n *node) length() (least, most int) {
 }
 
 // matcher returns the fastest matching function that gives correct results for t.
-func (t *tree) matcher() func(name string) bool {
+func (t *tree) matcher() func(name string) (matched, finished bool) {
 	re := linear(t.root)
 	if re == nil {
-		return t.search
+		return t.searchBounded
 	}
-	return func(name string) bool {
+	return func(name string) (bool, bool) {
 		ascii := isASCII(name)
 		switch {
 		case t.wordEdges && !ascii, t.lineEdges && strings.Contains(name, "\n"):
-			return t.search(name) // use the backtracking matcher, because Go's anchors differ from PCRE's for these names
+			return t.searchBounded(name) // use the backtracking matcher, because Go's anchors differ from PCRE's for these names
 		case ascii:
-			return re.MatchString(name)
+			return re.MatchString(name), true
 		default:
-			return re.MatchString(latin1(name))
+			return re.MatchString(latin1(name)), true
 		}
 	}
 }
