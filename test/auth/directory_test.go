@@ -43,6 +43,9 @@ cn: anna
 sn: Anna
 uid: a.anna
 mail: anna@example.com
+title: chief
+description: ^sales-
+description: ^orders-
 userPassword: geheim
 
 dn: cn=broken,ou=people,dc=example,dc=com
@@ -61,6 +64,42 @@ dn: cn=monitoring,ou=groups,dc=example,dc=com
 objectClass: groupOfNames
 cn: monitoring
 member: cn=users,ou=groups,dc=example,dc=com
+
+dn: cn=alias,dc=example,dc=com
+objectClass: alias
+objectClass: extensibleObject
+cn: alias
+aliasedObjectName: cn=users,ou=groups,dc=example,dc=com
+
+dn: cn=sales,ou=groups,dc=example,dc=com
+objectClass: groupOfUniqueNames
+cn: sales
+description: parent
+uniqueMember: cn=bert,ou=people,dc=example,dc=com
+
+dn: ou=team,cn=sales,ou=groups,dc=example,dc=com
+objectClass: organizationalUnit
+ou: team
+description: child
+
+dn: cn=bert,ou=people,dc=example,dc=com
+objectClass: inetOrgPerson
+cn: bert
+sn: Bär
+mail:
+userPassword: geheim
+
+dn: cn=carl,ou=people,dc=example,dc=com
+objectClass: inetOrgPerson
+cn: carl
+sn: Carl
+userPassword: geheim
+
+dn: cn=root,ou=people,dc=example,dc=com
+objectClass: inetOrgPerson
+cn: root
+sn: Root
+userPassword: geheim
 `
 )
 
@@ -179,6 +218,10 @@ func TestB12LDAPUserLookup(t *testing.T) {
 		{"without a password", nil, auth.Credentials{User: "anna"}, "user 'anna' - unauthenticated bind not allowed"},
 		{"without a name", nil, auth.Credentials{Password: "geheim"}, "requires a user name"},
 		{"with a tag that nobody can tell of", func(c *ldap.Config) { c.Tags = `[{administrator, {for, []}}, {management, {constant, true}}]` }, anna, "[management]"},
+		{"with a wrong password for the queries", func(c *ldap.Config) { c.Tags, c.AskAs = "", ldap.Login{DN: admin.DN, Password: "falsch"} }, anna, "Invalid Credentials"},
+		{"with tags, if only the bind name can bind", func(c *ldap.Config) {
+			c.UserDN, c.BindName, c.Tags = "", c.UserDN, `[{management, {exists, "`+groups+`"}}]`
+		}, anna, "[management]"},
 		{"over TLS", func(c *ldap.Config) { c.Port, c.OverTLS = d.tlsPort, true }, anna, "[monitoring]"},
 		{"after StartTLS", func(c *ldap.Config) { c.StartTLS = true }, anna, "[monitoring]"},
 		{"at a server with another's certificate", func(c *ldap.Config) { c.Port, c.OverTLS, c.ServerName = d.tlsPort, true, "elsewhere" }, anna, "certificate is valid for localhost, not elsewhere"},

@@ -5,6 +5,7 @@
 // It guarantees that:
 //
 //   - A user name is never interpreted as distinguished name or filter syntax.
+//   - A query never grants access because of an error or a missing entry (see result).
 //   - Every request has a timeout.
 //   - If the server does not respond, access is denied and the failure is logged.
 //   - Passwords are never logged.
@@ -20,7 +21,6 @@ import (
 	"net"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -138,13 +138,11 @@ func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Ac
 	if err != nil {
 		return auth.Account{}, err
 	}
-	r := &permissions{b: b, user: u}
-	for _, tag := range b.tags {
-		if has, err := b.evaluate(ctx, u, tag.query, "tag", tag.name, nil); has && err == nil { // as in RabbitMQ, an error is logged and grants no tag
-			r.tags = append(r.tags, tag.name)
-		}
+	tags, err := b.queryTags(ctx, u)
+	if err != nil {
+		return auth.Account{}, err
 	}
-	return auth.Account{User: c.User, Rights: auth.CachePermissions(r, grantTime, false)}, nil
+	return auth.Account{User: c.User, Rights: auth.CachePermissions(newPermissions(b, u, tags), grantTime, false)}, nil
 }
 
 // Authorize performs a full Authenticate. As in RabbitMQ, a user whom another backend authenticated must also exist in the directory.
@@ -156,6 +154,9 @@ func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Accou
 type user struct {
 	name, dn, password string
 	clientID           string // MQTT only
+	address            string // the client's IP address, if it has one
+	vhost              string // the virtual host that the login named, if any
+	login              Login  // the identity that bound during the login
 }
 
 // find authenticates a client against the directory and resolves its DN.
@@ -171,10 +172,12 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 		return nil, fmt.Errorf("user '%s' - unauthenticated bind not allowed", c.User)
 	}
 	about := userVariables(c.User)
-	u := &user{name: c.User, dn: fillDN(b.cfg.UserDN, about), password: c.Password, clientID: c.ClientID}
+	u := &user{name: c.User, dn: fillDN(b.cfg.UserDN, about), password: c.Password, clientID: c.ClientID, address: c.Address()}
 	login := Login{DN: fillDN(b.cfg.BindName, about), Password: c.Password}
 	if c.Proven {
 		login = b.cfg.AskAs
+	} else {
+		u.vhost = c.VHost // RabbitMQ gives tag queries the virtual host only after a login with a password
 	}
 	if b.cfg.LookupAttribute != "" && !b.cfg.LookupAs.isClient() { // look up the DN first, then bind with it
 		if err := b.with(ctx, b.cfg.LookupAs, func(conn *goldap.Conn) error { return b.lookUp(conn, u) }); err != nil {
@@ -196,6 +199,7 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 	case err != nil:
 		return nil, b.failed(err)
 	}
+	u.login = login
 	return u, nil
 }
 
@@ -314,49 +318,4 @@ func (b *Backend) failed(err error) error {
 		b.cfg.Logger.Error("LDAP request failed; access refused", "servers", strings.Join(b.cfg.Servers, " "), "error", err)
 	}
 	return fmt.Errorf("%w: %w", auth.ErrUnavailable, err)
-}
-
-// evaluate runs a query for a user. It connects to the LDAP server lazily, on the query's first search.
-func (b *Backend) evaluate(ctx context.Context, u *user, query check, what, name string, about map[string]string) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, b.cfg.Timeout)
-	defer cancel()
-	login := b.cfg.AskAs
-	if login.isClient() {
-		login = Login{DN: u.dn, Password: u.password}
-	}
-	variables := userVariables(u.name)
-	variables["user_dn"] = u.dn
-	for k, v := range about {
-		variables[k] = v
-	}
-	granted, err := query(&queryContext{
-		searcher:  lazyConn(sync.OnceValues(func() (*goldap.Conn, error) { return b.connectAny(ctx, login) })),
-		variables: variables, groups: b.cfg.GroupBase,
-	})
-	if errors.Is(err, errNoEntry) {
-		granted, err = false, nil
-	}
-	if b.cfg.AskAs.isClient() && errors.Is(err, errRefused) {
-		granted, err = false, nil // the directory now rejects the client's login password; this is a denial, not a backend failure
-	}
-	if err != nil {
-		return false, b.failed(contextError(ctx, err))
-	}
-	level := slog.LevelDebug
-	if b.cfg.Verbose {
-		level = slog.LevelInfo
-	}
-	b.cfg.Logger.Log(ctx, level, "LDAP query evaluated", "user", u.name, what, name, "granted", granted)
-	return granted, nil
-}
-
-// lazyConn connects to the directory on the first search, and does not retry.
-type lazyConn func() (*goldap.Conn, error)
-
-func (reach lazyConn) Search(r *goldap.SearchRequest) (*goldap.SearchResult, error) {
-	conn, err := reach()
-	if err != nil {
-		return nil, err
-	}
-	return conn.Search(r)
 }

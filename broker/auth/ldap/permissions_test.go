@@ -1,8 +1,11 @@
 package ldap
 
 import (
+	"errors"
 	"net"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
 )
@@ -33,4 +36,26 @@ func TestTopicQueriesGetTheMQTTClientID(t *testing.T) {
 			t.Errorf("client %q, routing key %q: got %v, %v", tt.clientID, tt.key, got, err)
 		}
 	}
+}
+
+func TestOnlyAccessInUseOutlastsTheDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, err := New(Config{Servers: []string{"127.0.0.1"}, Connections: 1, Timeout: time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.slots <- struct{}{} // every bind times out before it dials
+		r := newPermissions(b, &user{name: "anna"}, nil)
+		r.boundAt.Store(new(time.Now()))
+		for i, step := range []struct {
+			after time.Duration
+			queue string
+			want  bool
+		}{{0, "a", true}, {grantTime, "a", true}, {0, "b", false}, {grantTime, "a", true}, {2 * grantTime, "a", false}} {
+			time.Sleep(step.after)
+			if got, err := r.May(auth.Read, auth.Resource{VHost: "/", Name: step.queue}); got != step.want || errors.Is(err, auth.ErrUnavailable) == got {
+				t.Errorf("step %d: got %v, %v; want %v", i, got, err, step.want)
+			}
+		}
+	})
 }

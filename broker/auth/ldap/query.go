@@ -1,48 +1,22 @@
 package ldap
 
 import (
-	"errors"
 	"fmt"
-	"slices"
-	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	goldap "github.com/go-ldap/ldap/v3"
 
-	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/internal/erlang"
 )
 
-// searcher is a connection to a directory.
-type searcher interface {
-	Search(*goldap.SearchRequest) (*goldap.SearchResult, error)
-}
-
-// queryContext holds the inputs for evaluating a query.
-type queryContext struct {
-	searcher
-	variables map[string]string
-	groups    string // search base for nested groups
-}
-
-// check is a boolean query. An error counts as neither true nor false, so an enclosing query such as "not" cannot turn it into a grant.
-type check func(*queryContext) (bool, error)
-
-// text is a string query. It may return several values for a multi-valued attribute.
-type text func(*queryContext) ([]string, error)
+// check is a boolean query.
+type check func(*queryContext) result
 
 type tagQuery struct {
 	name  string
 	query check
 }
-
-const (
-	anyEntry        = "(objectClass=*)" // a filter that every entry matches
-	maxNestedGroups = 1000              // limit on a user's nested groups
-)
-
-// errNoEntry reports a missing LDAP entry. This is an error, not a false result, because servers also report unreadable entries as missing.
-// With a false result, the query "not in the banned group" would admit everyone if that group were unreadable.
-var errNoEntry = errors.New("LDAP entry does not exist or is not readable")
 
 // CheckQuery validates an authorization query.
 func CheckQuery(s string) error {
@@ -80,15 +54,15 @@ func parseTags(s string) (tags []tagQuery, err error) {
 		if len(pair) != 2 {
 			return nil, fmt.Errorf("%v is not a {Tag, Query} pair", p)
 		}
-		name, ok := word(pair[0])
+		name, ok := pair[0].(atom)
 		if !ok {
-			return nil, fmt.Errorf("%v is not a valid user tag", pair[0])
+			return nil, fmt.Errorf("%v is not a valid user tag; write a name without double quotes", pair[0])
 		}
 		query, err := toCheck(pair[1])
 		if err != nil {
 			return nil, err
 		}
-		tags = append(tags, tagQuery{name, query})
+		tags = append(tags, tagQuery{string(name), query})
 	}
 	return tags, nil
 }
@@ -105,40 +79,28 @@ func toCheck(t any) (check, error) {
 	switch {
 	case kind == "constant" && len(args) == 1 && (args[0] == atom("true") || args[0] == atom("false")):
 		granted := args[0] == atom("true")
-		return func(*queryContext) (bool, error) { return granted, nil }, nil
+		return func(*queryContext) result { return certain(granted) }, nil
 	case kind == "for" && len(args) == 1:
 		return toBranches(args[0])
 	case kind == "not" && len(args) == 1:
 		inner, err := toCheck(args[0])
-		return func(q *queryContext) (bool, error) {
-			granted, err := inner(q)
-			return !granted && err == nil, err
-		}, err
-	case (kind == "and" || kind == "or") && len(args) == 1:
-		return toAll(args[0], kind == "or")
-	case (kind == "equals" || kind == "match") && len(args) == 2:
-		compare, fillSecond := equal, fill
-		if kind == "match" {
-			compare, fillSecond = match, fillExpression
-		}
-		a, errA := toText(args[0], fill)
-		b, errB := toText(args[1], fillSecond)
-		return func(q *queryContext) (bool, error) {
-			x, errX := a(q)
-			y, errY := b(q)
-			if err := worseError(errX, errY); err != nil {
-				return false, err
-			}
-			return compare(x, y)
-		}, errors.Join(errA, errB)
+		return func(q *queryContext) result { return inner(q).negated() }, err
+	case kind == "and" && len(args) == 1:
+		return toAll(args[0], no)
+	case kind == "or" && len(args) == 1:
+		return toAll(args[0], yes)
+	case kind == "equals" && len(args) == 2:
+		return toComparison(equal, args[0], args[1], fill)
+	case kind == "match" && len(args) == 2:
+		return toComparison(match, args[0], args[1], fillExpression)
 	}
 	terms := [3]string{1: "member", 2: "subtree"} // group, member attribute and search scope
 	for i, a := range args {
 		if i == len(terms) {
 			return nil, unknown
 		}
-		var ok bool
-		if terms[i], ok = word(a); !ok {
+		terms[i], _ = word(a)
+		if _, isAtom := a.(atom); terms[i] == "" || isAtom != (i == 2) { // only the scope is an atom
 			return nil, unknown
 		}
 	}
@@ -146,11 +108,11 @@ func toCheck(t any) (check, error) {
 	scope, known := scopes[terms[2]]
 	switch {
 	case kind == "exists" && len(args) == 1:
-		return func(q *queryContext) (bool, error) { return q.has(dn, anyEntry) }, nil
+		return func(q *queryContext) result { return q.has(dn, anyEntry) }, nil
 	case kind == "in_group" && len(args) <= 2:
-		return func(q *queryContext) (bool, error) { return q.has(dn, equality(member, q.variables["user_dn"])) }, nil
+		return func(q *queryContext) result { return q.has(dn, equality(member, q.variables["user_dn"])) }, nil
 	case kind == "in_group_nested" && known:
-		return func(q *queryContext) (bool, error) { return q.inNested(dn, member, scope) }, nil
+		return func(q *queryContext) result { return q.inNested(dn, member, scope) }, nil
 	}
 	return nil, unknown
 }
@@ -160,47 +122,8 @@ var scopes = map[string]int{
 	"singlelevel": goldap.ScopeSingleLevel, "single_level": goldap.ScopeSingleLevel, "onelevel": goldap.ScopeSingleLevel, "one_level": goldap.ScopeSingleLevel,
 }
 
-// toBranches compiles a query that branches on the value of a variable: [{permission, read, Query}, ...].
-func toBranches(t any) (check, error) {
-	type branch struct {
-		variable, value string
-		query           check
-	}
-	var branches []branch
-	of, ok := t.(list)
-	for _, item := range of {
-		three, _ := item.(tuple)
-		if len(three) != 3 {
-			return nil, fmt.Errorf("%v is not a {Variable, Value, Query} tuple", item)
-		}
-		variable, isVariable := word(three[0])
-		value, isValue := word(three[1])
-		query, err := toCheck(three[2])
-		if err != nil {
-			return nil, err
-		}
-		ok = ok && isVariable && isValue
-		branches = append(branches, branch{variable, value, query})
-	}
-	if !ok {
-		return nil, fmt.Errorf("%v is not a list of {Variable, Value, Query} tuples", t)
-	}
-	return func(q *queryContext) (bool, error) {
-		for _, b := range branches {
-			value, known := q.variables[b.variable]
-			if !known {
-				return false, fmt.Errorf("variable %s is not available in this query", b.variable)
-			}
-			if value == b.value {
-				return b.query(q)
-			}
-		}
-		return false, errors.New("no branch of the 'for' query matches")
-	}, nil
-}
-
-// toAll compiles an "or" or an "and" query. decisive is the subquery result that ends the evaluation: true for "or", false for "and".
-func toAll(t any, decisive bool) (check, error) {
+// toAll compiles an "or" or an "and" query. decisive is the subquery result that ends the evaluation: yes for "or", no for "and".
+func toAll(t any, decisive outcome) (check, error) {
 	of, ok := t.(list)
 	if !ok {
 		return nil, fmt.Errorf("%v is not a list of queries", t)
@@ -212,149 +135,23 @@ func toAll(t any, decisive bool) (check, error) {
 			return nil, err
 		}
 	}
-	return func(q *queryContext) (bool, error) {
-		var failed error
+	return func(q *queryContext) result {
+		all := result{outcome: decisive}.negated()
 		for _, query := range queries {
-			granted, err := query(q)
-			if err == nil && granted == decisive {
-				return decisive, nil
+			// RabbitMQ skips the rest of an "or" after a yes, and the rest of an "and" after anything else. Such a query still runs here
+			// while the result is in doubt, because it may settle that result.
+			skipped := (all.outcome == yes) == (decisive == yes)
+			r := query(q)
+			switch {
+			case r.certainly(decisive), r.outcome == aborted && !skipped:
+				return r
+			case skipped:
+				r.outcome = decisive
 			}
-			failed = worseError(failed, err)
+			all = result{r.outcome, worseError(all.doubt, r.doubt)}
 		}
-		return !decisive && failed == nil, failed
+		return all
 	}, nil
-}
-
-// worseError returns the more serious of two errors. Any other error outranks errNoEntry, and the first error wins a tie.
-func worseError(a, b error) error {
-	if a == nil || (b != nil && errors.Is(a, errNoEntry)) {
-		return b
-	}
-	return a
-}
-
-// toText compiles a string-valued query. It calls substitute to expand the query's variables.
-func toText(t any, substitute func(string, map[string]string) string) (text, error) {
-	if s, ok := t.(str); ok {
-		return func(q *queryContext) ([]string, error) { return []string{substitute(string(s), q.variables)}, nil }, nil
-	}
-	of, _ := t.(tuple)
-	words := make([]string, len(of))
-	for i, a := range of {
-		words[i], _ = word(a)
-	}
-	switch {
-	case len(of) == 2 && of[0] == atom("string"):
-		return toText(of[1], substitute)
-	case len(of) == 3 && of[0] == atom("attribute"):
-		return func(q *queryContext) ([]string, error) { return q.attribute(words[1], words[2]) }, nil
-	}
-	return nil, fmt.Errorf("%v is not a string or attribute query", t)
-}
-
-// equal compares two lists of values. If one list has a single value, equal reports whether the other list contains that value. Otherwise
-// it reports whether the lists are identical and not empty.
-func equal(a, b []string) (bool, error) {
-	switch {
-	case len(a) == 1:
-		return slices.Contains(b, a[0]), nil
-	case len(b) == 1:
-		return slices.Contains(a, b[0]), nil
-	}
-	return len(a) > 0 && slices.Equal(a, b), nil
-}
-
-// match reports whether any expression matches any text. As in RabbitMQ, the result is false if both lists have several values.
-func match(texts, expressions []string) (bool, error) {
-	if len(texts) > 1 && len(expressions) > 1 {
-		return false, nil
-	}
-	for _, e := range expressions {
-		p, err := pattern.Compile(e)
-		if err != nil {
-			return false, fmt.Errorf("%q is not a valid regular expression: %w", e, err)
-		}
-		for _, t := range texts {
-			if p.Match(t) {
-				return true, nil
-			}
-		}
-	}
-	return false, nil
-}
-
-// has reports whether the entry at dn matches filter.
-func (q *queryContext) has(dn, filter string) (bool, error) {
-	found, err := searchFilter(q, fillDN(dn, q.variables), goldap.ScopeBaseObject, filter)
-	return len(found) > 0, err
-}
-
-func (q *queryContext) attribute(dn, name string) ([]string, error) {
-	found, err := searchFilter(q, fillDN(dn, q.variables), goldap.ScopeBaseObject, anyEntry, name)
-	if err != nil || len(found) == 0 {
-		return nil, err
-	}
-	return found[0].GetEqualFoldAttributeValues(name), nil
-}
-
-// inNested reports whether the user is a direct or indirect member of a group.
-func (q *queryContext) inNested(group, member string, scope int) (bool, error) {
-	wanted := canonical(fillDN(group, q.variables))
-	open, seen := []string{q.variables["user_dn"]}, make(map[string]bool)
-	for len(open) > 0 {
-		groups, err := search(q, q.groups, scope, member, open[0])
-		if err != nil {
-			return false, err
-		}
-		open = open[1:]
-		for _, g := range groups {
-			name := canonical(g.DN)
-			if name == wanted {
-				return true, nil
-			}
-			if !seen[name] {
-				seen[name] = true
-				open = append(open, g.DN)
-			}
-		}
-		if len(seen) > maxNestedGroups {
-			return false, fmt.Errorf("the user belongs to more than %d LDAP groups", maxNestedGroups)
-		}
-	}
-	return false, nil
-}
-
-// equality returns the LDAP filter (attribute=value).
-func equality(attribute, value string) string {
-	return "(" + attribute + "=" + goldap.EscapeFilter(value) + ")"
-}
-
-// search returns the entries whose attribute equals value.
-func search(in searcher, base string, scope int, attribute, value string) ([]*goldap.Entry, error) {
-	return searchFilter(in, base, scope, equality(attribute, value))
-}
-
-// searchFilter returns the requested attributes of the entries that match filter.
-func searchFilter(in searcher, base string, scope int, filter string, wanted ...string) ([]*goldap.Entry, error) {
-	if wanted == nil {
-		wanted = []string{"1.1"} // no attributes (RFC 4511, section 4.5.1.8)
-	}
-	found, err := in.Search(goldap.NewSearchRequest(base, scope, goldap.NeverDerefAliases, 0, 0, false, filter, wanted, nil))
-	switch {
-	case goldap.IsErrorWithCode(err, goldap.LDAPResultNoSuchObject):
-		return nil, fmt.Errorf("%s: %w", base, errNoEntry)
-	case err != nil:
-		return nil, err
-	}
-	return found.Entries, nil
-}
-
-// canonical normalizes a DN for comparison.
-func canonical(dn string) string {
-	if parsed, err := goldap.ParseDN(dn); err == nil {
-		dn = parsed.String()
-	}
-	return strings.ToLower(dn)
 }
 
 // These types represent the Erlang terms in a query.
@@ -367,11 +164,35 @@ type (
 
 // word returns the text of an atom or a string.
 func word(t any) (string, bool) {
+	if name, ok := t.(atom); ok {
+		return string(name), true
+	}
+	return characters(t)
+}
+
+// characters returns the text of a string.
+func characters(t any) (string, bool) {
 	switch t := t.(type) {
-	case atom:
-		return string(t), true
 	case str:
-		return string(t), true
+		return decodeBytes(string(t)), true
+	case list:
+		return "", len(t) == 0
 	}
 	return "", false
+}
+
+// decodeBytes decodes a string whose characters spell out UTF-8, as "\303\244" does for "ä". Queries have such strings because RabbitMQ
+// takes each character as one byte. Any other string is returned unchanged.
+func decodeBytes(s string) string {
+	var raw []byte
+	for _, c := range s {
+		if c > unicode.MaxLatin1 {
+			return s
+		}
+		raw = append(raw, byte(c))
+	}
+	if !utf8.Valid(raw) {
+		return s
+	}
+	return string(raw)
 }

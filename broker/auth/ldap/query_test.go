@@ -44,7 +44,7 @@ func TestB12QueryResultsMatchRabbitMQ(t *testing.T) {
 	const anna = "cn=anna,dc=d"
 	d := &tree{entries: map[string]map[string][]string{
 		"dc=d":                 {},
-		anna:                   {"mail": {"a@d", "b@d"}, "title": {"chief"}},
+		anna:                   {"mail": {"a@d", "b@d"}, "title": {"chief"}, "empty": {""}, "gaps": {"a", ""}},
 		"ou=g,dc=d":            {},
 		"cn=users,ou=g,dc=d":   {"member": {anna}},
 		"cn=staff,ou=g,dc=d":   {"member": {"cn=users,ou=g,dc=d", "cn=all,ou=g,dc=d"}},
@@ -65,7 +65,8 @@ func TestB12QueryResultsMatchRabbitMQ(t *testing.T) {
 		{`{in_group, "cn=none,ou=g,dc=d"}`, "nothing there"},
 		{`{'not', {in_group, "cn=none,ou=g,dc=d"}}`, "nothing there"}, // an error, not true: the group may be a list of banned users that exists but is unreadable
 		{`{in_group, "cn=${vhost},ou=g,dc=d", "uniqueMember"}`, "true"},
-		{`{in_group_nested, "CN=all, ou=g,dc=d"}`, "true"},
+		{`{in_group_nested, "CN=all,ou=g,dc=d"}`, "true"},
+		{`{in_group_nested, "cn=all, ou=g,dc=d"}`, "error"},
 		{`{in_group_nested, "cn=readers,ou=g,dc=d", "member", subtree}`, "false"},
 		{`{in_group_nested, "cn=staff,ou=g,dc=d", "member", onelevel}`, "true"},
 		{`{'not', {constant, false}}`, "true"},
@@ -84,7 +85,17 @@ func TestB12QueryResultsMatchRabbitMQ(t *testing.T) {
 		{`{equals, {attribute, "${user_dn}", "mail"}, {attribute, "${user_dn}", "mail"}}`, "true"},
 		{`{equals, {attribute, "${user_dn}", "phone"}, {attribute, "${user_dn}", "phone"}}`, "false"},
 		{`{equals, {attribute, "gone", "mail"}, "x"}`, "error"},
-		{`{match, {attribute, "${user_dn}", "Title"}, "^ch"}`, "true"},
+		{`{match, {attribute, "${user_dn}", "title"}, "^ch"}`, "true"},
+		{`{match, {attribute, "${user_dn}", "Title"}, "^ch"}`, "error"},
+		{`{match, {attribute, "${user_dn}", "Title"}, "^x"}`, "false"},
+		{`{match, "a", {attribute, "${user_dn}", "empty"}}`, "false"},
+		{`{match, "a", {attribute, "${user_dn}", "gaps"}}`, "error"},
+		{`{equals, {attribute, "dc=d", "title"}, "chief"}`, "true"},
+		{`{'not', {match, "` + strings.Repeat("a", 60_000) + `secret", "(?<!no-)secret"}}`, "error"}, // the matcher gives up
+		{`{'not', {equals, "${variable_map.username}", "anna"}}`, "error"},
+		{`{'or', [{'not', {exists, "cn=none,dc=d"}}, {constant, true}]}`, "nothing there"},
+		{`{'or', [{'and', [{exists, "cn=none,dc=d"}, {'not', {exists, "cn=none,dc=d"}}]}, {constant, true}]}`, "true"},
+		{`{for, [{permission, "read", {constant, true}}]}`, "error"},
 		{`{match, {attribute, "${user_dn}", "mail"}, {attribute, "${user_dn}", "mail"}}`, "false"},
 		{`{match, "${name}", "^(?!amq\\.)"}`, "false"},
 		{`{match, "${name}", "("}`, "error"},
@@ -97,16 +108,16 @@ func TestB12QueryResultsMatchRabbitMQ(t *testing.T) {
 			t.Errorf("%s: %v", tt.query, err)
 			continue
 		}
-		got, err := query(&queryContext{searcher: d, groups: "ou=g,dc=d", variables: map[string]string{
+		got := query(&queryContext{searcher: d, groups: "ou=g,dc=d", variables: map[string]string{
 			"username": "anna", "user_dn": anna, "vhost": "a,b", "permission": "read", "name": "amq.x"}})
-		said := fmt.Sprint(got)
+		said, err := fmt.Sprint(got.certainly(yes)), got.doubt
 		if errors.Is(err, errNoEntry) {
 			said = "nothing there"
 		} else if err != nil {
 			said = "error"
 		}
-		if said != tt.want || (err != nil && got) {
-			t.Errorf("%s: %v, %v; want %s", tt.query, got, err, tt.want)
+		if said != tt.want {
+			t.Errorf("%.200s: %v, %v; want %s", tt.query, got, err, tt.want)
 		}
 	}
 }
@@ -126,7 +137,7 @@ func TestInvalidLDAPQueriesAreRejected(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"{a, b}": "{a, b} is not a list of tag queries such as [{administrator, {constant, false}}]", "[a]": "a is not a {Tag, Query} pair", "[{[], {constant, true}}]": "[] is not a valid user tag", "[{a, b}]": "b is not a valid LDAP query",
+		"{a, b}": "{a, b} is not a list of tag queries such as [{administrator, {constant, false}}]", "[a]": "a is not a {Tag, Query} pair", "[{[], {constant, true}}]": "[] is not a valid user tag; write a name without double quotes", "[{a, b}]": "b is not a valid LDAP query",
 	} {
 		if err := CheckTags(text); err == nil || err.Error() != want {
 			t.Errorf("%q: %v, want %s", text, err, want)
@@ -141,6 +152,7 @@ func TestUserNamesAreEscaped(t *testing.T) {
 		{"cn=${username},dc=d", "${ad_user}", "cn=${ad_user},dc=d"},
 		{"${username}@d", `D\anna`, `D\anna@d`},
 		{"${ad_user}@${ad_domain}.d", `D\anna`, "anna@D.d"},
+		{"${ad_user}", `D\a\b`, `a\b`},
 		{"${ad_user}", "anna", "${ad_user}"},
 		{"${username}", "cn=anna,dc=d", "cn=anna,dc=d"},
 	} {
@@ -182,9 +194,23 @@ func FuzzQuery(f *testing.F) {
 		variables := userVariables(user)
 		variables["user_dn"], variables["permission"] = user, "write"
 		for _, query := range checks {
-			if granted, err := query(&queryContext{searcher: &tree{}, variables: variables}); granted && err != nil {
-				t.Errorf("%q is granted with %v", s, err)
+			if got := query(&queryContext{searcher: &tree{}, variables: variables}); got.outcome >= failed && got.doubt == nil {
+				t.Errorf("%q failed without an error", s)
 			}
 		}
 	})
+}
+
+func TestTermsOfTheWrongTypeAreRejected(t *testing.T) {
+	for _, query := range []string{
+		`{in_group, "cn=a", member}`, `{in_group_nested, "cn=a", "member", "subtree"}`, `{equals, {attribute, "cn=a", mail}, "a"}`,
+		`{equals, {attribute, {a}, "mail"}, "a"}`, `{for, [{"vhost", <<"a">>, {constant, true}}]}`, `{for, [{peeraddr, {256,0,0,1}, {constant, true}}]}`,
+	} {
+		if CheckQuery(query) == nil {
+			t.Errorf("%s is accepted", query)
+		}
+	}
+	if CheckTags(`[{"administrator", {constant, true}}]`) == nil {
+		t.Error("a string is accepted as a tag")
+	}
 }

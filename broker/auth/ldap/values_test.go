@@ -24,11 +24,11 @@ func ask(t *testing.T, text string, variables map[string]string) (granted bool, 
 		t.Fatal(err)
 	}
 	d := &tree{}
-	granted, err = query(&queryContext{searcher: d, variables: variables})
-	if err != nil && !errors.Is(err, errNoEntry) && !errors.Is(err, errGone) {
+	got := query(&queryContext{searcher: d, variables: variables})
+	if err := got.doubt; err != nil && !errors.Is(err, errNoEntry) && !errors.Is(err, errGone) {
 		t.Fatalf("%s with %q: %v", text, variables, err)
 	}
-	return granted, d.asked
+	return got.certainly(yes), d.asked
 }
 
 // checkValue verifies that a substituted value cannot inject syntax into an LDAP filter, a DN or a regular expression.

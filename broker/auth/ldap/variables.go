@@ -10,10 +10,20 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
+// peerVariable is the client's IP address. As in RabbitMQ, only a "for" query can test it. In a string it expands to nothing.
+const peerVariable = "peeraddr"
+
+// setIfKnown sets a variable that only some clients have. The placeholder of an unset variable stays as it is.
+func setIfKnown(variables map[string]string, name, value string) {
+	if value != "" {
+		variables[name] = value
+	}
+}
+
 // userVariables returns the query variables derived from a user name. A name of the form DOMAIN\user also sets ad_domain and ad_user.
 func userVariables(user string) map[string]string {
 	v := map[string]string{"username": user}
-	if domain, name, two := strings.Cut(user, `\`); two && domain != "" && name != "" && !strings.Contains(name, `\`) {
+	if domain, name, two := strings.Cut(user, `\`); two && domain != "" && name != "" {
 		v["ad_domain"], v["ad_user"] = domain, name
 	}
 	return v
@@ -33,6 +43,9 @@ func fillExpression(expression string, variables map[string]string) string {
 func placeholders(variables map[string]string) []string {
 	pairs := make([]string, 0, 2*len(variables))
 	for name, value := range variables {
+		if name == peerVariable {
+			value = ""
+		}
 		pairs = append(pairs, "${"+name+"}", value)
 	}
 	return pairs
