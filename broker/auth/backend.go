@@ -26,7 +26,8 @@ type Credentials struct {
 	Peer   net.Addr
 	// Tags holds the user's tags from the authentication backend. It is set only in calls to Authorize.
 	Tags []string
-	// ClientID and VHost are known at login only for MQTT clients. ClientID fills {client_id} in topic permissions.
+	// ClientID is set for MQTT clients, and fills {client_id} in topic permissions. VHost is set for MQTT clients, and for HTTP requests
+	// with a virtual host in their path.
 	ClientID, VHost string
 }
 

@@ -63,9 +63,17 @@ func refusedLogin(mechanism string, reason error) error {
 		"Login was refused using authentication mechanism %s. For details see the broker logfile.", mechanism)}
 }
 
+type vhostKey struct{}
+
+// WithVHost returns a context under which LoginPassword sets Credentials.VHost. A user's tags can depend on it.
+func WithVHost(ctx context.Context, vhost string) context.Context {
+	return context.WithValue(ctx, vhostKey{}, vhost)
+}
+
 // LoginPassword logs in a client of a protocol without SASL. Unlike Login, it ignores Config.Mechanisms and does not count the attempt.
 func (c *Checker) LoginPassword(ctx context.Context, user, password string, peer net.Addr) (*Identity, error) {
-	id, err := c.identify(ctx, Credentials{User: user, Password: password, Peer: peer})
+	vhost, _ := ctx.Value(vhostKey{}).(string)
+	id, err := c.identify(ctx, Credentials{User: user, Password: password, Peer: peer, VHost: vhost})
 	if err != nil {
 		return nil, refusedLogin(Plain, err)
 	}

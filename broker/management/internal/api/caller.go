@@ -186,7 +186,11 @@ func (s *Gate) RefuseLogin(w http.ResponseWriter, r *http.Request, err error) {
 // Identify verifies the credentials of a request without counting a login attempt.
 func (s *Gate) Identify(r *http.Request) (*Caller, error) {
 	user, password, _ := credentials(r)
-	id, err := s.LoginPassword(r.Context(), user, password, peer(r))
+	ctx := r.Context()
+	if _, p := s.router.find(sentPath(r)); p["vhost"] != "" && s.Defs.HasVHost(p["vhost"]) {
+		ctx = auth.WithVHost(ctx, p["vhost"]) // as in RabbitMQ, LDAP's tag queries can depend on it
+	}
+	id, err := s.LoginPassword(ctx, user, password, peer(r))
 	if err != nil {
 		return nil, err
 	}
