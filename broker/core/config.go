@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/stats"
@@ -74,6 +75,8 @@ type Config struct {
 	// ConsumerTimeout is the ack timeout of a delivery, unless the consumer or its queue overrides it. The default is 30 min. A negative
 	// value disables the timeout.
 	ConsumerTimeout time.Duration
+	// ConsumerTimeoutAction applies unless the consumer or its queue sets an action. It may be empty.
+	ConsumerTimeoutAction policy.TimeoutAction
 
 	MaxConnections   int    // default 50,000
 	MaxChannels      int    // across all connections; 0: no limit
@@ -148,5 +151,7 @@ func (c Config) ValidateLimits() error {
 	check(c.LoginPenalty > 0, "login penalty %v is not positive", c.LoginPenalty)
 	check(c.WriteTimeout > 0, "write timeout %v is not positive", c.WriteTimeout)
 	check(c.CallTimeout > 0, "call timeout %v is not positive", c.CallTimeout)
+	action := string(c.ConsumerTimeoutAction)
+	check(action == "" || policy.ParseTimeoutAction(action) != "", "consumer timeout action %q is not one of cancel and close", action)
 	return errors.Join(errs...)
 }

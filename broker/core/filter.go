@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/typed"
@@ -103,7 +104,7 @@ func (k *Subscriber) applyBrowse() error {
 	if k.Exclusive {
 		return k.invalidArgument(BrowseArgument, "a browser cannot be exclusive")
 	}
-	for _, name := range []string{priorityArgument, timeoutArgument} {
+	for _, name := range []string{priorityArgument, timeoutArgument, policy.TimeoutActionArgument} {
 		if _, ok := k.Arguments[name]; ok {
 			return k.invalidArgument(name, "it does not apply to a browser")
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/origin"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -132,6 +133,7 @@ type Subscriber struct {
 	listed       bool                // guarded by Client.mu
 	current      liveSettings
 	ownTimeout   bool // Timeout does not depend on the queue's settings
+	ownAction    policy.TimeoutAction
 	start        leader.Start
 	resumed      bool // start follows a stored offset
 	filter       string

@@ -42,6 +42,9 @@ func (k *Subscriber) applyArguments() error {
 }
 
 func (k *Subscriber) applyTimeout() error {
+	if err := k.applyTimeoutAction(); err != nil {
+		return err
+	}
 	timeout, ok, err := k.integerArgument(timeoutArgument)
 	if err == nil && timeout < 0 {
 		return k.invalidArgument(timeoutArgument, fmt.Sprintf("{value_negative,%d}", timeout))

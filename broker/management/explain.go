@@ -46,7 +46,7 @@ func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
 	user, operator := t.QueuePolicies(q)
 	j := explainJSON{Name: q.Name, VHost: q.VHost, Type: q.Type(), Policy: policyName(user), OperatorPolicy: policyName(operator), Settings: []effectJSON{}}
 	known := make(map[string]bool)
-	for _, name := range topology.ControlArguments() { // policy.Explain lists a control if it has an effect
+	for _, name := range append(topology.ControlArguments(), policy.TimeoutActionArgument) { // policy.Explain lists these if they have an effect
 		known[name] = true
 	}
 	for _, e := range policy.Explain(q.EffectiveArguments(), user, operator) {

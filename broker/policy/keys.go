@@ -76,6 +76,8 @@ var keys = map[string]key{
 	retryJitter.Key:        retryJitter.key(),
 	consumerTimeoutMax.Key: consumerTimeoutMax.key(),
 
+	timeoutAction: timeoutActionKey,
+
 	groupKey:         groupKeyKey,
 	GroupKeyArgument: groupKeyKey,
 

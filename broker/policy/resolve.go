@@ -168,6 +168,9 @@ func Explain(args map[string]any, user, operator *Policy) []Effect {
 	if v := o.groupKey(); v.source != "" {
 		effects = append(effects, Effect{groupKey, v.value, v.source})
 	}
+	if v := o.timeoutAction(); v.source != "" {
+		effects = append(effects, Effect{timeoutAction, v.value, v.source})
+	}
 	policyOnly := []string{deliveryCountSemantics}
 	if KindOf(args) == Stream {
 		policyOnly = append(policyOnly, LocalMaxAge, LocalMaxBytes)

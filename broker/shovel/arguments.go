@@ -35,6 +35,7 @@ var queueArgumentRules = map[string]argumentRule{
 	"x-queue-version":                 integerArgument(1, 2),
 	"x-single-active-consumer":        booleanArgument,
 	"x-consumer-timeout":              integerArgument(0, math.MaxInt64),
+	"x-consumer-timeout-action":       keywordArgument("cancel", "close"),
 	"x-consumer-disconnected-timeout": integerArgument(0, math.MaxInt64),
 	"x-queue-type":                    keywordArgument("classic", "quorum", "stream", "rabbit_classic_queue", "rabbit_quorum_queue", "rabbit_stream_queue"),
 	"x-quorum-initial-group-size":     integerArgument(1, math.MaxInt64),
@@ -47,9 +48,10 @@ var queueArgumentRules = map[string]argumentRule{
 }
 
 var consumerArgumentRules = map[string]argumentRule{
-	"x-priority":         integerArgument(math.MinInt64, math.MaxInt64),
-	"x-consumer-timeout": integerArgument(0, math.MaxInt64),
-	streamOffset:         offsetArgument,
+	"x-priority":                integerArgument(math.MinInt64, math.MaxInt64),
+	"x-consumer-timeout":        integerArgument(0, math.MaxInt64),
+	"x-consumer-timeout-action": keywordArgument("cancel", "close"),
+	streamOffset:                offsetArgument,
 }
 
 // arguments reads a table of queue or consumer arguments. An invalid argument is a fault, and stays in the table as it is.

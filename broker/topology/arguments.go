@@ -285,7 +285,8 @@ func unacceptable(v any) string          { return "{unacceptable_type," + FieldT
 // x-deduplication-header, because message headers use the same names and only the caller can tell which is meant.
 func IsQueueArgument(name string) bool {
 	return slices.ContainsFunc(arguments[:], func(a argument) bool { return a.name == name }) ||
-		name == policy.MessageDeduplication || name == policy.CacheSize || slices.Contains(ControlArguments(), name)
+		name == policy.MessageDeduplication || name == policy.CacheSize || name == policy.TimeoutActionArgument ||
+		slices.Contains(ControlArguments(), name)
 }
 
 // QueueArguments lists the queue arguments that Warren shares with RabbitMQ.

@@ -33,3 +33,15 @@ func TestControlArgumentsFromBelowLevel4StayIgnoredUntilRevised(t *testing.T) {
 		t.Errorf("redeclaration with another rate: %v", err)
 	}
 }
+
+func TestARevisionChangesTheTimeoutActionFromLevel6(t *testing.T) {
+	const name = "x-consumer-timeout-action"
+	for at, want := range map[uint64]string{level.Fifth: "anything", level.Sixth: "close"} {
+		top := world(t)
+		top.SetLevel(at)
+		must(t, top, durable("new", Arguments{name: "anything"}))
+		if got := must(t, top, ReviseQueue{Queue: durable("new", Arguments{name: "close"}).Queue}).Queue.Arguments[name]; got != want {
+			t.Errorf("level %d: got %v, want %s", at, got, want)
+		}
+	}
+}

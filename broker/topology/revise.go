@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/policy"
 )
 
 // fixedArguments cannot change after a queue is declared. The other known arguments can.
@@ -22,7 +23,11 @@ func revise(old, declared *Queue, at uint64) (*Queue, error) {
 	now.Arguments, same.Arguments = make(Arguments), make(Arguments)
 	maps.Copy(now.Arguments, old.Arguments)
 	maps.Copy(same.Arguments, declared.Arguments)
-	for _, name := range slices.Concat(knownArguments[:], revisableDeduplication(old), revisableGroupKey(declared, at), revisableControls(at)) {
+	revisable := slices.Concat(knownArguments[:], revisableDeduplication(old), revisableGroupKey(declared, at), revisableControls(at))
+	if at >= level.Sixth {
+		revisable = append(revisable, policy.TimeoutActionArgument)
+	}
+	for _, name := range revisable {
 		if slices.Contains(fixedArguments, name) {
 			continue
 		}

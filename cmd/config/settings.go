@@ -293,6 +293,10 @@ func (s *Settings) clients() []Setting {
 			Meaning: "Heartbeat timeout proposed to clients. A number without a unit is in seconds. 0 proposes no heartbeats."},
 		{Keys: "consumer_timeout", Flag: "consumer-timeout", Default: "30m", Value: orNever(&c.ConsumerTimeout, time.Millisecond),
 			Meaning: "How long a delivery can stay unacknowledged. A number without a unit is in milliseconds. 0 means no limit."},
+		{Keys: "consumer_timeout_action", Flag: "consumer-timeout-action",
+			Value: oneOf(&c.ConsumerTimeoutAction, choice[string]{"", ""}, choice[string]{"cancel", "cancel"}, choice[string]{"close", "close"}),
+			Meaning: "What a consumer timeout does: cancel cancels the consumer, and close closes its channel with error 406, as in RabbitMQ 4.2. " +
+				"The default is cancel, but close for Dramatiq's delay queues. Arguments and the policy key consumer-timeout-action override this setting."},
 		{Keys: "handshake_timeout", Flag: "handshake-timeout", Default: "10s", Value: duration(&c.HandshakeTimeout, time.Millisecond),
 			Meaning: "Time limit for a client to complete the AMQP handshake and log in. A number without a unit is in milliseconds."},
 		{Keys: "initial_frame_max", Flag: "initial-frame-max", Default: "8192", Value: binarySize(&c.InitialFrameMax),

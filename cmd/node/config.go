@@ -84,6 +84,8 @@ type Config struct {
 	MaxMessageBytes uint64
 	Prefetch        int
 	ConsumerTimeout time.Duration
+	// ConsumerTimeoutAction is "cancel", "close" or empty; see core.Config.
+	ConsumerTimeoutAction string
 
 	// Limits for AMQP 1.0 clients. Zero values select the defaults of broker/protocol/amqp10.
 	MaxSessions     int // per connection

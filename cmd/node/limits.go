@@ -6,6 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/protocol/amqp091"
 	"github.com/warrenmq/warren/broker/protocol/amqp10"
 	"github.com/warrenmq/warren/broker/stats"
@@ -90,7 +91,8 @@ func (c *Config) cacheBytes() int64 {
 func (c *Config) coreLimits() core.Config {
 	cfg := core.Config{
 		Node: c.Name, PublishTimeout: c.PublishTimeout, ConsumerTimeout: c.ConsumerTimeout,
-		MaxConnections: c.MaxConnections, MaxChannels: c.MaxChannels, MaxConsumers: c.MaxConsumers,
+		ConsumerTimeoutAction: policy.TimeoutAction(c.ConsumerTimeoutAction),
+		MaxConnections:        c.MaxConnections, MaxChannels: c.MaxChannels, MaxConsumers: c.MaxConsumers,
 		MaxMessageBytes: c.MaxMessageBytes, MaxPropertyBytes: c.amqp091().MaxPropertyBytes(),
 		DeliveryWindow: c.DeliveryWindow, DeliveryBudget: c.DeliveryBudget,
 		RelaxedRedeclare: c.RelaxedRedeclare, ReviseQueues: c.ReviseQueues,

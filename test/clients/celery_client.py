@@ -264,6 +264,23 @@ def a_killed_workers_task_is_redelivered(queue):
     heir.stop()
 
 
+def a_worker_survives_a_consumer_timeout() -> None:
+    """A task with a countdown stays unacknowledged. Celery reconnects after basic.cancel, but exits after RabbitMQ's error 406."""
+    own = name("celery-timeout")
+    with Connection(URLS[0]) as c:
+        c.default_channel.queue_declare(own, durable=True, auto_delete=False, arguments={"x-consumer-timeout": 2000})
+    worker = Worker(1, queues={"classic": own}).ready()
+    know({"classic": own})
+    received = "[%s] received" % tasks.add.apply_async((1, 1), queue=own, countdown=600).id
+    until("the task is redelivered", lambda: worker.text().count(received) > 1 or worker.ended(), SOON)
+    assert tasks.add.apply_async((2, 3), queue=own).get(timeout=SOON) == 5
+    worker.kill()
+
+
+if not RABBITMQ:
+    features.append(a_worker_survives_a_consumer_timeout)
+
+
 def the_worker_stops():
     """A warm shutdown acknowledges what is done and gives back the rest."""
     main.stop()

@@ -20,6 +20,7 @@ var unchecked = [...]struct {
 	{"x-delayed-retry-type", retryType},
 	{"x-delayed-retry-min", atLeast(0)},
 	{"x-delayed-retry-max", atLeast(0)},
+	{policy.TimeoutActionArgument, timeoutAction},
 }
 
 func atLeast(least int64) func(any) error {
@@ -35,6 +36,13 @@ func retryType(v any) error {
 		return nil
 	}
 	return errors.New("is not one of all, failed, returned and disabled")
+}
+
+func timeoutAction(v any) error {
+	if text, _ := typed.Name(v); policy.ParseTimeoutAction(text) == "" {
+		return errors.New("is not one of cancel and close")
+	}
+	return nil
 }
 
 // CheckQueue refuses a value that the state machine would store and then ignore. It skips void values, which mean "not set", and the values
@@ -113,10 +121,14 @@ func checkControl(c policy.Control, all topology.Arguments) error {
 	return nil
 }
 
-// IgnoredControls returns a warning for each declared control argument that has no effect because q predates cluster level 4.
+// IgnoredControls returns a warning for each declared control argument that has no effect because q predates cluster level 4. It also
+// warns of a timeout action that differs from q's, which a redeclaration does not compare.
 func IgnoredControls(q *topology.Queue, declared topology.Arguments) (warnings []string) {
 	for _, name := range q.IgnoredControls(declared) {
 		warnings = append(warnings, fmt.Sprintf("argument %s has no effect on a queue that was declared below cluster level 4; use a policy instead", name))
+	}
+	if name := policy.TimeoutActionArgument; declared[name] != nil && !topology.SameValue(declared[name], q.Arguments[name]) {
+		warnings = append(warnings, fmt.Sprintf("argument %s does not change an existing queue; set it on the consumer instead", name))
 	}
 	return warnings
 }

@@ -52,3 +52,12 @@ func TestBackoffWithoutAMaximumGrowsToAnHour(t *testing.T) {
 		t.Errorf("maximum %d, %+v", s.RetryMax.N, s.Controls)
 	}
 }
+
+func TestRedeclaringAnotherTimeoutActionGetsAWarning(t *testing.T) {
+	q := &topology.Queue{Arguments: topology.Arguments{policy.TimeoutActionArgument: "cancel"}}
+	for declared, want := range map[any]int{nil: 0, "cancel": 0, "close": 1} {
+		if got := arguments.IgnoredControls(q, topology.Arguments{policy.TimeoutActionArgument: declared}); len(got) != want {
+			t.Errorf("%v: got %q, want %d warnings", declared, got, want)
+		}
+	}
+}

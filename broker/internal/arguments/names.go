@@ -23,12 +23,13 @@ const (
 
 // known lists the arguments that Warren reads, by kind of object.
 var known = map[Kind][]string{
-	Queue: slices.Concat(topology.QueueArguments(), topology.ControlArguments(), policy.DeduplicationArguments(), []string{policy.GroupKeyArgument, "x-name-prefix"}),
+	Queue: slices.Concat(topology.QueueArguments(), topology.ControlArguments(), policy.DeduplicationArguments(),
+		[]string{policy.GroupKeyArgument, policy.TimeoutActionArgument, "x-name-prefix"}),
 	Exchange: append(policy.DeduplicationArguments(),
 		"alternate-exchange", topology.HashHeader, topology.HashProperty, "x-delayed-type", "x-recent-history-length", topology.MaxHops),
 	Binding: {topology.HeadersMatch, topology.JMSSelector},
 	Consumer: {
-		"x-browse", "x-consumer-timeout", "x-filter", "x-priority",
+		"x-browse", "x-consumer-timeout", policy.TimeoutActionArgument, "x-filter", "x-priority",
 		"x-stream-consumer-name", "x-stream-filter", "x-stream-match-unfiltered", "x-stream-offset",
 	},
 }

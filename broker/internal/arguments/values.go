@@ -31,7 +31,7 @@ var converters = map[string]converter{
 
 	"dead-letter-strategy": name, "delayed-retry-type": name, "delayed-type": name, "delivery-count-semantics": name, "hash-header": name,
 	"hash-property": name, "max-age": name, "member-placement-tag": name, "overflow": name, "queue-leader-locator": name,
-	"queue-master-locator": name, "queue-mode": name, "queue-type": name,
+	"queue-master-locator": name, "queue-mode": name, "queue-type": name, "consumer-timeout-action": name,
 
 	policy.LocalMaxAge: name, policy.LocalMaxBytes: integer,
 

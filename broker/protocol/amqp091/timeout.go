@@ -17,7 +17,8 @@ import (
 
 // The consumer timeout works as in RabbitMQ 4.3 and applies to all queue types. If a delivery is not acknowledged in time, the broker
 // requeues it and cancels the consumer. If the client does not support basic.cancel, the broker closes the channel. It also does so if the
-// client ignores the cancel (timeout_recovery.go). Each connection has a single timer for its earliest deadline.
+// client ignores the cancel (timeout_recovery.go), or if the action is "close" (timeout_action.go).
+// Each connection has a single timer for its earliest deadline.
 
 // clock returns core.Client.AckTime in milliseconds, starting at 1.
 func (c *conn) clock() int64 { return c.client.AckTime().Milliseconds() + 1 }
@@ -113,6 +114,13 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 			ch.session.CountAckTimeout(d.Owner.queue)
 		}
 		return err
+	}
+	if i := slices.IndexFunc(slow, (*consumer).closesAtTimeout); i >= 0 {
+		for _, k := range slow {
+			ch.session.Logger().Warn("channel closed: delivery acknowledgement timed out", "consumer", k.Tag, "queue", k.Queue.Name, "timeout", k.timeout)
+			k.CountAckTimeout()
+		}
+		return ch.timeoutError(slow[i].timeout)
 	}
 	for _, k := range slow { // stop the slow consumers first, or they would receive the requeued messages again
 		ch.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "queue", k.Queue.Name, "timeout", k.timeout)

@@ -6,18 +6,19 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
 // timedOut handles a consumer timeout by requeuing the unsettled deliveries and reporting them to the client as "released". If it returns
-// false, the link is detached instead, which makes the client drop its prefetched messages.
+// false, the link is detached instead, which makes the client drop its prefetched messages. The action "close" asks for that.
 //
 // It returns false for a JMS link, because Qpid JMS would still process released messages, even outside its transaction. It returns false
 // for a queue with message groups, because an in-flight message would overtake the released ones. It also returns false if the consumer is
 // slow rather than stuck or has not recovered from the last timeout (see beginRelease), or if all deliveries are unsent or in an open
 // transaction.
 func (k *consumer) timedOut() bool {
-	if k.jms || k.core.HasGroups() {
+	if k.jms || k.core.HasGroups() || k.core.TimeoutAction() == policy.TimeoutCloses {
 		return false
 	}
 	allowed := k.progress.beginRelease(k.core.CurrentTimeout())

@@ -33,3 +33,23 @@ func TestReceivedExtendsTheConsumerTimeoutUpToItsMaximum(t *testing.T) {
 		})
 	}
 }
+
+func TestTheTimeoutActionCloseDetachesTheLink(t *testing.T) {
+	for action, detaches := range map[any]bool{nil: true, "close": true, "cancel": false, wire10.Symbol("cancel"): false} {
+		run(t, func(t *testing.T, r *rig) {
+			r.coreCfg.ConsumerTimeout, r.coreCfg.ConsumerTimeoutAction = 5*time.Second, "close"
+			r.fillQueue("a")
+			c, _ := r.attachConsumer(func(a *wire10.Attach) {
+				a.Properties = wire10.Map{{Key: wire10.Symbol("warren:consumer-timeout-action"), Value: action}}
+			})
+			c.Credit(0, 0, 1)
+			c.ExpectBodies("a")
+			if detaches {
+				expectCondition(t, amqp10test.Expect[*wire10.Detach](c).Error, wire10.PreconditionFailed)
+			} else {
+				amqp10test.Expect[*wire10.Disposition](c)
+			}
+			r.expectQueue(1, 0)
+		})
+	}
+}

@@ -132,6 +132,7 @@ func TestAttachErrorsUseAMQP10FieldNames(t *testing.T) {
 			{"s", offset, "soon", false}, {"q", offset, "first", false},
 			{"s", values, strings.Repeat("x", 65<<10), false}, {"q", values, "a", false}, {"q", unfiltered, true, false},
 			{"s", "rabbitmq:priority", int32(1), true}, {"q", "rabbitmq:consumer-timeout", int32(-1), true},
+			{"q", "warren:consumer-timeout-action", "drop", true}, {"q", "warren:consumer-timeout-action", int32(1), true},
 		} {
 			c, _ := r.attachConsumer(func(a *wire10.Attach) {
 				if a.Source = sourceAt("/queues/" + test.queue); test.property {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -65,6 +66,8 @@ func (p *sourcePlan) resolve(ctx context.Context) error {
 	return linkErrorf(wire10.InvalidField, "a receiving link needs a source with an address, such as /queues/NAME")
 }
 
+const propertyTimeoutAction = "warren:consumer-timeout-action"
+
 // applyProperties turns the link's properties into consumer arguments.
 func (p *sourcePlan) applyProperties() error {
 	for _, property := range [...]struct{ key, argument string }{
@@ -79,19 +82,29 @@ func (p *sourcePlan) applyProperties() error {
 			return linkErrorf(wire10.InvalidField, "link property '%s' must be an integer", property.key)
 		}
 	}
+	switch action, _ := p.link.attach.Properties.Get(propertyTimeoutAction); action := action.(type) {
+	case nil:
+	case string:
+		p.options.Arguments[policy.TimeoutActionArgument] = action
+	case wire10.Symbol:
+		p.options.Arguments[policy.TimeoutActionArgument] = string(action)
+	default:
+		return linkErrorf(wire10.InvalidField, "link property '%s' must be the string cancel or close", propertyTimeoutAction)
+	}
 	return nil
 }
 
 // argumentOrigins maps each consumer argument to the corresponding field of the attach frame.
 var argumentOrigins = map[string]string{
-	"x-stream-offset":           "filter '" + filterStreamOffset + "'",
-	"x-stream-filter":           "filter '" + filterStreamValues + "'",
-	"x-stream-match-unfiltered": "filter '" + filterMatchUnfiltered + "'",
-	"x-priority":                "link property 'rabbitmq:priority'",
-	"x-consumer-timeout":        "link property 'rabbitmq:consumer-timeout'",
-	core.StreamConsumerName:     "filter '" + filterConsumerName + "'",
-	core.BrowseArgument:         "distribution mode 'copy'",
-	core.FilterArgument:         "filter",
+	"x-stream-offset":            "filter '" + filterStreamOffset + "'",
+	"x-stream-filter":            "filter '" + filterStreamValues + "'",
+	"x-stream-match-unfiltered":  "filter '" + filterMatchUnfiltered + "'",
+	"x-priority":                 "link property 'rabbitmq:priority'",
+	"x-consumer-timeout":         "link property 'rabbitmq:consumer-timeout'",
+	policy.TimeoutActionArgument: "link property '" + propertyTimeoutAction + "'",
+	core.StreamConsumerName:      "filter '" + filterConsumerName + "'",
+	core.BrowseArgument:          "distribution mode 'copy'",
+	core.FilterArgument:          "filter",
 }
 
 // renameArgument rewrites a core error, replacing the consumer argument's name with the corresponding attach field.

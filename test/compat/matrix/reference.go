@@ -64,7 +64,7 @@ var methodNotes = map[string]string{
 	"queue.unbind":  "Succeeds even if the binding does not exist (F2)",
 
 	"basic.qos":           "Applies to each consumer that is created afterward. With global, the limit is shared by all consumers of the channel (H14). A nonzero prefetch-size is refused with 540",
-	"basic.consume":       "If the tag is empty, the server generates one. A duplicate tag fails with 530 (H1, H2). no-local is ignored (H4). Arguments: x-priority (H6), x-consumer-timeout in milliseconds (H7), and x-stream-offset for streams: first, last, next, an offset, a timestamp or an age such as 1h (H8). x-stream-consumer-name [stores a stream consumer's offset](../use/streams.md#offsets). See also [Selectors and browsing](../use/selectors.md)",
+	"basic.consume":       "If the tag is empty, the server generates one. A duplicate tag fails with 530 (H1, H2). no-local is ignored (H4). Arguments: x-priority (H6), x-consumer-timeout and x-consumer-timeout-action in milliseconds (H7), and x-stream-offset for streams: first, last, next, an offset, a timestamp or an age such as 1h (H8). x-stream-consumer-name [stores a stream consumer's offset](../use/streams.md#offsets). See also [Selectors and browsing](../use/selectors.md)",
 	"basic.cancel":        "The consumer's unacknowledged messages stay with the channel (H13). The server sends basic.cancel when the queue is deleted, the consumer times out or the read permission is revoked (H12, K14)",
 	"basic.publish":       "Fails with 404 if the exchange does not exist (G1). immediate is refused with 540 (G3). The CC and BCC headers add routing keys (G9). The body is limited to 16 MiB by default (G4)",
 	"basic.get":           "Returns get-ok with the number of remaining messages, or get-empty (H16)",
@@ -128,7 +128,7 @@ Most arguments can also be set by a policy, without the ` + "`x-`" + ` prefix (K
 | x-delayed-retry-type | Which requeued messages are delayed before redelivery: all, failed or returned (E32) |
 | x-delayed-retry-min, x-delayed-retry-max | The minimum and maximum delay, in milliseconds. The delay is the minimum multiplied by the number of failed deliveries (E32) |
 | x-consumer-timeout | Milliseconds within which a consumer must acknowledge a delivery (E31) |
-| x-consumer-timeout-max, x-max-delivery-rate, x-delayed-retry-multiplier, x-delayed-retry-jitter | See [Controls for workers](../use/workers.md) |
+| x-consumer-timeout-action, x-consumer-timeout-max, x-max-delivery-rate, x-delayed-retry-multiplier, x-delayed-retry-jitter | See [Controls for workers](../use/workers.md) |
 | x-quorum-initial-group-size | Number of replicas (E27) |
 | x-queue-leader-locator | Placement of the leader: client-local or balanced (E26) |
 | x-max-age, x-stream-max-segment-size-bytes | Stream retention (E34) |

@@ -44,7 +44,7 @@ func Differences() []Difference {
 		{"E17", "Redeclaring a quorum queue does not reset x-expires, so the queue and its messages are deleted even if clients keep declaring it",
 			"Counts every declaration as use, for every queue type"},
 		{"H11", "4.3 applies the consumer timeout only to quorum queues",
-			"Applies the same timeout behavior to classic queues too"},
+			"Applies the same timeout behavior to classic queues too. With consumer-timeout-action set to close, it closes the channel, as 4.2 does"},
 		{"I6", `A commit that a queue refuses fails with "partial tx completion", and the rest of the transaction may have taken effect`,
 			`A commit is atomic. It fails with "transaction aborted, nothing was committed" and the reason, also if a message that it acknowledges was redelivered in the meantime`},
 		{"J9", "Pending dead-lettered messages are discarded when their queue is deleted, is purged or expires",

@@ -74,6 +74,8 @@ export function featuresOf(q) {
   add("DLK", "Dead letter routing key", argumentFirst("dead-letter-routing-key"));
   add("Pri", "Maximum priority", args["x-max-priority"]);
   add("Grp", "Message groups by", argumentFirst("group-key") ?? policy["x-group-key"]);
+  const timeoutActions = [args["x-consumer-timeout-action"], policy["consumer-timeout-action"]];
+  add("CTA", "Consumer timeout action", timeoutActions.find((action) => action === "cancel" || action === "close"));
   add("SAC", "Single active consumer", args["x-single-active-consumer"] === true);
   return features;
 }
