@@ -4,40 +4,35 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 // Authorities holds the certificates of a CA file. crypto/tls trusts every certificate in a pool, but in Erlang a chain must end at a
 // self-signed root CA. The file's other certificates only help to build the chain.
 type Authorities struct {
-	all, roots    *x509.CertPool
+	all           *certs.CAs
+	roots         *x509.CertPool
 	intermediates []*x509.Certificate
 	hasRoot       bool
 }
 
 // ParseAuthorities parses the text of a CA file. It skips invalid certificates, and returns nil if none is valid.
 func ParseAuthorities(text []byte) *Authorities {
-	a := &Authorities{all: x509.NewCertPool(), roots: x509.NewCertPool()}
-	found := false
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil || block.Type != "CERTIFICATE" {
-			continue
-		}
-		found = true
-		a.all.AddCert(cert)
+	a := &Authorities{all: certs.ParseCAs(text), roots: x509.NewCertPool()}
+	if a.all == nil {
+		return nil
+	}
+	for _, cert := range a.all.All {
 		if !bytes.Equal(cert.RawSubject, cert.RawIssuer) {
 			a.intermediates = append(a.intermediates, cert)
 			continue
 		}
 		a.roots.AddCert(cert)
 		a.hasRoot = a.hasRoot || cert.IsCA || cert.Version < 3 // earlier versions have no extension that marks a CA
-	}
-	if !found {
-		return nil
 	}
 	return a
 }
@@ -56,7 +51,15 @@ func ReadAuthorities(path string) (*Authorities, error) {
 }
 
 // Pool returns all certificates of the file.
-func (a *Authorities) Pool() *x509.CertPool { return a.all }
+func (a *Authorities) Pool() *x509.CertPool { return a.all.Pool }
+
+// CAs returns the certificates of the file, or nil if a is nil.
+func (a *Authorities) CAs() *certs.CAs {
+	if a == nil {
+		return nil
+	}
+	return a.all
+}
 
 // HasRoot reports whether the file has a self-signed CA.
 func (a *Authorities) HasRoot() bool { return a.hasRoot }

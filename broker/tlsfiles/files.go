@@ -1,5 +1,5 @@
-// Package tlsfiles builds a TLS server configuration from PEM files and RabbitMQ's ssl_options settings. The AMQP, management and metrics
-// listeners all use this package.
+// Package tlsfiles builds the TLS configurations of listeners and outgoing connections from PEM files and RabbitMQ's ssl_options settings.
+// internal/certs reloads the files, and reports on the certificates.
 //
 // A change to the files takes effect on the next connection, without a restart. Invalid files never replace a working configuration.
 package tlsfiles
@@ -11,6 +11,8 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 // ClientCerts is a listener's policy for client certificates.
@@ -26,7 +28,7 @@ const (
 type Files struct {
 	Cert, Key   string
 	Password    string // for an encrypted key
-	CA          string // trusted CAs for client certificates
+	CA          string // trusted CAs for client certificates, and the issuers of Cert
 	ClientCerts ClientCerts
 	// Depth is the maximum number of intermediate CAs in a client's certificate chain. nil means 10.
 	Depth    *int
@@ -40,6 +42,8 @@ type Files struct {
 	AnyKeyUsage bool
 	// PartialChain trusts every certificate in CA, and not only its root CAs.
 	PartialChain bool
+	// Revocation applies to client certificates.
+	Revocation certs.Revocation
 }
 
 // Validate reports missing or inconsistent settings.

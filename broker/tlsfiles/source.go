@@ -1,94 +1,80 @@
 package tlsfiles
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
-	"os"
-	"sync"
-	"time"
+
+	"github.com/warrenmq/warren/internal/certs"
 )
 
-// source caches the configuration loaded from Files. It checks the files for changes on every handshake, and keeps the
-// previous configuration if reloading fails.
-type source struct {
-	files Files
-
-	mu     sync.Mutex
-	seen   [3]stamp // versions of the Cert, Key and CA files at the last load attempt
+// loaded is a configuration for one version of the files.
+type loaded struct {
+	certs.Material
 	config *tls.Config
-	suites suiteList
-}
-
-// stamp identifies a version of a file.
-type stamp struct {
-	changed time.Time
-	size    int64
+	check  *PeerCheck
 }
 
 // Config loads the files and returns a TLS configuration for a listener.
 func (f Files) Config() (*tls.Config, error) {
+	config, _, err := f.Open()
+	return config, err
+}
+
+// Open is like Config, but also returns the holder of the certificates, for the node's inventory.
+func (f Files) Open() (*tls.Config, certs.Holder, error) {
 	if err := f.Validate(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if f.Logger == nil {
-		f.Logger = slog.Default()
+	logger := cmp.Or(f.Logger, slog.Default())
+	if f.ClientCerts == NoClientCerts {
+		f.Revocation.Check = certs.CheckNone
 	}
-	s := &source{files: f}
-	if err := s.load(); err != nil {
-		return nil, err
+	lists, err := f.Revocation.Open(logger)
+	if err != nil {
+		return nil, nil, err
+	}
+	source, err := certs.Open(certs.Files{Cert: f.Cert, Key: f.Key, CA: f.CA}, logger, func(previous *loaded) (*loaded, error) {
+		return f.load(previous, lists)
+	})
+	if err != nil {
+		return nil, nil, err
 	}
 	return &tls.Config{
-		MinVersion:         tls.VersionTLS12,
-		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) { return s.current(hello), nil },
-	}, nil
+		MinVersion: tls.VersionTLS12,
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			l := source.Current()
+			return l.check.suites.steer(l.config, hello), nil
+		},
+	}, certs.Holders{source, lists}, nil
 }
 
-func (s *source) stamps() (now [3]stamp) {
-	for i, name := range [...]string{s.files.Cert, s.files.Key, s.files.CA} {
-		if info, err := os.Stat(name); err == nil {
-			now[i] = stamp{info.ModTime(), info.Size()}
-		}
-	}
-	return now
-}
-
-// current returns the configuration to use for a new handshake.
-func (s *source) current(hello *tls.ClientHelloInfo) *tls.Config {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.stamps() != s.seen {
-		if err := s.load(); err != nil { // the files may be half written; the next change triggers a retry
-			s.files.Logger.Error("cannot reload TLS files; keeping the previous certificate", "error", err)
-		} else {
-			s.files.Logger.Info("TLS files reloaded", "certificate", s.files.Cert)
-		}
-	}
-	return s.suites.steer(s.config, hello)
-}
-
-// load reads the files. The caller must hold the mutex, unless s is not shared yet.
-func (s *source) load() error {
-	s.seen = s.stamps()
-	f := &s.files
+// load reads the files. A listener that verifies no clients can work without its CA file, so load then returns a result with the error.
+func (f *Files) load(previous *loaded, lists *certs.Lists) (*loaded, error) {
 	pair, err := f.pair()
 	if err != nil {
-		return fmt.Errorf("TLS: load certificate and key: %w", err)
+		return nil, fmt.Errorf("TLS: load certificate and key: %w", err)
 	}
 	config, suites := baseConfig(f.Versions, f.Ciphers)
-	check := PeerCheck{PartialChain: f.PartialChain, Depth: f.Depth, AnyKeyUsage: f.AnyKeyUsage, ofClient: true, suites: suites}
-	config.Certificates, config.SessionTicketsDisabled = []tls.Certificate{pair}, f.NoSessionTickets
-	if f.ClientCerts != NoClientCerts {
-		if check.Authorities, err = ReadAuthorities(f.CA); err != nil {
-			return err
-		}
-		config.ClientCAs = check.Authorities.Pool()
-		config.ClientAuth = tls.VerifyClientCertIfGiven
+	check := &PeerCheck{PartialChain: f.PartialChain, Depth: f.Depth, AnyKeyUsage: f.AnyKeyUsage, ofClient: true, suites: suites, lists: lists}
+	if f.CA != "" {
+		check.Authorities, err = ReadAuthorities(f.CA)
+	}
+	verifies := f.ClientCerts != NoClientCerts
+	switch {
+	case err != nil && verifies:
+		return nil, err
+	case err != nil && previous != nil:
+		check.Authorities = previous.check.Authorities
+	case verifies:
+		config.ClientCAs, config.ClientAuth = check.Authorities.Pool(), tls.VerifyClientCertIfGiven
 		if f.ClientCerts == RequireClientCerts {
 			config.ClientAuth = tls.RequireAndVerifyClientCert
 		}
 	}
-	config.VerifyConnection = check.Verify
-	s.config, s.suites = config, suites
-	return nil
+	material := certs.NewMaterial(&pair, check.Authorities.CAs(), verifies)
+	config.Certificates, config.SessionTicketsDisabled = []tls.Certificate{*material.Pair}, f.NoSessionTickets
+	config.VerifyConnection = check.Verify // it also runs for resumed sessions
+	return &loaded{material, config, check}, err
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 // defaultDepth is the default limit for intermediate CAs in a peer's certificate chain.
@@ -21,6 +23,7 @@ type PeerCheck struct {
 
 	ofClient bool // whether the peer is a client
 	suites   suiteList
+	lists    *certs.Lists
 }
 
 // Verify is a VerifyConnection callback. It checks only the cipher suite if no certificate was verified.
@@ -41,6 +44,10 @@ func (p PeerCheck) Verify(state tls.ConnectionState) (err error) {
 	if err := checkDepth(chains, p.Depth); err != nil {
 		return err
 	}
+	if err := p.lists.Check(chains); err != nil {
+		return err
+	}
+	p.Authorities.CAs().MarkUsed(chains)
 	leaf := state.PeerCertificates[0]
 	if !p.ofClient && !p.Wildcards {
 		if err := checkExactName(leaf, state.ServerName); err != nil {
@@ -67,9 +74,9 @@ func checkDepth(chains [][]*x509.Certificate, limit *int) error {
 }
 
 // checkExactName rejects a certificate that matches host only through a wildcard. host is empty for an IP address, and if the host name
-// check is off.
+// check is off. A certificate without DNS names has matched by its common name.
 func checkExactName(cert *x509.Certificate, host string) error {
-	if host == "" || slices.ContainsFunc(cert.DNSNames, func(name string) bool { return strings.EqualFold(name, host) }) {
+	if host == "" || len(cert.DNSNames) == 0 || slices.ContainsFunc(cert.DNSNames, func(name string) bool { return strings.EqualFold(name, host) }) {
 		return nil
 	}
 	return fmt.Errorf("the server's certificate matches %s only through a wildcard; set the TLS option hostname_verification to wildcard", host)

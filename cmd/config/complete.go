@@ -70,7 +70,7 @@ func (s *Settings) complete(from conf.Sources) error {
 	case c.TLSListen == "" && c.Management.TLSListen == "" && c.MetricsTLS == "" && !c.Protocols.UsesTLS() && given:
 		s.warn("a TLS certificate is configured, but no listener uses TLS; add one with listeners.ssl.default or --tls-listen")
 	}
-	return nil
+	return s.checkRevocation()
 }
 
 // HostName returns this machine's name without its domain.

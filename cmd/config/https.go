@@ -9,15 +9,7 @@ import (
 // overHTTPS returns the TLS settings of an HTTP listener. keyPrefixes are in order of precedence, and flag is
 // the prefix of the flag names.
 func overHTTPS(flag, listener string, f *tlsfiles.Files, keyPrefixes ...string) []Setting {
-	keys := func(names ...string) string {
-		var all []string
-		for _, name := range names {
-			for _, prefix := range keyPrefixes {
-				all = append(all, prefix+"."+name)
-			}
-		}
-		return strings.Join(all, " ")
-	}
+	keys := func(names ...string) string { return keysUnder(keyPrefixes, names...) }
 	return []Setting{
 		{Keys: keys("certfile"), Flag: flag + "-cert", Value: text(&f.Cert),
 			Meaning: "PEM file with the server certificate of the " + listener + " (default: the AMQP certificate in ssl_options.certfile)."},
@@ -25,13 +17,14 @@ func overHTTPS(flag, listener string, f *tlsfiles.Files, keyPrefixes ...string) 
 		{Keys: keys("password"), Flag: flag + "-key-password", Secret: true, Value: text(&f.Password),
 			Meaning: "Password of the private key of the " + listener + ", if the key is encrypted."},
 		{Keys: keys("cacertfile"), Flag: flag + "-ca", Value: text(&f.CA),
-			Meaning: "PEM file with the CA certificates that verify client certificates on the " + listener + "."},
+			Meaning: "PEM file with the CA certificates that verify client certificates on the " + listener + ", and complete its own chain."},
 		{Keys: keys("verify", "fail_if_no_peer_cert"), Flag: flag + "-verify", Default: "none", Read: verify, Value: clientCerts(&f.ClientCerts),
 			Meaning: "Verification of client certificates on the " + listener + ": none, peer (verify a certificate if the client presents one) or require. " +
 				verifyInFiles},
 		{Keys: keyPrefixes[0] + ".check_key_usage", Default: "true", Value: negated(&f.AnyKeyUsage),
 			Meaning: "Refuse a client certificate on the " + listener + " whose key usage does not allow client authentication."},
 		partialChain(keyPrefixes[0], &f.PartialChain),
+		crlCheck(&f.Revocation, keyPrefixes...), crlSources(&f.Revocation, keyPrefixes...),
 		{Keys: keys("depth"), Flag: flag + "-depth", Value: parsed(&f.Depth, "number", depth),
 			Meaning: "Maximum number of intermediate CA certificates in a client's chain on the " + listener + " (default: 10)."},
 		{Keys: keys("versions.$"), Flag: flag + "-versions", Read: items, Value: versions(&f.Versions),
@@ -39,6 +32,17 @@ func overHTTPS(flag, listener string, f *tlsfiles.Files, keyPrefixes ...string) 
 		{Keys: keys("ciphers.$"), Flag: flag + "-ciphers", Read: items, Value: ciphers(&f.Ciphers),
 			Meaning: "Cipher suites that the " + listener + " accepts, by their OpenSSL names " + defaultCiphers},
 	}
+}
+
+// keysUnder returns the keys of the named options under each prefix, for Setting.Keys.
+func keysUnder(prefixes []string, names ...string) string {
+	var all []string
+	for _, name := range names {
+		for _, prefix := range prefixes {
+			all = append(all, prefix+"."+name)
+		}
+	}
+	return strings.Join(all, " ")
 }
 
 func partialChain(prefix string, to *bool) Setting {

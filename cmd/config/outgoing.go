@@ -41,6 +41,7 @@ func (s *Settings) completeWildcards(lines []conf.Setting) {
 func outgoingTLSWithWildcards(prefix, server string, c *tlsfiles.Client) []Setting {
 	return []Setting{
 		partialChain(prefix, &c.PartialChain),
+		crlCheck(&c.Revocation, prefix), crlSources(&c.Revocation, prefix),
 		{Keys: prefix + ".check_key_usage", Default: "true", Value: negated(&c.AnyKeyUsage),
 			Meaning: "Refuse the certificate of " + server + " if its key usage does not allow server authentication."},
 		{Keys: prefix + ".depth", Value: parsed(&c.Depth, "number", depth),

@@ -25,8 +25,8 @@ func keysIn(prefix string, rows []Setting) string {
 	for _, row := range rows {
 		for _, key := range row.patterns() {
 			key = prefix + "$." + strings.TrimPrefix(key, globalPrefix(prefix))
-			// The two TLS options are Warren's own.
-			if slices.Contains(conf.RabbitMQ(), key) || last(key) == "allow_partial_chain" || last(key) == "check_key_usage" {
+			// These TLS options are Warren's own.
+			if slices.Contains(conf.RabbitMQ(), key) || last(key) == "allow_partial_chain" || last(key) == "check_key_usage" || strings.Contains(key, ".crl_sources.") {
 				keys = append(keys, key)
 			}
 		}

@@ -196,6 +196,7 @@ func (s *Settings) amqpTLS() []Setting {
 		{Keys: "ssl_options.check_key_usage", Default: "true", Value: negated(&c.TLS.AnyKeyUsage),
 			Meaning: "Refuse an AMQP client certificate whose key usage does not allow client authentication."},
 		partialChain("ssl_options", &c.TLS.PartialChain),
+		crlCheck(&c.TLS.Revocation, "ssl_options"), crlSources(&c.TLS.Revocation, "ssl_options"),
 		{Keys: "ssl_options.depth", Flag: "tls-depth", Value: parsed(&c.TLS.Depth, "number", depth),
 			Meaning: "Maximum number of intermediate CA certificates in an AMQP client's chain (default: 10)."},
 		{Keys: "ssl_options.versions.$", Flag: "tls-versions", Default: "tlsv1.2,tlsv1.3", Read: items, Value: versions(&c.TLS.Versions),

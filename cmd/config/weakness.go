@@ -27,21 +27,7 @@ func (s *Settings) checkSecurity() error {
 // warnOfMissingRoots warns about each CA file that cannot verify any peer. This is not an error, because RabbitMQ also starts, and a
 // listener can still serve clients without a certificate.
 func (s *Settings) warnOfMissingRoots() {
-	n := &s.Node
-	files := map[string]tlsfiles.Client{
-		"amqp_client.ssl_options.": n.LinkTLS.AMQP091, "amqp10_client.ssl_options.": n.LinkTLS.AMQP10,
-		"auth_http.ssl_options.": n.Auth.HTTPService.TLS, "auth_ldap.ssl_options.": n.Auth.LDAPTLS,
-		"definitions.tls.": s.definitionsTLS, "log.syslog.ssl_options.": s.syslogTLS, "xmpp.ssl_options.": n.XMPP.TLS,
-	}
-	for name, c := range n.Auth.ProviderTLS {
-		files[providerPrefix(name)+"https."] = c
-	}
-	for prefix, f := range map[string]tlsfiles.Files{
-		"ssl_options.": n.TLS, "management.ssl.": n.Management.TLS, "prometheus.ssl.": n.MetricsFiles,
-		"web_stomp.ssl.": n.Protocols.WebSTOMP.TLS, "web_mqtt.ssl.": n.Protocols.WebMQTT.TLS, "web_amqp.tls.": n.Protocols.WebAMQP.TLS,
-	} {
-		files[prefix] = tlsfiles.Client{CA: f.CA, PartialChain: f.PartialChain, Unverified: f.ClientCerts == tlsfiles.NoClientCerts}
-	}
+	files := s.peerVerification()
 	for _, prefix := range slices.Sorted(maps.Keys(files)) {
 		if c := files[prefix]; c.CA != "" && !c.Unverified && !c.PartialChain {
 			// An unreadable file is reported by the component that loads it.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 // LinkTLS holds the default TLS settings of shovels and federation links, by protocol. The parameters of a URI override them.
@@ -41,6 +42,9 @@ func filesOver(own, amqp tlsfiles.Files) tlsfiles.Files {
 	own.Depth = cmp.Or(own.Depth, amqp.Depth)
 	own.AnyKeyUsage = own.AnyKeyUsage || amqp.AnyKeyUsage
 	own.PartialChain = own.PartialChain || amqp.PartialChain
+	if own.Revocation.Check == certs.CheckNone {
+		own.Revocation = amqp.Revocation
+	}
 	own.Versions = cmp.Or(own.Versions, amqp.Versions)
 	if own.Ciphers == nil {
 		own.Ciphers = amqp.Ciphers

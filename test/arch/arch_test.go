@@ -173,7 +173,7 @@ func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {
 			shared := []string{
-				"internal/wait", "internal/backoff", "internal/varint", "internal/budget", "internal/typed", "internal/objectstore",
+				"internal/wait", "internal/backoff", "internal/varint", "internal/budget", "internal/typed", "internal/objectstore", "internal/certs",
 				"broker/internal/admission", "broker/internal/refusal",
 			}
 			return slices.Concat(allowed, []string{p + "/internal"}, shared), true

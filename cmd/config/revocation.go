@@ -1,0 +1,116 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/internal/certs"
+)
+
+// crlCheck returns the setting crl_check. prefixes are in order of precedence.
+func crlCheck(r *certs.Revocation, prefixes ...string) Setting {
+	type mode = choice[certs.CRLCheck]
+	v := oneOf(&r.Check, mode{"false", certs.CheckNone}, mode{"true", certs.CheckChain}, mode{"peer", certs.CheckPeer},
+		mode{"best_effort", certs.CheckBestEffort})
+	return Setting{Keys: keysUnder(prefixes, "crl_check"), Default: "false",
+		Value: parsed(&r.Check, v.kind, func(s string) (certs.CRLCheck, error) {
+			if s == "none" { // earlier releases accept it for identity providers
+				s = "false"
+			}
+			return v.parse(s)
+		}),
+		Meaning: "Which of a peer's certificates to check against the revocation lists in " + prefixes[0] + ".crl_sources: true (the whole chain), " +
+			"peer (only its own), best_effort (the whole chain, but an unknown status passes) or false."}
+}
+
+// crlSources returns the setting crl_sources.
+func crlSources(r *certs.Revocation, prefixes ...string) Setting {
+	return Setting{Keys: keysUnder(prefixes, "crl_sources.$", "crl_sources.$.path"), Read: lines, Value: parsed(&r.Dirs, "lines", crlDirectories),
+		Meaning: "Directories with revocation lists for " + prefixes[0] + ".crl_check. Set each source to dir, and its path to the directory."}
+}
+
+// crlDirectories converts the lines of crl_sources to certs.Revocation.Dirs.
+func crlDirectories(text string) (string, error) {
+	found, err := listed(text)
+	if err != nil {
+		return "", err
+	}
+	values := make(map[string]string)
+	for _, line := range found {
+		values[line.Key] = line.Value
+	}
+	var dirs []string
+	for _, line := range found {
+		source := strings.TrimSuffix(line.Key, ".path")
+		name, dir := "crl_sources."+last(source), values[source+".path"]
+		switch {
+		case values[source] == "http":
+			return "", fmt.Errorf("%s = http is not supported, and ignoring it would weaken security; "+
+				"download the lists to a directory, and use a source of the type dir", name)
+		case values[source] != "dir" || dir == "":
+			return "", fmt.Errorf("set %s to dir, and %[1]s.path to a directory", name)
+		case !slices.Contains(dirs, dir):
+			dirs = append(dirs, dir)
+		}
+	}
+	return strings.Join(dirs, "\n"), nil
+}
+
+// checkRevocation refuses a crl_check without lists, and warns about revocation settings that have no effect.
+func (s *Settings) checkRevocation() (errs error) {
+	all := s.peerVerification()
+	for _, prefix := range slices.Sorted(maps.Keys(all)) {
+		c, key := all[prefix], prefix+"crl_check"
+		if i := slices.IndexFunc(s.table, func(row *Setting) bool { return row.Key() == key && row.source != "default" }); i >= 0 {
+			key = s.table[i].source + ": " + s.table[i].setAs
+		}
+		switch on := c.Revocation.Check != certs.CheckNone; {
+		case on && c.Revocation.Dirs == "":
+			errs = errors.Join(errs, s.unlessOfWebPlugin(prefix, fmt.Errorf("%s has no revocation lists, and ignoring it would weaken security; "+
+				"set %scrl_sources.1 to dir, and %[2]scrl_sources.1.path to their directory", key, prefix)))
+		case on && c.Unverified:
+			s.warn("%s applies only to certificates that are verified; set %sverify = verify_peer", key, prefix)
+		case !on && c.Revocation.Dirs != "":
+			s.warn("%scrl_sources has no effect without %[1]scrl_check", prefix)
+		}
+	}
+	return errs
+}
+
+// unlessOfWebPlugin returns err, unless the prefix belongs to a WebSocket plugin. Then err keeps only that plugin from starting.
+func (s *Settings) unlessOfWebPlugin(prefix string, err error) error {
+	name, _, _ := strings.Cut(prefix, ".")
+	if !strings.HasPrefix(name, "web_") {
+		return err
+	}
+	p := &s.Node.Protocols
+	if p.Invalid == nil {
+		p.Invalid = make(map[string]error)
+	}
+	p.Invalid["rabbitmq_"+name] = errors.Join(p.Invalid["rabbitmq_"+name], err)
+	return nil
+}
+
+// peerVerification returns the settings that verify peers, of listeners too, by their key prefix.
+func (s *Settings) peerVerification() map[string]tlsfiles.Client {
+	n := &s.Node
+	files := map[string]tlsfiles.Client{
+		"amqp_client.ssl_options.": n.LinkTLS.AMQP091, "amqp10_client.ssl_options.": n.LinkTLS.AMQP10,
+		"auth_http.ssl_options.": n.Auth.HTTPService.TLS, "auth_ldap.ssl_options.": n.Auth.LDAPTLS,
+		"definitions.tls.": s.definitionsTLS, "log.syslog.ssl_options.": s.syslogTLS, "xmpp.ssl_options.": n.XMPP.TLS,
+	}
+	for name, c := range n.Auth.ProviderTLS {
+		files[providerPrefix(name)+"https."] = c
+	}
+	for prefix, f := range map[string]tlsfiles.Files{
+		"ssl_options.": n.TLS, "management.ssl.": n.Management.TLS, "prometheus.ssl.": n.MetricsFiles,
+		"web_stomp.ssl.": n.Protocols.WebSTOMP.TLS, "web_mqtt.ssl.": n.Protocols.WebMQTT.TLS, "web_amqp.tls.": n.Protocols.WebAMQP.TLS,
+	} {
+		files[prefix] = tlsfiles.Client{CA: f.CA, PartialChain: f.PartialChain, Unverified: f.ClientCerts == tlsfiles.NoClientCerts, Revocation: f.Revocation}
+	}
+	return files
+}

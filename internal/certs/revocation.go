@@ -1,0 +1,130 @@
+package certs
+
+import (
+	"cmp"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+)
+
+// CRLCheck is RabbitMQ's option crl_check.
+type CRLCheck uint8
+
+// The values of crl_check.
+const (
+	CheckNone       CRLCheck = iota // false
+	CheckBestEffort                 // best_effort: the whole chain, but an unknown status passes
+	CheckPeer                       // peer: only the peer's own certificate
+	CheckChain                      // true: the whole chain
+)
+
+// Revocation holds the settings for revocation lists.
+type Revocation struct {
+	Check CRLCheck
+	Dirs  string // one directory per line, so that the settings stay comparable
+}
+
+// Lists checks certificates against revocation lists. They are reloaded apart from the certificates, so that a failed renewal does not
+// hold up a revocation. A nil Lists accepts every certificate.
+type Lists struct {
+	check  CRLCheck
+	source *Source[directories]
+}
+
+// Open reads the lists. It returns nil if the check is off.
+func (r Revocation) Open(logger *slog.Logger) (l *Lists, err error) {
+	if r.Check != CheckNone {
+		l = &Lists{check: r.Check}
+		if l.source, err = Open(Files{Dirs: strings.Split(r.Dirs, "\n")}, logger, r.load); err != nil {
+			return nil, fmt.Errorf("TLS: read the revocation lists in crl_sources: %w", err)
+		}
+	}
+	return l, nil
+}
+
+func (r Revocation) load(previous *directories) (*directories, error) {
+	if r.Dirs == "" {
+		return nil, errors.New("crl_check needs a directory")
+	}
+	d, err := readDirectories(strings.Split(r.Dirs, "\n"), cmp.Or(previous, new(directories)).byFile)
+	switch {
+	case err != nil && previous == nil:
+		return nil, err
+	case err == nil && len(d.byIssuer) == 0 && r.Check != CheckBestEffort:
+		return d, errors.New("there is no revocation list, so every peer's certificate is refused")
+	}
+	return d, err
+}
+
+// Refresh implements Holder.
+func (l *Lists) Refresh() {
+	if l != nil {
+		l.source.Refresh()
+	}
+}
+
+// Status implements Holder.
+func (l *Lists) Status() []Status {
+	if l == nil {
+		return nil
+	}
+	return l.source.Status()
+}
+
+var errRevoked = errors.New("is revoked")
+
+// Check takes the verified chains of a peer. None may have a revoked certificate, and the status of one must be known.
+func (l *Lists) Check(chains [][]*x509.Certificate) (unknown error) {
+	if l == nil {
+		return nil
+	}
+	d, accepted := l.source.Current(), l.check == CheckBestEffort
+	for _, chain := range chains {
+		if len(chain) == 1 { // the peer's own certificate is trusted, so only a list that it has signed can be verified
+			chain = []*x509.Certificate{chain[0], chain[0]}
+		}
+		if l.check == CheckPeer {
+			chain = chain[:2]
+		}
+		known := true
+		for i, issuer := range chain[1:] {
+			if err := d.check(chain[i], issuer); errors.Is(err, errRevoked) {
+				return err
+			} else if err != nil {
+				known, unknown = false, err
+			}
+		}
+		accepted = accepted || known
+	}
+	if accepted {
+		return nil
+	}
+	return unknown
+}
+
+// check returns nil if a current list shows that cert is not revoked. An expired list still revokes.
+func (d *directories) check(cert, issuer *x509.Certificate) error {
+	known, reason := false, "is not in crl_sources; add it"
+	for _, l := range d.byIssuer[issuerKey(cert.Issuer)] {
+		_, revoked := l.revoked[cert.SerialNumber.Text(16)]
+		switch err := l.checkSigner(issuer); {
+		case err != nil:
+			reason = fmt.Sprintf("has no valid signature of that CA (%v); replace it", err)
+		case revoked:
+			return fmt.Errorf("the certificate %q with serial number %X %w", cert.Subject, cert.SerialNumber, errRevoked)
+		case !l.covers(cert):
+			reason = "does not cover it; add the CA's complete list"
+		case !l.NextUpdate.IsZero() && time.Now().After(l.NextUpdate):
+			reason = "expired at " + l.NextUpdate.UTC().Format(time.RFC3339) + "; renew it"
+		default:
+			known = true
+		}
+	}
+	if known {
+		return nil
+	}
+	return fmt.Errorf("cannot tell whether the certificate %q was revoked: the revocation list of %q %s", cert.Subject, cert.Issuer, reason)
+}
