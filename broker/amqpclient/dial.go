@@ -54,6 +54,8 @@ type Config struct {
 	TLS10               *tls.Config // if set, replaces TLS for AMQP 1.0
 	// TLSCheck and TLSCheck10 are the checks that tlsfiles.Client.Load returned with TLS and TLS10. They are optional.
 	TLSCheck, TLSCheck10 *tlsfiles.PeerCheck
+	// Certificates, if set, replaces the four fields above in every function but OpenTransport.
+	Certificates *Certificates
 	// Memory is an optional budget for deliveries. The reader waits for room in it, and charges the local virtual host MemoryVHost.
 	Memory      *budget.Budget
 	MemoryVHost string
@@ -88,7 +90,12 @@ func Dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
 	return c, nil
 }
 
-func dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
+func dial(ctx context.Context, u URI, cfg Config) (_ *Conn, err error) {
+	files, err := cfg.Certificates.prepare(&u, &cfg, false)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { files.afterDial(err) }()
 	socket, stream, err := OpenTransport(ctx, u, cfg)
 	if err != nil {
 		return nil, err
@@ -107,6 +114,7 @@ func dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
 		socket.Close()
 		return nil, err
 	}
+	files.releaseWhen(c.done, &c.running)
 	return c, nil
 }
 

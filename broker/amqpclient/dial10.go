@@ -47,6 +47,11 @@ func dialLink(ctx context.Context, u URI, cfg Config, attach *wire10.Attach) (l 
 		}
 	}()
 	cfg.TLS, cfg.TLSCheck = cmp.Or(cfg.TLS10, cfg.TLS), cmp.Or(cfg.TLSCheck10, cfg.TLSCheck)
+	files, err := cfg.Certificates.prepare(&u, &cfg, true)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { files.afterDial(err) }()
 	socket, stream, err := OpenTransport(ctx, u, cfg)
 	if err != nil {
 		return nil, nil, err
@@ -66,6 +71,7 @@ func dialLink(ctx context.Context, u URI, cfg Config, attach *wire10.Attach) (l 
 		l.abort(err)
 		return nil, nil, err
 	}
+	files.releaseWhen(l.done, &l.running)
 	return l, reply, nil
 }
 

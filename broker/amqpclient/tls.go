@@ -6,16 +6,13 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"math"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/internal/certs"
 )
-
-const pemFileBytesMax = 4 << 20
 
 // tlsOptions are the query parameters of an amqps URI.
 type tlsOptions struct {
@@ -26,6 +23,8 @@ type tlsOptions struct {
 	wildcards                     bool
 	chainMax                      int    // maximum length of a verified chain; 0: not set
 	versionMin, versionMax        uint16 // 0: the default
+
+	loaded *uriMaterial // the files' contents; if nil, config reads them
 }
 
 func (p *uriParser) setTLSParameter(q parameter) error {
@@ -85,39 +84,39 @@ func (o *tlsOptions) setVersions(list string) error {
 	return nil
 }
 
-// config reads the PEM files and returns the TLS settings for host. The server is verified unless the URI or base
+// config returns the TLS settings for host. The server is verified unless the URI or base
 // disables verification. check, if not nil, replaces the VerifyConnection of base, with the URI's parameters applied to it.
-//
-// Errors do not say whether a file is missing, unreadable or invalid. Otherwise a user without access to the node's
-// file system could use URIs to probe it.
-func (o *tlsOptions) config(base *tls.Config, check *tlsfiles.PeerCheck, host string) (*tls.Config, error) {
+func (o *tlsOptions) config(base *tls.Config, check *tlsfiles.PeerCheck, host string) (_ *tls.Config, err error) {
+	files := o.loaded
+	if files == nil {
+		if files, err = o.files().load(nil); err != nil {
+			return nil, err
+		}
+	}
 	cfg := cmp.Or(base, &tls.Config{}).Clone()
 	cfg.ServerName = cmp.Or(o.serverName, cfg.ServerName, host)
 	cfg.MinVersion, cfg.MaxVersion = max(o.versionMin, cfg.MinVersion), cmp.Or(o.versionMax, cfg.MaxVersion)
-	var authorities *tlsfiles.Authorities
-	if o.caCertFile != "" {
-		pem, err := readPEMFile(o.caCertFile)
-		if authorities = tlsfiles.ParseAuthorities(pem); err != nil || authorities == nil {
-			return nil, errors.New("cannot load cacertfile; it must be a readable PEM file with CA certificates on every node")
-		}
+	authorities := files.authorities
+	if authorities != nil {
 		cfg.RootCAs = authorities.Pool()
 	}
 	if check != nil {
 		own := *check
-		own.Authorities, own.Wildcards = cmp.Or(authorities, own.Authorities), own.Wildcards || o.wildcards
+		authorities = cmp.Or(authorities, own.Authorities)
+		own.Authorities, own.Wildcards = authorities, own.Wildcards || o.wildcards
 		if o.chainMax > 0 {
 			own.Depth = new(o.chainMax - 2)
 		}
 		own.LimitVersions(cfg)
 		cfg.VerifyConnection = own.Verify
+	} else if o.chainMax > 0 {
+		cfg.VerifyConnection = o.checkDepth // the URI's depth replaces the limit of base
 	}
-	if o.certFile != "" {
-		certificate, err := o.loadCertificate()
-		if err != nil {
-			return nil, errors.New("cannot load certfile and keyfile; they must be readable PEM files with a certificate " +
-				"and its key on every node, and an encrypted key needs the parameter password")
-		}
-		cfg.Certificates, cfg.GetClientCertificate = []tls.Certificate{certificate}, nil
+	if files.Pair != nil {
+		cfg.Certificates, cfg.GetClientCertificate = []tls.Certificate{*files.Pair}, nil
+	}
+	if len(cfg.Certificates) == 1 { // the certificate can come from the URI and the CA file from the defaults, or the reverse
+		cfg.Certificates = []tls.Certificate{authorities.CAs().Complete(cfg.Certificates[0])}
 	}
 	if o.verify != "" {
 		cfg.InsecureSkipVerify = o.verify == "verify_none"
@@ -125,51 +124,12 @@ func (o *tlsOptions) config(base *tls.Config, check *tlsfiles.PeerCheck, host st
 	if cfg.ServerName == "disable" {
 		cfg.ServerName = ""
 	}
-	if !cfg.InsecureSkipVerify && (cfg.ServerName == "" || o.chainMax > 0) {
-		cfg.InsecureSkipVerify = true // verifyChain does the verification, because crypto/tls cannot limit chain length or skip only the name check
-		baseCheck := cfg.VerifyConnection
-		cfg.VerifyConnection = func(s tls.ConnectionState) (err error) {
-			s.VerifiedChains, err = o.verifyChain(cfg, s.PeerCertificates)
-			if err != nil || baseCheck == nil || (check == nil && o.chainMax > 0) { // the URI's depth replaces the limit of base
-				return err
-			}
-			return baseCheck(s)
-		}
-	}
-	return cfg, nil
+	return certs.ForHost(cfg, cfg.ServerName), nil
 }
 
-func (o *tlsOptions) verifyChain(cfg *tls.Config, presented []*x509.Certificate) ([][]*x509.Certificate, error) {
-	options := x509.VerifyOptions{Roots: cfg.RootCAs, DNSName: cfg.ServerName, Intermediates: x509.NewCertPool()}
-	for _, c := range presented[1:] {
-		options.Intermediates.AddCert(c)
+func (o *tlsOptions) checkDepth(s tls.ConnectionState) error {
+	if len(s.VerifiedChains) > 0 && !slices.ContainsFunc(s.VerifiedChains, func(c []*x509.Certificate) bool { return len(c) <= o.chainMax }) {
+		return fmt.Errorf("the server's certificate chain has more than %d intermediate certificates; raise depth", o.chainMax-2)
 	}
-	chains, err := presented[0].Verify(options)
-	if err == nil && o.chainMax > 0 && !slices.ContainsFunc(chains, func(c []*x509.Certificate) bool { return len(c) <= o.chainMax }) {
-		return nil, fmt.Errorf("the server's certificate chain has more than %d intermediate certificates; raise depth", o.chainMax-2)
-	}
-	return chains, err
-}
-
-func (o *tlsOptions) loadCertificate() (tls.Certificate, error) {
-	certificate, certErr := readPEMFile(o.certFile)
-	key, keyErr := readPEMFile(cmp.Or(o.keyFile, o.certFile))
-	if err := errors.Join(certErr, keyErr); err != nil {
-		return tls.Certificate{}, err
-	}
-	return tlsfiles.KeyPair(certificate, key, *cmp.Or(o.keyPassword, new("")))
-}
-
-// readPEMFile reads a certificate or key file. It rejects devices, pipes and zero-size files (as in /proc), where a read can block.
-func readPEMFile(path string) ([]byte, error) {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
-		return nil, cmp.Or(err, os.ErrInvalid)
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, pemFileBytesMax))
-	return tlsfiles.DecodeText(text), err
+	return nil
 }

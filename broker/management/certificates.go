@@ -1,17 +1,15 @@
 package management
 
 import (
-	"crypto/x509"
-	"encoding/pem"
-	"fmt"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
-	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 // units are the time units of the certificate expiration check.
@@ -21,7 +19,7 @@ var units = map[string]time.Duration{
 
 const day = 24 * time.Hour
 
-// expiring is a listener with a certificate that expires soon.
+// expiring is a use of a certificate that expires soon. An outgoing connection has no interface, and the port 0.
 type expiring struct {
 	Node          string   `json:"node"`
 	Protocol      string   `json:"protocol"`
@@ -33,7 +31,7 @@ type expiring struct {
 	CACertExpires []string `json:"cacertfile_expires_on"`
 }
 
-// certificates checks whether any of this node's TLS listener certificates expires within the period given in the URL path.
+// certificates checks whether any certificate that this node uses expires within the period given in the URL path.
 func (s *healthAPI) certificates(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	unit, known := units[strings.ToLower(p["unit"])]
 	if !known {
@@ -44,11 +42,10 @@ func (s *healthAPI) certificates(w http.ResponseWriter, _ *http.Request, p api.P
 		return api.BadRequest("Invalid expiration value.")
 	}
 	until := time.Now().Add(time.Duration(within) * unit)
-	list := []expiring{}
-	for _, l := range s.health().Listeners {
-		cert, ca := expiriesBefore(l.CertFile, until), expiriesBefore(l.CACertFile, until)
-		if len(cert)+len(ca) > 0 {
-			list = append(list, expiring{l.Node, l.Protocol, l.IPAddress, l.Port, l.CertFile, l.CACertFile, cert, ca})
+	var list []expiring
+	if h := s.health(); h.Certificates != nil {
+		for _, status := range h.Certificates() {
+			list = append(list, expiringUses(&status, h.Listeners, until)...)
 		}
 	}
 	if len(list) > 0 {
@@ -57,49 +54,42 @@ func (s *healthAPI) certificates(w http.ResponseWriter, _ *http.Request, p api.P
 	return healthy(w)
 }
 
-// expiriesBefore reads the certificates in file and lists any expiry dates before the given time. For an unusable certificate, it lists a
-// description of the problem instead.
-func expiriesBefore(file string, until time.Time) []string {
+// expiringUses returns nothing if the certificates last until the given time. Otherwise it returns an element for each listener that uses
+// them, or one for an outgoing connection. For an unusable certificate, it lists a description of the problem instead of a date.
+func expiringUses(s *certs.Status, all []Listener, until time.Time) (list []expiring) {
+	listeners := slices.DeleteFunc(slices.Clone(all), func(l Listener) bool { return l.Protocol != s.Use })
+	withIdle := len(listeners) > 0 && listeners[0].CertFile != "" // RabbitMQ checks the whole CA file of a client listener
+	cert, ca := expiriesBefore(s.Items, certs.Certificate, withIdle, until), expiriesBefore(s.Items, certs.Authority, withIdle, until)
+	switch {
+	case s.Error != "" && s.Cert != "":
+		cert = append(cert, "Cannot reload: "+s.Error)
+	case s.Error != "" && s.CA != "":
+		ca = append(ca, "Cannot reload: "+s.Error)
+	case len(cert)+len(ca) == 0:
+		return nil
+	}
+	if len(listeners) == 0 {
+		listeners = make([]Listener, 1)
+		if len(all) > 0 {
+			listeners[0].Node = all[0].Node
+		}
+	}
+	for _, l := range listeners {
+		list = append(list, expiring{l.Node, s.Use, l.IPAddress, l.Port, s.Cert, s.CA, cert, ca})
+	}
+	return list
+}
+
+func expiriesBefore(items []certs.Item, kind certs.Kind, withIdle bool, until time.Time) []string {
 	found := []string{}
-	if file == "" {
-		return found
-	}
-	certs, err := readCertificates(file)
-	if err != nil {
-		return append(found, err.Error())
-	}
-	for _, c := range certs {
+	for _, c := range items {
 		switch {
+		case c.Kind != kind || (c.Idle && !withIdle):
 		case c.NotBefore.After(time.Now()):
 			found = append(found, "Certificate is not yet valid")
 		case c.NotAfter.Before(until):
-			found = append(found, c.NotAfter.UTC().Format("2006-01-02 15:04:05"))
+			found = append(found, c.NotAfter.UTC().Format(time.DateTime))
 		}
 	}
 	return found
-}
-
-func readCertificates(file string) (certs []*x509.Certificate, err error) {
-	rest, err := tlsfiles.ReadText(file)
-	if err != nil {
-		return nil, err
-	}
-	for {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			break
-		}
-		if block.Type != "CERTIFICATE" {
-			continue // the file may also contain a key
-		}
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", file, err)
-		}
-		certs = append(certs, c)
-	}
-	if len(certs) == 0 {
-		return nil, fmt.Errorf("%s contains no PEM certificate", file)
-	}
-	return certs, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/certs"
 	"github.com/warrenmq/warren/internal/health"
 )
 
@@ -79,6 +80,8 @@ type Health struct {
 	MetadataReplaced []string      // names of the meta group's voters that MetadataNodes omits
 	Report           health.Report // the node's facts for the health model
 	Pair             health.Pair   // the cluster's standby or primary; InService does not depend on it
+
+	Certificates func() []certs.Status // returns the certificates in use; nil if there are none
 }
 
 func healthy(w http.ResponseWriter) error { return api.Reply(w, map[string]any{"status": "ok"}) }

@@ -1,19 +1,12 @@
 package management
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"encoding/pem"
-	"math/big"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 const ok = `{"status":"ok"}`
@@ -155,39 +148,28 @@ func TestMetadataHealthChecks(t *testing.T) {
 func TestCertificateExpirationCheck(t *testing.T) {
 	w := newWorld(t)
 	now := time.Now()
-	current, next := certificate(t, now.Add(-time.Hour), now.Add(20*day)), certificate(t, now.Add(time.Hour), now.Add(2000*day))
+	inUse := []certs.Status{
+		{Use: "amqp/ssl", Files: certs.Files{Cert: "cert.pem"}, Items: []certs.Item{{Kind: certs.Certificate, NotAfter: now.Add(20 * day)}}},
+		{Use: "amqp/ssl", Items: []certs.Item{{Kind: certs.RevocationList, NotAfter: now.Add(day)}}},
+		{Use: "auth_ldap", Files: certs.Files{CA: "ca.pem"}, Items: []certs.Item{
+			{Kind: certs.Authority, NotAfter: now.Add(50 * day)}, {Kind: certs.Authority, NotAfter: now, Idle: true},
+		}},
+	}
+	w.health.Certificates = func() []certs.Status { return inUse }
 	const check = "GET /api/health/checks/certificate-expiration/"
-	w.health.Listeners = []Listener{{Node: "n1", Protocol: "amqp", Port: 5672}, {Node: "n1", Protocol: "amqp/ssl", IPAddress: "::", Port: 5671, CertFile: current}}
+	w.health.Listeners = []Listener{{Node: "n1", Protocol: "amqp", Port: 5672}, {Node: "n1", Protocol: "amqp/ssl", IPAddress: "::", Port: 5671, CertFile: "cert.pem"}}
 	w.steps([]step{
 		{check + "2/weeks", 200, ok},
 		{check + "1/MONTHS", 503, `"certfile_expires_on":["` + now.Add(20*day).UTC().Format("2006-01-02 15:04:05") + `"],"cacertfile_expires_on":[]}`},
+		{check + "2/months", 503, `{"node":"n1","protocol":"auth_ldap","interface":"","port":0,"certfile":"","cacertfile":"ca.pem"`},
 		{check + "1/moons", 400, "Time unit not recognised. Supported units: days, weeks, months, years."},
 		{check + "x/days", 400, "Invalid expiration value."},
 		{check + "1000/years", 400, "Invalid expiration value."},
 	})
-	w.health.Listeners[1].CertFile = next
+	inUse[0].Items[0].NotBefore = now.Add(time.Hour)
 	w.steps([]step{{check + "1/days", 503, "Certificate is not yet valid"}})
-	w.health.Listeners[1].CertFile = filepath.Join(t.TempDir(), "none")
+	inUse[0].Items, inUse[0].Error = nil, "no such file"
 	if code, body := w.do(check + "1/days"); code != 503 || !strings.Contains(body, "no such file") {
 		t.Errorf("a certificate that is not there: %d %s", code, body)
 	}
-}
-
-// certificate writes a certificate and its key to a file and returns the path.
-func certificate(t *testing.T, from, until time.Time) string {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: from, NotAfter: until}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(t.TempDir(), "cert.pem")
-	text := append(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: []byte{1}}), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
-	if err := os.WriteFile(file, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return file
 }

@@ -27,6 +27,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 const (
@@ -52,6 +53,8 @@ type Config struct {
 	Endpoint string
 	// Headers are sent with every export, in the format that ParseHeaders reads.
 	Headers string
+	// Trust verifies the collector. Default: the system's CAs.
+	Trust   *certs.Source[certs.Trust]
 	Node    string
 	Version string
 	// QueueName returns a queue's name, or false if the queue no longer exists.
@@ -99,6 +102,9 @@ func New(cfg Config) (*Tracer, error) {
 	creds := insecure.NewCredentials()
 	if secure {
 		creds = credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS12})
+		if cfg.Trust != nil {
+			creds = reloadingTLS{creds, cfg.Trust}
+		}
 	}
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(creds), grpc.WithDefaultServiceConfig(retries))
 	if err != nil {

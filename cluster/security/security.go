@@ -17,6 +17,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 // MinSecretBytes is the minimum length of a secret. A secret must also be random, because key derivation (HKDF) is fast. An attacker with
@@ -35,7 +37,7 @@ type Keys struct {
 	gossip []byte
 	caKey  ed25519.PrivateKey
 	ca     *x509.Certificate
-	own    *ownFiles // operator-provided certificates; nil if the derived CA signs the node certificates
+	own    *certs.Source[credentials] // operator-provided certificates; nil if the derived CA signs the node certificates
 
 	secondary *Keys // keys that are accepted from peers but never used; nil unless the secret is being changed
 }

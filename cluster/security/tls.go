@@ -5,6 +5,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 // ErrUntrusted means that this cluster's CA did not issue a peer's certificate. The peer was started with a different secret or with no
@@ -21,7 +23,7 @@ func (k *Keys) NodeTLS(serverID string) (server, client *tls.Config, err error) 
 	server = &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			return pair().cert, nil
+			return pair().Pair, nil
 		},
 		// The chain is checked in VerifyConnection, not by crypto/tls, so that both sides report the same clear error.
 		ClientAuth:             tls.RequireAnyClientCert,
@@ -31,7 +33,7 @@ func (k *Keys) NodeTLS(serverID string) (server, client *tls.Config, err error) 
 	client = &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			return pair().cert, nil
+			return pair().Pair, nil
 		},
 		// Nodes are identified by ServerID, not by host name. So disable the standard host name and chain checks, and verify the peer in
 		// VerifyConnection instead.
@@ -45,7 +47,7 @@ func (k *Keys) NodeTLS(serverID string) (server, client *tls.Config, err error) 
 // from a certificate issued once for serverID.
 func (k *Keys) pairs(serverID string) (func() *credentials, error) {
 	if k.own != nil {
-		return k.own.latest, nil
+		return k.own.Current, nil
 	}
 	cert, err := k.issue(serverID)
 	if err != nil {
@@ -56,7 +58,7 @@ func (k *Keys) pairs(serverID string) (func() *credentials, error) {
 	if k.secondary != nil {
 		roots.AddCert(k.secondary.ca)
 	}
-	made := &credentials{cert: cert, roots: roots}
+	made := &credentials{certs.Material{Pair: cert}, roots}
 	return func() *credentials { return made }, nil
 }
 
@@ -86,14 +88,16 @@ func chainVerifier(pair func() *credentials, usage x509.ExtKeyUsage) func(tls.Co
 		for _, c := range state.PeerCertificates[1:] {
 			intermediates.AddCert(c)
 		}
-		_, err = leaf.Verify(x509.VerifyOptions{
-			Roots:         pair().roots,
+		own := pair()
+		chains, err := leaf.Verify(x509.VerifyOptions{
+			Roots:         own.roots,
 			Intermediates: intermediates,
 			KeyUsages:     []x509.ExtKeyUsage{usage},
 		})
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrUntrusted, err)
 		}
+		own.CAs.MarkUsed(chains)
 		return nil
 	}
 }

@@ -273,15 +273,11 @@ func TestRenewedCertificatesAreUsedWithoutARestart(t *testing.T) {
 		o := newOperator(t)
 		files := o.files(t, "alpha", bothUsages...)
 		keys := ownKeys(t, files)
-		first := keys.own.latest()
+		first := keys.own.Current()
 
 		renewed := o.files(t, "alpha", bothUsages...)
 		touch(t, renewed, time.Now().Add(time.Minute))
-		if keys.own.latest() != first {
-			t.Fatal("the files were checked again before the interval was over")
-		}
-		time.Sleep(reloadInterval)
-		second := keys.own.latest()
+		second := keys.own.Current()
 		if second == first {
 			t.Fatal("the renewed certificate is not used")
 		}
@@ -289,9 +285,11 @@ func TestRenewedCertificatesAreUsedWithoutARestart(t *testing.T) {
 		if err := os.WriteFile(renewed.Cert, []byte("half written"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(reloadInterval)
-		if keys.own.latest() != second {
+		if keys.own.Current() != second {
 			t.Fatal("a broken file replaced a good certificate")
+		}
+		if s := keys.Certificates().Status()[0]; s.Error == "" || len(s.Items) != 2 {
+			t.Errorf("got %+v, want the failure, the certificate and its CA", s)
 		}
 	})
 }

@@ -50,6 +50,9 @@ func (s *Settings) complete(from conf.Sources) error {
 		c.Definitions, s.definitionsFrom = readDefinitions(s.definitions, s.definitionsTLS, from), from
 		c.DefinitionsOptional = s.erlang.sets(s.row("definitions"))
 	}
+	if isURL(s.definitions) {
+		c.Certificates.Definitions = &s.definitionsTLS
+	}
 	if err := s.completeTokens(from); err != nil {
 		return err
 	}
@@ -103,6 +106,7 @@ func (s *Settings) OpenLogs(out, errors io.Writer) (*logs.Logs, error) {
 	if err := s.completeSyslog(&cfg.Syslog); err != nil {
 		return nil, err
 	}
+	s.Node.Certificates.Syslog = cfg.Syslog.TLSFiles
 	return logs.Open(cfg)
 }
 
@@ -114,7 +118,7 @@ func (s *Settings) completeSyslog(to *logs.Syslog) (err error) {
 		to.Address = ""
 	case s.syslogTransport == "tls":
 		to.Network = "tcp"
-		if to.TLS, err = s.syslogTLS.Config(); err != nil {
+		if to.TLSFiles, err = s.syslogTLS.Open(nil); err != nil { // the log's own output must not log
 			return fmt.Errorf("log.syslog: %w", err)
 		}
 	}

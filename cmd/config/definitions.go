@@ -149,11 +149,11 @@ func bare(address string) string {
 func fetch(ctx context.Context, address string, over tlsfiles.Client) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, definitionTimeout)
 	defer cancel()
-	config, err := over.Config()
+	secure, err := over.Open(nil)
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: config}
+	transport := secure.Transport(&http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true})
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return nil, err

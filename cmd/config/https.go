@@ -2,6 +2,7 @@ package config
 
 import (
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
@@ -48,6 +49,16 @@ func keysUnder(prefixes []string, names ...string) string {
 func partialChain(prefix string, to *bool) Setting {
 	return Setting{Keys: prefix + ".allow_partial_chain", Default: "false", Value: boolean(to),
 		Meaning: "Trust every certificate in " + prefix + ".cacertfile, including an intermediate CA without its root and a self-signed peer."}
+}
+
+func expiryWarning(to *time.Duration) Setting {
+	days := duration(to, 24*time.Hour)
+	return Setting{Flag: "certificate-expiry-warning", Default: "28d",
+		Value: parsed(to, days.kind, func(s string) (time.Duration, error) {
+			d, err := days.parse(s)
+			return max(d, time.Nanosecond), err // 0 would select the default
+		}),
+		Meaning: "How long before its expiry a certificate in use becomes a finding of doctor and raises an alert. A number without a unit is in days."}
 }
 
 // defaultCiphers ends the description of each setting for cipher suites.

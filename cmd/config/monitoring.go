@@ -38,6 +38,7 @@ func (s *Settings) monitoring() []Setting {
 				"The node sends spans for messages whose traceparent header requests tracing (default: no tracing)."},
 		{Flag: "traces-headers", Secret: true, Value: text(&c.TracesHeaders),
 			Meaning: "Headers for the OpenTelemetry collector, such as an API key. The format is that of OTEL_EXPORTER_OTLP_HEADERS: name=value,name=value."},
+		tracesCA(&c.TracesCA), expiryWarning(&c.Certificates.ExpiryWarning),
 	})
 }
 

@@ -55,7 +55,7 @@ func diagnosticCommands() []*command {
 			"Metadata store on node %s has completed its initialization", "metadata-store", "initialized", "with-data"),
 		{
 			use: "check_certificate_expiration [--within <period>] [--unit <unit>]", section: healthChecks, tools: inDiagnostics,
-			short: "Checks that none of the node's listener certificates expires within a given period",
+			short: "Checks that no certificate that the node uses expires within a given period",
 			flags: func(f *pflag.FlagSet) {
 				f.IntVar(&within, "within", 4, "length of the period, in the unit given by --unit")
 				f.StringVar(&unit, "unit", "weeks", "unit of --within: days, weeks, months or years")

@@ -209,7 +209,7 @@ func machineCommands() []*command {
 			},
 		},
 		{
-			use: "certificates", section: configuration, tools: inDiagnostics, short: "Lists the node's listener certificates and their expiration dates",
+			use: "certificates", section: configuration, tools: inDiagnostics, short: "Lists the node's certificates and their expiration dates",
 			run: func(c *call, _ []string) error { return listCertificates(c) },
 		},
 		{

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
 // Syslog configures the syslog output.
@@ -24,6 +26,8 @@ type Syslog struct {
 	RFC5424  bool        // false selects RFC 3164
 	Identity string      // the application name in each message
 	Facility Facility
+
+	TLSFiles *tlsfiles.Outgoing // if set, replaces TLS for each new connection
 }
 
 // Facility is a syslog facility code.
@@ -186,6 +190,12 @@ func (s *syslog) dial() (net.Conn, error) {
 	switch {
 	case s.local():
 		return d.Dial("unixgram", s.Address)
+	case s.TLSFiles != nil:
+		host, _, err := net.SplitHostPort(s.Address)
+		if err != nil {
+			return nil, err
+		}
+		return tls.DialWithDialer(d, "tcp", s.Address, s.TLSFiles.ForHost(host))
 	case s.TLS != nil:
 		return tls.DialWithDialer(d, "tcp", s.Address, s.TLS)
 	}

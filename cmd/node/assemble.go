@@ -47,6 +47,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/spilling"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/gate"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
+	"github.com/warrenmq/warren/internal/certs"
 	"github.com/warrenmq/warren/internal/objectstore"
 )
 
@@ -63,6 +64,8 @@ type builder struct {
 	started   time.Time
 	dir       *datadir.Dir // nil if an embedding program manages the data directory
 	discovery discovery.Plan
+	// certificates lists the certificates in use. Each component adds its own when it is opened.
+	certificates certs.Inventory
 	// awaitsClaim is set for a new node that forms its own cluster unless an existing cluster claims it.
 	awaitsClaim bool
 
@@ -125,7 +128,7 @@ func (b *builder) assemble(keys *security.Keys, incarnation string) error {
 		return err
 	}
 	b.attempts.Sources = b.cfg.Auth.TrackSources
-	clients, api, err := b.cfg.Auth.steps(b.cfg.Logger)
+	clients, api, err := b.cfg.Auth.steps(b.outgoing())
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"net"
 	"net/http"
@@ -47,21 +46,21 @@ type Service struct {
 // connectionsMax limits the connections to a service. Further requests wait.
 const connectionsMax = 64
 
-func (s *Service) client(logger *slog.Logger) (*http.Client, error) {
-	secure, err := s.TLS.Config()
+func (s *Service) client(use string, o outgoing) (*http.Client, error) {
+	secure, err := o.open(use, s.TLS)
 	if err != nil {
 		return nil, err
 	}
-	return &http.Client{Transport: auth.WarnOfCleartext(&http.Transport{
-		Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, ForceAttemptHTTP2: true,
+	return &http.Client{Transport: auth.WarnOfCleartext(secure.Transport(&http.Transport{
+		Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true,
 		DialContext: (&net.Dialer{Timeout: s.Connect}).DialContext, TLSHandshakeTimeout: s.Connect,
 		MaxConnsPerHost: connectionsMax, MaxIdleConnsPerHost: connectionsMax, IdleConnTimeout: time.Minute,
-	}, logger.With("category", "user"))}, nil
+	}), o.logger.With("category", "user"))}, nil
 }
 
 // providerClient returns an HTTP client for an identity provider.
-func (a *Auth) providerClient(name string, logger *slog.Logger) (*http.Client, error) {
-	return (&Service{TLS: a.ProviderTLS[name]}).client(logger)
+func (a *Auth) providerClient(name string, o outgoing) (*http.Client, error) {
+	return (&Service{TLS: a.ProviderTLS[name]}).client("auth_oauth2", o)
 }
 
 // Validate checks the password rules and the settings of the backends in use.
@@ -93,15 +92,15 @@ func (a *Auth) Validate() error {
 
 // backends holds the auth backends created so far, so that all entries in the backend chains share one instance of each backend.
 type backends struct {
+	outgoing
 	auth   *Auth
-	logger *slog.Logger
 	made   map[Backend]auth.Backend
 	caches map[Backend]auth.Backend // caching wrappers, keyed by the underlying backend
 }
 
 // steps creates the backend chains for messaging clients and for the HTTP API.
-func (a *Auth) steps(logger *slog.Logger) (clients, api []auth.Step, err error) {
-	b := &backends{a, logger, map[Backend]auth.Backend{Internal: nil}, make(map[Backend]auth.Backend)}
+func (a *Auth) steps(o outgoing) (clients, api []auth.Step, err error) {
+	b := &backends{o, a, map[Backend]auth.Backend{Internal: nil}, make(map[Backend]auth.Backend)}
 	if clients, err = b.chain(a.Backends); err != nil || a.APIBackends == nil {
 		return clients, clients, err
 	}
@@ -161,7 +160,7 @@ func (b *backends) one(which Backend) (made auth.Backend, err error) {
 		cfg.Logger = b.logger.With("category", "user")
 		cfg.Providers = maps.Clone(cfg.Providers)
 		for name, p := range cfg.Providers {
-			if p.Client, err = b.auth.providerClient(name, b.logger); err != nil {
+			if p.Client, err = b.auth.providerClient(name, b.outgoing); err != nil {
 				return nil, err
 			}
 			cfg.Providers[name] = p
@@ -170,13 +169,18 @@ func (b *backends) one(which Backend) (made auth.Backend, err error) {
 	case HTTP:
 		cfg := b.auth.HTTP
 		cfg.Logger = b.logger.With("category", "user")
-		if cfg.Client, err = b.auth.HTTPService.client(b.logger); err == nil {
+		if cfg.Client, err = b.auth.HTTPService.client("auth_http", b.outgoing); err == nil {
 			made, err = remote.New(cfg)
 		}
 	case LDAP:
 		cfg := b.auth.LDAP
 		cfg.Logger = b.logger.With("category", "user")
-		if cfg.TLS, err = b.auth.LDAPTLS.Config(); err == nil {
+		var secure *tlsfiles.Outgoing
+		if secure, err = b.auth.LDAPTLS.Open(b.logger); err == nil {
+			if cfg.OverTLS || cfg.StartTLS {
+				b.inventory.Add("auth_ldap", secure)
+				cfg.TLSFor = secure.ForHost
+			}
 			made, err = ldap.New(cfg)
 		}
 	default:

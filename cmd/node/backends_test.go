@@ -19,7 +19,7 @@ func TestEachAuthBackendIsCreatedOnce(t *testing.T) {
 	if err := a.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	steps, api, err := a.steps(slog.Default())
+	steps, api, err := a.steps(outgoing{logger: slog.Default()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestInvalidAuthBackendsAreRejected(t *testing.T) {
 	} {
 		err := a.Validate()
 		if err == nil {
-			_, _, err = a.steps(slog.Default())
+			_, _, err = a.steps(outgoing{logger: slog.Default()})
 		}
 		if err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("%v, want %s", err, what)

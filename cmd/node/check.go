@@ -34,8 +34,8 @@ func (c Config) Check() error {
 	}
 	c.Logger = slog.New(slog.DiscardHandler)
 	c = c.withDefaults()
-	_, _, errBackends := c.Auth.steps(c.Logger)
-	_, errLogin := c.login()
+	_, _, errBackends := c.Auth.steps(outgoing{logger: c.Logger})
+	_, errLogin := c.login(outgoing{logger: c.Logger})
 	return errors.Join(
 		c.checkLimits(), cmp.Or(c.checkClientLimits(), c.validateClientLimits()), c.checkPathPrefix(),
 		c.checkCertificates(), cmp.Or(errBackends, errLogin), cmp.Or(c.checkListeners(), c.checkPeering()), c.checkRequiredPlugins(), c.checkXMPP(),
@@ -97,8 +97,9 @@ func (c *Config) checkPathPrefix() error {
 }
 
 func (c *Config) checkCertificates() error {
-	_, _, errLinks := c.LinkTLS.configs()
-	errs := []error{errLinks}
+	_, errLinks := outgoing{}.links(c.LinkTLS)
+	_, errTraces := outgoing{}.traces(c)
+	errs := []error{errLinks, errTraces}
 	for _, l := range []struct {
 		flag, address string
 		files         tlsfiles.Files

@@ -103,7 +103,7 @@ func (b *builder) serveClients(p *parts) error {
 			Meta: b.cluster.Meta, Definitions: b.definitions, Routes: b.routes, Edge: b.edge, Logger: b.cfg.Logger,
 		}.Run)
 	}
-	linkTLS, linkTLS10, err := b.cfg.LinkTLS.configs()
+	linkTLS, err := b.outgoing().links(b.cfg.LinkTLS)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (b *builder) serveClients(p *parts) error {
 	supervisor := b.links.Open(links.Config{
 		ClusterName: b.cfg.ClusterName, PredeclaredShovels: b.cfg.PredeclaredShovels, Dial: b.cfg.World.Dial, Local: local, Memory: b.memory.Budget,
 		Meta: b.cluster.Meta, View: b.view, Edge: b.edge, Clock: b.clock, Events: b.outboxes.Events, Logger: b.cfg.Logger,
-		TLS: linkTLS.config, TLSCheck: linkTLS.check, TLS10: linkTLS10.config, TLSCheck10: linkTLS10.check, Closed: b.gate.Refusal,
+		TLS: linkTLS, Closed: b.gate.Refusal,
 	})
 	b.cluster.Meta.Pair().Watch(supervisor.Recheck)
 	p.start("shovels and federation links", supervisor.Run)
@@ -129,8 +129,12 @@ func (b *builder) trace(p *parts, clients *core.Config) error {
 	if b.cfg.Traces == "" {
 		return nil
 	}
+	trust, err := b.outgoing().traces(&b.cfg)
+	if err != nil {
+		return err
+	}
 	t, err := tracing.New(tracing.Config{
-		Endpoint: b.cfg.Traces, Headers: b.cfg.TracesHeaders, Node: b.cfg.Name, Version: b.cfg.Version,
+		Endpoint: b.cfg.Traces, Headers: b.cfg.TracesHeaders, Trust: trust, Node: b.cfg.Name, Version: b.cfg.Version,
 		QueueName: b.view.QueueName, Logger: b.cfg.Logger,
 	})
 	if err != nil {

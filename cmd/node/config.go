@@ -194,6 +194,10 @@ type Config struct {
 	Traces string
 	// TracesHeaders holds the headers for the collector; see tracing.ParseHeaders.
 	TracesHeaders string
+	// TracesCA is a PEM file that verifies the collector; "" selects the system's CAs.
+	TracesCA string
+
+	Certificates Certificates
 
 	Reload Reload // lets start_app apply a changed configuration
 

@@ -47,7 +47,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		MaxConnections: b.cfg.MaxConnections, Expect: b.cfg.Expect, Meta: b.cluster.Meta, View: b.view, Host: b.cluster.Host,
 		Disk: b.disk, Log: b.log, Alarms: b.cluster.Alarms, Conns: b.conns, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
 		CaughtUp:  func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
-		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() }, Pair: b.gate.Health, ObjectStore: b.objectStore,
+		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() }, Pair: b.gate.Health, ObjectStore: b.objectStore, Certificates: b.certificateHealth(),
 	})
 	b.settler = &settling.Settler{Edge: b.edge, Tracker: b.tracker, Liveness: b.cluster.Liveness, View: b.view, Flags: b.cluster.Flags}
 	b.drainer = maintenance.New(maintenance.Config{
@@ -127,7 +127,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Stats: &b.stats, Engines: b.cluster.Engines.All, Clients: b.clients.Broker.Load, Machine: local.Sample,
 		HasVHost: b.view.HasVHost, Cluster: b.view.Size, Global: m.GlobalSamples, Detailed: m.BasicSamples,
 	})
-	login, err := c.login()
+	login, err := c.login(b.outgoing())
 	if err != nil {
 		return err
 	}

@@ -81,7 +81,7 @@ func (b *builder) streamManagement() management.Streams {
 }
 
 // login returns the login methods of the management UI.
-func (c *Config) login() (l management.Login, err error) {
+func (c *Config) login(o outgoing) (l management.Login, err error) {
 	m, auth := &c.Management, &c.Auth
 	l = management.Login{Passwords: m.Passwords, Page: m.URL}
 	for _, at := range m.SignIn {
@@ -91,7 +91,7 @@ func (c *Config) login() (l management.Login, err error) {
 				provider = s.Provider
 			}
 		}
-		if at.Client, err = auth.providerClient(provider, c.Logger); err != nil {
+		if at.Client, err = auth.providerClient(provider, o); err != nil {
 			return l, err
 		}
 		l.At = append(l.At, oauth2.NewSignIn(at))

@@ -23,6 +23,7 @@ func (b *builder) startMetrics(p *parts) error {
 		(&collect.Health{Name: b.cfg.Name, Report: b.health.Report, Assess: b.management.Assess, Closed: b.gate.Closed}).Collect,
 		b.gate.Collect,
 		b.disk.Collect,
+		b.certificateHealth().Collect,
 		b.slowNodes.Collect,
 		b.clock.AddMetrics,
 		b.spiller.Collect,

@@ -54,7 +54,7 @@ func (c *Config) checkObjectStoreClient() (err error) {
 
 func (c *Config) newObjectStore() (*s3.Store, error) {
 	o := c.ObjectStore
-	store, err := s3.Open(s3.Config{URL: o.URL, Endpoint: o.Endpoint, InstanceCredentials: o.InstanceCredentials})
+	store, err := s3.Open(s3.Config{URL: o.URL, Endpoint: o.Endpoint, InstanceCredentials: o.InstanceCredentials, Logger: c.Logger})
 	if err != nil {
 		return nil, c.invalid("object-store", "%w", err)
 	}
@@ -93,6 +93,7 @@ func (b *builder) openObjectStore() error {
 			return err
 		}
 		b.closers = append(b.closers, idleConnections{configured})
+		b.certificates.Add("object_store", configured.Certificates())
 		store = configured
 	}
 	if store != nil {

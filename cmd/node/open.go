@@ -24,12 +24,14 @@ func (b *builder) open() (err error) {
 	b.view = view.New(&b.cluster)
 	b.endpoints = endpoints.New(endpoints.Config{
 		Name: b.cfg.Name, Listen: b.cfg.World.Listen, Sockets: listener.SocketOptions(b.cfg.Sockets), TLS: b.cfg.TLS,
-		ManagementPrefix: b.cfg.Management.Front.Prefix, MetricsPath: b.cfg.MetricsPath, Logger: b.cfg.Logger,
+		ManagementPrefix: b.cfg.Management.Front.Prefix, MetricsPath: b.cfg.MetricsPath, Certificates: &b.certificates, Logger: b.cfg.Logger,
 	})
 	keys, err := b.cfg.clusterKeys()
 	if err != nil {
 		return err
 	}
+	b.certificates.Add("clustering", keys.Certificates())
+	b.outgoing().addCallers(b.cfg.Certificates)
 	if b.cfg.SecondarySecret != "" {
 		b.cfg.Logger.Warn("this node also accepts a secondary cluster secret; remove it once all nodes use the new secret")
 	}
@@ -78,7 +80,7 @@ func (b *builder) openPorts() (err error) {
 	if err = b.openManagement(); err != nil {
 		return fmt.Errorf("management: %w", err)
 	}
-	if b.endpoints.Metrics, err = b.listenHTTP(b.cfg.Metrics, b.cfg.MetricsTLS, b.cfg.metricsTLS()); err != nil {
+	if b.endpoints.Metrics, err = b.listenHTTP("https/prometheus", b.cfg.Metrics, b.cfg.MetricsTLS, b.cfg.metricsTLS()); err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
 	if b.endpoints.Peers, err = w.Listen(b.cfg.Peer); err != nil {
@@ -96,10 +98,13 @@ func (b *builder) openPorts() (err error) {
 }
 
 // listenHTTP opens the listeners of an HTTP service. They are closed when the node stops.
-func (b *builder) listenHTTP(plain, secure string, files tlsfiles.Files) (httpserver.Service, error) {
+func (b *builder) listenHTTP(tlsProtocol, plain, secure string, files tlsfiles.Files) (httpserver.Service, error) {
 	files.Logger = b.cfg.Logger
 	s, err := httpserver.Listen(b.cfg.World.Listen, plain, secure, files)
 	b.closers = append(b.closers, &s)
+	if s.Secure != nil {
+		b.certificates.Add(tlsProtocol, s.Certificates)
+	}
 	return s, err
 }
 
@@ -108,7 +113,7 @@ func (b *builder) openManagement() (err error) {
 	if err := m.Front.Validate(); err != nil {
 		return err
 	}
-	b.endpoints.Management, err = b.listenHTTP(m.Listen, m.TLSListen, b.cfg.managementTLS())
+	b.endpoints.Management, err = b.listenHTTP("https", m.Listen, m.TLSListen, b.cfg.managementTLS())
 	return err
 }
 

@@ -25,7 +25,8 @@ type frontEnds struct {
 func (b *builder) openPlugins() (err error) {
 	c, p := &b.cfg, &b.cfg.Protocols
 	cfg := runner.Config{
-		Dir: c.DataDir, Named: p.Plugins, Configured: make(map[string]string), Required: c.requiredPlugins(), Invalid: p.invalidPlugins(),
+		Certificates: &b.certificates,
+		Dir:          c.DataDir, Named: p.Plugins, Configured: make(map[string]string), Required: c.requiredPlugins(), Invalid: p.invalidPlugins(),
 		Listen: c.World.Listen, Logger: b.cfg.Logger,
 		Changed: func(running []string) {
 			b.eventExchange.PluginsChanged(running)

@@ -25,6 +25,7 @@ import (
 func (b *builder) assembleStandby() {
 	caller := link.NewCaller(link.Config{Dial: b.cfg.World.Dial})
 	b.closers = append(b.closers, caller)
+	b.certificates.Add("standby", caller.Authorities(func() string { return b.cluster.Meta.Pair().Get().Peer.CACert }))
 	m, memory, leaders := b.cluster.Meta, b.memory.Budget, b.newGroupLeaders()
 	copies, parts := definitions.New(definitions.Config{Store: m.Mirror(), Place: b.definitions.PlaceCopies, Memory: memory}), b.standbyParts(leaders)
 	rounds := source.New(source.Config{

@@ -24,6 +24,7 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 		p.start("votes and terms", watched.Run) // Run stops the node if this store stalls
 	}
 	p.start("disk stall monitor", b.disk.Run)
+	p.start("certificates", b.certificates.Run)
 	p.start("membership", b.cluster.Members.Run)
 	p.start("outgoing cluster connections", b.conns.Run)
 	p.start("fencing", b.stopWhenFenced)

@@ -2,9 +2,7 @@ package node
 
 import (
 	"cmp"
-	"crypto/tls"
 	"errors"
-	"fmt"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cluster/security"
@@ -13,22 +11,6 @@ import (
 
 // LinkTLS holds the default TLS settings of shovels and federation links, by protocol. The parameters of a URI override them.
 type LinkTLS struct{ AMQP091, AMQP10 tlsfiles.Client }
-
-// loadedTLS holds the results of tlsfiles.Client.Load.
-type loadedTLS struct {
-	config *tls.Config
-	check  *tlsfiles.PeerCheck
-}
-
-func (l LinkTLS) configs() (amqp091, amqp10 loadedTLS, err error) {
-	if amqp091.config, amqp091.check, err = l.AMQP091.Load(); err != nil {
-		return amqp091, amqp10, fmt.Errorf("amqp_client.ssl_options: %w", err)
-	}
-	if amqp10.config, amqp10.check, err = l.AMQP10.Load(); err != nil {
-		return amqp091, amqp10, fmt.Errorf("amqp10_client.ssl_options: %w", err)
-	}
-	return amqp091, amqp10, nil
-}
 
 // filesOver returns the TLS settings of an HTTP listener. A listener with its own certificate inherits nothing. Any other listener takes
 // the certificate and all unset settings from the AMQP listener, and uses the stricter of their client certificate requirements.

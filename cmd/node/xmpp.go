@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -20,18 +21,18 @@ type XMPP struct {
 	ServerName string // name expected in the server's certificate; defaults to the host of Server
 }
 
-func (x *XMPP) tlsConfig() (*tls.Config, error) {
+// openTLS returns the function that provides the configuration for each connection.
+func (x *XMPP) openTLS(o outgoing) (func() (*tls.Config, error), error) {
 	files := x.TLS
 	files.Wildcards = true // as XMPP clients do
-	cfg, err := files.Config()
+	secure, err := o.open("xmpp", files)
 	if err != nil {
 		return nil, err
 	}
-	cfg.ServerName = x.ServerName
-	if cfg.ServerName == "" {
-		cfg.ServerName, _, err = net.SplitHostPort(x.Server)
-	}
-	return cfg, err
+	return func() (*tls.Config, error) {
+		host, _, err := net.SplitHostPort(x.Server)
+		return secure.ForHost(cmp.Or(x.ServerName, host)), err
+	}, nil
 }
 
 func (c *Config) checkXMPP() error {
@@ -68,14 +69,16 @@ func (c *Config) checkXMPP() error {
 	return errors.Join(errs...)
 }
 
-func (b *builder) startXMPP(p *parts, broker *core.Broker) error {
+func (b *builder) startXMPP(p *parts, broker *core.Broker) (err error) {
 	x := &b.cfg.XMPP
 	if err := b.cfg.checkXMPP(); err != nil || x.Server == "" {
 		return err
 	}
 	host := xmpp.Host{Broker: broker, Cluster: b.xmppCluster(), Dial: b.cfg.World.Dial, Identify: b.logins.Identify}
 	if x.UseTLS {
-		host.TLS = x.tlsConfig
+		if host.TLS, err = x.openTLS(b.outgoing()); err != nil {
+			return err
+		}
 	}
 	p.start("XMPP gateway", xmpp.New(x.Config, host).Run)
 	return nil

@@ -102,7 +102,7 @@ func (c *Cluster) nodeProblems(n *Node) (found []Problem) {
 	if peers := slices.DeleteFunc(slices.Clone(r.Relayed), func(p string) bool { return c.Node(p).State == Down }); len(peers) > 0 {
 		add(RelayedLink, "", "reaches "+strings.Join(peers, ", ")+" only through another node")
 	}
-	return found
+	return append(found, certificateProblems(n.Name, r)...)
 }
 
 // replicaProblems returns one problem per node and cause. It leaves out the causes that a problem of the node already states.

@@ -29,6 +29,8 @@ type Report struct {
 
 	ObjectStore *ObjectStore `json:"object_store,omitempty"` // nil if the node has none
 
+	Certificates []CertificateProblem `json:"certificates,omitempty"`
+
 	// Partial marks a report that was pieced together for a node of an older release. It covers only maintenance mode, alarms and stalls.
 	Partial bool `json:"-"`
 }

@@ -79,6 +79,10 @@ func TestTieringAlertsFireOnlyForLastingFailures(t *testing.T) {
 	checkRules(t, "testdata/tiering_rules.yml")
 }
 
+func TestCertificateAlertsIgnoreARenewalInProgress(t *testing.T) {
+	checkRules(t, "testdata/certificate_rules.yml")
+}
+
 func checkRules(t *testing.T, file string) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", file).CombinedOutput()

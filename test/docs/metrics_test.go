@@ -17,6 +17,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/broker/tlsfiles/tlstest"
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/internal/httpcall"
 )
@@ -98,7 +100,11 @@ func clusterWithAllMetrics(ctx context.Context, t *testing.T) *cluster.Warren {
 	silentXMPP, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	t.Cleanup(func() { check(t, silentXMPP.Close()) })
+	dir := t.TempDir()
+	files := tlsfiles.Files{Cert: dir + "/cert", Key: dir + "/key", CA: dir + "/ca"}
+	tlstest.NewCA(t).Write(t, files, "server", time.Now())
 	w := cluster.RunForTest(ctx, t, cluster.Options{Protocols: true, Args: []string{
+		"--tls-listen=127.0.0.1:0", "--tls-cert=" + files.Cert, "--tls-key=" + files.Key,
 		"--track-auth-attempt-source=true", "--xmpp-server=" + silentXMPP.Addr().String(),
 		"--xmpp-domain=amqp.localhost", "--xmpp-secret=secret", "--xmpp-user=guest", "--xmpp-allow-senders=*@localhost",
 	}})

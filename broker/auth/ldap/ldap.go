@@ -45,9 +45,10 @@ type Config struct {
 	OverTLS     bool     // connect with TLS (LDAPS)
 	StartTLS    bool     // upgrade a plain connection to TLS
 	TLS         *tls.Config
-	ServerName  string        // name expected in every server's certificate; defaults to the host name
-	Timeout     time.Duration // per query, including connection setup; default 15 s
-	Connections int           // maximum concurrent connections; default 64
+	TLSFor      func(host string) *tls.Config // if set, replaces TLS for each new connection
+	ServerName  string                        // name expected in every server's certificate; defaults to the host name
+	Timeout     time.Duration                 // per query, including connection setup; default 15 s
+	Connections int                           // maximum concurrent connections; default 64
 
 	UserDN   string // pattern for the user's DN or lookup value; default ${username}
 	BindName string // pattern for the bind name; defaults to UserDN
@@ -289,6 +290,9 @@ func (b *Backend) connect(ctx context.Context, server string, within time.Durati
 	defer stop() // keep the socket open when the deferred cancel ends ctx
 	secure, raw := b.cfg.TLS.Clone(), tcp
 	secure.ServerName = cmp.Or(b.cfg.ServerName, server)
+	if b.cfg.TLSFor != nil {
+		secure = b.cfg.TLSFor(secure.ServerName)
+	}
 	if b.cfg.OverTLS {
 		secured := tls.Client(tcp, secure)
 		if err := secured.HandshakeContext(ctx); err != nil {

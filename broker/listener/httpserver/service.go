@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 // Service holds the listeners of an HTTP service. Either or both may be nil.
 type Service struct {
 	Plain, Secure net.Listener
 	Files         tlsfiles.Files // TLS files for the Secure listener
+	Certificates  certs.Holder   // nil without the Secure listener
 	tls           *tls.Config
 }
 
@@ -28,7 +30,7 @@ func Listen(listen func(addr string) (net.Listener, error), plain, secure string
 	}
 	if err == nil && secure != "" {
 		s.Files = files
-		if s.tls, err = files.Config(); err == nil {
+		if s.tls, s.Certificates, err = files.Open(); err == nil {
 			s.Secure, err = listen(secure)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/plugins"
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 // Port is a listener of a plugin.
@@ -52,6 +53,7 @@ type openPort struct {
 	*scope
 	sockets  *listener.Suspendable
 	endpoint listener.Endpoint
+	unlist   func() // removes its certificates from the inventory
 }
 
 // open binds a port, unless it is open already.
@@ -63,10 +65,11 @@ func (r *Runner) open(p *Port) (open *openPort, err error) {
 		return nil, p.Invalid
 	}
 	open = &openPort{endpoint: listener.Endpoint{Proxy: p.Proxy}}
+	var certificates certs.Holder = certs.Holders{}
 	if p.TLS != nil {
 		files := *p.TLS
 		files.Logger = r.cfg.Logger
-		open.endpoint.TLS, err = files.Config()
+		open.endpoint.TLS, certificates, err = files.Open()
 	}
 	if err == nil {
 		open.sockets, err = listener.Listen(p.Addresses, p.Sockets.Wrap(r.cfg.Listen))
@@ -80,11 +83,13 @@ func (r *Runner) open(p *Port) (open *openPort, err error) {
 		return nil, fmt.Errorf("%s listener: %w", p.Title, err)
 	}
 	open.scope, open.endpoint.Listener = newScope(), open.sockets
+	open.unlist = r.cfg.Certificates.Add(p.Protocol, certificates)
 	return open, nil
 }
 
 func (p *openPort) stop() {
 	p.cancel()
+	p.unlist()
 	p.sockets.Close() // fails only if Serve has already closed the sockets
 }
 

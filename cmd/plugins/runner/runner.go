@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/cmd/plugins"
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 // Config describes a node's optional protocols.
@@ -31,6 +32,8 @@ type Config struct {
 	Invalid map[string]error
 	Ports   []Port
 	Mounts  []Mount
+	// Certificates, if set, lists the certificates of the open ports.
+	Certificates *certs.Inventory
 	// Changed, if set, is called with the running plugins after Start and after each command.
 	Changed func(running []string)
 

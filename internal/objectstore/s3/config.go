@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"net/url"
 	"os"
 	"strconv"
@@ -27,6 +28,8 @@ type Config struct {
 
 	// StallTimeout is how long a request may make no progress. Default: 30 s.
 	StallTimeout time.Duration
+	// Logger, if set, gets the reloads of AWS_CA_BUNDLE.
+	Logger *slog.Logger
 }
 
 // Location is a parsed s3:// URL.

@@ -13,12 +13,14 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/warrenmq/warren/internal/certs"
 	"github.com/warrenmq/warren/internal/objectstore"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -31,7 +33,8 @@ type Store struct {
 	location    Location
 	client      *minio.Core
 	credentials *credentialCache
-	transport   *http.Transport
+	transport   *certs.Transport
+	trust       certs.Holder
 	partBytes   int           // the size of Upload's first parts
 	retryDelay  time.Duration // before the second attempt; it then doubles
 }
@@ -46,10 +49,11 @@ func Open(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport, err := newTransport()
+	trust, err := certs.OpenTrust(os.Getenv("AWS_CA_BUNDLE"), cfg.Logger)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
 	}
+	transport := newTransport(trust)
 	cfg.StallTimeout = cmp.Or(cfg.StallTimeout, 30*time.Second)
 	cache := &credentialCache{cfg: cfg, client: &http.Client{Transport: transport}, amazon: isAmazon(endpoint)}
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
@@ -61,8 +65,13 @@ func Open(cfg Config) (*Store, error) {
 		return nil, errors.New("the endpoint's host name is invalid")
 	}
 	client.SetS3EnableDualstack(strings.Contains(endpoint.Host, "dualstack"))
-	return &Store{location: location, client: client, credentials: cache, transport: transport, partBytes: 16 << 20, retryDelay: 100 * time.Millisecond}, nil
+	return &Store{
+		location: location, client: client, credentials: cache, transport: transport, trust: trust, partBytes: 16 << 20, retryDelay: 100 * time.Millisecond,
+	}, nil
 }
+
+// Certificates returns the holder of AWS_CA_BUNDLE.
+func (s *Store) Certificates() certs.Holder { return s.trust }
 
 // CloseIdleConnections closes the connections that no call is using.
 func (s *Store) CloseIdleConnections() { s.transport.CloseIdleConnections() }

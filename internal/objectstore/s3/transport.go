@@ -5,17 +5,16 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
-	"os"
 	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 var (
@@ -24,27 +23,15 @@ var (
 )
 
 // newTransport returns a transport for HTTP/1.1, on which a slow download cannot hold up other requests.
-func newTransport() (*http.Transport, error) {
-	config := &tls.Config{MinVersion: tls.VersionTLS12}
-	if path := os.Getenv("AWS_CA_BUNDLE"); path != "" {
-		pem, err := os.ReadFile(path)
-		if err != nil {
-			return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
-		}
-		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("AWS_CA_BUNDLE: %s has no certificate in PEM format", path)
-		}
-	}
-	return &http.Transport{
+func newTransport(trust *certs.Source[certs.Trust]) *certs.Transport {
+	return &certs.Transport{Current: func() *tls.Config { return trust.Current().Config }, Base: &http.Transport{
 		Proxy:               proxy,
 		DialContext:         (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
-		TLSClientConfig:     config,
 		TLSHandshakeTimeout: 10 * time.Second,
 		MaxIdleConnsPerHost: 48,
 		IdleConnTimeout:     time.Minute,
 		DisableCompression:  true,
-	}, nil
+	}}
 }
 
 // proxy keeps requests for container and instance credentials away from the configured proxy.

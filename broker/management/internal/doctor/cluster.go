@@ -83,6 +83,9 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 		explainSetAside(f, c.Health.Node(p.Node).Report)
 	case health.StoreFailing, health.StoreNotConfigured, health.StoresDiffer, health.UploadsOverdue, health.ObjectsNotVisible:
 		c.explainTiering(f, p)
+	case health.CertificateExpiring, health.CertificateExpired, health.CertificateNotYetValid, health.CertificateReloadFailed,
+		health.RevocationListExpiring, health.RevocationListExpired:
+		explainCertificates(f, c.Health.Node(p.Node).Report)
 	case health.SecondCluster:
 		set(Warning, "Both clusters have the same secret and this node name, so clients may be using both.",
 			"Stop the cluster that you do not want, and keep its data until you have saved its messages. To keep both, remove this name from the other cluster.")

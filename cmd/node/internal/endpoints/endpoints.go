@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/plugins/runner"
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 // Config holds the settings that the listeners use or report.
@@ -30,6 +31,7 @@ type Config struct {
 	Sockets                       listener.SocketOptions // for AMQP clients
 	TLS                           tlsfiles.Files         // for AMQP clients
 	ManagementPrefix, MetricsPath string
+	Certificates                  *certs.Inventory
 	Logger                        *slog.Logger
 }
 
@@ -57,7 +59,9 @@ func (e *Set) OpenAMQP(plain, secure string) (err error) {
 	if secure != "" {
 		files := e.cfg.TLS
 		files.Logger = e.cfg.Logger
-		if e.tls, err = files.Config(); err == nil {
+		var certificates certs.Holder
+		if e.tls, certificates, err = files.Open(); err == nil {
+			e.cfg.Certificates.Add("amqp/ssl", certificates)
 			e.amqpTLS, err = listener.Listen(secure, listen)
 		}
 		if err != nil {

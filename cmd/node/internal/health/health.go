@@ -41,6 +41,7 @@ type Config struct {
 	ClaimedBy              func() string              // see model.Report
 	Pair                   func() model.Pair
 	ObjectStore            *objectstore.Monitor // nil if the node has none
+	Certificates           Certificates
 }
 
 // Checker tracks a node's startup progress and responds to health probes.
@@ -96,6 +97,7 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		MemoryAlarm: alarms&alarm.Memory != 0, DiskAlarm: alarms&alarm.Disk != 0, DiskFull: c.cfg.Log.Stats().Full, DiskStalled: c.cfg.Disk.Stalled(),
 		ClaimedBy: c.cfg.ClaimedBy(), ObjectStore: c.objectStore(),
 	}
+	r.Certificates, _ = c.cfg.Certificates.problems()
 	files := c.cfg.Host.SegmentUsage()
 	r.SetAsideFiles, r.SetAsideBytes = files.SetAside, files.SetAsideBytes
 	if n, ok := c.cfg.Meta.Node(self); ok {
@@ -159,7 +161,8 @@ func (c *Checker) Health() management.Health {
 	s := c.cfg.Meta.Status()
 	r := c.report(&s)
 	h := management.Health{
-		InService: r.InService(), MetadataReady: r.Waiting == "", Report: r, Pair: c.cfg.Pair(),
+		Certificates: c.cfg.Certificates.current,
+		InService:    r.InService(), MetadataReady: r.Waiting == "", Report: r, Pair: c.cfg.Pair(),
 		MostConnections: c.cfg.MaxConnections, Listeners: c.cfg.Endpoints.Listeners(),
 		Members: len(c.cfg.View.Names()), Target: c.cfg.Expect, FirstStart: c.cfg.View.Self().Epoch <= 1,
 	}

@@ -3,7 +3,6 @@ package links
 
 import (
 	"context"
-	"crypto/tls"
 	"log/slog"
 	"net"
 	"strings"
@@ -16,7 +15,6 @@ import (
 	"github.com/warrenmq/warren/broker/inprocess"
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/broker/shovel"
-	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/broker/worker"
 	"github.com/warrenmq/warren/broker/workerstate"
 	"github.com/warrenmq/warren/cluster"
@@ -28,20 +26,19 @@ import (
 
 // Config holds the settings and dependencies of the links.
 type Config struct {
-	ClusterName          string
-	PredeclaredShovels   bool
-	Dial                 func(ctx context.Context, addr string) (net.Conn, error)
-	TLS, TLS10           *tls.Config         // defaults for AMQP 0-9-1 and AMQP 1.0
-	TLSCheck, TLSCheck10 *tlsfiles.PeerCheck // the checks of TLS and TLS10
-	Local                *inprocess.Listener // connects to this node; used for URIs without a host
-	Meta                 *meta.Meta
-	View                 *view.View
-	Edge                 *edge.Edge
-	Clock                *cluster.Clock
-	Events               events.Publisher
-	Memory               *budget.Budget
-	Closed               func() string // see worker.Config
-	Logger               *slog.Logger
+	ClusterName        string
+	PredeclaredShovels bool
+	Dial               func(ctx context.Context, addr string) (net.Conn, error)
+	TLS                *amqpclient.Certificates
+	Local              *inprocess.Listener // connects to this node; used for URIs without a host
+	Meta               *meta.Meta
+	View               *view.View
+	Edge               *edge.Edge
+	Clock              *cluster.Clock
+	Events             events.Publisher
+	Memory             *budget.Budget
+	Closed             func() string // see worker.Config
+	Logger             *slog.Logger
 }
 
 // Links holds the supervisor of shovels and federation links. Its metrics and admin methods may be called before Open.
@@ -52,13 +49,10 @@ type Links struct {
 // Open creates the supervisor, which the caller must run.
 func (l *Links) Open(cfg Config) *worker.Supervisor {
 	client := amqpclient.Config{
-		Dialer: amqpclient.DialFunc(func(ctx context.Context, _, address string) (net.Conn, error) { return cfg.Dial(ctx, address) }),
-		Local:  cfg.Local,
-		Memory: cfg.Memory,
-		TLS:    cfg.TLS,
-		TLS10:  cfg.TLS10,
-
-		TLSCheck: cfg.TLSCheck, TLSCheck10: cfg.TLSCheck10,
+		Dialer:       amqpclient.DialFunc(func(ctx context.Context, _, address string) (net.Conn, error) { return cfg.Dial(ctx, address) }),
+		Local:        cfg.Local,
+		Memory:       cfg.Memory,
+		Certificates: cfg.TLS,
 	}
 	shovels := &shovel.Provider{
 		Client: client, Predeclared: cfg.PredeclaredShovels, Level: cfg.Meta.Level, Clock: cfg.Clock.Now,

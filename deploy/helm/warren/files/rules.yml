@@ -107,6 +107,27 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} measures more than 1 s of clock skew between nodes"
           description: Find the node with the largest offset in warrenctl cluster_status, and fix its time synchronization.
+      - alert: WarrenCertificateExpiring
+        expr: warren_certificate_problems{kind=~"certificate_expiring|revocation_list_expiring"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses a certificate or revocation list that expires soon"
+          description: Renew the file that warrenctl doctor names. The node loads it without a restart.
+      - alert: WarrenCertificateInvalid
+        expr: warren_certificate_problems{kind=~"certificate_expired|certificate_not_yet_valid|revocation_list_expired"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} uses a certificate or revocation list that has expired or is not valid yet"
+          description: New connections can fail. Replace the file that warrenctl doctor names, and do not restart a node until then.
+      - alert: WarrenCertificateReloadFailing
+        expr: warren_certificate_problems{kind="certificate_reload_failing"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reload its TLS files"
+          description: The node still uses the previous files. Correct the error that warrenctl doctor shows before the next restart.
       - alert: WarrenTransientSpillStalled
         expr: warren_transient_spill_stalled == 1
         for: 5m

@@ -8,7 +8,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -47,7 +46,8 @@ type Config struct {
 
 // Caller implements standby.Caller. All users on a node should share one, so that each call profits from the others' choice of a URL.
 type Caller struct {
-	cfg Config
+	cfg   Config
+	trust trustCache // its lock may be taken under mu
 
 	mu        sync.Mutex
 	transport *http.Transport
@@ -133,10 +133,11 @@ func (c *Caller) prepare(peer *pair.Peer) (*http.Transport, []string, error) {
 func (c *Caller) newTransport(caCert string) (*http.Transport, error) {
 	settings := &tls.Config{MinVersion: tls.VersionTLS12}
 	if caCert != "" {
-		settings.RootCAs = x509.NewCertPool()
-		if !settings.RootCAs.AppendCertsFromPEM([]byte(caCert)) {
+		trust := c.trust.get(caCert)
+		if trust == nil {
 			return nil, standby.Invalid("the CA certificate is not valid; give a certificate in PEM format")
 		}
+		settings = trust.Config.Clone()
 	}
 	return &http.Transport{
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {

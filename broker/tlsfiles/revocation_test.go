@@ -1,0 +1,113 @@
+package tlsfiles_test
+
+import (
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"encoding/pem"
+	"fmt"
+	"math/big"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/internal/certs"
+)
+
+func (c issued) list(changes ...func(*x509.RevocationList)) []byte {
+	l := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now().Add(-2 * time.Hour), NextUpdate: time.Now().Add(24 * time.Hour)}
+	for _, change := range changes {
+		change(l)
+	}
+	return must(x509.CreateRevocationList(rand.Reader, l, c.Certificate, c.key))
+}
+
+func (c issued) revoked(l *x509.RevocationList) {
+	l.RevokedCertificateEntries = []x509.RevocationListEntry{{SerialNumber: c.SerialNumber, RevocationTime: l.ThisUpdate}}
+}
+
+func TestRevocationListsApplyToBothSides(t *testing.T) {
+	root := issued{}.issue("root", asCA)
+	sub := root.issue("sub", asCA)
+	peer := sub.issue("peer", func(c *x509.Certificate) { c.CRLDistributionPoints = []string{"x:a"} })
+	stale := func(l *x509.RevocationList) { l.NextUpdate = time.Now().Add(-time.Hour) }
+	extended := func(id int, value string) []byte {
+		return sub.list(func(l *x509.RevocationList) {
+			l.ExtraExtensions = []pkix.Extension{{Id: asn1.ObjectIdentifier{2, 5, 29, id}, Critical: true, Value: []byte(value)}}
+		})
+	}
+	const revoked, missing, uncovered, point = "is revoked", "not in crl_sources", "does not cover", "\x30\x09\xa0\x07\xa0\x05\x86\x03"
+	good, peerFiles := root.list(), peer.install(t, t.TempDir(), sub, root)
+	for name, tc := range map[string]struct {
+		lists                   [][]byte
+		chain, peer, bestEffort string
+	}{
+		"not revoked":          {[][]byte{good, sub.list()}, "", "", ""},
+		"peer revoked":         {[][]byte{good, sub.list(), sub.list(peer.revoked)}, revoked, revoked, revoked},
+		"CA revoked":           {[][]byte{root.list(sub.revoked), sub.list()}, revoked, "", revoked},
+		"serial of another CA": {[][]byte{root.list(peer.revoked), sub.list()}, "", "", ""},
+		"no list":              {nil, missing, missing, ""},
+		"no list of the root":  {[][]byte{sub.list()}, missing, "", ""},
+		"stale":                {[][]byte{good, sub.list(stale)}, "expired", "expired", ""},
+		"stale and current":    {[][]byte{good, sub.list(), sub.list(stale)}, "", "", ""},
+		"stale and revoked":    {[][]byte{good, sub.list(stale, peer.revoked)}, revoked, revoked, revoked},
+		"another key":          {[][]byte{good, root.issue("sub", asCA).list(peer.revoked)}, "signature", "signature", ""},
+		"only a delta":         {[][]byte{good, extended(27, "\x02\x01\x01")}, uncovered, uncovered, ""},
+		"only for CAs":         {[][]byte{good, extended(28, "\x30\x03\x82\x01\xff")}, uncovered, uncovered, ""},
+		"its partition":        {[][]byte{good, extended(28, point+"x:a")}, "", "", ""},
+		"another partition":    {[][]byte{good, extended(28, point+"x:b")}, uncovered, uncovered, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			own := root.issue("own").install(t, dir, root) // other files in the directory are ignored
+			for i, list := range tc.lists {
+				put(t, filepath.Join(dir, fmt.Sprint("1a2b3c4d.r", i)), list)
+			}
+			for check, want := range map[certs.CRLCheck]string{certs.CheckChain: tc.chain, certs.CheckPeer: tc.peer, certs.CheckBestEffort: tc.bestEffort} {
+				own.ClientCerts, own.Revocation = tlsfiles.RequireClientCerts, certs.Revocation{Check: check, Dirs: dir}
+				expect(t, must(own.Config()), clientOf(peerFiles).ForHost("localhost"), want)
+				expect(t, must(peerFiles.Config()), clientOf(own).ForHost("localhost"), want)
+			}
+		})
+	}
+}
+
+func TestRevocationEndsResumptionAndOutlastsBadFiles(t *testing.T) {
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		root, dir := issued{}.issue("root", asCA), t.TempDir()
+		peer, own, list := root.issue("peer"), root.issue("own").install(t, t.TempDir(), root), filepath.Join(dir, "list")
+		own.ClientCerts, own.Revocation = tlsfiles.RequireClientCerts, certs.Revocation{Check: certs.CheckBestEffort, Dirs: dir}
+		server, holder, err := own.Open()
+		if err != nil {
+			t.Fatal(err)
+		}
+		client := clientOf(peer.install(t, t.TempDir(), root)).ForHost("localhost")
+		client.MaxVersion, client.ClientSessionCache = version, tls.NewLRUClientSessionCache(1)
+		expect(t, server, client, "")
+		if !must(connect(t, server, client)).DidResume {
+			t.Fatal("the session is not resumed")
+		}
+
+		put(t, own.Key, nil)
+		put(t, filepath.Join(dir, "bad.crl"), []byte("404 Not Found"))
+		text := pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: root.list(peer.revoked)})
+		put(t, list, text)
+		expect(t, server, client, "is revoked")
+		if _, err := own.Revocation.Open(nil); err == nil {
+			t.Error("a node would start with an invalid list")
+		}
+		put(t, list, text[:len(text)/2])
+		expect(t, server, client, "is revoked")
+		if err := os.RemoveAll(dir); err != nil {
+			t.Fatal(err)
+		}
+		expect(t, server, client, "is revoked")
+		if s := holder.Status(); s[0].Error == "" || s[1].Error == "" || len(s[1].Items) != 1 {
+			t.Errorf("got %+v, want both failures and the list", s)
+		}
+	}
+}
