@@ -20,6 +20,9 @@ import (
 // levelChange matches apidiff's reports that level.Known or level.Trial changed. Such changes are expected with every new cluster level.
 var levelChange = regexp.MustCompile(`(?m)^- \./broker/level\.(Known|Trial): value changed from \d+ to \d+\n?`)
 
+// numberChange matches apidiff's report that the release number changed, as it does after every release.
+var numberChange = regexp.MustCompile(`(?m)^- \./cmd/buildinfo\.Number: value changed from "[\d.]+" to "[\d.]+"\n?`)
+
 // typeChange matches apidiff's reports of changed types. changedDeclarations checks types instead, because it can follow aliases.
 var typeChange = regexp.MustCompile(`(?m)^- \S+: changed from .*\n?`)
 
@@ -42,7 +45,10 @@ func TestReleasedGoAPIIsCompatible(t *testing.T) {
 		if slices.Contains(released.goAPI, "broker") && released.level < level.Known && !levelChange.MatchString(report) {
 			t.Errorf("apidiff missed the change of level.Known, so it may not have compared the packages")
 		}
-		if report = typeChange.ReplaceAllString(levelChange.ReplaceAllString(report, ""), ""); report != "" {
+		for _, expected := range []*regexp.Regexp{levelChange, numberChange, typeChange} {
+			report = expected.ReplaceAllString(report, "")
+		}
+		if report != "" {
 			t.Errorf("the Go API has incompatible changes:\n%s", report)
 		}
 		if changed := changedDeclarations(loadGoPackages(t, released.source, released.goAPI), currentPackages); len(changed) > 0 {
