@@ -42,17 +42,21 @@ func (c *Config) metricsTLS() tlsfiles.Files {
 	return filesOver(c.MetricsFiles, amqp)
 }
 
-// bypassesClientCerts reports whether serving a protocol on the management port would admit clients without a certificate, although all of
-// the protocol's own ports require one. An operator can still ask for that with websocket.on_management_port.
+// bypassesClientCerts reports whether serving a protocol on the management port would admit clients without a certificate, or with a revoked
+// one, although all of the protocol's own ports refuse them. An operator can still ask for that with websocket.on_management_port.
 func (c *Config) bypassesClientCerts(protocol string) bool {
 	requires := func(f *tlsfiles.Files) bool { return f != nil && f.ClientCerts == tlsfiles.RequireClientCerts }
-	if !c.origin("websocket-on-management-port").Default || (c.Management.Listen == "" && requires(new(c.managementTLS()))) {
+	if !c.origin("websocket-on-management-port").Default {
 		return false
+	}
+	shared := c.managementTLS()
+	asStrictAs := func(own *tlsfiles.Files) bool {
+		return c.Management.Listen == "" && requires(&shared) && (own.Revocation.Check == certs.CheckNone || own.Revocation == shared.Revocation)
 	}
 	hasPort := false
 	for _, port := range c.protocolPorts() {
 		if port.of.protocol == protocol && port.Wanted(c.Protocols.Plugins, nil) {
-			if !requires(port.TLS) {
+			if !requires(port.TLS) || asStrictAs(port.TLS) {
 				return false
 			}
 			hasPort = true

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/plugins"
+	"github.com/warrenmq/warren/internal/certs"
 )
 
 func TestManagementTLSInheritsAMQPCertificateButHasOwnClientAuth(t *testing.T) {
@@ -60,6 +61,18 @@ func TestManagementWebSocketsDoNotBypassClientCertificates(t *testing.T) {
 		c.change(&cfg)
 		if got := cfg.bypassesClientCerts(plugins.MQTT); got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
+		}
+	}
+}
+
+func TestManagementPortDoesNotBypassRevocationLists(t *testing.T) {
+	c := Config{Origins: map[string]Origin{"websocket-on-management-port": {Default: true}}}
+	c.TLS = tlsfiles.Files{ClientCerts: tlsfiles.RequireClientCerts, Revocation: certs.Revocation{Check: certs.CheckPeer, Dirs: "crl"}}
+	c.Protocols.MQTT.Listen, c.Protocols.MQTT.TLSListen = Nowhere, ":8883"
+	for ownCert, want := range map[string]bool{"": false, "own.pem": true} { // a listener with its own certificate inherits no lists
+		c.Management.TLS = tlsfiles.Files{Cert: ownCert, ClientCerts: tlsfiles.RequireClientCerts}
+		if got := c.bypassesClientCerts(plugins.MQTT); got != want {
+			t.Errorf("with the certificate %q: got %t, want %t", ownCert, got, want)
 		}
 	}
 }
