@@ -21,13 +21,13 @@ import (
 // it. It does not check for busy ports or inspect the data directory's contents. It neither downloads definitions nor validates their
 // entries.
 func (s *Settings) Check() error {
-	s.dropUnusableErlangOptions()
+	s.dropUnusableTuning()
 	syslog := s.log.Syslog
 	s.warnOfTransientLimit()
 	for _, warning := range datadir.CheckFileSystems(s.Node.DataDir) {
 		s.warn("%s", warning)
 	}
-	errs := []error{s.checkSecurity(), s.Node.Check(), s.completeSyslog(&syslog), s.unlessOptional(s.checkDefinitions())}
+	errs := []error{s.checkSecurity(), s.Node.Check(), s.completeSyslog(&syslog), s.checkDefinitions()}
 	// Check the data directory only if a setting names it. The built-in default is a relative path, and the server may have a different
 	// working directory.
 	if s.data.setting != "" || s.data.fallback != "" {

@@ -45,10 +45,12 @@ func (s *Settings) complete(from conf.Sources) error {
 	}
 	s.deriveDefault("gossip", host+":"+gossipPort)
 	s.deriveDefault("peer", host+":7947")
+	if err := s.completeDistribution(); err != nil {
+		return err
+	}
 	s.setLogPath()
 	if s.definitions != "" {
 		c.Definitions, s.definitionsFrom = readDefinitions(s.definitions, s.definitionsTLS, from), from
-		c.DefinitionsOptional = s.erlang.sets(s.row("definitions"))
 	}
 	if isURL(s.definitions) {
 		c.Certificates.Definitions = &s.definitionsTLS

@@ -8,6 +8,8 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
+const discoveryBackend = "cluster_formation.peer_discovery_backend"
+
 // namedInFiles lists the peer discovery backends that take a static node list from the configuration. The node list also determines the
 // cluster size.
 const namedInFiles = "classic_config classic config rabbit_peer_discovery_classic_config"
@@ -16,7 +18,7 @@ const namedInFiles = "classic_config classic config rabbit_peer_discovery_classi
 func discovery(settings []conf.Setting) (asked conf.Setting) {
 	for _, line := range settings {
 		switch line.Key {
-		case "cluster_formation.peer_discovery_backend":
+		case discoveryBackend:
 			if !slices.Contains(strings.Fields(namedInFiles), line.Value) {
 				return line
 			}

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/encrypted"
 )
 
-// decoderKeys is the key prefix of the decryption settings. They replace the config_entry_decoder section of RabbitMQ's advanced.config.
+// decoderKeys is the key prefix of the decryption settings. RabbitMQ has them only in advanced.config.
 const decoderKeys = "config_entry_decoder."
 
 // decoder returns the settings for decrypting values.

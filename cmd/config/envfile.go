@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 )
 
 // envFile holds the assignments of rabbitmq-env.conf.
@@ -36,7 +37,7 @@ func (f envFile) checkFailure(dataDir string) error {
 	return fmt.Errorf("cannot evaluate rabbitmq-env.conf, so this node could start empty in %s although its data is elsewhere: %w", dataDir, f.failure)
 }
 
-// readEnvFile finds and evaluates rabbitmq-env.conf. Problems cause only warnings, because earlier releases started with any such file.
+// readEnvFile finds and evaluates rabbitmq-env.conf. What it cannot evaluate causes only a warning, unless it can restrict access.
 func (s *Settings) readEnvFile(from conf.Sources) envFile {
 	named, _ := from.Environment("RABBITMQ_CONF_ENV_FILE")
 	for _, file := range s.envFiles(named) {
@@ -49,6 +50,7 @@ func (s *Settings) readEnvFile(from conf.Sources) envFile {
 			if errors.Is(err, fs.ErrNotExist) {
 				break
 			}
+			s.refusals.atCheck = append(s.refusals.atCheck, refusal{file, filepath.Base(file), "cannot be read, and may restrict access", "let the node's user read it"})
 			return envFile{failure: err}
 		}
 		var failure error
@@ -60,6 +62,11 @@ func (s *Settings) readEnvFile(from conf.Sources) envFile {
 		skipped := shell.parse(file, script)
 		for _, e := range skipped {
 			s.warn("%s:%d: this line is ignored, because Warren does not run a shell: %v", e.File, e.Line, e.Err)
+		}
+		for _, a := range shell.lost {
+			if shell.unknown[a.Key] && !isGiven("RABBITMQ_"+strings.TrimPrefix(a.Key, "RABBITMQ_"), from) {
+				s.refuseLostVariable(a, "assign it a plain value, or set it in the environment")
+			}
 		}
 		f := envFile{variables: make(map[string]conf.Setting), expanded: shell.expanded, partial: len(skipped) > 0, failure: failure}
 		for key, a := range shell.assigned {
@@ -75,6 +82,13 @@ func (s *Settings) readEnvFile(from conf.Sources) envFile {
 		return f
 	}
 	return envFile{}
+}
+
+// refuseLostVariable refuses an assignment that does not apply, if the variable can restrict access.
+func (s *Settings) refuseLostVariable(a conf.Setting, remedy string) {
+	if advanced.Like("NODE_IP_ADDRESS *CONFIG_FILE CONFIG_FILES SERVER_*_ARGS SSL_VERIFY", strings.TrimPrefix(a.Key, "RABBITMQ_")) {
+		s.refusals.atCheck = append(s.refusals.atCheck, refusal{a.Place(), a.Key, "does not apply, and may restrict access", remedy})
+	}
 }
 
 // envFiles returns the possible paths of rabbitmq-env.conf.
@@ -127,10 +141,13 @@ func (s *Settings) dropUnsafeVariables(f envFile, from conf.Sources) {
 	}
 	for _, file := range s.plain.Files {
 		if !slices.Contains(files, file) {
+			for _, name := range []string{"RABBITMQ_CONFIG_FILE", "RABBITMQ_CONFIG_FILES"} {
+				s.refuseLostVariable(f.variables[name], "remove "+file+", or set the variable in the environment")
+			}
 			drop("the node would no longer read "+file+"; remove that file, or set the variable in the environment", "RABBITMQ_CONFIG_FILE", "RABBITMQ_CONFIG_FILES")
 		}
 	}
-	if row := s.plain.row("listen"); strings.HasPrefix(row.setAs, "listeners.") && row.source != "RABBITMQ_NODE_PORT" && !strings.HasPrefix(s.plain.Node.Listen, ":") {
+	if row := s.plain.row("listen"); s.plain.restrictsListener() {
 		drop(row.source+" restricts the AMQP listener; remove one of them", "RABBITMQ_NODE_IP_ADDRESS", "RABBITMQ_NODE_PORT")
 	}
 	hasPassword := isGiven("RABBITMQ_DEFAULT_PASS", f.over(from)) || isGiven("RABBITMQ_PASSWORD", f.over(from)) || s.plain.Node.First.Password != "guest"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 )
 
 // rabbitmqVariables maps RabbitMQ's environment variables to the equivalent keys.
@@ -73,10 +74,20 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 	if isServiceLink("RABBITMQ_NODE_PORT", port) { // ignore the value that Kubernetes injects for a Service named rabbitmq-node
 		port = ""
 	}
-	if ip != "" || port != "" {
+	switch row := s.row("listen"); {
+	case ip == "" && port == "":
+	case s.restrictsListener(): // in RabbitMQ, the files always win
+		s.warn("RABBITMQ_NODE_IP_ADDRESS and RABBITMQ_NODE_PORT are ignored, because %s restricts the AMQP listener; remove one of them", row.source)
+	default:
 		add("listeners.tcp.default", ip+":"+cmp.Or(port, "5672"), "RABBITMQ_NODE_PORT")
 	}
 	return settings, err
+}
+
+// restrictsListener reports whether a file or an Erlang argument turns the AMQP listener off, or binds it to an address.
+func (s *Settings) restrictsListener() bool {
+	row := s.row("listen")
+	return strings.Contains(row.setAs, "listeners") && row.source != "RABBITMQ_NODE_PORT" && !advanced.Like(`:* 0.0.0.0:* \[::\]:*`, s.Node.Listen)
 }
 
 // fullNodeName completes one of RabbitMQ's node names: "rabbit" means rabbit@<host name>.

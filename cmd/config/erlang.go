@@ -3,215 +3,194 @@ package config
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
-	"github.com/warrenmq/warren/internal/erlang"
+	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 )
 
-// erlangOption is a parameter of an Erlang application, from advanced.config or from an argument such as "-rabbit heartbeat 30".
-// Earlier releases ignored both sources, so an option that cannot be used causes a warning. The only error is in checkErlangVerification.
-type erlangOption struct {
-	app, name string
-	value     any
-	source    string // the file or variable
-}
-
-func (o erlangOption) String() string { return o.app + " " + o.name }
-
-// erlangState records what the Erlang arguments and advanced.config have set.
+// erlangState records what the Erlang arguments and files have set.
 type erlangState struct {
 	commandLine          string // the Erlang arguments on the server's command line
 	cookie, cookieSource string // from -setcookie
-	verifyPeerSource     string // the file or variable whose ssl_options ask for client certificates
-	changes              []erlangChange
+	files                []string
+	entries              []advanced.Entry // those that became lines
+	tuning               []*tuning
 }
 
-// erlangChange is the assignment of an option to a setting.
-type erlangChange struct {
-	option erlangOption
-	row    *Setting
-	text   string
+// maxErlangEntries limits the parameters of a configuration, and the entries of each. Every entry is compared with every setting.
+const maxErlangEntries = 5000
 
-	oldText, oldSource, oldSetAs string
+// erlangOverlay lays the parameters of Erlang applications over the lines of rabbitmq.conf, so that both reach the table of settings in
+// the same way.
+type erlangOverlay struct {
+	s          *Settings
+	translator advanced.Translator
+	// decoder has the parameter that decrypts the others.
+	decoder, others []advanced.Parameter
+	trial           table // a second table, to try values on
 }
 
-func (c *erlangChange) apply() error {
-	c.oldText, c.oldSource, c.oldSetAs = c.row.Value.String(), c.row.source, c.row.setAs
-	return c.row.set(c.text, c.option.source, c.option.String())
-}
-
-func (c *erlangChange) undo() error { return c.row.set(c.oldText, c.oldSource, c.oldSetAs) }
-
-// sets reports whether a setting has its value from an option.
-func (e *erlangState) sets(row *Setting) bool {
-	return slices.ContainsFunc(e.changes, func(c erlangChange) bool { return c.row == row && row.setAs == c.option.String() })
-}
-
-// fromErlang applies advanced.config and then the Erlang arguments. As in RabbitMQ, both override rabbitmq.conf, and the last value wins.
-func (s *Settings) fromErlang(from conf.Sources) {
-	options := append(s.advancedOptions(from), s.argumentOptions(from)...)
-	localUsers, noPassword := slices.Clone(s.Node.LoopbackUsers), slices.ContainsFunc(options, isUnusablePassword)
-	for _, o := range options {
-		if slices.Contains(runtimeApps, o.app) {
-			continue
-		}
-		if noPassword && o.app == "rabbit" && (o.name == "default_user" || o.name == "loopback_users") {
-			s.warn("%s: %s is ignored, because it would allow remote logins without the configured default_pass", o.source, o)
-			continue
-		}
-		if verifiesPeers(o) {
-			s.erlang.verifyPeerSource = o.source
-		}
-		convert := erlangConverter(o)
-		if convert == nil {
-			s.warn("%s: %s %s", o.source, o, s.erlangAdvice(o))
-			continue
-		}
-		lines, err := convert(o.value)
-		if err != nil {
-			s.warn("%s: %s: %v", o.source, o, err)
-		}
-		s.applyErlangLines(o, lines, from)
+// readErlang reads the files and then the arguments. As in RabbitMQ, both override rabbitmq.conf, and the last value wins.
+func (s *Settings) readErlang(from conf.Sources) (*erlangOverlay, error) {
+	decrypt := func(text string) (string, error) {
+		term, err := s.decryptLine(conf.Setting{Value: text})
+		return term.Text, err
 	}
-	for _, user := range localUsers {
-		if !slices.Contains(s.Node.LoopbackUsers, user) {
-			s.warn("%s: rabbit loopback_users lets the user %q log in from other hosts", s.row("loopback-users").source, user)
+	o := &erlangOverlay{s: s, translator: advanced.Translator{Reads: s.table.reads, Read: from.Read, Decrypt: decrypt}}
+	all, err := s.fileParameters(from)
+	all = append(all, s.argumentParameters(from)...)
+	if len(all) > maxErlangEntries {
+		return o, fmt.Errorf("%s: there are more than %d Erlang parameters; remove some", all[maxErlangEntries].Place(), maxErlangEntries)
+	}
+	for i, p := range all {
+		switch {
+		case slices.ContainsFunc(all[i+1:], func(later advanced.Parameter) bool { return later.App == p.App && later.Name == p.Name }):
+		case p.String() == "rabbit.config_entry_decoder":
+			o.decoder = append(o.decoder, p)
+		default:
+			o.others = append(o.others, p)
 		}
 	}
+	if len(all) > 0 {
+		o.trial = New().table
+	}
+	return o, err
 }
 
-func verifiesPeers(o erlangOption) bool {
-	list, _ := o.value.(erlang.List)
-	return o.app == "rabbit" && o.name == "ssl_options" && slices.ContainsFunc(list, func(item any) bool {
-		name, value, _ := erlang.Pair(item)
-		text, _ := erlang.Text(value)
-		return name == "verify" && text == "verify_peer"
-	})
+// over returns the lines that are in effect with the parameters.
+func (o *erlangOverlay) over(lines []conf.Setting, parameters []advanced.Parameter) []conf.Setting {
+	var added []conf.Setting
+	for _, p := range parameters {
+		refused := len(o.s.refusals.found)
+		entries := o.usable(p)
+		if len(entries) == 0 && len(o.s.refusals.found) > refused { // if it is waived, rabbitmq.conf still applies
+			continue
+		}
+		lines = o.withoutReplaced(lines, p, entries)
+		if !p.IsTuning() {
+			added, o.s.erlang.entries = append(added, linesOf(entries)...), append(o.s.erlang.entries, entries...)
+		}
+	}
+	return append(lines, added...)
 }
 
-// isUnusablePassword reports whether o sets default_pass in a form that Warren cannot read, such as an encrypted value.
-func isUnusablePassword(o erlangOption) bool {
-	text, _ := erlang.Text(o.value)
-	return o.app == "rabbit" && o.name == "default_pass" && text == ""
-}
-
-func (s *Settings) applyErlangLines(o erlangOption, lines []conf.Setting, from conf.Sources) {
-	for _, row := range s.table {
+// usable returns the entries of a parameter that Warren can apply. It reports the others, and records the values for tuning.
+func (o *erlangOverlay) usable(p advanced.Parameter) []advanced.Entry {
+	entries := o.translator.Translate(p)
+	if len(entries) > maxErlangEntries {
+		o.reject(p, entries[0], fmt.Sprintf("it has more than %d values", maxErlangEntries))
+		return nil
+	}
+	entries = o.s.withoutUnsupported(slices.DeleteFunc(entries, func(e advanced.Entry) bool { return !o.accept(p, e) }))
+	lines := linesOf(entries)
+	for i, row := range o.s.table {
 		found := row.found(lines)
 		if len(found) == 0 {
 			continue
 		}
-		change := erlangChange{option: o, row: row, text: row.text(found)}
-		if row.Flag == "definitions" {
-			if files, err := find(change.text, from, "", "/*"); err != nil || len(files) == 0 {
-				s.warn("%s: %s is ignored, because there is no file at %q", o.source, o, change.text)
-				continue
-			}
+		first, text := entries[slices.Index(lines, found[0])], row.text(found)
+		switch err := o.trial[i].Value.Set(text); {
+		case err != nil:
+			o.reject(p, first, row.withoutSecret(err).Error())
+			entries = slices.DeleteFunc(entries, func(e advanced.Entry) bool { return row.reads(e.Key) })
+			lines = linesOf(entries)
+		case p.IsTuning():
+			o.s.erlang.tuning = append(o.s.erlang.tuning, &tuning{by: first, row: row, text: text})
 		}
-		if err := change.apply(); err != nil {
-			s.warn("%v; the value is ignored", err)
-			continue
-		}
-		s.erlang.changes = append(s.erlang.changes, change)
 	}
+	return entries
 }
 
-// dropUnusableErlangOptions undoes each option that would keep the node or a protocol from starting, such as a value out of range.
-func (s *Settings) dropUnusableErlangOptions() {
-	problems := func() error {
-		enabled, disabled := s.Node.CheckPlugins()
-		return errors.Join(s.Node.Check(), enabled, disabled)
+// accept reports whether an entry becomes a line. If not, it decides the entry's fate.
+func (o *erlangOverlay) accept(p advanced.Parameter, e advanced.Entry) bool {
+	read := o.s.table.reads(e.Key)
+	switch {
+	case e.Problem != "" && (read || o.s.table.readsBelow(e.Key) || fateOf(e.Key, "") == fate{}):
+		o.reject(p, e, e.Problem)
+	case read, e.Key == discoveryBackend:
+		if e.Secret {
+			o.s.conceal(e.Key)
+		}
+		return true
+	case o.s.table.readsBelow(e.Key):
+		o.reject(p, e, "its value must be a list")
+	default:
+		o.s.judge(e)
 	}
-	changes := slices.DeleteFunc(slices.Clone(s.erlang.changes), func(c erlangChange) bool { return !s.erlang.sets(c.row) })
-	if len(changes) == 0 || problems() == nil {
+	return false
+}
+
+// reject reports an entry whose value is unusable.
+func (o *erlangOverlay) reject(p advanced.Parameter, e advanced.Entry, problem string) {
+	if p.IsTuning() {
+		o.s.warn("%s: %s is ignored: %s", e.Place(), e.Name, problem)
 		return
 	}
-	var errs error
-	for _, c := range slices.Backward(changes) {
-		errs = errors.Join(errs, c.undo())
-	}
-	for _, c := range changes {
-		before := fmt.Sprint(problems())
-		errs = errors.Join(errs, c.apply())
-		if after := problems(); after != nil && after.Error() != before {
-			s.warn("%s: %s is ignored: %s", c.option.source, c.option, strings.ReplaceAll(after.Error(), "\n", "; "))
-			errs = errors.Join(errs, c.undo())
-		}
-	}
-	s.Node.Origins = s.origins()
-	if errs != nil { // not expected, because every value has been accepted before
-		s.warn("cannot restore a setting: %v", errs)
-	}
+	o.s.refusals.add(refusal{e.Place(), e.Name, "cannot be applied: " + problem, "correct the value"})
 }
 
-// unlessOptional turns an error in the definitions into a warning if an option names the file.
-func (s *Settings) unlessOptional(err error) error {
-	if err == nil || !s.Node.DefinitionsOptional {
-		return err
-	}
-	s.warn("%s: %v; the node starts without importing them", s.origins()["definitions"].Prefix(), err)
-	return nil
+// withoutReplaced removes the lines that a parameter replaces. Warren's own keys stay, unless the parameter has them too.
+func (o *erlangOverlay) withoutReplaced(lines []conf.Setting, p advanced.Parameter, entries []advanced.Entry) []conf.Setting {
+	return slices.DeleteFunc(lines, func(line conf.Setting) bool {
+		if !p.Replaces(line.Key) {
+			return false
+		}
+		repeated := slices.ContainsFunc(entries, func(e advanced.Entry) bool { return listOf(e.Key) == listOf(line.Key) })
+		if !repeated && !conf.Known(line.Key) {
+			return false
+		}
+		same := slices.ContainsFunc(entries, func(e advanced.Entry) bool { return listOf(e.Key) == listOf(line.Key) && e.Value == line.Value })
+		if !same && line.File != imageDefaults {
+			o.s.warn("%s: %s has no effect, because %s in %s replaces it, as in RabbitMQ", line.Place(), line.Key, p, p.Place())
+		}
+		return true
+	})
 }
 
-// advancedOptions reads advanced.config beside the configuration files, or the file that RabbitMQ's variable names.
-func (s *Settings) advancedOptions(from conf.Sources) (options []erlangOption) {
-	var files []string
-	for _, dir := range s.rabbitmqDirs() {
-		files = append(files, filepath.Join(dir, "advanced.config"))
+// listOf returns the key of the list that an item such as ciphers.1 belongs to. It returns other keys unchanged.
+func listOf(key string) string {
+	if advanced.Like("*listeners.tcp.* *listeners.ssl.* *.ciphers.* *.versions.* *.[0-9] *.[0-9][0-9]", key) {
+		return key[:strings.LastIndexByte(key, '.')]
 	}
-	if named, _ := from.Environment("RABBITMQ_ADVANCED_CONFIG_FILE"); named != "" && s.files != "none" {
-		files, _ = find(named, from, "", ".config") // the warning also covers an error
-		if len(files) == 0 {
-			s.warn("RABBITMQ_ADVANCED_CONFIG_FILE is ignored, because it names no file")
-		}
-	}
-	for _, file := range files {
-		text, err := from.Read(file)
-		if err == nil {
-			var some []erlangOption
-			some, err = parseAdvanced(file, string(tlsfiles.DecodeText(text)))
-			options = append(options, some...)
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // as in RabbitMQ, the file is optional
-			s.warn("%s is ignored: %v; correct it, or move its settings to a file in the rabbitmq.conf format", file, err)
-		}
-	}
-	return options
+	return key
 }
 
-// parseAdvanced returns all options of a file, or none.
-func parseAdvanced(file, text string) (options []erlangOption, _ error) {
-	if erlang.NewReader(text).End() == nil { // empty, or only comments
-		return nil, nil
+func linesOf(entries []advanced.Entry) (lines []conf.Setting) {
+	for _, e := range entries {
+		lines = append(lines, e.Setting)
 	}
-	r := erlang.NewReader(text)
-	term, err := r.Term()
-	if err != nil || r.End() != nil { // the reader's error could quote a password
-		return nil, fmt.Errorf("line %d has invalid or unsupported Erlang syntax", r.Line())
+	return lines
+}
+
+// applyTuning runs after the lines have been applied.
+func (e *erlangState) applyTuning() (errs error) {
+	for _, t := range e.tuning {
+		errs = errors.Join(errs, t.apply())
 	}
-	errForm := errors.New("it must have the form [{application, [{key, value}]}]")
-	apps, ok := term.(erlang.List)
-	if !ok {
-		return nil, errForm
-	}
-	for _, entry := range apps {
-		app, value, ok := erlang.Pair(entry)
-		parameters, isList := value.(erlang.List)
-		if !ok || !isList {
-			return nil, errForm
-		}
-		for _, parameter := range parameters {
-			name, value, ok := erlang.Pair(parameter)
-			if !ok {
-				return nil, errForm
-			}
-			options = append(options, erlangOption{app, name, value, file})
+	return errs
+}
+
+// nameOf returns the Erlang name of the entry that has given a setting its value, or "".
+func (e *erlangState) nameOf(row *Setting) string {
+	for _, entry := range e.entries {
+		if entry.Key == row.setAs && entry.Place() == row.source {
+			return entry.Name
 		}
 	}
-	return options, nil
+	return ""
+}
+
+// useErlangNames makes later messages name settings as the operator wrote them. It also warns if a parameter lets guest in from other
+// hosts, because advanced.config is easy to overlook.
+func (s *Settings) useErlangNames() {
+	for _, row := range s.table {
+		if name := s.erlang.nameOf(row); name != "" {
+			row.setAs = name
+		}
+	}
+	if row := s.row("loopback-users"); row.setAs == "rabbit.loopback_users" && !slices.Contains(s.Node.LoopbackUsers, "guest") {
+		s.warn("%s: %s lets the user \"guest\" log in from other hosts", row.source, row.setAs)
+	}
 }

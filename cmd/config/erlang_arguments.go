@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 	"github.com/warrenmq/warren/internal/erlang"
 )
 
@@ -64,7 +65,6 @@ var runtimeFlags = strings.Fields("noinput noshell smp heart hidden pa pz env st
 var flagAdvice = map[string]string{
 	"sname":            "use WARREN_NAME",
 	"name":             "use WARREN_NAME",
-	"config":           "use WARREN_CONFIG and a file in the rabbitmq.conf format",
 	"detached":         "pass it on the command line",
 	"proto_dist":       distributionAdvice,
 	"ssl_dist_opt":     distributionAdvice,
@@ -73,17 +73,17 @@ var flagAdvice = map[string]string{
 
 const distributionAdvice = "with a cluster secret, connections between nodes use TLS; for your own certificates, set cluster_cert, cluster_key and cluster_ca"
 
-// argumentOptions returns the options in the Erlang arguments. It also records the cookie, and warns about other flags.
-func (s *Settings) argumentOptions(from conf.Sources) (options []erlangOption) {
+// argumentParameters returns the parameters in the Erlang arguments. It also records the cookie, and warns about other flags.
+func (s *Settings) argumentParameters(from conf.Sources) (parameters []advanced.Parameter) {
 	for _, name := range erlangVariables {
 		text, _ := from.Environment(name)
-		options = append(options, s.parseArguments(name, text)...)
+		parameters = append(parameters, s.parseArguments(name, text)...)
 	}
-	return append(options, s.parseArguments("command line", s.erlang.commandLine)...)
+	return append(parameters, s.parseArguments("command line", s.erlang.commandLine)...)
 }
 
 // parseArguments never quotes a value in a warning, because it may be secret.
-func (s *Settings) parseArguments(source, text string) (options []erlangOption) {
+func (s *Settings) parseArguments(source, text string) (parameters []advanced.Parameter) {
 	for words := splitArguments(text); len(words) > 0; {
 		count := slices.IndexFunc(words[1:], erlangFlag.MatchString)
 		if count < 0 {
@@ -94,22 +94,31 @@ func (s *Settings) parseArguments(source, text string) (options []erlangOption) 
 		switch {
 		case !erlangFlag.MatchString(flag):
 			s.warn("%s: the text before the first flag is ignored; remove it, and any quotes around the whole value", source)
-		case flag[0] == '+' || slices.Contains(runtimeFlags, name) || slices.Contains(runtimeApps, name):
+		case flag[0] == '+' || slices.Contains(runtimeFlags, name):
+		case slices.Contains(runtimeApps, name) && !advanced.IsApplication(name):
+		case name == "config" || name == "configfd" || name == "args_file":
+			s.refusals.add(refusal{source, name, "names a file that Warren does not read, and which may restrict access",
+				"move its settings to advanced.config or rabbitmq.conf"})
 		case name == "setcookie" && len(values) == 1:
 			s.erlang.cookie, s.erlang.cookieSource = values[0], source
 		case flagAdvice[name] != "":
 			s.warn("%s: %s is ignored; %s", source, flag, flagAdvice[name])
-		case !strings.HasPrefix(name, "rabbit"):
+			if name == "proto_dist" && strings.Contains(strings.Join(values, " "), "_tls") {
+				s.distribution.tlsSource = source
+			}
+		case !advanced.IsApplication(name):
 			s.warn("%s: %s has no effect in Warren", source, flag)
-		case len(values) == 0 || len(values)%2 != 0:
+		case len(values) > 1 && len(values)%2 != 0:
+			s.refusals.add(refusal{source, name, "does not have a value for each name", "check its spaces, brackets and quotes"})
+		case len(values) < 2:
 			s.warn("%s: %s is ignored; it needs a name and a value, with balanced brackets and quotes", source, flag)
 		default:
 			for pair := range slices.Chunk(values, 2) {
-				options = append(options, erlangOption{name, pair[0], argumentValue(pair[1]), source})
+				parameters = append(parameters, advanced.Parameter{App: name, Name: pair[0], Value: argumentValue(pair[1]), Source: source})
 			}
 		}
 	}
-	return options
+	return parameters
 }
 
 // argumentValue parses a value. A shell or a Compose file often removes the quotes, so other text counts as a string, as in "10.0.0.1".
@@ -122,7 +131,7 @@ func argumentValue(word string) any {
 	case err == nil:
 		return term
 	case strings.ContainsAny(word, `"'[]{}<>\`):
-		return nil
+		return erlang.Opaque("an invalid Erlang term")
 	}
 	return erlang.String(word)
 }

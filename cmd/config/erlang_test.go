@@ -37,6 +37,8 @@ func TestErlangArgumentsApply(t *testing.T) {
 		{"-rabbitmq_stream advertised_host 10.0.0.1", "stream.advertised_host", "10.0.0.1"},
 		{`-rabbitmq_stream advertised_host "a.b" advertised_port 5553`, "stream.advertised_port", "5553"},
 		{"+S 2:2 -rabbit consumer_timeout 36000000 +S2:2 -kernel net_ticktime 5 -noinput", "consumer_timeout", "36000000"},
+		{"-rabbit ssl_options [{verify,verify_none},{depth,2}]", "ssl_options.depth", "2"},
+		{"-kernel inet_dist_use_interface {127,0,0,1}", "distribution.listener.interface", "127.0.0.1"},
 		{"-rabbit consumer_timeout undefined", "consumer_timeout", "infinity"},
 		{`-rabbit loopback_users [<<"a.b">>, <<"guest">>, <<"none2">>]`, "loopback_users", "a.b,guest,none2"},
 		{`-rabbit default_pass <<"a b">>`, "default_pass", "a b"},
@@ -63,32 +65,23 @@ func TestErlangArgumentsNeverOpenRemoteLoginsSilently(t *testing.T) {
 	if textOf(s, "loopback_users") != "none" || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], `"guest" log in from other hosts`) {
 		t.Errorf("loopback_users = %q; warnings: %q", textOf(s, "loopback_users"), s.Warnings)
 	}
-	s = withArgs(t, machine{}, `-rabbit default_user <<"admin">> default_pass {encrypted,<<"x">>} loopback_users []`)
-	if user, local := textOf(s, "default_user"), textOf(s, "loopback_users"); user != "guest" || local != "guest" || len(s.Warnings) != 3 {
-		t.Errorf("with an unreadable password: default_user = %q, loopback_users = %q; warnings: %q", user, local, s.Warnings)
-	}
 }
 
-func TestVerifyPeerInErlangOptionsIsNotIgnored(t *testing.T) {
-	m := machine{environment: map[string]string{additionalArgs: "-rabbit ssl_options [{verify,verify_peer}]"}}
-	for flag, refused := range map[string]bool{"--tls-listen=:5671": true, "--heartbeat=30": false} {
-		s, err := m.load(flag, "--tls-cert=/cert", "--tls-key=/key")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := s.checkSecurity(); (err != nil) != refused {
-			t.Errorf("%s: %v", flag, err)
-		}
-	}
-}
-
-func TestEveryPlainErlangOptionHasASetting(t *testing.T) {
-	rows := New().table
-	for app, names := range plainOptions {
-		for name := range strings.FieldsSeq(names) {
-			if !rows.reads(keyPrefixes[app] + name) {
-				t.Errorf("no setting reads %s %s", app, name)
-			}
+func TestErlangArgumentsThatMayRestrictAccessStopTheNode(t *testing.T) {
+	for args, want := range map[string]string{
+		`-rabbit default_user <<"admin">> default_pass {encrypted,<<"hunter2">>} loopback_users []`: "rabbit.default_pass cannot be applied",
+		`-rabbit default_pass <<"hunter2`:                 "rabbit.default_pass cannot be applied",
+		`-rabbit default_pass my hunter2`:                 "does not have a value for each name",
+		`-rabbit tcp_listeners [{"127.0.0.1",5672}`:       "rabbit.tcp_listeners cannot be applied",
+		`-rabbitmq_management load_definitions "/absent"`: "/absent",
+		`-rabbit load_definitions "/broken.json"`:         "/broken.json",
+		"-config /etc/more":                               "config names a file",
+		"-proto_dist inet_tls":                            "set cluster_cert",
+	} {
+		m := machine{map[string]string{additionalArgs: args}, map[string]string{"/broken.json": "{"}}
+		_, err := m.check("--secret=0123456789abcdef", "--advertise=127.0.0.1")
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: got %v, want an error with %q and no secret", args, err, want)
 		}
 	}
 }
@@ -111,29 +104,20 @@ func TestPrecedenceOfErlangOptions(t *testing.T) {
 	}
 }
 
-// Earlier releases ignored the arguments, so no argument may keep a node from starting.
+// Earlier releases ignored the arguments, so one that cannot affect access must not keep a node from starting.
 func TestUnusableErlangArgumentsOnlyWarn(t *testing.T) {
 	m := with("heartbeat = 7")
 	m.files["/broken.json"] = "{"
 	for args, want := range map[string]string{
-		"-rabbit heartbeat soon":                          `rabbit heartbeat: "soon" is not a valid duration`,
-		"-rabbit heartbeat 70000":                         "rabbit heartbeat is ignored",
-		"-rabbit frame_max 4096":                          "rabbit frame_max is ignored",
-		"-rabbit heartbeat":                               "it needs a name and a value",
-		`-rabbit default_pass <<"hunter2`:                 "set default_pass in",
-		`-rabbit default_pass {encrypted,<<"hunter2">>}`:  "set default_pass in",
-		"-rabbit tcp_listeners [5673]":                    "rabbit tcp_listeners is ignored; set listeners.tcp.* in",
-		"-rabbitmq_management listener [{port,1}]":        "set management.tcp.* in",
-		`-rabbit ssl_options [{password,"hunter2"}]`:      "set ssl_options.* in",
-		"-rabbit cluster_nodes {[a@b],disc}":              "set cluster_formation.classic_config.nodes.* in",
-		"-rabbit hipe_compile true":                       "rabbit hipe_compile has no effect",
-		`-rabbit log [{file,[{file,"/hunter2/a"}]}]`:      "log.file.file",
-		`-rabbitmq_management load_definitions "/absent"`: "there is no file",
-		`-rabbit load_definitions "/broken.json"`:         "starts without importing",
-		"-sname other":                                    "use WARREN_NAME",
-		"-ra wal_max_size_bytes 1":                        "-ra has no effect",
-		"-setcookie hunter2hunter2hunter2":                "set WARREN_SECRET",
-		"hunter2":                                         "before the first flag",
+		"-rabbit heartbeat soon":           `rabbit.heartbeat is ignored: "soon" is not a valid duration`,
+		"-rabbit heartbeat 70000":          "rabbit.heartbeat is ignored",
+		"-rabbit frame_max 4096":           "rabbit.frame_max is ignored",
+		"-rabbit heartbeat":                "it needs a name and a value",
+		"-rabbit hipe_compile true":        "rabbit.hipe_compile has no effect",
+		"-sname other":                     "use WARREN_NAME",
+		"-ra wal_max_size_bytes 1":         "-ra has no effect",
+		"-setcookie hunter2hunter2hunter2": "set WARREN_SECRET",
+		"hunter2":                          "before the first flag",
 	} {
 		s := withArgs(t, m, args+" -rabbit channel_max 9")
 		if len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], want) || strings.Contains(s.Warnings[0], "hunter2") {
@@ -141,19 +125,6 @@ func TestUnusableErlangArgumentsOnlyWarn(t *testing.T) {
 		}
 		if c := s.Node; textOf(s, "heartbeat") != "7" || c.ChannelMax != 9 || c.Secret != "" || c.Listen != ":5672" {
 			t.Errorf("%s: heartbeat %v, channel_max %d, secret %q, listener %s", args, c.Heartbeat, c.ChannelMax, c.Secret, c.Listen)
-		}
-	}
-}
-
-func TestInvalidAdvancedConfigIsIgnoredAsAWhole(t *testing.T) {
-	for text, want := range map[string]string{
-		"[{rabbit, [{heartbeat, 5},\n {default_pass, Hunter2}]}].": "line 2 has invalid",
-		"[{rabbit, [{heartbeat, 5}]}, other].":                     "must have the form",
-	} {
-		m := machine{map[string]string{"RABBITMQ_ADVANCED_CONFIG_FILE": "/more"}, map[string]string{"/more.config": text}}
-		s := withArgs(t, m, "")
-		if all := strings.Join(s.Warnings, "\n"); !strings.Contains(all, want) || strings.Contains(all, "Hunter2") || s.isSet("heartbeat") {
-			t.Errorf("%s: heartbeat %v, warnings %q", text, s.Node.Heartbeat, all)
 		}
 	}
 }
@@ -196,10 +167,17 @@ func TestServerFlags(t *testing.T) {
 func FuzzErlangOptions(f *testing.F) {
 	f.Add(`-rabbit log [{console, [{level,debug}]}] default_pass <<"a b">> +S 1`)
 	f.Add(`[{rabbit, [{disk_free_limit, {mem_relative, 1.0}}]}].`)
+	for _, c := range sameMeaning {
+		f.Add("[" + c.terms + "].")
+	}
 	f.Fuzz(func(t *testing.T, text string) {
-		m := machine{map[string]string{additionalArgs: text}, map[string]string{"/etc/rabbitmq/advanced.config": text}}
-		if _, err := m.load(); err != nil {
-			t.Errorf("%q keeps the node from starting: %v", text, err)
+		for source, m := range map[string]machine{additionalArgs: {environment: map[string]string{additionalArgs: text}}, advancedPath: withAdvanced(text)} {
+			s, err := m.load()
+			for _, r := range s.refusals.found {
+				if err == nil || !strings.HasPrefix(r.place, source) || r.name == "" || r.remedy == "" {
+					t.Errorf("%q in %s: the refusal %q is incomplete or does not stop the node: %v", text, source, r, err)
+				}
+			}
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,73 +10,28 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 )
 
 // implied lists RabbitMQ keys that are not configurable in Warren, with the values that match Warren's behavior and so need no warning.
 var implied = map[string]string{
-	"definitions.import_backend":               "https http local local_filesystem",
-	"definitions.skip_if_unchanged":            "true",
-	"cluster_formation.peer_discovery_backend": namedInFiles + " dns rabbit_peer_discovery_dns " + inKubernetes,
-	"cluster_formation.node_type":              "disc disk",
-	"cluster_partition_handling":               "pause_minority",
-	"management.rates_mode":                    "basic",
-	"tcp_listen_options.nodelay":               "true",
-	"tcp_listen_options.keepalive":             "true",
-	"stomp.tcp_listen_options.nodelay":         "true",
-	"stomp.tcp_listen_options.keepalive":       "true",
-	"mqtt.tcp_listen_options.nodelay":          "true",
-	"mqtt.tcp_listen_options.keepalive":        "true",
-	"stream.tcp_listen_options.nodelay":        "true",
-	"stream.tcp_listen_options.keepalive":      "true",
-	"web_stomp.ws_opts.compress":               "false",
-	"web_mqtt.ws_opts.compress":                "false",
-	"log.console.use_colors":                   "false off",
-}
-
-// noEffectReasons explains why Warren ignores certain RabbitMQ keys. It covers only keys whose effect operators may be relying on.
-var noEffectReasons = map[string]string{
-	"ranch_connection_max":                   "use max_connections, which refuses connections above the limit instead of making them wait",
-	"tcp_listen_options.nodelay":             "TCP_NODELAY is always enabled",
-	"tcp_listen_options.keepalive":           "TCP keepalive is always enabled",
-	"web_stomp.ws_opts.compress":             "WebSocket messages are never compressed",
-	"web_mqtt.ws_opts.compress":              "WebSocket messages are never compressed",
-	"mqtt.subscription_ttl":                  "use mqtt.max_session_expiry_interval_seconds",
-	"mqtt.retained_message_store":            "retained messages are always replicated and stored on disk",
-	"stream.initial_credits":                 "stream publishers have the same flow control as all other publishers",
-	"stream.credits_required_for_unblocking": "stream publishers have the same flow control as all other publishers",
-	"stream.ssl_cert_login":                  "to log in with a certificate, a stream client chooses the mechanism EXTERNAL",
-	"stream.data_dir":                        "streams are stored in the node's data directory",
-	"amqp1_0.default_user":                   "use anonymous_login_user and anonymous_login_pass for clients without credentials",
-	"amqp1_0.default_vhost":                  "AMQP 1.0 clients use default_vhost, unless the hostname in their open frame is vhost:NAME",
-	"amqp1_0.protocol_strict_mode":           "protocol violations are never ignored",
-}
-
-// securityKeys lists unsupported RabbitMQ keys that restrict access, with the values that disable the restriction and are safe to ignore.
-var securityKeys = map[string]string{
-	"ssl_options.crl_check":                  "false",
-	"management.listener.ssl_opts.crl_check": "false",
-	"auth_http.ssl_options.crl_check":        "false",
-	"auth_ldap.ssl_options.crl_check":        "false",
-	"web_stomp.ssl.crl_check":                "false",
-	"web_mqtt.ssl.crl_check":                 "false",
-	"definitions.tls.crl_check":              "false",
-	"amqp_client.ssl_options.crl_check":      "false",
-	"amqp10_client.ssl_options.crl_check":    "false",
-	"log.syslog.ssl_options.crl_check":       "false",
-	"auth_oauth2.https.crl_check":            "false none",
-	tokenProviders + "$.https.crl_check":     "false none",
-}
-
-func weakensSecurity(line conf.Setting) bool {
-	if isTLSKey(outgoingTLSPrefixes, line.Key, "cacerts.$") { // ignoring these certificates would trust the system's CAs instead
-		return true
-	}
-	for key, harmless := range securityKeys {
-		if conf.Matches(key, line.Key) {
-			return !slices.Contains(strings.Fields(harmless), line.Value)
-		}
-	}
-	return false
+	"definitions.import_backend":          "https http local local_filesystem rabbit_definitions_import_https rabbit_definitions_import_local_filesystem",
+	"definitions.skip_if_unchanged":       "true",
+	discoveryBackend:                      namedInFiles + " dns rabbit_peer_discovery_dns " + inKubernetes,
+	"cluster_formation.node_type":         "disc disk",
+	"cluster_partition_handling":          "pause_minority",
+	"management.rates_mode":               "basic",
+	"tcp_listen_options.nodelay":          "true",
+	"tcp_listen_options.keepalive":        "true",
+	"stomp.tcp_listen_options.nodelay":    "true",
+	"stomp.tcp_listen_options.keepalive":  "true",
+	"mqtt.tcp_listen_options.nodelay":     "true",
+	"mqtt.tcp_listen_options.keepalive":   "true",
+	"stream.tcp_listen_options.nodelay":   "true",
+	"stream.tcp_listen_options.keepalive": "true",
+	"web_stomp.ws_opts.compress":          "false",
+	"web_mqtt.ws_opts.compress":           "false",
+	"log.console.use_colors":              "false off",
 }
 
 // overTLS lists the key prefixes of the listeners' TLS options.
@@ -86,10 +42,8 @@ func isTLSKey(prefixes []string, key, name string) bool {
 	return slices.ContainsFunc(prefixes, func(prefix string) bool { return conf.Matches(prefix+"."+name, key) })
 }
 
-// skipUnsupported warns and returns true if RabbitMQ supports a line's value but Warren does not. If the line is one item of a list, the
-// other items still apply.
-func (s *Settings) skipUnsupported(line conf.Setting) bool {
-	var why error
+// unsupportedValue returns an error if RabbitMQ supports a line's value but Warren does not.
+func unsupportedValue(line conf.Setting) (why error) {
 	switch {
 	case slices.Contains(conf.Words(line.Key), "listeners") && (strings.HasPrefix(line.Value, "unix:") || strings.HasPrefix(line.Value, "local:")):
 		why = errors.New("listeners on Unix sockets are not supported")
@@ -100,14 +54,59 @@ func (s *Settings) skipUnsupported(line conf.Setting) bool {
 	case isTLSKey(overTLS, line.Key, "versions.$"), isTLSKey(outgoingTLSPrefixes, line.Key, "versions.$"):
 		_, why = tlsfiles.ParseVersions([]string{line.Value})
 	}
-	if why != nil {
-		s.warn("%s: %s is ignored: %v", line.Place(), line.Key, why)
-	}
-	return why != nil
+	return why
 }
 
-// checkKey checks that a key is supported. It returns an error for an unknown key or an unsupported security restriction,
-// and warns about a RabbitMQ key that has no effect.
+// withoutUnsupported drops unsupported values with a warning. The other items of a list still apply. A list without any is refused,
+// because its default would allow what the list excludes.
+func (s *Settings) withoutUnsupported(all []advanced.Entry) (kept []advanced.Entry) {
+	var dropped []advanced.Entry
+	lists := make(map[string]bool)
+	for _, e := range all {
+		if why := unsupportedValue(e.Setting); why != nil {
+			s.warn("%s: %s is ignored: %v", e.Place(), e.Name, why)
+			dropped = append(dropped, e)
+			continue
+		}
+		kept, lists[listOf(e.Key)] = append(kept, e), true
+	}
+	for _, e := range dropped {
+		if list := listOf(e.Key); list != e.Key && !lists[list] {
+			lists[list] = true
+			s.refusals.atCheck = append(s.refusals.atCheck, refusal{e.Place(), listOf(e.Name),
+				"has no value that Warren supports, and the default would allow others", "add a supported value"})
+		}
+	}
+	return kept
+}
+
+func entryOf(line conf.Setting) advanced.Entry { return advanced.Entry{Setting: line, Name: line.Key} }
+
+// judge ignores or refuses a key of RabbitMQ that no setting reads.
+func (s *Settings) judge(e advanced.Entry) {
+	app, _, _ := strings.Cut(e.Name, ".")
+	if advanced.Like("trust_store.directory trust_store.url trust_store.providers*", e.Key) {
+		s.trustStore = e
+	}
+	switch f := fateOf(cmp.Or(e.Key, e.Name), e.Value); {
+	case slices.Contains(strings.Fields(implied[e.Key]), e.Value):
+	case !f.harmless && (f.advice != "" || e.Key != ""):
+		problem := "is not supported, and ignoring it would weaken security"
+		if f.advice == "" {
+			problem = "is unknown to Warren, and may restrict access"
+		} else if e.Name == staticShovels {
+			problem = "is not supported, and ignoring it would leave messages in the source queues"
+		}
+		s.refusals.add(refusal{e.Place(), e.Name, problem, cmp.Or(f.advice, "check its spelling, or remove it")})
+	case e.Name != e.Key && slices.Contains(runtimeApps, app):
+	case e.Key == "" || f.advice == "": // a parameter that matters has a key or a restriction
+		s.warn("%s: %s has no effect in Warren", e.Place(), e.Name)
+	default:
+		s.warn("%s: %s has no effect in Warren: %s", e.Place(), e.Name, f.advice)
+	}
+}
+
+// checkKey returns an error for an unknown key, and judges a key of RabbitMQ that no setting reads.
 func (s *Settings) checkKey(line conf.Setting) error {
 	var patterns []string
 	for _, row := range s.table {
@@ -116,17 +115,8 @@ func (s *Settings) checkKey(line conf.Setting) error {
 	switch {
 	case slices.ContainsFunc(patterns, func(p string) bool { return conf.Matches(p, line.Key) }):
 		return nil
-	case weakensSecurity(line):
-		return fmt.Errorf("%s: %s = %s is not supported, and ignoring it would weaken security; remove the setting to start without this check",
-			line.Place(), line.Key, line.Value)
-	case implied[line.Key] != "" && slices.Contains(strings.Fields(implied[line.Key]), line.Value):
-		return nil
 	case conf.Known(line.Key):
-		text := fmt.Sprintf("%s: %s has no effect in Warren", line.Place(), line.Key)
-		if why := noEffectReasons[line.Key]; why != "" {
-			text += ": " + why
-		}
-		s.warn("%s", text)
+		s.judge(entryOf(line))
 		return nil
 	}
 	text := fmt.Sprintf("%s: unknown key %s", line.Place(), line.Key)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
@@ -31,7 +32,12 @@ func (s *Settings) Load(from conf.Sources) error {
 		s.dropUnsafeVariables(file, from)
 	}
 	err := s.load(recordLookups(file.over(from), used))
-	return errors.Join(err, file.checkFailure(s.Node.DataDir))
+	for _, name := range s.erlang.files {
+		if !slices.Contains(s.Files, name) {
+			s.Files = append(s.Files, name)
+		}
+	}
+	return errors.Join(s.refusals.settle(s.warn), err, file.checkFailure(s.Node.DataDir))
 }
 
 func (s *Settings) load(from conf.Sources) error {
@@ -43,11 +49,12 @@ func (s *Settings) load(from conf.Sources) error {
 		}
 	}
 	lines, err := s.readFiles(from)
-	lines, errTLS := s.withTLSVariables(lines, from)
+	overlay, errErlang := s.readErlang(from)
 	decoder, rest := s.rows()
-	err = errors.Join(err, errTLS, decoder.apply(lines), decoder.fromVariables(from), decoder.fromFlags(given, from))
-	err = errors.Join(err, s.fromFiles(rest, lines))
-	s.fromErlang(from)
+	lines = overlay.over(lines, overlay.decoder)
+	err = errors.Join(err, errErlang, decoder.apply(lines), decoder.fromVariables(from), decoder.fromFlags(given, from))
+	lines, errTLS := s.withTLSVariables(overlay.over(lines, overlay.others), from)
+	err = errors.Join(err, errTLS, s.fromFiles(rest, lines), s.erlang.applyTuning())
 	err = errors.Join(err, s.fromRabbitMQsVariables(from), s.fromRabbitMQsPlugins(from), rest.fromVariables(from), rest.fromFlags(given, from))
 	if err := errors.Join(err, s.fromBitnami(from), s.completePlugins(), s.locate(from), s.joinAsBitnami(from)); err != nil {
 		return err
@@ -56,6 +63,7 @@ func (s *Settings) load(from conf.Sources) error {
 	s.completeWildcards(lines)
 	s.warnOfOptionalClientCerts(lines)
 	s.joins()
+	s.useErlangNames()
 	s.Node.Origins = s.origins()
 	return errors.Join(s.checkDiscovery(), s.complete(from), s.Node.ValidateObjectStore()) // before a URL with credentials can be shown
 }
@@ -76,7 +84,7 @@ func (s *Settings) readFiles(from conf.Sources) (lines []conf.Setting, err error
 	}
 	brought, errBrought := from.Glob(imageDefaults)
 	s.data.inImage = len(brought) > 0
-	lines, err = conf.Merge(append(brought, s.Files...), from)
+	lines, err = conf.Merge(slices.DeleteFunc(append(brought, s.Files...), isErlangFile), from)
 	return lines, errors.Join(err, errBrought)
 }
 
@@ -90,7 +98,11 @@ func (s *Settings) fromFiles(rows table, lines []conf.Setting) error {
 // fromLines applies configuration lines to the settings in rows, and reports each ignored key. It returns the usable lines, decrypted.
 func (s *Settings) fromLines(rows table, lines []conf.Setting) ([]conf.Setting, error) {
 	settings, err := s.decrypt(lines)
-	settings = slices.DeleteFunc(settings, s.skipUnsupported)
+	entries := make([]advanced.Entry, len(settings))
+	for i, line := range settings {
+		entries[i] = entryOf(line)
+	}
+	settings = linesOf(s.withoutUnsupported(entries))
 	errs := []error{err}
 	for _, line := range settings {
 		errs = append(errs, s.checkKey(line))
@@ -126,17 +138,23 @@ func (s *Setting) text(found []conf.Setting) string {
 // set assigns a value and records its source. An error never quotes a secret.
 func (s *Setting) set(text, source, name string) error {
 	err := s.Value.Set(text)
-	switch {
-	case err == nil:
+	if err == nil {
 		s.source, s.setAs = source, name
 		return nil
-	case s.concealed():
-		err = errors.New("invalid value (not shown because it is secret)")
 	}
+	err = s.withoutSecret(err)
 	if source == name {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return fmt.Errorf("%s: %s: %w", source, name, err)
+}
+
+// withoutSecret replaces an error of the setting's parser if it could quote a secret.
+func (s *Setting) withoutSecret(err error) error {
+	if s.concealed() {
+		return errors.New("invalid value (not shown because it is secret)")
+	}
+	return err
 }
 
 func (s *Settings) fromRabbitMQsVariables(from conf.Sources) error {

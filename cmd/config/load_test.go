@@ -159,7 +159,7 @@ func TestConfigErrorsIdentifyTheOffendingFileOrFlagOrVariable(t *testing.T) {
 		{machine{environment: map[string]string{"RABBITMQ_NODE_PORT": "amqp"}}, nil, `RABBITMQ_NODE_PORT: listeners.tcp.default: ":amqp" is not a valid address; use host:port or a port number`},
 		{machine{}, []string{"--config", "/nowhere"}, "/nowhere: no such file, or the directory contains no *.conf files"},
 		{machine{environment: map[string]string{"RABBITMQ_CONFIG_FILE": "/x/rabbitmq.config"}}, nil,
-			"RABBITMQ_CONFIG_FILE: /x/rabbitmq.config: the Erlang term format is not supported; use the rabbitmq.conf format"},
+			"RABBITMQ_CONFIG_FILE: /x/rabbitmq.config: no such file, or the directory contains no *.conf files"},
 		{machine{}, []string{"--memory-watermark", "1.5"}, `invalid argument "1.5" for "--memory-watermark" flag: invalid limit: "1.5" must be a fraction between 0.0 and 1.0, or a size such as 2GB`},
 	} {
 		if _, err := c.m.load(c.flags...); err == nil || err.Error() != c.want {
@@ -197,14 +197,14 @@ func TestWhichFilesAreRead(t *testing.T) {
 }
 
 func TestIgnoredRabbitMQFilesCauseAWarning(t *testing.T) {
-	const terms, variables = " is ignored: move its settings to a file in the rabbitmq.conf format", ":1: DIST_PORT has no effect in Warren"
-	const advanced = "[{rabbitmq_shovel, [{shovels, [{a, []}]}]}]."
+	const variables = ":1: DIST_PORT has no effect in Warren"
+	const advanced = "[{rabbit, [{hipe_compile, true}]}]."
 	m := machine{files: map[string]string{
 		"/etc/rabbitmq/advanced.config": advanced, "/etc/rabbitmq/rabbitmq.config": "[].", "/etc/rabbitmq/rabbitmq-env.conf": "DIST_PORT=1",
 		"/my/rabbit.conf": "", "/my/advanced.config": advanced, "/other/rabbit.conf": "", "/other/rabbitmq-env.conf": "DIST_PORT=1",
 	}}
-	const shovels = ": rabbitmq_shovel shovels is ignored; replace static shovels with dynamic ones (warrenctl set_parameter shovel)"
-	usual := []string{"/etc/rabbitmq/rabbitmq.config" + terms, "/etc/rabbitmq/advanced.config" + shovels, "/etc/rabbitmq/rabbitmq-env.conf" + variables}
+	const ignored = ":1: rabbit.hipe_compile has no effect in Warren"
+	usual := []string{"/etc/rabbitmq/advanced.config" + ignored, "/etc/rabbitmq/rabbitmq-env.conf" + variables}
 	for _, c := range []struct {
 		there string
 		flags []string
@@ -213,7 +213,7 @@ func TestIgnoredRabbitMQFilesCauseAWarning(t *testing.T) {
 		{"/etc/rabbitmq/advanced.config", nil, usual}, // the warnings appear even without a rabbitmq.conf
 		{"/etc/rabbitmq/conf.d/1.conf", nil, usual},
 		{"/etc/rabbitmq/rabbitmq.conf", nil, usual},
-		{"/my/more.conf", []string{"--config", "/my/rabbit.conf,/my/more.conf"}, []string{"/my/advanced.config" + shovels}},
+		{"/my/more.conf", []string{"--config", "/my/rabbit.conf,/my/more.conf"}, []string{"/my/advanced.config" + ignored}},
 		{"/other/rabbit.conf", []string{"--config", "/other"}, []string{"/other/rabbitmq-env.conf" + variables}},
 		{"/other/rabbit.conf", []string{"--config", "none"}, nil},
 		{"/etc/warren/warren.conf", nil, nil}, // /etc/rabbitmq is ignored if /etc/warren has a configuration file

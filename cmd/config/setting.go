@@ -5,8 +5,8 @@
 // From highest to lowest, the order of precedence is: flags, WARREN_* variables, RABBITMQ_* variables, Erlang arguments, advanced.config,
 // other files, defaults. A later file overrides an earlier file.
 //
-// An invalid value causes an error, which names the value's source. A RabbitMQ key with no effect in Warren
-// causes only a warning.
+// An invalid value causes an error, which names the value's source. A RabbitMQ key that is not in the table causes a warning if it is
+// harmless, and otherwise an error that the operator can waive (see fates.go). Package advanced turns Erlang terms into the same keys.
 package config
 
 import (
@@ -25,6 +25,11 @@ type table []*Setting
 // reads reports whether any setting in t uses the given key.
 func (t table) reads(key string) bool {
 	return slices.ContainsFunc(t, func(row *Setting) bool { return row.reads(key) })
+}
+
+// readsBelow reports whether any setting in t uses a key that starts with the words of the given key.
+func (t table) readsBelow(key string) bool {
+	return slices.ContainsFunc(t, func(row *Setting) bool { return strings.Contains(" "+row.Keys, " "+key+".") })
 }
 
 func (s *Setting) reads(key string) bool {

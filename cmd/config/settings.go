@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 	"github.com/warrenmq/warren/cmd/encrypted"
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 	"github.com/warrenmq/warren/cmd/logs"
@@ -62,7 +63,10 @@ type Settings struct {
 	logDir, logFile string
 	data            dataLocator
 	erlang          erlangState
-	plain           *Settings // the settings without rabbitmq-env.conf and Bitnami's variables; nil if neither is used
+	refusals        refusals
+	distribution    distribution
+	trustStore      advanced.Entry // a key that configures RabbitMQ's trust store, if any
+	plain           *Settings      // the settings without rabbitmq-env.conf and Bitnami's variables; nil if neither is used
 
 	key encrypted.Key // decrypts values in configuration files
 
@@ -102,7 +106,7 @@ type part struct {
 func (s *Settings) parts() []part {
 	return []part{
 		{"node", "Node", s.node()},
-		{"cluster", "Cluster", s.cluster()},
+		{"cluster", "Cluster", append(s.cluster(), s.distribution.rows()...)},
 		{"tls", "TLS for AMQP clients", s.amqpTLS()},
 		{"tls", "TLS for shovels and federation", s.links()},
 		{"protocols", "Optional protocols", s.plugins()},
@@ -130,6 +134,7 @@ func (s *Settings) parts() []part {
 		{"resources", "Object store", s.objectStore()},
 		{"logging", "Logging", append(s.logs(), outgoingTLS("log.syslog.ssl_options", "the syslog server", &s.syslogTLS)...)},
 		{"settings", "Encrypted values", s.decoder()},
+		{"settings", "Waivers", s.refusals.rows()},
 	}
 }
 

@@ -18,6 +18,7 @@ type shellFile struct {
 
 	assigned map[string]conf.Setting // the last assignment of each variable
 	unknown  map[string]bool         // variables that a skipped line may have assigned
+	lost     []conf.Setting          // the assignments in skipped lines, without values
 	expanded map[string]bool         // variables that another line refers to
 	rest     string
 }
@@ -52,7 +53,7 @@ func (f *shellFile) parse(file string, script []byte) (skipped []*conf.Error) {
 		text := start[:len(start)-len(f.rest)]
 		if err != nil {
 			skipped = append(skipped, &conf.Error{File: file, Line: line, Err: err})
-			depth = max(0, depth+f.skip(text))
+			depth = max(0, depth+f.skip(text, conf.Setting{File: file, Line: line}))
 		}
 		line += strings.Count(text, "\n")
 	}
@@ -60,10 +61,11 @@ func (f *shellFile) parse(file string, script []byte) (skipped []*conf.Error) {
 }
 
 // skip forgets the variables that an ignored line assigns. It returns the number of blocks that the line opens, less those that it closes.
-func (f *shellFile) skip(text string) (opened int) {
+func (f *shellFile) skip(text string, at conf.Setting) (opened int) {
 	for word := range strings.FieldsSeq(text) {
 		if m := shellAssignment.FindStringSubmatch(word); m != nil {
-			f.unknown[m[1]] = true
+			at.Key, f.unknown[m[1]] = m[1], true
+			f.lost = append(f.lost, at)
 		}
 	}
 	for _, m := range shellBlockWord.FindAllStringSubmatch(text, -1) {

@@ -60,7 +60,7 @@ var markdown = strings.NewReplacer("|", `\|`, "<", `\<`, "*", `\*`)
 // Reference writes the settings reference in Markdown.
 func Reference(w io.Writer) error {
 	var b strings.Builder
-	b.WriteString(strings.NewReplacer("%VARIABLES%", variables(), "%BITNAMI%", bitnamiReference(), "%ERLANG%", erlangReference()).Replace(introduction))
+	b.WriteString(strings.NewReplacer("%VARIABLES%", variables(), "%BITNAMI%", bitnamiReference(), "%RESTRICTIONS%", restrictionsReference()).Replace(introduction))
 	for _, part := range New().parts() {
 		fmt.Fprintf(&b, "\n## %s\n\n| Key | Flag | Default | Description |\n|---|---|---|---|\n", part.title)
 		for _, row := range part.rows {

@@ -16,9 +16,15 @@ func Machine() conf.Sources {
 	return conf.Sources{Read: os.ReadFile, Glob: files, Environment: os.LookupEnv, Variables: os.Environ}
 }
 
-// files returns the regular files that match a glob pattern.
+// files returns the regular files that match a glob pattern. Unlike filepath.Glob, it does not take a directory that it may not
+// list for an empty one.
 func files(pattern string) ([]string, error) {
 	names, err := filepath.Glob(pattern)
+	if len(names) == 0 && strings.HasPrefix(filepath.Base(pattern), "*") {
+		if _, err := os.ReadDir(filepath.Dir(pattern)); errors.Is(err, os.ErrPermission) {
+			return nil, fmt.Errorf("%w; let the node's user read the directory, or select other files with --config", err)
+		}
+	}
 	return slices.DeleteFunc(names, func(name string) bool {
 		info, err := os.Stat(name)
 		return err != nil || !info.Mode().IsRegular()
@@ -76,7 +82,7 @@ func defaultFiles(from conf.Sources) ([]string, error) {
 		return nil, err
 	}
 	if !mainGiven {
-		first, err := from.Glob(rabbitmqDir + "/rabbitmq.conf")
+		first, err := pair(rabbitmqDir+"/rabbitmq.conf", rabbitmqDir+"/"+classicFile, from)
 		return slices.Compact(append(first, rest...)), err
 	}
 	first, err := named(main, from)
@@ -106,12 +112,14 @@ func (s *Settings) rabbitmqDirs() []string {
 // warnOfUnread warns if it finds a RabbitMQ file that Warren ignores. The operator may be relying on that file.
 func (s *Settings) warnOfUnread(from conf.Sources) error {
 	for _, dir := range s.rabbitmqDirs() {
-		found, err := from.Glob(conf.Literal(filepath.Join(dir, "rabbitmq.config")))
+		found, err := from.Glob(conf.Literal(filepath.Join(dir, classicFile)))
 		if err != nil {
 			return err
 		}
 		for _, name := range found {
-			s.warn("%s is ignored: move its settings to a file in the rabbitmq.conf format", name)
+			if !slices.ContainsFunc(s.Files, func(file string) bool { return filepath.Clean(file) == name }) {
+				s.warn("%s is ignored, because other files are selected: move its settings to one of those", name)
+			}
 		}
 	}
 	return nil
@@ -123,14 +131,16 @@ func pair(main, more string, from conf.Sources) ([]string, error) {
 	return slices.Compact(append(first, rest...)), errors.Join(err, errMore)
 }
 
-// named returns the configuration files at a user-specified path, and fails if there are none. As in RabbitMQ, ".conf" may be omitted.
+// named returns the configuration files at a user-specified path, and fails if there are none. As in RabbitMQ, the extension may be omitted.
 func named(name string, from conf.Sources) ([]string, error) {
-	if strings.HasSuffix(name, ".config") {
-		return nil, fmt.Errorf("%s: the Erlang term format is not supported; use the rabbitmq.conf format", name)
-	}
 	found, err := find(name, from, "", ".conf", "/*.conf")
 	// Skip rabbitmq-env.conf unless it was named explicitly. It is a shell script, despite its extension.
 	found = slices.DeleteFunc(found, func(file string) bool { return file != name && filepath.Base(file) == "rabbitmq-env.conf" })
+	if err == nil && !slices.Contains(found, name) {
+		var terms []string
+		terms, err = find(name, from, ".config", "/"+classicFile, "/"+advancedFile)
+		found = append(found, terms...)
+	}
 	if err == nil && len(found) == 0 {
 		err = fmt.Errorf("%s: no such file, or the directory contains no *.conf files", name)
 	}

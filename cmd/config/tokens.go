@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 )
 
 // tokens returns the settings of the OAuth 2 backend. Each named resource server or provider has the same settings under its own key
@@ -171,8 +172,14 @@ func someOrNil(s string) ([]string, error) {
 func (p *tokenProvider) readKeys(prefix string, from conf.Sources) error {
 	var errs []error
 	for id, file := range p.signingKeys {
-		text, err := from.Read(file)
+		var text []byte
 		var key any
+		var err error
+		if inline, is := strings.CutPrefix(file, advanced.InlineKey); is {
+			text, file = unindented(inline), advancedFile
+		} else {
+			text, err = from.Read(file)
+		}
 		if err == nil {
 			key, err = oauth2.ParseKey(tlsfiles.DecodeText(text))
 		}
@@ -186,6 +193,14 @@ func (p *tokenProvider) readKeys(prefix string, from conf.Sources) error {
 		p.Keys[id] = key
 	}
 	return errors.Join(errs...)
+}
+
+// unindented removes the spaces around each line, which Erlang's PEM decoder accepts.
+func unindented(text string) (lines []byte) {
+	for line := range strings.Lines(text) {
+		lines = append(lines, strings.TrimSpace(line)+"\n"...)
+	}
+	return lines
 }
 
 func isScopePrefix(line conf.Setting) bool { return line.Key == "auth_oauth2.scope_prefix" }

@@ -21,7 +21,8 @@ func (s *Settings) checkSecurity() error {
 		}
 	}
 	s.warnOfMissingRoots()
-	return errors.Join(s.checkTrustStore(), s.checkErlangVerification(), s.checkProviderURLs())
+	s.checkTrustStore()
+	return errors.Join(s.refusals.check(s.warn), s.checkProviderURLs())
 }
 
 // warnOfMissingRoots warns about each CA file that cannot verify any peer. This is not an error, because RabbitMQ also starts, and a
@@ -45,22 +46,21 @@ func (s *Settings) usesTLS() bool {
 	return s.Node.TLSListen+p.STOMP.TLSListen+p.MQTT.TLSListen+p.Stream.TLSListen != ""
 }
 
-// checkErlangVerification covers verify_peer in the Erlang form of ssl_options, which Warren does not apply.
-func (s *Settings) checkErlangVerification() error {
-	if s.erlang.verifyPeerSource == "" || !s.usesTLS() || s.Node.TLS.ClientCerts != tlsfiles.NoClientCerts {
-		return nil
-	}
-	return fmt.Errorf("%s: rabbit ssl_options has verify_peer, which Warren does not read there, so clients would need no certificate; "+
-		"set ssl_options.verify and ssl_options.cacertfile in the configuration file, or remove the option", s.erlang.verifyPeerSource)
-}
-
 // checkTrustStore covers RabbitMQ's trust store plugin, which makes the listeners require client certificates whatever ssl_options says.
-func (s *Settings) checkTrustStore() error {
-	if !s.usesTLS() || s.Node.TLS.ClientCerts == tlsfiles.RequireClientCerts || !slices.Contains(s.pluginNames, "rabbitmq_trust_store") {
-		return nil
+// Its keys count too, because RabbitMQ's list of plugins is often part of an image that Warren replaces.
+func (s *Settings) checkTrustStore() {
+	const (
+		plugin  = "rabbitmq_trust_store"
+		problem = "is not available, and without it the TLS listeners would accept clients without a certificate"
+		remedy  = "put the trusted certificates in ssl_options.cacertfile and set ssl_options.verify = verify_peer"
+	)
+	switch {
+	case !s.usesTLS() || s.Node.TLS.ClientCerts == tlsfiles.RequireClientCerts:
+	case slices.Contains(s.pluginNames, plugin):
+		s.refusals.add(refusal{s.row("enabled-plugins").source, plugin, problem, remedy})
+	case s.trustStore.Name != "":
+		s.refusals.add(refusal{s.trustStore.Place(), s.trustStore.Name, problem, remedy})
 	}
-	return errors.New("plugin rabbitmq_trust_store is not available, and without it the TLS listeners would accept clients without a certificate; " +
-		"put the trusted certificates in ssl_options.cacertfile and set ssl_options.verify = verify_peer, or remove the plugin from enabled_plugins")
 }
 
 // checkProviderURLs refuses to fetch token signing keys without TLS. RabbitMQ makes no exception for loopback.
