@@ -43,6 +43,8 @@ var sameMeaning = []struct{ terms, lines string }{
 			"ssl_options.verify = verify_peer; ssl_options.fail_if_no_peer_cert = false; ssl_options.versions.1 = tlsv1.2"},
 	{`{rabbit, [{ssl_options, [{ciphers, [{ecdhe_rsa, aes_256_gcm, aead, sha384}, #{key_exchange => any, cipher => aes_128_gcm, mac => aead, prf => sha256}]}]}]}`,
 		"ssl_options.ciphers.1 = TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384; ssl_options.ciphers.2 = TLS_AES_128_GCM_SHA256"},
+	{`{rabbit, [{ssl_options, [{crl_check, peer}, {crl_cache, {ssl_crl_hash_dir, {internal, [{dir, "/lists"}]}}}]}]}`,
+		"ssl_options.crl_check = peer; ssl_options.crl_sources.1 = dir; ssl_options.crl_sources.1.path = /lists"},
 	{`{rabbit, [{auth_mechanisms, ['EXTERNAL']}, {ssl_cert_login_from, common_name}, {anonymous_login_user, none}]}`,
 		"auth_mechanisms.1 = EXTERNAL; ssl_cert_login_from = common_name; anonymous_login_user = none"},
 	{`{rabbit, [{auth_backends, [{rabbit_auth_backend_ldap, [rabbit_auth_backend_internal]}, rabbit_auth_backend_http]}]}`,

@@ -49,12 +49,6 @@ func (s *Settings) complete(from conf.Sources) error {
 		return err
 	}
 	s.setLogPath()
-	if s.definitions != "" {
-		c.Definitions, s.definitionsFrom = readDefinitions(s.definitions, s.definitionsTLS, from), from
-	}
-	if isURL(s.definitions) {
-		c.Certificates.Definitions = &s.definitionsTLS
-	}
 	if err := s.completeTokens(from); err != nil {
 		return err
 	}
@@ -75,7 +69,14 @@ func (s *Settings) complete(from conf.Sources) error {
 	case c.TLSListen == "" && c.Management.TLSListen == "" && c.MetricsTLS == "" && !c.Protocols.UsesTLS() && given:
 		s.warn("a TLS certificate is configured, but no listener uses TLS; add one with listeners.ssl.default or --tls-listen")
 	}
-	return s.checkRevocation()
+	err := s.checkRevocation() // it can change definitionsTLS
+	if s.definitions != "" {
+		c.Definitions, s.definitionsFrom = readDefinitions(s.definitions, s.definitionsTLS, from), from
+	}
+	if isURL(s.definitions) {
+		c.Certificates.Definitions = &s.definitionsTLS
+	}
+	return err
 }
 
 // HostName returns this machine's name without its domain.

@@ -60,6 +60,11 @@ func TestRestrictionStopsTheNodeUntilItIsWaived(t *testing.T) {
 		{keys, "queue_types.stream.enabled = false", "queue_types.stream.enabled"},
 		{keys, "listeners.tcp.local = unix:/a:0", "listeners.tcp"},
 		{keys, "ssl_options.ciphers.1 = DHE-RSA-AES256-GCM-SHA384", "ssl_options.ciphers"},
+		{terms, `rabbit, [{ssl_options, [{crl_check, peer}]}]`, "rabbit.ssl_options.crl_check"},
+		{terms, `rabbit, [{ssl_options, [{crl_cache, {ssl_crl_cache, {internal, [{http, 5000}]}}}]}]`, "rabbit.ssl_options.crl_cache"},
+		{keys, "amqp_client.ssl_options.crl_check = true", "amqp_client.ssl_options.crl_check"},
+		{keys, "auth_oauth2.oauth_providers.a.https.crl_check = true", "auth_oauth2.oauth_providers.a.https.crl_check"},
+		{keys, "ssl_options.crl_sources.1 = http", "ssl_options.crl_sources.1"},
 		{variables, "NODE_IP_ADDRESS=$(private-address)", "NODE_IP_ADDRESS"},
 	} {
 		if c.file == terms {

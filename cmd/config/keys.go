@@ -63,6 +63,11 @@ func (s *Settings) withoutUnsupported(all []advanced.Entry) (kept []advanced.Ent
 	var dropped []advanced.Entry
 	lists := make(map[string]bool)
 	for _, e := range all {
+		if advanced.Like("*.crl_sources.*", e.Key) && e.Value == "http" {
+			s.refusals.add(refusal{e.Place(), e.Name, "= http is not supported, and ignoring it would weaken security",
+				"download the lists to a directory, and use a source of the type dir"})
+			continue
+		}
 		if why := unsupportedValue(e.Setting); why != nil {
 			s.warn("%s: %s is ignored: %v", e.Place(), e.Name, why)
 			dropped = append(dropped, e)

@@ -47,13 +47,19 @@ func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []c
 	for _, name := range plugins.Names() {
 		if applied, err := s.fromLines(rows, byPlugin[name]); err != nil {
 			rows.keepInvalidListeners(applied)
-			if s.Node.Protocols.Invalid == nil {
-				s.Node.Protocols.Invalid = make(map[string]error)
-			}
-			s.Node.Protocols.Invalid[name] = err
+			s.markInvalid(name, err)
 		}
 	}
 	return others
+}
+
+// markInvalid keeps a plugin from starting.
+func (s *Settings) markInvalid(plugin string, err error) {
+	p := &s.Node.Protocols
+	if p.Invalid == nil {
+		p.Invalid = make(map[string]error)
+	}
+	p.Invalid[plugin] = errors.Join(p.Invalid[plugin], err)
 }
 
 // keepInvalidListeners stores listener addresses even if they cannot be parsed. The plugin then counts as enabled and reports the bad

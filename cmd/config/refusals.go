@@ -18,6 +18,10 @@ type refusals struct {
 // refusal reads as "PLACE: NAME PROBLEM; REMEDY".
 type refusal struct{ place, name, problem, remedy string }
 
+func (r refusal) err() error {
+	return fmt.Errorf("%s: %s %s; %s. To start without it, add %[2]s to waived_keys", r.place, r.name, r.problem, r.remedy)
+}
+
 func (r *refusals) rows() []Setting {
 	return []Setting{{Keys: "waived_keys waived_keys.$", Flag: "waived-keys", Value: words(&r.waived), Read: items,
 		Meaning: "Keys that Warren cannot apply and that should not keep the node from starting, comma separated, by the names in their errors. " +
@@ -36,7 +40,7 @@ func (r *refusals) settle(warn func(string, ...any)) error {
 	for i, one := range r.found {
 		switch {
 		case !slices.Contains(r.waived, one.name):
-			errs = append(errs, fmt.Errorf("%s: %s %s; %s. To start without it, add %s to waived_keys", one.place, one.name, one.problem, one.remedy, one.name))
+			errs = append(errs, one.err())
 		case i >= r.settled:
 			warn("%s: %s %s; it is waived, so the node runs without it", one.place, one.name, one.problem)
 		}

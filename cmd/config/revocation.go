@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 	"github.com/warrenmq/warren/internal/certs"
 )
 
@@ -48,9 +49,6 @@ func crlDirectories(text string) (string, error) {
 		source := strings.TrimSuffix(line.Key, ".path")
 		name, dir := "crl_sources."+last(source), values[source+".path"]
 		switch {
-		case values[source] == "http":
-			return "", fmt.Errorf("%s = http is not supported, and ignoring it would weaken security; "+
-				"download the lists to a directory, and use a source of the type dir", name)
 		case values[source] != "dir" || dir == "":
 			return "", fmt.Errorf("set %s to dir, and %[1]s.path to a directory", name)
 		case !slices.Contains(dirs, dir):
@@ -64,16 +62,12 @@ func crlDirectories(text string) (string, error) {
 func (s *Settings) checkRevocation() (errs error) {
 	all := s.peerVerification()
 	for _, prefix := range slices.Sorted(maps.Keys(all)) {
-		c, key := all[prefix], prefix+"crl_check"
-		if i := slices.IndexFunc(s.table, func(row *Setting) bool { return row.Key() == key && row.source != "default" }); i >= 0 {
-			key = s.table[i].source + ": " + s.table[i].setAs
-		}
+		c := all[prefix]
 		switch on := c.Revocation.Check != certs.CheckNone; {
 		case on && c.Revocation.Dirs == "":
-			errs = errors.Join(errs, s.unlessOfWebPlugin(prefix, fmt.Errorf("%s has no revocation lists, and ignoring it would weaken security; "+
-				"set %scrl_sources.1 to dir, and %[2]scrl_sources.1.path to their directory", key, prefix)))
+			errs = errors.Join(errs, s.refuseCRLCheck(prefix))
 		case on && c.Unverified:
-			s.warn("%s applies only to certificates that are verified; set %sverify = verify_peer", key, prefix)
+			s.warn("%scrl_check applies only to certificates that are verified; set %[1]sverify = verify_peer", prefix)
 		case !on && c.Revocation.Dirs != "":
 			s.warn("%scrl_sources has no effect without %[1]scrl_check", prefix)
 		}
@@ -81,18 +75,44 @@ func (s *Settings) checkRevocation() (errs error) {
 	return errs
 }
 
-// unlessOfWebPlugin returns err, unless the prefix belongs to a WebSocket plugin. Then err keeps only that plugin from starting.
-func (s *Settings) unlessOfWebPlugin(prefix string, err error) error {
-	name, _, _ := strings.Cut(prefix, ".")
-	if !strings.HasPrefix(name, "web_") {
-		return err
+// refuseCRLCheck refuses a check that has no lists, and turns it off if it is waived.
+func (s *Settings) refuseCRLCheck(prefix string) error {
+	provider, ofProvider := "", false
+	for name := range s.Node.Auth.ProviderTLS {
+		if providerPrefix(name)+"https." == prefix {
+			provider, ofProvider = name, true
+		}
 	}
-	p := &s.Node.Protocols
-	if p.Invalid == nil {
-		p.Invalid = make(map[string]error)
+	r := refusal{name: prefix + "crl_check", problem: "has no revocation lists, and ignoring it would weaken security",
+		remedy: fmt.Sprintf("set %scrl_sources.1 to dir, and %[1]scrl_sources.1.path to their directory", prefix)}
+	row := s.table[slices.IndexFunc(s.table, func(row *Setting) bool {
+		return row.Key() == r.name || (provider != "" && strings.HasPrefix(row.Key(), tokenProviders))
+	})]
+	if r.place = row.source; provider == "" {
+		r.name = row.setAs
 	}
-	p.Invalid["rabbitmq_"+name] = errors.Join(p.Invalid["rabbitmq_"+name], err)
-	return nil
+	inTerms := slices.ContainsFunc(s.erlang.entries, func(e advanced.Entry) bool { return e.Name == row.setAs })
+	if inTerms {
+		r.remedy = `add {crl_cache, {ssl_crl_hash_dir, {internal, [{dir, "/path"}]}}} beside it`
+	}
+	waived := slices.Contains(s.refusals.waived, r.name)
+	if strings.HasPrefix(prefix, "web_") && !waived && !inTerms { // as in earlier releases, only that plugin stays off
+		s.markInvalid(pluginOf(prefix), r.err())
+		return nil
+	}
+	s.refusals.add(r)
+	if !waived {
+		return nil
+	}
+	if ofProvider {
+		c := s.Node.Auth.ProviderTLS[provider]
+		c.Revocation.Check = certs.CheckNone
+		s.Node.Auth.ProviderTLS[provider] = c
+	}
+	if provider != "" { // the row has all named providers
+		return nil
+	}
+	return row.set("false", row.source, row.setAs)
 }
 
 // peerVerification returns the settings that verify peers, of listeners too, by their key prefix.
