@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/logs"
 )
@@ -72,6 +73,8 @@ func (s *Settings) complete(from conf.Sources) error {
 	err := s.checkRevocation() // it can change definitionsTLS
 	if s.definitions != "" {
 		c.Definitions, s.definitionsFrom = readDefinitions(s.definitions, s.definitionsTLS, from), from
+		// Earlier releases start after a failed import of these. That admits no client, because the default user is not created either.
+		c.DefinitionsOptional = advanced.Like("rabbit*.load_definitions", s.row("definitions").setAs)
 	}
 	if isURL(s.definitions) {
 		c.Certificates.Definitions = &s.definitionsTLS
