@@ -23,7 +23,7 @@ func (s *Settings) logs() []Setting {
 		{Keys: "log.console.stdio", Flag: "log-stdio", Default: "stdout", Value: oneOf(&s.stderr, choice[bool]{"stdout", false}, choice[bool]{"stderr", true}),
 			Meaning: "Stream for the console log: stdout or stderr."},
 		{Keys: "log.file", Flag: "log-file", Value: text(&s.logFile),
-			Meaning: "Also write the log to this file. SIGHUP or warrenctl rotate_logs reopens the file after external rotation."},
+			Meaning: "Also write the log to this file. The node creates it again if it is renamed or removed."},
 		{Keys: "log.dir", Flag: "log-dir", Value: text(&s.logDir),
 			Meaning: "Directory of the log file. If log.file is not set, the file is named after the node: <name>.log."},
 		{Keys: "log.file.level log.default.level", Flag: "log-file-level", Default: "info", Value: level(&c.InFile.Level),

@@ -156,7 +156,7 @@ func (g *refusals) finding(kind, summary, event, remedy string) Finding {
 
 func seconds(d time.Duration) int { return int(d / time.Second) }
 
-const timeoutRemedy = "The consumer timeout requeues a consumer's messages and cancels it, so the application must subscribe again. " +
+const timeoutRemedy = "The consumer timeout requeues a consumer's messages and cancels it or closes its channel, so the application must subscribe again. " +
 	"Check whether the consumer hangs. For long jobs, raise the queue's consumer-timeout."
 
 // explainByTimeouts adds the consumer timeout to the findings about queues that have lost a consumer to it.
