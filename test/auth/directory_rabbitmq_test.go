@@ -4,6 +4,7 @@ package auth
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -38,5 +39,29 @@ func TestB12LDAPBackendMatchesRabbitMQ(t *testing.T) {
 	}}
 	if got := use(t, live.Start(t, cfg, "n1")[0].AMQP); !slices.Equal(got, codes) {
 		t.Errorf("refused with %v, by RabbitMQ with %v", got, codes)
+	}
+}
+
+// The test checks the expectations of TestB12LDAPQueriesInAdvancedConfig against the RabbitMQ that "make rabbitmq" installs.
+func TestB12LDAPQueriesInRabbitMQ(t *testing.T) {
+	root, err := cluster.Root()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, layout := range layouts {
+		t.Run(name, func(t *testing.T) {
+			d := startDirectory(t)
+			conf, advanced := layout(d)
+			rabbit, err := cluster.RunRabbitMQWith(t.Context(), cluster.RabbitMQOptions{
+				Size: 1, Prefix: filepath.Join(root, "bin", "rabbitmq"), Config: conf, Terms: advanced,
+				Plugins: []string{"rabbitmq_auth_backend_ldap", "rabbitmq_management", "rabbitmq_mqtt"},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			rabbit.CloseAfter(t)
+			checkDecisions(t, rabbit.Nodes[0], func(want decision) bool { return want != refused })
+			checkDeletedUser(t, rabbit.Nodes[0], d)
+		})
 	}
 }
