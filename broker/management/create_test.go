@@ -55,6 +55,33 @@ func TestCreateOnlyRequestsReplaceNothing(t *testing.T) {
 	}
 }
 
+func TestCreateOnlyRequestWithOtherArgumentsChangesNothing(t *testing.T) {
+	const limited = `{"durable":true,"arguments":{"x-max-length":1}}`
+	for _, revise := range []bool{false, true} {
+		w := newWorld(t)
+		w.server.cfg.ReviseQueues = revise
+		w.rewire()
+		w.steps([]step{{`PUT /api/queues/%2F/q {"durable":true}`, 201, ""}, {`PUT /api/exchanges/%2F/x {"type":"topic"}`, 201, ""}})
+		_, before := w.do("GET /api/definitions")
+		for _, c := range []struct {
+			path, body string
+			want       int
+		}{
+			{"queues/%2F/q", limited, 412},
+			{"queues/%2F/q%0A", limited, 412}, // a declaration drops the line break
+			{"exchanges/%2F/x", `{"type":"direct"}`, 412},
+			{"queues/%2F/new", `{"durable":true,"arguments":{"x-max-length":-1}}`, 400},
+		} {
+			if code := w.create(c.path, c.body); code != c.want {
+				t.Errorf("ReviseQueues %t, %s: status %d, want %d", revise, c.path, code, c.want)
+			}
+		}
+		if _, after := w.do("GET /api/definitions"); after != before {
+			t.Errorf("ReviseQueues %t: the definitions changed from %s to %s", revise, before, after)
+		}
+	}
+}
+
 func TestUnsupportedPreconditionIsRefused(t *testing.T) {
 	if code := newWorld(t).create("cluster-name", `{"name":"new"}`); code != http.StatusBadRequest {
 		t.Errorf("status %d, want 400", code)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/management/internal/api"
@@ -165,9 +166,8 @@ func (s *exchangeAPI) putExchange(w http.ResponseWriter, r *http.Request, p api.
 		created, err := session.DeclareExchange(r.Context(), x)
 		if err == nil {
 			s.operations.WarnOfArguments(w, arguments.Exchange, x.VHost, x.Name, x.Arguments)
-			err = api.CheckNew(r, !created, "exchange %q in virtual host %q", x.Name, x.VHost)
 		}
-		return created, err
+		return created, s.defs.CheckDeclared(r, auth.Resource{VHost: x.VHost, Name: x.Name, Exchange: true}, created, err)
 	})
 }
 

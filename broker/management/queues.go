@@ -384,9 +384,8 @@ func (s *queueAPI) putQueue(w http.ResponseWriter, r *http.Request, p api.Params
 			s.operations.WarnOfArguments(w, arguments.Queue, q.VHost, q.Name, q.Arguments)
 			s.operations.WarnOfRetries(w, info.Queue)
 			s.warnOfIgnoredType(w, p, f)
-			err = api.CheckNew(r, !info.Created, "queue %q in virtual host %q", q.Name, q.VHost)
 		}
-		return info.Created, err
+		return info.Created, s.defs.CheckDeclared(r, auth.Resource{VHost: q.VHost, Name: q.Name}, info.Created, err)
 	})
 }
 

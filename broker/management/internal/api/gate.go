@@ -133,7 +133,7 @@ func (s *Gate) handle(e *Endpoint, w http.ResponseWriter, r *http.Request, p Par
 	if node, named := p["node"]; named {
 		p["node"] = s.ResolveNode(node)
 	}
-	if createsOnly(r) {
+	if CreatesOnly(r) {
 		if !e.Creates {
 			return BadRequest("this route does not support If-None-Match; send the request without that header")
 		}

@@ -30,8 +30,9 @@ func (s *Operations) Perform(w http.ResponseWriter, r *http.Request, vhost strin
 	if c.Operator {
 		request.Identity = auth.Trusted(c.User(), s.Defs.HasVHost)
 	}
-	created := false
-	session, err := request.Session(s.Core)
+	created, rules := false, s.Core
+	rules.ReviseQueues = rules.ReviseQueues && !api.CreatesOnly(r)
+	session, err := request.Session(rules)
 	if err == nil {
 		created, err = operation(session)
 	}
