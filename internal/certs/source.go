@@ -36,10 +36,12 @@ type Source[T Contents] struct {
 type attempt[T any] struct {
 	contents *T
 	failure  string
-	at       time.Time
+	at       time.Time // when the load ended
 	stamps   []os.FileInfo
 	digest   string
 }
+
+func (a *attempt[T]) retryDue() bool { return a.failure != "" && time.Since(a.at) >= retryInterval }
 
 // Open loads the files. load gets the contents in use, which are nil at first. If it returns contents along with an error, they are used,
 // and the error is reported. Open fails only if there are no contents. logger may be nil.
@@ -61,8 +63,9 @@ func Open[T Contents](files Files, logger *slog.Logger, load func(previous *T) (
 
 // attempt notes the files' versions before it loads them, so that a change during the load causes another one.
 func (s *Source[T]) attempt(previous *T) (*attempt[T], error) {
-	a := &attempt[T]{contents: previous, at: time.Now(), stamps: s.files.stamps(), digest: s.files.digest()}
+	a := &attempt[T]{contents: previous, stamps: s.files.stamps(), digest: s.files.digest()}
 	contents, err := s.load(previous)
+	a.at = time.Now()
 	if contents != nil {
 		a.contents = contents
 	}
@@ -72,11 +75,14 @@ func (s *Source[T]) attempt(previous *T) (*attempt[T], error) {
 	return a, err
 }
 
-// Current returns the contents for a new handshake. It returns the same pointer until they are reloaded.
+// Current returns the contents for a new handshake. It returns the same pointer until they are reloaded. It waits for the load of
+// changed files, but not for another goroutine's retry.
 func (s *Source[T]) Current() *T {
-	s.reloadIf(func(a *attempt[T]) bool {
-		return (a.failure != "" && time.Since(a.at) >= retryInterval) || s.changed(a)
-	})
+	s.reloadIf(s.changed)
+	if s.last.Load().retryDue() && s.loading.TryLock() {
+		defer s.loading.Unlock()
+		s.reloadLocked((*attempt[T]).retryDue)
+	}
 	return s.last.Load().contents
 }
 
@@ -95,6 +101,10 @@ func (s *Source[T]) reloadIf(due func(*attempt[T]) bool) {
 	}
 	s.loading.Lock()
 	defer s.loading.Unlock()
+	s.reloadLocked(due)
+}
+
+func (s *Source[T]) reloadLocked(due func(*attempt[T]) bool) {
 	last := s.last.Load()
 	if !due(last) {
 		return

@@ -64,3 +64,34 @@ func TestReloadIsRetriedAndNeedsNoHandshake(t *testing.T) {
 		expect("six")
 	})
 }
+
+func TestHandshakesDoNotEachRepeatASlowFailedLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		loads := 0
+		source, err := Open(Files{}, nil, func(*text) (*text, error) {
+			loads++
+			time.Sleep(2 * retryInterval)
+			return new(text("partial")), os.ErrInvalid
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(retryInterval)
+		for range 5 {
+			source.Current()
+		}
+		if loads != 2 {
+			t.Fatalf("got %d loads, want the first and one retry", loads)
+		}
+
+		time.Sleep(retryInterval)
+		go source.Refresh()
+		synctest.Wait()
+		began := time.Now()
+		source.Current()
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("a handshake waited %v for a retry", waited)
+		}
+		time.Sleep(2 * retryInterval) // lets the retry end
+	})
+}
