@@ -24,11 +24,12 @@ type File struct {
 type rotating struct {
 	File
 
-	mu   sync.Mutex
-	file *os.File
-	info os.FileInfo // identifies file
-	size int64
-	due  time.Time // time of the next rotation; zero means never
+	mu     sync.Mutex
+	file   *os.File
+	info   os.FileInfo // identifies file
+	size   int64
+	due    time.Time // time of the next rotation; zero means never
+	closed bool
 }
 
 func openFile(f File) (*rotating, error) {
@@ -62,6 +63,9 @@ func (r *rotating) open() error {
 func (r *rotating) Write(line []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.closed {
+		return 0, os.ErrClosed
+	}
 	err := r.follow()
 	full := r.Size > 0 && r.size > 0 && r.size+int64(len(line)) > r.Size
 	over := !r.due.IsZero() && !time.Now().Before(r.due)
@@ -125,6 +129,7 @@ func (r *rotating) reopen() error {
 func (r *rotating) close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.closed = true
 	return r.file.Close()
 }
 

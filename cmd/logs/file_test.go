@@ -65,3 +65,20 @@ func TestPanicReachesTheNewLogFile(t *testing.T) {
 		t.Errorf("after %v, the log has %q (%v), want the panic", exit, got, err)
 	}
 }
+
+func TestClosedLogIsNotCreatedAgain(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "logs")
+	file, err := openFile(File{Name: filepath.Join(dir, "n.log")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(file.close(), os.RemoveAll(dir)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := file.Write([]byte("late\n")); !errors.Is(err, os.ErrClosed) {
+		t.Errorf("got %v, want %v", err, os.ErrClosed)
+	}
+	if _, err := os.Stat(dir); err == nil {
+		t.Error("the directory was created again")
+	}
+}
