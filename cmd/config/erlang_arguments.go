@@ -114,7 +114,7 @@ func (s *Settings) parseArguments(source, text string) (parameters []advanced.Pa
 			s.warn("%s: %s is ignored; it needs a name and a value, with balanced brackets and quotes", source, flag)
 		default:
 			for pair := range slices.Chunk(values, 2) {
-				parameters = append(parameters, advanced.Parameter{App: name, Name: pair[0], Value: argumentValue(pair[1]), Source: source})
+				parameters = append(parameters, advanced.Parameter{App: name, Name: pair[0], Value: argumentValue(pair[1]), Source: source}.Normalized())
 			}
 		}
 	}
@@ -126,7 +126,7 @@ func argumentValue(word string) any {
 	if inner, ok := strings.CutPrefix(word, `'`); ok && strings.ContainsAny(word, `"[{`) { // shell quotes that reached the variable
 		word = strings.TrimSuffix(inner, `'`)
 	}
-	term, err := erlang.Parse(word)
+	term, err := erlang.ParseWithBinaries(word)
 	switch {
 	case err == nil:
 		return term

@@ -21,7 +21,7 @@ func (r *Reader) binary() (any, error) {
 		}
 		b.WriteString(string(text))
 	}
-	return String(b.String()), err
+	return r.asBinary(String(b.String())), err
 }
 
 var segmentType = regexp.MustCompile(`^\s*\w+(?:\s*[-:]\s*\w+)*`)
@@ -48,7 +48,7 @@ func (r *Reader) segment() (any, error) {
 		kind = strings.TrimSpace(groups[0])
 	}
 	asBytes := kind == "integer" && size == Number("8")
-	switch v := value.(type) {
+	switch v := plain(value).(type) {
 	case String:
 		if asBytes && start[0] == '"' {
 			return NewReader(start).strings(true)
@@ -66,4 +66,35 @@ func (r *Reader) segment() (any, error) {
 		}
 	}
 	return bitSyntax, nil
+}
+
+func (r *Reader) asBinary(s String) any {
+	if r.Binaries {
+		return Binary(s)
+	}
+	return s
+}
+
+func plain(term any) any {
+	if b, is := term.(Binary); is {
+		return String(b)
+	}
+	return term
+}
+
+// WithoutBinaries replaces each Binary in a term with a String. It works in place, so that Lines stays valid.
+func WithoutBinaries(term any) any {
+	var items []any
+	switch t := term.(type) {
+	case Tuple:
+		items = t
+	case List:
+		items = t
+	case Map:
+		items = t
+	}
+	for i, item := range items {
+		items[i] = WithoutBinaries(item)
+	}
+	return plain(term)
 }

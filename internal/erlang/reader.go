@@ -42,6 +42,8 @@ type Reader struct {
 	// Call, if set, makes the reader accept expressions too: arithmetic, ++, calls and funs. It returns the result of a function
 	// such as "os:getenv", or an Opaque.
 	Call func(function string, arguments []any) any
+	// Binaries makes the reader return a binary as a Binary instead of a String.
+	Binaries bool
 	// Lines covers the terms that have been read.
 	Lines Lines
 
@@ -55,7 +57,14 @@ func NewReader(text string) *Reader { return &Reader{text: text, rest: text, Lin
 
 // Parse parses one term with an optional final period.
 func Parse(text string) (any, error) {
+	t, err := ParseWithBinaries(text)
+	return WithoutBinaries(t), err
+}
+
+// ParseWithBinaries is like Parse, but tells a Binary from a String.
+func ParseWithBinaries(text string) (any, error) {
 	r := NewReader(text)
+	r.Binaries = true
 	t, err := r.Term()
 	if err == nil {
 		err = r.End()
@@ -159,7 +168,11 @@ func (r *Reader) operand() (any, error) {
 	case r.Skip("<<"):
 		return r.binary()
 	case r.Skip("~"):
-		return r.sigil()
+		if strings.HasPrefix(r.rest, "s") || strings.HasPrefix(r.rest, "S") {
+			return r.sigil()
+		}
+		text, err := r.sigil()
+		return r.asBinary(text), err
 	case r.Skip("("):
 		term, err := r.Term()
 		return term, r.closing(")", err)

@@ -16,6 +16,8 @@ type (
 	Atom string
 	// String is a string or a binary.
 	String string
+	// Binary is a binary, if Reader.Binaries is set.
+	Binary string
 	// Number is an integer or a float in decimal notation.
 	Number string
 	// Function is a reference such as "fun module:name/1".
@@ -31,6 +33,7 @@ type (
 )
 
 func (s String) String() string { return `"` + string(s) + `"` }
+func (b Binary) String() string { return `<<"` + string(b) + `">>` }
 func (t Tuple) String() string  { return "{" + joined(t) + "}" }
 func (l List) String() string   { return "[" + joined(l) + "]" }
 
@@ -69,7 +72,7 @@ func Pair(term any) (key string, value any, ok bool) {
 func Characters(term any) (text string, ok bool) {
 	list, isList := term.(List)
 	if !isList {
-		s, ok := term.(String)
+		s, ok := plain(term).(String)
 		return string(s), ok
 	}
 	var b strings.Builder
@@ -103,6 +106,8 @@ func Format(term any) string {
 		return "'" + escaper.Replace(string(t)) + "'"
 	case String:
 		return `"` + escaper.Replace(string(t)) + `"`
+	case Binary:
+		return "<<" + Format(String(t)) + ">>"
 	case Number, Function:
 		return fmt.Sprint(t)
 	case Tuple:

@@ -69,6 +69,9 @@ var queryForms = []struct {
 
 	{`{equals, "${username}", {string, <<"anna">>}}`, admitted, refused},
 	{`{equals, "${username}", "Anna"}`, refused, admitted},
+	{`{equals, "${username}", <<"anna">>}`, refused, onlyRabbitMQ},
+	{`{equals, {attribute, "${user_dn}", <<"title">>}, "chief"}`, refused, onlyRabbitMQ},
+	{`{equals, {attribute, "cn=bert,` + people + `", "sn"}, {string, <<"Bär">>}}`, admitted, refused},
 	{`{equals, "", []}`, admitted, refused},
 	{`{equals, "${ad_user}${client_id}", ""}`, refused, admitted},
 	{`{equals, {attribute, "${user_dn}", "title"}, "chief"}`, admitted, refused},
@@ -100,6 +103,8 @@ var queryForms = []struct {
 	{`{for, [{username, <<"bert">>, {constant, false}}, {username, <<"anna">>, {constant, true}}]}`, admitted, refused},
 	{`{for, [{user_dn, "cn=anna,` + people + `", {constant, true}}]}`, admitted, refused},
 	{`{for, [{username, <<"bert">>, {constant, true}}]}`, refused, refused},
+	{`{for, [{username, "anna", {constant, true}}]}`, refused, refused},
+	{`{for, [{user_dn, <<"cn=anna,` + people + `">>, {constant, true}}]}`, refused, refused},
 	{`{for, [{username, anna, {constant, true}}]}`, refused, refused},
 	{`{for, [{username, anna, {constant, false}}, {username, <<"anna">>, {constant, true}}]}`, onlyRabbitMQ, refused},
 	{`{for, [{username, anna, {constant, true}}, {username, <<"anna">>, {constant, true}}]}`, admitted, refused},

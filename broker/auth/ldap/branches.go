@@ -43,12 +43,13 @@ func toBranch(t any) (b branch, err error) {
 	variable, isVariable := three[0].(atom)
 	value, isValue := word(three[1])
 	_, isAtom := three[1].(atom)
-	fits, form := !isAtom, `<<%q>>`
+	_, isBinary := three[1].(erlang.Binary)
+	fits, form := isBinary, `<<%q>>`
 	switch variable {
 	case "resource", "permission":
 		fits, form = isAtom, `%s`
 	case "user_dn":
-		form = `%q`
+		fits, form = !isAtom && !isBinary, `%q`
 	case peerVariable:
 		value, isValue = address(three[1])
 		fits = true

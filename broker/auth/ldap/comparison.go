@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/internal/erlang"
 )
 
 // operand is the result of a string query.
@@ -64,7 +65,7 @@ func toComparison(compare func(a, b operand) result, first, second any, fillSeco
 // toText compiles a string query.
 func toText(t any, substitute filler) (text, error) {
 	if s, ok := characters(t); ok {
-		return template(s, substitute), nil
+		return unlessBinary(t, template(s, substitute)), nil
 	}
 	switch of, _ := t.(tuple); {
 	case len(of) == 2 && of[0] == atom("string"):
@@ -75,10 +76,24 @@ func toText(t any, substitute filler) (text, error) {
 		dn, isDN := characters(of[1])
 		name, isName := characters(of[2])
 		if isDN && isName {
-			return func(q *queryContext) operand { return q.attribute(dn, name) }, nil
+			return unlessBinary(of[2], func(q *queryContext) operand { return q.attribute(dn, name) }), nil
 		}
 	}
 	return nil, fmt.Errorf("%v is not a string or attribute query", t)
+}
+
+// unlessBinary returns query, or a query without a value if t is a binary, because RabbitMQ needs a string there.
+func unlessBinary(t any, query text) text {
+	b, is := t.(erlang.Binary)
+	if !is {
+		return query
+	}
+	mistake := fmt.Errorf("the query needs a string in place of %v; write %q", b, string(b))
+	return func(q *queryContext) operand {
+		o := query(q).corrected()
+		o.values, o.intended, o.mistake = nil, o.values, mistake
+		return o
+	}
 }
 
 // RabbitMQ passes these two variables to the HTTP backend, but not to LDAP queries.

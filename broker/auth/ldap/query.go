@@ -32,7 +32,7 @@ func CheckTags(s string) error {
 
 // parseQuery parses a RabbitMQ LDAP query, which is written as an Erlang term.
 func parseQuery(s string) (check, error) {
-	t, err := erlang.Parse(s)
+	t, err := erlang.ParseWithBinaries(s)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func parseQuery(s string) (check, error) {
 
 // parseTags parses a list of {Tag, Query} pairs.
 func parseTags(s string) (tags []tagQuery, err error) {
-	t, err := erlang.Parse(s)
+	t, err := erlang.ParseWithBinaries(s)
 	if err != nil {
 		return nil, err
 	}
@@ -170,11 +170,13 @@ func word(t any) (string, bool) {
 	return characters(t)
 }
 
-// characters returns the text of a string.
+// characters returns the text of a string or a binary.
 func characters(t any) (string, bool) {
 	switch t := t.(type) {
 	case str:
 		return decodeBytes(string(t)), true
+	case erlang.Binary:
+		return string(t), true
 	case list:
 		return "", len(t) == 0
 	}

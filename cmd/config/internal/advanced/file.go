@@ -29,6 +29,14 @@ type Parameter struct {
 
 func (p Parameter) String() string { return p.App + "." + p.Name }
 
+// Normalized turns the parameter's binaries into strings, except in an LDAP query, where the two differ in meaning.
+func (p Parameter) Normalized() Parameter {
+	if !strings.HasPrefix(mappings()[p.String()].key, "auth_ldap.queries.") {
+		p.Value = erlang.WithoutBinaries(p.Value)
+	}
+	return p
+}
+
 // Place returns the parameter's source and line.
 func (p Parameter) Place() string { return conf.Setting{File: p.Source, Line: p.Line}.Place() }
 
@@ -45,7 +53,7 @@ func Parse(file, text string, env Environment) (effective, shadowed []Parameter,
 		return nil, nil, nil
 	}
 	r := erlang.NewReader(text)
-	r.Call = env.call
+	r.Call, r.Binaries = env.call, true
 	term, err := r.Term()
 	if err == nil {
 		err = r.End()
@@ -77,7 +85,7 @@ func Parse(file, text string, env Environment) (effective, shadowed []Parameter,
 			if !ok {
 				return nil, nil, malformed(item, section)
 			}
-			*to = append(*to, Parameter{App: app, Name: name, Value: value, Source: file, Line: r.Lines.Of(item), lines: r.Lines})
+			*to = append(*to, Parameter{App: app, Name: name, Value: value, Source: file, Line: r.Lines.Of(item), lines: r.Lines}.Normalized())
 		}
 	}
 	slices.Reverse(effective)
@@ -104,7 +112,7 @@ func (env Environment) call(function string, arguments []any) any {
 		return erlang.Opaque("an environment variable that is not set") // Erlang's result, false, must not become a password
 	case len(arguments) > 1:
 	case function == "list_to_binary":
-		return erlang.String(text)
+		return erlang.Binary(text)
 	case function == "list_to_atom":
 		return erlang.Atom(text)
 	case function == "list_to_integer":
