@@ -45,11 +45,11 @@ var sameMeaning = []struct{ terms, lines string }{
 		"ssl_options.ciphers.1 = TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384; ssl_options.ciphers.2 = TLS_AES_128_GCM_SHA256"},
 	{`{rabbit, [{ssl_options, [{crl_check, peer}, {crl_cache, {ssl_crl_hash_dir, {internal, [{dir, "/lists"}]}}}]}]}`,
 		"ssl_options.crl_check = peer; ssl_options.crl_sources.1 = dir; ssl_options.crl_sources.1.path = /lists"},
-	{`{rabbit, [{auth_mechanisms, ['EXTERNAL']}, {ssl_cert_login_from, common_name}, {anonymous_login_user, none}]}`,
+	{`{rabbit, [{auth_mechanisms, ['EXTERNAL', 'GSSAPI']}, {ssl_cert_login_from, common_name}, {anonymous_login_user, none}]}`,
 		"auth_mechanisms.1 = EXTERNAL; ssl_cert_login_from = common_name; anonymous_login_user = none"},
 	{`{rabbit, [{auth_backends, [{rabbit_auth_backend_ldap, [rabbit_auth_backend_internal]}, rabbit_auth_backend_http]}]}`,
 		"auth_backends.1.authn = rabbit_auth_backend_ldap; auth_backends.1.authz = rabbit_auth_backend_internal; auth_backends.2 = rabbit_auth_backend_http"},
-	{`{rabbit, [{default_pass, []}, {default_user, list_to_binary(os:getenv("ABSENT", "a" ++ "b"))}, {consumer_timeout, 2 * 1000}]}`,
+	{`{rabbit, [{default_pass, []}, {default_user, list_to_binary(os:getenv("ABSENT", "a" ++ "b"))}, {consumer_timeout, 2 * timer:seconds(1)}]}`,
 		"default_pass = ''; default_user = ab; consumer_timeout = 2000"},
 	{`{rabbit, [{default_users, [{<<"m">>, [{<<"tags">>, [a, b]}, {<<"write">>, "^$"}]}]}, {default_consumer_prefetch, {false, 5}}]}`,
 		"default_users.m.tags = a,b; default_users.m.write = ^$; default_prefetch = 5"},
@@ -78,9 +78,9 @@ var sameMeaning = []struct{ terms, lines string }{
 		"management.ssl.port = 1; management.ssl.ip = 127.0.0.1; management.ssl.verify = verify_peer; management.disable_basic_auth = true"},
 	{`{rabbitmq_prometheus, [{tcp_config, []}, {ssl_config, [{port, 1}, {ssl_opts, [{verify, verify_peer}]}]}, {authentication, [{enabled, true}]}]}`,
 		"prometheus.ssl.port = 1; prometheus.ssl.verify = verify_peer; prometheus.authentication.enabled = true"},
-	{`{rabbitmq_mqtt, [{allow_anonymous, false}, {tcp_listeners, []}]}, {rabbitmq_stomp, [{default_user, []}]}, {rabbitmq_web_mqtt, [{tcp_config, []}]}`,
+	{`{rabbitmq_mqtt, [{allow_anonymous, false}, {default_user, <<"b">>}, {tcp_listeners, []}]}, {rabbitmq_stomp, [{default_user, []}]}, {rabbitmq_web_mqtt, [{tcp_config, []}]}`,
 		"mqtt.allow_anonymous = false; mqtt.listeners.tcp = none; stomp.default_user = ''; stomp.default_pass = ''; web_mqtt.tcp.listener = none"},
-	{`{rabbit, [{heartbeat, 1}]}, {notes, [{text, <<"a\nb">>}]}, {rabbit, [{channel_max, 1}, {channel_max, 2}]}`, "channel_max = 2"},
+	{`{rabbit, [{heartbeat, 1}]}, {rabbitmq_prometheus, [{tcp_config, []}]}, {notes, [{text, <<"a\nb">>}]}, {rabbit, [{channel_max, 1}, {channel_max, 2}]}`, "channel_max = 2"},
 }
 
 func TestAdvancedConfigMeansWhatItsKeysMean(t *testing.T) {

@@ -7,12 +7,14 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cmd/config/internal/advanced"
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node"
 )
@@ -37,7 +39,11 @@ func (s *Settings) Check() error {
 	}
 	if name := s.log.File.Name; name != "" {
 		if err := writableFile(name); err != nil {
-			errs = append(errs, fmt.Errorf("log file %s cannot be created or written: %w", name, err))
+			err = fmt.Errorf("log file %s cannot be created or written: %w", name, err)
+			if i := slices.IndexFunc(s.erlang.tuning, func(t *tuning) bool { return advanced.Like("log.file log.dir", t.by.Key) }); i >= 0 {
+				err = fmt.Errorf("%s: %s: %w", s.erlang.tuning[i].by.Place(), s.erlang.tuning[i].by.Name, err)
+			}
+			errs = append(errs, err)
 		}
 	}
 	return errors.Join(errs...)

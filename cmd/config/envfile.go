@@ -63,6 +63,10 @@ func (s *Settings) readEnvFile(from conf.Sources) envFile {
 		for _, e := range skipped {
 			s.warn("%s:%d: this line is ignored, because Warren does not run a shell: %v", e.File, e.Line, e.Err)
 		}
+		for _, line := range shell.includes {
+			s.refusals.atCheck = append(s.refusals.atCheck, refusal{line.Place(), "source",
+				"runs a file that Warren does not read, and which may restrict access", "copy its assignments into this file"})
+		}
 		for _, a := range shell.lost {
 			if shell.unknown[a.Key] && !isGiven("RABBITMQ_"+strings.TrimPrefix(a.Key, "RABBITMQ_"), from) {
 				s.refuseLostVariable(a, "assign it a plain value, or set it in the environment")
@@ -86,7 +90,7 @@ func (s *Settings) readEnvFile(from conf.Sources) envFile {
 
 // refuseLostVariable refuses an assignment that does not apply, if the variable can restrict access.
 func (s *Settings) refuseLostVariable(a conf.Setting, remedy string) {
-	if advanced.Like("NODE_IP_ADDRESS *CONFIG_FILE CONFIG_FILES SERVER_*_ARGS SSL_VERIFY", strings.TrimPrefix(a.Key, "RABBITMQ_")) {
+	if advanced.Like("NODE_IP_ADDRESS *CONFIG_FILE CONFIG_FILES SERVER_*_ARGS SSL_VERIFY DEFAULT_USER* DEFAULT_PASS*", strings.TrimPrefix(a.Key, "RABBITMQ_")) {
 		s.refusals.atCheck = append(s.refusals.atCheck, refusal{a.Place(), a.Key, "does not apply, and may restrict access", remedy})
 	}
 }

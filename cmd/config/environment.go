@@ -76,8 +76,8 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 	}
 	switch row := s.row("listen"); {
 	case ip == "" && port == "":
-	case s.restrictsListener(): // in RabbitMQ, the files always win
-		s.warn("RABBITMQ_NODE_IP_ADDRESS and RABBITMQ_NODE_PORT are ignored, because %s restricts the AMQP listener; remove one of them", row.source)
+	case s.restrictsListener() || s.erlang.nameOf(row) != "": // in RabbitMQ, the files always win
+		s.warn("RABBITMQ_NODE_IP_ADDRESS and RABBITMQ_NODE_PORT are ignored, because %s sets the AMQP listener; remove one of them", row.source)
 	default:
 		add("listeners.tcp.default", ip+":"+cmp.Or(port, "5672"), "RABBITMQ_NODE_PORT")
 	}

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -19,8 +20,7 @@ type erlangState struct {
 	tuning               []*tuning
 }
 
-// maxErlangEntries limits the parameters of a configuration, and the entries of each. Every entry is compared with every setting.
-const maxErlangEntries = 5000
+const maxErlangParameters = 5000
 
 // erlangOverlay lays the parameters of Erlang applications over the lines of rabbitmq.conf, so that both reach the table of settings in
 // the same way.
@@ -41,12 +41,15 @@ func (s *Settings) readErlang(from conf.Sources) (*erlangOverlay, error) {
 	o := &erlangOverlay{s: s, translator: advanced.Translator{Reads: s.table.reads, Read: from.Read, Decrypt: decrypt}}
 	all, err := s.fileParameters(from)
 	all = append(all, s.argumentParameters(from)...)
-	if len(all) > maxErlangEntries {
-		return o, fmt.Errorf("%s: there are more than %d Erlang parameters; remove some", all[maxErlangEntries].Place(), maxErlangEntries)
+	if len(all) > maxErlangParameters {
+		return o, fmt.Errorf("%s: there are more than %d Erlang parameters; remove some", all[maxErlangParameters].Place(), maxErlangParameters)
 	}
 	for i, p := range all {
-		switch {
-		case slices.ContainsFunc(all[i+1:], func(later advanced.Parameter) bool { return later.App == p.App && later.Name == p.Name }):
+		switch j := slices.IndexFunc(all[i+1:], func(later advanced.Parameter) bool { return later.App == p.App && later.Name == p.Name }); {
+		case j >= 0:
+			if later := all[i+1+j]; !reflect.DeepEqual(p.Value, later.Value) {
+				s.warn("%s: %s has no effect, because %s sets it again", p.Place(), p, later.Place())
+			}
 		case p.String() == "rabbit.config_entry_decoder":
 			o.decoder = append(o.decoder, p)
 		default:
@@ -79,8 +82,8 @@ func (o *erlangOverlay) over(lines []conf.Setting, parameters []advanced.Paramet
 // usable returns the entries of a parameter that Warren can apply. It reports the others, and records the values for tuning.
 func (o *erlangOverlay) usable(p advanced.Parameter) []advanced.Entry {
 	entries := o.translator.Translate(p)
-	if len(entries) > maxErlangEntries {
-		o.reject(p, entries[0], fmt.Sprintf("it has more than %d values", maxErlangEntries))
+	if len(entries) > advanced.MaxEntries {
+		o.reject(p, entries[0], fmt.Sprintf("it has more than %d values", advanced.MaxEntries))
 		return nil
 	}
 	entries = o.s.withoutUnsupported(slices.DeleteFunc(entries, func(e advanced.Entry) bool { return !o.accept(p, e) }))
@@ -93,7 +96,11 @@ func (o *erlangOverlay) usable(p advanced.Parameter) []advanced.Entry {
 		first, text := entries[slices.Index(lines, found[0])], row.text(found)
 		switch err := o.trial[i].Value.Set(text); {
 		case err != nil:
-			o.reject(p, first, row.withoutSecret(err).Error())
+			problem := row.withoutSecret(err).Error()
+			if row.Default != "" { // an operator must see what a waiver would open
+				problem += fmt.Sprintf(" (without it, the value in rabbitmq.conf applies, or else %s)", row.Default)
+			}
+			o.reject(p, first, problem)
 			entries = slices.DeleteFunc(entries, func(e advanced.Entry) bool { return row.reads(e.Key) })
 			lines = linesOf(entries)
 		case p.IsTuning():
@@ -180,6 +187,24 @@ func (e *erlangState) nameOf(row *Setting) string {
 		}
 	}
 	return ""
+}
+
+// checkDefinitionSources reports each source of definitions but the first. RabbitMQ imports them all, and Warren only one.
+func (s *Settings) checkDefinitionSources(lines []conf.Setting) {
+	const remedy = "put all files in one directory, and name that in load_definitions"
+	row := s.row("definitions")
+	found := row.found(lines)
+	inTerms := slices.ContainsFunc(s.erlang.entries, func(e advanced.Entry) bool { return row.reads(e.Key) })
+	for _, line := range found {
+		problem := "is not imported, because " + row.source + " names other definitions"
+		switch {
+		case line.Value == found[0].Value || row.source != found[0].Place():
+		case inTerms:
+			s.refusals.add(refusal{line.Place(), line.Key, problem, remedy})
+		default: // earlier releases start with two keys
+			s.warn("%s: %s %s; %s", line.Place(), line.Key, problem, remedy)
+		}
+	}
 }
 
 // useErlangNames makes later messages name settings as the operator wrote them. It also warns if a parameter lets guest in from other

@@ -12,8 +12,10 @@ import (
 	"github.com/warrenmq/warren/internal/erlang"
 )
 
-// erlangVariables are the variables with arguments for the Erlang VM, in the order in which RabbitMQ's start script passes them.
-var erlangVariables = []string{"RABBITMQ_SERVER_ERL_ARGS", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "RABBITMQ_SERVER_START_ARGS"}
+// erlangVariables are the variables with arguments for the Erlang VM, in the order in which the VM reads them.
+var erlangVariables = []string{
+	"ERL_AFLAGS", "RABBITMQ_SERVER_ERL_ARGS", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "RABBITMQ_SERVER_START_ARGS", "ERL_FLAGS", "ERL_ZFLAGS",
+}
 
 // erlangArgumentsFlag is the hidden flag in which ServerFlags collects the Erlang arguments.
 const erlangArgumentsFlag = "erlang-arguments"

@@ -37,7 +37,7 @@ func (s *Settings) fileParameters(from conf.Sources) (all []advanced.Parameter, 
 			continue
 		}
 		parameters, shadowed, err := advanced.Parse(file, string(tlsfiles.DecodeText(text)), from.Environment)
-		if rival := s.rivalOf(file, from); rival != "" && (len(parameters) > 0 || err != nil) {
+		if rival := s.rivalOf(file, all); rival != "" && (len(parameters) > 0 || err != nil) {
 			s.refusals.add(refusal{file, filepath.Base(file), "would make RabbitMQ ignore " + rival, "remove the file that is out of date"})
 			continue
 		}
@@ -83,16 +83,20 @@ func (s *Settings) erlangFiles(from conf.Sources) (files []string) {
 }
 
 // rivalOf returns a file that RabbitMQ would ignore because of a classic file. Earlier releases of Warren ignored the classic file
-// instead, so either may be the one that the operator means.
-func (s *Settings) rivalOf(file string, from conf.Sources) string {
-	modern := strings.TrimSuffix(file, ".config") + ".conf"
-	if filepath.Base(file) != advancedFile && slices.ContainsFunc(s.Files, func(f string) bool { return filepath.Clean(f) == modern }) {
+// instead, so either may be the one that the operator means. read has the parameters of the earlier files.
+func (s *Settings) rivalOf(file string, read []advanced.Parameter) string {
+	isGiven := func(name string) bool {
+		return slices.ContainsFunc(s.Files, func(f string) bool { return filepath.Clean(f) == name })
+	}
+	if filepath.Base(file) == advancedFile || !isGiven(file) {
+		return ""
+	}
+	if modern := strings.TrimSuffix(file, ".config") + ".conf"; isGiven(modern) {
 		return modern
 	}
-	if filepath.Base(file) == classicFile {
-		beside := filepath.Join(filepath.Dir(file), advancedFile)
-		if found, err := from.Glob(conf.Literal(beside)); err != nil || len(found) > 0 {
-			return beside
+	for _, other := range read {
+		if !isGiven(other.Source) {
+			return other.Source
 		}
 	}
 	return ""

@@ -29,6 +29,7 @@ var restrictions = []restriction{
 	{"ssl.protocol_version", "tlsv1.2", "set versions in the TLS options of each listener and outgoing connection"},
 	{"crypto.fips_mode", "false", "limit versions and ciphers in the TLS options"},
 	{"*_listen_options.ip *.ifaddr *.bind_to_device *.netns *.ipv6_v6only", "false 0.0.0.0", "give the listener an explicit IP address"},
+	{"*_listen_options.verify *_listen_options.fail_if_no_peer_cert", "verify_none false", "move the option to ssl_options"},
 	{"queue_types.*.enabled exchange_types.*.enabled", "true", "types cannot be turned off, so limit declarations with the configure permission"},
 	{"runtime_parameters.limits.*", "infinity", "the number of parameters has no limit, so limit who has the tag policymaker"},
 	{"prevent_startup_if_node_was_reset", "false", "set expect = 0, so that a node without data never forms a new cluster"},
@@ -72,15 +73,17 @@ var harmless = []harmlessKeys{
 		auth_oauth2.*_endpoint`, "logins to the UI use the authorization code flow, with the endpoints that the provider publishes"},
 	{"auth_cache.cache_module* auth_ldap.idle_timeout auth_ldap.anon_auth", "it tunes RabbitMQ's implementation of the backend"},
 	{"*.sni *.hostname_verification", "a listener does not check the host names of clients"},
-	{"*.fail_if_no_peer_cert", "a server always presents a certificate"},
+	{"*.ssl_options.fail_if_no_peer_cert definitions.tls.fail_if_no_peer_cert *.https.fail_if_no_peer_cert", "a server always presents a certificate"},
 	{"*.client_renegotiation *.secure_renegotiate *.dh *.dhfile *.psk_identity ssl_allow_poodle_attack",
 		"renegotiation, DHE, pre-shared keys and SSL 3.0 are never offered"},
 	{`*.honor_*_order *.reuse_session* *.session_tickets *.log_alert *.log_level *.bypass_pem_cache *.hibernate_after *.handshake_timeout
-		*.middlebox_comp_mode *.crl_sources.*.timeout`, "it tunes Erlang's implementation of TLS"},
+		*.middlebox_comp_mode *.crl_sources.*.timeout *.beast_mitigation *.padding_check *.keep_secrets *.certificate_authorities
+		*.max_handshake_size management.ssl.ssl prometheus.ssl.ssl`, "it tunes Erlang's implementation of TLS"},
 	{"ssl_options *.ssl_options *.ssl_opts *tcp_listen_options", "the list of options is empty by default"},
-	{`*_listen_options.* *num_acceptors* *.backlog *.sndbuf *.recbuf *.buffer *.linger *.reuseaddr *.exit_on_close *.send_timeout* *.inet *.inet6
-		*.cowboy_opts.* *.ws_opts.* *.use_file_handle_cache *.compress *.idle_timeout *.inactivity_timeout *.request_timeout *.shutdown_timeout
-		*.max_keepalive *.max_connections`, "Warren has its own limits and options for sockets, HTTP and files"},
+	{`*.delay_send *.dontroute *.fd *.high_*watermark *.low_*watermark *_listen_options.port *.priority *.tos *.linger.* *.binary *.packet *.active
+		*.raw *.reuseport *.show_econnreset *num_acceptors* *.backlog *.sndbuf *.recbuf *.buffer *.linger *.reuseaddr *.exit_on_close
+		*.send_timeout* *.inet *.inet6 *.cowboy_opts.* *.ws_opts.* *.use_file_handle_cache *.compress *.idle_timeout
+		*.inactivity_timeout *.request_timeout *.shutdown_timeout *.max_keepalive *.max_connections`, "Warren has its own limits and options for sockets, HTTP and files"},
 	{"mqtt.message_interceptors.*.*.* mqtt.message_interceptors.rabbit_mqtt_msg_interceptor_client_id*", "messages get no annotation with the MQTT client ID"},
 	// The rest needs no explanation: logging, statistics, storage, Erlang processes, and small features.
 	{"log.*", ""},

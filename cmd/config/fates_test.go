@@ -24,7 +24,7 @@ func TestEveryRabbitMQKeyHasAFate(t *testing.T) {
 		default:
 			counts["refused"]++
 		}
-		if !advanced.Covers(key) {
+		if !advanced.Covers(key) && !strings.HasPrefix(key, "mqtt.default_") { // RabbitMQ 4 ignores these two parameters
 			t.Errorf("%s has no Erlang parameter", pattern)
 		}
 	}
@@ -65,6 +65,14 @@ func TestRestrictionStopsTheNodeUntilItIsWaived(t *testing.T) {
 		{keys, "amqp_client.ssl_options.crl_check = true", "amqp_client.ssl_options.crl_check"},
 		{keys, "auth_oauth2.oauth_providers.a.https.crl_check = true", "auth_oauth2.oauth_providers.a.https.crl_check"},
 		{keys, "ssl_options.crl_sources.1 = http", "ssl_options.crl_sources.1"},
+		{terms, `rabbitmq_stream, [{ssl_listen_options, [{verify, verify_peer}]}]`, "rabbitmq_stream.ssl_listen_options.verify"},
+		{terms, `rabbit, [{tcp_listen_options, [{depth, 0}]}]`, "rabbit.tcp_listen_options.depth"},
+		{terms, `rabbit, [{auth_mechanisms, ['GSSAPI']}]`, "rabbit.auth_mechanisms"},
+		{terms, `rabbit, [{ssl_options, [{` + strings.Repeat("a", 600) + `, 1}]}]`, "rabbit.ssl_options"},
+		{terms, `rabbitmq_auth_backend_ldap, [{other_bind, "cn=a hunter2"}]`, "rabbitmq_auth_backend_ldap.other_bind"},
+		{variables, ": ${NODE_IP_ADDRESS:=127.0.0.1}", "NODE_IP_ADDRESS"},
+		{variables, "export RABBITMQ_DEFAULT_PASS=$(cat /secret)", "RABBITMQ_DEFAULT_PASS"},
+		{variables, "[ -f /more ] && . /more", "source"},
 		{variables, "NODE_IP_ADDRESS=$(private-address)", "NODE_IP_ADDRESS"},
 	} {
 		if c.file == terms {
@@ -86,6 +94,31 @@ func TestWaiverRemovesOnlyWhatCannotApply(t *testing.T) {
 		"listeners.tcp.1 = 127.0.0.1:1", "waived_keys = rabbit.tcp_listeners, rabbit.auth_mechanisms").load()
 	if err != nil || s.Node.Listen != "127.0.0.1:1" || textOf(s, "auth_mechanisms") != "EXTERNAL" {
 		t.Errorf("listener %q, mechanisms %q: %v", s.Node.Listen, s.Node.Auth.Mechanisms, err)
+	}
+}
+
+func TestSecondSourceOfDefinitionsNeverReplacesTheFirst(t *testing.T) {
+	for value, refused := range map[string]bool{"none": false, `"/a.json"`: false, `"/b.json"`: true} {
+		s, err := withAdvanced("[{rabbitmq_management, [{load_definitions, "+value+"}]}].", "load_definitions = /a.json").load()
+		if (err != nil) != refused || s.definitions != "/a.json" {
+			t.Errorf("%s: definitions %q: %v", value, s.definitions, err)
+		}
+	}
+}
+
+func TestClassicFileIsRefusedOnlyBesideAdvancedParameters(t *testing.T) {
+	for text, refused := range map[string]bool{"[].": false, "[{rabbit, [{loopback_users, []}]}].": true} {
+		m := machine{map[string]string{"RABBITMQ_CONFIG_FILE": "/a/my"}, map[string]string{"/a/my.config": "[{rabbit, [{heartbeat, 2}]}].", "/a/advanced.config": text}}
+		if _, err := m.load(); (err != nil) != refused {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestErlangFlagsOverrideThePortVariable(t *testing.T) {
+	m := machine{environment: map[string]string{"ERL_FLAGS": "-rabbit tcp_listeners [1]", "RABBITMQ_NODE_PORT": "2"}}
+	if s, err := m.load(); err != nil || s.Node.Listen != ":1" {
+		t.Errorf("listener %q: %v", s.Node.Listen, err)
 	}
 }
 

@@ -43,8 +43,10 @@ func isTLSKey(prefixes []string, key, name string) bool {
 }
 
 // unsupportedValue returns an error if RabbitMQ supports a line's value but Warren does not.
-func unsupportedValue(line conf.Setting) (why error) {
+func unsupportedValue(line advanced.Entry) (why error) {
 	switch {
+	case line.Name == "rabbit.auth_mechanisms":
+		_, why = mechanisms(line.Value)
 	case slices.Contains(conf.Words(line.Key), "listeners") && (strings.HasPrefix(line.Value, "unix:") || strings.HasPrefix(line.Value, "local:")):
 		why = errors.New("listeners on Unix sockets are not supported")
 	case line.Key == "password_hashing_module" && line.Value == auth.MD5:
@@ -68,8 +70,12 @@ func (s *Settings) withoutUnsupported(all []advanced.Entry) (kept []advanced.Ent
 				"download the lists to a directory, and use a source of the type dir"})
 			continue
 		}
-		if why := unsupportedValue(e.Setting); why != nil {
-			s.warn("%s: %s is ignored: %v", e.Place(), e.Name, why)
+		if why := unsupportedValue(e); why != nil {
+			name := e.Name
+			if name != e.Key && listOf(e.Key) != e.Key {
+				name = "an item of " + name
+			}
+			s.warn("%s: %s is ignored: %v", e.Place(), name, why)
 			dropped = append(dropped, e)
 			continue
 		}

@@ -32,11 +32,7 @@ func (s *Settings) Load(from conf.Sources) error {
 		s.dropUnsafeVariables(file, from)
 	}
 	err := s.load(recordLookups(file.over(from), used))
-	for _, name := range s.erlang.files {
-		if !slices.Contains(s.Files, name) {
-			s.Files = append(s.Files, name)
-		}
-	}
+	s.Files = append(slices.DeleteFunc(s.Files, isErlangFile), s.erlang.files...)
 	return errors.Join(s.refusals.settle(s.warn), err, file.checkFailure(s.Node.DataDir))
 }
 
@@ -63,6 +59,7 @@ func (s *Settings) load(from conf.Sources) error {
 	s.completeWildcards(lines)
 	s.warnOfOptionalClientCerts(lines)
 	s.joins()
+	s.checkDefinitionSources(lines)
 	s.useErlangNames()
 	s.Node.Origins = s.origins()
 	return errors.Join(s.checkDiscovery(), s.complete(from), s.Node.ValidateObjectStore()) // before a URL with credentials can be shown

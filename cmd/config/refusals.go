@@ -19,7 +19,7 @@ type refusals struct {
 type refusal struct{ place, name, problem, remedy string }
 
 func (r refusal) err() error {
-	return fmt.Errorf("%s: %s %s; %s. To start without it, add %[2]s to waived_keys", r.place, r.name, r.problem, r.remedy)
+	return fmt.Errorf("%s: %s %s; %s. To start without it, add %[2]s to the list waived_keys", r.place, r.name, r.problem, r.remedy)
 }
 
 func (r *refusals) rows() []Setting {

@@ -19,6 +19,7 @@ type shellFile struct {
 	assigned map[string]conf.Setting // the last assignment of each variable
 	unknown  map[string]bool         // variables that a skipped line may have assigned
 	lost     []conf.Setting          // the assignments in skipped lines, without values
+	includes []conf.Setting          // the skipped lines that run another file
 	expanded map[string]bool         // variables that another line refers to
 	rest     string
 }
@@ -26,11 +27,13 @@ type shellFile struct {
 const maxShellValue = 1 << 20 // bytes; each line can double a value
 
 var (
-	shellAssignment = regexp.MustCompile(`^([A-Za-z_]\w*)=`)
-	shellExport     = regexp.MustCompile(`^export[ \t]+((?:[A-Za-z_]\w*[ \t]*)+(?m:$))?`)
-	shellVariable   = regexp.MustCompile(`^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(?:(:?-)([^{}$"'\\` + "`" + `\n]*))?\})`)
-	shellHostname   = regexp.MustCompile("^(?:\\$\\(|`) *(?:(?:/usr)?/bin/)?hostname(?: +(?:(-s|-f)|-(-s)hort|-(-f)qdn))? *[)`]")
-	shellBlockWord  = regexp.MustCompile(`(?:^|[;&|])\s*(?:(?:then|else|do)\s+)?(?:(if|case|for|while|until)|(fi|esac|done))\b|(?:^|[\s)])(\{)(?:\s|$)|(?:^|[\s;])(\})`)
+	shellAssignment    = regexp.MustCompile(`^([A-Za-z_]\w*)=`)
+	shellAnyAssignment = regexp.MustCompile(`^(?:"?\$\{)?([A-Za-z_]\w*):?=`) // also ${NAME:=value}
+	shellInclude       = regexp.MustCompile(`(?:^|[;&|]|\b(?:then|else|do))\s*(?:\.|source)\s`)
+	shellExport        = regexp.MustCompile(`^export[ \t]+((?:[A-Za-z_]\w*[ \t]*)+(?m:$))?`)
+	shellVariable      = regexp.MustCompile(`^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(?:(:?-)([^{}$"'\\` + "`" + `\n]*))?\})`)
+	shellHostname      = regexp.MustCompile("^(?:\\$\\(|`) *(?:(?:/usr)?/bin/)?hostname(?: +(?:(-s|-f)|-(-s)hort|-(-f)qdn))? *[)`]")
+	shellBlockWord     = regexp.MustCompile(`(?:^|[;&|])\s*(?:(?:then|else|do)\s+)?(?:(if|case|for|while|until)|(fi|esac|done))\b|(?:^|[\s)])(\{)(?:\s|$)|(?:^|[\s;])(\})`)
 
 	errShellCommand   = errors.New("it is not a plain assignment, such as NAME=value or NAME=\"two words\"")
 	errShellExpansion = errors.New("only $NAME, ${NAME}, ${NAME:-default} and $(hostname) can be expanded")
@@ -63,10 +66,13 @@ func (f *shellFile) parse(file string, script []byte) (skipped []*conf.Error) {
 // skip forgets the variables that an ignored line assigns. It returns the number of blocks that the line opens, less those that it closes.
 func (f *shellFile) skip(text string, at conf.Setting) (opened int) {
 	for word := range strings.FieldsSeq(text) {
-		if m := shellAssignment.FindStringSubmatch(word); m != nil {
+		if m := shellAnyAssignment.FindStringSubmatch(word); m != nil {
 			at.Key, f.unknown[m[1]] = m[1], true
 			f.lost = append(f.lost, at)
 		}
+	}
+	if shellInclude.MatchString(text) {
+		f.includes = append(f.includes, at)
 	}
 	for _, m := range shellBlockWord.FindAllStringSubmatch(text, -1) {
 		if m[1] != "" || m[3] != "" {

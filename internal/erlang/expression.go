@@ -45,7 +45,7 @@ func concatenate(left, right any) any {
 }
 
 var (
-	additive       = regexp.MustCompile(`^[-+]`)
+	additive       = regexp.MustCompile(`^(?:[-+]|bsl\b)`)
 	multiplicative = regexp.MustCompile(`^(?:[*/]|div\b|rem\b)`)
 )
 

@@ -102,7 +102,9 @@ func compute(left any, operator string, right any) (any, error) {
 		return integer(x.Sub(x, y))
 	case operator == "*":
 		return integer(x.Mul(x, y))
-	case y.Sign() == 0:
+	case operator == "bsl" && y.IsUint64() && y.Uint64() <= digitsMax:
+		return integer(x.Lsh(x, uint(y.Uint64())))
+	case operator == "bsl" || y.Sign() == 0:
 		return nil, errArithmetic
 	case operator == "div":
 		return integer(x.Quo(x, y))

@@ -33,6 +33,7 @@ var examples = map[string]any{
 
 var expressions = map[string]any{
 	"1 + 30 * 60 * 1000 - (7 div 2) rem 2": Number("1800000"),
+	"1 bsl 2 * 5":                          Number("1024"),
 	"1 / 2 * 4":                            Number("2.0"),
 	`"a" ++ "b" ++ [$c]`:                   String("abc"),
 	`[a] ++ [b]`:                           List{Atom("a"), Atom("b")},

@@ -15,9 +15,11 @@ func converterOf(key string) func(node) {
 	}{
 		// The operator chooses the last word of these keys, so the patterns below must not see it.
 		{"cluster_tags node_tags *_endpoint_params", func(n node) { n.eachOption(node.scalar) }},
+		{"default_users default_policies.operator default_limits.vhosts auth_oauth2.oauth_providers", func(n node) { n.eachOption(node.flatten) }},
 
 		{"*listeners.tcp *listeners.ssl", listeners},
-		{"prometheus.tcp web_mqtt.tcp web_stomp.tcp", optionalListener},
+		{"web_mqtt.tcp web_stomp.tcp", optionalListener},
+		{"management.listener.ssl_opts.ip", func(n node) { host(n.as("management.listener.ip")) }},
 		{"*.ip distribution.listener.interface log.syslog.host", host},
 		{"*.ciphers", ciphers},
 		{"*.versions *.algorithms auth_mechanisms", allowList(node.item)},
@@ -36,7 +38,6 @@ func converterOf(key string) func(node) {
 		{"default_users.*.tags", joined(",")},
 		{"stomp.default_user", stompUser},
 		{"anonymous_login_user", unsetMeans("none")},
-		{"mqtt.default_user", unsetMeans("")},
 		{"auth_ldap.queries.*", node.whole},
 		{"auth_ldap.dn_lookup_bind auth_ldap.other_bind", ldapLogin},
 		{"config_entry_decoder.passphrase", passphrase},

@@ -93,11 +93,19 @@ func Parse(file, text string, env Environment) (effective, shadowed []Parameter,
 	return effective, shadowed, nil
 }
 
-// call computes the functions that files use to read environment variables.
+var milliseconds = map[string]int64{"timer:seconds": 1000, "timer:minutes": 60_000, "timer:hours": 3_600_000}
+
+// call computes the functions that files use for durations and environment variables.
 func (env Environment) call(function string, arguments []any) any {
 	function = strings.TrimPrefix(function, "erlang:")
 	if len(arguments) == 0 {
 		return callOf(function)
+	}
+	if unit := milliseconds[function]; unit != 0 {
+		count, _ := arguments[0].(erlang.Number)
+		if n, err := strconv.ParseInt(string(count), 10, 32); err == nil {
+			return erlang.Number(strconv.FormatInt(n*unit, 10))
+		}
 	}
 	text, isText := erlang.Characters(arguments[0])
 	switch {

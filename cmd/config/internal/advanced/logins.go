@@ -72,6 +72,8 @@ func stompUser(n node) {
 func ldapLogin(n node) {
 	pair, _ := n.value.(erlang.Tuple)
 	if len(pair) != 2 || pair[0] == erlang.Atom("encrypted") {
+		_, isAtom := n.value.(erlang.Atom)
+		n.secret = !isAtom // it may be a misplaced password
 		n.scalar()
 		return
 	}

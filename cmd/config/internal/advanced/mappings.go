@@ -36,9 +36,9 @@ var applications = []application{
 			permit_deprecated_features=deprecated_features.permit message_interceptors incoming_message_interceptors=message_interceptors.incoming
 			classic_queues_enabled=queue_types.classic.enabled quorum_queues_enabled=queue_types.quorum.enabled
 			stream_queues_enabled=queue_types.stream.enabled local_random_exchange_enabled=exchange_types.local_random.enabled`},
-	{name: "kernel", others: `inet_dist_use_interface=distribution.listener.interface inet_dist_listen_options=kernel.inet_dist_listen_options
-		inet_default_listen_options=kernel.inet_default_listen_options`},
-	{name: "ssl", prefix: "ssl.", others: "protocol_version versions=protocol_version"},
+	{name: "kernel", others: `inet_dist_use_interface=distribution.listener.interface inet_dist_listen_options=distribution.inet_dist_listen_options
+		inet_default_listen_options=distribution.inet_default_listen_options`},
+	{name: "ssl", prefix: "ssl.", others: "protocol_version"},
 	{name: "syslog", prefix: "log.syslog.", others: "app_name=identity facility dest_host=host dest_port=port protocol"},
 	{name: "amqp_client", prefix: "amqp_client.", others: "ssl_options"},
 	{name: "amqp10_client", prefix: "amqp10_client.", others: "ssl_options"},
@@ -70,7 +70,7 @@ var applications = []application{
 		tuning: `prefetch max_session_expiry_interval_seconds subscription_ttl mailbox_soft_limit topic_alias_maximum durable_queue_type login_timeout
 			retained_message_store retained_message_store_max_messages=retained_message_store.max_messages
 			retained_message_store_max_size_bytes=retained_message_store.max_size_bytes`,
-		others: tcpListeners + `allow_anonymous default_user default_pass disconnect_on_unauthorized vhost exchange sparkplug max_connections
+		others: tcpListeners + `allow_anonymous disconnect_on_unauthorized vhost exchange sparkplug max_connections
 			ssl_cert_login ssl_cert_client_id_from ssl_cert_login_san_type ssl_cert_login_san_index
 			max_packet_size_unauthenticated max_packet_size_authenticated message_interceptors`},
 	{name: "rabbitmq_stomp", prefix: "stomp.",
@@ -87,11 +87,10 @@ var applications = []application{
 
 // alsoReplaces has patterns for the keys that belong to a parameter although they do not start with its key.
 var alsoReplaces = map[string]string{
-	"rabbit.log":                           "log.console* log.file* log.exchange* log.syslog log.syslog.formatter* log.*.level",
-	"rabbitmq_stomp.default_user":          "stomp.default_pass",
-	"syslog.dest_host":                     "log.syslog.ip",
-	"syslog.protocol":                      "log.syslog.transport log.syslog.ssl_options.*",
-	"rabbitmq_management.load_definitions": "load_definitions definitions.local.path",
+	"rabbit.log":                  "log.console* log.file* log.exchange* log.syslog log.syslog.formatter* log.*.level",
+	"rabbitmq_stomp.default_user": "stomp.default_pass",
+	"syslog.dest_host":            "log.syslog.ip",
+	"syslog.protocol":             "log.syslog.transport log.syslog.ssl_options.*",
 	"rabbitmq_auth_backend_oauth2.key_config": `auth_oauth2.default_key auth_oauth2.signing_keys.* auth_oauth2.jwks_url auth_oauth2.algorithms.*
 		auth_oauth2.https.*`,
 }

@@ -27,7 +27,13 @@ type Translator struct {
 	Read    func(file string) ([]byte, error)
 }
 
-// Translate returns the entries of a parameter.
+// Limits that bound the work of comparing every entry with every setting.
+const (
+	MaxEntries   = 5000 // of one parameter
+	maxNameBytes = 512
+)
+
+// Translate returns the entries of a parameter. It stops soon after it has more than MaxEntries.
 func (t Translator) Translate(p Parameter) (entries []Entry) {
 	n := node{value: p.Value, name: p.String(), line: p.Line, t: &t, of: &p, entries: &entries}
 	m, mapped := mappings()[p.String()]
@@ -187,6 +193,9 @@ func (n node) eachItem(visit func(node)) {
 		n.expected("a list")
 	}
 	for i, item := range list {
+		if len(*n.entries) > MaxEntries {
+			return
+		}
 		visit(n.below(strconv.Itoa(i+1), item))
 	}
 }
@@ -201,8 +210,14 @@ func (n node) eachOption(visit func(node)) {
 	seen := make(map[string]any)
 	for _, item := range slices.Concat[[]any](list, entries) {
 		word, value, ok := option(item)
-		if !ok {
+		switch {
+		case len(*n.entries) > MaxEntries:
+			return
+		case !ok:
 			n.with(item).expected("a list of {key, value} pairs")
+			continue
+		case len(n.name)+len(word) >= maxNameBytes:
+			n.fail("the full name of an option is longer than " + strconv.Itoa(maxNameBytes) + " bytes")
 			continue
 		}
 		child := n.with(item).as(n.key + "." + escaped(word))
