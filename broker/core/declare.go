@@ -27,6 +27,8 @@ type QueueSpec struct {
 	AutoDelete bool
 	Arguments  map[string]any
 	SkipCounts bool // the caller does not need Ready and Consumers, which can save a round trip
+
+	createOnly bool // never change an existing queue, even with ReviseQueues
 }
 
 // QueueInfo is the result of a declaration.
@@ -157,8 +159,9 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 		return nil, false, err
 	}
 	c.cfg.Stats.AddChurn(stats.QueueDeclared, 1)
+	revise := c.cfg.ReviseQueues && !spec.createOnly
 	for retried := false; ; retried = true {
-		existing, wanted, err := c.compareQueue(ctx, q)
+		existing, wanted, err := c.compareQueue(ctx, q, revise)
 		if err != nil {
 			return existing, false, err
 		}
@@ -182,7 +185,7 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 		}
 		// Another client may have created or deleted the queue since the lookup. With ReviseQueues, retry once in that case.
 		raced := (errors.Is(err, topology.ErrNotFound) && existing != nil) || (errors.Is(err, topology.ErrPreconditionFailed) && existing == nil)
-		if !raced || !c.cfg.ReviseQueues || retried {
+		if !raced || !revise || retried {
 			return result.Queue, result.Created, aboutQueue(q.VHost, q.Name, s.explainRefusal(q, err))
 		}
 	}
@@ -197,7 +200,7 @@ func (c *Client) queueWarnings(declared topology.Arguments, stored *topology.Que
 
 // compareQueue returns the queue's definition before and after the declaration. The first result is nil if the queue does not exist. Both
 // results are the same pointer if the declaration changes nothing. compareQueue also converts q's arguments to their canonical form.
-func (c *Client) compareQueue(ctx context.Context, q *topology.Queue) (existing, wanted *topology.Queue, err error) {
+func (c *Client) compareQueue(ctx context.Context, q *topology.Queue, revise bool) (existing, wanted *topology.Queue, err error) {
 	check := topology.CheckQueueEquivalent
 	if c.cfg.RelaxedRedeclare {
 		check = topology.CheckRelaxed
@@ -209,7 +212,7 @@ func (c *Client) compareQueue(ctx context.Context, q *topology.Queue) (existing,
 		}
 		t.Complete(q)
 		wanted, err = existing, check(existing, q)
-		if relaxed := err == nil && c.cfg.RelaxedRedeclare && existing.Type() != q.Type(); c.cfg.ReviseQueues && !relaxed {
+		if relaxed := err == nil && c.cfg.RelaxedRedeclare && existing.Type() != q.Type(); revise && !relaxed {
 			wanted, err = topology.Revise(existing, q)
 		}
 		return err

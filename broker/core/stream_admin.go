@@ -36,7 +36,7 @@ func (a StreamAdmin) Create(ctx context.Context, name string, given map[string]s
 }
 
 func (a StreamAdmin) create(ctx context.Context, name string, args map[string]any) error {
-	info, err := a.Session.DeclareQueue(ctx, QueueSpec{Name: name, Durable: true, Arguments: args, SkipCounts: true})
+	info, err := a.Session.DeclareQueue(ctx, QueueSpec{Name: name, Durable: true, Arguments: args, SkipCounts: true, createOnly: true})
 	if err == nil && !info.Created {
 		return a.exists("stream", name)
 	}

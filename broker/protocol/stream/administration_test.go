@@ -288,3 +288,13 @@ func TestB17PartitionsAndRoute(t *testing.T) {
 		c.expectCode(&frame.Route{SuperStream: "x", RoutingKey: "two"}, frame.AccessRefused)
 	})
 }
+
+func TestCreateNeverRevisesAStream(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.coreCfg.ReviseQueues = true
+		c := r.connect()
+		c.expectCode(&frame.Create{Stream: "s", Arguments: map[string]string{"max-age": "7D"}}, frame.OK)
+		c.expectCode(&frame.Create{Stream: "s", Arguments: map[string]string{"max-age": "1s"}}, frame.PreconditionFailed)
+		equal(t, r.Queue("/", "s").Arguments["x-max-age"], "7D")
+	})
+}
