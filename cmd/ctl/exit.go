@@ -129,6 +129,9 @@ var (
 	erlangKey    = regexp.MustCompile(`\{<<"([^"]*)"(?:/utf8)?>>,`)
 	erlangString = regexp.MustCompile(`<<"([^"]*)"(?:/utf8)?>>`)
 	quotedNumber = regexp.MustCompile(`<<"-?\d+">> is not`)
+	// takesNoNumber matches the errors of policy keys whose values are words.
+	takesNoNumber = regexp.MustCompile(`Must be (one of|true or false|a non-empty string)|` +
+		`is not a valid (overflow|dead letter strategy|queue-mode|queue leader locator|master locator|group key)`)
 )
 
 func policyHint(text string, operator bool) string {
@@ -144,6 +147,7 @@ func policyHint(text string, operator bool) string {
 	case strings.Contains(text, "is not a valid max age"):
 		return `an age is a string with a positive whole number and one of the case-sensitive units Y, M (months), D, h, m and s, such as "7D".`
 	case strings.Contains(text, policy.SilenceKey): // the error has the details
+	case takesNoNumber.MatchString(text):
 	case quotedNumber.MatchString(text):
 		return "the value is a string. Write a number without quotes."
 	case erlangString.MatchString(text):

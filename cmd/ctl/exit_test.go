@@ -14,3 +14,13 @@ func TestHintForMaxAgeNamesItsUnits(t *testing.T) {
 		}
 	}
 }
+
+func TestHintAboutNumbersIsOnlyForNumericKeys(t *testing.T) {
+	for what, want := range map[string]bool{
+		"consumer-timeout-action value. Must be one of: cancel, close": false, "overflow value": false, "consumer timeout": true,
+	} {
+		if hint := policyHint(`<<"kill">> is not a valid `+what, false); strings.Contains(hint, "numbers") != want {
+			t.Errorf("%s: got the hint %q", what, hint)
+		}
+	}
+}
