@@ -97,7 +97,7 @@ func TestErrorsNameTheCauseAndTheRemedy(t *testing.T) {
 		kind                    error
 	}{
 		{"https://" + deadHost, "secret", "", "is unreachable", nil},
-		{secure.URL, "secret", "", "its CA certificate", standby.ErrInvalid},
+		{secure.URL, "secret", "", "--own-cacert", standby.ErrInvalid},
 		{secure.URL, "secret", "text", "PEM format", standby.ErrInvalid},
 		{mutual.URL, "secret", ca, "client certificate", standby.ErrInvalid},
 		{strings.Replace(plain.URL, "http", "https", 1), "secret", ca, "does not use TLS", standby.ErrInvalid},

@@ -58,7 +58,8 @@ func (a *attempt) explainError(err error) *failure {
 	}
 	if bad, is := errors.AsType[*tls.CertificateVerificationError](err); is {
 		return a.fail(misconfigured, "has a certificate that cannot be verified (%v); "+
-			"give follow its CA certificate, and use a host name that the certificate has", bad.Err)
+			"give follow its CA certificate (--from-cacert for the primary, --own-cacert for the standby), "+
+			"and use a host name that the certificate has", bad.Err)
 	}
 	if op, is := errors.AsType[*net.OpError](err); is && op.Op == "remote error" {
 		return a.fail(misconfigured, "refused the TLS handshake (%v); the listener must allow TLS 1.2 or later, "+
