@@ -11,6 +11,7 @@ import (
 	"math/big"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -110,4 +111,41 @@ func TestRevocationEndsResumptionAndOutlastsBadFiles(t *testing.T) {
 			t.Errorf("got %+v, want both failures and the list", s)
 		}
 	}
+}
+
+func TestMissingListIsReportedUntilItAppears(t *testing.T) {
+	root, other, dir := issued{}.issue("root", asCA), issued{}.issue("other", asCA), t.TempDir()
+	own, list := root.issue("own").install(t, t.TempDir(), root, other), filepath.Join(dir, "list")
+	own.ClientCerts, own.Revocation = tlsfiles.RequireClientCerts, certs.Revocation{Check: certs.CheckPeer, Dirs: dir}
+	server, holder, err := own.Open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	client := clientOf(other.issue("peer").install(t, t.TempDir(), root)).ForHost("localhost")
+	reports := func(want string) {
+		t.Helper()
+		holder.Refresh()
+		if s := holder.Status()[1]; s.Error != "" || len(s.Missing) != min(len(want), 1) || !strings.Contains(fmt.Sprint(s.Missing), want) {
+			t.Fatalf("got %+v, want %q", s, want)
+		}
+	}
+	reports("no revocation list")
+	put(t, list, root.list())
+	reports("")
+	expect(t, server, client, "not in crl_sources")
+	reports(`"CN=other" is not in crl_sources`)
+	put(t, list, issued{}.issue("other", asCA).list())
+	reports("no valid signature")
+	put(t, list, other.list())
+	reports("")
+
+	if err := os.Remove(list); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, server, client, "not in crl_sources")
+	reports("no revocation list")
+	put(t, list, root.list())
+	reports("CN=other")
+	put(t, own.CA, pemOf(root))
+	reports("")
 }

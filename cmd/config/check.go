@@ -30,6 +30,7 @@ func (s *Settings) Check() error {
 		s.warn("%s", warning)
 	}
 	errs := []error{s.checkSecurity(), s.Node.Check(), s.completeSyslog(&syslog), s.checkDefinitions()}
+	s.warnOfCertificates(syslog.TLSFiles)
 	// Check the data directory only if a setting names it. The built-in default is a relative path, and the server may have a different
 	// working directory.
 	if s.data.setting != "" || s.data.fallback != "" {

@@ -109,6 +109,7 @@ func (c *Config) checkCertificates() error {
 		if l.address == "" {
 			continue
 		}
+		l.files.Logger = c.Logger
 		if _, err := l.files.Config(); err != nil {
 			errs = append(errs, c.invalid(l.flag, "cannot set up TLS: %w", err))
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/http"
 	"slices"
@@ -249,6 +250,7 @@ func (c *Config) pluginErrors(names []string) error {
 		if port.TLS == nil {
 			continue
 		}
+		port.TLS.Logger = slog.New(slog.DiscardHandler) // CertificateWarnings reports what would be logged
 		if _, err := port.TLS.Config(); err != nil {
 			problems[port.Plugin] = errors.Join(problems[port.Plugin], c.invalid(port.flag, "cannot set up TLS: %w", err))
 		}

@@ -30,22 +30,26 @@ type Revocation struct {
 // Lists checks certificates against revocation lists. They are reloaded apart from the certificates, so that a failed renewal does not
 // hold up a revocation. A nil Lists accepts every certificate.
 type Lists struct {
-	check  CRLCheck
-	source *Source[directories]
+	check   CRLCheck
+	source  *Source[directories]
+	missing missingLists
 }
+
+const noLists = "there is no revocation list, so every peer's certificate is refused"
 
 // Open reads the lists. It returns nil if the check is off.
 func (r Revocation) Open(logger *slog.Logger) (l *Lists, err error) {
 	if r.Check != CheckNone {
 		l = &Lists{check: r.Check}
-		if l.source, err = Open(Files{Dirs: strings.Split(r.Dirs, "\n")}, logger, r.load); err != nil {
+		load := func(previous *directories) (*directories, error) { return r.load(previous, logger) }
+		if l.source, err = Open(Files{Dirs: strings.Split(r.Dirs, "\n")}, logger, load); err != nil {
 			return nil, fmt.Errorf("TLS: read the revocation lists in crl_sources: %w", err)
 		}
 	}
 	return l, nil
 }
 
-func (r Revocation) load(previous *directories) (*directories, error) {
+func (r Revocation) load(previous *directories, logger *slog.Logger) (*directories, error) {
 	if r.Dirs == "" {
 		return nil, errors.New("crl_check needs a directory")
 	}
@@ -53,8 +57,8 @@ func (r Revocation) load(previous *directories) (*directories, error) {
 	switch {
 	case err != nil && previous == nil:
 		return nil, err
-	case err == nil && len(d.byIssuer) == 0 && r.Check != CheckBestEffort:
-		return d, errors.New("there is no revocation list, so every peer's certificate is refused")
+	case logger != nil && previous != nil && d.refusesAll(r.Check) && !previous.refusesAll(r.Check):
+		logger.Error(noLists, "directory", r.Dirs)
 	}
 	return d, err
 }
@@ -71,7 +75,22 @@ func (l *Lists) Status() []Status {
 	if l == nil {
 		return nil
 	}
-	return l.source.Status()
+	status, d := l.source.Status(), l.source.last.Load().contents
+	if status[0].Missing = l.missing.from(d); d.refusesAll(l.check) {
+		status[0].Missing = []string{noLists}
+	}
+	return status
+}
+
+// ForgetRefusals stops reporting missing lists until a peer is refused again. Call it when the trusted CAs may have changed.
+func (l *Lists) ForgetRefusals() {
+	if l != nil {
+		l.missing.clear()
+	}
+}
+
+func (d *directories) refusesAll(check CRLCheck) bool {
+	return len(d.byIssuer) == 0 && check != CheckBestEffort
 }
 
 var errRevoked = errors.New("is revoked")
@@ -102,12 +121,13 @@ func (l *Lists) Check(chains [][]*x509.Certificate) (unknown error) {
 	if accepted {
 		return nil
 	}
+	l.missing.add(unknown)
 	return unknown
 }
 
 // check returns nil if a current list shows that cert is not revoked. An expired list still revokes.
 func (d *directories) check(cert, issuer *x509.Certificate) error {
-	known, reason := false, "is not in crl_sources; add it"
+	known, expired, reason := false, false, "is not in crl_sources; add it"
 	for _, l := range d.byIssuer[issuerKey(cert.Issuer)] {
 		_, revoked := l.revoked[cert.SerialNumber.Text(16)]
 		switch err := l.checkSigner(issuer); {
@@ -118,7 +138,7 @@ func (d *directories) check(cert, issuer *x509.Certificate) error {
 		case !l.covers(cert):
 			reason = "does not cover it; add the CA's complete list"
 		case !l.NextUpdate.IsZero() && time.Now().After(l.NextUpdate):
-			reason = "expired at " + l.NextUpdate.UTC().Format(time.RFC3339) + "; renew it"
+			expired, reason = true, "expired at "+l.NextUpdate.UTC().Format(time.RFC3339)+"; renew it"
 		default:
 			known = true
 		}
@@ -126,5 +146,5 @@ func (d *directories) check(cert, issuer *x509.Certificate) error {
 	if known {
 		return nil
 	}
-	return fmt.Errorf("cannot tell whether the certificate %q was revoked: the revocation list of %q %s", cert.Subject, cert.Issuer, reason)
+	return &unknownStatus{cert, issuer, reason, expired}
 }

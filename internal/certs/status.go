@@ -22,6 +22,8 @@ type Status struct {
 	Files
 	Items []Item
 	Error string // why the files cannot be loaded as they are now; "" if they are in use
+
+	Missing []string // describes each revocation list for lack of which peers are refused
 }
 
 // Kind is the kind of an Item. It is also a label of a metric.

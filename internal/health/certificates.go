@@ -1,7 +1,9 @@
 package health
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -13,11 +15,15 @@ const (
 	CertificateReloadFailed = "certificate_reload_failing"
 	RevocationListExpiring  = "revocation_list_expiring"
 	RevocationListExpired   = "revocation_list_expired"
+	RevocationListMissing   = "revocation_list_missing"
 )
 
 // CertificateKinds returns the kinds of CertificateProblem, the most urgent first.
 func CertificateKinds() []string {
-	return []string{CertificateExpired, CertificateNotYetValid, RevocationListExpired, CertificateReloadFailed, RevocationListExpiring, CertificateExpiring}
+	return []string{
+		CertificateExpired, CertificateNotYetValid, RevocationListExpired, RevocationListMissing,
+		CertificateReloadFailed, RevocationListExpiring, CertificateExpiring,
+	}
 }
 
 // DefaultExpiryWarning is two days less than the time at which certbot and cert-manager renew a certificate of 90 days.
@@ -30,7 +36,26 @@ type CertificateProblem struct {
 	Uses    []string `json:"uses"`
 	Subject string   `json:"subject,omitempty"`
 	At      int64    `json:"at,omitempty"`    // when its validity ends or begins, in Unix seconds
-	Error   string   `json:"error,omitempty"` // of the reload
+	Error   string   `json:"error,omitempty"` // why the reload fails, or which list is missing
+}
+
+// String describes the problem for an operator.
+func (p CertificateProblem) String() string {
+	verb := "expires at"
+	switch p.Kind {
+	case CertificateExpired, RevocationListExpired:
+		verb = "expired at"
+	case CertificateNotYetValid:
+		verb = "is valid only from"
+	}
+	detail := strings.ReplaceAll(p.Error, "\n", "; ")
+	if detail == "" {
+		detail = fmt.Sprintf("%q %s %s UTC", p.Subject, verb, time.Unix(p.At, 0).UTC().Format(time.DateTime))
+	}
+	if p.Kind == RevocationListExpired || p.Kind == RevocationListExpiring {
+		detail = "the revocation list of " + detail
+	}
+	return fmt.Sprintf("%s, used by %s: %s", p.File, strings.Join(p.Uses, ", "), detail)
 }
 
 // Validity is the period in which a certificate or revocation list is valid.
@@ -67,6 +92,7 @@ var certificatePredicates = map[string]string{
 	CertificateReloadFailed: "cannot reload a certificate, key or revocation list",
 	RevocationListExpiring:  "uses a certificate revocation list that expires soon",
 	RevocationListExpired:   "uses a certificate revocation list that has expired",
+	RevocationListMissing:   "refuses certificates because it lacks a revocation list",
 }
 
 // certificateProblems returns one problem per kind.

@@ -29,7 +29,8 @@ type Report struct {
 
 	ObjectStore *ObjectStore `json:"object_store,omitempty"` // nil if the node has none
 
-	Certificates []CertificateProblem `json:"certificates,omitempty"`
+	Certificates        []CertificateProblem `json:"certificates,omitempty"`
+	CertificatesChecked bool                 `json:"certificates_checked,omitempty"` // false before release 0.5.0
 
 	// Partial marks a report that was pieced together for a node of an older release. It covers only maintenance mode, alarms and stalls.
 	Partial bool `json:"-"`

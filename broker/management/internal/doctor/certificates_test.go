@@ -21,3 +21,11 @@ func TestEveryCertificateProblemIsExplained(t *testing.T) {
 		}
 	}
 }
+
+func TestCertificatesOfAnOlderReleaseAreUnknown(t *testing.T) {
+	c := Cluster{Health: *health.Assess(&health.Facts{Nodes: []health.NodeFacts{{Name: "n1", Contact: health.Responded, Report: new(health.Report)}}})}
+	r := Diagnose(&Facts{Cluster: c})
+	if len(r.Unknown) != 1 || !strings.Contains(r.Unknown[0], "certificates") || len(c.Health.Unknowns) > 0 {
+		t.Errorf("got %+v, and the health model's unknowns %q", r, c.Health.Unknowns)
+	}
+}

@@ -84,7 +84,7 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 	case health.StoreFailing, health.StoreNotConfigured, health.StoresDiffer, health.UploadsOverdue, health.ObjectsNotVisible:
 		c.explainTiering(f, p)
 	case health.CertificateExpiring, health.CertificateExpired, health.CertificateNotYetValid, health.CertificateReloadFailed,
-		health.RevocationListExpiring, health.RevocationListExpired:
+		health.RevocationListExpiring, health.RevocationListExpired, health.RevocationListMissing:
 		explainCertificates(f, c.Health.Node(p.Node).Report)
 	case health.SecondCluster:
 		set(Warning, "Both clusters have the same secret and this node name, so clients may be using both.",
@@ -161,5 +161,5 @@ func (c *Cluster) unknowns() []string {
 			texts = append(texts, "Node "+n.Name+" did not report on its queues and clients. It is overloaded or runs an older release.")
 		}
 	}
-	return texts
+	return append(texts, c.uncheckedCertificates()...)
 }

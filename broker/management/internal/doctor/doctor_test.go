@@ -103,7 +103,7 @@ func TestClusterFindingsAndVerdicts(t *testing.T) {
 	three := func(third health.NodeFacts, replica health.ReplicaFacts) Cluster {
 		var f health.Facts
 		for _, name := range []string{"a", "b"} {
-			f.Nodes = append(f.Nodes, health.NodeFacts{Name: name, Contact: health.Responded, Report: new(health.Report)})
+			f.Nodes = append(f.Nodes, health.NodeFacts{Name: name, Contact: health.Responded, Report: &health.Report{CertificatesChecked: true}})
 			f.Meta.Replicas = append(f.Meta.Replicas, health.ReplicaFacts{Node: name, Reported: true, Voter: true})
 		}
 		third.Name, replica.Node, replica.Voter, replica.Reported = "c", "c", true, third.Contact == health.Responded
@@ -112,7 +112,7 @@ func TestClusterFindingsAndVerdicts(t *testing.T) {
 		return Cluster{Health: *health.Assess(&f)}
 	}
 	node := func(n health.NodeFacts) Cluster {
-		n.Contact, n.Report = health.Responded, cmp.Or(n.Report, new(health.Report))
+		n.Contact, n.Report = health.Responded, cmp.Or(n.Report, &health.Report{CertificatesChecked: true})
 		return three(n, health.ReplicaFacts{})
 	}
 	reporting := func(r health.Report) Cluster { return node(health.NodeFacts{Report: &r}) }

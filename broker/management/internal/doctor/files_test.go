@@ -12,7 +12,7 @@ func TestFindingsAboutLogEntries(t *testing.T) {
 	entry := health.UnavailableFile{VHost: "v", Stream: "orders", LogEntry: 7, Messages: 2, Condition: health.FileUnreadable}
 	replicas := []health.ReplicaFacts{{Node: "n1", Reported: true, Voter: true}}
 	c := health.Assess(&health.Facts{
-		Nodes:  []health.NodeFacts{{Name: "n1", Contact: health.Responded, Report: &health.Report{}}},
+		Nodes:  []health.NodeFacts{{Name: "n1", Contact: health.Responded, Report: &health.Report{CertificatesChecked: true}}},
 		Meta:   health.GroupFacts{Replicas: replicas},
 		Groups: []health.GroupFacts{{ID: 1, Leader: "n1", Size: 1, Replicas: replicas, Unavailable: []health.UnavailableFile{entry}}},
 	})

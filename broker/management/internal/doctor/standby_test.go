@@ -8,7 +8,7 @@ import (
 )
 
 func diagnosePair(p health.Pair, f Facts) (verdict, findings string, r Report) {
-	node := health.NodeFacts{Name: "a", Contact: health.Responded, Report: new(health.Report)}
+	node := health.NodeFacts{Name: "a", Contact: health.Responded, Report: &health.Report{CertificatesChecked: true}}
 	voters := health.GroupFacts{Replicas: []health.ReplicaFacts{{Node: "a", Voter: true, Reported: true}}}
 	f.Cluster.Health = *health.Assess(&health.Facts{Nodes: []health.NodeFacts{node}, Meta: voters, Pair: p})
 	r = Diagnose(&f)

@@ -21,7 +21,9 @@ func diagnoseTiered(change func(stores []*health.ObjectStore, g *health.GroupFac
 	}
 	change(stores, &g)
 	for i, r := range g.Replicas {
-		f.Nodes = append(f.Nodes, health.NodeFacts{Name: r.Node, Contact: health.Responded, Report: &health.Report{ObjectStore: stores[i]}})
+		f.Nodes = append(f.Nodes, health.NodeFacts{Name: r.Node, Contact: health.Responded, Report: &health.Report{
+			ObjectStore: stores[i], CertificatesChecked: true,
+		}})
 	}
 	f.Groups = []health.GroupFacts{g}
 	return Diagnose(&Facts{Cluster: Cluster{Health: *health.Assess(&f)}})

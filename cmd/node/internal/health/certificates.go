@@ -45,6 +45,9 @@ func (c Certificates) problems() (found []model.CertificateProblem, counts map[s
 		if s.Error != "" {
 			add(s.Use, model.CertificateProblem{Kind: model.CertificateReloadFailed, File: s.Name(), Error: s.Error})
 		}
+		for _, text := range s.Missing {
+			add(s.Use, model.CertificateProblem{Kind: model.RevocationListMissing, File: s.Name(), Error: text})
+		}
 		for _, item := range s.Items {
 			if kind, at := c.assess(&item); kind != "" {
 				add(s.Use, model.CertificateProblem{Kind: kind, File: item.File, Subject: item.Subject, At: at.Unix()})
@@ -52,6 +55,15 @@ func (c Certificates) problems() (found []model.CertificateProblem, counts map[s
 		}
 	}
 	return found, counts
+}
+
+// Warnings describes the problems.
+func (c Certificates) Warnings() (texts []string) {
+	found, _ := c.problems()
+	for _, p := range found {
+		texts = append(texts, p.String())
+	}
+	return texts
 }
 
 func (c Certificates) assess(item *certs.Item) (kind string, at time.Time) {

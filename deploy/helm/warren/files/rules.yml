@@ -115,11 +115,11 @@ groups:
           summary: "{{ $labels.instance }} uses a certificate or revocation list that expires soon"
           description: Renew the file that warrenctl doctor names. The node loads it without a restart.
       - alert: WarrenCertificateInvalid
-        expr: warren_certificate_problems{kind=~"certificate_expired|certificate_not_yet_valid|revocation_list_expired"} > 0
+        expr: warren_certificate_problems{kind=~"certificate_expired|certificate_not_yet_valid|revocation_list_expired|revocation_list_missing"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} uses a certificate or revocation list that has expired or is not valid yet"
+          summary: "{{ $labels.instance }} needs a certificate or revocation list that is expired, missing or not valid yet"
           description: New connections can fail. Replace the file that warrenctl doctor names, and do not restart a node until then.
       - alert: WarrenCertificateReloadFailing
         expr: warren_certificate_problems{kind="certificate_reload_failing"} > 0
