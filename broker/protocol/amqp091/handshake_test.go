@@ -117,14 +117,15 @@ func TestA11AHeartbeatFollowsHalfAnIntervalAfterTheLastWrite(t *testing.T) {
 		c.Send(0, &wire.ConnectionTuneOk{ChannelMax: 10, FrameMax: 4096, Heartbeat: 4}, &wire.ConnectionOpen{VirtualHost: "/"})
 		amqptest.Expect[*wire.ConnectionOpenOk](c, 0)
 		for i := range uint16(4) {
-			for range 2 {
+			// A client that waits for half an interval of silence must get it in the second pause.
+			for _, want := range []time.Duration{2 * time.Second, 2100 * time.Millisecond} {
 				began := time.Now()
 				n, err := c.Conn.Read(make([]byte, 64))
-				if err != nil || n != wire.FrameOverhead || time.Since(began) != 2*time.Second {
-					t.Fatalf("read %d bytes after %v (%v), want a heartbeat after 2s", n, time.Since(began), err)
+				if err != nil || n != wire.FrameOverhead || time.Since(began) != want {
+					t.Fatalf("read %d bytes after %v (%v), want a heartbeat after %v", n, time.Since(began), err, want)
 				}
 			}
-			time.Sleep(time.Duration(i) * 600 * time.Millisecond)
+			time.Sleep(time.Duration(i+1) * 450 * time.Millisecond)
 			c.Channel(i + 1)
 		}
 	})

@@ -64,22 +64,27 @@ func (w *writer) run() error {
 		case <-w.large.due:
 			w.shrink()
 		case <-ticks:
-			if err := w.tick(); err != nil {
+			next, err := w.tick()
+			if err != nil {
 				return err
 			}
-			timer.Reset(w.heartbeat - time.Since(w.wroteAt))
+			timer.Reset(next)
 		}
 	}
 }
 
-// tick sends a heartbeat and frees memory, if nothing was written for w.heartbeat.
-func (w *writer) tick() error {
-	if time.Since(w.wroteAt) < w.heartbeat {
-		return nil
+// heartbeatSlack lengthens the pause between two heartbeats. Some clients read until the socket has been silent for half an interval,
+// and send their own heartbeats only afterward. With an interval of 2 s and exact pauses, a Celery worker never finishes starting.
+const heartbeatSlack = 100 * time.Millisecond
+
+// tick sends a heartbeat and frees memory, if nothing was written for w.heartbeat. It returns the time until the next tick.
+func (w *writer) tick() (time.Duration, error) {
+	if left := w.heartbeat - time.Since(w.wroteAt); left > 0 {
+		return left, nil
 	}
 	w.trim()
 	w.buf = wire.AppendHeartbeat(w.buf)
-	return w.flush()
+	return w.heartbeat + heartbeatSlack, w.flush()
 }
 
 // encode turns the batch into frames, and writes when the buffer is full.
