@@ -49,8 +49,21 @@ func TestAChangedTimeoutAppliesToConsumersAndGets(t *testing.T) {
 		}
 		putPolicyOfQ(t, b, l, "consumer-timeout", 60_000)
 		time.Sleep(29 * time.Second)
-		c.ExpectChannelClose(1, 406, timedOutAfterAMinute)
-		c.Delivery(2) // the get's message
+		// A channel requeues before it sends its error, so the get's message can reach the other channel first.
+		var closed, redelivered bool
+		for range 2 {
+			switch on, m := c.Method(); m := m.(type) {
+			case *wire.ChannelClose:
+				closed = on == 1 && m.ReplyCode == 406 && m.ReplyText == timedOutAfterAMinute
+			case *wire.BasicDeliver:
+				redelivered = on == 2 && m.Redelivered
+				c.Message()
+			}
+		}
+		if !closed || !redelivered {
+			t.Fatalf("channel 1 closed after a minute: %v; its message redelivered on channel 2: %v", closed, redelivered)
+		}
+		c.Send(1, &wire.ChannelCloseOk{})
 		amqptest.Expect[*wire.BasicCancel](c, 2)
 	})
 }
