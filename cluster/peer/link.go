@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/internal/clustertime"
 	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/internal/linkfault"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -343,6 +344,10 @@ type LinkStatus struct {
 	RoundTrip time.Duration // round-trip time of the latest heartbeat batch
 	Delays    Delays        // delays last reported by the peer
 	Relayed   bool          // whether the link needs a relay, because the direct path does not work
+
+	Fault   linkfault.Fault // what is wrong with the direct path; with linkfault.PacketLoss, the link may still be healthy
+	Failing time.Duration   // how long the link has been unhealthy on every path
+	Inbound bool            // whether the peer has a working connection to this node
 }
 
 // ReportDelays sets the delays that this node includes in its heartbeat responses.
@@ -358,12 +363,13 @@ func (cs *Conns) LinkStatus(serverID string) LinkStatus {
 	if c == nil {
 		return LinkStatus{}
 	}
+	failing, inbound := c.link.unhealthyFor(), cs.knownProcess(serverID).connected
 	c.link.mu.Lock()
 	defer c.link.mu.Unlock()
 	d := c.link.peerDelays
 	return LinkStatus{
 		Healthy: c.link.failing.IsZero(), RoundTrip: c.link.roundTrip,
-		Relayed: c.needsRelay.Load(),
-		Delays:  Delays{CPU: time.Duration(d.GetCpuNanos()), Disk: time.Duration(d.GetDiskNanos()), Network: time.Duration(d.GetNetworkNanos())},
+		Relayed: c.needsRelay.Load(), Failing: failing, Inbound: inbound,
+		Delays: Delays{CPU: time.Duration(d.GetCpuNanos()), Disk: time.Duration(d.GetDiskNanos()), Network: time.Duration(d.GetNetworkNanos())},
 	}
 }
