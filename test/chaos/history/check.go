@@ -14,6 +14,9 @@ type Kind string
 const (
 	Lost              Kind = "lost"
 	Stuck             Kind = "stuck"
+	Stalled           Kind = "stalled"
+	Flapping          Kind = "flapping"
+	WrongReadiness    Kind = "wrong-readiness"
 	Reordered         Kind = "reordered"
 	Duplicate         Kind = "unflagged-duplicate"
 	AckIgnored        Kind = "redelivered-after-ack"
@@ -79,7 +82,7 @@ func Check(events []Event) []Violation {
 		checkExactlyOnce(events, final), checkSessionOrder(events, final), checkSessions(events), checkRetained(events, final),
 		checkStoredOnce(events), checkTransactions(events, final), checkKeyOrder(events, final), checkKeyOwners(events, final),
 		checkSchedules(events, final), checkBrowsers(events, final), checkPauses(events, final), checkRates(events, final), checkCapacities(events, final),
-		checkStreamWorkload(events, final), checkFlows(events, final), checkRecoveryTimes(events), checkVerdicts(events),
+		checkStreamWorkload(events, final), checkFlows(events, final), checkRecoveryTimes(events), checkVerdicts(events), checkProgress(events),
 		checkSeams(events), checkSeamCoverage(events), checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events),
 	)
 	slices.SortFunc(found, func(a, b Violation) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Detail, b.Detail)) })

@@ -119,6 +119,7 @@ type Event struct {
 	Due     time.Duration `json:"due,omitempty"`    // Publish, Reschedule: the scheduled time
 	Serial  bool          `json:"serial,omitempty"` // Deliver: the subscription's prefetch count is 1
 	Outcome Outcome       `json:"outcome,omitempty"`
+	Step    Step          `json:"step,omitempty"`
 	Limit   time.Duration `json:"limit,omitempty"` // Fault: the longest allowed gap between the confirms of a flow
 
 	Name      string `json:"name,omitempty"`

@@ -17,6 +17,7 @@ type Recorder struct {
 	mu     sync.Mutex
 	out    *bufio.Writer
 	ledger *Ledger
+	waits  []Event // the events that Progress needs
 	err    error
 }
 
@@ -34,6 +35,9 @@ func (r *Recorder) Record(e Event) {
 	defer r.mu.Unlock()
 	e.At = r.Now()
 	r.ledger.Apply(e)
+	if concernsProgress(e) {
+		r.waits = append(r.waits, e)
+	}
 	if r.err == nil {
 		r.err = json.NewEncoder(r.out).Encode(e)
 	}
@@ -44,6 +48,17 @@ func (r *Recorder) Overdue(checkpoint Event) []Violation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.ledger.Overdue(checkpoint)
+}
+
+// Progress evaluates a ProgressCheck without recording it. It reports whether the clients have finished the steps that the check requires,
+// and whether a step has exceeded its limit.
+func (r *Recorder) Progress(check Event) (finished, late bool) {
+	r.mu.Lock()
+	events := r.waits
+	check.At = r.Now()
+	r.mu.Unlock()
+	f := observeFault(events, check)
+	return len(f.unfinished()) == 0, len(f.overLimit()) > 0
 }
 
 // Delivered reports whether a message was delivered from a queue.

@@ -12,25 +12,26 @@ const shownPerKind = 5
 
 // Report is the verdict on a history.
 type Report struct {
-	Passed     bool         `json:"passed"`
-	Replay     string       `json:"replay"`
-	Directory  string       `json:"directory,omitempty"` // where the history and node logs are kept
-	Seconds    float64      `json:"seconds"`
-	Faults     int          `json:"faults"`
-	Published  int          `json:"published"`
-	Confirmed  int          `json:"confirmed"`
-	Delivered  int          `json:"delivered"`
-	Flagged    int          `json:"redelivered"`
-	Operations int          `json:"metadata_operations"`
-	Seams      SeamStats    `json:"seams"`
-	Streams    StreamStats  `json:"streams"`
-	Kinds      []FaultStats `json:"fault_kinds"`
-	Violations []Violation  `json:"violations"`
+	Passed     bool          `json:"passed"`
+	Replay     string        `json:"replay"`
+	Directory  string        `json:"directory,omitempty"` // where the history and node logs are kept
+	Seconds    float64       `json:"seconds"`
+	Faults     int           `json:"faults"`
+	Published  int           `json:"published"`
+	Confirmed  int           `json:"confirmed"`
+	Delivered  int           `json:"delivered"`
+	Flagged    int           `json:"redelivered"`
+	Operations int           `json:"metadata_operations"`
+	Seams      SeamStats     `json:"seams"`
+	Streams    StreamStats   `json:"streams"`
+	Progress   ProgressStats `json:"lasting_faults"`
+	Kinds      []FaultStats  `json:"fault_kinds"`
+	Violations []Violation   `json:"violations"`
 }
 
 // Judge checks and measures a history.
 func Judge(events []Event) *Report {
-	r := &Report{Seams: MeasureSeams(events), Streams: MeasureStreams(events), Kinds: measureFaults(events), Violations: Check(events)}
+	r := &Report{Seams: MeasureSeams(events), Streams: MeasureStreams(events), Progress: MeasureProgress(events), Kinds: measureFaults(events), Violations: Check(events)}
 	r.Passed = len(r.Violations) == 0
 	counts := map[Type]int{}
 	for _, e := range events {
@@ -78,6 +79,9 @@ func (r *Report) String() string {
 	}
 	table.Flush() // a strings.Builder cannot fail
 	b.WriteString("\n")
+	if len(r.Progress) > 0 {
+		fmt.Fprintln(&b, r.Progress)
+	}
 	counts := map[Kind]int{}
 	for _, v := range r.Violations {
 		if counts[v.Kind]++; counts[v.Kind] <= shownPerKind {

@@ -11,10 +11,20 @@ type feature struct {
 	clients []func(context.Context)
 }
 
-var features = []struct {
+type namedFeature struct {
 	name  string
 	build func(*Clients) feature
-}{
+}
+
+// otherWorkloads are built like features, but are not among Features.
+var otherWorkloads = []namedFeature{
+	{Failover, (*Clients).failover},
+	{Health, (*Clients).health},
+	{Streams, (*Clients).streamFeature},
+	{Progress, (*Clients).progress},
+}
+
+var features = []namedFeature{
 	{"dedup", (*Clients).deduplication},
 	{"transactions", (*Clients).transactions},
 	{"groups", (*Clients).groups},

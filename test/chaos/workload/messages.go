@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,9 @@ const (
 	consumerTag = "chaos"
 	// attemptHeader holds history.Event.Attempt.
 	attemptHeader = "attempt"
+	// A publisher whose name ends in largeSuffix alternates between bodies of largeBytes and twice that. Both exceed a jumbo frame.
+	largeSuffix = "-large"
+	largeBytes  = 12 << 10
 	// workPeriod is how long a consumer with periodic pauses consumes before each pause.
 	workPeriod = 4 * time.Second
 )
@@ -33,7 +37,11 @@ const (
 // body builds a message body from the client name, the sequence number and a checksum of both.
 func body(client string, seq int) []byte {
 	name := fmt.Appendf(nil, "%s %d ", client, seq)
-	return fmt.Appendf(name, "%x", sha256.Sum256(name))
+	b := fmt.Appendf(name, "%x", sha256.Sum256(name))
+	if strings.HasSuffix(client, largeSuffix) {
+		return bytes.Repeat(b, largeBytes<<(seq&1)/len(b)+1)
+	}
+	return b
 }
 
 // publisher publishes with confirms through one node, and reconnects when it has to.

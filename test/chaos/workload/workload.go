@@ -40,7 +40,7 @@ const Failover = "failover"
 
 // Names lists the workloads that a campaign runs by default.
 func Names() []string {
-	return append([]string{AMQP, AMQP10, STOMP, MQTT, Streams, Seams, Health}, Features()...)
+	return append([]string{AMQP, AMQP10, STOMP, MQTT, Streams, Seams, Health, Progress}, Features()...)
 }
 
 // The ports that the nodes must listen on.
@@ -100,23 +100,11 @@ func (c *Clients) Declare(ctx context.Context) error {
 	if c.uses(AMQP) {
 		c.queues = c.permanentQueues()
 	}
-	for _, f := range features {
+	for _, f := range slices.Concat(features, otherWorkloads) {
 		if c.uses(f.name) {
 			selected := f.build(c)
 			c.features, c.queues = append(c.features, selected), append(c.queues, selected.queues...)
 		}
-	}
-	if c.uses(Failover) {
-		flows := c.failover()
-		c.features, c.queues = append(c.features, flows), append(c.queues, flows.queues...)
-	}
-	if c.uses(Health) {
-		probes := c.health()
-		c.features, c.queues = append(c.features, probes), append(c.queues, probes.queues...)
-	}
-	if c.uses(Streams) {
-		streams := c.streamFeature()
-		c.features, c.queues = append(c.features, streams), append(c.queues, streams.queues...)
 	}
 	for _, q := range c.queues {
 		if err := c.setUp(ctx, func(ctx context.Context) error { return c.declareQueue(ctx, q) }); err != nil {
