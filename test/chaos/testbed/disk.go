@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -105,6 +106,20 @@ func (d *Disk) ioctl(name string, request uint, value int) error {
 
 // Fail discards all unsynced writes. All I/O then fails until Remount is called.
 func (d *Disk) Fail() error { return d.ioctl("shut down", ioctlShutdown, shutdownNoLogFlush) }
+
+// MakeReadOnly aborts the journal, as ext4 does after an error. All writes then fail until Remount is called.
+func (d *Disk) MakeReadOnly() error {
+	if err := d.requireMounted(); err != nil {
+		return err
+	}
+	return run("mount", "-o", "remount,errors=remount-ro,abort", d.dir)
+}
+
+// device returns the number of the loop device, as major:minor.
+func (d *Disk) device() (string, error) {
+	number, err := output("", "mountpoint", "--fs-devno", d.dir)
+	return strings.TrimSpace(number), err
+}
 
 // Freeze blocks all writes until Thaw.
 func (d *Disk) Freeze() error {

@@ -56,7 +56,7 @@ func (n *Node) CorruptionReport(ctx context.Context) (string, error) {
 func (n *Node) get(ctx context.Context, port, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestLimit)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://guest:guest@"+nodeIP(n.ID)+":"+port+path, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://guest:guest@"+Host(n.ID)+":"+port+path, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -99,6 +99,20 @@ func (t *Testbed) Healthy(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// MetaLeader returns the number of the node that leads the meta group.
+func (t *Testbed) MetaLeader(ctx context.Context) (int, error) {
+	for _, n := range t.Nodes {
+		s, err := n.Status(ctx)
+		if err != nil {
+			return 0, err
+		}
+		if s.Meta.Leader == s.ID {
+			return n.ID, nil
+		}
+	}
+	return 0, errors.New("the meta group has no leader")
 }
 
 // Balanced returns nil if every queue group is led by its preferred node.

@@ -1,26 +1,31 @@
 package testbed
 
 import (
-	"errors"
 	"fmt"
+	"net/netip"
 	"os"
-	"strings"
 )
 
 // The nodes' default ports. Each node has its own address.
 const (
-	gossipPort     = "7946"
-	peerPort       = "7947"
+	GossipPort     = "7946"
+	PeerPort       = "7947"
 	managementPort = "15672"
 	metricsPort    = "15692"
 )
 
+// mtu is the size of a jumbo frame in a cloud network.
+const mtu = 9001
+
 func nodeName(id int) string { return fmt.Sprintf("n%d", id) }
 
-func nodeIP(id int) string { return fmt.Sprintf("10.77.0.%d", id) }
+// Host returns a node's address for clients. It never changes, and the firewall rules never affect it.
+func Host(id int) string { return fmt.Sprintf("10.77.0.%d", id) }
 
-// Host returns a node's address for clients. The firewall rules never affect client traffic.
-func Host(id int) string { return nodeIP(id) }
+// clusterIP returns the address at which the other nodes reach this node.
+func (n *Node) clusterIP() netip.Addr {
+	return netip.AddrFrom4([4]byte{10, 78, byte(n.addressChanges.Load()), byte(n.ID)})
+}
 
 func createBridge() error {
 	return runWithInput("link set lo up\nlink add name br0 type bridge\naddr add 10.77.0.254/24 dev br0\nlink set br0 up\n", "ip", "-batch", "-")
@@ -34,59 +39,22 @@ func (n *Node) connect() error {
 	if err := run("unshare", "--net="+n.netns, "true"); err != nil {
 		return err
 	}
-	outside := fmt.Sprintf("link add name v%d type veth peer name eth0 netns %s\nlink set v%[1]d master br0 up\n", n.ID, n.netns)
+	outside := fmt.Sprintf("link add name v%d type veth peer name eth0 netns %s\nlink set v%[1]d mtu %[3]d master br0 up\n", n.ID, n.netns, mtu)
 	if err := runWithInput(outside, "ip", "-batch", "-"); err != nil {
 		return err
 	}
-	inside := fmt.Sprintf("link set lo up\naddr add %s/24 dev eth0\nlink set eth0 up\n", nodeIP(n.ID))
-	return runWithInput(inside, "nsenter", "--net="+n.netns, "ip", "-batch", "-")
+	// With segmentation offload, the firewall would see many TCP segments as one packet, far larger than the MTU.
+	return n.ip(fmt.Sprintf("link set lo up\naddr add %s/24 dev eth0\naddr add %s/16 dev eth0\nlink set eth0 mtu %d gso_max_segs 1 up\n", Host(n.ID), n.clusterIP(), mtu))
 }
 
-// Block is a firewall rule that blocks packets from one node to another.
-type Block struct {
-	From, To int
-	// Reject answers with a TCP reset or an ICMP error. Otherwise packets are dropped silently.
-	Reject bool
-	// RequestsOnly blocks only packets addressed to listening ports. Connections opened in the opposite direction keep working.
-	RequestsOnly bool
+// ChangeAddress replaces the node's address in the cluster network, and its record in the name servers. Connections that use the old
+// address hang. Only a testbed with Config.HostNames can recover from this.
+func (n *Node) ChangeAddress() error {
+	old := n.clusterIP()
+	n.addressChanges.Add(1)
+	return n.ip(fmt.Sprintf("addr del %s/16 dev eth0\naddr add %s/16 dev eth0\n", old, n.clusterIP()))
 }
 
-// SetFirewall replaces the firewall rules of all nodes. With no arguments, it heals the network.
-func (t *Testbed) SetFirewall(blocks ...Block) error {
-	results := make(chan error)
-	for _, n := range t.Nodes {
-		go func() {
-			results <- runWithInput(firewall(n.ID, blocks), "nsenter", "--net="+n.netns, "iptables-restore", "--wait")
-		}()
-	}
-	var err error
-	for range t.Nodes {
-		err = errors.Join(err, <-results)
-	}
-	return err
-}
-
-// firewall returns one node's rules in the format of iptables-restore.
-func firewall(id int, blocks []Block) string {
-	var b strings.Builder
-	b.WriteString("*filter\n:INPUT ACCEPT\n")
-	for _, block := range blocks {
-		if block.To != id {
-			continue
-		}
-		from := "-A INPUT -s " + nodeIP(block.From)
-		tcp, udp := "DROP", "DROP"
-		if block.Reject {
-			// Let TCP resets through. A REJECT rule for the opposite direction responds with resets that travel in this direction. Blocking
-			// them would make that rule behave like DROP.
-			fmt.Fprintf(&b, "%s -p tcp --tcp-flags RST RST -j ACCEPT\n", from)
-			tcp, udp = "REJECT --reject-with tcp-reset", "REJECT"
-		}
-		ports := ""
-		if block.RequestsOnly {
-			ports = " --dport " + gossipPort + ":" + peerPort
-		}
-		fmt.Fprintf(&b, "%s -p tcp%s -j %s\n%[1]s -p udp%[2]s -j %[4]s\n", from, ports, tcp, udp)
-	}
-	return b.String() + "COMMIT\n"
+func (n *Node) ip(commands string) error {
+	return runWithInput(commands, "nsenter", "--net="+n.netns, "ip", "-batch", "-")
 }

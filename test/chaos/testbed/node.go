@@ -20,10 +20,16 @@ import (
 type Node struct {
 	ID   int
 	Disk *Disk
+	// These settings apply from the next start.
+	Flags     []string
+	Secret    string
+	OpenFiles int // the limit of open files, or 0 to inherit it
 
 	binary, netns, log string
-	flags              []string
-	clusterSize        int
+	advertise          string
+	seeds              []string
+	addressChanges     atomic.Int32
+	cgroupName         string
 	clocks             cluster.ClockOffsets
 	onExit             func(Exit)
 	process            *process
@@ -55,15 +61,7 @@ func (n *Node) Start() error {
 	if err != nil {
 		return errors.Join(err, log.Close())
 	}
-	var seeds []string
-	for id := 1; id <= n.clusterSize; id++ {
-		seeds = append(seeds, nodeIP(id)+":"+gossipPort)
-	}
-	cmd := exec.Command("nsenter", "--net="+n.netns, n.binary, "server", "--config", "none", "--name", nodeName(n.ID),
-		"--data", n.Disk.DataDir(), "--advertise", nodeIP(n.ID), "--seeds", strings.Join(seeds, ","), "--expect", fmt.Sprint(n.clusterSize),
-		"--secret", "secret of the chaos testbed", "--loopback-users", "none")
-	cmd.Args = append(cmd.Args, n.flags...)
-	cmd.Env = append(os.Environ(), n.clocks.Env())
+	cmd := n.command()
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = killedWithParent()
 	if err := cmd.Start(); err != nil {
@@ -81,6 +79,20 @@ func (n *Node) Start() error {
 		}
 	}()
 	return nil
+}
+
+func (n *Node) command() *exec.Cmd {
+	cmd := exec.Command("nsenter", "--net="+n.netns)
+	if n.OpenFiles > 0 {
+		cmd.Args = append(cmd.Args, "prlimit", fmt.Sprintf("--nofile=%d", n.OpenFiles))
+	}
+	cmd.Args = append(cmd.Args, n.binary, "server", "--config", "none", "--name", nodeName(n.ID), "--data", n.Disk.DataDir(),
+		"--advertise", n.advertise, "--seeds", strings.Join(n.seeds, ","), "--expect", fmt.Sprint(len(n.seeds)),
+		"--secret", n.Secret, "--loopback-users", "none")
+	cmd.Args = append(cmd.Args, n.Flags...)
+	// The C library's resolver could ask a daemon of the host instead of the testbed's name servers.
+	cmd.Env = append(os.Environ(), n.clocks.Env(), "GODEBUG=netdns=go")
+	return cmd
 }
 
 var panicLine = regexp.MustCompile(`(?m)^(panic: |fatal error: ).*`)

@@ -2,7 +2,8 @@
 // namespace and its own loop-mounted ext4 file system.
 //
 // The calling process must be started with Isolate. The bridge, the firewall rules, the mounts and the disk images then exist only in that
-// process's namespaces. The kernel releases these resources when the last process in the namespaces exits.
+// process's namespaces. The kernel releases these resources when the last process in the namespaces exits. Cgroups exist
+// outside them, so a cleanup process removes those.
 package testbed
 
 import (
@@ -50,6 +51,16 @@ func Supported() error {
 	return nil
 }
 
+// tryIsolated runs a command in temporary namespaces, to find out whether the machine supports it.
+func tryIsolated(argv ...string) error {
+	cmd := exec.Command(argv[0], argv[1:]...)
+	Isolate(cmd)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, bytes.TrimSpace(out))
+	}
+	return nil
+}
+
 // Config describes a testbed.
 type Config struct {
 	Nodes   int      // 0 means 3
@@ -57,6 +68,8 @@ type Config struct {
 	Scratch string   // empty directory to use as a tmpfs mount point
 	Logs    string   // the directory for the nodes' logs
 	Flags   []string // additional flags of every node
+	// HostNames makes the nodes find each other through two name servers, instead of by IP address. Check CanServeNames first.
+	HostNames bool
 	// ExtraDiskBytes enlarges each disk, for messages that are kept until the end.
 	ExtraDiskBytes int64
 	// OnExit is called when a process exits without having been killed.
@@ -67,8 +80,9 @@ type Config struct {
 type Testbed struct {
 	Nodes []*Node
 
-	thawer     *exec.Cmd
-	thawerPipe io.Closer
+	nameServers []*nameServer
+	cleaner     *exec.Cmd
+	cleanerPipe io.Closer
 }
 
 // New creates the network and the disks.
@@ -90,18 +104,30 @@ func New(cfg Config) (*Testbed, error) {
 	if err := os.Mkdir(clocks, 0o700); err != nil {
 		return nil, err
 	}
+	seeds := make([]string, size)
 	for id := 1; id <= size; id++ {
 		base := filepath.Join(cfg.Scratch, nodeName(id))
 		n := &Node{
-			ID: id, Disk: &Disk{image: base + ".img", dir: base, extraBytes: cfg.ExtraDiskBytes}, netns: base + ".net", clusterSize: size, clocks: cluster.ClockOffsets(clocks),
-			binary: binary, flags: cfg.Flags, log: filepath.Join(cfg.Logs, nodeName(id)+".log"), onExit: cfg.OnExit,
+			ID: id, Disk: &Disk{image: base + ".img", dir: base, extraBytes: cfg.ExtraDiskBytes}, netns: base + ".net", clocks: cluster.ClockOffsets(clocks),
+			binary: binary, log: filepath.Join(cfg.Logs, nodeName(id)+".log"), onExit: cfg.OnExit,
+			Flags: cfg.Flags, Secret: "secret of the chaos testbed", seeds: seeds, cgroupName: newCgroupName(),
 		}
+		n.advertise = n.clusterIP().String()
+		if cfg.HostNames {
+			n.advertise = hostName(id)
+		}
+		seeds[id-1] = n.advertise + ":" + GossipPort
 		t.Nodes = append(t.Nodes, n)
 		if err := errors.Join(n.connect(), n.Disk.Format()); err != nil {
 			return nil, errors.Join(err, t.Close())
 		}
 	}
-	if err := t.startThawer(); err != nil {
+	if cfg.HostNames {
+		if err := t.startNameServers(cfg.Scratch); err != nil {
+			return nil, errors.Join(err, t.Close())
+		}
+	}
+	if err := t.startCleaner(); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil
@@ -122,12 +148,18 @@ func requireIsolation() error {
 	return nil
 }
 
-// startThawer starts a helper process that thaws the disks when this process exits. Without it, a node that is blocked on a frozen disk
-// would never exit, not even on SIGKILL.
-func (t *Testbed) startThawer() error {
-	cmd := exec.Command("sh", "-c", `read -r _; for d; do mountpoint -q "$d" && fsfreeze -u "$d"; done; exit 0`, "thawer")
+// cleanupScript waits for the end of its input. Its arguments are mount points and cgroups. A cgroup is busy until its node has exited.
+const cleanupScript = `read -r _
+	for d; do mountpoint -q "$d" && fsfreeze -u "$d"; done
+	for d; do for _ in $(seq 60); do [ -e "$d/cgroup.procs" ] || break; rmdir "$d" || sleep 1; done; done
+	exit 0`
+
+// startCleaner starts a process that thaws the disks and removes the cgroups when this process exits. Without it, a node that is blocked on
+// a frozen disk would never exit, not even on SIGKILL.
+func (t *Testbed) startCleaner() error {
+	cmd := exec.Command("sh", "-c", cleanupScript, "cleaner")
 	for _, n := range t.Nodes {
-		cmd.Args = append(cmd.Args, n.Disk.dir)
+		cmd.Args = append(append(cmd.Args, n.Disk.dir), n.cgroupDirs()...)
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	pipe, err := cmd.StdinPipe()
@@ -137,7 +169,7 @@ func (t *Testbed) startThawer() error {
 	if err != nil {
 		return fmt.Errorf("start the cleanup process: %w", err)
 	}
-	t.thawer, t.thawerPipe = cmd, pipe
+	t.cleaner, t.cleanerPipe = cmd, pipe
 	return nil
 }
 
@@ -146,8 +178,11 @@ func (t *Testbed) Close() (err error) {
 	for _, n := range t.Nodes {
 		err = errors.Join(err, n.Disk.Thaw(), n.Kill(), n.Disk.unmount())
 	}
-	if t.thawer != nil {
-		err = errors.Join(err, t.thawerPipe.Close(), t.thawer.Wait())
+	for _, s := range t.nameServers {
+		err = errors.Join(err, s.close())
+	}
+	if t.cleaner != nil {
+		err = errors.Join(err, t.cleanerPipe.Close(), t.cleaner.Wait())
 	}
 	return err
 }
@@ -155,10 +190,16 @@ func (t *Testbed) Close() (err error) {
 func run(argv ...string) error { return runWithInput("", argv...) }
 
 func runWithInput(input string, argv ...string) error {
+	_, err := output(input, argv...)
+	return err
+}
+
+func output(input string, argv ...string) (string, error) {
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdin = strings.NewReader(input)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, bytes.TrimSpace(out))
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, bytes.TrimSpace(out))
 	}
-	return nil
+	return string(out), nil
 }

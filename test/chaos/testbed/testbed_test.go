@@ -27,7 +27,7 @@ func must(t *testing.T, err error) {
 }
 
 // isolated re-executes the calling test in new namespaces and calls the given function there.
-func isolated(t *testing.T, test func(*Testbed)) {
+func isolated(t *testing.T, test func(*Testbed), needs ...func() error) {
 	if scratch := os.Getenv(scratchVariable); scratch != "" {
 		bed, err := New(Config{Binary: "/dev/null", Scratch: scratch, Logs: scratch})
 		must(t, err)
@@ -37,6 +37,11 @@ func isolated(t *testing.T, test func(*Testbed)) {
 	}
 	if err := Supported(); err != nil {
 		t.Skip(err)
+	}
+	for _, need := range needs {
+		if err := need(); err != nil {
+			t.Skip(err)
+		}
 	}
 	cmd := exec.Command("/proc/self/exe", "-test.run", "^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), scratchVariable+"="+t.TempDir())
@@ -121,7 +126,7 @@ func TestFirewallDropsAndRejects(t *testing.T) {
 	isolated(t, func(bed *Testbed) {
 		for _, n := range bed.Nodes {
 			var l net.Listener
-			must(t, inside(n, func() (err error) { l, err = net.Listen("tcp", nodeIP(n.ID)+":"+peerPort); return err }))
+			must(t, inside(n, func() (err error) { l, err = net.Listen("tcp", ":"+PeerPort); return err }))
 			defer l.Close()
 		}
 		tests := []struct {
@@ -134,6 +139,8 @@ func TestFirewallDropsAndRejects(t *testing.T) {
 			{"reject in both directions", []Block{{From: 1, To: 2, Reject: true}, {From: 2, To: 1, Reject: true}}, "refused"},
 			{"drop of the other node's requests", []Block{{From: 2, To: 1, RequestsOnly: true}}, "connected"},
 			{"drop between other nodes", []Block{{From: 3, To: 2}}, "connected"},
+			{"closed peer port", []Block{{From: 1, To: 2, Port: PeerPort, Reject: true}}, "refused"},
+			{"closed gossip port", []Block{{From: 1, To: 2, Port: GossipPort}}, "connected"},
 			{"healed", nil, "connected"},
 		}
 		for _, test := range tests {
@@ -143,7 +150,7 @@ func TestFirewallDropsAndRejects(t *testing.T) {
 				limit = 200 * time.Millisecond
 			}
 			err := inside(bed.Nodes[0], func() error {
-				conn, err := net.DialTimeout("tcp", nodeIP(2)+":"+peerPort, limit)
+				conn, err := net.DialTimeout("tcp", peerAddress(bed.Nodes[1]), limit)
 				if err != nil {
 					return err
 				}
