@@ -1,3 +1,5 @@
 // Package incidents stages incidents on a real three-node cluster, and checks that warrenctl doctor and find_message name the true cause
 // of each. docs/operate/troubleshooting.md describes the same incidents for operators.
+//
+// It also measures what clients and operators see during faults of disks, CPUs and networks. See docs/internals/chaos.md.
 package incidents
