@@ -19,6 +19,7 @@ IMAGE   ?= warren
 SHELL_IMAGE ?= warren:shell
 OFFSET  ?= 0
 SUITES  ?= fast slow
+# For example, CHAOS_FLAGS='-nodes 5 -faults lasting'.
 CHAOS_FLAGS ?=
 BENCH_FLAGS ?=
 

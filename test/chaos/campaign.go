@@ -31,6 +31,8 @@ const (
 	stopLimit = 40 * time.Second
 	// hangLimit replaces the limits above in an untimed campaign.
 	hangLimit = 6 * time.Minute
+	// balanceWait is how long a lasting fault waits for the leaders to return to their preferred nodes.
+	balanceWait = 30 * time.Second
 	// quietPeriod separates a recovery from the next fault.
 	quietPeriod = time.Second
 	pollPeriod  = 200 * time.Millisecond
@@ -57,10 +59,14 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 	c := &campaign{rec: history.NewRecorder(file), untimed: cfg.Untimed}
 	defer func() { err = errors.Join(err, c.rec.Flush(), file.Close()) }()
 	c.rec.Record(history.Event{Type: history.Start, Detail: cfg.Replay, Name: time.Now().UTC().Format(time.RFC3339Nano), Untimed: cfg.Untimed})
+	for _, reason := range cfg.Skipped {
+		c.rec.Record(history.Event{Type: history.FaultSkipped, Detail: reason})
+	}
 	const keptPerMinute = 10 << 20 // about twice what the streams without retention store
 	c.bed, err = testbed.New(testbed.Config{
 		Nodes: cfg.Nodes, Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, Flags: nodeFlags(cfg.Config), OnExit: c.recordExit,
 		ExtraDiskBytes: int64(cfg.Duration/time.Minute) * keptPerMinute,
+		HostNames:      cfg.injects(func(k faultKind) bool { return k.needs == hostNames }),
 	})
 	if err != nil {
 		return err
@@ -153,6 +159,11 @@ func (c *campaign) injectFaults(ctx context.Context, cfg Config, seams *seamRoun
 		if cfg.uses(workload.Failover) && !cfg.Untimed {
 			planned = planned.withGapLimit()
 		}
+		if planned.kind.lasting {
+			if planned, err = c.aim(ctx, planned); err != nil {
+				return err
+			}
+		}
 		began := c.rec.Now()
 		fmt.Printf("%7.1fs %s", began.Seconds(), planned)
 		err := c.inject(ctx, planned)
@@ -170,6 +181,27 @@ func (c *campaign) injectFaults(ctx context.Context, cfg Config, seams *seamRoun
 		fmt.Printf(": took %.1fs, recovered %.1fs later\n", (healed - began).Seconds(), (c.rec.Now() - healed).Seconds())
 	}
 	return nil
+}
+
+// aim prepares a lasting fault, which tests the most if its target leads groups. After repeated faults, a node may refuse to lead for
+// minutes, so unbalanced leaders are only noted.
+func (c *campaign) aim(ctx context.Context, p plannedFault) (plannedFault, error) {
+	balancing, cancel := context.WithTimeout(ctx, balanceWait)
+	defer cancel()
+	if err := wait.Poll(balancing, pollPeriod, func() error { return c.bed.Balanced(ctx) }); err != nil {
+		c.rec.Record(history.Event{Type: history.Note, Detail: "the leaders are not balanced: " + err.Error()})
+	}
+	if !p.aimsAtMetaLeader() {
+		return p, nil
+	}
+	err := c.poll(ctx, recoveryLimit, func() error {
+		leader, err := c.bed.MetaLeader(ctx)
+		if err == nil {
+			p = p.aimedAt(leader)
+		}
+		return err
+	})
+	return p, err
 }
 
 // recover waits until the cluster is healthy and has completed the outstanding client operations.

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/internal/testtier"
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/testbed"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 var (
@@ -37,8 +38,24 @@ func runOrSkip(t *testing.T, cfg Config) *history.Report {
 	return report
 }
 
+// shareMachine lets untimed campaigns run at the same time.
+func shareMachine(t *testing.T) {
+	if !testtier.Long {
+		t.Parallel()
+	}
+}
+
+func TestCampaignWithLastingFaults(t *testing.T) {
+	shareMachine(t)
+	cfg := Config{Duration: 30 * time.Second, Seed: 1, Faults: []string{"peer-port-drop", "mtu-8500-path"}, Workloads: []string{workload.Progress}, Untimed: !testtier.Long}
+	if report := runOrSkip(t, cfg); !report.Passed {
+		t.Errorf("the campaign found %d violations", len(report.Violations))
+	}
+}
+
 func TestCampaign(t *testing.T) {
-	if report := runOrSkip(t, Config{Duration: *duration, Seed: *seed, Untimed: !testtier.Long}); !report.Passed {
+	shareMachine(t)
+	if report := runOrSkip(t, Config{Duration: *duration, Seed: *seed, Faults: []string{Temporary}, Untimed: !testtier.Long}); !report.Passed {
 		t.Errorf("the campaign found %d violations", len(report.Violations))
 	}
 }

@@ -1,14 +1,14 @@
 // Package chaos runs a black-box fault campaign against three or five real Warren processes.
 //
 // The seed determines the sequence of faults, their target nodes and their durations. It does not
-// control the nodes' timing, so a replay repeats the faults but not every race. Package testbed
+// control the nodes' timing, so a replay repeats the faults but not every race. Some lasting
+// faults target the meta group's current leader instead of a fixed node. Package testbed
 // runs the nodes, package workload runs the clients, and package history checks the results.
 // See docs/internals/chaos.md.
 package chaos
 
 import (
 	"context"
-	"debug/buildinfo"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,7 +17,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -42,7 +41,7 @@ type Config struct {
 	Seed      uint64
 	Nodes     int      // 3 or 5; if 0, seeds divisible by 4 get 5 nodes and other seeds get 3
 	Warren    string   // executable under test; defaults to $WARREN_BIN, then to a build of this tree
-	Faults    []string // kinds of faults to inject; empty means all
+	Faults    []string // kinds or groups of faults to inject; empty means all
 	Workloads []string // workloads to run; empty means workload.Names
 	// Untimed turns off the bounds on real time, for a machine that may be slow. Deadlines then only guard against a hang.
 	Untimed bool
@@ -54,6 +53,12 @@ type Config struct {
 type childConfig struct {
 	Config
 	Replay, Scratch string
+	Skipped         []string // the kinds of faults that cannot be injected, each with the reason
+}
+
+// injects reports whether the campaign has a matching kind of fault.
+func (c childConfig) injects(matches func(faultKind) bool) bool {
+	return slices.ContainsFunc(faultKinds(), func(k faultKind) bool { return matches(k) && slices.Contains(c.Faults, k.name) })
 }
 
 func (c Config) uses(workload string) bool { return slices.Contains(c.Workloads, workload) }
@@ -133,13 +138,15 @@ func prepare(cfg Config, progress io.Writer) (child childConfig, err error) {
 	if child.Warren, err = exec.LookPath(child.Warren); err != nil {
 		return child, err
 	}
-	switch {
-	case hasClockFault(child.Warren):
-	case slices.Contains(cfg.Faults, clockStepName):
-		return child, fmt.Errorf("the fault %s needs a program that was built with -tags clockfault, and %s was not", clockStepName, child.Warren)
-	case len(cfg.Faults) == 0:
-		fmt.Fprintf(progress, "skipping the fault %s: %s was not built with -tags clockfault\n", clockStepName, child.Warren)
-		child.Faults = slices.DeleteFunc(FaultNames(), func(name string) bool { return name == clockStepName })
+	child.Faults, child.Skipped, err = injectable(cfg.Faults, func(c capability) error { return c.check(child.Warren) })
+	if err != nil {
+		return child, err
+	}
+	for _, reason := range child.Skipped {
+		fmt.Fprintln(progress, "skipping the fault", reason)
+	}
+	if child.injects(func(k faultKind) bool { return k.lasting }) && !child.uses(workload.Progress) {
+		child.Workloads = append(slices.Clone(child.Workloads), workload.Progress)
 	}
 	if cfg.Out == "" {
 		child.Out, err = os.MkdirTemp("", "warren-chaos-")
@@ -153,14 +160,6 @@ func prepare(cfg Config, progress io.Writer) (child childConfig, err error) {
 	}
 	child.Scratch, err = os.MkdirTemp("", "warren-chaos-")
 	return child, err
-}
-
-// hasClockFault reports whether program is a Go binary built with support for clock faults.
-func hasClockFault(program string) bool {
-	info, err := buildinfo.ReadFile(program)
-	return err == nil && slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool {
-		return s.Key == "-tags" && strings.Contains(s.Value, "clockfault")
-	})
 }
 
 func runChild(ctx context.Context, child childConfig, progress io.Writer) error {

@@ -10,6 +10,13 @@ import (
 // faultKind describes one kind of fault. A cluster with three replicas must survive every kind without losing a confirmed message. No fault
 // destroys synced data on more than one node at a time.
 type faultKind struct {
+	faultScript
+	needs   capability
+	lasting bool
+}
+
+// faultScript says what a kind of fault does, how often and for how long.
+type faultScript struct {
 	name              string
 	weight            int           // how often this kind occurs in each shuffled cycle of faults
 	shortest, longest time.Duration // bounds of plannedFault.hold
@@ -19,7 +26,22 @@ type faultKind struct {
 	script  func(*injection)
 }
 
-func faultKinds() []faultKind {
+func faultKinds() (kinds []faultKind) {
+	for _, script := range temporaryFaults() {
+		k := faultKind{faultScript: script}
+		if k.name == clockStepName {
+			k.needs = clockFaults
+		}
+		kinds = append(kinds, k)
+	}
+	for _, k := range lastingKinds() {
+		kinds = append(kinds, faultKind{faultScript{name: k.name, weight: 1, victims: k.victims, script: k.script}, k.needs, true})
+	}
+	return kinds
+}
+
+// temporaryFaults returns the faults that end after a planned time.
+func temporaryFaults() []faultScript {
 	const s, all = time.Second, maxNodes
 	var (
 		killed = history.Gaps{Confirm: 0.3}
@@ -27,7 +49,7 @@ func faultKinds() []faultKind {
 		silent = history.Gaps{Confirm: 3, Delivery: 5}
 		none   history.Gaps
 	)
-	return []faultKind{
+	return []faultScript{
 		{"kill", 8, s / 2, 2 * s, 1, killed, killOne},
 		{"kill-two", 1, s / 2, 2 * s, all, none, killTwo},
 		{"kill-all", 1, 0, s, all, none, killAll},

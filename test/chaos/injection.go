@@ -28,7 +28,8 @@ func (c *campaign) inject(ctx context.Context, p plannedFault) (err error) {
 	f := &injection{campaign: c, plannedFault: p, rng: rand.New(rand.NewPCG(p.seed, 0))}
 	f.step = func(step func(context.Context) error) {
 		if err == nil {
-			err = step(ctx)
+			failure := step(ctx) // a nested step may set err
+			err = errors.Join(err, failure)
 		}
 	}
 	c.rec.Record(history.Event{Type: history.Fault, Name: p.kind.name, Nodes: p.victims(), Detail: p.String(), Limit: p.gapLimit})
@@ -103,11 +104,8 @@ func (f *injection) firewall(blocks ...testbed.Block) {
 }
 
 // cut returns the firewall rules that block traffic in both directions between node and each of the others.
-func cut(reject bool, node int, others ...int) (blocks []testbed.Block) {
-	for _, other := range others {
-		blocks = append(blocks, testbed.Block{From: node, To: other, Reject: reject}, testbed.Block{From: other, To: node, Reject: reject})
-	}
-	return blocks
+func cut(reject bool, node int, others ...int) []testbed.Block {
+	return testbed.Block{Reject: reject}.Between(node, others...)
 }
 
 // powerOff simulates a power loss: it stops the given nodes and discards their unsynced writes. It also blocks their traffic until the next

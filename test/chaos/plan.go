@@ -26,7 +26,26 @@ func (p plannedFault) others() []int { return p.order[1:] }
 // victims returns the nodes that may lose their transient queues.
 func (p plannedFault) victims() []int { return p.order[:min(p.kind.victims, len(p.order))] }
 
+// aimsAtMetaLeader reports whether node a must be the meta group's leader, on which all clients depend. That is so for every other lasting
+// fault, on average.
+func (p plannedFault) aimsAtMetaLeader() bool { return p.kind.lasting && p.seed%2 == 0 }
+
+// aimedAt makes the given node the fault's target.
+func (p plannedFault) aimedAt(node int) plannedFault {
+	p.order = slices.Clone(p.order)
+	p.order[slices.Index(p.order, node)] = p.a
+	p.order[0] = node
+	p.a, p.b, p.c = p.order[0], p.order[1], p.order[2]
+	return p
+}
+
 func (p plannedFault) String() string {
+	switch {
+	case p.aimsAtMetaLeader():
+		return fmt.Sprintf("%s (a=n%d, the meta leader, b=n%d)", p.kind.name, p.a, p.b)
+	case p.kind.lasting:
+		return fmt.Sprintf("%s (a=n%d b=n%d)", p.kind.name, p.a, p.b)
+	}
 	return fmt.Sprintf("%s (a=n%d b=n%d, %.1fs)", p.kind.name, p.a, p.b, p.hold.Seconds())
 }
 
@@ -91,6 +110,12 @@ func (n *corruptNode) aim(k faultKind, order []int) {
 	}
 }
 
+// The groups of faults, which Config.Faults accepts beside the names of kinds.
+const (
+	Lasting   = "lasting"   // the faults that stay until the progress check has ended
+	Temporary = "temporary" // all others
+)
+
 // FaultNames lists the kinds of faults.
 func FaultNames() (names []string) {
 	for _, k := range faultKinds() {
@@ -113,9 +138,13 @@ func selectFaults(names []string) (kinds []faultKind, err error) {
 		return faultKinds(), nil
 	}
 	for _, name := range names {
+		if name == Lasting || name == Temporary {
+			kinds = append(kinds, slices.DeleteFunc(faultKinds(), func(k faultKind) bool { return k.lasting != (name == Lasting) })...)
+			continue
+		}
 		k, ok := findFault(name)
 		if !ok {
-			return nil, fmt.Errorf("unknown fault %q; choose from %s", name, strings.Join(FaultNames(), ", "))
+			return nil, fmt.Errorf("unknown fault %q; choose from %s, %s, %s", name, Lasting, Temporary, strings.Join(FaultNames(), ", "))
 		}
 		kinds = append(kinds, k)
 	}

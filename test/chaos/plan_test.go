@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -59,6 +60,26 @@ func TestFaultPlanDamagesDataOnOnlyOneNodeAtATime(t *testing.T) {
 			corrupt = 0
 		} else if p.kind.name != "bit-flip-metadata" {
 			corrupt = p.a
+		}
+	}
+}
+
+func TestFaultThatCannotBeInjectedIsSkippedUnlessItIsNamed(t *testing.T) {
+	missing := errors.New("no cgroups")
+	check := func(c capability) error { return map[capability]error{cpuQuotas: missing}[c] }
+	names, skipped, err := injectable([]string{Lasting}, check)
+	if err != nil || len(names) != len(lastingKinds())-1 || !slices.Equal(skipped, []string{"cpu-quota: no cgroups"}) {
+		t.Errorf("the lasting faults are %v, with %q skipped and the error %v", names, skipped, err)
+	}
+	if _, _, err := injectable([]string{"kill", "cpu-quota"}, check); !errors.Is(err, missing) {
+		t.Errorf("naming the fault returned %v, want %v", err, missing)
+	}
+}
+
+func TestAimedFaultKeepsAllNodes(t *testing.T) {
+	for _, p := range firstDeck(7) {
+		if p = p.aimedAt(2); p.a != 2 || !slices.Equal(slices.Sorted(slices.Values(p.others())), []int{1, 3}) {
+			t.Fatalf("a fault aimed at n2 has the target n%d and the order %v", p.a, p.order)
 		}
 	}
 }

@@ -78,6 +78,8 @@ const (
 	Resuming Type = "resuming"
 	// Note carries a human-readable remark in Detail. The checks ignore it.
 	Note Type = "note"
+	// FaultSkipped names in Detail a kind of fault that the campaign cannot inject, and the reason.
+	FaultSkipped Type = "fault-skipped"
 	// Heal is recorded when the cause of a fault is removed.
 	Heal Type = "heal"
 	// Checkpoint marks the deadline for all operations started before Event.Since. See Ledger.Overdue.

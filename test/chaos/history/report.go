@@ -26,6 +26,7 @@ type Report struct {
 	Streams    StreamStats   `json:"streams"`
 	Progress   ProgressStats `json:"lasting_faults"`
 	Kinds      []FaultStats  `json:"fault_kinds"`
+	Skipped    []string      `json:"skipped_faults,omitempty"`
 	Violations []Violation   `json:"violations"`
 }
 
@@ -39,6 +40,9 @@ func Judge(events []Event) *Report {
 		r.Seconds = e.At.Seconds()
 		if e.Type == Start {
 			r.Replay = e.Detail
+		}
+		if e.Type == FaultSkipped {
+			r.Skipped = append(r.Skipped, e.Detail)
 		}
 		if e.Redelivered {
 			r.Flagged++
@@ -87,6 +91,9 @@ func (r *Report) String() string {
 		if counts[v.Kind]++; counts[v.Kind] <= shownPerKind {
 			fmt.Fprintf(&b, "%s at %s: %s\n", v.Kind, seconds(v.At), v.Detail)
 		}
+	}
+	for _, reason := range r.Skipped {
+		fmt.Fprintf(&b, "SKIPPED %s\n", reason)
 	}
 	if r.Passed {
 		b.WriteString("PASS\n")
