@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
@@ -22,6 +23,7 @@ var (
 	protocolCampaigns = flag.Int("protocol-campaigns", 1, "how many campaigns with the AMQP 1.0, STOMP and MQTT workloads to run")
 	featureCampaigns  = flag.Int("feature-campaigns", 1, "how many campaigns with the feature workloads to run")
 	seamCampaigns     = flag.Int("seam-campaigns", 8, "how many campaigns with the seam workload to run")
+	lastingCampaigns  = flag.Int("lasting-campaigns", 0, "how many campaigns with a lasting fault to run")
 	streamsEvery      = flag.Uint64("streams-every", 3, "add the streams workload to the seam campaigns whose seed is divisible by this number; 0 for none")
 	withTiering       = flag.Bool("tiering", true, "tier the streams of the seam and standby campaigns, unless the seed is divisible by 5")
 	onlyFeatures      = flag.String("features", strings.Join(workload.Features(), ","), "the comma-separated workloads of TestFeatureCampaigns")
@@ -51,6 +53,18 @@ func TestSeamCampaigns(t *testing.T) {
 	runSeeds(t, *seamCampaigns, func(t testing.TB, seed uint64, trace bool) {
 		streams := *streamsEvery > 0 && seed%*streamsEvery == 0
 		count(SeamCampaign(t, seed, SeamOptions{Fault: *onlyFault, Streams: streams, Tiering: isTiered(seed)}, trace))
+	})
+}
+
+func TestLastingCampaigns(t *testing.T) {
+	var mu sync.Mutex
+	total := history.ProgressStats{}
+	t.Cleanup(func() { t.Log(total) }) // runs after the parallel subtests
+	runSeeds(t, *lastingCampaigns, func(t testing.TB, seed uint64, trace bool) {
+		stats := LastingCampaign(t, seed, *onlyFault, trace)
+		mu.Lock()
+		defer mu.Unlock()
+		total.Add(stats)
 	})
 }
 

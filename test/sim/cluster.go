@@ -24,8 +24,10 @@ import (
 const (
 	amqpPort   = ":5672"
 	mqttPort   = ":" + workload.MQTTPort
-	gossipPort = ":7946"
-	peerPort   = ":7947"
+	gossipPort = ":" + gossipPortNumber
+	peerPort   = ":" + peerPortNumber
+
+	gossipPortNumber, peerPortNumber = "7946", "7947"
 
 	linkLatency = 300 * time.Microsecond
 	syncTime    = time.Millisecond
@@ -55,6 +57,7 @@ type Cluster struct {
 
 	protocols          []string      // enabled protocols, using the names in test/chaos/workload; AMQP is always enabled
 	serveHTTP          bool          // if true, the nodes serve the HTTP API
+	encrypted          bool          // if true, the nodes have a cluster secret, and rpcDelays have no effect
 	replicateTransient bool          // sets node.Config.ReplicateTransient
 	spillFails         bool          // if true, creating a spill file for transient messages fails
 	stallTimeout       time.Duration // the nodes' disk stall timeout; 0 selects the default
@@ -73,6 +76,7 @@ type Cluster struct {
 	failures []string
 
 	delays    rpcDelays
+	throttled sync.Map     // the end of the current pause of Throttle, by host
 	linkBytes atomic.Int64 // sent and received on the connections that nodes have opened to an HTTP API
 
 	faults      outages // the periods of all faults

@@ -1,6 +1,11 @@
 package sim
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/cluster/peer/memconn"
+)
 
 // link is a one-way network path. Its fields are machine indexes.
 type link struct{ from, to int }
@@ -61,4 +66,44 @@ func (c *Cluster) reject(f Fault) {
 		defer c.isolated.begin(m)()
 	}
 	time.Sleep(f.For)
+}
+
+// both returns the links and their opposite directions.
+func both(links []link) []link {
+	all := slices.Clone(links)
+	for _, l := range links {
+		all = append(all, link{l.to, l.from})
+	}
+	return all
+}
+
+// block applies a firewall rule to the connections that are opened along the links.
+func (c *Cluster) block(links []link, r memconn.Rule) (end func()) {
+	return c.onLinks(links, func(from, to string) func() {
+		r.From, r.To = from, to
+		c.logger.Info("-- firewall", "from", from, "to", to, "port", r.Port, "refuse", r.Refuse, "only_new", r.OnlyNew)
+		return c.network.Block(r)
+	})
+}
+
+// impair damages the packets that travel along the links.
+func (c *Cluster) impair(links []link, i memconn.Impairment) (end func()) {
+	return c.onLinks(links, func(from, to string) func() {
+		i.From, i.To = from, to
+		c.logger.Info("-- packets are dropped", "from", from, "to", to, "max_bytes", i.MaxBytes, "loss", i.Loss)
+		return c.network.Impair(i)
+	})
+}
+
+func (c *Cluster) onLinks(links []link, begin func(from, to string) (end func())) (end func()) {
+	var ends []func()
+	for _, l := range links {
+		ends = append(ends, begin(c.Machines[l.from].host, c.Machines[l.to].host))
+	}
+	return func() {
+		c.logger.Info("-- the network is repaired")
+		for _, end := range ends {
+			end()
+		}
+	}
 }

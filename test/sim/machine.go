@@ -279,7 +279,7 @@ func (m *Machine) config(p *process) node.Config {
 			Segments: segmentBytes,
 			Listen:   p.listen,
 			Dial:     p.dial,
-			Gossip:   p.gossip,
+			Gossip:   gossipTransport{p.gossip, m},
 			MetaStores: func(dir string) (meta.Stores, io.Closer, error) {
 				name := path.Base(dir)
 				if name == "meta" && m.disk.metaCorrupt {
@@ -312,6 +312,12 @@ func (m *Machine) config(p *process) node.Config {
 	}
 	if slices.Contains(m.c.protocols, workload.Streams) {
 		cfg.Protocols.Stream.Listen, cfg.World.SegmentLimits = m.host+":"+workload.StreamPort, streamSegmentLimits
+	}
+	if slices.Contains(m.c.protocols, workload.Progress) {
+		cfg.Metrics = m.host + ":" + workload.MetricsPort
+	}
+	if m.c.encrypted {
+		cfg.Secret = "the secret of a simulated cluster"
 	}
 	if m.c.serveHTTP {
 		cfg.Management.Listen = m.host + ":" + workload.HTTPPort
@@ -374,6 +380,9 @@ func (p *process) dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	if strings.HasSuffix(addr, ":"+workload.HTTPPort) { // the link between a primary and its standby
 		return countedConn{nc, &p.machine.c.linkBytes}, nil
+	}
+	if p.machine.c.encrypted {
+		return nc, nil
 	}
 	return newRPCConn(nc, &p.machine.c.delays), nil
 }

@@ -24,11 +24,6 @@ var slowdowns = map[string]func(c *Cluster, i int) (restore func()){
 	},
 }
 
-func leadsMetaGroup(m *Machine) bool {
-	status := m.Node().Status()
-	return status.Meta.Leader == status.ID
-}
-
 func keepPublishing(publishers []*Script, d time.Duration, sent *[]string) {
 	for began := time.Now(); time.Since(began) < d; time.Sleep(200 * time.Millisecond) {
 		publishRound(publishers, "q", sent)

@@ -26,6 +26,7 @@ type Conn struct {
 type flow struct {
 	cond     *sync.Cond
 	from, to string
+	circuit  *circuit
 	segments []segment
 	bytes    int
 	gone     bool // set once the reading end is closed; writes are then discarded
@@ -46,12 +47,16 @@ type segment struct {
 	due  time.Time
 	end  error
 	held bool // whether the segment was written while the sending host was paused
+
+	fromFirewall bool // a reset that a Rule has sent
 }
 
 // pair creates both ends of a connection. The caller holds n.mu.
 func (n *Network) pair(near, far Addr) (*Conn, *Conn) {
 	there := &flow{cond: sync.NewCond(&n.mu), from: hostOf(string(near)), to: hostOf(string(far))}
 	back := &flow{cond: sync.NewCond(&n.mu), from: there.to, to: there.from}
+	k := newCircuit(there.from, string(far))
+	k.back, there.circuit, back.circuit = back, k, k
 	a := &Conn{network: n, local: near, remote: far, in: back, out: there, dialed: true}
 	b := &Conn{network: n, local: far, remote: near, in: there, out: back}
 	for _, c := range []*Conn{a, b} {
@@ -133,6 +138,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 		c.out.bytes += len(part)
 		written += len(part)
 		b = b[len(part):]
+		n.resetIfRefused(c.out.circuit)
 	}
 	return written, nil
 }
@@ -153,7 +159,7 @@ func (c *Conn) told() bool {
 }
 
 func (c *Conn) push(s segment) {
-	s.due = time.Now().Add(c.network.path(c.out.from, c.out.to).latency)
+	s.due = time.Now().Add(c.network.path(c.out.from, c.out.to).latency + c.network.lossDelay(c.out, len(s.data)))
 	s.held = c.network.paused[c.out.from]
 	c.out.segments = append(c.out.segments, s)
 	c.out.cond.Broadcast()

@@ -42,5 +42,5 @@ func (n *Network) Resume(host string) {
 
 // passes reports whether the written data s can currently reach the reading end of f. The caller holds n.mu.
 func (n *Network) passes(f *flow, s *segment) bool {
-	return n.open(f.from, f.to) && !n.paused[f.to] && !(s.held && n.paused[f.from])
+	return n.open(f.from, f.to) && !n.paused[f.to] && !(s.held && n.paused[f.from]) && !n.filtered(f, s)
 }

@@ -1,5 +1,5 @@
 // Package memconn is an in-memory network for tests. It provides listeners, dialers and stream connections between named hosts. It
-// simulates latency, partitions and refused connections. Hosts can be killed, paused or silently disconnected.
+// simulates latency, partitions, firewalls and lost packets. Hosts can be killed, paused or silently disconnected.
 //
 // The network imitates TCP as far as the tests require. Bytes written to a cut path arrive when the path heals. A killed host resets its
 // connections and refuses dials. A disconnected host (see Vanish) does not respond at all.
@@ -11,6 +11,7 @@ package memconn
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"strconv"
 	"strings"
@@ -31,6 +32,10 @@ type Network struct {
 	gone      map[string]bool // hosts disconnected by Vanish, until Return is called
 	paused    map[string]bool
 	nextPort  int
+
+	rules       []*Rule
+	impairments []*Impairment
+	rng         *rand.Rand // decides which packets are lost
 }
 
 // path is one direction between two hosts.
@@ -50,6 +55,7 @@ func New() *Network {
 		gone:      make(map[string]bool),
 		paused:    make(map[string]bool),
 		nextPort:  40000,
+		rng:       rand.New(rand.NewPCG(1, 1)),
 	}
 }
 
@@ -191,7 +197,7 @@ func (n *Network) Dialer(host string) func(ctx context.Context, addr string) (ne
 
 func (n *Network) dial(ctx context.Context, from, addr string) (net.Conn, error) {
 	to := hostOf(addr)
-	if err := n.roundTrip(ctx, from, to); err != nil {
+	if err := n.roundTrip(ctx, from, addr); err != nil {
 		return nil, opError("dial", addr, err)
 	}
 	n.mu.Lock()
@@ -217,15 +223,20 @@ func (n *Network) dial(ctx context.Context, from, addr string) (net.Conn, error)
 
 // roundTrip waits for the duration of a handshake between the hosts. It blocks while either direction is cut, unless a
 // firewall refuses the connection.
-func (n *Network) roundTrip(ctx context.Context, from, to string) error {
+func (n *Network) roundTrip(ctx context.Context, from, addr string) error {
+	to := hostOf(addr)
 	for {
 		n.mu.Lock()
 		there, back := n.path(from, to), n.path(to, from)
-		if !n.paused[from] && (there.refused > 0 || (n.open(from, to) && n.open(to, from))) {
-			delay := there.latency + back.latency
+		rule := n.rule(newCircuit(from, addr), true)
+		if !n.paused[from] && (rule == nil || rule.Refuse) && (there.refused > 0 || (n.open(from, to) && n.open(to, from))) {
+			delay := there.latency + back.latency + n.timeouts(from, to, synTimeout) + n.timeouts(to, from, synTimeout)
 			n.mu.Unlock()
 			if !wait.Sleep(ctx, delay) {
 				return ctx.Err()
+			}
+			if rule != nil {
+				return syscall.ECONNREFUSED
 			}
 			return nil
 		}

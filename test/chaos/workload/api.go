@@ -58,7 +58,11 @@ func (c *Clients) deleteResource(ctx context.Context, node int, path string) err
 func (c *Clients) roundTrip(ctx context.Context, node int, method, path, body string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestLimit)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+net.JoinHostPort(c.hosts[node-1], HTTPPort)+path, strings.NewReader(body))
+	port := HTTPPort
+	if strings.HasPrefix(path, "/healthz/") {
+		port = MetricsPort
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+net.JoinHostPort(c.hosts[node-1], port)+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +70,7 @@ func (c *Clients) roundTrip(ctx context.Context, node int, method, path, body st
 	req.Header.Set("Content-Type", "application/json")
 	// Disable keep-alives. On a reused connection, net/http may silently retry a request, and the history would show only one attempt.
 	transport := http.Transport{DisableKeepAlives: true, DisableCompression: true, DialContext: func(context.Context, string, string) (net.Conn, error) {
-		return c.dialSocket(ctx, node, HTTPPort)
+		return c.dialSocket(ctx, node, port)
 	}}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {

@@ -19,8 +19,10 @@ const Progress = "progress"
 
 const (
 	progressPeriod = time.Second
-	// costlyPeriod paces large messages and changes of definitions. Between them, a link carries only small packets.
-	costlyPeriod = 4 * time.Second
+	// largePeriod paces the large messages. Between them, a link carries only small packets.
+	largePeriod = 5 * time.Second
+	// definitionPeriod is the mean time between two new queues in the whole cluster.
+	definitionPeriod = 2 * time.Second
 	// observation is long enough for a link or a leader to return to a faulty node, which first happens after 10 s.
 	observation = 25 * time.Second
 
@@ -82,9 +84,9 @@ func (c *Clients) progress() (f feature) {
 				p.awaitDelivery(ctx, history.StepDelivery, name, p.confirm(ctx, "", name))
 			}
 			add(name, node, progressPeriod, send)
-			add(name+largeSuffix, node, costlyPeriod, send)
+			add(name+largeSuffix, node, largePeriod, send)
 		}
-		add(fmt.Sprint("progress-definitions-", node), node, costlyPeriod, (*progressClient).useNewQueue)
+		add(fmt.Sprint("progress-definitions-", node), node, definitionPeriod*time.Duration(len(c.hosts)), (*progressClient).useNewQueue)
 		add(fmt.Sprint("progress-transient-", node), node, 2*progressPeriod, (*progressClient).publishToEveryNode)
 		add(fmt.Sprint("progress-owner-", node), node, retryDelay, (*progressClient).ownTransientQueue)
 		add(fmt.Sprint("progress-readiness-", node), node, progressPeriod, (*progressClient).probeReadiness)

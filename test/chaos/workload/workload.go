@@ -45,11 +45,12 @@ func Names() []string {
 
 // The ports that the nodes must listen on.
 const (
-	amqpPort   = "5672"
-	STOMPPort  = "61613"
-	MQTTPort   = "1883"
-	StreamPort = "5552"
-	HTTPPort   = "15672"
+	amqpPort    = "5672"
+	STOMPPort   = "61613"
+	MQTTPort    = "1883"
+	StreamPort  = "5552"
+	HTTPPort    = "15672"
+	MetricsPort = "15692"
 )
 
 // StreamFileSuffix ends the name of a complete segment file.
