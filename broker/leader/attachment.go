@@ -45,6 +45,9 @@ func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 		if old == nil {
 			return
 		}
+		if old.attached { // the edge may still use it, if this request was delayed on a connection that the edge has abandoned
+			old.out.Send(Evicted{})
+		}
 		old.attached = false
 		old.withdrawOffers()
 		old.memory.close()

@@ -143,3 +143,18 @@ func TestNewLeaderDoesNotWaitForTheOldProcessOfARestartedNode(t *testing.T) {
 		want(t, "at once", o.take(), "1:subscribed <nil>", "1:1")
 	})
 }
+
+// An attach request from an abandoned connection can arrive late, and replace the attachment that the edge is using. The edge must learn
+// of that, or its consumers wait forever.
+func TestReplacedAttachmentIsEvicted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		at, current := r.connect("a", subscription(1, consumer(3)))
+		late, _ := r.attach("a")
+		late.Detach()
+		request(t, at, leader.Ping{})
+		if !current.got(leader.Evicted{}) {
+			t.Error("the edge was not told to attach again")
+		}
+	})
+}

@@ -177,7 +177,7 @@ type Settled struct{ Number uint64 }
 // Pong is the response to a Ping. Leased is false when another node may be leading the group.
 type Pong struct{ Leased bool }
 
-// Evicted is the last event sent to an edge that has stopped pinging. The attachment's gRPC stream must then be closed.
+// Evicted is the last event sent to an attachment that has stopped pinging or was replaced. Its gRPC stream must then be closed.
 type Evicted struct{}
 
 func (Pong) event()       {}
