@@ -231,6 +231,9 @@ func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, aske
 		if err := t.checkRecoveryEpoch(r.Term); err != nil {
 			return err
 		}
+		if err := t.checkUsable(leader); err != nil {
+			return err
+		}
 		t.noteLeader(leader, r.Term)
 		r.RPCHeader = from
 		commitCompared(r)

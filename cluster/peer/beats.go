@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	errNotFollowing = errors.New("the peer has not started its replica of the group, or is not yet a follower in this Raft term")
+	errNotFollowing = errors.New("the peer has not started its replica of the group, or does not follow this node in this Raft term")
 	errStaleTerm    = errors.New("the peer is in a newer term")
 )
 
@@ -79,6 +79,9 @@ func (t *Transport) serveBeat(leader string, b *pb.RaftBeat) *pb.RaftBeatAnswer 
 	}
 	if term := r.CurrentTerm(); b.Term < term {
 		return &pb.RaftBeatAnswer{Known: true, Term: term, LastLog: r.LastIndex()}
+	}
+	if t.checkUsable(leader) != nil {
+		return &pb.RaftBeatAnswer{}
 	}
 	t.follows(leader)
 	t.noteLeader(leader, b.Term)

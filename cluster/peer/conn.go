@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/internal/linkfault"
+	"github.com/warrenmq/warren/internal/tcpsock"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -39,12 +41,20 @@ type conn struct {
 
 	needsRelay atomic.Bool // set while the connection is relayed and the latest attempt on the direct path has failed
 
+	directFault atomic.Pointer[linkfault.Fault] // the result of the latest probe of the direct path
+	refusal     atomic.Pointer[linkfault.Fault] // set while the peer does not admit this node
+	probed      timestamp                       // when a search last found a working path
+	heard       timestamp                       // when the peer's link last delivered a message to this node
+	relapses    relapses
+	loss        lossMeter
+
 	reporting sync.Mutex         // serializes link-up and peer-dead notifications
 	wasUp     bool               // set when the link comes up, cleared when the peer is reported dead
 	unwatch   context.CancelFunc // stops the watchProcess goroutine of the latest link
 
 	mu         sync.Mutex
-	via        string             // ServerID of the node that relays this connection, or "" if the connection is direct
+	via        string             // the path: direct, smallPackets or the ServerID of a relay
+	held       bool               // see holdDown
 	cancelDial context.CancelFunc // cancels the latest dial
 	raw        net.Conn           // the most recently dialed connection
 }
@@ -71,6 +81,10 @@ func (c *conn) dial(ctx context.Context, _ string) (net.Conn, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.held {
+		raw.Close()
+		return nil, fmt.Errorf("connect to node %s: %w", c.id, errLargePackets)
+	}
 	if via != c.via {
 		raw.Close()
 		return nil, fmt.Errorf("the path to node %s changed while connecting", c.id)
@@ -80,12 +94,13 @@ func (c *conn) dial(ctx context.Context, _ string) (net.Conn, error) {
 }
 
 func (c *conn) dialPath(ctx context.Context, relayID string) (net.Conn, error) {
-	if relayID == direct {
+	switch relayID {
+	case direct:
 		return c.conns.dialDirect(ctx, c.id)
+	case smallPackets:
+		return c.conns.dialDirect(tcpsock.WithSmallSegments(ctx), c.id)
 	}
-	c.conns.mu.Lock()
-	relay := c.conns.peers[relayID]
-	c.conns.mu.Unlock()
+	relay := c.conns.find(relayID)
 	if relay == nil {
 		return nil, fmt.Errorf("relay %s is no longer a member", relayID)
 	}
@@ -95,7 +110,7 @@ func (c *conn) dialPath(ctx context.Context, relayID string) (net.Conn, error) {
 func (cs *Conns) dialDirect(ctx context.Context, serverID string) (net.Conn, error) {
 	addr, ok := cs.cfg.Resolver.Address(serverID)
 	if !ok {
-		return nil, fmt.Errorf("no address is known for node %s", serverID)
+		return nil, fmt.Errorf("%w for node %s", errNoAddress, serverID)
 	}
 	raw, err := cs.cfg.Dial(ctx, addr)
 	if err != nil {
@@ -133,12 +148,27 @@ func (c *conn) redial() {
 	}
 }
 
+// holdDown sets whether the link must stay down. If no path carries large packets, each new link would look healthy until its first large
+// request, and a node could win elections in those moments.
+func (c *conn) holdDown(held bool) {
+	c.mu.Lock()
+	c.held = held
+	c.mu.Unlock()
+	if held {
+		c.breakConn()
+	}
+}
+
+// socket returns the most recently dialed connection, or nil.
+func (c *conn) socket() net.Conn {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.raw
+}
+
 // breakConn drops the current network connection, so that gRPC dials again.
 func (c *conn) breakConn() {
-	c.mu.Lock()
-	raw := c.raw
-	c.mu.Unlock()
-	if raw != nil {
+	if raw := c.socket(); raw != nil {
 		raw.Close()
 	}
 }
@@ -173,6 +203,7 @@ func (c *conn) hold(ctx context.Context) {
 		switch {
 		case Refused(err):
 			c.conns.noteRefusal(c.id, err)
+			c.refusal.Store(c.faultOf(err))
 			wait.Sleep(ctx, refusedPause)
 		case stood < retryPause: // the link failed at once, so pause to avoid a busy loop; otherwise redial now, to detect a peer's exit sooner
 			wait.Sleep(ctx, retryPause)
@@ -188,6 +219,12 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 	if err != nil {
 		return 0, err
 	}
+	// Count the connection now, because a resent request can stall it before the link is up.
+	path := c.relayID()
+	if c.relapses.connected(path, c.socket()); c.relapses.rulesOut(path) {
+		wait.Signal(c.link.trouble)
+	}
+	defer func() { c.relapses.ended(err) }()
 	silence := time.AfterFunc(linkTimeout, c.breakConn)
 	header, err := stream.Header()
 	silence.Stop()
@@ -232,7 +269,9 @@ func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 	}
 	restarted := c.epoch.Swap(epoch) != epoch
 	c.link.up() // mark the link up before reporting the old process dead, so that watchers can tell that the peer restarted
+	c.refusal.Store(nil)
 	if restarted {
+		c.relapses.reset()
 		c.died()
 	}
 	c.wasUp = true

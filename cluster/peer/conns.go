@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/warrenmq/warren/cluster/internal/clustertime"
+	"github.com/warrenmq/warren/internal/tcpsock"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -90,7 +91,7 @@ func NewConns(cfg ConnsConfig) (*Conns, error) {
 		cfg.Logger = slog.Default()
 	}
 	if cfg.Dial == nil {
-		dialer := &net.Dialer{Timeout: connectTimeout}
+		dialer := &net.Dialer{Timeout: connectTimeout, ControlContext: tcpsock.Control}
 		cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 			return dialer.DialContext(ctx, "tcp", addr)
 		}
@@ -98,10 +99,11 @@ func NewConns(cfg ConnsConfig) (*Conns, error) {
 	return &Conns{cfg: cfg, notices: newNotices(cfg.Logger), fence: fence{done: make(chan struct{})}, peers: make(map[string]*conn)}, nil
 }
 
-// serve registers the relay service. It also links cs and the server, so that outgoing and incoming calls agree on which process of each
-// peer is current. Call it before the server runs.
+// serve registers the relay and probe services. It also links cs and the server, so that outgoing and incoming calls agree on which process
+// of each peer is current. Call it before the server runs.
 func (cs *Conns) serve(server *Server) {
 	pb.RegisterRelayServer(server, &relay{conns: cs, slots: make(chan struct{}, maxTunnels)})
+	server.RegisterService(&probeService, nil)
 	server.admission.conns = cs
 	cs.admission.Store(server.admission)
 }
@@ -169,6 +171,7 @@ func (cs *Conns) conn(serverID string) (*conn, error) {
 	c := &conn{conns: cs, id: serverID, payloadTurn: make(chan struct{}, 1)}
 	c.link = newLink()
 	c.link.alarms = cs.alarms
+	c.link.responded = func() { c.loss.sample(c.socket()) }
 	if clock := cs.cfg.Clock; clock != nil && serverID != cs.cfg.Identity.ServerID {
 		c.link.observeClock = func(r clustertime.Reading, sent time.Time) { clock.Observe(serverID, r, sent) }
 	}
@@ -222,11 +225,16 @@ func (cs *Conns) options(c *conn) []grpc.DialOption {
 	)
 }
 
+// find returns the connection to a peer, or nil if there is none.
+func (cs *Conns) find(serverID string) *conn {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return cs.peers[serverID]
+}
+
 // Up reports whether the link to a peer is up.
 func (cs *Conns) Up(serverID string) bool {
-	cs.mu.Lock()
-	c := cs.peers[serverID]
-	cs.mu.Unlock()
+	c := cs.find(serverID)
 	return c != nil && c.link.isUp()
 }
 

@@ -9,7 +9,8 @@
 // handled as follows:
 //
 //   - If only the path to the peer is broken, the connection moves to a tunnel through a third member
-//     (route.go, relay.go).
+//     (route.go, relay.go). A path is broken if it fails a probe (probe.go) or its real requests (relapse.go).
+//   - If no path works, the peer is not accepted as a leader (depose.go).
 //   - If the peer also refuses connections from the third member, the remaining replicas hold an election
 //     immediately (failover.go).
 //   - Declaring the peer dead requires more evidence (death.go).

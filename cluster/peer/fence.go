@@ -118,9 +118,7 @@ func (a *admission) checkCallee(c claim) error {
 
 // dropOlder closes the connection to a peer if the connected process is older than the given epoch.
 func (cs *Conns) dropOlder(serverID string, epoch uint64) {
-	cs.mu.Lock()
-	c := cs.peers[serverID]
-	cs.mu.Unlock()
+	c := cs.find(serverID)
 	if c != nil && c.link.isUp() && c.epoch.Load() < epoch {
 		c.breakConn()
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/warrenmq/warren/cluster/internal/clustertime"
 	"github.com/warrenmq/warren/cluster/tick"
-	"github.com/warrenmq/warren/internal/linkfault"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -39,6 +38,7 @@ type link struct {
 	trouble chan struct{} // signals the router that the link is down or slow
 
 	observeClock func(r clustertime.Reading, sent time.Time) // may be nil
+	responded    func()                                      // called after each response; may be nil
 
 	mu       sync.Mutex
 	isOpen   bool
@@ -248,7 +248,7 @@ func (l *link) send(ctx context.Context, stream linkStream, ended <-chan struct{
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		ping.Reset(pingInterval)
+		ping.Reset(l.untilPing())
 		beats, err := l.take(idle)
 		if err != nil {
 			return err
@@ -263,6 +263,16 @@ func (l *link) send(ctx context.Context, stream linkStream, ended <-chan struct{
 			return nil
 		}
 	}
+}
+
+// untilPing returns the time until the next keepalive, or until the oldest batch times out if that is sooner.
+func (l *link) untilPing() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.inFlight) == 0 {
+		return pingInterval
+	}
+	return min(pingInterval, linkTimeout-time.Since(l.inFlight[0].sent))
 }
 
 // untilDeparture returns the time until the next heartbeat batch is due. It is due at once if this node's resource alarms have changed.
@@ -281,7 +291,7 @@ func (l *link) take(idle bool) (*pb.RaftBeats, error) {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.inFlight) > 0 && (now.Sub(l.inFlight[0].sent) > linkTimeout || len(l.inFlight) >= maxInFlightBatches) {
+	if len(l.inFlight) > 0 && (now.Sub(l.inFlight[0].sent) >= linkTimeout || len(l.inFlight) >= maxInFlightBatches) {
 		return nil, errNoResponse
 	}
 	if len(l.waiting) == 0 && !l.urgent && (!idle || len(l.inFlight) > 0) {
@@ -318,6 +328,9 @@ func (l *link) receive(stream linkStream) error {
 		for i, b := range batch.beats {
 			b.done(answers.Answers[i], nil)
 		}
+		if l.responded != nil {
+			l.responded()
+		}
 	}
 }
 
@@ -333,43 +346,4 @@ func (l *link) answered(answers *pb.RaftBeatAnswers) (beatBatch, error) {
 	l.inFlight = l.inFlight[1:]
 	l.checkHealth()
 	return batch, nil
-}
-
-// Delays holds a node's recent wait times for each resource. Zero means unknown.
-type Delays struct{ CPU, Disk, Network time.Duration }
-
-// LinkStatus describes the link to one peer.
-type LinkStatus struct {
-	Healthy   bool          // whether the link is up and the peer responds within slowTimeout
-	RoundTrip time.Duration // round-trip time of the latest heartbeat batch
-	Delays    Delays        // delays last reported by the peer
-	Relayed   bool          // whether the link needs a relay, because the direct path does not work
-
-	Fault   linkfault.Fault // what is wrong with the direct path; with linkfault.PacketLoss, the link may still be healthy
-	Failing time.Duration   // how long the link has been unhealthy on every path
-	Inbound bool            // whether the peer has a working connection to this node
-}
-
-// ReportDelays sets the delays that this node includes in its heartbeat responses.
-func (cs *Conns) ReportDelays(d Delays) {
-	cs.delays.Store(&pb.RaftDelays{CpuNanos: int64(d.CPU), DiskNanos: int64(d.Disk), NetworkNanos: int64(d.Network)})
-}
-
-// LinkStatus returns the status of the link to a peer, or the zero value if there is no link.
-func (cs *Conns) LinkStatus(serverID string) LinkStatus {
-	cs.mu.Lock()
-	c := cs.peers[serverID]
-	cs.mu.Unlock()
-	if c == nil {
-		return LinkStatus{}
-	}
-	failing, inbound := c.link.unhealthyFor(), cs.knownProcess(serverID).connected
-	c.link.mu.Lock()
-	defer c.link.mu.Unlock()
-	d := c.link.peerDelays
-	return LinkStatus{
-		Healthy: c.link.failing.IsZero(), RoundTrip: c.link.roundTrip,
-		Relayed: c.needsRelay.Load(), Failing: failing, Inbound: inbound,
-		Delays: Delays{CPU: time.Duration(d.GetCpuNanos()), Disk: time.Duration(d.GetDiskNanos()), Network: time.Duration(d.GetNetworkNanos())},
-	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // pipeline replicates to one follower with several requests in flight.
@@ -21,6 +23,7 @@ type pipeline struct {
 	ready  chan raft.AppendFuture
 
 	unanswered atomic.Int32 // number of sent requests whose responses have not been read yet
+	broken     atomic.Bool  // set once a request has failed with its stream
 
 	sending     sync.Mutex     // held while sending; guards the fields below
 	position    streamPosition // zero before the first request
@@ -154,6 +157,7 @@ func (p *pipeline) send(r *raft.AppendEntriesRequest, resp *raft.AppendEntriesRe
 func (p *pipeline) transmit(r *raft.AppendEntriesRequest) error {
 	p.unanswered.Add(1)
 	if err := p.t.sendAppend(p.stream, r); err != nil {
+		p.broken.Store(true)
 		return fmt.Errorf("append to %s: %w", p.id, err)
 	}
 	p.latestBytes = maxEncodedSize(r.Entries)
@@ -187,6 +191,10 @@ func (p *pipeline) receive() {
 			return
 		}
 		answer, err := p.stream.Recv()
+		if status.Code(err) == codes.Unavailable {
+			p.broken.Store(true)
+			p.promptIfBroken() // Raft may notice the failure only when it sends again
+		}
 		if err == nil {
 			err = p.t.recordResponse(p.id, part.request, part.sent, answer, part.future.response)
 		}
@@ -217,7 +225,16 @@ func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.ready }
 // Close ends the stream.
 func (p *pipeline) Close() error {
 	p.cancel()
+	p.promptIfBroken()
 	return nil
+}
+
+// promptIfBroken makes Raft resend the entries that were lost with the stream. Publishers that wait for those entries propose no others,
+// so Raft would otherwise wait for CommitTimeout.
+func (p *pipeline) promptIfBroken() {
+	if r := p.t.raft.Load(); r != nil && p.broken.Load() && p.t.ctx.Err() == nil && p.t.Progress(string(p.id)).LastIndex < r.LastIndex() {
+		p.t.prompt()
+	}
 }
 
 // appendFuture is a raft.AppendFuture.

@@ -203,6 +203,9 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 		wait.Sleep(ctx, delay)
 	}
 	caller, _ := CallerOf(ctx)
+	if err := t.checkUsable(caller.ServerID); err != nil {
+		return nil, err
+	}
 	from := header(caller.ServerID)
 	if r.PreVote {
 		resp, err := t.callRaft(ctx, raft.RPC{Command: &raft.RequestPreVoteRequest{
@@ -244,6 +247,9 @@ func (ts *Transports) TimeoutNow(ctx context.Context, r *pb.RaftTimeoutNowReques
 		return nil, status.Errorf(codes.FailedPrecondition, "node %s is not accepting leadership transfers", ts.cfg.Identity.ServerID)
 	}
 	caller, _ := CallerOf(ctx)
+	if ts.cfg.Conns.unusable(caller.ServerID) { // this node would raise the term, and then fail to request votes
+		return nil, status.Errorf(codes.FailedPrecondition, "node %s cannot connect to node %s", ts.cfg.Identity.ServerID, caller.ServerID)
+	}
 	if _, err := t.callRaft(ctx, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(caller.ServerID)}}); err != nil {
 		return nil, err
 	}

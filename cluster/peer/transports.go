@@ -167,6 +167,9 @@ func (ts *Transports) Link(stream pb.Raft_LinkServer) error {
 		return err
 	}
 	for {
+		if c := ts.cfg.Conns.find(caller.ServerID); c != nil {
+			c.heard.set()
+		}
 		msg, err := stream.Recv()
 		if err != nil {
 			return err

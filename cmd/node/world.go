@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stable"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/datadir"
+	"github.com/warrenmq/warren/internal/tcpsock"
 )
 
 // withDefaults fills in the real implementations.
@@ -34,7 +35,7 @@ func (w World) withDefaults() World {
 	}
 	if w.Dial == nil {
 		w.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+			return (&net.Dialer{ControlContext: tcpsock.Control}).DialContext(ctx, "tcp", addr)
 		}
 	}
 	if w.MetaStores == nil {

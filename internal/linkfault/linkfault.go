@@ -22,6 +22,11 @@ const (
 	Unknown      Cause = "unknown"       // see Fault.Detail
 )
 
+// Silent reports whether the only evidence for c is a missing response, which packet loss can also explain.
+func (c Cause) Silent() bool {
+	return c == Dropped || c == NoHandshake || c == LargePackets || c == Stalls || c == Unknown
+}
+
 // Fault is the latest failure of the direct path to a peer. The zero value means that none is known.
 type Fault struct {
 	Cause   Cause

@@ -1,0 +1,157 @@
+package peer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/warrenmq/warren/internal/tcpsock"
+)
+
+const (
+	// probeBytes is the data that a probe sends in each direction. It fills several jumbo frames, so that a probe is no easier for the
+	// network than real traffic.
+	probeBytes = 32 << 10
+	echoMethod = "/warren.v1.Probe/Echo"
+)
+
+// These errors say how far a probe came after the port had accepted it.
+var (
+	errNoHandshake = errors.New("the connection was accepted, but the handshake got no response")
+	errHandshake   = errors.New("the handshake failed")
+	errNoEcho      = fmt.Errorf("the handshake succeeded, but %d KiB of data did not get through", probeBytes>>10)
+)
+
+// probeService returns the data of each request. It has no generated code, which would become part of the public package proto.
+var probeService = grpc.ServiceDesc{ServiceName: "warren.v1.Probe", Methods: []grpc.MethodDesc{{
+	MethodName: "Echo",
+	Handler: func(_ any, ctx context.Context, decode func(any) error, admit grpc.UnaryServerInterceptor) (any, error) {
+		data := new(wrapperspb.BytesValue)
+		if err := decode(data); err != nil {
+			return nil, err
+		}
+		return admit(ctx, data, &grpc.UnaryServerInfo{FullMethod: echoMethod}, func(context.Context, any) (any, error) { return data, nil })
+	},
+}}}
+
+// sideConn is a connection to a peer apart from the one that carries the link.
+type sideConn struct {
+	*grpc.ClientConn
+	socket atomic.Pointer[net.Conn] // nil until the port has accepted the connection
+}
+
+// connect opens a side connection. It completes the TLS and HTTP/2 handshakes, because a proxy may accept a TCP connection even if the peer
+// is down.
+func (c *conn) connect(ctx context.Context, path string) (_ *sideConn, err error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	failed := make(chan error, 1)
+	fail := func(err error) {
+		select {
+		case failed <- err:
+		default:
+		}
+	}
+	side := new(sideConn)
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		raw, err := c.dialPath(ctx, path)
+		if err != nil {
+			fail(err)
+			return nil, err
+		}
+		side.socket.Store(&raw)
+		return raw, nil
+	}
+	options := c.conns.baseOptions(c.id, dial, func(err error) { fail(fmt.Errorf("%w: %w", errHandshake, err)) })
+	if side.ClientConn, err = grpc.NewClient(grpcTarget, append(options, grpc.WithReadBufferSize(0))...); err != nil {
+		return nil, err
+	}
+	side.Connect()
+	for state := side.GetState(); state != connectivity.Ready; state = side.GetState() {
+		if state == connectivity.TransientFailure || !side.WaitForStateChange(ctx, state) {
+			fail(side.failure(ctx))
+			side.Close()
+			return nil, <-failed
+		}
+	}
+	return side, nil
+}
+
+// failure returns the reason why s is not ready, for the cases in which neither the dial nor the TLS handshake returned an error.
+func (s *sideConn) failure(ctx context.Context) error {
+	switch {
+	case s.socket.Load() == nil:
+		return fmt.Errorf("the connection attempt got no response: %w", context.DeadlineExceeded)
+	case ctx.Err() != nil:
+		return errNoHandshake
+	}
+	// In TLS 1.3, a client learns only after its handshake that its certificate was rejected. gRPC passes that error on as text, to a call.
+	reason := status.Convert(s.echo(ctx, 0)).Message()
+	if strings.Contains(reason, "remote error: tls:") {
+		return fmt.Errorf("%w: %s", errHandshake, reason)
+	}
+	return fmt.Errorf("the connection was closed during the handshake: %s", reason)
+}
+
+func (s *sideConn) echo(ctx context.Context, bytes int) error {
+	return s.Invoke(ctx, echoMethod, wrapperspb.Bytes(make([]byte, bytes)), new(wrapperspb.BytesValue))
+}
+
+// probe checks that a path carries data to the peer and back.
+func (c *conn) probe(ctx context.Context, path string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	side, err := c.connect(ctx, path)
+	if err != nil {
+		return err
+	}
+	defer side.Close()
+	switch err := side.echo(c.outgoing(ctx), probeBytes); status.Code(err) {
+	case codes.OK:
+	case codes.Unimplemented, codes.PermissionDenied, codes.FailedPrecondition:
+		// The peer runs an older release, or does not admit this node. No other path would change that.
+	default:
+		return fmt.Errorf("%w: %s", errNoEcho, status.Convert(err).Message())
+	}
+	if counters, ok := tcpsock.Count(*side.socket.Load()); ok {
+		c.loss.add(time.Now(), counters)
+	}
+	return nil
+}
+
+// comparisonTimeout bounds each probe of checkPacketSize.
+const comparisonTimeout = time.Second
+
+var errLargePackets = errors.New("small packets arrive, but large packets do not")
+
+// checkPacketSize refines the error of a direct probe. If the probe hung after the port had accepted it, either the peer is hanging or the
+// path drops large packets. Only in the second case does a handshake in small packets succeed.
+func (c *conn) checkPacketSize(ctx context.Context, err error) error {
+	if !errors.Is(err, errNoHandshake) && !errors.Is(err, errNoEcho) {
+		return err
+	}
+	comparing, cancel := context.WithTimeout(ctx, comparisonTimeout)
+	defer cancel()
+	began := time.Now()
+	side, smallErr := c.connect(comparing, smallPackets)
+	if smallErr != nil {
+		return err
+	}
+	side.Close()
+	// Repeat the probe, because the peer may just have recovered. It takes about three times the round trips of a handshake.
+	err = c.probe(ctx, direct, comparisonTimeout+3*time.Since(began))
+	if errors.Is(err, errNoHandshake) || errors.Is(err, errNoEcho) {
+		return fmt.Errorf("%w: %w", errLargePackets, err)
+	}
+	return err
+}
