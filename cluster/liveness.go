@@ -25,7 +25,7 @@ type Liveness struct {
 	Peers func() []Peer
 	// Registered lists the processes registered with the meta group. Alive is false for processes declared dead.
 	Registered func() []Peer
-	// Connected reports whether the link to a node is up.
+	// Connected reports whether a link to or from a node is up.
 	Connected func(serverID string) bool
 
 	mu   sync.Mutex

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -37,6 +38,10 @@ type Member struct {
 	Epoch uint64
 	Alive bool
 	Ended bool // whether the process is known to have exited; false if it is merely unresponsive
+
+	// Unreachable means that this node's requests do not reach the member. Housekeeping then treats the member as down, but checks that
+	// protect a running node still go by Alive.
+	Unreachable bool
 }
 
 // Conns provides connections to nodes by ServerID. Bootstrap also needs connections to nodes that have no cluster yet.
@@ -213,6 +218,10 @@ func (c *Config) alive() []*pb.MetaProcess {
 		}
 	}
 	return list
+}
+
+func (c *Config) unreachable(serverID string) bool {
+	return slices.ContainsFunc(c.Members(), func(m Member) bool { return m.ID == serverID && m.Unreachable })
 }
 
 func (c *Config) slow(serverID string) bool { return c.Slow != nil && c.Slow(serverID) }

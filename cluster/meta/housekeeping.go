@@ -144,7 +144,7 @@ func (t *leaderState) inspect(ctx context.Context) view {
 		if mem.Ended {
 			v.ended[mem.ID] = max(v.ended[mem.ID], mem.Epoch)
 		}
-		v.alive[mem.ID] = v.alive[mem.ID] || mem.Alive
+		v.alive[mem.ID] = v.alive[mem.ID] || (mem.Alive && !mem.Unreachable)
 	}
 	t.fsm.view(func(s *state) {
 		v.clusterID, v.expect, v.nodes, v.groups = s.clusterID, s.expect, s.sortedNodes(), s.sortedGroups()
@@ -177,10 +177,11 @@ func (s deadSince) atLeast(id string, d time.Duration) bool {
 // forget removes a server if a new server has taken its name, or if it has been dead for longer than ForgetAfter.
 func (t *leaderState) forget(ctx context.Context, v view) error {
 	var errs error
+	running := t.cfg.living()
 	for _, n := range v.nodes {
 		after, lost := t.cfg.ForgetAfter, superseded(v.nodes, n.ID)
 		late := after > 0 && t.dead.atLeast(n.ID, after) && len(needed(v.groups, n.ID, v.alive)) == 0
-		if v.alive[n.ID] || (!lost && !late) {
+		if running[n.ID] || (!lost && !late) {
 			continue
 		}
 		if !lost && len(t.recovery.neededForSegments(ctx, v.groups, n.ID, v.alive)) > 0 {

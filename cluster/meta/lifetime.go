@@ -136,7 +136,7 @@ func (t *leaderState) lifetimes(ctx context.Context, v view) error {
 func (t *leaderState) reinstate(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
-		if !n.Ended {
+		if !n.Ended || !v.alive[n.ID] {
 			continue
 		}
 		alive := t.cfg.alive()

@@ -359,13 +359,14 @@ type Status struct {
 	NonVoters []string
 	Lost      bool // whether the node has lost its meta group store and is waiting to be demoted
 
-	LeaseFailing bool // whether the node needs the metadata lease but cannot renew it
+	LeaseFailing bool // whether the node cannot renew the metadata lease
 }
 
 // Status returns this node's view of the group.
 func (m *membership) Status() Status {
 	s := Status{ClusterID: m.bootstrap.clusterID(), Level: m.local.Level(), Leader: m.node.Leader(),
 		Applied: m.fsm.progress.now(), Lost: m.bootstrap.lost(), LeaseFailing: m.lease.failing.Load()}
+	s.LeaseFailing = s.LeaseFailing || (s.Leader != "" && m.cfg.unreachable(s.Leader)) // an idle node attempts no renewal
 	r := m.node.raft.Load()
 	if r == nil {
 		return s

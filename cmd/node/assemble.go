@@ -199,6 +199,7 @@ func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr strin
 	if b.conns, err = peer.NewConns(conns); err != nil {
 		return err
 	}
+	b.cluster.Conns = b.conns
 	b.cluster.Flags = nodestate.NewFlags(b.conns.BroadcastAlarms, func() stall.State { return b.disk.State() })
 	b.cluster.Transports, err = peer.NewTransports(peer.TransportsConfig{
 		Identity: identity, Conns: b.conns, Lease: lease, Alarms: b.onPeerAlarms, SnapshotRate: b.cfg.SnapshotRate, Logger: b.cfg.Logger,

@@ -114,7 +114,7 @@ func (b *builder) assembleHost() (err error) {
 		},
 		Forgot:         b.stores.MayHaveLost,
 		Preferred:      b.view.Preferred,
-		Yields:         b.view.CannotLead,
+		Yields:         b.view.CannotTakeOver,
 		Slow:           b.view.Slow,
 		Flapping:       b.slowNodes.Flapping,
 		LowDisk:        b.cluster.Alarms.LowDisk,
@@ -195,7 +195,7 @@ func (b *builder) lead(ctx context.Context, g *group.Group, term uint64) {
 
 // newLiveness connects a cluster.Liveness to gossip, the meta group and the links to other nodes.
 func (b *builder) newLiveness() *cluster.Liveness {
-	l := &cluster.Liveness{Self: b.cluster.Self, Peers: b.view.Peers, Registered: b.view.RegisteredPeers, Connected: b.conns.Up}
+	l := &cluster.Liveness{Self: b.cluster.Self, Peers: b.view.Peers, Registered: b.view.RegisteredPeers, Connected: b.view.Connected}
 	b.cluster.Members.Watch(func(e membership.Event) {
 		if e.Kind == membership.Left {
 			l.Left(leader.EdgeID{Node: e.Member.ID, Epoch: e.Member.Epoch})

@@ -19,12 +19,6 @@ func (v *View) Self() leader.EdgeID { return v.c.Self }
 // Members returns the nodes known to gossip.
 func (v *View) Members() []membership.Member { return v.c.Members.Members() }
 
-// Alive reports whether gossip considers a node alive.
-func (v *View) Alive(serverID string) bool {
-	m, ok := v.c.Members.Member(serverID)
-	return ok && m.Alive
-}
-
 // Names returns the sorted names of all nodes. Each name appears once, even if the node has rejoined with a new ServerID.
 func (v *View) Names() (names []string) {
 	for _, m := range v.c.Meta.Nodes() {
@@ -55,7 +49,7 @@ func (v *View) Peers() []cluster.Peer {
 	members := v.c.Members.Members()
 	list := make([]cluster.Peer, len(members))
 	for i, m := range members {
-		list[i] = cluster.Peer{ID: leader.EdgeID{Node: m.ID, Epoch: m.Epoch}, Alive: m.Alive}
+		list[i] = cluster.Peer{ID: leader.EdgeID{Node: m.ID, Epoch: m.Epoch}, Alive: v.alive(&m)}
 	}
 	return list
 }
@@ -73,7 +67,8 @@ func (v *View) MetaMembers() []meta.Member {
 	members := v.c.Members.Members()
 	list := make([]meta.Member, len(members))
 	for i, m := range members {
-		list[i] = meta.Member{ID: m.ID, Name: m.Name, Epoch: m.Epoch, Alive: m.Alive,
+		runs, unreachable := v.reach(&m)
+		list[i] = meta.Member{ID: m.ID, Name: m.Name, Epoch: m.Epoch, Alive: runs, Unreachable: unreachable,
 			Ended: v.c.Liveness.Ended(leader.EdgeID{Node: m.ID, Epoch: m.Epoch})}
 	}
 	return list

@@ -19,6 +19,7 @@ import (
 type Components struct {
 	Self       leader.EdgeID
 	Members    *membership.Membership
+	Conns      *peer.Conns
 	Transports *peer.Transports
 	Flags      *nodestate.Flags
 	Alarms     *alarm.Alarms
