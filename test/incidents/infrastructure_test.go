@@ -98,6 +98,7 @@ func useClusterCertificates(s *stage) {
 	for _, n := range s.Nodes {
 		files := s.certificates.files(n.ID)
 		n.Flags = []string{"--cluster-cert", files.Cert, "--cluster-key", files.Key, "--cluster-ca", files.CA}
+		n.Flags = append(n.Flags, "--certificate-expiry-warning", "10s") // the CA is valid for only an hour
 	}
 }
 

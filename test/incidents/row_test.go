@@ -18,7 +18,7 @@ import (
 
 const (
 	rowFile     = "row.json"
-	tableHeader = "| Incident | Nodes | Stall, other/affected | Not ready | Healed itself | Recovery | Findings of doctor, with their share of runs |\n|---|---|---|---|---|---|---|\n"
+	tableHeader = "| Incident | Nodes | Stall, other/affected | Not ready | Confirms resumed | Recovery | Findings of doctor, with their share of runs |\n|---|---|---|---|---|---|---|\n"
 )
 
 // row is the result of one infrastructure incident.
@@ -99,8 +99,8 @@ func seconds(d time.Duration) string {
 	return fmt.Sprintf("%.1f", d.Seconds())
 }
 
-// healed says whether the connected clients got confirms again before the repair.
-func (r *row) healed() string {
+// resumed says whether the connected clients got confirms again before the repair.
+func (r *row) resumed() string {
 	switch {
 	case r.Others.continues(), r.Affected.continues() && len(r.Nodes) == nodeCount:
 		return "No"
@@ -126,7 +126,7 @@ func (r *row) line() string {
 		findings = append(findings, fmt.Sprintf("%s %d/%d", s.Latest.label(), s.Runs, len(r.Verdicts)))
 	}
 	list := func(items []string) string { return cmp.Or(strings.Join(items, ", "), "-") }
-	return fmt.Sprintf("| %s | %v | %s/%s | %s | %s | %s | %s |\n", r.Name, r.Nodes, r.Others, r.Affected, list(unready), r.healed(), seconds(r.Recovery), list(findings))
+	return fmt.Sprintf("| %s | %v | %s/%s | %s | %s | %s | %s |\n", r.Name, r.Nodes, r.Others, r.Affected, list(unready), r.resumed(), seconds(r.Recovery), list(findings))
 }
 
 // details returns the texts that do not fit in the table.

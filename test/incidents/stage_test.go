@@ -53,6 +53,7 @@ func stageIncident(t *testing.T, i incident, dir string) {
 	clients := startTraffic(t)
 	clients.awaitConfirms(t)
 	s.chooseNodes(i.scope)
+	keepDeclaring(t, s.bystander().ID)
 
 	began := time.Now()
 	fault, err := i.inject(s)
@@ -106,11 +107,14 @@ func (s *stage) chooseNodes(of scope) {
 
 func (s *stage) victim() *testbed.Node { return s.Nodes[s.affected[0]-1] }
 
-// watch keeps probing the readiness of every node, and running doctor through an unaffected node if there is one.
+// bystander returns an unaffected node, if there is one.
+func (s *stage) bystander() *testbed.Node { return s.Nodes[slices.Concat(s.others, s.affected)[0]-1] }
+
+// watch keeps probing the readiness of every node, and running doctor through the bystander.
 func (s *stage) watch() (stop func()) {
 	began := time.Now()
 	o := operator{&cluster.Warren{Opts: cluster.Options{Binary: s.binary}}}
-	via := s.Nodes[slices.Concat(s.others, s.affected)[0]-1]
+	via := s.bystander()
 	stops := []func(){repeat(s.t, func() time.Duration {
 		d, err := o.doctor(s.t, &cluster.Node{Name: fmt.Sprint("n", via.ID), Dir: via.Disk.DataDir()})
 		if err != nil {

@@ -92,7 +92,7 @@ func checkRow(t *testing.T, i incident, r *row) {
 	if r.Others.Longest > history.ProgressLimit || (i.scope == onePath && r.Affected.Longest > history.ProgressLimit) {
 		t.Errorf("a client of a healthy node waited longer than %s: the stalls are %s/%s s", history.ProgressLimit, r.Others, r.Affected)
 	}
-	if r.healed() == "No" {
+	if r.resumed() == "No" {
 		t.Error("the cluster did not resume its confirms before the repair")
 	}
 	for at, probes := range r.Readiness {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"sync"
 	"testing"
 	"time"
@@ -16,12 +17,14 @@ import (
 
 	"github.com/warrenmq/warren/test/chaos/testbed"
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/internal/httpcall"
 	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
 	publishPeriod = 300 * time.Millisecond // nine publishers send about 30 messages per second
-	bodyBytes     = 12_000                 // more than a jumbo frame holds
+	declarePeriod = 3 * time.Second
+	bodyBytes     = 12_000 // more than a jumbo frame holds
 )
 
 // repeat calls step in the background until stop is called or the test ends. step returns the pause before its next call.
@@ -114,6 +117,21 @@ func (f *flow) publish(ch *amqp.Channel) error {
 		f.confirms = append(f.confirms, time.Now())
 	}
 	return err
+}
+
+// keepDeclaring changes definitions through a node, as applications do. A node that cannot apply these changes cannot route messages.
+func keepDeclaring(t *testing.T, node int) {
+	count := 0
+	repeat(t, func() time.Duration {
+		count++
+		ctx, cancel := context.WithTimeout(t.Context(), declarePeriod)
+		defer cancel()
+		url := fmt.Sprintf("http://guest:guest@%s:15672/api/exchanges/%%2F/events-%d", testbed.Host(node), count)
+		if err := httpcall.JSON(ctx, http.DefaultClient, http.MethodPut, url, `{"type": "fanout"}`, nil); err != nil {
+			t.Logf("declare an exchange through n%d: %v", node, err)
+		}
+		return declarePeriod
+	})
 }
 
 // stall is the longest time without a confirm.
