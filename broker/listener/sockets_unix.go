@@ -31,8 +31,16 @@ func (s SocketOptions) Wrap(listen func(addr string) (net.Listener, error)) func
 	}
 }
 
+// movingListener is a listener that replaces its socket when its address changes.
+type movingListener interface {
+	ConfigureSockets(configure func(net.Listener) error) error
+}
+
 // set configures the listening socket. Accepted sockets inherit its buffer sizes.
 func (s SocketOptions) set(ln net.Listener) error {
+	if moving, ok := ln.(movingListener); ok {
+		return moving.ConfigureSockets(s.set)
+	}
 	socket, ok := ln.(syscall.Conn)
 	if !ok {
 		return errors.ErrUnsupported

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/internal/hostaddr"
 )
 
 // label is the memberlist label for Warren's gossip. Traffic without this label is dropped, so gossip from another memberlist-based program
@@ -32,8 +33,10 @@ const (
 	announceTimeout = time.Second
 	// streamTimeout is the timeout for one full state exchange, including the dial.
 	streamTimeout = 3 * time.Second
-	// joinsAtOnce is the maximum number of concurrent full state exchanges in a rejoin round.
-	joinsAtOnce = 8
+	// joinsAtOnce is the maximum number of concurrent full state exchanges with seeds and lost peers.
+	joinsAtOnce = 32
+	// searchTime is how long a node contacts all seeds and peers every second, after its address has changed.
+	searchTime = 15 * time.Second
 )
 
 // Config holds this node's identity, addresses and seeds.
@@ -64,6 +67,8 @@ type Config struct {
 	AMQPAddr string
 	Zone     string
 	Version  string
+	// ListenAddrs, if set, returns the current values of PeerAddr and AMQPAddr, for listeners that can move.
+	ListenAddrs func() (peer, amqp string)
 
 	// Seeds lists addresses for discovering other nodes. A seed has the form host:port, host or file:/path. A bare host uses the port of
 	// BindAddr. A file lists one address per line. A DNS name expands to all its IPs. Names and files are looked up again in every rejoin
@@ -154,6 +159,8 @@ func (c *Config) self() Member {
 	return m
 }
 
+func (c *Config) machine() hostaddr.Machine { return hostaddr.Machine{Resolve: c.Resolve} }
+
 func (c *Config) nodeName() string {
 	return nodeName(c.Name+"@"+c.Incarnation, c.Epoch)
 }
@@ -164,7 +171,7 @@ func (c *Config) nodeName() string {
 //     SuspicionMult more intervals: 3 to 6 s in total. A small cluster has few nodes to confirm a suspicion, so the
 //     timeout is not extended to wait for confirmations. AwarenessMaxMultiplier at most doubles the probe interval.
 //   - The gossip state is small, so compression would cost more than it saves.
-//   - DeadNodeReclaimTime matters only if a running process changes its address. A restarted process has a
+//   - DeadNodeReclaimTime matters only for a copied data directory. A restarted process has a
 //     new epoch, and therefore a new gossip name.
 func (c *Config) gossip() (*memberlist.Config, error) {
 	g := memberlist.DefaultLANConfig()

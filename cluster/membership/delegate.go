@@ -44,11 +44,10 @@ func read(n *memberlist.Node) (Member, error) {
 	if err := decodeMeta(n.Meta, &m); err != nil {
 		return m, err
 	}
-	m.GossipAddr = n.Address()
-	m.PeerAddr = complete(m.PeerAddr, n.Addr)
-	m.AMQPAddr = complete(m.AMQPAddr, n.Addr)
-	m.StreamAddr, m.StreamTLSAddr = complete(m.StreamAddr, n.Addr), complete(m.StreamTLSAddr, n.Addr)
-	return m, nil
+	if m.GossipAddr == "" {
+		m.GossipAddr, m.ignoresMoves = n.Address(), true
+	}
+	return completed(m)
 }
 
 // examine decodes and validates a node's metadata, and logs the reason for any refusal.
@@ -160,7 +159,7 @@ func (d *delegate) AckPayload() []byte { return nil }
 
 // NodeMeta returns this node's metadata. Validate has already checked the size limit.
 func (d *delegate) NodeMeta(limit int) []byte {
-	b, err := encodeMeta(d.table.me())
+	b, err := encodeOwnMeta(d.table.me())
 	if err != nil || len(b) > limit {
 		d.log.warn("own metadata", "cannot encode this node's metadata for gossip", "error", err, "bytes", len(b))
 		return []byte{metaVersion}

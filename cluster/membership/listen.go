@@ -1,87 +1,61 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log"
 	"net"
-	"net/netip"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/warrenmq/warren/internal/hostaddr"
 )
 
-// socketTransport wraps memberlist's transport. It closes the TCP connections when a context is canceled, so that shutdown does not wait
-// for an unresponsive peer.
-type socketTransport struct {
-	*memberlist.NetTransport
-	dial    dialFunc
-	streams chan net.Conn // admitted inbound streams
-	end     func()        // stops admitting inbound streams
-}
-
-// StreamCh implements memberlist.Transport.
-func (t *socketTransport) StreamCh() <-chan net.Conn { return t.streams }
-
-// Shutdown implements memberlist.Transport.
-func (t *socketTransport) Shutdown() error {
-	defer t.end() // keep receiving streams until NetTransport.Shutdown returns, because it waits for pending ones to be received
-	return t.NetTransport.Shutdown()
-}
-
-var _ memberlist.NodeAwareTransport = (*socketTransport)(nil)
-
-// DialAddressTimeout implements memberlist.NodeAwareTransport.
-func (t *socketTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	return t.dial(a.Addr, timeout)
-}
-
-// DialTimeout implements memberlist.Transport.
-func (t *socketTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	return t.dial(addr, timeout)
-}
-
-// listen opens the sockets and sets the bind and advertise addresses in g.
-func (m *Membership) listen(ctx context.Context, g *memberlist.Config, logger *log.Logger) error {
-	host, port, err := m.bindAddr(ctx)
+// listen opens the sockets. ctx limits the lookups, and streams is the lifetime of outgoing connections.
+func (m *Membership) listen(ctx, streams context.Context, logger *log.Logger) (memberlist.Transport, error) {
+	bound, port, err := m.bindAddr(ctx)
 	if err != nil {
-		return err
+		return nil, fmt.Errorf("gossip address %q: %w", m.cfg.BindAddr, err)
+	}
+	advertised, advertisedPort, err := m.advertise(ctx, bound)
+	if err != nil {
+		return nil, err
+	}
+	ended := make(chan struct{})
+	t := &socketTransport{
+		bound: bound, advertised: advertised, dial: m.dialer(streams), logger: logger,
+		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), end: sync.OnceFunc(func() { close(ended) }),
 	}
 	// TCP and UDP must use the same port. If the kernel picks the TCP port, the same UDP port may be taken, so allow retries.
 	attempts := 1
 	if port == 0 {
 		attempts = 10
 	}
-	var sockets *memberlist.NetTransport
 	for range attempts {
-		sockets, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{
-			BindAddrs: []string{host.String()}, BindPort: port, Logger: logger,
-		})
-		if err == nil {
+		if err = t.bind(port); err == nil {
 			break
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("listen for gossip on %s: %w", m.cfg.BindAddr, err)
+		return nil, fmt.Errorf("listen for gossip on %s: %w", m.cfg.BindAddr, err)
 	}
-	ended := make(chan struct{})
-	t := &socketTransport{NetTransport: sockets, dial: m.dialer(ctx), streams: make(chan net.Conn), end: sync.OnceFunc(func() { close(ended) })}
-	go admit(sockets.StreamCh(), t.streams, ended)
-	g.Transport = t
-	if len(m.cfg.Key) == 0 {
-		checked := newPlaintextTransport(t, m.log)
-		go checked.forward(ended)
-		g.Transport = checked
+	t.advertisedPort = cmp.Or(advertisedPort, t.open.Load().GetAutoBindPort())
+	m.sockets.Store(t)
+	if name := advertised.Name(); name != "" {
+		m.table.update(func(self *Member) { self.seed = net.JoinHostPort(name, strconv.Itoa(t.advertisedPort)) })
 	}
-	g.BindAddr, g.BindPort = host.String(), sockets.GetAutoBindPort()
-	if g.AdvertiseAddr, g.AdvertisePort, err = m.advertise(ctx, host, g.BindPort); err != nil {
-		t.Shutdown()
-		return err
+	if len(m.cfg.Key) > 0 {
+		return t, nil
 	}
-	return nil
+	checked := newPlaintextTransport(t, m.log)
+	go checked.forward(ended)
+	return checked, nil
 }
 
 type dialFunc func(addr string, timeout time.Duration) (net.Conn, error)
@@ -115,107 +89,40 @@ func (c *boundConn) Close() error {
 
 // bindAddr parses BindAddr and resolves its host name. Given a name instead of an IP address, memberlist would silently listen on all
 // interfaces.
-func (m *Membership) bindAddr(ctx context.Context) (netip.Addr, int, error) {
+func (m *Membership) bindAddr(ctx context.Context) (*hostaddr.Host, int, error) {
 	host, portText, err := net.SplitHostPort(m.cfg.BindAddr)
 	if err != nil {
-		return netip.Addr{}, 0, fmt.Errorf("gossip address %q: %w", m.cfg.BindAddr, err)
+		return nil, 0, err
 	}
 	port, err := strconv.ParseUint(portText, 10, 16)
 	if err != nil {
-		return netip.Addr{}, 0, fmt.Errorf("gossip address %q: invalid port %q", m.cfg.BindAddr, portText)
+		return nil, 0, fmt.Errorf("invalid port %q", portText)
 	}
-	if host == "" {
-		return netip.IPv4Unspecified(), int(port), nil
-	}
-	ip, err := m.oneAddr(ctx, host)
-	if err != nil {
-		return netip.Addr{}, 0, fmt.Errorf("gossip address %q: %w", m.cfg.BindAddr, err)
-	}
-	return ip, int(port), nil
+	bound, err := m.cfg.machine().Find(ctx, cmp.Or(host, "0.0.0.0"))
+	return bound, int(port), err
 }
 
-// advertise returns the address to announce to other nodes.
-func (m *Membership) advertise(ctx context.Context, bound netip.Addr, port int) (string, int, error) {
-	if addr := m.cfg.AdvertiseAddr; addr != "" {
-		host, portText, err := splitSeed(addr, strconv.Itoa(port))
-		if err != nil {
-			return "", 0, fmt.Errorf("advertised gossip address %q: %w", addr, err)
+// advertise returns the address to announce to other nodes. Port 0 stands for the bound port.
+func (m *Membership) advertise(ctx context.Context, bound *hostaddr.Host) (host *hostaddr.Host, port int, err error) {
+	addr := m.cfg.AdvertiseAddr
+	if addr == "" {
+		if bound.IP().IsUnspecified() {
+			bound, err = m.cfg.machine().Find(ctx, "")
 		}
-		ip, err := m.oneAddr(ctx, host)
-		if err != nil {
-			return "", 0, fmt.Errorf("advertised gossip address %q: %w", addr, err)
-		}
-		advertised, err := strconv.Atoi(portText)
-		return ip.String(), advertised, err
+		return bound, 0, err
 	}
-	if !bound.IsUnspecified() {
-		return bound.String(), port, nil
+	name, portText, err := net.SplitHostPort(addr)
+	if err != nil { // the port is optional
+		name, portText = strings.Trim(addr, "[]"), "0"
 	}
-	ip, err := interfaceAddr()
-	if err != nil {
-		return "", 0, err
+	if host, err = m.cfg.machine().Find(ctx, name); err != nil {
+		return nil, 0, fmt.Errorf("advertised gossip address %q: %w", addr, err)
 	}
-	return ip.String(), port, nil
-}
-
-// oneAddr resolves a host to one IP address. It prefers IPv4 to IPv6, because peers are more likely to support IPv4.
-func (m *Membership) oneAddr(ctx context.Context, host string) (netip.Addr, error) {
-	if ip, err := netip.ParseAddr(host); err == nil {
-		return ip.Unmap(), nil
+	if host.IP() == bound.IP() {
+		host = bound // the node must not announce a new address unless its sockets move there
 	}
-	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
-	defer cancel()
-	ips, err := m.cfg.Resolve(ctx, host)
-	if err != nil {
-		return netip.Addr{}, err
-	}
-	for _, ip := range ips {
-		if ip.Unmap().Is4() {
-			return ip.Unmap(), nil
-		}
-	}
-	if len(ips) == 0 {
-		return netip.Addr{}, fmt.Errorf("host %s has no IP address", host)
-	}
-	return ips[0], nil
-}
-
-// interfaceAddr returns the local address most likely to be reachable from other nodes. It prefers a private IPv4 address,
-// and falls back to any address that is neither loopback nor link-local.
-func interfaceAddr() (netip.Addr, error) {
-	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return netip.Addr{}, fmt.Errorf("find an address to advertise: %w", err)
-	}
-	var best netip.Addr
-	rank := 0
-	for _, a := range addrs {
-		prefix, err := netip.ParsePrefix(a.String())
-		if err != nil {
-			continue
-		}
-		if r := rankAddr(prefix.Addr()); r > rank {
-			best, rank = prefix.Addr(), r
-		}
-	}
-	if rank == 0 {
-		return netip.Addr{}, errors.New("this machine has no IP address that other nodes can reach; set one with --advertise")
-	}
-	return best, nil
-}
-
-func rankAddr(ip netip.Addr) int {
-	switch {
-	case !ip.IsGlobalUnicast():
-		return 0
-	case ip.Is4() && ip.IsPrivate():
-		return 4
-	case ip.Is4():
-		return 3
-	case ip.IsPrivate():
-		return 2
-	}
-	return 1
+	port, err = strconv.Atoi(portText)
+	return host, port, err
 }
 
 // A peer is authenticated only after its whole message has been read, so any client can make this node buffer data. These limits cap that

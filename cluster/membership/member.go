@@ -26,6 +26,9 @@ type Member struct {
 
 	// StreamAddr and StreamTLSAddr are the advertised addresses of the stream protocol. They are empty if the node accepts no such clients.
 	StreamAddr, StreamTLSAddr string
+
+	seed         string // the advertised host name and port, which finds the member after it has moved; may be empty
+	ignoresMoves bool   // the member runs a release that sends gossip only to a process's first address
 }
 
 // Limits on node names. Names appear in addresses, certificates, logs and listings, so they are restricted to the

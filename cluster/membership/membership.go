@@ -11,6 +11,7 @@
 //   - It looks for a node that has lost its disk and has not rejoined, and sends it a Claim.
 //   - It treats each process as a separate member (ServerID#epoch), so peers immediately see a node that
 //     restarts at another address.
+//   - It follows the address of a running process (address.go).
 //
 // To run the package in a testing/synctest bubble, supply an in-memory memberlist.Transport (see cluster/membership/memnet). The bubble
 // must outlast Run by up to 3 s, so that memberlist's pending probes and streams can time out.
@@ -18,6 +19,7 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"log/slog"
@@ -37,9 +39,11 @@ type Membership struct {
 	table    *table
 	log      *throttledLog
 	started  chan struct{}
+	searched chan struct{} // see Searched
 	announce chan struct{} // signals that this node's metadata has changed; capacity 1
 	list     atomic.Pointer[memberlist.Memberlist]
-	silent   atomic.Bool // whether to skip the leave notice; see SkipLeaveNotice
+	sockets  atomic.Pointer[socketTransport] // nil with an injected transport
+	silent   atomic.Bool                     // whether to skip the leave notice; see SkipLeaveNotice
 
 	outsiders chan Member // nodes that gossip reports without this node's cluster ID, for the claimer
 	claims    chan Claim
@@ -53,9 +57,6 @@ func New(cfg Config) (*Membership, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	if cfg.Resolve == nil {
-		cfg.Resolve = lookup
-	}
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("membership: %w", err)
 	}
@@ -64,6 +65,7 @@ func New(cfg Config) (*Membership, error) {
 		table:    newTable(cfg.self()),
 		log:      newThrottledLog(cfg.Logger),
 		started:  make(chan struct{}),
+		searched: make(chan struct{}),
 		announce: make(chan struct{}, 1),
 
 		outsiders: make(chan Member, maxClaimed),
@@ -76,26 +78,26 @@ func (m *Membership) Run(ctx context.Context) error {
 	streams, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer hangUp()
 	m.UpdateClusterID()
-	list, err := m.create(streams)
-	if err != nil {
+	list, transport, err := m.create(ctx, streams)
+	if errors.Is(err, context.Canceled) {
+		return nil
+	} else if err != nil {
 		return err
 	}
-	m.introduce(list)
+	self := m.table.me()
+	m.cfg.Logger.Info("gossip started", "node", self.ID, "epoch", self.Epoch, "address", self.GossipAddr)
 	m.list.Store(list)
 	close(m.started)
 
 	var running sync.WaitGroup
 	running.Go(func() { m.dispatch(ctx) })
 	running.Go(func() { m.announcements(ctx, list) })
-	running.Go(func() {
-		r := &rejoiner{m: m, list: list, contacted: make(map[string]time.Time)}
-		r.run(ctx)
-	})
+	running.Go(func() { newRejoiner(m, list).run(ctx) })
 	if m.cfg.Missing != nil {
 		running.Go(func() { claimer{m, list}.run(ctx) })
 	}
 	stop := m.Watch(m.logEvent)
-	<-ctx.Done()
+	m.followAddresses(ctx, transport)
 	stop()
 	hangUp()
 	if !m.silent.Load() {
@@ -110,36 +112,30 @@ func (m *Membership) Run(ctx context.Context) error {
 }
 
 // create starts memberlist on the injected transport or on sockets.
-func (m *Membership) create(streams context.Context) (*memberlist.Memberlist, error) {
+func (m *Membership) create(ctx, streams context.Context) (*memberlist.Memberlist, memberlist.Transport, error) {
 	g, err := m.cfg.gossip()
 	if err != nil {
-		return nil, fmt.Errorf("start gossip: %w", err)
+		return nil, nil, fmt.Errorf("start gossip: %w", err)
 	}
 	g.Logger = log.New(&logBridge{log: m.log}, "", 0)
 	d := &delegate{table: m.table, log: m.log, superseded: m.cfg.Superseded, outsiders: m.outsiders, claims: m.claims}
 	g.Delegate, g.Events, g.Merge, g.Alive, g.Conflict, g.Ping = d, d, d, d, d, d
-	if m.cfg.Transport != nil {
-		g.Transport = m.cfg.Transport
-	} else if err := m.listen(streams, g, g.Logger); err != nil {
-		return nil, err
+	transport := m.cfg.Transport
+	if transport == nil {
+		if transport, err = m.listen(ctx, streams, g.Logger); err != nil {
+			return nil, nil, err
+		}
 	}
-	list, err := memberlist.Create(g)
+	g.Transport = redirectingTransport{transport, m.table}
+	var list *memberlist.Memberlist
+	if _, err = m.recordAddresses(transport); err == nil {
+		list, err = memberlist.Create(g)
+	}
 	if err != nil {
-		g.Transport.Shutdown()
-		return nil, fmt.Errorf("start gossip: %w", err)
+		transport.Shutdown()
+		return nil, nil, fmt.Errorf("start gossip: %w", err)
 	}
-	return list, nil
-}
-
-// introduce records this node's gossip address, and uses its host to complete the peer and AMQP addresses.
-func (m *Membership) introduce(list *memberlist.Memberlist) {
-	local := list.LocalNode()
-	self := m.table.update(func(self *Member) {
-		self.GossipAddr = local.Address()
-		self.PeerAddr = complete(self.PeerAddr, local.Addr)
-		self.AMQPAddr = complete(self.AMQPAddr, local.Addr)
-	})
-	m.cfg.Logger.Info("gossip started", "node", self.ID, "epoch", self.Epoch, "address", self.GossipAddr)
+	return list, transport, nil
 }
 
 // announcements broadcasts this node's metadata whenever it changes.
@@ -186,6 +182,10 @@ func (m *Membership) Claims() <-chan Claim { return m.claims }
 
 // Started returns a channel that is closed once the node is listening on its gossip address.
 func (m *Membership) Started() <-chan struct{} { return m.started }
+
+// Searched returns a channel that is closed once the node has looked up all its seeds, or has found another node. Until then, the absence
+// of other members means nothing.
+func (m *Membership) Searched() <-chan struct{} { return m.searched }
 
 // UpdateClusterID calls Config.ClusterID again and announces the result. It removes any members of a different cluster.
 func (m *Membership) UpdateClusterID() {

@@ -27,6 +27,8 @@ const (
 	tagVersion   = 5
 	tagStream    = 6
 	tagStreamTLS = 7
+	tagGossip    = 8
+	tagSeed      = 9
 )
 
 var errMeta = errors.New("unreadable node metadata")
@@ -48,6 +50,10 @@ func metaField(m *Member, tag byte) *string {
 		return &m.StreamAddr
 	case tagStreamTLS:
 		return &m.StreamTLSAddr
+	case tagGossip:
+		return &m.GossipAddr
+	case tagSeed:
+		return &m.seed
 	}
 	return nil
 }
@@ -55,7 +61,7 @@ func metaField(m *Member, tag byte) *string {
 // encodeMeta encodes a member's metadata for gossip. Equal members give equal bytes.
 func encodeMeta(m Member) ([]byte, error) {
 	b := []byte{metaVersion}
-	for tag := byte(tagClusterID); tag <= tagStreamTLS; tag++ {
+	for tag := byte(tagClusterID); tag <= tagSeed; tag++ {
 		field := *metaField(&m, tag)
 		if field == "" {
 			continue
@@ -74,6 +80,22 @@ func encodeMeta(m Member) ([]byte, error) {
 			len(b), memberlist.MetaMaxSize)
 	}
 	return b, nil
+}
+
+// encodeOwnMeta encodes this node's metadata. The addresses are complete, because an earlier release would complete them with the first
+// gossip address. If the result is too long, the fields that the cluster can work without are left out.
+func encodeOwnMeta(self Member) ([]byte, error) {
+	m, err := completed(self)
+	if err != nil {
+		return nil, err
+	}
+	for _, optional := range []*string{&m.seed, &m.AMQPAddr, &m.StreamTLSAddr, &m.StreamAddr} {
+		if b, err := encodeMeta(m); err == nil {
+			return b, nil
+		}
+		*optional = ""
+	}
+	return encodeMeta(m)
 }
 
 // decodeMeta decodes b into m. The decoded strings do not share memory with b.
@@ -121,6 +143,7 @@ func (m *Membership) SetStreamAddrs(plain, secure string) (err error) {
 		next := *self
 		next.StreamAddr, next.StreamTLSAddr = plain, secure
 		next.ClusterID = strings.Repeat("0", clusterIDBytes) // leave room for the ID, which may come later
+		next.seed = ""                                       // see encodeOwnMeta
 		_, err = encodeMeta(next)
 		changed = err == nil && (self.StreamAddr != plain || self.StreamTLSAddr != secure)
 		if changed {

@@ -153,13 +153,13 @@ func isCompressed(message []byte) bool {
 
 // plaintextTransport validates incoming streams and packets. It is used if the node has no cluster secret.
 type plaintextTransport struct {
-	memberlist.NodeAwareTransport
+	memberlist.Transport
 	log     *throttledLog
 	streams chan net.Conn
 	packets chan *memberlist.Packet
 }
 
-func newPlaintextTransport(sockets memberlist.NodeAwareTransport, log *throttledLog) *plaintextTransport {
+func newPlaintextTransport(sockets memberlist.Transport, log *throttledLog) *plaintextTransport {
 	return &plaintextTransport{sockets, log, make(chan net.Conn), make(chan *memberlist.Packet)}
 }
 
@@ -170,13 +170,13 @@ func (t *plaintextTransport) PacketCh() <-chan *memberlist.Packet { return t.pac
 func (t *plaintextTransport) forward(done <-chan struct{}) {
 	for {
 		select {
-		case conn := <-t.NodeAwareTransport.StreamCh():
+		case conn := <-t.Transport.StreamCh():
 			select {
 			case t.streams <- &plaintextConn{Conn: conn}:
 			case <-done:
 				conn.Close()
 			}
-		case packet := <-t.NodeAwareTransport.PacketCh():
+		case packet := <-t.Transport.PacketCh():
 			if isCompressedPacket(packet.Buf) {
 				t.log.warn("compressed packet", "dropped a compressed gossip packet; check which program sends to the gossip port", "address", packet.From)
 				continue

@@ -10,10 +10,9 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
-	"time"
+	"sync"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
@@ -22,7 +21,6 @@ const (
 	seedFilePrefix   = "file:"
 	maxSeedFileBytes = 64 << 10
 	maxSeedAddrs     = 256 // maximum addresses contacted in one round
-	resolveTimeout   = 3 * time.Second
 )
 
 // validateSeed checks a seed's syntax. It does not check that the host or file exists.
@@ -56,33 +54,47 @@ func splitSeed(seed, defaultPort string) (host, port string, err error) {
 	return host, port, nil
 }
 
-// resolveSeeds resolves the seeds to at most maxSeedAddrs addresses (ip:port), within the deadline of ctx. It also
-// returns the errors of the seeds that failed.
-func (m *Membership) resolveSeeds(ctx context.Context) ([]string, error) {
-	var addrs []string
-	var errs []error
-	for _, seed := range m.cfg.Seeds {
-		lines := []string{seed}
-		if path, ok := strings.CutPrefix(seed, seedFilePrefix); ok {
-			var err error
-			if lines, err = readSeedFile(path); err != nil {
-				errs = append(errs, err)
-				continue
-			}
-		}
-		for _, line := range lines {
-			found, err := m.resolveSeed(ctx, line)
+// resolveSeeds looks up the seeds concurrently, and passes each address (ip:port) to found as soon as it is known. It passes at most
+// maxSeedAddrs addresses, once each. The calls do not overlap. It returns the errors of the seeds that failed.
+func (m *Membership) resolveSeeds(ctx context.Context, seeds []string, found func(addr string)) error {
+	var (
+		mu      sync.Mutex
+		lookups sync.WaitGroup
+	)
+	seeds, errs := expandSeedFiles(seeds)
+	seen := make(map[string]bool)
+	for _, seed := range seeds {
+		lookups.Go(func() {
+			addrs, err := m.resolveSeed(ctx, seed)
+			mu.Lock()
+			defer mu.Unlock()
 			if err != nil {
-				errs = append(errs, fmt.Errorf("seed %q: %w", line, err))
+				errs = append(errs, fmt.Errorf("seed %q: %w", seed, err))
 			}
-			addrs = append(addrs, found...)
-			if len(addrs) >= maxSeedAddrs {
-				return addrs[:maxSeedAddrs], errors.Join(errs...)
+			for _, addr := range addrs {
+				if !seen[addr] && len(seen) < maxSeedAddrs {
+					seen[addr] = true
+					found(addr)
+				}
 			}
-		}
+		})
 	}
-	slices.Sort(addrs)
-	return slices.Compact(addrs), errors.Join(errs...)
+	lookups.Wait()
+	return errors.Join(errs...)
+}
+
+// expandSeedFiles replaces each file with its lines. It returns at most maxSeedAddrs seeds.
+func expandSeedFiles(seeds []string) (all []string, errs []error) {
+	for _, seed := range seeds {
+		path, isFile := strings.CutPrefix(seed, seedFilePrefix)
+		if !isFile {
+			all = append(all, seed)
+			continue
+		}
+		lines, err := readSeedFile(path)
+		all, errs = append(all, lines...), append(errs, err)
+	}
+	return all[:min(len(all), maxSeedAddrs)], errs
 }
 
 func (m *Membership) resolveSeed(ctx context.Context, seed string) ([]string, error) {
@@ -91,18 +103,13 @@ func (m *Membership) resolveSeed(ctx context.Context, seed string) ([]string, er
 	if err != nil {
 		return nil, errors.Join(err, portErr)
 	}
-	if ip, err := netip.ParseAddr(host); err == nil {
-		return []string{net.JoinHostPort(ip.Unmap().String(), port)}, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
-	defer cancel()
-	ips, err := m.cfg.Resolve(ctx, host)
+	ips, err := m.cfg.machine().Lookup(ctx, host)
 	if err != nil {
 		return nil, err
 	}
 	addrs := make([]string, len(ips))
 	for i, ip := range ips {
-		addrs[i] = net.JoinHostPort(ip.Unmap().String(), port)
+		addrs[i] = net.JoinHostPort(ip.String(), port)
 	}
 	return addrs, nil
 }
@@ -130,9 +137,4 @@ func readSeedFile(path string) ([]string, error) {
 		return nil, fmt.Errorf("seed file %s: %w", path, err)
 	}
 	return seeds, nil
-}
-
-// lookup is the default for Config.Resolve.
-func lookup(ctx context.Context, host string) ([]netip.Addr, error) {
-	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }

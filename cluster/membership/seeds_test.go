@@ -25,6 +25,12 @@ func dns(names map[string][]string) func(context.Context, string) ([]netip.Addr,
 	}
 }
 
+func resolved(t *testing.T, m *Membership) (addrs []string, err error) {
+	err = m.resolveSeeds(t.Context(), m.cfg.Seeds, func(addr string) { addrs = append(addrs, addr) })
+	slices.Sort(addrs)
+	return addrs, err
+}
+
 func validConfig() Config {
 	return Config{Name: "alpha", Incarnation: incarnation('a'), Epoch: 1, BindAddr: "127.0.0.1:7946"}
 }
@@ -55,7 +61,7 @@ func TestSeedsAreResolved(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		got, err := m.resolveSeeds(t.Context())
+		got, err := resolved(t, m)
 		if !slices.Equal(got, c.want) || (err != nil) != c.fails {
 			t.Errorf("%s: %q, %v, want %q", name, got, err, c.want)
 		}
@@ -73,7 +79,7 @@ func TestSeedsAreBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, _ := m.resolveSeeds(t.Context()); len(got) > maxSeedAddrs {
+	if got, _ := resolved(t, m); len(got) > maxSeedAddrs {
 		t.Errorf("%d addresses", len(got))
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/internal/hostaddr"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -63,7 +64,7 @@ func New(cfg Config) (*Balancer, error) {
 		return nil, errors.New("balance: no nodes to forward connections to; list them with --nodes")
 	}
 	if cfg.Dial == nil {
-		cfg.Dial = (&net.Dialer{Timeout: dialTimeout}).DialContext
+		cfg.Dial = (&hostaddr.Dialer{Timeout: dialTimeout}).DialContext
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()

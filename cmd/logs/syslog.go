@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/internal/hostaddr"
 )
 
 // Syslog configures the syslog output.
@@ -57,7 +58,8 @@ const (
 // syslog sends lines from its own goroutine, so that a slow or unreachable server never blocks logging.
 type syslog struct {
 	Syslog
-	host string
+	host   string
+	dialer hostaddr.Dialer
 
 	record
 	lines    chan []byte
@@ -186,20 +188,33 @@ func (s *syslog) send(line []byte) bool {
 }
 
 func (s *syslog) dial() (net.Conn, error) {
-	d := &net.Dialer{Timeout: syslogTimeout}
+	ctx, cancel := context.WithTimeout(context.Background(), syslogTimeout) // a slower lookup continues, and serves the next attempt
+	defer cancel()
 	switch {
 	case s.local():
-		return d.Dial("unixgram", s.Address)
-	case s.TLSFiles != nil:
-		host, _, err := net.SplitHostPort(s.Address)
-		if err != nil {
-			return nil, err
-		}
-		return tls.DialWithDialer(d, "tcp", s.Address, s.TLSFiles.ForHost(host))
-	case s.TLS != nil:
-		return tls.DialWithDialer(d, "tcp", s.Address, s.TLS)
+		return new(net.Dialer).DialContext(ctx, "unixgram", s.Address)
+	case s.TLSFiles == nil && s.TLS == nil:
+		return s.dialer.DialContext(ctx, s.Network, s.Address)
 	}
-	return d.Dial(s.Network, s.Address)
+	host, _, err := net.SplitHostPort(s.Address)
+	if err != nil {
+		return nil, err
+	}
+	settings := s.TLS.Clone()
+	if s.TLSFiles != nil {
+		settings = s.TLSFiles.ForHost(host).Clone()
+	}
+	settings.ServerName = cmp.Or(settings.ServerName, host)
+	socket, err := s.dialer.DialContext(ctx, "tcp", s.Address)
+	if err != nil {
+		return nil, err
+	}
+	conn := tls.Client(socket, settings)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		socket.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 func (s *syslog) hangUp() {

@@ -48,6 +48,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/standby/gate"
 	"github.com/warrenmq/warren/cmd/node/internal/standby/roles"
 	"github.com/warrenmq/warren/internal/certs"
+	"github.com/warrenmq/warren/internal/hostaddr"
 	"github.com/warrenmq/warren/internal/objectstore"
 )
 
@@ -64,6 +65,7 @@ type builder struct {
 	started   time.Time
 	dir       *datadir.Dir // nil if an embedding program manages the data directory
 	discovery discovery.Plan
+	addresses *hostaddr.Listeners
 	// certificates lists the certificates in use. Each component adds its own when it is opened.
 	certificates certs.Inventory
 	// awaitsClaim is set for a new node that forms its own cluster unless an existing cluster claims it.
@@ -176,6 +178,7 @@ func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr strin
 		BindAddr:   b.cfg.Gossip, AdvertiseAddr: b.cfg.Advertise,
 		PeerAddr: peerAddr, AMQPAddr: b.endpoints.AMQPAddr(), Zone: b.cfg.Zone, Version: b.cfg.Version,
 		Seeds: b.discovery.Seeds, Key: key, SecondaryKey: secondaryKey, Missing: b.missingMembers(), Transport: w.Gossip, Logger: b.cfg.Logger,
+		Resolve: w.Resolve, ListenAddrs: func() (string, string) { return b.endpoints.Peers.Addr().String(), b.endpoints.AMQPAddr() },
 	})
 	if err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/http"
 	"slices"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 	"github.com/warrenmq/warren/broker/auth/remote"
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/internal/hostaddr"
 )
 
 // Backend is a kind of authentication and authorization backend.
@@ -53,7 +53,7 @@ func (s *Service) client(use string, o outgoing) (*http.Client, error) {
 	}
 	return &http.Client{Transport: auth.WarnOfCleartext(secure.Transport(&http.Transport{
 		Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true,
-		DialContext: (&net.Dialer{Timeout: s.Connect}).DialContext, TLSHandshakeTimeout: s.Connect,
+		DialContext: (&hostaddr.Dialer{Timeout: s.Connect}).DialContext, TLSHandshakeTimeout: s.Connect,
 		MaxConnsPerHost: connectionsMax, MaxIdleConnsPerHost: connectionsMax, IdleConnTimeout: time.Minute,
 	}), o.logger.With("category", "user"))}, nil
 }

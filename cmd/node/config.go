@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"regexp"
 	"time"
@@ -258,6 +259,8 @@ type World struct {
 	Listen   func(addr string) (net.Listener, error)
 	Dial     func(ctx context.Context, addr string) (net.Conn, error)
 	Gossip   memberlist.Transport // nil: real sockets
+	// Resolve looks up the seeds and the node's own host names. If it is nil, the system's resolver does.
+	Resolve func(ctx context.Context, host string) ([]netip.Addr, error)
 	// MetaStores, Stable and Snapshots open the Raft stores other than the shared log.
 	MetaStores func(dir string) (meta.Stores, io.Closer, error)
 	Stable     func(path string, stall time.Duration) (Stable, error)

@@ -17,11 +17,19 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/endpoints"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/cmd/process"
+	"github.com/warrenmq/warren/internal/hostaddr"
 )
 
 // open acquires the resources that depend on the configuration, such as the data directory and the ports. It also creates the components.
 func (b *builder) open() (err error) {
 	b.view = view.New(&b.cluster)
+	b.addresses = &hostaddr.Listeners{
+		Machine: hostaddr.Machine{Resolve: b.cfg.World.Resolve}, Open: b.cfg.World.Listen, Logger: b.cfg.Logger,
+		OtherGone: func() []string { return b.cluster.Members.GoneAddrs() },
+	}
+	if b.cfg.World.Gossip == nil { // the addresses of a simulated network are not the machine's
+		b.cfg.World.Listen = b.addresses.Listen
+	}
 	b.endpoints = endpoints.New(endpoints.Config{
 		Name: b.cfg.Name, Listen: b.cfg.World.Listen, Sockets: listener.SocketOptions(b.cfg.Sockets), TLS: b.cfg.TLS,
 		ManagementPrefix: b.cfg.Management.Front.Prefix, MetricsPath: b.cfg.MetricsPath, Certificates: &b.certificates, Logger: b.cfg.Logger,

@@ -35,11 +35,18 @@ func (n *Node) forceRecovery(ctx context.Context) error {
 	return nil
 }
 
-// runMeta runs the meta group. A new node that would form a cluster by itself first waits for a claim.
+// runMeta runs the meta group. A new node that would form a cluster by itself first waits for a claim, or for the lookup of its seeds.
 func (b *builder) runMeta(ctx context.Context) error {
 	if b.awaitsClaim && b.rejoiner.AwaitClaim(ctx) {
 		<-ctx.Done()
 		return nil
+	}
+	if b.discovery.Expect == 1 && b.discovery.Seeded && b.view.ClusterID() == "" {
+		select {
+		case <-b.cluster.Members.Searched():
+		case <-ctx.Done():
+			return nil
+		}
 	}
 	return b.cluster.Meta.Run(ctx)
 }

@@ -26,6 +26,8 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 	p.start("disk stall monitor", b.disk.Run)
 	p.start("certificates", b.certificates.Run)
 	p.start("membership", b.cluster.Members.Run)
+	p.start("listener addresses", b.addresses.Run)
+	p.start("stream addresses", b.endpoints.FollowStreams)
 	p.start("outgoing cluster connections", b.conns.Run)
 	p.start("fencing", b.stopWhenFenced)
 	p.start("cluster listener", b.servePeers)

@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stable"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/datadir"
+	"github.com/warrenmq/warren/internal/hostaddr"
 	"github.com/warrenmq/warren/internal/tcpsock"
 )
 
@@ -34,8 +35,9 @@ func (w World) withDefaults() World {
 		w.Listen = listenTCP
 	}
 	if w.Dial == nil {
+		dialer := hostaddr.Dialer{Control: tcpsock.Control}
 		w.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			return (&net.Dialer{ControlContext: tcpsock.Control}).DialContext(ctx, "tcp", addr)
+			return dialer.DialContext(ctx, "tcp", addr)
 		}
 	}
 	if w.MetaStores == nil {

@@ -27,6 +27,7 @@ import (
 	goldap "github.com/go-ldap/ldap/v3"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/internal/hostaddr"
 )
 
 // Login is the identity used to bind to the directory. The zero Login binds with the client's own credentials.
@@ -87,6 +88,7 @@ type Backend struct {
 	vhost, resource, topic check
 	tags                   []tagQuery
 	slots                  chan struct{} // semaphore that limits connections
+	dialer                 hostaddr.Dialer
 }
 
 // New returns a Backend.
@@ -280,9 +282,9 @@ func (b *Backend) connectAny(ctx context.Context, as Login) (*goldap.Conn, error
 }
 
 func (b *Backend) connect(ctx context.Context, server string, within time.Duration, as Login) (*goldap.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, within)
+	ctx, cancel := hostaddr.WithTimeout(ctx, within)
 	defer cancel()
-	tcp, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(server, strconv.Itoa(b.cfg.Port)))
+	tcp, err := b.dialer.DialContext(ctx, "tcp", net.JoinHostPort(server, strconv.Itoa(b.cfg.Port)))
 	if err != nil {
 		return nil, err
 	}
@@ -297,7 +299,7 @@ func (b *Backend) connect(ctx context.Context, server string, within time.Durati
 		secured := tls.Client(tcp, secure)
 		if err := secured.HandshakeContext(ctx); err != nil {
 			tcp.Close()
-			return nil, err
+			return nil, cmp.Or(context.Cause(ctx), err) // a timeout must not look like the client's cancellation
 		}
 		raw = secured
 	}

@@ -56,6 +56,36 @@ func (n *Network) Listen(addr string) (*Transport, error) {
 	return t, nil
 }
 
+// Move gives hosts new IP addresses, all at once. The map's keys are the old addresses. Dials to an abandoned address hang. Partitions and
+// cuts stay with the addresses that they name.
+func (n *Network) Move(hosts map[string]string) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	moved := make(map[netip.AddrPort]*Transport)
+	for at, t := range n.transports {
+		if host, ok := hosts[at.Addr().String()]; ok {
+			ip, err := netip.ParseAddr(host)
+			if err != nil {
+				return fmt.Errorf("move %s: %w", at, err)
+			}
+			at = netip.AddrPortFrom(ip, at.Port())
+		}
+		if moved[at] != nil {
+			return fmt.Errorf("move to %s: address already in use", at)
+		}
+		moved[at] = t
+	}
+	for at := range n.transports {
+		n.crashed[at] = true
+	}
+	for at, t := range moved {
+		t.address.Store(&at)
+		delete(n.crashed, at)
+	}
+	n.transports = moved
+	return nil
+}
+
 // SetDelay sets the delay of each packet and stream chunk to a random time from base to base+jitter. Packets may be reordered, but stream
 // chunks stay in order.
 func (n *Network) SetDelay(base, jitter time.Duration) {
@@ -131,7 +161,7 @@ func (n *Network) packet(from *Transport, to netip.AddrPort) (*Transport, time.D
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	lost := n.rng.Float64() < n.loss
-	if lost || n.transports[from.at] != from || !n.passesLocked(from.at.Addr(), to.Addr()) {
+	if lost || n.transports[from.at()] != from || !n.passesLocked(from.at().Addr(), to.Addr()) {
 		return nil, 0
 	}
 	return n.transports[to], n.transitLocked()
@@ -141,8 +171,8 @@ func (n *Network) packet(from *Transport, to netip.AddrPort) (*Transport, time.D
 func (n *Network) listener(from *Transport, to netip.AddrPort) (t *Transport, answers bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.transports[from.at] != from || n.crashed[to] ||
-		!n.passesLocked(from.at.Addr(), to.Addr()) || !n.passesLocked(to.Addr(), from.at.Addr()) {
+	if n.transports[from.at()] != from || n.crashed[to] ||
+		!n.passesLocked(from.at().Addr(), to.Addr()) || !n.passesLocked(to.Addr(), from.at().Addr()) {
 		return nil, false
 	}
 	return n.transports[to], true
@@ -152,9 +182,9 @@ func (n *Network) listener(from *Transport, to netip.AddrPort) (t *Transport, an
 func (n *Network) remove(t *Transport, crashed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.transports[t.at] == t {
-		delete(n.transports, t.at)
-		n.crashed[t.at] = crashed
+	if n.transports[t.at()] == t {
+		delete(n.transports, t.at())
+		n.crashed[t.at()] = crashed
 	}
 }
 

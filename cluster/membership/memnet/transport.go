@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -22,7 +23,7 @@ const (
 // Transport is a memberlist.Transport that listens at one address on a Network.
 type Transport struct {
 	net     *Network
-	at      netip.AddrPort
+	address atomic.Pointer[netip.AddrPort] // changed under Network.mu
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	closed  chan struct{}
@@ -32,17 +33,20 @@ type Transport struct {
 var _ memberlist.Transport = (*Transport)(nil)
 
 func newTransport(n *Network, at netip.AddrPort) *Transport {
-	return &Transport{
+	t := &Transport{
 		net:     n,
-		at:      at,
 		packets: make(chan *memberlist.Packet, packetQueue),
 		streams: make(chan net.Conn, streamQueue),
 		closed:  make(chan struct{}),
 	}
+	t.address.Store(&at)
+	return t
 }
 
+func (t *Transport) at() netip.AddrPort { return *t.address.Load() }
+
 // Addr returns the address that the transport listens on.
-func (t *Transport) Addr() string { return t.at.String() }
+func (t *Transport) Addr() string { return t.at().String() }
 
 // Crash simulates a power failure by silently taking the transport off the network. Open streams stall, incoming dials hang, and the
 // address can be reused.
@@ -63,7 +67,7 @@ func (t *Transport) stop(crashed bool) {
 
 // FinalAdvertiseAddr implements memberlist.Transport.
 func (t *Transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
-	return t.at.Addr().AsSlice(), int(t.at.Port()), nil
+	return t.at().Addr().AsSlice(), int(t.at().Port()), nil
 }
 
 // PacketCh implements memberlist.Transport.
@@ -85,10 +89,10 @@ func (t *Transport) WriteTo(b []byte, to string) (time.Time, error) {
 	}
 	payload := slices.Clone(b)
 	if delay <= 0 {
-		receiver.receive(payload, t.at)
+		receiver.receive(payload, t.at())
 		return now, nil
 	}
-	time.AfterFunc(delay, func() { receiver.receive(payload, t.at) })
+	time.AfterFunc(delay, func() { receiver.receive(payload, t.at()) })
 	return now, nil
 }
 
@@ -160,8 +164,8 @@ func newStream(from, to *Transport) (near, far *streamConn) {
 	farEnd, farWire := net.Pipe()
 	go relay(from, to, nearWire, farWire)
 	go relay(to, from, farWire, nearWire)
-	return &streamConn{Conn: nearEnd, local: from.at, remote: to.at},
-		&streamConn{Conn: farEnd, local: to.at, remote: from.at}
+	return &streamConn{Conn: nearEnd, local: from.at(), remote: to.at()},
+		&streamConn{Conn: farEnd, local: to.at(), remote: from.at()}
 }
 
 // relay forwards data in one direction. Once a partition or a dead transport has lost some data, relay drops all later data too, because
@@ -174,7 +178,7 @@ func relay(from, to *Transport, source, target net.Conn) {
 		if delay := from.net.transit(); delay > 0 {
 			time.Sleep(delay)
 		}
-		stalled = stalled || gone(from) || gone(to) || !from.net.passes(from.at.Addr(), to.at.Addr())
+		stalled = stalled || gone(from) || gone(to) || !from.net.passes(from.at().Addr(), to.at().Addr())
 		if err != nil {
 			if stalled {
 				time.AfterFunc(giveUp, func() { target.Close() })

@@ -7,7 +7,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/internal/certs"
+	"github.com/warrenmq/warren/internal/hostaddr"
 )
 
 var (
@@ -26,7 +26,7 @@ var (
 func newTransport(trust *certs.Source[certs.Trust]) *certs.Transport {
 	return &certs.Transport{Current: func() *tls.Config { return trust.Current().Config }, Base: &http.Transport{
 		Proxy:               proxy,
-		DialContext:         (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
+		DialContext:         (&hostaddr.Dialer{Timeout: 10 * time.Second}).DialContext,
 		TLSHandshakeTimeout: 10 * time.Second,
 		MaxIdleConnsPerHost: 48,
 		IdleConnTimeout:     time.Minute,

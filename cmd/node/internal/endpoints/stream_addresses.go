@@ -2,6 +2,7 @@ package endpoints
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"net/netip"
 	"strconv"
@@ -52,6 +53,11 @@ type StreamAddresses struct {
 // announce tells the other nodes about the open listeners. A suspended node announces none. The arguments are functions, so that concurrent
 // calls cannot leave an old state announced.
 func (s *StreamAddresses) announce(open func() []runner.Listening, suspended func() bool) error {
+	if !suspended() {
+		ctx, cancel := context.WithTimeout(context.Background(), firstLookupTimeout)
+		defer cancel()
+		s.refreshNames(ctx, open())
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list := open()
@@ -59,12 +65,6 @@ func (s *StreamAddresses) announce(open func() []runner.Listening, suspended fun
 	s.plainPort, s.tlsPort = plain.Port, secure.Port
 	if suspended() {
 		return s.Gossip.SetStreamAddrs("", "")
-	}
-	for _, l := range list {
-		if l.Plugin == plugins.Stream && l.TLS != nil && s.configured(true).Host == "" {
-			s.tlsNames = certificateNames(l.TLS)
-			break // all stream listeners use one certificate
-		}
 	}
 	return s.Gossip.SetStreamAddrs(plain.String(), secure.String())
 }

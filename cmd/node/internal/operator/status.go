@@ -41,7 +41,7 @@ func (r *Replication) Outline() control.Status {
 	}
 	for _, node := range r.Meta.Nodes() {
 		gossiped, _ := r.Members.Member(node.ID)
-		address := reachable(node.AMQPAddr, gossiped.PeerAddr, node.PeerAddr)
+		address := reachable(cmp.Or(gossiped.AMQPAddr, node.AMQPAddr), gossiped.PeerAddr, node.PeerAddr)
 		if node.ID == r.View.Self().Node {
 			s.AMQP = reachable(s.AMQP, gossiped.PeerAddr, node.PeerAddr)
 		}

@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/internal/hostaddr"
 	"github.com/warrenmq/warren/internal/standby"
 	"github.com/warrenmq/warren/internal/standby/pair"
 )
@@ -80,7 +81,7 @@ func (c *Caller) Call(ctx context.Context, peer pair.Peer, name string, request 
 		// dead connection when a partition heals.
 		a := attempt{transport: transport, peer: &peer, base: base, name: name, alive: aliveTimeout}
 		if i == len(urls)-1 {
-			a.alive = headerTimeout
+			a.alive, a.last = headerTimeout, true
 			if name == standby.CallExchange {
 				a.alive = lastExchangeTimeout
 			}
@@ -141,7 +142,7 @@ func (c *Caller) newTransport(caCert string) (*http.Transport, error) {
 	}
 	return &http.Transport{
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-			ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+			ctx, cancel := hostaddr.WithTimeout(ctx, connectTimeout)
 			defer cancel()
 			return c.cfg.Dial(ctx, addr)
 		},
@@ -156,6 +157,7 @@ type attempt struct {
 	peer       *pair.Peer
 	base, name string
 	alive      time.Duration
+	last       bool // no other URL is left, so a slow name lookup does not count against alive
 }
 
 func (a *attempt) run(ctx context.Context, request []byte) (io.ReadCloser, *failure) {
@@ -166,7 +168,7 @@ func (a *attempt) run(ctx context.Context, request []byte) (io.ReadCloser, *fail
 	alive, header := limit(a.alive), limit(headerTimeout)
 	defer alive.Stop()
 	defer header.Stop()
-	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotFirstResponseByte: func() { alive.Stop() }})
+	traced := httptrace.WithClientTrace(ctx, a.trace(alive))
 	url := strings.TrimRight(a.base, "/") + standby.LinkPath + a.name
 	r, err := http.NewRequestWithContext(traced, http.MethodPost, url, bytes.NewReader(request))
 	if err != nil {
@@ -191,6 +193,27 @@ func (a *attempt) run(ctx context.Context, request []byte) (io.ReadCloser, *fail
 	}
 	defer b.Close()
 	return nil, a.explainResponse(response)
+}
+
+// trace stops the timer at the first byte of the response.
+func (a *attempt) trace(alive *time.Timer) *httptrace.ClientTrace {
+	var mu sync.Mutex
+	restart := func(d time.Duration) {
+		mu.Lock()
+		defer mu.Unlock()
+		if a.last && alive.Stop() { // a lookup can outlast its request, if that got another connection
+			alive.Reset(d)
+		}
+	}
+	return &httptrace.ClientTrace{
+		DNSStart: func(httptrace.DNSStartInfo) { restart(hostaddr.LookupTimeout) },
+		DNSDone:  func(httptrace.DNSDoneInfo) { restart(a.alive) },
+		GotFirstResponseByte: func() {
+			mu.Lock()
+			defer mu.Unlock()
+			alive.Stop()
+		},
+	}
 }
 
 // body is a response whose reads have a time limit. The time between reads does not count.
