@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -107,9 +108,11 @@ func (c *Metrics) addMeta(f *metrics.Families) {
 	f.Gauge("warren_cluster_level", "Cluster level: the version of the replicated state machines. It rises after all nodes are upgraded.", float64(s.Level))
 	alive := map[bool]int{}
 	for _, n := range c.Meta.Nodes() {
-		alive[c.Alive(n.ID)]++
+		if !c.Meta.Replaced(n.ID) {
+			alive[c.Alive(n.ID)]++
+		}
 	}
-	const help = "Cluster nodes by state, as seen from this node."
+	const help = "Cluster nodes by state, as doctor on this node sees them. A node that runs but is unreachable is alive."
 	f.Gauge("warren_nodes", help, float64(alive[true]), "state", "alive")
 	f.Gauge("warren_nodes", help, float64(alive[false]), "state", "down")
 }
@@ -171,7 +174,7 @@ func (c *Metrics) addGroup(f *metrics.Families, r *group.Stats) {
 		f.Gauge("warren_raft_snapshot_age_seconds", "Age of the queue group's latest snapshot. "+
 			"Absent until this node has taken a snapshot since it started.", time.Since(r.SnapshotAt).Seconds(), "group", id)
 	}
-	for _, follower := range r.Followers {
+	for _, follower := range latestPerName(r.Followers) {
 		if !follower.Heard.IsZero() {
 			labels := []string{"group", id, "follower", security.NodeName(follower.ServerID)}
 			f.Gauge("warren_raft_follower_lag_entries", "Replication lag of the follower, in log entries. Reported by the leader.",
@@ -182,9 +185,36 @@ func (c *Metrics) addGroup(f *metrics.Families, r *group.Stats) {
 	}
 }
 
+// latestPerName keeps the follower of each name that has responded last. A node with a new disk has a second ServerID, but labels have
+// only its name.
+func latestPerName(followers []group.Follower) (latest []group.Follower) {
+	for _, f := range followers {
+		i := slices.IndexFunc(latest, func(other group.Follower) bool {
+			return security.NodeName(other.ServerID) == security.NodeName(f.ServerID)
+		})
+		if i < 0 {
+			latest = append(latest, f)
+		} else if f.Heard.After(latest[i].Heard) {
+			latest[i] = f
+		}
+	}
+	return latest
+}
+
+// sumPerName adds up the counters of all ServerIDs that a node has had, so that its series stays monotonic.
+func sumPerName(all []edge.PublishStats) map[string]edge.PublishStats {
+	sums := make(map[string]edge.PublishStats)
+	for _, w := range all {
+		name := security.NodeName(w.Node)
+		sum := sums[name]
+		sums[name] = edge.PublishStats{Messages: sum.Messages + w.Messages, Batches: sum.Batches + w.Batches, Waited: sum.Waited + w.Waited}
+	}
+	return sums
+}
+
 func (c *Metrics) addPublishing(f *metrics.Families) {
-	for _, w := range c.Edge.PublishStats() {
-		leader := []string{"leader", security.NodeName(w.Node), "forwarded", strconv.FormatBool(w.Node != c.Self)}
+	for name, w := range sumPerName(c.Edge.PublishStats()) {
+		leader := []string{"leader", name, "forwarded", strconv.FormatBool(name != security.NodeName(c.Self))}
 		f.Counter("warren_published_messages_total",
 			"Messages published through this node that their queue's leader has confirmed or rejected, by leader.", w.Messages, leader...)
 		f.Counter("warren_published_batches_total", "Batches of published messages that a queue leader has confirmed or rejected, by leader.", w.Batches, leader...)

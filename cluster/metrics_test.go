@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/membership"
 )
@@ -31,6 +32,7 @@ func TestReplicaAndGossipMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
 		r := group.Stats{Group: 4, Leading: true, Last: 90, Snapshot: 7, SnapshotAt: now.Add(-time.Hour), Followers: []group.Follower{
+			{ServerID: "near@0", Last: 5, Heard: now.Add(-time.Minute)}, // before its disk was replaced
 			{ServerID: "near@1", Last: 80, Behind: 1234, Heard: now}, {ServerID: "silent@2"},
 		}}
 		c := Metrics{Gossip: gossip{}}
@@ -67,4 +69,11 @@ func TestReplicaAndGossipMetrics(t *testing.T) {
 			t.Log(body)
 		}
 	})
+}
+
+func TestPublishCountersContinueAfterALeadersDiskIsReplaced(t *testing.T) {
+	sums := sumPerName([]edge.PublishStats{{Node: "n1@a", Messages: 3, Batches: 1, Waited: 2}, {Node: "n2@b"}, {Node: "n1@c", Messages: 36, Batches: 4, Waited: 5}})
+	if want := (edge.PublishStats{Messages: 39, Batches: 5, Waited: 7}); len(sums) != 2 || sums["n1"] != want {
+		t.Errorf("got %+v, want two nodes, and %+v for n1", sums, want)
+	}
 }
