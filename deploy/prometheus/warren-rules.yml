@@ -4,13 +4,31 @@
 groups:
   - name: warren
     rules:
+      # Each member has its own alert, so that the outages of a rolling restart do not add up. The last line covers releases before 0.5.0.
       - alert: WarrenNodeDown
-        expr: max by (job) (warren_nodes{state="down"}) > 0
+        expr: |
+          max by (job, member) (warren_node_finding{kind="node_down"}) > 0
+          unless on (job, member) (warren_node_finding{kind="node_down"} == 0 and on (job, instance) warren_meta_leader_known == 1)
+          or (max by (job) (warren_nodes{state="down"}) > 0 unless on (job) warren_node_finding)
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Cluster nodes down: {{ $value }}"
-          description: Each queue stays available while a majority of its replicas is running. Start the node, or remove it with warrenctl remove_node.
+          summary: "A node of {{ $labels.job }} is down{{ with $labels.member }}: {{ . }}{{ end }}"
+          description: Each queue stays available while a majority of its replicas is running. warrenctl doctor shows the evidence. Start the node, repair its network, or remove it with warrenctl remove_node.
+      - alert: WarrenNodeUnreachable
+        expr: max by (job, member) (warren_node_finding{kind=~"node_unreachable|broken_link|address_gone"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }} runs, but has no working connection with other nodes"
+          description: warrenctl doctor names the direction, the port and the cause, such as a firewall, the MTU or a different secret.
+      - alert: WarrenNodeImpaired
+        expr: max by (job, member, kind) (avg_over_time(warren_node_finding{kind=~"relayed_link|packet_loss|slow_node|cpu_throttled|open_files"}[2m])) > 0.5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} has the finding {{ $labels.kind }}"
+          description: The node's network, CPU, disk or open file limit holds it back. warrenctl doctor gives the cause and the remedy.
       - alert: WarrenNobodyAnswers
         expr: group by (job) (last_over_time(warren_nodes[1d])) unless group by (job) (warren_nodes)
         for: 2m
@@ -31,9 +49,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} queue groups on {{ $labels.instance }} have no known leader"
-          description: Clients of this node cannot publish to or consume from the queues in these groups. Start the missing nodes, and check the network between the nodes.
+          description: Clients of this node cannot publish to or consume from the queues in these groups. warrenctl doctor says which nodes are down or unreachable.
       - alert: WarrenGroupsDegraded
-        expr: warren_groups_degraded > 0
+        expr: warren_groups_degraded > 0 unless on (job) max_over_time(warren_planned_restart[5m]) == 1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -47,7 +65,7 @@ groups:
           summary: "No node of {{ $labels.job }} accepts clients"
           description: The nodes run, but are starting, in maintenance mode, at their connection limits or without a majority. warrenctl doctor gives the reason for each node.
       - alert: WarrenClusterNotHealthy
-        expr: max by (job) (warren_cluster_health{verdict="healthy"}) == 0
+        expr: max by (job) (warren_cluster_health{verdict="healthy"}) == 0 unless on (job) max_over_time(warren_planned_restart[5m]) == 1
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -66,8 +84,10 @@ groups:
         annotations:
           summary: "{{ $labels.follower }} is {{ $value }} entries behind in group {{ $labels.group }}"
           description: If another replica fails before this one catches up, the group stops. Check the disk, CPU and network of the lagging node.
+      # The alert waits longer than its window, so a single burst of elections does not fire it.
       - alert: WarrenManyElections
-        expr: sum by (instance) (increase(warren_raft_elections_total[10m])) > 50
+        expr: sum by (job, instance) (increase(warren_raft_elections_total[5m])) > 25 unless on (job) max_over_time(warren_planned_restart[5m]) == 1
+        for: 6m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} reports frequent leader elections"

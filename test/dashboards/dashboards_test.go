@@ -83,6 +83,10 @@ func TestCertificateAlertsIgnoreARenewalInProgress(t *testing.T) {
 	checkRules(t, "testdata/certificate_rules.yml")
 }
 
+func TestNodeAlertsIgnoreARollingRestart(t *testing.T) {
+	checkRules(t, "testdata/node_rules.yml")
+}
+
 func checkRules(t *testing.T, file string) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", file).CombinedOutput()
