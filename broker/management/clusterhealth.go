@@ -111,6 +111,15 @@ func (v *LocalView) facts() health.NodeFacts {
 	return n
 }
 
+// reaches reports whether the node can send requests to another. Releases without a report say only what gossip sees.
+func (v *LocalView) reaches(other *health.Node) bool {
+	peers := v.Connected
+	if other.Name == v.Node || v.Report == nil || v.Report.Partial {
+		peers = v.Sees
+	}
+	return other.Contact != health.NoContact && slices.Contains(peers, other.Name)
+}
+
 // metaFacts describes the voters of the meta group. A voter's lag is measured against the longest log that any node has reported.
 func metaFacts(h Health, views []LocalView) (g health.GroupFacts) {
 	var longest uint64
@@ -147,7 +156,7 @@ type clusterHealthJSON struct {
 	Verdict    string            `json:"verdict"`
 	Findings   []doctor.Finding  `json:"findings"`
 	Unknown    []string          `json:"unknown"`
-	NodeStates map[string]string `json:"node_states"` // "running", "slow", "unknown" or "down"
+	NodeStates map[string]string `json:"node_states"` // "running", "slow", "unknown", "unreachable" or "down"
 
 	HealthVerdict health.State `json:"health_verdict"` // like Verdict, but "degraded" instead of "findings"
 	Reasons       []string     `json:"reasons"`
@@ -158,7 +167,9 @@ func clusterHealth(c *health.Cluster) clusterHealthJSON {
 	j := clusterHealthJSON{r.Verdict, r.Findings, r.Unknown, make(map[string]string), c.Verdict(), c.Reasons()}
 	for _, n := range c.Nodes {
 		j.NodeStates[n.Name] = map[health.Contact]string{health.NoContact: "down", health.Connected: "unknown", health.Responded: "running"}[n.Contact]
-		if n.Slow {
+		if n.State == health.Unreachable {
+			j.NodeStates[n.Name] = "unreachable"
+		} else if n.Slow {
 			j.NodeStates[n.Name] = "slow"
 		}
 	}

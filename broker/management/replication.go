@@ -192,7 +192,7 @@ type clusterNodeJSON struct {
 	Transactions *TransactionStats `json:"transactions,omitempty"`
 	Clock        *ClockSkew        `json:"clock,omitempty"`
 
-	State  health.State `json:"state"`  // "serving", "degraded" or "unknown"
+	State  health.State `json:"state"`  // "serving", "degraded", "unreachable" or "unknown"
 	Reason string       `json:"reason"` // why State is not "serving"
 }
 
@@ -221,7 +221,7 @@ func (s *groupAPI) getCluster(w http.ResponseWriter, r *http.Request, _ api.Para
 		all.Sight[n.Node], all.RoundTrips[n.Node] = make(map[string]bool), make(map[string]float64)
 		maps.Copy(all.RoundTrips[n.Node], n.RoundTrips)
 		for _, other := range s.nodes.Names() {
-			all.Sight[n.Node][other] = slices.Contains(n.Sees, other)
+			all.Sight[n.Node][other] = n.reaches(c.Node(other))
 		}
 	}
 	for _, n := range c.Nodes {

@@ -173,14 +173,18 @@ const (
 	// A leave notice distinguishes a graceful shutdown from a failure. memberlist tracks that difference but does not expose it.
 	leaveNoticeKind = 1
 	claimKind       = 2
+	beaconKind      = 3 // followed by the sender's ServerID; releases before 0.5.0 ignore it
 )
 
 func encodeLeaveNotice(name string) []byte {
 	return append([]byte{messageVersion, leaveNoticeKind}, name...)
 }
 
-// NotifyMsg handles a leave notice or a claim.
+// NotifyMsg handles a beacon, a leave notice or a claim.
 func (d *delegate) NotifyMsg(b []byte) {
+	if id, ok := bytes.CutPrefix(b, []byte{messageVersion, beaconKind}); ok {
+		d.table.recordBeacon(string(id))
+	}
 	if name, ok := bytes.CutPrefix(b, []byte{messageVersion, leaveNoticeKind}); ok {
 		if m, err := parseNodeName(string(name)); err == nil {
 			d.table.markLeaving(m.ID, m.Epoch)

@@ -62,7 +62,8 @@ const (
 
 // throttledLog logs each warning at most once a minute. Otherwise every gossip packet could repeat the same warning.
 type throttledLog struct {
-	logger *slog.Logger
+	logger   *slog.Logger
+	mismatch secretMismatch
 
 	mu   sync.Mutex
 	last map[string]time.Time
@@ -152,6 +153,7 @@ func (b *logBridge) Write(line []byte) (int, error) {
 	text := string(bytes.TrimSpace(line))
 	from, hasSender := sender(text)
 	if hasSender && wrongSecret(text) {
+		b.log.mismatch.record("a node at " + from)
 		b.log.warn("secret "+from, "refused gossip that is not encrypted with this cluster's secret; "+secretAdvice,
 			"from", from, "error", text)
 	} else {

@@ -182,6 +182,7 @@ func (r *rejoiner) explain(err error, roundsAlone int) {
 	switch {
 	case err == nil:
 	case wrongSecret(err.Error()):
+		r.m.log.mismatch.record("a seed or an earlier peer")
 		r.m.log.warn("own secret", "refused to join a seed node that has a different cluster secret; "+secretAdvice, "error", err)
 	case roundsAlone < 2: // do not warn yet, because the first round often fails when nodes start together
 	case strings.Contains(err.Error(), refusalMark):

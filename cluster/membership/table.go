@@ -18,6 +18,8 @@ const (
 // table is this node's view of the members, keyed by ServerID. After a node restarts, memberlist may list both its old and new processes.
 // The table holds only the latest process.
 type table struct {
+	beacons beacons
+
 	changed chan struct{} // signals a change to the table; capacity 1
 
 	mu      sync.Mutex

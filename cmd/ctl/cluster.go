@@ -84,6 +84,16 @@ func (s *clusterStatus) verdict() string {
 	return "Verdict: unknown. " + strings.Join(s.health.Reasons, " ") + "\n\n"
 }
 
+// unreachable returns a line for each node that runs, but that its peers cannot connect to.
+func (s *clusterStatus) unreachable() (lines []string) {
+	for _, n := range s.nodes {
+		if s.health != nil && s.health.Nodes[n.Name].State == "unreachable" {
+			lines = append(lines, "Node "+n.Name+": "+s.health.Nodes[n.Name].Reason)
+		}
+	}
+	return lines
+}
+
 // text renders the cluster status as the sections that rabbitmqctl prints, followed by Warren's own sections.
 func (s *clusterStatus) text() string {
 	var tags, all, running, versions, cores, maintained, listeners, flags []string
@@ -118,7 +128,7 @@ func (s *clusterStatus) text() string {
 	}{
 		{"Basics", basics}, {"Cluster Tags", tags}, {"Disk Nodes", all}, {"Running Nodes", running},
 		{"Versions", versions}, {"CPU Cores", cores}, {"Maintenance status", maintained},
-		{"Alarms", texts(alarms(s.nodes))}, {"Network Partitions", nil}, {"Listeners", listeners}, {"Feature flags", flags},
+		{"Alarms", texts(alarms(s.nodes))}, {"Network Partitions", s.unreachable()}, {"Listeners", listeners}, {"Feature flags", flags},
 	} {
 		fmt.Fprintf(&b, "%s\n\n%s\n\n", section.head, orNone(section.lines))
 	}

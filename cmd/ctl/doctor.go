@@ -98,7 +98,7 @@ func startupDiagnosis(s *control.Self) diagnosis {
 	return diagnosis{Verdict: "findings", Summary: "1 problem found", Unknown: []string{}, Findings: []finding{{
 		Kind: p.Kind, Severity: "critical", Summary: p.Summary, Node: p.Node, Cause: p.Cause,
 		Evidence: []string{"The node runs, but cannot report on a cluster yet."},
-		Remedy:   "Start the other nodes. Check that --seeds names them, that --expect is right, and that all nodes have the same cluster secret.",
+		Remedy:   "Check that the other nodes run, that --seeds names them, that --expect is right, and that all nodes have the same cluster secret.",
 	}}}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"math/rand/v2"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -34,6 +35,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/collect"
 	"github.com/warrenmq/warren/cmd/node/internal/discovery"
 	"github.com/warrenmq/warren/cmd/node/internal/diskwatch"
+	"github.com/warrenmq/warren/cmd/node/internal/health"
 	"github.com/warrenmq/warren/cmd/node/internal/links"
 	"github.com/warrenmq/warren/cmd/node/internal/maintenance"
 	"github.com/warrenmq/warren/cmd/node/internal/memory"
@@ -78,6 +80,7 @@ type builder struct {
 	server    *peer.Server
 	captures  *capture.Service
 	slowNodes *slownode.Watcher
+	peerLinks *health.Links
 	gate      *gate.Gate
 
 	objectStore *objectstore.Monitor // nil if the node has no object store
@@ -203,6 +206,7 @@ func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr strin
 		return err
 	}
 	b.cluster.Conns = b.conns
+	b.peerLinks = &health.Links{Self: b.cluster.Self.Node, Conns: b.conns, Members: b.cluster.Members, Logger: b.cfg.Logger}
 	b.cluster.Flags = nodestate.NewFlags(b.conns.BroadcastAlarms, func() stall.State { return b.disk.State() })
 	b.cluster.Transports, err = peer.NewTransports(peer.TransportsConfig{
 		Identity: identity, Conns: b.conns, Lease: lease, Alarms: b.onPeerAlarms, SnapshotRate: b.cfg.SnapshotRate, Logger: b.cfg.Logger,
@@ -271,8 +275,19 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 	b.cluster.Meta = m
 	b.gate = &gate.Gate{Store: m.Pair(), Now: b.clock.Now, Logger: b.cfg.Logger}
 	m.Register(b.server)
-	b.slowNodes = slownode.New(slownode.Config{Self: b.cluster.Self.Node, Log: b.log, Meta: m, Conns: b.conns, Flags: b.cluster.Flags, Logger: b.cfg.Logger})
+	b.slowNodes = b.newSlowNodes()
 	return nil
+}
+
+func (b *builder) newSlowNodes() *slownode.Watcher {
+	cfg := slownode.Config{
+		Self: b.cluster.Self.Node, Log: b.log, Meta: b.cluster.Meta, Conns: b.conns, Flags: b.cluster.Flags, Logger: b.cfg.Logger,
+		Disk: b.cfg.World.FS, ProbeFile: filepath.Join(b.cfg.path("log"), "probe"),
+	}
+	if m, ok := b.cfg.resources().(*alarm.Machine); ok {
+		cfg.Root = m.Root
+	}
+	return slownode.New(cfg)
 }
 
 // assembleAlarms creates the memory and disk monitor. Other nodes learn of this node's alarms through heartbeats.
@@ -309,6 +324,7 @@ func (n *Node) announceAlarms(k alarm.Kind) {
 // onPeerAlarms records a peer's alarms and state flags.
 func (b *builder) onPeerAlarms(serverID string, alarms uint32) {
 	b.cluster.Flags.Record(serverID, alarms)
+	b.peerLinks.RecordHeartbeat(serverID, alarms)
 	b.cluster.Alarms.SetPeerAlarms(serverID, alarm.Kind(alarms))
 }
 

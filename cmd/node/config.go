@@ -204,6 +204,8 @@ type Config struct {
 
 	StopTimeout time.Duration // time limit for the whole graceful shutdown; default: 18 s
 
+	openFileLimit uint64 // set by withinFiles if it lowers MaxConnections
+
 	Logger *slog.Logger
 	Log    Log // lets operators read and control Logger's output; may be nil
 	// ConfigFiles lists the configuration files that were read.

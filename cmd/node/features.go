@@ -48,6 +48,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		Disk: b.disk, Log: b.log, Alarms: b.cluster.Alarms, Conns: b.conns, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
 		CaughtUp:  func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
 		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() }, Pair: b.gate.Health, ObjectStore: b.objectStore, Certificates: b.certificateHealth(),
+		Links: b.peerLinks, Throttling: b.slowNodes.Throttling, OpenFileLimit: b.cfg.openFileLimit,
 	})
 	b.settler = &settling.Settler{Edge: b.edge, Tracker: b.tracker, Liveness: b.cluster.Liveness, View: b.view, Flags: b.cluster.Flags}
 	b.drainer = maintenance.New(maintenance.Config{
@@ -57,7 +58,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 	b.retirement = maintenance.NewRetirement(b.drainer, b.transient.Locked, b.halt)
 	b.resetter = b.newResetter()
 	b.replication = &operator.Replication{
-		Name: b.cfg.Name, Zone: b.cfg.Zone, Version: b.cfg.Version, AMQPAddr: b.endpoints.AMQPAddr, Serving: b.health.Serving, Report: b.health.Report,
+		Name: b.cfg.Name, Zone: b.cfg.Zone, Version: b.cfg.Version, AMQPAddr: b.endpoints.AMQPAddr, Serving: b.health.Serving, Report: b.health.FullReport,
 		View: b.view, Meta: b.cluster.Meta, Host: b.cluster.Host, Members: b.cluster.Members, Storage: b.log, Clock: b.clock,
 		Transactions: collect.Transactions{Edge: b.edge, Engines: b.cluster.Engines}.Stats,
 		Conns:        b.conns, Slowness: b.slowNodes.Slowness, Disk: func() stall.State { return b.disk.State() },

@@ -30,6 +30,7 @@ func (c Config) withinFiles(most uint64) Config {
 	handshakes := min(uint64(c.Auth.MaxHandshakes), clients/4)
 	connections := min(uint64(c.MaxConnections), clients-handshakes)
 	if connections < uint64(c.MaxConnections) {
+		c.openFileLimit = most
 		c.Logger.Warn("connection limit lowered because the open file limit is too low; raise it with ulimit -n or LimitNOFILE",
 			"open_file_limit", most, "max_connections", connections, "configured_max_connections", c.MaxConnections)
 	}

@@ -14,13 +14,14 @@ const metricsConns = 100
 
 // startMetrics starts serving metrics and health probes. It runs first, because the probes must work during startup.
 func (b *builder) startMetrics(p *parts) error {
+	health := &collect.Health{Name: b.cfg.Name, Report: b.health.FullReport, Assess: b.management.Assess, Closed: b.gate.Closed}
 	replication := cluster.Metrics{
 		Self: b.cluster.Self.Node, Log: b.log, Host: b.cluster.Host, Meta: b.cluster.Meta, Edge: b.edge,
-		Alive: b.view.Alive, Gossip: b.cluster.Members,
+		Alive: health.Runs, Gossip: b.cluster.Members,
 	}
 	collectors := []func(*metrics.Families){ // metrics are written in this order
+		health.Collect,
 		replication.Add,
-		(&collect.Health{Name: b.cfg.Name, Report: b.health.Report, Assess: b.management.Assess, Closed: b.gate.Closed}).Collect,
 		b.gate.Collect,
 		b.disk.Collect,
 		b.certificateHealth().Collect,

@@ -122,6 +122,7 @@ func (n *Node) run(ctx context.Context, inMaintenance bool) error {
 	if err != nil {
 		// An essential component has failed, possibly because of the disk. Return without waiting for the other components to stop.
 		// In-flight publishes are never confirmed.
+		n.disk.AnnounceFailure(err)
 		go func() {
 			if p.stopAll(n.cfg.StopTimeout) != nil {
 				p.finishStopping()

@@ -29,6 +29,7 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 	p.start("listener addresses", b.addresses.Run)
 	p.start("stream addresses", b.endpoints.FollowStreams)
 	p.start("outgoing cluster connections", b.conns.Run)
+	p.start("link diagnosis", b.peerLinks.Run)
 	p.start("fencing", b.stopWhenFenced)
 	p.start("cluster listener", b.servePeers)
 	p.start("raft transports", b.cluster.Transports.Run)
@@ -125,7 +126,9 @@ func (b *builder) awaitedCluster() string {
 			others++
 		}
 	}
-	switch expect := b.discovery.Expect; {
+	switch expect, other := b.discovery.Expect, b.cluster.Members.OtherSecret(); {
+	case other != "":
+		return "its cluster (" + other + " has a different cluster secret)"
 	case b.view.ClusterID() != "":
 		return "its cluster"
 	case expect == 0:

@@ -96,6 +96,8 @@ func assessReplica(f *ReplicaFacts, n *Node) Replica {
 	switch {
 	case f.Replaced:
 		return degraded(Replaced, "the replica's node was removed or has lost its data directory")
+	case n.State == Unreachable:
+		return degraded(NodeIsDown, "the node is unreachable")
 	case n.Contact == NoContact:
 		return degraded(NodeIsDown, "the node is down")
 	case n.Contact == Connected:
@@ -201,7 +203,7 @@ func (c *Cluster) dependable(g *Group, except string, passes func(*Replica, *Nod
 		if r.Node == except || !passes(r, n) {
 			continue
 		}
-		if !slices.ContainsFunc(nodes, func(other *Node) bool { return n.relays(other.Name) || other.relays(n.Name) }) {
+		if !slices.ContainsFunc(nodes, func(other *Node) bool { return n.cannotReach(other.Name) || other.cannotReach(n.Name) }) {
 			nodes = append(nodes, n)
 		}
 	}

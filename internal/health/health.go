@@ -11,15 +11,16 @@ import "slices"
 // State is the state of a node, a replica or the cluster.
 type State string
 
-// The states. A node is Serving, Degraded, Down or Unknown. A replica is Counts, Degraded or Unknown. The cluster is Healthy, Degraded or
-// Unknown.
+// The states. A node is Serving, Degraded, Unreachable, Down or Unknown. A replica is Counts, Degraded or Unknown. The cluster is Healthy,
+// Degraded or Unknown.
 const (
-	Healthy  State = "healthy"
-	Serving  State = "serving"
-	Counts   State = "counts"
-	Degraded State = "degraded"
-	Down     State = "down"
-	Unknown  State = "unknown"
+	Healthy     State = "healthy"
+	Serving     State = "serving"
+	Counts      State = "counts"
+	Degraded    State = "degraded"
+	Unreachable State = "unreachable" // the node runs, but no responding peer can connect to it
+	Down        State = "down"        // no responding node has a sign that the node runs
+	Unknown     State = "unknown"
 )
 
 // Facts is the input of Assess.
@@ -56,7 +57,7 @@ type Tolerance struct {
 func Assess(f *Facts) *Cluster {
 	c := &Cluster{Pair: f.Pair}
 	for i := range f.Nodes {
-		c.Nodes = append(c.Nodes, assessNode(&f.Nodes[i]))
+		c.Nodes = append(c.Nodes, assessNode(&f.Nodes[i], f.pathsTo(f.Nodes[i].Name)))
 	}
 	c.Meta = c.assessGroup(&f.Meta, true)
 	for i := range f.Groups {
@@ -72,7 +73,7 @@ func (c *Cluster) Node(name string) *Node {
 	if i := slices.IndexFunc(c.Nodes, func(n Node) bool { return n.Name == name }); i >= 0 {
 		return &c.Nodes[i]
 	}
-	n := assessNode(&NodeFacts{Name: name})
+	n := assessNode(&NodeFacts{Name: name}, nil)
 	return &n
 }
 

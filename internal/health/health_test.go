@@ -67,7 +67,7 @@ func TestOneFaultOnTheThirdNode(t *testing.T) {
 		"full, with alarm":  {report(Report{DiskAlarm: true, DiskFull: true}), Degraded, Degraded, GroupUnderReplicated, 0, "resource_alarm:disk" + fragile},
 		"stalled disk":      {report(Report{DiskStalled: true}), Degraded, Degraded, GroupUnderReplicated, 0, "slow_node:disk" + fragile},
 		"memory alarm":      {report(Report{MemoryAlarm: true}), Degraded, Counts, GroupOK, 0, "resource_alarm:memory" + fragile},
-		"relayed":           {report(Report{Relayed: []string{"n1"}}), Serving, Counts, GroupOK, 0, "relayed_link" + fragile},
+		"relayed":           {report(Report{Relayed: []string{"n1"}}), Serving, Counts, GroupOK, 0, "relayed_link:unknown" + fragile},
 		"second cluster":    {report(Report{ClaimedBy: "n5 (10.0.0.5:7946)"}), Serving, Counts, GroupOK, 1, "second_cluster"},
 		"slow":              {func(f *Facts) { f.Nodes[2].Slow, f.Nodes[2].SlowCause = true, "cpu" }, Degraded, Counts, GroupOK, 1, "slow_node:cpu"},
 		"clock":             {func(f *Facts) { f.Nodes[2].Skew = time.Minute }, Serving, Counts, GroupOK, 1, "clock_skew"},

@@ -35,6 +35,7 @@ type Node struct {
 	State   State
 	Reason  string // "" if the node is Serving
 	Accepts bool   // clients can connect, although the node may be Degraded
+	Paths   []Path // the reports of its peers
 }
 
 const (
@@ -42,11 +43,12 @@ const (
 	olderRelease = "the node runs an older release, which does not report all of its state"
 )
 
-func assessNode(f *NodeFacts) Node {
-	n := Node{NodeFacts: *f, State: Serving}
+func assessNode(f *NodeFacts, paths []Path) Node {
+	n := Node{NodeFacts: *f, State: Serving, Paths: paths}
+	unreachable := n.applyPaths()
 	var reasons []string
 	if r := f.Report; r != nil {
-		n.Accepts = r.Refusal().Cause == ""
+		n.Accepts = r.Refusal().Cause == "" && !unreachable
 		reasons = []string{r.Refusal().Text, r.Storage().Text}
 		if r.MemoryAlarm {
 			reasons = append(reasons, "the node has a memory alarm")
@@ -54,22 +56,44 @@ func assessNode(f *NodeFacts) Node {
 		if r.DiskStalled && !n.Slow {
 			n.Slow, n.SlowCause = true, "disk"
 		}
+		if n.Slow && n.throttled() && (n.Delay > 0 || r.Throttling.Starves()) { // a starved process also seems to have a stalled disk
+			n.SlowCause = string(CPU)
+		}
 	}
 	if n.Slow {
 		reasons = append(reasons, "the node is much slower than its peers")
 	}
 	reasons = slices.DeleteFunc(reasons, func(s string) bool { return s == "" })
 	switch {
-	case f.Contact == NoContact:
+	case unreachable:
+		n.State, n.Reason = Unreachable, "the node runs, but is unreachable: "+Fault(paths...).Text
+	case n.Contact == NoContact:
 		n.State, n.Reason = Down, "the node did not respond, and no responding node is connected to it"
 	case len(reasons) > 0:
 		n.State, n.Reason = Degraded, strings.Join(reasons, "; ")
-	case f.Contact == Connected:
+	case n.Contact == Connected:
 		n.State, n.Reason = Unknown, noResponse
 	case f.Report == nil || f.Report.Partial:
 		n.State, n.Reason = Unknown, olderRelease
 	}
 	return n
+}
+
+func (n *Node) throttled() bool {
+	return n.Report != nil && n.Report.Throttling != nil && n.Report.Throttling.Percent > 0
+}
+
+// starved reports whether a CPU quota currently makes the node respond late.
+func (n *Node) starved() bool {
+	if n.Report == nil {
+		return n.SlowCause == string(CPU)
+	}
+	return n.Report.Throttling.Starves()
+}
+
+// cannotReach reports whether the node has no direct connection to the other node.
+func (n *Node) cannotReach(other string) bool {
+	return n.relays(other) || (n.Report != nil && slices.ContainsFunc(n.Report.Links, func(l Link) bool { return l.Peer == other && l.Broken }))
 }
 
 // relays reports whether the node reaches the other node only through a third one.

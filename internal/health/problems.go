@@ -23,6 +23,14 @@ const (
 	ClockSkew          = "clock_skew"
 	SecondCluster      = "second_cluster"
 
+	NodeUnreachable = "node_unreachable"
+	BrokenLink      = "broken_link"
+	DegradedLink    = "degraded_link"
+	SecretMismatch  = "secret_mismatch"
+	AddressGone     = "address_gone"
+	CPUThrottled    = "cpu_throttled"
+	OpenFiles       = "open_files"
+
 	MessagesUnavailable = "stream_messages_unavailable"
 	EntriesUnavailable  = "log_messages_unavailable"
 	FilesSetAside       = "stream_files_set_aside"
@@ -42,6 +50,7 @@ type Problem struct {
 	Meta   bool     // whether the meta group is affected
 
 	Files []UnavailableFile // of one stream or queue
+	Paths []Path            // the evidence of a problem of the network
 }
 
 // NotServing returns the problem of a node that does not accept clients for the given reason.
@@ -53,6 +62,7 @@ func (c *Cluster) problems() (found []Problem) {
 	for i := range c.Nodes {
 		found = append(found, c.nodeProblems(&c.Nodes[i])...)
 	}
+	found = append(found, c.pathProblems()...)
 	if c.Meta.Majority == NoMajority {
 		found = append(found, Problem{Kind: NoMetadataMajority, Summary: "The meta group has no majority", Meta: true})
 	}
@@ -71,8 +81,14 @@ func (c *Cluster) nodeProblems(n *Node) (found []Problem) {
 		found = append(found, Problem{Kind: kind, Cause: cause, Node: n.Name, Summary: "Node " + n.Name + " " + predicate})
 	}
 	if n.State == Down {
-		add(NodeDown, "", "is down")
-		return found
+		why := n.lastState()
+		summary := strings.TrimSuffix("Node "+n.Name+" is down: "+why.Text, ": ")
+		return []Problem{{Kind: NodeDown, Cause: string(why.Cause), Node: n.Name, Summary: summary, Paths: n.Paths}}
+	}
+	if n.State == Unreachable {
+		why := Fault(n.Paths...)
+		add(NodeUnreachable, string(why.Cause), "runs, but is unreachable from "+otherEnds(n.Paths, n.Name)+": "+why.Text)
+		found[0].Paths = n.Paths
 	}
 	if n.Slow {
 		add(SlowNode, n.SlowCause, "is slow"+map[string]string{"cpu": " (CPU)", "disk": " (disk)", "network": " (network)"}[n.SlowCause])
@@ -99,10 +115,29 @@ func (c *Cluster) nodeProblems(n *Node) (found []Problem) {
 	} else if r.DiskFull {
 		add(ResourceAlarm, "disk", "has no disk space for its next log segment")
 	}
-	if peers := slices.DeleteFunc(slices.Clone(r.Relayed), func(p string) bool { return c.Node(p).State == Down }); len(peers) > 0 {
-		add(RelayedLink, "", "reaches "+strings.Join(peers, ", ")+" only through another node")
+	return slices.Concat(found, c.setupProblems(n), c.relayProblem(n), certificateProblems(n.Name, r))
+}
+
+// setupProblems returns the problems of a node's limits, addresses and secret.
+func (c *Cluster) setupProblems(n *Node) (found []Problem) {
+	add := func(kind string, cause Cause, predicate string) {
+		found = append(found, Problem{Kind: kind, Cause: string(cause), Node: n.Name, Summary: "Node " + n.Name + " " + predicate})
 	}
-	return append(found, certificateProblems(n.Name, r)...)
+	r := n.Report
+	if r.Throttling.Starves() && !n.Slow {
+		add(CPUThrottled, CPU, "is throttled by its CPU limit")
+	}
+	if r.OutOfFiles || (r.AtConnectionLimit && r.OpenFileLimit > 0) {
+		add(OpenFiles, "", "has reached its open file limit")
+	}
+	if len(r.GoneAddresses) > 0 {
+		add(AddressGone, "", "uses an address that its machine no longer has: "+strings.Join(r.GoneAddresses, ", "))
+	}
+	// While all members respond, the other secret belongs to an unrelated node.
+	if r.OtherSecret != "" && slices.ContainsFunc(c.Nodes, func(other Node) bool { return other.Contact == NoContact }) {
+		add(SecretMismatch, "", "has a different cluster secret than "+r.OtherSecret)
+	}
+	return found
 }
 
 // replicaProblems returns one problem per node and cause. It leaves out the causes that a problem of the node already states.
@@ -207,7 +242,11 @@ const (
 	DiskAlarm   Cause = "disk_alarm"
 	DiskFull    Cause = "disk_full"
 	DiskStalled Cause = "disk_stalled"
+	DiskFailed  Cause = "disk_failed"
 )
+
+// CPU is the cause for a node that lacks CPU time.
+const CPU Cause = "cpu"
 
 // The other causes for which a replica does not count.
 const (

@@ -19,6 +19,14 @@ type Report struct {
 	DiskStalled bool `json:"disk_stalled,omitempty"`
 
 	Relayed []string `json:"relayed,omitempty"` // the peers that the node can reach only through a third node
+	Links   []Link   `json:"links,omitempty"`   // one per peer; nil before release 0.5.0
+
+	OtherSecret   string   `json:"other_secret,omitempty"`   // a node that gossips with a different cluster secret, as a noun phrase
+	GoneAddresses []string `json:"gone_addresses,omitempty"` // the IP addresses that the node uses, but its machine no longer has
+
+	Throttling    *Throttling `json:"throttling,omitempty"`      // nil unless a CPU quota holds the node back
+	OpenFileLimit uint64      `json:"open_file_limit,omitempty"` // 0 unless it has lowered the connection limit
+	OutOfFiles    bool        `json:"out_of_files,omitempty"`
 
 	// ClaimedBy has the name and address of a running node of another cluster, which is missing a member with this node's name.
 	ClaimedBy string `json:"claimed_by,omitempty"`
@@ -35,6 +43,16 @@ type Report struct {
 	// Partial marks a report that was pieced together for a node of an older release. It covers only maintenance mode, alarms and stalls.
 	Partial bool `json:"-"`
 }
+
+// Throttling describes the effect of a cgroup's CPU quota.
+type Throttling struct {
+	Cgroup  string  `json:"cgroup"`
+	Cores   float64 `json:"cores"`
+	Percent int     `json:"percent"` // of the recent periods in which the quota ran out; 0 if that is rare now
+}
+
+// Starves reports whether the throttling is a problem even if all nodes have it. A node that uses up a core or more is merely busy.
+func (t *Throttling) Starves() bool { return t != nil && t.Percent > 0 && t.Cores < 1 }
 
 // InService reports whether the node has started, and is neither drained nor stopping.
 func (r *Report) InService() bool { return r.Waiting == "" && !r.Stopping && !r.Drained }
@@ -56,6 +74,8 @@ func (r *Report) Refusal() Reason {
 		return Reason{NoMetaLeader, "the meta group has no known leader"}
 	case r.LeaseFailing:
 		return Reason{StaleMetadata, "the node cannot verify that its definitions are current"}
+	case r.AtConnectionLimit && r.OpenFileLimit > 0:
+		return Reason{ConnectionLimit, "the node has reached its connection limit, which its open file limit has lowered"}
 	case r.AtConnectionLimit:
 		return Reason{ConnectionLimit, "the node has reached its connection limit"}
 	}

@@ -1481,6 +1481,7 @@ await test("the_header_is_green_only_if_the_cluster_is_known_to_be_healthy", asy
   const nodes = [{ name: "n1", running: true }, { name: "n2", running: true }];
   for (const [verdict, kind, n2, text] of [
     ["findings", "no_leader", "running", "Queues without a leader"], ["findings", "slow_node", "slow", "n2 slow"],
+    ["findings", "node_unreachable", "unreachable", "n2 unreachable"], ["findings", "degraded_link", "running", "Network fault"],
     ["unknown", "", "running", "Cluster state unknown"], ["healthy", "", "running", "All nodes running"],
   ]) {
     const reader = await open("light");

@@ -3,7 +3,6 @@ package doctor
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/warrenmq/warren/internal/health"
 )
@@ -31,14 +30,20 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 	}
 	switch p.Kind {
 	case health.NodeDown:
-		set(Critical, "It did not respond, and no responding node has a working connection to it.",
-			"Start the node, or repair its network. If it is gone for good, remove it with warrenctl remove_node.")
+		c.explainDown(f, p)
+	case health.NodeUnreachable, health.BrokenLink, health.RelayedLink, health.DegradedLink:
+		c.explainPaths(f, p)
+	case health.SecretMismatch:
+		set(Critical, "It cannot decrypt that node's gossip, and a member of the cluster is missing.", secretRemedy)
+	case health.AddressGone:
+		set(Critical, "The machine's address has changed, and the node has found no replacement.",
+			"Restore the address, or update its DNS record. If --advertise or a listener names the IP address, change that setting and restart the node.")
+	case health.CPUThrottled:
+		set(Warning, throttling(c.Health.Node(p.Node).Report.Throttling), quotaRemedy)
+	case health.OpenFiles:
+		set(Warning, openFiles(c.Health.Node(p.Node).Report), openFilesRemedy)
 	case health.NodeNotServing:
-		accepting := c.Health.Tolerance.Accepting
-		set(Warning, fmt.Sprintf("Clients can connect to %d of %s.", accepting, count(len(c.Health.Nodes), "node")), remedies[health.Cause(p.Cause)])
-		if accepting == 0 {
-			f.Severity = Critical
-		}
+		c.explainNotServing(f, p)
 	case health.ResourceAlarm:
 		set(Critical, "Publishers to the queues that it leads are blocked.", "Consume or purge messages, or give the node more memory.")
 		if p.Cause == "disk" {
@@ -53,14 +58,11 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 	case health.SlowNode:
 		evidence, remedy := slowness(c.Health.Node(p.Node))
 		set(Warning, evidence, remedy)
-	case health.RelayedLink:
-		set(Warning, "The direct connection does not work, so these nodes lose contact if the relaying node fails.",
-			"Repair the network or the firewall rules between the nodes.")
 	case health.NoMetadataMajority:
-		set(Critical, "Half or more of its voters are down, so definitions cannot change.", "Start the nodes that are down, or repair the network between them.")
+		set(Critical, "Half or more of its voters are down or unreachable, so definitions cannot change.", "Resolve the findings about the nodes.")
 	case health.NoLeader:
 		set(Critical, "These groups cannot accept or deliver messages: "+list(p.Groups)+".",
-			"Start the nodes that are down, so that a majority of each group's replicas is online. An election then takes a few seconds at most.")
+			"Resolve the findings about the nodes, so that a majority of each group's replicas is online. An election then takes a few seconds at most.")
 		if len(c.LeaderlessQueues) > 0 {
 			f.Evidence = append(f.Evidence, "Their queues include "+list(c.LeaderlessQueues)+".")
 		}
@@ -95,6 +97,18 @@ func (c *Cluster) explain(f *Finding, p *health.Problem) {
 	}
 }
 
+func (c *Cluster) explainNotServing(f *Finding, p *health.Problem) {
+	accepting, cause := c.Health.Tolerance.Accepting, health.Cause(p.Cause)
+	f.Evidence = []string{fmt.Sprintf("Clients can connect to %d of %s.", accepting, count(len(c.Health.Nodes), "node"))}
+	f.Remedy = remedies[cause]
+	if cause == health.ConnectionLimit && c.Health.Node(p.Node).Report.OpenFileLimit > 0 {
+		f.Remedy = openFilesRemedy
+	}
+	if accepting == 0 {
+		f.Severity = Critical
+	}
+}
+
 // remedies holds the remedy for each reason why a node does not serve or a replica does not count.
 var remedies = map[health.Cause]string{
 	health.Starting:        "If this lasts, check that the other nodes run and that this node can reach them. The node's log has the details.",
@@ -126,25 +140,6 @@ func affected(p *health.Problem, meta, format string) (evidence []string) {
 	return evidence
 }
 
-func slowness(n *health.Node) (evidence, remedy string) {
-	switch n.SlowCause {
-	case "cpu":
-		evidence, remedy = "Its timers fire %v late", "Raise the node's CPU limit, or move other workloads off its machine. Check for CPU throttling and swapping."
-	case "disk":
-		evidence = "Its disk writes take %v"
-		remedy = "Check the volume's latency and IOPS limit, and stop other writers to it, or move the data directory to a faster disk."
-	case "network":
-		evidence, remedy = "A round trip to its nearest peer takes %v", "Check the node's network for packet loss and saturation."
-	default:
-		return "It told its peers that it is slow, but did not report the cause.",
-			"Look for \"much slower than its peers\" in the node's log, which names the cause."
-	}
-	if n.Delay == 0 {
-		return "Its disk has stalled within the last 10 s.", remedy
-	}
-	return fmt.Sprintf(evidence+", far more than on its peers.", n.Delay.Round(time.Millisecond)), remedy
-}
-
 func (c *Cluster) clockOffsets() (offsets []string) {
 	for _, n := range c.Health.Nodes {
 		if n.Skew > 0 {
@@ -157,9 +152,9 @@ func (c *Cluster) clockOffsets() (offsets []string) {
 func (c *Cluster) unknowns() []string {
 	texts := append([]string{}, c.Health.Unknowns...)
 	for _, n := range c.Health.Nodes {
-		if n.State != health.Down && n.State != health.Unknown && slices.Contains(c.Unchecked, n.Name) {
+		if n.Contact != health.NoContact && n.State != health.Unknown && slices.Contains(c.Unchecked, n.Name) {
 			texts = append(texts, "Node "+n.Name+" did not report on its queues and clients. It is overloaded or runs an older release.")
 		}
 	}
-	return append(texts, c.uncheckedCertificates()...)
+	return append(append(texts, c.uncheckedCertificates()...), c.uncheckedLinks()...)
 }

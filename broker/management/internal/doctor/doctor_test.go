@@ -134,7 +134,7 @@ func TestClusterFindingsAndVerdicts(t *testing.T) {
 		"slow network": {slow("network"), HasFindings, "slow_node:network"},
 		"skew":         {Facts{Cluster: node(health.NodeFacts{Skew: time.Minute})}, HasFindings, "clock_skew"},
 		"drained":      {Facts{Cluster: reporting(health.Report{Drained: true})}, HasFindings, "node_not_serving:maintenance"},
-		"relayed":      {Facts{Cluster: reporting(health.Report{Relayed: []string{"a"}})}, HasFindings, "relayed_link no_failure_tolerance"},
+		"relayed":      {Facts{Cluster: reporting(health.Report{Relayed: []string{"a"}})}, HasFindings, "relayed_link:unknown no_failure_tolerance"},
 		"missing files": {
 			Facts{Cluster: three(health.NodeFacts{Contact: health.Responded, Report: new(health.Report)}, health.ReplicaFacts{MissingSegments: 4})},
 			HasFindings, "replicas_degraded:missing_segments no_failure_tolerance",

@@ -2,11 +2,13 @@ package collect
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/metrics"
+	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/internal/health"
 )
@@ -22,7 +24,8 @@ type Health struct {
 	Assess func(context.Context) *health.Cluster
 	Closed func() bool // reports whether the cluster refuses clients; may be nil
 
-	degradedGroups atomic.Int64 // as of the latest assessment
+	degradedGroups atomic.Int64                   // as of the latest assessment
+	latest         atomic.Pointer[health.Cluster] // of the latest scrape
 
 	mu      sync.Mutex
 	running *assessment // shared by concurrent scrapes; nil if none is in progress
@@ -40,18 +43,56 @@ func (h *Health) Collect(f *metrics.Families) {
 	serving := report.Refusal().Cause == "" && (h.Closed == nil || !h.Closed())
 	f.Gauge("warren_node_serving", "1 if clients can connect to this node and work, otherwise 0.", gauge(serving))
 	verdict := health.Degraded
+	var c *health.Cluster
 	if report.Waiting == "" { // a starting node may have no cluster to query
 		verdict = health.Unknown
-		if c := h.await(); c != nil {
+		if c = h.await(); c != nil {
 			verdict = c.Verdict()
 			h.addCluster(f, c)
 		}
 	}
+	if c == nil {
+		c = h.assessAlone(&report)
+	}
+	h.latest.Store(c)
+	addFindings(f, c)
 	f.Gauge("warren_groups_degraded", "Queue groups led by this node that lack a replica, or have one that does not count toward the failure tolerance.",
 		float64(h.degradedGroups.Load()))
 	for _, v := range []health.State{health.Healthy, health.Degraded, health.Unknown} {
 		f.Gauge("warren_cluster_health", "1 for the current verdict on the nodes and replicas, as seen from this node, and 0 for the other verdicts.",
 			gauge(v == verdict), "verdict", string(v))
+	}
+}
+
+// assessAlone applies the health model to this node's report alone. Only the results about nodes are meaningful.
+func (h *Health) assessAlone(r *health.Report) *health.Cluster {
+	nodes := []health.NodeFacts{{Name: h.Name, Contact: health.Responded, Report: r}}
+	for _, l := range r.Links {
+		if !slices.ContainsFunc(nodes, func(n health.NodeFacts) bool { return n.Name == l.Peer }) {
+			nodes = append(nodes, health.NodeFacts{Name: l.Peer})
+		}
+	}
+	return health.Assess(&health.Facts{Nodes: nodes})
+}
+
+// Runs reports whether a node was anything but down in the latest scrape. Call it after Collect.
+func (h *Health) Runs(serverID string) bool {
+	return h.latest.Load().Node(security.NodeName(serverID)).State != health.Down
+}
+
+// nodeFindings lists the findings about a node that the alerts use.
+var nodeFindings = []string{
+	health.NodeDown, health.NodeUnreachable, health.BrokenLink, health.RelayedLink, health.DegradedLink,
+	health.SecretMismatch, health.AddressGone, health.SlowNode, health.CPUThrottled, health.OpenFiles,
+}
+
+func addFindings(f *metrics.Families, c *health.Cluster) {
+	for _, n := range c.Nodes {
+		for _, kind := range nodeFindings {
+			found := slices.ContainsFunc(c.Problems, func(p health.Problem) bool { return p.Kind == kind && p.Node == n.Name })
+			f.Gauge("warren_node_finding", "1 if doctor on this node has a finding of this kind about the member, otherwise 0.",
+				gauge(found), "member", n.Name, "kind", kind)
+		}
 	}
 }
 

@@ -45,7 +45,7 @@ func expectCollected(t *testing.T, collect func(*metrics.Families), lines ...str
 
 func TestAScrapeDoesNotWaitForAStalledAssessment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		report := health.Report{DiskAlarm: true}
+		report := health.Report{DiskAlarm: true, Links: []health.Link{{Peer: "n2", Broken: true, Gossips: true}, {Peer: "n3", Broken: true}}}
 		replicas := []health.ReplicaFacts{{Node: "n1", Reported: true, Voter: true}}
 		facts := health.Facts{
 			Nodes: []health.NodeFacts{{Name: "n1", Contact: health.Responded, Report: &report}},
@@ -69,6 +69,10 @@ func TestAScrapeDoesNotWaitForAStalledAssessment(t *testing.T) {
 		}
 		if n := calls.Load(); n != 2 {
 			t.Errorf("%d assessments were started, want 2", n)
+		}
+		expectMetrics(t, h, `warren_node_finding{kind="node_unreachable",member="n2"} 1`, `warren_node_finding{kind="node_down",member="n3"} 1`)
+		if !h.Runs("n2@a") || h.Runs("n3@a") {
+			t.Errorf("the unreachable node runs: %t; the node that is down runs: %t", h.Runs("n2@a"), h.Runs("n3@a"))
 		}
 	})
 }

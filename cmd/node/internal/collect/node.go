@@ -46,8 +46,8 @@ func (n *Node) Totals() metrics.Node {
 	}
 	alive := make(map[string]bool)
 	for _, m := range n.View.Members() {
-		alive[m.Name] = m.Alive || alive[m.Name]
-		if m.Alive && m.ID != n.View.Self().Node {
+		if m.Name != n.Name && !alive[m.Name] && n.View.Alive(m.ID) {
+			alive[m.Name] = true
 			f.Peers = append(f.Peers, m.Name)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -86,6 +87,18 @@ func (w *Watcher) Run(ctx context.Context) error {
 			}
 		},
 	})
+}
+
+// noticeTime is the time that an announcement gets to leave the process.
+const noticeTime = 100 * time.Millisecond
+
+// AnnounceFailure tells the peers if the error that stops this node is a disk failure, so that they can say why the node is down.
+func (w *Watcher) AnnounceFailure(err error) {
+	if errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EIO) {
+		w.cfg.Flags.DiskFailed.Store(true)
+		w.cfg.Flags.Announce(nil)
+		time.Sleep(noticeTime)
+	}
 }
 
 // OpenSnapshots opens the snapshots of a queue group.

@@ -4,7 +4,10 @@ package health
 import (
 	"context"
 	"errors"
+	"os"
+	"slices"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cluster/alarm"
@@ -42,6 +45,9 @@ type Config struct {
 	Pair                   func() model.Pair
 	ObjectStore            *objectstore.Monitor // nil if the node has none
 	Certificates           Certificates
+	Links                  *Links
+	Throttling             func() *model.Throttling
+	OpenFileLimit          uint64 // see model.Report
 }
 
 // Checker tracks a node's startup progress and responds to health probes.
@@ -88,6 +94,27 @@ func (c *Checker) Report() model.Report {
 	return c.report(&s)
 }
 
+// FullReport adds the evidence for a diagnosis to Report. The probes do not need it.
+func (c *Checker) FullReport() model.Report {
+	s := c.cfg.Meta.Status()
+	r := c.report(&s)
+	ids := slices.Clone(s.Voters) // a starting node knows the voters before it has loaded the list of nodes
+	for _, n := range c.cfg.Meta.Nodes() {
+		ids = append(ids, n.ID)
+	}
+	r.Links, r.OtherSecret = c.cfg.Links.report(slices.DeleteFunc(ids, c.cfg.Meta.Replaced)), c.cfg.Links.Members.OtherSecret()
+	r.Throttling, r.OutOfFiles = c.cfg.Throttling(), outOfFiles()
+	return r
+}
+
+func outOfFiles() bool {
+	f, err := os.Open(os.DevNull)
+	if err == nil {
+		f.Close()
+	}
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}
+
 func (c *Checker) report(s *meta.Status) model.Report {
 	self := c.cfg.View.Self().Node
 	alarms := c.cfg.Alarms.Status().Alarms
@@ -96,6 +123,7 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		Suspended: c.cfg.Endpoints.Suspended(), NoMetaLeader: s.Leader == "", LeaseFailing: s.LeaseFailing, MetaIndex: s.Last,
 		MemoryAlarm: alarms&alarm.Memory != 0, DiskAlarm: alarms&alarm.Disk != 0, DiskFull: c.cfg.Log.Stats().Full, DiskStalled: c.cfg.Disk.Stalled(),
 		ClaimedBy: c.cfg.ClaimedBy(), ObjectStore: c.objectStore(), CertificatesChecked: true,
+		OpenFileLimit: c.cfg.OpenFileLimit,
 	}
 	r.Certificates, _ = c.cfg.Certificates.problems()
 	files := c.cfg.Host.SegmentUsage()
@@ -107,7 +135,7 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		r.AtConnectionLimit = l.Open() >= l.MaxOpen()
 	}
 	for _, m := range c.cfg.View.Members() {
-		if m.Alive && m.ID != self && c.cfg.Conns.LinkStatus(m.ID).Relayed {
+		if c.cfg.View.Alive(m.ID) && m.ID != self && c.cfg.Conns.LinkStatus(m.ID).Relayed {
 			r.Relayed = append(r.Relayed, m.Name)
 		}
 	}

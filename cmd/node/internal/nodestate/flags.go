@@ -16,12 +16,19 @@ const (
 	FlagXMPPConnected  uint32 = 1 << 28 // the node holds the connection to the XMPP server
 	FlagSlow           uint32 = 1 << 27 // the node is much slower than its peers
 	FlagWaitsToStop    uint32 = 1 << 26 // a preStop hook waits until the node can stop safely
+	FlagThrottled      uint32 = 1 << 25 // a CPU quota holds the node back
+	FlagDiskFailed     uint32 = 1 << 24 // the node exits because its disk has failed or is read-only
 	FlagSettling       uint32 = 1 << 20 // the node is stopping, and needs its peers to commit its clients' last settlements
 )
 
+// Bits 21 to 23 hold the class of the node's CPU quota, which package slownode defines.
+const quotaShift, quotaMask = 21, 7
+
 // Flags announces this node's state flags and records the flags announced by peers.
 type Flags struct {
-	XMPPConnected, Slow, WaitsToStop, Settling atomic.Bool // call Announce after changing this field
+	XMPPConnected, Slow, WaitsToStop, Settling atomic.Bool   // call Announce after changing this field
+	Throttled, DiskFailed                      atomic.Bool   // call Announce after changing this field
+	QuotaClass                                 atomic.Uint32 // call Announce after changing this field
 
 	send  func(uint32)
 	disk  func() stall.State
@@ -43,6 +50,14 @@ func (f *Flags) Record(serverID string, flags uint32) { f.peers.Store(serverID, 
 func (f *Flags) PeerHas(serverID string, flags uint32) bool {
 	announced, ok := f.peers.Load(serverID)
 	return ok && announced.(uint32)&flags != 0
+}
+
+// PeerQuotaClass returns the class of a peer's CPU quota, or 0 if the peer has announced none.
+func (f *Flags) PeerQuotaClass(serverID string) uint32 {
+	if announced, ok := f.peers.Load(serverID); ok {
+		return announced.(uint32) >> quotaShift & quotaMask
+	}
+	return 0
 }
 
 // Announce sends the alarms and flags to all peers. If alarms is nil, the previous value is reused.
@@ -71,5 +86,11 @@ func (f *Flags) Announce(alarms *uint32) {
 	if f.Settling.Load() {
 		flags |= FlagSettling
 	}
-	f.send(flags)
+	if f.Throttled.Load() {
+		flags |= FlagThrottled
+	}
+	if f.DiskFailed.Load() {
+		flags |= FlagDiskFailed
+	}
+	f.send(flags | f.QuotaClass.Load()<<quotaShift)
 }

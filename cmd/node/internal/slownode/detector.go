@@ -14,6 +14,10 @@ const (
 	windowSamples = 7
 	// slowFactor is the threshold for a slow node, as the ratio of its delay to its peers' delays.
 	slowFactor = 4
+	// maxHold is how long a node stays slow without new evidence, if its CPU quota or its disk has not improved. The load may have fallen.
+	maxHold = time.Hour
+	// fastWrite is the duration of a write that always passes a probe of the disk.
+	fastWrite = 25 * time.Millisecond
 )
 
 // resource is something that a node waits for.
@@ -37,6 +41,11 @@ type detector struct {
 	cause   string                     // the name of the slow resource, or "" if this node is not slow
 	delay   time.Duration              // the median delay of the slow resource
 	backoff probation
+
+	quota quota // set before each call to observe
+	// A node that leads nothing may look fine although its limit remains. These fields keep it slow until the limit is gone.
+	lowQuota   float64       // the CPU quota that made the node slow, in cores, or 0
+	probeLimit time.Duration // the mean duration of writes that a probe of the disk must achieve, or 0 if no probe is needed
 }
 
 // observe adds a sample, and compares this node with the reachable peers. nodes is the size of the cluster.
@@ -44,6 +53,7 @@ func (d *detector) observe(now time.Time, sample peer.Delays, peers []peer.Delay
 	copy(d.window[:], d.window[1:])
 	d.window[windowSamples-1] = sample
 	cause, delay := d.compare(peers, nodes)
+	cause, byQuota := d.considerQuota(cause, delay, nodes)
 	confirmed := d.suspect && cause != "" // one comparison is not enough, because the peers' reports arrive late
 	d.suspect = cause != ""
 	switch {
@@ -52,9 +62,43 @@ func (d *detector) observe(now time.Time, sample peer.Delays, peers []peer.Delay
 		d.backoff.recordFailure(now, minBackoff)
 	case confirmed:
 		d.cause, d.delay, d.backoff.since = cause, delay, now
-	case d.backoff.remaining(now) == 0:
-		d.cause = ""
+	case d.backoff.remaining(now) == 0 && !d.limitRemains(now):
+		d.cause, d.lowQuota, d.probeLimit = "", 0, 0
 	}
+	switch {
+	case !confirmed:
+	case byQuota:
+		d.probeLimit = 0
+		if d.lowQuota == 0 || d.quota.stopped > 0 { // delays from before a raise say nothing about the new quota
+			d.lowQuota = d.quota.cores
+		}
+	case cause == "disk" && d.lowQuota == 0:
+		d.probeLimit = fastWrite
+		for _, p := range peers {
+			d.probeLimit = max(d.probeLimit, min(2*p.Disk, delay/2))
+		}
+	}
+}
+
+// considerQuota corrects the result of compare. A throttled node is slow only if a majority has more CPU time, because another leader
+// with the same quota would be throttled too.
+func (d *detector) considerQuota(cause string, delay time.Duration, nodes int) (_ string, byQuota bool) {
+	q := d.quota
+	switch {
+	case cause == "" && (!q.throttled || q.stopped == 0 || q.higher <= nodes/2):
+		return "", false
+	case !q.explains(delay):
+		return cause, false
+	case q.cores > 0 && q.higher+q.unknown <= nodes/2:
+		return "", false
+	}
+	return "cpu", true
+}
+
+// limitRemains reports whether the CPU quota or the disk that made this node slow has not improved.
+func (d *detector) limitRemains(now time.Time) bool {
+	sameQuota := d.quota.cores > 0 && d.quota.cores <= d.lowQuota && d.quota.higher+d.quota.unknown > 0
+	return (sameQuota || d.probeLimit > 0) && now.Sub(d.backoff.since) < maxHold
 }
 
 // compare returns the first slow resource, or "". A resource is slow if its delay is much shorter on a majority of the nodes.
@@ -130,6 +174,7 @@ func (p *probation) remaining(now time.Time) time.Duration {
 type outages struct {
 	probation
 	up      bool
+	planned bool // set while the peer is shut down or drained
 	counted bool // set while the peer is in an outage that counts as a failure
 }
 

@@ -6,6 +6,7 @@ package slownode
 
 import (
 	"context"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"slices"
@@ -19,9 +20,14 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cluster/tick"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/wait"
 )
 
 const pollInterval = 200 * time.Millisecond // aligned with the stall monitor's interval, so that both share one wake-up
+
+// plannedFor is how long the effects of a planned restart last, such as the return of leadership. It also outlasts a scrape interval.
+const plannedFor = 90 * time.Second
 
 // Config holds the dependencies of a Watcher.
 type Config struct {
@@ -31,6 +37,10 @@ type Config struct {
 	Conns  *peer.Conns
 	Flags  *nodestate.Flags
 	Logger *slog.Logger
+
+	Root      fs.FS // has /proc and /sys; nil if the node does not run on a real machine
+	Disk      log.FS
+	ProbeFile string // on the disk of the log
 }
 
 // Watcher measures this node's delays and counts the failures of its peers.
@@ -41,6 +51,8 @@ type Watcher struct {
 	mu       sync.Mutex
 	detector detector
 	peers    map[string]outages // by ServerID
+	throttle throttle
+	planned  time.Time // when a peer last began or ended a planned outage
 }
 
 // New returns a Watcher.
@@ -48,6 +60,9 @@ func New(cfg Config) *Watcher { return &Watcher{cfg: cfg, peers: make(map[string
 
 // Run watches until ctx ends.
 func (w *Watcher) Run(ctx context.Context) error {
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	probing.Go(func() { w.probeSlowDisk(ctx) })
 	for {
 		due := time.Now().Add(tick.Until(pollInterval))
 		select {
@@ -65,6 +80,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 		w.checkPeers(now, nodes, links)
 		w.sampler.add(now.Sub(due), slices.Collect(maps.Values(links)))
 		if now.Sub(w.sampler.began) > sampleInterval-pollInterval/2 {
+			w.checkQuota(now, nodes)
 			w.checkSelf(now, len(nodes), links)
 		}
 	}
@@ -85,12 +101,69 @@ func (w *Watcher) checkPeers(now time.Time, nodes []meta.Node, links map[string]
 		up := links[n.ID].Healthy && !w.cfg.Flags.PeerHas(n.ID, nodestate.FlagDiskStalled)
 		planned := n.Drained || w.cfg.Flags.PeerHas(n.ID, nodestate.FlagShuttingDown)
 		o := w.peers[n.ID]
+		if planned != o.planned {
+			o.planned, w.planned = planned, now
+		}
 		recovered := o.observe(now, up, planned || isolated)
 		w.peers[n.ID] = o
 		if recovered && o.delay > 0 {
 			w.cfg.Logger.Info("node has failed repeatedly; delaying the return of its leadership", "peer", n.Name, "delay", o.delay)
 		}
 	}
+}
+
+// checkQuota measures the CPU throttling, announces it, and compares this node's quota with its peers'.
+func (w *Watcher) checkQuota(now time.Time, nodes []meta.Node) {
+	if w.cfg.Root == nil {
+		return
+	}
+	limits, flags := cpuLimits(w.cfg.Root), w.cfg.Flags
+	w.mu.Lock()
+	w.throttle.observe(now, limits)
+	q := quota{cores: w.throttle.limit.cores, throttled: w.throttle.share > 0, stopped: w.throttle.stopped}
+	class := quotaClass(q.cores)
+	for _, n := range nodes {
+		if theirs := flags.PeerQuotaClass(n.ID); theirs > class {
+			q.higher++
+		} else if theirs == 0 && n.ID != w.cfg.Self {
+			q.unknown++
+		}
+	}
+	w.detector.quota = q
+	w.mu.Unlock()
+	if oldClass, was := flags.QuotaClass.Swap(class), flags.Throttled.Swap(q.throttled); oldClass != class || was != q.throttled {
+		flags.Announce(nil)
+	}
+}
+
+// probeSlowDisk tests a slow disk whenever the node's own writes no longer show that it is slow.
+func (w *Watcher) probeSlowDisk(ctx context.Context) {
+	for wait.Sleep(ctx, tick.Until(probeInterval)) {
+		w.mu.Lock()
+		limit, suspect := w.detector.probeLimit, w.detector.suspect
+		w.mu.Unlock()
+		if limit == 0 || suspect {
+			continue
+		}
+		if fast, err := probeDisk(ctx, w.cfg.Disk, w.cfg.ProbeFile, limit); err != nil {
+			w.cfg.Logger.Warn("cannot test whether the disk is still slow", "error", err)
+		} else if fast {
+			w.mu.Lock()
+			w.detector.probeLimit = 0
+			w.mu.Unlock()
+		}
+	}
+}
+
+// Throttling describes the CPU quota that throttles this node or has made it slow. It returns nil if there is none.
+func (w *Watcher) Throttling() *health.Throttling {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	t := &w.throttle
+	if t.limit.cores == 0 || (t.share == 0 && w.detector.lowQuota == 0) {
+		return nil
+	}
+	return &health.Throttling{Cgroup: t.limit.cgroup, Cores: t.limit.cores, Percent: int(100 * t.share)}
 }
 
 // checkSelf completes a sample, and notifies the peers if this node has become slow or has recovered.
@@ -151,6 +224,13 @@ func (w *Watcher) Collect(f *metrics.Families) {
 		}
 		f.Gauge("warren_node_slow", "1 while the node avoids leadership because it is much slower than its peers, by cause.", slow, "cause", r.name)
 	}
+	f.Gauge("warren_cpu_throttled_ratio", "Share of the last 5 seconds in which a cgroup's CPU limit stopped the node.",
+		min(w.throttle.stopped.Seconds()/throttleWindow.Seconds(), 1))
+	planned := 0.0
+	if time.Since(w.planned) < plannedFor {
+		planned = 1
+	}
+	f.Gauge("warren_planned_restart", "1 for 90 seconds after a peer was shut down or drained, and after it returned, otherwise 0.", planned)
 	byName := make(map[string]time.Duration) // a node that returned with an empty disk has two ServerIDs
 	for id, o := range w.peers {
 		name := security.NodeName(id)

@@ -23,7 +23,7 @@ groups:
           summary: "{{ $labels.member }} runs, but has no working connection with other nodes"
           description: warrenctl doctor names the direction, the port and the cause, such as a firewall, the MTU or a different secret.
       - alert: WarrenNodeImpaired
-        expr: max by (job, member, kind) (avg_over_time(warren_node_finding{kind=~"relayed_link|packet_loss|slow_node|cpu_throttled|open_files"}[2m])) > 0.5
+        expr: max by (job, member, kind) (avg_over_time(warren_node_finding{kind=~"relayed_link|degraded_link|slow_node|cpu_throttled|open_files"}[2m])) > 0.5
         for: 5m
         labels: {severity: warning}
         annotations:

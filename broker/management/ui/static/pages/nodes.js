@@ -32,7 +32,7 @@ export function Nodes() {
 const state = (n) => html`<${NodeState} of=${n} />`;
 
 /** Whether a node needs somebody: such ones come first. */
-const unwell = (n) => !n.running || n.mem_alarm || n.disk_free_alarm || n.being_drained || healthOf(n)?.state === "degraded";
+const unwell = (n) => !n.running || n.mem_alarm || n.disk_free_alarm || n.being_drained || ["degraded", "unreachable"].includes(healthOf(n)?.state);
 
 /** Says why a node does not serve clients, or not fully.
  * @param {{of: {name: string, running: boolean}}} props */
@@ -114,9 +114,10 @@ function Gone({ node: { name, ...n }, error }) {
       command: ctl("remove_node", name), action: async (_, say) => (await removeNode(name, say), go(["nodes"])),
     });
   return html`
-    <h1>${name} ${state(n)}</h1>
+    <h1>${name} ${state({ name, ...n })}</h1>
     <${Trouble} error=${error} />
-    <p>This node is not responding. When it restarts, it catches up automatically.</p>
+    <${Reason} of=${{ name, ...n }} />
+    <p>This node is not responding. When it returns, it catches up automatically.</p>
     ${may.administer.value && html`<div class="tools"><button type="button" class="danger" onClick=${forget}>Remove from cluster</button></div>`}`;
 }
 

@@ -7,13 +7,13 @@ import { Badge } from "./small.js";
 /** @typedef {{name: string, running: boolean, being_drained?: boolean, mem_alarm?: boolean, disk_free_alarm?: boolean, standby_lag_alarm?: boolean}} NodeInfo */
 
 /**
- * A node that did not respond is down, unless its peers are still connected to it.
+ * A node that did not respond is down, unless its peers have a sign that it runs.
  * @param {NodeInfo} node
- * @returns {"running" | "slow" | "not responding" | "down"}
+ * @returns {"running" | "slow" | "not responding" | "unreachable" | "down"}
  */
 export function stateOf(node) {
   const state = cluster.value.replication?.health?.node_states[node.name];
-  if (state === "slow") return "slow";
+  if (state === "slow" || state === "unreachable") return state;
   if (node.running) return "running";
   return state === "unknown" ? "not responding" : "down";
 }
@@ -38,7 +38,7 @@ export function NodeState({ of: node }) {
   const [state, health] = [stateOf(node), healthOf(node)];
   /** @param {string} look @param {string} text */
   const badge = (look, text) => html`<${Badge} is=${look} title=${health?.reason || undefined}>${text}<//>`;
-  if (state !== "running") return badge(state === "down" ? "bad" : "warn", state);
+  if (state !== "running") return badge(state === "down" || state === "unreachable" ? "bad" : "warn", state);
   if (node.being_drained) return badge("warn", "maintenance mode");
   if (health?.state === "degraded") return badge("warn", "degraded");
   return badge(health?.state === "serving" ? "ok" : "", "running");
@@ -52,6 +52,12 @@ const labels = {
   no_metadata_majority: ["bad", "No majority"],
   no_leader: ["bad", "Queues without a leader"],
   no_failure_tolerance: ["warn", "No failure tolerance"],
+  broken_link: ["bad", "Nodes cannot connect"],
+  secret_mismatch: ["bad", "Cluster secrets differ"],
+  address_gone: ["bad", "Node address changed"],
+  degraded_link: ["warn", "Network fault"],
+  cpu_throttled: ["warn", "CPU throttled"],
+  open_files: ["warn", "Open file limit reached"],
   clock_skew: ["warn", "Clock skew"],
   standby_not_following: ["warn", "Standby not following"],
   stream_messages_unavailable: ["bad", "Stream messages unavailable"],
@@ -71,7 +77,7 @@ export function ClusterState({ nodes }) {
   /** @param {NodeInfo[]} list */
   const names = (list) => list.map((n) => n.name).join(", ");
   const badges = [];
-  for (const [look, state] of [["bad", "down"], ["warn", "slow"], ["warn", "not responding"]]) {
+  for (const [look, state] of [["bad", "down"], ["bad", "unreachable"], ["warn", "slow"], ["warn", "not responding"]]) {
     const affected = nodes.filter((n) => stateOf(n) === state);
     if (affected.length) badges.push([look, `${names(affected)} ${state}`]);
   }
@@ -84,7 +90,7 @@ export function ClusterState({ nodes }) {
   if (drained.length) badges.push([drained.length === running.length ? "bad" : "warn", `${names(drained)} in maintenance mode`]);
   const degraded = running.filter((n) => healthOf(n)?.state === "degraded" && !drained.includes(n) && !alarmed.includes(n));
   if (degraded.length) badges.push(["warn", `${names(degraded)} degraded`]);
-  badges.push(...(health?.findings || []).map((f) => labels[f.kind]).filter(Boolean));
+  badges.push(...new Set((health?.findings || []).map((f) => labels[f.kind]).filter(Boolean)));
   const verdict = health?.health_verdict ?? health?.verdict;
   if (!badges.length && !replication && !errors.replication) return null; // still loading
   if (!badges.length && verdict === "healthy") {

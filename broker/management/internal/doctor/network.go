@@ -1,0 +1,135 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/linkfault"
+)
+
+const (
+	firewallRemedy = "Allow TCP connections {paths}, in every firewall, security group and network policy on the way."
+	secretRemedy   = "Give all nodes the same cluster secret, and restart the node that has another one. " +
+		"If you are changing the secret, complete the step that a node has missed."
+	unknownRemedy = "The cause is unknown. Compare the evidence with the logs of both nodes, and check their load and the network between them."
+)
+
+var pathRemedies = map[linkfault.Cause]string{
+	linkfault.Refused:     firewallRemedy + " Check that --peer listens on the advertised address.",
+	linkfault.Dropped:     firewallRemedy,
+	linkfault.NoRoute:     firewallRemedy + " Check the routes. If the address has changed, correct --advertise or its DNS record.",
+	linkfault.OtherNode:   "The node's address has changed. Correct its --advertise setting or its DNS record.",
+	linkfault.NoAddress:   "Check that --seeds names the nodes' current addresses, and that the gossip port is open for TCP and UDP.",
+	linkfault.Credentials: secretRemedy + " With cluster_cert, check that the certificates are valid and that all nodes trust their CA.",
+	linkfault.Rejected:    "Correct what the refusal names. A removed node can rejoin only with an empty data directory.",
+	linkfault.OpenFiles:   openFilesRemedy,
+	linkfault.LargePackets: "Lower the MTU of the nodes' interfaces to the size that the path carries, or let ICMP \"fragmentation needed\" through. " +
+		"Find that size with ping -M do -s SIZE.",
+	linkfault.PacketLoss: "Find the packet loss with mtr and the interfaces' error counters, and check for a bandwidth limit. " +
+		"Until it is repaired, warrenctl drain moves leadership and clients off the node.",
+	linkfault.NoHandshake: "The cause is uncertain. Check whether the network drops large packets (MTU) with ping -M do -s SIZE. " +
+		"Then check the receiving node's open file limit and load, and any proxy in front of it.",
+	health.GossipBlocked: "Allow TCP and UDP {paths}, and in the opposite direction.",
+}
+
+// explainPaths explains a problem of the paths between nodes that run.
+func (c *Cluster) explainPaths(f *Finding, p *health.Problem) {
+	var routes []string
+	for _, path := range p.Paths {
+		f.Evidence = append(f.Evidence, c.describePath(path))
+		routes = append(routes, fmt.Sprintf("from %s to %s of %s", path.From, path.Port(), path.Peer))
+	}
+	f.Remedy = unknownRemedy
+	if remedy, known := pathRemedies[linkfault.Cause(p.Cause)]; known {
+		f.Remedy = strings.Replace(remedy, "{paths}", list(routes), 1)
+	}
+	if slices.ContainsFunc(p.Paths, oneWay) {
+		f.Remedy += " Also open the gossip port for TCP and UDP."
+	}
+	switch p.Kind {
+	case health.RelayedLink:
+		f.Evidence = append(f.Evidence, "These nodes lose contact if the relaying node fails.")
+	case health.NodeUnreachable, health.BrokenLink:
+		f.Severity = Critical
+		c.addIsolation(f)
+	}
+}
+
+func oneWay(p health.Path) bool { return p.Gossips && p.GossipDead }
+
+// describePath returns the evidence about one path, and what is known of the opposite direction.
+func (c *Cluster) describePath(p health.Path) string {
+	text := "From " + p.From + " to " + p.Peer
+	if p.Address != "" {
+		text += " at " + p.Address
+	}
+	text += ": " + health.Fault(p).Text
+	if p.Detail != "" {
+		text += " (" + p.Detail + ")"
+	}
+	switch {
+	case c.Health.Node(p.From).Report.Links == nil:
+		text += ", because " + p.From + " runs an older release"
+	case p.Heartbeats:
+		text += ". The connection from " + p.Peer + " to " + p.From + " works"
+	case oneWay(p):
+		text += ". Packets from " + p.Peer + " still arrive, so the network works in only one direction"
+	case p.Gossips:
+		text += ". Gossip from " + p.Peer + " arrives, but its connection to " + p.From + " does not work either"
+	}
+	return text + "."
+}
+
+// addIsolation warns that the finding rests on a single node that reaches no other, and reports whether that is so.
+func (c *Cluster) addIsolation(f *Finding) bool {
+	reached := slices.DeleteFunc(slices.Clone(c.Health.Nodes), func(n health.Node) bool { return n.Contact == health.NoContact })
+	isolated := len(reached) == 1 && len(c.Health.Nodes) > 2
+	if isolated {
+		f.Evidence = append(f.Evidence, "Node "+reached[0].Name+" reaches no other node, so the fault may be its own. Run doctor on another node too.")
+	}
+	return isolated
+}
+
+// explainDown explains a node without any sign of life. Unless the node has said why it exits, it may still run behind a broken network.
+func (c *Cluster) explainDown(f *Finding, p *health.Problem) {
+	f.Severity, f.Evidence = Critical, []string{"It did not respond, and no responding node has a working connection to it."}
+	for _, path := range p.Paths {
+		if path.Cause != "" {
+			f.Evidence = append(f.Evidence, c.describePath(path))
+		}
+	}
+	fault, isolated := linkfault.Cause(health.Fault(p.Paths...).Cause), c.addIsolation(f)
+	switch last := health.Cause(p.Cause); {
+	case last == health.DiskFailed || last == health.DiskStalled:
+		f.Remedy = "Repair the disk, or mount it writable again, and then start the node. Its log and the kernel's log have the error. " +
+			"To replace the disk, start the node on an empty data directory."
+		return
+	case c.has(health.SecretMismatch) || c.has(health.AddressGone) || fault == linkfault.OpenFiles:
+		f.Remedy = "The node may be running. Resolve the other findings first."
+		return
+	case last == health.Stopping || (fault == linkfault.Refused && !isolated):
+		f.Remedy = "Start the node. If it already runs, check its address and the firewall rules."
+	case fault == linkfault.NoHandshake:
+		f.Remedy = "Its port is open, so check whether its process is paused, swapping or without CPU time."
+	default:
+		f.Remedy = "The cause is unknown, so check whether the node runs. If it does, its network is cut or its address has changed, " +
+			"and doctor on that node shows more. Otherwise, start it."
+	}
+	f.Remedy += " If it is gone for good, remove it with warrenctl remove_node."
+}
+
+func (c *Cluster) has(kind string) bool {
+	return slices.ContainsFunc(c.Health.Problems, func(p health.Problem) bool { return p.Kind == kind })
+}
+
+// uncheckedLinks names the nodes whose release reports neither link faults nor CPU throttling.
+func (c *Cluster) uncheckedLinks() (texts []string) {
+	for _, n := range c.Health.Nodes {
+		if n.Report != nil && n.Report.Links == nil && len(n.Paths) > 0 && n.State != health.Unknown && n.Report.Waiting == "" {
+			texts = append(texts, "Node "+n.Name+" runs an older release, which reports neither network faults nor CPU throttling.")
+		}
+	}
+	return texts
+}

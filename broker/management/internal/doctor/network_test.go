@@ -1,0 +1,36 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/internal/health"
+	"github.com/warrenmq/warren/internal/linkfault"
+)
+
+func TestTheRemedyForANodeThatRunsIsNeverToStartIt(t *testing.T) {
+	for want, link := range map[string]health.Link{
+		"from a to port 7947 of b": {Cause: linkfault.Dropped, Heartbeats: true},
+		"only one direction":       {Cause: linkfault.Dropped, Gossips: true, GossipDead: true},
+		"Lower the MTU":            {Cause: linkfault.LargePackets, Gossips: true},
+		"same cluster secret":      {Cause: linkfault.Credentials},
+		"unknown (odd error)":      {Cause: linkfault.Unknown, Detail: "odd error", Gossips: true},
+		"CPU limit":                {Cause: linkfault.NoHandshake, Announced: health.CPU},
+	} {
+		link.Peer, link.Address, link.Broken = "b", "10.0.0.2:7947", true
+		nodes := []health.NodeFacts{{Name: "a", Contact: health.Responded, Report: &health.Report{Links: []health.Link{link}}}, {Name: "b"}}
+		c := Cluster{Health: *health.Assess(&health.Facts{Nodes: nodes, Groups: []health.GroupFacts{{ID: 1}}})}
+		if got := fmt.Sprint(c.findings()); !strings.Contains(got, want) || strings.Contains(strings.ToLower(got), " start ") {
+			t.Errorf("got %s, want %q and no advice to start a node", got, want)
+		}
+	}
+}
+
+func TestAConnectionLimitFromOpenFilesNamesThatLimit(t *testing.T) {
+	node := health.NodeFacts{Name: "a", Contact: health.Responded, Report: &health.Report{AtConnectionLimit: true, OpenFileLimit: 256}}
+	c := Cluster{Health: *health.Assess(&health.Facts{Nodes: []health.NodeFacts{node}})}
+	if found := c.findings(); found[0].Remedy != openFilesRemedy || !strings.Contains(fmt.Sprint(found), "open file limit of 256") {
+		t.Errorf("got %v", found)
+	}
+}

@@ -1,0 +1,66 @@
+package doctor
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/internal/health"
+)
+
+const (
+	openFilesRemedy = "Raise the open file limit (LimitNOFILE in systemd, --ulimit nofile in Docker, or ulimit -n), and restart the node."
+	quotaRemedy     = "Raise or remove the node's CPU limit (resources.limits.cpu in Kubernetes, --cpus in Docker, or CPUQuota in systemd)."
+)
+
+func openFiles(r *health.Report) string {
+	if r.OutOfFiles {
+		return "It has no file descriptor left, so it can open neither connections nor files."
+	}
+	return fmt.Sprintf("The open file limit of %d has lowered its connection limit, so raising max_connections does not help.", r.OpenFileLimit)
+}
+
+func throttling(t *health.Throttling) string {
+	limit := fmt.Sprintf("The cgroup %s limits it to %.3g CPU cores", t.Cgroup, t.Cores)
+	if t.Percent == 0 {
+		return limit + ", which is less than its peers have. It avoids leadership, because it was throttled within the last hour."
+	}
+	return fmt.Sprintf("%s, and has recently throttled it in %d%% of the scheduler's periods.", limit, t.Percent)
+}
+
+// throttlingNotes mentions the CPU throttling that is not a finding.
+func (c *Cluster) throttlingNotes() (notes []string) {
+	for _, n := range c.Health.Nodes {
+		if r := n.Report; r != nil && r.Throttling != nil && !n.Slow && !r.Throttling.Starves() {
+			notes = append(notes, "Node "+n.Name+" runs at its CPU limit. "+throttling(r.Throttling))
+		}
+	}
+	return notes
+}
+
+func slowness(n *health.Node) (evidence, remedy string) {
+	switch n.SlowCause {
+	case "cpu":
+		if n.Report == nil && n.Delay == 0 {
+			return "It did not respond in time. Its last heartbeat said that its CPU limit throttles it.", quotaRemedy
+		}
+		if n.Report != nil && n.Report.Throttling != nil {
+			return throttling(n.Report.Throttling), quotaRemedy
+		}
+		if n.Delay == 0 {
+			return "Its CPU limit has been removed.", "Wait for its leadership to return."
+		}
+		evidence, remedy = "Its timers fire %v late", "Raise the node's CPU limit, or move other workloads off its machine. Check for CPU throttling and swapping."
+	case "disk":
+		evidence = "Its disk writes take %v"
+		remedy = "Check the volume's latency and IOPS limit, and stop other writers to it, or move the data directory to a faster disk."
+	case "network":
+		evidence, remedy = "A round trip to its nearest peer takes %v", "Check the node's network for packet loss and saturation."
+	default:
+		return "It told its peers that it is slow, but did not report the cause.",
+			"Look for \"much slower than its peers\" in the node's log, which names the cause."
+	}
+	if n.Delay == 0 {
+		return "Its disk has stalled within the last 10 s.", remedy
+	}
+	return fmt.Sprintf(evidence+", far more than on its peers.", n.Delay.Round(time.Millisecond)), remedy
+}
