@@ -39,6 +39,7 @@ type Lease struct {
 	used     atomic.Bool  // whether the lease was used since the last renewal
 	waiters  atomic.Int32
 	failing  atomic.Bool // the last renewal failed
+	stuck    atomic.Bool // the last two renewals failed
 	declined atomic.Bool // set if the last read barrier did not request a lease; see readBarrier.declinesLease
 	wake     chan struct{}
 	visible  func(context.Context) error
@@ -157,6 +158,7 @@ func (l *Lease) run(ctx context.Context, barrier func(context.Context) error, lo
 			continue
 		}
 		err := barrier(ctx)
+		l.stuck.Store(err != nil && l.failing.Load())
 		switch failed := l.failing.Swap(err != nil); {
 		case err != nil && !failed && ctx.Err() == nil:
 			log.Warn("metadata lease cannot be renewed; this node delays confirms and rejects declares until it catches up with a majority", "error", err)

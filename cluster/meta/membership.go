@@ -360,13 +360,17 @@ type Status struct {
 	Lost      bool // whether the node has lost its meta group store and is waiting to be demoted
 
 	LeaseFailing bool // whether the node cannot renew the metadata lease
+	// LeaderUnusable means that another node leads, but this node cannot reach it or has failed to get a lease from it twice in a row.
+	LeaderUnusable bool
 }
 
 // Status returns this node's view of the group.
 func (m *membership) Status() Status {
 	s := Status{ClusterID: m.bootstrap.clusterID(), Level: m.local.Level(), Leader: m.node.Leader(),
 		Applied: m.fsm.progress.now(), Lost: m.bootstrap.lost(), LeaseFailing: m.lease.failing.Load()}
-	s.LeaseFailing = s.LeaseFailing || (s.Leader != "" && m.cfg.unreachable(s.Leader)) // an idle node attempts no renewal
+	if s.Leader != "" && s.Leader != m.cfg.Self.ID && (m.lease.stuck.Load() || m.cfg.unreachable(s.Leader)) { // an idle node attempts no renewal
+		s.LeaseFailing, s.LeaderUnusable = true, true
+	}
 	r := m.node.raft.Load()
 	if r == nil {
 		return s

@@ -78,14 +78,14 @@ func (c *conn) fault(healthy bool) *linkfault.Fault {
 		f = c.faultOf(errStalls)
 	}
 	if loss := c.loss.percent(time.Now()); loss > 0 && (f == nil || f.Cause.Silent()) {
-		return c.faultOf(fmt.Errorf("%w: TCP retransmitted %d%% of its segments in the last %d s", errPacketLoss, loss, lossSeconds))
+		return c.faultOf(fmt.Errorf("%w: %d%% in the last %d s", errPacketLoss, loss, lossSeconds))
 	}
 	return f
 }
 
 var (
 	errNoAddress  = errors.New("no address is known")
-	errPacketLoss = errors.New("packets are lost")
+	errPacketLoss = errors.New("retransmitted TCP segments")
 )
 
 // faultOf describes an error of the direct path. It returns nil if err is nil.

@@ -165,6 +165,7 @@ func TestReadinessIgnoresLoadAndDiskAlarms(t *testing.T) {
 		report Report
 		want   Cause
 	}{
+		{Report{LeaseFailing: true, CannotConfirm: true}, StaleMetadata},
 		{Report{AtConnectionLimit: true, LeaseFailing: true, DiskAlarm: true, MemoryAlarm: true}, ""},
 		{Report{AtConnectionLimit: true, DiskStalled: true}, DiskStalled},
 		{Report{Suspended: true}, Suspended},

@@ -12,6 +12,8 @@ type Report struct {
 	NoMetaLeader bool   `json:"no_meta_leader,omitempty"`
 	LeaseFailing bool   `json:"lease_failing,omitempty"` // the node cannot renew its metadata lease
 	MetaIndex    uint64 `json:"meta_index,omitempty"`    // the last index of the node's meta group log
+	// CannotConfirm means that LeaseFailing lasts although another node leads the meta group. It therefore never applies to all nodes.
+	CannotConfirm bool `json:"cannot_confirm,omitempty"`
 
 	MemoryAlarm bool `json:"memory_alarm,omitempty"`
 	DiskAlarm   bool `json:"disk_alarm,omitempty"`
@@ -98,7 +100,7 @@ func (r *Report) Storage() Reason {
 // Unready returns the reason why a load balancer should send no clients to the node. It leaves out what load alone can cause on all nodes
 // at once, and disk alarms, during which consumers must be able to connect.
 func (r *Report) Unready() Reason {
-	if why := r.Refusal(); why.Cause != "" && why.Cause != StaleMetadata && why.Cause != ConnectionLimit {
+	if why := r.Refusal(); why.Cause != "" && (why.Cause != StaleMetadata || r.CannotConfirm) && why.Cause != ConnectionLimit {
 		return why
 	}
 	if r.DiskStalled {

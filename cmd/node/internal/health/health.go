@@ -122,7 +122,7 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		Waiting: c.Waiting(), Stopping: c.cfg.Ineligible.Is(nodestate.ShuttingDown), Drained: c.cfg.Ineligible.Is(nodestate.Maintenance),
 		Suspended: c.cfg.Endpoints.Suspended(), NoMetaLeader: s.Leader == "", LeaseFailing: s.LeaseFailing, MetaIndex: s.Last,
 		MemoryAlarm: alarms&alarm.Memory != 0, DiskAlarm: alarms&alarm.Disk != 0, DiskFull: c.cfg.Log.Stats().Full, DiskStalled: c.cfg.Disk.Stalled(),
-		ClaimedBy: c.cfg.ClaimedBy(), ObjectStore: c.objectStore(), CertificatesChecked: true,
+		ClaimedBy: c.cfg.ClaimedBy(), ObjectStore: c.objectStore(), CertificatesChecked: true, CannotConfirm: s.LeaderUnusable,
 		OpenFileLimit: c.cfg.OpenFileLimit,
 	}
 	r.Certificates, _ = c.cfg.Certificates.problems()

@@ -98,7 +98,7 @@ func (w *Watcher) checkPeers(now time.Time, nodes []meta.Node, links map[string]
 		if n.ID == w.cfg.Self {
 			continue
 		}
-		up := links[n.ID].Healthy && !w.cfg.Flags.PeerHas(n.ID, nodestate.FlagDiskStalled)
+		up := links[n.ID].Healthy && links[n.ID].Inbound && !w.cfg.Flags.PeerHas(n.ID, nodestate.FlagDiskStalled)
 		planned := n.Drained || w.cfg.Flags.PeerHas(n.ID, nodestate.FlagShuttingDown)
 		o := w.peers[n.ID]
 		if planned != o.planned {
