@@ -58,6 +58,7 @@ type Cluster struct {
 	protocols          []string      // enabled protocols, using the names in test/chaos/workload; AMQP is always enabled
 	serveHTTP          bool          // if true, the nodes serve the HTTP API
 	encrypted          bool          // if true, the nodes have a cluster secret, and rpcDelays have no effect
+	namedSeeds         bool          // if true, the seeds are names instead of IP addresses
 	replicateTransient bool          // sets node.Config.ReplicateTransient
 	spillFails         bool          // if true, creating a spill file for transient messages fails
 	stallTimeout       time.Duration // the nodes' disk stall timeout; 0 selects the default
@@ -76,6 +77,7 @@ type Cluster struct {
 	failures []string
 
 	delays    rpcDelays
+	addresses addressBook
 	throttled sync.Map     // the end of the current pause of Throttle, by host
 	linkBytes atomic.Int64 // sent and received on the connections that nodes have opened to an HTTP API
 
@@ -187,7 +189,7 @@ func (c *Cluster) cutGossip(from, to, change int) {
 	c.gossip.Heal()
 	for link, n := range c.silenced {
 		if n > 0 {
-			c.gossip.Cut(all[link[0]].host, all[link[1]].host)
+			c.gossip.Cut(c.addresses.ip(all[link[0]].host), c.addresses.ip(all[link[1]].host))
 		}
 	}
 }

@@ -20,7 +20,7 @@ type gossipTransport struct {
 }
 
 func (t gossipTransport) WriteTo(b []byte, to string) (time.Time, error) {
-	rule, path := t.m.c.network.Faults(t.m.host, to)
+	rule, path := t.m.c.network.Faults(t.m.host, t.m.c.addresses.route(to))
 	if (rule != nil && !rule.OnlyNew) || !path.Fits(len(b)) || rand.Float64() < path.Loss {
 		return time.Now(), nil
 	}
@@ -38,7 +38,7 @@ func (t gossipTransport) WriteTo(b []byte, to string) (time.Time, error) {
 }
 
 func (t gossipTransport) DialTimeout(to string, timeout time.Duration) (net.Conn, error) {
-	rule, out := t.m.c.network.Faults(t.m.host, to)
+	rule, out := t.m.c.network.Faults(t.m.host, t.m.c.addresses.route(to))
 	switch {
 	case rule == nil:
 	case rule.Refuse:

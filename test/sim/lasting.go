@@ -14,7 +14,7 @@ import (
 )
 
 // LastingCampaign injects one fault, which stays until the healthy majority has shown that it serves its clients. It must be called in a
-// synctest bubble. Consecutive seeds take the kinds of faults in turn, unless name selects one. Every fourth seed uses five nodes.
+// synctest bubble. Consecutive seeds take the kinds of faults in turn, unless name selects one. Every fifth seed uses five nodes.
 func LastingCampaign(tb testing.TB, seed uint64, name string, trace bool) (stats history.ProgressStats) {
 	kind, ok := findLastingKind(name)
 	if name == "" {
@@ -23,13 +23,13 @@ func LastingCampaign(tb testing.TB, seed uint64, name string, trace bool) (stats
 		tb.Fatalf("unknown lasting fault %q", name)
 	}
 	machines := 3
-	if seed%4 == 0 {
+	if seed%5 == 0 {
 		machines = 5
 	}
 	c := NewCluster(tb, seed, machines)
 	defer c.Close()
 	rng := rand.New(rand.NewPCG(seed, 3))
-	c.protocols, c.serveHTTP, c.encrypted = []string{workload.Progress}, true, true
+	c.protocols, c.serveHTTP, c.encrypted, c.namedSeeds = []string{workload.Progress}, true, true, true
 	c.stallTimeout = time.Hour // the exit of a node would end its fault
 	c.groupsPerNode, c.pollPeriod = 1, 500*time.Millisecond
 	c.configure = func(cfg *node.Config) { cfg.GroupsPerNode = c.groupsPerNode }

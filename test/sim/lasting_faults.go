@@ -47,6 +47,9 @@ var lastingKinds = []lastingKind{
 	{name: "loss-node", begin: losePackets(victim.anyDirection)},
 	{name: "cpu-quota", begin: func(v victim) func() { return v.c.Throttle(v.i, v.delay()) }},
 	{name: "throttled-disk", begin: victim.throttleDisk},
+	{name: "new-address", begin: victim.move},
+	{name: "new-addresses", begin: victim.moveAll, servesAll: true, limit: 20 * time.Second}, // no majority until the nodes find each other
+	{name: "slow-dns", begin: victim.restartWithSlowLookups},
 }
 
 func findLastingKind(name string) (lastingKind, bool) {
@@ -120,4 +123,38 @@ func (v victim) throttleDisk() func() {
 	v.c.logger.Info("-- disk is slow", "node", m.Name, "sync", d)
 	m.SlowDisk(d)
 	return func() { m.SlowDisk(syncTime) }
+}
+
+func (v victim) move() func() {
+	v.c.move(map[*Machine]string{v.machine(): unusedIP(v.i)})
+	return func() {}
+}
+
+// moveAll gives every machine an unused address, or the address of the next machine.
+func (v victim) moveAll() func() {
+	to, rotate := map[*Machine]string{}, v.rng.IntN(3) == 0
+	for i, m := range v.c.Machines {
+		if to[m] = unusedIP(i); rotate {
+			to[m] = v.c.Machines[v.c.other(i)].host
+		}
+	}
+	v.c.move(to)
+	return func() {}
+}
+
+// restartWithSlowLookups restarts a node with a new address, so that only its seeds lead it back to the cluster. A resolver waits 5 s for
+// each name server that is down.
+func (v victim) restartWithSlowLookups() func() {
+	m := v.machine()
+	v.c.slowLookups(oneOf(v.rng, 5*time.Second, 10*time.Second) + linkLatency)
+	m.Kill()
+	v.move()
+	m.Start()
+	return func() {
+		v.c.Await(time.Minute, m.Name+" is ready despite the slow name server", func() bool {
+			n := m.Node()
+			return n != nil && n.Readiness() == nil
+		})
+		v.c.slowLookups(0)
+	}
 }

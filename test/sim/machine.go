@@ -85,7 +85,7 @@ func (m *Machine) Start() {
 	files := m.disk.files
 	m.disk.mu.Unlock()
 	files.Slow(m.sync)
-	gossip, err := m.c.gossip.Listen(m.host + gossipPort)
+	gossip, err := m.c.gossip.Listen(m.c.addresses.ip(m.host) + gossipPort)
 	if err != nil {
 		m.c.tb.Errorf("%s: %v", m.Name, err)
 		return
@@ -280,6 +280,7 @@ func (m *Machine) config(p *process) node.Config {
 			Listen:   p.listen,
 			Dial:     p.dial,
 			Gossip:   gossipTransport{p.gossip, m},
+			Resolve:  m.c.resolve,
 			MetaStores: func(dir string) (meta.Stores, io.Closer, error) {
 				name := path.Base(dir)
 				if name == "meta" && m.disk.metaCorrupt {
@@ -338,7 +339,11 @@ func (m *Machine) config(p *process) node.Config {
 		cfg.Expect = 0
 	}
 	for _, other := range m.c.Machines {
-		cfg.Seeds = append(cfg.Seeds, other.host+gossipPort)
+		seed := other.host
+		if m.c.namedSeeds {
+			seed = other.Name
+		}
+		cfg.Seeds = append(cfg.Seeds, seed+gossipPort)
 	}
 	return cfg
 }
@@ -360,14 +365,17 @@ func (p *process) listen(addr string) (net.Listener, error) {
 		ln.Close()
 		return nil, errDead
 	}
-	return ln, err
+	if err != nil {
+		return nil, err
+	}
+	return movingListener{ln, &p.machine.c.addresses}, nil
 }
 
 func (p *process) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if p.dead.Load() {
 		return nil, errDead
 	}
-	nc, err := p.machine.c.network.Dialer(p.machine.host)(ctx, addr)
+	nc, err := p.machine.c.network.Dialer(p.machine.host)(ctx, p.machine.c.addresses.route(addr))
 	if err == nil && p.dead.Load() {
 		nc.Close()
 		return nil, errDead

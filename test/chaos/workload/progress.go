@@ -19,10 +19,9 @@ const Progress = "progress"
 
 const (
 	progressPeriod = time.Second
-	// largePeriod paces the large messages. Between them, a link carries only small packets.
-	largePeriod = 5 * time.Second
-	// definitionPeriod is the mean time between two new queues in the whole cluster.
-	definitionPeriod = 2 * time.Second
+	// The mean times between the small and the large messages of a node, and between the new queues of the cluster. They keep the load
+	// nearly independent of the cluster's size. Between two large messages, a link carries only small packets.
+	smallPeriod, largePeriod, definitionPeriod = 500 * time.Millisecond, 2 * time.Second, 2 * time.Second
 	// observation is long enough for a link or a leader to return to a faulty node, which first happens after 10 s.
 	observation = 25 * time.Second
 
@@ -74,6 +73,7 @@ func (c *Clients) progress() (f feature) {
 		})
 	}
 	var all []int
+	size := time.Duration(len(c.hosts))
 	for node := 1; node <= len(c.hosts); node++ {
 		all = append(all, node)
 		for home := 1; home <= len(c.hosts); home++ {
@@ -83,11 +83,11 @@ func (c *Clients) progress() (f feature) {
 			send := func(p *progressClient, ctx context.Context) {
 				p.awaitDelivery(ctx, history.StepDelivery, name, p.confirm(ctx, "", name))
 			}
-			add(name, node, progressPeriod, send)
-			add(name+largeSuffix, node, largePeriod, send)
+			add(name, node, size*smallPeriod, send)
+			add(name+largeSuffix, node, size*largePeriod, send)
 		}
-		add(fmt.Sprint("progress-definitions-", node), node, definitionPeriod*time.Duration(len(c.hosts)), (*progressClient).useNewQueue)
-		add(fmt.Sprint("progress-transient-", node), node, 2*progressPeriod, (*progressClient).publishToEveryNode)
+		add(fmt.Sprint("progress-definitions-", node), node, size*definitionPeriod, (*progressClient).useNewQueue)
+		add(fmt.Sprint("progress-transient-", node), node, size*progressPeriod, (*progressClient).publishToEveryNode)
 		add(fmt.Sprint("progress-owner-", node), node, retryDelay, (*progressClient).ownTransientQueue)
 		add(fmt.Sprint("progress-readiness-", node), node, progressPeriod, (*progressClient).probeReadiness)
 	}
