@@ -45,6 +45,7 @@ type conn struct {
 	refusal     atomic.Pointer[linkfault.Fault] // set while the peer does not admit this node
 	probed      timestamp                       // when a search last found a working path
 	heard       timestamp                       // when the peer's link last delivered a message to this node
+	cameUp      timestamp                       // when the link last came up
 	relapses    relapses
 	loss        lossMeter
 
@@ -268,6 +269,7 @@ func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 		c.unwatch()
 	}
 	restarted := c.epoch.Swap(epoch) != epoch
+	c.cameUp.set()
 	c.link.up() // mark the link up before reporting the old process dead, so that watchers can tell that the peer restarted
 	c.refusal.Store(nil)
 	if restarted {

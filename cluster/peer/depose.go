@@ -18,7 +18,8 @@ import (
 const unusableAfter = 1500 * time.Millisecond
 
 // checkUsable returns an error if this replica must ignore a leader or candidate. It ignores none unless the voters that it reaches form a
-// majority, because the fault is then probably local, and no better leader could be elected.
+// majority, because the fault is then probably local, and no better leader could be elected. A link that has just come up does not count,
+// since the links of a recovering node return one by one.
 func (t *Transport) checkUsable(sender string) error {
 	conns, self, r := t.all.cfg.Conns, t.all.cfg.Identity.ServerID, t.raft.Load()
 	if r == nil || !conns.unusable(sender) {
@@ -26,7 +27,7 @@ func (t *Transport) checkUsable(sender string) error {
 	}
 	voters, reached := t.voters(r), 0
 	for _, id := range voters {
-		if c := conns.find(id); id == self || (c != nil && c.link.healthy() && !conns.unusable(id)) {
+		if c := conns.find(id); id == self || (c != nil && c.link.healthy() && !c.cameUp.within(unusableAfter) && !conns.unusable(id)) {
 			reached++
 		}
 	}
