@@ -3,12 +3,15 @@ package membership
 import (
 	"cmp"
 	"context"
+	"io"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 	"github.com/warrenmq/warren/internal/wait"
@@ -69,6 +72,44 @@ func TestRunningNodesFollowTheirAddresses(t *testing.T) {
 			})
 		})
 	}
+}
+
+// earlierRelease announces no current address.
+type earlierRelease struct{ *delegate }
+
+func (earlierRelease) NodeMeta(int) []byte { return []byte{metaVersion} }
+
+func TestMovedNodeStaysAliveForAnEarlierRelease(t *testing.T) {
+	bubble(t, func(t *testing.T, net *memnet.Network) {
+		cfg := validConfig()
+		cfg.Key = testKey
+		g, err := cfg.gossip()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if g.Transport, err = net.Listen("10.0.0.1:7946"); err != nil { // it redirects nothing
+			t.Fatal(err)
+		}
+		d := earlierRelease{&delegate{table: newTable(cfg.self())}}
+		g.Delegate, g.Events, g.LogOutput = d, d, io.Discard
+		old, err := memberlist.Create(g)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer old.Shutdown()
+		start(t, net, "10.0.0.2", "beta", 'b', nil)
+		time.Sleep(time.Minute)
+		if err := net.Move(map[string]string{"10.0.0.2": "10.0.1.2"}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		for range 600 {
+			if m, _ := d.table.member(id("beta", 'b')); !m.Alive || m.PeerAddr != "10.0.1.2:7947" {
+				t.Fatalf("the earlier release sees %+v", m)
+			}
+			time.Sleep(200 * time.Millisecond)
+		}
+	})
 }
 
 // slowDNS resolves each name to 10.0.0.1, after the duration that the name spells.
