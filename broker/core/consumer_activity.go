@@ -19,8 +19,9 @@ type ConsumerActivity struct {
 	Prefetch   int
 	Timeout    time.Duration // the acknowledgement timeout, if the consumer or its queue has its own
 
-	Held uint64 // unsettled deliveries
-	// Silent is the time for which the consumer has held messages without settling any. It is 0 if Held is 0.
+	Held   uint64 // unsettled deliveries
+	NotDue uint64 // the part of Held that consists of tasks with a due time in the future
+	// Silent is the time for which the consumer has held messages without settling any. A task counts only once it is due.
 	Silent time.Duration
 	// Usual is the longest recent value of Silent that ended with a settlement.
 	Usual time.Duration
@@ -60,6 +61,7 @@ type watchedSubscription struct {
 
 	mu        sync.Mutex
 	held      uint64
+	scheduled scheduledTasks // a part of held
 	refused   uint64
 	since     time.Duration // the latest settlement, or the delivery that ended an idle period; on the clock of Client.AckTime
 	refusedAt time.Duration
@@ -68,7 +70,8 @@ type watchedSubscription struct {
 
 func (w *watchedSubscription) Deliver(ds []leader.Delivery) {
 	w.mu.Lock()
-	if w.held == 0 {
+	idle := w.held <= uint64(len(w.scheduled))
+	if added := w.scheduled.add(ds, w.k.session.c.AckTime); idle && added < len(ds) {
 		w.since = w.k.session.c.AckTime()
 	}
 	w.held += uint64(len(ds))
@@ -98,7 +101,7 @@ func (w *watchedSubscription) record(outcome leader.Outcome, ranges []queue.Rang
 	now := w.k.session.c.AckTime()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	held := w.held
+	held, due := w.held, w.scheduled.remove(ranges)
 	w.held -= min(n, held)
 	switch outcome {
 	case leader.Ack:
@@ -109,7 +112,7 @@ func (w *watchedSubscription) record(outcome leader.Outcome, ranges []queue.Rang
 		return
 	}
 	if held > 0 {
-		w.usual = max(now-w.since, w.usual-w.usual/16)
+		w.usual = max(now-max(w.since, due), w.usual-w.usual/16)
 	}
 	w.since = now
 }
@@ -122,9 +125,11 @@ func (w *watchedSubscription) activity() ConsumerActivity {
 	if timeout := w.k.CurrentTimeout(); timeout != w.k.session.c.cfg.ConsumerTimeout {
 		a.Timeout = timeout
 	}
-	if w.held > 0 {
-		a.Silent = max(now-w.since, 0)
+	notDue, since := w.scheduled.status(now)
+	if w.held > uint64(len(w.scheduled)) || since < w.since {
+		since = w.since
 	}
+	a.NotDue, a.Silent = notDue, max(now-since, 0)
 	if now-w.refusedAt < refusal.Window {
 		a.Refused = w.refused
 	}

@@ -2,10 +2,13 @@ package management
 
 import (
 	"context"
+	"math"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/broker/management/internal/doctor"
 	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -35,9 +38,30 @@ func parks(s *queue.Settings, l *queue.Ledger) bool {
 	return delays || isMQTTSession(s.Name) || keepsLastValue(s)
 }
 
+// isUnread reports whether an exclusive queue's owner does not read it. No other application can, so none is missing.
+func isUnread(def *topology.Queue, q *observe.Queue) bool {
+	return def.Exclusive && q.Consumers == 0 && q.Unacked == 0 && q.Polling == nil
+}
+
+func isBounded(s *queue.Settings) bool {
+	return s.MessageTTL.Set || s.MaxLength.Set || s.MaxLengthBytes.Set
+}
+
+// pollingFacts returns nil unless workers serve the queue with basic.get.
+func pollingFacts(q *observe.Queue, s *queue.Settings) *doctor.Polling {
+	p := q.Polling
+	if p == nil || q.Consumers > 0 {
+		return nil
+	}
+	return &doctor.Polling{
+		Idle: time.Duration(p.Idle) * time.Second, Usual: time.Duration(p.Usual) * time.Second, Held: time.Duration(p.Held) * time.Second,
+		Timeout: time.Duration(min(s.ConsumerTimeout.N, math.MaxInt32)) * time.Millisecond,
+	}
+}
+
 // mayBeIntended reports whether the definitions suggest that a queue's symptoms will not count.
 func mayBeIntended(t *topology.Topology, q *topology.Queue) bool {
-	if isMQTTSession(q.Name) {
+	if q.Exclusive || isMQTTSession(q.Name) {
 		return true
 	}
 	user, operator := t.QueuePolicies(q)

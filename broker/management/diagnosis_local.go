@@ -147,6 +147,8 @@ func (s *stuckAPI) queueFacts(q *observe.Queue) (f doctor.Queue, deadLetters boo
 		VHost: def.VHost, Name: def.Name, Paused: def.Paused, Copying: q.Copying, Parks: parks(&settings, q.Ledger),
 		Consumers: q.Consumers, Delayed: q.Delayed, Discarded: map[string]uint64{}, LostLetters: map[string]uint64{},
 	}
+	f.Polling, f.Unread = pollingFacts(q, &settings), isUnread(def, q)
+	f.Parks = f.Parks || (f.Unread && isBounded(&settings))
 	if !def.Stream() {
 		f.Samples, f.Unknown = samplesOf(q), unknownSamples(q.Sampled.Gaps)
 	}
@@ -156,6 +158,7 @@ func (s *stuckAPI) queueFacts(q *observe.Queue) (f doctor.Queue, deadLetters boo
 	for counter, n := range q.RecentLosses {
 		switch {
 		case intendedLoss(&settings, counter):
+		case f.Unread && (counter == queue.DiscardedExpired || counter == queue.DiscardedMaxLen):
 		case counter.Class() == queue.ClassDiscarded:
 			f.Discarded[counter.Reason()] = n
 		default:

@@ -95,7 +95,7 @@ func (s *outcomeSource) localConsumers(node string, visible map[string]bool) (li
 		return nil
 	}
 	convert := func(a *core.ConsumerActivity) doctor.Consumer {
-		return doctor.Consumer{Tag: a.Tag, Held: a.Held, Refused: a.Refused, Silent: a.Silent, Usual: a.Usual, Timeout: a.Timeout}
+		return doctor.Consumer{Tag: a.Tag, Held: a.Held, NotDue: a.NotDue, Refused: a.Refused, Silent: a.Silent, Usual: a.Usual, Timeout: a.Timeout}
 	}
 	all := observer.ConsumerActivities(func(a *core.ConsumerActivity) bool {
 		c := convert(a)

@@ -68,6 +68,7 @@ type Recorder struct {
 type record struct {
 	stats.History        // uses stats.QueueSchema
 	group         uint64 // the queue's last known group
+	polls         *polls
 }
 
 // query is a request to the Run goroutine, which owns the samples.
@@ -314,6 +315,7 @@ func (r *Recorder) note(group uint64, g *led, f *leader.Figures, second int64, k
 		r.queues[f.Queue] = q
 	}
 	r.losses.note(group, f, second)
+	q.polls = q.polls.note(f, second)
 	q.Add(second, f.Row(), keep)
 }
 
@@ -338,6 +340,7 @@ func (r *Recorder) restart(second int64) {
 	drop(r.churn, r.machine, r.covered)
 	for _, q := range r.queues {
 		drop(&q.History)
+		q.polls = nil
 	}
 	n.Exchanges.All(func(_ stats.ExchangeName, x *stats.Exchange) { drop(&x.History) })
 	n.VHosts.All(func(_ string, v *stats.VHost) { drop(&v.History, &v.Disk.History, &v.Lengths, &v.Growth) })

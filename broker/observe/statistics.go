@@ -15,6 +15,7 @@ type Queue struct {
 	Sampled stats.Figures // uses stats.QueueSchema
 	Served  float64       // fraction of recent time in which no message waited for a consumer
 	Changed int64         // Unix time of the last known activity
+	Polling *Polling      `json:",omitempty"` // nil unless workers serve the queue with basic.get
 
 	RecentLosses map[queue.Counter]uint64 // the messages lost within the LossWindow, while this node was the leader
 }
@@ -112,7 +113,7 @@ func (r *Recorder) addSamples(to *Queue, group uint64, e *leader.Engine, ranges 
 	if q == nil { // the queue has not changed since this node became its leader
 		q = r.newRecord(group, since, row)
 	}
-	to.Changed = q.Changed()
+	to.Changed, to.Polling = q.Changed(), q.polls.at(r.second)
 	to.Sampled = q.Figures(stats.QueueSchema, row, r.second, ranges)
 	to.Sampled.Now = nil // the current values are already in Figures
 }

@@ -21,13 +21,13 @@ type Consumer struct {
 	Client            Client
 	Stream            bool
 
-	Held, Refused          uint64
+	Held, NotDue, Refused  uint64
 	Silent, Usual, Timeout time.Duration
 }
 
-// Notable reports whether the rules need to know the consumer. It uses only Silent, Usual and Refused.
+// Notable reports whether the rules need to know the consumer. It uses only NotDue, Silent, Usual and Refused.
 func (c *Consumer) Notable() bool {
-	return c.Silent >= stalledFor*time.Second/2 || c.Usual*paceFactor > stalledFor*time.Second || c.Refused >= rejectsInARow
+	return c.NotDue > 0 || c.Silent >= stalledFor*time.Second/2 || c.Usual*paceFactor > stalledFor*time.Second || c.Refused >= rejectsInARow
 }
 
 // consumers are the notable consumers of one queue.
@@ -53,7 +53,15 @@ func (all consumers) hung() (hung consumers) {
 
 // busy reports whether the consumers that hold messages are within the time that their jobs are known to take.
 func (all consumers) busy() bool {
-	return slices.ContainsFunc(all, func(c Consumer) bool { return c.Held > 0 }) && len(all.hung()) == 0
+	return slices.ContainsFunc(all, func(c Consumer) bool { return c.Held > c.NotDue }) && len(all.hung()) == 0
+}
+
+// notDue counts the tasks that the consumers hold until they are due.
+func (all consumers) notDue() (n uint64) {
+	for _, c := range all {
+		n += c.NotDue
+	}
+	return n
 }
 
 func (all consumers) finding(kind, predicate, remedy string, describe func(*Consumer) string) Finding {

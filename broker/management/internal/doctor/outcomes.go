@@ -36,7 +36,7 @@ func (f *Facts) outcomeFindings() (found, unproven []Finding) {
 		q := &f.Queues[i]
 		name := queueName{q.VHost, q.Name}
 		queues[name] = q
-		for _, x := range q.flowFindings(byQueue[name].busy()) {
+		for _, x := range q.flowFindings(byQueue[name]) {
 			if q.knows(x.history) {
 				flows = append(flows, x)
 			} else {

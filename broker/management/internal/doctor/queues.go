@@ -22,6 +22,8 @@ const (
 	minGrowthShare = 20 // the growth in each period must also be at least 1/20 of its publishes
 
 	manyDeadLetters = 10 // arrivals in a dead-letter queue during the Window
+
+	manyUnread = 10_000 // messages in an unread exclusive queue, from which its growth is a leak
 )
 
 const hungRemedy = "Check whether the consumers are hung or never acknowledge. Closing their connections requeues the messages. " +
@@ -47,6 +49,8 @@ type Queue struct {
 	Paused      bool
 	Copying     bool // clients of the stream wait for warrenctl migrate
 	Parks       bool // messages are meant to wait without a consumer, as in a delay queue or an offline MQTT session
+	Unread      bool // the queue is exclusive, and its owner does not read it
+	Polling     *Polling
 	// DeadLettersOf is set for a dead-letter queue that was never consumed from. It names the queue in which the oldest message has failed.
 	DeadLettersOf string
 
@@ -58,7 +62,7 @@ type Queue struct {
 
 // Troubled reports whether the queue has a finding. It does not depend on the queue's clients, so they need to be gathered only if it does.
 func (q *Queue) Troubled() bool {
-	return q.Copying || len(q.Discarded)+len(q.LostLetters) > 0 || len(q.flowFindings(false)) > 0
+	return q.Copying || len(q.Discarded)+len(q.LostLetters) > 0 || len(q.flowFindings(nil)) > 0
 }
 
 // increase returns how much a counter has grown in the given number of seconds. A counter that was reset has not grown.
@@ -80,6 +84,12 @@ func acked(s Sample) uint64       { return s.Acked }
 // undelivered reports whether messages have been ready for the given number of seconds without any delivery.
 func (q *Queue) undelivered(seconds int) bool {
 	return q.increase(seconds, delivered) == 0 && q.always(seconds, func(s Sample) bool { return s.Ready > 0 })
+}
+
+// unserved reports whether messages wait for a consumer or a polling worker that is missing.
+func (q *Queue) unserved() bool {
+	polled := q.Polling.onTime() || (q.Polling != nil && q.Samples[0].Unacked > 0)
+	return q.Consumers == 0 && !polled && q.undelivered(unservedFor)
 }
 
 // hung reports whether the consumers hold messages and have settled none. A reject or a requeue is progress too.
@@ -151,19 +161,21 @@ func (q *Queue) unfinishedCopy() Finding {
 		"Clients cannot get the stream's end, stored offsets or publishing IDs until the copy is finished.")
 }
 
-// flowFindings returns the most specific reason for the queue's backlog, and reports dead letters that do not leave. busy means that the
-// consumers are known to have long jobs.
-func (q *Queue) flowFindings(busy bool) (found []Finding) {
+// flowFindings returns the most specific reason for the queue's backlog, and reports dead letters that do not leave.
+func (q *Queue) flowFindings(known consumers) (found []Finding) {
 	if len(q.Samples) <= Window {
 		return nil
 	}
 	now, growing := q.Samples[0], q.growingFor()
+	busy, notDue := known.busy(), known.notDue()
+	hung := q.hung() && now.Unacked > notDue && !q.Polling.busy()
 	evidence := []string{fmt.Sprintf("It has %d ready and %d unacknowledged messages, and %s.", now.Ready, now.Unacked, count(q.Consumers, "consumer"))}
 	if growing > 0 {
 		rate := func(of func(Sample) uint64) float64 { return float64(q.increase(growing, of)) / float64(growing) }
 		evidence = append(evidence, fmt.Sprintf("It grew by %d messages in %d s: %.1f/s were published, %.1f/s delivered and %.1f/s acknowledged.",
 			q.increase(growing, Sample.length), growing, rate(published), rate(delivered), rate(acked)))
 	}
+	evidence = append(evidence, q.Polling.evidence()...)
 	report := func(kind, predicate, remedy string, more ...string) {
 		found = append(found, q.finding(kind, predicate, remedy, slices.Concat(more, evidence)...))
 	}
@@ -176,18 +188,18 @@ func (q *Queue) flowFindings(busy bool) (found []Finding) {
 			"Fix the consumer, or let it reject such messages without requeuing. Set a delivery limit with a dead-letter exchange, or a delayed retry.",
 			fmt.Sprintf("Messages requeued %d times or more: %d. The last %d s had %d redeliveries and %s.",
 				LoopRequeues, q.Looping, loopWindow, q.increase(loopWindow, redelivered), count(q.increase(loopWindow, acked), "acknowledgement")))
-	case q.Consumers == 0 && q.Parks:
+	case q.Consumers == 0 && q.Parks, q.Unread && (now.Ready < manyUnread || growing == 0):
 	case q.Consumers == 0 && q.DeadLettersOf != "":
 		if n := q.increase(Window, published); n >= manyDeadLetters {
 			report("dead_letters_accumulating", fmt.Sprintf("collects the dead letters of queue %q", q.DeadLettersOf),
 				"Find out why the messages fail. warrenctl list_messages shows the reason in their x-death header.",
 				fmt.Sprintf("It received %d messages in the last %d s.", n, Window))
 		}
-	case q.Consumers == 0 && q.undelivered(unservedFor):
+	case q.unserved():
 		report("no_consumers", "has messages but no consumers", "Start the consumer application, and check that it uses this queue name and virtual host.")
 		stall(unservedFor)
-	case q.hung() && busy:
-	case q.hung():
+	case hung && busy:
+	case hung:
 		report("consumers_not_acknowledging", "has consumers that do not acknowledge", hungRemedy,
 			fmt.Sprintf("No message was acknowledged, rejected or requeued in the last %d s.", stalledFor))
 		stall(stalledFor)
@@ -196,6 +208,8 @@ func (q *Queue) flowFindings(busy bool) (found []Finding) {
 			"Check the consumers' filters, prefetch limits and credit, and whether the waiting messages belong to a busy message group.",
 			fmt.Sprintf("No message was delivered in the last %d s.", stalledFor))
 		stall(stalledFor)
+	case q.Polling.explains(q.Oldest):
+	case now.Ready == 0 && 2*notDue > now.Unacked: // most of the growth consists of tasks that are not due
 	case growing > 0 && now.Ready == 0:
 		report("queue_growing", "is growing", "Its consumers hold all its messages. Check that they acknowledge them, and give them a prefetch limit.")
 	case growing > 0:
