@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/wait"
@@ -35,6 +36,8 @@ type Broker struct {
 	changedSettings  *changeSet // virtual hosts whose queue settings have changed
 	argumentWarnings argumentWarnings
 	namedPublishers  namedPublishers
+	hosted           hostedQueues
+	paused           atomic.Pointer[Error] // the refusal of new clients; nil unless Pause is in effect
 
 	mu      sync.Mutex
 	clients map[string]*Client // by name
@@ -65,6 +68,7 @@ func New(cfg Config) (*Broker, error) {
 		clients:  make(map[string]*Client),
 
 		changedSettings: newChangeSet(),
+		hosted:          hostedQueues{home: cfg.Home, live: make(map[queue.ID]*topology.Queue)},
 	}, nil
 }
 
@@ -117,6 +121,16 @@ func (b *Broker) deleteOwned(ctx context.Context, owner string) error {
 	defer cancel()
 	_, err := b.cfg.Definitions.Apply(ctx, topology.DeleteOwned{Owner: owner})
 	return err
+}
+
+// deleteLater leaves the exclusive queues of a closed connection to deleteOrphans. It returns false if too many are waiting.
+func (b *Broker) deleteLater(owner string) bool {
+	select {
+	case b.orphans <- owner:
+		return true
+	default:
+		return false
+	}
 }
 
 // deleteOrphans retries the failed deletions of exclusive queues for closed connections. If ctx ends first, the remaining queues are

@@ -75,9 +75,10 @@ type SettingsWatcher interface {
 	SettingsChanged()
 }
 
-// DefinitionsChanged makes changed queue settings reach the running consumers. Call it with every change of this node's definitions. It
-// does not block.
+// DefinitionsChanged makes changed queue settings reach the running consumers, and disconnects the clients of lost queues. Call it with
+// every change of this node's definitions. It does not block.
 func (b *Broker) DefinitionsChanged(changes []topology.Change) {
+	b.closeClientsOfLostQueues(changes)
 	for _, change := range changes {
 		switch change.Kind {
 		case topology.QueueChanged:

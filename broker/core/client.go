@@ -103,6 +103,7 @@ type Client struct {
 	subscribers map[*Subscriber]struct{}
 
 	streamSubscriptions []*StreamSubscription // guarded by mu
+	used                usedQueues            // guarded by hostedQueues.mu
 }
 
 // NewClient returns a client that is not logged in yet. info must include the protocol and addresses. The ID is
@@ -161,7 +162,7 @@ func (c *Client) Identity() *auth.Identity { return c.identity }
 
 // Open admits the client to a virtual host after checking the user's access and the connection limits. Call it at most once.
 func (c *Client) Open(ctx context.Context, vhost string) error {
-	if closed := cmp.Or(c.closed, c.b.closedError()); closed != nil {
+	if closed := cmp.Or(c.closed, c.closedError()); closed != nil {
 		c.turnedAway = true
 		return closed
 	}
@@ -210,7 +211,7 @@ func (c *Client) Start(ctx context.Context) context.Context {
 		c.b.mu.Lock()
 		c.b.clients[c.Info.Name] = c
 		c.b.mu.Unlock()
-		if closed := c.b.closedError(); closed != nil { // the cluster has closed since Open
+		if closed := c.closedError(); closed != nil { // the cluster has closed or the node has paused since Open
 			c.Disconnect(closed)
 		}
 	}
@@ -319,12 +320,11 @@ func (c *Client) DeleteExclusiveQueues() {
 		return
 	}
 	c.ownsQueues = false
-	if err := c.deleteOwned(); err != nil {
-		select {
-		case c.b.orphans <- c.Info.ID:
-		default:
-			c.Logger().Error("cannot delete the exclusive queues of a closed connection", "owner", c.Info.ID, "error", err)
-		}
+	if c.b.Paused() && c.b.deleteLater(c.Info.ID) {
+		return
+	}
+	if err := c.deleteOwned(); err != nil && !c.b.deleteLater(c.Info.ID) {
+		c.Logger().Error("cannot delete the exclusive queues of a closed connection", "owner", c.Info.ID, "error", err)
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// IsClosed reports whether err refuses or disconnects a client because of Config.Closed. The client should try another cluster, so a front
-// end must not report the error as bad credentials or as a missing permission.
+// IsClosed reports whether err refuses or disconnects a client because of Config.Closed, or refuses it because of Broker.Pause. The
+// client should try elsewhere, so a front end must not report the error as bad credentials or as a missing permission.
 func IsClosed(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && e.closed
@@ -41,7 +41,7 @@ func (b *Broker) DisconnectIfClosed() int {
 // skipLogin reports whether the cluster is closed. If so, the client gets an identity without permissions, and Open refuses it, even if the
 // cluster opens in between. Libraries take any failure during the login for bad credentials, and a standby may not have the user yet.
 func (c *Client) skipLogin() bool {
-	if c.closed = c.b.closedError(); c.closed == nil {
+	if c.closed = c.closedError(); c.closed == nil {
 		return false
 	}
 	c.SetIdentity(auth.Trusted("", func(string) bool { return false }))

@@ -55,3 +55,22 @@ func TestUncheckedLoginIsRefusedEvenIfTheClusterOpens(t *testing.T) {
 		t.Errorf("Open returns %v", err)
 	}
 }
+
+func TestPauseDisconnectsAndRefusesAllButInternalClients(t *testing.T) {
+	b, conn := coretest.Run(t, coretest.New(t).Config()), new(disconnectedConn)
+	coretest.Connect(t, b, conn)
+	// IsClosed would make MQTT drop the client's will.
+	if n := b.Pause("cut off"); n != 1 || !core.IsNodeFailure(conn.reason) || core.IsClosed(conn.reason) {
+		t.Errorf("Pause closed %d clients with %v", n, conn.reason)
+	}
+	for _, internal := range []bool{false, true} {
+		c := b.NewClient(coretest.Conn{}, core.Info{Name: "c", Internal: internal})
+		c.SetIdentity(auth.Trusted("guest", func(string) bool { return true }))
+		if err := c.Open(t.Context(), "/"); core.IsClosed(err) == internal {
+			t.Errorf("internal = %v: Open returned %v", internal, err)
+		}
+		c.Close()
+	}
+	b.Unpause()
+	coretest.Connect(t, b, conn)
+}

@@ -63,6 +63,8 @@ type Config struct {
 	// Closed returns the reason why the cluster admits no clients, such as being a standby, or "". It may be nil. See
 	// Broker.DisconnectIfClosed.
 	Closed func() string
+	// Home identifies this process in the definitions of its transient queues. If the cluster drops those, their clients are disconnected.
+	Home leader.EdgeID
 
 	Node string // this node's name in error texts and in the header x-routed-by; default "warren"
 

@@ -61,6 +61,9 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 		if err != nil {
 			return QueueInfo{}, err
 		}
+		if !spec.Passive && !topology.IsReplyQueue(q.Name) {
+			c.dependOn(q)
+		}
 		info := QueueInfo{Name: q.Name, Queue: q, Created: created}
 		if created || c.cfg.Queues == nil {
 			return info, nil

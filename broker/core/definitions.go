@@ -89,6 +89,9 @@ func (c *Client) apply(ctx context.Context, command topology.Command) (r topolog
 		r, err = c.cfg.Definitions.Apply(c.asActor(ctx), command)
 		return err
 	})
+	if r.Created {
+		c.dependOn(r.Queue)
+	}
 	c.reportChange(r.Main())
 	return r, err
 }

@@ -38,6 +38,7 @@ type Error struct {
 
 	commitFailed bool // a commit failed, whether or not it took effect
 	closed       bool // see IsClosed
+	nodeFailure  bool // see IsNodeFailure
 }
 
 func (e *Error) Error() string {

@@ -112,6 +112,7 @@ func (s *Session) getSource(ctx context.Context, name string) (from Source, err 
 	if q.Stream() {
 		return from, errorf(NotImplemented, "basic.get not supported by stream queues queue '%s' in vhost '%s'", q.Name, q.VHost)
 	}
+	c.dependOn(q)
 	from = c.source(q)
 	if from.Type == stats.Quorum && from.SingleActive {
 		return from, aboutQueue(q.VHost, q.Name, leader.ErrSingleActive)

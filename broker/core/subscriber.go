@@ -264,6 +264,11 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 
 // open adds the consumer to its queue, behind the wrappers that observe its deliveries and settlements.
 func (k *Subscriber) open(ctx context.Context, messages int, bytes int64, sink Deliveries) (Subscription, error) {
+	c := k.session.c
+	c.dependOn(k.Queue)
+	if k.Type != stats.Stream && !k.Browse && (k.Queue.AutoDelete || c.expires(k.Queue)) {
+		sink = unusedQueueSink{sink, k}
+	}
 	var named *namedSubscription
 	if k.StreamName != "" {
 		named = newNamedSubscription(k, sink)
@@ -274,7 +279,7 @@ func (k *Subscriber) open(ctx context.Context, messages int, bytes int64, sink D
 		watched = &watchedSubscription{sink: sink, k: k}
 		sink = watched
 	}
-	sub, err := k.session.c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{
+	sub, err := c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{
 		Tag: k.Tag, NoAck: k.NoAck && k.localFilter == nil, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
 		Messages: messages, Bytes: bytes, Start: k.start, Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse, SeekLater: true,
 	}, k.Memory, sink)

@@ -1,6 +1,8 @@
 package leader
 
 import (
+	"fmt"
+
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
@@ -117,3 +119,6 @@ func (s *sub) replace(old *sub, arrived []Span) {
 	}
 	msgs.SettleAll(&old.Holder, control.Unseen)
 }
+
+// ErrNotResumed is the ErrNoQueue of a consumer whose queue was deleted while its edge had no link to the leader. Only the edge reports it.
+var ErrNotResumed = fmt.Errorf("%w: it was deleted while this node had no link to its leader", ErrNoQueue)

@@ -182,6 +182,9 @@ func (t *Topology) dropTransient(c DropTransient) (Result, error) {
 			changes = t.removeQueue(q, changes)
 		}
 	}
+	for i := range changes {
+		changes[i].Lost = changes[i].Kind == QueueRemoved
+	}
 	return Result{Changes: changes}, nil
 }
 

@@ -58,6 +58,8 @@ type consumeLink struct {
 	window deliveryWindow
 	lease  *leader.Lease // lease for the deliveries received over this link
 	pings  []time.Time   // send times of the unanswered pings; guarded by attachment.mu
+
+	resumes resumes // guarded by attachment.mu
 }
 
 // maxUnsettled is the number of uncommitted settlements at which only urgent requests are sent.
@@ -134,6 +136,7 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	a.link = link
 	a.term = max(a.term, link.term)
 	requests := a.resumption()
+	link.resumes = resumesIn(requests)
 	a.mu.Unlock()
 	a.events.Unlock()
 	defer func() {
@@ -338,7 +341,7 @@ func (a *attachment) event(link *consumeLink, event leader.Event) {
 		}
 	case leader.Cancelled:
 		if s := a.subs[ev.Sub]; s != nil {
-			sink, gone = s.cancelled(ev.Err)
+			sink, gone = s.cancelled(link.resumes.explain(ev))
 		}
 		a.cancelConfirmed(ev.Sub)
 	case leader.Active:

@@ -252,3 +252,6 @@ func (c *conn) removeChannel(ch *channel) {
 	delete(c.channels, ch.id)
 	ch.session.Close()
 }
+
+// CloseSocket implements core.SocketCloser.
+func (c *conn) CloseSocket() { c.nc.Close() }

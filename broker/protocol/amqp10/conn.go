@@ -256,3 +256,6 @@ func (c *conn) Interrupt() {
 
 func (c *conn) Disconnect(reason *core.Error) { c.abort(reason) }
 func (c *conn) Status() core.Status           { return c.writer.Status() }
+
+// CloseSocket implements core.SocketCloser.
+func (c *conn) CloseSocket() { c.nc.Close() }

@@ -289,3 +289,6 @@ func (c *conn) Details() map[string]any {
 		"messages_unconfirmed": c.acks.count(), "messages_unacknowledged": unacknowledged, "messages_dropped": dropped,
 	}
 }
+
+// CloseSocket implements core.SocketCloser.
+func (c *conn) CloseSocket() { c.nc.Close() }

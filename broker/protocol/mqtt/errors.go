@@ -63,7 +63,7 @@ func explain(err error) (packet.Reason, string) {
 		}
 		return row.reason, e.Text
 	}
-	if core.IsClosed(e) || (e.Kind == core.Forced && e.Text == core.MaintenanceReason) {
+	if core.IsClosed(e) || core.IsNodeFailure(e) || (e.Kind == core.Forced && e.Text == core.MaintenanceReason) {
 		return packet.ServerShuttingDown, e.Text
 	}
 	if e.Kind == core.Forced {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
@@ -95,7 +96,11 @@ func (c *conn) close(reason error) <-chan struct{} {
 	}
 	c.session.Close()
 	if e != nil || reason == io.EOF { // EOF may be a half-close, so the client may still read its receipts
-		if refusal := c.receipts.drain(c.server.broker.Config().CallTimeout); refusal != nil {
+		timeout := c.server.broker.Config().CallTimeout
+		if c.server.broker.Paused() {
+			timeout = core.CatchUpTimeout
+		}
+		if refusal := c.receipts.drain(timeout); refusal != nil {
 			e = refusal
 		}
 	}

@@ -297,3 +297,6 @@ func (in *input) Read(p []byte) (int, error) {
 	}
 	return 0, errorf("Bad CONNECT", "The client has not logged in within %v.\n", in.c.server.cfg.LoginTimeout)
 }
+
+// CloseSocket implements core.SocketCloser.
+func (c *conn) CloseSocket() { c.nc.Close() }

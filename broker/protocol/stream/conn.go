@@ -246,3 +246,6 @@ func (c *conn) Flush() {}
 func (c *conn) Interrupt()                    { c.input.socket.Interrupt() }
 func (c *conn) Disconnect(reason *core.Error) { c.cancel(reason) }
 func (c *conn) Status() core.Status           { return c.out.writer.Status() }
+
+// CloseSocket implements core.SocketCloser.
+func (c *conn) CloseSocket() { c.nc.Close() }

@@ -169,7 +169,7 @@ type Cluster interface {
 
 // Standing is a node's state in the election that decides which node connects to the XMPP server.
 type Standing struct {
-	Eligible      bool // the node is neither drained nor stopping, and its cluster admits clients
+	Eligible      bool // the node is not drained, paused or stopping, and its cluster admits clients
 	Majority      bool // the node can reach a majority of the cluster
 	Rank          int  // number of reachable nodes ranked before this one
 	PeerConnected bool // the gateway of a reachable node is connected
@@ -195,7 +195,7 @@ func (g *Gateway) awaitResignation(ctx context.Context) *core.Error {
 	for majorityAt := time.Now(); ctx.Err() == nil; wait.Sleep(ctx, electionPoll) {
 		switch s := g.host.Cluster.Standing(); {
 		case !s.Eligible:
-			return &core.Error{Kind: core.Forced, Text: "this node is in maintenance mode or stopping, or its cluster admits no clients"}
+			return &core.Error{Kind: core.Forced, Text: "this node is in maintenance mode, paused or stopping, or its cluster admits no clients"}
 		case s.Outranked:
 			return &core.Error{Kind: core.Forced, Text: "the gateway of another node is connected"}
 		case s.Majority:

@@ -77,7 +77,9 @@ func (v *View) MetaMembers() []meta.Member {
 // HomeAlive reports whether the process that hosts a transient queue counts as running. A process that is known to have exited still counts
 // as running until the definitions of all its queues have been deleted.
 func (v *View) HomeAlive(home leader.EdgeID) (alive bool) {
-	if !v.c.Liveness.Gone(home) {
+	// Gossip alone misleads in both directions: it recovers late from a partition, and a node that was declared dead may still gossip.
+	gone := v.c.Liveness.Gone(home) && (v.c.Liveness.Stable() || v.c.Liveness.Exited(home))
+	if node, _ := v.c.Meta.Node(home.Node); !gone && !node.Ended {
 		return true
 	}
 	v.c.Meta.View(func(t *topology.Topology) {
