@@ -28,6 +28,10 @@ var bitnamiVariables = []bitnamiVariable{
 	{"MANAGEMENT_BIND_IP MANAGER_BIND_IP MANAGEMENT_PORT_NUMBER MANAGER_PORT_NUMBER", "management", func(v []string) (string, error) {
 		return net.JoinHostPort(cmp.Or(v[0], v[1]), cmp.Or(v[2], v[3], "15672")), nil
 	}},
+	{"CLUSTER_PARTITION_HANDLING", partitionHandling, func(v []string) (string, error) {
+		mode, _, _ := strings.Cut(v[0], ",") // older images take an Erlang tuple for pause_if_all_down
+		return strings.Trim(mode, "{ "), nil
+	}},
 	{"PLUGINS", "enabled-plugins", nil},
 	{"LOAD_DEFINITIONS DEFINITIONS_FILE", "definitions", func(v []string) (string, error) {
 		if load, err := yesOrNo(cmp.Or(v[0], "no")); !load {

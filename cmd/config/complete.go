@@ -63,6 +63,7 @@ func (s *Settings) complete(from conf.Sources) error {
 	s.completeProtocols()
 	s.warnOfCleartext()
 	s.warnOfXMPP()
+	s.warnOfPartitionHandling()
 	s.warnOfInvalidPermissions()
 	switch given := c.TLS.Cert != "" || c.TLS.Key != ""; {
 	case c.TLSListen != "" && (c.TLS.Cert == "" || c.TLS.Key == ""):

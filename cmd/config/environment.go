@@ -181,7 +181,7 @@ var replacements = []struct{ prefixes, advice string }{
 	{"ULIMIT_NOFILES", "set the open file limit in the container runtime or the service manager"},
 	{"SECURE_PASSWORD", "it is not needed, because Warren never writes the password to a configuration file"},
 	{"NODE_TYPE", "it is not needed, because all nodes have the same type"},
-	{"FORCE_BOOT CLUSTER_PARTITION_HANDLING", "it is not needed, because a cluster works whenever a majority of its nodes is connected"},
+	{"FORCE_BOOT", "it is not needed, because a cluster works whenever a majority of its nodes is connected"},
 	{"USE_LONGNAME", "it is not needed, because a node name can always include a domain"},
 }
 

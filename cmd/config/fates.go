@@ -62,7 +62,7 @@ var harmless = []harmlessKeys{
 	{"amqp1_0.default_user", "use anonymous_login_user and anonymous_login_pass for clients without credentials"},
 	{"amqp1_0.default_vhost", "AMQP 1.0 clients use default_vhost, unless the hostname in their open frame is vhost:NAME"},
 	{"amqp1_0.protocol_strict_mode", "protocol violations are never ignored"},
-	{"cluster_partition_handling*", "a cluster works whenever a majority of its nodes is connected"},
+	{"cluster_partition_handling.*", "only a majority of the nodes can work, so use cluster_partition_handling = pause_minority"},
 	{"distribution.listener.port_range.* stream.replication.*", "nodes use only the ports of gossip and peer"},
 	{"deprecated_features.permit.*", "Warren does not deprecate the feature"},
 	{"definitions.hashing.algorithm definitions.import_backend definitions.skip_if_unchanged", "definitions are imported whenever they have changed"},

@@ -19,7 +19,6 @@ var implied = map[string]string{
 	"definitions.skip_if_unchanged":       "true",
 	discoveryBackend:                      namedInFiles + " dns rabbit_peer_discovery_dns " + inKubernetes,
 	"cluster_formation.node_type":         "disc disk",
-	"cluster_partition_handling":          "pause_minority",
 	"management.rates_mode":               "basic",
 	"tcp_listen_options.nodelay":          "true",
 	"tcp_listen_options.keepalive":        "true",

@@ -39,6 +39,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/links"
 	"github.com/warrenmq/warren/cmd/node/internal/maintenance"
 	"github.com/warrenmq/warren/cmd/node/internal/memory"
+	"github.com/warrenmq/warren/cmd/node/internal/minority"
 	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
@@ -107,6 +108,7 @@ type builder struct {
 	recorder      *observe.Recorder
 	importer      *provision.Importer
 	retirement    *maintenance.Retirement
+	pauser        *minority.Pauser
 	eventExchange *outboxes.EventExchange
 	frontEnds     frontEnds
 	links         links.Links

@@ -30,7 +30,7 @@ func (b *builder) startCore(p *parts) (*core.Broker, error) {
 	cfg.Quotas, cfg.Memory, cfg.Clock = b.quotas.Limiter, b.memory.Budget, b.clock.Now
 	cfg.Replicas = operator.NewQueues(b.queues(), b.view).Replicas
 	cfg.ClusterID, cfg.Closed = b.view.ClusterID, (&gate.Logins{Gate: b.gate, Lease: b.cluster.Meta.Lease()}).Refusal
-	cfg.Removals = b.removed
+	cfg.Removals, cfg.Home = b.removed, b.cluster.Self
 	cfg.Streams = core.Streams{Readers: b.queues(), Tracking: b.tracker.Tracking, Groups: b.tracker.Groups}
 	cfg.Events = outbox.ClientEvents{Publisher: b.outboxes.Events, Node: b.cfg.Name}
 	cfg.Firehose, cfg.Interceptors = b.outboxes.Firehose, b.cfg.Events.Interceptors
@@ -116,6 +116,9 @@ func (b *builder) serveClients(p *parts) error {
 	b.cluster.Meta.Pair().Watch(supervisor.Recheck)
 	p.start("shovels and federation links", supervisor.Run)
 	p.start("maintenance", b.drainer.Run)
+	if b.cfg.PauseMinority {
+		p.start("pause_minority", func(ctx context.Context) error { return b.pauser.Run(ctx, broker) })
+	}
 	p.start("retirement", b.retirement.Run)
 	b.health.SetServing()
 	b.endpoints.LogStarted()

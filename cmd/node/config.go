@@ -142,6 +142,8 @@ type Config struct {
 	// StallTimeout is how long the disk may stall before the node exits. Default: 60 s. Independently of this setting, the node steps down
 	// as leader of its groups after a stall of 1 s.
 	StallTimeout time.Duration
+	// PauseMinority makes the node close and refuse clients while it is cut off from the majority, or while its disk is stalled.
+	PauseMinority bool
 
 	// CacheBytes is the size of the log's memory cache. Default: 1/16 of the node's memory, up to 48 MiB.
 	CacheBytes int64

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/collect"
 	"github.com/warrenmq/warren/cmd/node/internal/health"
 	"github.com/warrenmq/warren/cmd/node/internal/maintenance"
+	"github.com/warrenmq/warren/cmd/node/internal/minority"
 	"github.com/warrenmq/warren/cmd/node/internal/operator"
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
@@ -39,12 +40,12 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		return err
 	}
 	b.roster.Register(b.server)
-	b.importer = b.newImporter()
+	b.importer, b.pauser = b.newImporter(), b.newPauser()
 	b.eventExchange = outboxes.NewEventExchange(outboxes.ExchangeConfig{
 		VHost: b.cfg.eventVHost(), Outboxes: b.outboxes, Meta: b.cluster.Meta, View: b.view, Apply: b.importer.VHosts.Apply, Logger: b.cfg.Logger,
 	})
 	b.health = health.New(health.Config{
-		MaxConnections: b.cfg.MaxConnections, Expect: b.cfg.Expect, Meta: b.cluster.Meta, View: b.view, Host: b.cluster.Host,
+		MaxConnections: b.cfg.MaxConnections, Expect: b.cfg.Expect, Meta: b.cluster.Meta, View: b.view, Host: b.cluster.Host, Paused: b.pauser.Reason,
 		Disk: b.disk, Log: b.log, Alarms: b.cluster.Alarms, Conns: b.conns, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
 		CaughtUp:  func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
 		ClaimedBy: func() string { return b.rejoiner.ClaimedBy() }, Pair: b.gate.Health, ObjectStore: b.objectStore, Certificates: b.certificateHealth(),
@@ -73,6 +74,13 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 		WaitToStop: maintenance.NewStopWait(b.cluster.Flags, b.view).Renew, Reload: b.rereadConfig, ReloadError: b.cfg.Reload.Failure,
 	})
 	return nil
+}
+
+func (b *builder) newPauser() *minority.Pauser {
+	return minority.New(minority.Config{
+		Barrier: b.cluster.Meta.Current, DiskStalled: b.disk.Stalled, PauseListeners: b.endpoints.SetPaused, Logger: b.cfg.Logger,
+		Alone: func() bool { return len(b.cluster.Meta.Nodes()) <= 1 },
+	})
 }
 
 func (b *builder) newImporter() *provision.Importer {

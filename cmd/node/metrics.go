@@ -24,6 +24,7 @@ func (b *builder) startMetrics(p *parts) error {
 		replication.Add,
 		b.gate.Collect,
 		b.disk.Collect,
+		b.pauser.Collect,
 		b.certificateHealth().Collect,
 		b.slowNodes.Collect,
 		b.clock.AddMetrics,

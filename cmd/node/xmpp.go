@@ -87,5 +87,6 @@ func (b *builder) startXMPP(p *parts, broker *core.Broker) (err error) {
 func (b *builder) xmppCluster() gateway.Cluster {
 	return gateway.Cluster{
 		Enabled: b.cfg.XMPP.Server != "", View: b.view, Meta: b.cluster.Meta, Conns: b.conns, Flags: b.cluster.Flags, Ineligible: b.ineligible,
+		Paused: b.pauser.Reason,
 	}
 }

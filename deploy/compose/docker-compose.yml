@@ -24,6 +24,8 @@ x-node: &node
     WARREN_STREAM_ADVERTISED_HOST: "${WARREN_STREAM_HOST:-localhost}"
     WARREN_STREAM_ADVERTISED_PORT: "${WARREN_STREAM_PORT:-5552}"
     WARREN_WEBSOCKET_ORIGINS: "${WARREN_WEBSOCKET_ORIGINS:-}"
+    # With pause_minority, a node that is cut off closes its clients. See docs/operate/operations.md.
+    WARREN_CLUSTER_PARTITION_HANDLING: "${WARREN_CLUSTER_PARTITION_HANDLING:-ignore}"
     # The default secret is public. If other users can start containers on this network, set
     # WARREN_SECRET in a .env file in this directory. Generate a value with: openssl rand -hex 32
     WARREN_SECRET: "${WARREN_SECRET:-to try it out on one machine}"

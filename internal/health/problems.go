@@ -232,6 +232,7 @@ const (
 	Retiring        Cause = "being_removed"
 	Maintenance     Cause = "maintenance"
 	Suspended       Cause = "listeners_suspended"
+	Paused          Cause = "paused"
 	NoMetaLeader    Cause = "no_metadata_leader"
 	StaleMetadata   Cause = "stale_metadata"
 	ConnectionLimit Cause = "connection_limit"

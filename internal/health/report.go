@@ -9,6 +9,8 @@ type Report struct {
 	Suspended         bool   `json:"suspended,omitempty"` // the client listeners are closed
 	AtConnectionLimit bool   `json:"at_connection_limit,omitempty"`
 
+	Paused string `json:"paused,omitempty"` // why pause_minority has closed the node's clients, as a clause
+
 	NoMetaLeader bool   `json:"no_meta_leader,omitempty"`
 	LeaseFailing bool   `json:"lease_failing,omitempty"` // the node cannot renew its metadata lease
 	MetaIndex    uint64 `json:"meta_index,omitempty"`    // the last index of the node's meta group log
@@ -72,6 +74,8 @@ func (r *Report) Refusal() Reason {
 		return Reason{Maintenance, "the node is in maintenance mode"}
 	case r.Suspended:
 		return Reason{Suspended, "the node's client listeners are suspended"}
+	case r.Paused != "":
+		return Reason{Paused, "the node is paused (pause_minority) because " + r.Paused}
 	case r.NoMetaLeader:
 		return Reason{NoMetaLeader, "the meta group has no known leader"}
 	case r.LeaseFailing:

@@ -7,6 +7,8 @@ persistence:
 spread:
   hosts: required
   zones: DoNotSchedule
+config: |
+  cluster_partition_handling = pause_minority
 metrics:
   serviceMonitor: {enabled: true}
   rules: {enabled: true}

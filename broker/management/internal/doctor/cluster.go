@@ -116,6 +116,7 @@ var remedies = map[health.Cause]string{
 	health.Maintenance:     "When the maintenance is over, run warrenctl revive or start_app on the node.",
 	health.Retiring:        "Run warrenctl remove_node with the node's name to see the progress, or add --cancel to keep the node.",
 	health.Suspended:       "Run warrenctl resume_listeners on the node.",
+	health.Paused:          "Start the missing nodes, or repair this node's network or disk. The node then accepts clients again by itself.",
 	health.NoMetaLeader:    "An election takes a few seconds. If this lasts, check the network between this node and the others.",
 	health.StaleMetadata:   "Check the network between this node and the meta group's leader, and the load on both.",
 	health.ConnectionLimit: "Close unused connections, spread the clients over more nodes, or raise the node's connection limit.",

@@ -58,6 +58,7 @@ func converterOf(key string) func(node) {
 		{"cluster_formation.peer_discovery_dns", rename("dns")},
 		{"cluster_formation.peer_discovery_k8s", rename("k8s")},
 		{"cluster_formation.k8s.k8s_service_name", rename("service_name")},
+		{"cluster_partition_handling", partitionHandling},
 		{"consumer_timeout", unsetMeans("infinity")},
 		{"default_prefetch", prefetch},
 		{"disk_free_limit", resourceLimit("absolute")},
@@ -133,6 +134,14 @@ func clusterNodes(n node) {
 		n.value = pair[0]
 	}
 	n.eachItem(node.item)
+}
+
+// partitionHandling converts a mode and {pause_if_all_down, Nodes, Recover}.
+func partitionHandling(n node) {
+	if tuple, _ := n.value.(erlang.Tuple); len(tuple) > 0 {
+		n.value = tuple[0]
+	}
+	n.scalar()
 }
 
 func prefetch(n node) {

@@ -2,6 +2,7 @@
 //
 // # Locks
 //
+// Set.changing is taken before the locks of the listeners, of runner.Runner and of StreamAddresses.
 // StreamAddresses.mu is taken before runner.Runner.mu or membership.table.mu.
 package endpoints
 
@@ -14,6 +15,7 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/listener"
@@ -46,8 +48,9 @@ type Set struct {
 	amqpTLS *listener.Suspendable // nil without TLS
 	tls     *tls.Config
 
-	suspended atomic.Bool
-	streams   atomic.Pointer[StreamAddresses] // nil until the optional protocols start
+	changing          sync.Mutex // held while the listeners open or close
+	suspended, paused atomic.Bool
+	streams           atomic.Pointer[StreamAddresses] // nil until the optional protocols start
 }
 
 // New returns a Set.
@@ -106,29 +109,35 @@ func (e *Set) LogStarted() {
 	}
 }
 
-// Suspend stops accepting clients of all protocols.
-func (e *Set) Suspend() error {
-	e.suspended.Store(true)
-	e.AnnounceStreams()
-	err := errors.Join(e.amqp.Suspend(), e.Plugins.Suspend())
-	if e.amqpTLS != nil {
-		err = errors.Join(err, e.amqpTLS.Suspend())
-	}
-	return err
-}
+// Suspend stops accepting clients of all protocols, at an operator's request.
+func (e *Set) Suspend() error { return e.change(&e.suspended, true) }
 
 // Suspended reports whether Suspend is in effect.
 func (e *Set) Suspended() bool { return e.suspended.Load() }
 
 // Resume undoes Suspend.
-func (e *Set) Resume() error {
-	e.suspended.Store(false)
+func (e *Set) Resume() error { return e.change(&e.suspended, false) }
+
+// SetPaused is like Suspend and Resume, for pause_minority. The listeners are open only while they are neither paused nor suspended.
+func (e *Set) SetPaused(paused bool) error { return e.change(&e.paused, paused) }
+
+func (e *Set) closed() bool { return e.suspended.Load() || e.paused.Load() }
+
+// change sets one of the reasons to close the client listeners, and then opens or closes them.
+func (e *Set) change(reason *atomic.Bool, applies bool) error {
+	e.changing.Lock()
+	defer e.changing.Unlock()
+	reason.Store(applies)
 	defer e.AnnounceStreams()
-	err := errors.Join(e.amqp.Resume(), e.Plugins.Resume())
-	if e.amqpTLS != nil {
-		err = errors.Join(err, e.amqpTLS.Resume())
+	changeAMQP, changePlugins := (*listener.Suspendable).Resume, e.Plugins.Resume
+	if e.closed() {
+		changeAMQP, changePlugins = (*listener.Suspendable).Suspend, e.Plugins.Suspend
 	}
-	return err
+	err := changeAMQP(e.amqp)
+	if e.amqpTLS != nil {
+		err = errors.Join(err, changeAMQP(e.amqpTLS))
+	}
+	return errors.Join(err, changePlugins())
 }
 
 // AdvertiseStreams makes s follow the state of the stream listeners.
@@ -140,7 +149,7 @@ func (e *Set) AnnounceStreams() {
 	if s == nil {
 		return
 	}
-	if err := s.announce(e.Plugins.Listeners, e.Suspended); err != nil {
+	if err := s.announce(e.Plugins.Listeners, e.closed); err != nil {
 		e.cfg.Logger.Warn("cannot announce the stream addresses, so other nodes send no stream clients here; shorten stream.advertised_host", "error", err)
 	}
 }

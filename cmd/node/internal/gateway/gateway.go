@@ -18,12 +18,13 @@ type Cluster struct {
 	Conns      *peer.Conns
 	Flags      *nodestate.Flags
 	Ineligible *nodestate.Ineligibility
+	Paused     func() string // returns the reason why the node is paused, or ""
 }
 
 // Standing returns the facts that decide whether this node should connect to the XMPP server, such as its rank among reachable peers.
 func (c Cluster) Standing() xmpp.Standing {
 	s := xmpp.Standing{Eligible: !c.Ineligible.Is(nodestate.Maintenance | nodestate.ShuttingDown), Majority: c.Meta.Leader() != ""}
-	s.Eligible = s.Eligible && !c.Meta.Pair().Get().Closed
+	s.Eligible = s.Eligible && !c.Meta.Pair().Get().Closed && c.Paused() == ""
 	for _, m := range c.View.Members() {
 		if m.ID == c.View.Self().Node || !m.Alive || !c.Conns.Up(m.ID) {
 			continue

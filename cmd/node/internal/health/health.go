@@ -42,6 +42,7 @@ type Config struct {
 	Clients                *clients.Clients
 	CaughtUp               func(context.Context) bool // reports whether the local replicas are up to date
 	ClaimedBy              func() string              // see model.Report
+	Paused                 func() string              // see model.Report
 	Pair                   func() model.Pair
 	ObjectStore            *objectstore.Monitor // nil if the node has none
 	Certificates           Certificates
@@ -123,7 +124,7 @@ func (c *Checker) report(s *meta.Status) model.Report {
 		Suspended: c.cfg.Endpoints.Suspended(), NoMetaLeader: s.Leader == "", LeaseFailing: s.LeaseFailing, MetaIndex: s.Last,
 		MemoryAlarm: alarms&alarm.Memory != 0, DiskAlarm: alarms&alarm.Disk != 0, DiskFull: c.cfg.Log.Stats().Full, DiskStalled: c.cfg.Disk.Stalled(),
 		ClaimedBy: c.cfg.ClaimedBy(), ObjectStore: c.objectStore(), CertificatesChecked: true, CannotConfirm: s.LeaderUnusable,
-		OpenFileLimit: c.cfg.OpenFileLimit,
+		OpenFileLimit: c.cfg.OpenFileLimit, Paused: c.cfg.Paused(),
 	}
 	r.Certificates, _ = c.cfg.Certificates.problems()
 	files := c.cfg.Host.SegmentUsage()
