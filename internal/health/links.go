@@ -139,6 +139,11 @@ func (c *Cluster) explained(p Path) bool {
 	return to.State == Down || to.State == Unreachable || (p.timesOut() && (from.starved() || to.starved()))
 }
 
+func (n *Node) losesPackets() bool {
+	return n.Report != nil &&
+		slices.ContainsFunc(n.Report.Links, func(l Link) bool { return l.Up && l.Cause == linkfault.PacketLoss && !n.relays(l.Peer) })
+}
+
 // relayProblem reports the peers that a node reaches only through a relay.
 func (c *Cluster) relayProblem(n *Node) []Problem {
 	var paths []Path
@@ -146,6 +151,9 @@ func (c *Cluster) relayProblem(n *Node) []Problem {
 		p := Path{n.Name, Link{Peer: peer}}
 		if i := slices.IndexFunc(n.Report.Links, func(l Link) bool { return l.Peer == peer }); i >= 0 {
 			p.Link = n.Report.Links[i]
+		}
+		if (p.Cause == "" || p.Cause.Silent()) && (n.losesPackets() || c.Node(peer).losesPackets()) {
+			p.Cause = linkfault.PacketLoss // a relayed path carries no traffic on which to measure the loss
 		}
 		if !c.explained(p) {
 			paths = append(paths, p)

@@ -66,6 +66,7 @@ func TestAFaultIsAttributedToTheNodeThatHasIt(t *testing.T) {
 			f.Nodes[2].Report.Relayed = []string{"n1"}
 			f.link(2, 0, Link{Up: true, Cause: linkfault.LargePackets})
 		},
+		"Node n3 uses an address that its machine no longer has: 10.0.0.3": func(f *Facts) { f.Nodes[2].Report.GoneAddresses = []string{"10.0.0.3"} },
 		"Node n3 is slow (CPU)": func(f *Facts) {
 			f.Nodes[2].Report = &Report{DiskStalled: true, Relayed: []string{"n1"}, Throttling: &Throttling{Cores: 0.02, Percent: 99}}
 			f.link(0, 2, Link{Cause: linkfault.Stalls})

@@ -133,8 +133,8 @@ func (c *Cluster) setupProblems(n *Node) (found []Problem) {
 	if len(r.GoneAddresses) > 0 {
 		add(AddressGone, "", "uses an address that its machine no longer has: "+strings.Join(r.GoneAddresses, ", "))
 	}
-	// While all members respond, the other secret belongs to an unrelated node.
-	if r.OtherSecret != "" && slices.ContainsFunc(c.Nodes, func(other Node) bool { return other.Contact == NoContact }) {
+	// If no member is down, the other secret belongs to an unrelated node, or to one that is reported as unreachable.
+	if r.OtherSecret != "" && slices.ContainsFunc(c.Nodes, func(other Node) bool { return other.State == Down }) {
 		add(SecretMismatch, "", "has a different cluster secret than "+r.OtherSecret)
 	}
 	return found

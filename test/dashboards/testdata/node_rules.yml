@@ -19,6 +19,8 @@ tests:
       - {series: 'warren_node_finding{job="one way",instance="n3",kind="node_down",member="n1"}', values: 1x12}
       - {series: 'warren_node_finding{job="one way",instance="n1",kind="node_down",member="n1"}', values: 0x12}
       - {series: 'warren_node_finding{job="one way",instance="n1",kind="node_unreachable",member="n3"}', values: 1x12}
+      - {series: 'warren_node_finding{job="one way",instance="n3",kind="node_unreachable",member="n2"}', values: 1x12}
+      - {series: 'warren_node_finding{job="one way",instance="n1",kind="node_unreachable",member="n2"}', values: 0x12}
       - {series: 'warren_meta_leader_known{job="one way",instance="n1"}', values: 1x12}
       - {series: 'warren_node_finding{job="lossy",kind="degraded_link",member="n2"}', values: 1x12}
     promql_expr_test:

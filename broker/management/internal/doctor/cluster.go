@@ -18,9 +18,24 @@ func (c *Cluster) findings() (found []Finding) {
 	for _, p := range c.Health.Problems {
 		f := Finding{Kind: p.Kind, Severity: Warning, Summary: p.Summary, Node: p.Node, Cause: p.Cause}
 		c.explain(&f, &p)
+		if kind := c.rootCause(&p); kind != "" {
+			f.Remedy = "This is probably a result of the node's finding " + kind + ". Resolve that first, and do not stop another node."
+		}
 		found = append(found, f)
 	}
 	return found
+}
+
+// rootCause returns the kind of another problem of the same node that explains a symptom, or "".
+func (c *Cluster) rootCause(symptom *health.Problem) string {
+	symptoms := []health.Cause{health.NoMetaLeader, health.StaleMetadata, health.OutOfContact, health.Lagging}
+	causes := []string{health.NodeUnreachable, health.BrokenLink, health.DegradedLink, health.AddressGone, health.SlowNode, health.CPUThrottled}
+	for _, p := range c.Health.Problems {
+		if p.Node == symptom.Node && slices.Contains(causes, p.Kind) && slices.Contains(symptoms, health.Cause(symptom.Cause)) {
+			return p.Kind
+		}
+	}
+	return ""
 }
 
 // explain adds the severity, the evidence and the remedy.

@@ -102,6 +102,7 @@ func Diagnose(f *Facts) Report {
 	r.Unknown, r.Notes = append(r.Unknown, shortHistories(unproven)...), append(f.Cluster.notes(), f.Cluster.throttlingNotes()...)
 	for i := range r.Findings {
 		f.explainByPolicies(&r.Findings[i])
+		f.Cluster.explainByOpenFiles(&r.Findings[i])
 	}
 	switch {
 	case len(found) > 0:

@@ -34,3 +34,14 @@ func TestAConnectionLimitFromOpenFilesNamesThatLimit(t *testing.T) {
 		t.Errorf("got %v", found)
 	}
 }
+
+func TestSymptomsOfACPULimitAreNotBlamedOnTheNetwork(t *testing.T) {
+	report := &health.Report{LeaseFailing: true, Throttling: &health.Throttling{Cores: 0.04, Percent: 100}}
+	c := Cluster{Health: *health.Assess(&health.Facts{
+		Nodes: []health.NodeFacts{{Name: "a", Contact: health.Responded, Report: report}},
+		Meta:  health.GroupFacts{Replicas: []health.ReplicaFacts{{Node: "a", Reported: true, Voter: true}}},
+	})}
+	if got := fmt.Sprint(c.findings()); strings.Contains(got, "network") || !strings.Contains(got, "finding cpu_throttled") {
+		t.Errorf("got %s", got)
+	}
+}

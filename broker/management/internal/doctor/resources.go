@@ -19,6 +19,22 @@ func openFiles(r *health.Report) string {
 	return fmt.Sprintf("The open file limit of %d has lowered its connection limit, so raising max_connections does not help.", r.OpenFileLimit)
 }
 
+// explainByOpenFiles completes the remedy for refused connections, because the refusal does not say where a node's limit comes from.
+func (c *Cluster) explainByOpenFiles(f *Finding) {
+	if f.Kind != "clients_refused" || f.Cause != string(health.ConnectionLimit) {
+		return
+	}
+	var nodes []string
+	for _, n := range c.Health.Nodes {
+		if n.Report != nil && n.Report.OpenFileLimit > 0 {
+			nodes = append(nodes, n.Name)
+		}
+	}
+	if len(nodes) > 0 {
+		f.Remedy += " To raise the node connection limit of " + list(nodes) + ", raise the open file limit (LimitNOFILE or ulimit -n)."
+	}
+}
+
 func throttling(t *health.Throttling) string {
 	limit := fmt.Sprintf("The cgroup %s limits it to %.3g CPU cores", t.Cgroup, t.Cores)
 	if t.Percent == 0 {

@@ -48,6 +48,7 @@ type Config struct {
 	Certificates           Certificates
 	Links                  *Links
 	Throttling             func() *model.Throttling
+	GoneAddresses          func() []string
 	OpenFileLimit          uint64 // see model.Report
 }
 
@@ -104,7 +105,7 @@ func (c *Checker) FullReport() model.Report {
 		ids = append(ids, n.ID)
 	}
 	r.Links, r.OtherSecret = c.cfg.Links.report(slices.DeleteFunc(ids, c.cfg.Meta.Replaced)), c.cfg.Links.Members.OtherSecret()
-	r.Throttling, r.OutOfFiles = c.cfg.Throttling(), outOfFiles()
+	r.Throttling, r.OutOfFiles, r.GoneAddresses = c.cfg.Throttling(), outOfFiles(), c.cfg.GoneAddresses()
 	return r
 }
 

@@ -5,6 +5,7 @@ groups:
   - name: warren
     rules:
       # Each member has its own alert, so that the outages of a rolling restart do not add up. The last line covers releases before 0.5.0.
+      # A node that is cut off finds fault with all the others, so a node that knows the meta group's leader overrules it.
       - alert: WarrenNodeDown
         expr: |
           max by (job, member) (warren_node_finding{kind="node_down"}) > 0
@@ -16,7 +17,9 @@ groups:
           summary: "A node of {{ $labels.job }} is down{{ with $labels.member }}: {{ . }}{{ end }}"
           description: Each queue stays available while a majority of its replicas is running. warrenctl doctor shows the evidence. Start the node, repair its network, or remove it with warrenctl remove_node.
       - alert: WarrenNodeUnreachable
-        expr: max by (job, member) (warren_node_finding{kind=~"node_unreachable|broken_link|address_gone"}) > 0
+        expr: |
+          max by (job, member) (warren_node_finding{kind=~"node_unreachable|broken_link|address_gone"} > 0
+          unless on (job, member, kind) (warren_node_finding{kind="node_unreachable"} == 0 and on (job, instance) warren_meta_leader_known == 1))
         for: 2m
         labels: {severity: critical}
         annotations:
