@@ -41,6 +41,7 @@ type attachment struct {
 	pacer          settlePacer
 	returns        bool // whether a requeue or rejection is unsent; it skips the batching delay, as another consumer may be waiting
 	link           *consumeLink
+	renewed        time.Time           // when a delivery lease was last renewed, on any link
 	pendingCancels map[uint64]struct{} // ended subscriptions, kept until the engine confirms their cancellation
 	term           uint64              // highest term seen from a leader
 	releasing      int                 // number of subscriptions that wait only for their last settlements to commit
@@ -136,7 +137,9 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	a.link = link
 	a.term = max(a.term, link.term)
 	requests := a.resumption()
-	link.resumes = resumesIn(requests)
+	if time.Since(a.renewed) > leader.LeaseDuration { // otherwise no leader can have dropped the consumers
+		link.resumes = resumesIn(requests)
+	}
 	a.mu.Unlock()
 	a.events.Unlock()
 	defer func() {
@@ -363,6 +366,9 @@ func (a *attachment) event(link *consumeLink, event leader.Event) {
 	case leader.Reserve:
 		a.reserve(link, ev)
 	case leader.Pong:
+		if ev.Leased && len(link.pings) > 0 {
+			a.renewed = link.pings[0]
+		}
 		link.pong(ev)
 	}
 	a.mu.Unlock()

@@ -129,6 +129,9 @@ func (a *attachment) renewLease(link *consumeLink) []leader.Request {
 	if leading := link.lease.Leading; leading != nil {
 		if leading() {
 			link.lease.Extend(now)
+			a.mu.Lock()
+			a.renewed = now
+			a.mu.Unlock()
 		}
 		return nil
 	}

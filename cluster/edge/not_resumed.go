@@ -12,7 +12,7 @@ import (
 // time earlier.
 const resumeResponseTime = 3 * time.Second
 
-// resumes records the consumers that a new link has asked to resume.
+// resumes records the consumers that a new link has asked to resume after their delivery lease had expired.
 type resumes struct {
 	subs []uint64
 	sent time.Time

@@ -80,6 +80,20 @@ func TestNodeClosesAConsumerWhoseQueueElsewhereWasDeletedAsUnused(t *testing.T) 
 	})
 }
 
+func TestDeletingAQueueRightAfterALeadershipTransferOnlyCancels(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		c.Connect("setup", c.Machines[0]).Must(&wire.QueueDeclare{Queue: "q", Durable: true, AutoDelete: true})
+		w := waitingOn(t, c.Machines[2])
+		cancelled := w.amqp091("consumer", &wire.BasicConsume{Queue: "q"})
+		time.Sleep(5 * time.Second)
+		w.check(c.Machines[0].Node().Maintain(t.Context(), true))
+		time.Sleep(time.Second)
+		c.Connect("deleter", c.Machines[1]).Must(&wire.QueueDelete{Queue: "q"})
+		c.Await(5*time.Second, "the consumer is canceled", func() bool { return len(cancelled) > 0 })
+		w.wantOpen()
+	})
+}
+
 func TestShovelRecoversAfterItsNodeHasLostItsQueue(t *testing.T) {
 	for name, setting := range map[string]func(*Cluster){"ignore": func(*Cluster) {}, "pause_minority": withPauseMinority} {
 		t.Run(name, func(t *testing.T) {
