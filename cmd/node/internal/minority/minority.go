@@ -22,6 +22,8 @@ const (
 	// pauseAfter is the number of consecutive failed polls that pause the node. It outlasts several elections. Counting polls instead of
 	// reading the clock gives a process that was frozen the same time to reconnect.
 	pauseAfter = 15
+	// repeatErrorAfter is the number of polls between log lines about a listener that stays closed.
+	repeatErrorAfter = 60
 
 	cutOff      = "it cannot reach a majority of its cluster"
 	diskStalled = "its disk is stalled"
@@ -47,6 +49,8 @@ type Pauser struct {
 	cfg    Config
 	reason atomic.Value // a string
 	pauses atomic.Uint64
+
+	reopenFailures int // consecutive failures to reopen the listeners; owned by Run
 }
 
 // New returns a Pauser.
@@ -105,19 +109,23 @@ func (p *Pauser) pause(clients Clients, reason string) {
 	}
 }
 
+// resume ends a pause. A listener that cannot reopen does not keep out the clients of the others, and is tried again at each call.
 func (p *Pauser) resume(clients Clients) {
-	if p.Reason() == "" {
-		return
-	}
-	if err := p.cfg.PauseListeners(false); err != nil {
-		if reason := "it cannot reopen a client port (" + err.Error() + ")"; p.reason.Swap(reason) != reason {
-			p.cfg.Logger.Error("cannot reopen a client listener; the node stays paused until the port is free", "error", err)
-		}
+	paused := p.Reason() != ""
+	if !paused && p.reopenFailures == 0 {
 		return
 	}
 	clients.Unpause()
-	p.reason.Store("")
-	p.cfg.Logger.Info("node has recovered and is no longer paused")
+	err := p.cfg.PauseListeners(false)
+	if p.reason.Store(""); paused {
+		p.cfg.Logger.Info("node has recovered and is no longer paused")
+	}
+	if err != nil && p.reopenFailures%repeatErrorAfter == 0 {
+		p.cfg.Logger.Error("cannot reopen a client listener; will retry, but check that its address exists and its port is free", "error", err)
+	} else if err == nil && p.reopenFailures > 0 {
+		p.cfg.Logger.Info("client listeners reopened")
+	}
+	p.reopenFailures = countIf(err != nil, p.reopenFailures)
 }
 
 // Collect adds the metrics.
