@@ -8,6 +8,7 @@ import (
 func TestPartitionHandlingIsAppliedOrReportedInEveryForm(t *testing.T) {
 	for mode, term := range map[string]string{
 		"ignore": "ignore", "pause_minority": "pause_minority", "autoheal": "autoheal", "pause_if_all_down": "{pause_if_all_down, ['rabbit@a'], ignore}",
+		"misspelled": "misspelled",
 	} {
 		for _, m := range []machine{
 			with("cluster_partition_handling = " + mode),
@@ -17,12 +18,9 @@ func TestPartitionHandlingIsAppliedOrReportedInEveryForm(t *testing.T) {
 		} {
 			s, err := m.load()
 			warned := strings.Contains(strings.Join(s.Warnings, "\n"), "has no effect")
-			if err != nil || s.Node.PauseMinority != (mode == "pause_minority") || warned != (mode == "autoheal" || mode == "pause_if_all_down") {
+			if err != nil || s.Node.PauseMinority != (mode == "pause_minority") || warned != (mode != "ignore" && mode != "pause_minority") {
 				t.Errorf("%v: PauseMinority = %v, warnings %q, error %v", m, s.Node.PauseMinority, s.Warnings, err)
 			}
 		}
-	}
-	if _, err := with("cluster_partition_handling = pause-minority").load(); err == nil {
-		t.Error("a misspelled mode was accepted")
 	}
 }

@@ -255,8 +255,7 @@ func (s *Settings) cluster() []Setting {
 			Meaning: "How long a node can be down before its replicas are re-created on other nodes. 0 means never."},
 		{Flag: "forget-after", Default: "0", Value: duration(&c.ForgetAfter, time.Second),
 			Meaning: "How long a node can be down before it is removed from the cluster, as with forget_cluster_node. 0 means never."},
-		{Keys: "cluster_partition_handling", Flag: partitionHandling, Default: "ignore", Value: oneOf(&c.PauseMinority,
-			choice[bool]{"ignore", false}, choice[bool]{"pause_minority", true}, choice[bool]{"autoheal", false}, choice[bool]{"pause_if_all_down", false}),
+		{Keys: "cluster_partition_handling", Flag: partitionHandling, Default: "ignore", Value: partitionMode(&c.PauseMinority),
 			Meaning: "With pause_minority, a node that has been cut off from the majority or had a stalled disk for 15 s closes its clients, " +
 				"and refuses new ones until it recovers. With ignore, clients stay connected and wait. The other values act as ignore, with a warning."},
 		{Flag: "meta-voters", Default: "5", Value: number(&c.MetaVoters, 0),
