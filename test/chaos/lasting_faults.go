@@ -12,12 +12,8 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
-const (
-	// rediscoveryLimit replaces history.ProgressLimit if all addresses change, because no majority exists until the nodes find each other.
-	rediscoveryLimit = 30 * time.Second
-	// untimedObservation is how long a fault stays at least in an untimed campaign, which does not check for repeated stalls.
-	untimedObservation = 5 * time.Second
-)
+// untimedObservation is how long a fault stays at least in an untimed campaign, which does not check for repeated stalls.
+const untimedObservation = 5 * time.Second
 
 // lastingKind describes a kind of fault that stays until the progress check has ended, so that its end cannot hide a stall.
 type lastingKind struct {
@@ -92,25 +88,25 @@ func limitCPU(f *injection) {
 	percent := []float64{1.5, 4}[f.rng.IntN(2)]
 	f.record(history.Event{Type: history.Note, Node: f.a, Detail: fmt.Sprintf("CPU quota %g%%", percent)})
 	f.outage(f.a)
-	f.during(func() (testbed.Fault, error) { return f.node(f.a).LimitCPU(percent) }, func() { f.requireProgress(history.ProgressLimit, f.a) })
+	f.during(func() (testbed.Fault, error) { return f.node(f.a).LimitCPU(percent) }, func() { f.requireProgress(f.a) })
 }
 
 func impairDisk(inject func(*testbed.Node) (testbed.Fault, error)) func(*injection) {
 	return func(f *injection) {
 		f.allowExit(f.a)
 		f.outage(f.a)
-		f.during(func() (testbed.Fault, error) { return inject(f.node(f.a)) }, func() { f.requireProgress(history.ProgressLimit, f.a) })
+		f.during(func() (testbed.Fault, error) { return inject(f.node(f.a)) }, func() { f.requireProgress(f.a) })
 	}
 }
 
 func changeAddress(f *injection) {
 	f.outage(f.a)
-	f.during(func() (testbed.Fault, error) { return f.bed.ChangeAddresses(f.a) }, func() { f.requireProgress(history.ProgressLimit, f.a) })
+	f.during(func() (testbed.Fault, error) { return f.bed.ChangeAddresses(f.a) }, func() { f.requireProgress(f.a) })
 }
 
 func changeAllAddresses(f *injection) {
 	f.outage()
-	f.during(func() (testbed.Fault, error) { return f.bed.ChangeAddresses(f.order...) }, func() { f.requireProgress(rediscoveryLimit) })
+	f.during(func() (testbed.Fault, error) { return f.bed.ChangeAddresses(f.order...) }, func() { f.requireProgress() })
 }
 
 // delayNameServer restarts a node at a new address, so that it depends on lookups. It must rejoin before the name server is repaired.
@@ -121,7 +117,7 @@ func delayNameServer(delay time.Duration) func(*injection) {
 			f.kill(f.a)
 			f.each((*testbed.Node).ChangeAddress, f.a)
 			f.start(f.a)
-			f.requireProgress(history.ProgressLimit, f.a)
+			f.requireProgress(f.a)
 			f.awaitReady(f.a)
 		})
 	}
@@ -131,7 +127,7 @@ func delayNameServer(delay time.Duration) func(*injection) {
 func (f *injection) keepBlocked(blocks []testbed.Block, impaired ...int) {
 	f.record(history.Event{Type: history.Note, Node: f.a, Detail: fmt.Sprintf("firewall %+v", blocks)})
 	f.outage(impaired...)
-	f.during(func() (testbed.Fault, error) { return f.bed.BlockPackets(blocks...) }, func() { f.requireProgress(history.ProgressLimit, impaired...) })
+	f.during(func() (testbed.Fault, error) { return f.bed.BlockPackets(blocks...) }, func() { f.requireProgress(impaired...) })
 }
 
 // during runs steps while a fault is in effect, and requires that the fault has affected a node. It repairs the fault even if a step fails.
@@ -151,9 +147,9 @@ func (f *injection) during(inject func() (testbed.Fault, error), steps func()) {
 	})
 }
 
-// requireProgress requires that no client waits longer than limit, except on the impaired nodes.
-func (f *injection) requireProgress(limit time.Duration, impaired ...int) {
-	check := workload.LastingFault{Name: f.kind.name, Victims: impaired, Limit: limit}
+// requireProgress requires that no client waits longer than history.ProgressLimit, except on the impaired nodes.
+func (f *injection) requireProgress(impaired ...int) {
+	check := workload.LastingFault{Name: f.kind.name, Victims: impaired}
 	if f.untimed {
 		check.Observe = untimedObservation
 	}

@@ -23,15 +23,6 @@ func TestSaturationCausesNoElection(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), *saturation+2*patience)
 	defer cancel()
 	w := cluster.RunForTest(ctx, t, cluster.Options{})
-	eventually(t, func() error {
-		s, err := w.Nodes[0].Status(ctx)
-		for _, g := range s.Groups {
-			if g.Leader == "" || g.Leader != g.Preferred {
-				return fmt.Errorf("group %d has not reached its preferred leader", g.ID)
-			}
-		}
-		return err
-	})
 	before := terms(t, w)
 	var delivered atomic.Int64
 	for _, home := range w.Nodes {
