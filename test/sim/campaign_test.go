@@ -23,7 +23,7 @@ var (
 	protocolCampaigns = flag.Int("protocol-campaigns", 1, "how many campaigns with the AMQP 1.0, STOMP and MQTT workloads to run")
 	featureCampaigns  = flag.Int("feature-campaigns", 1, "how many campaigns with the feature workloads to run")
 	seamCampaigns     = flag.Int("seam-campaigns", 8, "how many campaigns with the seam workload to run")
-	lastingCampaigns  = flag.Int("lasting-campaigns", 0, "how many campaigns with a lasting fault to run")
+	lastingCampaigns  = flag.Int("lasting-campaigns", 5, "how many campaigns with a lasting fault to run")
 	streamsEvery      = flag.Uint64("streams-every", 3, "add the streams workload to the seam campaigns whose seed is divisible by this number; 0 for none")
 	withTiering       = flag.Bool("tiering", true, "tier the streams of the seam and standby campaigns, unless the seed is divisible by 5")
 	onlyFeatures      = flag.String("features", strings.Join(workload.Features(), ","), "the comma-separated workloads of TestFeatureCampaigns")

@@ -64,6 +64,12 @@ var kinds = []faultKind{
 	{"slowappends", 5, 5 * time.Second},
 	{"slowcalls", 4, 5 * time.Second},
 	{"overtake", 6, 2 * time.Second},
+	// These are lastingKinds, but end after a while.
+	{"drop-in", 4, 8 * time.Second},
+	{"drop-out", 3, 8 * time.Second},
+	{"low-mtu-node", 3, 8 * time.Second},
+	{"low-mtu-path", 3, 8 * time.Second},
+	{"loss-node", 3, 8 * time.Second},
 }
 
 // longFault is added to the duration of the long fault kinds. It is long enough for the cluster to drop an unreachable node's consumers and
@@ -120,6 +126,12 @@ func drawFault(rng *rand.Rand, kind int, at time.Duration, machines int) Fault {
 func (c *Cluster) Inject(f Fault) {
 	m := c.Machines[f.On]
 	defer c.faults.begin()()
+	if kind, ok := findLastingKind(f.Kind); ok {
+		defer c.unreachable.begin(c.affected(f)...)()
+		defer kind.begin(victim{c, f.On, rand.New(rand.NewPCG(uint64(f.For), 0))})()
+		time.Sleep(f.For)
+		return
+	}
 	f.Kind = strings.TrimPrefix(f.Kind, "long")
 	switch f.Kind { // record the faults that can make a leader treat a consumer's node as dead
 	case "isolate", "mute", "deaf", "bridge", "slowlinks", "hang", "eio",
@@ -208,6 +220,9 @@ func (c *Cluster) Inject(f Fault) {
 
 // affected returns the machines whose links a fault affects.
 func (c *Cluster) affected(f Fault) []*Machine {
+	if strings.HasSuffix(f.Kind, "-path") { // the other end is drawn later
+		return c.Machines
+	}
 	if strings.HasSuffix(f.Kind, "bridge") {
 		return []*Machine{c.Machines[f.On], c.Machines[c.other(f.On)]}
 	}

@@ -19,12 +19,15 @@ import (
 // patch replaces every occurrence of `old` with `new` in a file. The file's path is relative to the repository root.
 type patch struct{ file, old, new string }
 
-// knownBugs lists past bugs that lost messages or hid an outage. Each entry has the patches to reintroduce the bug.
-var knownBugs = []struct {
+// knownBug is a past bug, with the patches that reintroduce it.
+type knownBug struct {
 	name, fault string
 	violation   string // a regular expression
 	patches     []patch
-}{
+}
+
+// seamBugs lost messages or hid an outage.
+var seamBugs = []knownBug{
 	{"a returning leader applies a removed limit", "metalag", `lost: .* sent to seam1-backlog.*nothing allowed a discard`, []patch{
 		{"broker/queue/configure.go", "if c.Revision < q.revision {", "if false {"},
 		{"cluster/settings.go", "r.meta.Current(ctx)", "ctx.Err()"},
@@ -46,10 +49,29 @@ var knownBugs = []struct {
 	}},
 }
 
-// TestSeamCampaignsCatchKnownBugs verifies that the campaigns detect each of knownBugs. Outside the long tier, it checks only that the
-// patches still apply.
+// lastingBugs stalled the healthy majority.
+var lastingBugs = []knownBug{
+	{"a leader with a closed peer port keeps leading", "drop-in", `stalled: during drop-in, .* waited for a confirm`, []patch{
+		{"cluster/peer/depose.go", "if r == nil ||", "if true ||"},
+	}},
+	{"a path that drops large packets is not relayed", "mtu-path", `stalled: during mtu-path, \S+-large .* waited for a confirm`, []patch{
+		{"cluster/peer/probe.go", "probeBytes = 32 << 10", "probeBytes = 0"},
+		{"cluster/peer/relapse.go", "r.onPath >= maxRelapses", "false"},
+	}},
+}
+
 func TestSeamCampaignsCatchKnownBugs(t *testing.T) {
-	for _, bug := range knownBugs {
+	requireCaught(t, seamBugs, "-test.run=^TestSeamCampaigns$", "-seam-campaigns=1", "-tiering=false")
+}
+
+func TestLastingCampaignsCatchKnownBugs(t *testing.T) {
+	requireCaught(t, lastingBugs, "-test.run=^TestLastingCampaigns$", "-lasting-campaigns=1")
+}
+
+// requireCaught verifies that the campaign which the flags select detects each bug. Outside the long tier, it checks only that the patches
+// still apply.
+func requireCaught(t *testing.T, bugs []knownBug, flags ...string) {
+	for _, bug := range bugs {
 		t.Run(bug.name, func(t *testing.T) {
 			overlay := writeOverlay(t, bug.patches)
 			if !testtier.Long {
@@ -63,7 +85,7 @@ func TestSeamCampaignsCatchKnownBugs(t *testing.T) {
 			const seeds, wanted = 100, 3
 			var caught []int
 			for seed := 1; seed <= seeds && len(caught) < wanted; seed++ {
-				cmd := exec.CommandContext(t.Context(), binary, "-test.run=^TestSeamCampaigns$", "-seam-campaigns=1", fmt.Sprint("-from=", seed), "-fault="+bug.fault, "-tiering=false")
+				cmd := exec.CommandContext(t.Context(), binary, append(flags, fmt.Sprint("-from=", seed), "-fault="+bug.fault)...)
 				cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir())
 				out, err := cmd.CombinedOutput()
 				if err != nil && regexp.MustCompile(bug.violation).Match(out) {

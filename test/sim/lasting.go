@@ -13,6 +13,10 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
+// affordableBackoff is the longest that a lasting campaign waits for leadership to return to the victim. Without that wait, it still
+// requires that all clients are served again, and that the replicas agree.
+const affordableBackoff = 10 * time.Second
+
 // LastingCampaign injects one fault, which stays until the healthy majority has shown that it serves its clients. It must be called in a
 // synctest bubble. Consecutive seeds take the kinds of faults in turn, unless name selects one. Every fifth seed uses five nodes.
 func LastingCampaign(tb testing.TB, seed uint64, name string, trace bool) (stats history.ProgressStats) {
@@ -32,7 +36,7 @@ func LastingCampaign(tb testing.TB, seed uint64, name string, trace bool) (stats
 	c.protocols, c.serveHTTP, c.encrypted, c.namedSeeds = []string{workload.Progress}, true, true, true
 	c.stallTimeout = time.Hour // the exit of a node would end its fault
 	c.groupsPerNode, c.pollPeriod = 1, 500*time.Millisecond
-	c.configure = func(cfg *node.Config) { cfg.GroupsPerNode = c.groupsPerNode }
+	c.configure = func(cfg *node.Config) { cfg.GroupsPerNode, cfg.PauseMinority = c.groupsPerNode, seed%3 == 0 }
 	c.limits = oneOf(rng, completeLogs, completeLogs, shortLogs)
 	v := victim{c, rng.IntN(machines), rng}
 	summary := c.campaign(seed, func(ctx context.Context, k *campaign) {
@@ -45,14 +49,16 @@ func LastingCampaign(tb testing.TB, seed uint64, name string, trace bool) (stats
 			v.i = leader
 		}
 		k.injectLasting(ctx, kind, v)
-		k.recover(ctx)
+		if k.checkpoint(history.Event{}) && time.Until(c.log.endOfBackoff()) <= affordableBackoff {
+			k.recover(ctx)
+		}
 	})
 	c.report(seed, fmt.Sprintf("%s on n%d of %d nodes, %s", kind.name, v.i+1, machines, summary), trace)
 	return stats
 }
 
 func (k *campaign) injectLasting(ctx context.Context, kind lastingKind, v victim) {
-	f := workload.LastingFault{Name: kind.name, Limit: kind.limit}
+	f := workload.LastingFault{Name: kind.name}
 	if !kind.servesAll {
 		f.Victims = []int{v.i + 1}
 	}

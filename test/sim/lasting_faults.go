@@ -14,7 +14,6 @@ type lastingKind struct {
 	begin beginFunc
 	// servesAll means that the clients of every node must be served, including the victim's.
 	servesAll bool
-	limit     time.Duration // replaces history.ProgressLimit
 }
 
 // beginFunc starts a fault, and draws its details.
@@ -48,7 +47,7 @@ var lastingKinds = []lastingKind{
 	{name: "cpu-quota", begin: func(v victim) func() { return v.c.Throttle(v.i, v.delay()) }},
 	{name: "throttled-disk", begin: victim.throttleDisk},
 	{name: "new-address", begin: victim.move},
-	{name: "new-addresses", begin: victim.moveAll, servesAll: true, limit: 20 * time.Second}, // no majority until the nodes find each other
+	{name: "new-addresses", begin: victim.moveAll, servesAll: true},
 	{name: "slow-dns", begin: victim.restartWithSlowLookups},
 }
 
