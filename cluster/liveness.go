@@ -17,8 +17,8 @@ type Peer struct {
 
 // Liveness tracks which processes may still hold unacknowledged deliveries.
 //
-// Gossip can report a live process as dead, especially while a partition heals. The Gone and Edges methods rely on gossip, so their results
-// are only hints. Decisions about messages must use the Exited and Holders methods.
+// Peers reports a live process as dead while it is unreachable, or while a partition heals. The Gone and Edges methods rely on Peers, so
+// their results are only hints. Decisions about messages must use the Exited and Holders methods.
 type Liveness struct {
 	Self leader.EdgeID
 	// Peers returns the processes in the membership list.
@@ -120,7 +120,7 @@ func (l *Liveness) Ended(e leader.EdgeID) bool {
 	return dead && e.Epoch <= epoch && e != l.Self
 }
 
-// Gone reports whether a process has exited or is not alive according to gossip.
+// Gone reports whether a process has exited or is not alive according to Peers.
 func (l *Liveness) Gone(e leader.EdgeID) bool {
 	if e == l.Self {
 		return false
@@ -139,7 +139,7 @@ func (l *Liveness) Gone(e leader.EdgeID) bool {
 	return true
 }
 
-// Edges lists the processes that are alive according to gossip, including the local one.
+// Edges lists the processes that are alive according to Peers, including the local one.
 func (l *Liveness) Edges() []leader.EdgeID {
 	edges := []leader.EdgeID{l.Self}
 	for _, p := range l.Peers() {

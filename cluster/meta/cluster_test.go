@@ -51,6 +51,7 @@ type simNode struct {
 	epoch uint64
 
 	unaryOnly atomic.Bool  // if set, the node serves no streams, like the releases before level 4
+	blocked   atomic.Bool  // if set, the node is listed as unreachable
 	streamed  atomic.Int64 // number of messages that the node has received on its own streams
 
 	mu        sync.Mutex
@@ -405,7 +406,8 @@ func (n *simNode) members() (list []Member) {
 		seen := other.seen
 		other.mu.Unlock()
 		epoch := other.process()
-		list = append(list, Member{ID: other.id(), Name: other.cfg.Self.Name, Epoch: epoch, Alive: alive, Ended: epoch > 0 && epoch <= seen})
+		list = append(list, Member{ID: other.id(), Name: other.cfg.Self.Name, Epoch: epoch, Alive: alive, Ended: epoch > 0 && epoch <= seen,
+			Unreachable: other.blocked.Load()})
 	}
 	return list
 }

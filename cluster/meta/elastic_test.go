@@ -288,6 +288,28 @@ func TestDeadNodeIsForgottenIfConfigured(t *testing.T) {
 	})
 }
 
+func TestUnreachableNodeIsDeclaredDeadButNotForgotten(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.simulateMoves(t)
+		c.addAll(func(cfg *Config) { cfg.ForgetAfter = time.Minute }, "a", "b", "c", "d")
+		c.awaitPlacement(t, 16, "a", "b", "c", "d")
+		d := c.named("d")
+		if d == c.leader() {
+			d = c.named("c")
+		}
+		d.blocked.Store(true)
+		time.Sleep(2 * time.Minute)
+		if n, _ := c.leader().running().Node(d.id()); !n.Ended {
+			t.Errorf("%+v was not declared dead", n)
+		}
+		d.stop()
+		time.Sleep(50 * time.Second)
+		if got := len(c.leader().running().Nodes()); got != 4 {
+			t.Errorf("%d nodes, 50 s after the unreachable one has stopped", got)
+		}
+	})
+}
+
 func TestNothingIsPlacedOnADrainedNode(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)

@@ -44,10 +44,11 @@ type housekeeper struct {
 // leaderState holds the meta group leader's observations from its current term.
 type leaderState struct {
 	*housekeeper
-	raft  *raft.Raft
-	term  uint64
-	since time.Time
-	dead  deadSince
+	raft    *raft.Raft
+	term    uint64
+	since   time.Time
+	dead    deadSince // includes the nodes that run but are unreachable
+	stopped deadSince
 
 	placer         *placer
 	warnedOfOptIns bool
@@ -74,7 +75,7 @@ func (h *housekeeper) lead(ctx context.Context, r *raft.Raft) {
 				continue
 			}
 			h.log.Info("this node is now the meta group leader", "term", term)
-			t = &leaderState{housekeeper: h, raft: r, term: term, since: time.Now(), dead: make(deadSince)}
+			t = &leaderState{housekeeper: h, raft: r, term: term, since: time.Now(), dead: make(deadSince), stopped: make(deadSince)}
 			t.placer = &placer{cfg: h.cfg, log: h.log, proposer: h.proposer, since: t.since, dead: t.dead,
 				underReplicated: make(map[uint64]int), moves: make(map[uint64]moveProgress)}
 		}
@@ -154,19 +155,24 @@ func (t *leaderState) inspect(ctx context.Context) view {
 			v.queues[g.ID] = s.topology.CountIn(g.ID)
 		}
 	})
-	for _, n := range v.nodes {
-		if v.alive[n.ID] {
-			delete(t.dead, n.ID)
-		} else if _, known := t.dead[n.ID]; !known {
-			t.dead[n.ID] = time.Now()
-		}
-	}
+	t.dead.update(v.nodes, v.alive)
+	t.stopped.update(v.nodes, t.cfg.living())
 	v.stuck = t.placer.stuck(ctx, v)
 	return v
 }
 
 // deadSince holds the time at which the leader first saw each dead node as dead.
 type deadSince map[string]time.Time
+
+func (s deadSince) update(nodes []Node, alive map[string]bool) {
+	for _, n := range nodes {
+		if alive[n.ID] {
+			delete(s, n.ID)
+		} else if _, known := s[n.ID]; !known {
+			s[n.ID] = time.Now()
+		}
+	}
+}
 
 // atLeast reports whether the leader has considered the node dead for at least d.
 func (s deadSince) atLeast(id string, d time.Duration) bool {
@@ -177,11 +183,10 @@ func (s deadSince) atLeast(id string, d time.Duration) bool {
 // forget removes a server if a new server has taken its name, or if it has been dead for longer than ForgetAfter.
 func (t *leaderState) forget(ctx context.Context, v view) error {
 	var errs error
-	running := t.cfg.living()
 	for _, n := range v.nodes {
 		after, lost := t.cfg.ForgetAfter, superseded(v.nodes, n.ID)
-		late := after > 0 && t.dead.atLeast(n.ID, after) && len(needed(v.groups, n.ID, v.alive)) == 0
-		if running[n.ID] || (!lost && !late) {
+		late := after > 0 && t.stopped.atLeast(n.ID, after) && len(needed(v.groups, n.ID, v.alive)) == 0
+		if !t.stopped.atLeast(n.ID, 0) || (!lost && !late) {
 			continue
 		}
 		if !lost && len(t.recovery.neededForSegments(ctx, v.groups, n.ID, v.alive)) > 0 {

@@ -45,6 +45,7 @@ type conn struct {
 	refusal     atomic.Pointer[linkfault.Fault] // set while the peer does not admit this node
 	probed      timestamp                       // when a search last found a working path
 	heard       timestamp                       // when the peer's link last delivered a message to this node
+	answered    timestamp                       // when the peer last responded on the link
 	cameUp      timestamp                       // when the link last came up
 	relapses    relapses
 	loss        lossMeter

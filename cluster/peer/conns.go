@@ -171,7 +171,10 @@ func (cs *Conns) conn(serverID string) (*conn, error) {
 	c := &conn{conns: cs, id: serverID, payloadTurn: make(chan struct{}, 1)}
 	c.link = newLink()
 	c.link.alarms = cs.alarms
-	c.link.responded = func() { c.loss.sample(c.socket()) }
+	c.link.responded = func() {
+		c.answered.set()
+		c.loss.sample(c.socket())
+	}
 	if clock := cs.cfg.Clock; clock != nil && serverID != cs.cfg.Identity.ServerID {
 		c.link.observeClock = func(r clustertime.Reading, sent time.Time) { clock.Observe(serverID, r, sent) }
 	}

@@ -155,6 +155,25 @@ func TestLinkStaysDownWhileNoPathCarriesLargePackets(t *testing.T) {
 	})
 }
 
+func TestPeerWhoseRequestsStallOnEveryPathIsUnreachable(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var filter sizeFilter
+		f := newFirewall()
+		leader, followers := stableCluster(t, f, filter.option)
+		far := followers[0]
+		f.set(proxyDown, followers[1], far)
+		filter.Store(&sizeLimit{applies: onPath(leader, far), write: 100_000})
+		must(t, leader.raft.Apply(make([]byte, 200_000), time.Second).Error())
+		time.Sleep(30 * time.Second)
+		wantCause(t, leader.node, far.id, linkfault.Stalls)
+		if s := leader.conns.LinkStatus(far.id); s.Healthy || s.Unanswered < 20*time.Second {
+			t.Errorf("reconnecting counts as progress: %+v", s)
+		}
+		filter.Store(nil)
+		await(t, "a healthy link", 12*time.Second, func() bool { return leader.conns.LinkStatus(far.id).Healthy })
+	})
+}
+
 func TestLeaderThatNoFollowerReachesIsDeposed(t *testing.T) {
 	for cause, r := range map[linkfault.Cause]rule{linkfault.NoHandshake: blackHole, linkfault.Refused: rejectICMP} {
 		t.Run(string(cause), func(t *testing.T) {
@@ -175,7 +194,7 @@ func TestLeaderThatNoFollowerReachesIsDeposed(t *testing.T) {
 					t.Errorf("leadership moved again: term %d, was %d", leader.raft.CurrentTerm(), term)
 				}
 				wantCause(t, leader.node, old.id, cause)
-				if in, out := leader.conns.LinkStatus(old.id), old.conns.LinkStatus(leader.id); !in.Inbound || in.Healthy || out.Inbound || !out.Healthy {
+				if in, out := leader.conns.LinkStatus(old.id), old.conns.LinkStatus(leader.id); !in.Inbound || in.Healthy || out.Inbound || out.OneWay < time.Minute {
 					t.Errorf("the direction is wrong: to the node %+v, from it %+v", in, out)
 				}
 			})

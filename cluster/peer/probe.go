@@ -129,7 +129,7 @@ func (c *conn) probe(ctx context.Context, path string, timeout time.Duration) er
 	return nil
 }
 
-// comparisonTimeout bounds each probe of checkPacketSize.
+// comparisonTimeout is the time in which a peer that is not hanging completes a handshake.
 const comparisonTimeout = time.Second
 
 var errLargePackets = errors.New("small packets arrive, but large packets do not")
@@ -147,7 +147,11 @@ func (c *conn) checkPacketSize(ctx context.Context, err error) error {
 	if smallErr != nil {
 		return err
 	}
+	_, limited := tcpsock.Count(*side.socket.Load()) // the segment size can be limited on exactly the sockets that have counters
 	side.Close()
+	if limited && c.probe(ctx, smallPackets, connectTimeout) != nil {
+		return err // data fails in small packets too, so the path is lossy or slow
+	}
 	// Repeat the probe, because the peer may just have recovered. It takes about three times the round trips of a handshake.
 	err = c.probe(ctx, direct, comparisonTimeout+3*time.Since(began))
 	if errors.Is(err, errNoHandshake) || errors.Is(err, errNoEcho) {

@@ -72,9 +72,12 @@ func (r *relapses) rulesOut(path string) bool {
 	return r.path == path && r.onPath >= maxRelapses && time.Since(r.upAt) < provenAfter
 }
 
-// lasting reports whether the relapses continue although the router has had time to try another path.
-func (r *relapses) lasting() bool {
+// lasting returns the duration of a series that continues although the router has had time to try another path, or else 0.
+func (r *relapses) lasting() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.since.IsZero() && r.upAt.Sub(r.since) >= provenAfter && time.Since(r.upAt) < provenAfter
+	if r.since.IsZero() || r.upAt.Sub(r.since) < provenAfter || time.Since(r.upAt) >= provenAfter {
+		return 0
+	}
+	return time.Since(r.since)
 }

@@ -3,6 +3,7 @@ package peer
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"sync/atomic"
 	"syscall"
@@ -29,6 +30,9 @@ type LinkStatus struct {
 	Failing time.Duration   // how long the link has been unhealthy on every path
 	Inbound bool            // whether the peer's own link to this node works
 	Epoch   uint64          // the process epoch of the peer on the latest link
+
+	Unanswered time.Duration // like Failing, but late responses count as progress
+	OneWay     time.Duration // for a healthy link, how long the peer's own link has been silent
 }
 
 // ReportDelays sets the delays that this node includes in its heartbeat responses.
@@ -45,6 +49,13 @@ func (cs *Conns) LinkStatus(serverID string) LinkStatus {
 	s := c.link.status()
 	s.Relayed, s.Epoch = c.needsRelay.Load(), c.epoch.Load()
 	s.Inbound = c.heard.within(pingInterval + slowTimeout)
+	s.Unanswered = min(s.Failing, c.answered.age())
+	if d := c.relapses.lasting(); d > 0 {
+		s.Healthy, s.Failing, s.Unanswered = false, d, d
+	}
+	if s.Healthy && !s.Inbound {
+		s.OneWay = min(c.heard.age(), c.cameUp.age())
+	}
 	if f := c.fault(s.Healthy); f != nil {
 		s.Fault = *f
 	}
@@ -74,7 +85,7 @@ func (c *conn) fault(healthy bool) *linkfault.Fault {
 	if f == nil && !healthy {
 		f = c.refusal.Load()
 	}
-	if f == nil && c.relapses.lasting() {
+	if f == nil && c.relapses.lasting() > 0 {
 		f = c.faultOf(errStalls)
 	}
 	if loss := c.loss.percent(time.Now()); loss > 0 && (f == nil || f.Cause.Silent()) {
@@ -136,7 +147,12 @@ type timestamp struct{ at atomic.Pointer[time.Time] }
 
 func (t *timestamp) set() { t.at.Store(new(time.Now())) }
 
-func (t *timestamp) within(d time.Duration) bool {
-	at := t.at.Load()
-	return at != nil && time.Since(*at) <= d
+// age returns the longest duration if t was never set.
+func (t *timestamp) age() time.Duration {
+	if at := t.at.Load(); at != nil {
+		return time.Since(*at)
+	}
+	return math.MaxInt64
 }
+
+func (t *timestamp) within(d time.Duration) bool { return t.age() <= d }

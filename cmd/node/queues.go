@@ -123,7 +123,7 @@ func (b *builder) assembleHost() (err error) {
 		LogLossWait:    b.cfg.LogLossWait,
 		Logger:         b.cfg.Logger,
 		SegmentRepair: group.SegmentRepairConfig{
-			Nodes: b.view.Others, Throttle: b.cluster.Transports.Throttle, ScrubRate: b.cfg.ScrubRate, LossWait: b.cfg.StreamLossWait,
+			Nodes: b.view.Running, Throttle: b.cluster.Transports.Throttle, ScrubRate: b.cfg.ScrubRate, LossWait: b.cfg.StreamLossWait,
 		},
 		Streams: group.StreamConfig{
 			FS: b.cfg.World.FS, Dir: b.cfg.path(datadir.StreamsDir), Limits: b.cfg.World.SegmentLimits,

@@ -9,8 +9,18 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/stream"
+	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cmd/node/internal/endpoints"
+	"github.com/warrenmq/warren/cmd/node/internal/view"
 )
+
+// streamGossip keeps the stream address of a running node whose gossip port is blocked.
+type streamGossip struct {
+	*membership.Membership
+	view *view.View
+}
+
+func (g streamGossip) Members() []membership.Member { return g.view.Members() }
 
 // StreamProtocol configures RabbitMQ's stream protocol.
 type StreamProtocol struct {
@@ -42,7 +52,7 @@ func checkHost(key, host string) error {
 func (b *builder) startStreamProtocol(clients *core.Broker) (listener.Handler, error) {
 	s := &b.cfg.Protocols.Stream
 	addresses := &endpoints.StreamAddresses{
-		Name: b.cfg.Name, Gossip: b.cluster.Members,
+		Name: b.cfg.Name, Gossip: streamGossip{b.cluster.Members, b.view},
 		Plain: endpoints.Address{Host: s.AdvertisedHost, Port: int(s.AdvertisedPort)},
 		TLS:   endpoints.Address{Host: s.AdvertisedTLSHost, Port: int(s.AdvertisedTLSPort)},
 	}

@@ -32,7 +32,7 @@ type StopWait struct {
 
 // NewStopWait returns a StopWait that uses the node's announced flags.
 func NewStopWait(flags *nodestate.Flags, cluster *view.View) *StopWait {
-	stays := func(m membership.Member) bool { // gossip decides which nodes run, because the meta group may have no majority
+	stays := func(m membership.Member) bool { // the meta group may have no majority, so it cannot say which nodes run
 		return m.Alive && m.ID != cluster.Self().Node && !flags.PeerHas(m.ID, nodestate.FlagWaitsToStop)
 	}
 	return &StopWait{

@@ -36,7 +36,7 @@ func (r *Replication) Outline() control.Status {
 		Meta: control.Meta{Leader: m.Leader, Term: m.Term, Applied: m.Applied, Voters: m.Voters, NonVoters: m.NonVoters},
 	}
 	alive := make(map[string]bool)
-	for _, member := range r.Members.Members() {
+	for _, member := range r.View.Members() {
 		alive[member.ID] = member.Alive
 	}
 	for _, node := range r.Meta.Nodes() {

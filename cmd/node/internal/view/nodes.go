@@ -8,16 +8,12 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/alarm"
-	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 )
 
 // Self identifies this node's process.
 func (v *View) Self() leader.EdgeID { return v.c.Self }
-
-// Members returns the nodes known to gossip.
-func (v *View) Members() []membership.Member { return v.c.Members.Members() }
 
 // Names returns the sorted names of all nodes. Each name appears once, even if the node has rejoined with a new ServerID.
 func (v *View) Names() (names []string) {
@@ -28,7 +24,7 @@ func (v *View) Names() (names []string) {
 	return slices.Compact(names)
 }
 
-// Others returns the ServerIDs of the other running nodes.
+// Others returns the ServerIDs of the other nodes that run and are reachable.
 func (v *View) Others() []string { return v.withoutSelf(v.c.Liveness.Edges()) }
 
 // QuotaPeers lists the other nodes that may be accepting publishes, even if gossip considers them down. After a partition heals, a node can
@@ -46,10 +42,10 @@ func (v *View) withoutSelf(edges []leader.EdgeID) (ids []string) {
 
 // Peers returns the processes known to gossip.
 func (v *View) Peers() []cluster.Peer {
-	members := v.c.Members.Members()
+	members := v.Members()
 	list := make([]cluster.Peer, len(members))
 	for i, m := range members {
-		list[i] = cluster.Peer{ID: leader.EdgeID{Node: m.ID, Epoch: m.Epoch}, Alive: v.alive(&m)}
+		list[i] = cluster.Peer{ID: leader.EdgeID{Node: m.ID, Epoch: m.Epoch}, Alive: m.Alive && !v.unreachable(m.ID)}
 	}
 	return list
 }
@@ -64,11 +60,10 @@ func (v *View) RegisteredPeers() (peers []cluster.Peer) {
 
 // MetaMembers returns the gossip members as meta.Member values.
 func (v *View) MetaMembers() []meta.Member {
-	members := v.c.Members.Members()
+	members := v.Members()
 	list := make([]meta.Member, len(members))
 	for i, m := range members {
-		runs, unreachable := v.reach(&m)
-		list[i] = meta.Member{ID: m.ID, Name: m.Name, Epoch: m.Epoch, Alive: runs, Unreachable: unreachable,
+		list[i] = meta.Member{ID: m.ID, Name: m.Name, Epoch: m.Epoch, Alive: m.Alive, Unreachable: v.unreachable(m.ID) || v.pausing(m.ID),
 			Ended: v.c.Liveness.Ended(leader.EdgeID{Node: m.ID, Epoch: m.Epoch})}
 	}
 	return list

@@ -7,28 +7,58 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 )
 
-// unreachableAfter is how long the link to a node must fail before the node counts as down. Gossip takes about as long for a silent node.
-const unreachableAfter = 4 * time.Second
+// A firewall can block the gossip port or the peer port alone, so this file combines gossip with the state of the links.
 
-// reach combines gossip with the state of the link to a member. A firewall can block either port alone, and only the link carries work.
-func (v *View) reach(m *membership.Member) (runs, unreachable bool) {
-	if m.ID == v.c.Self.Node {
-		return m.Alive, false
+const (
+	// unreachableAfter is how long a node must leave requests unanswered to count as down. Gossip takes about as long for a silent node.
+	unreachableAfter = 4 * time.Second
+	// pausingAfter is how long a node that responds must send no requests of its own to count as down, with pause_minority. The meta
+	// group waits another 10 s before it deletes the node's queues, and the node has closed its clients by then.
+	pausingAfter = 10 * time.Second
+)
+
+// Members returns the nodes known to gossip. Their field Alive says whether they run, according to either gossip or their links.
+func (v *View) Members() []membership.Member {
+	members := v.c.Members.Members()
+	for i := range members {
+		members[i].Alive = v.runs(&members[i])
 	}
-	l := v.c.Conns.LinkStatus(m.ID)
-	works := l.Healthy && l.Inbound && l.Epoch == m.Epoch && !v.Announced(m.ID, nodestate.FlagShuttingDown)
-	return m.Alive || works, l.Failing >= unreachableAfter && l.Fault.Cause != "" // without a fault, one of the two has not joined yet
+	return members
 }
 
-func (v *View) alive(m *membership.Member) bool {
-	runs, unreachable := v.reach(m)
-	return runs && !unreachable
+func (v *View) runs(m *membership.Member) bool {
+	if m.Alive || m.ID == v.c.Self.Node {
+		return m.Alive
+	}
+	l := v.c.Conns.LinkStatus(m.ID)
+	return l.Healthy && l.Inbound && l.Epoch == m.Epoch && !v.Announced(m.ID, nodestate.FlagShuttingDown)
+}
+
+func (v *View) unreachable(serverID string) bool {
+	l := v.c.Conns.LinkStatus(serverID)
+	return serverID != v.c.Self.Node && l.Unanswered >= unreachableAfter && l.Fault.Cause != "" // without a fault, one of the two has not joined yet
+}
+
+// pausing reports whether a node must close its clients because it cannot open connections. It cannot delete their exclusive queues
+// itself, and they could not declare them again elsewhere.
+func (v *View) pausing(serverID string) bool {
+	return v.c.PauseMinority && serverID != v.c.Self.Node && v.c.Conns.LinkStatus(serverID).OneWay >= pausingAfter
 }
 
 // Alive reports whether a node runs and this node can send it requests.
 func (v *View) Alive(serverID string) bool {
 	m, ok := v.c.Members.Member(serverID)
-	return ok && v.alive(&m)
+	return ok && v.runs(&m) && !v.unreachable(serverID)
+}
+
+// Running is like Others, but includes the nodes that run without being reachable. They may hold the last copy of some data.
+func (v *View) Running() (ids []string) {
+	for _, m := range v.MetaMembers() {
+		if m.Alive && !m.Ended && m.ID != v.c.Self.Node {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
 }
 
 // Connected reports whether there is a link to or from a node.

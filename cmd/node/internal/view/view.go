@@ -27,6 +27,8 @@ type Components struct {
 	Liveness   *cluster.Liveness
 	Engines    *cluster.Engines
 	Host       *group.Host
+
+	PauseMinority bool // assumed to be the same on all nodes
 }
 
 // View is a node's view of its cluster.
