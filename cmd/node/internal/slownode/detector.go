@@ -173,6 +173,7 @@ func (p *probation) remaining(now time.Time) time.Duration {
 // outages tracks the failures of one peer.
 type outages struct {
 	probation
+	raised  time.Time // when a failure last increased the delay
 	up      bool
 	planned bool // set while the peer is shut down or drained
 	counted bool // set while the peer is in an outage that counts as a failure
@@ -182,8 +183,12 @@ type outages struct {
 // marks it as excused. The first failure starts no backoff, so a single crash is treated like a normal restart.
 func (o *outages) observe(now time.Time, up, excused bool) (recovered bool) {
 	recovered = up && o.counted
-	if recovered {
+	switch {
+	case recovered && o.delay > 0 && now.Sub(o.raised) < minBackoff: // one fault can interrupt a link every second
+		recovered, o.since = false, now
+	case recovered:
 		o.recordFailure(now, 0)
+		o.raised = now
 	}
 	o.counted = !up && !excused && (o.up || o.counted)
 	o.up = up

@@ -77,4 +77,7 @@ func TestBackoffGrowsWithEachUnplannedOutage(t *testing.T) {
 	}
 	expect(maxBackoff, true, 0)
 	expect(forgetAfter, false, 0)
+	for range 10 {
+		expect(time.Second, false, minBackoff)
+	}
 }
