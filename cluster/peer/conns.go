@@ -102,7 +102,7 @@ func NewConns(cfg ConnsConfig) (*Conns, error) {
 // serve registers the relay and probe services. It also links cs and the server, so that outgoing and incoming calls agree on which process
 // of each peer is current. Call it before the server runs.
 func (cs *Conns) serve(server *Server) {
-	pb.RegisterRelayServer(server, &relay{conns: cs, slots: make(chan struct{}, maxTunnels)})
+	pb.RegisterRelayServer(server, &relay{conns: cs, local: server.tunnels, slots: make(chan struct{}, maxTunnels)})
 	server.RegisterService(&probeService, nil)
 	server.admission.conns = cs
 	cs.admission.Store(server.admission)

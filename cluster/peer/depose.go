@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"errors"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -39,6 +40,27 @@ func (t *Transport) checkUsable(sender string) error {
 			sender, "no path carries requests")
 	}
 	return status.Errorf(codes.Unavailable, "node %s cannot reach node %s, and does not accept it as a leader", self, sender)
+}
+
+// campaignDelay is how long after the end of its lease a leader that lost its majority leaves the election to the others. It has the
+// longest log, so it would often win again over the links that have just failed it.
+const campaignDelay = 5 * time.Second
+
+var errJustDeposed = errors.New("this node has just lost its majority, and lets the other voters elect a leader first")
+
+// justDeposed reports whether campaignDelay applies. It does not if the other voters cannot be a majority, because too few are running.
+func (t *Transport) justDeposed() bool {
+	r := t.raft.Load()
+	if _, until := t.lease.read(); r == nil || time.Since(until) >= campaignDelay {
+		return false
+	}
+	voters, others := t.voters(r), 0
+	for _, id := range voters {
+		if time.Since(t.Progress(id).At) < 2*campaignDelay {
+			others++
+		}
+	}
+	return others > len(voters)/2
 }
 
 // unusable reports whether this node's requests do not reach a peer. A link that is only slow, as under heavy load, stays usable if a probe

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/peer/memconn"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/internal/linkfault"
 )
@@ -198,6 +199,40 @@ func TestLeaderThatNoFollowerReachesIsDeposed(t *testing.T) {
 					t.Errorf("the direction is wrong: to the node %+v, from it %+v", in, out)
 				}
 			})
+		})
+	}
+}
+
+func TestRelayUsesItsLinkIfTheTargetAcceptsNoNewConnections(t *testing.T) {
+	for _, refuse := range []bool{false, true} {
+		bubble(t, func(t *testing.T) {
+			f := newFirewall()
+			leader, followers := stableCluster(t, f, withTLS(t))
+			term := leader.raft.CurrentTerm()
+			f.network.Block(memconn.Rule{From: host(followers[1]), To: host(leader), OnlyNew: true, Refuse: refuse})
+			f.set(proxyDown, followers[0], leader)
+			time.Sleep(2 * time.Second)
+			must(t, call(t, followers[0].node, leader.id))
+			if leader.raft.CurrentTerm() != term {
+				t.Error("there was an election")
+			}
+		})
+	}
+}
+
+func TestLeaderThatLostItsMajorityLetsAnotherNodeWin(t *testing.T) {
+	for range 10 {
+		bubble(t, func(t *testing.T) {
+			f := newFirewall()
+			old, followers := stableCluster(t, f)
+			f.network.Vanish(host(old))
+			await(t, "the leader to step down", 3*time.Second, func() bool { return old.raft.State() != raft.Leader })
+			f.network.Return(host(old))
+			time.Sleep(campaignDelay - 2*time.Second)
+			if old.raft.State() == raft.Leader {
+				t.Error("the same node leads again")
+			}
+			awaitLeader(t, append(followers, old))
 		})
 	}
 }

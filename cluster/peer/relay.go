@@ -22,10 +22,11 @@ const (
 var errRefusedAtRelay = errors.New("the target node refused the connection from the relay node")
 
 // relay forwards connections between other members. It only copies bytes, so TLS and admission checks remain end-to-end. It
-// always dials the target directly, so a tunnel passes through only one relay.
+// always reaches the target directly, so a tunnel passes through only one relay.
 type relay struct {
 	pb.UnimplementedRelayServer
 	conns *Conns
+	local *tunnelListener
 	slots chan struct{}
 }
 
@@ -42,11 +43,11 @@ func (r *relay) Tunnel(stream pb.Relay_TunnelServer) error {
 		return err
 	}
 	ctx := stream.Context()
-	if caller, _ := CallerOf(ctx); first.Target == caller.ServerID || first.Target == r.conns.cfg.Identity.ServerID {
-		return status.Errorf(codes.InvalidArgument, "cannot relay a connection to %s: the target must differ from the caller and the relay node", first.Target)
+	if caller, _ := CallerOf(ctx); first.Target == caller.ServerID {
+		return status.Errorf(codes.InvalidArgument, "cannot relay a connection to %s: the target must differ from the caller", first.Target)
 	}
 	dialing, cancel := context.WithTimeout(ctx, connectTimeout)
-	target, err := r.conns.dialDirect(dialing, first.Target)
+	target, err := r.connect(dialing, first.Target)
 	cancel()
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
@@ -62,6 +63,27 @@ func (r *relay) Tunnel(stream pb.Relay_TunnelServer) error {
 	defer context.AfterFunc(ctx, func() { target.Close() })()
 	err = copyFromConn(target, func(data []byte) error { return stream.Send(&pb.RelayResponse{Data: data}) })
 	return status.Errorf(codes.Unavailable, "tunnel to %s closed: %v", first.Target, err)
+}
+
+// connect opens the second leg of a tunnel. A stateful firewall may block new connections to the target but keep the established ones, so
+// the tunnel then continues inside this node's link. Targets before release 0.5.0 refuse that.
+func (r *relay) connect(ctx context.Context, target string) (net.Conn, error) {
+	if target == r.conns.cfg.Identity.ServerID {
+		return r.local.dial(ctx)
+	}
+	c := r.conns.find(target)
+	if c == nil || !c.link.healthy() || c.relayID() != direct {
+		return r.conns.dialDirect(ctx, target)
+	}
+	for _, open := range []func(context.Context, string) (net.Conn, error){r.conns.dialDirect, c.tunnel} {
+		attempt, cancel := context.WithTimeout(ctx, headStart+2*c.link.status().RoundTrip)
+		conn, err := open(attempt, target)
+		cancel()
+		if err == nil {
+			return conn, nil
+		}
+	}
+	return r.conns.dialDirect(ctx, target)
 }
 
 // tunnel opens a connection to target, using c's peer as the relay. Once the connection is open, ctx has no effect on it.

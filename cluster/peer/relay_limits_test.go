@@ -51,7 +51,7 @@ func TestRelayConnectsOnlyClusterMembers(t *testing.T) {
 			{"a caller without a cluster", fresh, "c@1", codes.FailedPrecondition},
 			{"a target that is not a member", a, "x@1", codes.Unavailable},
 			{"an address as the target", a, "c:1", codes.Unavailable},
-			{"the relay as the target", a, "b@1", codes.InvalidArgument},
+			{"the second leg of a tunnel, which ends at its server", a, "b@1", codes.OK},
 			{"the caller as the target", a, "a@1", codes.InvalidArgument},
 		} {
 			if err := openTunnel(t.Context(), t, test.from, "b@1", test.target); status.Code(err) != test.want {

@@ -38,6 +38,7 @@ type router struct {
 	stableTime  time.Duration // how long the direct path must work before it is used again
 	directSince time.Time     // start of the current streak of successful direct probes; zero after a failure
 	restored    time.Time     // when the connection last returned to the direct path
+	detouredAt  time.Time     // when useDetour last ran
 	leftAt      time.Time     // when leavePath last ran
 	stalls      bool          // whether the direct path was left because of relapses
 }
@@ -101,8 +102,9 @@ func (r *router) findPath(ctx context.Context) {
 		r.probed.set()
 	}
 	r.holdDown(tooLarge && !ok)
-	if best == direct && r.stalls && slices.Contains(others, current) && !r.conns.unusable(r.id) {
-		best = current // the direct probe proves nothing, so give the relay time to reconnect
+	distrusted := time.Since(r.detouredAt) < connectTimeout || (r.stalls && !r.conns.unusable(r.id))
+	if best == direct && distrusted && slices.Contains(others, current) {
+		best = current // one direct probe proves little, so give the relay time to connect
 	}
 	switch {
 	case !ok || (r.link.healthy() && !tooLarge): // a new link looks healthy until its first large request
@@ -194,6 +196,7 @@ func (r *router) useDirect() {
 
 // useDetour moves the link to a relay, or to small packets.
 func (r *router) useDetour(path string, directErr error) {
+	r.detouredAt = time.Now()
 	r.needsRelay.Store(path != smallPackets)
 	if r.relayID() == direct {
 		if time.Since(r.restored) < maxStableTime {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -69,6 +70,7 @@ type Server struct {
 	grpc      *grpc.Server
 	admission *admission
 	notices   *notices
+	tunnels   *tunnelListener
 }
 
 // NewServer returns a server with no services registered. Call Run to start serving.
@@ -83,7 +85,7 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 		cfg.Logger = slog.Default()
 	}
 	s := &Server{
-		notices: newNotices(cfg.Logger),
+		notices: newNotices(cfg.Logger), tunnels: newTunnelListener(),
 		admission: &admission{
 			self: cfg.Identity, checkPeer: cfg.CheckPeer, openCall: cfg.Open,
 			byName: make(map[string]*holder),
@@ -121,6 +123,9 @@ func (s *Server) RegisterService(desc *grpc.ServiceDesc, impl any) {
 
 // Run serves l until ctx is canceled. It returns after all handlers have returned.
 func (s *Server) Run(ctx context.Context, l net.Listener) error {
+	var tunnels sync.WaitGroup
+	defer tunnels.Wait()
+	tunnels.Go(func() { _ = s.grpc.Serve(s.tunnels) }) // this listener fails only when the server stops
 	stop := context.AfterFunc(ctx, s.grpc.Stop)
 	defer s.grpc.Stop()
 	defer stop()

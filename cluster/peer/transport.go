@@ -152,6 +152,9 @@ func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, r *raft.
 
 // RequestPreVote asks a peer whether it would vote for this node.
 func (t *Transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, r *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if t.justDeposed() {
+		return errJustDeposed
+	}
 	a, err := t.vote(id, &pb.RaftVoteRequest{
 		Group: t.group, PreVote: true, Term: r.Term, LastLogIndex: r.LastLogIndex, LastLogTerm: r.LastLogTerm,
 	})

@@ -174,7 +174,7 @@ func rule(pkg string) (allowed []string, ok bool) {
 		if allowed, ok = mayImport[p]; ok {
 			shared := []string{
 				"internal/wait", "internal/backoff", "internal/varint", "internal/budget", "internal/typed", "internal/objectstore", "internal/certs",
-				"internal/hostaddr",
+				"internal/hostaddr", "internal/linkfault", "internal/tcpsock",
 				"broker/internal/admission", "broker/internal/refusal",
 			}
 			return slices.Concat(allowed, []string{p + "/internal"}, shared), true
