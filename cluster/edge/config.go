@@ -62,6 +62,11 @@ type Config struct {
 	// HomeAlive reports whether a process hosting transient queues is considered alive. It returns false once the meta group has dropped
 	// that process's queues.
 	HomeAlive func(home leader.EdgeID) bool
+	// CutOff, if set, reports whether this node has lost the meta group and cannot be reached by the given leader, although its own requests
+	// arrive there. The edge then leaves that leader, so that messages go to workers whose publishes can be confirmed.
+	CutOff func(serverID string) bool
+	// CannotSend, if set, reports whether this node's requests do not reach the given node.
+	CannotSend func(serverID string) bool
 	// AnyGroup picks a replicated group to store the commit decision of a transaction that involves only transient queues. If AnyGroup is
 	// nil or finds no group, the decision is not replicated, and the failure of a participating node can lose it.
 	AnyGroup func() (group uint64, ok bool)
@@ -184,6 +189,7 @@ func (e *Edge) follow(ctx context.Context) {
 			if id, hosted := e.cfg.Local.Leader(t.Group); t.Group != 0 && hosted && id != "" {
 				a.announced(id, 0)
 			}
+			a.leaveIfCutOff()
 		}
 		e.mu.RUnlock()
 	}

@@ -23,7 +23,25 @@ func (a *attachment) connect(ctx context.Context) (*consumeLink, error) {
 	if node == a.e.cfg.Self.Node {
 		return a.connectLocal(node)
 	}
+	if a.cutOffFrom(node) {
+		return nil, leader.ErrUnavailable
+	}
 	return a.connectRemote(ctx, node)
+}
+
+// cutOffFrom applies Config.CutOff. It does not apply to transient queues, which a minority may still consume.
+func (a *attachment) cutOffFrom(node string) bool {
+	return a.target.Group != 0 && a.e.cfg.CutOff != nil && a.e.cfg.CutOff(node)
+}
+
+// leaveIfCutOff closes the link, after which the leader evicts this edge.
+func (a *attachment) leaveIfCutOff() {
+	a.mu.Lock()
+	link := a.link
+	a.mu.Unlock()
+	if link != nil && a.cutOffFrom(link.node) {
+		link.fail()
+	}
 }
 
 // outletFunc adapts a function to leader.Outlet.

@@ -176,7 +176,12 @@ func (s *Server) Announce(ctx context.Context, r *pb.AnnounceRequest) (*pb.Annou
 	if !ok {
 		return nil, status.Error(codes.Unauthenticated, "the calling node is not authenticated")
 	}
-	return &pb.AnnounceReply{Attached: s.edge.Announced(r.Group, r.Term, caller.Node)}, nil
+	attached := s.edge.Announced(r.Group, r.Term, caller.Node)
+	if cannotSend := s.edge.cfg.CannotSend; attached && cannotSend != nil && cannotSend(caller.Node) {
+		// A promise to resume would hold up all deliveries for longer than silence does. The leader repeats its request.
+		return nil, status.Error(codes.Unavailable, "this node cannot connect to the new leader")
+	}
+	return &pb.AnnounceReply{Attached: attached}, nil
 }
 
 // Leader returns the group's leader according to the local replica.

@@ -25,8 +25,9 @@ const (
 	echoMethod = "/warren.v1.Probe/Echo"
 )
 
-// These errors say how far a probe came after the port had accepted it.
+// These errors say how far a probe came.
 var (
+	errDialTimeout = errors.New("the connection attempt timed out")
 	errNoHandshake = errors.New("the connection was accepted, but the handshake got no response")
 	errHandshake   = errors.New("the handshake failed")
 	errNoEcho      = fmt.Errorf("the handshake succeeded, but %d KiB of data did not get through", probeBytes>>10)
@@ -91,7 +92,7 @@ func (c *conn) connect(ctx context.Context, path string) (_ *sideConn, err error
 func (s *sideConn) failure(ctx context.Context) error {
 	switch {
 	case s.socket.Load() == nil:
-		return fmt.Errorf("the connection attempt got no response: %w", context.DeadlineExceeded)
+		return errDialTimeout
 	case ctx.Err() != nil:
 		return errNoHandshake
 	}

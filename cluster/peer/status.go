@@ -117,6 +117,7 @@ var causes = []struct {
 	{errPacketLoss, linkfault.PacketLoss},
 	{errStalls, linkfault.Stalls},
 	{errNoAddress, linkfault.NoAddress},
+	{errDialTimeout, linkfault.Dropped},
 	{errNoHandshake, linkfault.NoHandshake},
 	{security.ErrOtherNode, linkfault.OtherNode},
 	{errHandshake, linkfault.Credentials},

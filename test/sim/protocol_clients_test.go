@@ -75,6 +75,7 @@ func (w *waitingClients) amqp091(name string, methods ...wire.Method) (cancelled
 	nc := w.dial(amqpPort)
 	cancelled = make(chan struct{}, len(methods))
 	cl := &Client{nc: nc, replies: make(chan wire.Method, 1), ended: make(chan struct{})}
+	cl.events.deliver = func(*Client, *wire.BasicDeliver, string) {}
 	cl.events.cancelled = func() { cancelled <- struct{}{} }
 	w.check(cl.open())
 	go cl.beat()

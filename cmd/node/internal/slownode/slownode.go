@@ -73,7 +73,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 		now, nodes := time.Now(), w.cfg.Meta.Nodes()
 		links := make(map[string]peer.LinkStatus)
 		for _, n := range nodes {
-			if l := w.cfg.Conns.LinkStatus(n.ID); l.Healthy && n.ID != w.cfg.Self {
+			if l := w.cfg.Conns.LinkStatus(n.ID); l.Healthy && l.Inbound && n.ID != w.cfg.Self {
 				links[n.ID] = l
 			}
 		}
@@ -98,7 +98,7 @@ func (w *Watcher) checkPeers(now time.Time, nodes []meta.Node, links map[string]
 		if n.ID == w.cfg.Self {
 			continue
 		}
-		up := links[n.ID].Healthy && links[n.ID].Inbound && !w.cfg.Flags.PeerHas(n.ID, nodestate.FlagDiskStalled)
+		up := links[n.ID].Healthy && !w.cfg.Flags.PeerHas(n.ID, nodestate.FlagDiskStalled)
 		planned := n.Drained || w.cfg.Flags.PeerHas(n.ID, nodestate.FlagShuttingDown)
 		o := w.peers[n.ID]
 		if planned != o.planned {

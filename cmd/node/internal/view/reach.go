@@ -9,13 +9,9 @@ import (
 
 // A firewall can block the gossip port or the peer port alone, so this file combines gossip with the state of the links.
 
-const (
-	// unreachableAfter is how long a node must leave requests unanswered to count as down. Gossip takes about as long for a silent node.
-	unreachableAfter = 4 * time.Second
-	// pausingAfter is how long a node that responds must send no requests of its own to count as down, with pause_minority. The meta
-	// group waits another 10 s before it deletes the node's queues, and the node has closed its clients by then.
-	pausingAfter = 10 * time.Second
-)
+// unreachableAfter is how long one direction must fail before a node counts as down. Gossip takes about as long for a silent node. The meta
+// group deletes the node's transient queues 10 s later, which is when pause_minority closes its clients.
+const unreachableAfter = 4 * time.Second
 
 // Members returns the nodes known to gossip. Their field Alive says whether they run, according to either gossip or their links.
 func (v *View) Members() []membership.Member {
@@ -42,8 +38,21 @@ func (v *View) unreachable(serverID string) bool {
 // pausing reports whether a node must close its clients because it cannot open connections. It cannot delete their exclusive queues
 // itself, and they could not declare them again elsewhere.
 func (v *View) pausing(serverID string) bool {
-	return v.c.PauseMinority && serverID != v.c.Self.Node && v.c.Conns.LinkStatus(serverID).OneWay >= pausingAfter
+	return v.c.PauseMinority && v.oneWay(serverID)
 }
+
+// oneWay reports whether a peer responds to this node, but cannot send it requests.
+func (v *View) oneWay(serverID string) bool {
+	return serverID != v.c.Self.Node && v.c.Conns.LinkStatus(serverID).OneWay >= unreachableAfter
+}
+
+// CannotSendTo implements edge.Config.CannotSend.
+func (v *View) CannotSendTo(serverID string) bool {
+	return v.c.Conns.LinkStatus(serverID).Unanswered > 0
+}
+
+// CutOffFrom implements edge.Config.CutOff.
+func (v *View) CutOffFrom(serverID string) bool { return v.c.Meta.Leader() == "" && v.oneWay(serverID) }
 
 // Alive reports whether a node runs and this node can send it requests.
 func (v *View) Alive(serverID string) bool {
