@@ -23,6 +23,8 @@ type clusterStatus struct {
 	tolerance *failureTolerance // nil if the node did not report its failure tolerance
 	clocks    nodeClocks
 	health    *clusterVerdict // nil if the node did not report it
+
+	brokenLinks []string // the summaries of the broken_link findings
 }
 
 func clusterCommand() *command {
@@ -84,14 +86,14 @@ func (s *clusterStatus) verdict() string {
 	return "Verdict: unknown. " + strings.Join(s.health.Reasons, " ") + "\n\n"
 }
 
-// unreachable returns a line for each node that runs, but that its peers cannot connect to.
-func (s *clusterStatus) unreachable() (lines []string) {
+// partitions returns a line for each running node that its peers cannot connect to, or that cannot connect to them.
+func (s *clusterStatus) partitions() (lines []string) {
 	for _, n := range s.nodes {
 		if s.health != nil && s.health.Nodes[n.Name].State == "unreachable" {
 			lines = append(lines, "Node "+n.Name+": "+s.health.Nodes[n.Name].Reason)
 		}
 	}
-	return lines
+	return append(lines, s.brokenLinks...)
 }
 
 // text renders the cluster status as the sections that rabbitmqctl prints, followed by Warren's own sections.
@@ -128,11 +130,14 @@ func (s *clusterStatus) text() string {
 	}{
 		{"Basics", basics}, {"Cluster Tags", tags}, {"Disk Nodes", all}, {"Running Nodes", running},
 		{"Versions", versions}, {"CPU Cores", cores}, {"Maintenance status", maintained},
-		{"Alarms", texts(alarms(s.nodes))}, {"Network Partitions", s.unreachable()}, {"Listeners", listeners}, {"Feature flags", flags},
+		{"Alarms", texts(alarms(s.nodes))}, {"Network Partitions", s.partitions()}, {"Listeners", listeners}, {"Feature flags", flags},
 	} {
 		fmt.Fprintf(&b, "%s\n\n%s\n\n", section.head, orNone(section.lines))
 	}
 	health := s.tolerance.text() + s.clocks.text()
+	if s.tolerance != nil && s.tolerance.Metadata < 0 {
+		health = "This is only the view of " + s.Node + ". If a node that it cannot reach is running, ask that node too.\n" + health
+	}
 	if s.control != nil {
 		writeReplication(&b, s.control, health)
 	} else {
@@ -247,8 +252,12 @@ type nodeHealth struct {
 func clusterHealth(c *call, s *clusterStatus) error {
 	var cluster struct {
 		Health *struct {
-			Verdict string   `json:"health_verdict"`
-			Reasons []string `json:"reasons"`
+			Verdict  string   `json:"health_verdict"`
+			Reasons  []string `json:"reasons"`
+			Findings []struct {
+				Kind    string `json:"kind"`
+				Summary string `json:"summary"`
+			} `json:"findings"`
 		} `json:"health"`
 		Tolerance *failureTolerance `json:"failure_tolerance"`
 		Nodes     []struct {
@@ -277,6 +286,11 @@ func clusterHealth(c *call, s *clusterStatus) error {
 	}
 	s.tolerance, s.clocks = cluster.Tolerance, clocks
 	if h := cluster.Health; h != nil && h.Verdict != "" {
+		for _, f := range h.Findings {
+			if f.Kind == "broken_link" {
+				s.brokenLinks = append(s.brokenLinks, f.Summary)
+			}
+		}
 		s.health = &clusterVerdict{h.Verdict, h.Reasons, states}
 	} else if h != nil {
 		s.health = &clusterVerdict{"unknown", []string{"The node runs an older release. Use a node that has been upgraded."}, map[string]nodeHealth{}}

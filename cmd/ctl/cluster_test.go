@@ -62,3 +62,13 @@ func TestClusterStatusShowsClockSkew(t *testing.T) {
 		t.Errorf("the skew is missing:\n%s", text)
 	}
 }
+
+func TestClusterStatusShowsBrokenLinksAndWhoseViewItIs(t *testing.T) {
+	s := clusterStatus{brokenLinks: []string{"Node n3 cannot connect to n1"}, tolerance: &failureTolerance{Metadata: -1}}
+	s.Node = "n3"
+	for _, want := range []string{"Network Partitions\n\nNode n3 cannot connect to n1\n", "only the view of n3"} {
+		if got := s.text(); !strings.Contains(got, want) {
+			t.Errorf("the status lacks %q:\n%s", want, got)
+		}
+	}
+}

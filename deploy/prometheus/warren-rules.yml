@@ -46,8 +46,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows no meta group leader"
           description: Clients of this node cannot declare or change anything, and get no publisher confirms. Check that a majority of the nodes is running and that this node can reach them.
+      # A node that is cut off knows no leaders, so the alert also requires that no node leads one of its groups.
       - alert: WarrenGroupsLeaderless
-        expr: warren_groups_leaderless > 0
+        expr: warren_groups_leaderless > 0 and on (job, instance) (warren_raft_leading unless on (job, group) warren_raft_leading == 1)
         for: 1m
         labels: {severity: critical}
         annotations:

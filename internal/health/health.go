@@ -38,6 +38,9 @@ type Cluster struct {
 	Groups []Group // in the order of Facts.Groups
 	Pair   Pair
 
+	// CutOff names the only node that responded, if it reaches no peer but has signs that one runs. The others may then work without it.
+	CutOff string
+
 	Tolerance Tolerance
 	Problems  []Problem
 	Unknowns  []string // sentences about what could not be confirmed
@@ -63,7 +66,7 @@ func Assess(f *Facts) *Cluster {
 	for i := range f.Groups {
 		c.Groups = append(c.Groups, c.assessGroup(&f.Groups[i], false))
 	}
-	c.Tolerance = c.tolerance()
+	c.Tolerance, c.CutOff = c.tolerance(), c.cutOff()
 	c.Problems, c.Unknowns = c.problems(), c.unknowns()
 	return c
 }
@@ -91,10 +94,38 @@ func (c *Cluster) Verdict() State {
 // Reasons returns the sentences that explain a verdict other than Healthy.
 func (c *Cluster) Reasons() []string {
 	reasons := []string{}
+	if c.CutOff != "" {
+		reasons = append(reasons, c.Caveat())
+	}
 	for _, p := range c.Problems {
 		reasons = append(reasons, p.Summary+".")
 	}
 	return append(reasons, c.Unknowns...)
+}
+
+// Caveat returns the warning for an assessment in which CutOff is set.
+func (c *Cluster) Caveat() string {
+	return "This is only the view of " + c.CutOff + ", which reaches no other node. The others may be working, so ask one of them."
+}
+
+func (c *Cluster) cutOff() string {
+	n := c.Isolated()
+	if n == nil || n.Report == nil {
+		return ""
+	}
+	if n.Report.OtherSecret != "" || slices.ContainsFunc(c.Nodes, func(peer Node) bool { return peer.State == Unreachable }) {
+		return n.Name
+	}
+	return ""
+}
+
+// Isolated returns the observing node if it reaches none of its two or more peers, and otherwise nil.
+func (c *Cluster) Isolated() *Node {
+	reached := slices.DeleteFunc(slices.Clone(c.Nodes), func(n Node) bool { return n.Contact == NoContact })
+	if len(reached) != 1 || len(c.Nodes) <= 2 {
+		return nil
+	}
+	return &reached[0]
 }
 
 func (c *Cluster) tolerance() (t Tolerance) {

@@ -62,18 +62,35 @@ func (c *Cluster) problems() (found []Problem) {
 	for i := range c.Nodes {
 		found = append(found, c.nodeProblems(&c.Nodes[i])...)
 	}
-	found = append(found, c.pathProblems()...)
+	found = append(causesFirst(found), c.pathProblems()...)
+	noMajority, noLeader := "The meta group has no majority", "No leader in "
+	if c.CutOff != "" {
+		noMajority, noLeader = "Node "+c.CutOff+" reaches no majority of the meta group", "Node "+c.CutOff+" reaches no leader in "
+	}
 	if c.Meta.Majority == NoMajority {
-		found = append(found, Problem{Kind: NoMetadataMajority, Summary: "The meta group has no majority", Meta: true})
+		found = append(found, Problem{Kind: NoMetadataMajority, Summary: noMajority, Meta: true})
 	}
 	if ids := c.groupsWhere(func(g *Group) bool { return g.Status == GroupNoLeader }); len(ids) > 0 {
-		found = append(found, Problem{Kind: NoLeader, Summary: "No leader in " + queueGroups(len(ids)), Groups: ids})
+		found = append(found, Problem{Kind: NoLeader, Summary: noLeader + queueGroups(len(ids)), Groups: ids})
 	}
 	found = append(found, c.replicaProblems()...)
 	if ids := c.groupsWhere(func(g *Group) bool { return len(g.Replicas) < g.Wanted }); len(ids) > 0 {
 		found = append(found, Problem{Kind: UnderReplicated, Summary: "Too few replicas in " + queueGroups(len(ids)), Groups: ids})
 	}
 	return slices.Concat(found, c.unavailableMessages(), c.tieringProblems(), c.fragile(), c.clockSkew(), c.Pair.problems())
+}
+
+// causesFirst moves the problems that make running nodes look down to the front.
+func causesFirst(problems []Problem) []Problem {
+	var causes, rest []Problem
+	for _, p := range problems {
+		if p.Kind == SecretMismatch || p.Kind == AddressGone {
+			causes = append(causes, p)
+		} else {
+			rest = append(rest, p)
+		}
+	}
+	return append(causes, rest...)
 }
 
 func (c *Cluster) nodeProblems(n *Node) (found []Problem) {

@@ -75,7 +75,7 @@ func (r *Report) Refusal() Reason {
 	case r.Suspended:
 		return Reason{Suspended, "the node's client listeners are suspended"}
 	case r.Paused != "":
-		return Reason{Paused, "the node is paused (pause_minority) because " + r.Paused}
+		return Reason{Paused, "the node is paused (pause_minority): " + r.Paused}
 	case r.NoMetaLeader:
 		return Reason{NoMetaLeader, "the meta group has no known leader"}
 	case r.LeaseFailing:

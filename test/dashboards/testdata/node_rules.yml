@@ -23,10 +23,22 @@ tests:
       - {series: 'warren_node_finding{job="one way",instance="n1",kind="node_unreachable",member="n2"}', values: 0x12}
       - {series: 'warren_meta_leader_known{job="one way",instance="n1"}', values: 1x12}
       - {series: 'warren_node_finding{job="lossy",kind="degraded_link",member="n2"}', values: 1x12}
+      - {series: 'warren_groups_leaderless{job="closed port",instance="n3"}', values: 1x12}
+      - {series: 'warren_raft_leading{job="closed port",instance="n3",group="1"}', values: 0x12}
+      - {series: 'warren_raft_leading{job="closed port",instance="n1",group="1"}', values: 1x12}
+      - {series: 'warren_groups_leaderless{job="no majority",instance="n3"}', values: 1x12}
+      - {series: 'warren_raft_leading{job="no majority",instance="n3",group="1"}', values: 0x12}
+      - {series: 'warren_groups_leaderless{job="one group",instance="n3"}', values: 1x12}
+      - {series: 'warren_raft_leading{job="one group",instance="n3",group="1"}', values: 0x12}
+      - {series: 'warren_raft_leading{job="one group",instance="n1",group="1"}', values: 1x12}
+      - {series: 'warren_raft_leading{job="one group",instance="n3",group="2"}', values: 0x12}
+      - {series: 'warren_raft_leading{job="one group",instance="n1",group="2"}', values: 0x12}
     promql_expr_test:
       - expr: count by (alertname, job, member) (max_over_time(ALERTS{alertstate="firing"}[12m]))
         eval_time: 12m
         exp_samples:
+          - {value: 1, labels: '{alertname="WarrenGroupsLeaderless",job="no majority"}'}
+          - {value: 1, labels: '{alertname="WarrenGroupsLeaderless",job="one group"}'}
           - {value: 1, labels: '{alertname="WarrenManyElections",job="flapping"}'}
           - {value: 1, labels: '{alertname="WarrenNodeDown",job="not back",member="n1"}'}
           - {value: 1, labels: '{alertname="WarrenNodeDown",job="older release"}'}

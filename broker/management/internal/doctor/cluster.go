@@ -18,12 +18,26 @@ func (c *Cluster) findings() (found []Finding) {
 	for _, p := range c.Health.Problems {
 		f := Finding{Kind: p.Kind, Severity: Warning, Summary: p.Summary, Node: p.Node, Cause: p.Cause}
 		c.explain(&f, &p)
+		if c.Health.CutOff != "" {
+			c.limitToOwnView(&f, &p)
+		}
 		if kind := c.rootCause(&p); kind != "" {
 			f.Remedy = "This is probably a result of the node's finding " + kind + ". Resolve that first, and do not stop another node."
 		}
 		found = append(found, f)
 	}
 	return found
+}
+
+// limitToOwnView replaces the claims about the whole cluster that a cut-off node cannot make.
+func (c *Cluster) limitToOwnView(f *Finding, p *health.Problem) {
+	switch p.Kind {
+	case health.NodeNotServing, health.NoFailureTolerance:
+		f.Evidence = []string{c.Health.Caveat()}
+	case health.NoMetadataMajority, health.NoLeader:
+		f.Evidence = append(affected(p, "Its clients cannot change definitions.", "Its clients cannot use these groups: %s."), c.Health.Caveat())
+		f.Remedy = "Resolve the findings about the nodes."
+	}
 }
 
 // rootCause returns the kind of another problem of the same node that explains a symptom, or "".
@@ -126,21 +140,21 @@ func (c *Cluster) explainNotServing(f *Finding, p *health.Problem) {
 
 // remedies holds the remedy for each reason why a node does not serve or a replica does not count.
 var remedies = map[health.Cause]string{
-	health.Starting:        "If this lasts, check that the other nodes run and that this node can reach them. The node's log has the details.",
+	health.Starting:        "If this lasts, check that the other nodes run and that the starting node can reach them. Its log has the details.",
 	health.Stopping:        "Start the node again when it has stopped.",
 	health.Maintenance:     "When the maintenance is over, run warrenctl revive or start_app on the node.",
 	health.Retiring:        "Run warrenctl remove_node with the node's name to see the progress, or add --cancel to keep the node.",
 	health.Suspended:       "Run warrenctl resume_listeners on the node.",
-	health.Paused:          "Start the missing nodes, or repair this node's network or disk. The node then accepts clients again by itself.",
-	health.NoMetaLeader:    "An election takes a few seconds. If this lasts, check the network between this node and the others.",
-	health.StaleMetadata:   "Check the network between this node and the meta group's leader, and the load on both.",
+	health.Paused:          "Resolve the other findings, or check the paused node's network and disk. It then accepts clients again by itself.",
+	health.NoMetaLeader:    "An election takes a few seconds. If this lasts, check the network between that node and the others.",
+	health.StaleMetadata:   "Check the network between that node and the meta group's leader, and the load on both.",
 	health.ConnectionLimit: "Close unused connections, spread the clients over more nodes, or raise the node's connection limit.",
 
 	health.Replaced:        "Do not stop another node until the replica has been re-created. If no node is left to hold it, add one.",
 	health.NotOpen:         "Wait for the node to start. If this lasts, look for errors in the node's log.",
 	health.Corrupt:         "Do not stop another node until the replica has been resynchronized. Check the node's disk.",
 	health.NotVoter:        "Do not stop another node until the replica has caught up and become a voter.",
-	health.OutOfContact:    "Check the network between this node and the groups' leaders, and the load on the node.",
+	health.OutOfContact:    "Check the network between that node and the groups' leaders, and the load on the node.",
 	health.Lagging:         "Do not stop another node until the replica has caught up. If this lasts, check the node's disk, CPU and network.",
 	health.MissingSegments: "The node fetches the files from other replicas. If this lasts, give it more disk space, or shorten the streams' retention.",
 }

@@ -31,7 +31,7 @@ var pathRemedies = map[linkfault.Cause]string{
 		"Until it is repaired, warrenctl drain moves leadership and clients off the node.",
 	linkfault.NoHandshake: "The cause is uncertain. Check whether the network drops large packets (MTU) with ping -M do -s SIZE. " +
 		"Then check the receiving node's open file limit and load, and any proxy in front of it.",
-	health.GossipBlocked: "Allow TCP and UDP {paths}, and in the opposite direction.",
+	health.GossipBlocked: "Allow TCP and UDP on the gossip port between all nodes, in both directions.",
 }
 
 // explainPaths explains a problem of the paths between nodes that run.
@@ -59,6 +59,9 @@ func (c *Cluster) explainPaths(f *Finding, p *health.Problem) {
 
 func oneWay(p health.Path) bool { return p.Gossips && p.GossipDead }
 
+// selfEvident holds the causes whose detail only repeats them.
+var selfEvident = []linkfault.Cause{linkfault.NoAddress, linkfault.Refused, linkfault.Dropped, linkfault.NoHandshake, linkfault.LargePackets}
+
 // describePath returns the evidence about one path, and what is known of the opposite direction.
 func (c *Cluster) describePath(p health.Path) string {
 	text := "From " + p.From + " to " + p.Peer
@@ -66,8 +69,8 @@ func (c *Cluster) describePath(p health.Path) string {
 		text += " at " + p.Address
 	}
 	text += ": " + health.Fault(p).Text
-	if p.Detail != "" {
-		text += " (" + p.Detail + ")"
+	if p.Detail != "" && !slices.Contains(selfEvident, p.Cause) {
+		text += "; " + p.Detail
 	}
 	switch {
 	case c.Health.Node(p.From).Report.Links == nil:
@@ -84,12 +87,11 @@ func (c *Cluster) describePath(p health.Path) string {
 
 // addIsolation warns that the finding rests on a single node that reaches no other, and reports whether that is so.
 func (c *Cluster) addIsolation(f *Finding) bool {
-	reached := slices.DeleteFunc(slices.Clone(c.Health.Nodes), func(n health.Node) bool { return n.Contact == health.NoContact })
-	isolated := len(reached) == 1 && len(c.Health.Nodes) > 2
-	if isolated {
-		f.Evidence = append(f.Evidence, "Node "+reached[0].Name+" reaches no other node, so the fault may be its own. Run doctor on another node too.")
+	n := c.Health.Isolated()
+	if n != nil {
+		f.Evidence = append(f.Evidence, "Node "+n.Name+" reaches no other node, so the fault may be its own. Run doctor on another node too.")
 	}
-	return isolated
+	return n != nil
 }
 
 // explainDown explains a node without any sign of life. Unless the node has said why it exits, it may still run behind a broken network.

@@ -13,9 +13,10 @@ func TestTheRemedyForANodeThatRunsIsNeverToStartIt(t *testing.T) {
 	for want, link := range map[string]health.Link{
 		"from a to port 7947 of b": {Cause: linkfault.Dropped, Heartbeats: true},
 		"only one direction":       {Cause: linkfault.Dropped, Gossips: true, GossipDead: true},
+		"(MTU). Gossip":            {Cause: linkfault.LargePackets, Detail: "only small packets arrive", Gossips: true},
 		"Lower the MTU":            {Cause: linkfault.LargePackets, Gossips: true},
 		"same cluster secret":      {Cause: linkfault.Credentials},
-		"unknown (odd error)":      {Cause: linkfault.Unknown, Detail: "odd error", Gossips: true},
+		"unknown; odd error":       {Cause: linkfault.Unknown, Detail: "odd error", Gossips: true},
 		"CPU limit":                {Cause: linkfault.NoHandshake, Announced: health.CPU},
 	} {
 		link.Peer, link.Address, link.Broken = "b", "10.0.0.2:7947", true
@@ -23,6 +24,36 @@ func TestTheRemedyForANodeThatRunsIsNeverToStartIt(t *testing.T) {
 		c := Cluster{Health: *health.Assess(&health.Facts{Nodes: nodes, Groups: []health.GroupFacts{{ID: 1}}})}
 		if got := fmt.Sprint(c.findings()); !strings.Contains(got, want) || strings.Contains(strings.ToLower(got), " start ") {
 			t.Errorf("got %s, want %q and no advice to start a node", got, want)
+		}
+	}
+}
+
+func TestACutOffNodeSpeaksOnlyForItself(t *testing.T) {
+	for first, report := range map[string]health.Report{
+		health.NodeUnreachable: {Links: []health.Link{{Peer: "a", Broken: true, Heartbeats: true}, {Peer: "b", Broken: true, Gossips: true}}},
+		health.SecretMismatch:  {OtherSecret: "a node at 10.0.0.1"},
+		health.NodeDown:        {},
+	} {
+		report.Paused = "it cannot reach a majority of its cluster"
+		group := health.GroupFacts{Replicas: []health.ReplicaFacts{
+			{Node: "a", Voter: true}, {Node: "b", Voter: true}, {Node: "c", Voter: true, Reported: true},
+		}}
+		nodes := []health.NodeFacts{{Name: "a"}, {Name: "b"}, {Name: "c", Contact: health.Responded, Report: &report}}
+		c := health.Assess(&health.Facts{Nodes: nodes, Meta: group, Groups: []health.GroupFacts{group}})
+		found := Diagnose(&Facts{Cluster: Cluster{Health: *c}}).Findings
+		if found[0].Kind != first {
+			t.Errorf("the first finding is %s, want %s", found[0].Kind, first)
+		}
+		findings, reasons, peersRun := fmt.Sprint(found), fmt.Sprint(c.Reasons()), first != health.NodeDown
+		for _, claim := range []string{"0 of 3 nodes", "has no majority", "No leader in", "cannot accept or deliver"} {
+			if strings.Contains(findings+reasons, claim) == peersRun {
+				t.Errorf("%s: want %q only if no peer runs, got %s %s", first, claim, findings, reasons)
+			}
+		}
+		for _, text := range []string{findings, reasons} {
+			if strings.Contains(text, "only the view of c") != peersRun || strings.Count(text, "because") != 1 {
+				t.Errorf("%s: got %s", first, text)
+			}
 		}
 	}
 }
