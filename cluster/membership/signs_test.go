@@ -2,15 +2,13 @@ package membership
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 )
 
 func TestBothSidesReportADifferentSecretWhileItLasts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := memnet.New(1)
+	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a := start(t, net, "10.0.0.1", "alpha", 'a', nil)
 		b := start(t, net, "10.0.0.9", "beta", 'b', func(c *Config) { c.Key = otherKey })
 		time.Sleep(time.Minute)
@@ -26,8 +24,7 @@ func TestBothSidesReportADifferentSecretWhileItLasts(t *testing.T) {
 }
 
 func TestBeaconsOfKnownMembersAreRecorded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := memnet.New(1)
+	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b := start(t, net, "10.0.0.1", "alpha", 'a', nil), start(t, net, "10.0.0.2", "beta", 'b', nil)
 		time.Sleep(10 * time.Second)
 		if err := a.SendBeacon(id("beta", 'b')); err != nil {
