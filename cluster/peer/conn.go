@@ -127,6 +127,12 @@ func (c *conn) relayID() string {
 	return c.via
 }
 
+// relayed reports whether the connection passes through another node, so that it cannot carry a tunnel itself.
+func (c *conn) relayed() bool {
+	path := c.relayID()
+	return path != direct && path != smallPackets
+}
+
 // switchPath makes gRPC reconnect over another path. Calls in flight fail.
 func (c *conn) switchPath(relayID string) {
 	c.mu.Lock()

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/internal/linkfault"
+	"github.com/warrenmq/warren/internal/tcpsock"
 )
 
 // sizeLimit stalls a connection for good at its first large write or read, as TCP does when it cannot deliver a segment.
@@ -21,6 +22,8 @@ type sizeLimit struct {
 	applies       func(from, to string) bool
 	write, read   int  // 0 means no limit
 	resetsInstead bool // whether the connection is closed instead
+
+	smallSegmentsPass bool
 }
 
 type sizeFilter struct{ atomic.Pointer[sizeLimit] }
@@ -34,7 +37,7 @@ func (f *sizeFilter) option(id *Identity, _ *ServerConfig, c *ConnsConfig, _ *Tr
 		}
 		to, _, _ := strings.Cut(addr, ":")
 		return &sizedConn{Conn: raw, limit: func() sizeLimit {
-			if l := f.Load(); l != nil && l.applies(from, to) {
+			if l := f.Load(); l != nil && l.applies(from, to) && !(l.smallSegmentsPass && tcpsock.WantsSmallSegments(ctx)) {
 				return *l
 			}
 			return sizeLimit{}
@@ -153,6 +156,27 @@ func TestLinkStaysDownWhileNoPathCarriesLargePackets(t *testing.T) {
 		}
 		filter.Store(nil)
 		await(t, "the entry at the follower", 6*time.Second, func() bool { return far.fsm.count() == 1 })
+	})
+}
+
+func TestLinksWithSmallPacketsCarryBothLegsOfATunnel(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var filter sizeFilter
+		f := newFirewall()
+		a, others := stableCluster(t, f, filter.option)
+		relay, b := others[0], others[1]
+		filter.Store(&sizeLimit{applies: func(_, _ string) bool { return true }, write: 8500, smallSegmentsPass: true})
+		for _, leg := range [][2]*member{{a, relay}, {relay, b}} {
+			c := leg[0].conns.find(leg[1].id)
+			if err := (&sideConn{ClientConn: c.grpc}).echo(t.Context(), probeBytes); err == nil && c.relayID() == direct {
+				t.Fatal("large packets arrive")
+			}
+			await(t, "another path", 10*time.Second, func() bool { return c.relayID() != direct && c.link.healthy() })
+		}
+		time.Sleep(10 * time.Second)
+		f.set(proxyDown, a, b)
+		time.Sleep(3 * time.Second)
+		must(t, call(t, a.node, b.id))
 	})
 }
 

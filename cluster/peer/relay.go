@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/warrenmq/warren/internal/tcpsock"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -72,8 +73,11 @@ func (r *relay) connect(ctx context.Context, target string) (net.Conn, error) {
 		return r.local.dial(ctx)
 	}
 	c := r.conns.find(target)
-	if c == nil || !c.link.healthy() || c.relayID() != direct {
+	if c == nil || !c.link.healthy() || c.relayed() {
 		return r.conns.dialDirect(ctx, target)
+	}
+	if c.relayID() == smallPackets {
+		ctx = tcpsock.WithSmallSegments(ctx)
 	}
 	for _, open := range []func(context.Context, string) (net.Conn, error){r.conns.dialDirect, c.tunnel} {
 		attempt, cancel := context.WithTimeout(ctx, headStart+2*c.link.status().RoundTrip)
@@ -88,7 +92,7 @@ func (r *relay) connect(ctx context.Context, target string) (net.Conn, error) {
 
 // tunnel opens a connection to target, using c's peer as the relay. Once the connection is open, ctx has no effect on it.
 func (c *conn) tunnel(ctx context.Context, target string) (net.Conn, error) {
-	if c.relayID() != "" {
+	if c.relayed() {
 		return nil, fmt.Errorf("node %s cannot act as a relay because this node has no direct connection to it", c.id)
 	}
 	streaming, cancel := context.WithCancel(context.Background())

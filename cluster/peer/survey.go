@@ -25,7 +25,7 @@ func (cs *Conns) relaysTo(c *conn) []string {
 	var ids []string
 	cs.mu.Lock()
 	for id, other := range cs.peers {
-		if other != c && id != cs.cfg.Identity.ServerID && other.link.healthy() && other.relayID() == direct {
+		if other != c && id != cs.cfg.Identity.ServerID && other.link.healthy() && !other.relayed() {
 			ids = append(ids, id)
 		}
 	}
