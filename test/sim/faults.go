@@ -138,6 +138,13 @@ func (c *Cluster) Inject(f Fault) {
 		"pause", "reject", "rejectout", "rejectin", "rejectbridge", "freeze", "slowbeats", "slowappends", "slowcalls", "overtake":
 		defer c.unreachable.begin(c.affected(f)...)()
 	}
+	if !c.injectProcess(m, f) && !c.injectNetwork(m, f) && !c.injectDisk(m, f) {
+		c.haltSeveral(f)
+	}
+}
+
+// injectProcess injects f if it is a fault of one process or its clock, and reports whether it was.
+func (c *Cluster) injectProcess(m *Machine, f Fault) bool {
 	switch f.Kind {
 	case "kill":
 		m.Kill()
@@ -151,6 +158,33 @@ func (c *Cluster) Inject(f Fault) {
 		m.Stop()
 		time.Sleep(f.For)
 		m.Start()
+	case "clockstep":
+		m.SetClock(f.With)
+		time.Sleep(f.For)
+		m.SetClock(0)
+		time.Sleep(clockSettleTime)
+	case "metalag":
+		c.returnWithOldMetadata(f)
+	case "pause":
+		resume := c.Pause(f.On)
+		time.Sleep(f.For)
+		resume()
+	case "flap":
+		for range 4 {
+			m.Kill()
+			time.Sleep(f.For / 8)
+			m.Start()
+			time.Sleep(f.For / 8)
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+// injectNetwork injects f if it is a fault of the network, and reports whether it was.
+func (c *Cluster) injectNetwork(m *Machine, f Fault) bool {
+	switch f.Kind {
 	case "isolate":
 		heal := c.Isolate(f.On)
 		over := c.isolated.begin(m)
@@ -165,21 +199,24 @@ func (c *Cluster) Inject(f Fault) {
 		c.delayRPCs(f)
 	case "overtake":
 		c.overtake(f)
-	case "clockstep":
-		m.SetClock(f.With)
+	case "slowlinks":
+		c.logger.Info("-- links are slow", "node", m.Name, "latency", f.With)
+		c.delay(m, f.With)
 		time.Sleep(f.For)
-		m.SetClock(0)
-		time.Sleep(clockSettleTime)
+		c.delay(m, linkLatency)
+	default:
+		return false
+	}
+	return true
+}
+
+// injectDisk injects f if it is a fault of the disk, and reports whether it was.
+func (c *Cluster) injectDisk(m *Machine, f Fault) bool {
+	switch f.Kind {
 	case "oldflip":
 		m.flipSealed(f)
 	case "fileflip", "fileloss":
 		m.damageStreamFile(f)
-	case "metalag":
-		c.returnWithOldMetadata(f)
-	case "pause":
-		resume := c.Pause(f.On)
-		time.Sleep(f.For)
-		resume()
 	case "freeze":
 		thaw := m.FreezeDisk()
 		time.Sleep(f.For)
@@ -191,11 +228,6 @@ func (c *Cluster) Inject(f Fault) {
 		m.SlowDisk(syncTime)
 	case "hang", "eio":
 		c.failDisk(m, f)
-	case "slowlinks":
-		c.logger.Info("-- links are slow", "node", m.Name, "latency", f.With)
-		c.delay(m, f.With)
-		time.Sleep(f.For)
-		c.delay(m, linkLatency)
 	case "flip":
 		m.flip(rand.New(rand.NewPCG(uint64(f.At), 0)))
 		time.Sleep(f.For)
@@ -206,16 +238,10 @@ func (c *Cluster) Inject(f Fault) {
 		time.Sleep(f.For)
 		c.logger.Info("-- disk has room", "node", m.Name)
 		m.fill(false)
-	case "flap":
-		for range 4 {
-			m.Kill()
-			time.Sleep(f.For / 8)
-			m.Start()
-			time.Sleep(f.For / 8)
-		}
 	default:
-		c.haltSeveral(f)
+		return false
 	}
+	return true
 }
 
 // affected returns the machines whose links a fault affects.
