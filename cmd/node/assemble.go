@@ -207,7 +207,7 @@ func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr strin
 	if b.conns, err = peer.NewConns(conns); err != nil {
 		return err
 	}
-	b.cluster.Conns, b.cluster.PauseMinority = b.conns, b.cfg.PauseMinority
+	b.cluster.Conns = b.conns
 	b.peerLinks = &health.Links{Self: b.cluster.Self.Node, Conns: b.conns, Members: b.cluster.Members, Logger: b.cfg.Logger}
 	b.cluster.Flags = nodestate.NewFlags(b.conns.BroadcastAlarms, func() stall.State { return b.disk.State() })
 	b.cluster.Transports, err = peer.NewTransports(peer.TransportsConfig{

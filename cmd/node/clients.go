@@ -117,6 +117,8 @@ func (b *builder) serveClients(p *parts) error {
 	p.start("shovels and federation links", supervisor.Run)
 	p.start("maintenance", b.drainer.Run)
 	if b.cfg.PauseMinority {
+		b.cluster.Flags.PauseMinority.Store(true)
+		b.cluster.Flags.Announce(nil)
 		p.start("pause_minority", func(ctx context.Context) error { return b.pauser.Run(ctx, broker) })
 	}
 	p.start("retirement", b.retirement.Run)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
+	"github.com/warrenmq/warren/cmd/node"
 )
 
 // A worker that waits for a confirm acknowledges nothing, so its messages must move although its node still reaches their leader.
@@ -55,4 +56,17 @@ func TestClientsOfAPausedNodeThatCannotConnectRedeclareTheirQueuesElsewhere(t *t
 		paused.wantClosed("CONNECTION_FORCED")
 		waitingOn(t, c.Machines[0]).amqp091("owner", declare)
 	}, withPauseMinority)
+}
+
+// A node of an older release is like one without the setting.
+func TestANodeWithoutPauseMinorityKeepsItsQueuesWhileItCannotConnect(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		kept := waitingOn(t, c.Machines[2])
+		kept.amqp091("owner", &wire.QueueDeclare{Queue: "owned", Exclusive: true})
+		defer c.block(c.linksFrom(2), memconn.Rule{Port: peerPortNumber})()
+		time.Sleep(30 * time.Second)
+		kept.wantOpen()
+	}, func(c *Cluster) {
+		c.configure = func(cfg *node.Config) { cfg.PauseMinority = cfg.Name != c.Machines[2].Name }
+	})
 }

@@ -19,6 +19,7 @@ const (
 	FlagThrottled      uint32 = 1 << 25 // a CPU quota holds the node back
 	FlagDiskFailed     uint32 = 1 << 24 // the node exits because its disk has failed or is read-only
 	FlagSettling       uint32 = 1 << 20 // the node is stopping, and needs its peers to commit its clients' last settlements
+	FlagPauseMinority  uint32 = 1 << 19 // the node closes its clients if it is cut off
 )
 
 // Bits 21 to 23 hold the class of the node's CPU quota, which package slownode defines.
@@ -27,7 +28,7 @@ const quotaShift, quotaMask = 21, 7
 // Flags announces this node's state flags and records the flags announced by peers.
 type Flags struct {
 	XMPPConnected, Slow, WaitsToStop, Settling atomic.Bool   // call Announce after changing this field
-	Throttled, DiskFailed                      atomic.Bool   // call Announce after changing this field
+	Throttled, DiskFailed, PauseMinority       atomic.Bool   // call Announce after changing this field
 	QuotaClass                                 atomic.Uint32 // call Announce after changing this field
 
 	send  func(uint32)
@@ -91,6 +92,9 @@ func (f *Flags) Announce(alarms *uint32) {
 	}
 	if f.DiskFailed.Load() {
 		flags |= FlagDiskFailed
+	}
+	if f.PauseMinority.Load() {
+		flags |= FlagPauseMinority
 	}
 	f.send(flags | f.QuotaClass.Load()<<quotaShift)
 }

@@ -38,7 +38,7 @@ func (v *View) unreachable(serverID string) bool {
 // pausing reports whether a node must close its clients because it cannot open connections. It cannot delete their exclusive queues
 // itself, and they could not declare them again elsewhere.
 func (v *View) pausing(serverID string) bool {
-	return v.c.PauseMinority && v.oneWay(serverID)
+	return v.Announced(serverID, nodestate.FlagPauseMinority) && v.oneWay(serverID)
 }
 
 // oneWay reports whether a peer responds to this node, but cannot send it requests.

@@ -27,8 +27,6 @@ type Components struct {
 	Liveness   *cluster.Liveness
 	Engines    *cluster.Engines
 	Host       *group.Host
-
-	PauseMinority bool // assumed to be the same on all nodes
 }
 
 // View is a node's view of its cluster.
