@@ -9,7 +9,8 @@ type Report struct {
 	Suspended         bool   `json:"suspended,omitempty"` // the client listeners are closed
 	AtConnectionLimit bool   `json:"at_connection_limit,omitempty"`
 
-	Paused string `json:"paused,omitempty"` // why pause_minority has closed the node's clients, as a clause
+	Paused      string `json:"paused,omitempty"`       // why pause_minority has closed the node's clients, as a clause
+	ReopenError string `json:"reopen_error,omitempty"` // why a client listener has stayed closed after a pause or a suspension
 
 	NoMetaLeader bool   `json:"no_meta_leader,omitempty"`
 	LeaseFailing bool   `json:"lease_failing,omitempty"` // the node cannot renew its metadata lease
@@ -76,6 +77,8 @@ func (r *Report) Refusal() Reason {
 		return Reason{Suspended, "the node's client listeners are suspended"}
 	case r.Paused != "":
 		return Reason{Paused, "the node is paused (pause_minority): " + r.Paused}
+	case r.ReopenError != "":
+		return Reason{Suspended, "the node cannot reopen a client listener: " + r.ReopenError}
 	case r.NoMetaLeader:
 		return Reason{NoMetaLeader, "the meta group has no known leader"}
 	case r.LeaseFailing:

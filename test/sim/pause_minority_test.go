@@ -111,3 +111,22 @@ func TestTheEndOfAPauseLeavesMaintenanceModeInEffect(t *testing.T) {
 		w.amqp091("after revive")
 	}, withEveryProtocol, withPauseMinority)
 }
+
+func TestANodeIsNotReadyUntilItsListenersHaveReopened(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[2]
+		heal := c.Isolate(2)
+		time.Sleep(20 * time.Second)
+		other, err := c.network.Listen(m.host + amqpPort)
+		if err != nil {
+			t.Fatal(err)
+		}
+		heal()
+		c.Await(time.Minute, "the pause ends", func() bool { return strings.Contains(c.log.String(), "no longer paused") })
+		if err := m.Node().Readiness(); err == nil || !strings.Contains(err.Error(), "address already in use") {
+			t.Errorf("Readiness() = %v, want the listener's error", err)
+		}
+		other.Close()
+		awaitReadiness(t, m)
+	}, withPauseMinority)
+}

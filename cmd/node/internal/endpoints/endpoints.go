@@ -50,6 +50,7 @@ type Set struct {
 
 	changing          sync.Mutex // held while the listeners open or close
 	suspended, paused atomic.Bool
+	reopenError       atomic.Value                    // a string
 	streams           atomic.Pointer[StreamAddresses] // nil until the optional protocols start
 }
 
@@ -137,7 +138,18 @@ func (e *Set) change(reason *atomic.Bool, applies bool) error {
 	if e.amqpTLS != nil {
 		err = errors.Join(err, changeAMQP(e.amqpTLS))
 	}
-	return errors.Join(err, changePlugins())
+	failure := ""
+	if err = errors.Join(err, changePlugins()); err != nil && !e.closed() {
+		failure = err.Error()
+	}
+	e.reopenError.Store(failure)
+	return err
+}
+
+// ReopenError says why a listener has stayed closed after Resume or the end of a pause. It is "" if none has.
+func (e *Set) ReopenError() string {
+	text, _ := e.reopenError.Load().(string)
+	return text
 }
 
 // AdvertiseStreams makes s follow the state of the stream listeners.
