@@ -44,3 +44,13 @@ tests:
           - {value: 1, labels: '{alertname="WarrenNodeDown",job="older release"}'}
           - {value: 1, labels: '{alertname="WarrenNodeUnreachable",job="one way",member="n3"}'}
           - {value: 1, labels: '{alertname="WarrenNodeImpaired",job="lossy",member="n2"}'}
+  - interval: 1m
+    input_series:
+      - {series: 'warren_planned_restart{job="keeps restarting"}', values: 1x100}
+      - {series: 'warren_groups_degraded{job="keeps restarting"}', values: 4x100}
+      - {series: 'warren_raft_elections_total{job="keeps restarting"}', values: 0+30x100}
+      - {series: 'warren_cluster_health{job="keeps restarting",verdict="healthy"}', values: 0x100}
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing",job="keeps restarting"})
+        eval_time: 100m
+        exp_samples: [{value: 3}]

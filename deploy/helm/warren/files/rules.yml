@@ -54,8 +54,9 @@ groups:
         annotations:
           summary: "{{ $value }} queue groups on {{ $labels.instance }} have no known leader"
           description: Clients of this node cannot publish to or consume from the queues in these groups. warrenctl doctor says which nodes are down or unreachable.
+      # Planned restarts silence this alert and two others, but not once they have gone on for an hour.
       - alert: WarrenGroupsDegraded
-        expr: warren_groups_degraded > 0 unless on (job) max_over_time(warren_planned_restart[5m]) == 1
+        expr: warren_groups_degraded > 0 unless on (job) (max_over_time(warren_planned_restart[5m]) == 1 unless on (job) max_over_time(warren_planned_restart[1h] offset 1h) == 1)
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -69,7 +70,7 @@ groups:
           summary: "No node of {{ $labels.job }} accepts clients"
           description: The nodes run, but are starting, in maintenance mode, at their connection limits or without a majority. warrenctl doctor gives the reason for each node.
       - alert: WarrenClusterNotHealthy
-        expr: max by (job) (warren_cluster_health{verdict="healthy"}) == 0 unless on (job) max_over_time(warren_planned_restart[5m]) == 1
+        expr: max by (job) (warren_cluster_health{verdict="healthy"}) == 0 unless on (job) (max_over_time(warren_planned_restart[5m]) == 1 unless on (job) max_over_time(warren_planned_restart[1h] offset 1h) == 1)
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -90,7 +91,7 @@ groups:
           description: If another replica fails before this one catches up, the group stops. Check the disk, CPU and network of the lagging node.
       # The alert waits longer than its window, so a single burst of elections does not fire it.
       - alert: WarrenManyElections
-        expr: sum by (job, instance) (increase(warren_raft_elections_total[5m])) > 25 unless on (job) max_over_time(warren_planned_restart[5m]) == 1
+        expr: sum by (job, instance) (increase(warren_raft_elections_total[5m])) > 25 unless on (job) (max_over_time(warren_planned_restart[5m]) == 1 unless on (job) max_over_time(warren_planned_restart[1h] offset 1h) == 1)
         for: 6m
         labels: {severity: warning}
         annotations:
