@@ -143,7 +143,7 @@ func (l *Liveness) Gone(e leader.EdgeID) bool {
 func (l *Liveness) Edges() []leader.EdgeID {
 	edges := []leader.EdgeID{l.Self}
 	for _, p := range l.Peers() {
-		if p.ID != l.Self && p.Alive && !l.Gone(p.ID) {
+		if p.ID.Node != l.Self.Node && p.Alive && !l.Ended(p.ID) {
 			edges = append(edges, p.ID)
 		}
 	}

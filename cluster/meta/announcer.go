@@ -115,7 +115,7 @@ func (a *announcer) broadcast(ctx context.Context, queues []uint64) bool {
 		}
 	}
 	live := a.cfg.liveOthers()
-	if slices.ContainsFunc(others, func(id string) bool { return !slices.Contains(live, id) || a.cfg.slow(id) }) {
+	if slices.ContainsFunc(others, func(id string) bool { return !slices.Contains(live, id) || a.cfg.slow(id) || a.cfg.unreachable(id) }) {
 		return false
 	}
 	var calls sync.WaitGroup

@@ -110,6 +110,7 @@ type Host struct {
 	name    string     // empty if the address is detected
 	first   Assigned   // the address that was detected at the start
 	others  []Assigned // the addresses that were passed over then
+	scanned []Assigned // the machine's addresses when Check last named their interfaces
 
 	mu       sync.Mutex
 	ip       netip.Addr
@@ -201,8 +202,10 @@ func (h *Host) Check(ctx context.Context) (err error) {
 		candidates, err = h.machine.Lookup(ctx, h.name)
 	}
 	all, listErr := h.machine.assigned(false)
-	if h.name == "" && (ip != h.first.IP || !has(all, ip)) {
-		candidates, err = h.detected()
+	if h.name == "" && (ip != h.first.IP || !has(all, ip)) && !slices.Equal(all, h.scanned) {
+		if candidates, err = h.detected(); err == nil {
+			h.scanned = all
+		}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
