@@ -40,6 +40,7 @@ type conn struct {
 	trusted atomic.Bool   // set when the link comes up, cleared when watchers are told that the peer refuses connections
 
 	needsRelay atomic.Bool // set while the connection is relayed and the latest attempt on the direct path has failed
+	unproven   atomic.Bool // set while the new link to a peer that was unusable has not carried any large request
 
 	directFault atomic.Pointer[linkfault.Fault] // the result of the latest probe of the direct path
 	refusal     atomic.Pointer[linkfault.Fault] // set while the peer does not admit this node
@@ -276,6 +277,10 @@ func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 		c.unwatch()
 	}
 	restarted := c.epoch.Swap(epoch) != epoch
+	if c.conns.unusable(c.id) { // a handshake must not restore a leader that real requests do not reach
+		c.unproven.Store(true)
+		c.conns.loops.Go(func() { c.exercise(ctx) })
+	}
 	c.cameUp.set()
 	c.link.up() // mark the link up before reporting the old process dead, so that watchers can tell that the peer restarted
 	c.refusal.Store(nil)
@@ -288,7 +293,8 @@ func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 	c.conns.cfg.Logger.Debug("connection to peer established", "peer", c.id)
 	c.conns.notifyUp(c.id, true)
 	if c.relayID() == direct {
-		ctx, c.unwatch = context.WithCancel(ctx)
-		c.conns.loops.Go(func() { c.watchProcess(ctx) })
+		var watching context.Context
+		watching, c.unwatch = context.WithCancel(ctx)
+		c.conns.loops.Go(func() { c.watchProcess(watching) })
 	}
 }

@@ -73,5 +73,5 @@ func (cs *Conns) unusable(serverID string) bool {
 	if failing := c.link.unhealthyFor(); failing >= unusableAfter && (!c.link.isUp() || !c.probed.within(failing)) {
 		return true
 	}
-	return c.relapses.lasting() > 0
+	return (c.unproven.Load() && c.cameUp.within(provenAfter)) || c.relapses.lasting() > 0
 }

@@ -168,7 +168,7 @@ func TestLinksWithSmallPacketsCarryBothLegsOfATunnel(t *testing.T) {
 		filter.Store(&sizeLimit{applies: func(_, _ string) bool { return true }, write: 8500, smallSegmentsPass: true})
 		for _, leg := range [][2]*member{{a, relay}, {relay, b}} {
 			c := leg[0].conns.find(leg[1].id)
-			if err := (&sideConn{ClientConn: c.grpc}).echo(t.Context(), probeBytes); err == nil && c.relayID() == direct {
+			if err := echo(t.Context(), c.grpc, probeBytes); err == nil && c.relayID() == direct {
 				t.Fatal("large packets arrive")
 			}
 			await(t, "another path", 10*time.Second, func() bool { return c.relayID() != direct && c.link.healthy() })
@@ -301,5 +301,17 @@ func TestFaultNamesAnotherSecretOrCluster(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			wantCause(t, a, id, cause)
 		}
+	})
+}
+
+func TestLeaderThatGetsNoLargePacketsIsDeposedIfOnlyOneFollowerSendsAny(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var filter sizeFilter
+		leader, followers := stableCluster(t, newFirewall(), withTLS(t), filter.option)
+		filter.Store(&sizeLimit{write: 8500, applies: func(_, to string) bool { return to == host(leader) }})
+		go followers[0].conns.find(leader.id).exercise(t.Context())
+		await(t, "another leader", 8*time.Second, func() bool {
+			return followers[0].raft.State() == raft.Leader || followers[1].raft.State() == raft.Leader
+		})
 	})
 }

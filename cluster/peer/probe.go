@@ -97,15 +97,15 @@ func (s *sideConn) failure(ctx context.Context) error {
 		return errNoHandshake
 	}
 	// In TLS 1.3, a client learns only after its handshake that its certificate was rejected. gRPC passes that error on as text, to a call.
-	reason := status.Convert(s.echo(ctx, 0)).Message()
+	reason := status.Convert(echo(ctx, s, 0)).Message()
 	if strings.Contains(reason, "remote error: tls:") {
 		return fmt.Errorf("%w: %s", errHandshake, reason)
 	}
 	return fmt.Errorf("the connection was closed during the handshake: %s", reason)
 }
 
-func (s *sideConn) echo(ctx context.Context, bytes int) error {
-	return s.Invoke(ctx, echoMethod, wrapperspb.Bytes(make([]byte, bytes)), new(wrapperspb.BytesValue))
+func echo(ctx context.Context, cc grpc.ClientConnInterface, bytes int) error {
+	return cc.Invoke(ctx, echoMethod, wrapperspb.Bytes(make([]byte, bytes)), new(wrapperspb.BytesValue))
 }
 
 // probe checks that a path carries data to the peer and back.
@@ -117,7 +117,7 @@ func (c *conn) probe(ctx context.Context, path string, timeout time.Duration) er
 		return err
 	}
 	defer side.Close()
-	switch err := side.echo(c.outgoing(ctx), probeBytes); status.Code(err) {
+	switch err := echo(c.outgoing(ctx), side, probeBytes); status.Code(err) {
 	case codes.OK:
 	case codes.Unimplemented, codes.PermissionDenied, codes.FailedPrecondition:
 		// The peer runs an older release, or does not admit this node. No other path would change that.
@@ -128,6 +128,16 @@ func (c *conn) probe(ctx context.Context, path string, timeout time.Duration) er
 		c.loss.add(time.Now(), counters)
 	}
 	return nil
+}
+
+// exercise sends a probe's data over the link's own connection. If the path drops it, the link stalls, as it would with a real request.
+func (c *conn) exercise(ctx context.Context) {
+	switch err := echo(ctx, c.grpc, probeBytes); status.Code(err) {
+	case codes.Unavailable, codes.Canceled, codes.DeadlineExceeded:
+		c.conns.cfg.Logger.Debug("test request to peer failed", "peer", c.id, "error", err)
+	default: // an older release responds with an error
+		c.unproven.Store(false)
+	}
 }
 
 // comparisonTimeout is the time in which a peer that is not hanging completes a handshake.

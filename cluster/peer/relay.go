@@ -47,6 +47,11 @@ func (r *relay) Tunnel(stream pb.Relay_TunnelServer) error {
 	if caller, _ := CallerOf(ctx); first.Target == caller.ServerID {
 		return status.Errorf(codes.InvalidArgument, "cannot relay a connection to %s: the target must differ from the caller", first.Target)
 	}
+	// The caller's fault may affect this node too, unnoticed if it sends the target nothing large. It would then keep following a leader
+	// that the caller cannot use.
+	if c := r.conns.find(first.Target); c != nil && c.link.healthy() && !c.relayed() {
+		go c.exercise(ctx) // ends with the tunnel
+	}
 	dialing, cancel := context.WithTimeout(ctx, connectTimeout)
 	target, err := r.connect(dialing, first.Target)
 	cancel()
