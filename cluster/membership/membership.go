@@ -1,7 +1,8 @@
 // Package membership uses gossip to track each node's liveness, addresses and metadata.
 //
 // The package makes no decisions, and its view of liveness is only a hint. The meta group alone decides where data is stored and which
-// nodes vote. A false failure report can therefore cause a delay, but cannot lose a message.
+// nodes vote. A false failure report therefore cannot lose a replicated message. But if a node stays down according to both gossip
+// and its links, the meta leader deletes that node's transient queues.
 //
 // The package adds the following to hashicorp/memberlist:
 //

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// workerFailover is the delay before a dead node's workers are moved. Gossip must report the node as down for that whole time.
+	// workerFailover is the delay before a dead node's workers are moved. The node must be down or unreachable for that whole time.
 	workerFailover = 2 * time.Second
 	// workerFenceWait is how long a worker's new owner waits before starting it if the old owner is unreachable. The old owner stops the
 	// worker on seeing the new assignment, or after FenceAfter without a lease. The extra 3 s give the worker time to stop.

@@ -93,7 +93,7 @@ func (s *source) startHandover() {
 	})
 }
 
-// handOver claims the shared messages in the meta group, copies each one to the queue of the session that claimed it first, and sets their
+// handOver claims the shared messages (shared.go), copies each one to the queue of the session that claimed it first, and sets their
 // outcomes. After an error, the messages are requeued.
 func (s *source) handOver(ctx context.Context, share *subscription, transfers []*transfer) error {
 	c := s.box.conn
@@ -214,7 +214,7 @@ func (s *source) unsentOutcome(seq uint64) leader.Outcome {
 	return leader.Unseen
 }
 
-// removeClaims deletes the meta group's record of which session took each message, once the shared queue has the acknowledgement. If the
+// removeClaims deletes the record of which session took each message, once the shared queue has the acknowledgement. If the
 // delivery's lease has expired, the queue may have ignored the acknowledgement and may redeliver the message. That record is kept, so that
 // the message cannot go to a second member.
 func (s *source) removeClaims(ctx context.Context, share *subscription, transfers []*transfer) error {
