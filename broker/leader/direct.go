@@ -8,6 +8,8 @@ import (
 
 // A direct consumer is a stream consumer whose edge reads the messages from a replica (Consumer.Direct). It subscribes without credit, so
 // the engine counts it like any consumer but sends it no messages. Direct consumers require level 4.
+//
+// The edge also searches for a starting timestamp, because that search may read a file.
 
 // StreamStatus tells an edge how far a stream can be read. The edge gets one before Subscribed, one after Resume, and one for each change.
 // All direct consumers of the stream on that edge share it.
@@ -20,6 +22,8 @@ type StreamStatus struct {
 }
 
 // Progress reports a direct consumer's position, and the number of its deliveries since the last report. It is used only for statistics.
+//
+// An edge reports at once after a quiet interval, and then every 0.5 s. A busy consumer's lag can include the messages of that time.
 type Progress struct {
 	Sub, Next uint64
 	Delivered int

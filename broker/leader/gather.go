@@ -17,6 +17,10 @@ const (
 
 // gathering delays the control batch while it has only acknowledgements that nothing waits for. The engine has already applied them to its
 // own state, so deliveries and ready counts do not depend on the delay. If the leader changes, the edges resend them.
+//
+// Statistics count a message as unacknowledged until the commit. Any other command that joins the batch, such as new settings, ends the
+// delay. Transaction steps, releases of scheduled messages and Redelay have their own entries, so they neither end it nor carry
+// acknowledgements. A leader does not gather while it transfers leadership or its node is stopping.
 type gathering struct {
 	count  int       // the acknowledgements in the batch that may wait
 	due    time.Time // the earliest of their deadlines; zero if there is none
@@ -103,6 +107,10 @@ func (e *Engine) keepGathering() bool {
 
 // offerToPublishes lets the next publish carry the gathered acknowledgements, so that no publish waits behind a commit of their own. It
 // does so only near their deadline, because larger batches cost less. If it is too early, it returns the time to try again.
+//
+// If no publish takes the offer, the entry is proposed back to back with the newer acknowledgements, so that Raft can store both with one
+// sync. A publish that arrives during that commit waits for it. That affects RPCs that are more than GatherInterval apart, and the first
+// call after a pause.
 func (e *Engine) offerToPublishes(now time.Time) (retryAt time.Time) {
 	c, g := &e.control, &e.control.gathering
 	if c.Empty() || !g.riderDue.IsZero() || !g.rider.SawPublish() || c.InFlight() >= controlFlights {

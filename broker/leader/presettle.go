@@ -24,6 +24,8 @@ const presettlePause = time.Minute
 //   - An offer is withdrawn as soon as no consumer waits. A command then releases the presettled messages that were not delivered. It
 //     follows every entry that used the offer, and the settlements of the delivered messages.
 //   - A delivery that needs an acknowledgement withdraws the offer, and waits for the commit of that command.
+//
+// Until its removal is committed, statistics and backups treat a delivered message as unacknowledged.
 type presettling struct {
 	offers    control.Offers
 	releasing map[queue.ID]struct{} // the queues whose release is not committed yet

@@ -74,6 +74,8 @@ func (l *linger) discardUntil(written <-chan struct{}, socket net.Conn) {
 }
 
 // closeWaiters holds the sockets that the server keeps open so that their clients can close them first. See Conn.LetClientCloseFirst.
+//
+// The connection's other resources are released before the wait, and a shutdown ends it.
 type closeWaiters struct {
 	limit int
 	bytes int64 // input that is discarded per socket

@@ -11,6 +11,9 @@ import (
 // assigned in log order, and are stored by number in pages.
 //
 // There is no index by due time, which would take 50% more memory. Each page tracks its earliest due time, so a search skips most pages.
+//
+// The log order lets compaction find records by binary search. A snapshot shares the pages copy-on-write, and encodes them without the
+// state's lock.
 type schedule struct {
 	pages    []schedulePage // no page is empty
 	last     uint64         // the last number assigned; kept even while the schedule is empty, so that numbers are never reused

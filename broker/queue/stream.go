@@ -7,6 +7,8 @@ import (
 
 // Head is the oldest part of a stream, which retention removes at once. It corresponds to a segment in RabbitMQ, and may span several of
 // Warren's segment files.
+//
+// Its end is computed from the stream's oldest message, so Warren can keep one more segment than RabbitMQ.
 type Head struct {
 	Last   uint64    // sequence number of the segment's last message
 	Bytes  uint64    // size, as in Queue.Bytes

@@ -106,6 +106,8 @@ func (l *load) readOwners() column[uint64] {
 }
 
 // appendByOwner appends messages [i, j) of a section to the queue, starting a new run wherever the publishing user (Owner) changes.
+//
+// Runs with an owner are not packed.
 func (q *Queue) appendByOwner(m moment, l *load, i, j uint32) {
 	for l.read(); i < j; {
 		end, bytes := i, uint64(0)

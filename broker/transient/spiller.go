@@ -34,6 +34,9 @@ type SpillConfig struct {
 
 // Spiller moves a Log's oldest messages to disk whenever memory use exceeds half the limit. It also reclaims the disk space of settled
 // messages. It does not lock the Log while writing.
+//
+// It measures the free disk space before each file, because it could otherwise fill the disk before the next check of the disk alarm. To
+// compact a file, it asks the state machine which messages are live. Each 64 KiB block of a file takes 40 bytes of memory.
 type Spiller struct {
 	cfg     SpillConfig
 	log     *Log

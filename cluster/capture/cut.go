@@ -227,6 +227,8 @@ func (a *attempt) step(kind pb.BackupStep_Kind, queues map[uint64][]*topology.Qu
 
 // check returns an error if the groups' states cannot be backed up, for example because a transaction is partly applied. "Partly applied"
 // means that the primary group has stored the commit decision, but some part of the transaction is still only prepared.
+//
+// A deleted queue with pending dead letters fails the check too, because a backup has no section for them.
 func (a *attempt) check(states replies) error {
 	decided, split := states.decided(), false
 	for _, state := range states {

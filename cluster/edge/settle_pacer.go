@@ -8,6 +8,9 @@ import (
 
 // settlePacer divides leader.GatherInterval between an edge and the leader. The edge holds acknowledgements to save requests, and the
 // leader holds them for the rest of the interval to save commits. The attachment's mu guards the fields.
+//
+// With a prefetch count of 1, or after basic.get, the edge sends each acknowledgement at once. Settle.MaxDelay carries the rest of the
+// interval. Leaders before 0.3.0 ignore that field and commit at once.
 type settlePacer struct {
 	interval time.Duration // 0 for transient queues, whose commits need no sync
 	wake     func()        // called when held requests become due

@@ -12,6 +12,8 @@ import (
 
 // pieceSpans is the maximum number of spans in one gRPC message. It bounds memory: consumers that share a queue need a span for each
 // unacknowledged message, and a span takes four times its usual memory while it is encoded or decoded.
+//
+// A leader of an earlier release gets the whole request in one message.
 const pieceSpans = 4096
 
 // sendInPieces sends a request. If the request has many spans, most of them are sent ahead in separate gRPC messages.

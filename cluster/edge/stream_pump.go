@@ -74,6 +74,8 @@ func (s *subscription) usableCredit() credit {
 }
 
 // drainTarget is the leader's response to a direct consumer's drain request.
+//
+// The round trip makes the drain cover every message that was confirmed before it.
 type drainTarget struct {
 	end   uint64 // the end of the stream when the leader responded
 	ready uint64 // an upper bound on the unread messages below end

@@ -23,6 +23,14 @@ const announceTimeout = time.Second
 //
 // A new process inherits the pending deletions from a ready one, which first applies the new registration. An announcement that arrives
 // there later is refused, unless it was sent to the new process too. See doubt.go.
+//
+// The client waits for the commit in these cases:
+//
+//   - The queue is on another node than the client, or is bound to an auto-delete exchange, which the deletion could remove.
+//   - The queue is not exclusive, and a bind to it can still commit on any node (see pendingBinds).
+//   - This node has abandoned a command that can still commit, which it can until a later command of this node does.
+//   - A registered node is down, slow or just starting.
+//   - maxDeletions deletions are already pending.
 type announcer struct {
 	pb.UnimplementedMetaDeletionsServer
 	cfg        *Config

@@ -24,6 +24,9 @@ const maxDeletions = 256
 //   - Lookups for clients do not find the queue (topology.LiveQueue).
 //   - Every batch that this node proposes carries the deletion, so its commands are applied after the deletion.
 //   - A read barrier commits the deletion first.
+//
+// An HTTP request also tries to commit the deletion first. It gives up 1 s after the newest announcement, so a listing without a majority
+// can include the queue.
 type deletions struct {
 	self   process
 	fsm    *fsm

@@ -249,6 +249,9 @@ type Retirement struct {
 
 // Retirement reports on the removal of the named node, whether by Retire or by Forget. If the removal has not started, Obstacle tells
 // whether it could. Retirement returns ErrNotFound if the name belongs to neither a member nor a removed node.
+//
+// A removal is complete when no group lists a removed node or lacks a replica that an available node could hold, and the replicas on
+// running nodes have caught up. Groups without a majority are not waited for.
 func (nr *nodeRemover) Retirement(ctx context.Context, name string) (Retirement, error) {
 	v, status := view{alive: nr.cfg.living()}, nr.membership.Status()
 	nr.fsm.view(func(s *state) {

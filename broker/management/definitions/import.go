@@ -100,6 +100,9 @@ type importStep struct {
 // exchanges and bindings are never changed, except that bindings with the field "reorder" are reordered. If an entry cannot
 // be imported, Import adds it to the report, continues, and returns an *ImportError at the end. A file that cannot be parsed
 // yields a spec.InvalidError. Any other error comes from the cluster and stops the import.
+//
+// Limits follow the queues, unless the virtual host already has a queue limit. An entry also fails if Import cannot verify that its object
+// exists, for example because a queue stays in doubt.
 func Import(ctx context.Context, cfg Config, file []byte) (ImportReport, error) {
 	i := &importer{cfg: cfg, failed: make(map[objectID]bool), rings: make(map[objectID][]topology.Binding), report: ImportReport{Entries: make(map[string]int)}}
 	err := i.importFile(ctx, file)

@@ -80,6 +80,8 @@ type coordinatorRequest struct {
 
 // respond sends the outcome or reports err. A *wire10.Error means that the request had no effect, except possibly a rollback, and is sent
 // as the "rejected" outcome if the client supports that outcome. In all other cases, an error detaches the link.
+//
+// A commit with an unknown result must not be rejected, because Qpid JMS reports every rejection as a rollback.
 func (r coordinatorRequest) respond(ctx context.Context, outcome wire10.DeliveryState, err error) {
 	if refusal, ok := errors.AsType[*wire10.Error](err); ok && r.mayReject() {
 		outcome = wire10.Rejected{Error: r.l.s.c.fit(refusal)}

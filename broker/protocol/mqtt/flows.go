@@ -13,6 +13,8 @@ import (
 // flowWriter stores the unfinished QoS flows of a durable session. The flows start in the session's record in the meta
 // group. From cluster level 4, the session's first QoS 2 step or replay note moves them to a queue group for the rest of the
 // session. A session that needs neither therefore never waits for that group.
+//
+// The same move migrates upgraded and restored sessions. A connection numbers its updates, so that the group applies each one once.
 type flowWriter struct {
 	conn   *conn
 	inMeta atomic.Int32 // number of updates in flight to the meta group

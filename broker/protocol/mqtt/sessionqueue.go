@@ -25,6 +25,8 @@ const sweepDelay = 50 * time.Millisecond
 //
 // PUBCOMP can arrive while the queue cannot take the acknowledgement, such as before a resumed session's consumer is attached. The record
 // then marks the message as "completed" (mqttstate.Session.Completed), so that later connections send neither PUBLISH nor PUBREL.
+//
+// If the node fails before that mark is stored, PUBREL is repeated, which MQTT allows.
 type sessionQueue struct {
 	*source
 

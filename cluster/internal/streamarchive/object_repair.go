@@ -21,6 +21,9 @@ const (
 )
 
 // objectFinder looks in the object store for the files that no node has. It works only on the leader, and is owned by Repairer.run.
+//
+// A corrupt object is one more copy for a salvage. Only the leader knows of it, so its LossWait starts again after a leader change. The
+// same search returns a segment that was given up.
 type objectFinder struct {
 	archive *Archive
 	known   map[streamfile.ID]objectCopy

@@ -32,6 +32,8 @@ var errUnsettled = errors.New("the file has changed recently")
 // The state only moves forward, and holds only committed changes. But a replica that has just been opened may have files from a later state:
 // it starts from a snapshot, or from nothing if it is resynchronizing. The sweeper therefore does nothing until the replica has applied
 // a read index from the leader once.
+//
+// While a backup reads the group, the files that it may need are kept (see Archive.KeepFiles).
 type sweeper struct {
 	archive *Archive
 	wake    chan struct{}

@@ -155,6 +155,9 @@ var ErrSlowSeek = errors.New("the search for a time is waiting for the object st
 
 // TrySeekTime is like SeekTime, but fails with ErrSlowSeek if the object store fails or is slow. The cursor is then at or before the
 // wanted message.
+//
+// It lets a subscription be confirmed before the search ends, so that the store does not hold up a connection. A new consumer name, a
+// shovel and a federation link record their first offset, so they have to wait for the search.
 func (c *Cursor) TrySeekTime(ctx context.Context, t time.Time, end uint64) error {
 	err := c.seekTime(ctx, t, end, false)
 	if errors.Is(err, ErrSlowSeek) {

@@ -77,6 +77,8 @@ type remoteSizes struct {
 }
 
 // read is like Streams.readLocal. It reserves memory before it sends a request, so that the other node never waits for this node's budget.
+//
+// If an entry is too large for the reservation, the response gives only its size, and the request is repeated.
 func (r *remote) read(ctx context.Context, from uint64, into *queue.StreamBuffer, maxBytes int, sizes *remoteSizes) (next uint64, err error) {
 	maxBytes = min(max(maxBytes, 1), maxReadBytes)
 	wanted, reserved := max(maxBytes, sizes.large), 0

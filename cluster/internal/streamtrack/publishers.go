@@ -20,6 +20,13 @@ import (
 //   - A declaration fences the reference's earlier publishers (queue.DeclarePublisher).
 //   - Before it reports an ID, the leader drains the node of the latest declaration, including the publisher's unread input. If that node
 //     does not respond, it fences the publisher. This protects a client that queries on one connection, and declares on another one.
+//
+// A query does not simply fence, because a monitoring tool must not stop a healthy publisher. A query on the publisher's own connection
+// does not wait for that connection's input. A duplicate is confirmed only when the entry with the highest ID is committed.
+//
+// The Go client queries before it declares, so the front end fails a declaration if its connection has queried a lower ID than the stored
+// one. That declaration still fences, so the next attempt succeeds. A lost connection's declaration can also commit late and fence the
+// client's new publisher. The client then declares once more.
 
 const (
 	// fenceAfter is how long a node may fail to respond before its publisher is fenced.

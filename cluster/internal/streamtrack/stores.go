@@ -37,6 +37,9 @@ var (
 
 // stores sends this node's changes to stored offsets. Each queue group has one batch in flight, and at most one per leader.GatherInterval.
 // An unsent store is replaced by the next one of the same name.
+//
+// The leader refuses an attempt that a later one has overtaken, or that was addressed to an earlier leader. A retry therefore cannot
+// overwrite this node's newer offset.
 type stores struct {
 	client  *client
 	workers *workers

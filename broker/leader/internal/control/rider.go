@@ -13,6 +13,8 @@ const maxJoinBytes = 64 << 10
 
 // Rider holds one control entry until a publish takes it to the log, so that both share a commit. Any goroutine may call Publish. Only
 // the engine's goroutine may call the other methods.
+//
+// From level 4, a small publish shares the entry itself (queue.JoinPublish). Otherwise the two are proposed back to back.
 type Rider struct {
 	sawPublish atomic.Bool
 	mayJoin    atomic.Bool

@@ -19,6 +19,9 @@ import (
 //
 // A consumer owns a key until all its settlements for that key are committed. If the key were released sooner, another consumer could
 // process the next message, and a failover could then lose the uncommitted ack and redeliver the earlier message out of order.
+//
+// The owner's next message needs only credit, so a commit delays only a key's move to another consumer. A requeued message is parked again
+// at once, so it blocks its own key, and no other, through its commit and any retry delay.
 type grouped struct {
 	plain
 	keyTable

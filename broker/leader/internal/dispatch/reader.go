@@ -13,6 +13,9 @@ import (
 // or requeues. After a failover, the edge reports the position to the new leader. Reading needs no Raft lease, because even a deposed
 // leader reads only committed messages. From level 4, new stream consumers are direct: their edge reads the messages, and the engine only
 // records their position.
+//
+// Browsers are served after dispatch and expiry, and only after a takeover, when the unacknowledged messages are known. A browser waits at
+// a message whose requeue is in flight.
 
 const (
 	// feedWork limits the work for one queue's readers in a pass, so that a lagging reader does not delay the group's other queues. A

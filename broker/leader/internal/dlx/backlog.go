@@ -14,6 +14,9 @@ const partBytes = 256
 
 // backlog is an ordered set of dead letters that also records which targets already have each one. Dead letters are grouped into parts by
 // those targets, so only a number is stored per message.
+//
+// A number takes between one bit and a few bytes, so maxRetryQueueBytes allows more than ten million messages, or a few million with
+// thousands of targets. A new leader rebuilds the backlogs by reading and routing each pending message once.
 type backlog struct {
 	parts parts
 	by    map[string]*part // by part.key

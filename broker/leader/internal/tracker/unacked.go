@@ -80,6 +80,8 @@ func (q *Queue) DeliverOutOfOrder(to *Holder, it *queue.Item, bytes int, noAck b
 
 // Claim marks messages as unacknowledged again when a reconnecting edge reports that it still holds them. It skips messages that have since
 // been settled, requeued or delivered to another holder.
+//
+// The records are charged even if they exceed the memory budget.
 func (q *Queue) Claim(by *Holder, span Span) {
 	for it := range q.env.Store.Live(q.id, []queue.Range{{First: span.First, Last: span.Last}}) {
 		if it.Returned > span.Returned || q.Taken(it.Seq) { // skip if requeued since this delivery; not "!=", because losing the log's tail can lower the stored count

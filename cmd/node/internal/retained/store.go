@@ -9,6 +9,8 @@
 // applies the waiting forwards before it serves a request, and the group skips a number that it has already applied. A
 // forward therefore takes effect once and before all later requests, whichever node fails.
 //
+// The leader checks each update's session generation against its copy of the meta group's state.
+//
 // # Locks
 //
 // The server's turn is taken before meta's state lock, a queue group's state lock, or group.Group.proposing.

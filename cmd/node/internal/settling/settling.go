@@ -1,5 +1,9 @@
 // Package settling makes a node that stops, drains or resets wait for the settlements that it has read from its clients. Only this node has
 // them until they are committed, and their messages are delivered again if it exits first.
+//
+// Unstored stream offsets count as settlements. Requeues that the shutdown causes do not, because a leader requeues the messages of an
+// exited node anyway. A waiting node announces nodestate.FlagSettling, so that other stopping nodes keep their replicas running. Releases
+// up to 0.3.0 neither send nor honor that flag.
 package settling
 
 import (
