@@ -12,46 +12,102 @@ type Kind string
 
 // The kinds of violations.
 const (
-	Lost              Kind = "lost"
-	Stuck             Kind = "stuck"
-	Stalled           Kind = "stalled"
-	Flapping          Kind = "flapping"
-	WrongReadiness    Kind = "wrong-readiness"
-	Reordered         Kind = "reordered"
-	Duplicate         Kind = "unflagged-duplicate"
-	AckIgnored        Kind = "redelivered-after-ack"
-	Canceled          Kind = "consumer-canceled"
-	SlowRecovery      Kind = "slow-recovery"
-	UncleanStart      Kind = "unclean-start"
-	Repeated          Kind = "qos2-duplicate"
-	SessionLost       Kind = "session-lost"
-	StaleRetained     Kind = "stale-retained"
-	ProtocolError     Kind = "protocol-error"
-	Unexpected        Kind = "unexpected-message"
-	ExpiredEarly      Kind = "expired-early"
-	StoredTwice       Kind = "stored-twice"
-	HalfCommit        Kind = "half-commit"
+	// Lost means that a confirmed message never arrived in a queue that it was routed to, and no setting or counted discard explains that.
+	// It also covers a stream that ends up with fewer messages than it must keep.
+	Lost Kind = "lost"
+	// Stuck means that work was overdue on a healthy cluster (see Ledger.Overdue), that a queue or its dead letters could not be drained, or
+	// that a stored offset never reached the end of its stream.
+	Stuck Kind = "stuck"
+	// Stalled means that a client of a healthy node waited longer than ProgressLimit or DependentLimit during a lasting fault.
+	Stalled Kind = "stalled"
+	// Flapping means that repeated short stalls took too much of a client's time during a lasting fault. See stalledShare.
+	Flapping Kind = "flapping"
+	// WrongReadiness means that a node stayed ready for readyLimit without confirming anything, or that a healthy node was not ready at the
+	// end of a lasting fault.
+	WrongReadiness Kind = "wrong-readiness"
+	// Reordered means that a confirmed message arrived, or was stored in a stream, after a later message of the same publisher. The
+	// exceptions are at checkOrder, checkSessionOrder, checkFlows and stream.checkPublishers.
+	Reordered Kind = "reordered"
+	// Duplicate means that a message arrived again without the redelivered flag. Dead-lettered and QoS 1 messages are exempt, because they
+	// arrive at least once. A NoAck queue may lose messages, but must repeat none.
+	Duplicate Kind = "unflagged-duplicate"
+	// AckIgnored means that a message of a flow came again to the consumer that had acknowledged it.
+	AckIgnored Kind = "redelivered-after-ack"
+	// Canceled means that the broker canceled the consumer of a flow.
+	Canceled Kind = "consumer-canceled"
+	// SlowRecovery means that a flow went without a confirm for longer than the fault's limit, or that the cluster was not fully replicated
+	// within returnLimit.
+	SlowRecovery Kind = "slow-recovery"
+	// UncleanStart means that a node reported corrupt data, although all faults so far were kills.
+	UncleanStart Kind = "unclean-start"
+	// Repeated means that a QoS 2 subscriber got a message twice, or that two members of a shared subscription got it.
+	Repeated Kind = "qos2-duplicate"
+	// SessionLost means that Session Present was false when an MQTT client resumed its session.
+	SessionLost Kind = "session-lost"
+	// StaleRetained means that a new subscriber got a retained message older than one that was already acknowledged.
+	StaleRetained Kind = "stale-retained"
+	// ProtocolError means that a node broke the rules of a protocol. Examples are a STOMP receipt out of order, a reused MQTT packet ID, a
+	// malformed stream frame, and a chunk for an inactive member of a consumer group.
+	ProtocolError Kind = "protocol-error"
+	// Unexpected means that a delivery was corrupt, did not match its consumer's filter, or came from a queue that no publish, setting or
+	// request could have taken it to.
+	Unexpected Kind = "unexpected-message"
+	// ExpiredEarly means that a message was dead-lettered before its TTL had passed.
+	ExpiredEarly Kind = "expired-early"
+	// StoredTwice means that a queue or stream stored two sends of one message, or the outputs of two transactions for one input. Each send
+	// to a deduplicating queue has its own header, which distinguishes a second copy from a redelivery.
+	StoredTwice Kind = "stored-twice"
+	// HalfCommit means that a transaction reached only some of its queues or streams.
+	HalfCommit Kind = "half-commit"
+	// WrongCommitResult means that a transaction got commit-ok and had no effect, or had an effect after a rollback or a refusal.
 	WrongCommitResult Kind = "wrong-commit-result"
-	KeyReordered      Kind = "key-reordered"
-	KeyShared         Kind = "key-shared"
-	DeliveredEarly    Kind = "delivered-early"
-	DeliveredLate     Kind = "delivered-late"
-	CancelIgnored     Kind = "cancel-ignored"
-	BrowseSkipped     Kind = "browse-skipped"
-	PauseIgnored      Kind = "pause-ignored"
-	TwoActive         Kind = "two-active-consumers"
-	StreamOffset      Kind = "stream-offset"
-	QuotaExceeded     Kind = "quota-exceeded"
-	QueueDropped      Kind = "transient-queue-dropped"
-	NotLinearizable   Kind = "not-linearizable"
-	WrongPace         Kind = "wrong-pace"
-	WrongLedger       Kind = "wrong-ledger"
-	WrongTracking     Kind = "wrong-tracking"
-	WrongVerdict      Kind = "wrong-verdict"
-	WrongFiles        Kind = "wrong-segment-files"
-	Diverged          Kind = "digests-differ"
-	Crashed           Kind = "unexplained-exit"
-	Incomplete        Kind = "incomplete"
+	// KeyReordered means that a message overtook an earlier one with the same group key. See checkKeyOrder.
+	KeyReordered Kind = "key-reordered"
+	// KeyShared means that two consumers held messages of one group key at the same time. See checkKeyOwners.
+	KeyShared Kind = "key-shared"
+	// DeliveredEarly means that a scheduled message arrived before its time. After a successful reschedule, the new time counts.
+	DeliveredEarly Kind = "delivered-early"
+	// DeliveredLate means that a scheduled message was more than Rules.Lateness late although the cluster was healthy. Real processes get a
+	// higher limit than the simulator, to allow for an overloaded machine.
+	DeliveredLate Kind = "delivered-late"
+	// CancelIgnored means that a scheduled message arrived after it was canceled successfully.
+	CancelIgnored Kind = "cancel-ignored"
+	// BrowseSkipped means that a browser missed or repeated a message of a queue that has no consumer.
+	BrowseSkipped Kind = "browse-skipped"
+	// PauseIgnored means that a message was both published and delivered while its queue was paused.
+	PauseIgnored Kind = "pause-ignored"
+	// TwoActive means that two single active consumers of a queue or stream were served at once while the cluster was healthy.
+	TwoActive Kind = "two-active-consumers"
+	// StreamOffset means that an offset had two messages or two times, or that a reader started in the wrong place, repeated an offset, or
+	// skipped one that neither its filter nor retention explains.
+	StreamOffset Kind = "stream-offset"
+	// QuotaExceeded means that a tenant exceeded a quota by more than the bound in docs/operate/flow-control.md.
+	QuotaExceeded Kind = "quota-exceeded"
+	// QueueDropped means that an exclusive or non-durable queue was deleted although no fault hit its node.
+	QueueDropped Kind = "transient-queue-dropped"
+	// NotLinearizable means that Porcupine found no valid order for the requests about a queue or an exchange.
+	NotLinearizable Kind = "not-linearizable"
+	// WrongPace means that a connection received messages faster than the delivery rate, that a requeued job returned before its backoff
+	// ended, or that a job timed out despite an extension.
+	WrongPace Kind = "wrong-pace"
+	// WrongLedger means that the broker's ledger of a queue does not add up, has a reason that nothing allowed, or contradicts the clients'
+	// counts or a stream's first and last offsets.
+	WrongLedger Kind = "wrong-ledger"
+	// WrongTracking means that a queried publishing ID was never sent or is below a confirmed one, or that a queried offset was never stored
+	// or went back.
+	WrongTracking Kind = "wrong-tracking"
+	// WrongVerdict means that the cluster reported that it was healthy during an outage or a stall, claimed to tolerate a failure that then
+	// stopped a publisher, or did not report that it was healthy after a fault.
+	WrongVerdict Kind = "wrong-verdict"
+	// WrongFiles means that a segment file is not on exactly three nodes at the end, or that a temporary file remains.
+	WrongFiles Kind = "wrong-segment-files"
+	// Diverged means that replicas had different states at the same log index, or did not converge at the end.
+	Diverged Kind = "digests-differ"
+	// Crashed means that a node panicked, or exited without a fault on its disk.
+	Crashed Kind = "unexplained-exit"
+	// Incomplete means that the campaign was interrupted, or that the cluster did not recover from a fault. It also covers a campaign that
+	// tested too little, such as one with a lasting fault that had no effect.
+	Incomplete Kind = "incomplete"
 )
 
 // Violation is one broken guarantee.

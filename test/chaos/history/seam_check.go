@@ -9,6 +9,17 @@ import (
 )
 
 // checkSeams checks the feature interaction ("seam") workload. It separately checks each round whose broker counters were recorded.
+//
+// The check makes these allowances:
+//   - A request with an unknown outcome may take effect until the end of its round, or never.
+//   - Old settings end when a policy change succeeds. If the change is stored but unconfirmed, or repeats an earlier change, they may
+//     last until retryTime after the cluster has recovered.
+//   - A message that is being removed or dead-lettered during a policy change may follow the new dead-letter settings. If those have no
+//     exchange, it may be discarded, but not as expired.
+//   - The response to a purge may count too few messages during a fault, because it covers only the node's last attempt.
+//   - A QoS 0 session may lose messages that were published before the broker noticed the end of its last connection.
+//   - A deleted queue loses its ledger, so its discards are checked by reason and time, but not by number. A round deletes at most one of
+//     its queues.
 func checkSeams(events []Event) (found []Violation) {
 	rounds := map[int][]Event{}
 	for _, e := range events {

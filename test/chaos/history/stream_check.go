@@ -63,6 +63,8 @@ func (s *stream) collectContent() (found []Violation) {
 
 // checkPublishers checks that each publisher's messages are stored once and in order. An unnamed publisher's unconfirmed message may be
 // stored after it has reconnected, so its order is not checked.
+//
+// Dead letters are exempt, because they arrive at least once.
 func (s *stream) checkPublishers() (found []Violation) {
 	highest := map[string]int{}
 	for _, offset := range slices.Sorted(maps.Keys(s.content)) {

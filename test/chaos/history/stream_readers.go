@@ -127,6 +127,9 @@ func (s *stream) checkGroup(healthy periods) (found []Violation) {
 }
 
 // checkStoredOffsets checks that a query returns an offset that its reader has stored. The pinned reader's offset must never go back.
+//
+// The offset of a reader that changes nodes may go back, because a store through its previous node can be applied late. That repeats
+// messages, but skips none.
 func (s *stream) checkStoredOffsets() (found []Violation) {
 	type store struct {
 		reader string

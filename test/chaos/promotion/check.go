@@ -52,7 +52,8 @@ func (h *history) check(p promoted) {
 	}
 }
 
-// checkMessage checks promise 1. A message whose acknowledgement was sent but not known to be committed may be present or absent.
+// checkMessage checks that a message was neither lost nor resurrected, as of the recovery point.
+// A message whose acknowledgement was sent but not known to be committed may be present or absent.
 func (h *history) checkMessage(m *message, places []string, point time.Time, basis string) {
 	if earlier(m.left, point) {
 		if h.stats.Gone++; slices.Contains(places, m.queue) {
@@ -70,7 +71,7 @@ func (h *history) checkMessage(m *message, places []string, point time.Time, bas
 	}
 }
 
-// checkToken checks promise 2 for a token that a client has begun to move.
+// checkToken checks that a token that a client has begun to move is in at least one queue.
 func (h *history) checkToken(messages []*message, places map[string][]string, point time.Time, basis string) {
 	var copied, moved, present bool
 	for _, m := range messages {

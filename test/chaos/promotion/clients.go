@@ -22,6 +22,9 @@ const (
 )
 
 // clients are the workload of one cycle. They use only the cluster that was the primary when they started.
+//
+// Publishers use a random topology of the seam workload, including scheduled messages, a stream and an offline MQTT session. Other
+// clients move tokens through four queues: by acknowledging after a confirm, in transactions, and by dead-lettering.
 type clients struct {
 	site    *Site
 	t       *topology

@@ -74,6 +74,18 @@ func (h *history) locked(f func()) {
 }
 
 // violation records a broken promise. The caller holds mu.
+//
+// These are the kinds:
+//   - lost: A message is missing that was confirmed before the recovery point, and that no acknowledgement or setting could remove. In a
+//     switchover, every confirm counts.
+//   - resurrected: A message is in a queue that it had left before the recovery point.
+//   - in-neither: A token that existed before the recovery point is in no queue.
+//   - reordered, duplicate: A queue does not hold the messages that were published to it once and in order.
+//   - unexpected: A message was never published, or was absent after an earlier promotion.
+//   - unflagged: After a forced promotion, a copied message arrived without the redelivered flag.
+//   - two-primaries: In a switchover, the old primary admitted a client or confirmed a new message after the new primary had admitted a
+//     client.
+//   - wrong-ledger: A ledger of the new primary does not add up.
 func (h *history) violation(kind, format string, args ...any) {
 	h.found = append(h.found, kind+": "+fmt.Sprintf(format, args...))
 }

@@ -22,6 +22,9 @@ const (
 )
 
 // mqttRole describes an MQTT client with a persistent session. A publisher has a topic, and a subscriber has a filter.
+//
+// Most clients resume their session through another node in the middle of an exchange of packets. They sometimes leave the old socket
+// open, to force a takeover.
 type mqttRole struct {
 	name    string
 	version packet.Version

@@ -59,6 +59,15 @@ type streamWorkload struct {
 type chunkStart struct{ offset, timestamp int64 }
 
 // streamFeature returns the streams workload.
+//
+// It has four streams. One has a length limit, and two are the partitions of a super stream. These clients use them:
+//   - Named, restarting and unnamed publishers (see streamPublisher). One sends sub-batches, most of them compressed with gzip. Single
+//     messages carry filter values.
+//   - AMQP publishers, with confirms, through dead-lettering, and in transactions over two streams.
+//   - Readers at the end. One stores its offset, which another client queries through every node. One has a filter, and one is a named
+//     AMQP consumer.
+//   - Two single active consumers per partition, which join and leave through changing nodes and resume from the stored offset.
+//   - Replays from "first", "next", an offset or a time, over both protocols.
 func (c *Clients) streamFeature() feature {
 	w, sizes := &streamWorkload{Clients: c}, c.StreamSizes
 	c.streams = w
