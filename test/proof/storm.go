@@ -24,6 +24,9 @@ const (
 )
 
 // storm measures admission control when connections and declarations arrive faster than the cluster can serve them.
+//
+// The clients share the machine with the nodes, so run it on an otherwise idle machine. The output shows the CPU time per request of
+// both. With -short, it uses a fifth of the clients and does not check the rates.
 func storm(ctx context.Context, r *run) error {
 	phases := map[string]func() error{
 		"connects": func() error { return compareWithPeak(ctx, r, "connects", newDeviceDialer().prepareConnect) },

@@ -27,6 +27,9 @@ type acceptance struct {
 }
 
 // tieringAcceptance publishes the stream in five equal parts. The -n flag sets its size in GB.
+//
+// A proxy in front of the store times five kills: during an upload, before its commit, before a local deletion, during a cold read, and
+// during the deletion of objects. The store is also stopped while publishing continues.
 func tieringAcceptance(ctx context.Context, r *run, c *tieredCluster) error {
 	part, outage := int64(r.size(2000, 100, 1000))*1e6/5, time.Minute
 	if r.short {
