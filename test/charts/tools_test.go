@@ -18,6 +18,8 @@ const onPurpose = "container-security-context-user-group-id," + // the low UID 9
 	"container-image-pull-policy" // tags are immutable
 
 // kube-score checks Kubernetes manifests for common mistakes. `make charts` installs the tool.
+//
+// The chart deliberately sets no CPU limit, because a throttled node looks dead to the other nodes.
 func TestManifestsPassCriticalKubeScoreChecks(t *testing.T) {
 	forEachVariant(t, func(t *testing.T, objects []string) {
 		objects = slices.DeleteFunc(objects, func(o string) bool {

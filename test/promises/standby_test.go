@@ -13,6 +13,8 @@ import (
 // pairUpgrade upgrades both clusters of a released pair. Afterward, the primary must have exactly the pair's backlog.
 type pairUpgrade func(ctx context.Context, p *pair, current build)
 
+// Every confirmed message must reach the final primary, whichever cluster is upgraded first, and also with a switchover or a forced
+// promotion in between.
 func testPair(t *testing.T, size int, steps pairUpgrade) {
 	someReleases(t, hasLevel5, func(t *testing.T, released, current build) {
 		ctx := within(t, testPatience)

@@ -19,6 +19,9 @@ import (
 
 // A release writes segment files and log tails. The nodes are then upgraded under the load of stream protocol clients, and write files of
 // the current format beside the old ones. Every node replays every message over both protocols.
+//
+// The released data includes sub-batches, stored offsets, and a stream whose headers exceed its size limit. The old files must stay
+// unchanged.
 func TestReleasedStreamsUpgradeUnderLoad(t *testing.T) {
 	someReleases(t, func(r release) bool { return r.segmentFormat > 0 }, func(t *testing.T, released, current build) {
 		ctx := within(t, testPatience)

@@ -19,6 +19,8 @@ import (
 
 func hasLevel5(r release) bool { return r.level >= level.Fifth }
 
+// The release moves segments to an in-memory S3 server, and gives up missing ones. The current build must read the objects under their
+// keys, take back those that return, and delete them with the stream.
 func TestReleasedObjectsAreReadAfterACrash(t *testing.T) {
 	someReleases(t, hasLevel5, func(t *testing.T, released, current build) {
 		testReleasedObjects(t, released, current, func(n *cluster.Node) {

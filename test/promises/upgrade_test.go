@@ -16,6 +16,8 @@ import (
 
 // Three nodes are upgraded one at a time, while clients consume and publish with confirms. One node is also rolled back before the upgrade
 // is complete. The level must stay at the release's level until the last node is upgraded, and must then be level.Known.
+//
+// At each step, definitions are changed through every node.
 func TestRollingUpgradeFromRelease(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		ctx := within(t, testPatience)

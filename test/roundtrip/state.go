@@ -66,6 +66,9 @@ func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
 func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 
 // Draw generates a State from a seed: queues with random features (see workload.DrawSeamQueues), additional exchanges, and messages.
+//
+// A state has a topology of the seam workload, typed headers bindings, hash exchanges, MQTT sessions, and messages in both versions of
+// AMQP. Backup tests add scheduled messages, deduplication and a stream shovel.
 func Draw(seed uint64, features Features) *State {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 4)), State: &State{features: features}}
 	for _, q := range workload.DrawSeamQueues(g.Rand) {

@@ -19,6 +19,8 @@ const affordableBackoff = 10 * time.Second
 
 // LastingCampaign injects one fault, which stays until the healthy majority has shown that it serves its clients. It must be called in a
 // synctest bubble. Consecutive seeds take the kinds of faults in turn, unless name selects one. Every fifth seed uses five nodes.
+//
+// The nodes use TLS, and every third seed sets pause_minority. More than half of the faults hit the meta group's leader.
 func LastingCampaign(tb testing.TB, seed uint64, name string, trace bool) (stats history.ProgressStats) {
 	kind, ok := findLastingKind(name)
 	if name == "" {

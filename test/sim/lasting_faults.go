@@ -26,6 +26,9 @@ type victim struct {
 	rng *rand.Rand
 }
 
+// lastingKinds lists the lasting faults. A name with "path" or "one-way" affects the traffic between two nodes, which a third node can
+// relay. The "drop" and "refuse" kinds are firewall rules for connections. The "mtu" kinds drop large packets, and "low-mtu" also stops
+// TLS handshakes.
 var lastingKinds = []lastingKind{
 	{name: "drop-in", begin: closePeerPort(victim.inbound, false)},
 	{name: "mtu-path", begin: dropLarge(victim.pathBothWays, aboveHandshake), servesAll: true},

@@ -15,6 +15,8 @@ const (
 // Race runs steps that must finish within d, because a timer of the broker, such as a TTL, changes their outcome after that. If the steps
 // take longer and the transcript is wrong, the run proves nothing, and the Runner repeats it. Keep the steps few, and leave out any wait for
 // the timer itself.
+//
+// After raceAttempts such runs, the scenario is reported as skipped. It fails only in the long tier.
 func (s *S) Race(d time.Duration, steps func()) {
 	begin, giveUp := time.Now(), time.AfterFunc(d+lateGrace, s.cancel)
 	defer func() { // also if a step stops the scenario
