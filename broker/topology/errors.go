@@ -3,6 +3,8 @@ package topology
 import (
 	"errors"
 	"fmt"
+
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Error kinds, with their AMQP reply codes.
@@ -23,18 +25,14 @@ type Error struct {
 func (e *Error) Error() string { return e.Text }
 func (e *Error) Unwrap() error { return e.Kind }
 
+// refuse returns an *Error that carries the first resource among args.
 func refuse(kind error, format string, args ...any) error {
-	return &Error{Kind: kind, Text: fmt.Sprintf(format, args...)}
+	return errcode.About(&Error{Kind: kind, Text: fmt.Sprintf(format, args...)}, args...)
 }
 
-// resource formats a queue or exchange name as in RabbitMQ's error messages.
-type resource struct{ kind, vhost, name string }
+type resource = errcode.Resource
 
-func (r resource) String() string {
-	return fmt.Sprintf("%s '%s' in vhost '%s'", r.kind, r.name, r.vhost)
-}
-
-func exchangeNamed(vhost, name string) resource { return resource{"exchange", vhost, name} }
-func queueNamed(vhost, name string) resource    { return resource{"queue", vhost, name} }
+func exchangeNamed(vhost, name string) resource { return errcode.Exchange(vhost, name) }
+func queueNamed(vhost, name string) resource    { return errcode.Queue(vhost, name) }
 
 func notFound(r resource) error { return refuse(ErrNotFound, "no %v", r) }

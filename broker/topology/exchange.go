@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 const alternateExchange = "alternate-exchange"
@@ -165,7 +166,7 @@ func (t *Topology) deleteExchange(c DeleteExchange) (Result, error) {
 		return Result{}, nil
 	}
 	if c.IfUnused && v.bindings.hasSource(c.Name) {
-		return Result{}, refuse(ErrPreconditionFailed, "%v in use", exchangeNamed(c.VHost, c.Name))
+		return Result{}, errcode.InUse.Wrap(refuse(ErrPreconditionFailed, "%v in use", exchangeNamed(c.VHost, c.Name)))
 	}
 	sources, changes := t.removeExchange(v, x, nil)
 	return Result{Exchange: x, Changes: t.autoDelete(v, sources, changes)}, nil

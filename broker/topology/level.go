@@ -3,6 +3,7 @@ package topology
 import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Level returns the cluster level (see broker/level). The level selects the rules for Apply. New and RestoreTopology set it to level.Known.
@@ -36,7 +37,7 @@ func (t *Topology) RequireLevel(needed uint64, feature string) error {
 
 // untilUpgraded extends an error with the hint that the feature becomes available at cluster level 2.
 func untilUpgraded(refusal error, feature string, at uint64) error {
-	return refuse(ErrPreconditionFailed, "%v; %v", refusal, level.Require(feature, level.Second, at))
+	return errcode.With(refuse(ErrPreconditionFailed, "%v; %v", refusal, level.Require(feature, level.Second, at)), errcode.Of(refusal))
 }
 
 // HasLegacyArguments reports whether the queue was declared below level 3 with an argument that only level 3 validates and interprets. To

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Limits holds the cluster-wide limits (compatibility row K9). Zero means unlimited. As in RabbitMQ, they are configured on each node and
@@ -54,7 +55,7 @@ func (t *Topology) Usage() (used Limits) {
 // checkVHostLimit returns an error if the cluster has reached its vhost limit.
 func (t *Topology) checkVHostLimit(c DeclareVHost) error {
 	if c.Max != 0 && uint64(len(t.vhosts)) >= c.Max {
-		return refuse(ErrPreconditionFailed, "cannot create vhost '%s': vhost limit of %d is reached", c.VHost.Name, c.Max)
+		return errcode.VHostLimit.Wrap(refuse(ErrPreconditionFailed, "cannot create vhost '%s': vhost limit of %d is reached", c.VHost.Name, c.Max))
 	}
 	return nil
 }
@@ -65,8 +66,8 @@ func (t *Topology) checkExchangeLimit(c DeclareExchange) error {
 	if c.Max == 0 || t.Usage().Exchanges < c.Max {
 		return nil
 	}
-	return refuse(ErrPreconditionFailed, "cannot declare %v: exchange limit of %d is reached",
-		exchangeNamed(c.Exchange.VHost, c.Exchange.Name), c.Max)
+	return errcode.ExchangeLimit.Wrap(refuse(ErrPreconditionFailed, "cannot declare %v: exchange limit of %d is reached",
+		exchangeNamed(c.Exchange.VHost, c.Exchange.Name), c.Max))
 }
 
 // checkQueueLimits returns an error if the vhost or the cluster has reached its queue limit (compatibility row E36).
@@ -90,12 +91,12 @@ func (t *Topology) checkQueueCount(v *vhost, name string, clusterMax uint64, del
 	}
 	limit, limited := v.limits[MaxQueues]
 	if limited && limit >= 0 && int64(v.countedQueues()-deleted) >= limit {
-		return refuse(ErrPreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, v.name, limit)
+		return errcode.QueueLimit.Wrap(refuse(ErrPreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, v.name, limit))
 	}
 	if clusterMax == 0 || t.Usage().Queues-uint64(deleted) < clusterMax {
 		return nil
 	}
-	return refuse(ErrPreconditionFailed, "cannot declare queue '%s': queue limit in cluster (%d) is reached", name, clusterMax)
+	return errcode.QueueLimit.Wrap(refuse(ErrPreconditionFailed, "cannot declare queue '%s': queue limit in cluster (%d) is reached", name, clusterMax))
 }
 
 // countedQueues returns the number of queues that count toward limits.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // VHosts lists the names of the vhosts, sorted.
@@ -187,10 +188,10 @@ func CheckPublish(x *Exchange) error {
 
 // QueueInUse returns the error for queue.delete with if-unused on a queue that has consumers.
 func QueueInUse(q *Queue) error {
-	return refuse(ErrPreconditionFailed, "%v in use", queueNamed(q.VHost, q.Name))
+	return errcode.InUse.Wrap(refuse(ErrPreconditionFailed, "%v in use", queueNamed(q.VHost, q.Name)))
 }
 
 // QueueNotEmpty returns the error for queue.delete with if-empty on a queue that has messages.
 func QueueNotEmpty(q *Queue) error {
-	return refuse(ErrPreconditionFailed, "%v not empty", queueNamed(q.VHost, q.Name))
+	return errcode.NotEmpty.Wrap(refuse(ErrPreconditionFailed, "%v not empty", queueNamed(q.VHost, q.Name)))
 }

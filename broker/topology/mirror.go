@@ -68,7 +68,7 @@ func (s changePolicies) apply(t *Topology) ([]Change, error) {
 			c.policy.Pattern = "" // a pattern from level 1 may no longer compile, and then matches nothing; c is a copy
 		}
 		if err := policy.Check(&c.policy, c.operator); err != nil {
-			return nil, cannotMirror(resource{"policy", s.vhost, c.policy.Name}, err.Error())
+			return nil, cannotMirror(resource{Kind: "policy", VHost: s.vhost, Name: c.policy.Name}, err.Error())
 		}
 	}
 	for _, c := range s.changes {
@@ -86,7 +86,7 @@ func (s putParameter) apply(t *Topology) ([]Change, error) {
 		return nil, err
 	}
 	if p.Name == "" || (p.VHost == "") != (p.Component == "") {
-		return nil, cannotMirror(resource{"parameter", p.VHost, p.Name}, "its name or component is invalid")
+		return nil, cannotMirror(resource{Kind: "parameter", VHost: p.VHost, Name: p.Name}, "its name or component is invalid")
 	}
 	t.parameters[p.key()] = p
 	delete(t.links, p.key())

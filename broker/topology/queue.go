@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
@@ -146,8 +147,8 @@ func CheckExclusive(q *Queue, connection string) error {
 }
 
 func locked(r resource) error {
-	return refuse(ErrResourceLocked, "cannot obtain exclusive access to locked %v. It could be originally declared on "+
-		"another connection or the exclusive property value does not match that of the original declaration.", r)
+	return errcode.Locked.Wrap(refuse(ErrResourceLocked, "cannot obtain exclusive access to locked %v. It could be originally declared on "+
+		"another connection or the exclusive property value does not match that of the original declaration.", r))
 }
 
 func (t *Topology) deleteQueue(c DeleteQueue) (Result, error) {

@@ -1,0 +1,79 @@
+// Package errcode lets an error carry its reason and its resource, so that no code depends on the wording of an error.
+//
+// The code that creates an error attaches Details, and Of reads them through any wrapping. Code that converts an error to another type
+// passes them on with With(converted, Of(original)).
+//
+// No state machine stores an error. Each node applies a meta command itself, so it creates the command's error locally. Edges exchange
+// numbers for the errors of broker/leader. An HTTP response has its Code in Header.
+package errcode
+
+import (
+	"cmp"
+	"errors"
+)
+
+// Resource identifies an object in a virtual host.
+type Resource struct{ Kind, VHost, Name string }
+
+// The usual kinds of resources.
+const (
+	QueueKind    = "queue"
+	ExchangeKind = "exchange"
+)
+
+// Queue returns the Resource for a queue or a stream.
+func Queue(vhost, name string) Resource { return Resource{QueueKind, vhost, name} }
+
+// Exchange returns the Resource for an exchange.
+func Exchange(vhost, name string) Resource { return Resource{ExchangeKind, vhost, name} }
+
+// String formats the resource as in RabbitMQ's error texts.
+func (r Resource) String() string { return r.Kind + " '" + r.Name + "' in vhost '" + r.VHost + "'" }
+
+// Details are the facts of an error that programs act on. Each is optional.
+type Details struct {
+	Code     Code // empty if the error's reply code or HTTP status says enough
+	Resource Resource
+	Argument string // the name of a refused argument
+	Fault    string // the text after the argument's name, for a protocol that has another name for the argument
+}
+
+// detailed stands in for its error instead of adding a link to the chain, so errors.Unwrap still returns the kind of a topology error.
+type detailed struct {
+	error
+	details Details
+}
+
+func (e *detailed) Unwrap() error        { return errors.Unwrap(e.error) }
+func (e *detailed) Is(target error) bool { return errors.Is(e.error, target) }
+func (e *detailed) As(target any) bool   { return errors.As(e.error, target) }
+
+// Of returns the details of an error, which may be nil.
+func Of(err error) Details {
+	if e, ok := errors.AsType[*detailed](err); ok {
+		return e.details
+	}
+	return Details{}
+}
+
+// With wraps err without changing its text. An empty field of d keeps the value that err has. With returns nil if err is nil.
+func With(err error, d Details) error {
+	if err == nil || d == (Details{}) {
+		return err
+	}
+	had := Of(err)
+	return &detailed{err, Details{cmp.Or(d.Code, had.Code), cmp.Or(d.Resource, had.Resource), cmp.Or(d.Argument, had.Argument), cmp.Or(d.Fault, had.Fault)}}
+}
+
+// Wrap attaches the code to err.
+func (c Code) Wrap(err error) error { return With(err, Details{Code: c}) }
+
+// About attaches the first Resource among the values to err. A function that formats an error passes its operands.
+func About(err error, values ...any) error {
+	for _, v := range values {
+		if r, ok := v.(Resource); ok {
+			return With(err, Details{Resource: r})
+		}
+	}
+	return err
+}
