@@ -196,9 +196,9 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 
 // queueWarnings describes the probable mistakes in an accepted declaration of the queue stored.
 func (c *Client) queueWarnings(declared topology.Arguments, stored *topology.Queue) []string {
-	var retries []string
-	c.cfg.Definitions.View(func(t *topology.Topology) { retries = arguments.RetryWarnings(t, stored) })
-	return slices.Concat(arguments.Queue.Warnings(declared), arguments.Queue.Ineffective(stored.Arguments), arguments.IgnoredControls(stored, declared), retries)
+	var ignored []string
+	c.cfg.Definitions.View(func(t *topology.Topology) { ignored = arguments.QueueWarnings(t, stored) })
+	return slices.Concat(arguments.Queue.Warnings(declared), arguments.Queue.Ineffective(stored.Arguments), arguments.IgnoredControls(stored, declared), ignored)
 }
 
 // compareQueue returns the queue's definition before and after the declaration. The first result is nil if the queue does not exist. Both

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/setting"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
@@ -22,10 +23,10 @@ func (a StreamAdmin) queueArguments(name string, given map[string]string) (map[s
 		a.Session.warnOfArguments(arguments.Queue, name, []string{fmt.Sprintf(format, values...)})
 	}
 	for _, key := range slices.Sorted(maps.Keys(given)) {
-		switch value := given[key]; key {
-		case "queue-leader-locator":
+		switch s, value := setting.OfStreamProtocol(key), given[key]; {
+		case s == setting.Locator:
 			args["x-"+key] = value
-		case "max-age":
+		case s == setting.MaxAge:
 			age, limited := wholeAge(value)
 			if !limited {
 				warn("argument max-age %s has no effect, because it is zero", typed.Quote(value))
@@ -35,7 +36,7 @@ func (a StreamAdmin) queueArguments(name string, given map[string]string) (map[s
 				warn("argument max-age %s is not a whole number; using %s", typed.Quote(value), age)
 			}
 			args["x-"+key] = age
-		case "max-length-bytes", "stream-max-segment-size-bytes", "initial-cluster-size", "stream-filter-size-bytes":
+		case s != nil:
 			n, err := cappedInteger(value)
 			if err != nil {
 				return nil, errorf(PreconditionFailed, "invalid argument for stream '%s': %s %s %v", name, key, typed.Quote(value), err)

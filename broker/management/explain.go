@@ -4,13 +4,14 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/message"
-	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
-// explainJSON lists a queue's effective settings and their sources.
+// explainJSON lists a queue's settings and their sources.
 type explainJSON struct {
 	Name           string       `json:"name"`
 	VHost          string       `json:"vhost"`
@@ -21,11 +22,12 @@ type explainJSON struct {
 }
 
 type effectJSON struct {
-	Key    string        `json:"key"` // the policy key
-	Value  any           `json:"value"`
-	Source policy.Source `json:"source"`
+	Key    string         `json:"key"` // the policy key
+	Value  any            `json:"value"`
+	Source setting.Source `json:"source"`
 	// Overruled holds the values that lost to the effective one, keyed by where each was set.
-	Overruled map[policy.Source]any `json:"overruled,omitempty"`
+	Overruled map[setting.Source]any `json:"overruled,omitempty"`
+	Ignored   string                 `json:"ignored,omitempty"` // why the value has no effect
 }
 
 func (s *queueAPI) explain(w http.ResponseWriter, _ *http.Request, p api.Params) error {
@@ -45,44 +47,22 @@ func (s *queueAPI) explain(w http.ResponseWriter, _ *http.Request, p api.Params)
 func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
 	user, operator := t.QueuePolicies(q)
 	j := explainJSON{Name: q.Name, VHost: q.VHost, Type: q.Type(), Policy: policyName(user), OperatorPolicy: policyName(operator), Settings: []effectJSON{}}
-	known := make(map[string]bool)
-	for _, name := range append(topology.ControlArguments(), policy.TimeoutActionArgument) { // policy.Explain lists these if they have an effect
-		known[name] = true
-	}
-	for _, e := range policy.Explain(q.EffectiveArguments(), user, operator) {
-		known["x-"+e.Key] = true
-		if "x-"+e.Key == policy.MessageDeduplication && t.AwaitsOptIn(q) {
-			e.Value, e.Source = false, policy.Default
+	for _, e := range arguments.Explain(t, q) {
+		for source, v := range e.Overruled {
+			e.Overruled[source] = message.JSONValue(v)
 		}
-		effect := effectJSON{Key: e.Key, Value: message.JSONValue(e.Value), Source: e.Source}
-		bySource := map[policy.Source]any{
-			policy.Argument: q.Arguments["x-"+e.Key], policy.UserPolicy: policyValue(user, e.Key), policy.OperatorPolicy: policyValue(operator, e.Key),
-		}
-		for source, other := range bySource {
-			if source != e.Source && other != nil {
-				if effect.Overruled == nil {
-					effect.Overruled = make(map[policy.Source]any)
-				}
-				effect.Overruled[source] = message.JSONValue(other)
-			}
-		}
-		j.Settings = append(j.Settings, effect)
-	}
-	for _, name := range api.SortedKeys(q.Arguments) { // also list the queue arguments that have no equivalent policy key
-		if !known[name] {
-			j.Settings = append(j.Settings, effectJSON{Key: strings.TrimPrefix(name, "x-"), Value: message.JSONValue(q.Arguments[name]), Source: policy.Argument})
-		}
+		j.Settings = append(j.Settings, effectJSON{Key: e.Key, Value: message.JSONValue(e.Value), Source: e.Source, Overruled: e.Overruled, Ignored: e.Ignored})
 	}
 	return j
 }
 
-// policyValue returns the value of key in p, or nil. For some keys, it also accepts the spelling with an "x-" prefix. p may be nil.
-func policyValue(p *policy.Policy, key string) any {
-	if p == nil {
-		return nil
-	}
-	if value, ok := p.Definition[key]; ok {
-		return value
-	}
-	return p.Definition["x-"+key]
+// wantsSettings reports whether a request asks for the field effective_settings. The field is optional, because it slows down long lists.
+func wantsSettings(r *http.Request) bool {
+	query := r.URL.Query()
+	return query.Get("effective_settings") == "true" ||
+		strings.Contains(query.Get("columns"), "effective_settings") || strings.Contains(query.Get("sort"), "effective_settings")
+}
+
+func effectiveSettings(t *topology.Topology, q *topology.Queue) map[string]any {
+	return message.JSONTable(arguments.Effective(t, q))
 }

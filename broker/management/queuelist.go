@@ -95,6 +95,7 @@ func (s *queueAPI) allQueueNames() (all []queueName) {
 type listOptions struct {
 	statistics bool // include all statistics
 	lengths    bool // include message counts even without the other statistics
+	settings   bool // include the effective settings
 	ranges     stats.Ranges
 	// detailed adds the idle_since field, which RabbitMQ omits from lists unless columns are requested.
 	detailed bool
@@ -117,6 +118,7 @@ func listOptionsOf(r *http.Request, sampling stats.Ranges) listOptions {
 	return listOptions{
 		statistics: q.Get("disable_stats") != "true", lengths: q.Get("enable_queue_totals") == "true", ranges: sampling,
 		detailed: q.Get("columns") != "" || strings.TrimSuffix(r.URL.Path, "/") == "/api/queues/detailed",
+		settings: wantsSettings(r),
 		heads:    func(queues int) bool { return readsHeads(r, queues) },
 	}
 }
@@ -125,7 +127,11 @@ func listOptionsOf(r *http.Request, sampling stats.Ranges) listOptions {
 func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w listOptions) []queueJSON {
 	list, queues := make([]queueJSON, 0, len(names)), make([]topology.Queue, 0, len(names))
 	s.eachQueue(names, func(t *topology.Topology, _ int, q *topology.Queue) {
-		list, queues = append(list, describeQueue(t, q, "")), append(queues, *q)
+		j := describeQueue(t, q, "")
+		if w.settings {
+			j.Settings = effectiveSettings(t, q)
+		}
+		list, queues = append(list, j), append(queues, *q)
 	})
 	ids := make([]queue.ID, len(queues))
 	for i := range queues {

@@ -42,12 +42,12 @@ func (s *queueAPI) routes() []api.Route {
 	return []api.Route{
 		{
 			Match: "GET /api/queues /api/queues/detailed /api/queues/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
-			Handler: s.listQueues, Query: api.Listing + "disable_stats enable_queue_totals exclude_streams " + api.Sampling,
+			Handler: s.listQueues, Query: api.Listing + "disable_stats effective_settings enable_queue_totals exclude_streams " + api.Sampling,
 			Response: []queueJSON{},
 		},
 		{
 			Match: "GET /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
-			Handler: s.getQueue, Query: "columns " + api.Sampling, Response: queueJSON{},
+			Handler: s.getQueue, Query: "columns effective_settings " + api.Sampling, Response: queueJSON{},
 		},
 		{
 			Match: "PUT /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
@@ -66,7 +66,7 @@ func (s *queueAPI) routes() []api.Route {
 		},
 		{
 			Match: "GET /api/users/{user}/queues", Tag: api.Management,
-			Handler: s.userQueues, Query: api.Listing + "disable_stats enable_queue_totals " + api.Sampling, Response: []queueJSON{},
+			Handler: s.userQueues, Query: api.Listing + "disable_stats effective_settings enable_queue_totals " + api.Sampling, Response: []queueJSON{},
 		},
 		{
 			Match: "GET /api/warren/queues/{vhost}/{queue}/explain", Tag: api.Management, VHost: api.VHostAccess,
@@ -95,6 +95,7 @@ type queueJSON struct {
 	DeliveryLimit   any            `json:"delivery_limit,omitempty"`    // a number, or "unlimited"
 	MaxDeliveryRate float64        `json:"max_delivery_rate,omitempty"` // the effective limit in messages per second
 
+	Settings      map[string]any     `json:"effective_settings,omitempty"` // see wantsSettings
 	Deduplication *deduplicationJSON `json:"deduplication,omitempty"`
 
 	Owner *ConnectionDetails `json:"owner_pid_details,omitempty"` // the connection that an exclusive queue belongs to
@@ -248,6 +249,9 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 			j.EffectivePolicy = map[string]any{}
 		}
 	}
+	if only == "effective_settings" {
+		j.Settings = effectiveSettings(t, q)
+	}
 	if wanted("max_delivery_rate") {
 		j.MaxDeliveryRate = t.Settings(q).Controls.DeliveryRate
 	}
@@ -293,7 +297,12 @@ func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params
 		return err
 	}
 	var j queueJSON
-	s.defs.View(func(t *topology.Topology) { j = describeQueue(t, &q, "") })
+	s.defs.View(func(t *topology.Topology) {
+		j = describeQueue(t, &q, "")
+		if wantsSettings(r) {
+			j.Settings = effectiveSettings(t, &q)
+		}
+	})
 	s.place(&j, &q)
 	list := []queueJSON{j}
 	s.addStats(r.Context(), list, []queue.ID{q.ID}, nodequery.Request{Kind: nodequery.Queues, Ranges: sampling, Heads: readsHeads(r, 1), Publishers: true})
@@ -382,7 +391,7 @@ func (s *queueAPI) putQueue(w http.ResponseWriter, r *http.Request, p api.Params
 		info, err := session.DeclareQueue(r.Context(), core.QueueSpec{Name: q.Name, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments})
 		if err == nil {
 			s.operations.WarnOfArguments(w, arguments.Queue, q.VHost, q.Name, q.Arguments)
-			s.operations.WarnOfRetries(w, info.Queue)
+			s.operations.WarnOfSettings(w, info.Queue)
 			s.warnOfIgnoredType(w, p, f)
 		}
 		return info.Created, s.defs.CheckDeclared(r, auth.Resource{VHost: q.VHost, Name: q.Name}, info.Created, err)

@@ -43,7 +43,7 @@ func (s *queueAPI) summarizeStreams(ctx context.Context, vhosts []string, keep f
 		}
 	}
 	all := make(map[queue.ID]streams.Summary, len(names))
-	for _, q := range s.describeQueues(ctx, names, listOptions{statistics: true, heads: func(int) bool { return false }}) {
+	for _, q := range s.describeQueues(ctx, names, listOptions{statistics: true, settings: true, heads: func(int) bool { return false }}) {
 		all[ids[streams.Name{Name: q.Name, VHost: q.VHost}]] = summarizeStream(&q)
 	}
 	return all
@@ -51,7 +51,7 @@ func (s *queueAPI) summarizeStreams(ctx context.Context, vhosts []string, keep f
 
 func summarizeStream(q *queueJSON) streams.Summary {
 	x := streams.Summary{
-		Name: q.Name, VHost: q.VHost, State: q.State, Leader: q.Node, Arguments: q.Arguments, EffectivePolicy: q.EffectivePolicy,
+		Name: q.Name, VHost: q.VHost, State: q.State, Leader: q.Node, Arguments: q.Arguments, EffectivePolicy: q.EffectivePolicy, Settings: q.Settings,
 	}
 	f := q.queueStats
 	if f == nil {

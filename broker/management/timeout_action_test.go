@@ -17,7 +17,7 @@ func TestTheTimeoutActionIsValidatedExplainedAndExported(t *testing.T) {
 	w.top.SetLevel(level.Sixth)
 	w.steps([]step{
 		{old, 204, ""},
-		{"GET /api/warren/queues/%2F/old/explain", 200, `"settings":[]`},
+		{"GET /api/warren/queues/%2F/old/explain", 200, `"source":"argument","ignored":"the value is not cancel or close"}]`},
 		{put + `"drop"}}`, 400, "Must be one of: cancel, close"},
 		{put + `" close"}}`, 201, ""},
 		{"GET /api/warren/queues/%2F/old/explain", 200, `{"key":"consumer-timeout-action","value":"close","source":"policy"`},

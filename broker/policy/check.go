@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 // MaxPatternBytes bounds a pattern, as in RabbitMQ.
@@ -30,14 +31,31 @@ func Check(p *Policy, operator bool) error {
 
 // Keys returns the sorted keys that a policy or an operator policy may have.
 func Keys(operator bool) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(keys)), func(name string) bool { return operator && !keys[name].operator })
+	var names []string
+	for _, s := range setting.All() {
+		for _, name := range [...]string{s.Key, s.Name()} {
+			if allowedKey(name, operator) != nil {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// allowedKey returns the setting of a key, or nil if this kind of policy may not have the key.
+func allowedKey(name string, operator bool) *setting.Setting {
+	if s := setting.OfPolicyKey(name); s != nil && (!operator || s.Allowed(setting.InOperatorPolicy)) {
+		return s
+	}
+	return nil
 }
 
 // CheckLevel rejects a policy if its keys or pattern syntax require a higher cluster level. The policy must already have passed Check.
 func CheckLevel(p *Policy, cluster uint64) error {
 	for _, name := range slices.Sorted(maps.Keys(p.Definition)) {
-		if err := level.Require("policy key '"+name+"'", keys[name].level, cluster); err != nil {
-			return err
+		if s := setting.OfPolicyKey(name); s != nil && cluster < s.Level {
+			return level.Require("policy key '"+name+"'", s.Level, cluster)
 		}
 	}
 	if _, err := compileAt(cluster, p.Pattern); err != nil {
@@ -78,15 +96,12 @@ func checkDefinition(definition map[string]any, operator bool) string {
 	}
 	var unknown []string
 	for _, name := range slices.Sorted(maps.Keys(definition)) {
-		k, ok := keys[name]
-		if !ok || (operator && !k.operator) {
+		s := allowedKey(name, operator)
+		if s == nil {
 			unknown = append(unknown, fmt.Sprintf("{%s,%s}", BinaryTerm(name), Term(definition[name])))
 			continue
 		}
-		if k.check == nil {
-			continue
-		}
-		if fault := k.check(definition[name]); fault != "" {
+		if fault := checkValue(s, definition[name]); fault != "" {
 			return fault
 		}
 	}
@@ -99,11 +114,27 @@ func checkDefinition(definition map[string]any, operator bool) string {
 	return ""
 }
 
+// checkValue returns RabbitMQ's error text, or "" if the value is valid.
+func checkValue(s *setting.Setting, v any) string {
+	values := &s.Policy.Values
+	if values.Valid(v) {
+		return ""
+	}
+	if kinds, ok := v.([]any); ok && s.Key == SilenceKey {
+		for _, kind := range kinds {
+			if !values.HasWord(kind) {
+				return Term(kind) + " is not a valid kind of finding for " + SilenceKey + ". Must be one of: " + strings.Join(values.Words, ", ")
+			}
+		}
+	}
+	return Term(v) + " is not a valid " + s.Policy.Noun
+}
+
 // checkRetry checks that the delayed-retry keys are consistent.
 func checkRetry(definition map[string]any) string {
-	kind, typed := definition["delayed-retry-type"].(string)
-	least, hasLeast := whole(definition["delayed-retry-min"])
-	most, hasMost := whole(definition["delayed-retry-max"])
+	kind, typed := definition[setting.RetryType.Key].(string)
+	least, hasLeast := setting.Whole(definition[setting.RetryMin.Key])
+	most, hasMost := setting.Whole(definition[setting.RetryMax.Key])
 	switch {
 	case typed && kind != "disabled" && !hasLeast:
 		return "delayed-retry-min is required when delayed-retry-type is " + kind
@@ -113,49 +144,34 @@ func checkRetry(definition map[string]any) string {
 	return ""
 }
 
-const (
-	retryTypeKey = "delayed-retry-type"
-	retryMinKey  = "delayed-retry-min"
-	retryMaxKey  = "delayed-retry-max"
-)
-
-var retryKeys = [...]string{retryTypeKey, retryMinKey, retryMaxKey, retryMultiplier.Key, retryJitter.Key}
+var retrySettings = setting.Arguments(func(s *setting.Setting) bool { return s.Needs == setting.Retries })
 
 // DelaysRetries reports whether p has a key for delayed retries.
 func (p *Policy) DelaysRetries() bool {
-	for _, name := range retryKeys {
-		if p.Definition[name] != nil {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(retrySettings, func(s *setting.Setting) bool { return p.Definition[s.Key] != nil })
 }
 
 // RetryFault explains why a queue's settings for delayed retries do not work as written. It returns the policy key that is at fault, and the
 // end of a sentence that starts with that key. Both are "" if the settings work, are absent or are disabled.
 func RetryFault(args map[string]any, user, operator *Policy) (key, fault string) {
-	o := origin{args, user, operator}
-	value := func(name string) sourced { return o.value(name, "x-"+name, resolves[name]) }
-	kind, set := value(retryTypeKey).value, ""
-	for _, name := range retryKeys {
-		if set == "" && (o.policy(name).value != nil || args["x-"+name] != nil) {
-			set = name
-		}
-	}
-	least, most := limit(value(retryMinKey)), limit(value(retryMaxKey))
+	in := inputs(args, user, operator)
+	set := slices.IndexFunc(retrySettings, func(s *setting.Setting) bool { return in.Select(s).Source != "" })
+	kind := in.Select(setting.RetryType)
+	least, hasLeast := setting.Whole(in.Select(setting.RetryMin).Effective())
+	most, _ := setting.Whole(in.Select(setting.RetryMax).Effective())
 	switch {
-	case set == "" || kind == "disabled":
+	case set < 0 || kind.Value == "disabled":
 		return "", ""
 	case KindOf(args) == Stream:
-		return set, "has no effect on a stream, which never requeues a message"
-	case least.Set && least.N == 0: // an explicit request for no delay
+		return retrySettings[set].Key, "has no effect on a stream, which never requeues a message"
+	case hasLeast && least == 0: // an explicit request for no delay
 		return "", ""
-	case kind != "all" && kind != "failed" && kind != "returned":
-		return retryTypeKey, "is missing, so retries are not delayed; set it to all, failed or returned"
-	case !least.Set:
-		return retryMinKey, "is missing, so retries are not delayed; set it to the first delay in milliseconds"
-	case most.N > 0 && most.N < least.N:
-		return retryMaxKey, fmt.Sprintf("(%d) is below the minimum delay (%d) and overrides it; raise the maximum or lower the minimum", most.N, least.N)
+	case kind.Effective() == nil:
+		return setting.RetryType.Key, "is missing, so retries are not delayed; set it to all, failed or returned"
+	case !hasLeast:
+		return setting.RetryMin.Key, "is missing, so retries are not delayed; set it to the first delay in milliseconds"
+	case most > 0 && most < least:
+		return setting.RetryMax.Key, fmt.Sprintf("(%d) is below the minimum delay (%d) and overrides it; raise the maximum or lower the minimum", most, least)
 	}
 	return "", ""
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 // Set holds the compiled policies or operator policies of one vhost. The zero Set is empty.
@@ -77,10 +78,10 @@ var kindApplyTo = map[Kind]ApplyTo{ClassicQueue: ClassicQueues, QuorumQueue: Quo
 
 // KindOf is the kind of a queue with these arguments.
 func KindOf(args map[string]any) Kind {
-	switch args["x-queue-type"] {
-	case "quorum":
+	switch setting.TypeOf(args) {
+	case setting.Quorum:
 		return QuorumQueue
-	case "stream":
+	case setting.Stream:
 		return Stream
 	default:
 		return ClassicQueue

@@ -1,6 +1,6 @@
 // Package policy computes the effective settings of a queue or exchange from policies, operator policies and
-// x-arguments. It defines the patterns, keys and precedence rules. Package topology stores the policies and
-// reports changes to them.
+// x-arguments. It matches and validates policies. Package internal/setting describes the keys and their precedence.
+// Package topology stores the policies and reports changes to them.
 //
 // It guarantees that:
 //

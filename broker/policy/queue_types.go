@@ -3,26 +3,34 @@ package policy
 import (
 	"slices"
 
-	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 // IncludeClassicKey is the policy key that makes a policy with keys for quorum queues, such as delivery-limit, apply to classic queues too.
 //
 // It is an explicit key because no existing policy has it. Any rule that inferred the intent would make a policy from an earlier release, a
 // backup or RabbitMQ start to discard messages in the queues that it has always skipped.
-const IncludeClassicKey = "include-classic-queues"
-
-var includeClassicKey = key{operator: true, level: level.Fifth, check: func(v any) string {
-	if _, ok := v.(bool); ok {
-		return ""
-	}
-	return notValid(v, IncludeClassicKey+" value. Must be true or false")
-}}
+const IncludeClassicKey = setting.IncludeClassicKey
 
 // allows reports whether p can apply to resources of kind k although it has the named key.
 func (p *Policy) allows(name string, k Kind) bool {
-	known := keys[name]
-	return known.can(k) || (k == ClassicQueue && known.can(QuorumQueue) && p.Definition[IncludeClassicKey] == true)
+	s := setting.OfPolicyKey(name)
+	if s == nil || s.Policy.SkippedBy&k.queueType() == 0 {
+		return true
+	}
+	return k == ClassicQueue && s.Policy.SkippedBy&setting.Quorum == 0 && p.Definition[IncludeClassicKey] == true
+}
+
+func (k Kind) queueType() setting.Types {
+	switch k {
+	case ClassicQueue:
+		return setting.Classic
+	case QuorumQueue:
+		return setting.Quorum
+	case Stream:
+		return setting.Stream
+	}
+	return 0
 }
 
 // UnsupportedKeys returns the sorted keys that make resources of kind k ignore the whole policy.

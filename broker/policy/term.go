@@ -3,48 +3,24 @@ package policy
 import (
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
+
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 // Integer converts an integer of any width to int64.
-func Integer(v any) (int64, bool) {
-	switch v := v.(type) {
-	case int8:
-		return int64(v), true
-	case uint8:
-		return int64(v), true
-	case int16:
-		return int64(v), true
-	case uint16:
-		return int64(v), true
-	case int32:
-		return int64(v), true
-	case uint32:
-		return int64(v), true
-	case int64:
-		return v, true
-	case int:
-		return int64(v), true
-	}
-	return 0, false
-}
+func Integer(v any) (int64, bool) { return setting.Int64(v) }
 
-// whole is like Integer, but also accepts an integral float64, because policy definitions are decoded from JSON. It reads stored
-// values, whose meaning must not change. Package arguments converts other forms of a number before they are stored.
-func whole(v any) (int64, bool) {
-	if f, ok := v.(float64); ok && f == math.Trunc(f) && math.Abs(f) < 1<<53 {
-		return int64(f), true
-	}
-	return Integer(v)
-}
+// Age parses a stream's max-age: a positive number followed by Y, M, D, h, m or s.
+func Age(text string) (age time.Duration, ok bool) { return setting.ParseAge(text) }
 
 // Term formats a JSON value like Erlang's ~tp.
 func Term(v any) string {
-	if n, ok := whole(v); ok {
+	if n, ok := setting.Whole(v); ok {
 		return strconv.FormatInt(n, 10)
 	}
 	switch v := v.(type) {

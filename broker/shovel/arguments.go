@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/setting"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
@@ -17,40 +18,39 @@ import (
 // because the arguments go to another broker, which may be RabbitMQ. Unknown arguments have no rule and are passed on unchanged.
 type argumentRule func(value any) (any, error)
 
-const maxTTL = 315_360_000_000 // ten years in milliseconds, RabbitMQ's limit
+var queueArgumentRules = func() map[string]argumentRule {
+	rules := make(map[string]argumentRule)
+	checked := setting.Arguments(func(s *setting.Setting) bool { return s.Argument.Check == setting.AsRabbitMQ })
+	for _, s := range append(checked, setting.QueueMode, setting.QueueVersion, setting.TimeoutAction) {
+		rules[s.Name()] = ruleOf(s)
+	}
+	return rules
+}()
 
-var queueArgumentRules = map[string]argumentRule{
-	"x-expires":                       integerArgument(1, maxTTL),
-	"x-message-ttl":                   integerArgument(0, maxTTL),
-	"x-dead-letter-exchange":          textArgument,
-	"x-dead-letter-routing-key":       textArgument,
-	"x-dead-letter-strategy":          keywordArgument("at-most-once", "at-least-once"),
-	"x-max-length":                    integerArgument(0, math.MaxInt64),
-	"x-max-length-bytes":              integerArgument(0, math.MaxInt64),
-	"x-max-in-memory-length":          integerArgument(0, math.MaxInt64),
-	"x-max-in-memory-bytes":           integerArgument(0, math.MaxInt64),
-	"x-max-priority":                  integerArgument(0, math.MaxUint8),
-	"x-overflow":                      keywordArgument("drop-head", "reject-publish", "reject-publish-dlx"),
-	"x-queue-mode":                    keywordArgument("default", "lazy"),
-	"x-queue-version":                 integerArgument(1, 2),
-	"x-single-active-consumer":        booleanArgument,
-	"x-consumer-timeout":              integerArgument(0, math.MaxInt64),
-	"x-consumer-timeout-action":       keywordArgument("cancel", "close"),
-	"x-consumer-disconnected-timeout": integerArgument(0, math.MaxInt64),
-	"x-queue-type":                    keywordArgument("classic", "quorum", "stream", "rabbit_classic_queue", "rabbit_quorum_queue", "rabbit_stream_queue"),
-	"x-quorum-initial-group-size":     integerArgument(1, math.MaxInt64),
-	"x-max-age":                       ageArgument,
-	"x-stream-max-segment-size-bytes": integerArgument(0, math.MaxInt64),
-	"x-stream-filter-size-bytes":      integerArgument(0, math.MaxInt64),
-	"x-initial-cluster-size":          integerArgument(1, math.MaxInt64),
-	"x-queue-leader-locator":          keywordArgument("client-local", "balanced", "random", "least-leaders", "min-masters"),
-	"x-member-placement-tag":          textArgument,
+func ruleOf(s *setting.Setting) argumentRule {
+	switch s {
+	case setting.QueueType:
+		return keywordArgument(slices.Concat(s.Values.Words, []string{"rabbit_classic_queue", "rabbit_quorum_queue", "rabbit_stream_queue"})...)
+	case setting.SegmentSize, setting.FilterSize: // RabbitMQ checks their ranges only when it creates a stream
+		return integerArgument(0, math.MaxInt64)
+	}
+	switch s.Values.Type {
+	case setting.Integer:
+		return integerArgument(s.Values.Min, s.Values.Max)
+	case setting.Keyword:
+		return keywordArgument(s.Values.Words...)
+	case setting.Boolean:
+		return booleanArgument
+	case setting.Age:
+		return ageArgument
+	}
+	return textArgument
 }
 
 var consumerArgumentRules = map[string]argumentRule{
 	"x-priority":                integerArgument(math.MinInt64, math.MaxInt64),
-	"x-consumer-timeout":        integerArgument(0, math.MaxInt64),
-	"x-consumer-timeout-action": keywordArgument("cancel", "close"),
+	"x-consumer-timeout":        ruleOf(setting.ConsumerTimeout),
+	"x-consumer-timeout-action": ruleOf(setting.TimeoutAction),
 	streamOffset:                offsetArgument,
 }
 

@@ -1,11 +1,12 @@
 package topology
 
 import (
-	"slices"
+	"cmp"
 	"strconv"
 
 	"github.com/warrenmq/warren/broker/level"
-	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 // The values of x-queue-type. Classic and quorum queues share one implementation with the features of both types. A durable queue of either
@@ -17,57 +18,6 @@ const (
 
 	queueType = "x-queue-type"
 )
-
-// argument holds the validator and the allowed queue types for a known queue argument. Unknown arguments are stored and ignored.
-type argument struct {
-	name  string
-	of    kinds
-	check func(v any, all Arguments) string
-}
-
-// kinds is the set of queue types that an argument applies to.
-type kinds uint8
-
-const (
-	queues kinds = 1 << iota
-	streams
-	all = queues | streams
-)
-
-// arguments lists the queue arguments in RabbitMQ's validation order. Order matters because only the first error is reported.
-var arguments = [...]argument{
-	{"x-expires", queues, checkExpires},
-	{"x-message-ttl", queues, checkTTL},
-	{deadLetterExchange, queues, checkString},
-	{"x-dead-letter-routing-key", queues, checkDeadLetterKey},
-	{"x-dead-letter-strategy", queues, oneOf("invalid_dlx_strategy", "at-most-once", "at-least-once")},
-	{"x-max-length", queues, checkNotNegative},
-	{"x-max-length-bytes", all, checkNotNegative},
-	{"x-max-in-memory-length", queues, checkNotNegative},
-	{"x-max-in-memory-bytes", queues, checkNotNegative},
-	{"x-max-priority", queues, checkMaxPriority},
-	{"x-overflow", queues, oneOf("invalid_overflow", "drop-head", "reject-publish", "reject-publish-dlx")},
-	{"x-queue-mode", queues, nil},
-	{"x-queue-version", queues, nil},
-	{"x-single-active-consumer", queues, checkBool},
-	{"x-consumer-timeout", queues, checkNotNegative},
-	{"x-consumer-disconnected-timeout", queues, checkNotNegative},
-	{queueType, all, checkQueueType},
-	{"x-quorum-initial-group-size", queues, checkGroupSize},
-	{"x-max-age", streams, checkMaxAge},
-	{segmentSize, streams, checkNotNegative},
-	{filterSize, streams, checkNotNegative},
-	{"x-initial-cluster-size", streams, checkGroupSize},
-	{"x-queue-leader-locator", all,
-		oneOf("invalid_queue_locator_arg", "client-local", "balanced", "random", "least-leaders", "min-masters")},
-	{"x-queue-master-locator", queues, nil},
-	{"x-member-placement-tag", queues, checkPlacementTag},
-	// RabbitMQ does not validate these. An invalid value is treated as unset.
-	{"x-delivery-limit", queues, nil},
-	{"x-delayed-retry-type", queues, nil},
-	{"x-delayed-retry-min", queues, nil},
-	{"x-delayed-retry-max", queues, nil},
-}
 
 const (
 	deadLetterExchange = "x-dead-letter-exchange"
@@ -85,27 +35,21 @@ func checkQueueArguments(q *Queue, at uint64) error {
 		return err
 	}
 	if v, ok := q.Arguments[queueType]; ok {
-		if fault := checkQueueType(v, nil); fault != "" {
+		if fault := checkQueueType(v); fault != "" {
 			return invalidArgument(queueType, r, fault)
 		}
 	}
-	kind := queues
-	if q.Type() == stream {
-		kind = streams
-	}
+	kind := setting.TypeOf(q.Arguments)
 	var foreign string
-	for i := range arguments {
-		a := &arguments[i]
-		v, ok := q.Arguments[a.name]
+	for _, s := range setting.ValidationOrder {
+		v, ok := q.Arguments[s.Name()]
 		switch {
 		case !ok:
-		case a.of&kind == 0 && (at < level.Second || belongsToAType(a.name)):
-			if foreign == "" {
-				foreign = a.name
-			}
-		case a.check != nil:
-			if fault := a.check(v, q.Arguments); fault != "" {
-				return invalidArgument(a.name, r, fault)
+		case s.RefusedOn(kind, at):
+			foreign = cmp.Or(foreign, s.Name())
+		case s.Argument.Check == setting.AsRabbitMQ:
+			if fault := checkArgument(s, v, q.Arguments); fault != "" {
+				return invalidArgument(s.Name(), r, fault)
 			}
 		}
 	}
@@ -116,16 +60,10 @@ func checkQueueArguments(q *Queue, at uint64) error {
 		}
 		return err
 	}
-	if kind == streams {
+	if kind == setting.Stream {
 		return checkStream(q, r)
 	}
 	return nil
-}
-
-// belongsToAType reports whether RabbitMQ 4.2 defines the named argument for at least one queue type. Only such an argument may be rejected
-// for being used with the wrong type, because RabbitMQ accepts arguments that it does not know on every type.
-func belongsToAType(name string) bool {
-	return slices.Contains(typeArguments[classic], name) || slices.Contains(typeArguments[quorum], name) || slices.Contains(typeArguments[stream], name)
 }
 
 // checkStream rejects queue properties that streams do not support.
@@ -141,17 +79,17 @@ func checkStream(q *Queue, r resource) error {
 	case !q.Durable:
 		return invalid("non-durable")
 	}
-	if n, _ := Integer(q.Arguments[segmentSize]); n > 3_000_000_000 {
+	if n, _ := Integer(q.Arguments[segmentSize]); n > setting.SegmentSize.Values.Max {
 		return refuse(ErrPreconditionFailed, "Exceeded max value for "+segmentSize)
 	}
-	if n, ok := Integer(q.Arguments[filterSize]); ok && (n < 16 || n > 255) {
+	if n, ok := Integer(q.Arguments[filterSize]); ok && !setting.FilterSize.Values.Valid(n) {
 		return refuse(ErrPreconditionFailed, "Invalid value for "+filterSize)
 	}
 	return nil
 }
 
 func invalidArgument(name string, r resource, fault string) error {
-	return refuse(ErrPreconditionFailed, "invalid arg '%s' for %v: %s", name, r, fault)
+	return errcode.With(refuse(ErrPreconditionFailed, "invalid arg '%s' for %v: %s", name, r, fault), errcode.Details{Argument: name, Fault: fault})
 }
 
 // checkNameArgument validates an argument that names an exchange. RabbitMQ checks this kind of argument first.
@@ -165,91 +103,39 @@ func checkNameArgument(name string, args Arguments, r resource) error {
 
 // Each validator below returns "" for a valid value. Otherwise it returns the error, formatted as an Erlang term.
 
-func checkInteger(v any) (int64, string) {
-	n, ok := Integer(v)
-	if !ok {
-		return 0, strconv.Quote("expected integer, got " + FieldType(v))
+func checkArgument(s *setting.Setting, v any, all Arguments) string {
+	if s.Values.Type == setting.Integer {
+		return checkInteger(s, v)
 	}
-	return n, ""
+	if s.Values.Valid(v) {
+		if _, ok := all[deadLetterExchange]; !ok && s == setting.DeadLetterKey {
+			return "routing_key_but_no_dlx_defined"
+		}
+		return ""
+	}
+	if _, isText := v.(string); isText && s.Argument.Fault != "" {
+		return s.Argument.Fault
+	}
+	return unacceptable(v)
 }
 
-func checkNotNegative(v any, _ Arguments) string {
-	n, fault := checkInteger(v)
-	if fault == "" && n < 0 {
-		fault = tuple("value_negative", n)
-	}
-	return fault
-}
-
-func checkTTL(v any, all Arguments) string {
-	const tenYears = 315_360_000_000 // ms, RabbitMQ's limit
-	fault := checkNotNegative(v, all)
-	if n, _ := Integer(v); fault == "" && n > tenYears {
-		fault = tuple("value_too_large", n)
-	}
-	return fault
-}
-
-func checkExpires(v any, all Arguments) string {
-	if n, ok := Integer(v); ok && n == 0 {
+// checkInteger leaves the ranges of a stream's sizes to checkStream, because RabbitMQ reports them last.
+func checkInteger(s *setting.Setting, v any) string {
+	switch n, ok := Integer(v); {
+	case !ok:
+		return strconv.Quote("expected integer, got " + FieldType(v))
+	case n < 0:
+		return tuple("value_negative", n)
+	case n == 0 && s.Values.Min == 1:
 		return tuple("value_zero", n)
-	}
-	return checkTTL(v, all)
-}
-
-func checkMaxPriority(v any, all Arguments) string {
-	fault := checkNotNegative(v, all)
-	if n, _ := Integer(v); fault == "" && n > 255 {
-		fault = tuple("max_value_exceeded", n)
-	}
-	return fault
-}
-
-func checkGroupSize(v any, all Arguments) string {
-	fault := checkNotNegative(v, all)
-	if n, _ := Integer(v); fault == "" && n == 0 {
-		fault = tuple("value_zero", n)
-	}
-	return fault
-}
-
-func checkMaxAge(v any, all Arguments) string {
-	if fault := checkString(v, all); fault != "" {
-		return fault
-	}
-	if _, ok := policy.Age(v.(string)); !ok {
-		return "invalid_max_age"
+	case n > s.Values.Max && s.Argument.Fault != "":
+		return tuple(s.Argument.Fault, n)
 	}
 	return ""
 }
 
-func checkBool(v any, _ Arguments) string {
-	if _, ok := v.(bool); !ok {
-		return unacceptable(v)
-	}
-	return ""
-}
-
-func checkString(v any, _ Arguments) string {
-	if _, ok := v.(string); !ok {
-		return unacceptable(v)
-	}
-	return ""
-}
-
-func checkDeadLetterKey(v any, all Arguments) string {
-	if fault := checkString(v, all); fault != "" {
-		return fault
-	}
-	if _, ok := all[deadLetterExchange]; !ok {
-		return "routing_key_but_no_dlx_defined"
-	}
-	return ""
-}
-
-func checkQueueType(v any, _ Arguments) string {
-	switch v {
-	case classic, quorum, stream:
+func checkQueueType(v any) string {
+	if setting.QueueType.Values.Valid(v) {
 		return ""
 	}
 	if s, ok := v.(string); ok {
@@ -258,39 +144,18 @@ func checkQueueType(v any, _ Arguments) string {
 	return unacceptable(v)
 }
 
-func checkPlacementTag(v any, all Arguments) string {
-	if v == "" {
-		return "invalid_member_placement_tag_arg"
-	}
-	return checkString(v, all)
-}
-
-func oneOf(fault string, allowed ...string) func(any, Arguments) string {
-	return func(v any, all Arguments) string {
-		s, ok := v.(string)
-		switch {
-		case !ok:
-			return unacceptable(v)
-		case !slices.Contains(allowed, s):
-			return fault
-		}
-		return ""
-	}
-}
-
 func tuple(fault string, n int64) string { return "{" + fault + "," + strconv.FormatInt(n, 10) + "}" }
 func unacceptable(v any) string          { return "{unacceptable_type," + FieldType(v) + "}" }
 
 // IsQueueArgument reports whether name is a known queue argument. It deliberately omits the arguments x-cache-ttl and
 // x-deduplication-header, because message headers use the same names and only the caller can tell which is meant.
 func IsQueueArgument(name string) bool {
-	return slices.ContainsFunc(arguments[:], func(a argument) bool { return a.name == name }) ||
-		name == policy.MessageDeduplication || name == policy.CacheSize || name == policy.TimeoutActionArgument ||
-		slices.Contains(ControlArguments(), name)
+	s := setting.OfArgument(name)
+	return s != nil && !s.Argument.NotInHeaders
 }
 
 // QueueArguments lists the queue arguments that Warren shares with RabbitMQ.
-func QueueArguments() []string { return slices.Clone(knownArguments[:]) }
+func QueueArguments() []string { return setting.Names(setting.Level1Order) }
 
 const (
 	maxSharedTables     = 64

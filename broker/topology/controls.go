@@ -4,8 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/level"
-	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 // Below level 4, the arguments of policy.Controls are stored and ignored, like any unknown argument. They stay ignored after an upgrade,
@@ -13,10 +12,7 @@ import (
 
 // ControlArguments lists the queue arguments of policy.Controls.
 func ControlArguments() (names []string) {
-	for _, c := range policy.Controls() {
-		names = append(names, c.Argument())
-	}
-	return names
+	return setting.Names(setting.Controls)
 }
 
 // IgnoredControls lists the control arguments in declared that have no effect on q, because q was declared below level 4.
@@ -38,30 +34,6 @@ func (q *Queue) EffectiveArguments() Arguments {
 		delete(args, name)
 	}
 	return args
-}
-
-// checkControlsEquivalent rejects a redeclaration that adds or changes a control, which would have no effect. It may omit a control.
-func checkControlsEquivalent(old, declared *Queue) error {
-	if !old.sinceLevel4 {
-		return nil
-	}
-	for _, name := range ControlArguments() {
-		if declared.Arguments[name] == nil {
-			continue
-		}
-		if err := checkArgumentEquivalent(name, queueNamed(old.VHost, old.Name), old.Arguments, declared.Arguments); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// revisableControls lists the control arguments that a redeclaration may update at the given level.
-func revisableControls(at uint64) []string {
-	if at < level.Fourth {
-		return nil
-	}
-	return ControlArguments()
 }
 
 // setsControl reports whether a revision gives a control argument a new value. That enables the controls of a queue from below level 4.

@@ -15,11 +15,8 @@ import (
 // Deduplication returns the effective settings of a queue's own deduplication window.
 func (t *Topology) Deduplication(q *Queue) queue.Deduplication {
 	user, operator := t.QueuePolicies(q)
-	on, source := policy.DeduplicationSwitch(q.Arguments, user, operator)
-	if !on || (!q.sinceLevel3 && source == policy.Argument) {
-		return queue.Deduplication{}
-	}
-	return policy.DeduplicationWindow(q.Arguments, user, operator)
+	in := q.inputs(t.level, user, operator)
+	return in.Deduplication()
 }
 
 // AwaitsOptIn reports whether a queue's x-message-deduplication argument is ignored. This happens if the queue was declared below level 3
@@ -135,12 +132,4 @@ func checkExchangeDeduplicationEquivalent(old, declared *Exchange) error {
 		return checkArgumentEquivalent(name, exchangeNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)
 	}
 	return nil
-}
-
-// revisableDeduplication lists the deduplication arguments that a redeclaration may change.
-func revisableDeduplication(q *Queue) []string {
-	if !q.sinceLevel3 {
-		return nil
-	}
-	return policy.DeduplicationArguments()
 }

@@ -1,70 +1,32 @@
 package topology
 
 import (
-	"slices"
+	"cmp"
 
-	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
-// typeArguments maps each queue type to the arguments that RabbitMQ 4.2 compares on redeclaration. Order matters because only the first
-// difference is reported.
-var typeArguments = map[string][]string{
-	classic: {
-		"x-expires", "x-message-ttl", deadLetterExchange, "x-dead-letter-routing-key", "x-max-length", "x-max-length-bytes", "x-max-priority",
-		"x-overflow", "x-queue-mode", "x-queue-version", "x-single-active-consumer", queueType, "x-queue-master-locator", "x-queue-leader-locator",
-	},
-	quorum: {
-		deadLetterExchange, "x-dead-letter-routing-key", "x-dead-letter-strategy", "x-expires", "x-max-length", "x-max-length-bytes",
-		"x-max-in-memory-length", "x-max-in-memory-bytes", "x-overflow", "x-single-active-consumer", queueType, "x-quorum-initial-group-size",
-		"x-delivery-limit", "x-message-ttl", "x-queue-leader-locator",
-	},
-	stream: {"x-max-length-bytes", queueType, "x-max-age", segmentSize, "x-initial-cluster-size", "x-queue-leader-locator"},
-}
+// ownArguments lists the arguments that RabbitMQ lacks, apart from those of deduplication and message groups.
+var ownArguments = setting.Arguments(func(s *setting.Setting) bool {
+	return s.Level > 0 && s.Argument.Check == setting.ByNode && !s.Argument.NodeLocal
+})
 
-// comparedArguments lists the arguments that must match when q is redeclared at the given cluster level. Unlike RabbitMQ, Warren allows
-// quorum queue arguments on classic queues and vice versa. An argument of the other type is compared only if q was created with it.
-func comparedArguments(q *Queue, at uint64) []string {
-	lacks := func(name string) bool {
-		_, has := q.Arguments[name]
-		return !has
+// checkOwnArgumentsEquivalent rejects a redeclaration that adds or changes an argument that RabbitMQ lacks, because the change would have
+// no effect. A redeclaration may omit such an argument.
+func checkOwnArgumentsEquivalent(old, declared *Queue, at uint64) error {
+	if err := cmp.Or(checkDeduplicationEquivalent(old, declared), checkGroupKeyEquivalent(old, declared)); err != nil {
+		return err
 	}
-	if at < level.Second {
-		return slices.DeleteFunc(slices.Clone(knownArguments[:]), func(name string) bool {
-			return lacks(name) && slices.Contains(optionalAtLevel1[q.Type()], name)
-		})
-	}
-	names := slices.Clip(typeArguments[q.Type()])
-	for _, kind := range [...]string{classic, quorum} {
-		for _, name := range typeArguments[kind] {
-			if !lacks(name) && !slices.Contains(names, name) {
-				names = append(names, name)
-			}
+	in := old.inputs(at, nil, nil)
+	for _, s := range ownArguments {
+		if declared.Arguments[s.Name()] == nil || !in.Reads(s) {
+			continue
+		}
+		if err := checkArgumentEquivalent(s.Name(), queueNamed(old.VHost, old.Name), old.Arguments, declared.Arguments); err != nil {
+			return err
 		}
 	}
-	return names
-}
-
-// knownArguments lists the queue arguments that Revise takes from a redeclaration, apart from those in fixedArguments. At level 1, it is
-// also the order in which a redeclaration's arguments are compared.
-var knownArguments = [...]string{
-	"x-expires", "x-message-ttl", deadLetterExchange, "x-dead-letter-routing-key", "x-max-length",
-	"x-max-length-bytes", "x-max-priority", "x-overflow", "x-queue-mode", "x-queue-version",
-	"x-single-active-consumer", queueType, "x-queue-master-locator", "x-queue-leader-locator",
-	"x-dead-letter-strategy", "x-max-in-memory-length", "x-max-in-memory-bytes", "x-quorum-initial-group-size",
-	"x-member-placement-tag", "x-delivery-limit", "x-consumer-disconnected-timeout", "x-consumer-timeout",
-	"x-delayed-retry-type", "x-delayed-retry-min", "x-delayed-retry-max",
-	"x-max-age", segmentSize, filterSize, "x-initial-cluster-size",
-}
-
-// optionalAtLevel1 lists optional arguments by queue type. At level 1, a redeclaration compares an optional argument only if the queue was
-// created with it.
-var optionalAtLevel1 = map[string][]string{
-	quorum: {"x-max-priority", "x-queue-mode", "x-queue-version", "x-queue-master-locator", "x-max-age", segmentSize, filterSize, "x-initial-cluster-size"},
-	classic: {
-		"x-dead-letter-strategy", "x-max-in-memory-length", "x-max-in-memory-bytes", "x-quorum-initial-group-size", "x-member-placement-tag",
-		"x-delivery-limit", "x-consumer-disconnected-timeout", "x-consumer-timeout", "x-delayed-retry-type", "x-delayed-retry-min", "x-delayed-retry-max",
-		"x-max-age", segmentSize, filterSize, "x-initial-cluster-size",
-	},
+	return nil
 }
 
 // checkArgumentEquivalent compares the current and redeclared values of one queue or exchange argument.

@@ -30,25 +30,3 @@ func checkGroupKeyEquivalent(old, declared *Queue) error {
 	}
 	return checkArgumentEquivalent(policy.GroupKeyArgument, queueNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)
 }
-
-// revisableGroupKey returns ["x-group-key"] if a redeclaration may update that argument. It returns nil below level 3 or if the new value
-// is invalid. An invalid value is thus never stored, and fails the equivalence check as a mismatch instead.
-func revisableGroupKey(declared *Queue, at uint64) []string {
-	if v := declared.Arguments[policy.GroupKeyArgument]; at < level.Third || (v != nil && checkGroupKey(declared, at) != nil) {
-		return nil
-	}
-	return []string{policy.GroupKeyArgument}
-}
-
-// groupsTurnedOn returns a Change for each queue whose stored x-group-key takes effect at cluster level 3.
-func (t *Topology) groupsTurnedOn() (changes []Change) {
-	for _, name := range t.VHosts() {
-		for _, q := range t.Queues(name) {
-			if t.Settings(q).GroupKey != "" {
-				t.revisions++
-				changes = append(changes, Change{Kind: QueueChanged, VHost: name, Queue: q})
-			}
-		}
-	}
-	return changes
-}

@@ -1,9 +1,12 @@
 package topology
 
 import (
+	"slices"
+
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 // Level returns the cluster level (see broker/level). The level selects the rules for Apply. New and RestoreTopology set it to level.Known.
@@ -14,15 +17,33 @@ func (t *Topology) Level() uint64 { return t.level }
 func (t *Topology) SetLevel(n uint64) (changes []Change) {
 	rematch := (t.level < level.Second) != (n < level.Second) // level 2 changes how policy patterns match
 	third := t.level < level.Third && n >= level.Third
+	before := t.level
 	t.level = n
 	for _, name := range t.VHosts() {
 		if v := t.vhosts[name]; rematch && len(v.policies.user.byName)+len(v.policies.operator.byName) > 0 {
 			changes = append(changes, t.policiesChanged(v)...)
 		}
 	}
+	if n > before {
+		changes = append(changes, t.argumentsTurnedOn(before)...)
+	}
 	if third {
-		changes = append(changes, t.groupsTurnedOn()...)
 		changes = append(changes, t.linksTurnedOn()...)
+	}
+	return changes
+}
+
+// argumentsTurnedOn returns a Change for each queue with a stored argument that takes effect now, and did not at the level before.
+func (t *Topology) argumentsTurnedOn(before uint64) (changes []Change) {
+	added := setting.Arguments(func(s *setting.Setting) bool { return before < s.Level && s.Level <= t.level })
+	for _, name := range t.VHosts() {
+		for _, q := range t.Queues(name) {
+			stored := slices.ContainsFunc(added, func(s *setting.Setting) bool { return q.Arguments[s.Name()] != nil })
+			if stored && t.Settings(q) != t.settingsAt(before, q) {
+				t.revisions++
+				changes = append(changes, Change{Kind: QueueChanged, VHost: name, Queue: q})
+			}
+		}
 	}
 	return changes
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 // harmlessPolicies reports whether the primary's policies would leave the standby's existing queues and exchanges unable to lose a
@@ -34,13 +35,12 @@ func (p *mirrorPlan) harmlessPolicies(have, want *vhost) bool {
 // harmless reports whether a change of settings at most raises limits, pauses or resumes the queue, or changes which segments stay local.
 // Any other change counts as harmful, so a new setting is safe by default.
 func harmless(old, now queue.Settings) bool {
-	limits := func(s *queue.Settings) [6]*queue.Limit {
-		return [...]*queue.Limit{&s.MessageTTL, &s.Expires, &s.MaxLength, &s.MaxLengthBytes, &s.DeliveryLimit, &s.MaxAge}
-	}
-	before := limits(&old)
-	for i, limit := range limits(&now) {
-		if !limit.Set || (before[i].Set && limit.N >= before[i].N) {
-			*before[i] = *limit
+	for _, s := range setting.All() {
+		if s.Limit == nil {
+			continue
+		}
+		if before, limit := s.Limit(&old), s.Limit(&now); !limit.Set || (before.Set && limit.N >= before.N) {
+			*before = *limit
 		}
 	}
 	old.Paused, old.Local = now.Paused, now.Local
@@ -67,26 +67,25 @@ type liftedLimit struct {
 	n     int64 // the value as a queue.Limit
 }
 
-const (
-	liftedTime = int64(10 * 365 * 24 * 60 * 60 * 1000) // ten years, in milliseconds
-	liftedSize = int64(1e15)
-)
-
-// liftedLimits lists the limits that can discard a waiting message.
-var liftedLimits = [...]liftedLimit{
-	{"message-ttl", liftedTime, liftedTime}, {"expires", liftedTime, liftedTime},
-	{"max-length", liftedSize, liftedSize}, {"max-length-bytes", liftedSize, liftedSize}, {"max-age", "100Y", 10 * liftedTime},
+func lifted(s *setting.Setting) *liftedLimit {
+	if s.Values.Type == setting.Age {
+		const century = "100Y"
+		age, _ := setting.ParseAge(century)
+		return &liftedLimit{s.Key, century, age.Milliseconds()}
+	}
+	n := min(s.Values.Max, 1e15)
+	return &liftedLimit{s.Key, n, n}
 }
 
-// lowerLimit returns the entry of liftedLimits for a limit that is lower in s than in other and is not yet lifted, or nil.
-func lowerLimit(s, other queue.Settings) *liftedLimit {
-	limits := func(s *queue.Settings) [len(liftedLimits)]queue.Limit {
-		return [...]queue.Limit{s.MessageTTL, s.Expires, s.MaxLength, s.MaxLengthBytes, s.MaxAge}
-	}
-	others := limits(&other)
-	for i, limit := range limits(&s) {
-		if limit.Set && limit.N < liftedLimits[i].n && (!others[i].Set || limit.N < others[i].N) {
-			return &liftedLimits[i]
+// lowerLimit returns a limit that can discard a waiting message, is lower in have than in want, and is not yet lifted. It returns nil if
+// there is none.
+func lowerLimit(have, want queue.Settings) *liftedLimit {
+	for _, s := range setting.All() {
+		if s.Limit == nil || s.Removes != setting.Waiting {
+			continue
+		}
+		if limit, other := s.Limit(&have), s.Limit(&want); limit.Set && (!other.Set || limit.N < other.N) && limit.N < lifted(s).n {
+			return lifted(s)
 		}
 	}
 	return nil

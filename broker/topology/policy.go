@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 // policies holds a vhost's policies and each queue's effective policies. Package policy interprets them.
@@ -175,7 +176,9 @@ func (t *Topology) policiesChanged(v *vhost) []Change {
 
 // Settings computes a queue's effective settings from its arguments, policy and operator policy. A hidden queue gets its settings from the
 // owning exchange.
-func (t *Topology) Settings(q *Queue) queue.Settings {
+func (t *Topology) Settings(q *Queue) queue.Settings { return t.settingsAt(t.level, q) }
+
+func (t *Topology) settingsAt(at uint64, q *Queue) queue.Settings {
 	base := queue.Settings{VHost: q.VHost, Name: q.Name, Paused: q.Paused, Delays: q.Delays}
 	switch {
 	case q.Delays != "":
@@ -188,15 +191,27 @@ func (t *Topology) Settings(q *Queue) queue.Settings {
 		return base
 	}
 	user, operator := t.QueuePolicies(q)
-	base.Deduplication = t.Deduplication(q)
-	s := policy.Settings(base, q.EffectiveArguments(), user, operator)
-	if t.level < level.Third {
-		s.GroupKey = ""
-	}
+	s, in := base, q.inputs(at, user, operator)
+	in.Apply(&s)
+	s.Deduplication = in.Deduplication()
 	if q.aside && !s.Stream {
 		s.Ageless, s.DeliveryLimit, s.DeadLettersWait = true, queue.Limit{}, s.DeadLetters
 	}
 	return s
+}
+
+// inputs returns what decides q's settings at a cluster level. Either policy may be nil.
+func (q *Queue) inputs(at uint64, user, operator *policy.Policy) setting.Inputs {
+	in := setting.Of(q.Arguments, nil, nil)
+	if user != nil {
+		in.User = user.Definition
+	}
+	if operator != nil {
+		in.Operator = operator.Definition
+	}
+	in.Level, in.Predates[level.Third], in.Predates[level.Fourth] = at, !q.sinceLevel3, !q.sinceLevel4
+	in.NoDefaults = q.aside
+	return in
 }
 
 // QueuePolicies returns a queue's effective policy and operator policy. Either may be nil.

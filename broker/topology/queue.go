@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
@@ -106,8 +107,8 @@ func checkQueueEquivalent(old, declared *Queue, at uint64) error {
 	if declared.AutoDelete != old.AutoDelete {
 		return inequivalent("auto_delete", r, quoted(declared.AutoDelete), quoted(old.AutoDelete))
 	}
-	for _, name := range comparedArguments(old, at) {
-		err := checkArgumentEquivalent(name, r, old.Arguments, declared.Arguments)
+	for _, s := range setting.Compared(old.Arguments, at) {
+		err := checkArgumentEquivalent(s.Name(), r, old.Arguments, declared.Arguments)
 		if err == nil {
 			continue
 		}
@@ -116,7 +117,7 @@ func checkQueueEquivalent(old, declared *Queue, at uint64) error {
 		}
 		return err
 	}
-	return cmp.Or(checkDeduplicationEquivalent(old, declared), checkGroupKeyEquivalent(old, declared), checkControlsEquivalent(old, declared))
+	return checkOwnArgumentsEquivalent(old, declared, at)
 }
 
 // CheckRelaxed is like CheckQueueEquivalent, but lets a client redeclare a quorum queue as classic. In that case, only the properties
@@ -128,14 +129,12 @@ func CheckRelaxed(old, declared *Queue) error {
 	if err := CheckExclusive(old, declared.Owner); err != nil {
 		return err
 	}
-	for _, name := range [...]string{
-		deadLetterExchange, "x-dead-letter-routing-key", "x-expires", "x-max-length", "x-max-length-bytes", "x-single-active-consumer", "x-message-ttl",
-	} {
-		if err := checkArgumentEquivalent(name, queueNamed(old.VHost, old.Name), old.Arguments, declared.Arguments); err != nil {
+	for _, s := range setting.RelaxedOrder {
+		if err := checkArgumentEquivalent(s.Name(), queueNamed(old.VHost, old.Name), old.Arguments, declared.Arguments); err != nil {
 			return err
 		}
 	}
-	return cmp.Or(checkDeduplicationEquivalent(old, declared), checkGroupKeyEquivalent(old, declared), checkControlsEquivalent(old, declared))
+	return checkOwnArgumentsEquivalent(old, declared, level.Known)
 }
 
 // CheckExclusive refuses a queue that belongs to another connection.

@@ -2,15 +2,25 @@ package topology
 
 import (
 	"maps"
-	"slices"
 
 	"github.com/warrenmq/warren/broker/level"
-	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 // fixedArguments cannot change after a queue is declared. The other known arguments can.
-var fixedArguments = []string{
-	queueType, "x-max-priority", "x-single-active-consumer", "x-quorum-initial-group-size", "x-initial-cluster-size", "x-member-placement-tag", filterSize,
+var fixedArguments = setting.Names(setting.Arguments(func(s *setting.Setting) bool { return s.Argument.Fixed }))
+
+// revisable reports whether a redeclaration may update an argument at the given level.
+func revisable(s *setting.Setting, old, declared *Queue, at uint64) bool {
+	switch {
+	case !s.Allowed(setting.InArgument) || s.Argument.Fixed:
+		return false
+	case s.Argument.Check == setting.WithDeduplication:
+		return old.sinceLevel3
+	case s == setting.GroupKey && declared.Arguments[s.Name()] != nil && checkGroupKey(declared, at) != nil:
+		return false // an invalid value is never stored, and fails the equivalence check as a mismatch instead
+	}
+	return at >= s.Level
 }
 
 // Revise returns a copy of the old queue, updated with the declared arguments. A declared value replaces the existing value, and a void
@@ -23,14 +33,11 @@ func revise(old, declared *Queue, at uint64) (*Queue, error) {
 	now.Arguments, same.Arguments = make(Arguments), make(Arguments)
 	maps.Copy(now.Arguments, old.Arguments)
 	maps.Copy(same.Arguments, declared.Arguments)
-	revisable := slices.Concat(knownArguments[:], revisableDeduplication(old), revisableGroupKey(declared, at), revisableControls(at))
-	if at >= level.Sixth {
-		revisable = append(revisable, policy.TimeoutActionArgument)
-	}
-	for _, name := range revisable {
-		if slices.Contains(fixedArguments, name) {
+	for _, s := range setting.All() {
+		if !revisable(s, old, declared, at) {
 			continue
 		}
+		name := s.Name()
 		value, named := declared.Arguments[name]
 		if named && value == nil {
 			delete(now.Arguments, name)

@@ -76,6 +76,10 @@ func (t *leaderState) raise(ctx context.Context, v view) error {
 				t.log.Warn("message groups enabled because the queue's x-group-key is now supported", "vhost", c.VHost, "queue", c.Queue.Name, "group_key", key)
 				continue
 			}
+			if v.level >= level.Second {
+				t.log.Warn("queue settings changed because a stored argument is now supported", "vhost", c.VHost, "queue", c.Queue.Name)
+				continue
+			}
 			t.log.Warn(changed, "vhost", c.VHost, "queue", c.Queue.Name)
 		case topology.ParametersChanged:
 			t.warnOfPausedLinks(c.VHost)

@@ -53,8 +53,9 @@ var mayImport = map[string][]string{
 	"broker/management/definitions": {"broker/auth", "broker/internal/arguments", "broker/level", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
 
 	"broker/internal/jmstopic":  {"broker/filter", "broker/queue", "broker/topology"},
+	"internal/setting":          {"broker/level", "broker/queue"},
 	"internal/typed":            {"broker/wire10"},
-	"broker/internal/arguments": {"broker/policy", "broker/queue", "broker/topology"},
+	"broker/internal/arguments": {"broker/level", "broker/policy", "broker/queue", "broker/topology"},
 
 	"broker/protocol/xmpp/stanza": {},
 	"broker/protocol/xmpp": {
@@ -174,7 +175,7 @@ func rule(pkg string) (allowed []string, ok bool) {
 		if allowed, ok = mayImport[p]; ok {
 			shared := []string{
 				"internal/wait", "internal/backoff", "internal/varint", "internal/budget", "internal/typed", "internal/objectstore", "internal/certs",
-				"internal/errcode", "internal/hostaddr", "internal/linkfault", "internal/tcpsock",
+				"internal/errcode", "internal/setting", "internal/hostaddr", "internal/linkfault", "internal/tcpsock",
 				"broker/internal/admission", "broker/internal/refusal",
 			}
 			return slices.Concat(allowed, []string{p + "/internal"}, shared), true
@@ -189,7 +190,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"internal/backoff", "internal/errcode", "broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cluster/internal/dataloss", "cmd/conf", "internal/health", "internal/standby/pair", "internal/varint"}
+	pure := []string{"internal/backoff", "internal/errcode", "internal/setting", "broker/backup", "broker/filter", "broker/format10", "broker/internal/arguments", "broker/internal/jmstopic", "internal/typed", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "internal/stream/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cluster/internal/dataloss", "cmd/conf", "internal/health", "internal/standby/pair", "internal/varint"}
 	for _, name := range []string{"archive", "entryinfo", "flow", "gaps", "ident", "keymap", "restoring", "retained", "tracking", "wirechunk"} {
 		pure = append(pure, "broker/queue/internal/"+name)
 	}

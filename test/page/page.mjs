@@ -1044,6 +1044,16 @@ await test("the_queue_list_shows_features_from_arguments_and_policies", async ()
     await see("Size limit: 5.0 MB"); // the policy wins
     await goto("queues/features/ruled.quorum");
     await see("Dead letter exchange: shared");
+    const mistaken = { "x-queue-type": "quorum", "x-dead-letter-exchange": "dead", "x-dead-letter-strategy": "at-least-once", "x-mesage-ttl": 5, "<b>x</b>": 1 };
+    await api("PUT", "queues/features/mistaken", { durable: true, arguments: mistaken });
+    await goto("queues/features/mistaken?tab=settings");
+    const ignored = page.getByRole("region", { name: "Ignored settings" }), effective = page.getByRole("region", { name: "Settings", exact: true });
+    for (const name of [/dead-letter-strategy.*overflow is drop-head/, /mesage-ttl.*did you mean "x-message-ttl"/, /<b>x<\/b>.*unknown argument/])
+      await ignored.getByRole("row", { name }).waitFor();
+    await settles(async () => {
+      const keys = String(await effective.locator("code").allTextContents());
+      return keys !== "dead-letter-exchange,delivery-limit,queue-type" && `the effective settings are ${keys}`;
+    });
     await goto("");
   } finally {
     await api("DELETE", "vhosts/features");

@@ -3,44 +3,36 @@ package arguments
 import (
 	"errors"
 	"fmt"
-	"math"
+	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/setting"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
-// unchecked lists the queue arguments that take effect but that the state machine stores without validation, as RabbitMQ does.
-var unchecked = [...]struct {
-	name  string
-	check func(v any) error
-}{
-	{"x-delivery-limit", atLeast(math.MinInt64)},
-	{"x-delayed-retry-type", retryType},
-	{"x-delayed-retry-min", atLeast(0)},
-	{"x-delayed-retry-max", atLeast(0)},
-	{policy.TimeoutActionArgument, timeoutAction},
-}
+// checkedByNode lists the queue arguments that take effect but that the state machine stores without validation.
+var checkedByNode = setting.Arguments(func(s *setting.Setting) bool { return s.Argument.Check == setting.ByNode })
 
-func atLeast(least int64) func(any) error {
-	return func(v any) error {
-		_, err := typed.IntegerIn(v, least, math.MaxInt64)
+// checkValue returns the end of a sentence that starts with the value, or nil if the value is valid for a queue with these arguments.
+// RabbitMQ's arguments, which need no level, are accepted on every queue type.
+func checkValue(s *setting.Setting, all topology.Arguments) error {
+	switch v := all[s.Name()]; {
+	case v == nil:
+	case s.Level > 0 && s.Queues&setting.TypeOf(all) == 0:
+		return fmt.Errorf("is not supported for %v", setting.TypeOf(all))
+	case s.Values.Type == setting.Keyword:
+		words, last := s.Values.Words, len(s.Values.Words)-1
+		if text, _ := typed.Name(v); !slices.Contains(words, text) {
+			return fmt.Errorf("is not one of %s and %s", strings.Join(words[:last], ", "), words[last])
+		}
+	case s.Level == 0 && s.Values.Type == setting.Integer:
+		_, err := typed.IntegerIn(v, s.Values.Min, s.Values.Max)
 		return err
-	}
-}
-
-func retryType(v any) error {
-	switch text, _ := typed.Name(v); text {
-	case "all", "failed", "returned", "disabled":
-		return nil
-	}
-	return errors.New("is not one of all, failed, returned and disabled")
-}
-
-func timeoutAction(v any) error {
-	if text, _ := typed.Name(v); policy.ParseTimeoutAction(text) == "" {
-		return errors.New("is not one of cancel and close")
+	case !s.Values.Valid(v):
+		return errors.New("is not " + s.Values.Text)
 	}
 	return nil
 }
@@ -48,27 +40,19 @@ func timeoutAction(v any) error {
 // CheckQueue refuses a value that the state machine would store and then ignore. It skips void values, which mean "not set", and the values
 // in stored, which holds the arguments of the queue if it exists.
 func CheckQueue(q *topology.Queue, stored topology.Arguments) error {
-	for _, a := range unchecked {
-		v := q.Arguments[a.name]
-		if v == nil || topology.SameValue(stored[a.name], v) {
-			continue
-		}
-		if err := a.check(v); err != nil {
-			return invalid(q, a.name, err)
-		}
-	}
-	for _, c := range policy.Controls() {
-		name := c.Argument()
-		if err := checkControl(c, q.Arguments); err != nil && !topology.SameValue(stored[name], q.Arguments[name]) {
-			return invalid(q, name, err)
+	for _, s := range checkedByNode {
+		name := s.Name()
+		if err := checkValue(s, q.Arguments); err != nil && !topology.SameValue(stored[name], q.Arguments[name]) {
+			return invalid(q, name, typed.Quote(q.Arguments[name])+" "+err.Error())
 		}
 	}
 	return nil
 }
 
-func invalid(q *topology.Queue, name string, cause error) error {
-	text := fmt.Sprintf("invalid arg '%s' for queue '%s' in vhost '%s': %s %v", name, q.Name, q.VHost, typed.Quote(q.Arguments[name]), cause)
-	return &topology.Error{Kind: topology.ErrPreconditionFailed, Text: text}
+func invalid(q *topology.Queue, name, fault string) error {
+	r := errcode.Queue(q.VHost, q.Name)
+	err := &topology.Error{Kind: topology.ErrPreconditionFailed, Text: fmt.Sprintf("invalid arg '%s' for %v: %s", name, r, fault)}
+	return errcode.With(err, errcode.Details{Resource: r, Argument: name, Fault: fault})
 }
 
 // Ineffective returns a warning for each stored value that does not have the effect that it seems to have. Such a value comes from an
@@ -76,22 +60,20 @@ func invalid(q *topology.Queue, name string, cause error) error {
 func (k Kind) Ineffective(stored topology.Arguments) (warnings []string) {
 	for _, key := range known[k] {
 		v := stored[key]
-		if _, double := v.(float64); v == nil || double || key == "x-queue-mode" || key == "x-queue-version" || key == "x-queue-master-locator" {
-			continue // the state machine reads a whole double, and the three arguments never have an effect
+		if _, double := v.(float64); v == nil || double { // the state machine reads a whole double
+			continue
+		}
+		if s := setting.OfArgument(key); s != nil && s.Argument.Check == setting.Unchecked { // it has no effect in any form
+			continue
 		}
 		if canonical, changed := convert(key, v); changed {
 			warnings = append(warnings, fmt.Sprintf("argument %s is stored as %s and is not read as %s; delete the %s and declare it again",
 				key, typed.Quote(v), typed.Quote(canonical), k))
 		}
 	}
-	for _, a := range unchecked {
-		if v := stored[a.name]; k == Queue && v != nil && a.check(v) != nil {
-			warnings = append(warnings, fmt.Sprintf("argument %s has no effect: %s %v", a.name, typed.Quote(v), a.check(v)))
-		}
-	}
-	for _, c := range policy.Controls() {
-		if err := checkControl(c, stored); k == Queue && err != nil {
-			warnings = append(warnings, fmt.Sprintf("argument %s has no effect: %s %v", c.Argument(), typed.Quote(stored[c.Argument()]), err))
+	for _, s := range checkedByNode {
+		if err := checkValue(s, stored); k == Queue && err != nil {
+			warnings = append(warnings, fmt.Sprintf("argument %s has no effect: %s %v", s.Name(), typed.Quote(stored[s.Name()]), err))
 		}
 	}
 	return warnings
@@ -109,26 +91,16 @@ func fractional(v any) (any, bool) {
 	return n, err == nil
 }
 
-// checkControl returns the end of a sentence that starts with the value, or nil if the value is valid for a queue with these arguments.
-func checkControl(c policy.Control, all topology.Arguments) error {
-	switch v := all[c.Argument()]; {
-	case v == nil:
-	case !c.Streams && policy.KindOf(all) == policy.Stream:
-		return errors.New("is not supported for streams")
-	case !c.Valid(v):
-		return errors.New("is not " + c.Values)
-	}
-	return nil
-}
-
 // IgnoredControls returns a warning for each declared control argument that has no effect because q predates cluster level 4. It also
 // warns of a timeout action that differs from q's, which a redeclaration does not compare.
 func IgnoredControls(q *topology.Queue, declared topology.Arguments) (warnings []string) {
 	for _, name := range q.IgnoredControls(declared) {
 		warnings = append(warnings, fmt.Sprintf("argument %s has no effect on a queue that was declared below cluster level 4; use a policy instead", name))
 	}
-	if name := policy.TimeoutActionArgument; declared[name] != nil && !topology.SameValue(declared[name], q.Arguments[name]) {
-		warnings = append(warnings, fmt.Sprintf("argument %s does not change an existing queue; set it on the consumer instead", name))
+	for _, s := range checkedByNode {
+		if name := s.Name(); s.Argument.NodeLocal && declared[name] != nil && !topology.SameValue(declared[name], q.Arguments[name]) {
+			warnings = append(warnings, fmt.Sprintf("argument %s does not change an existing queue; set it on the consumer instead", name))
+		}
 	}
 	return warnings
 }
@@ -155,8 +127,7 @@ func CheckRetries(t *topology.Topology, declared *topology.Queue) error {
 	if fault == "" {
 		return nil
 	}
-	text := fmt.Sprintf("invalid arg 'x-%s' for queue '%s' in vhost '%s': it %s", key, q.Name, q.VHost, fault)
-	return &topology.Error{Kind: topology.ErrPreconditionFailed, Text: text}
+	return invalid(&q, "x-"+key, "it "+fault)
 }
 
 // RetryWarnings returns a warning if the delayed retries of a stored queue do not work as its arguments and policies say.
@@ -168,55 +139,21 @@ func RetryWarnings(t *topology.Topology, q *topology.Queue) []string {
 	return nil
 }
 
-const (
-	milliseconds = "a whole number of milliseconds, such as 60000"
-	byteCount    = "a whole number of bytes, such as 1000000"
-	messageCount = "a whole number of messages, such as 1000"
-	replicaCount = "a whole number of replicas, at least 1"
-)
-
-// validForms describes the values of the queue arguments that the state machine refuses with RabbitMQ's terse errors.
-var validForms = map[string]string{
-	"x-expires":                       "a whole number of milliseconds from 1 to 315360000000 (10 years)",
-	"x-message-ttl":                   "a whole number of milliseconds from 0 to 315360000000 (10 years)",
-	"x-consumer-timeout":              milliseconds,
-	"x-consumer-disconnected-timeout": milliseconds,
-	"x-max-length":                    messageCount,
-	"x-max-in-memory-length":          messageCount,
-	"x-max-length-bytes":              byteCount,
-	"x-max-in-memory-bytes":           byteCount,
-	"x-stream-max-segment-size-bytes": byteCount,
-	"x-stream-filter-size-bytes":      "a whole number from 16 to 255",
-	"x-max-priority":                  "a whole number from 0 to 255",
-	"x-quorum-initial-group-size":     replicaCount,
-	"x-initial-cluster-size":          replicaCount,
-	"x-max-age":                       "a positive whole number and one of the case-sensitive units Y, M (months), D, h, m and s, such as 7D",
-	"x-overflow":                      "drop-head, reject-publish or reject-publish-dlx",
-	"x-dead-letter-strategy":          "at-most-once or at-least-once",
-	"x-queue-leader-locator":          "client-local or balanced",
-	"x-queue-type":                    "classic, quorum or stream",
-	"x-single-active-consumer":        "true or false",
-}
-
-// Hint returns the cause and the valid forms if err refuses the value of one of q's arguments. Otherwise it returns "". It has to read the
-// error's text, because an error from the meta group's leader has only a kind and a text.
+// Hint returns the cause and the valid forms if err refuses the value of one of q's arguments with one of RabbitMQ's terse errors.
+// Otherwise, or if the value is a name, it returns "".
 func Hint(q *topology.Queue, err error) string {
-	refusal, ok := errors.AsType[*topology.Error](err)
-	if !ok {
+	name := errcode.Of(err).Argument
+	s := setting.OfArgument(name)
+	v, declared := q.Arguments[name]
+	if !declared || s == nil || s.Argument.Check != setting.AsRabbitMQ || s.Values.Type == setting.Target || s.Values.Type == setting.Label {
 		return ""
 	}
-	for key, v := range q.Arguments {
-		fault, ok := strings.CutPrefix(refusal.Text, fmt.Sprintf("invalid arg '%s' for queue '%s' in vhost '%s': ", key, q.Name, q.VHost))
-		if ok && validForms[key] != "" {
-			return fmt.Sprintf("%s %s %s; use %s", key, typed.Quote(v), cause(v, fault), validForms[key])
-		}
-	}
-	return ""
+	return fmt.Sprintf("%s %s %s; use %s", name, typed.Quote(v), cause(s, v), s.Values.Text)
 }
 
 // cause completes a sentence that starts with the refused value.
-func cause(v any, fault string) string {
-	if !strings.HasPrefix(fault, `"expected integer`) {
+func cause(s *setting.Setting, v any) string {
+	if _, isInteger := topology.Integer(v); isInteger || s.Values.Type != setting.Integer {
 		return "is not valid"
 	}
 	if _, err := typed.Integer(v); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/setting"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
@@ -23,8 +24,7 @@ const (
 
 // known lists the arguments that Warren reads, by kind of object.
 var known = map[Kind][]string{
-	Queue: slices.Concat(topology.QueueArguments(), topology.ControlArguments(), policy.DeduplicationArguments(),
-		[]string{policy.GroupKeyArgument, policy.TimeoutActionArgument, "x-name-prefix"}),
+	Queue: append(setting.Names(setting.Arguments(func(*setting.Setting) bool { return true })), "x-name-prefix"),
 	Exchange: append(policy.DeduplicationArguments(),
 		"alternate-exchange", topology.HashHeader, topology.HashProperty, "x-delayed-type", "x-recent-history-length", topology.MaxHops),
 	Binding: {topology.HeadersMatch, topology.JMSSelector},
@@ -59,13 +59,22 @@ func (k Kind) Suggest(name string) string {
 	return ""
 }
 
+// remedy says what to write instead of an unknown argument. It returns "" if name is known or resembles nothing.
+func (k Kind) remedy(name string) string {
+	if s := setting.Named(name); k == Queue && s != nil && !s.Allowed(setting.InArgument) && s.Queues != 0 {
+		return "set " + s.Key + " in a policy"
+	}
+	if suggestion := k.Suggest(name); suggestion != "" {
+		return fmt.Sprintf("did you mean %q?", suggestion)
+	}
+	return ""
+}
+
 // Warnings describes the probable mistakes in arguments that are accepted nonetheless.
 func (k Kind) Warnings(declared topology.Arguments) (warnings []string) {
 	for key, v := range declared {
-		if name := strings.TrimPrefix(key, "x-"); k == Queue && (name == policy.LocalMaxAge || name == policy.LocalMaxBytes) {
-			warnings = append(warnings, fmt.Sprintf("unknown argument %q has no effect; set %s in a policy", key, name))
-		} else if suggestion := k.Suggest(key); suggestion != "" {
-			warnings = append(warnings, fmt.Sprintf("unknown argument %.64q has no effect; did you mean %q?", key, suggestion))
+		if remedy := k.remedy(key); remedy != "" {
+			warnings = append(warnings, fmt.Sprintf("unknown argument %.64q has no effect; %s", key, remedy))
 		} else if k == Queue || k == Exchange {
 			warnings = append(warnings, spacesInTarget(key, v)...)
 		}
@@ -85,8 +94,7 @@ func PolicyWarnings(definition map[string]any) (warnings []string) {
 
 // spacesInTarget warns of spaces around the name of an exchange or a routing key, which are never removed.
 func spacesInTarget(key string, v any) []string {
-	switch strings.TrimPrefix(key, "x-") {
-	case "alternate-exchange", "dead-letter-exchange", "dead-letter-routing-key":
+	if s := setting.Named(key); s != nil && s.Values.Type == setting.Target {
 		if text, _ := v.(string); text != strings.TrimSpace(text) {
 			return []string{fmt.Sprintf("%s %.64q begins or ends with a space, which counts as part of the name", key, text)}
 		}

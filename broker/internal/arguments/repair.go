@@ -7,19 +7,20 @@ import (
 	"math"
 
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/setting"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
 // repairable lists the queue arguments that the state machine validates although RabbitMQ 4.2 stores any value for them. None of them
-// decides whether a message is kept. Each function returns a value that the state machine accepts.
-var repairable = [...]struct {
-	name string
-	read func(v any) (any, error)
-}{
-	{"x-consumer-timeout", readNotNegative},
-	{"x-consumer-disconnected-timeout", readNotNegative},
-	{"x-stream-filter-size-bytes", readNotNegative},
-	{"x-member-placement-tag", readTag},
+// decides whether a message is kept.
+var repairable = setting.Arguments(func(s *setting.Setting) bool { return s.Argument.Check == setting.AsRabbitMQ && !s.TypedInRabbitMQ() })
+
+// repair returns a form of v that the state machine accepts.
+func repair(s *setting.Setting, v any) (any, error) {
+	if s.Values.Type == setting.Integer {
+		return readNotNegative(v)
+	}
+	return readTag(v)
 }
 
 func readNotNegative(v any) (any, error) {
@@ -42,18 +43,18 @@ func readTag(v any) (any, error) {
 // warning for each change.
 func RepairImported(declared topology.Arguments) (repaired topology.Arguments, warnings []string) {
 	repaired = maps.Clone(declared)
-	for _, a := range repairable {
-		v, ok := declared[a.name]
+	for _, s := range repairable {
+		v, ok := declared[s.Name()]
 		if !ok {
 			continue
 		}
-		switch valid, err := a.read(v); {
+		switch valid, err := repair(s, v); {
 		case err != nil:
-			delete(repaired, a.name)
-			warnings = append(warnings, fmt.Sprintf("argument %s is not imported: %s %v", a.name, typed.Quote(v), err))
+			delete(repaired, s.Name())
+			warnings = append(warnings, fmt.Sprintf("argument %s is not imported: %s %v", s.Name(), typed.Quote(v), err))
 		case valid != v:
-			repaired[a.name] = valid
-			warnings = append(warnings, fmt.Sprintf("argument %s is imported as %v; RabbitMQ ignores the value %s because of its type", a.name, valid, typed.Quote(v)))
+			repaired[s.Name()] = valid
+			warnings = append(warnings, fmt.Sprintf("argument %s is imported as %v; RabbitMQ ignores the value %s because of its type", s.Name(), valid, typed.Quote(v)))
 		}
 	}
 	return repaired, warnings

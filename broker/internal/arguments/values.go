@@ -11,40 +11,24 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/setting"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
 // A converter returns the canonical form of a value. It returns false if the value is canonical already or cannot be read.
 type converter func(v any) (any, bool)
 
-// converters lists the arguments and policy keys, without the prefix "x-". It omits those that name an exchange or a routing key: such
-// a name may really contain spaces, and removing them would send messages elsewhere.
-var converters = map[string]converter{
-	"consumer-disconnected-timeout": integer, "consumer-timeout": integer, "delayed-retry-max": integer, "delayed-retry-min": integer,
-	"delivery-limit": integer, "expires": integer, "initial-cluster-size": integer, "max-in-memory-bytes": integer,
-	"max-in-memory-length": integer, "max-length": integer, "max-length-bytes": integer, "max-priority": integer, "message-ttl": integer,
-	"queue-version": integer, "quorum-initial-group-size": integer, "stream-filter-size-bytes": integer,
-	"stream-max-segment-size-bytes": integer, "target-group-size": integer, "recent-history-length": signedInteger,
-
-	"dead-letter-strategy": name, "delayed-retry-type": name, "delayed-type": name, "delivery-count-semantics": name, "hash-header": name,
-	"hash-property": name, "max-age": name, "member-placement-tag": name, "overflow": name, "queue-leader-locator": name,
-	"queue-master-locator": name, "queue-mode": name, "queue-type": name, "consumer-timeout-action": name,
-
-	policy.LocalMaxAge: name, policy.LocalMaxBytes: integer,
-
-	"single-active-consumer": boolean, policy.IncludeClassicKey: boolean, "group-key": groupKey,
-
-	"max-delivery-rate": fractional, "delayed-retry-multiplier": fractional, "delayed-retry-jitter": fractional, "consumer-timeout-max": integer,
-
-	"message-deduplication": unlessValid(policy.MessageDeduplication, boolean),
-	"cache-size":            unlessValid(policy.CacheSize, integer),
-	"cache-ttl":             unlessValid(policy.CacheTTL, integer),
-	"cache-persistence":     name,
-	"deduplication-header":  name,
+// byType omits setting.Target: the name of an exchange or a routing key may really contain spaces, and removing them would send messages
+// elsewhere.
+var byType = map[setting.Type]converter{
+	setting.Integer: integer, setting.Number: fractional, setting.Boolean: boolean,
+	setting.Keyword: name, setting.Age: name, setting.Label: name, setting.Grouping: groupKey,
 }
+
+// ofExchanges lists the arguments that only exchanges have, without the prefix "x-".
+var ofExchanges = map[string]converter{"recent-history-length": signedInteger, "delayed-type": name, "hash-header": name, "hash-property": name}
 
 func integer(v any) (any, bool) {
 	_, canonical := topology.Integer(v)
@@ -79,16 +63,6 @@ func groupKey(v any) (any, bool) {
 	return text, err == nil && text != "" && v != text
 }
 
-// unlessValid keeps the forms of a deduplication argument that the state machine reads itself, so that listings show them as declared.
-func unlessValid(argument string, convert converter) converter {
-	return func(v any) (any, bool) {
-		if invalid, _ := policy.CheckDeduplication(map[string]any{argument: v}); invalid == "" {
-			return v, false
-		}
-		return convert(v)
-	}
-}
-
 // IsGroupKey reports whether v is a valid value of x-group-key in any form.
 func IsGroupKey(v any) bool {
 	text, _ := groupKey(v)
@@ -107,10 +81,15 @@ func Policy(definition map[string]any) map[string]any {
 }
 
 func convert(key string, v any) (any, bool) {
-	if f := converters[strings.TrimPrefix(key, "x-")]; f != nil {
-		return f(v)
+	f := ofExchanges[strings.TrimPrefix(key, "x-")]
+	// A lenient form that the state machine reads itself is kept, so that listings show it as declared.
+	if s := setting.Named(key); s != nil && !(s.Values.Lenient && s.Values.Valid(v)) {
+		f = byType[s.Values.Type]
 	}
-	return v, false
+	if f == nil {
+		return v, false
+	}
+	return f(v)
 }
 
 // Canonical returns the arguments of a queue or exchange declaration with their values in canonical form. If the object exists, stored holds
@@ -147,9 +126,9 @@ func sameAsStored(stored, declared any) bool {
 	return topology.SameValue(stored, declared)
 }
 
-// refusesText reports whether v is text for an argument that must have a numeric type, as compatibility rows E2 and E12 require.
+// refusesText reports whether v is text for an argument that must have a numeric type.
 func refusesText(key string, v any) bool {
-	if key != "x-message-ttl" && key != "x-max-length" {
+	if s := setting.OfArgument(key); s == nil || !s.Argument.RefusesText {
 		return false
 	}
 	_, err := typed.Text(v)

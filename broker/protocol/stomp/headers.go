@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/setting"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
@@ -118,10 +119,11 @@ func isWindowArgument(f *frame.Frame, name string) bool {
 // argumentValue infers an argument's type from the header text. Package core rejects the argument if the type is wrong.
 func argumentValue(name string, value []byte) any {
 	value = bytes.Trim(value, " ")
-	switch name {
-	case "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-member-placement-tag", queue.DeduplicationHeader:
+	switch s := setting.OfArgument(name); {
+	case s == nil:
+	case s.Values.Type == setting.Target, s.Values.Type == setting.Label:
 		return string(value) // keep a name as a string even if it looks like a number
-	case "x-delivery-limit", "x-delayed-retry-min", "x-delayed-retry-max":
+	case s == setting.DeliveryLimit, s == setting.RetryMin, s == setting.RetryMax:
 		// Earlier releases stored any other form, such as "5.0", as text. Package core converts the text unless the queue has it already.
 		if _, err := strconv.ParseInt(string(value), 10, 64); err != nil {
 			return string(value)

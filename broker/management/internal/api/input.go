@@ -218,6 +218,7 @@ var QueryParameters = map[string]parameter{
 
 	"disable_stats":       {"boolean", "Omits statistics."},
 	"enable_queue_totals": {"boolean", "Includes message counts even if disable_stats is set."},
+	"effective_settings":  {"boolean", "Adds the values that result from a queue's arguments and policies."},
 	"exclude_streams":     {"boolean", "Omits streams."},
 	"lengths_age":         {"integer", "Period to return queue length samples for, in seconds."},
 	"lengths_incr":        {"integer", "Interval between queue length samples, in seconds."},

@@ -60,12 +60,12 @@ func (s *Operations) WarnOfArguments(w http.ResponseWriter, kind arguments.Kind,
 	s.Audit.WarnCaller(w, fmt.Sprintf("%s %q in vhost %q", noun, name, vhost), kind.Warnings(declared))
 }
 
-// WarnOfRetries reports that the delayed retries of a declared queue do not work. q is nil for the pseudo-queue of direct replies.
-func (s *Operations) WarnOfRetries(w http.ResponseWriter, q *topology.Queue) {
+// WarnOfSettings reports the settings of a declared queue that have no effect. q is nil for the pseudo-queue of direct replies.
+func (s *Operations) WarnOfSettings(w http.ResponseWriter, q *topology.Queue) {
 	if q == nil {
 		return
 	}
 	var warnings []string
-	s.Defs.View(func(t *topology.Topology) { warnings = arguments.RetryWarnings(t, q) })
+	s.Defs.View(func(t *topology.Topology) { warnings = arguments.QueueWarnings(t, q) })
 	s.Audit.WarnCaller(w, fmt.Sprintf("queue %q in vhost %q", q.Name, q.VHost), warnings)
 }

@@ -51,6 +51,7 @@ type Summary struct {
 	// A stream's retention is set by these two fields.
 	Arguments       map[string]any `json:"arguments,omitempty"`
 	EffectivePolicy map[string]any `json:"effective_policy_definition,omitempty"`
+	Settings        map[string]any `json:"effective_settings,omitempty"`
 
 	*Usage // omitted if a leader does not respond
 	*Lag   // also omitted if a leader runs an older release

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/setting"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
@@ -112,9 +113,7 @@ func partitionArguments(body spec.Object) (map[string]string, error) {
 	}
 	arguments := make(map[string]string)
 	for _, key := range api.SortedKeys(given) {
-		switch key {
-		case "max-age", "queue-leader-locator", "max-length-bytes", "stream-max-segment-size-bytes", "initial-cluster-size", "stream-filter-size-bytes":
-		default:
+		if setting.OfStreamProtocol(key) == nil {
 			return nil, api.BadRequest(fmt.Sprintf("Unknown argument %s; use max-age, max-length-bytes, stream-max-segment-size-bytes, "+
 				"stream-filter-size-bytes, queue-leader-locator or initial-cluster-size", typed.Quote(key)))
 		}

@@ -1,4 +1,4 @@
-// A queue's features, with RabbitMQ's abbreviations. Arguments and policies combine as in broker/policy/settings.go.
+// A queue's features, with RabbitMQ's abbreviations.
 import { bytes, count, duration } from "./format.js";
 
 /**
@@ -7,26 +7,9 @@ import { bytes, count, duration } from "./format.js";
  * @property {boolean} durable
  * @property {boolean} [auto_delete]
  * @property {boolean} [exclusive]
- * @property {Record<string, unknown>} [arguments]
- * @property {Record<string, unknown>} [effective_policy_definition]
+ * @property {Record<string, any>} [effective_settings]
  * @property {{state: string}} [deduplication]
  */
-
-/** @param {Queue} q */
-function settingsOf(q) {
-  const args = q.arguments ?? {};
-  const policy = q.effective_policy_definition ?? {};
-  /** @param {string} key */
-  const argumentFirst = (key) => args["x-" + key] ?? policy[key];
-  /** @param {string} key */
-  const policyFirst = (key) => policy[key] ?? args["x-" + key];
-  /** @param {string} key */
-  const lower = (key) => {
-    const limits = [args["x-" + key], policy[key]].filter((v) => typeof v === "number");
-    return limits.length ? Math.min(...limits) : undefined;
-  };
-  return { args, policy, argumentFirst, policyFirst, lower, overflow: (q.type === "quorum" ? policyFirst : argumentFirst)("overflow") };
-}
 
 /**
  * Whether a queue rejects publishes when it is full, and has no room for another message of its average size.
@@ -34,10 +17,10 @@ function settingsOf(q) {
  * @returns {boolean}
  */
 export function refusesPublishes(q) {
-  const { lower, overflow } = settingsOf(q);
-  if (q.type === "stream" || !String(overflow).startsWith("reject-publish")) return false;
+  const settings = q.effective_settings ?? {};
+  if (q.type === "stream" || !String(settings.overflow).startsWith("reject-publish")) return false;
   const { messages_ready: ready = 0, messages_scheduled: scheduled = 0, message_bytes_ready: size = 0 } = q;
-  return ready + scheduled >= (lower("max-length") ?? Infinity) || size + size / Math.max(ready, 1) > (lower("max-length-bytes") ?? Infinity);
+  return ready + scheduled >= (settings["max-length"] ?? Infinity) || size + size / Math.max(ready, 1) > (settings["max-length-bytes"] ?? Infinity);
 }
 
 /**
@@ -45,7 +28,7 @@ export function refusesPublishes(q) {
  * @returns {{ label: string, title: string }[]}
  */
 export function featuresOf(q) {
-  const { args, policy, argumentFirst, policyFirst, lower, overflow } = settingsOf(q);
+  const settings = q.effective_settings ?? {};
   /** @type {{ label: string, title: string }[]} */
   const features = [];
   /** @type {(label: string, name: string, value: unknown, format?: (value: unknown) => string) => void} */
@@ -59,23 +42,22 @@ export function featuresOf(q) {
   add("Dedup", "Drops duplicates", q.deduplication?.state === "on");
   add("Dedup off", "Deduplication needs an opt-in", q.deduplication?.state === "needs_opt_in");
   if (q.type === "stream") {
-    add("Age", "Max age", policyFirst("max-age"));
-    add("Lim B", "Size limit", policyFirst("max-length-bytes"), bytes);
-    add("Local age", "Local max age", policy["local-max-age"]);
-    add("Local B", "Local size limit", policy["local-max-length-bytes"], bytes);
+    add("Age", "Max age", settings["max-age"]);
+    add("Lim B", "Size limit", settings["max-length-bytes"], bytes);
+    add("Local age", "Local max age", settings["local-max-age"]);
+    add("Local B", "Local size limit", settings["local-max-length-bytes"], bytes);
     return features;
   }
-  add("TTL", "Message TTL", lower("message-ttl"), duration);
-  add("Exp", "Expires when unused for", lower("expires"), duration);
-  add("Lim", "Length limit", lower("max-length"), count);
-  add("Lim B", "Size limit", lower("max-length-bytes"), bytes);
-  add("Ovfl", "Overflow behavior", overflow);
-  add("DLX", "Dead letter exchange", argumentFirst("dead-letter-exchange"), (name) => String(name || "(default)"));
-  add("DLK", "Dead letter routing key", argumentFirst("dead-letter-routing-key"));
-  add("Pri", "Maximum priority", args["x-max-priority"]);
-  add("Grp", "Message groups by", argumentFirst("group-key") ?? policy["x-group-key"]);
-  const timeoutActions = [args["x-consumer-timeout-action"], policy["consumer-timeout-action"]];
-  add("CTA", "Consumer timeout action", timeoutActions.find((action) => action === "cancel" || action === "close"));
-  add("SAC", "Single active consumer", args["x-single-active-consumer"] === true);
+  add("TTL", "Message TTL", settings["message-ttl"], duration);
+  add("Exp", "Expires when unused for", settings["expires"], duration);
+  add("Lim", "Length limit", settings["max-length"], count);
+  add("Lim B", "Size limit", settings["max-length-bytes"], bytes);
+  add("Ovfl", "Overflow behavior", settings.overflow);
+  add("DLX", "Dead letter exchange", settings["dead-letter-exchange"], (name) => String(name || "(default)"));
+  add("DLK", "Dead letter routing key", settings["dead-letter-routing-key"]);
+  add("Pri", "Maximum priority", settings["max-priority"]);
+  add("Grp", "Message groups by", settings["group-key"]);
+  add("CTA", "Consumer timeout action", settings["consumer-timeout-action"]);
+  add("SAC", "Single active consumer", settings["single-active-consumer"]);
   return features;
 }

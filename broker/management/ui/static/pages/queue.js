@@ -28,7 +28,7 @@ const tabs = { "": "Overview", messages: "Messages", scheduled: "Scheduled", set
 const lines = { ready: "messages_ready", unacked: "messages_unacknowledged", letters: "messages_dlx", delayed: "messages_delayed", in: "publish", out: "deliver_get", ack: "ack", again: "redeliver" };
 
 // All but the consumers, who may be thousands.
-const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_policy_definition,deduplication,deduplication_ids,messages_deduplicated,ledger,missing_dead_letter_exchange,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_bytes_ready,message_stats," +
+const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_settings,deduplication,deduplication_ids,messages_deduplicated,ledger,missing_dead_letter_exchange,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_bytes_ready,message_stats," +
   "oldest_ready_at,oldest_unacknowledged_at,consumer_capacity,commit_latency,message_returns,publishers,messages_by_priority,next_delayed_at,messages_scheduled,group_key,group_keys_owned,messages_waiting_for_key," + ["messages", "messages_ready", "messages_unacknowledged", "messages_dlx", "messages_delayed"].map((c) => `${c},${c}_details`);
 
 export function OneQueue({ name: [vhost, name] }) {
@@ -109,17 +109,22 @@ function Returns({ of: classes }) {
   <//>`;
 }
 
-/** What holds for the queue, and who said so. */
+/** The queue's effective and ignored settings, with their sources. */
 export function Settings({ q, vhost, name }) {
   const { data, error } = useWatched(path("warren", "queues", vhost, name, "explain"));
+  const ignored = data?.settings.filter((s) => s.ignored) ?? [];
+  const shown = [
+    { name: "Setting", show: (s) => html`<code>${s.key}</code>` }, { name: "Value", show: (s) => (typeof s.value === "string" ? s.value : JSON.stringify(s.value)) },
+    { name: "Source", show: (s) => html`${s.source}${s.overruled && html`<small>overrides ${Object.entries(s.overruled).map(([who, v]) => `${v} (${who})`).join(", ")}</small>`}` },
+  ];
   return html`
     <${Section} title="Effective settings">
       <${Trouble} error=${error} />
-      <${Table} rows=${data?.settings} caption="Settings" empty="No arguments or policies apply to this queue." columns=${[
-        { name: "Setting", show: (s) => html`<code>${s.key}</code>` }, { name: "Value", show: (s) => (typeof s.value === "string" ? s.value : JSON.stringify(s.value)) },
-        { name: "Source", show: (s) => html`${s.source}${s.overruled && html`<small>overrides ${Object.entries(s.overruled).map(([who, v]) => `${v} (${who})`).join(", ")}</small>`}` },
-      ]} />
+      <${Table} rows=${data?.settings.filter((s) => !s.ignored)} caption="Settings" empty="No arguments or policies apply to this queue." columns=${shown} />
     <//>
+    ${ignored.length > 0 && html`<${Section} title="Ignored settings">
+      <${Table} rows=${ignored} caption="Ignored settings" columns=${[...shown, { name: "Reason", show: (s) => html`<span class="wrap">${s.ignored}</span>` }]} />
+    <//>`}
     <${Section} title="Declared arguments"><${Arguments} of=${q.arguments} /><//>`;
 }
 

@@ -87,7 +87,7 @@ export function Queues() {
   return html`
     <h1>Queues</h1>
     <${Trouble} error=${unknown} />
-    <${Listing} source=${vhost ? path("queues", vhost) : "queues/detailed"} id=${(q) => q.vhost + "\n" + q.name} empty="No queues." stacked parameters=${{ exclude_streams: true }}
+    <${Listing} source=${vhost ? path("queues", vhost) : "queues/detailed"} id=${(q) => q.vhost + "\n" + q.name} empty="No queues." stacked parameters=${{ exclude_streams: true, effective_settings: true }}
       aside=${(reload) => html`<${VHostChoice} vhosts=${vhosts} /><button type="button" class="main" disabled=${!vhosts.length} onClick=${() => addQueue(vhosts, reload)}>Add a queue</button>`}
       actions=${[{ name: "Purge", danger: true, run: purgeQueues }, { name: "Delete", danger: true, run: removeQueues }]}
       columns=${[

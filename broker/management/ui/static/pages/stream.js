@@ -29,7 +29,7 @@ import { queueState, removeQueues } from "./queues.js";
  * @typedef {Client & {subscription_id: number, properties: {name?: string}, active: boolean, offset: number, offset_lag: number}} Subscription
  */
 
-const columns = "name,vhost,type,durable,arguments,effective_policy_definition,deduplication,deduplication_ids,messages_deduplicated,ledger,node,members,online,state," +
+const columns = "name,vhost,type,durable,arguments,effective_settings,deduplication,deduplication_ids,messages_deduplicated,ledger,node,members,online,state," +
   "policy,operator_policy,consumers,publishers,messages,message_bytes,message_bytes_local,message_bytes_remote,messages_scheduled,message_stats,oldest_ready_at,commit_latency,first_offset,committed_offset,segments,super_streams";
 
 /** Gets the largest lags of a stream's named consumers, and of its other stream protocol consumers.
@@ -111,8 +111,8 @@ const subscriptionColumns = [
 ];
 
 /** Whether a stream moves messages to the object store, or has done so.
- * @param {{message_bytes_remote?: number, effective_policy_definition?: Record<string, unknown>}} q */
-const tiered = (q) => (q.message_bytes_remote ?? 0) > 0 || ["local-max-age", "local-max-length-bytes"].some((key) => q.effective_policy_definition?.[key] !== undefined);
+ * @param {{message_bytes_remote?: number, effective_settings?: Record<string, unknown>}} q */
+const tiered = (q) => (q.message_bytes_remote ?? 0) > 0 || ["local-max-age", "local-max-length-bytes"].some((key) => q.effective_settings?.[key] !== undefined);
 
 /** @param {{q: any, vhost: string, name: string, past: object, at: number, lags: object, allowed: Allowed}} props */
 function Overview({ q, vhost, name, past, at, lags, allowed }) {
@@ -151,8 +151,9 @@ function Overview({ q, vhost, name, past, at, lags, allowed }) {
     <//>`;
 }
 
-/** @param {{arguments?: Record<string, unknown>, effective_policy_definition?: Record<string, unknown>}} stream */
+/** @param {{effective_settings?: Record<string, unknown>}} stream */
 export function retention(stream) {
-  const limits = featuresOf({ arguments: stream.arguments, effective_policy_definition: stream.effective_policy_definition, type: "stream", durable: false });
+  if (!stream.effective_settings) return "–"; // a node of an earlier release has responded
+  const limits = featuresOf({ effective_settings: stream.effective_settings, type: "stream", durable: false });
   return limits.length ? limits.map(({ title }) => html`<div class="line">${title}</div>`) : "unlimited";
 }

@@ -1,4 +1,4 @@
-package policy
+package setting
 
 import (
 	"testing"
@@ -12,7 +12,7 @@ func TestMaxAgeParsing(t *testing.T) {
 		"007s": 7 * time.Second, "999999999999999999999Y": longest, "18446744073709551615D": longest,
 		"": 0, "7": 0, "D": 0, "0D": 0, "7d": 0, "7H": 0, "-7D": 0, "+7D": 0, " 7D": 0, "7D ": 0, "7DD": 0, "1.5h": 0,
 	} {
-		if got, ok := Age(text); got != want || ok != (want > 0) {
+		if got, ok := ParseAge(text); got != want || ok != (want > 0) {
 			t.Errorf("%q: %v, %v, want %v", text, got, ok, want)
 		}
 	}

@@ -1,0 +1,155 @@
+package arguments
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/setting"
+)
+
+// Entry is one value that is written for a queue, whether or not it has an effect.
+type Entry struct {
+	Key string // without the prefix "x-"
+	setting.Result
+	Overruled map[setting.Source]any // the values that lost to this one
+}
+
+// inputs returns what decides the settings of a stored queue.
+func inputs(t *topology.Topology, q *topology.Queue) setting.Inputs {
+	user, operator := t.QueuePolicies(q)
+	in := setting.Of(q.Arguments, definition(user), definition(operator))
+	in.Level, in.Transient = t.Level(), q.Home != ""
+	in.Predates[level.Third], in.Predates[level.Fourth] = t.AwaitsOptIn(q), len(q.IgnoredControls(q.Arguments)) > 0
+	in.NoDefaults = t.Settings(q).Ageless
+	return in
+}
+
+func definition(p *policy.Policy) map[string]any {
+	if p == nil {
+		return nil
+	}
+	return p.Definition
+}
+
+// Effective returns the values that have an effect on a queue, by key.
+func Effective(t *topology.Topology, q *topology.Queue) map[string]any {
+	in, values := inputs(t, q), make(map[string]any)
+	for _, s := range setting.All() {
+		if v := in.Resolve(s).Effective(); v != nil {
+			values[s.Key] = v
+		}
+	}
+	return values
+}
+
+// Explain lists a queue's settings that have a policy key, then its other arguments, and then the keys of the policies that skip it. Each
+// part is sorted.
+func Explain(t *topology.Topology, q *topology.Queue) (entries []Entry) {
+	in, listed := inputs(t, q), make(map[string]bool)
+	for _, s := range setting.All() {
+		if r := in.Resolve(s); r.Source != "" && s.Allowed(setting.InPolicy) {
+			entries, listed[s.Name()] = append(entries, Entry{s.Key, r, overruled(&in, s, r.Source)}), true
+		}
+	}
+	if s := setting.Deduplicate; t.AwaitsOptIn(q) { // clients that do not know of ignored entries rely on this one
+		entries = append(entries, Entry{s.Key, setting.Result{Value: false, Source: setting.FromDefault}, overruled(&in, s, setting.FromDefault)})
+	}
+	slices.SortStableFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Key, b.Key) })
+	for _, name := range slices.Sorted(maps.Keys(q.Arguments)) {
+		if !listed[name] {
+			r := setting.Result{Value: q.Arguments[name], Source: setting.FromArgument, Ignored: whyIgnored(&in, name)}
+			entries = append(entries, Entry{Key: strings.TrimPrefix(name, "x-"), Result: r})
+		}
+	}
+	user, operator := t.QueuePolicies(q)
+	for _, e := range append(skippedKeys(t, q, setting.FromPolicy, user), skippedKeys(t, q, setting.FromOperatorPolicy, operator)...) {
+		if !slices.ContainsFunc(entries, func(other Entry) bool { return other.Key == e.Key }) {
+			entries = append(entries, e)
+		}
+	}
+	return entries
+}
+
+func overruled(in *setting.Inputs, s *setting.Setting, winner setting.Source) map[setting.Source]any {
+	if s.Merge == setting.Joined {
+		return nil
+	}
+	values := map[setting.Source]any{
+		setting.FromArgument: in.Arguments[s.Name()], setting.FromPolicy: s.InDefinition(in.User), setting.FromOperatorPolicy: s.InDefinition(in.Operator),
+	}
+	maps.DeleteFunc(values, func(source setting.Source, v any) bool { return source == winner || v == nil })
+	return values
+}
+
+// markers lists the arguments by which Warren recognizes the queues that it declares for its own features. They are not settings.
+var markers = []string{topology.TailArgument, "x-internal-purpose", "x-jms-filters", "x-jms-no-local", "x-jms-shared", "x-jms-topic", "x-xmpp-gateway"}
+
+// whyIgnored returns why an argument that no policy competes with has no effect, or "".
+func whyIgnored(in *setting.Inputs, name string) string {
+	switch s := setting.OfArgument(name); {
+	case s != nil && in.Arguments[name] == nil:
+		return "the value is void"
+	case s != nil:
+		return in.Resolve(s).Ignored
+	case slices.Contains(markers, name):
+		return ""
+	}
+	if remedy := Queue.remedy(name); remedy != "" {
+		return "unknown argument; " + remedy
+	}
+	return "unknown argument"
+}
+
+// skippedKeys lists the keys of the policy that would be effective for q, if q's type supported all of them.
+func skippedKeys(t *topology.Topology, q *topology.Queue, source setting.Source, effective *policy.Policy) (entries []Entry) {
+	kind, best := policy.KindOf(q.Arguments), effective
+	for _, p := range t.Policies(q.VHost, source == setting.FromOperatorPolicy) {
+		if len(p.UnsupportedKeys(kind)) == 0 || (best != nil && !p.Outranks(best)) {
+			continue
+		}
+		if policy.NewSetAt(t.Level(), []*policy.Policy{{Pattern: p.Pattern, ApplyTo: p.ApplyTo}}).Match(kind, q.Name) != nil {
+			best = p
+		}
+	}
+	if best == effective {
+		return nil
+	}
+	reason := fmt.Sprintf("%v ignore the whole %s %q, because it has %s",
+		setting.TypeOf(q.Arguments), source, best.Name, strings.Join(best.UnsupportedKeys(kind), ", "))
+	for _, key := range slices.Sorted(maps.Keys(best.Definition)) {
+		entries = append(entries, Entry{Key: strings.TrimPrefix(key, "x-"), Result: setting.Result{Value: best.Definition[key], Source: source, Ignored: reason}})
+	}
+	return entries
+}
+
+// QueueWarnings returns a warning for each valid argument of a stored queue that lacks another setting or a cluster level, and the
+// queue's RetryWarnings. Kind.Ineffective reports invalid values, and IgnoredControls the arguments that stay ignored after an upgrade.
+func QueueWarnings(t *topology.Topology, q *topology.Queue) []string {
+	warnings := RetryWarnings(t, q)
+	for name, v := range q.Arguments {
+		s := setting.OfArgument(name)
+		if s == nil || !worthWarning(s) || !s.Values.Valid(v) {
+			continue
+		}
+		in := inputs(t, q)
+		if r := in.Resolve(s); r.Source == setting.FromArgument && r.Ignored != "" {
+			warnings = append(warnings, fmt.Sprintf("argument %s has no effect: %s", name, r.Ignored))
+		}
+	}
+	slices.Sort(warnings)
+	return warnings
+}
+
+// worthWarning leaves out the unused arguments and those for replicas, which client libraries add to every queue.
+func worthWarning(s *setting.Setting) bool {
+	if s.Unused != "" || s.Argument.Dormant || s.Needs == setting.Replication || s.Needs == setting.Retries {
+		return false
+	}
+	return s.Needs != "" || s.Level > 0
+}

@@ -1,0 +1,278 @@
+package topology
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/internal/before/policy"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// policies holds a vhost's policies and each queue's effective policies. Package policy interprets them.
+type policies struct {
+	user, operator rules
+	effective      map[queue.ID]effectivePolicies // has no entry for a queue without a matching policy
+}
+
+// rules holds one kind of policy for a vhost: user policies or operator policies.
+type rules struct {
+	byName map[string]*policy.Policy
+	set    policy.Set
+}
+
+// effectivePolicies are the user policy and the operator policy that apply to one queue.
+type effectivePolicies struct{ user, operator *policy.Policy }
+
+func (p *policies) rules(operator bool) *rules {
+	if operator {
+		return &p.operator
+	}
+	return &p.user
+}
+
+// add stores a policy, or returns false if the name is taken. The caller must call rank afterward.
+func (p *policies) add(operator bool, one *policy.Policy) bool {
+	r := p.rules(operator)
+	if r.byName[one.Name] != nil {
+		return false
+	}
+	if r.byName == nil {
+		r.byName = make(map[string]*policy.Policy)
+	}
+	r.byName[one.Name] = one
+	return true
+}
+
+// rank compiles the policies for matching.
+func (p *policies) rank(level uint64) {
+	for _, r := range [...]*rules{&p.user, &p.operator} {
+		r.set = policy.NewSetAt(level, r.sorted())
+	}
+}
+
+func (r *rules) sorted() []*policy.Policy {
+	list := make([]*policy.Policy, 0, len(r.byName))
+	for _, name := range slices.Sorted(maps.Keys(r.byName)) {
+		list = append(list, r.byName[name])
+	}
+	return list
+}
+
+// enter computes and stores a queue's effective policies.
+func (p *policies) enter(q *Queue) {
+	f := effectivePolicies{p.user.set.Match(q.kind(), q.Name), p.operator.set.Match(q.kind(), q.Name)}
+	if f == (effectivePolicies{}) || q.aside {
+		p.leave(q)
+		return
+	}
+	if p.effective == nil {
+		p.effective = make(map[queue.ID]effectivePolicies)
+	}
+	p.effective[q.ID] = f
+}
+
+// hasKey reports whether any policy defines key.
+func (p *policies) hasKey(key string) bool {
+	for _, r := range [...]*rules{&p.user, &p.operator} {
+		for _, one := range r.byName {
+			if _, ok := one.Definition[key]; ok {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (p *policies) leave(q *Queue) { delete(p.effective, q.ID) }
+
+func (p *policies) ofExchange(x *Exchange) (user, operator *policy.Policy) {
+	return p.user.set.Match(policy.Exchange, x.Name), p.operator.set.Match(policy.Exchange, x.Name)
+}
+
+// alternate returns the effective alternate exchange of x.
+func (p *policies) alternate(x *Exchange) (string, bool) {
+	user, operator := p.ofExchange(x)
+	return policy.Alternate(x.Arguments, user, operator)
+}
+
+func (q *Queue) kind() policy.Kind {
+	return policy.KindOf(q.Arguments)
+}
+
+func (t *Topology) setPolicy(c SetPolicy) (Result, error) {
+	v, err := t.vhost(c.VHost)
+	if err != nil {
+		return Result{}, err
+	}
+	p := c.Policy
+	if p.Name == "" {
+		return Result{}, refuse(ErrPreconditionFailed, "policy name cannot be empty")
+	}
+	if !valid(p.Definition, 0) {
+		return Result{}, refuse(ErrPreconditionFailed, "policy '%s' has a definition that is no JSON", p.Name)
+	}
+	if err := cmp.Or(policy.Check(&p, c.Operator), policy.CheckLevel(&p, t.level)); err != nil {
+		return Result{}, &Error{Kind: ErrPreconditionFailed, Text: err.Error()}
+	}
+	if old := v.policies.rules(c.Operator).byName[p.Name]; old != nil {
+		if samePolicy(old, &p) {
+			return Result{}, nil
+		}
+		delete(v.policies.rules(c.Operator).byName, p.Name)
+	}
+	v.policies.add(c.Operator, &p)
+	return Result{Changes: t.policiesChanged(v)}, nil
+}
+
+func samePolicy(a, b *policy.Policy) bool {
+	return a.Pattern == b.Pattern && a.ApplyTo == b.ApplyTo && a.Priority == b.Priority && sameJSON(a.Definition, b.Definition)
+}
+
+func (t *Topology) clearPolicy(c ClearPolicy) (Result, error) {
+	v, err := t.vhost(c.VHost)
+	if err != nil {
+		return Result{}, err
+	}
+	r := v.policies.rules(c.Operator)
+	if r.byName[c.Name] == nil {
+		return Result{}, refuse(ErrNotFound, "Parameter does not exist") // same text as RabbitMQ, which stores policies as parameters
+	}
+	delete(r.byName, c.Name)
+	return Result{Changes: t.policiesChanged(v)}, nil
+}
+
+// policiesChanged recomputes the effective policies and returns the resulting changes.
+func (t *Topology) policiesChanged(v *vhost) []Change {
+	t.revisions++
+	changes := []Change{{Kind: PoliciesChanged, VHost: v.name}}
+	queues := t.Queues(v.name)
+	before := make([]queue.Settings, len(queues))
+	for i, q := range queues {
+		before[i] = t.Settings(q)
+	}
+	v.policies.rank(t.level)
+	for i, q := range queues {
+		v.policies.enter(q)
+		if t.Settings(q) != before[i] {
+			changes = append(changes, Change{Kind: QueueChanged, VHost: v.name, Queue: q})
+		}
+	}
+	for _, x := range t.Exchanges(v.name) {
+		name, ok := v.policies.alternate(x)
+		deduplication := v.exchangeDeduplication(x)
+		if name == x.alternate && ok == x.hasAlternate && deduplication == x.deduplication {
+			continue
+		}
+		now := *x // copy, because readers may still hold the old value
+		now.alternate, now.hasAlternate, now.deduplication = name, ok, deduplication
+		v.exchanges[x.Name] = &now
+		changes = append(changes, Change{Kind: ExchangeChanged, VHost: v.name, Exchange: &now})
+	}
+	return changes
+}
+
+// Settings computes a queue's effective settings from its arguments, policy and operator policy. A hidden queue gets its settings from the
+// owning exchange.
+func (t *Topology) Settings(q *Queue) queue.Settings {
+	base := queue.Settings{VHost: q.VHost, Name: q.Name, Paused: q.Paused, Delays: q.Delays}
+	switch {
+	case q.Delays != "":
+		return base
+	case q.Keeps != "":
+		base.MaxLength, base.Ageless = queue.Limit{Set: true, N: defaultHistory}, true
+		if x := t.Exchange(q.VHost, q.Keeps); x != nil {
+			base.MaxLength.N = x.HistoryLength()
+		}
+		return base
+	}
+	user, operator := t.QueuePolicies(q)
+	base.Deduplication = t.Deduplication(q)
+	s := policy.Settings(base, q.EffectiveArguments(), user, operator)
+	if t.level < level.Third {
+		s.GroupKey = ""
+	}
+	if q.aside && !s.Stream {
+		s.Ageless, s.DeliveryLimit, s.DeadLettersWait = true, queue.Limit{}, s.DeadLetters
+	}
+	return s
+}
+
+// QueuePolicies returns a queue's effective policy and operator policy. Either may be nil.
+func (t *Topology) QueuePolicies(q *Queue) (user, operator *policy.Policy) {
+	if v := t.vhosts[q.VHost]; v != nil {
+		f := v.policies.effective[q.ID]
+		return f.user, f.operator
+	}
+	return nil, nil
+}
+
+// QueuePoliciesByName returns the policy and operator policy that a classic queue of this name would have. Either may be nil.
+func (t *Topology) QueuePoliciesByName(vhost, name string) (user, operator *policy.Policy) {
+	if v := t.vhosts[vhost]; v != nil {
+		return v.policies.user.set.Match(policy.ClassicQueue, name), v.policies.operator.set.Match(policy.ClassicQueue, name)
+	}
+	return nil, nil
+}
+
+// GroupSizes maps each queue group to the replica count requested by policies. It omits a group if no policy requests a count.
+func (t *Topology) GroupSizes() map[uint64]int {
+	sizes := make(map[uint64]int)
+	for _, v := range t.vhosts {
+		if !v.policies.hasKey(policy.TargetGroupSize) {
+			continue
+		}
+		for id, f := range v.policies.effective {
+			q := t.byID[id]
+			if size := policy.TargetSize(f.user, f.operator); q.Group != 0 && !q.Stream() && size > sizes[q.Group] {
+				sizes[q.Group] = size
+			}
+		}
+	}
+	return sizes
+}
+
+// ExchangePolicies returns an exchange's effective policy and operator policy.
+func (t *Topology) ExchangePolicies(x *Exchange) (user, operator *policy.Policy) {
+	if v := t.vhosts[x.VHost]; v != nil {
+		return v.policies.ofExchange(x)
+	}
+	return nil, nil
+}
+
+// Policies lists a vhost's user policies or operator policies, sorted by name.
+func (t *Topology) Policies(vhost string, operator bool) []*policy.Policy {
+	if v := t.vhosts[vhost]; v != nil {
+		return v.policies.rules(operator).sorted()
+	}
+	return nil
+}
+
+// Policy returns the named policy or operator policy, or nil if it does not exist.
+func (t *Topology) Policy(vhost string, operator bool, name string) *policy.Policy {
+	if v := t.vhosts[vhost]; v != nil {
+		return v.policies.rules(operator).byName[name]
+	}
+	return nil
+}
+
+// MatchingPolicies returns the policies or operator policies that match a queue or exchange, which need not exist. The first is effective.
+func (t *Topology) MatchingPolicies(vhost string, operator bool, k policy.Kind, name string) []*policy.Policy {
+	if v := t.vhosts[vhost]; v != nil {
+		return v.policies.rules(operator).set.MatchAll(k, name)
+	}
+	return nil
+}
+
+// SetAppliedIndex records the last applied log index. Like the level, the index is not part of the snapshot.
+func (t *Topology) SetAppliedIndex(index uint64) { t.appliedIndex = index }
+
+// SettingsRevision returns the version of the definitions from which queue settings are currently computed. It is comparable across nodes,
+// so a queue group can ignore outdated settings (see queue.Revise). It is 0 below level 4, where groups store no revisions.
+func (t *Topology) SettingsRevision() uint64 {
+	if t.level < level.Fourth {
+		return 0
+	}
+	return t.appliedIndex
+}

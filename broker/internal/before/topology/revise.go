@@ -1,0 +1,81 @@
+package topology
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/internal/before/policy"
+)
+
+// fixedArguments cannot change after a queue is declared. The other known arguments can.
+var fixedArguments = []string{
+	queueType, "x-max-priority", "x-single-active-consumer", "x-quorum-initial-group-size", "x-initial-cluster-size", "x-member-placement-tag", filterSize,
+}
+
+// Revise returns a copy of the old queue, updated with the declared arguments. A declared value replaces the existing value, and a void
+// value removes the argument. Omitted arguments are kept. If nothing changes, Revise returns the old queue itself. A change to an immutable
+// property fails as in CheckQueueEquivalent.
+func Revise(old, declared *Queue) (*Queue, error) { return revise(old, declared, level.Known) }
+
+func revise(old, declared *Queue, at uint64) (*Queue, error) {
+	now, same := *old, *declared // both get the updated arguments, so comparing them checks only the immutable properties; "now" is the result
+	now.Arguments, same.Arguments = make(Arguments), make(Arguments)
+	maps.Copy(now.Arguments, old.Arguments)
+	maps.Copy(same.Arguments, declared.Arguments)
+	revisable := slices.Concat(knownArguments[:], revisableDeduplication(old), revisableGroupKey(declared, at), revisableControls(at))
+	if at >= level.Sixth {
+		revisable = append(revisable, policy.TimeoutActionArgument)
+	}
+	for _, name := range revisable {
+		if slices.Contains(fixedArguments, name) {
+			continue
+		}
+		value, named := declared.Arguments[name]
+		if named && value == nil {
+			delete(now.Arguments, name)
+		} else if was, had := now.Arguments[name]; named && !(had && SameValue(was, value)) {
+			now.Arguments[name] = value
+		}
+		delete(same.Arguments, name)
+		if value, has := now.Arguments[name]; has {
+			same.Arguments[name] = value
+		}
+	}
+	if err := checkQueueEquivalent(&now, &same, at); err != nil {
+		return nil, err
+	}
+	if sameJSON(old.Arguments, now.Arguments) {
+		return old, nil
+	}
+	now.sinceLevel4 = old.sinceLevel4 || setsControl(old.Arguments, now.Arguments)
+	if old.sinceLevel3 {
+		if err := checkDeduplication(now.Arguments, false, queueNamed(now.VHost, now.Name), at); err != nil {
+			return nil, err
+		}
+	}
+	return &now, checkQueueArguments(&now, at)
+}
+
+func (t *Topology) reviseQueue(c ReviseQueue) (Result, error) {
+	v, err := t.vhost(c.Queue.VHost)
+	if err != nil {
+		return Result{}, err
+	}
+	old := v.queues[c.Queue.Name]
+	if old == nil {
+		return Result{}, notFound(queueNamed(c.Queue.VHost, c.Queue.Name))
+	}
+	t.Complete(&c.Queue)
+	now, err := revise(old, &c.Queue, t.level)
+	if err != nil {
+		return Result{}, err
+	}
+	if now == old {
+		return Result{Queue: old}, nil
+	}
+	t.forget(old) // replace the Queue instead of modifying it, because readers may still hold it
+	t.keep(v, now)
+	t.revisions++
+	return Result{Queue: now, Changes: []Change{{Kind: QueueChanged, VHost: v.name, Queue: now}}}, nil
+}

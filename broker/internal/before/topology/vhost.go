@@ -1,0 +1,172 @@
+package topology
+
+import (
+	"slices"
+
+	"github.com/google/btree"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// vhost holds the contents of a virtual host.
+type vhost struct {
+	name      string
+	def       *VHost // copy-on-write
+	limits    map[string]int64
+	exchanges map[string]*Exchange
+	queues    map[string]*Queue     // queues visible to clients
+	sorted    *btree.BTreeG[*Queue] // the same queues, sorted by name
+	replies   int                   // number of direct reply-to queues; they do not count toward limits
+	hidden    map[string]*Queue     // internal queues of exchanges
+	bindings  bindingIndex
+	policies  policies
+}
+
+// end identifies the destination of a binding: a queue or an exchange.
+type end struct {
+	name     string
+	exchange bool
+}
+
+// predeclared lists the built-in exchanges of every vhost, sorted by name.
+var predeclared = [...]Exchange{
+	{Name: "", Type: Direct},
+	{Name: "amq.direct", Type: Direct},
+	{Name: "amq.fanout", Type: Fanout},
+	{Name: "amq.headers", Type: Headers},
+	{Name: "amq.match", Type: Headers},
+	{Name: "amq.rabbitmq.trace", Type: Topic, Internal: true},
+	{Name: "amq.topic", Type: Topic},
+}
+
+// vhost returns the named vhost, or ErrNotAllowed if it does not exist.
+func (t *Topology) vhost(name string) (*vhost, error) {
+	if v := t.vhosts[name]; v != nil {
+		return v, nil
+	}
+	return nil, refuse(ErrNotAllowed, "vhost %s not found", name)
+}
+
+func (t *Topology) declareVHost(c DeclareVHost) (Result, error) {
+	if err := t.checkVHost(&c.VHost); err != nil {
+		return Result{}, err
+	}
+	if t.vhosts[c.VHost.Name] != nil {
+		return Result{}, nil
+	}
+	if err := t.checkVHostLimit(c); err != nil {
+		return Result{}, err
+	}
+	return Result{Created: true, Changes: t.addVHost(c.VHost, nil)}, nil
+}
+
+// QueueTypeName converts an Erlang module name such as rabbit_quorum_queue to a queue type such as quorum, because RabbitMQ may store a
+// vhost's default queue type in either form. Any other text is returned unchanged.
+func QueueTypeName(text string) string {
+	for _, name := range [...]string{classic, quorum, stream} {
+		if text == "rabbit_"+name+"_queue" {
+			return name
+		}
+	}
+	return text
+}
+
+func (t *Topology) checkVHost(v *VHost) error {
+	if v.Name == "" {
+		return refuse(ErrPreconditionFailed, "vhost name cannot be empty")
+	}
+	switch v.DefaultQueueType {
+	case "", classic, quorum:
+	case stream:
+		if err := t.RequireLevel(level.Second, "default queue type 'stream'"); err != nil {
+			return err
+		}
+	default:
+		return refuse(ErrPreconditionFailed, "unsupported queue type '%s'", v.DefaultQueueType)
+	}
+	return checkLength("vhost", v.Name)
+}
+
+func (t *Topology) updateVHost(c UpdateVHost) (Result, error) {
+	v, err := t.vhost(c.VHost.Name)
+	if err != nil {
+		return Result{}, err
+	}
+	if err := t.checkVHost(&c.VHost); err != nil {
+		return Result{}, err
+	}
+	if v.def.same(&c.VHost) {
+		return Result{}, nil
+	}
+	v.def = &c.VHost
+	return Result{Changes: []Change{{Kind: VHostChanged, VHost: v.name}}}, nil
+}
+
+func (v *VHost) same(w *VHost) bool {
+	return v.Name == w.Name && v.Description == w.Description && slices.Equal(v.Tags, w.Tags) &&
+		v.DefaultQueueType == w.DefaultQueueType && v.Protected == w.Protected
+}
+
+// allQueues lists the hidden queues and then the ordinary queues, each sorted by name.
+func (v *vhost) allQueues() []*Queue {
+	return v.appendQueues(sortedQueues(v.hidden))
+}
+
+// appendQueues appends the ordinary queues, sorted by name.
+func (v *vhost) appendQueues(list []*Queue) []*Queue {
+	list = slices.Grow(list, len(v.queues))
+	for q := range v.sorted.Ascend {
+		list = append(list, q)
+	}
+	return list
+}
+
+// addVHost creates a vhost with its predeclared exchanges, and appends a Change for each new object.
+func (t *Topology) addVHost(def VHost, changes []Change) []Change {
+	v := t.newVHost(def)
+	changes = append(changes, Change{Kind: VHostAdded, VHost: def.Name})
+	for _, x := range predeclared {
+		x.VHost, x.Durable = def.Name, true
+		v.exchanges[x.Name] = &x
+		changes = append(changes, Change{Kind: ExchangeAdded, VHost: def.Name, Exchange: &x})
+	}
+	return changes
+}
+
+func (t *Topology) newVHost(def VHost) *vhost {
+	v := &vhost{
+		name:      def.Name,
+		def:       &def,
+		exchanges: make(map[string]*Exchange),
+		queues:    make(map[string]*Queue),
+		hidden:    make(map[string]*Queue),
+		sorted:    btree.NewG(treeDegree, func(a, b *Queue) bool { return a.Name < b.Name }),
+		bindings:  newBindingIndex(),
+	}
+	t.vhosts[def.Name] = v
+	return v
+}
+
+func (t *Topology) deleteVHost(c DeleteVHost) (Result, error) {
+	v := t.vhosts[c.Name]
+	if v == nil {
+		return Result{}, nil
+	}
+	if v.def.Protected {
+		return Result{}, refuse(ErrPreconditionFailed, "Refusing to delete virtual host '%s' because it is protected from deletion", v.name)
+	}
+	var changes []Change
+	for _, b := range t.Bindings(c.Name) {
+		changes = append(changes, v.bindingChange(BindingRemoved, b))
+	}
+	for _, x := range t.Exchanges(c.Name) {
+		changes = append(changes, Change{Kind: ExchangeRemoved, VHost: c.Name, Exchange: x})
+	}
+	for _, q := range v.allQueues() {
+		t.forget(q)
+		changes = append(changes, Change{Kind: QueueRemoved, VHost: c.Name, Queue: q})
+	}
+	delete(t.vhosts, c.Name)
+	t.forgetParameters(c.Name)
+	return Result{Changes: append(changes, Change{Kind: VHostRemoved, VHost: c.Name})}, nil
+}
