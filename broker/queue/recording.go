@@ -127,7 +127,7 @@ func (r *Recording) keep(q *Queue) {
 	if r.queues[q.id] != nil {
 		return
 	}
-	recorded := &recordedQueue{id: q.id, source: q, start: q.image(r.since), removes: changedAfter(q.changed, r.since)}
+	recorded := &recordedQueue{id: q.id, source: q, start: q.image(r.since, true), removes: changedAfter(q.changed, r.since)}
 	recorded.start.presettled = r.presettled[q.id].Range
 	r.queues[q.id] = recorded
 	r.copiedBytes += recordedQueueBytes + recorded.start.memory()

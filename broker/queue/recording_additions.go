@@ -178,13 +178,9 @@ func (q *recordedQueue) deadAdditions(yield func(addition) bool) {
 		}
 		return d.Number <= after || yield(addition{span, d.Ref, d.Modification})
 	}
-	source := Queue{settings: q.start.settings, modified: q.start.modified}
-	for r, x := range q.start.dead.after(after).runs(true) {
-		c := chunk{runs: []run{*r}, extras: []*extra{x}}
-		for number := r.first; number <= r.last(); number++ {
-			if number = c.nextIn(0, number); !visit(source.deadLetterAt(&c, 0, number)) {
-				return
-			}
+	for d := range q.start.deadLetters(after) {
+		if !visit(d) {
+			return
 		}
 	}
 	for _, d := range q.dead {

@@ -192,6 +192,6 @@ func TestRestoreLoadsDeduplicationStateOnceAndKeepsTheNewestIDs(t *testing.T) {
 	load(Gap, 3, 9)
 	c := restored(t, g.state).Queue(1).Capture(nil)
 	if !bytes.Equal(c.Windows()[0].Entries, want.Window.Entries) || !slices.Equal(c.Stamps(), want.Stamps) || g.state.Totals() != expectedTotals(g.state) {
-		t.Errorf("after a restart: %+v", c.deduplication)
+		t.Errorf("after a restart: %+v", c.cut)
 	}
 }

@@ -30,7 +30,7 @@ func (q *Queue) lastNumbers() lastNumbers { return lastNumbers{q.next - 1, q.Las
 
 func rangeSize(r Range) uint64 { return r.Last - r.First + 1 }
 
-// queueImage is an immutable copy of a queue at the start of a Recording.
+// queueImage is an immutable copy of a queue, for a Capture or the start of a Recording. A cutImage has the rest of its state.
 type queueImage struct {
 	settings    *Settings
 	last        lastNumbers
@@ -48,11 +48,12 @@ type queueImage struct {
 	offsets                                    []NamedValue
 }
 
-// image copies the queue. It takes one step per chunk, page and segment, and encodes only the chunks that have changed.
-func (q *Queue) image(since uint64) queueImage {
+// image copies the queue. It takes one step per chunk, page and segment, and encodes only the chunks that have changed. With cache, the
+// queue keeps those encodings for the next image, which is worth their memory only if images are frequent.
+func (q *Queue) image(since uint64, cache bool) queueImage {
 	im := queueImage{
 		settings: q.settings, last: q.lastNumbers(), first: q.First(), mark: q.mark, bytes: q.bytes,
-		queued: q.list.image(false), dead: q.dead.image(true),
+		queued: q.list.image(false, cache), dead: q.dead.image(true, cache),
 		countsChanged:  changedAfter(q.countsChanged, since),
 		offsetsChanged: q.settings.Stream && changedAfter(q.streamOrEmpty().offsetsChanged, since),
 	}
@@ -65,7 +66,7 @@ func (q *Queue) image(since uint64) queueImage {
 	if im.countsChanged || q.dead.messages > 0 {
 		im.modified.bySeq = maps.Clone(q.modified.bySeq)
 	}
-	if im.offsetsChanged {
+	if q.stream != nil && changedAfter(q.stream.offsetsChanged, since) {
 		im.offsets = q.Offsets()
 	}
 	return im
@@ -94,17 +95,21 @@ type chunkImage struct {
 // listImage is an immutable copy of a list.
 type listImage []chunkImage
 
-func (l *list) image(dead bool) listImage {
+func (l *list) image(dead, cache bool) listImage {
 	im := make(listImage, len(l.chunks))
 	for n, c := range l.chunks {
 		if c.packed != nil {
 			im[n].packed = c.packed
 			continue
 		}
-		if c.image == nil {
-			c.image = c.newImage(dead)
+		encoded := c.image
+		if encoded == nil {
+			encoded = c.newImage(dead)
 		}
-		im[n] = *c.image
+		if cache {
+			c.image = encoded
+		}
+		im[n] = *encoded
 	}
 	return im
 }
@@ -145,6 +150,31 @@ func (im listImage) runs(dead bool) iter.Seq2[*run, *extra] {
 				}
 			}
 		}
+	}
+}
+
+// eachMessage calls visit for each message until visit returns false. It passes the message's number, and a temporary chunk whose only run
+// contains the message.
+func (im listImage) eachMessage(dead bool, visit func(c *chunk, number uint64) bool) {
+	if len(im) == 0 {
+		return
+	}
+	c := chunk{runs: make([]run, 1), extras: make([]*extra, 1)}
+	for r, x := range im.runs(dead) {
+		c.runs[0], c.extras[0] = *r, x
+		for number := r.first; number <= r.last(); number++ {
+			if number = c.nextIn(0, number); !visit(&c, number) {
+				return
+			}
+		}
+	}
+}
+
+// deadLetters yields the pending dead letters with numbers above the given one.
+func (im *queueImage) deadLetters(after uint64) iter.Seq[DeadLetter] {
+	return func(yield func(DeadLetter) bool) {
+		q := Queue{settings: im.settings, modified: im.modified}
+		im.dead.after(after).eachMessage(true, func(c *chunk, number uint64) bool { return number <= after || yield(q.deadLetterAt(c, 0, number)) })
 	}
 }
 
@@ -203,7 +233,7 @@ func (s *schedule) after(number uint64) iter.Seq[*scheduledRecord] {
 	}
 }
 
-// cutImage is an immutable copy of the state that says which messages a queue has accepted, at the cut of a Recording.
+// cutImage is an immutable copy of the state that says which messages a queue has accepted, for a Capture or the cut of a Recording.
 type cutImage struct {
 	last       lastNumbers
 	windows    []window // without their maps
@@ -218,7 +248,7 @@ func (q *Queue) cutImage(since uint64) cutImage {
 	if q.restored != nil {
 		im.restored = new(*q.restored)
 	}
-	if q.windows != nil && !q.unconfigured() { // see captureDeduplication
+	if q.windows != nil && !q.unconfigured() { // a queue without settings records IDs only in case deduplication turns out to be enabled
 		for _, w := range q.windows.list {
 			copied := *w
 			copied.blocks, copied.newest = slices.Clone(w.blocks), nil
