@@ -11,6 +11,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/internal/statefields"
 )
 
 var seed = flag.Uint64("seed", 1, "seed of the property test")
@@ -89,22 +91,12 @@ func restored(t testing.TB, s *State) *State {
 	return r
 }
 
-// indexes formats the derived fields of s for comparison. Restoring a snapshot recomputes these fields from scratch.
-func indexes(s *State) string {
-	var timers []timer
-	s.timers.Ascend(func(t timer) bool { timers = append(timers, t); return true })
-	members := make(map[shareKey]int)
-	for key, sh := range s.shares {
-		members[key] = sh.members
-	}
-	return fmt.Sprint(s.Stats(), s.willBytes, s.sessionBytes, s.pendingWills, timers, members, len(s.owned), len(s.retained))
-}
-
 // One replica receives commands directly. The other replica receives encoded commands and is restarted from snapshots.
 func TestReplicasAgree(t *testing.T) {
 	t.Logf("seed %d", *seed)
 	rng := rand.New(rand.NewPCG(*seed, 0))
 	a, b, history := New(), New(), sha256.New()
+	fields := statefields.NewWalker(t, statefields.Snapshot)
 	owners := make(map[Key]Owner) // expected session owners, tracked only from command results and evictions
 	for step := range 3000 {
 		batch := randomBatch(rng, a, step)
@@ -127,9 +119,7 @@ func TestReplicasAgree(t *testing.T) {
 		}
 		history.Write(append(encodeBatch(batch), a.Snapshot()...))
 		fresh := restored(t, a)
-		if got, want := indexes(a), indexes(fresh); got != want {
-			t.Fatalf("step %d, %+v: indexes are\n%s, want\n%s", step, batch, got, want)
-		}
+		fields.RequireEqual(fresh, a)
 		if step%37 == 0 {
 			b = fresh
 		}

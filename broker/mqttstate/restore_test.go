@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/internal/statefields"
 )
 
 func TestRetainedMessageRestoreKeepsTimestampAndHonorsOverwriteFlag(t *testing.T) {
@@ -50,6 +52,7 @@ func TestRestoredSessionIsResumableAndOverwritesOnlyOnRequest(t *testing.T) {
 // This test is like TestReplicasAgree, but includes the restore commands. Adding them there would change that test's fixed checksum.
 func TestReplicasAgreeOnRestores(t *testing.T) {
 	rng, a, b := rand.New(rand.NewPCG(1, 2)), New(), New()
+	fields := statefields.NewWalker(t, statefields.Snapshot)
 	for step := range 1000 {
 		batch, key, overwrite := randomBatch(rng, a, step), Key{pick(rng, "/", "v"), pick(rng, "a", "b")}, rng.IntN(2) == 0
 		batch.Commands = append(batch.Commands, pick[Command](rng,
@@ -62,8 +65,10 @@ func TestReplicasAgreeOnRestores(t *testing.T) {
 		}
 		a.Apply(batch, anyVHost)
 		b.Apply(decoded, anyVHost)
-		if b = restored(t, b); !slices.Equal(a.Snapshot(), b.Snapshot()) || indexes(a) != indexes(b) {
-			t.Fatalf("step %d: the replicas differ:\n%s\n%s", step, indexes(a), indexes(b))
+		b = restored(t, b)
+		fields.RequireEqual(b, a)
+		if !slices.Equal(a.Snapshot(), b.Snapshot()) {
+			t.Fatalf("step %d: the snapshots differ", step)
 		}
 	}
 }

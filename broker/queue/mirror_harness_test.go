@@ -2,13 +2,14 @@ package queue
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/statefields"
 )
 
 // siteGroup is a group with its log and its segment files. It implements RecordedBodies.
@@ -92,6 +93,7 @@ func (g *siteGroup) reload() {
 	if err != nil || !bytes.Equal(s.AppendSnapshot(nil), snapshot) {
 		g.t.Fatalf("the snapshot changes when it is restored: %v", err)
 	}
+	statefields.NewWalker(g.t, statefields.Snapshot).RequireEqual(s, g.state)
 	g.state, g.restoredAt = s, g.index()
 }
 
@@ -118,73 +120,64 @@ func (g *siteGroup) message(ref Ref, seq uint64) (m Message, at int64) {
 	return m, 0
 }
 
-// heldMessage is what a client can observe of one message.
+// heldMessage identifies one message.
 type heldMessage struct {
 	kind   listKind
 	number uint64
 	body   string
-	rest   string
 }
 
-// held lists a queue's messages. It describes their attributes only if detailed is set.
-func (g *siteGroup) held(id ID, detailed bool) (list []heldMessage) {
+// held lists a queue's messages.
+func (g *siteGroup) held(id ID) (list []heldMessage) {
 	q := g.state.Queue(id)
 	if q == nil {
 		return nil
 	}
-	add := func(kind listKind, number uint64, it Item, more ...any) {
-		m, at := g.message(it.Ref, number)
-		h := heldMessage{kind: kind, number: number, body: string(m.Body)}
-		if detailed {
-			it.Modification.ApplyTo(&m)
-			if kind == queuedList && it.Modification != nil {
-				more = append(more, it.Modification.NotBefore, it.Modification.Uncounted)
-			}
-			if at != 0 {
-				it.At = time.Unix(0, at)
-			}
-			it.Ref, it.Modification = Ref{}, nil
-			h.rest = fmt.Sprint(m, it, more)
-		}
-		list = append(list, h)
+	add := func(kind listKind, number uint64, ref Ref) {
+		m, _ := g.message(ref, number)
+		list = append(list, heldMessage{kind: kind, number: number, body: string(m.Body)})
 	}
 	for it, ok := q.After(0); ok; it, ok = q.After(it.Seq) {
-		add(queuedList, it.Seq, it)
+		add(queuedList, it.Seq, it.Ref)
 	}
 	for _, it := range q.ScheduledAfter(0, 1<<30) {
-		add(scheduledList, it.Number, Item{Ref: it.Ref}, it.Due, it.Size, q.schedule.find(it.Number).tag)
+		add(scheduledList, it.Number, it.Ref)
 	}
 	for _, d := range q.DeadLetters(0, 1<<30) {
-		add(deadList, d.Number, d.Item, d.Reason, d.Died)
+		add(deadList, d.Number, d.Ref)
 	}
 	return list
 }
 
-// describe returns everything that must be equal in a queue and its copy. It omits a stream's messages below from.
-func (g *siteGroup) describe(id ID, from uint64) string {
+// describe returns the stored fields of a queue, in a form that does not depend on the cluster. It omits a stream's messages below from.
+func (g *siteGroup) describe(w *statefields.Walker, id ID, from uint64) statefields.Description {
 	q := g.state.Queue(id)
-	var b strings.Builder
-	fmt.Fprintln(&b, q.lastNumbers(), "mark", q.mark, "scheduled", q.ScheduledBytes(), "duplicates", q.Duplicates(), q.restoreRecord())
-	fmt.Fprintln(&b, q.Offsets(), q.Publishers())
-	if !q.settings.Stream {
-		fmt.Fprintln(&b, "bytes", q.Bytes())
+	read := func(it *Item) any {
+		m, _ := g.message(it.Ref, it.Seq)
+		it.Modification.ApplyTo(&m)
+		return m
 	}
-	for _, h := range g.held(id, true) {
-		if h.kind != queuedList || h.number >= from {
-			fmt.Fprintln(&b, h)
+	views := statefields.Views{
+		"queue.Queue.id":          func(any) any { return q.id == id },
+		"queue.Queue.List()":      func(any) any { return q.List(nil, max(from, 1)-1, 1<<30) },
+		"queue.Item.Ref":          func(it any) any { return read(it.(*Item)) },
+		"queue.ScheduledItem.Ref": func(it any) any { return read(&Item{Ref: it.(*ScheduledItem).Ref}) },
+		"queue.Modification": func(d any) any {
+			if d.(*Modification).dead { // it is part of the copied message
+				return nil
+			}
+			return *d.(*Modification)
+		},
+	}
+	if q.settings.Stream { // each cluster closes its own segments
+		views["queue.Queue.bytes"] = func(any) any { return nil }
+		views["queue.Item.At"] = func(p any) any {
+			it := p.(*Item)
+			_, at := g.message(it.Ref, it.Seq)
+			return cmp.Or(at, it.At.UnixNano())
 		}
 	}
-	cut := q.cutImage(0)
-	for _, w := range cut.windows {
-		for p := w.first; p != w.end; p++ {
-			fmt.Fprintf(&b, "window %d %x\n", w.exchange, w.entry(p))
-		}
-	}
-	slices.SortFunc(cut.producers, func(a, b producer) int { return bytes.Compare(a.id[:], b.id[:]) })
-	for _, p := range cut.producers {
-		fmt.Fprintln(&b, p.id, p.floor, p.numbers)
-	}
-	return b.String()
+	return w.Describe(q, views)
 }
 
 // site is a cluster. The queue with the number n has the ID n + shift.

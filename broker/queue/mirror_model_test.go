@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/internal/statefields"
 )
 
 var mirroredQueues = []Settings{
@@ -50,6 +51,8 @@ func (w *traffic) message(n ID, now time.Time) Message {
 		m.DuplicateCheck = NewDuplicateCheck(ExchangeWindow{Exchange: 1 + w.Uint64N(2), Settings: Deduplication{TTL: 1000, Size: 4}})
 	case choice == 4:
 		m.Properties = properties(fmt.Sprint("again", w.IntN(2))) // often a duplicate
+	case choice == 5:
+		m.Exchange, m.Blind, m.HasPriority, m.Died, m.Hops = "x", []string{"b"}, true, true, 2
 	}
 	return m
 }
@@ -105,7 +108,7 @@ func (w *traffic) streamStep(g *siteGroup, id ID) {
 
 // move publishes a message or a dead letter to another queue, and removes it once that queue has it.
 func (w *traffic) move(g *siteGroup, id ID) {
-	held := g.held(id, false)
+	held := g.held(id)
 	if len(held) == 0 {
 		return
 	}
@@ -127,7 +130,7 @@ func (w *traffic) move(g *siteGroup, id ID) {
 }
 
 func (w *traffic) queueStep(n ID, g *siteGroup, id ID) {
-	held := g.held(id, false)
+	held := g.held(id)
 	queued := w.some(held, queuedList)
 	switch w.IntN(14) {
 	case 0, 1, 2, 3:
@@ -172,7 +175,7 @@ type contents [][]heldMessage
 func (s *site) contents() (c contents) {
 	for n := range mirroredQueues {
 		g, id := s.find(ID(n + 1))
-		c = append(c, g.held(id, false))
+		c = append(c, g.held(id))
 	}
 	return c
 }
@@ -237,9 +240,19 @@ type pairModel struct {
 	t *testing.T
 	traffic
 	standby *site
+	fields  *statefields.Walker
 	since   []uint64
 	point   recoveryPoint
 	trimmed uint64 // a former primary lacks the stream's messages below this number, which its copy may have kept
+}
+
+func newPairModel(t *testing.T, rng *rand.Rand) *pairModel {
+	now := time.Unix(1_800_000_000, 0)
+	m := &pairModel{t: t, traffic: traffic{Rand: rng, site: newSite(t, &now, 3, 0, mirroredQueues)}}
+	m.standby = newSite(t, &now, 1+rng.IntN(2), 10, mirroredQueues)
+	m.standby.freeze(true)
+	m.point, m.fields = m.site.recoveryPoint(), statefields.NewWalker(t, statefields.Standby)
+	return m
 }
 
 // round runs one round, which may break off. It commits the pieces in entries of random sizes, some of them twice.
@@ -281,9 +294,7 @@ func (m *pairModel) checkEqual() {
 		if n+1 == mirroredStream { // either side may have kept an older segment
 			from = max(source.state.Queue(sourceID).First(), g.state.Queue(id).First())
 		}
-		if got, want := g.describe(id, from), source.describe(sourceID, from); got != want {
-			m.t.Fatalf("the copy of queue %d is\n%s\nbut its source is\n%s", n+1, got, want)
-		}
+		m.fields.Compare(g.describe(m.fields, id, from), source.describe(m.fields, sourceID, from))
 		checkShape(m.t, g.state.Queue(id))
 	}
 	for _, g := range m.standby.groups {
@@ -321,11 +332,7 @@ func TestMirrorKeepsThePromisesAtEveryPiece(t *testing.T) {
 	rng := newRand(t)
 	for range 12 {
 		pieceBytes = []int{1, 100, 1 << 18}[rng.IntN(3)]
-		now := time.Unix(1_800_000_000, 0)
-		m := &pairModel{t: t, traffic: traffic{Rand: rng, site: newSite(t, &now, 3, 0, mirroredQueues)}}
-		m.standby = newSite(t, &now, 1+rng.IntN(2), 10, mirroredQueues)
-		m.standby.freeze(true)
-		m.point = m.site.recoveryPoint()
+		m := newPairModel(t, rng)
 		for range 25 {
 			m.randomRound()
 		}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/internal/statefields"
 )
 
 // testPair is a primary and a standby with one group each, and the same queue IDs.
@@ -77,9 +79,8 @@ func TestRoundCostFollowsTheChange(t *testing.T) {
 	if allocs := testing.AllocsPerRun(5, func() { change(); p.round() }); allocs > 2000 {
 		t.Errorf("a small change takes %.0f allocations", allocs)
 	}
-	if got, want := p.copy.describe(1, 0), p.source.describe(1, 0); got != want {
-		t.Error("the copy differs from its source")
-	}
+	w := statefields.NewWalker(t, statefields.Standby)
+	w.Compare(p.copy.describe(w, 1, 0), p.source.describe(w, 1, 0))
 }
 
 func TestSmallQueuesShareReadsAndEntries(t *testing.T) {
@@ -174,8 +175,9 @@ func TestMirrorReportsWhatItCannotApply(t *testing.T) {
 		p := newTestPair(t, Settings{Stream: stream, Deduplication: Deduplication{TTL: 60_000, Size: 9}})
 		p.source.publish(1, withID("a"), withID("b"), withID("c"))
 		pieces := p.pieces()
-		before := p.copy.describe(1, 0)
-		if statuses := p.standby.write(pieces[1:3]...); !slices.Equal(statuses, []Status{Gap, Gap}) || p.copy.describe(1, 0) != before {
+		w := statefields.NewWalker(t, statefields.Standby)
+		before := p.copy.describe(w, 1, 0)
+		if statuses := p.standby.write(pieces[1:3]...); !slices.Equal(statuses, []Status{Gap, Gap}) || p.copy.describe(w, 1, 0) != before {
 			t.Errorf("without the messages, the window has the statuses %v", statuses)
 		}
 		p.primary.freeze(false)

@@ -89,6 +89,7 @@ var mayImport = map[string][]string{
 	"internal/standby/pair":            {},
 	"internal":                         {"internal"},
 	"internal/removal":                 {"broker/format10", "broker/level", "broker/queue", "broker/topology", "broker/wire", "broker/wire10"},
+	"internal/statefields":             {"broker/queue", "broker/topology", "cluster/meta"},
 	"internal/stream/frame":            {},
 	"internal/stream/client":           {"broker/amqpclient", "broker/tlsfiles/tlstest", "internal/stream/frame"},
 	"cmd/datadir":                      {"cmd/internal/atomicfile", "cluster/log", "cluster/group", "cluster/meta"},
@@ -101,7 +102,7 @@ var mayImport = map[string][]string{
 // alsoInTests lists extra imports allowed in _test.go files, so that an engine can be tested with a real log.
 var alsoInTests = []string{
 	"broker/transient", "broker/policy", "broker/quota", "broker/wire", "broker/wire10",
-	"cluster/internal/testkit", "cluster/peer/memconn", "cluster/membership/memnet", "cluster/log", "internal/testtier", "proto", "test",
+	"cluster/internal/testkit", "cluster/peer/memconn", "cluster/membership/memnet", "cluster/log", "internal/statefields", "internal/testtier", "proto", "test",
 }
 
 func TestImportsGoOneWay(t *testing.T) {

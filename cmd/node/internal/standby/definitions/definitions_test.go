@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/standby/pair"
 	"github.com/warrenmq/warren/internal/standby/round"
+	"github.com/warrenmq/warren/internal/statefields"
 )
 
 var errInterrupted = errors.New("interrupted")
@@ -201,37 +202,31 @@ func (s *site) churn(r *rand.Rand, commands int) {
 }
 
 // describe lists what a standby must share with its primary, with the primary's queue IDs.
-func (s *site) describe(t *testing.T, shift int64) (lines []string) {
-	e := s.export(t)
-	defs, _, err := decode(e.Data)
-	must(t, err)
-	add := func(values ...any) { lines = append(lines, fmt.Sprintf("%+v", values)) }
-	unshift := func(id queue.ID) queue.ID { return id - queue.ID(shift)*min(id, 1) }
-	for id := range e.Queues {
-		q := *defs.QueueByID(id)
-		q.ID, q.Group = unshift(id), 0
-		add(q, s.settings[id])
-	}
-	for _, p := range defs.Parameters() {
-		link, _ := defs.Link(p.VHost, p.Component, p.Name)
-		add(p, link)
-	}
-	for _, vhost := range defs.VHosts() {
-		add(*defs.VHost(vhost), defs.Limits(vhost))
-		for _, p := range slices.Concat(defs.Policies(vhost, false), defs.Policies(vhost, true)) {
-			add(vhost, *p)
-		}
-		for _, b := range defs.Bindings(vhost) {
-			add(*b)
-		}
-		for _, one := range s.defs.Exchanges(vhost) {
-			x := *one
-			x.DelayQueue, x.HistoryQueue = unshift(x.DelayQueue), unshift(x.HistoryQueue)
-			add(x)
-		}
-	}
-	slices.Sort(lines)
-	return lines
+func (s *site) describe(w *statefields.Walker, shift int64) statefields.Description {
+	omitted := func(q *topology.Queue) bool { return q.Group == 0 }
+	return w.Describe(s.defs, statefields.Views{
+		"ident.ID": func(p any) any { return *p.(*queue.ID) - queue.ID(shift)*min(*p.(*queue.ID), 1) },
+		"topology.Queue": func(p any) any {
+			if q := p.(*topology.Queue); !omitted(q) {
+				return *q
+			}
+			return nil
+		},
+		"topology.vhost.bindings": func(v any) any {
+			return slices.DeleteFunc(s.defs.Bindings(statefields.Field[string](v, "name")), func(b *topology.Binding) bool {
+				return !b.ToExchange && omitted(s.defs.Queue(b.VHost, b.Destination))
+			})
+		},
+		// The effective settings must agree too.
+		"topology.Queue.Arguments": func(p any) any {
+			q := p.(*topology.Queue)
+			return []any{q.Arguments, s.settings[q.ID], s.settings[q.ID].Name}
+		},
+		"topology.Exchange.Arguments": func(p any) any {
+			x := p.(*topology.Exchange)
+			return []any{x.Arguments, x.Deduplication(), statefields.Field[string](x, "alternate"), statefields.Field[bool](x, "hasAlternate")}
+		},
+	})
 }
 
 // checkRoutes compares the routing table, which has seen only changes, with one that is built from the definitions.
@@ -372,9 +367,8 @@ func copyRound(t *testing.T, r *rand.Rand, primary, standby *site, shift int64) 
 		t.Fatal("an import that removes has kept queues")
 	}
 	standby.checkRoutes(t)
-	if got, want := standby.describe(t, shift), primary.describe(t, 0); !slices.Equal(got, want) {
-		t.Fatalf("the standby has\n%s\nthe primary has\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
-	}
+	w := statefields.NewWalker(t, statefields.Standby)
+	w.Compare(standby.describe(w, shift), primary.describe(w, 0))
 	return true
 }
 

@@ -1,0 +1,42 @@
+package topology
+
+import (
+	"testing"
+
+	"github.com/warrenmq/warren/internal/statefields"
+)
+
+func TestSnapshotCarriesEveryField(t *testing.T) {
+	w := statefields.NewWalker(t, statefields.Snapshot)
+	states := []*Topology{rareDefinitions(t)}
+	for seed := range uint64(20) {
+		states = append(states, randomTopology(seed))
+	}
+	for _, top := range states {
+		restored, err := RestoreTopology(top.AppendSnapshot(nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.RequireEqual(restored, top)
+	}
+	w.RequireCoverage()
+}
+
+// rareDefinitions sets the fields that random commands do not.
+func rareDefinitions(t *testing.T) *Topology {
+	top := New()
+	for _, c := range []Command{
+		UpdateVHost{VHost{Name: "/", Tags: []string{"t"}}},
+		DeclareQueue{Queue: Queue{VHost: "/", Name: "q", Durable: true, Group: 1, User: "u"}},
+		PauseQueue{VHost: "/", Name: "q", Paused: true},
+		SetPausedParameter{Parameter{VHost: "/", Component: ShovelComponent, Name: "s", Value: "v"}},
+	} {
+		if _, err := top.Apply(c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := top.ApplyMirror(encodeStep(setAside{1, "aside"})); err != nil {
+		t.Fatal(err)
+	}
+	return top
+}
