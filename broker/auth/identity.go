@@ -7,6 +7,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // impersonator is the tag that lets a user publish with another user's user-id.
@@ -72,18 +74,23 @@ func (id *Identity) Impersonates() bool { return slices.Contains(id.Tags(), impe
 // VHostAccess returns an error if the vhost does not exist or the user has no access to it.
 func (id *Identity) VHostAccess(vhost string) error {
 	if !id.vhost(vhost) {
-		return &Error{Kind: ErrNotAllowed, Text: fmt.Sprintf("vhost %s not found", vhost)}
+		return errcode.VHostNotFound.Wrap(&Error{Kind: ErrNotAllowed, Text: fmt.Sprintf("vhost %s not found", vhost)})
 	}
-	return id.check(ErrNotAllowed, func(r Permissions) (bool, error) { return r.MayEnter(vhost) }, func() string {
+	err := id.check(ErrNotAllowed, func(r Permissions) (bool, error) { return r.MayEnter(vhost) }, func() string {
 		return fmt.Sprintf("access to vhost '%s' refused for user '%s'", vhost, id.Name)
 	})
+	return errcode.AccessRefused.Wrap(err)
 }
 
 // CheckAccess returns an error if the user lacks the given access to a resource.
 func (id *Identity) CheckAccess(a Access, r Resource) error {
-	return id.check(ErrRefused, func(rights Permissions) (bool, error) { return rights.May(a, r) }, func() string {
+	err := id.check(ErrRefused, func(rights Permissions) (bool, error) { return rights.May(a, r) }, func() string {
 		return fmt.Sprintf("%s access to %v refused for user '%s'", a, r, id.Name)
 	})
+	if err == nil {
+		return nil
+	}
+	return errcode.With(err, errcode.Details{Code: errcode.AccessRefused, Resource: r.inErrors()})
 }
 
 // CheckAnyAccess returns an error if the user has no permission at all on the resource. Passive declares use this check.
@@ -100,10 +107,14 @@ func (id *Identity) CheckAnyAccess(r Resource) error {
 // CheckTopicAccess returns an error if topic permissions deny the routing key (compatibility row K12). Call it only for a topic exchange,
 // and only after checking the user's access to the exchange.
 func (id *Identity) CheckTopicAccess(a Access, exchange Resource, routingKey string) error {
-	return id.check(ErrRefused, func(r Permissions) (bool, error) { return r.MayRoute(a, exchange, routingKey) }, func() string {
+	err := id.check(ErrRefused, func(r Permissions) (bool, error) { return r.MayRoute(a, exchange, routingKey) }, func() string {
 		return fmt.Sprintf("%s access to topic '%s' in exchange '%s' in vhost '%s' refused for user '%s'",
 			a, routingKey, exchange.Name, exchange.VHost, id.Name)
 	})
+	if err == nil {
+		return nil
+	}
+	return errcode.With(err, errcode.Details{Code: errcode.TopicRefused, Resource: exchange.inErrors()})
 }
 
 // AnyTopic reports whether the user may use every routing key on a topic exchange. Only the internal backend can know

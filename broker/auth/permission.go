@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Access is a kind of permission: configure, write or read.
@@ -30,12 +31,13 @@ func (r Resource) PermissionName() string {
 	return r.Name
 }
 
-func (r Resource) String() string {
-	kind := "queue"
+func (r Resource) String() string { return r.inErrors().String() }
+
+func (r Resource) inErrors() errcode.Resource {
 	if r.Exchange {
-		kind = "exchange"
+		return errcode.Exchange(r.VHost, r.PermissionName())
 	}
-	return fmt.Sprintf("%s '%s' in vhost '%s'", kind, r.PermissionName(), r.VHost)
+	return errcode.Queue(r.VHost, r.Name)
 }
 
 // maxExpressions limits the cache of compiled expressions.

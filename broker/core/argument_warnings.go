@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // At most maxArgumentWarnings different warnings are logged in each argumentWarningWindow. Applications may declare before every publish.
@@ -55,7 +56,7 @@ func (s *Session) explainRefusal(q *topology.Queue, err error) error {
 	switch {
 	case hint == "":
 	case s.c.request != nil:
-		return &topology.Error{Kind: topology.ErrPreconditionFailed, Text: explanation(err) + "; " + hint}
+		return errcode.With(&topology.Error{Kind: topology.ErrPreconditionFailed, Text: explanation(err) + "; " + hint}, errcode.Of(err))
 	default:
 		s.logArguments(arguments.Queue, q.Name, "argument refused", hint)
 	}

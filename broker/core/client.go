@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -178,7 +179,7 @@ func (c *Client) open(ctx context.Context, vhost string) error {
 	c.Info.VHost = vhost
 	c.counted = !c.Info.Internal
 	if c.counted && c.b.open.Add(1) > int64(c.cfg.MaxConnections) {
-		return errorf(NotAllowed, "connection refused: node connection limit (%d) is reached", c.cfg.MaxConnections)
+		return errcode.ConnectionLimit.Wrap(errorf(NotAllowed, "connection refused: node connection limit (%d) is reached", c.cfg.MaxConnections))
 	}
 	if c.cfg.Admission != nil {
 		ctx, cancel := c.CallContext(ctx)

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Kind classifies an error for a client. The values are AMQP reply codes. RabbitMQ also reports them over STOMP and HTTP.
@@ -64,8 +65,15 @@ var (
 	ErrNoLease = errors.New("no metadata lease")
 )
 
+// errorf returns an *Error that carries the first errcode.Resource among args.
 func errorf(kind Kind, format string, args ...any) error {
-	return &Error{Kind: kind, Text: fmt.Sprintf(format, args...)}
+	return errcode.About(&Error{Kind: kind, Text: fmt.Sprintf(format, args...)}, args...)
+}
+
+// argumentErrorf refuses a consumer's argument. The format continues the text after the argument's name.
+func argumentErrorf(name, format string, args ...any) error {
+	d := errcode.Details{Argument: name, Fault: fmt.Sprintf(format, args...)}
+	return errcode.About(errcode.With(errorf(PreconditionFailed, "invalid arg '%s'%s", name, d.Fault), d), args...)
 }
 
 // queueError attaches the affected queue to an error, because RabbitMQ's error texts include the queue name.
@@ -81,10 +89,19 @@ func aboutQueue(vhost, name string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return &queueError{resource: fmt.Sprintf("queue '%s' in vhost '%s'", name, vhost), err: err}
+	q := errcode.Queue(vhost, name)
+	named := &queueError{resource: q.String(), err: err}
+	_, fromCore := errors.AsType[*Error](err)
+	_, fromTopology := errors.AsType[*topology.Error](err)
+	_, fromAuth := errors.AsType[*auth.Error](err)
+	if fromCore || fromTopology || fromAuth { // these have their own resource, or none: doctor counts all refusals by one limit together
+		return named
+	}
+	return errcode.About(named, q)
 }
 
 // Classify returns the kind and text for any error of this package or of its dependencies. The result must not be changed.
+// Read the errcode.Details from err, because the result may lack them.
 func Classify(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e

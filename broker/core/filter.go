@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
@@ -31,7 +32,7 @@ const (
 // requireFilters refuses a filter argument while the cluster may have older nodes. A leader on an older node would ignore the filter.
 func (k *Subscriber) requireFilters(argument string) error {
 	if k.Replies {
-		return errorf(PreconditionFailed, "invalid arg '%s': direct reply-to does not support it", argument)
+		return argumentErrorf(argument, ": direct reply-to does not support it")
 	}
 	return k.session.c.view(func(t *topology.Topology) error {
 		return t.RequireLevel(level.Third, fmt.Sprintf("consumer argument '%s'", argument))
@@ -57,7 +58,7 @@ func (k *Subscriber) applyFilter() error {
 	compiled, err := filter.Compile(text)
 	if err != nil {
 		// The queue name comes last, because a reply text is cut at 255 bytes and a long name would push the reason out.
-		return errorf(PreconditionFailed, "invalid arg '%s' %v (queue '%s' in vhost '%s')", FilterArgument, err, k.Queue.Name, k.Queue.VHost)
+		return argumentErrorf(FilterArgument, " %v (%v)", err, errcode.Queue(k.Queue.VHost, k.Queue.Name))
 	}
 	k.useFilter(text, compiled)
 	return nil

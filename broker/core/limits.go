@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // channelCounts counts the node's open channels.
@@ -36,9 +37,9 @@ func (c *Client) addChannel(ctx context.Context) error {
 	defer n.mu.Unlock()
 	switch {
 	case limited && n.byUser[user]+elsewhere >= limit:
-		return errorf(NotAllowed, "number of channels opened for user '%s' has reached the maximum allowed user limit of %d", user, limit)
+		return errcode.ChannelLimit.Wrap(errorf(NotAllowed, "number of channels opened for user '%s' has reached the maximum allowed user limit of %d", user, limit))
 	case c.cfg.MaxChannels > 0 && n.total >= c.cfg.MaxChannels:
-		return errorf(NotAllowed, "number of channels opened on node '%s' has reached the maximum allowed limit of %d", c.cfg.Node, c.cfg.MaxChannels)
+		return errcode.ChannelLimit.Wrap(errorf(NotAllowed, "number of channels opened on node '%s' has reached the maximum allowed limit of %d", c.cfg.Node, c.cfg.MaxChannels))
 	}
 	n.byUser[user]++
 	n.total++
@@ -65,9 +66,9 @@ func (c *Client) CheckBodySize(bytes uint64) error {
 	case bytes <= limit:
 		return nil
 	case limit == message.MaxBodyBytes:
-		return errorf(PreconditionFailed, "message size %d is larger than max size %d", bytes, limit)
+		return errcode.TooLarge.Wrap(errorf(PreconditionFailed, "message size %d is larger than max size %d", bytes, limit))
 	}
-	return errorf(PreconditionFailed, "message size %d is larger than configured max size %d", bytes, limit)
+	return errcode.TooLarge.Wrap(errorf(PreconditionFailed, "message size %d is larger than configured max size %d", bytes, limit))
 }
 
 // CheckConsumerCount returns an error if one more consumer would exceed the per-session limit.

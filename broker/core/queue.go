@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/inflight"
 )
 
@@ -38,7 +39,7 @@ func (s *Session) Purge(ctx context.Context, name string) (uint64, error) {
 		return 0, err
 	}
 	if q.Stream() {
-		return 0, errorf(NotImplemented, "queue.purge not supported by stream queues queue '%s' in vhost '%s'", q.Name, q.VHost)
+		return 0, errorf(NotImplemented, "queue.purge not supported by stream queues %v", errcode.Queue(q.VHost, q.Name))
 	}
 	ctx, cancel := s.c.CallContext(ctx)
 	defer cancel()
@@ -103,14 +104,14 @@ type Fetched struct {
 func (s *Session) getSource(ctx context.Context, name string) (from Source, err error) {
 	c := s.c
 	if topology.IsReplyQueue(name) {
-		return from, errorf(NotImplemented, "basic.get not supported by volatile queue '%s' in vhost '%s'", name, s.vhost())
+		return from, errorf(NotImplemented, "basic.get not supported by volatile %v", errcode.Queue(s.vhost(), name))
 	}
 	q, err := c.readableQueue(ctx, name)
 	if err != nil {
 		return from, err
 	}
 	if q.Stream() {
-		return from, errorf(NotImplemented, "basic.get not supported by stream queues queue '%s' in vhost '%s'", q.Name, q.VHost)
+		return from, errorf(NotImplemented, "basic.get not supported by stream queues %v", errcode.Queue(q.VHost, q.Name))
 	}
 	c.dependOn(q)
 	from = c.source(q)

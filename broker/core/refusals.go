@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"regexp"
-	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/confirm"
@@ -13,13 +11,14 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // The core counts failed logins, refused connections, unroutable messages and the failed outcomes of publishes. A front end counts every
 // other error when it reports the error to its client, because only the front end knows which errors it handles itself.
 
 // CountRefusedPublish counts messages that were refused before Session.Publish, or in a commit. A front end passes an error of its own
-// protocol as an *Error. Any goroutine may call it after Start.
+// protocol as an *Error, wrapped with the errcode.Details of the original. Any goroutine may call it after Start.
 func (c *Client) CountRefusedPublish(err error, messages int) {
 	c.countError(refusal.Publish, err, messages)
 }
@@ -89,7 +88,7 @@ func (c *Client) countError(kind refusal.Kind, err error, n int) {
 	if n == 0 || e.Kind == Forced || errors.Is(err, context.Canceled) || errors.Is(err, ErrSessionStopped) { // nothing was refused
 		return
 	}
-	k := keyOf(e)
+	k := keyOf(e, errcode.Of(err))
 	k.Kind = kind
 	c.countRefusal(k, uint64(n), e.Text)
 }
@@ -130,7 +129,7 @@ func (c *Client) countFailedOpen(err error) {
 	}
 	e, exists := Classify(err), false
 	c.cfg.Definitions.View(func(t *topology.Topology) { exists = t.VHost(c.Info.VHost) != nil })
-	k := refusal.Key{Kind: refusal.Request, Reason: keyOf(e).Reason, VHost: c.Info.VHost}
+	k := refusal.Key{Kind: refusal.Request, Reason: keyOf(e, errcode.Of(err)).Reason, VHost: c.Info.VHost}
 	switch {
 	case k.Reason == refusal.NotAllowed && exists:
 		k.Reason = refusal.AccessRefused
@@ -143,51 +142,33 @@ func (c *Client) countFailedOpen(err error) {
 	c.countRefusal(k, 1, e.Text)
 }
 
-// reasonsByText separates errors that share a reply code. Clients depend on these texts, so they do not change.
-var reasonsByText = [...]struct {
-	phrase string
-	reason refusal.Reason
-}{
-	{"transaction aborted", refusal.TransactionAborted},
-	{"connection limit", refusal.ConnectionLimit},
-	{"max_connections", refusal.ConnectionLimit},
-	{"number of channels opened", refusal.ChannelLimit},
-	{"queue limit", refusal.QueueLimit},
-	{"delivery acknowledgement", refusal.AckTimeout},
-	{"larger than", refusal.TooLarge},
-	{"maximum message size", refusal.TooLarge},
-	{"in exclusive use", refusal.Locked},
+// reasonsByCode separates errors that share a Kind.
+var reasonsByCode = map[errcode.Code]refusal.Reason{
+	errcode.TransactionAborted: refusal.TransactionAborted, errcode.TooLarge: refusal.TooLarge, errcode.Locked: refusal.Locked,
+	errcode.ConnectionLimit: refusal.ConnectionLimit, errcode.ChannelLimit: refusal.ChannelLimit, errcode.QueueLimit: refusal.QueueLimit,
 }
-
-// quotedName matches a name in an error's text. Clients choose the names, so they must not decide the reason.
-var quotedName = regexp.MustCompile(`(?s)\B'.*?'\B`)
 
 var reasonsByKind = map[Kind]refusal.Reason{
 	AccessRefused: refusal.AccessRefused, NotFound: refusal.NotFound, ResourceLocked: refusal.Locked, PreconditionFailed: refusal.PreconditionFailed,
 	ResourceError: refusal.Quota, NotAllowed: refusal.NotAllowed, NotImplemented: refusal.NotAllowed, Internal: refusal.Unavailable,
 }
 
-// keyOf returns an error's reason, and the queue or exchange that it names. The text is the only part of an error that survives the
-// conversion to every protocol.
-func keyOf(e *Error) (k refusal.Key) {
-	if before, _, ok := strings.Cut(e.Text, "' in vhost '"); ok {
-		queueAt, exchangeAt := strings.Index(before, "queue '"), strings.Index(before, "exchange '")
-		switch {
-		case exchangeAt >= 0 && (queueAt < 0 || exchangeAt < queueAt):
-			k.Exchange = before[exchangeAt+len("exchange '"):]
-		case queueAt >= 0:
-			k.Queue = before[queueAt+len("queue '"):]
-		}
+// keyOf returns an error's reason, and the queue or exchange that it is about.
+func keyOf(e *Error, d errcode.Details) (k refusal.Key) {
+	switch d.Resource.Kind {
+	case errcode.QueueKind:
+		k.Queue = d.Resource.Name
+	case errcode.ExchangeKind:
+		k.Exchange = d.Resource.Name
 	}
-	k.Reason = cmp.Or(reasonsByKind[e.Kind], refusal.ProtocolError)
-	if errors.Is(e, budget.ErrFull) {
+	switch k.Reason = reasonsByCode[d.Code]; {
+	case k.Reason != "":
+	case errors.Is(e, ErrAckTimeout):
+		k.Reason = refusal.AckTimeout
+	case errors.Is(e, budget.ErrFull):
 		k.Reason = refusal.Quota
-	}
-	for _, r := range reasonsByText {
-		if strings.Contains(e.Text, r.phrase) && strings.Contains(quotedName.ReplaceAllString(e.Text, ""), r.phrase) {
-			k.Reason = r.reason
-			break
-		}
+	default:
+		k.Reason = cmp.Or(reasonsByKind[e.Kind], refusal.ProtocolError)
 	}
 	return k
 }

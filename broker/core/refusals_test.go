@@ -4,19 +4,26 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
-func TestNamesDoNotChangeTheReasonOfARefusal(t *testing.T) {
-	for text, want := range map[string]refusal.Key{
-		"no queue 'larger than' in vhost 'queue limit'":                    {Reason: refusal.NotAllowed, Queue: "larger than"},
-		"access to vhost 'max_connections' refused for user 'larger than'": {Reason: refusal.NotAllowed},
-		"invalid arg 'x-max_connections' for queue 'q' in vhost '/': bad":  {Reason: refusal.NotAllowed, Queue: "q"},
-		"queue 'bob's' in vhost '/' in exclusive use":                      {Reason: refusal.Locked, Queue: "bob's"},
-		"refused for user 'o'brien': connection limit (1) is reached":      {Reason: refusal.ConnectionLimit},
-		"cannot declare queue 'max_connections': queue limit in vhost '/'": {Reason: refusal.QueueLimit},
-	} {
-		if got := keyOf(&Error{Kind: NotAllowed, Text: text}); got != want {
-			t.Errorf("%s: got %+v, want %+v", text, got, want)
+func TestNamesDoNotChangeTheKeyOfARefusal(t *testing.T) {
+	limit := errcode.QueueLimit.Wrap(&topology.Error{Kind: topology.ErrPreconditionFailed})
+	for _, name := range []string{"q", "bob's", "larger than", "max_connections", "users' queue limit", "a' in vhost 'b", "queue 'q"} {
+		for err, want := range map[error]refusal.Key{
+			aboutQueue(name, name, leader.ErrNoQueue):                    {Reason: refusal.NotFound, Queue: name},
+			aboutQueue(name, name, leader.ErrExclusive):                  {Reason: refusal.Locked, Queue: name},
+			aboutQueue(name, name, leader.ErrNotEmpty):                   {Reason: refusal.PreconditionFailed, Queue: name},
+			aboutQueue(name, "q", topology.ExchangeNotFound(name, name)): {Reason: refusal.NotFound, Exchange: name},
+			errorf(NotAllowed, "vhost %s not found", name):               {Reason: refusal.NotAllowed},
+			aboutQueue(name, name, limit):                                {Reason: refusal.QueueLimit},
+			txAborted(name, nil):                                         {Reason: refusal.TransactionAborted},
+		} {
+			if got := keyOf(Classify(err), errcode.Of(err)); got != want {
+				t.Errorf("%v: got %+v, want %+v", err, got, want)
+			}
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Direct reply-to is built on ordinary queues. A consumer of topology.ReplyTo gets an exclusive auto-delete queue with an unguessable name.
@@ -30,7 +31,7 @@ func (s *Session) CheckReplyConsumer(name string, noAck bool) error {
 	case name == topology.ReplyTo && s.hasReplyConsumer():
 		return errorf(PreconditionFailed, "reply consumer already set")
 	case topology.IsReplyQueue(name) && name != s.replyQueue:
-		return errorf(PreconditionFailed, "only creator channel may consume from queue '%s' in vhost '%s'", name, s.vhost())
+		return errorf(PreconditionFailed, "only creator channel may consume from %v", errcode.Queue(s.vhost(), name))
 	}
 	return nil
 }

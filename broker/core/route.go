@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Publication is a message that a client is publishing. A front end should reuse one, because each new one costs a heap allocation.
@@ -138,11 +139,11 @@ const maxNameBytes = 255
 func (c *Client) checkSize(m *queue.Message) error {
 	switch {
 	case len(m.Properties) > c.cfg.MaxPropertyBytes:
-		return errorf(PreconditionFailed, "message properties and headers of %d bytes are larger than the maximum of %d, which frame_max sets",
-			len(m.Properties), c.cfg.MaxPropertyBytes)
+		return errcode.TooLarge.Wrap(errorf(PreconditionFailed, "message properties and headers of %d bytes are larger than the maximum of %d, which frame_max sets",
+			len(m.Properties), c.cfg.MaxPropertyBytes))
 	case len(m.Extensions) > c.cfg.MaxPropertyBytes && format10.Is(m):
-		return errorf(PreconditionFailed, "message annotations, properties and footer of %d bytes are larger than the maximum of %d, which frame_max sets",
-			len(m.Extensions), c.cfg.MaxPropertyBytes)
+		return errcode.TooLarge.Wrap(errorf(PreconditionFailed, "message annotations, properties and footer of %d bytes are larger than the maximum of %d, which frame_max sets",
+			len(m.Extensions), c.cfg.MaxPropertyBytes))
 	}
 	return c.CheckBodySize(uint64(len(m.Body)))
 }
@@ -176,7 +177,7 @@ func (s *Session) checkProperties(p *Publication, x *topology.Exchange) (keys []
 		return nil, err
 	}
 	if v.HasUserID() && string(v.UserID) != c.Info.User && !c.identity.Impersonates() {
-		return nil, errorf(PreconditionFailed, "user_id property set to '%s' but authenticated user was '%s'", v.UserID, c.Info.User)
+		return nil, errcode.WrongUserID.Wrap(errorf(PreconditionFailed, "user_id property set to '%s' but authenticated user was '%s'", v.UserID, c.Info.User))
 	}
 	return keys, nil
 }

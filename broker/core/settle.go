@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // ErrAckTimeout means that a Consumer was canceled because a delivery stayed unacknowledged for too long.
@@ -239,7 +240,8 @@ func (k *Consumer) Modify(tag uint64, outcome leader.Outcome, annotations queue.
 			size = len(m.Annotations)
 		}
 		if size > queue.MaxAnnotationBytes {
-			return errorf(PreconditionFailed, "message annotations of %d bytes are larger than the maximum of %d", size, queue.MaxAnnotationBytes)
+			return errcode.TooLarge.Wrap(errorf(PreconditionFailed, "message annotations of %d bytes are larger than the maximum of %d",
+				size, queue.MaxAnnotationBytes))
 		}
 		if err := k.limitAnnotations(size); err != nil {
 			return err
@@ -325,8 +327,8 @@ func (s *Session) NewExtension(id queue.ID, timeout time.Duration) (e Extension,
 		}
 		e = Extension{at: s.c.AckTime(), limit: milliseconds(t.Settings(q).Controls.ConsumerTimeoutMax.N)}
 		if timeout > 0 && e.limit <= timeout {
-			err = errorf(PreconditionFailed, "cannot extend the consumer timeout: set consumer-timeout-max above %d ms for queue '%s' in vhost '%s'",
-				timeout.Milliseconds(), q.Name, q.VHost)
+			err = errorf(PreconditionFailed, "cannot extend the consumer timeout: set consumer-timeout-max above %d ms for %v",
+				timeout.Milliseconds(), errcode.Queue(q.VHost, q.Name))
 		}
 	})
 	return e, err

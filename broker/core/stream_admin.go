@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
@@ -112,7 +113,8 @@ func (c *Client) findStream(ctx context.Context, name string, anyOf ...auth.Acce
 	}
 	q, err := c.findQueue(ctx, name)
 	if errors.Is(err, topology.ErrResourceLocked) || (err == nil && !q.Stream()) {
-		return nil, &Error{Kind: NotFound, Text: fmt.Sprintf("queue '%s' in vhost '%s' is not a stream", name, c.Info.VHost), Cause: ErrNotStream}
+		q := errcode.Queue(c.Info.VHost, name)
+		return nil, errcode.About(&Error{Kind: NotFound, Text: q.String() + " is not a stream", Cause: ErrNotStream}, q)
 	}
 	return q, err
 }

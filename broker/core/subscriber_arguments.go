@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
@@ -75,7 +76,7 @@ func (k *Subscriber) integerArgument(name string) (n int64, ok bool, err error) 
 }
 
 func (k *Subscriber) invalidArgument(name, reason string) error {
-	return errorf(PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s': %s", name, k.Queue.Name, k.Queue.VHost, reason)
+	return argumentErrorf(name, " for %v: %s", errcode.Queue(k.Queue.VHost, k.Queue.Name), reason)
 }
 
 // rejectArguments rejects arguments that apply only to other queue types.
@@ -83,7 +84,7 @@ func (k *Subscriber) rejectArguments(names ...string) error {
 	for _, name := range names {
 		if _, ok := k.Arguments[name]; ok {
 			q := k.Queue
-			return errorf(PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s' of queue type rabbit_%s_queue", name, q.Name, q.VHost, q.Type())
+			return argumentErrorf(name, " for %v of queue type rabbit_%s_queue", errcode.Queue(q.VHost, q.Name), q.Type())
 		}
 	}
 	return nil
@@ -110,9 +111,9 @@ func (k *Subscriber) applyStreamArguments() (err error) {
 	}
 	switch q := k.Queue; {
 	case k.Prefetch == 0 && !k.ExplicitCredit:
-		return errorf(PreconditionFailed, "consumer prefetch count is not set for stream queue '%s' in vhost '%s'", q.Name, q.VHost)
+		return errorf(PreconditionFailed, "consumer prefetch count is not set for stream %v", errcode.Queue(q.VHost, q.Name))
 	case k.NoAck:
-		return errorf(NotImplemented, "automatic acknowledgement not supported by stream queue '%s' in vhost '%s'", q.Name, q.VHost)
+		return errorf(NotImplemented, "automatic acknowledgement not supported by stream %v", errcode.Queue(q.VHost, q.Name))
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ func (tx *Transaction) Commit(ctx context.Context, hooks CommitHooks) error {
 		return nil
 	}
 	if optional.anyOtherDeleted(s.c, messages) {
-		return txAborted(s.c.explainAbort(queue.TxRefusal{Reason: queue.TxQueueDeleted}), nil)
+		return s.c.abortError(queue.TxRefusal{Reason: queue.TxQueueDeleted}, nil)
 	}
 	if err := s.publishAll(ctx, messages, hooks); err != nil {
 		return err

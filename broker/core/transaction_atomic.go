@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Committer commits transactions atomically. It requires cluster level 3.
@@ -152,7 +153,8 @@ func (s *Session) awaitEarlierPublishes(ctx context.Context) error {
 }
 
 func txAborted(why string, cause error) error {
-	return &Error{Kind: PreconditionFailed, Text: "transaction aborted, nothing was committed: " + why, Cause: cause, TxAborted: true, commitFailed: true}
+	e := &Error{Kind: PreconditionFailed, Text: "transaction aborted, nothing was committed: " + why, Cause: cause, TxAborted: true, commitFailed: true}
+	return errcode.TransactionAborted.Wrap(e)
 }
 
 // commitError translates a result of Committer.Commit for the client.
@@ -162,7 +164,7 @@ func (c *Client) commitError(err error) error {
 	case err == nil:
 		return nil
 	case aborted:
-		return txAborted(c.explainAbort(abort.TxRefusal), err)
+		return c.abortError(abort.TxRefusal, err)
 	case errors.Is(err, leader.ErrTxUnfinished):
 		return &Error{Kind: PreconditionFailed, Cause: err, commitFailed: true, Text: leader.ErrTxUnfinished.Error() +
 			": a queue has no leader; do not repeat the transaction"}
@@ -171,13 +173,18 @@ func (c *Client) commitError(err error) error {
 		": a queue's leader did not respond; either all of it or none of it is committed"}
 }
 
-func (c *Client) explainAbort(f queue.TxRefusal) string {
-	name := "a queue"
+func (c *Client) abortError(f queue.TxRefusal, cause error) error {
+	name, about := "a queue", errcode.Resource{}
 	c.cfg.Definitions.View(func(t *topology.Topology) {
-		if q := t.QueueByID(f.Queue); q != nil {
-			name = fmt.Sprintf("queue '%s' in vhost '%s'", q.Name, q.VHost)
+		if q := t.QueueByID(f.Queue); q != nil && f.Reason != queue.TxTimedOut && f.Reason != queue.TxTooLarge {
+			about = errcode.Queue(q.VHost, q.Name)
+			name = about.String()
 		}
 	})
+	return errcode.About(txAborted(explainAbort(f, name), cause), about)
+}
+
+func explainAbort(f queue.TxRefusal, name string) string {
 	switch f.Reason {
 	case queue.TxQueueFull:
 		return name + " is full"

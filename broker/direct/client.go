@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/inflight"
 )
 
@@ -67,7 +68,7 @@ func (c *Client) explain(err error) error {
 	if e.Code == wire.InternalError {
 		c.client.Logger().Warn("request failed", "user", c.client.Info.User, "error", e)
 	}
-	return &Closed{e.Code, e.ReplyText()}
+	return errcode.With(&Closed{e.Code, e.ReplyText()}, errcode.Of(err))
 }
 
 // Close requeues the unacknowledged messages and waits for the requeue to commit. The messages were only inspected,

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 var (
@@ -15,7 +16,7 @@ var (
 	// ErrDeleting means that a deletion of the queue is in progress. The deletion may still fail.
 	ErrDeleting = errors.New("queue is being deleted")
 	// ErrExclusive means that an exclusive consumer conflicts with another consumer.
-	ErrExclusive = errors.New("queue in exclusive use")
+	ErrExclusive = errcode.Locked.Wrap(errors.New("queue in exclusive use"))
 	// ErrSingleActive is returned for basic.get on a quorum queue with a single active consumer.
 	ErrSingleActive = errors.New("operation not supported by a queue with a single active consumer")
 	// ErrStream is returned for operations that would remove messages from a stream, such as basic.get or a purge.
@@ -25,8 +26,8 @@ var (
 	// ErrNotLeading means that this node is not the leader of the queue's group.
 	ErrNotLeading = errors.New("not the leader of the queue's group")
 	// ErrInUse and ErrNotEmpty are returned when a delete fails its if-unused or if-empty condition.
-	ErrInUse    = errors.New("queue in use")
-	ErrNotEmpty = errors.New("queue not empty")
+	ErrInUse    = errcode.InUse.Wrap(errors.New("queue in use"))
+	ErrNotEmpty = errcode.NotEmpty.Wrap(errors.New("queue not empty"))
 )
 
 // ErrFilterWithGroups is returned for a consumer filter on a queue with message groups. The combination is refused because a message that

@@ -2,6 +2,7 @@ package capture
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,9 +11,11 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/errcode"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -69,6 +72,22 @@ func convert[To, From ~uint64](from []From) []To {
 	return to
 }
 
+// incompleteStatus is errIncomplete for another node. It has a code in its details, because peer admission uses the same gRPC code.
+func incompleteStatus(text string) error {
+	s, err := status.New(codes.FailedPrecondition, text).WithDetails(wrapperspb.String(string(errcode.ReplicaIncomplete)))
+	return cmp.Or(err, s.Err())
+}
+
+func codeOf(s *status.Status) errcode.Code {
+	var sent errcode.Code
+	for _, detail := range s.Details() {
+		if v, ok := detail.(*wrapperspb.StringValue); ok {
+			sent = errcode.Code(v.Value)
+		}
+	}
+	return errcode.Received(sent, s.Message())
+}
+
 // fromStatus converts a gRPC error into an operator-facing error.
 func fromStatus(err error) error {
 	switch s, ok := status.FromError(err); {
@@ -78,7 +97,7 @@ func fromStatus(err error) error {
 		return errNoBackups
 	case s.Code() == codes.Aborted:
 		return errNoLeader
-	case s.Code() == codes.FailedPrecondition && s.Message() == errIncomplete.Error():
+	case s.Code() == codes.FailedPrecondition && codeOf(s) == errcode.ReplicaIncomplete:
 		return errIncomplete
 	case s.Code() == codes.Unavailable:
 		return fmt.Errorf("it is unreachable: %s", s.Message())
@@ -171,7 +190,7 @@ func (s server) Capture(stream pb.Backup_CaptureServer) error {
 	case errors.Is(err, errNoLeader):
 		return status.Error(codes.Aborted, err.Error())
 	case errors.Is(err, errIncomplete):
-		return status.Error(codes.FailedPrecondition, errIncomplete.Error())
+		return incompleteStatus(errIncomplete.Error()) // nodes before 0.5.0 compare this text
 	}
 	return err
 }

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/internal/errcode"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -107,7 +108,7 @@ func (r *Roster) Admit(ctx context.Context, vhost, user string) (release func(),
 }
 
 func refused(format string, args ...any) error {
-	return &auth.Error{Kind: auth.ErrNotAllowed, Text: fmt.Sprintf(format, args...)}
+	return errcode.ConnectionLimit.Wrap(&auth.Error{Kind: auth.ErrNotAllowed, Text: fmt.Sprintf(format, args...)})
 }
 
 func (r *Roster) count(vhost, user string, n int) {

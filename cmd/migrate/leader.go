@@ -30,9 +30,9 @@ func (v *mover) awaitLeader(ctx context.Context, j *job) error {
 	check := leaderCheck{source: v.source, queue: j.queueName, stream: j.isStream()}
 	for deadline := time.Now().Add(leaderTimeout); ; {
 		ready, err := check.ready(ctx)
-		failedBefore, hasLeader := j.problem == errNoLeader.Error(), check.lastIndex > 0
+		failedBefore, hasLeader := errors.Is(j.cause, errNoLeader), check.lastIndex > 0
 		if ready && failedBefore {
-			j.problem = ""
+			j.problem, j.cause = "", nil
 		}
 		switch {
 		case ready, err != nil && !hasStatus(err, http.StatusInternalServerError): // keep waiting after status 500, which means that a queue member's node has just stopped

@@ -74,8 +74,8 @@ func TestMessagesAreCountedOnlyWhileTheQueueHasALeader(t *testing.T) {
 	down, leaderless, idle := poll{`{"state":"down"}`, ""}, raftState("pre_vote", 7, 7), raftState("leader", 8, 8)
 	for name, c := range map[string]struct {
 		kind     string
-		timedOut bool   // whether the wait for another queue's leader has already timed out
-		problem  string // the problem already recorded for this queue
+		timedOut bool  // whether the wait for another queue's leader has already timed out
+		problem  error // the problem already recorded for this queue
 		polls    []poll
 		want     string // expected text in the error; "" means no error
 	}{
@@ -83,15 +83,18 @@ func TestMessagesAreCountedOnlyWhileTheQueueHasALeader(t *testing.T) {
 		"stream":               {kind: "stream", polls: []poll{down, {allOnline, ""}}},
 		"election":             {kind: "quorum", polls: []poll{leaderless, idle}},
 		"replica stops":        {kind: "quorum", polls: []poll{{allOnline, "500"}, idle}},
-		"other problem":        {kind: "quorum", problem: errFull.Error(), polls: []poll{leaderless, idle}},
+		"other problem":        {kind: "quorum", problem: errFull, polls: []poll{leaderless, idle}},
 		"busy after a timeout": {kind: "quorum", timedOut: true, polls: []poll{raftState("leader", 8, 7), idle}},
-		"leader returns":       {kind: "quorum", problem: errNoLeader.Error(), polls: []poll{idle}},
-		"still no leader":      {kind: "quorum", problem: errNoLeader.Error(), polls: []poll{leaderless}, want: "no leader"},
+		"leader returns":       {kind: "quorum", problem: errNoLeader, polls: []poll{idle}},
+		"still no leader":      {kind: "quorum", problem: errNoLeader, polls: []poll{leaderless}, want: "no leader"},
 		"stream stays down":    {kind: "stream", timedOut: true, polls: []poll{down}, want: "no leader"},
 		"lasting server error": {kind: "quorum", timedOut: true, polls: []poll{{allOnline, "500"}}, want: "Internal Server Error"},
 	} {
 		v := &mover{Migration: &Migration{source: scriptedSource(t, c.polls...)}, leaderTimedOut: c.timedOut}
-		j := &job{queueName: queueName{"/", "q"}, listed: listedQueue{Type: c.kind}, problem: c.problem, counted: true}
+		j := &job{queueName: queueName{"/", "q"}, listed: listedQueue{Type: c.kind}, cause: c.problem, counted: true}
+		if c.problem != nil {
+			j.problem = c.problem.Error()
+		}
 		if c.want == "" {
 			if err := v.awaitLeader(t.Context(), j); err != nil || j.problem == errNoLeader.Error() {
 				t.Errorf("%s: got %v and the problem %q", name, err, j.problem)

@@ -214,7 +214,7 @@ func (m *Migration) each(ctx context.Context, jobs []*job, step func(*mover, con
 				} else if lost := v.lost(); lost != nil {
 					stop(lost)
 				} else if jobs[i].problem == "" {
-					jobs[i].problem = err.Error()
+					jobs[i].problem, jobs[i].cause = err.Error(), err
 				}
 				v.disconnect()
 			}

@@ -56,6 +56,7 @@ type job struct {
 	trackingLeft       bool                 // whether that copy lacks stored offsets or publisher sequences, as of the latest count
 
 	problem        string // reason why the queue's messages cannot be moved
+	cause          error  // of the problem, if a step has failed
 	counted        bool   // whether the source and target message counts are up to date
 	source, target count
 	deleted        bool    // whether the queue has been deleted at the source

@@ -23,7 +23,7 @@ func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 		}
 		return v.beginCopy(ctx, j)
 	}
-	if j.problem == errSilentStream.Error() {
+	if errors.Is(j.cause, errSilentStream) {
 		return errSilentStream // an earlier count already timed out on this stream, so do not wait again
 	}
 	j.streamLength = j.source.messages

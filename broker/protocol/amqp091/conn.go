@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // conn is a client connection. It implements core.Conn. Unless otherwise noted, only the reader goroutine accesses its fields.
@@ -155,7 +156,7 @@ func (c *conn) sendClose(e *wire.Error, timeout time.Duration) {
 func (c *conn) fail(ctx context.Context, channel uint16, err error) {
 	c.confirmBeforeError(ctx)
 	e := exception(err)
-	c.countRefusal(e)
+	c.countRefusal(e, errcode.Of(err))
 	if ch := c.channels[channel]; ch != nil && !wire.Hard(e.Code) {
 		ch.session.Logger().Info("channel error", "user", c.client.Info.User, "error", e)
 		ch.fail(ctx, e)
@@ -236,7 +237,7 @@ func (c *conn) openChannel(ctx context.Context, f wire.Frame) error {
 		return causedBy(m, protocolError(wire.ChannelError, "expected 'channel.open'"))
 	}
 	if limit := c.client.Info.ChannelMax; len(c.channels) >= int(limit) { // as in RabbitMQ, channel_max limits the number of open channels, not the highest channel ID
-		return protocolError(wire.NotAllowed, "number of channels opened (%d) has reached the negotiated channel_max (%d)", len(c.channels), limit)
+		return errcode.ChannelLimit.Wrap(protocolError(wire.NotAllowed, "number of channels opened (%d) has reached the negotiated channel_max (%d)", len(c.channels), limit))
 	}
 	ch, err := newChannel(ctx, c, f.Channel)
 	if err != nil {

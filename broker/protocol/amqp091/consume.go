@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // consume runs basic.consume.
@@ -34,11 +35,11 @@ func (ch *channel) consume(ctx context.Context, m *wire.BasicConsume) error {
 		return err
 	}
 	if s.Type == stats.Stream && ch.shared.limit > 0 {
-		return protocolError(wire.NotImplemented, "queue '%s' in vhost '%s' does not support global qos", s.Queue.Name, s.Queue.VHost)
+		return protocolError(wire.NotImplemented, "%v does not support global qos", errcode.Queue(s.Queue.VHost, s.Queue.Name))
 	}
 	if s.Browse && !s.NoAck && ch.shared.limit > 0 {
-		return protocolError(wire.NotImplemented, "a browser of queue '%s' in vhost '%s' does not support global qos; set a prefetch per consumer",
-			s.Queue.Name, s.Queue.VHost)
+		return protocolError(wire.NotImplemented, "a browser of %v does not support global qos; set a prefetch per consumer",
+			errcode.Queue(s.Queue.VHost, s.Queue.Name))
 	}
 	k := &consumer{Subscriber: s, subscription: ch.newSubscription(&s.Source), gated: s.NoAck && s.Type != stats.Quorum && !s.Replies}
 	k.subscription.consumer = k

@@ -6,11 +6,12 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // protocolError returns an error with the given AMQP reply code and formatted text.
 func protocolError(code uint16, format string, args ...any) error {
-	return &wire.Error{Code: code, Text: fmt.Sprintf(format, args...)}
+	return errcode.About(&wire.Error{Code: code, Text: fmt.Sprintf(format, args...)}, args...)
 }
 
 // exception turns any error into an AMQP reply code and text. A core.Kind needs no mapping, because its value is the reply code.
@@ -31,16 +32,16 @@ func causedBy(m wire.Method, err error) error {
 	if e.ClassID == 0 {
 		e.ClassID, e.MethodID = m.ID()
 	}
-	return &e
+	return errcode.With(&e, errcode.Of(err))
 }
 
 // countRefusal counts an exception that closes a channel or the connection.
-func (c *conn) countRefusal(e *wire.Error) {
+func (c *conn) countRefusal(e *wire.Error, d errcode.Details) {
 	causedBy := func(m wire.Method) bool {
 		class, method := m.ID()
 		return e.ClassID == class && e.MethodID == method
 	}
-	err := &core.Error{Kind: core.Kind(e.Code), Text: e.Text, Cause: e.Cause}
+	err := errcode.With(&core.Error{Kind: core.Kind(e.Code), Text: e.Text, Cause: e.Cause}, d)
 	if causedBy(basicPublish) || causedBy(&wire.TxCommit{}) {
 		c.client.CountRefusedPublish(err, 1)
 	} else {

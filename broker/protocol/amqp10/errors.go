@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // scope says what an error closes: a link, a session or the connection.
@@ -23,6 +24,7 @@ const (
 type failure struct {
 	scope     scope
 	reason    *wire10.Error
+	details   errcode.Details
 	cause     error // for the log only; may be nil
 	blameless bool  // the broker is closing the connection, and the client is not at fault
 	refusal   bool  // caused by the broker's state; see core.Blameless
@@ -69,10 +71,10 @@ func classify(err error) *failure {
 		return f
 	}
 	if e, ok := errors.AsType[*wire10.Error](err); ok {
-		return &failure{reason: e}
+		return &failure{reason: e, details: errcode.Of(err)}
 	}
 	e := core.Classify(err)
-	f := &failure{cause: e.Cause, refusal: core.Blameless(err), reason: &wire10.Error{
+	f := &failure{cause: e.Cause, details: errcode.Of(err), refusal: core.Blameless(err), reason: &wire10.Error{
 		Condition:   cmp.Or(conditions[e.Kind], wire10.InternalError),
 		Description: cmp.Or(e.Text, "internal error; see the broker's log"),
 	}}
@@ -133,12 +135,16 @@ var kinds = map[wire10.Symbol]core.Kind{
 	wire10.InternalError:         core.Internal,
 }
 
-func (f *failure) coreError() *core.Error {
+func (f *failure) coreError() error {
 	kind, ok := kinds[f.reason.Condition]
 	if !ok {
 		kind = core.Malformed
 	}
-	return &core.Error{Kind: kind, Text: f.reason.Description, Cause: f.cause}
+	d := f.details
+	if f.reason.Condition == wire10.MessageSizeExceeded {
+		d.Code = errcode.TooLarge
+	}
+	return errcode.With(&core.Error{Kind: kind, Text: f.reason.Description, Cause: f.cause}, d)
 }
 
 // countRefusal counts an error that ends a link, a session or the connection. The deletion of a link's queue refuses nothing.

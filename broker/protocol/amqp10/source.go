@@ -3,7 +3,6 @@ package amqp10
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/policy"
@@ -113,12 +112,11 @@ func renameArgument(err error) error {
 		return nil
 	}
 	f := *classify(err)
-	rest, ok := strings.CutPrefix(f.reason.Description, "invalid arg '")
-	argument, rest, _ := strings.Cut(rest, "'")
-	if !ok || argumentOrigins[argument] == "" {
+	origin := argumentOrigins[f.details.Argument]
+	if origin == "" || f.details.Fault == "" {
 		return err
 	}
-	f.reason = wire10.Errorf(f.reason.Condition, "invalid %s%s", argumentOrigins[argument], rest)
+	f.reason = wire10.Errorf(f.reason.Condition, "invalid %s%s", origin, f.details.Fault)
 	return &f
 }
 

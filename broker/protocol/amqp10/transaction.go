@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // transaction holds the operations to apply when the client commits.
@@ -84,7 +85,7 @@ func (k *consumer) settleInTransaction(tags []uint64, state wire10.Transactional
 func (tx *transaction) prepareCommit() error {
 	if reason := tx.obstacle(); reason != "" {
 		tx.abort()
-		return wire10.Errorf(wire10.TransactionRollback, "transaction aborted, nothing was committed: %s", reason)
+		return errcode.TransactionAborted.Wrap(wire10.Errorf(wire10.TransactionRollback, "transaction aborted, nothing was committed: %s", reason))
 	}
 	var outcomes []core.TagOutcome
 	for _, t := range tx.settlements {
@@ -123,7 +124,7 @@ func (tx *transaction) finishCommit(commit *core.BackgroundCommit) error {
 	case core.Classify(err).TxAborted:
 		tx.coordinator.l.s.c.client.CountRefusedPublish(err, 1)
 		tx.abort()
-		return wire10.Errorf(wire10.TransactionRollback, "%s", core.Classify(err).Text)
+		return errcode.With(wire10.Errorf(wire10.TransactionRollback, "%s", core.Classify(err).Text), errcode.Of(err))
 	}
 	tx.abort() // safe even if the commit succeeded: queues ignore the requeue of a removed message
 	return asRefusal(linkErrorf(wire10.InternalError, "%s", classify(err).reason.Description))

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 var (
@@ -115,6 +116,7 @@ func coreError(err error) error {
 		e.Kind = core.ResourceError
 	case packet.PacketTooLarge:
 		e.Text = "the packet is larger than allowed: " + text
+		return errcode.TooLarge.Wrap(e)
 	case packet.ServerUnavailable, packet.ServerBusy, packet.ImplementationSpecificError:
 		e.Kind = core.Internal
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Cluster holds a Server's dependencies other than the core.
@@ -95,7 +96,7 @@ func (s *Server) admit(webSocket bool) (count *atomic.Int64, err error) {
 	}
 	if n := count.Add(1); limit > 0 && n > int64(limit) {
 		count.Add(-1)
-		return nil, packet.Errorf(packet.QuotaExceeded, "this node has reached its limit of %d connections (%s)", limit, key)
+		return nil, errcode.ConnectionLimit.Wrap(packet.Errorf(packet.QuotaExceeded, "this node has reached its limit of %d connections (%s)", limit, key))
 	}
 	return count, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // handleSubscribe pauses deliveries while changing the subscriptions, so that SUBACK precedes any message for the new subscriptions.
@@ -271,7 +272,7 @@ func (c *conn) declareQueue(ctx context.Context, name string, durable bool) erro
 // budget.ErrFull is returned unchanged, so that a lack of memory does not close the connection.
 func quotaError(err error) error {
 	if errors.Is(err, topology.ErrPreconditionFailed) && !errors.Is(err, budget.ErrFull) {
-		return packet.Errorf(packet.QuotaExceeded, "%s", core.Classify(err).Text)
+		return errcode.With(packet.Errorf(packet.QuotaExceeded, "%s", core.Classify(err).Text), errcode.Of(err))
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // protocolError is the content of an ERROR frame.
@@ -64,7 +65,7 @@ func (c *conn) countRefusal(f *frame.Frame, err error) {
 	if e, ok := errors.AsType[*frame.Error](err); ok {
 		err, publish = &core.Error{Kind: core.Malformed, Text: e.Text}, e.TooLarge
 		if e.TooLarge {
-			err = &core.Error{Kind: core.Malformed, Text: "the frame is larger than allowed: " + e.Text}
+			err = errcode.TooLarge.Wrap(&core.Error{Kind: core.Malformed, Text: "the frame is larger than allowed: " + e.Text})
 		}
 	} else if f == nil { // the socket has failed
 		return

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/stream/frame"
 	"github.com/warrenmq/warren/internal/wait"
@@ -181,7 +182,7 @@ func (c *conn) reportEnd(reason error) {
 	case code == frame.UnknownFrame || code == frame.FrameTooLarge:
 		c.server.refusals.Log(c.client.Logger(), "stream connection closed after a protocol error", "user", c.client.Info.User, "error", reason)
 		if code == frame.FrameTooLarge {
-			c.client.CountRefusedPublish(&core.Error{Kind: core.Malformed, Text: "the frame is larger than allowed: " + reason.Error()}, 1)
+			c.client.CountRefusedPublish(errcode.TooLarge.Wrap(&core.Error{Kind: core.Malformed, Text: "the frame is larger than allowed: " + reason.Error()}), 1)
 		} else {
 			c.client.CountRefusedRequest(&core.Error{Kind: core.Malformed, Text: reason.Error()})
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Address is the address to which a client attaches both its request link and its response link.
@@ -47,7 +48,7 @@ func Handle(ctx context.Context, s *core.Session, message []byte) (Result, error
 	if err != nil {
 		refused := asRefusal(err)
 		status, body = refused.status, strings.ToValidUTF8(refused.text, "\uFFFD")
-		countRefusal(s, r.method, refused)
+		countRefusal(s, r.method, refused, errcode.Of(err))
 		if status >= statusUnavailable {
 			s.Logger().Warn("management request failed", "method", r.method, "path", r.target, "error", err)
 		}
@@ -160,7 +161,7 @@ func refuse(status int, format string, args ...any) error {
 }
 
 // countRefusal counts a failed request. A GET changes nothing, and libraries use it to test whether a queue exists.
-func countRefusal(s *core.Session, method string, r *refusal) {
+func countRefusal(s *core.Session, method string, r *refusal, d errcode.Details) {
 	kind := core.PreconditionFailed
 	switch {
 	case method == "GET":
@@ -172,7 +173,7 @@ func countRefusal(s *core.Session, method string, r *refusal) {
 	case r.status >= statusUnavailable:
 		kind = core.Internal
 	}
-	s.CountRefusedRequest(&core.Error{Kind: kind, Text: r.text})
+	s.CountRefusedRequest(errcode.With(&core.Error{Kind: kind, Text: r.text}, d))
 }
 
 func asRefusal(err error) *refusal {
@@ -194,7 +195,7 @@ func asRefusal(err error) *refusal {
 // withStatus overrides the default HTTP status (see asRefusal) if err is of the given kind.
 func withStatus(err error, kind core.Kind, status int) error {
 	if e := core.Classify(err); e.Kind == kind {
-		return &refusal{status, e.Text}
+		return errcode.With(&refusal{status, e.Text}, errcode.Of(err))
 	}
 	return err
 }

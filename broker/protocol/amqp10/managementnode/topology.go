@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 func (r *request) getQueue(ctx context.Context, segment string) (int, any, error) {
@@ -22,10 +23,10 @@ func (r *request) getQueue(ctx context.Context, segment string) (int, any, error
 	}
 	info, err := r.session.InspectQueue(ctx, name)
 	if err != nil {
-		if core.Classify(err).Kind == core.NotFound {
-			err = refuse(statusNotFound, "%s not found", strings.TrimPrefix(core.Classify(err).Text, "no "))
+		if q := errcode.Of(err).Resource; q.Kind != "" && core.Classify(err).Kind == core.NotFound {
+			return 0, nil, refuse(statusNotFound, "%v not found", q)
 		}
-		return 0, nil, err
+		return 0, nil, withStatus(err, core.NotFound, statusNotFound)
 	}
 	return statusOK, r.describeQueue(info), nil
 }
@@ -48,7 +49,7 @@ func (r *request) declareQueue(ctx context.Context, segment string) (_ int, _ an
 	}
 	info, err := r.session.DeclareQueue(ctx, spec)
 	switch {
-	case err != nil && strings.HasPrefix(core.Classify(err).Text, "cannot declare queue '"+spec.Name+"': queue limit"):
+	case errcode.Of(err).Code == errcode.QueueLimit:
 		return 0, nil, withStatus(err, core.PreconditionFailed, statusForbidden)
 	case err != nil:
 		return 0, nil, withStatus(err, core.PreconditionFailed, statusConflict)
