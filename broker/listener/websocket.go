@@ -22,6 +22,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/internal/errcode/httpcode"
 )
 
 // WebSocketOptions configure a WebSocket endpoint. Compression is never negotiated.
@@ -185,7 +186,7 @@ func (w *WebSocket) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	}
 	w.server.logFailure(refused, refused.isWarning(), "peer", r.RemoteAddr)
 	maps.Copy(rw.Header(), w.opts.refusalHeader(refused))
-	http.Error(rw, refused.text, refused.status)
+	http.Error(httpcode.Writer(rw), refused.text, refused.status)
 }
 
 // hijack takes the request's connection from the HTTP server and passes it to Serve. The caller must hold a slot in waitingUpgrades, and

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Channel is a channel in listings.
@@ -123,7 +124,7 @@ func (s *clientAPI) getChannel(w http.ResponseWriter, r *http.Request, p api.Par
 	}
 	c := list[i]
 	if caller := api.CallerOf(r.Context()); !caller.CanSeeUser(c.User) {
-		return api.Refuse(caller, "User not authorised to access object")
+		return api.Refuse(caller, errcode.MissingTag, "User not authorised to access object")
 	}
 	c.channelDetails = &channelDetails{ConsumerDetails: []Consumer{}, Publishes: []any{}, Deliveries: []any{}}
 	for _, k := range s.consumers(api.WithoutWarnings(r.Context()), api.Params{"vhost": c.VHost}) { // other nodes have none of its consumers

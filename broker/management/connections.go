@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // clientAPI serves connections and their channels, sessions and consumers.
@@ -221,7 +222,7 @@ func (s *clientAPI) findConnection(r *http.Request, p api.Params) (c Connection,
 		return c, api.ErrMissing
 	}
 	if caller := api.CallerOf(r.Context()); !caller.CanActOn(list[i].User, r.Method) {
-		return c, api.Refuse(caller, "User not authorised to access object")
+		return c, api.Refuse(caller, errcode.MissingTag, "User not authorised to access object")
 	}
 	return list[i], nil
 }

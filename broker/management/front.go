@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/gzipped"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -58,7 +59,7 @@ func (s *Server) Handler(f Front) http.Handler {
 			return
 		}
 		if !ok || !strings.HasPrefix(path, "/") {
-			api.WriteError(w, api.ErrMissing)
+			api.WriteError(w, api.ErrNoRoute)
 			return
 		}
 		if f.Prefix != "" {
@@ -113,6 +114,7 @@ func (s *Server) addCORSHeaders(h http.Header, r *http.Request, f *Front) {
 		return
 	}
 	if r.Method != http.MethodOptions {
+		h.Add("Access-Control-Expose-Headers", errcode.Header)
 		return
 	}
 	if methods := s.gate.AllowedMethods(r); methods != "" {

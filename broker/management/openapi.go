@@ -3,6 +3,7 @@ package management
 import (
 	"cmp"
 	_ "embed"
+	"fmt"
 	"net/http"
 	"reflect"
 	"regexp"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // documentAPI serves the OpenAPI document.
@@ -44,6 +46,7 @@ func (s *documentAPI) openAPI(w http.ResponseWriter, _ *http.Request, _ api.Para
 			"securitySchemes": object{"basic": object{"type": "http", "scheme": "basic"}, "token": object{"type": "http", "scheme": "bearer"}},
 			"parameters":      describeParameters(),
 			"responses":       refusalsIn(named),
+			"headers":         object{errcode.Header: describeErrorCodes()},
 			"schemas":         named,
 		},
 		"paths": paths,
@@ -64,9 +67,30 @@ func refusalsIn(named schemas) object {
 	}}
 	list := make(object)
 	for code, text := range anyRefusal {
-		list[strconv.Itoa(code)] = object{"description": text, "content": inMedia("", problems)}
+		list[strconv.Itoa(code)] = errorResponse(text, problems)
 	}
 	return list
+}
+
+func errorResponse(description string, schema object) object {
+	headers := object{errcode.Header: object{"$ref": "#/components/headers/" + errcode.Header}}
+	return object{"description": description, "headers": headers, "content": inMedia("", schema)}
+}
+
+// describeErrorCodes uses no enum, because a generated client would then reject the codes of a later release.
+func describeErrorCodes() object {
+	return object{"description": errorCodes(), "schema": object{"type": "string"}}
+}
+
+// errorCodes documents the codes in Markdown.
+func errorCodes() string {
+	var b strings.Builder
+	b.WriteString("Every error response has a code in the header `" + errcode.Header + "`. Use it in scripts instead of the error's text.\n" +
+		"Later releases may add codes, so fall back on the HTTP status if a code is unknown or missing.\n\n| Code | Meaning |\n|---|---|\n")
+	for _, row := range errcode.Table {
+		fmt.Fprintf(&b, "| `%s` | %s |\n", row.Code, row.Meaning)
+	}
+	return b.String()
 }
 
 var notWord = regexp.MustCompile(`\W+`)
@@ -120,7 +144,7 @@ func responsesOf(r *api.Endpoint, named schemas) object {
 	}
 	done := func(code int, text string) { list[strconv.Itoa(code)] = object{"description": text} }
 	if r.Creates {
-		list["412"] = object{"description": "The object already exists.", "content": inMedia("", named.of(reflect.TypeFor[api.Problem]()))}
+		list["412"] = errorResponse("The object already exists.", named.of(reflect.TypeFor[api.Problem]()))
 	}
 	switch {
 	case r.Response != nil:
@@ -131,7 +155,7 @@ func responsesOf(r *api.Endpoint, named schemas) object {
 		}
 		list["200"] = object{"description": "The request succeeded.", "content": inMedia(r.Media, schema)}
 		if t == reflect.TypeFor[status]() {
-			list["503"] = object{"description": "The health check failed.", "content": inMedia("", schema)}
+			list["503"] = errorResponse("The health check failed.", schema)
 		}
 	case r.Async:
 		done(http.StatusAccepted, "The operation has started and continues in the background.")

@@ -34,7 +34,7 @@ func TestAPIReferenceMatchesRegisteredRoutes(t *testing.T) {
 		t.Fatal(err)
 	}
 	head, _, _ := strings.Cut(string(current), generatedMark)
-	want := head + generatedMark + routeTables(s)
+	want := head + generatedMark + routeTables(s) + "\n## Error codes\n\n" + errorCodes()
 	if *writeDocs {
 		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 			t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // replicaAPI adds and removes the replicas of queues.
@@ -127,7 +128,7 @@ func (s *replicaAPI) quorumStatus(w http.ResponseWriter, r *http.Request, p api.
 		return err
 	}
 	if q.Group == 0 {
-		return &api.Error{Status: http.StatusServiceUnavailable, Body: failure{"failed", notReplicated}}
+		return &api.Error{Status: http.StatusServiceUnavailable, Code: errcode.NotReplicated, Body: failure{"failed", notReplicated}}
 	}
 	rows := []replicaJSON{}
 	for _, replica := range s.replicas.Replicas(r.Context(), q.Group) {
@@ -149,7 +150,7 @@ func (s *replicaAPI) changeReplicas(what string, change func(Replicas, context.C
 			return err
 		}
 		if q.Group == 0 {
-			return api.Unavailable(errors.New(notReplicated))
+			return api.Unavailable(errors.New(notReplicated)).WithCode(errcode.NotReplicated)
 		}
 		if err := change(s.replicas, r.Context(), q.Group, node); err != nil {
 			return api.Unavailable(err)

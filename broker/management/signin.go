@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/internal/errcode/httpcode"
 )
 
 // Login configures how users log in to the management UI.
@@ -63,7 +64,7 @@ const (
 // withLoginFiles serves the paths needed before login. It also serves the management UI unless page is nil.
 func (s *loginAPI) withLoginFiles(page http.Handler) http.HandlerFunc {
 	if page == nil {
-		return func(w http.ResponseWriter, _ *http.Request) { api.WriteError(w, api.ErrMissing) }
+		return func(w http.ResponseWriter, _ *http.Request) { api.WriteError(w, api.ErrNoRoute) }
 	}
 	own := map[string]func(http.ResponseWriter, *http.Request) error{
 		"/" + loginMethodsFile: s.loginMethods, "/" + providerRedirect: s.signIn, "/" + callback: loginCallback,
@@ -71,7 +72,7 @@ func (s *loginAPI) withLoginFiles(page http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		h, ok := own[r.URL.Path]
 		if !ok {
-			page.ServeHTTP(w, r)
+			page.ServeHTTP(httpcode.Writer(w), r)
 			return
 		}
 		w.Header().Set("Cache-Control", "no-cache")
@@ -178,7 +179,7 @@ func (s *loginAPI) exchangeCode(w http.ResponseWriter, r *http.Request) (tokenJS
 	token, lasts, err := at.Token(r.Context(), f.Get("code"), f.Get("code_verifier"), back)
 	if err != nil {
 		s.gate.RefuseLogin(w, r, err)
-		return tokenJSON{}, api.NewError(http.StatusUnauthorized, "not_authorized", "Login failed")
+		return tokenJSON{}, api.ErrLoginFailed
 	}
 	return tokenJSON{"bearer", token, lasts.Seconds()}, nil
 }

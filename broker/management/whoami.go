@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // loginAPI serves logins with a password or an identity provider.
@@ -85,7 +86,7 @@ func (s *loginAPI) login(w http.ResponseWriter, r *http.Request, _ api.Params) e
 		return api.BadRequest("the user name is not valid UTF-8")
 	}
 	if s.tokensOnly && !f.Has("code") {
-		return api.Refuse(&api.Caller{From: r.RemoteAddr}, api.BasicAuthDisabled)
+		return api.Refuse(&api.Caller{From: r.RemoteAddr}, errcode.Unauthorized, api.BasicAuthDisabled)
 	}
 	given := tokenJSON{Scheme: "basic", Value: base64.StdEncoding.EncodeToString([]byte(f.Get("username") + ":" + f.Get("password")))}
 	if f.Has("code") {

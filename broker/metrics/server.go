@@ -25,6 +25,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode/httpcode"
 )
 
 const (
@@ -189,7 +190,9 @@ func probe(check func() error) http.HandlerFunc {
 }
 
 // ServeHTTP answers one request.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.mux.ServeHTTP(httpcode.Writer(w), r)
+}
 
 // HTTP returns an HTTP server with size limits and timeouts that protect against unauthenticated clients.
 func (s *Server) HTTP() *http.Server {

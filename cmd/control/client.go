@@ -15,6 +15,8 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // ErrUnreachable means that the request got no response from the node.
@@ -227,9 +229,19 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 		}
 	}
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		return nil, resp.StatusCode, &Refusal{resp.StatusCode, refusalText(resp.StatusCode, b), b}
+		return nil, resp.StatusCode, refusalOf(resp, b)
 	}
 	return b, resp.StatusCode, nil
+}
+
+// refusalOf returns a *Refusal that carries the response's error code.
+func refusalOf(resp *http.Response, body []byte) error {
+	r := &Refusal{resp.StatusCode, refusalText(resp.StatusCode, body), body}
+	var problem struct{ Reason string } // r.Reason may be the longer detail
+	if json.Unmarshal(body, &problem) != nil {
+		problem.Reason = r.Reason
+	}
+	return errcode.Received(errcode.Code(resp.Header.Get(errcode.Header)), problem.Reason).Wrap(r)
 }
 
 func refusalText(code int, body []byte) string {
@@ -287,7 +299,7 @@ func (c *Client) Download(ctx context.Context, path string) (io.ReadCloser, erro
 	if err != nil {
 		return nil, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
-	return nil, &Refusal{resp.StatusCode, refusalText(resp.StatusCode, b), b}
+	return nil, refusalOf(resp, b)
 }
 
 // Tunnel opens a connection to the node's AMQP front end through the control socket or the HTTP API. The connection has the identity of
@@ -315,5 +327,5 @@ func (c *Client) Tunnel(ctx context.Context, vhost string) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
-	return nil, &Refusal{resp.StatusCode, refusalText(resp.StatusCode, b), b}
+	return nil, refusalOf(resp, b)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // nodeAPI is a command's connection to the HTTP API of a node. It adds the queries that several families of commands share.
@@ -186,8 +187,15 @@ func refusedWith(err error, status int) *control.Refusal {
 	return nil
 }
 
-// isMissing reports whether err is a "not found" response.
-func isMissing(err error) bool { return refusedWith(err, http.StatusNotFound) != nil }
+// hasCode reports whether the node has refused a request with the given code.
+func hasCode(err error, code errcode.Code) bool { return errcode.Of(err).Code == code }
+
+// isNotFound reports whether an object or the route does not exist. Use it to detect a route that an older release lacks, because nodes
+// before 0.5.0 do not say which is missing.
+func isNotFound(err error) bool { return refusedWith(err, http.StatusNotFound) != nil }
+
+// isMissing reports whether an object does not exist.
+func isMissing(err error) bool { return isNotFound(err) && !hasCode(err, errcode.UnknownRoute) }
 
 // orMissing replaces a "not found" response with the error missing.
 func orMissing(err, missing error) error {

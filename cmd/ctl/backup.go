@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/restore"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -140,7 +141,7 @@ func saveBackupFile(c *call, request, path string, force bool) (*backup.Summary,
 func downloadBackup(c *call, request string, w io.Writer) (*backup.Summary, error) {
 	body, err := c.node.Download(c.ctx, request)
 	if r, ok := errors.AsType[*control.Refusal](err); ok && isMissing(err) {
-		if r.Reason == "Not Found" {
+		if hasCode(err, errcode.ObjectNotFound) { // the path has no object, so an older node means the route
 			return nil, &failure{code: exitUnavailable, text: "This node does not support backups. Upgrade it first."}
 		}
 		return nil, &failure{code: exitData, text: r.Reason}

@@ -41,7 +41,7 @@ func clusterCommand() *command {
 			if s.nodes, err = c.node.nodes(); err != nil {
 				return err
 			}
-			if err := c.node.Get(c.ctx, control.Path("feature-flags"), &s.flags); err != nil && !isMissing(err) {
+			if err := c.node.Get(c.ctx, control.Path("feature-flags"), &s.flags); err != nil && !isNotFound(err) {
 				return err
 			}
 			if s.control, err = c.node.ownStatus(); err != nil {
@@ -271,7 +271,7 @@ func clusterHealth(c *call, s *clusterStatus) error {
 		} `json:"absent_nodes"`
 	}
 	err := c.node.Get(c.ctx, control.Path("warren", "cluster"), &cluster)
-	if refusedWith(err, http.StatusUnauthorized) != nil || isMissing(err) {
+	if refusedWith(err, http.StatusUnauthorized) != nil || isNotFound(err) {
 		return nil
 	}
 	clocks, states := make(nodeClocks), make(map[string]nodeHealth)

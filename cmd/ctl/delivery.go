@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // checkQueueTTL is the expiry time of check_delivery's test queue, in case the command fails to delete it.
@@ -46,7 +47,7 @@ func checkDelivery(c *call, address string) error {
 	case c.ctx.Err() != nil:
 		return c.ctx.Err()
 	case refused && (refusal.Code == wire.AccessRefused || refusal.Code == wire.NotAllowed):
-		return &failure{code: exitNoPerm, text: refusal.Text}
+		return &failure{code: exitNoPerm, text: refusal.Text, reason: errcode.Received("", refusal.Text)}
 	}
 	return c.out.failed(fmt.Sprintf("Delivery check failed at %s: %v", at, err), map[string]any{"address": at})
 }

@@ -150,7 +150,7 @@ func runReport(c *call) error {
 			}
 			one := *c
 			one.command, one.out.format = cmd, cmd.format
-			if err := cmd.run(&one, args); err != nil && !isMissing(err) {
+			if err := cmd.run(&one, args); err != nil && !isNotFound(err) {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 			fmt.Fprintln(c.out.stdout)

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"strings"
 	"unicode/utf8"
@@ -12,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // The exit codes of explain_route. They differ from all error codes, so that a script can tell a result from a failure.
@@ -81,11 +81,11 @@ func fetchRoute(c *call, o *routeOptions, properties string) (raw json.RawMessag
 	query := url.Values{"routing_key": {o.key}, "properties": {properties}}
 	err = c.node.Get(c.ctx, control.Path("warren", "exchanges", c.vhost, o.exchange, "route")+"?"+query.Encode(), &raw)
 	refusal, refused := errors.AsType[*control.Refusal](err)
-	if !refused || refusal.Code != http.StatusNotFound {
+	if !refused || !isMissing(err) {
 		return raw, declareError(c, err)
 	}
-	var problem struct{ Reason, Detail string }
-	if json.Unmarshal(refusal.Body, &problem) != nil || problem.Reason != "exchange_not_found" {
+	var problem struct{ Detail string }
+	if json.Unmarshal(refusal.Body, &problem) != nil || !hasCode(err, errcode.NotFound) {
 		return nil, &failure{code: exitData, text: fmt.Sprintf("Virtual host '%s' does not exist, or the node's release does not have explain_route", c.vhost)}
 	}
 	none := []row{}

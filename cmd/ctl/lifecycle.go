@@ -200,7 +200,7 @@ func startApp(c *call) error {
 		return revive(c)
 	}
 	var reload control.Reload
-	if err := c.node.Post(c.ctx, "/reload", nil, &reload); err != nil && !isMissing(err) { // an older release does not have the route
+	if err := c.node.Post(c.ctx, "/reload", nil, &reload); err != nil && !isNotFound(err) { // an older release does not have the route
 		return err
 	}
 	if !reload.Restarting {

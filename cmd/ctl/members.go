@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // stillRunningHint is appended to RabbitMQ's error text for removing a running node. RabbitMQ users would fix that error with stop_app, but
@@ -73,7 +74,7 @@ func forgetNode(c *call, name string, force bool) error {
 	if err == nil && !c.dryRun {
 		return c.succeeded(awaitRebuild(c, name))
 	}
-	if r, ok := errors.AsType[*control.Refusal](err); ok {
+	if r, ok := errors.AsType[*control.Refusal](err); ok && !hasCode(err, errcode.UnknownRoute) {
 		switch r.Code {
 		case http.StatusConflict:
 			err = &failure{code: exitUnavailable,

@@ -17,6 +17,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/migrate"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 const (
@@ -166,7 +167,7 @@ func migrationFailure(c *call, err error, outcome string) error {
 	case c.ctx.Err() != nil:
 		f.code, f.text = exitTempFail, fmt.Sprintf("The timeout of %v seconds has expired. %s", c.timeout, outcome)
 	case refused && c.failureOf(refusal).code == exitNoPerm:
-		f.code = exitNoPerm
+		f.code, f.reason = exitNoPerm, errcode.Of(err).Code
 	}
 	f.json = map[string]any{"result": "error", "message": f.text}
 	return f

@@ -65,7 +65,7 @@ func (s *pluginState) status() (status plugins.Status, err error) {
 // mayUseFiles reports whether the command may fall back to the data directory after a request failed with err. The fallback is allowed if
 // the node is unreachable, or if its version lacks the endpoint (404).
 func (s *pluginState) mayUseFiles(err error) bool {
-	absent := (errors.Is(err, control.ErrUnreachable) && s.call.ctx.Err() == nil) || isMissing(err)
+	absent := (errors.Is(err, control.ErrUnreachable) && s.call.ctx.Err() == nil) || isNotFound(err)
 	return absent && !(s.online && s.strict)
 }
 

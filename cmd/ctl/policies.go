@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 
 	"github.com/spf13/pflag"
@@ -61,6 +62,9 @@ func setPolicy(path, name, short, setting string) *command {
 			}
 			_, err = c.node.Put(c.ctx, control.Path(path, c.vhost, args[0]),
 				map[string]any{"pattern": args[1], "definition": definition, "priority": priority, "apply-to": applyTo})
+			if r := refusedWith(err, http.StatusBadRequest); r != nil {
+				return &failure{code: exitUnavailable, text: r.Reason, remedy: policyHint(args[1], definition, path == "operator-policies")}
+			}
 			return c.succeeded(orMissing(err, noVHost(c.vhost)))
 		},
 	}

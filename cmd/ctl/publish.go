@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/cmd/ctl/internal/jsonl"
 	"github.com/warrenmq/warren/cmd/ctl/internal/lines"
 	"github.com/warrenmq/warren/cmd/ctl/internal/relay"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // publishFlags holds the flags of the publish command.
@@ -187,7 +188,7 @@ func (p *publishFlags) publishAll(c *call, next func() (relay.Input, error)) err
 			f.text = "A queue rejected a message. Check the queue's length limit and whether it has a leader."
 		}
 	}
-	if strings.Contains(f.text, "user_id property") {
+	if f.reason == errcode.WrongUserID {
 		f.text += "\nTo publish without that property, pass --drop-user-id."
 	}
 	f.text += "\n" + describeTally(tally)

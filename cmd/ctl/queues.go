@@ -7,11 +7,11 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
-	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 const bindingColumns = "source_name source_kind destination_name destination_kind routing_key arguments"
@@ -107,12 +107,12 @@ func deleteQueue(c *call, name string, ifEmpty, ifUnused, force bool) error {
 	if isMissing(err) {
 		return &failure{code: exitUsage, text: "No such queue was found"}
 	}
-	if r, ok := errors.AsType[*control.Refusal](err); ok {
+	if r, ok := errors.AsType[*control.Refusal](err); ok && !isNotFound(err) {
 		reason := r.Reason
 		switch {
-		case strings.HasSuffix(reason, " in use"):
+		case hasCode(err, errcode.InUse):
 			reason = "The queue is in use"
-		case strings.HasSuffix(reason, " not empty"):
+		case hasCode(err, errcode.NotEmpty):
 			reason = "The queue is not empty"
 		}
 		return &failure{code: exitUsage, text: reason}
@@ -201,9 +201,9 @@ func declareError(c *call, err error) error {
 	switch {
 	case !refused:
 		return err
-	case r.Reason == "vhost_not_found":
+	case hasCode(err, errcode.VHostNotFound):
 		return noVHost(c.vhost)
-	case r.Code == http.StatusNotFound:
+	case isMissing(err):
 		return &failure{code: exitData, text: r.Reason}
 	case r.Code == http.StatusBadRequest:
 		return &failure{code: exitUsage, text: r.Reason}

@@ -51,7 +51,7 @@ func rebalanceCommand() *command {
 			}
 			c.out.banner("Re-balancing leaders of %s queues...", args[0])
 			report, err := rebalance(c, map[string]string{"type": args[0], "vhost_pattern": m.vhosts, "queue_pattern": m.queues})
-			if isMissing(err) {
+			if isNotFound(err) {
 				report, err = rebalanceFirstRelease(c, m)
 			}
 			if err != nil {

@@ -270,7 +270,7 @@ const nonDurableRemedy = "consume or move these messages first, or pass --delete
 func removalFailure(c *call, err error) error {
 	r, refused := errors.AsType[*control.Refusal](err)
 	switch {
-	case refused && r.Code == http.StatusNotFound:
+	case isMissing(err):
 		// An older release lacks the route, and so also responds with 404 for its own name.
 		if self, err := c.node.name(); err == nil && isMissing(c.node.Get(c.ctx, removalPath(self), new(nodeRemoval))) {
 			return &failure{code: exitUnavailable, text: fmt.Sprintf("Node %s runs an older release, which does not support remove_node.", self),

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // statusColumns returns the columns of quorum_status.
@@ -102,12 +102,11 @@ func replicaRows(c *call, queue string) (rows []row, err error) {
 
 // replicaFailure translates a refused replica change to RabbitMQ's wording.
 func replicaFailure(c *call, err error, queue string) error {
-	r, ok := errors.AsType[*control.Refusal](err)
 	switch {
 	case isMissing(err):
 		text := fmt.Sprintf("queue '%s' was not found in virtual host '%s'", queue, c.vhost)
 		return &failure{code: exitData, text: text, bare: true, remedy: partitionHint(c, queue)}
-	case ok && r.Reason == "classic_queue_not_supported":
+	case hasCode(err, errcode.NotReplicated):
 		return &failure{code: exitUnavailable, text: "The queue has no replicas, because it is a non-durable or exclusive queue that exists on one node only"}
 	}
 	return err

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 func scheduleCommands() []*command {
@@ -185,11 +186,11 @@ func changeScheduled(c *call, t *scheduleTarget, name, method string, body any, 
 	c.out.banner("%s messages in %s '%s' in vhost '%s' ...", doing, t.kind(), name, c.vhost)
 	var changed struct{ Count uint64 }
 	err := c.node.Request(c.ctx, method, path, body, &changed)
-	if refusal := refusedWith(err, http.StatusNotFound); refusal != nil {
-		if refusal.Reason == "Not Found" {
+	if isMissing(err) {
+		if hasCode(err, errcode.ObjectNotFound) {
 			return t.notFound(c.vhost, name)
 		}
-		return &failure{code: exitData, text: refusal.Reason}
+		return &failure{code: exitData, text: err.Error()}
 	}
 	if err != nil {
 		return err

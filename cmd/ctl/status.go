@@ -86,7 +86,7 @@ func fetchStatus(c *call) (*nodeStatus, error) {
 		return nil, err
 	}
 	s.vhosts = len(names)
-	if s.memory, _, err = c.node.memory(s.node.Name); err != nil && !isMissing(err) {
+	if s.memory, _, err = c.node.memory(s.node.Name); err != nil && !isNotFound(err) {
 		return nil, err
 	}
 	s.control, err = c.node.ownStatus()

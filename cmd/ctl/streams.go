@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // streamCommands returns the commands of RabbitMQ's stream plugin, and Warren's commands for stored offsets.
@@ -28,7 +28,7 @@ func streamPath(c *call, stream string, rest ...string) string {
 
 // streamFailure replaces the API's generic text for a missing stream.
 func streamFailure(c *call, err error, stream string) error {
-	if r, ok := errors.AsType[*control.Refusal](err); ok && r.Code == http.StatusNotFound && r.Reason == "Not Found" {
+	if hasCode(err, errcode.ObjectNotFound) {
 		return &failure{code: exitUnavailable, text: "The stream does not exist", remedy: partitionHint(c, stream)}
 	}
 	return err

@@ -39,7 +39,7 @@ func (t *Tool) Run(ctx context.Context, args []string) int {
 	t.rawArgs, t.typedArgs = hidePasswords(args), args
 	root := t.root()
 	root.SetArgs(t.ordered(root.PersistentFlags(), args))
-	cmd, err := root.ExecuteContextC(ctx)
+	err := root.ExecuteContext(ctx)
 	if err == nil {
 		return 0
 	}
@@ -47,7 +47,7 @@ func (t *Tool) Run(ctx context.Context, args []string) int {
 	if text := f.output(t.formatter); text != "" {
 		fmt.Fprintln(t.Err, printable(text))
 	}
-	if hint := f.hint(cmd.Name()); hint != "" && t.formatter != "json" {
+	if hint := f.hint(); hint != "" && t.formatter != "json" {
 		fmt.Fprintln(t.Err, "Hint:", printable(hint))
 	}
 	return f.code

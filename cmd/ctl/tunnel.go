@@ -4,21 +4,21 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/http"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cmd/ctl/internal/relay"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // openChannel connects to the node over AMQP, through the control socket or the HTTP API. The caller must close the channel's connection.
 func openChannel(c *call) (*amqpclient.Channel, error) {
 	socket, err := c.node.Tunnel(c.ctx, c.vhost)
-	if r := refusedWith(err, http.StatusNotFound); r != nil {
-		if r.Reason == "vhost_not_found" {
+	if isNotFound(err) {
+		if hasCode(err, errcode.VHostNotFound) {
 			return nil, noVHost(c.vhost)
 		}
-		return nil, &failure{code: exitUnavailable, text: "The node does not support this command. Upgrade the node, or check the path in --url."}
+		return nil, &failure{code: exitUnavailable, text: noRoute}
 	}
 	if err != nil {
 		return nil, err
@@ -45,13 +45,14 @@ func openChannel(c *call) (*amqpclient.Channel, error) {
 // relayFailure maps an error of an AMQP command to an exit code and a message.
 func relayFailure(c *call, err error) *failure {
 	if closed, ok := errors.AsType[*amqpclient.Error](err); ok {
+		reason := errcode.Received("", closed.Text)
 		switch closed.Code {
 		case wire.AccessRefused, wire.NotAllowed:
-			return &failure{code: exitNoPerm, text: closed.Text}
+			return &failure{code: exitNoPerm, text: closed.Text, reason: reason}
 		case wire.NotFound:
-			return &failure{code: exitData, text: closed.Text}
+			return &failure{code: exitData, text: closed.Text, reason: reason}
 		}
-		return &failure{code: exitUnavailable, text: closed.Text}
+		return &failure{code: exitUnavailable, text: closed.Text, reason: reason}
 	}
 	_, badInput := errors.AsType[relay.InputError](err)
 	_, badOutput := errors.AsType[relay.OutputError](err)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // user is a user in the format of the HTTP API.
@@ -273,7 +274,7 @@ func setPermissions(c *call, user, vhost string, patterns []string) error {
 
 // userOrVHost makes an error more specific by checking which object is missing: the user or the virtual host.
 func userOrVHost(c *call, err error, user, vhost string) error {
-	if r := refusedWith(err, http.StatusBadRequest); r == nil || r.Reason != "vhost_or_user_not_found" {
+	if !hasCode(err, errcode.NotFound) {
 		return err
 	}
 	return cmp.Or(requireUserAndVHost(c, user, vhost), err)

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 func noVHost(name string) error {
@@ -61,8 +61,8 @@ func vhostCommands() []*command {
 				}
 				c.out.banner("Adding vhost %q ...", args[0])
 				_, err = c.node.Put(c.ctx, control.Path("vhosts", args[0]), v)
-				if r, ok := errors.AsType[*control.Refusal](err); ok && strings.HasPrefix(r.Reason, "cannot create vhost ") {
-					return &failure{code: exitUsage, text: r.Reason} // a limit was reached
+				if hasCode(err, errcode.VHostLimit) {
+					return &failure{code: exitUsage, text: err.Error()}
 				}
 				return c.succeeded(err)
 			},

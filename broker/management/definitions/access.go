@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"crypto/sha512"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -28,7 +29,7 @@ func (i *importer) user(ctx context.Context, e entry) error {
 	i.normalizeUser(e.Object)
 	u, reason, detail := spec.User(name[0], e.Object, i.cfg.Passwords)
 	if reason != "" {
-		return spec.Invalid(userRemedy(reason, detail))
+		return spec.Invalid(i.userRemedy(name[0], e.Object, reason, detail))
 	}
 	old, known := i.cfg.Users.User(u.Name)
 	g, err := spec.UserGrants(u.Name, known, e.Object, i.hasVHost)
@@ -80,15 +81,22 @@ func (i *importer) normalizeUser(f spec.Object) {
 }
 
 // userRemedy appends a suggested fix to RabbitMQ's terse error texts for users.
-func userRemedy(reason, detail string) string {
+func (i *importer) userRemedy(name string, f spec.Object, reason, detail string) string {
+	causedBy := func(field string) bool { // each of these fields may be empty
+		changed := maps.Clone(f)
+		changed[field] = ""
+		_, after, _ := spec.User(name, changed, i.cfg.Passwords)
+		return after != reason
+	}
+	_, hasPassword := f["password"]
 	switch {
 	case detail != "":
 		return reason + ": " + detail
-	case reason == "tags_not_present":
+	case f["tags"] == nil && causedBy("tags"):
 		return reason + `: add "tags": []`
-	case strings.HasPrefix(reason, "{not_base64"): // do not repeat RabbitMQ's text: it quotes the value, which may be a plaintext password
+	case !hasPassword && causedBy("password_hash"): // do not repeat RabbitMQ's text: it quotes the value, which may be a plaintext password
 		return `not_base64: password_hash must be Base64; use "password" for a plain password`
-	case strings.HasPrefix(reason, "unknown hashing algorithm"):
+	case causedBy("hashing_algorithm"):
 		return reason + `; replace password_hash with "password", or create the user with add_user and remove it from the file`
 	default:
 		return reason

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/cmd/plugins"
+	"github.com/warrenmq/warren/internal/errcode/httpcode"
 )
 
 // Mount is a WebSocket endpoint of a plugin on the management port.
@@ -65,7 +66,7 @@ func (r *Runner) endpoint(m Mount) http.Handler {
 }
 
 func refusal(status int, text string) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, text, status) })
+	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(httpcode.Writer(w), text, status) })
 }
 
 // changeBodyMax limits the body of a request to enable or disable plugins.

@@ -124,7 +124,7 @@ func withLimit(limits map[string]int64, name string, value *int64) map[string]in
 
 func (s *Limits) changeVHostLimit(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if !s.Defs.Exists(p, s.Access.User) {
-		return api.NotFound("vhost_not_found")
+		return api.ErrNoVHost
 	}
 	value, err := readLimit(r, p["name"], spec.VHostLimits)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/audit"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Permissions serves permissions and topic permissions.
@@ -127,7 +128,7 @@ func (s *Permissions) getTopicPermissions(w http.ResponseWriter, r *http.Request
 
 func (s *Permissions) putPermission(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if !s.Defs.Exists(p, s.Access.User) {
-		return api.BadRequest("vhost_or_user_not_found")
+		return api.BadRequest("vhost_or_user_not_found").WithCode(errcode.NotFound)
 	}
 	f, err := api.Body(r, "configure", "write", "read")
 	if err != nil {
@@ -156,7 +157,7 @@ func (s *Permissions) deletePermission(w http.ResponseWriter, r *http.Request, p
 
 func (s *Permissions) putTopicPermission(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if !s.Defs.Exists(p, s.Access.User) {
-		return api.BadRequest("vhost_or_user_not_found")
+		return api.BadRequest("vhost_or_user_not_found").WithCode(errcode.NotFound)
 	}
 	f, err := api.Body(r, "exchange", "write", "read")
 	if err != nil {

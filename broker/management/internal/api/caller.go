@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/events"
 	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // The user tags of the HTTP API. The "administrator" tag implies all other tags, and every tag implies "management".
@@ -151,21 +152,21 @@ func (s *Gate) Authenticate(w http.ResponseWriter, r *http.Request) (*Caller, er
 func (s *Gate) authenticateFor(tag Tag, w http.ResponseWriter, r *http.Request) (*Caller, error) {
 	if _, _, given := credentials(r); !given {
 		w.Header().Set("WWW-Authenticate", realm)
-		return nil, &Error{Status: http.StatusUnauthorized}
+		return nil, &Error{Status: http.StatusUnauthorized, Code: errcode.NoCredentials}
 	}
 	c, err := s.Identify(r)
 	switch {
 	case errors.Is(err, auth.ErrLoopbackOnly):
 		s.RefuseLogin(w, r, err)
-		return nil, NotAuthorized("User can only log in via localhost")
+		return nil, NotAuthorized(errcode.LoopbackOnly, "User can only log in via localhost")
 	case err != nil && !s.MetadataLoaded(): // this node has not loaded all users yet, so the login may be valid; ask the client to retry
 		return nil, Unavailable(errors.New("this node is starting and has not loaded all users yet; try again shortly"))
 	case err != nil:
 		s.RefuseLogin(w, r, err)
 		w.Header().Set("WWW-Authenticate", realm)
-		return nil, NewError(http.StatusUnauthorized, "not_authorized", "Login failed")
+		return nil, ErrLoginFailed
 	case tag != Standby && !c.CanManage():
-		return nil, Refuse(c, "Not management user")
+		return nil, Refuse(c, errcode.MissingTag, "Not management user")
 	}
 	return c, nil
 }

@@ -81,7 +81,7 @@ func (s Catalog) FindQueue(p Params) (q topology.Queue, err error) {
 // BodyIn checks that the virtual host in the URL path exists, and then parses the body as a JSON object with the required keys.
 func (s Catalog) BodyIn(r *http.Request, p Params, keys ...string) (spec.Object, error) {
 	if !s.HasVHost(p["vhost"]) {
-		return nil, NotFound("vhost_not_found")
+		return nil, ErrNoVHost
 	}
 	return Body(r, keys...)
 }

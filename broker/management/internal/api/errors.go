@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,18 +10,26 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
 // Error is an error with its HTTP response.
 type Error struct {
 	Status int
-	Body   any // encoded as JSON; nil for an empty body
+	Code   errcode.Code // optional; see WriteError
+	Body   any          // encoded as JSON; nil for an empty body
 
 	denied []any // if set, the Gate logs a denial with these attributes
 }
 
 func (e *Error) Error() string { return fmt.Sprintf("HTTP %d: %v", e.Status, e.Body) }
+
+// WithCode sets the code of a new error, and returns the error.
+func (e *Error) WithCode(c errcode.Code) *Error {
+	e.Code = c
+	return e
+}
 
 // Problem is the standard body of an error response.
 type Problem struct {
@@ -50,8 +59,16 @@ func NewError(status int, kind, reason string) *Error {
 	return &Error{Status: status, Body: Problem{kind, reason}}
 }
 
-// ErrMissing is the 404 for an object that does not exist.
-var ErrMissing error = NewError(http.StatusNotFound, "Object Not Found", "Not Found")
+var (
+	// ErrMissing is the 404 for an object in the path that does not exist.
+	ErrMissing error = NewError(http.StatusNotFound, "Object Not Found", "Not Found").WithCode(errcode.ObjectNotFound)
+	// ErrNoRoute is the 404 for an unknown path. As in RabbitMQ, it has the body of ErrMissing.
+	ErrNoRoute error = NewError(http.StatusNotFound, "Object Not Found", "Not Found").WithCode(errcode.UnknownRoute)
+	// ErrNoVHost is the 404 for an operation in a virtual host that does not exist.
+	ErrNoVHost error = NotFound("vhost_not_found").WithCode(errcode.VHostNotFound)
+	// ErrLoginFailed is the 401 for wrong credentials.
+	ErrLoginFailed error = NewError(http.StatusUnauthorized, "not_authorized", "Login failed").WithCode(errcode.LoginFailed)
+)
 
 // NotFound returns the 404 for a change that depends on a missing object.
 func NotFound(reason string) *Error { return NewError(http.StatusNotFound, "not_found", reason) }
@@ -67,13 +84,13 @@ func Unavailable(err error) *Error {
 }
 
 // NotAuthorized returns a 401 that is not logged.
-func NotAuthorized(reason string) *Error {
-	return NewError(http.StatusUnauthorized, "not_authorised", reason)
+func NotAuthorized(code errcode.Code, reason string) *Error {
+	return NewError(http.StatusUnauthorized, "not_authorised", reason).WithCode(code)
 }
 
 // Refuse returns a 401 error. The denial is logged unless the request comes from an event stream.
-func Refuse(c *Caller, reason string) error {
-	e := NotAuthorized(reason)
+func Refuse(c *Caller, code errcode.Code, reason string) error {
+	e := NotAuthorized(code, reason)
 	if !c.Watching {
 		e.denied = []any{"user", c.Name(), "from", c.From, "reason", reason}
 	}
@@ -82,14 +99,16 @@ func Refuse(c *Caller, reason string) error {
 
 // AccessRefused returns the 401 for a failed permission check. The cause is logged, but not sent to the client.
 func AccessRefused(c *Caller, cause error) error {
-	e := NotAuthorized("Access refused.")
+	e := NotAuthorized(errcode.AccessRefused, "Access refused.")
 	e.denied = []any{"user", c.Name(), "from", c.From, "error", cause}
 	return e
 }
 
-// WriteError responds with an error.
+// WriteError responds with an error. The code is that of the *Error, or else the one that err carries, or else the default for the status.
 func WriteError(w http.ResponseWriter, err error) {
-	if e := responseTo(err); e.Body != nil {
+	e := responseTo(err)
+	w.Header().Set(errcode.Header, string(errcode.ForResponse(e.Status, cmp.Or(e.Code, errcode.Of(err).Code))))
+	if e.Body != nil {
 		writeJSON(w, e.Status, e.Body)
 	} else {
 		w.WriteHeader(e.Status)
@@ -108,7 +127,7 @@ func responseTo(err error) *Error {
 		case errors.Is(err, topology.ErrNotFound):
 			return NotFound(refusal.Text)
 		case errors.Is(err, topology.ErrAccessRefused), errors.Is(err, topology.ErrNotAllowed):
-			return NotAuthorized("Access refused.")
+			return NotAuthorized(errcode.AccessRefused, "Access refused.")
 		}
 		return BadRequest(refusal.Text)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/internal/admission"
 	"github.com/warrenmq/warren/broker/internal/refusal"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Gate routes requests. Before running a handler, it authenticates the caller and enforces the Route's requirements.
@@ -156,9 +157,9 @@ func (s *Gate) checkRestrictions(e *Endpoint, r *http.Request) error {
 		return NewError(http.StatusMethodNotAllowed, "method_not_allowed", e.Closed)
 	case e.Tag <= LoggingIn || !s.TokensOnly:
 	case password:
-		return Refuse(&Caller{From: r.RemoteAddr}, BasicAuthDisabled)
+		return Refuse(&Caller{From: r.RemoteAddr}, errcode.Unauthorized, BasicAuthDisabled)
 	case !given:
-		return Refuse(&Caller{From: r.RemoteAddr}, "HTTP access denied: no credentials")
+		return Refuse(&Caller{From: r.RemoteAddr}, errcode.NoCredentials, "HTTP access denied: no credentials")
 	}
 	return nil
 }
@@ -176,13 +177,13 @@ func (s *Gate) admit(x *Route, w http.ResponseWriter, r *http.Request, p Params)
 		r = r.WithContext(WithCaller(r.Context(), c))
 	}
 	invalid := s.checkNames(r, c, p) // must precede the permission checks, because it may replace names in p with their stored spelling
-	refusal := x.refusal(s.Defs, c, r.Method, p)
+	code, refusal := x.refusal(s.Defs, c, r.Method, p)
 	if login {
 		s.CountAttempt(r, refusal == "")
 	}
 	switch {
 	case refusal != "":
-		return nil, Refuse(c, refusal)
+		return nil, Refuse(c, code, refusal)
 	case invalid != "":
 		return nil, BadRequest(invalid)
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 func writeJSON(w http.ResponseWriter, code int, body any) {
@@ -19,6 +21,7 @@ func writeJSON(w http.ResponseWriter, code int, body any) {
 	e.SetEscapeHTML(false)
 	if err := e.Encode(body); err != nil {
 		code = http.StatusInternalServerError
+		w.Header().Set(errcode.Header, string(errcode.Internal))
 		b.Reset()
 		b.WriteString(`{"error":"internal_server_error","reason":"cannot encode the response as JSON"}`)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -90,24 +91,26 @@ func (e *Endpoint) validate() error {
 	return nil
 }
 
-// refusal returns the reason why an authenticated caller may not use the route, or "". A nonexistent virtual host is not a reason, so that
-// the caller gets 404 instead of 401.
-func (x *Route) refusal(defs Catalog, c *Caller, method string, p Params) string {
+// refusal returns the code and the reason why an authenticated caller may not use the route, or "". A nonexistent virtual host is not a
+// reason, so that the caller gets 404 instead of 401.
+func (x *Route) refusal(defs Catalog, c *Caller, method string, p Params) (errcode.Code, string) {
 	vhost, named := p["vhost"]
 	exempt := x.VHost == AnyVHost || x.VHost == VHostOrEmpty || (x.VHost == VHostOrMonitor && c.CanMonitor())
 	denied := named && !exempt && defs.HasVHost(vhost) && !c.CanAccess(vhost)
 	switch {
 	case x.Tag == Standby && !slices.Contains(c.Tags, standby.Tag):
-		return `the standby link needs a user with the tag "standby"; create one on the primary with ` +
+		return errcode.MissingTag, `the standby link needs a user with the tag "standby"; create one on the primary with ` +
 			`"warrenctl add_user NAME" and "warrenctl set_user_tags NAME standby", and give it to follow`
 	case x.Tag == Administrator && !c.IsAdministrator():
-		return "Not administrator user"
+		return errcode.MissingTag, "Not administrator user"
 	case x.Tag == Monitoring && !c.CanMonitor():
-		return "Not monitor user"
-	case x.Tag == Policymaker && (denied || !c.canSetPolicy()), x.Tag == Owner && !c.CanActOn(p["user"], method):
-		return "User not authorised to access object"
+		return errcode.MissingTag, "Not monitor user"
+	case x.Tag == Policymaker && !c.canSetPolicy(), x.Tag == Owner && !c.CanActOn(p["user"], method):
+		return errcode.MissingTag, "User not authorised to access object"
+	case x.Tag == Policymaker && denied:
+		return errcode.AccessRefused, "User not authorised to access object"
 	case denied:
-		return "User not authorised to access virtual host"
+		return errcode.AccessRefused, "User not authorised to access virtual host"
 	}
-	return ""
+	return "", ""
 }

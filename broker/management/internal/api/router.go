@@ -101,7 +101,7 @@ func (r *resource) allow() string {
 func (rt *router) serve(w http.ResponseWriter, r *http.Request) error {
 	res, p := rt.find(sentPath(r))
 	if res == nil {
-		return ErrMissing
+		return rt.notFound(sentPath(r))
 	}
 	if h := res.methods[r.Method]; h != nil {
 		return h(w, r, p)
@@ -111,4 +111,16 @@ func (rt *router) serve(w http.ResponseWriter, r *http.Request) error {
 		return nil
 	}
 	return &Error{Status: http.StatusMethodNotAllowed}
+}
+
+// notFound returns the error for a path without a resource. If only an empty name keeps a route from matching, the object is missing.
+func (rt *router) notFound(escapedPath string) error {
+	segments := strings.Split(escapedPath, "/")
+	for i := 1; i < len(segments); i++ {
+		segments[i] = cmp.Or(segments[i], "-")
+	}
+	if res, _ := rt.find(strings.Join(segments, "/")); res != nil {
+		return ErrMissing
+	}
+	return ErrNoRoute
 }

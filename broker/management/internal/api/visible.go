@@ -152,8 +152,8 @@ func (s *Gate) readBarrier(e *Endpoint, w http.ResponseWriter, r *http.Request, 
 	if err != nil {
 		return nil, err
 	}
-	if refusal := e.refusal(s.Defs, c, r.Method, p); refusal != "" {
-		return nil, Refuse(c, refusal)
+	if code, refusal := e.refusal(s.Defs, c, r.Method, p); refusal != "" {
+		return nil, Refuse(c, code, refusal)
 	}
 	return r.WithContext(WithCaller(r.Context(), c)), nil
 }

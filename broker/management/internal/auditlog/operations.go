@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Operations performs and audits declare, bind, purge and delete operations. It calls package core with the API caller's permissions.
@@ -43,9 +44,9 @@ func (s *Operations) Perform(w http.ResponseWriter, r *http.Request, vhost strin
 	case err == nil:
 		return api.Done(w, created)
 	case refusal != nil && refusal.Kind == core.AccessRefused:
-		return api.NotAuthorized("Access refused.")
+		return api.NotAuthorized(errcode.AccessRefused, "Access refused.")
 	case refusal != nil && refusal.Kind == core.NotImplemented:
-		return api.BadRequest("NOT_IMPLEMENTED - " + refusal.Text)
+		return api.BadRequest("NOT_IMPLEMENTED - " + refusal.Text).WithCode(errcode.NotImplemented)
 	default:
 		return core.WithoutResource(err)
 	}

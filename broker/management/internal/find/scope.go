@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/removal"
 )
 
@@ -59,7 +60,7 @@ func (s *scope) check() error {
 	if s.queue == "" || s.allows(subject{Name: s.queue}) {
 		return nil
 	}
-	return api.NotAuthorized(fmt.Sprintf("user '%s' may not read the messages of queue '%s' in vhost '%s'", s.caller.Name(), s.queue, s.vhost))
+	return api.NotAuthorized(errcode.AccessRefused, fmt.Sprintf("user '%s' may not read the messages of queue '%s' in vhost '%s'", s.caller.Name(), s.queue, s.vhost))
 }
 
 func (s *scope) allows(x subject) bool {

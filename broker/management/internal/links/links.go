@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // API serves shovels and federation links.
@@ -143,7 +144,7 @@ func (s *API) pauseLink(component string, paused bool, event string) api.Handler
 		// An upgrade pauses links that an older version stored without checking the author's access to the vhosts in their URIs. Running
 		// such a link could give the author access to other vhosts, so only an administrator may change its pause state.
 		if c := api.CallerOf(r.Context()); link.Pause == topology.PausedByUpgrade && !c.IsAdministrator() {
-			return api.Refuse(c, "Not administrator user")
+			return api.Refuse(c, errcode.MissingTag, "Not administrator user")
 		}
 		result, err := s.Audit.Apply(r, topology.PauseLink{VHost: p["vhost"], Component: component, Name: p["name"], Paused: paused})
 		if len(result.Changes) > 0 {

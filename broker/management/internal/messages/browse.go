@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
@@ -178,7 +179,7 @@ func checkAccess(r *http.Request, a auth.Access, to auth.Resource) error {
 		return nil
 	}
 	if err := c.Identity.CheckAccess(a, to); err != nil {
-		return api.NotAuthorized(err.Error())
+		return api.NotAuthorized(errcode.Of(err).Code, err.Error())
 	}
 	return nil
 }
@@ -324,11 +325,11 @@ func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destinatio
 		case to.HasKey:
 			err = c.Identity.CheckTopicAccess(auth.Write, exchange, to.Key)
 		case !c.Identity.AnyTopic(exchange):
-			err = fmt.Errorf("topic permissions restrict user '%s' on exchange '%s' in vhost '%s', so to.routing_key is required", c.Name(), to.Exchange, vhost)
+			err = errcode.TopicRefused.Wrap(fmt.Errorf("topic permissions restrict user '%s' on exchange '%s' in vhost '%s', so to.routing_key is required", c.Name(), to.Exchange, vhost))
 		}
 	}
 	if err != nil {
-		return api.NotAuthorized(err.Error())
+		return api.NotAuthorized(errcode.Of(err).Code, err.Error())
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package messages
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -21,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/typed"
 )
@@ -54,7 +56,7 @@ func (s *Client) Routes() []api.Route {
 // withChannel runs f on an in-process client that has the caller's identity, and responds with f's result.
 func (s *Client) withChannel(w http.ResponseWriter, r *http.Request, vhost string, f func(*direct.Client) (response any, err error), refuse refusal) error {
 	if !s.Defs.HasVHost(vhost) {
-		return api.NotFound("vhost_not_found")
+		return api.ErrNoVHost
 	}
 	caller := api.CallerOf(r.Context())
 	id := caller.Identity
@@ -90,11 +92,11 @@ func brokerError(w http.ResponseWriter, r *http.Request, err error) error {
 	case closed.Code == wire.NotFound:
 		return api.NotFound("queue_not_found")
 	case closed.Code == wire.AccessRefused:
-		return api.NotAuthorized(closed.Text)
+		return api.NotAuthorized(cmp.Or(errcode.Of(err).Code, errcode.AccessRefused), closed.Text)
 	case closed.Code == wire.NotAllowed: // no access to the virtual host
-		return api.NotAuthorized("Access refused.")
+		return api.NotAuthorized(errcode.AccessRefused, "Access refused.")
 	default:
-		return api.BadRequest(closed.Error())
+		return api.BadRequest(closed.Error()).WithCode(errcode.Of(err).Code)
 	}
 }
 
@@ -108,7 +110,7 @@ func publishError(w http.ResponseWriter, r *http.Request, err error) error {
 		w.Header().Set("Retry-After", "1")
 		return api.NewError(http.StatusTooManyRequests, "too_many_requests", closed.Text)
 	case ok:
-		return api.BadRequest(closed.Error())
+		return api.BadRequest(closed.Error()).WithCode(errcode.Of(err).Code)
 	case errors.Is(err, direct.ErrRefused):
 		return api.BadRequest("rejected Unable to publish message. Check queue limits.")
 	default:

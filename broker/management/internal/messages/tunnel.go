@@ -40,7 +40,7 @@ func (s *Tunnel) Routes() []api.Route {
 func (s *Tunnel) upgrade(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	switch {
 	case !s.Defs.HasVHost(p["vhost"]):
-		return api.NotFound("vhost_not_found")
+		return api.ErrNoVHost
 	case r.Method != http.MethodGet || r.ProtoMajor != 1 || !strings.EqualFold(r.Header.Get("Upgrade"), "amqp"):
 		return api.BadRequest("this request needs HTTP/1.1 and the header 'Upgrade: amqp'; check that any proxy in front of the node forwards that header")
 	case s.Attacher == nil:

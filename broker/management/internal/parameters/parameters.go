@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/shovel"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Runtime serves the runtime parameters of virtual hosts.
@@ -160,7 +161,7 @@ func checkReserved(r *http.Request, name string, reserved []string) error {
 	if !slices.Contains(reserved, name) || c.IsAdministrator() {
 		return nil
 	}
-	return api.Refuse(c, "Not administrator user")
+	return api.Refuse(c, errcode.MissingTag, "Not administrator user")
 }
 
 // Delete clears the runtime parameter identified by the request path.

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/setting"
 	"github.com/warrenmq/warren/internal/typed"
 )
@@ -147,7 +148,7 @@ func refusal(err error) error {
 	case ok && errors.Is(err, core.ErrStreamExists):
 		return api.BadRequest(e.Text + ": it already exists")
 	case ok && e.Kind == core.PreconditionFailed:
-		return api.BadRequest(e.Text)
+		return api.BadRequest(e.Text).WithCode(errcode.Of(err).Code)
 	}
 	return err
 }

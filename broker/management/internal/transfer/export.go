@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/parameters"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Export exports definitions.
@@ -126,7 +127,7 @@ type bindingDefinition struct {
 func (s *Export) exportDefinitions(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	vhost, one := p["vhost"]
 	if one && !s.Defs.HasVHost(vhost) {
-		return api.BadRequest("vhost_not_found")
+		return api.BadRequest("vhost_not_found").WithCode(errcode.VHostNotFound)
 	}
 	values, exact := r.URL.Query()["exact"]
 	if exact && !slices.Equal(values, []string{"true"}) {

@@ -59,7 +59,7 @@ const (
 // importDefinitions imports a JSON body, or the part "file" of a multipart form.
 func (s *Import) importDefinitions(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if vhost, one := p["vhost"]; one && !s.Defs.HasVHost(vhost) {
-		return api.NotFound("vhost_not_found")
+		return api.ErrNoVHost
 	}
 	links, pauseLinks := r.URL.Query()["links"]
 	if pauseLinks && !slices.Equal(links, []string{"paused"}) {

@@ -22,6 +22,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/health"
 	"github.com/warrenmq/warren/cmd/node/internal/operator"
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
+	"github.com/warrenmq/warren/internal/errcode/httpcode"
 )
 
 // standAloneTimeout limits how long a node searches for its peers before it reconfigures itself as a single-node cluster.
@@ -86,14 +87,14 @@ func (s *Server) handler() http.Handler {
 	s.addCommands(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := s.cfg.Health.Started(); err != nil && !s.joined.Load() && needsCluster(r.URL.Path) {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			http.Error(httpcode.Writer(w), err.Error(), http.StatusServiceUnavailable)
 			return
 		}
 		if strings.HasPrefix(r.URL.EscapedPath(), "/api/") { // bypass mux, which would not preserve escaped slashes
 			s.cfg.API.ServeHTTP(w, r)
 			return
 		}
-		mux.ServeHTTP(w, r)
+		mux.ServeHTTP(httpcode.Writer(w), r)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/cmd/node/internal/health"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // The node must respond to a stop command before it shuts down. Without a response, the caller might retry and stop another node.
@@ -19,5 +20,26 @@ func TestStopCommandRespondsBeforeShutdown(t *testing.T) {
 	s.handler().ServeHTTP(response, httptest.NewRequest(http.MethodPost, "/stop", nil))
 	if !responded {
 		t.Errorf("the node stops before it has sent response %d", response.Code)
+	}
+}
+
+func TestErrorsOfTheControlSocketHaveCodes(t *testing.T) {
+	s := New(Config{Health: health.New(health.Config{}), Plugins: http.NotFoundHandler(), Logger: slog.New(slog.DiscardHandler)})
+	for _, c := range []struct {
+		joined       bool
+		method, path string
+		want         errcode.Code
+	}{
+		{false, "GET", "/api/queues", errcode.Unavailable},
+		{true, "GET", "/nothing", errcode.UnknownRoute},
+		{true, "DELETE", "/stop", errcode.MethodNotAllowed},
+		{true, "POST", "/reset", errcode.BadRequest},
+	} {
+		s.joined.Store(c.joined)
+		response := httptest.NewRecorder()
+		s.handler().ServeHTTP(response, httptest.NewRequest(c.method, c.path, nil))
+		if got := response.Result().Header.Get(errcode.Header); got != string(c.want) {
+			t.Errorf("%+v: got %d with %q", c, response.Code, got)
+		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/standby"
 )
 
@@ -81,7 +82,7 @@ func (a *attempt) explainResponse(r *http.Response) *failure {
 		return a.fail(misconfigured, "uses TLS; change the URL to https://")
 	case code >= 300 && code < 400:
 		return a.fail(misconfigured, "redirects to another address; give the final URL, with its path prefix")
-	case code == http.StatusUnauthorized && problem.Reason == "Login failed":
+	case code == http.StatusUnauthorized && errcode.Received(errcode.Code(r.Header.Get(errcode.Header)), problem.Reason) == errcode.LoginFailed:
 		return a.fail(refused, "refused the login of user %q; check the user name and the password", a.peer.User)
 	case code == http.StatusUnauthorized && fromAPI:
 		return a.fail(refused, "refused user %q: %s", a.peer.User, problem.Reason)
