@@ -89,7 +89,7 @@ func checkStream(q *Queue, r resource) error {
 }
 
 func invalidArgument(name string, r resource, fault string) error {
-	return errcode.With(refuse(ErrPreconditionFailed, "invalid arg '%s' for %v: %s", name, r, fault), errcode.Details{Argument: name, Fault: fault})
+	return errcode.With(refuse(ErrPreconditionFailed, "invalid arg '%s' for %v: %s", name, r, fault), errcode.Details{Argument: name})
 }
 
 // checkNameArgument validates an argument that names an exchange. RabbitMQ checks this kind of argument first.

@@ -52,7 +52,7 @@ func CheckQueue(q *topology.Queue, stored topology.Arguments) error {
 func invalid(q *topology.Queue, name, fault string) error {
 	r := errcode.Queue(q.VHost, q.Name)
 	err := &topology.Error{Kind: topology.ErrPreconditionFailed, Text: fmt.Sprintf("invalid arg '%s' for %v: %s", name, r, fault)}
-	return errcode.With(err, errcode.Details{Resource: r, Argument: name, Fault: fault})
+	return errcode.With(err, errcode.Details{Resource: r, Argument: name})
 }
 
 // Ineffective returns a warning for each stored value that does not have the effect that it seems to have. Such a value comes from an
