@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -145,6 +146,8 @@ type historyReader struct {
 	done   chan struct{}
 }
 
+var _ consume.Sink = (*historyReader)(nil)
+
 func (r *historyReader) Deliver(ds []leader.Delivery) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -160,6 +163,8 @@ func (r *historyReader) Deliver(ds []leader.Delivery) {
 		}
 	}
 }
+
+func (*historyReader) Overtaken(uint64, bool) {}
 
 func (r *historyReader) Cancelled(err error) {
 	r.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/core/unacked"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/consume"
 )
 
 // Sink receives a Consumer's events on any goroutine, one call at a time. Its methods must not block, and may call
@@ -119,8 +120,10 @@ func (k *Consumer) Start() {
 	}
 }
 
-// consumerEvents adapts a Consumer to the Deliveries interface.
+// consumerEvents adapts a Consumer to consume.Sink.
 type consumerEvents struct{ k *Consumer }
+
+var _ consume.Sink = consumerEvents{}
 
 func (e consumerEvents) Deliver(ds []leader.Delivery) {
 	k := e.k
@@ -135,6 +138,8 @@ func (e consumerEvents) Deliver(ds []leader.Delivery) {
 		k.Memory.Release(leader.TotalCost(ds))
 	}
 }
+
+func (consumerEvents) Overtaken(uint64, bool) {}
 
 func (e consumerEvents) Cancelled(err error) {
 	k := e.k

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/refusal"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/consume"
 )
 
 // ConsumerActivity says how a consumer settles its deliveries.
@@ -55,9 +56,9 @@ func (b *Broker) ConsumerActivities(wanted func(*ConsumerActivity) bool) (list [
 // watchedSubscription observes the deliveries and settlements of a consumer of any protocol, once per batch. Like namedSubscription, it
 // sits between the subscription and the front end in both directions.
 type watchedSubscription struct {
-	Subscription
-	sink Deliveries
-	k    *Subscriber
+	consume.Subscription
+	consume.Sink
+	k *Subscriber
 
 	mu        sync.Mutex
 	held      uint64
@@ -76,10 +77,8 @@ func (w *watchedSubscription) Deliver(ds []leader.Delivery) {
 	}
 	w.held += uint64(len(ds))
 	w.mu.Unlock()
-	w.sink.Deliver(ds)
+	w.Sink.Deliver(ds)
 }
-
-func (w *watchedSubscription) Cancelled(err error) { w.sink.Cancelled(err) }
 
 func (w *watchedSubscription) Settle(outcome leader.Outcome, ranges []queue.Range) {
 	w.record(outcome, ranges)
@@ -90,8 +89,6 @@ func (w *watchedSubscription) Modify(outcome leader.Outcome, seq uint64, m leade
 	w.record(outcome, []queue.Range{{First: seq, Last: seq}})
 	w.Subscription.Modify(outcome, seq, m)
 }
-
-func (w *watchedSubscription) MarkClosing() { markClosing(w.Subscription) }
 
 func (w *watchedSubscription) record(outcome leader.Outcome, ranges []queue.Range) {
 	var n uint64

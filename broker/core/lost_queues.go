@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/consume"
 )
 
 // The cluster deletes the transient queues of a node that it has declared dead. If that node was only paused or cut off, its clients are
@@ -138,7 +139,7 @@ func (b *Broker) closeClientsOfLostQueues(changes []topology.Change) {
 // unusedQueueSink is the sink of a consumer that keeps an auto-delete or expiring queue alive. If this node is unreachable, the queue's
 // leader drops the consumer and deletes the queue as unused. That is also a loss that this node has caused.
 type unusedQueueSink struct {
-	Deliveries
+	consume.Sink
 	k *Subscriber
 }
 
@@ -146,5 +147,5 @@ func (s unusedQueueSink) Cancelled(err error) {
 	if errors.Is(err, leader.ErrNotResumed) {
 		s.k.session.c.Disconnect(queueLost(s.k.Queue.Name))
 	}
-	s.Deliveries.Cancelled(err)
+	s.Sink.Cancelled(err)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/typed"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -124,8 +125,8 @@ func offsetOf(seq uint64) uint64 {
 // namedSubscription stores the offset of a named stream consumer. It sits between the subscription and the front end in both directions, so
 // it sees the deliveries and settlements of every protocol. Consumer.Modify settles a stream's deliveries through Settle too.
 type namedSubscription struct {
-	Subscription
-	sink     Deliveries
+	consume.Subscription
+	consume.Sink
 	tracking StreamTracking
 	queue    queue.ID
 	name     string
@@ -140,10 +141,10 @@ type namedSubscription struct {
 	confirmed uint64 // the highest sequence number that Settled has seen stored
 }
 
-func newNamedSubscription(k *Subscriber, sink Deliveries) *namedSubscription {
+func newNamedSubscription(k *Subscriber, sink consume.Sink) *namedSubscription {
 	before := k.start.Seq - 1
 	n := &namedSubscription{
-		sink: sink, tracking: k.session.c.cfg.Streams.Tracking, queue: k.Queue.ID, name: k.StreamName,
+		Sink: sink, tracking: k.session.c.cfg.Streams.Tracking, queue: k.Queue.ID, name: k.StreamName,
 		logger:   k.session.Logger().With("queue", k.Queue.Name, "name", k.StreamName),
 		progress: streamProgress{last: before}, submitted: before, confirmed: before,
 	}
@@ -157,10 +158,8 @@ func (n *namedSubscription) Deliver(ds []leader.Delivery) {
 		n.progress.deliver(ds[i].Seq)
 	}
 	n.mu.Unlock()
-	n.sink.Deliver(ds)
+	n.Sink.Deliver(ds)
 }
-
-func (n *namedSubscription) Cancelled(err error) { n.sink.Cancelled(err) }
 
 func (n *namedSubscription) Settle(outcome leader.Outcome, ranges []queue.Range) {
 	n.record(outcome, ranges)
@@ -263,6 +262,8 @@ type wrapper interface {
 	unwrap() Subscription
 	record(outcome leader.Outcome, ranges []queue.Range)
 }
+
+var _ = []wrapper{(*namedSubscription)(nil), (*watchedSubscription)(nil), (*adaptedSubscription)(nil)}
 
 func (n *namedSubscription) unwrap() Subscription   { return n.Subscription }
 func (w *watchedSubscription) unwrap() Subscription { return w.Subscription }

@@ -18,14 +18,13 @@ func (w *watchedSubscription) Overtaken(messages uint64, atStart bool) {
 	if !atStart || !fromOldest {
 		w.k.countMissed(messages)
 	}
+	w.Sink.Overtaken(messages, atStart)
 }
 
 // nextSeq returns the sequence number that a named stream consumer reads next, or 0.
 func (w *watchedSubscription) nextSeq() uint64 {
-	if named, ok := w.Subscription.(*namedSubscription); ok {
-		if reader, ok := named.Subscription.(interface{ NextSeq() uint64 }); ok {
-			return reader.NextSeq()
-		}
+	if w.k.StreamName != "" {
+		return w.NextSeq()
 	}
 	return 0
 }

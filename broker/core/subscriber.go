@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/budget"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 )
 
@@ -139,7 +140,7 @@ type Subscriber struct {
 	filter       string
 	streamFilter *filter.Stream
 	localFilter  *filter.Filter // with DiscardUnselected, the filter that this node applies in place of the queue's leader
-	sub          Subscription
+	sub          consume.Subscription
 }
 
 const (
@@ -225,12 +226,13 @@ func (s *Session) newSubscriber(o ConsumeOptions, footprint int64) (*Subscriber,
 // sink before Subscribe returns. The consumer is listed until Unlist.
 //
 // Every consumer of a client starts here, including those of Session.Consume and Session.NewStreamSubscription.
-func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, sink Deliveries) (sub Subscription, err error) {
+func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, sink Deliveries) (_ Subscription, err error) {
+	var sub consume.Subscription
 	c := k.session.c
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
 	if k.chunks == nil {
-		sub, err = k.open(ctx, messages, bytes, sink)
+		sub, err = k.open(ctx, messages, bytes, consume.SinkOf(sink))
 	} else if k.chunks.reader, err = c.openStreamReader(ctx, k.Queue.ID, leader.Consumer{Tag: k.Tag, Start: k.start, SeekLater: true}); err == nil {
 		if err = k.chunks.checkStart(ctx, k.start); err != nil {
 			k.chunks.reader.Close()
@@ -263,7 +265,7 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 }
 
 // open adds the consumer to its queue, behind the wrappers that observe its deliveries and settlements.
-func (k *Subscriber) open(ctx context.Context, messages int, bytes int64, sink Deliveries) (Subscription, error) {
+func (k *Subscriber) open(ctx context.Context, messages int, bytes int64, sink consume.Sink) (consume.Subscription, error) {
 	c := k.session.c
 	c.dependOn(k.Queue)
 	if k.Type != stats.Stream && !k.Browse && (k.Queue.AutoDelete || c.expires(k.Queue)) {
@@ -276,16 +278,17 @@ func (k *Subscriber) open(ctx context.Context, messages int, bytes int64, sink D
 	}
 	var watched *watchedSubscription
 	if !k.NoAck && !k.Browse {
-		watched = &watchedSubscription{sink: sink, k: k}
+		watched = &watchedSubscription{Sink: sink, k: k}
 		sink = watched
 	}
-	sub, err := c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{
+	opened, err := c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{
 		Tag: k.Tag, NoAck: k.NoAck && k.localFilter == nil, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
 		Messages: messages, Bytes: bytes, Start: k.start, Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse, SeekLater: true,
 	}, k.Memory, sink)
 	if err != nil {
 		return nil, err
 	}
+	sub := completeSubscription(opened)
 	if named != nil {
 		named.Subscription, sub = sub, named
 	}
@@ -337,11 +340,9 @@ func (k *Subscriber) Cancel(ctx context.Context) {
 
 // MarkClosing announces that the subscription will be released right after it is canceled. The successor of an exclusive or single active
 // consumer then waits for the requeued messages.
-func (k *Subscriber) MarkClosing() { markClosing(k.sub) }
-
-func markClosing(s Subscription) {
-	if sub, ok := s.(interface{ MarkClosing() }); ok {
-		sub.MarkClosing()
+func (k *Subscriber) MarkClosing() {
+	if k.sub != nil {
+		k.sub.MarkClosing()
 	}
 }
 
@@ -447,18 +448,13 @@ func (k *Subscriber) firstSeq(ctx context.Context) (uint64, error) {
 	c := k.session.c
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
-	sub, err := c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{Start: k.start}, inflight.Unlimited, noDeliveries{})
+	sub, err := c.b.Subscribe(ctx, k.Queue.ID, leader.Consumer{Start: k.start}, inflight.Unlimited, consume.NoDeliveries{})
 	if err != nil {
 		return 0, err
 	}
 	defer sub.Release(leader.Requeue)
-	if reader, ok := sub.(interface{ NextSeq() uint64 }); ok && reader.NextSeq() > 0 {
-		return reader.NextSeq(), nil
+	if seq := completeSubscription(sub).NextSeq(); seq > 0 {
+		return seq, nil
 	}
 	return 0, leader.ErrUnavailable
 }
-
-type noDeliveries struct{}
-
-func (noDeliveries) Deliver([]leader.Delivery) {}
-func (noDeliveries) Cancelled(error)           {}

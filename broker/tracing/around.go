@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 )
 
@@ -106,7 +107,7 @@ func (q queues) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delive
 func (q queues) Consume(
 	ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, sink core.Deliveries,
 ) (core.Subscription, error) {
-	return core.ConsumptionOf(q.Queues).Consume(ctx, id, c, m, &deliveries{sink, q.t, id})
+	return core.ConsumptionOf(q.Queues).Consume(ctx, id, c, m, &deliveries{consume.SinkOf(sink), q.t, id})
 }
 
 func (q queues) Fetch(ctx context.Context, id queue.ID, r inflight.Get) (leader.Delivery, uint64, core.Subscription, bool, error) {
@@ -118,16 +119,18 @@ func (q queues) Fetch(ctx context.Context, id queue.ID, r inflight.Get) (leader.
 }
 
 type deliveries struct {
-	core.Deliveries
+	consume.Sink
 	t     *Tracer
 	queue queue.ID
 }
+
+var _ consume.Sink = (*deliveries)(nil)
 
 func (d *deliveries) Deliver(ds []leader.Delivery) {
 	for i := range ds {
 		d.t.delivered(d.queue, &ds[i])
 	}
-	d.Deliveries.Deliver(ds)
+	d.Sink.Deliver(ds)
 }
 
 // delivered records a span when a message reaches its consumer's node.

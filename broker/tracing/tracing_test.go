@@ -204,3 +204,24 @@ type nowhere struct{}
 func (nowhere) Publish(context.Context, []queue.ID, *queue.Message, confirm.Receipt) error {
 	return nil
 }
+
+// overtakenClient counts the messages that it has missed.
+type overtakenClient struct {
+	client
+	missed uint64
+}
+
+func (c *overtakenClient) Overtaken(messages uint64, _ bool) { c.missed += messages }
+
+func TestTracedConsumerLearnsOfMissedMessages(t *testing.T) {
+	b, c := new(broker), new(overtakenClient)
+	if _, err := new(Tracer).Queues(b).Subscribe(t.Context(), 1, leader.Consumer{}, c); err != nil {
+		t.Fatal(err)
+	}
+	if sink, ok := b.sink.(interface{ Overtaken(uint64, bool) }); ok {
+		sink.Overtaken(7, false)
+	}
+	if c.missed != 7 {
+		t.Errorf("the consumer learned of %d missed messages, want 7", c.missed)
+	}
+}

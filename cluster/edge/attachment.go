@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -323,7 +324,7 @@ func (a *attachment) event(link *consumeLink, event leader.Event) {
 		a.mu.Unlock()
 		return
 	}
-	var sink Deliveries
+	var sink consume.Sink
 	var list []leader.Delivery
 	var gone error
 	var notify func()
@@ -446,7 +447,7 @@ func (a *attachment) abandon() {
 	a.over = true
 	subs := a.subs
 	a.subs, a.unsettled, a.work, a.releasing = make(map[uint64]*subscription), nil, nil, 0
-	var sinks []Deliveries
+	var sinks []consume.Sink
 	for _, s := range subs {
 		if sink := s.abandoned(); sink != nil {
 			sinks = append(sinks, sink)

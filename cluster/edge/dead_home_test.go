@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 )
 
@@ -73,7 +74,7 @@ func TestEdgeFreesItsTransientQueueSessionsWhenTheHostNodeDies(t *testing.T) {
 		publishTo(t, s, o, 1)
 		time.Sleep(time.Second)
 		wantOutcomes(t, "to a deleted queue", o, "ack", "ack")
-		if err := a.add(&subscription{a: a, id: 9, queue: 1, sink: h, state: subscribing}); !errors.Is(err, leader.ErrNoQueue) {
+		if err := a.add(&subscription{a: a, id: 9, queue: 1, sink: consume.SinkOf(h), state: subscribing}); !errors.Is(err, leader.ErrNoQueue) {
 			t.Errorf("a consumer of a deleted queue: %v", err)
 		}
 

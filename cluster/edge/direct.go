@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cluster/internal/streamread"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -110,7 +111,7 @@ func (d *directRead) stop(cause error) {
 
 // subscribeDirect registers a direct consumer at the stream's leader, and positions its cursor.
 func (e *Edge) subscribeDirect(
-	ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, sink Deliveries,
+	ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, sink consume.Sink,
 ) (*Subscription, error) {
 	t, ok := e.target(id)
 	if !ok {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 )
 
@@ -16,7 +17,7 @@ type overtake struct {
 }
 
 type overtakenConsumer struct {
-	noDeliveries
+	consume.NoDeliveries
 	got chan overtake
 }
 

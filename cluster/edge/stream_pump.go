@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -83,7 +84,7 @@ type drainTarget struct {
 
 // subscribeStream adds a direct consumer, and starts its pump.
 func (e *Edge) subscribeStream(
-	ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, sink Deliveries,
+	ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, sink consume.Sink,
 ) (h *Subscription, err error) {
 	p := &streamPump{minRead: usualRead / 2}
 	if c.Filter != "" || c.StreamFilter != nil {
@@ -99,8 +100,7 @@ func (e *Edge) subscribeStream(
 		return nil, err
 	}
 	d := h.s.direct
-	p.s, p.records = h.s, streamRecords{cursor: d.cursor, name: name, next: d.cursor.Position()}
-	p.records.overtaken, _ = sink.(overtakenSink)
+	p.s, p.records = h.s, streamRecords{cursor: d.cursor, name: name, sink: sink, next: d.cursor.Position()}
 	stop, err := e.spawn(p.run)
 	if err != nil {
 		h.Release(leader.Interrupt)

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamread"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 )
 
@@ -16,12 +17,6 @@ type streamReader struct {
 	s *subscription
 }
 
-// noDeliveries is the sink of a streamReader, which learns of its stream's deletion through its cursor.
-type noDeliveries struct{}
-
-func (noDeliveries) Deliver([]leader.Delivery) {}
-func (noDeliveries) Cancelled(error)           {}
-
 // OpenReader adds a consumer that reads a stream's chunks, beginning at c.Start. It uses only the Tag, Start and SeekLater of c.
 func (e *Edge) OpenReader(ctx context.Context, id queue.ID, c leader.Consumer) (leader.StreamReader, error) {
 	if !e.readsReplicas() {
@@ -30,7 +25,8 @@ func (e *Edge) OpenReader(ctx context.Context, id queue.ID, c leader.Consumer) (
 	if c.Start.From == 0 {
 		c.Start.From = leader.FromNext
 	}
-	h, err := e.subscribeDirect(ctx, id, leader.Consumer{Tag: c.Tag, Start: c.Start, SeekLater: c.SeekLater}, inflight.Unlimited, noDeliveries{})
+	var sink consume.NoDeliveries // the reader learns of its stream's deletion through its cursor
+	h, err := e.subscribeDirect(ctx, id, leader.Consumer{Tag: c.Tag, Start: c.Start, SeekLater: c.SeekLater}, inflight.Unlimited, sink)
 	if err != nil {
 		return nil, err
 	}

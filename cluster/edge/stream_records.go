@@ -6,6 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/internal/streamread"
+	"github.com/warrenmq/warren/internal/consume"
 )
 
 // streamRecords turns a stream's chunks into messages: one for each record of a sub-batch, converted for protocols other than the stream
@@ -24,16 +25,10 @@ type streamRecords struct {
 	openerBytes int // the part of the buffer's memory that is for the opener
 	lacking     int // memory that the opener needs for the next entry, and did not get
 
-	overtaken overtakenSink // may be nil
-	started   bool          // a read has moved the position
+	sink    consume.Sink
+	started bool // a read has moved the position
 
 	averageBytes int // stored size of a message in the last read
-}
-
-// overtakenSink is an optional part of Deliveries.
-type overtakenSink interface {
-	// Overtaken reports messages that retention removed before the consumer read them. atStart is true in its first read. It must not block.
-	Overtaken(messages uint64, atStart bool)
 }
 
 func (r *streamRecords) buffered() bool { return len(r.buffer.Chunks) > 0 }
@@ -48,8 +43,8 @@ func (r *streamRecords) read(ctx context.Context, maxBytes int) error {
 	}
 	from := r.cursor.Position()
 	err := r.cursor.Read(ctx, &r.buffer.StreamBuffer, maxBytes)
-	if n := r.buffer.Removed; n > 0 && r.overtaken != nil {
-		r.overtaken.Overtaken(n, !r.started)
+	if n := r.buffer.Removed; n > 0 {
+		r.sink.Overtaken(n, !r.started)
 	}
 	r.started = r.started || r.cursor.Position() != from
 	if !r.buffered() {

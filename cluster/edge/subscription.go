@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 )
 
@@ -23,7 +24,7 @@ type subscription struct {
 	id       uint64
 	queue    queue.ID
 	consumer leader.Consumer // the initial settings
-	sink     Deliveries
+	sink     consume.Sink
 	direct   *directRead // nil unless this node reads the stream from a replica
 
 	// guarded by a.mu
@@ -79,9 +80,9 @@ const (
 // Consume starts deliveries of a queue to sink, and charges them to m.
 func (e *Edge) Consume(ctx context.Context, id queue.ID, c leader.Consumer, m *inflight.Holder, sink Deliveries) (*Subscription, error) {
 	if c.Start.From != 0 && !c.Browse && e.readsReplicas() {
-		return e.subscribeStream(ctx, id, c, m, sink)
+		return e.subscribeStream(ctx, id, c, m, consume.SinkOf(sink))
 	}
-	return e.subscribe(ctx, &subscription{queue: id, consumer: c, memory: m, sink: sink})
+	return e.subscribe(ctx, &subscription{queue: id, consumer: c, memory: m, sink: consume.SinkOf(sink)})
 }
 
 // subscribe registers a consumer at the queue's leader.
@@ -154,6 +155,8 @@ func (e *Edge) begin(s *subscription, state subState) (err error) {
 
 // Subscription is a channel's handle on a consumer, or on a message from basic.get.
 type Subscription struct{ s *subscription }
+
+var _ consume.Subscription = (*Subscription)(nil)
 
 // reads reports whether s is a stream consumer or a browser. Both only read messages, so their acks settle nothing.
 func (s *subscription) reads() bool { return s.consumer.Start.From != 0 }
@@ -445,7 +448,7 @@ func (s *subscription) takeCredit() leader.Consumer {
 }
 
 // delivered records incoming deliveries, or requeues them if the consumer has stopped. The caller holds a.mu.
-func (s *subscription) delivered(list []leader.Delivery, lease *leader.Lease) (Deliveries, []leader.Delivery) {
+func (s *subscription) delivered(list []leader.Delivery, lease *leader.Lease) (consume.Sink, []leader.Delivery) {
 	if s.state != consuming && s.state != cancelling {
 		if s.consumer.NoAck || s.state == released || s.reads() {
 			return nil, nil
@@ -496,7 +499,7 @@ func (s *subscription) gotten(got leader.Got, lease *leader.Lease) {
 }
 
 // cancelled handles the end of deliveries. The cause is either Cancel or the removal of the queue. The caller holds a.mu.
-func (s *subscription) cancelled(err error) (Deliveries, error) {
+func (s *subscription) cancelled(err error) (consume.Sink, error) {
 	if err != nil {
 		s.heldUntilDeleted = errors.Is(err, leader.ErrNoQueue) && !s.resumed && s.state < releasing
 		delete(s.a.subs, s.id)
@@ -512,7 +515,7 @@ func (s *subscription) cancelled(err error) (Deliveries, error) {
 }
 
 // abandoned ends s without contacting the leader. It returns the consumer to notify, or nil. The caller holds a.mu.
-func (s *subscription) abandoned() Deliveries {
+func (s *subscription) abandoned() consume.Sink {
 	s.endMemory()
 	s.direct.stop(leader.ErrNoQueue)
 	state := s.state

@@ -86,6 +86,9 @@ var mayImport = map[string][]string{
 		"internal/inflight", "internal/standby",
 	},
 	"internal/standby":                 {"internal/standby", "broker/queue"},
+	"internal/consume":                 {"broker/leader", "broker/queue"},
+	"internal/queuelog":                {"broker/queue"},
+	"internal/optional/tunnel":         {"broker/auth"},
 	"internal/standby/pair":            {},
 	"internal":                         {"internal"},
 	"internal/removal":                 {"broker/format10", "broker/level", "broker/queue", "broker/topology", "broker/wire", "broker/wire10"},
@@ -177,6 +180,7 @@ func rule(pkg string) (allowed []string, ok bool) {
 			shared := []string{
 				"internal/wait", "internal/backoff", "internal/varint", "internal/budget", "internal/typed", "internal/objectstore", "internal/certs",
 				"internal/errcode", "internal/setting", "internal/hostaddr", "internal/linkfault", "internal/tcpsock",
+				"internal/optional", "internal/consume", "internal/queuelog",
 				"broker/internal/admission", "broker/internal/refusal",
 			}
 			return slices.Concat(allowed, []string{p + "/internal"}, shared), true

@@ -7,9 +7,10 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/consume"
 )
 
-// consumer is the state created by one basic.consume. It implements core.Deliveries. All its unexported methods except credit require the
+// consumer is the state created by one basic.consume. It implements consume.Sink. All its unexported methods except credit require the
 // outbox lock.
 type consumer struct {
 	*core.Subscriber
@@ -34,6 +35,8 @@ type consumer struct {
 	cancelled bool              // the broker has canceled the consumer
 	timedOut  bool              // whether an acknowledgement timeout caused the cancellation
 }
+
+var _ consume.Sink = (*consumer)(nil)
 
 // Deliver sends as many messages to the client as the channel's limits allow. It requeues the rest as undelivered.
 func (k *consumer) Deliver(ds []leader.Delivery) {
@@ -83,6 +86,8 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 	k.Memory.Release(bytes)
 	k.credit(more, bytes)
 }
+
+func (*consumer) Overtaken(uint64, bool) {}
 
 // flowing reports whether deliveries may be sent now: consume-ok has been sent and the channel is not paused.
 func (k *consumer) flowing() bool { return k.started && !k.ch.paused }

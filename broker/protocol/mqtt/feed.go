@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/topicfilter"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/inflight"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -49,6 +50,8 @@ type feed struct {
 	decoder convert.Decoder
 	serial  uint64 // identifies the message being delivered
 }
+
+var _ consume.Sink = (*feed)(nil)
 
 // feedEntry is one subscription in a feed.
 type feedEntry struct {
@@ -138,7 +141,7 @@ func (e *feedEntry) remove() {
 	}
 }
 
-// Deliver implements core.Deliveries. It offers every message to the matching clients, once per client.
+// Deliver implements consume.Sink. It offers every message to the matching clients, once per client.
 func (f *feed) Deliver(ds []leader.Delivery) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -163,6 +166,8 @@ func (f *feed) Deliver(ds []leader.Delivery) {
 	f.sub.Credit(0, bytes)
 }
 
+func (*feed) Overtaken(uint64, bool) {}
+
 // catchUp waits until every message now in the feed's queue has been offered to the feed's clients.
 func (f *feed) catchUp(ctx context.Context) error {
 	type position struct{ offered, ready uint64 }
@@ -186,7 +191,7 @@ func (f *feed) catchUp(ctx context.Context) error {
 	}
 }
 
-// Cancelled implements core.Deliveries. It disconnects the feed's clients. A new feed is created when they subscribe again.
+// Cancelled implements consume.Sink. It disconnects the feed's clients. A new feed is created when they subscribe again.
 func (f *feed) Cancelled(error) {
 	f.server.feeds.forget(f)
 	f.mu.Lock()

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/internal/backoff"
+	"github.com/warrenmq/warren/internal/consume"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -53,6 +54,8 @@ type source struct {
 	leaving  bool // set after an unsubscribe; the source is released once no message is in flight
 	released bool
 }
+
+var _ consume.Sink = (*source)(nil)
 
 // newSource returns a source for the named queue. It fails if the client may not consume from the queue.
 func (c *conn) newSource(ctx context.Context, name string, o core.ConsumeOptions) (*source, error) {
@@ -119,7 +122,7 @@ func (s *source) tryAttach(ctx context.Context) error {
 	return nil
 }
 
-// Deliver implements core.Deliveries.
+// Deliver implements consume.Sink.
 func (s *source) Deliver(ds []leader.Delivery) {
 	s.box.mu.Lock()
 	defer s.box.mu.Unlock()
@@ -132,7 +135,9 @@ func (s *source) Deliver(ds []leader.Delivery) {
 	}
 }
 
-// Cancelled implements core.Deliveries.
+func (*source) Overtaken(uint64, bool) {}
+
+// Cancelled implements consume.Sink.
 func (s *source) Cancelled(err error) {
 	s.fail(packet.Errorf(packet.ImplementationSpecificError, "deliveries from the subscription's queue %q have ended: %v", s.subscriber.Queue.Name, err))
 }
