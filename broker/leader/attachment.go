@@ -203,7 +203,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 		return nil, ErrExclusive
 	case r.Consumer.Filter != "" && q.dispatch.Traits().RefusesFilters:
 		return nil, ErrFilterWithGroups
-	case r.Consumer.Direct && r.Consumer.Start.dependsOnEnd() && !e.cfg.Log.Leased(): // a newer leader may have confirmed more messages
+	case r.Consumer.Direct && r.Consumer.Start.dependsOnEnd() && !e.log.Leased(): // a newer leader may have confirmed more messages
 		return nil, ErrUnavailable
 	}
 	s := newSub(at, r.Sub, q, r.Consumer, true)

@@ -2,10 +2,12 @@ package leader
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/queuelog"
 )
 
 const (
@@ -110,19 +112,16 @@ func (e *Engine) readBrowsed(id queue.ID, m *Browsed, b *Browse) (matches bool, 
 	return true, nil
 }
 
-// segmentLog is implemented by a Log that moves streams to segment files.
-type segmentLog interface {
-	// AppendTime reads the append time of a message from its segment file.
-	AppendTime(ref queue.Ref) (time.Time, error)
-}
-
 // appendTime returns the exact time of a message. For a message in a segment file, Item.At is only the time of the file's oldest message.
 func (e *Engine) appendTime(it *queue.Item) (time.Time, error) {
-	log, hasSegments := e.cfg.Log.(segmentLog)
-	if _, archived := it.Ref.Segment(); !archived || !hasSegments {
+	if _, archived := it.Ref.Segment(); !archived {
 		return it.At, nil
 	}
-	return log.AppendTime(it.Ref)
+	at, err := e.log.AppendTime(it.Ref)
+	if errors.Is(err, queuelog.ErrNoSegments) {
+		return it.At, nil
+	}
+	return at, err
 }
 
 // releaseBrowsed frees the sub-batch that was last decompressed for Browse.
@@ -134,7 +133,7 @@ func (e *Engine) releaseBrowsed() {
 
 // settledMeanwhile reports whether a message has left the queue since it was listed. If so, a failure to read it is not an error.
 func (e *Engine) settledMeanwhile(id queue.ID, m *Browsed, dead bool) (gone bool) {
-	e.cfg.Log.Locked(func(s *queue.State) {
+	e.log.Locked(func(s *queue.State) {
 		sq := s.Queue(id)
 		switch {
 		case sq == nil:

@@ -67,7 +67,7 @@ func (e *Engine) flushControl() {
 		}
 		return
 	}
-	e.proposeControl(e.cfg.Log)
+	e.proposeControl(e.log)
 }
 
 // proposeControl passes the collected batch to log, and handles its result.
@@ -80,7 +80,7 @@ func (e *Engine) proposeControl(log control.Proposer) {
 	entry, acked, events, then := c.Take(), c.acked, c.events, c.then
 	c.acked, c.events, c.then, c.releases = nil, nil, nil, false
 	if !c.withReasons {
-		e.cfg.Log.Locked(func(s *queue.State) { c.withReasons = s.KeepsLedgers() })
+		e.log.Locked(func(s *queue.State) { c.withReasons = s.KeepsLedgers() })
 		if c.withReasons && e.cfg.Term != 0 { // both need level 4, and only a replicated log accepts joined batches
 			c.gathering.rider.AllowJoining()
 		}

@@ -43,12 +43,6 @@ func OpenerBytes(e *queue.StreamEntry, bodyBytes int) int {
 	return 0
 }
 
-// replicatedLog is a Log that has followers.
-type replicatedLog interface {
-	// CommitIndex returns the commit index, or 0 if the given term has ended.
-	CommitIndex(term uint64) uint64
-}
-
 // directConsumers tracks which edges have direct consumers of one stream.
 type directConsumers struct {
 	edges map[*attachment]int // the number of active direct consumers on each edge
@@ -96,11 +90,7 @@ func (d *directConsumers) notify(q *queueRuntime) {
 }
 
 func (q *queueRuntime) streamStatus() StreamStatus {
-	status := StreamStatus{Queue: q.id, Next: q.msgs.Next(), Paused: q.settings.Paused}
-	if log, ok := q.e.cfg.Log.(replicatedLog); ok {
-		status.CommitIndex = log.CommitIndex(q.e.cfg.Term)
-	}
-	return status
+	return StreamStatus{Queue: q.id, Next: q.msgs.Next(), Paused: q.settings.Paused, CommitIndex: q.e.log.CommitIndex(q.e.cfg.Term)}
 }
 
 // progress updates the statistics of a direct consumer.
@@ -127,7 +117,7 @@ func (e *Engine) subscribeAfterCommit(at *attachment, r Subscribe) {
 		at.starting = make(map[uint64]bool)
 	}
 	at.starting[r.Sub] = true
-	e.cfg.Log.Propose(queue.EncodeCommands(), func(_ []queue.Result, err error) {
+	e.log.Propose(queue.EncodeCommands(), func(_ []queue.Result, err error) {
 		e.loop.Post(func() {
 			wanted := at.starting[r.Sub] && at.attached
 			delete(at.starting, r.Sub)

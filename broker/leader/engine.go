@@ -13,11 +13,13 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/leader/internal/txn"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/queuelog"
 )
 
 // Engine serves one group while this node leads it.
 type Engine struct {
 	cfg  Config
+	log  queuelog.Log
 	loop *loop.Loop
 
 	browsing chan struct{} // semaphore: only one Browse at a time may have a whole message in memory
@@ -58,6 +60,7 @@ func New(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
 	e := &Engine{
 		cfg:        cfg,
+		log:        completeLog(cfg.Log),
 		browsing:   make(chan struct{}, 1),
 		loop:       loop.New(cfg.Logger, ErrNotLeading),
 		moves:      make(map[*moveMemory]struct{}),
@@ -69,21 +72,21 @@ func New(cfg Config) *Engine {
 		postponed:  postponements{queues: make(map[*queueRuntime]*postponedOutcomes)},
 		control:    pendingCommit{toReport: make(map[queue.ID]struct{})},
 	}
-	e.presettling.offers.Log, e.presettling.offers.Term = cfg.Log, cfg.Term
+	e.presettling.offers.Log, e.presettling.offers.Term = e.log, cfg.Term
 	batch, now := &e.control.Batch, cfg.Clock.Now
-	e.store = store.NewReader(cfg.Log, e.loop)
+	e.store = store.NewReader(e.log, e.loop)
 	e.trackerEnv = tracker.Env{Loop: e.loop, Memory: cfg.Memory, Store: e.store, Batch: batch, Now: now, CountReturns: cfg.CountReturns}
 	e.trackerEnv.Trimmed = e.logOvertaken
 	e.dispatchEnv = dispatch.Env{Loop: e.loop, Store: e.store, Now: now, Filters: cfg.Filters}
 	e.deadLetterEnv = dlx.Env{Loop: e.loop, Store: e.store, Batch: batch, Router: &e.router, Memory: cfg.Memory}
-	e.releaser = schedule.NewReleaser(e.loop, cfg.Log, now, cfg.Releases, e.touched)
-	e.txs = txn.Manager{Loop: e.loop, Log: cfg.Log, Store: e.store, Batch: batch, Host: txHost{e}, Peers: cfg.TxPeers}
-	e.stats = statistics{log: cfg.Log, queues: e.queues}
+	e.releaser = schedule.NewReleaser(e.loop, e.log, now, cfg.Releases, e.touched)
+	e.txs = txn.Manager{Loop: e.loop, Log: e.log, Store: e.store, Batch: batch, Host: txHost{e}, Peers: cfg.TxPeers}
+	e.stats = statistics{log: e.log, queues: e.queues}
 	if cfg.VHosts != nil {
-		cfg.Log.Locked(e.writes.begin) // record the baseline now: Publish may be called before Run, and those messages must be counted
+		e.log.Locked(e.writes.begin) // record the baseline now: Publish may be called before Run, and those messages must be counted
 	}
 	if cfg.Ledger != nil {
-		cfg.Log.Locked(func(s *queue.State) { s.ObserveLedgers(cfg.Term, cfg.Ledger) })
+		e.log.Locked(func(s *queue.State) { s.ObserveLedgers(cfg.Term, cfg.Ledger) })
 	}
 	return e
 }
@@ -127,7 +130,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		}
 		// Handle applied entries before requests, so that a request sees the effects of all earlier commits.
 		posted, touched := e.loop.Take()
-		e.writes.count(e.cfg.Log, e.cfg.VHosts, touched)
+		e.writes.count(e.log, e.cfg.VHosts, touched)
 		for _, id := range touched {
 			e.touched(id)
 		}
@@ -174,7 +177,7 @@ func (e *Engine) touched(id queue.ID) {
 	}
 	q := e.queues[id]
 	if q == nil {
-		e.cfg.Log.Locked(func(s *queue.State) {
+		e.log.Locked(func(s *queue.State) {
 			if sq := s.Queue(id); sq != nil {
 				e.releaser.Watch(sq)
 				if busy(sq) {

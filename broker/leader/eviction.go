@@ -22,7 +22,7 @@ type watchdog struct {
 // ping responds to an edge's Ping.
 func (e *Engine) ping(at *attachment) {
 	e.watch(at)
-	at.out.Send(Pong{Leased: e.cfg.Log.Leased()})
+	at.out.Send(Pong{Leased: e.log.Leased()})
 }
 
 // watch starts the attachment's watchdog if it is not running. The watchdog keeps running if the edge disconnects.

@@ -93,7 +93,7 @@ func (e *Engine) keepGathering() bool {
 	awaited := g.urgent || g.disabled || e.resigning || c.Size() > g.count || len(c.events) > 0 || len(c.then) > 0
 	ends := awaited || offerExpired || (!g.due.IsZero() && !now.Before(g.due))
 	if !g.riderDue.IsZero() && (ends || !g.rider.Waiting()) {
-		g.rider.Flush(e.cfg.Log)
+		g.rider.Flush(e.log)
 		g.riderDue = time.Time{}
 	}
 	if ends || !g.active() {
@@ -118,7 +118,7 @@ func (e *Engine) offerToPublishes(now time.Time) (retryAt time.Time) {
 	}
 	// The offer lasts for two of the expected gaps between publishes. A client that waits for each of its messages publishes at most once
 	// per commit.
-	gap := min(max(g.rider.PublishGap(), e.cfg.Log.Latency()), GatherInterval)
+	gap := min(max(g.rider.PublishGap(), e.log.Latency()), GatherInterval)
 	offerAt := g.due.Add(-max(GatherInterval/2, 2*gap))
 	if now.Before(offerAt) {
 		return offerAt

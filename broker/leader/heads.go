@@ -47,7 +47,7 @@ func (e *Engine) Heads(ctx context.Context, ids []queue.ID) (heads []Head, err e
 		if ctx.Err() != nil {
 			break
 		}
-		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // skip an unreadable message: it was just settled, or the error will be reported when it is delivered
+		if m, _, err := e.log.Message(f.ref); err == nil { // skip an unreadable message: it was just settled, or the error will be reported when it is delivered
 			heads = append(heads, Head{f.queue, bytes.Clone(m.Properties)}) // the copy lets the log entry be freed
 		}
 	}
@@ -72,7 +72,7 @@ func (e *Engine) HeadColumn(ctx context.Context, limit time.Duration, include fu
 	for i, f := range all {
 		if i > 0 && ctx.Err() != nil {
 			c.Unread = append(c.Unread, f.queue)
-		} else if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // skip an unreadable message: it was just settled, or the error will be reported when it is delivered
+		} else if m, _, err := e.log.Message(f.ref); err == nil { // skip an unreadable message: it was just settled, or the error will be reported when it is delivered
 			if v := value(m.Properties); v != 0 {
 				c.Values = append(c.Values, Value{f.queue, v})
 			}

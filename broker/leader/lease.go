@@ -60,14 +60,14 @@ func (l *Lease) Expired(now time.Time) bool {
 }
 
 // Leased reports whether the engine is running and no other node can be leading its group.
-func (e *Engine) Leased() bool { return e.cfg.Log.Leased() && !e.loop.Ended() }
+func (e *Engine) Leased() bool { return e.log.Leased() && !e.loop.Ended() }
 
 // leaseRetry is the interval between checks while an engine does not hold its Raft lease.
 const leaseRetry = 20 * time.Millisecond
 
 // checkLease reports whether the engine holds its Raft lease. If not, it schedules q to try again.
 func (q *queueRuntime) checkLease() bool {
-	leased := q.e.cfg.Log.Leased()
+	leased := q.e.log.Leased()
 	if !leased {
 		q.ScheduleIn(leaseRetry)
 	}

@@ -24,7 +24,7 @@ func (f Flows) Change(ctx context.Context, c queue.ChangeFlows) ([]queue.FlowRes
 
 // Unfinished returns one page of producer records with open flows. It writes nothing, so it works while a backup pauses the group.
 func (f Flows) Unfinished(from queue.ProducerID) (page queue.FlowPage, err error) {
-	log := f.Engine.cfg.Log
+	log := f.Engine.log
 	if !log.Leased() {
 		return page, ErrUnavailable
 	}
@@ -34,7 +34,7 @@ func (f Flows) Unfinished(from queue.ProducerID) (page queue.FlowPage, err error
 
 // Sessions calls queue.State.FlowSessions on the group's state.
 func (f Flows) Sessions(from queue.ProducerID, limit int) (sessions []queue.FlowSession, next queue.ProducerID) {
-	f.Engine.cfg.Log.Locked(func(s *queue.State) { sessions, next = s.FlowSessions(from, limit) })
+	f.Engine.log.Locked(func(s *queue.State) { sessions, next = s.FlowSessions(from, limit) })
 	return sessions, next
 }
 

@@ -10,7 +10,7 @@ const maxOvertakenLines = 10
 func (e *Engine) logOvertaken(id queue.ID, since uint64) {
 	var settings queue.Settings
 	var overtaken []ConsumerLag
-	e.cfg.Log.Locked(func(s *queue.State) {
+	e.log.Locked(func(s *queue.State) {
 		q := s.Queue(id)
 		if q == nil {
 			return

@@ -65,7 +65,7 @@ func (q *queueRuntime) reviewOffer(dispatched bool) {
 		return
 	}
 	var o *control.Offer
-	e.cfg.Log.Locked(func(s *queue.State) {
+	e.log.Locked(func(s *queue.State) {
 		if sq := s.Queue(q.id); sq != nil && s.Level() >= (queue.Presettle{}).Level() {
 			o = &control.Offer{First: sq.NextSeq()} // not q.msgs.Next: this pass may have given later messages to basic.get
 		}
@@ -115,7 +115,7 @@ func (q *queueRuntime) releasing() bool {
 }
 
 func (q *queueRuntime) presettled() (r queue.Range, ok bool) {
-	q.e.cfg.Log.Locked(func(s *queue.State) { r, ok = s.Presettled(q.id) })
+	q.e.log.Locked(func(s *queue.State) { r, ok = s.Presettled(q.id) })
 	return r, ok
 }
 
@@ -126,7 +126,7 @@ func (s *sub) isPresettled(list []Delivery) bool {
 		return false
 	}
 	var r queue.Range
-	s.q.e.cfg.Log.Locked(func(state *queue.State) {
+	s.q.e.log.Locked(func(state *queue.State) {
 		if state.PresettledTerm(s.q.id) == s.q.e.cfg.Term { // a deposed engine can see the range of its successor
 			r, _ = state.Presettled(s.q.id)
 		}

@@ -44,7 +44,7 @@ type ScheduleChanged struct {
 func (e *Engine) scheduleOf(ctx context.Context, id queue.ID) (*schedule.Source, error) {
 	source, err := inspect(ctx, e, nil, func(s *queue.State) *schedule.Source {
 		if sq := s.Queue(id); sq != nil {
-			return new(schedule.SourceOf(e.cfg.Log, sq))
+			return new(schedule.SourceOf(e.log, sq))
 		}
 		return nil
 	})
@@ -148,7 +148,7 @@ func (e *Engine) redelay(ctx context.Context, id queue.ID, numbers []uint64, cop
 			done(0, nil)
 			return
 		}
-		e.cfg.Log.Propose(queue.EncodeMixed(b.SealCarried(), queue.Redelay{Copies: c}), func(answers []queue.Result, err error) {
+		e.log.Propose(queue.EncodeMixed(b.SealCarried(), queue.Redelay{Copies: c}), func(answers []queue.Result, err error) {
 			e.loop.Post(func() {
 				if err != nil {
 					e.loop.Fail(err)

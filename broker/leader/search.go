@@ -66,7 +66,7 @@ type Search struct {
 // Step examines one page of messages and advances the cursor. The search is complete when Cursor.Part is SearchDone. After an error, the
 // cursor is at the first message that was not examined.
 func (s *Search) Step(ctx context.Context) error {
-	if !s.Engine.cfg.Log.Leased() { // a deposed leader could report messages that are gone, and miss new ones
+	if !s.Engine.log.Leased() { // a deposed leader could report messages that are gone, and miss new ones
 		return ErrNotLeading
 	}
 	page, err := s.list()
@@ -95,7 +95,7 @@ func (s *Search) Release() { s.opener.Release() }
 
 // list returns the next messages, without their bodies. It moves the cursor past each part that has no more messages.
 func (s *Search) list() (page []queue.DeadLetter, err error) {
-	s.Engine.cfg.Log.Locked(func(state *queue.State) {
+	s.Engine.log.Locked(func(state *queue.State) {
 		sq := state.Queue(s.Queue)
 		if sq == nil {
 			err = ErrNoQueue
@@ -172,7 +172,7 @@ func (s *Search) removed(listed *queue.DeadLetter) (gone bool) {
 		return s.Engine.settledMeanwhile(s.Queue, &Browsed{Item: listed.Item, Number: listed.Number}, s.Cursor.Part == SearchDeadLetters)
 	}
 	there := false
-	s.Engine.cfg.Log.Locked(func(state *queue.State) {
+	s.Engine.log.Locked(func(state *queue.State) {
 		if sq := state.Queue(s.Queue); sq != nil {
 			_, there = sq.LookupScheduled(listed.Number)
 		}

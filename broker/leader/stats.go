@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/queuelog"
 )
 
 // The statistics of all requested queues are collected in one pass over the group's state. An empty, unused queue has none stored.
@@ -108,7 +109,7 @@ type Column struct {
 
 // statistics computes the statistics of an engine's queues.
 type statistics struct {
-	log     Log
+	log     queuelog.Log
 	queues  map[queue.ID]*queueRuntime // Engine.queues
 	lengths lengths
 	losses  losses
@@ -236,7 +237,7 @@ func (e *Engine) StatsOf(ctx context.Context, ids []queue.ID) ([]Figures, error)
 func inspect[T any](ctx context.Context, e *Engine, exact []queue.ID, read func(*queue.State) T) (seen T, err error) {
 	found := make(chan T, 1)
 	now := func() {
-		e.cfg.Log.Locked(func(s *queue.State) { found <- read(s) })
+		e.log.Locked(func(s *queue.State) { found <- read(s) })
 	}
 	posted := e.loop.Post(func() {
 		if e.settling(exact) {
@@ -282,7 +283,7 @@ type Totals struct {
 // Totals returns the sums in constant time. It does not wait for the engine.
 func (e *Engine) Totals() Totals {
 	var t queue.Totals
-	e.cfg.Log.Locked(func(s *queue.State) { t = s.Totals() })
+	e.log.Locked(func(s *queue.State) { t = s.Totals() })
 	away := min(uint64(max(e.trackerEnv.Away.Load(), 0)), t.Messages)
 	sum := Totals{Ready: t.Messages - away, Unacked: away, Bytes: t.Bytes, DeadLetters: t.DeadLetters, Scheduled: t.Scheduled}
 	if oldest := e.stats.lengths.waiting.Load(); oldest != 0 {
@@ -293,7 +294,7 @@ func (e *Engine) Totals() Totals {
 
 // Usage returns the group's storage use in bytes, for quota checks. It does not wait for the engine.
 func (e *Engine) Usage() (u queue.Usage) {
-	e.cfg.Log.Locked(func(s *queue.State) { u = s.Usage() })
+	e.log.Locked(func(s *queue.State) { u = s.Usage() })
 	return u
 }
 
@@ -366,17 +367,11 @@ func (t *statistics) details(sq *queue.Queue) Details {
 	return d
 }
 
-// spillingLog is a Log that keeps its messages in memory and moves the oldest ones to disk.
-type spillingLog interface {
-	// SpilledThrough returns the index of the last entry that was moved to disk, or 0.
-	SpilledThrough() uint64
-}
-
 // spilled estimates how many messages of a transient queue are on disk. The caller holds the
 // state's lock.
 func (t *statistics) spilled(sq *queue.Queue) uint64 {
-	if l, ok := t.log.(spillingLog); ok && l.SpilledThrough() > 0 {
-		return sq.Messages() - sq.MessagesAfter(l.SpilledThrough())
+	if through := t.log.SpilledThrough(); through > 0 {
+		return sq.Messages() - sq.MessagesAfter(through)
 	}
 	return 0
 }

@@ -72,7 +72,7 @@ func (s *sub) Send() bool {
 	if len(list) == 0 {
 		return true
 	}
-	if !s.NoAck && !s.q.e.cfg.Log.Leased() {
+	if !s.NoAck && !s.q.e.log.Leased() {
 		s.refundWindow(Deliveries{List: list})
 		s.withhold(list)
 		return false
@@ -102,7 +102,7 @@ func (s *sub) SendRead(position uint64) {
 }
 
 func (s *sub) SendGot(d dispatch.Delivery, noAck bool) bool {
-	if !noAck && !s.q.e.cfg.Log.Leased() {
+	if !noAck && !s.q.e.log.Leased() {
 		s.takeBack(d.Seq)
 		return false
 	}
@@ -189,7 +189,7 @@ func (s *sub) sendDeferred(event Event) {
 	if !s.at.attached {
 		return
 	}
-	if _, reserves := event.(Reserve); reserves || s.NoAck || (!withheld && s.q.e.cfg.Log.Leased()) {
+	if _, reserves := event.(Reserve); reserves || s.NoAck || (!withheld && s.q.e.log.Leased()) {
 		s.at.out.Send(event)
 		return
 	}

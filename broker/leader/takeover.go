@@ -65,7 +65,7 @@ func (e *Engine) limitTakeover() {
 // lastAtStart. Later messages need no redelivered flag even if an earlier leader's mark covers them, because that leader never saw them.
 func (e *Engine) startBusyQueues() {
 	var list []*queueRuntime
-	e.cfg.Log.Locked(func(s *queue.State) {
+	e.log.Locked(func(s *queue.State) {
 		for id := range s.Queues() {
 			sq := s.Queue(id)
 			e.releaser.Watch(sq)

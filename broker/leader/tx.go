@@ -51,17 +51,11 @@ type TxRequest struct {
 	From EdgeID
 }
 
-// pausingLog is a Log on which a backup can temporarily keep transactions that span several logs from committing.
-type pausingLog interface {
-	// AwaitDecisionPause blocks until multi-part transactions are allowed to commit.
-	AwaitDecisionPause(ctx context.Context) error
-}
-
 // Transact applies a step of a transaction, and returns the transaction's state in this log. After an error, the step may or may not have
 // been applied. Retrying the step is safe.
 func (e *Engine) Transact(ctx context.Context, r TxRequest) (queue.TxResult, error) {
-	if log, ok := e.cfg.Log.(pausingLog); ok && r.Command.Step == queue.TxCommit && len(r.Command.Peers) > 0 {
-		if err := log.AwaitDecisionPause(ctx); err != nil {
+	if r.Command.Step == queue.TxCommit && len(r.Command.Peers) > 0 {
+		if err := e.log.AwaitDecisionPause(ctx); err != nil {
 			return queue.TxResult{}, err
 		}
 	}
@@ -81,7 +75,7 @@ func (e *Engine) KeepPrepared(id queue.TxID) {
 
 // PreparedParts returns the number of transactions that are prepared in this engine's log and still await their outcome.
 func (e *Engine) PreparedParts() (n int) {
-	e.cfg.Log.Locked(func(s *queue.State) { n = s.PreparedCount() })
+	e.log.Locked(func(s *queue.State) { n = s.PreparedCount() })
 	return n
 }
 

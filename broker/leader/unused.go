@@ -74,7 +74,7 @@ func (q *queueRuntime) declared() error {
 	switch {
 	case time.Now().Before(q.deletingUntil), expires && q.deleting():
 		return ErrDeleting
-	case expires && !q.e.cfg.Log.Leased(): // without the Raft lease, a newer leader may exist that would miss this declare and expire the queue
+	case expires && !q.e.log.Leased(): // without the Raft lease, a newer leader may exist that would miss this declare and expire the queue
 		return ErrUnavailable
 	}
 	q.used = time.Now()
@@ -83,7 +83,7 @@ func (q *queueRuntime) declared() error {
 
 // deleting reports whether the deletion of the queue has begun, under this leader or an earlier one.
 func (q *queueRuntime) deleting() (sealed bool) {
-	q.e.cfg.Log.Locked(func(s *queue.State) {
+	q.e.log.Locked(func(s *queue.State) {
 		sq := s.Queue(q.id)
 		sealed = sq != nil && sq.Sealed()
 	})

@@ -22,6 +22,7 @@
 package transient
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -30,6 +31,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/queuelog"
 )
 
 // sweepBytes is the number of appended or settled bytes after which a sweep, which frees settled messages, is worth its cost.
@@ -71,6 +73,8 @@ type Log struct {
 	waiting          []proposal // FIFO of publishes waiting for memory; short, since each edge limits its batches in flight
 	recheckScheduled bool       // whether a timer will retry the waiting publishes
 }
+
+var _ queuelog.Log = (*Log)(nil)
 
 // proposal is a decoded batch and its completion callback.
 type proposal struct {
@@ -313,6 +317,15 @@ func (l *Log) Resident(index uint64) []byte { return l.batches[index] }
 // HasRoom reports whether a transaction may add a batch now. A transaction may exceed the memory limit by limit/stepParts. Without this
 // headroom it could starve: it only retries, while publishes wait in line and take memory as soon as it is freed.
 func (l *Log) HasRoom(bytes int) bool { return l.fits(1, bytes) }
+
+// AppendTime fails, because the log has no segment files.
+func (*Log) AppendTime(queue.Ref) (time.Time, error) { return time.Time{}, queuelog.ErrNoSegments }
+
+// CommitIndex returns 0, because the log is not replicated.
+func (*Log) CommitIndex(uint64) uint64 { return 0 }
+
+// AwaitDecisionPause returns at once, because a backup pauses only replicated logs.
+func (*Log) AwaitDecisionPause(context.Context) error { return nil }
 
 // Locked calls f with the state locked, so that no batch is applied concurrently.
 func (l *Log) Locked(f func(*queue.State)) {

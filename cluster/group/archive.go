@@ -179,16 +179,7 @@ func (g archivedGroup) Responded(serverID string) (recently, ever bool) {
 	return g.responsive(serverID), !at.IsZero()
 }
 
-// countingTransport is a Transport that reports a replica's progress to the meta group.
-type countingTransport interface{ CountReceived(bytes int) }
-
-var _ countingTransport = (*peer.Transport)(nil)
-
-func (g archivedGroup) CountReceived(bytes int) {
-	if t, ok := g.transport.(countingTransport); ok {
-		t.CountReceived(bytes)
-	}
-}
+func (g archivedGroup) CountReceived(bytes int) { g.transport.CountReceived(bytes) }
 
 func (g archivedGroup) RequestLoss(ctx context.Context, describe func(*queue.State) dataloss.Report) error {
 	return g.repairer.requestLoss(ctx, describe)

@@ -53,7 +53,7 @@ func (h *Host) inspectClosed(id uint64) (peer.ClosedReplica, error) {
 }
 
 func (h *Host) readablePart(id uint64) (c peer.ClosedReplica, err error) {
-	entries, errEntries := h.cfg.Entries(id)
+	entries, errEntries := h.entries(id)
 	snapshots, errSnapshots := h.cfg.Snapshots(id)
 	if err := errors.Join(errEntries, errSnapshots); err != nil {
 		return c, err
@@ -88,10 +88,10 @@ func (h *Host) readablePart(id uint64) (c peer.ClosedReplica, err error) {
 	return c, nil
 }
 
-func readOrReconstruct(entries Entries, index uint64) (e raft.Log, err error) {
+func readOrReconstruct(entries completeEntries, index uint64) (e raft.Log, err error) {
 	err = entries.GetLog(index, &e)
-	if l, ok := entries.(recordLog); ok && errors.Is(err, log.ErrCorruptRecord) {
-		records := l.CorruptRecords()
+	if errors.Is(err, log.ErrCorruptRecord) {
+		records := entries.CorruptRecords()
 		if i := slices.IndexFunc(records, func(r *log.CorruptRecord) bool { return r.Index() == index }); i >= 0 {
 			return reconstruct(records[i])
 		}

@@ -23,21 +23,9 @@ const reclaimInterval = 2 * time.Second
 
 var errDiskFull = fmt.Errorf("%w: the disk of the queue group's leader is full", leader.ErrNotLeading)
 
-// reserveEntries is implemented by Entries with a disk reserve. See log.Group for the meaning of the methods.
-type reserveEntries interface {
-	Full() bool
-	StoreMessagesInReserve(logs []*raft.Log, bytes int64) error
-	ReleaseReserve()
-	Compact()
-	EvictCached()
-}
-
-var _ reserveEntries = (*log.Group)(nil)
-
 // diskSpace frees a replica's disk space during a disk alarm, and keeps the replica able to do so when the disk is full.
 type diskSpace struct {
 	group    *Group
-	entries  reserveEntries // nil if the log has no reserve
 	follower fullFollower
 	stall    commitStall
 	due      chan struct{} // signals that reclaim should run
@@ -50,7 +38,6 @@ type diskSpace struct {
 
 func (s *diskSpace) init(g *Group) {
 	s.group, s.follower.group, s.stall.group, s.due = g, g, g, make(chan struct{}, 1)
-	s.entries, _ = g.entries.(reserveEntries)
 }
 
 // reclaimSpace makes all replicas free space while the disk is low, until ctx ends.
@@ -64,18 +51,18 @@ func (h *Host) reclaimSpace(ctx context.Context) {
 	}
 }
 
-func (s *diskSpace) full() bool { return s.entries != nil && s.entries.Full() }
+func (s *diskSpace) full() bool { return s.group.entries.Full() }
 
 // refuses reports whether the leader must refuse a proposal, to keep the rest of the log for the entries that remove messages. Only a plain
 // publish is refused. Its edge sends it again, whereas the failure of any other proposal stops the engine.
 func (s *diskSpace) refuses(batch []byte) bool { return s.full() && queue.IsPublish(batch) }
 
 // store appends entries to the given log. If the disk is full, it stores them in the reserve if mayUseReserve allows that.
-func (s *diskSpace) store(to Entries, entries []*raft.Log, leads bool) error {
+func (s *diskSpace) store(to completeEntries, entries []*raft.Log, leads bool) error {
 	err := to.StoreLogs(entries)
-	if reserve, ok := to.(reserveEntries); ok && errors.Is(err, log.ErrNoSpace) {
+	if errors.Is(err, log.ErrNoSpace) {
 		if published, may := s.mayUseReserve(entries, leads); may {
-			err = reserve.StoreMessagesInReserve(entries, published)
+			err = to.StoreMessagesInReserve(entries, published)
 		}
 	}
 	if err == nil {
@@ -110,9 +97,9 @@ func (s *diskSpace) note(err error) error {
 
 // snapshotFailed makes room for the next attempt to write a snapshot.
 func (s *diskSpace) snapshotFailed(err error) {
-	if s.entries != nil && log.NoSpace(err) {
+	if log.NoSpace(err) {
 		s.refused.Store(true)
-		s.entries.ReleaseReserve()
+		s.group.entries.ReleaseReserve()
 	}
 }
 
@@ -130,9 +117,7 @@ func (s *diskSpace) reclaim(ctx context.Context) {
 		s.follower.asking.Store(false)
 	}
 	err = errors.Join(err, s.releaseLog(behind))
-	if s.entries != nil {
-		s.entries.Compact()
-	}
+	g.entries.Compact()
 	switch {
 	case err == nil:
 		s.logged = ""

@@ -152,8 +152,8 @@ func (g *Group) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 	if err != nil {
 		return nil, err
 	}
-	if dropped != 0 && g.space.entries != nil {
-		g.space.entries.EvictCached() // a dropped body that is still cached would pass for a stored one
+	if dropped != 0 {
+		g.entries.EvictCached() // a dropped body that is still cached would pass for a stored one
 	}
 	return g.fsm.settleBodiless(ctx, dropped != 0)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/firstelection"
 	"github.com/warrenmq/warren/cluster/internal/streamarchive"
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/internal/queuelog"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -46,9 +47,9 @@ type Group struct {
 	settling         chan struct{} // held while keySettledBy is raised
 	repairer         *repairer     // nil if repair of corrupt records is disabled
 	archive          *streamarchive.Archive
-	entries          Entries
+	entries          completeEntries
 	stable           raft.StableStore
-	transport        Transport
+	transport        completeTransport
 	logger           *slog.Logger
 	changes          chan bool // Raft's NotifyCh
 	transfers        transfers
@@ -80,6 +81,8 @@ type Group struct {
 	closed    chan struct{}
 	pauses    Pauses
 }
+
+var _ queuelog.Log = (*Group)(nil)
 
 type proposal struct {
 	future raft.ApplyFuture // nil if the proposal was refused; see err
@@ -213,6 +216,12 @@ func (g *Group) Leased() bool { return time.Now().Before(g.transport.Lease()) }
 
 // Latency returns the propose-to-apply time of this node's last proposal, or 0 if the node has proposed nothing.
 func (g *Group) Latency() time.Duration { return time.Duration(g.latency.Load()) }
+
+// HasRoom returns true, because only an in-memory log has a memory limit.
+func (*Group) HasRoom(int) bool { return true }
+
+// SpilledThrough returns 0, because only an in-memory log spills to disk.
+func (*Group) SpilledThrough() uint64 { return 0 }
 
 // Status describes a replica for listings.
 type Status struct {
@@ -355,7 +364,7 @@ func (g *Group) stop() error {
 	g.archive.Close()
 	// A leader with a corrupt log may be unable to replicate, yet its heartbeats prevent an election, so its pending calls would never
 	// complete. Disconnect it, so that it steps down and the calls fail.
-	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) || (g.repairer != nil && len(g.repairer.records.CorruptRecords()) > 0) {
+	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) || (g.repairer != nil && len(g.entries.CorruptRecords()) > 0) {
 		g.closeTransport()
 	}
 	g.lastSnapshot()

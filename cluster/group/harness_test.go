@@ -70,6 +70,7 @@ type world struct {
 	nodes    []string                           // running nodes that may have segment files without being replicas
 	forgets  string                             // node that has lost its Raft hard state and part of its log
 	wrap     func(id string, e Entries) Entries // optional wrapper for a node's log
+	narrow   bool                               // the transport has only Close and the methods of Transport
 
 	logger      *slog.Logger  // nil: nothing is logged
 	logLossWait time.Duration // 0 for a few seconds
@@ -367,8 +368,14 @@ func (p *process) hostConfig(transports *peer.Transports, logger *slog.Logger) C
 			}
 			return d.stable, nil
 		},
-		Snapshots:      func(uint64) (raft.SnapshotStore, error) { return d.snapshots, nil },
-		Transport:      func(g uint64) Transport { return transport{transports.Transport(g)} },
+		Snapshots: func(uint64) (raft.SnapshotStore, error) { return d.snapshots, nil },
+		Transport: func(g uint64) Transport {
+			t := transport{transports.Transport(g)}
+			if w.narrow {
+				return narrowTransport{t, t}
+			}
+			return t
+		},
 		SnapshotLimits: w.limits,
 		LowDisk:        func() bool { return w.reserve && (shared.Full() || d.low.Load()) },
 		Streams:        streams,

@@ -456,7 +456,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	if epoch.Number > 0 {
 		initial = nil
 	}
-	entries, err := h.cfg.Entries(id)
+	entries, err := h.entries(id)
 	if err != nil {
 		return nil, err
 	}
@@ -468,7 +468,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		return nil, err
 	}
 	g := &Group{
-		id: id, host: h, epoch: epoch.Number, entries: entries, stable: stable, transport: h.cfg.Transport(id),
+		id: id, host: h, epoch: epoch.Number, entries: entries, stable: stable, transport: adaptTransport(h.cfg.Transport(id)),
 		logger:           h.logger.With("group", id),
 		changes:          make(chan bool, 16),
 		proposals:        make(chan *proposal, maxProposals),

@@ -103,12 +103,6 @@ func (g *Group) retryIfArchived(ref queue.Ref, err error) error {
 	return err
 }
 
-// partialEntries is implemented by Entries that can read parts of an entry.
-type partialEntries interface {
-	OpenPayload(index uint64) (whole []byte, parts *log.Parts, fromDisk bool, err error)
-	Consumed(index uint64, used, size int)
-}
-
 // messageFraming is about how many bytes a message takes in a batch besides its payload, exchange and routing key.
 const messageFraming = 12
 
@@ -116,23 +110,21 @@ const messageFraming = 12
 //
 // If reading parts fails for any reason, read is called again with the whole batch. Only that read reports corruption and awaits a repair.
 func (g *Group) readBatch(index uint64, read func(whole []byte, parts *log.Parts) (used int, err error)) (fromDisk bool, err error) {
-	if entries, ok := g.entries.(partialEntries); ok {
-		whole, parts, fromDisk, err := entries.OpenPayload(index)
-		used, size := 0, len(whole)
-		if parts != nil {
-			size = parts.Size()
-		}
-		if err == nil {
-			used, err = read(whole, parts)
-		}
-		if err == nil {
-			if fromDisk {
-				entries.Consumed(index, used, size)
-			}
-			return fromDisk, nil
-		}
+	whole, parts, fromDisk, err := g.entries.OpenPayload(index)
+	used, size := 0, len(whole)
+	if parts != nil {
+		size = parts.Size()
 	}
-	whole, fromDisk, err := g.payload(index)
+	if err == nil {
+		used, err = read(whole, parts)
+	}
+	if err == nil {
+		if fromDisk {
+			g.entries.Consumed(index, used, size)
+		}
+		return fromDisk, nil
+	}
+	whole, fromDisk, err = g.payload(index)
 	if err != nil {
 		return false, fmt.Errorf("group %d: %w", g.id, err)
 	}

@@ -12,14 +12,13 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/cluster/log"
-	"github.com/warrenmq/warren/cluster/peer"
 )
 
 // raftLog wraps a group's log for hashicorp/raft. Raft panics if it cannot read an entry that it must apply, which would stop all groups on
 // the node. If such an entry is corrupt, raftLog therefore returns a fake no-op entry. It first isolates the replica, so that the fake
 // entry is neither applied nor sent to a peer. The replica is then closed and resynchronized, like any corrupt replica.
 type raftLog struct {
-	Entries
+	completeEntries
 	group *Group
 	times entryTimes
 	raft  atomic.Pointer[raft.Raft] // nil while Raft starts
@@ -33,7 +32,7 @@ const readPause = 10 * time.Millisecond
 
 // GetLog reads an entry that is still in the Raft log.
 func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
-	err := l.Entries.GetLog(index, entry)
+	err := l.completeEntries.GetLog(index, entry)
 	if errors.Is(err, log.ErrCorruptRecord) && l.group.repairer != nil {
 		err = l.readRepaired(index, entry, err)
 	}
@@ -71,7 +70,7 @@ func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
 	}
 	if !g.isCutOff.Load() {
 		if g.repairer.await(index, err) {
-			err = l.Entries.GetLog(index, entry)
+			err = l.completeEntries.GetLog(index, entry)
 		}
 	}
 	if !errors.Is(err, log.ErrCorruptRecord) || applied() {
@@ -112,7 +111,7 @@ func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 			*entry = raft.Log{Index: index, Type: raft.LogNoop}
 			return nil
 		}
-		err = l.Entries.GetLog(index, entry)
+		err = l.completeEntries.GetLog(index, entry)
 	}
 	if err != nil {
 		return l.GetLog(index, entry)
@@ -131,45 +130,11 @@ func (l *raftLog) DeleteRange(first, last uint64) error {
 		go l.group.host.reopen(l.group, "a snapshot replaced the end of the log") // asynchronous: reopen stops Raft, which is waiting for this call
 		return nil
 	}
-	return l.Entries.DeleteRange(first, last)
-}
-
-// IsMonotonic tells Raft that entries follow each other without gaps.
-func (l *raftLog) IsMonotonic() bool {
-	m, ok := l.Entries.(raft.MonotonicLogStore)
-	return ok && m.IsMonotonic()
-}
-
-// measuredEntries is implemented by Entries that can return an entry's size without reading it.
-type measuredEntries interface {
-	Measure(index uint64) (term uint64, size int, ok bool)
-}
-
-// placeholderTransport is implemented by a Transport that can read large entries just before it sends them.
-type placeholderTransport interface {
-	WithPlaceholders(peer.MeasuredLog) raft.LogStore
-}
-
-// withPlaceholders returns the log that Raft reads. If the log and the transport support it, large entries on disk are replaced by
-// placeholders, so that Raft does not hold many large entries in memory.
-func (l *raftLog) withPlaceholders() raft.LogStore {
-	entries, measures := l.Entries.(measuredEntries)
-	transport, reads := l.group.transport.(placeholderTransport)
-	if !measures || !reads {
-		return l
-	}
-	return transport.WithPlaceholders(struct {
-		*raftLog
-		measuredEntries
-	}{l, entries})
+	return l.completeEntries.DeleteRange(first, last)
 }
 
 // closeTransport ends all communication with the other replicas. A leader then steps down by the end of its Raft lease.
-func (g *Group) closeTransport() {
-	if c, ok := g.transport.(raft.WithClose); ok {
-		c.Close()
-	}
-}
+func (g *Group) closeTransport() { g.transport.Close() }
 
 // cutOff stops the replica from communicating with its peers and from serving clients.
 func (g *Group) cutOff(cause error) {
@@ -199,7 +164,7 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	}
 	for stored := 0; stored < len(entries); {
 		part := firstAppend(entries[stored:])
-		if err := g.space.store(l.Entries, part, r != nil && r.State() == raft.Leader); err != nil {
+		if err := g.space.store(l.completeEntries, part, r != nil && r.State() == raft.Leader); err != nil {
 			if r := l.raft.Load(); r != nil && (stored > 0 || divergesFromDisk(r, entries)) {
 				g.isCutOff.Store(true)
 				g.closeTransport()

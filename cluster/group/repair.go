@@ -24,12 +24,6 @@ const (
 	repairWait  = 3 * time.Second // maximum time that a reader waits for the first repair attempt
 )
 
-// recordLog is the part of log.Group that lists corrupt records.
-type recordLog interface {
-	CorruptRecords() []*log.CorruptRecord
-	CorruptionFound() <-chan struct{}
-}
-
 // repairer handles the corrupt records of one replica. It reads each record again, and then tries these remedies in order:
 //
 //  1. Restore the record from an identical copy on another node.
@@ -42,7 +36,6 @@ type recordLog interface {
 // If no remedy applies, the repairer tries again later.
 type repairer struct {
 	group   *Group
-	records recordLog
 	losses  chan loss // received by Group.serve
 	outages outages
 
@@ -55,12 +48,11 @@ type repairer struct {
 
 // newRepairer returns a repairer for g, or nil if the host or the log does not support repairs.
 func newRepairer(g *Group) *repairer {
-	records, ok := g.entries.(recordLog)
-	if !ok || g.host.cfg.Conn == nil {
+	if g.entries.CorruptionFound() == nil || g.host.cfg.Conn == nil {
 		return nil
 	}
 	r := &repairer{
-		group: g, records: records, losses: make(chan loss),
+		group: g, losses: make(chan loss),
 		failed: make(map[*log.CorruptRecord]string), reconstructed: make(map[uint64]raft.Log),
 	}
 	r.outages = outages{repairer: r, byIndex: make(map[uint64]outage)}
@@ -70,7 +62,7 @@ func newRepairer(g *Group) *repairer {
 func (r *repairer) run(ctx context.Context) {
 	for {
 		var retry <-chan time.Time
-		records := r.records.CorruptRecords()
+		records := r.group.entries.CorruptRecords()
 		r.mu.Lock()
 		maps.DeleteFunc(r.failed, func(record *log.CorruptRecord, _ string) bool { return !slices.Contains(records, record) })
 		maps.DeleteFunc(r.reconstructed, func(index uint64, _ raft.Log) bool { return index <= r.group.raft.AppliedIndex() })
@@ -93,7 +85,7 @@ func (r *repairer) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-retry:
-		case <-r.records.CorruptionFound():
+		case <-r.group.entries.CorruptionFound():
 		}
 	}
 }
@@ -146,7 +138,7 @@ func (r *repairer) await(index uint64, err error) bool {
 }
 
 func (r *repairer) find(index uint64) *log.CorruptRecord {
-	for _, record := range r.records.CorruptRecords() {
+	for _, record := range r.group.entries.CorruptRecords() {
 		if record.Index() == index {
 			return record
 		}

@@ -40,7 +40,7 @@ type repairServer struct {
 }
 
 func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_EntryServer) error {
-	entries, err := s.host.cfg.Entries(request.Group)
+	entries, err := s.host.entries(request.Group)
 	if err != nil {
 		return err
 	}

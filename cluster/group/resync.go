@@ -165,7 +165,7 @@ func (h *Host) empty(id uint64) (bool, error) {
 	if err != nil || step == stepMarked || step == stepRemoved {
 		return false, err
 	}
-	entries, err := h.cfg.Entries(id)
+	entries, err := h.entries(id)
 	if err != nil {
 		return false, nil
 	}

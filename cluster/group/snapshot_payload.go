@@ -88,7 +88,7 @@ func (b *snapshotPayload) send(serverID string, e liveEntry, to func(index, term
 // readInTurn waits for the turn to send an entry to a peer, and then reads the entry. After an error, the turn has already ended, so that
 // a repair does not delay the other groups.
 func (b *snapshotPayload) readInTurn(serverID string, index uint64) (term uint64, payload []byte, endTurn func(), err error) {
-	endTurn, err = b.awaitTurn(serverID)
+	endTurn, err = b.group.transport.AwaitPayloadTurn(serverID)
 	if err != nil {
 		return 0, nil, nil, err
 	}
@@ -98,20 +98,6 @@ func (b *snapshotPayload) readInTurn(serverID string, index uint64) (term uint64
 		return 0, nil, nil, err
 	}
 	return term, payload, endTurn, nil
-}
-
-// turnTransport is a Transport on which the groups take turns to send the entries of their snapshot payloads.
-type turnTransport interface {
-	AwaitPayloadTurn(serverID string) (endTurn func(), err error)
-}
-
-var _ turnTransport = (*peer.Transport)(nil)
-
-func (b *snapshotPayload) awaitTurn(serverID string) (endTurn func(), err error) {
-	if transport, ok := b.group.transport.(turnTransport); ok {
-		return transport.AwaitPayloadTurn(serverID)
-	}
-	return func() {}, nil
 }
 
 // Receive starts to store the message bodies that accompany a snapshot from an older release. Such a leader does not account for the

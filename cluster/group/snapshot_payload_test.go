@@ -46,7 +46,7 @@ func TestSnapshotTransferResumesOnlyFromValidProgress(t *testing.T) {
 			{"a later recovery epoch", peer.FirstTerm(1), func() { g.epoch = 1 }, false},
 			{"bodies that the log no longer has", 4, func() { logOf(p).gone[100] = true }, false},
 		} {
-			replica := &Group{id: g.id, entries: g.entries, stable: g.stable, fsm: g.fsm}
+			replica := &Group{id: g.id, entries: g.entries, transport: g.transport, stable: g.stable, fsm: g.fsm}
 			g = replica
 			must(t, (&snapshotPayload{group: replica}).Resume(3).Adopt(100, 2, make([]byte, ingestSyncBytes)))
 			c.change()

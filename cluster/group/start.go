@@ -37,12 +37,12 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err erro
 			err = fmt.Errorf("%w: %w: %w", errCorruptReplica, err, g.fsm.restoreErr)
 		}
 	}()
-	store := &raftLog{Entries: g.entries, group: g}
+	store := &raftLog{completeEntries: g.entries, group: g}
 	stable := &termguard.Store{StableStore: g.stable, Failed: func(err error) {
 		g.isCutOff.Store(true)
 		g.host.stopForDisk(fmt.Errorf("group %d: store the Raft term: %w", g.id, err))
 	}}
-	if g.raft, err = raft.NewRaft(conf, g.fsm, store.withPlaceholders(), stable, taken, g.transport); err != nil {
+	if g.raft, err = raft.NewRaft(conf, g.fsm, g.transport.WithPlaceholders(store), stable, taken, g.transport); err != nil {
 		return err
 	}
 	stable.Arm()

@@ -192,7 +192,7 @@ func TestLargeProposalsAreStoredInSeveralAppends(t *testing.T) {
 		entries = append(entries, &raft.Log{Index: i, Data: data})
 	}
 	c := &counting{failAfter: -1}
-	if err := (&raftLog{Entries: c, group: &Group{}}).StoreLogs(entries); err != nil || c.next != 40 || slices.Max(c.sizes) > log.MaxEntryBytes {
+	if err := (&raftLog{completeEntries: adaptEntries(c), group: &Group{}}).StoreLogs(entries); err != nil || c.next != 40 || slices.Max(c.sizes) > log.MaxEntryBytes {
 		t.Errorf("%d entries in appends of %v bytes: %v", c.next, c.sizes, err)
 	}
 
@@ -200,7 +200,7 @@ func TestLargeProposalsAreStoredInSeveralAppends(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start(three[0], three[0])
 		g := awaitLeading(t, []*process{p}).group
-		l := &raftLog{Entries: &counting{failAfter: 1}, group: g}
+		l := &raftLog{completeEntries: adaptEntries(&counting{failAfter: 1}), group: g}
 		l.raft.Store(g.raft)
 		if err := l.StoreLogs(entries); !errors.Is(err, log.ErrNoSpace) {
 			t.Errorf("StoreLogs: %v", err)

@@ -267,15 +267,7 @@ func (g *Group) CommitIndex(term uint64) uint64 {
 	return index
 }
 
-// commitLearner is implemented by a Transport that can pass a commit index to its Raft instance.
-type commitLearner interface {
-	LearnCommit(ctx context.Context, term, index uint64) error
-}
-
 // LearnCommit passes this replica a result of the leader's CommitIndex. See peer.Transport.LearnCommit.
 func (g *Group) LearnCommit(ctx context.Context, term, index uint64) error {
-	if t, ok := g.transport.(commitLearner); ok {
-		return t.LearnCommit(ctx, term, index)
-	}
-	return nil
+	return g.transport.LearnCommit(ctx, term, index)
 }

@@ -76,6 +76,7 @@ func (m *Meta) buildReplication(bootstrap *bootstrapState) {
 		self: mqttstate.Process{Node: self.ID, Epoch: self.Epoch}, events: &eventSource{to: cfg.Events, proposals: proposals},
 	}
 	node := &raftNode{cfg: cfg, log: cfg.Logger, fsm: f, bootstrap: bootstrap, stalls: m.stallDetector, refused: make(chan error, 1)}
+	node.transport = adaptTransport(cfg.Transport, &node.raft)
 	f.reached, f.refused = node.reached, node.refuse
 	m.deletions = newDeletions(process{self.ID, self.Epoch}, f)
 	f.deletions, f.events.deletions = m.deletions, m.deletions
@@ -169,7 +170,7 @@ func (m *Meta) run(ctx context.Context) error {
 	var parts sync.WaitGroup
 	parts.Go(func() { m.proposer.proposals.run(ctx, m.proposer.send) })
 	parts.Go(func() { m.proposer.appender.run(ctx, r) })
-	parts.Go(func() { m.notifier.run(ctx, r, m.cfg.Transport) })
+	parts.Go(func() { m.notifier.run(ctx, r, m.raftNode.transport) })
 	parts.Go(func() { m.visibility.run(ctx) })
 	parts.Go(func() { m.readBarrier.barriers.run(ctx, m.readBarrier.catchUp) })
 	parts.Go(func() { m.readBarrier.lease.run(ctx, m.readBarrier.barriers.await, m.cfg.Logger) })

@@ -59,7 +59,7 @@ func (n *notifier) last() (index, term uint64) {
 	return n.index, n.term
 }
 
-func (n *notifier) run(ctx context.Context, r *raft.Raft, trans raft.Transport) {
+func (n *notifier) run(ctx context.Context, r *raft.Raft, trans completeTransport) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	followers := make(map[raft.ServerID]chan struct{}) // wake channels of the sender goroutines, one per current or former member
@@ -92,9 +92,10 @@ func (n *notifier) run(ctx context.Context, r *raft.Raft, trans raft.Transport) 
 }
 
 // send tells one follower of each new commit. If several commits are pending, it reports only the latest.
-func (n *notifier) send(ctx context.Context, wake <-chan struct{}, trans raft.Transport, to raft.Server) {
-	if t, ok := trans.(*peer.Transport); ok {
-		trans = streamingTransport{t, t.CommitStream(to.ID)}
+func (n *notifier) send(ctx context.Context, wake <-chan struct{}, t completeTransport, to raft.Server) {
+	var trans raft.Transport = t
+	if stream := t.CommitStream(to.ID); stream != nil {
+		trans = streamingTransport{t, stream}
 	}
 	for {
 		select {

@@ -23,12 +23,6 @@ const (
 	maxAppend          = 64 // maximum entries per request; an entry holds up to 256 KiB
 )
 
-// attacher is a transport that needs access to its Raft instance. It uses the instance to maintain the Raft lease, and to start a fast
-// failover election when the leader's process exits.
-type attacher interface {
-	Attach(*raft.Raft, raft.LogStore)
-}
-
 // raftNode owns this node's Raft instance. It opens the instance, reports the leader, and compacts the log.
 type raftNode struct {
 	cfg       *Config
@@ -36,6 +30,7 @@ type raftNode struct {
 	fsm       *fsm
 	bootstrap *bootstrapState
 	stalls    *stallDetector
+	transport completeTransport
 
 	raft    atomic.Pointer[raft.Raft] // nil until the instance is open
 	calls   calls
@@ -69,7 +64,7 @@ func (rn *raftNode) openRaft() (*raft.Raft, error) {
 		}
 	}
 	stable := &termguard.Store{StableStore: st.Stable, Failed: rn.stalls.fail}
-	r, err := raft.NewRaft(conf, replacing{rn.fsm, st}, withEarlySend(st.Log, rn.cfg.Transport), stable, st.Snapshots, rn.cfg.Transport)
+	r, err := raft.NewRaft(conf, replacing{rn.fsm, st}, earlySendLog{st.Log, rn.transport}, stable, st.Snapshots, rn.cfg.Transport)
 	stable.Arm()
 	if err != nil {
 		select {
@@ -79,9 +74,7 @@ func (rn *raftNode) openRaft() (*raft.Raft, error) {
 		}
 		return nil, fmt.Errorf("open the meta group: %w", err)
 	}
-	if t, ok := rn.cfg.Transport.(attacher); ok {
-		t.Attach(r, st.Log)
-	}
+	rn.transport.Attach(r, st.Log)
 	return r, nil
 }
 
@@ -120,15 +113,10 @@ func (rn *raftNode) firstConfiguration(conf *raft.Config) error {
 
 // Leader returns the ServerID of the meta leader, or "" if this node knows of no leader.
 func (rn *raftNode) Leader() string {
-	r := rn.raft.Load()
-	if r == nil {
+	if rn.raft.Load() == nil {
 		return ""
 	}
-	if t, ok := rn.cfg.Transport.(interface{ Leader() string }); ok {
-		return t.Leader() // ask the transport, because Raft's view of the leader goes stale during a disk stall
-	}
-	_, id := r.LeaderWithID()
-	return string(id)
+	return rn.transport.Leader() // ask the transport, because Raft's view of the leader goes stale during a disk stall
 }
 
 // leads returns the Raft instance if this node is the leader. It fails on any other node, and on a leader that has stepped down after a
@@ -231,23 +219,10 @@ func (c *calls) end() {
 // is slow. A few entries are enough, because the leader commits one at a time.
 const cachedEntries = 4
 
-// earlySender is a transport that can replicate entries while the leader stores them. See peer.Transport.SendEarly.
-type earlySender interface {
-	SendEarly([]*raft.Log)
-}
-
 // earlySendLog makes the disk syncs of the leader and its followers overlap. Only Raft may write to it.
 type earlySendLog struct {
 	raft.LogStore
 	transport earlySender
-}
-
-// withEarlySend returns the log to give to Raft.
-func withEarlySend(l raft.LogStore, t raft.Transport) raft.LogStore {
-	if sender, ok := t.(earlySender); ok {
-		return earlySendLog{l, sender}
-	}
-	return l
 }
 
 func (l earlySendLog) StoreLogs(entries []*raft.Log) error {

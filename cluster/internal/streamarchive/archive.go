@@ -86,10 +86,17 @@ type Progress struct {
 	AwaitsBodies bool   // whether the log may lack messages that the state lists, because a later entry removes or archives them
 }
 
+// Entries is the part of log.Group that an Archive uses.
+type Entries interface {
+	raft.LogStore
+	StoredSize(index uint64) (size int, ok bool)
+	PayloadInto(index uint64, buf []byte) (payload []byte, ok bool)
+}
+
 // Replica has the properties of a replica that do not change while it is open.
 type Replica struct {
-	ID, Epoch uint64        // of the group; Epoch is the recovery epoch
-	Entries   raft.LogStore // may also implement sizedEntries and bufferedEntries
+	ID, Epoch uint64 // of the group; Epoch is the recovery epoch
+	Entries   Entries
 	Events    *Events
 	Closed    <-chan struct{}
 	Logger    *slog.Logger

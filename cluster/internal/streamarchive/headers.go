@@ -69,20 +69,14 @@ func (m *headerMeter) adjust(ctx context.Context, b boundary, now time.Time) bou
 	return b
 }
 
-// sizedEntries is implemented by Entries that can return the size of a released entry without reading it.
-type sizedEntries interface {
-	StoredSize(index uint64) (size int, ok bool)
-}
-
 // bound returns the size of a run's entry if that is close enough to the size of the run's bodies to stand for the run's size. This saves
 // reading the large runs of a busy stream. The estimated headers are at most half of the bodies.
 func (m *headerMeter) bound(run queue.StreamRun) (size uint64, ok bool) {
 	const leastBytes = 16 << 10 // smaller entries are cheaper to read together than to measure one by one
-	entries, sized := m.archive.Entries.(sizedEntries)
-	if !sized || run.Bytes < leastBytes {
+	if run.Bytes < leastBytes {
 		return 0, false
 	}
-	stored, known := entries.StoredSize(run.Ref.Index)
+	stored, known := m.archive.Entries.StoredSize(run.Ref.Index)
 	if !known || uint64(stored) > uint64(run.Bytes)*3/2 {
 		return 0, false
 	}

@@ -316,19 +316,13 @@ func logBuffer(ctx context.Context, memory *budget.Account) queue.StreamBuffer {
 	}}
 }
 
-// bufferedEntries is implemented by Entries that can read an entry into the caller's buffer.
-type bufferedEntries interface {
-	PayloadInto(index uint64, buf []byte) (payload []byte, ok bool)
-}
-
 // readRunOnce is like Group.ReadRun, but first empties the buffer, and may overwrite space. It reads a large run that makes up most of
 // its entry directly into space. That saves an allocation, and leaves the log's cache to the consumers.
 func (a *Archive) readRunOnce(run queue.StreamRun, into *queue.StreamBuffer, space []byte) (uint32, error) {
 	const leastBytes = 16 << 10 // smaller entries are cheaper to read together
 	into.Reuse(space)
-	entries, buffered := a.Entries.(bufferedEntries)
-	if size := int(run.Bytes); buffered && size >= leastBytes && size <= cap(space) {
-		if batch, ok := entries.PayloadInto(run.Ref.Index, space[:min(2*size, cap(space))]); ok {
+	if size := int(run.Bytes); size >= leastBytes && size <= cap(space) {
+		if batch, ok := a.Entries.PayloadInto(run.Ref.Index, space[:min(2*size, cap(space))]); ok {
 			chunk, err := queue.ReadChunk(batch, run.Ref.Ordinal, run.First, run.Count, len(batch))
 			if err != nil {
 				return 0, fmt.Errorf("read entry %d: %w", run.Ref.Index, err)

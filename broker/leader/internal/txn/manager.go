@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/store"
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/queuelog"
 )
 
 // Request mirrors leader.TxRequest.
@@ -36,18 +37,12 @@ type Peers interface {
 	Finish(ctx context.Context, participant queue.TxTarget, id queue.TxID) error
 }
 
-// boundedLog is an in-memory Log with a size limit. It may be too full to accept new messages.
-type boundedLog interface {
-	// HasRoom reports whether a transaction may add a batch of this size now.
-	HasRoom(bytes int) bool
-}
-
 var errNoRoom = errors.New("the memory for transient queues is full")
 
 // Manager holds the transactions of one log. Set its exported fields, then call Start.
 type Manager struct {
 	Loop  *loop.Loop
-	Log   store.Log
+	Log   queuelog.Log
 	Store *store.Reader
 	Batch *control.Batch
 	Host  Host
@@ -131,7 +126,7 @@ func (m *Manager) entry(r Request) ([]byte, error) {
 		c.Step, c.Settlements = queue.TxForget, nil
 		return queue.EncodeCommands(c), nil
 	}
-	if log, ok := m.Log.(boundedLog); ok && len(r.Messages) > 0 && !log.HasRoom(len(r.Messages)) {
+	if len(r.Messages) > 0 && !m.Log.HasRoom(len(r.Messages)) {
 		return nil, errNoRoom
 	}
 	c.Refusal = m.checkHeld(r)

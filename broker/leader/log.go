@@ -1,0 +1,51 @@
+package leader
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/optional"
+	"github.com/warrenmq/warren/internal/queuelog"
+)
+
+// completeLog adapts Config.Log.
+func completeLog(l Log) queuelog.Log {
+	if complete, ok := l.(queuelog.Log); ok {
+		return complete
+	}
+	var none logDefaults
+	return &adaptedLog{
+		l, optional.Or[segmentLog](l, none), optional.Or[replicatedLog](l, none), optional.Or[pausingLog](l, none),
+		optional.Or[boundedLog](l, none), optional.Or[spillingLog](l, none),
+	}
+}
+
+type (
+	segmentLog interface {
+		AppendTime(queue.Ref) (time.Time, error)
+	}
+	replicatedLog interface{ CommitIndex(uint64) uint64 }
+	pausingLog    interface{ AwaitDecisionPause(context.Context) error }
+	boundedLog    interface{ HasRoom(int) bool }
+	spillingLog   interface{ SpilledThrough() uint64 }
+)
+
+type adaptedLog struct {
+	Log
+	segmentLog
+	replicatedLog
+	pausingLog
+	boundedLog
+	spillingLog
+}
+
+type logDefaults struct{}
+
+func (logDefaults) AppendTime(queue.Ref) (time.Time, error) {
+	return time.Time{}, queuelog.ErrNoSegments
+}
+func (logDefaults) CommitIndex(uint64) uint64                { return 0 }
+func (logDefaults) AwaitDecisionPause(context.Context) error { return nil }
+func (logDefaults) HasRoom(int) bool                         { return true }
+func (logDefaults) SpilledThrough() uint64                   { return 0 }
