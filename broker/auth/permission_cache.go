@@ -21,6 +21,8 @@ type cachedPermissions struct {
 	results  Memory[checkKey, checkResult]
 }
 
+var _ Expiring = (*cachedPermissions)(nil)
+
 type checkKey struct {
 	access     Access // "" for vhost access
 	resource   Resource

@@ -3,16 +3,12 @@ package core
 import (
 	"errors"
 	"time"
+
+	"github.com/warrenmq/warren/internal/optional"
 )
 
 // pauseGrace is how long a front end of a paused node has to tell its client the reason, before the socket is closed.
 const pauseGrace = 3 * time.Second
-
-// SocketCloser is an optional interface of a Conn. It bounds a close whose cleanup waits for the cluster or the disk.
-type SocketCloser interface {
-	// CloseSocket may be called on any goroutine, even after the connection has ended.
-	CloseSocket()
-}
 
 // IsNodeFailure reports whether err disconnects a client because its node is paused or has lost its queues. The client should reconnect.
 func IsNodeFailure(err error) bool {
@@ -29,7 +25,7 @@ func (b *Broker) Pause(reason string) int {
 	clients, why := b.named(""), nodeFailure(reason)
 	for _, c := range clients {
 		c.conn.Disconnect(why)
-		if s, ok := c.conn.(SocketCloser); ok {
+		if s, ok := c.conn.(optional.SocketCloser); ok {
 			time.AfterFunc(pauseGrace, s.CloseSocket)
 		}
 	}

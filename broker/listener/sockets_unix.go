@@ -9,6 +9,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/warrenmq/warren/internal/optional"
 )
 
 // SocketOptions are RabbitMQ's tcp_listen_options. A zero value keeps the kernel's default.
@@ -31,14 +33,9 @@ func (s SocketOptions) Wrap(listen func(addr string) (net.Listener, error)) func
 	}
 }
 
-// movingListener is a listener that replaces its socket when its address changes.
-type movingListener interface {
-	ConfigureSockets(configure func(net.Listener) error) error
-}
-
 // set configures the listening socket. Accepted sockets inherit its buffer sizes.
 func (s SocketOptions) set(ln net.Listener) error {
-	if moving, ok := ln.(movingListener); ok {
+	if moving, ok := ln.(optional.MovingListener); ok {
 		return moving.ConfigureSockets(s.set)
 	}
 	socket, ok := ln.(syscall.Conn)

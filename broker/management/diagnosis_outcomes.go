@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/doctor"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -26,6 +27,8 @@ type outcomeObserver interface {
 	ConsumerActivities(wanted func(*core.ConsumerActivity) bool) []core.ConsumerActivity
 	FirstMessages(ctx context.Context, ids []queue.ID) []leader.Head
 }
+
+var _ outcomeObserver = (*observe.Recorder)(nil)
 
 // outcomeSource gathers the doctor's facts about refusals, single consumers and links.
 type outcomeSource struct {

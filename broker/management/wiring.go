@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/optional/tunnel"
 )
 
 // wire creates each resource with its dependencies, and registers its routes.
@@ -165,7 +166,7 @@ func (s *Server) clusterRoutes(defs api.Catalog) []api.Route {
 // messageRoutes returns the routes that publish, read and find messages, including those of MQTT.
 func (s *Server) messageRoutes(defs api.Catalog) []api.Route {
 	cfg := &s.cfg
-	attacher, _ := cfg.Dialer.(messages.Attacher) // optional
+	attacher, _ := cfg.Dialer.(tunnel.Attacher) // optional
 	return slices.Concat(
 		(&messages.Client{Defs: defs, Dial: cfg.Dialer.Open, MaxBodyBytes: cfg.MaxBodyBytes, Memory: cfg.Core.Memory}).Routes(),
 		(&messages.Tunnel{Defs: defs, Attacher: attacher}).Routes(),

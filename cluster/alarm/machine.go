@@ -159,6 +159,8 @@ func (m *Machine) leastUpwards(mount, group, file string) uint64 {
 // diskSizer is an optional interface for Resources. DiskTotal returns the size of the disk measured by DiskFree.
 type diskSizer interface{ DiskTotal() uint64 }
 
+var _ diskSizer = (*Machine)(nil)
+
 // diskTotal returns the size of r's disk, or 0 if the size is unknown.
 func diskTotal(r Resources) uint64 {
 	if d, ok := r.(diskSizer); ok {

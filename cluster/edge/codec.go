@@ -24,9 +24,9 @@ import (
 // Strings and byte slices have a uvarint length prefix. Extensions require cluster level 2, which guarantees that every node can decode
 // them. Older releases ignore flag 4.
 const (
-	flagRedelivered = 1
-	flagExtensions  = 2
-	flagDied        = 4
+	flagRedelivered  = 1
+	flagExtensions   = 2
+	flagDeadLettered = 4
 )
 
 var errDeliveries = errors.New("malformed batch of deliveries from the queue leader")
@@ -46,7 +46,7 @@ func appendDeliveryHead(dst []byte, d *leader.Delivery) []byte {
 		flags |= flagExtensions
 	}
 	if d.Message.Died {
-		flags |= flagDied
+		flags |= flagDeadLettered
 	}
 	dst = append(dst, flags)
 	dst = binary.AppendUvarint(dst, uint64(d.Returned))
@@ -110,7 +110,7 @@ func (r *reader) delivery() (d leader.Delivery, err error) {
 		Body:       body,
 		Extensions: extensions,
 		TTL:        queue.NoTTL,
-		Died:       flags&flagDied != 0,
+		Died:       flags&flagDeadLettered != 0,
 	}
 	return d, nil
 }

@@ -60,6 +60,8 @@ type earlyReservation struct {
 	held   reservation // zero before the memory is acquired, and after it is taken over or released
 }
 
+var _ confirm.Transferable = (*earlyReservation)(nil)
+
 // NewReservation returns a reservation for publishing m, which the caller must acquire. It returns nil if Publish never waits for memory
 // for m. The reservation covers only the first target, because each target gets its own copy of m, and all copies together may exceed the
 // node's memory.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/optional"
 )
 
 // ingestSyncBytes is the number of payload bytes to ingest between syncs. An interrupted transfer resumes from the last sync.
@@ -29,6 +30,8 @@ type snapshotPayload struct {
 
 	storing sync.Mutex // orders the writes of progress to the stable store; taken before mu
 }
+
+var _ optional.Resumer[peer.BodySink] = (*snapshotPayload)(nil)
 
 // liveEntry identifies a log entry and lists the ordinals of its unsettled messages.
 type liveEntry struct {

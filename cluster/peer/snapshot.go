@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/warrenmq/warren/internal/optional"
 	"github.com/warrenmq/warren/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -28,16 +29,9 @@ type Bodies interface {
 	Receive(term uint64) BodySink
 }
 
-// resumingBodies is a Bodies that can continue the transfer of an earlier leader. The index that its Send returns also covers the messages
-// that earlier leaders omitted.
-type resumingBodies interface {
-	// Resume is like Receive, for a sender that is a resumingBodies too.
-	Resume(term uint64) BodySink
-}
-
-func (t *Transport) resumingBodies() (resuming resumingBodies, ok bool) {
+func (t *Transport) resumingBodies() (resuming optional.Resumer[BodySink], ok bool) {
 	if b := t.bodies.Load(); b != nil {
-		resuming, ok = (*b).(resumingBodies)
+		resuming, ok = (*b).(optional.Resumer[BodySink])
 	}
 	return resuming, ok
 }

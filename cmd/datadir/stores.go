@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/internal/optional"
 )
 
 // HardState holds the votes and terms of the queue groups.
@@ -66,7 +67,7 @@ func (s *Stores) path(name string) string { return filepath.Join(s.Path, name) }
 // checkComplete fails if part of the data directory is missing, for example because a disk is not mounted. Starting anyway would be unsafe,
 // because a replica must not vote after losing its log or its votes.
 func (s *Stores) checkComplete() error {
-	votes, ok := s.HardState.(interface{ Groups() []uint64 })
+	votes, ok := s.HardState.(optional.GroupLister)
 	if !ok {
 		return nil
 	}

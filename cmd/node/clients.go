@@ -31,6 +31,7 @@ func (b *builder) startCore(p *parts) (*core.Broker, error) {
 	cfg.Replicas = operator.NewQueues(b.queues(), b.view).Replicas
 	cfg.ClusterID, cfg.Closed = b.view.ClusterID, (&gate.Logins{Gate: b.gate, Lease: b.cluster.Meta.Lease()}).Refusal
 	cfg.Removals, cfg.Home = b.removed, b.cluster.Self
+	var _ core.OwnSequenceReader = b.tracker.Tracking
 	cfg.Streams = core.Streams{Readers: b.queues(), Tracking: b.tracker.Tracking, Groups: b.tracker.Groups}
 	cfg.Events = outbox.ClientEvents{Publisher: b.outboxes.Events, Node: b.cfg.Name}
 	cfg.Firehose, cfg.Interceptors = b.outboxes.Firehose, b.cfg.Events.Interceptors

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/node/internal/discovery"
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
+	"github.com/warrenmq/warren/internal/optional"
 )
 
 // start starts the components in order. It returns once the node accepts clients.
@@ -20,7 +21,7 @@ func (b *builder) start(ctx context.Context, p *parts, inMaintenance bool) error
 		return err
 	}
 	p.startStore("log", b.log.Run)
-	if watched, ok := b.stores.HardState.(interface{ Run(context.Context) error }); ok {
+	if watched, ok := b.stores.HardState.(optional.StallWatcher); ok {
 		p.start("votes and terms", watched.Run) // Run stops the node if this store stalls
 	}
 	p.start("disk stall monitor", b.disk.Run)

@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+
+	"github.com/warrenmq/warren/internal/optional"
 )
 
 // Listeners opens a node's TCP listeners. A listener on a host name moves when the name's address changes. A listener on an IP address
@@ -137,6 +139,8 @@ type listener struct {
 	closed    bool
 	failedAt  string // the address of the last failed move, which is logged only once
 }
+
+var _ optional.MovingListener = (*listener)(nil)
 
 func (l *listener) Addr() net.Addr { return l.at }
 

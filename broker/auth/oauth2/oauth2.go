@@ -388,6 +388,8 @@ type token struct {
 	expires     time.Time // zero: never
 }
 
+var _ auth.Expiring = (*token)(nil)
+
 func (t *token) Tags() []string {
 	if t.expired() != nil {
 		return nil

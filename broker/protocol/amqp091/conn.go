@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/optional"
 )
 
 // conn is a client connection. It implements core.Conn. Unless otherwise noted, only the reader goroutine accesses its fields.
@@ -61,6 +62,11 @@ type conn struct {
 	lost       atomic.Bool        // set if the socket failed before the broker began closing the connection
 	closing    atomic.Int64       // deadline for the client's connection.close-ok, in Unix nanoseconds; 0 until connection.close is sent
 }
+
+var (
+	_ core.SettingsWatcher  = (*conn)(nil)
+	_ optional.SocketCloser = (*conn)(nil)
+)
 
 func newConn(s *Server, socket *listener.Conn) *conn {
 	c := &conn{
@@ -254,5 +260,5 @@ func (c *conn) removeChannel(ch *channel) {
 	ch.session.Close()
 }
 
-// CloseSocket implements core.SocketCloser.
+// CloseSocket implements optional.SocketCloser.
 func (c *conn) CloseSocket() { c.nc.Close() }

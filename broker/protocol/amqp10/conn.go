@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/internal/optional"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -51,6 +52,11 @@ type conn struct {
 	postMu sync.Mutex // may be acquired while holding any other lock
 	posted []func(context.Context)
 }
+
+var (
+	_ core.SessionLister    = (*conn)(nil)
+	_ optional.SocketCloser = (*conn)(nil)
+)
 
 func newConn(s *Server, nc *listener.Conn, received []byte) *conn {
 	c := &conn{server: s, limits: s.broker.Config(), nc: nc, frameMax: wire10.MinMaxFrameSize, sessions: make(map[uint16]*session)}
@@ -234,7 +240,7 @@ func (c *conn) recheckLinks(ctx context.Context) {
 	c.client.CheckConsumers(ctx)
 	for _, s := range c.sessions {
 		for _, l := range s.links {
-			if r, ok := l.endpoint().(interface{ recheck(context.Context) error }); ok && !l.detached {
+			if r := l.endpoint(); r != nil && !l.detached {
 				if err := r.recheck(ctx); err != nil {
 					l.fail(ctx, err)
 				}
@@ -257,5 +263,5 @@ func (c *conn) Interrupt() {
 func (c *conn) Disconnect(reason *core.Error) { c.abort(reason) }
 func (c *conn) Status() core.Status           { return c.writer.Status() }
 
-// CloseSocket implements core.SocketCloser.
+// CloseSocket implements optional.SocketCloser.
 func (c *conn) CloseSocket() { c.nc.Close() }

@@ -19,6 +19,7 @@ import (
 // It always consumes from the queue with acknowledgements, so that messages it has not sent yet can be requeued unchanged. On a pre-settled
 // link, it acknowledges each message itself after sending it. Only direct replies are consumed without acknowledgements.
 type consumer struct {
+	endpointDefaults
 	l    *link
 	core *core.Consumer
 	plan sourcePlan

@@ -14,7 +14,10 @@ const maxTransactions = 64
 var coordinatorCapabilities = []wire10.Symbol{wire10.LocalTransactions, "amqp:multi-txns-per-ssn", "amqp:multi-ssns-per-txn"}
 
 // coordinator is a link on which the client declares and discharges transactions.
-type coordinator struct{ l *link }
+type coordinator struct {
+	endpointDefaults
+	l *link
+}
 
 func openCoordinator(_ context.Context, l *link) (receiver, error) {
 	if l.attach.Coordinator == nil {
@@ -22,7 +25,7 @@ func openCoordinator(_ context.Context, l *link) (receiver, error) {
 	}
 	// Offer the server's capabilities regardless of what the client requested. The client must check that they are sufficient.
 	l.reply.Coordinator = &wire10.Coordinator{Capabilities: coordinatorCapabilities}
-	return coordinator{l}, nil
+	return coordinator{l: l}, nil
 }
 
 // close rolls back the link's open transactions.

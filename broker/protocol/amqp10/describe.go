@@ -67,7 +67,7 @@ func (l *link) info() (i core.LinkInfo, attached bool) {
 	} else if reply.Target != nil {
 		i.Address = reply.Target.Address.Value
 	}
-	if e, ok := l.endpoint().(interface{ describe(*core.LinkInfo) }); ok {
+	if e := l.endpoint(); e != nil {
 		e.describe(&i)
 	}
 	return i, true

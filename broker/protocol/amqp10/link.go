@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
@@ -34,14 +35,27 @@ type link struct {
 	detachSent            bool
 }
 
-// endpoint is the server's end of a link. It may also have these methods, which run on the reader:
-//
-//	start(context.Context)         // called after the server's attach is queued
-//	recheck(context.Context) error // called after permissions have changed
+// endpoint is the server's end of a link.
 type endpoint interface {
+	// start runs on the reader, after the server's attach is queued.
+	start(ctx context.Context)
+	// recheck runs on the reader, after permissions have changed.
+	recheck(ctx context.Context) error
+	// describe adds to the link's entry in a listing.
+	describe(i *core.LinkInfo)
+	// heldPresettled returns the number of presettled messages that are buffered under backpressure.
+	heldPresettled() int
 	// close is called once, before the client is notified. It may block until ctx is done.
 	close(ctx context.Context, why ending)
 }
+
+// endpointDefaults has the methods that most endpoints do not need.
+type endpointDefaults struct{}
+
+func (endpointDefaults) start(context.Context)         {}
+func (endpointDefaults) recheck(context.Context) error { return nil }
+func (endpointDefaults) describe(*core.LinkInfo)       {}
+func (endpointDefaults) heldPresettled() int           { return 0 }
 
 // receiver is an endpoint that receives messages from the client.
 type receiver interface {
@@ -95,7 +109,7 @@ func (s *session) attach(ctx context.Context, a *wire10.Attach, frameBytes int) 
 		return l.refuse(ctx, err)
 	}
 	s.addLink(l)
-	if e, ok := l.endpoint().(interface{ start(context.Context) }); ok {
+	if e := l.endpoint(); e != nil {
 		e.start(ctx)
 	}
 	return nil

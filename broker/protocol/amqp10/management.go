@@ -17,10 +17,16 @@ import (
 const managementCredit = 8
 
 // managementRequests is the request link of a link pair.
-type managementRequests struct{ l *link }
+type managementRequests struct {
+	endpointDefaults
+	l *link
+}
 
 // managementResponses is the response link of a link pair.
-type managementResponses struct{ l *link }
+type managementResponses struct {
+	endpointDefaults
+	l *link
+}
 
 func openManagementRequests(_ context.Context, l *link) (receiver, error) {
 	if t := l.attach.Target; t == nil || t.Address.Value != managementnode.Address {
@@ -31,7 +37,7 @@ func openManagementRequests(_ context.Context, l *link) (receiver, error) {
 	}
 	l.creditWindow = managementCredit
 	l.reply.MaxMessageSize = min(l.reply.MaxMessageSize, managementnode.MaxRequestBytes)
-	return managementRequests{l}, nil
+	return managementRequests{l: l}, nil
 }
 
 func openManagementResponses(_ context.Context, l *link) (sender, error) {
@@ -46,7 +52,7 @@ func openManagementResponses(_ context.Context, l *link) (sender, error) {
 		return nil, err
 	}
 	l.reply.SenderSettleMode = wire10.SenderSettled
-	return managementResponses{l}, nil
+	return managementResponses{l: l}, nil
 }
 
 // joinPair checks that a link is valid as one half of a management link pair.
@@ -106,7 +112,7 @@ func (r managementRequests) receive(ctx context.Context, d *incoming) error {
 		return err
 	}
 	l.finish(id, settled, wire10.Accepted{})
-	managementResponses{responses}.send(result.Response)
+	managementResponses{l: responses}.send(result.Response)
 	if result.Refresh {
 		return l.s.c.refreshToken(ctx, result.Token)
 	}

@@ -25,8 +25,8 @@ type postponed struct {
 
 // heldPresettled returns the number of presettled messages that the link has buffered under backpressure.
 func (l *link) heldPresettled() int {
-	if p, ok := l.receiver.(interface{ heldPresettled() int }); ok {
-		return p.heldPresettled()
+	if l.receiver != nil {
+		return l.receiver.heldPresettled()
 	}
 	return 0
 }

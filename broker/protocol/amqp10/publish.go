@@ -19,6 +19,7 @@ import (
 
 // publisher is a link on which the client publishes messages.
 type publisher struct {
+	endpointDefaults
 	link *link
 	to   address
 

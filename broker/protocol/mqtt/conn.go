@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/optional"
 )
 
 const (
@@ -64,6 +65,12 @@ type conn struct {
 	spawn func(task func(context.Context))
 	tasks sync.WaitGroup
 }
+
+var (
+	_ core.Detailer         = (*conn)(nil)
+	_ core.PropertyLister   = (*conn)(nil)
+	_ optional.SocketCloser = (*conn)(nil)
+)
 
 func newConn(s *Server, nc *listener.Conn) *conn {
 	c := &conn{server: s, nc: nc}
@@ -290,5 +297,5 @@ func (c *conn) Details() map[string]any {
 	}
 }
 
-// CloseSocket implements core.SocketCloser.
+// CloseSocket implements optional.SocketCloser.
 func (c *conn) CloseSocket() { c.nc.Close() }

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/internal/optional"
 	"github.com/warrenmq/warren/internal/wait"
 )
 
@@ -58,6 +59,11 @@ type conn struct {
 	confirms                     atomic.Bool
 	uncommitted, uncommittedAcks atomic.Int64
 }
+
+var (
+	_ core.Detailer         = (*conn)(nil)
+	_ optional.SocketCloser = (*conn)(nil)
+)
 
 func newConn(s *Server, nc *listener.Conn) *conn {
 	c := &conn{server: s, nc: nc, sessionID: "session-" + core.RandomName()}
@@ -298,5 +304,5 @@ func (in *input) Read(p []byte) (int, error) {
 	return 0, errorf("Bad CONNECT", "The client has not logged in within %v.\n", in.c.server.cfg.LoginTimeout)
 }
 
-// CloseSocket implements core.SocketCloser.
+// CloseSocket implements optional.SocketCloser.
 func (c *conn) CloseSocket() { c.nc.Close() }

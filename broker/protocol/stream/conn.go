@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/inflight"
+	"github.com/warrenmq/warren/internal/optional"
 	"github.com/warrenmq/warren/internal/stream/frame"
 	"github.com/warrenmq/warren/internal/wait"
 )
@@ -39,6 +40,11 @@ type conn struct {
 	// clock measures how long the client takes to respond. It is paused while a publish keeps the server from reading the socket.
 	clock *inflight.AckClock
 }
+
+var (
+	_ core.StreamLister     = (*conn)(nil)
+	_ optional.SocketCloser = (*conn)(nil)
+)
 
 func newConn(s *Server, nc *listener.Conn) *conn {
 	c := &conn{server: s, nc: nc, clock: inflight.NewAckClock()}
@@ -248,5 +254,5 @@ func (c *conn) Interrupt()                    { c.input.socket.Interrupt() }
 func (c *conn) Disconnect(reason *core.Error) { c.cancel(reason) }
 func (c *conn) Status() core.Status           { return c.out.writer.Status() }
 
-// CloseSocket implements core.SocketCloser.
+// CloseSocket implements optional.SocketCloser.
 func (c *conn) CloseSocket() { c.nc.Close() }

@@ -26,6 +26,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/streamfile"
 	"github.com/warrenmq/warren/internal/budget"
 	"github.com/warrenmq/warren/internal/objectstore"
+	"github.com/warrenmq/warren/internal/optional"
 )
 
 // MaxWait is the longest time that Pending.Wait blocks.
@@ -43,6 +44,8 @@ var (
 // Pending means that the bytes for a read are being fetched. The caller should call Wait and read again. If the fetch fails or stalls,
 // that read fails with another error.
 type Pending struct{ done <-chan struct{} }
+
+var _ optional.Fetching = (*Pending)(nil)
 
 func (*Pending) Error() string { return "the messages are being fetched from the object store" }
 

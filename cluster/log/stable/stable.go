@@ -29,6 +29,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
 	"github.com/warrenmq/warren/cluster/log/stall"
+	"github.com/warrenmq/warren/internal/optional"
 )
 
 // ErrNotFound is returned for a key that was never set. The text must not change, because hashicorp/raft matches on it.
@@ -51,6 +52,11 @@ type Store struct {
 	ended   chan struct{} // closed when err is set
 	idle    sync.WaitGroup
 }
+
+var (
+	_ optional.GroupLister  = (*Store)(nil)
+	_ optional.StallWatcher = (*Store)(nil)
+)
 
 // values maps a group and a key to a value.
 type values map[uint64]map[string][]byte

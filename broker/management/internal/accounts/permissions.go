@@ -69,6 +69,8 @@ type PermissionJSON struct {
 	Read      string `json:"read"`
 }
 
+var _ api.Named = (*PermissionJSON)(nil)
+
 // TopicPermissionJSON is a user's topic permissions on an exchange.
 type TopicPermissionJSON struct {
 	User     string `json:"user"`
@@ -77,6 +79,8 @@ type TopicPermissionJSON struct {
 	Write    string `json:"write"`
 	Read     string `json:"read"`
 }
+
+var _ api.Named = (*TopicPermissionJSON)(nil)
 
 // Names returns the fields matched by the "name" query parameter.
 func (x *PermissionJSON) Names() []string { return []string{x.VHost, x.User} }

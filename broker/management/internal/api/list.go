@@ -113,7 +113,7 @@ func replyList[T any](w http.ResponseWriter, r *http.Request, names func(*T) []s
 
 // namesOf returns the item's fields that are matched by the "name" query parameter.
 func namesOf[T any](one *T) []string {
-	if o, ok := any(one).(interface{ Names() []string }); ok {
+	if o, ok := any(one).(Named); ok {
 		return o.Names()
 	}
 	name, _ := FieldAt(reflect.ValueOf(one), "name").(string)
@@ -252,3 +252,6 @@ func ListOf[T any](list func(context.Context, Params) []T) Handler {
 		return ReplyList(w, r, list(r.Context(), p))
 	}
 }
+
+// Named is a list item that chooses the texts which the name filter searches.
+type Named interface{ Names() []string }

@@ -215,6 +215,8 @@ type bindingJSON struct {
 	PropertiesKey   string         `json:"properties_key"`
 }
 
+var _ api.Named = (*bindingJSON)(nil)
+
 // Names returns the fields matched by the "name" query parameter.
 func (b *bindingJSON) Names() []string { return []string{b.Source, b.Destination, b.RoutingKey} }
 

@@ -12,21 +12,14 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/internal/optional/tunnel"
 )
-
-// Attacher passes a connection to the AMQP front end, which treats it as logged in.
-type Attacher interface {
-	// CheckAccepting returns an error unless the node accepts new clients.
-	CheckAccepting() error
-	// Attach takes ownership of socket if it succeeds.
-	Attach(ctx context.Context, socket net.Conn, from string, id *auth.Identity) error
-}
 
 // Tunnel upgrades an HTTP connection to an AMQP connection that has the caller's identity. It lets warrenctl publish and consume with only
 // the control socket or the address of the HTTP API.
 type Tunnel struct {
 	Defs     api.Catalog
-	Attacher Attacher // nil if the server has no AMQP front end
+	Attacher tunnel.Attacher // nil if the server has no AMQP front end
 }
 
 // Routes returns the route table.

@@ -96,6 +96,8 @@ type mqttSessionJSON struct {
 	Shared         []string `json:"shared_subscriptions"`
 }
 
+var _ api.Named = (*mqttSessionJSON)(nil)
+
 // Names returns the fields matched by the "name" query parameter.
 func (m *mqttSessionJSON) Names() []string { return []string{m.ClientID} }
 

@@ -87,7 +87,7 @@ func exactList[T any](list *[]T) []any {
 	var fields []reflect.StructField
 	for i, entry := range *list {
 		entries[i] = entry
-		if extended, ok := entries[i].(interface{ exact() any }); ok {
+		if extended, ok := entries[i].(exactDefinition); ok {
 			entries[i] = extended.exact()
 		}
 		if fields == nil {
@@ -115,3 +115,8 @@ func withEscapedNames(entry any, fields []reflect.StructField) any {
 	}
 	return definitions.EscapeNames(object)
 }
+
+// exactDefinition is a definition that has an exact form.
+type exactDefinition interface{ exact() any }
+
+var _ = []exactDefinition{queueDefinition{}, exchangeDefinition{}, bindingDefinition{}}

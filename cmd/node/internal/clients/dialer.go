@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/warrenmq/warren/broker/inprocess"
+	"github.com/warrenmq/warren/internal/optional/tunnel"
 )
 
 // Dialer is a management.Dialer that also accepts AMQP connections tunneled through the HTTP API.
@@ -12,6 +13,8 @@ type Dialer struct {
 	*inprocess.Listener
 	Suspended func() bool // reports whether the node's client listeners are suspended
 }
+
+var _ tunnel.Attacher = Dialer{}
 
 // CheckAccepting returns an error unless the node accepts new clients.
 func (d Dialer) CheckAccepting() error {

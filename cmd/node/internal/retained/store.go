@@ -70,6 +70,8 @@ type Store struct {
 	emptyCheck emptyCheck
 }
 
+var _ mqttstate.RetainedReader = (*Store)(nil)
+
 // New returns a Store, and registers its service for other nodes. Changes wait until Run is called.
 func New(cfg Config, peers grpc.ServiceRegistrar) *Store {
 	s := &Store{MQTTStore: cfg.Meta.MQTT(), cfg: cfg, reads: make(chan struct{}, maxReads), largeReads: make(chan struct{}, 1)}
