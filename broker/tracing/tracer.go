@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/url"
 	"strings"
 	"sync/atomic"
@@ -60,6 +61,8 @@ type Config struct {
 	// QueueName returns a queue's name, or false if the queue no longer exists.
 	QueueName func(queue.ID) (string, bool)
 	Logger    *slog.Logger // default slog.Default()
+	// Dial, if set, connects to the collector. It replaces gRPC's name resolution and proxy support.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
 // Tracer gathers spans and exports them.
@@ -106,7 +109,11 @@ func New(cfg Config) (*Tracer, error) {
 			creds = reloadingTLS{creds, cfg.Trust}
 		}
 	}
-	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(creds), grpc.WithDefaultServiceConfig(retries))
+	options := []grpc.DialOption{grpc.WithTransportCredentials(creds), grpc.WithDefaultServiceConfig(retries)}
+	if cfg.Dial != nil {
+		address, options = "passthrough:///"+address, append(options, grpc.WithContextDialer(cfg.Dial))
+	}
+	conn, err := grpc.NewClient(address, options...)
 	if err != nil {
 		return nil, fmt.Errorf("tracing: %w", err)
 	}

@@ -139,10 +139,14 @@ func (b *builder) trace(p *parts, clients *core.Config) error {
 	if err != nil {
 		return err
 	}
-	t, err := tracing.New(tracing.Config{
+	cfg := tracing.Config{
 		Endpoint: b.cfg.Traces, Headers: b.cfg.TracesHeaders, Trust: trust, Node: b.cfg.Name, Version: b.cfg.Version,
 		QueueName: b.view.QueueName, Logger: b.cfg.Logger,
-	})
+	}
+	if !b.cfg.World.defaultDial { // on a real network, gRPC's own dialer honors HTTPS_PROXY
+		cfg.Dial = b.cfg.World.Dial
+	}
+	t, err := tracing.New(cfg)
 	if err != nil {
 		return err
 	}

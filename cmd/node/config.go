@@ -284,6 +284,8 @@ type World struct {
 	NoControl bool
 
 	JoinTimeout time.Duration // time limit for finding the cluster after join_cluster; default: 1 minute
+
+	defaultDial bool // withDefaults has set Dial
 }
 
 // Identity is the node identity stored in a data directory. This process must hold the directory's lock.

@@ -35,6 +35,7 @@ func (w World) withDefaults() World {
 		w.Listen = listenTCP
 	}
 	if w.Dial == nil {
+		w.defaultDial = true
 		dialer := hostaddr.Dialer{Control: tcpsock.Control}
 		w.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 			return dialer.DialContext(ctx, "tcp", addr)

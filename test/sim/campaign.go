@@ -161,6 +161,10 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	c.onChange = func(m *Machine, change history.Type) {
 		k.rec.Record(history.Event{Type: change, Node: slices.Index(c.all(), m) + 1})
 	}
+	if isTraced(seed) {
+		c.startCollector()
+		k.clients.Traced = true
+	}
 
 	c.Start()
 	if !c.AwaitReady(time.Minute) || !c.awaitConverged() {
@@ -199,6 +203,9 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	}
 	if streams := history.MeasureStreams(events); streams.Reads > 0 {
 		summary += fmt.Sprintf(", streams: %s", streams)
+	}
+	if c.traces != nil {
+		summary += ", " + k.checkTraces()
 	}
 	if c.objects != nil {
 		summary += fmt.Sprintf(", object store: %s", c.objects.Stats())

@@ -66,6 +66,7 @@ type Cluster struct {
 	pollPeriod         time.Duration // polling interval of Await
 	clusterLimits      topology.Limits
 	objects            *objectStore // the nodes' object store, or nil
+	traces             *collector   // nil unless the nodes run with tracing
 
 	configure func(*node.Config) // optional hook to change each node's configuration
 	// onChange is called with history.Returning before a process starts, and with history.Unavailable after it has ended.
@@ -150,6 +151,9 @@ func (c *Cluster) Close() {
 	}
 	c.network.HealAll()
 	c.running.Wait()
+	if c.traces != nil {
+		c.traces.server.Stop()
+	}
 	time.Sleep(30 * time.Second)
 }
 

@@ -17,6 +17,8 @@
 // The faults are listed in faults.go. A process can be killed or paused, or lose power. A partition can drop or reject traffic. A disk can
 // be slow, frozen, failing, full or corrupt. Heartbeats, appends and other calls can each be delayed separately.
 //
+// Two of every seven seeds, starting with 1 and 3, run with tracing (traces.go).
+//
 // A seed determines the faults and the clients' choices, but not goroutine scheduling. Reproducing a failure may therefore take several
 // attempts:
 //

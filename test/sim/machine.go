@@ -323,6 +323,9 @@ func (m *Machine) config(p *process) node.Config {
 	if m.c.serveHTTP {
 		cfg.Management.Listen = m.host + ":" + workload.HTTPPort
 	}
+	if m.c.traces != nil {
+		cfg.Traces = "http://" + collectorAddress
+	}
 	if m.c.objects != nil {
 		cfg.World.ObjectStore = storeClient{m.c.objects, p}
 	}
@@ -389,7 +392,7 @@ func (p *process) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if strings.HasSuffix(addr, ":"+workload.HTTPPort) { // the link between a primary and its standby
 		return countedConn{nc, &p.machine.c.linkBytes}, nil
 	}
-	if p.machine.c.encrypted {
+	if p.machine.c.encrypted || addr == collectorAddress {
 		return nc, nil
 	}
 	return newRPCConn(nc, &p.machine.c.delays), nil

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/log/memfs"
+	"github.com/warrenmq/warren/internal/optional"
 )
 
 // errNotFound has the exact text that hashicorp/raft expects for a missing key.
@@ -284,8 +285,27 @@ type stable struct {
 	timeout time.Duration
 }
 
+var (
+	_ optional.GroupLister  = stable{}
+	_ optional.StallWatcher = stable{}
+)
+
 func (s stable) Group(id uint64) raft.StableStore { return s.p.group(id) }
 func (s stable) Close() error                     { return nil }
+
+// Groups lists the groups that have stored a value.
+func (s stable) Groups() (groups []uint64) {
+	d := s.p.machine.disk
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, state := range d.stores {
+		var id uint64
+		if _, err := fmt.Sscanf(name, "group %d", &id); err == nil && len(state.values) > 0 {
+			groups = append(groups, id)
+		}
+	}
+	return groups
+}
 
 func (s stable) Run(ctx context.Context) error {
 	tick := time.NewTicker(s.timeout / 6)

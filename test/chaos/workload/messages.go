@@ -125,6 +125,7 @@ func (p *publisher) publish(exchange, key string, destinations ...string) *recei
 	if p.customize != nil {
 		p.customize(r.seq, &m)
 	}
+	m.Headers = p.withTrace(m.Headers)
 	p.rec.Record(history.Event{Type: history.Publish, Client: p.name, Seq: r.seq, Node: p.node, Queues: m.destinations, Key: m.key, Due: m.due})
 	answer, err := p.session.PublishWithDeferredConfirm(exchange, key, false, false, m.Publishing)
 	p.waiters.Go(func() {

@@ -107,6 +107,7 @@ func (p *seamPublisher) overAMQP(ctx context.Context) error {
 	}
 	return p.publish(ctx, func(m seamMessage) error {
 		out := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: m.body, MessageId: m.id, Priority: m.priority, Headers: amqp.Table{groupHeader: m.group}}
+		out.Headers = p.c.withTrace(out.Headers)
 		if m.ttl > 0 {
 			out.Expiration = fmt.Sprint(m.ttl.Milliseconds())
 		}
@@ -129,7 +130,7 @@ func (p *seamPublisher) overAMQP10(ctx context.Context) error {
 		}
 		return p.publish(ctx, func(m seamMessage) error {
 			out := &amqp10.Message{Header: &amqp10.MessageHeader{Durable: true, Priority: m.priority, TTL: m.ttl}, Data: [][]byte{m.body},
-				Properties: &amqp10.MessageProperties{MessageID: m.id}, ApplicationProperties: object{groupHeader: m.group}}
+				Properties: &amqp10.MessageProperties{MessageID: m.id}, ApplicationProperties: p.c.withTrace(object{groupHeader: m.group})}
 			if m.deliverAt > 0 {
 				out.Annotations = amqp10.Annotations{"x-opt-delivery-time": m.deliverAt}
 			}

@@ -213,7 +213,7 @@ func (w *streamWorkload) commitTransactions(ctx context.Context) {
 			seq++
 			e := history.Event{Type: history.StreamCommit, Client: txPublisher, Seq: seq, Node: txNode, Queues: streams, Outcome: history.Refused, Detail: "rolled back"}
 			w.rec.Record(history.Event{Type: history.Publish, Client: txPublisher, Seq: seq, Node: txNode, Queues: append(streamReaders(eventStream, ""), partition1)})
-			err = s.do(func(ch *amqp.Channel) error { return transactStreams(ch, &e) })
+			err = s.do(func(ch *amqp.Channel) error { return transactStreams(ch, &e, w.withTrace(nil)) })
 			if err != nil {
 				e.Detail = err.Error()
 			}
@@ -231,9 +231,10 @@ func (w *streamWorkload) commitTransactions(ctx context.Context) {
 }
 
 // transactStreams runs the transaction that e describes, and stores the outcome of its commit in e.
-func transactStreams(ch *amqp.Channel, e *history.Event) error {
+func transactStreams(ch *amqp.Channel, e *history.Event, headers amqp.Table) error {
+	m := amqp.Publishing{DeliveryMode: amqp.Persistent, Headers: headers, Body: streamBody(e.Client, e.Seq, 0)}
 	for _, stream := range e.Queues {
-		if err := ch.Publish("", stream, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: streamBody(e.Client, e.Seq, 0)}); err != nil {
+		if err := ch.Publish("", stream, false, false, m); err != nil {
 			return err
 		}
 	}

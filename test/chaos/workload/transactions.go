@@ -88,7 +88,7 @@ func (w *txWorker) transact(s *session, d amqp.Delivery, input history.Event, ro
 		Outcome: history.Refused, Detail: "rolled back"}
 	err := s.do(func(ch *amqp.Channel) error {
 		for _, q := range w.outputs {
-			m := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: d.Body, Headers: amqp.Table{attemptHeader: e.Attempt}}
+			m := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: d.Body, Headers: w.withTrace(amqp.Table{attemptHeader: e.Attempt})}
 			if err := ch.Publish("", q, false, false, m); err != nil {
 				return err
 			}

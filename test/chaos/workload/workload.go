@@ -69,6 +69,8 @@ type Clients struct {
 	Volume Volume
 	// StreamSizes default to the smallest segment files that a real node writes. The simulator lowers them before calling Declare.
 	StreamSizes StreamSizes
+	// Traced gives the messages of the main AMQP publishers a sampled trace context. Change it only before calling Declare.
+	Traced bool
 
 	rec       *history.Recorder
 	hosts     []string
@@ -79,6 +81,7 @@ type Clients struct {
 	features      []feature
 	streams       *streamWorkload // nil unless the streams workload is in use
 	subscriptions atomic.Int64
+	traces        atomic.Int64
 	stopping      chan struct{} // closed when the final drain starts; clients then begin no new work
 }
 
