@@ -261,8 +261,9 @@ type World struct {
 	FS       log.FS
 	Segments int64 // segment size of the shared log, in bytes; 0: the log's default
 	Listen   func(addr string) (net.Listener, error)
-	Dial     func(ctx context.Context, addr string) (net.Conn, error)
-	Gossip   memberlist.Transport // nil: real sockets
+	// Dial opens outgoing connections. If it is set, it also connects to the trace collector, and HTTPS_PROXY does not apply to traces.
+	Dial   func(ctx context.Context, addr string) (net.Conn, error)
+	Gossip memberlist.Transport // nil: real sockets
 	// Resolve looks up the seeds and the node's own host names. If it is nil, the system's resolver does.
 	Resolve func(ctx context.Context, host string) ([]netip.Addr, error)
 	// MetaStores, Stable and Snapshots open the Raft stores other than the shared log.

@@ -22,7 +22,7 @@ var completeInterfaces = map[string]string{
 }
 
 // Released functions still accept the narrow interfaces, so the compiler would let a wrapper of one pass through them.
-func TestOnlyAdaptersEmbedNarrowInterfaces(t *testing.T) {
+func TestOnlyAdaptersWrapNarrowInterfaces(t *testing.T) {
 	for _, dir := range []string{"broker", "cluster", "cmd/node", "internal", "test/sim"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
@@ -30,7 +30,7 @@ func TestOnlyAdaptersEmbedNarrowInterfaces(t *testing.T) {
 			}
 			f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
 			if err == nil {
-				checkEmbedded(t, path, f)
+				checkWrappers(t, path, f)
 			}
 			return err
 		})
@@ -40,7 +40,7 @@ func TestOnlyAdaptersEmbedNarrowInterfaces(t *testing.T) {
 	}
 }
 
-func checkEmbedded(t *testing.T, path string, f *ast.File) {
+func checkWrappers(t *testing.T, path string, f *ast.File) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.TypeSpec:
@@ -51,8 +51,10 @@ func checkEmbedded(t *testing.T, path string, f *ast.File) {
 				if !strings.Contains(name, ".") {
 					name = f.Name.Name + "." + name
 				}
-				if complete, narrow := completeInterfaces[name]; narrow && len(field.Names) == 0 {
-					t.Errorf("%s: a struct embeds %s, which hides methods; embed %s", path, name, complete)
+				// A struct that holds a sink passes events on to it, even through a named field. Package coretest is a fake queue.
+				wraps := len(field.Names) == 0 || (strings.HasSuffix(name, ".Deliveries") && f.Name.Name != "coretest")
+				if complete, narrow := completeInterfaces[name]; narrow && wraps {
+					t.Errorf("%s: a struct wraps %s, which hides methods; use %s", path, name, complete)
 				}
 			}
 		}
