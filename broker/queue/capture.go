@@ -135,7 +135,12 @@ func (c *Capture) Windows() (parts []WindowPart) {
 }
 
 // Stamps returns the deduplication stamps of stored messages that may still be resent.
-func (c *Capture) Stamps() (stamps []StoredStamp) {
+func (c *Capture) Stamps() []StoredStamp {
+	count := 0
+	for _, p := range c.cut.producers {
+		count += len(p.numbers)
+	}
+	stamps := slices.Grow([]StoredStamp(nil), count)
 	for _, p := range c.cut.producers {
 		for _, n := range p.numbers {
 			stamps = append(stamps, StoredStamp{p.id, n})

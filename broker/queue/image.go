@@ -256,6 +256,9 @@ func (q *Queue) cutImage(since uint64) cutImage {
 		}
 	}
 	if q.producers != nil {
+		if since == 0 {
+			im.producers = make([]producer, 0, len(q.producers.byID))
+		}
 		for e := q.producers.order.Back(); e != nil && changedAfter(e.Value.(*producer).changed, since); e = e.Prev() {
 			p := *e.Value.(*producer)
 			p.numbers = slices.Clone(p.numbers)
