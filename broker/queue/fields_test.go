@@ -60,6 +60,23 @@ func TestMirrorCarriesEveryField(t *testing.T) {
 	m.fields.RequireCoverage()
 }
 
+// The sizes of runs and messages reach Queue.bytes only when a part of the queue is removed.
+func TestCopiesCarryEveryFieldOfMessageSizes(t *testing.T) {
+	for _, limited := range []bool{false, true} {
+		p := newTestPair(t, Settings{MaxLengthBytes: map[bool]Limit{true: {Set: true, N: 999}}[limited]})
+		p.source.publish(1, Message{Body: make([]byte, 10), TTL: NoTTL}, Message{Body: make([]byte, 90), TTL: NoTTL})
+		p.round()
+		p.standby.freeze(false)
+		want := map[bool]uint64{false: 50, true: 90}[limited] // without a limit, the messages share their run's size
+		for name, s := range map[string]*State{"source": p.source.state, "snapshot": restored(t, p.source.state), "standby": p.copy.state} {
+			s.Apply(Entry{Index: 99, Commands: []Command{ackOf(1, 1, 1)}})
+			if got := s.Queue(1).Bytes(); got != want {
+				t.Errorf("limited %t: the %s has %d bytes left, want %d", limited, name, got, want)
+			}
+		}
+	}
+}
+
 // The functions below set the fields that random traffic does not. Queue 1 is a stream.
 
 func copiedStream(g *siteGroup) {

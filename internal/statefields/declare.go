@@ -6,6 +6,10 @@
 //   - TestSnapshotCarriesEveryField, in broker/queue, broker/topology, broker/mqttstate and cluster/meta
 //   - TestMirrorCarriesEveryField in broker/queue, whose many rounds also find a missing change mark
 //   - TestBackupCarriesEveryField and TestStandbyCarriesEveryField in test/sim, between complete nodes
+//
+// Only the last two need a build tag, so make test does not check backups. Run them with:
+//
+//	go test -tags system -run EveryField ./test/sim
 package statefields
 
 import (

@@ -71,6 +71,8 @@ func (f nodeFields) setDefinitions(s *Script) {
 func (f nodeFields) setQueues(s *Script) {
 	s.fillQueue("ranked", wire.Table{"x-max-priority": int32(5)}, "requeued", "claimed")
 	s.fillQueue("restored", nil)
+	s.fillQueue("unlimited", nil)
+	s.fillQueue("limited", wire.Table{"x-max-length-bytes": int32(999)})
 	s.fillQueue("stream", wire.Table{"x-queue-type": "stream"}, "trimmed", "kept")
 	s.fillQueue("dead", wire.Table{"x-queue-type": "quorum", "x-overflow": "reject-publish",
 		"x-dead-letter-exchange": "amq.fanout", "x-dead-letter-strategy": "at-least-once"}, "unroutable")
@@ -89,6 +91,9 @@ func (f nodeFields) setQueues(s *Script) {
 	f.commit(restored.Seal(true))
 	var b queue.Builder
 	b.Add([]queue.ID{ranked}, &m)
+	for _, size := range []int{10, 90} {
+		b.Add([]queue.ID{f.id("unlimited"), f.id("limited")}, &queue.Message{Properties: m.Properties, Body: make([]byte, size), TTL: queue.NoTTL})
+	}
 	entry := queue.StreamEntry{Publisher: []byte("p"), ID: 4}
 	b.Add([]queue.ID{stream}, &queue.Message{Properties: m.Properties, Body: m.Body, TTL: queue.NoTTL, Extensions: entry.AppendTo(nil)})
 	f.commit(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, 1))

@@ -152,6 +152,10 @@ func (f nodeFields) queueGroup() statefields.Description {
 	if f.forBackup {
 		maps.Copy(views, asRestored())
 	}
+	for _, name := range []string{"unlimited", "limited"} { // makes Queue.bytes depend on the sizes of runs and messages
+		ack := queue.Settle{Queue: f.id(name), Kind: queue.Ack, Ranges: []queue.Range{{First: 1, Last: 1}}, Bytes: queue.UnknownBytes}
+		s.Apply(queue.Entry{Commands: []queue.Command{ack}})
+	}
 	return f.walker.Describe(s, views)
 }
 
