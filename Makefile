@@ -123,7 +123,7 @@ lint: ## run the linters for Go, JavaScript, Python and the workflow, and check 
 	@./test/all lint
 
 generated: ## generate code and documents, and fail if that changed a file
-	@sums=$$(find proto broker/wire docs -type f -exec sha256sum {} +) && \
+	@sums=$$(find proto internal/nodepb broker/wire docs -type f -exec sha256sum {} +) && \
 		$(MAKE) -s proto compat-docs config-docs cli-docs && $(GO) generate ./broker/wire/... && \
 		{ echo "$$sums" | sha256sum --check --quiet || { echo 'the generated files listed above were out of date; review and commit them'; exit 1; }; }
 

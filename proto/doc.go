@@ -3,4 +3,6 @@
 //
 // Only the packages under cluster/ import pb. They pass plain Go values to other packages. The protobuf messages come from other nodes, so
 // receivers must validate them.
+//
+// A released service cannot gain a method, because its interfaces are public. New services are generated into internal/nodepb.
 package pb

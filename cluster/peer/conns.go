@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/warrenmq/warren/cluster/internal/clustertime"
+	"github.com/warrenmq/warren/internal/nodepb"
 	"github.com/warrenmq/warren/internal/tcpsock"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -103,7 +104,7 @@ func NewConns(cfg ConnsConfig) (*Conns, error) {
 // of each peer is current. Call it before the server runs.
 func (cs *Conns) serve(server *Server) {
 	pb.RegisterRelayServer(server, &relay{conns: cs, local: server.tunnels, slots: make(chan struct{}, maxTunnels)})
-	server.RegisterService(&probeService, nil)
+	nodepb.RegisterProbeServer(server, probeServer{})
 	server.admission.conns = cs
 	cs.admission.Store(server.admission)
 }

@@ -13,17 +13,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/warrenmq/warren/internal/nodepb"
 	"github.com/warrenmq/warren/internal/tcpsock"
 )
 
-const (
-	// probeBytes is the data that a probe sends in each direction. It fills several jumbo frames, so that a probe is no easier for the
-	// network than real traffic.
-	probeBytes = 32 << 10
-	echoMethod = "/warren.v1.Probe/Echo"
-)
+// probeBytes is the data that a probe sends in each direction. It fills several jumbo frames, so that a probe is no easier for the
+// network than real traffic.
+const probeBytes = 32 << 10
 
 // These errors say how far a probe came.
 var (
@@ -33,17 +30,13 @@ var (
 	errNoEcho      = fmt.Errorf("the handshake succeeded, but %d KiB of data did not get through", probeBytes>>10)
 )
 
-// probeService returns the data of each request. It has no generated code, which would become part of the public package proto.
-var probeService = grpc.ServiceDesc{ServiceName: "warren.v1.Probe", Methods: []grpc.MethodDesc{{
-	MethodName: "Echo",
-	Handler: func(_ any, ctx context.Context, decode func(any) error, admit grpc.UnaryServerInterceptor) (any, error) {
-		data := new(wrapperspb.BytesValue)
-		if err := decode(data); err != nil {
-			return nil, err
-		}
-		return admit(ctx, data, &grpc.UnaryServerInfo{FullMethod: echoMethod}, func(context.Context, any) (any, error) { return data, nil })
-	},
-}}}
+type probeServer struct {
+	nodepb.UnimplementedProbeServer
+}
+
+func (probeServer) Echo(_ context.Context, data *nodepb.ProbeData) (*nodepb.ProbeData, error) {
+	return data, nil
+}
 
 // sideConn is a connection to a peer apart from the one that carries the link.
 type sideConn struct {
@@ -105,7 +98,8 @@ func (s *sideConn) failure(ctx context.Context) error {
 }
 
 func echo(ctx context.Context, cc grpc.ClientConnInterface, bytes int) error {
-	return cc.Invoke(ctx, echoMethod, wrapperspb.Bytes(make([]byte, bytes)), new(wrapperspb.BytesValue))
+	_, err := nodepb.NewProbeClient(cc).Echo(ctx, &nodepb.ProbeData{Data: make([]byte, bytes)})
+	return err
 }
 
 // probe checks that a path carries data to the peer and back.
