@@ -16,7 +16,6 @@ import (
 )
 
 var (
-	seed              = flag.Uint64("seed", 0, "run only this seed, and print its log")
 	from              = flag.Uint64("from", 1, "the first seed")
 	schedules         = flag.Int("schedules", 4, "how many schedules to run")
 	campaigns         = flag.Int("campaigns", 3, "how many campaigns with the AMQP workloads of test/chaos to run")

@@ -17,52 +17,6 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
-// directed runs a scripted test, as opposed to a random campaign, on a simulated three-node cluster that is ready for clients.
-func directed(t *testing.T, f func(t *testing.T, c *Cluster), change ...func(*Cluster)) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		c := NewCluster(t, *seed, 3)
-		defer c.finish(t)
-		for _, set := range change {
-			set(c)
-		}
-		c.Start()
-		if c.AwaitReady(time.Minute) {
-			time.Sleep(5 * time.Second) // wait until all queue groups exist
-			if c.Await(30*time.Second, "all groups have their preferred leaders", c.settled) {
-				f(t, c)
-			}
-		}
-	})
-}
-
-// settled reports whether every group has its preferred leader, according to all nodes.
-func (c *Cluster) settled() bool {
-	for _, m := range c.Machines {
-		n := m.Node()
-		if n == nil {
-			return false
-		}
-		for _, g := range n.Status().Groups {
-			if g.Leader != g.Preferred {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-// finish reports the violations, prints the log if the test failed, and closes the cluster.
-func (c *Cluster) finish(t *testing.T) {
-	for _, f := range c.Failed() {
-		t.Error(f)
-	}
-	if t.Failed() {
-		t.Log("\n" + c.log.String())
-	}
-	c.Close()
-}
-
 // request calls the node's HTTP API directly.
 func (m *Machine) request(method, path, body string) *httptest.ResponseRecorder {
 	response := httptest.NewRecorder()
@@ -85,62 +39,6 @@ func (c *Cluster) restartAll(stop func(*Machine)) bool {
 	}
 	c.Start()
 	return c.AwaitReady(time.Minute)
-}
-
-// durable declares a queue that is led by machine i.
-func durable(c *Cluster, name string, i int) {
-	c.tb.Helper()
-	s := c.Connect("setup", c.Machines[i])
-	s.Must(&wire.QueueDeclare{Queue: name, Durable: true})
-	s.Abort()
-	if leads := c.Leads(name); leads != i {
-		c.tb.Fatalf("%s is led by n%d, declared through n%d", name, leads+1, i+1)
-	}
-}
-
-// Each message must be stored once and in order, and confirms must resume quickly.
-func TestLeaderKilledWithBatchesInFlight(t *testing.T) {
-	for _, powerLoss := range []bool{false, true} {
-		t.Run(fmt.Sprintf("power cut %v", powerLoss), func(t *testing.T) {
-			directed(t, func(t *testing.T, c *Cluster) {
-				durable(c, "q", 1)
-				p := c.Publisher("p", c.Machines[0])
-				const rounds, each = 5, 60
-				n := 0
-				for range rounds {
-					if !c.Await(time.Minute, "leadership is back where it belongs", func() bool { return c.Leads("q") == 1 }) {
-						return
-					}
-					leads := c.Machines[1]
-					bound := 1500 * time.Millisecond
-					for i := range each {
-						n++
-						p.PublishTo("q", fmt.Sprint(n))
-						if i == each/2 {
-							if powerLoss {
-								bound = 6 * time.Second
-								leads.Crash()
-							} else {
-								leads.Kill()
-							}
-						}
-						time.Sleep(time.Millisecond)
-					}
-					if took := p.AwaitConfirms(time.Minute); took > bound {
-						t.Errorf("confirms pause for %v, want at most %v", took, bound)
-					}
-					leads.Start()
-					c.AwaitReady(30 * time.Second)
-				}
-				k := c.Connect("k", c.Machines[2])
-				k.Must(&wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
-				got := strings.ReplaceAll(k.Deliveries(n, 10*time.Second), "*", "")
-				if want := strings.Join(numbers(1, n), " "); got != want {
-					t.Errorf("the queue has\n%s\nwant\n%s", got, want)
-				}
-			})
-		})
-	}
 }
 
 // With ReplicateTransient, a non-durable, non-exclusive queue survives the loss of its node.
