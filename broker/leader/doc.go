@@ -37,8 +37,7 @@
 //	loop        the inbox and the timers
 //	seqs        data structures for sequence numbers
 //
-// Exported types must be declared here, because an alias would change the released API. A few exported types therefore have
-// a counterpart in an internal package.
+// A few exported types have a counterpart in an internal package. A released type may move there if its name remains here as an alias.
 //
 // # Leader changes
 //

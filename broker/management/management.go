@@ -7,8 +7,8 @@
 // user tag and its virtual host check. Package internal/api enforces both before the handler runs. The file reference.txt has a line of
 // documentation for each route.
 //
-// New resources go under internal/. Some resources remain in this package because they use its exported types. Those types are part of a
-// released API and cannot move.
+// New resources go under internal/. Move a resource of this package there when you next change it, and keep its released types here as
+// aliases.
 //
 // The OpenAPI document is generated from the routes. For each request, api.Gate checks the login, the tag, the virtual host and the input,
 // waits for the read barrier, and calls the handler. Handlers return errors instead of writing them.

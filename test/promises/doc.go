@@ -8,7 +8,7 @@
 //   - its commands, flags, settings, environment variables, HTTP routes, JSON fields, metrics and
 //     Helm values still exist (commands_test.go, settings_test.go, api_test.go,
 //     metrics_test.go, helm_test.go),
-//   - its exported Go API is still compatible (goapi_test.go).
+//   - its exported Go API is still compatible (goapi_test.go), and has grown only by the names in goapi_additions.txt.
 //
 // The tests need the build tag "system". Releases are listed in releases_test.go, which must agree
 // with the table in CONTRIBUTING.md. Each is built from the git history and cached in

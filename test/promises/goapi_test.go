@@ -17,6 +17,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
+const module = "github.com/warrenmq/warren"
+
 // levelChange matches apidiff's reports that level.Known or level.Trial changed. Such changes are expected with every new cluster level.
 var levelChange = regexp.MustCompile(`(?m)^- \./broker/level\.(Known|Trial): value changed from \d+ to \d+\n?`)
 
@@ -51,7 +53,11 @@ func TestReleasedGoAPIIsCompatible(t *testing.T) {
 		if report != "" {
 			t.Errorf("the Go API has incompatible changes:\n%s", report)
 		}
-		if changed := changedDeclarations(loadGoPackages(t, released.source, released.goAPI), currentPackages); len(changed) > 0 {
+		releasedPackages := loadGoPackages(t, released.source, released.goAPI)
+		if released.version == releases[0].version {
+			checkAdditions(t, releasedPackages, currentPackages)
+		}
+		if changed := changedDeclarations(releasedPackages, currentPackages); len(changed) > 0 {
 			t.Errorf("these facts about the released Go API are no longer true:\n%s", strings.Join(changed, "\n"))
 		}
 	})
@@ -60,7 +66,6 @@ func TestReleasedGoAPIIsCompatible(t *testing.T) {
 // exportAPI writes the API of the packages below dirs to a file, and returns the file's name. apidiff takes only one pattern, so exportAPI
 // loads the whole module with an overlay of go.mod that ignores the other directories.
 func exportAPI(t *testing.T, apidiff, source string, dirs []string) string {
-	const module = "github.com/warrenmq/warren" // with a relative pattern, the go command would read go.mod without the overlay
 	work := t.TempDir()
 	original, changed, overlay := filepath.Join(source, "go.mod"), filepath.Join(work, "go.mod"), filepath.Join(work, "overlay.json")
 	goMod, err := os.ReadFile(original)
@@ -69,7 +74,7 @@ func exportAPI(t *testing.T, apidiff, source string, dirs []string) string {
 	check(t, os.WriteFile(overlay, []byte(encode(t, map[string]any{"Replace": map[string]string{original: changed}})), 0o600))
 	// The binaries are built with -trimpath too, so their packages are already in the build cache.
 	flags := "-trimpath -overlay=" + overlay
-	packages := runIn(t, source, flags, "go", "list", module+"/...")
+	packages := runIn(t, source, flags, "go", "list", module+"/...") // with a relative pattern, go would read go.mod without the overlay
 	for _, dir := range dirs {
 		if !strings.Contains(packages, module+"/"+dir) {
 			t.Fatalf("the API of %s would have no package in %s", source, dir)

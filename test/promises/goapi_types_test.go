@@ -176,16 +176,17 @@ type fixedImporter struct{ pkg *types.Package }
 
 func (f fixedImporter) Import(string) (*types.Package, error) { return f.pkg, nil }
 
+func compilePackage(t *testing.T, path, source string, imported *types.Package) *types.Package {
+	files := token.NewFileSet()
+	file, err := parser.ParseFile(files, "", source, 0)
+	check(t, err)
+	pkg, err := (&types.Config{Importer: fixedImporter{imported}}).Check(path, files, []*ast.File{file}, nil)
+	check(t, err)
+	return pkg
+}
+
 func TestMovedTypeMustKeepItsMembers(t *testing.T) {
-	compile := func(path, source string, imported *types.Package) *types.Package {
-		files := token.NewFileSet()
-		file, err := parser.ParseFile(files, "", source, 0)
-		check(t, err)
-		pkg, err := (&types.Config{Importer: fixedImporter{imported}}).Check(path, files, []*ast.File{file}, nil)
-		check(t, err)
-		return pkg
-	}
-	released := compile("m/a", "package a; type T struct{ F int }; func (T) M(*T) {}; func New() (t T) { return }", nil)
+	released := compilePackage(t, "m/a", "package a; type T struct{ F int }; func (T) M(*T) {}; func New() (t T) { return }", nil)
 	for moved, want := range map[string]string{
 		"type U struct{ F, G int }; func (U) M(u *U) {}":       "",
 		"type U struct{ F uint }; func (U) M(*U) {}":           "has the field F int",
@@ -193,8 +194,8 @@ func TestMovedTypeMustKeepItsMembers(t *testing.T) {
 		"type U struct{ F int }; func (*U) M(*U) {}":           "has the method M",
 		"type U struct{ F int; g []int }; func (U) M(u *U) {}": "is comparable",
 	} {
-		internal := compile("m/internal/b", "package b; "+moved, nil)
-		current := compile("m/a", `package a; import "m/internal/b"; type T = b.U; func New() (u b.U) { return }`, internal)
+		internal := compilePackage(t, "m/internal/b", "package b; "+moved, nil)
+		current := compilePackage(t, "m/a", `package a; import "m/internal/b"; type T = b.U; func New() (u b.U) { return }`, internal)
 		got := strings.Join(changedDeclarations(goPackages{"m/a": released}, goPackages{"m/a": current}), "\n")
 		if (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("%s: got the changes %q, want %q", moved, got, want)
