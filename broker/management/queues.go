@@ -95,7 +95,7 @@ type queueJSON struct {
 	DeliveryLimit   any            `json:"delivery_limit,omitempty"`    // a number, or "unlimited"
 	MaxDeliveryRate float64        `json:"max_delivery_rate,omitempty"` // the effective limit in messages per second
 
-	Settings      map[string]any     `json:"effective_settings,omitempty"` // see wantsSettings
+	Settings      map[string]any     `json:"effective_settings,omitzero"` // see wantsSettings
 	Deduplication *deduplicationJSON `json:"deduplication,omitempty"`
 
 	Owner *ConnectionDetails `json:"owner_pid_details,omitempty"` // the connection that an exclusive queue belongs to

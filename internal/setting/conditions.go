@@ -12,6 +12,7 @@ const (
 	Retries           Condition = "both delayed-retry-type and delayed-retry-min"
 	Deduplicating     Condition = "message-deduplication"
 	Replication       Condition = "a replicated queue"
+	Shared            Condition = "a queue that is neither exclusive nor internal"
 )
 
 // unmet returns why the condition of a setting with the value v does not hold, or "".
@@ -30,6 +31,10 @@ func (in *Inputs) unmet(s *Setting, v any) string {
 	case Deduplicating:
 		if in.value(Deduplicate) != true {
 			return "message-deduplication is not turned on"
+		}
+	case Shared:
+		if in.Private {
+			return "exclusive and internal queues are never federated"
 		}
 	case Replication:
 		if in.Transient {

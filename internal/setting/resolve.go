@@ -36,6 +36,7 @@ type Inputs struct {
 	Level          uint64                // the cluster level
 	Predates       [level.Known + 1]bool // by level: the queue was declared below it, so its Dormant arguments are ignored
 	Transient      bool
+	Private        bool // the queue is exclusive, or belongs to a federation link
 	NoDefaults     bool // a standby has set the queue aside, so it must keep every message
 }
 

@@ -298,6 +298,6 @@ var (
 func federation(key, from, values string) *Setting {
 	return define(Setting{
 		Key: key, Description: "Federates a queue or an exchange from " + from,
-		Values: Values{Text: values}, In: InPolicy, Queues: allTypes, Auxiliary: true,
+		Values: Values{Text: values}, In: InPolicy, Queues: queues, Needs: Shared, Auxiliary: true,
 	})
 }

@@ -27,7 +27,25 @@ func inputs(t *topology.Topology, q *topology.Queue) setting.Inputs {
 	in.Level, in.Transient = t.Level(), q.Home != ""
 	in.Predates[level.Third], in.Predates[level.Fourth] = t.AwaitsOptIn(q), len(q.IgnoredControls(q.Arguments)) > 0
 	in.NoDefaults = t.Settings(q).Ageless
+	_, internal := q.Arguments["x-internal-purpose"].(string)
+	in.Private = q.Exclusive || internal
 	return in
+}
+
+// resolve adds what Topology.Settings overrides for a queue that a standby has set aside. The overridden TTL is still stored, so
+// Inputs.Resolve must return it.
+func resolve(in *setting.Inputs, s *setting.Setting) setting.Result {
+	r := in.Resolve(s)
+	switch {
+	case !in.NoDefaults || r.Source == "":
+	case s == setting.DeadLetterStrategy && r.Value == "at-least-once":
+		if in.Resolve(setting.DeadLetterExchange).Effective() != nil {
+			r.Ignored = ""
+		}
+	case s == setting.MessageTTL, s == setting.DeliveryLimit, s == setting.DeadLetterStrategy:
+		r.Ignored = "a standby has set this queue aside, so it keeps every message"
+	}
+	return r
 }
 
 func definition(p *policy.Policy) map[string]any {
@@ -41,7 +59,7 @@ func definition(p *policy.Policy) map[string]any {
 func Effective(t *topology.Topology, q *topology.Queue) map[string]any {
 	in, values := inputs(t, q), make(map[string]any)
 	for _, s := range setting.All() {
-		if v := in.Resolve(s).Effective(); v != nil {
+		if v := resolve(&in, s).Effective(); v != nil {
 			values[s.Key] = v
 		}
 	}
@@ -53,7 +71,7 @@ func Effective(t *topology.Topology, q *topology.Queue) map[string]any {
 func Explain(t *topology.Topology, q *topology.Queue) (entries []Entry) {
 	in, listed := inputs(t, q), make(map[string]bool)
 	for _, s := range setting.All() {
-		if r := in.Resolve(s); r.Source != "" && s.Allowed(setting.InPolicy) {
+		if r := resolve(&in, s); r.Source != "" && s.Allowed(setting.InPolicy) {
 			entries, listed[s.Name()] = append(entries, Entry{s.Key, r, overruled(&in, s, r.Source)}), true
 		}
 	}
@@ -68,6 +86,7 @@ func Explain(t *topology.Topology, q *topology.Queue) (entries []Entry) {
 		}
 	}
 	user, operator := t.QueuePolicies(q)
+	// A key that is already listed is not repeated, because released clients index the entries by key.
 	for _, e := range append(skippedKeys(t, q, setting.FromPolicy, user), skippedKeys(t, q, setting.FromOperatorPolicy, operator)...) {
 		if !slices.ContainsFunc(entries, func(other Entry) bool { return other.Key == e.Key }) {
 			entries = append(entries, e)

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/setting"
 )
 
 func TestExplainSaysWhyASettingIsIgnored(t *testing.T) {
@@ -30,6 +31,9 @@ func TestExplainSaysWhyASettingIsIgnored(t *testing.T) {
 		{args: table{"x-queue-type": "stream"}, policy: table{"max-delivery-rate": 1}, key: "max-delivery-rate", reason: "only to classic and quorum"},
 		{policy: table{"alternate-exchange": "a"}, key: "alternate-exchange", reason: "only to exchanges"},
 		{policy: table{"delivery-limit": 1, "max-length": 1}, key: "max-length", reason: `classic queues ignore the whole policy "p"`},
+		{args: table{"x-queue-type": "stream"}, policy: table{"federation-upstream": "u"}, key: "federation-upstream", reason: "only to classic and quorum"},
+		{args: table{"x-internal-purpose": "federation"}, policy: table{"federation-upstream": "u"}, key: "federation-upstream", reason: "never federated"},
+		{policy: table{"federation-upstream": "u"}, key: "federation-upstream"},
 		{args: table{"x-delayed-retry-type": "all"}, key: "delayed-retry-type", reason: "delayed-retry-min is missing", warns: true},
 		{args: table{"x-delayed-retry-type": "all"}, policy: table{"delayed-retry-min": 1}, key: "delayed-retry-type"},
 		{args: table{"x-delayed-retry-type": "disabled"}, key: "delayed-retry-type"},
@@ -70,6 +74,16 @@ func TestExplainSaysWhyASettingIsIgnored(t *testing.T) {
 		}
 		if got := QueueWarnings(top, q); (len(got) > 0) != c.warns {
 			t.Errorf("%+v: the warnings are %q", c, got)
+		}
+	}
+}
+
+func TestAQueueThatIsSetAsideShowsThatItKeepsEveryMessage(t *testing.T) {
+	in := setting.Of(nil, table{"message-ttl": 1, "delivery-limit": 1, "dead-letter-exchange": "d", "dead-letter-strategy": "at-least-once"}, nil)
+	in.NoDefaults = true
+	for s, ignored := range map[*setting.Setting]bool{setting.MessageTTL: true, setting.DeliveryLimit: true, setting.DeadLetterStrategy: false} {
+		if r := resolve(&in, s); (r.Ignored != "") != ignored {
+			t.Errorf("%s: got %+v, want ignored = %v", s.Key, r, ignored)
 		}
 	}
 }

@@ -41,6 +41,7 @@ export function featuresOf(q) {
   add("Excl", "Exclusive", q.exclusive);
   add("Dedup", "Drops duplicates", q.deduplication?.state === "on");
   add("Dedup off", "Deduplication needs an opt-in", q.deduplication?.state === "needs_opt_in");
+  add("?", "Other features are unknown, because the node runs an older release", !q.effective_settings);
   if (q.type === "stream") {
     add("Age", "Max age", settings["max-age"]);
     add("Lim B", "Size limit", settings["max-length-bytes"], bytes);
