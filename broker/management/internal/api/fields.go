@@ -47,7 +47,8 @@ func FieldsOf(t reflect.Type) map[string]Field {
 				}
 			}
 		case f.IsExported() && (name != Inline || f.Type.Kind() == reflect.Map):
-			m := Field{Index: f.Index, omitEmpty: options == "omitempty", Optional: options == "omitempty"}
+			omitted := options == "omitempty" || options == "omitzero"
+			m := Field{Index: f.Index, omitEmpty: omitted, Optional: omitted}
 			if current := f.Tag.Get("renamed"); current != "" {
 				members[current] = m
 				m.Renamed = current
