@@ -71,8 +71,9 @@ run: build ## start a local three-node cluster with its data in ./data; OFFSET i
 run-standby: build ## like run, with a second cluster as the warm standby of the first
 	@exec '$(BIN)/warren' dev --standby --data ./data --offset $(OFFSET)
 
-test: ## run the unit tests and a short test of a real cluster; needs only Go
-	$(GO) test -vet=off -timeout 60m ./...
+# With the tags of the binaries, the tests reuse every package that make build has compiled.
+test: ## run the unit tests, a simulated failover and a short test of a real cluster; needs only Go
+	$(GO) test -tags $(TAGS) -vet=off -timeout 60m ./...
 
 test-system: ## run the tests with real processes and clients, the simulations and the race detector; installs Debian packages
 	@./test/all system

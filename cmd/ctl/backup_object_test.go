@@ -1,3 +1,5 @@
+//go:build system
+
 package ctl
 
 import (
@@ -19,7 +21,6 @@ import (
 
 const (
 	objectURL = "s3://backups/daily/monday"
-	secretKey = "mock-secret-access-key"
 	// multipartBytes needs an upload of two parts.
 	multipartBytes = 17 << 20
 )
@@ -150,13 +151,6 @@ func serveBackup(t *testing.T, file []byte) (string, *atomic.Int32) {
 	}))
 	t.Cleanup(server.Close)
 	return server.URL, requests
-}
-
-func expectExit(t *testing.T, r result, code int, text string) {
-	t.Helper()
-	if all := r.out + r.err; r.code != code || !strings.Contains(all, text) || strings.Contains(all, secretKey) {
-		t.Errorf("exit code %d with %q, want %d with %q", r.code, all, code, text)
-	}
 }
 
 func TestStoreProblemsAreFoundBeforeTheClusterIsPaused(t *testing.T) {

@@ -320,3 +320,20 @@ func TestFlagsInUsageLinesExist(t *testing.T) {
 		t.Errorf("only %d flags were found", checked)
 	}
 }
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// secretKey belongs to the fake object store, and must not appear in any output.
+const secretKey = "mock-secret-access-key"
+
+func expectExit(t *testing.T, r result, code int, text string) {
+	t.Helper()
+	if all := r.out + r.err; r.code != code || !strings.Contains(all, text) || strings.Contains(all, secretKey) {
+		t.Errorf("exit code %d with %q, want %d with %q", r.code, all, code, text)
+	}
+}

@@ -1,3 +1,5 @@
+//go:build system
+
 package ctl
 
 import (
@@ -432,12 +434,5 @@ func TestARevokedPermissionEndsConsumersOnEveryNode(t *testing.T) {
 		case <-time.After(live.Patience):
 			t.Errorf("the consumer on node %d is still active", i+1)
 		}
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
