@@ -19,6 +19,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Error kinds, with their AMQP reply codes.
@@ -39,7 +40,11 @@ type Error struct {
 	Text   string
 	Reason string
 	User   string // user name given in the rejected login
+
+	errorDetails
 }
+
+type errorDetails = errcode.Carrier
 
 func (e *Error) Error() string {
 	if e.Reason == "" {

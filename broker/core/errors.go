@@ -40,7 +40,11 @@ type Error struct {
 	commitFailed bool // a commit failed, whether or not it took effect
 	closed       bool // see IsClosed
 	nodeFailure  bool // see IsNodeFailure
+
+	errorDetails
 }
+
+type errorDetails = errcode.Carrier
 
 func (e *Error) Error() string {
 	if e.Cause == nil {

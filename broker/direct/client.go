@@ -32,7 +32,11 @@ type Client struct {
 type Closed struct {
 	Code uint16
 	Text string // "NOT_FOUND - no queue 'q' in vhost '/'"
+
+	errorDetails
 }
+
+type errorDetails = errcode.Carrier
 
 func (c *Closed) Error() string { return fmt.Sprintf("%d %s", c.Code, c.Text) }
 
@@ -68,7 +72,7 @@ func (c *Client) explain(err error) error {
 	if e.Code == wire.InternalError {
 		c.client.Logger().Warn("request failed", "user", c.client.Info.User, "error", e)
 	}
-	return errcode.With(&Closed{e.Code, e.ReplyText()}, errcode.Of(err))
+	return errcode.With(&Closed{Code: e.Code, Text: e.ReplyText()}, errcode.Of(err))
 }
 
 // Close requeues the unacknowledged messages and waits for the requeue to commit. The messages were only inspected,

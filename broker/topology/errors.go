@@ -20,7 +20,11 @@ var (
 type Error struct {
 	Kind error
 	Text string
+
+	errorDetails
 }
+
+type errorDetails = errcode.Carrier
 
 func (e *Error) Error() string { return e.Text }
 func (e *Error) Unwrap() error { return e.Kind }

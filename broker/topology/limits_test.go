@@ -3,6 +3,8 @@ package topology
 import (
 	"errors"
 	"testing"
+
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 func TestVHostLimits(t *testing.T) {
@@ -55,4 +57,15 @@ func TestClusterLimits(t *testing.T) {
 	tooMany(DeclareQueue{Queue: Queue{VHost: "v", Name: "d", Durable: true}}, "cannot declare queue 'd': queue limit in vhost 'v' (1) is reached")
 	must(t, top, DeleteQueue{VHost: "/", Name: "a"}, limits.Attach(durable("d", nil)),
 		DeleteVHost{Name: "v"}, limits.Attach(DeclareVHost{VHost: VHost{Name: "w"}}), durable("unlimited", nil))
+}
+
+func TestAnErrorWithDetailsKeepsItsReleasedType(t *testing.T) {
+	err := errcode.InUse.Wrap(notFound(queueNamed("v", "q")))
+	want := errcode.Details{Code: errcode.InUse, Resource: errcode.Queue("v", "q")}
+	if _, ok := err.(*Error); !ok || errcode.Of(err) != want {
+		t.Errorf("got a %T with %+v, want an *Error with %+v", err, errcode.Of(err), want)
+	}
+	if got := errcode.Of(&Error{Kind: err}); got != want {
+		t.Errorf("an outer error without details has %+v, want %+v", got, want)
+	}
 }

@@ -27,7 +27,11 @@ type Refusal struct {
 	Code   int
 	Reason string
 	Body   []byte // the raw response body
+
+	errorDetails
 }
+
+type errorDetails = errcode.Carrier
 
 func (r *Refusal) Error() string { return r.Reason }
 
@@ -236,7 +240,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 
 // refusalOf returns a *Refusal that carries the response's error code.
 func refusalOf(resp *http.Response, body []byte) error {
-	r := &Refusal{resp.StatusCode, refusalText(resp.StatusCode, body), body}
+	r := &Refusal{Code: resp.StatusCode, Reason: refusalText(resp.StatusCode, body), Body: body}
 	var problem struct{ Reason string } // r.Reason may be the longer detail
 	if json.Unmarshal(body, &problem) != nil {
 		problem.Reason = r.Reason

@@ -13,7 +13,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/suggest"
 )
 
-// policyHint returns a remedy for a policy that the node has refused, or "". As on the node, an invalid value precedes an unknown key.
+// policyHint returns a remedy for a policy that the node has refused, or "". Unknown keys come first, because the node converts some
+// values that look invalid here.
 func policyHint(expression string, definition map[string]json.RawMessage, operator bool) string {
 	var unknown []string
 	var valueHint string
@@ -25,7 +26,7 @@ func policyHint(expression string, definition map[string]json.RawMessage, operat
 			valueHint = policyValueHint(key, value)
 		}
 	}
-	if valueHint == "" && unknown != nil {
+	if unknown != nil {
 		return strings.Join(unknown, " ")
 	}
 	if _, err := pattern.Compile(expression); err != nil {

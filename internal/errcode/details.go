@@ -10,6 +10,7 @@ package errcode
 import (
 	"cmp"
 	"errors"
+	"reflect"
 )
 
 // Resource identifies an object in a virtual host.
@@ -38,10 +39,20 @@ type Details struct {
 	Fault    string // the text after the argument's name, for a protocol that has another name for the argument
 }
 
-// detailed stands in for its error instead of adding a link to the chain, so errors.Unwrap still returns the kind of a topology error.
+// Carrier holds the details inside an error of a released type, whose callers may use a type assertion. Embed it under an unexported alias.
+type Carrier struct{ attached Details }
+
+func (c *Carrier) details() *Details { return &c.attached }
+
+type carrier interface {
+	error
+	details() *Details
+}
+
+// detailed stands in for any other error, instead of adding a link to the chain.
 type detailed struct {
 	error
-	details Details
+	Carrier
 }
 
 func (e *detailed) Unwrap() error        { return errors.Unwrap(e.error) }
@@ -50,19 +61,34 @@ func (e *detailed) As(target any) bool   { return errors.As(e.error, target) }
 
 // Of returns the details of an error, which may be nil.
 func Of(err error) Details {
-	if e, ok := errors.AsType[*detailed](err); ok {
-		return e.details
+	e, ok := errors.AsType[carrier](err)
+	if !ok {
+		return Details{}
 	}
-	return Details{}
+	d := *e.details()
+	if d != (Details{}) {
+		return d
+	}
+	return Of(errors.Unwrap(e))
 }
 
-// With wraps err without changing its text. An empty field of d keeps the value that err has. With returns nil if err is nil.
+// With returns a copy of err if err embeds a Carrier, and otherwise wraps it. The text stays, and an empty field of d keeps the value that
+// err has. With returns nil if err is nil.
 func With(err error, d Details) error {
 	if err == nil || d == (Details{}) {
 		return err
 	}
 	had := Of(err)
-	return &detailed{err, Details{cmp.Or(d.Code, had.Code), cmp.Or(d.Resource, had.Resource), cmp.Or(d.Argument, had.Argument), cmp.Or(d.Fault, had.Fault)}}
+	d = Details{cmp.Or(d.Code, had.Code), cmp.Or(d.Resource, had.Resource), cmp.Or(d.Argument, had.Argument), cmp.Or(d.Fault, had.Fault)}
+	_, wrapped := err.(*detailed) // may be a sentinel, which errors.Is must still find
+	if _, embeds := err.(carrier); wrapped || !embeds {
+		return &detailed{err, Carrier{d}}
+	}
+	copied := reflect.New(reflect.TypeOf(err).Elem())
+	copied.Elem().Set(reflect.ValueOf(err).Elem())
+	e := copied.Interface().(carrier)
+	*e.details() = d
+	return e
 }
 
 // Wrap attaches the code to err.

@@ -5,7 +5,7 @@ import "regexp"
 // Received returns the code of an error from another process. It reads the text only if no code was sent, and returns "" for an unknown
 // text. Nodes before 0.5.0 send no codes. Neither does warrenctl's AMQP tunnel, which has only RabbitMQ's fixed reply texts.
 //
-// This is the only place that parses Warren's error texts. Give a new error a code instead of a pattern.
+// Give a new error a code instead of a pattern. Where only text can pass, as in gossip or a child's output, both sides share a constant.
 func Received(sent Code, text string) Code {
 	if sent != "" {
 		return sent

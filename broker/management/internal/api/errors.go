@@ -99,7 +99,11 @@ func Refuse(c *Caller, code errcode.Code, reason string) error {
 
 // AccessRefused returns the 401 for a failed permission check. The cause is logged, but not sent to the client.
 func AccessRefused(c *Caller, cause error) error {
-	e := NotAuthorized(errcode.AccessRefused, "Access refused.")
+	code := errcode.AccessRefused
+	if errcode.Of(cause).Code == errcode.TopicRefused { // other codes could reveal what exists
+		code = errcode.TopicRefused
+	}
+	e := NotAuthorized(code, "Access refused.")
 	e.denied = []any{"user", c.Name(), "from", c.From, "error", cause}
 	return e
 }
