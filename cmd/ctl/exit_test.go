@@ -20,6 +20,7 @@ func TestPolicyHints(t *testing.T) {
 		{".*", `{"overflow":"should be regular expression"}`, ""},
 		{".*", `{"consumer-timeout":"kill"}`, "numbers"},
 		{".*", `{"max-length":"5","a":1}`, "a number without quotes"},
+		{".*", `{"expires":"60000","max-lenght":5}`, "Did you mean"},
 		{".*", `{"x-max-length":5}`, "Did you mean"},
 		{"*", `{"max-length":5}`, "not a wildcard"},
 	} {

@@ -27,6 +27,9 @@ func policyHint(expression string, definition map[string]json.RawMessage, operat
 		}
 	}
 	if unknown != nil {
+		if valueHint != "" {
+			unknown = append(unknown, "For another key, "+valueHint)
+		}
 		return strings.Join(unknown, " ")
 	}
 	if _, err := pattern.Compile(expression); err != nil {
