@@ -41,10 +41,13 @@ type Error struct {
 	closed       bool // see IsClosed
 	nodeFailure  bool // see IsNodeFailure
 
+	//lint:ignore U1000 package errcode uses it through an unexported method
 	errorDetails
 }
 
 type errorDetails = errcode.Carrier
+
+var _ errcode.Error = (*Error)(nil)
 
 func (e *Error) Error() string {
 	if e.Cause == nil {

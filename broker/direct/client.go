@@ -33,10 +33,13 @@ type Closed struct {
 	Code uint16
 	Text string // "NOT_FOUND - no queue 'q' in vhost '/'"
 
+	//lint:ignore U1000 package errcode uses it through an unexported method
 	errorDetails
 }
 
 type errorDetails = errcode.Carrier
+
+var _ errcode.Error = (*Closed)(nil)
 
 func (c *Closed) Error() string { return fmt.Sprintf("%d %s", c.Code, c.Text) }
 

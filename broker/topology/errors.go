@@ -21,10 +21,13 @@ type Error struct {
 	Kind error
 	Text string
 
+	//lint:ignore U1000 package errcode uses it through an unexported method
 	errorDetails
 }
 
 type errorDetails = errcode.Carrier
+
+var _ errcode.Error = (*Error)(nil)
 
 func (e *Error) Error() string { return e.Text }
 func (e *Error) Unwrap() error { return e.Kind }

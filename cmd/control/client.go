@@ -28,10 +28,13 @@ type Refusal struct {
 	Reason string
 	Body   []byte // the raw response body
 
+	//lint:ignore U1000 package errcode uses it through an unexported method
 	errorDetails
 }
 
 type errorDetails = errcode.Carrier
+
+var _ errcode.Error = (*Refusal)(nil)
 
 func (r *Refusal) Error() string { return r.Reason }
 

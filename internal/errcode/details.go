@@ -44,7 +44,8 @@ type Carrier struct{ attached Details }
 
 func (c *Carrier) details() *Details { return &c.attached }
 
-type carrier interface {
+// Error is an error that embeds a Carrier.
+type Error interface {
 	error
 	details() *Details
 }
@@ -61,7 +62,7 @@ func (e *detailed) As(target any) bool   { return errors.As(e.error, target) }
 
 // Of returns the details of an error, which may be nil.
 func Of(err error) Details {
-	e, ok := errors.AsType[carrier](err)
+	e, ok := errors.AsType[Error](err)
 	if !ok {
 		return Details{}
 	}
@@ -81,12 +82,12 @@ func With(err error, d Details) error {
 	had := Of(err)
 	d = Details{cmp.Or(d.Code, had.Code), cmp.Or(d.Resource, had.Resource), cmp.Or(d.Argument, had.Argument), cmp.Or(d.Fault, had.Fault)}
 	_, wrapped := err.(*detailed) // may be a sentinel, which errors.Is must still find
-	if _, embeds := err.(carrier); wrapped || !embeds {
+	if _, embeds := err.(Error); wrapped || !embeds {
 		return &detailed{err, Carrier{d}}
 	}
 	copied := reflect.New(reflect.TypeOf(err).Elem())
 	copied.Elem().Set(reflect.ValueOf(err).Elem())
-	e := copied.Interface().(carrier)
+	e := copied.Interface().(Error)
 	*e.details() = d
 	return e
 }

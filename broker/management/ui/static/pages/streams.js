@@ -25,6 +25,7 @@ import { Stream, retention } from "./stream.js";
  * @property {string[]} [binding_keys]
  * @property {string} [leader]
  * @property {Record<string, unknown>} [arguments]
+ * @property {Record<string, unknown>} [effective_settings]
  * @property {number} [messages]
  * @property {number} [message_bytes]
  * @property {number} [publish_rate]
