@@ -14,8 +14,9 @@ import (
 	"github.com/warrenmq/warren/internal/errcode"
 )
 
-// The core counts failed logins, refused connections, unroutable messages and the failed outcomes of publishes. A front end counts every
-// other error when it reports the error to its client, because only the front end knows which errors it handles itself.
+// The core counts the failures of Login and Open, unroutable messages and the failed outcomes of publishes. A front end counts every other
+// error when it reports the error to its client, because only the front end knows which errors it handles itself. That includes a
+// connection over the protocol's own limit.
 
 // CountRefusedPublish counts messages that were refused before Session.Publish, or in a commit. A front end passes an error of its own
 // protocol as an *Error, wrapped with the errcode.Details of the original. Any goroutine may call it after Start.

@@ -61,6 +61,10 @@ func TestRefusedConnects(t *testing.T) {
 				if tc.name == "wrong password" && time.Since(began) < auth.LoginPenalty {
 					t.Errorf("refused after only %v", time.Since(began))
 				}
+				got := r.broker.Config().Stats.Refusals.Recent()
+				if strings.HasSuffix(tc.name, "connection limit") && (len(got) != 1 || got[0].Reason != "connection_limit" || got[0].Count != 1) {
+					t.Errorf("counted %+v", got)
+				}
 			})
 		})
 	}

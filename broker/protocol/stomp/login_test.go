@@ -145,6 +145,26 @@ func TestConnectionLimits(t *testing.T) {
 	})
 }
 
+func TestConnectionLimitsAreCountedAsRefusals(t *testing.T) {
+	for key, limit := range map[string]func(*rig){
+		"stomp.max_connections":     func(r *rig) { r.cfg.MaxConnections = 1 },
+		"web_stomp.max_connections": func(r *rig) { r.cfg.MaxWebConnections, r.accept = 1, webSocket(nil) },
+		"node connection limit":     func(r *rig) { r.cfg.MaxConnections, r.coreCfg.MaxConnections = 1, 1 },
+	} {
+		run(t, func(t *testing.T, r *rig) {
+			limit(r)
+			r.connect()
+			c := r.dial()
+			c.send("CONNECT")
+			c.expectLast("ERROR|message:Bad CONNECT||" + key)
+			got := r.broker.Config().Stats.Refusals.Recent()
+			if len(got) != 1 || got[0].Reason != "connection_limit" || got[0].Count != 1 {
+				t.Errorf("%s: counted %+v", key, got)
+			}
+		})
+	}
+}
+
 func TestFrameSizeLimits(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.cfg.MaxFrameSizeUnauthenticated, r.cfg.MaxFrameSize = 300, 1000

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // protocolLabel names STOMP in metrics and login counters.
@@ -47,7 +48,9 @@ func (s *Server) admit(c *conn) error {
 		limit, key, c.counted = s.cfg.MaxWebConnections, "web_stomp.max_connections", &s.openWeb
 	}
 	if c.counted.Add(1) > int64(limit) && limit > 0 {
-		return errorf("Bad CONNECT", "connection refused: the limit %s (%d) is reached", key, limit)
+		e := errorf("Bad CONNECT", "connection refused: the limit %s (%d) is reached", key, limit)
+		c.client.CountRefusedRequest(errcode.ConnectionLimit.Wrap(&core.Error{Kind: core.NotAllowed, Text: e.detail}))
+		return e
 	}
 	return nil
 }

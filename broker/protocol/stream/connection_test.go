@@ -58,6 +58,20 @@ func TestB1RefusalsEndTheConnection(t *testing.T) {
 	})
 }
 
+func TestConnectionLimitIsCountedAsARefusal(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.cfg.MaxConnections = 1
+		r.connect()
+		c := r.login()
+		c.expectCode(&frame.Open{VHost: "/"}, frame.VHostRefused)
+		c.expectEnd()
+		got := r.broker.Config().Stats.Refusals.Recent()
+		if len(got) != 1 || got[0].Reason != "connection_limit" || got[0].Count != 1 {
+			t.Errorf("counted %+v", got)
+		}
+	})
+}
+
 func TestB1StepsHaveAnOrderASizeLimitAndADeadline(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		began := time.Now()

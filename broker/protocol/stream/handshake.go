@@ -134,6 +134,7 @@ func (h handshake) open(ctx context.Context) (uint32, error) {
 		err = c.server.admit(c)
 	}
 	if err != nil {
+		c.client.CountRefusedRequest(err) // does nothing if Open has already counted it
 		c.out.send(id, &frame.OpenResponse{Code: frame.VHostRefused})
 		return 0, &refusal{frame.VHostRefused, err}
 	}

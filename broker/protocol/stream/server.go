@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // protocolLabel names the protocol in listings, metrics and login counters.
@@ -76,7 +77,8 @@ func (s *Server) admit(c *conn) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if limit := s.cfg.MaxConnections; limit > 0 && len(s.open) >= limit {
-		return fmt.Errorf("connection refused: the limit stream.max_connections (%d) is reached", limit)
+		text := fmt.Sprintf("connection refused: the limit stream.max_connections (%d) is reached", limit)
+		return errcode.ConnectionLimit.Wrap(&core.Error{Kind: core.NotAllowed, Text: text})
 	}
 	s.open[c] = struct{}{}
 	return nil
