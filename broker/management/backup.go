@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // backupAPI serves backups.
@@ -94,7 +95,7 @@ func (scope backupScope) contents(t *topology.Topology) (c backupContents) {
 func (scope backupScope) check(c backupContents) error {
 	switch {
 	case scope.vhost != "" && len(c.vhosts) == 0:
-		return &topology.Error{Kind: topology.ErrNotFound, Text: fmt.Sprintf("virtual host %q does not exist", scope.vhost)}
+		return errcode.VHostNotFound.Wrap(&topology.Error{Kind: topology.ErrNotFound, Text: fmt.Sprintf("virtual host %q does not exist", scope.vhost)})
 	case scope.queue != "" && len(c.omitted) > 0:
 		return &topology.Error{Kind: topology.ErrPreconditionFailed,
 			Text: fmt.Sprintf("queue %q cannot be backed up because it is %s", scope.queue, c.omitted[0].Reason)}

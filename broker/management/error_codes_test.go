@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/internal/errcode"
 )
 
@@ -56,6 +57,81 @@ func TestErrorCodesSeparateResponsesWithTheSameStatus(t *testing.T) {
 		if r := w.as(c[0], c[1]); string(errorCode(r)) != c[2] {
 			t.Errorf("%q: got %d %s with the code %q", c, r.Code, r.Body, errorCode(r))
 		}
+	}
+}
+
+// vhostRequests calls f for each endpoint that has a virtual host in its path. The function request returns a valid request for it.
+func vhostRequests(w *world, f func(e api.Endpoint, request func(vhost string) string)) {
+	for _, e := range w.server.gate.Endpoints() {
+		if !strings.Contains(e.Pattern, "{vhost}") || e.Method+" "+e.Pattern == "PUT /api/vhosts/{vhost}" { // that route creates it
+			continue
+		}
+		f(e, func(vhost string) string {
+			return e.Method + " " + strings.Replace(examplePath(e), "%2F", vhost, 1) + " " + exampleBody(e)
+		})
+	}
+}
+
+func TestEveryRouteReportsAMissingVHost(t *testing.T) {
+	w := populatedWorld(t)
+	w.addUser("admin", "administrator")
+	vhostRequests(w, func(_ api.Endpoint, request func(string) string) {
+		if r := w.as("admin", request("none")); r.Code >= 400 && errorCode(r) != errcode.VHostNotFound {
+			t.Errorf("%s: got %d %s with the code %q", request("none"), r.Code, r.Body, errorCode(r))
+		}
+	})
+}
+
+func TestCodeRevealsAMissingVHostOnlyIfTheResponseDoes(t *testing.T) {
+	w := populatedWorld(t)
+	w.steps([]step{{"PUT /api/vhosts/secret {}", 201, ""}})
+	for _, tag := range []string{"management", "policymaker", "monitoring"} {
+		w.addUser(tag, tag)
+		vhostRequests(w, func(e api.Endpoint, request func(string) string) {
+			missing, hidden := w.as(tag, request("none")), w.as(tag, request("secret"))
+			same := missing.Code == hidden.Code && missing.Body.String() == strings.ReplaceAll(hidden.Body.String(), "secret", "none")
+			want := errcode.VHostNotFound
+			if same && (tag != "monitoring" || errorCode(hidden) == errcode.MissingTag) { // that tag may list all virtual hosts
+				want = errorCode(hidden)
+			} else if tag != "monitoring" && strings.HasPrefix(e.Pattern, "/api/stream/connections/{vhost}/{name}/") {
+				want = errcode.ObjectNotFound // a missing connection gets the same 404
+			}
+			if got := errorCode(missing); (missing.Code >= 400 && got != want) || errorCode(hidden) == errcode.VHostNotFound {
+				t.Errorf("%s %s as %s: got %d %q, want %q; an existing virtual host gets %d %q",
+					e.Method, e.Pattern, tag, missing.Code, got, want, hidden.Code, errorCode(hidden))
+			}
+			// If the other objects in the path are missing too, both requests may get the same 404.
+			without := func(vhost string) *httptest.ResponseRecorder {
+				path := variable.ReplaceAllString(strings.Replace(e.Pattern, "{vhost}", vhost, 1), "nowhere")
+				return w.as(tag, e.Method+" "+path+" "+exampleBody(e))
+			}
+			missing, hidden = without("none"), without("secret")
+			same = missing.Code == hidden.Code && missing.Body.String() == hidden.Body.String()
+			if same && tag != "monitoring" && errorCode(missing) != errorCode(hidden) {
+				t.Errorf("%s %s as %s: only the code %q reveals that the virtual host is missing", e.Method, e.Pattern, tag, errorCode(missing))
+			}
+		})
+	}
+}
+
+func TestVHostOutsideThePathIsReportedAsMissing(t *testing.T) {
+	w := populatedWorld(t)
+	w.addUser("admin", "administrator")
+	w.addUser("maker", "policymaker", "/")
+	const shovel = `PUT /api/parameters/shovel/%2F/s {"value":{"src-uri":"amqp:///none","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}}`
+	if r := w.as("maker", shovel); errorCode(r) != errcode.BadRequest { // the response is the same as for a virtual host without access
+		t.Errorf("policymaker: got %d %s with the code %q", r.Code, r.Body, errorCode(r))
+	}
+	for _, request := range []string{
+		`PUT /api/users/new {"password":"p","tags":"","permissions":{"none":{"configure":"","write":"","read":""}}}`,
+		shovel,
+	} {
+		if r := w.as("admin", request); errorCode(r) != errcode.VHostNotFound {
+			t.Errorf("%s: got %d %s with the code %q", request, r.Code, r.Body, errorCode(r))
+		}
+	}
+	if err := (backupScope{vhost: "none"}).check(backupContents{}); errcode.Of(err).Code != errcode.VHostNotFound {
+		t.Errorf("backup: got %v with %+v", err, errcode.Of(err))
 	}
 }
 

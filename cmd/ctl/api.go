@@ -197,6 +197,11 @@ func isNotFound(err error) bool { return refusedWith(err, http.StatusNotFound) !
 // isMissing reports whether an object does not exist.
 func isMissing(err error) bool { return isNotFound(err) && !hasCode(err, errcode.UnknownRoute) }
 
+// isMissingInPath reports whether the virtual host or another object in the request's path does not exist.
+func isMissingInPath(err error) bool {
+	return isNotFound(err) && (hasCode(err, errcode.ObjectNotFound) || hasCode(err, errcode.VHostNotFound))
+}
+
 // orMissing replaces a "not found" response with the error missing.
 func orMissing(err, missing error) error {
 	if isMissing(err) {

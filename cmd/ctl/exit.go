@@ -105,5 +105,6 @@ var accessHints = map[errcode.Code]string{
 	errcode.LoopbackOnly:  "this user cannot log in remotely. On the node's machine, create another user with 'warrenctl add_user'.",
 	errcode.MissingTag:    "the user lacks a tag that this command needs. An administrator can set it with 'warrenctl set_user_tags'.",
 	errcode.TopicRefused:  "the user lacks a topic permission. An administrator can grant it with 'warrenctl set_topic_permissions'.",
+	errcode.VHostNotFound: "the virtual host does not exist. Check its name with 'warrenctl list_vhosts'.",
 	errcode.AccessRefused: "the user lacks a permission in this virtual host. An administrator can grant it with 'warrenctl set_permissions'.",
 }

@@ -31,6 +31,29 @@ func TestPolicyHints(t *testing.T) {
 	}
 }
 
+func TestSetPermissionsNamesTheMissingVHost(t *testing.T) {
+	for _, code := range []errcode.Code{errcode.VHostNotFound, ""} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if code != "" {
+				w.Header().Set(errcode.Header, string(code))
+			}
+			switch {
+			case r.Method == http.MethodPut:
+				http.Error(w, `{"error":"bad_request","reason":"vhost_or_user_not_found"}`, http.StatusBadRequest)
+			case r.URL.Path == "/api/vhosts/v":
+				http.Error(w, `{"error":"Object Not Found","reason":"Not Found"}`, http.StatusNotFound)
+			default:
+				fmt.Fprint(w, "{}")
+			}
+		}))
+		r := runAs(t, "warrenctl", strings.Fields("--url "+node.URL+" set_permissions -p v u a b c")...)
+		node.Close()
+		if r.code != exitUnavailable || !strings.Contains(r.err, "Virtual host v does not exist") {
+			t.Errorf("code %q: got exit code %d with %q", code, r.code, r.err)
+		}
+	}
+}
+
 // The responses without a code are those of 0.4.0.
 func TestErrorCodeDecidesTheMessage(t *testing.T) {
 	for _, c := range []struct {
@@ -49,6 +72,11 @@ func TestErrorCodeDecidesTheMessage(t *testing.T) {
 		{"delete_queue q", 400, errcode.BadRequest, "queue 'q' in vhost '/' in use", exitUsage, "queue 'q' in vhost '/' in use"},
 		{"list_stream_tracking s", 404, errcode.UnknownRoute, "Not Found", exitUnavailable, noRoute},
 		{"list_stream_tracking s", 404, errcode.ObjectNotFound, "reworded", exitUnavailable, "The stream does not exist"},
+		{"list_stream_tracking s", 404, errcode.VHostNotFound, "Not Found", exitUnavailable, "The stream does not exist"},
+		{"list_stream_tracking s", 404, "", "Not Found", exitUnavailable, "The stream does not exist"},
+		{"delete_stream_offset --stream s --reference r", 401, errcode.VHostNotFound, "Access refused.", exitNoPerm, "list_vhosts"},
+		{"cancel_scheduled --number 1 q", 404, errcode.VHostNotFound, "Not Found", exitData, "no queue 'q' in vhost '/'"},
+		{"cancel_scheduled --number 1 q", 404, "", "Not Found", exitData, "no queue 'q' in vhost '/'"},
 		{"add_vhost v", 400, errcode.VHostLimit, "reworded", exitUsage, "reworded"},
 		{"list_users", 401, errcode.MissingTag, "reworded", exitNoPerm, "set_user_tags"},
 		{"list_users", 401, "", "read access to queue 'topic' in vhost '/' refused for user 'u'", exitNoPerm, "set_permissions"},

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
-	"github.com/warrenmq/warren/internal/errcode"
 )
 
 func scheduleCommands() []*command {
@@ -187,7 +186,7 @@ func changeScheduled(c *call, t *scheduleTarget, name, method string, body any, 
 	var changed struct{ Count uint64 }
 	err := c.node.Request(c.ctx, method, path, body, &changed)
 	if isMissing(err) {
-		if hasCode(err, errcode.ObjectNotFound) {
+		if isMissingInPath(err) {
 			return t.notFound(c.vhost, name)
 		}
 		return &failure{code: exitData, text: err.Error()}

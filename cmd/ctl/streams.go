@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
-	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // streamCommands returns the commands of RabbitMQ's stream plugin, and Warren's commands for stored offsets.
@@ -28,7 +27,7 @@ func streamPath(c *call, stream string, rest ...string) string {
 
 // streamFailure replaces the API's generic text for a missing stream.
 func streamFailure(c *call, err error, stream string) error {
-	if hasCode(err, errcode.ObjectNotFound) {
+	if isMissingInPath(err) {
 		return &failure{code: exitUnavailable, text: "The stream does not exist", remedy: partitionHint(c, stream)}
 	}
 	return err

@@ -274,7 +274,7 @@ func setPermissions(c *call, user, vhost string, patterns []string) error {
 
 // userOrVHost makes an error more specific by checking which object is missing: the user or the virtual host.
 func userOrVHost(c *call, err error, user, vhost string) error {
-	if !hasCode(err, errcode.NotFound) {
+	if !hasCode(err, errcode.NotFound) && !hasCode(err, errcode.VHostNotFound) {
 		return err
 	}
 	return cmp.Or(requireUserAndVHost(c, user, vhost), err)

@@ -66,8 +66,9 @@ var Table = [...]struct {
 	{WrongUserID, "The message's `user_id` property names another user", nil},
 	{Forbidden, "The request's origin is not allowed, or `/api/warren/authenticate` rejected the credentials", []int{403}},
 	{UnknownRoute, "This node has no route with this path", nil},
-	{ObjectNotFound, "The route exists, but an object in its path does not", nil},
-	{VHostNotFound, "The virtual host that the operation needs does not exist", nil},
+	{ObjectNotFound, "The route exists, but an object in its path, other than the virtual host, does not", nil},
+	{VHostNotFound, "A virtual host that the request names does not exist. The status depends on the route. " +
+		"A user who may not list all virtual hosts gets this code only if the status or the body also shows it", nil},
 	{NotFound, "Another object that the operation needs does not exist", []int{404}},
 	{MethodNotAllowed, "The route or the object does not allow this method, or the route is disabled", []int{405}},
 	{Conflict, "The state of the cluster or the node does not allow the request, as on a standby", []int{409}},

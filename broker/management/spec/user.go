@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/typed"
 )
 
@@ -137,7 +138,7 @@ func (g Grants) MergeLimits(old map[string]int64) (limits map[string]int64, chan
 
 func inlinePermission(user, vhost string, permissions Object, hasVHost func(string) bool) (p auth.Permission, err error) {
 	if !hasVHost(vhost) {
-		return p, Invalid(fmt.Sprintf("virtual host %q does not exist", vhost))
+		return p, errcode.VHostNotFound.Wrap(Invalid(fmt.Sprintf("virtual host %q does not exist", vhost)))
 	}
 	f, err := permissions.object(vhost)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Users serves users.
@@ -122,7 +123,7 @@ func (s *Users) putUser(w http.ResponseWriter, r *http.Request, p api.Params) er
 	}
 	g, err := spec.UserGrants(u.Name, known, f, s.Defs.HasVHost)
 	if err != nil {
-		return api.BadRequest(err.Error())
+		return api.BadRequest(err.Error()).WithCode(errcode.Of(err).Code)
 	}
 	if err := s.Access.PutUser(r.Context(), u); err != nil {
 		return err

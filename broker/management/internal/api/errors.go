@@ -17,7 +17,7 @@ import (
 // Error is an error with its HTTP response.
 type Error struct {
 	Status int
-	Code   errcode.Code // optional; see WriteError
+	Code   errcode.Code // optional; see codedResponse
 	Body   any          // encoded as JSON; nil for an empty body
 
 	denied []any // if set, the Gate logs a denial with these attributes
@@ -108,10 +108,17 @@ func AccessRefused(c *Caller, cause error) error {
 	return e
 }
 
-// WriteError responds with an error. The code is that of the *Error, or else the one that err carries, or else the default for the status.
+// codedResponse returns a new *Error for err. Its code is that of the *Error in err, or else the one that err carries, or else the default
+// for the status.
+func codedResponse(err error) *Error {
+	e := *responseTo(err)
+	return e.WithCode(errcode.ForResponse(e.Status, cmp.Or(e.Code, errcode.Of(err).Code)))
+}
+
+// WriteError responds with an error and its code.
 func WriteError(w http.ResponseWriter, err error) {
-	e := responseTo(err)
-	w.Header().Set(errcode.Header, string(errcode.ForResponse(e.Status, cmp.Or(e.Code, errcode.Of(err).Code))))
+	e := codedResponse(err)
+	w.Header().Set(errcode.Header, string(e.Code))
 	if e.Body != nil {
 		writeJSON(w, e.Status, e.Body)
 	} else {

@@ -117,7 +117,21 @@ func (s *Gate) serveAdmitted(e *Endpoint, w http.ResponseWriter, r *http.Request
 	if err != nil {
 		return err
 	}
-	return s.serveVisible(e, w, r, func(w http.ResponseWriter) error { return s.handle(e, w, r, p) })
+	return s.serveVisible(e, w, r, func(w http.ResponseWriter) error { return s.reportMissingVHost(e, r, p, s.handle(e, w, r, p)) })
+}
+
+// reportMissingVHost gives err the code VHostNotFound if the request failed because the virtual host in its path does not exist. The status
+// and the body stay as they are, because they follow RabbitMQ and differ between routes.
+func (s *Gate) reportMissingVHost(e *Endpoint, r *http.Request, p Params, err error) error {
+	vhost, named := p["vhost"]
+	if err == nil || !named || s.Defs.HasVHost(vhost) || (!e.revealsVHost(p) && !CallerOf(r.Context()).CanSeeVHost(vhost)) {
+		return err
+	}
+	switch response := codedResponse(err); response.Code {
+	case errcode.ObjectNotFound, errcode.NotFound, errcode.AccessRefused: // a missing virtual host has no objects and no permissions
+		return response.WithCode(errcode.VHostNotFound)
+	}
+	return err
 }
 
 // handle checks the objects in the path, and runs the handler.

@@ -91,6 +91,12 @@ func (e *Endpoint) validate() error {
 	return nil
 }
 
+// revealsVHost reports whether the route's responses show a caller without access whether the virtual host in the path exists. MustExist does
+// not show it if the path names another object, because a 404 could be about either.
+func (x *Route) revealsVHost(p Params) bool {
+	return x.VHost == VHostAccess || x.VHost == VHostOrMonitor || (x.MustExist && len(p) == 1)
+}
+
 // refusal returns the code and the reason why an authenticated caller may not use the route, or "". A nonexistent virtual host is not a
 // reason, so that the caller gets 404 instead of 401.
 func (x *Route) refusal(defs Catalog, c *Caller, method string, p Params) (errcode.Code, string) {

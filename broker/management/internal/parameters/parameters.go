@@ -125,7 +125,13 @@ func (s *Runtime) putParameter(w http.ResponseWriter, r *http.Request, p api.Par
 	}
 	x := topology.Parameter{VHost: p["vhost"], Component: p["component"], Name: p["name"], Value: f["value"]}
 	c, reason := spec.ParameterCommand(x)
-	reason = cmp.Or(reason, s.checkShovelAccess(api.CallerOf(r.Context()), x), checkUpstreamAccess(api.CallerOf(r.Context()), x))
+	if reason != "" {
+		return api.BadRequest(reason)
+	}
+	if err := s.checkShovelAccess(api.CallerOf(r.Context()), x); err != nil {
+		return err
+	}
+	reason = checkUpstreamAccess(api.CallerOf(r.Context()), x)
 	s.Defs.View(func(t *topology.Topology) { reason = cmp.Or(reason, spec.CheckNewLink(t, x)) })
 	if reason != "" {
 		return api.BadRequest(reason)
@@ -183,22 +189,26 @@ func (s *Runtime) Delete(w http.ResponseWriter, r *http.Request, p api.Params) e
 	return s.Audit.Finish(w, r, err, false, "parameter.cleared", "vhost", p["vhost"], "component", p["component"], "name", p["name"])
 }
 
-// checkShovelAccess returns a reason why the caller may not define shovel x, or "". A URI without a host connects to this cluster without
+// checkShovelAccess returns an error if the caller may not define shovel x. A URI without a host connects to this cluster without
 // credentials, so the caller must have access to that URI's virtual host. Otherwise a shovel would open up any virtual host.
-func (s *Runtime) checkShovelAccess(c *api.Caller, x topology.Parameter) (reason string) {
+func (s *Runtime) checkShovelAccess(c *api.Caller, x topology.Parameter) error {
 	if x.Component != topology.ShovelComponent || c.Operator {
-		return ""
+		return nil
 	}
 	d, err := shovel.Parse(x.Name, x.Value)
 	if err != nil {
-		return err.Error()
+		return api.BadRequest(err.Error())
 	}
 	for _, vhost := range d.LocalVHosts() {
-		if !s.Defs.HasVHost(vhost) || !c.CanAccess(vhost) {
-			return fmt.Sprintf("Validation failed\n\nuser %q may not connect to vhost %q\n", c.Name(), shownVHost(vhost))
+		if exists := s.Defs.HasVHost(vhost); !exists || !c.CanAccess(vhost) {
+			e := api.BadRequest(fmt.Sprintf("Validation failed\n\nuser %q may not connect to vhost %q\n", c.Name(), shownVHost(vhost)))
+			if !exists && c.CanSeeVHost(vhost) {
+				e.Code = errcode.VHostNotFound
+			}
+			return e
 		}
 	}
-	return ""
+	return nil
 }
 
 // shownVHost hides the part of a URI's virtual host before an @, which could be the end of a password that was not percent-encoded.
