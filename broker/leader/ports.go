@@ -18,7 +18,7 @@ var (
 	// ErrExclusive means that an exclusive consumer conflicts with another consumer.
 	ErrExclusive = errcode.Locked.Wrap(errors.New("queue in exclusive use"))
 	// ErrSingleActive is returned for basic.get on a quorum queue with a single active consumer.
-	ErrSingleActive = errors.New("operation not supported by a queue with a single active consumer")
+	ErrSingleActive = errcode.NotImplemented.Wrap(errors.New("operation not supported by a queue with a single active consumer"))
 	// ErrStream is returned for operations that would remove messages from a stream, such as basic.get or a purge.
 	ErrStream = errors.New("operation not supported by streams")
 	// ErrUnavailable means that no leader served the request in time. The request may still take effect.

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -56,6 +57,62 @@ func TestErrorCodesSeparateResponsesWithTheSameStatus(t *testing.T) {
 	} {
 		if r := w.as(c[0], c[1]); string(errorCode(r)) != c[2] {
 			t.Errorf("%q: got %d %s with the code %q", c, r.Code, r.Body, errorCode(r))
+		}
+	}
+}
+
+func TestBadRequestsHaveSpecificCodes(t *testing.T) {
+	w := newWorld(t)
+	w.server.cfg.MaxBodyBytes = 500
+	w.rewire()
+	w.addUser("admin", "administrator", "/")
+	w.addUser("p", "protected")
+	w.steps([]step{
+		{"PUT /api/vhosts/v {}", 201, ""}, {`PUT /api/vhost-limits/v/max-queues {"value":0}`, 204, ""},
+		{`PUT /api/queues/%2F/q {"durable":true}`, 201, ""}, {`PUT /api/exchanges/%2F/x {"type":"topic"}`, 201, ""},
+		{`PUT /api/stream/super-streams/%2F/s {"partitions":1}`, 204, ""},
+	})
+	const load, overLimit, noVHost = "POST /api/definitions ", `{"vhost":"v","name":"q"}`, `{"vhost":"none","name":"q"}`
+	const binding = `{"vhost":"v","source":"amq.topic","destination":"q","destination_type":"queue","routing_key":""}`
+	for _, c := range [][2]string{
+		{`PUT /api/queues/%2F/q {"durable":true,"auto_delete":true}`, "inequivalent"},
+		{`PUT /api/queues/%2F/q {"durable":true,"arguments":{"x-queue-type":"quorum"}}`, "inequivalent"},
+		{`PUT /api/exchanges/%2F/x {"type":"direct"}`, "inequivalent"},
+		{`PUT /api/queues/%2F/new {"durable":true,"arguments":{"x-max-length":"many"}}`, "bad_request"},
+		{`PUT /api/stream/super-streams/%2F/s {"partitions":1}`, "precondition_failed"},
+		{`PUT /api/users/p {"password":"x","tags":""}`, "precondition_failed"},
+		{"DELETE /api/users/p", "precondition_failed"},
+		{"PUT /api/vhosts/v " + strings.Repeat(" ", 501), "too_large"},
+		{"POST /api/exchanges/%2F/x/publish " + strings.Repeat(" ", 501), "too_large"},
+		{load + strings.Repeat(" ", 501), "too_large"},
+		{load + "{", "bad_request"},
+		{load + `{"queues":[1]}`, "import_failed"},
+		{load + `{"queues":[` + overLimit + `],"bindings":[` + binding + `]}`, "queue_limit"},
+		{load + `{"queues":[` + noVHost + `]}`, "vhost_not_found"},
+		{load + `{"users":[{"name":"n","password":"p","tags":"","permissions":{"none":{}}}]}`, "vhost_not_found"},
+		{load + `{"queues":[` + overLimit + "," + noVHost + `]}`, "import_failed"},
+	} {
+		if r := w.as("admin", c[0]); r.Code != http.StatusBadRequest || string(errorCode(r)) != c[1] {
+			t.Errorf("%.120s: got %d with the code %q, want %q: %s", c[0], r.Code, errorCode(r), c[1], r.Body)
+		}
+	}
+}
+
+func TestRefusedGetsAndPublishesHaveSpecificCodes(t *testing.T) {
+	w, b := withBroker(t)
+	w.steps([]step{
+		{`PUT /api/queues/%2F/s {"durable":true,"arguments":{"x-queue-type":"stream"}}`, 201, ""},
+		{`PUT /api/queues/%2F/one {"durable":true,"arguments":{"x-queue-type":"quorum","x-single-active-consumer":true}}`, 201, ""},
+	})
+	b.Refuse(errors.New("full"))
+	const get = `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`
+	for _, c := range [][3]string{
+		{"/api/queues/%2F/s/get", get, "not_implemented"},
+		{"/api/queues/%2F/one/get", get, "not_implemented"},
+		{"/api/exchanges/%2F/amq.default/publish", `{"routing_key":"full","payload":"","payload_encoding":"string","properties":{}}`, "publish_rejected"},
+	} {
+		if got := w.ask(http.MethodPost, c[0], c[1]); got.Code != http.StatusBadRequest || got.Header[errcode.Header] != c[2] {
+			t.Errorf("got %+v, want the code %q", got, c[2])
 		}
 	}
 }

@@ -3,6 +3,7 @@ package topology
 import (
 	"cmp"
 
+	"github.com/warrenmq/warren/internal/errcode"
 	"github.com/warrenmq/warren/internal/setting"
 )
 
@@ -63,6 +64,6 @@ func typed(v any, present bool) string {
 }
 
 func inequivalent(name string, r resource, declared, current string) error {
-	return refuse(ErrPreconditionFailed, "inequivalent arg '%s' for %v: received %s but current is %s",
-		name, r, declared, current)
+	return errcode.Inequivalent.Wrap(refuse(ErrPreconditionFailed, "inequivalent arg '%s' for %v: received %s but current is %s",
+		name, r, declared, current))
 }

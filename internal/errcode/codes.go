@@ -27,11 +27,14 @@ const (
 	MethodNotAllowed   Code = "method_not_allowed"
 	Conflict           Code = "conflict"
 	PreconditionFailed Code = "precondition_failed"
+	Inequivalent       Code = "inequivalent"
 	InUse              Code = "in_use"
 	NotEmpty           Code = "not_empty"
 	Locked             Code = "locked"
 	NotReplicated      Code = "not_replicated"
 	TooLarge           Code = "too_large"
+	PublishRejected    Code = "publish_rejected"
+	ImportFailed       Code = "import_failed"
 	VHostLimit         Code = "vhost_limit"
 	QueueLimit         Code = "queue_limit"
 	ExchangeLimit      Code = "exchange_limit"
@@ -73,11 +76,15 @@ var Table = [...]struct {
 	{MethodNotAllowed, "The route or the object does not allow this method, or the route is disabled", []int{405}},
 	{Conflict, "The state of the cluster or the node does not allow the request, as on a standby", []int{409}},
 	{PreconditionFailed, "A condition does not hold. For example, the object already exists or is protected", []int{412, 428}},
+	{Inequivalent, "The queue or the exchange already exists with other properties or arguments", nil},
 	{InUse, "The queue has consumers, or the exchange has bindings", nil},
 	{NotEmpty, "The queue has messages", nil},
 	{Locked, "Another connection uses the queue exclusively", nil},
 	{NotReplicated, "The queue has no replicas", nil},
-	{TooLarge, "The message or its properties exceed a size limit", nil},
+	{TooLarge, "The request's body, the message or its properties exceed a size limit", nil},
+	{PublishRejected, "The message was rejected as with `basic.nack`, for example because a queue is full", nil},
+	{ImportFailed, "Some definitions were not imported, and the body lists them. " +
+		"If their causes have exactly one specific code, such as `queue_limit`, the response has that code instead", nil},
 	{VHostLimit, "The limit on virtual hosts is reached", nil},
 	{QueueLimit, "A limit on queues is reached", nil},
 	{ExchangeLimit, "The limit on exchanges is reached", nil},
@@ -85,7 +92,7 @@ var Table = [...]struct {
 	{ChannelLimit, "A limit on channels is reached", nil},
 	{TooManyRequests, "A quota is exceeded, or the node is busy. Try again later", []int{429}},
 	{Internal, "The request failed unexpectedly", []int{500}},
-	{NotImplemented, "The node or the queue's type does not support the operation", []int{501}},
+	{NotImplemented, "The node or the queue does not support the operation, such as getting messages from a stream", []int{501}},
 	{Unavailable, "The node cannot perform the request now, or a health check failed", []int{503}},
 }
 

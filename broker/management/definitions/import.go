@@ -5,6 +5,7 @@
 package definitions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // maxConcurrency limits the changes in flight. The meta group batches concurrent changes into one log entry.
@@ -69,6 +71,7 @@ type importer struct {
 	mu     sync.Mutex
 	report ImportReport
 	failed map[objectID]bool
+	cause  errcode.Code      // see recordCause
 	limits []entry           // vhost limits, deferred until the queues are imported
 	links  []entry           // shovels and federation upstreams, deferred until the bindings are imported
 	inline []auth.Permission // permissions found inside user entries
@@ -143,7 +146,7 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 	i.warnOfPolicyEffects()
 	i.report.sort()
 	if i.report.FailedCount > 0 {
-		return &ImportError{i.report}
+		return cmp.Or(i.cause, errcode.ImportFailed).Wrap(&ImportError{ImportReport: i.report})
 	}
 	return nil
 }
@@ -194,6 +197,7 @@ func (i *importer) record(e entry, err error) error {
 		i.skip(e, err.Error())
 	case isRefusal(err):
 		i.fail(e, err.Error())
+		i.recordCause(errcode.Of(err).Code)
 	default:
 		return err
 	}
@@ -293,7 +297,7 @@ func (i *importer) requireVHost(e entry) (string, error) {
 	case i.hasFailed(objectID{kind: "vhosts", name: vhost}):
 		return "", spec.Invalid("its virtual host was not imported")
 	default:
-		return "", spec.Invalid(fmt.Sprintf("Please create virtual host %q prior to importing definitions.", vhost))
+		return "", errcode.VHostNotFound.Wrap(spec.Invalid(fmt.Sprintf("Please create virtual host %q prior to importing definitions.", vhost)))
 	}
 }
 

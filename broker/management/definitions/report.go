@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 const (
@@ -64,7 +65,16 @@ func (r *ImportReport) sort() {
 }
 
 // ImportError means that the whole file was processed, but some entries could not be imported.
-type ImportError struct{ ImportReport }
+type ImportError struct {
+	ImportReport
+
+	//lint:ignore U1000 package errcode uses it through an unexported method
+	errorDetails
+}
+
+type errorDetails = errcode.Carrier
+
+var _ errcode.Error = (*ImportError)(nil)
 
 // Summary counts the failures without listing them.
 func (e *ImportError) Summary() string {
@@ -98,6 +108,19 @@ func (i *importer) fail(e entry, reason string) {
 		i.failed[objectID{kind: "limits", vhost: vhost}], i.report.LostRestriction = true, true
 	default:
 		i.failed[objectID{e.category, vhost, e.String("name")}] = true
+	}
+}
+
+// recordCause updates the code of the import's error. A failure without a code leaves it as it is, because it often follows from another
+// failure. Different codes become ImportFailed, so that the result does not depend on the order of concurrent entries.
+func (i *importer) recordCause(code errcode.Code) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	switch {
+	case i.cause == "":
+		i.cause = code
+	case code != "" && code != i.cause:
+		i.cause = errcode.ImportFailed
 	}
 }
 

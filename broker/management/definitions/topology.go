@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Names that RabbitMQ and its plugins give to their own objects.
@@ -190,7 +191,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	}
 	switch {
 	case old == nil && i.full[vhost] != "":
-		return spec.Invalid(i.full[vhost])
+		return errcode.QueueLimit.Wrap(spec.Invalid(i.full[vhost]))
 	case old == nil:
 		_, err = i.declareQueue(ctx, e, q)
 	case old.Temporary() || old.AutoDelete || !old.Durable:

@@ -107,7 +107,7 @@ const protectedReason = "Protected users cannot be modified via the HTTP API"
 
 func (s *Users) putUser(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if s.isProtected(r, p["user"]) {
-		return api.BadRequest(protectedReason)
+		return api.BadRequest(protectedReason).WithCode(errcode.PreconditionFailed)
 	}
 	f, err := api.Body(r)
 	if err != nil {
@@ -158,7 +158,7 @@ func (s *Users) deleteUser(w http.ResponseWriter, r *http.Request, p api.Params)
 		return api.ErrMissing
 	}
 	if s.isProtected(r, p["user"]) {
-		return api.BadRequest(protectedReason)
+		return api.BadRequest(protectedReason).WithCode(errcode.PreconditionFailed)
 	}
 	if err := s.removeUser(r, p["user"]); err != nil {
 		return err

@@ -66,6 +66,8 @@ var (
 	ErrNoRoute error = NewError(http.StatusNotFound, "Object Not Found", "Not Found").WithCode(errcode.UnknownRoute)
 	// ErrNoVHost is the 404 for an operation in a virtual host that does not exist.
 	ErrNoVHost error = NotFound("vhost_not_found").WithCode(errcode.VHostNotFound)
+	// ErrBodyTooLarge is the 400 for a request whose body exceeds the size limit.
+	ErrBodyTooLarge error = BadRequest("Exceeded HTTP request body size limit").WithCode(errcode.TooLarge)
 	// ErrLoginFailed is the 401 for wrong credentials.
 	ErrLoginFailed error = NewError(http.StatusUnauthorized, "not_authorized", "Login failed").WithCode(errcode.LoginFailed)
 )

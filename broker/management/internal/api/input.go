@@ -181,7 +181,7 @@ const DefaultMaxBodyBytes = 20_000_000
 func Body(r *http.Request, keys ...string) (f spec.Object, err error) {
 	raw, err := io.ReadAll(r.Body) // ServeHTTP limits the body size
 	if err != nil {
-		return nil, BadRequest("Exceeded HTTP request body size limit")
+		return nil, ErrBodyTooLarge
 	}
 	if err := spec.CheckUnicode(raw); err != nil {
 		return nil, &Error{Status: http.StatusBadRequest, Body: DetailedProblem{Problem{"bad_request", "not_json"}, err.Error()}}

@@ -59,7 +59,7 @@ func (s *Client) requestSize(r *http.Request) (int64, error) {
 	}
 	first, err := io.ReadAll(io.LimitReader(r.Body, smallRequestBytes))
 	if err != nil {
-		return 0, api.BadRequest("Exceeded HTTP request body size limit")
+		return 0, api.ErrBodyTooLarge
 	}
 	r.Body = io.NopCloser(io.MultiReader(bytes.NewReader(first), r.Body))
 	if len(first) < smallRequestBytes {

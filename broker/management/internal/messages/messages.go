@@ -95,6 +95,8 @@ func brokerError(w http.ResponseWriter, r *http.Request, err error) error {
 		return api.NotAuthorized(cmp.Or(errcode.Of(err).Code, errcode.AccessRefused), closed.Text)
 	case closed.Code == wire.NotAllowed: // no access to the virtual host
 		return api.NotAuthorized(errcode.AccessRefused, "Access refused.")
+	case closed.Code == wire.NotImplemented:
+		return api.BadRequest(closed.Error()).WithCode(errcode.NotImplemented)
 	default:
 		return api.BadRequest(closed.Error()).WithCode(errcode.Of(err).Code)
 	}
@@ -112,7 +114,7 @@ func publishError(w http.ResponseWriter, r *http.Request, err error) error {
 	case ok:
 		return api.BadRequest(closed.Error()).WithCode(errcode.Of(err).Code)
 	case errors.Is(err, direct.ErrRefused):
-		return api.BadRequest("rejected Unable to publish message. Check queue limits.")
+		return api.BadRequest("rejected Unable to publish message. Check queue limits.").WithCode(errcode.PublishRejected)
 	default:
 		return timeoutOr(r, err)
 	}

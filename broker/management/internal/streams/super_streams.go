@@ -146,7 +146,7 @@ func refusal(err error) error {
 	e, ok := errors.AsType[*core.Error](err)
 	switch {
 	case ok && errors.Is(err, core.ErrStreamExists):
-		return api.BadRequest(e.Text + ": it already exists")
+		return api.BadRequest(e.Text + ": it already exists").WithCode(errcode.PreconditionFailed)
 	case ok && e.Kind == core.PreconditionFailed:
 		return api.BadRequest(e.Text).WithCode(errcode.Of(err).Code)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // Import imports definitions.
@@ -79,14 +80,15 @@ func (s *Import) importDefinitions(w http.ResponseWriter, r *http.Request, p api
 	defer cancel()
 	file, redirect, err := upload(r.Body, r.Header.Get("Content-Type"))
 	if err != nil {
-		return api.BadRequest(err.Error())
+		return api.BadRequest(err.Error()).WithCode(errcode.Of(err).Code)
 	}
 	report, err := s.As(ctx, api.CallerOf(ctx), definitions.Config{VHost: p["vhost"], PauseLinks: pauseLinks, ServerNamed: serverNamed}, file)
 	incomplete, isIncomplete := errors.AsType[*definitions.ImportError](err)
 	_, unreadable := errors.AsType[spec.InvalidError](err)
 	switch {
 	case isIncomplete:
-		return &api.Error{Status: http.StatusBadRequest, Body: importProblem{api.Problem{Error: "bad_request", Reason: incomplete.Error()}, incomplete.ImportReport}}
+		body := importProblem{api.Problem{Error: "bad_request", Reason: incomplete.Error()}, incomplete.ImportReport}
+		return &api.Error{Status: http.StatusBadRequest, Code: errcode.Of(err).Code, Body: body}
 	case unreadable:
 		return api.BadRequest(err.Error())
 	case err != nil:
@@ -158,7 +160,7 @@ func (s *Import) As(ctx context.Context, c *api.Caller, cfg definitions.Config, 
 }
 
 var (
-	errTooLarge = errors.New("Exceeded HTTP request body size limit") //lint:ignore ST1005 it is RabbitMQ's text
+	errTooLarge = errcode.TooLarge.Wrap(errors.New("Exceeded HTTP request body size limit")) //lint:ignore ST1005 it is RabbitMQ's text
 	errNoFile   = errors.New("the multipart form has no part named file")
 )
 
