@@ -21,6 +21,8 @@ type lease struct {
 	until time.Time
 	after time.Time // requests sent before this time cannot extend the lease; set by a leadership transfer
 	wait  leaseWait
+
+	revocations uint64
 }
 
 // leaseStep is the minimum amount by which a lease is extended. Each extension reads the voter list, and that is too expensive to do for
@@ -75,12 +77,22 @@ func (l *lease) quorum(voters []string, self string) time.Time {
 	return times[need-1]
 }
 
-// revoke ends the lease. Requests sent before d has elapsed cannot start a new lease.
-func (l *lease) revoke(d time.Duration) {
+// revoke ends the lease. Requests sent before d has elapsed cannot start a new lease. If the reason turns out not to apply, undo cancels
+// that delay. It leaves the delays of other revocations in place.
+func (l *lease) revoke(d time.Duration) (undo func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.revocations++
+	number, earlier := l.revocations, l.after
 	l.until, l.after = time.Time{}, time.Now().Add(d)
 	clear(l.acked)
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.revocations == number {
+			l.after = earlier
+		}
+	}
 }
 
 // read returns the lease's term and expiry time. The time is zero while a previous leader's lease may still be valid.

@@ -40,3 +40,22 @@ func TestLease(t *testing.T) {
 		t.Error("an answer of an earlier term counts")
 	}
 }
+
+func TestUndoingARevocationKeepsTheOthers(t *testing.T) {
+	const delay = time.Hour
+	for name, c := range map[string]struct {
+		steps  func(*lease)
+		renews bool
+	}{
+		"alone":          {func(l *lease) { l.revoke(delay)() }, true},
+		"after another":  {func(l *lease) { l.revoke(delay); l.revoke(delay)() }, false},
+		"before another": {func(l *lease) { undo := l.revoke(delay); l.revoke(delay); undo() }, false},
+	} {
+		var l lease
+		l.acknowledge(1, "b", time.Now(), time.Second)
+		c.steps(&l)
+		if got := l.acknowledge(1, "b", time.Now(), time.Second); got != c.renews {
+			t.Errorf("%s: the lease is renewed: %t, want %t", name, got, c.renews)
+		}
+	}
+}

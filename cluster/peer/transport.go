@@ -176,16 +176,19 @@ func (t *Transport) vote(id raft.ServerID, r *pb.RaftVoteRequest) (*pb.RaftVoteA
 }
 
 // TimeoutNow transfers the leadership to a peer. The peer may start an election at any moment after the request
-// is sent, so the lease is revoked first.
+// is sent, so the lease is revoked first. A peer that refuses starts none, so the next heartbeats may renew the lease.
 func (t *Transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	client, _, err := t.client(id)
 	if err != nil {
 		return err
 	}
-	t.lease.revoke(4 * t.all.cfg.Lease)
+	undo := t.lease.revoke(4 * t.all.cfg.Lease)
 	ctx, cancel := context.WithTimeout(t.ctx, t.all.cfg.CallTimeout)
 	defer cancel()
 	if _, err := client.TimeoutNow(ctx, &pb.RaftTimeoutNowRequest{Group: t.group}); err != nil {
+		if status.Code(err) == codes.FailedPrecondition {
+			undo()
+		}
 		return fmt.Errorf("transfer leadership of group %d to %s: %w", t.group, id, err)
 	}
 	resp.RPCHeader = header(string(id))
@@ -240,7 +243,8 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 	return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted, LeaseReleased: a.Term >= r.Term && t.lease.releases(r.Term)}, nil
 }
 
-// TimeoutNow handles a leader's request to transfer leadership to this node.
+// TimeoutNow handles a leader's request to transfer leadership to this node. In every release, FailedPrecondition means that Raft has not
+// seen the request. The leader's lease relies on that.
 func (ts *Transports) TimeoutNow(ctx context.Context, r *pb.RaftTimeoutNowRequest) (*pb.RaftTimeoutNowAnswer, error) {
 	t, err := ts.find(r.Group)
 	if err != nil {

@@ -173,6 +173,23 @@ func TestLeadershipTransferRevokesTheLease(t *testing.T) {
 	})
 }
 
+func TestLeaseReturnsWithTheNextHeartbeatAfterARefusedTransfer(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		members := cluster(t, memconn.New())
+		leader := awaitLeader(t, members)
+		target := without(members, leader)[0]
+		time.Sleep(2 * time.Second)
+		target.transport.Yield(true)
+		if err := leader.raft.LeadershipTransferToServer(raft.ServerID(target.id), raft.ServerAddress(target.id)).Error(); err == nil {
+			t.Fatal("a node that yields took the leadership")
+		}
+		time.Sleep(leader.transport.all.cfg.Lease)
+		if !leader.transport.Lease().After(time.Now()) {
+			t.Error("the leader has no lease, although no election was started")
+		}
+	})
+}
+
 func TestHeartbeatsAreBatchedAcrossGroups(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()

@@ -66,6 +66,10 @@ func TestStreamTrackingWorksThroughEveryNode(t *testing.T) {
 		c.Streams.Tracking.StoreOffset(id, "g\xff", uint64(i+1), nil)
 		members[i].Leave()
 	}
+	last := cores[len(cores)-1].Streams.Tracking
+	if offset, _, err := last.Offset(ctx, id, "g\xff"); err != nil || offset != uint64(len(cores)) {
+		t.Errorf("the last member's offset is %d, %v", offset, err)
+	}
 }
 
 // streamTest has the helpers for a test with one stream.

@@ -103,15 +103,7 @@ func TestNodesThatStopTogetherCommitEachOthersSettlements(t *testing.T) {
 		k := consumeThree(c, &wire.QueueDeclare{Queue: "q", Durable: true}, nil)
 		restore := c.delayClass(c.linksFrom(1), otherCalls, 500*time.Millisecond)
 		k.settle(ackThree)
-		var stopping sync.WaitGroup
-		for _, m := range c.Machines {
-			stopping.Go(func() {
-				if err := m.stop(); err != nil {
-					t.Errorf("stop %s: %v", m.Name, err)
-				}
-			})
-		}
-		stopping.Wait()
+		stopTogether(t, c)
 		restore()
 		c.Start()
 		if !c.AwaitReady(time.Minute) {
@@ -122,6 +114,40 @@ func TestNodesThatStopTogetherCommitEachOthersSettlements(t *testing.T) {
 			t.Errorf("%d acknowledged messages came back", got)
 		}
 	})
+}
+
+// The leader offers its groups to the others, which refuse because they are stopping too. Storing an offset needs the leader's lease.
+func TestNodesThatStopTogetherStoreEachOthersOffsets(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		named := wire.Table{"x-stream-offset": "first", "x-stream-consumer-name": "app"}
+		k := consumeThree(c, &wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}}, named)
+		restore := c.delayClass(c.linksFrom(1), otherCalls, 100*time.Millisecond)
+		k.settle(ackThree)
+		stopTogether(t, c)
+		restore()
+		c.Start()
+		if !c.AwaitReady(time.Minute) {
+			return
+		}
+		time.Sleep(10 * time.Second)
+		next := c.Connect("next", c.Machines[0])
+		next.Must(&wire.BasicQos{PrefetchCount: 10}, &wire.BasicConsume{Queue: "q", ConsumerTag: "c", Arguments: named})
+		if got := next.Deliveries(1, time.Second); got != "" {
+			t.Errorf("settled messages came back: %q", got)
+		}
+	})
+}
+
+func stopTogether(t *testing.T, c *Cluster) {
+	var stopping sync.WaitGroup
+	for _, m := range c.Machines {
+		stopping.Go(func() {
+			if err := m.stop(); err != nil {
+				t.Errorf("stop %s: %v", m.Name, err)
+			}
+		})
+	}
+	stopping.Wait()
 }
 
 func TestDrainWarnsAboutSettlementsThatItCannotCommit(t *testing.T) {
