@@ -1,12 +1,16 @@
 package management
 
 import (
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/federation"
 	"github.com/warrenmq/warren/broker/internal/arguments"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/internal/setting"
 )
@@ -28,13 +32,15 @@ type effectJSON struct {
 	// Overruled holds the values that lost to the effective one, keyed by where each was set.
 	Overruled map[setting.Source]any `json:"overruled,omitempty"`
 	Ignored   string                 `json:"ignored,omitempty"` // why the value has no effect
+	Warning   string                 `json:"warning,omitempty"` // what the value needs that does not exist yet
 }
 
 func (s *queueAPI) explain(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	var found *explainJSON
+	hasStore := s.health().Report.ObjectStore != nil
 	s.defs.View(func(t *topology.Topology) {
 		if q := t.Queue(p["vhost"], p["queue"]); q != nil && !topology.IsReplyQueue(q.Name) {
-			j := explainQueue(t, q)
+			j := explainQueue(t, q, hasStore)
 			found = &j
 		}
 	})
@@ -44,16 +50,47 @@ func (s *queueAPI) explain(w http.ResponseWriter, _ *http.Request, p api.Params)
 	return api.Reply(w, found)
 }
 
-func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
+func explainQueue(t *topology.Topology, q *topology.Queue, hasStore bool) explainJSON {
 	user, operator := t.QueuePolicies(q)
 	j := explainJSON{Name: q.Name, VHost: q.VHost, Type: q.Type(), Policy: policyName(user), OperatorPolicy: policyName(operator), Settings: []effectJSON{}}
 	for _, e := range arguments.Explain(t, q) {
 		for source, v := range e.Overruled {
 			e.Overruled[source] = message.JSONValue(v)
 		}
-		j.Settings = append(j.Settings, effectJSON{Key: e.Key, Value: message.JSONValue(e.Value), Source: e.Source, Overruled: e.Overruled, Ignored: e.Ignored})
+		effect := effectJSON{Key: e.Key, Value: message.JSONValue(e.Value), Source: e.Source, Overruled: e.Overruled, Ignored: e.Ignored}
+		if e.Ignored == "" {
+			effect.Warning = settingWarning(t, q, e, hasStore)
+		}
+		j.Settings = append(j.Settings, effect)
 	}
 	return j
+}
+
+// settingWarning describes the exchange, upstream or object store that an effective setting needs and lacks, or returns "". Such a setting
+// does not count as ignored, because it starts to work without a change to the queue.
+func settingWarning(t *topology.Topology, q *topology.Queue, e arguments.Entry, hasStore bool) string {
+	switch s := setting.Named(e.Key); {
+	case s == setting.DeadLetterExchange && missingDeadLetterExchange(t, q) != "":
+		if t.Settings(q).DeadLettersWait {
+			return "the exchange does not exist, so dead-lettered messages wait in the queue"
+		}
+		return "the exchange does not exist, so dead-lettered messages are discarded"
+	case (s == setting.LocalMaxAge || s == setting.LocalMaxBytes) && !hasStore:
+		return "this node has no object store, so it keeps all segments on its disk; set object_store on every node"
+	case s == setting.UpstreamSet && e.Value == "all" && !hasUpstream(t, q.VHost, ""):
+		return "the virtual host has no upstream"
+	case s == setting.UpstreamPattern && !hasUpstream(t, q.VHost, fmt.Sprint(e.Value)):
+		return "no upstream of the virtual host matches"
+	}
+	return strings.Join(federation.PolicyWarnings(t, q.VHost, map[string]any{e.Key: e.Value}), "; ")
+}
+
+// hasUpstream reports whether the name of an upstream matches a regular expression. An invalid expression matches none.
+func hasUpstream(t *topology.Topology, vhost, expression string) bool {
+	re, err := pattern.Compile(expression)
+	return err == nil && slices.ContainsFunc(t.Parameters(), func(p topology.Parameter) bool {
+		return p.VHost == vhost && p.Component == federation.UpstreamComponent && re.Match(p.Name)
+	})
 }
 
 // wantsSettings reports whether a request asks for the field effective_settings. The field is optional, because it slows down long lists.

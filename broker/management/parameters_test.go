@@ -165,6 +165,7 @@ func TestExplainShowsTheSourceOfEachSetting(t *testing.T) {
 			`{"key":"delivery-limit","value":20,"source":"default"},` +
 			`{"key":"max-length","value":50,"source":"policy","overruled":{"argument":100}},` +
 			`{"key":"message-ttl","value":1000,"source":"policy","overruled":{"operator policy":2000}},` +
+			`{"key":"overflow","value":"drop-head","source":"default"},` +
 			`{"key":"queue-type","value":"quorum","source":"argument"},{"key":"single-active-consumer","value":true,"source":"argument"}]}`},
 		{`GET /api/warren/queues/%2F/none/explain`, 404, objectNotFound},
 	})

@@ -30,6 +30,7 @@ type queueAPI struct {
 	audit      *auditlog.Log
 	peers      nodequery.Client
 	placeOf    func(*topology.Queue) Place
+	health     func() Health
 	timeout    time.Duration
 	operations *auditlog.Operations
 	clients    *clientAPI

@@ -55,7 +55,7 @@ func (s *Server) wire() error {
 	}
 	s.queues = &queueAPI{
 		defs: defs, audit: s.audit, peers: peers, placeOf: cfg.Queues.Place, timeout: cfg.Timeout,
-		operations: operations, clients: clients,
+		operations: operations, clients: clients, health: cfg.Health,
 	}
 	s.wireCluster(defs, peers)
 	s.vhosts = &vhostAPI{

@@ -35,6 +35,8 @@ type Setting struct {
 	PolicyWinsOn  Types // the queue types that are exceptions to Precedence
 	Merge         Rule  // between the policy and the operator policy
 	QuorumDefault any
+	Default       any        // the value that applies if nothing sets it; only an explanation reads it
+	Refines       []*Setting // an explanation lists Default if one of these settings is in effect
 
 	Removes Removal
 	Limit   func(*queue.Settings) *queue.Limit // its field, if it is a limit that removes messages

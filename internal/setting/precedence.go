@@ -70,5 +70,11 @@ func join(a, b any) []any {
 
 // Merged returns the value of a key that both a policy and an operator policy have.
 func (s *Setting) Merged(user, operator any) any {
+	if s.Precedence == Capped {
+		if s.Values.beats(Lowest, s.Values.normal(user), s.Values.normal(operator)) {
+			return operator
+		}
+		return user
+	}
 	return s.choose(s.Merge, Result{Value: user, Source: FromPolicy}, Result{Value: operator, Source: FromOperatorPolicy}).Value
 }

@@ -1,6 +1,10 @@
 package setting
 
-import "github.com/warrenmq/warren/broker/level"
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+)
 
 // Source is the origin of a value.
 type Source string
@@ -11,6 +15,7 @@ const (
 	FromPolicy         Source = "policy"
 	FromOperatorPolicy Source = "operator policy"
 	FromDefault        Source = "default"
+	FromSkippedPolicy  Source = "skipped policy" // only for an overruled value
 )
 
 // Result is the resolution of one setting. The zero value means that nothing sets it.
@@ -52,6 +57,14 @@ func (in *Inputs) Resolve(s *Setting) Result {
 		r.Ignored = in.unmet(s, r.Value)
 	}
 	return r
+}
+
+// DefaultMatters reports whether the queue depends on the Default of a setting that nothing sets.
+func (in *Inputs) DefaultMatters(s *Setting) bool {
+	return s.Queues&in.Type != 0 && slices.ContainsFunc(s.Refines, func(refined *Setting) bool {
+		v := in.value(refined)
+		return v != nil && v != false
+	})
 }
 
 // Select is the part of Resolve that does not depend on other settings: it leaves out Setting.Needs.

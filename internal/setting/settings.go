@@ -49,6 +49,7 @@ var (
 		Key: "overflow", Description: "What a full queue does with a publish. The default, drop-head, removes the oldest message",
 		Values: keywords("drop-head", "reject-publish", "reject-publish-dlx"),
 		In:     anywhere, Queues: queues, Precedence: ArgumentWins, PolicyWinsOn: Quorum, Removes: Waiting,
+		Default: "drop-head", Refines: []*Setting{MaxLength, MaxLengthBytes},
 		Argument: Argument{Check: AsRabbitMQ, Fault: "invalid_overflow"},
 		Policy:   Policy{Noun: "overflow value", SkippedBy: Stream},
 	})
@@ -72,7 +73,7 @@ var (
 	DeadLetterStrategy = define(Setting{
 		Key: "dead-letter-strategy", Description: "With at-least-once, an unroutable dead-lettered message is kept until it has a route",
 		Values: keywords("at-most-once", "at-least-once"), In: InArgument | InPolicy, Queues: queues, Precedence: ArgumentWins,
-		Needs: SafeDeadLettering, Removes: Unroutable,
+		Needs: SafeDeadLettering, Removes: Unroutable, Default: "at-most-once", Refines: []*Setting{DeadLetterExchange},
 		Argument: Argument{Check: AsRabbitMQ, Fault: "invalid_dlx_strategy"},
 		Policy:   Policy{Noun: "dead letter strategy", SkippedBy: Classic | Stream},
 	})
@@ -173,15 +174,15 @@ var (
 	})
 	CacheTTL = define(Setting{
 		Key: "cache-ttl", Description: "How long to remember an ID, 1 hour by default",
-		Values: windowValues("milliseconds", queue.MaxDeduplicationTTL),
-		In:     anywhere, Queues: allTypes, Level: level.Third, Needs: Deduplicating, Precedence: Capped, Removes: Duplicates,
+		Values: windowValues("milliseconds", queue.MaxDeduplicationTTL), Default: int64(queue.DefaultDeduplicationTTL), Refines: []*Setting{Deduplicate},
+		In: anywhere, Queues: allTypes, Level: level.Third, Needs: Deduplicating, Precedence: Capped, Removes: Duplicates,
 		Argument: Argument{Check: WithDeduplication, NotInHeaders: true},
 		Policy:   Policy{Prefixed: true},
 	})
 	CacheSize = define(Setting{
 		Key: "cache-size", Description: "How many IDs to remember, 250,000 by default",
-		Values: windowValues("IDs", queue.MaxDeduplicationSize),
-		In:     anywhere, Queues: allTypes, Level: level.Third, Needs: Deduplicating, Precedence: Capped, Removes: Duplicates,
+		Values: windowValues("IDs", queue.MaxDeduplicationSize), Default: int64(queue.DefaultDeduplicationSize), Refines: []*Setting{Deduplicate},
+		In: anywhere, Queues: allTypes, Level: level.Third, Needs: Deduplicating, Precedence: Capped, Removes: Duplicates,
 		Argument: Argument{Check: WithDeduplication},
 		Policy:   Policy{Prefixed: true},
 	})
@@ -289,9 +290,9 @@ var (
 			"no_consumers", "publishes_refused", "queue_growing", "queue_paused", "redelivery_loop", "stream_copy_unfinished", "unroutable_messages",
 		}},
 	})
-	_ = federation("federation-upstream", "one upstream", "an upstream's name")
-	_ = federation("federation-upstream-pattern", "the upstreams whose names match", "a regular expression")
-	_ = federation("federation-upstream-set", "a set of upstreams", "a set's name, or all")
+	_               = federation("federation-upstream", "one upstream", "an upstream's name")
+	UpstreamPattern = federation("federation-upstream-pattern", "the upstreams whose names match", "a regular expression")
+	UpstreamSet     = federation("federation-upstream-set", "a set of upstreams", "a set's name, or all")
 )
 
 // federation defines a key that package federation validates.

@@ -1054,6 +1054,7 @@ await test("the_queue_list_shows_features_from_arguments_and_policies", async ()
       const keys = String(await effective.locator("code").allTextContents());
       return keys !== "dead-letter-exchange,delivery-limit,queue-type" && `the effective settings are ${keys}`;
     });
+    await effective.getByRole("row", { name: /dead-letter-exchange.*does not exist/ }).waitFor();
     await goto("");
   } finally {
     await api("DELETE", "vhosts/features");

@@ -42,10 +42,14 @@ func resolve(in *setting.Inputs, s *setting.Setting) setting.Result {
 		if in.Resolve(setting.DeadLetterExchange).Effective() != nil {
 			r.Ignored = ""
 		}
-	case s == setting.MessageTTL, s == setting.DeliveryLimit, s == setting.DeadLetterStrategy:
+	case overriddenWhileSetAside(in, s):
 		r.Ignored = "a standby has set this queue aside, so it keeps every message"
 	}
 	return r
+}
+
+func overriddenWhileSetAside(in *setting.Inputs, s *setting.Setting) bool {
+	return in.NoDefaults && (s == setting.MessageTTL || s == setting.DeliveryLimit || s == setting.DeadLetterStrategy)
 }
 
 func definition(p *policy.Policy) map[string]any {
@@ -67,12 +71,15 @@ func Effective(t *topology.Topology, q *topology.Queue) map[string]any {
 }
 
 // Explain lists a queue's settings that have a policy key, then its other arguments, and then the keys of the policies that skip it. Each
-// part is sorted.
+// part is sorted. The first part includes the defaults that decide which messages another setting removes.
 func Explain(t *topology.Topology, q *topology.Queue) (entries []Entry) {
 	in, listed := inputs(t, q), make(map[string]bool)
 	for _, s := range setting.All() {
-		if r := resolve(&in, s); r.Source != "" && s.Allowed(setting.InPolicy) {
+		switch r := resolve(&in, s); {
+		case r.Source != "" && s.Allowed(setting.InPolicy):
 			entries, listed[s.Name()] = append(entries, Entry{s.Key, r, overruled(&in, s, r.Source)}), true
+		case r.Source == "" && in.DefaultMatters(s) && !overriddenWhileSetAside(&in, s):
+			entries = append(entries, Entry{Key: s.Key, Result: setting.Result{Value: s.Default, Source: setting.FromDefault}})
 		}
 	}
 	if s := setting.Deduplicate; t.AwaitsOptIn(q) { // clients that do not know of ignored entries rely on this one
@@ -88,8 +95,13 @@ func Explain(t *topology.Topology, q *topology.Queue) (entries []Entry) {
 	user, operator := t.QueuePolicies(q)
 	// A key that is already listed is not repeated, because released clients index the entries by key.
 	for _, e := range append(skippedKeys(t, q, setting.FromPolicy, user), skippedKeys(t, q, setting.FromOperatorPolicy, operator)...) {
-		if !slices.ContainsFunc(entries, func(other Entry) bool { return other.Key == e.Key }) {
+		switch i := slices.IndexFunc(entries, func(other Entry) bool { return other.Key == e.Key }); {
+		case i < 0:
 			entries = append(entries, e)
+		case entries[i].Overruled == nil:
+			entries[i].Overruled = map[setting.Source]any{setting.FromSkippedPolicy: e.Value}
+		default:
+			entries[i].Overruled[setting.FromSkippedPolicy] = e.Value
 		}
 	}
 	return entries

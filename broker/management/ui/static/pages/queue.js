@@ -114,7 +114,7 @@ export function Settings({ q, vhost, name }) {
   const { data, error } = useWatched(path("warren", "queues", vhost, name, "explain"));
   const ignored = data?.settings.filter((s) => s.ignored) ?? [];
   const shown = [
-    { name: "Setting", show: (s) => html`<code>${s.key}</code>` }, { name: "Value", show: (s) => (typeof s.value === "string" ? s.value : JSON.stringify(s.value)) },
+    { name: "Setting", show: (s) => html`<code>${s.key}</code>` }, { name: "Value", show: (s) => html`${typeof s.value === "string" ? s.value : JSON.stringify(s.value)}${s.warning && html`<div class="reason">${s.warning}</div>`}` },
     { name: "Source", show: (s) => html`${s.source}${s.overruled && html`<small>overrides ${Object.entries(s.overruled).map(([who, v]) => `${v} (${who})`).join(", ")}</small>`}` },
   ];
   return html`
