@@ -32,7 +32,7 @@ type effectJSON struct {
 	// Overruled holds the values that lost to the effective one, keyed by where each was set.
 	Overruled map[setting.Source]any `json:"overruled,omitempty"`
 	Ignored   string                 `json:"ignored,omitempty"` // why the value has no effect
-	Warning   string                 `json:"warning,omitempty"` // what the value needs that does not exist yet
+	Warning   string                 `json:"warning,omitempty"` // a missing target, or why a policy with this key is skipped
 }
 
 func (s *queueAPI) explain(w http.ResponseWriter, _ *http.Request, p api.Params) error {
@@ -59,30 +59,30 @@ func explainQueue(t *topology.Topology, q *topology.Queue, hasStore bool) explai
 		}
 		effect := effectJSON{Key: e.Key, Value: message.JSONValue(e.Value), Source: e.Source, Overruled: e.Overruled, Ignored: e.Ignored}
 		if e.Ignored == "" {
-			effect.Warning = settingWarning(t, q, e, hasStore)
+			effect.Warning = strings.Join(append(missingTargets(t, q, e, hasStore), e.Warnings...), "; ")
 		}
 		j.Settings = append(j.Settings, effect)
 	}
 	return j
 }
 
-// settingWarning describes the exchange, upstream or object store that an effective setting needs and lacks, or returns "". Such a setting
-// does not count as ignored, because it starts to work without a change to the queue.
-func settingWarning(t *topology.Topology, q *topology.Queue, e arguments.Entry, hasStore bool) string {
+// missingTargets describes the exchange, upstream or object store that an effective setting needs and lacks. Such a setting does not count
+// as ignored, because it starts to work without a change to the queue.
+func missingTargets(t *topology.Topology, q *topology.Queue, e arguments.Entry, hasStore bool) []string {
 	switch s := setting.Named(e.Key); {
 	case s == setting.DeadLetterExchange && missingDeadLetterExchange(t, q) != "":
 		if t.Settings(q).DeadLettersWait {
-			return "the exchange does not exist, so dead-lettered messages wait in the queue"
+			return []string{"the exchange does not exist, so dead-lettered messages wait in the queue"}
 		}
-		return "the exchange does not exist, so dead-lettered messages are discarded"
+		return []string{"the exchange does not exist, so dead-lettered messages are discarded"}
 	case (s == setting.LocalMaxAge || s == setting.LocalMaxBytes) && !hasStore:
-		return "this node has no object store, so it keeps all segments on its disk; set object_store on every node"
+		return []string{"this node has no object store, so it keeps all segments on its disk; set object_store on every node"}
 	case s == setting.UpstreamSet && e.Value == "all" && !hasUpstream(t, q.VHost, ""):
-		return "the virtual host has no upstream"
+		return []string{"this virtual host has no upstream; define one"}
 	case s == setting.UpstreamPattern && !hasUpstream(t, q.VHost, fmt.Sprint(e.Value)):
-		return "no upstream of the virtual host matches"
+		return []string{"no upstream in this virtual host matches the pattern; define one or change the pattern"}
 	}
-	return strings.Join(federation.PolicyWarnings(t, q.VHost, map[string]any{e.Key: e.Value}), "; ")
+	return federation.PolicyWarnings(t, q.VHost, map[string]any{e.Key: e.Value})
 }
 
 // hasUpstream reports whether the name of an upstream matches a regular expression. An invalid expression matches none.

@@ -31,11 +31,11 @@ func TestExplainWarnsOfMissingTargets(t *testing.T) {
 		{`PUT /api/exchanges/%2F/d {"type":"fanout"}`, 201, ""},
 		{queue, 200, `"value":"d","source":"argument"}`},
 		{policy + `{"federation-upstream-set":"all"}}`, 204, ""},
-		{queue, 200, `"warning":"the virtual host has no upstream`},
+		{queue, 200, `"warning":"this virtual host has no upstream`},
 		{`PUT /api/parameters/federation-upstream/%2F/u {"value":{"uri":"amqp://localhost"}}`, 201, ""},
 		{queue, 200, `"value":"all","source":"policy"}`},
 		{policy + `{"federation-upstream-pattern":"^v"}}`, 204, ""},
-		{queue, 200, `"warning":"no upstream of the virtual host matches`},
+		{queue, 200, `"warning":"no upstream in this virtual host matches`},
 
 		{`PUT /api/queues/%2F/s {"durable":true,"arguments":{"x-queue-type":"stream"}}`, 201, ""},
 		{`PUT /api/policies/%2F/tiers {"pattern":"s","definition":{"local-max-age":"1D"}}`, 201, ""},
@@ -62,7 +62,11 @@ func TestExplainShowsASkippedPolicysValueBesideTheEffectiveOne(t *testing.T) {
 	newWorld(t).steps([]step{
 		{`PUT /api/queues/%2F/q {"durable":true,"arguments":{"x-max-length":100}}`, 201, ""},
 		{`PUT /api/policies/%2F/p {"pattern":"q","definition":{"max-length":5,"delivery-limit":1}}`, 201, ""},
-		{"GET /api/warren/queues/%2F/q/explain", 200, `{"key":"max-length","value":100,"source":"argument","overruled":{"skipped policy":5}}`},
+		{"GET /api/warren/queues/%2F/q/explain", 200, `{"key":"max-length","value":100,"source":"argument","overruled":{"skipped policy":5},` +
+			`"warning":"classic queues ignore the whole policy \"p\", because it has delivery-limit"}`},
+		{`PUT /api/operator-policies/%2F/o {"pattern":"q","definition":{"max-length":7,"overflow":"reject-publish","delivery-limit":1}}`, 201, ""},
+		{"GET /api/warren/queues/%2F/q/explain", 200, `"overruled":{"skipped operator policy":7,"skipped policy":5}`},
+		{"GET /api/warren/queues/%2F/q/explain", 200, `"value":"drop-head","source":"default","overruled":{"skipped operator policy":"reject-publish"},"warning":"classic`},
 	})
 }
 

@@ -84,7 +84,7 @@ var Table = [...]struct {
 	{TooLarge, "The request's body, the message or its properties exceed a size limit", nil},
 	{PublishRejected, "The message was rejected as with `basic.nack`, for example because a queue is full", nil},
 	{ImportFailed, "Some definitions were not imported, and the body lists them. " +
-		"If their causes have exactly one specific code, such as `queue_limit`, the response has that code instead", nil},
+		"If all failures that have a specific code share it, such as `queue_limit`, the response has that code instead", nil},
 	{VHostLimit, "The limit on virtual hosts is reached", nil},
 	{QueueLimit, "A limit on queues is reached", nil},
 	{ExchangeLimit, "The limit on exchanges is reached", nil},

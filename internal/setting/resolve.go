@@ -15,7 +15,6 @@ const (
 	FromPolicy         Source = "policy"
 	FromOperatorPolicy Source = "operator policy"
 	FromDefault        Source = "default"
-	FromSkippedPolicy  Source = "skipped policy" // only for an overruled value
 )
 
 // Result is the resolution of one setting. The zero value means that nothing sets it.

@@ -18,6 +18,7 @@ type Entry struct {
 	Key string // without the prefix "x-"
 	setting.Result
 	Overruled map[setting.Source]any // the values that lost to this one
+	Warnings  []string               // why policies with this key are skipped
 }
 
 // inputs returns what decides the settings of a stored queue.
@@ -77,13 +78,14 @@ func Explain(t *topology.Topology, q *topology.Queue) (entries []Entry) {
 	for _, s := range setting.All() {
 		switch r := resolve(&in, s); {
 		case r.Source != "" && s.Allowed(setting.InPolicy):
-			entries, listed[s.Name()] = append(entries, Entry{s.Key, r, overruled(&in, s, r.Source)}), true
+			entries, listed[s.Name()] = append(entries, Entry{Key: s.Key, Result: r, Overruled: overruled(&in, s, r.Source)}), true
 		case r.Source == "" && in.DefaultMatters(s) && !overriddenWhileSetAside(&in, s):
 			entries = append(entries, Entry{Key: s.Key, Result: setting.Result{Value: s.Default, Source: setting.FromDefault}})
 		}
 	}
 	if s := setting.Deduplicate; t.AwaitsOptIn(q) { // clients that do not know of ignored entries rely on this one
-		entries = append(entries, Entry{s.Key, setting.Result{Value: false, Source: setting.FromDefault}, overruled(&in, s, setting.FromDefault)})
+		off := setting.Result{Value: false, Source: setting.FromDefault}
+		entries = append(entries, Entry{Key: s.Key, Result: off, Overruled: overruled(&in, s, off.Source)})
 	}
 	slices.SortStableFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Key, b.Key) })
 	for _, name := range slices.Sorted(maps.Keys(q.Arguments)) {
@@ -95,16 +97,22 @@ func Explain(t *topology.Topology, q *topology.Queue) (entries []Entry) {
 	user, operator := t.QueuePolicies(q)
 	// A key that is already listed is not repeated, because released clients index the entries by key.
 	for _, e := range append(skippedKeys(t, q, setting.FromPolicy, user), skippedKeys(t, q, setting.FromOperatorPolicy, operator)...) {
-		switch i := slices.IndexFunc(entries, func(other Entry) bool { return other.Key == e.Key }); {
-		case i < 0:
+		if i := slices.IndexFunc(entries, func(other Entry) bool { return other.Key == e.Key }); i < 0 {
 			entries = append(entries, e)
-		case entries[i].Overruled == nil:
-			entries[i].Overruled = map[setting.Source]any{setting.FromSkippedPolicy: e.Value}
-		default:
-			entries[i].Overruled[setting.FromSkippedPolicy] = e.Value
+		} else if entries[i].Ignored == "" {
+			entries[i].noteSkipped(e)
 		}
 	}
 	return entries
+}
+
+// noteSkipped records the value that a skipped policy has for the same key, and why the policy is skipped.
+func (e *Entry) noteSkipped(skipped Entry) {
+	if e.Overruled == nil {
+		e.Overruled = make(map[setting.Source]any)
+	}
+	e.Overruled["skipped "+skipped.Source] = skipped.Value
+	e.Warnings = append(e.Warnings, skipped.Ignored)
 }
 
 func overruled(in *setting.Inputs, s *setting.Setting, winner setting.Source) map[setting.Source]any {
