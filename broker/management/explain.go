@@ -70,11 +70,12 @@ func explainQueue(t *topology.Topology, q *topology.Queue, hasStore bool) explai
 // as ignored, because it starts to work without a change to the queue.
 func missingTargets(t *topology.Topology, q *topology.Queue, e arguments.Entry, hasStore bool) []string {
 	switch s := setting.Named(e.Key); {
-	case s == setting.DeadLetterExchange && missingDeadLetterExchange(t, q) != "":
+	case s == setting.DeadLetterExchange && missingTarget(t, q) != "":
+		fate := "are discarded"
 		if t.Settings(q).DeadLettersWait {
-			return []string{"the exchange does not exist, so dead-lettered messages wait in the queue"}
+			fate = "wait in the queue"
 		}
-		return []string{"the exchange does not exist, so dead-lettered messages are discarded"}
+		return []string{missingTarget(t, q) + " does not exist, so dead-lettered messages " + fate}
 	case (s == setting.LocalMaxAge || s == setting.LocalMaxBytes) && !hasStore:
 		return []string{"this node has no object store, so it keeps all segments on its disk; set object_store on every node"}
 	case s == setting.UpstreamSet && e.Value == "all" && !hasUpstream(t, q.VHost, ""):

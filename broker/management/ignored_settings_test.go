@@ -24,9 +24,9 @@ func TestExplainWarnsOfMissingTargets(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{`PUT /api/queues/%2F/q {"durable":true,"arguments":{"x-queue-type":"quorum","x-dead-letter-exchange":"d"}}`, 201, ""},
-		{queue, 200, `"value":"d","source":"argument","warning":"the exchange does not exist, so dead-lettered messages are discarded"`},
+		{queue, 200, `"value":"d","source":"argument","warning":"exchange \"d\" does not exist, so dead-lettered messages are discarded"`},
 		{policy + `{"dead-letter-strategy":"at-least-once","overflow":"reject-publish","federation-upstream":"u"}}`, 201, ""},
-		{queue, 200, `"warning":"the exchange does not exist, so dead-lettered messages wait in the queue"`},
+		{queue, 200, `"warning":"exchange \"d\" does not exist, so dead-lettered messages wait in the queue"`},
 		{queue, 200, `"warning":"federation-upstream has no effect until the upstream \"u\" is defined`},
 		{`PUT /api/exchanges/%2F/d {"type":"fanout"}`, 201, ""},
 		{queue, 200, `"value":"d","source":"argument"}`},
@@ -36,6 +36,9 @@ func TestExplainWarnsOfMissingTargets(t *testing.T) {
 		{queue, 200, `"value":"all","source":"policy"}`},
 		{policy + `{"federation-upstream-pattern":"^v"}}`, 204, ""},
 		{queue, 200, `"warning":"no upstream in this virtual host matches`},
+
+		{`PUT /api/queues/%2F/r {"durable":true,"arguments":{"x-dead-letter-exchange":"","x-dead-letter-routing-key":"dead"}}`, 201, ""},
+		{"GET /api/warren/queues/%2F/r/explain", 200, `"warning":"queue \"dead\" does not exist`},
 
 		{`PUT /api/queues/%2F/s {"durable":true,"arguments":{"x-queue-type":"stream"}}`, 201, ""},
 		{`PUT /api/policies/%2F/tiers {"pattern":"s","definition":{"local-max-age":"1D"}}`, 201, ""},
@@ -48,9 +51,8 @@ func TestExplainWarnsOfMissingTargets(t *testing.T) {
 func TestExplainListsTheDefaultsThatRemoveMessages(t *testing.T) {
 	const put, explain = `PUT /api/queues/%2F/`, "GET /api/warren/queues/%2F/"
 	newWorld(t).steps([]step{
-		{put + `q {"durable":true,"arguments":{"x-max-length":1,"x-dead-letter-exchange":"amq.fanout","x-message-deduplication":true}}`, 201, ""},
+		{put + `q {"durable":true,"arguments":{"x-max-length":1,"x-message-deduplication":true}}`, 201, ""},
 		{explain + "q/explain", 200, `{"key":"cache-size","value":250000,"source":"default"},{"key":"cache-ttl","value":3600000,"source":"default"}`},
-		{explain + "q/explain", 200, `{"key":"dead-letter-strategy","value":"at-most-once","source":"default"}`},
 		{explain + "q/explain", 200, `{"key":"overflow","value":"drop-head","source":"default"}`},
 		{put + `s {"durable":true,"arguments":{"x-queue-type":"stream","x-max-length-bytes":1,"x-message-deduplication":false}}`, 201, ""},
 		{explain + "s/explain", 200, `"settings":[{"key":"max-length-bytes","value":1,"source":"argument"},` +

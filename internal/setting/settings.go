@@ -73,7 +73,7 @@ var (
 	DeadLetterStrategy = define(Setting{
 		Key: "dead-letter-strategy", Description: "With at-least-once, an unroutable dead-lettered message is kept until it has a route",
 		Values: keywords("at-most-once", "at-least-once"), In: InArgument | InPolicy, Queues: queues, Precedence: ArgumentWins,
-		Needs: SafeDeadLettering, Removes: Unroutable, Default: "at-most-once", Refines: []*Setting{DeadLetterExchange},
+		Needs: SafeDeadLettering, Removes: Unroutable,
 		Argument: Argument{Check: AsRabbitMQ, Fault: "invalid_dlx_strategy"},
 		Policy:   Policy{Noun: "dead letter strategy", SkippedBy: Classic | Stream},
 	})
