@@ -45,6 +45,10 @@ func TestErrorCodesSeparateResponsesWithTheSameStatus(t *testing.T) {
 	for _, c := range [][3]string{
 		{"admin", "GET /api/nothing", "unknown_route"},
 		{"admin", "GET /api/queues/v/q", "object_not_found"},
+		{"admin", "GET /api/warren/exchanges/v/x/route", "object_not_found"},
+		{"admin", "POST /api/bindings/v/e/amq.direct/q/q {}", "object_not_found"},
+		{"admin", `PUT /api/permissions/v/nobody {"configure":"","write":"","read":""}`, "object_not_found"},
+		{"admin", `PUT /api/user-limits/nobody/max-channels {"value":1}`, "object_not_found"},
 		{"admin", "GET /api/queues//q", "object_not_found"},
 		{"admin", "PUT /api/queues/none/q {}", "vhost_not_found"},
 		{"admin", "PUT /api/queues/v/q {", "bad_request"},
@@ -113,6 +117,14 @@ func TestRefusedGetsAndPublishesHaveSpecificCodes(t *testing.T) {
 	} {
 		if got := w.ask(http.MethodPost, c[0], c[1]); got.Code != http.StatusBadRequest || got.Header[errcode.Header] != c[2] {
 			t.Errorf("got %+v, want the code %q", got, c[2])
+		}
+	}
+	for path, body := range map[string]string{
+		"/api/queues/%2F/none/get":        get,
+		"/api/exchanges/%2F/none/publish": `{"routing_key":"","payload":"","payload_encoding":"string","properties":{}}`,
+	} {
+		if got := w.ask(http.MethodPost, path, body); got.Header[errcode.Header] != "object_not_found" {
+			t.Errorf("got %+v, want the code for a missing object in the path", got)
 		}
 	}
 }

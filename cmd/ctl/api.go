@@ -197,6 +197,11 @@ func isNotFound(err error) bool { return refusedWith(err, http.StatusNotFound) !
 // isMissing reports whether an object does not exist.
 func isMissing(err error) bool { return isNotFound(err) && !hasCode(err, errcode.UnknownRoute) }
 
+// namesMissingObject reports whether a request failed for lack of an object, whatever the status.
+func namesMissingObject(err error) bool {
+	return hasCode(err, errcode.NotFound) || hasCode(err, errcode.ObjectNotFound) || hasCode(err, errcode.VHostNotFound)
+}
+
 // isMissingInPath reports whether the virtual host or another object in the request's path does not exist.
 func isMissingInPath(err error) bool {
 	return isNotFound(err) && (hasCode(err, errcode.ObjectNotFound) || hasCode(err, errcode.VHostNotFound))

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
-	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // The exit codes of explain_route. They differ from all error codes, so that a script can tell a result from a failure.
@@ -85,7 +84,7 @@ func fetchRoute(c *call, o *routeOptions, properties string) (raw json.RawMessag
 		return raw, declareError(c, err)
 	}
 	var problem struct{ Detail string }
-	if json.Unmarshal(refusal.Body, &problem) != nil || !hasCode(err, errcode.NotFound) {
+	if json.Unmarshal(refusal.Body, &problem) != nil || problem.Detail == "" { // only a missing exchange has a detail
 		return nil, &failure{code: exitData, text: fmt.Sprintf("Virtual host '%s' does not exist, or the node's release does not have explain_route", c.vhost)}
 	}
 	none := []row{}

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
-	"github.com/warrenmq/warren/internal/errcode"
 )
 
 // user is a user in the format of the HTTP API.
@@ -274,7 +273,7 @@ func setPermissions(c *call, user, vhost string, patterns []string) error {
 
 // userOrVHost makes an error more specific by checking which object is missing: the user or the virtual host.
 func userOrVHost(c *call, err error, user, vhost string) error {
-	if !hasCode(err, errcode.NotFound) && !hasCode(err, errcode.VHostNotFound) {
+	if !namesMissingObject(err) {
 		return err
 	}
 	return cmp.Or(requireUserAndVHost(c, user, vhost), err)

@@ -143,7 +143,7 @@ func (s *Limits) changeVHostLimit(w http.ResponseWriter, r *http.Request, p api.
 
 func (s *Limits) changeUserLimit(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if !s.Defs.Exists(p, s.Access.User) {
-		return api.NotFound("user_not_found")
+		return api.InPath(api.NotFound("user_not_found"))
 	}
 	value, err := readLimit(r, p["name"], spec.UserLimits)
 	if err != nil {

@@ -132,7 +132,7 @@ func (s *Permissions) getTopicPermissions(w http.ResponseWriter, r *http.Request
 
 func (s *Permissions) putPermission(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if !s.Defs.Exists(p, s.Access.User) {
-		return api.BadRequest("vhost_or_user_not_found").WithCode(errcode.NotFound)
+		return api.BadRequest("vhost_or_user_not_found").WithCode(errcode.ObjectNotFound)
 	}
 	f, err := api.Body(r, "configure", "write", "read")
 	if err != nil {
@@ -161,7 +161,7 @@ func (s *Permissions) deletePermission(w http.ResponseWriter, r *http.Request, p
 
 func (s *Permissions) putTopicPermission(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if !s.Defs.Exists(p, s.Access.User) {
-		return api.BadRequest("vhost_or_user_not_found").WithCode(errcode.NotFound)
+		return api.BadRequest("vhost_or_user_not_found").WithCode(errcode.ObjectNotFound)
 	}
 	f, err := api.Body(r, "exchange", "write", "read")
 	if err != nil {

@@ -117,6 +117,17 @@ func codedResponse(err error) *Error {
 	return e.WithCode(errcode.ForResponse(e.Status, cmp.Or(e.Code, errcode.Of(err).Code)))
 }
 
+// InPath returns err, which may be nil, with the code ObjectNotFound in place of NotFound. Use it if the missing object is in the path.
+func InPath(err error) error {
+	if err == nil {
+		return nil
+	}
+	if response := codedResponse(err); response.Code == errcode.NotFound {
+		return response.WithCode(errcode.ObjectNotFound)
+	}
+	return err
+}
+
 // WriteError responds with an error and its code.
 func WriteError(w http.ResponseWriter, err error) {
 	e := codedResponse(err)

@@ -162,14 +162,14 @@ func (s between) post(w http.ResponseWriter, r *http.Request, p api.Params) erro
 	if reason != "" {
 		return api.BadRequest(reason)
 	}
-	return s.Operations.Perform(w, r, b.VHost, func(session *core.Session) (bool, error) {
+	return api.InPath(s.Operations.Perform(w, r, b.VHost, func(session *core.Session) (bool, error) {
 		err := session.Bind(r.Context(), b)
 		if err == nil {
 			s.Operations.WarnOfArguments(w, arguments.Binding, b.VHost, b.Destination, b.Arguments)
 			w.Header().Set("Location", api.Escaped(p["destination"])+"/"+api.Escaped(Show(&b).PropertiesKey))
 		}
 		return true, err
-	})
+	}))
 }
 
 func (s between) del(w http.ResponseWriter, r *http.Request, p api.Params) error {

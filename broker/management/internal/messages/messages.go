@@ -90,7 +90,7 @@ func brokerError(w http.ResponseWriter, r *http.Request, err error) error {
 	case closed == nil:
 		return timeoutOr(r, err)
 	case closed.Code == wire.NotFound:
-		return api.NotFound("queue_not_found")
+		return api.InPath(api.NotFound("queue_not_found"))
 	case closed.Code == wire.AccessRefused:
 		return api.NotAuthorized(cmp.Or(errcode.Of(err).Code, errcode.AccessRefused), closed.Text)
 	case closed.Code == wire.NotAllowed: // no access to the virtual host
@@ -107,7 +107,7 @@ func publishError(w http.ResponseWriter, r *http.Request, err error) error {
 	closed, ok := errors.AsType[*direct.Closed](err)
 	switch {
 	case ok && closed.Code == wire.NotFound:
-		return api.NotFound("exchange_not_found")
+		return api.InPath(api.NotFound("exchange_not_found"))
 	case ok && closed.Code == wire.ResourceError: // a quota was exceeded
 		w.Header().Set("Retry-After", "1")
 		return api.NewError(http.StatusTooManyRequests, "too_many_requests", closed.Text)

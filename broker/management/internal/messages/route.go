@@ -45,7 +45,7 @@ func (s *RouteExplainer) explainRoute(w http.ResponseWriter, r *http.Request, p 
 	if first := report.Steps[0]; first.Missing {
 		detail := strings.Join(append([]string{"The exchange does not exist, so the publish would fail."}, first.Notes...), " ")
 		problem := api.Problem{Error: "not_found", Reason: "exchange_not_found"}
-		return &api.Error{Status: http.StatusNotFound, Body: api.DetailedProblem{Problem: problem, Detail: detail}}
+		return api.InPath(&api.Error{Status: http.StatusNotFound, Body: api.DetailedProblem{Problem: problem, Detail: detail}})
 	}
 	return api.Reply(w, report)
 }

@@ -203,7 +203,7 @@ func findSuperStream(defs api.Catalog, p api.Params) (partitions []partition, er
 	found := false
 	defs.View(func(t *topology.Topology) { partitions, found = partitionsOf(t, p["vhost"], p["name"]) })
 	if !found {
-		return nil, api.NotFound("There is no super stream with this name")
+		return nil, api.InPath(api.NotFound("There is no super stream with this name"))
 	}
 	return partitions, nil
 }
