@@ -133,7 +133,8 @@ func (m *Machine) cgroupLimit() uint64 {
 		}
 		switch {
 		case parts[0] == "0":
-			limit = min(limit, m.leastUpwards("sys/fs/cgroup", parts[2], "memory.max"))
+			// Above memory.high, the kernel throttles the process so much that it is as unusable as above memory.max.
+			limit = min(limit, m.leastUpwards("sys/fs/cgroup", parts[2], "memory.max"), m.leastUpwards("sys/fs/cgroup", parts[2], "memory.high"))
 		case strings.Contains(","+parts[1]+",", ",memory,"):
 			limit = min(limit, m.leastUpwards("sys/fs/cgroup/memory", parts[2], "memory.limit_in_bytes"))
 		}
