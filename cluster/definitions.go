@@ -264,8 +264,7 @@ func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 // because one node would otherwise lead all partitions.
 func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size int, partitions partitionCounts) {
 	d.View(func(t *topology.Topology) {
-		kind := policy.KindOf(q.Arguments)
-		user, operator := policy.Match(t.Policies(q.VHost, false), kind, q.Name), policy.Match(t.Policies(q.VHost, true), kind, q.Name)
+		user, operator := firstPolicy(t, q, false), firstPolicy(t, q, true)
 		locator, size = policy.Locator(q.Arguments, user, nil), policy.InitialSize(q.Arguments, user, operator)
 		partitions = countPartitions(t, q)
 	})
@@ -273,6 +272,14 @@ func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size 
 		locator = cmp.Or(locator, "balanced")
 	}
 	return cmp.Or(locator, d.cfg.Locator), min(cmp.Or(size, d.cfg.GroupSize), meta.MaxReplicas), partitions
+}
+
+// firstPolicy returns the policy or operator policy that a queue will have once it is declared, or nil.
+func firstPolicy(t *topology.Topology, q *topology.Queue, operator bool) *policy.Policy {
+	if matching := t.MatchingPolicies(q.VHost, operator, policy.KindOf(q.Arguments), q.Name); len(matching) > 0 {
+		return matching[0]
+	}
+	return nil
 }
 
 // placeReplicated picks a group of the given size for a new queue. The locator decides whether the group's leader should be this node or
