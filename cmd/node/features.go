@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/cluster/log/stall"
+	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/roster"
 	"github.com/warrenmq/warren/cluster/usage"
 	"github.com/warrenmq/warren/cmd/node/internal/adapt"
@@ -24,7 +25,10 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/quotas"
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
 	"github.com/warrenmq/warren/cmd/node/internal/settling"
+	"github.com/warrenmq/warren/internal/optional/grants"
 )
+
+var _ grants.Finder = (*meta.Meta)(nil)
 
 // assembleFeatures creates the features that build on the cluster components. Some features and the HTTP API depend on each other. To break
 // the cycle, those features get closures that look up the API at call time.

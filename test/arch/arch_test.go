@@ -88,6 +88,7 @@ var mayImport = map[string][]string{
 	"internal/standby":                 {"internal/standby", "broker/queue"},
 	"internal/consume":                 {"broker/leader", "broker/queue"},
 	"internal/queuelog":                {"broker/queue"},
+	"internal/optional/grants":         {"broker/auth"},
 	"internal/optional/tunnel":         {"broker/auth"},
 	"internal/standby/pair":            {},
 	"internal/nodepb":                  {"proto"},

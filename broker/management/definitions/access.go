@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/audit"
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/internal/optional/grants"
 )
 
 // user imports a user together with the user's limits. If either is invalid, neither is imported.
@@ -172,8 +173,7 @@ func (i *importer) permission(ctx context.Context, e entry) error {
 		return err
 	}
 	p := auth.Permission{User: user, VHost: vhost, Configure: rules[0], Write: rules[1], Read: rules[2]}
-	all := i.cfg.Users.Permissions()
-	if slices.Contains(all, p) || i.keeps(slices.ContainsFunc(all, func(x auth.Permission) bool { return x.User == p.User && x.VHost == p.VHost })) {
+	if old, exists := grants.Of(i.cfg.Users).Permission(user, vhost); (exists && old == p) || i.keeps(exists) {
 		return nil
 	}
 	if err := i.checkRestrictions(user, vhost); err != nil {
@@ -200,10 +200,7 @@ func (i *importer) topicPermission(ctx context.Context, e entry) error {
 		return err
 	}
 	p := auth.TopicPermission{User: user, VHost: vhost, Exchange: exchange[0], Write: rules[0], Read: rules[1]}
-	all := i.cfg.Users.TopicPermissions()
-	if slices.Contains(all, p) || i.keeps(slices.ContainsFunc(all, func(x auth.TopicPermission) bool {
-		return x.User == p.User && x.VHost == p.VHost && x.Exchange == p.Exchange
-	})) {
+	if old, exists := grants.Of(i.cfg.Users).TopicPermission(user, vhost, p.Exchange); (exists && old == p) || i.keeps(exists) {
 		return nil
 	}
 	if err := i.cfg.Users.SetTopicPermission(ctx, p); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/internal/errcode"
+	"github.com/warrenmq/warren/internal/optional/grants"
 )
 
 // Permissions serves permissions and topic permissions.
@@ -117,10 +118,15 @@ func (s *Permissions) ListTopic(_ context.Context, p api.Params) []TopicPermissi
 }
 
 func (s *Permissions) getPermission(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	if list := s.List(r.Context(), p); len(list) == 1 {
-		return api.Reply(w, list[0])
+	if x, exists := s.find(p); exists {
+		return api.Reply(w, PermissionJSON(x))
 	}
 	return api.ErrMissing
+}
+
+// find returns the permission of the user and the virtual host in the URL path.
+func (s *Permissions) find(p api.Params) (auth.Permission, bool) {
+	return grants.Of(s.Access).Permission(p["user"], p["vhost"])
 }
 
 func (s *Permissions) getTopicPermissions(w http.ResponseWriter, r *http.Request, p api.Params) error {
@@ -142,17 +148,17 @@ func (s *Permissions) putPermission(w http.ResponseWriter, r *http.Request, p ap
 	if err != nil {
 		return api.BadRequest(err.Error())
 	}
-	created := len(s.List(r.Context(), p)) == 0
-	if err := api.CheckNew(r, !created, "a permission for user %q in virtual host %q", p["user"], p["vhost"]); err != nil {
+	_, exists := s.find(p)
+	if err := api.CheckNew(r, exists, "a permission for user %q in virtual host %q", p["user"], p["vhost"]); err != nil {
 		return err
 	}
 	x := auth.Permission{User: p["user"], VHost: p["vhost"], Configure: rules[0], Write: rules[1], Read: rules[2]}
 	err = s.Access.SetPermission(r.Context(), x)
-	return s.Audit.Finish(w, r, err, created, "permission.created", audit.PermissionAttrs(&x)...)
+	return s.Audit.Finish(w, r, err, !exists, "permission.created", audit.PermissionAttrs(&x)...)
 }
 
 func (s *Permissions) deletePermission(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	if len(s.List(r.Context(), p)) == 0 {
+	if _, exists := s.find(p); !exists {
 		return api.ErrMissing
 	}
 	err := s.Access.ClearPermission(r.Context(), p["user"], p["vhost"])

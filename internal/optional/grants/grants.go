@@ -1,0 +1,42 @@
+// Package grants has the optional part of a management.Access and of a definitions.Users: finding one permission without listing all.
+package grants
+
+import (
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/internal/optional"
+)
+
+// Lister lists all permissions.
+type Lister interface {
+	Permissions() []auth.Permission
+	TopicPermissions() []auth.TopicPermission
+}
+
+// Finder finds one permission.
+type Finder interface {
+	Permission(user, vhost string) (auth.Permission, bool)
+	TopicPermission(user, vhost, exchange string) (auth.TopicPermission, bool)
+}
+
+// Of returns l if it is a Finder, and otherwise a Finder that searches its lists.
+func Of(l Lister) Finder { return optional.Or[Finder](l, search{l}) }
+
+type search struct{ in Lister }
+
+func (s search) Permission(user, vhost string) (auth.Permission, bool) {
+	for _, p := range s.in.Permissions() {
+		if p.User == user && p.VHost == vhost {
+			return p, true
+		}
+	}
+	return auth.Permission{}, false
+}
+
+func (s search) TopicPermission(user, vhost, exchange string) (auth.TopicPermission, bool) {
+	for _, p := range s.in.TopicPermissions() {
+		if p.User == user && p.VHost == vhost && p.Exchange == exchange {
+			return p, true
+		}
+	}
+	return auth.TopicPermission{}, false
+}
