@@ -206,7 +206,8 @@ type Config struct {
 
 	StopTimeout time.Duration // time limit for the whole graceful shutdown; default: 18 s
 
-	openFileLimit uint64 // set by withinFiles if it lowers MaxConnections
+	openFileLimit uint64     // set by withinFiles if it lowers MaxConnections
+	httpConns     httpLimits // set by withinFiles
 
 	Logger *slog.Logger
 	Log    Log // lets operators read and control Logger's output; may be nil

@@ -20,19 +20,26 @@ import (
 // spareFiles is the number of file descriptors reserved for the log, cluster connections, snapshots and HTTP.
 const spareFiles = 4096
 
+// httpLimits holds the maximum numbers of connections to the HTTP servers.
+type httpLimits struct{ management, metrics int }
+
 // withinFiles lowers the connection limits to fit the given open file limit, which is 0 if unknown. Without this cap, clients could use up
 // all file descriptors, and the node would stop when the shared log failed to open its next segment.
 func (c Config) withinFiles(most uint64) Config {
+	c.httpConns = httpLimits{managementConns, metricsConns}
 	if most == 0 {
 		return c
 	}
-	clients := most - min(most/2, spareFiles)
+	spare := min(most/2, spareFiles)
+	c.httpConns = httpLimits{int(min(managementConns, spare/4)), int(min(metricsConns, spare/16))}
+	clients := most - spare
 	handshakes := min(uint64(c.Auth.MaxHandshakes), clients/4)
 	connections := min(uint64(c.MaxConnections), clients-handshakes)
 	if connections < uint64(c.MaxConnections) {
 		c.openFileLimit = most
 		c.Logger.Warn("connection limit lowered because the open file limit is too low; raise it with ulimit -n or LimitNOFILE",
-			"open_file_limit", most, "max_connections", connections, "configured_max_connections", c.MaxConnections)
+			"open_file_limit", most, "max_connections", connections, "configured_max_connections", c.MaxConnections,
+			"max_http_connections", c.httpConns.management)
 	}
 	c.Auth.MaxHandshakes, c.MaxConnections = int(handshakes), int(connections)
 	return c

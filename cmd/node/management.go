@@ -69,7 +69,7 @@ func (b *builder) serveManagement(ctx context.Context) error {
 		WriteTimeout: managementWriteTime, IdleTimeout: managementIdleTime,
 		ErrorLog: slog.NewLogLogger(b.cfg.Logger.Handler(), slog.LevelDebug), // log at debug level, because these errors are mostly noise from non-HTTP clients
 	}
-	return b.endpoints.Management.Serve(ctx, server, managementConns, managementStopTime)
+	return b.endpoints.Management.Serve(ctx, server, b.cfg.httpConns.management, managementStopTime)
 }
 
 func (b *builder) streamManagement() management.Streams {

@@ -76,7 +76,9 @@ func (b *builder) startMetrics(p *parts) error {
 		return err
 	}
 	if b.endpoints.Metrics.Enabled() {
-		p.start("metrics", func(ctx context.Context) error { return b.endpoints.Metrics.Serve(ctx, s.HTTP(), metricsConns, 0) })
+		p.start("metrics", func(ctx context.Context) error {
+			return b.endpoints.Metrics.Serve(ctx, s.HTTP(), b.cfg.httpConns.metrics, 0)
+		})
 	}
 	return nil
 }

@@ -29,7 +29,8 @@ type limiter struct {
 }
 
 func newLimiter(maxConns int) *limiter {
-	l := &limiter{max: maxConns, penalties: make(chan struct{}, maxPenalties), stopping: make(chan struct{}), conns: make(map[*conn]struct{})}
+	penalties := make(chan struct{}, min(maxPenalties, maxConns)) // a low limit may be due to a shortage of file descriptors
+	l := &limiter{max: maxConns, penalties: penalties, stopping: make(chan struct{}), conns: make(map[*conn]struct{})}
 	l.idle.byAddr = make(map[netip.Addr]*source)
 	l.changed.L = &l.mu
 	return l
