@@ -32,6 +32,16 @@ func NewSetAt(cluster uint64, policies []*Policy) Set {
 	return s
 }
 
+// Replace returns a copy of s with now in place of old, and compiles only now. Either may be nil. s must have been built at this cluster level.
+func (s Set) Replace(cluster uint64, old, now *Policy) Set {
+	ranked := slices.DeleteFunc(slices.Clone(s.ranked), func(c compiled) bool { return c.policy == old })
+	if now == nil {
+		return Set{ranked}
+	}
+	at, _ := slices.BinarySearchFunc(ranked, now, func(c compiled, p *Policy) int { return byRank(c.policy, p) })
+	return Set{slices.Insert(ranked, at, NewSetAt(cluster, []*Policy{now}).ranked...)}
+}
+
 func byRank(a, b *Policy) int {
 	return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
 }

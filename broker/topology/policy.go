@@ -117,14 +117,11 @@ func (t *Topology) setPolicy(c SetPolicy) (Result, error) {
 	if err := cmp.Or(policy.Check(&p, c.Operator), policy.CheckLevel(&p, t.level)); err != nil {
 		return Result{}, &Error{Kind: ErrPreconditionFailed, Text: err.Error()}
 	}
-	if old := v.policies.rules(c.Operator).byName[p.Name]; old != nil {
-		if samePolicy(old, &p) {
-			return Result{}, nil
-		}
-		delete(v.policies.rules(c.Operator).byName, p.Name)
+	old := v.policies.rules(c.Operator).byName[p.Name]
+	if old != nil && samePolicy(old, &p) {
+		return Result{}, nil
 	}
-	v.policies.add(c.Operator, &p)
-	return Result{Changes: t.policiesChanged(v)}, nil
+	return Result{Changes: t.replacePolicy(v, c.Operator, old, &p)}, nil
 }
 
 func samePolicy(a, b *policy.Policy) bool {
@@ -136,31 +133,51 @@ func (t *Topology) clearPolicy(c ClearPolicy) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	r := v.policies.rules(c.Operator)
-	if r.byName[c.Name] == nil {
+	old := v.policies.rules(c.Operator).byName[c.Name]
+	if old == nil {
 		return Result{}, refuse(ErrNotFound, "Parameter does not exist") // same text as RabbitMQ, which stores policies as parameters
 	}
-	delete(r.byName, c.Name)
-	return Result{Changes: t.policiesChanged(v)}, nil
+	return Result{Changes: t.replacePolicy(v, c.Operator, old, nil)}, nil
 }
 
-// policiesChanged recomputes the effective policies and returns the resulting changes.
+// replacePolicy adds, changes or removes one policy, so old or now may be nil. Only the objects that one of the two matches can change.
+func (t *Topology) replacePolicy(v *vhost, operator bool, old, now *policy.Policy) []Change {
+	r := v.policies.rules(operator)
+	if old != nil {
+		delete(r.byName, old.Name)
+	}
+	if now != nil {
+		v.policies.add(operator, now)
+	}
+	r.set = r.set.Replace(t.level, old, now)
+	both := policy.NewSetAt(t.level, slices.DeleteFunc([]*policy.Policy{old, now}, func(p *policy.Policy) bool { return p == nil }))
+	return t.rematch(v, func(k policy.Kind, name string) bool { return both.Match(k, name) != nil })
+}
+
+// policiesChanged recomputes the effective policies of all objects in a vhost, and returns the resulting changes.
 func (t *Topology) policiesChanged(v *vhost) []Change {
+	v.policies.rank(t.level)
+	return t.rematch(v, func(policy.Kind, string) bool { return true })
+}
+
+// rematch recomputes the effective policies of the affected objects from the compiled policies, and returns the resulting changes.
+func (t *Topology) rematch(v *vhost, affected func(k policy.Kind, name string) bool) []Change {
 	t.revisions++
 	changes := []Change{{Kind: PoliciesChanged, VHost: v.name}}
-	queues := t.Queues(v.name)
-	before := make([]queue.Settings, len(queues))
-	for i, q := range queues {
-		before[i] = t.Settings(q)
-	}
-	v.policies.rank(t.level)
-	for i, q := range queues {
+	for q := range v.sorted.Ascend {
+		if !affected(q.kind(), q.Name) {
+			continue
+		}
+		before := t.Settings(q)
 		v.policies.enter(q)
-		if t.Settings(q) != before[i] {
+		if t.Settings(q) != before {
 			changes = append(changes, Change{Kind: QueueChanged, VHost: v.name, Queue: q})
 		}
 	}
 	for _, x := range t.Exchanges(v.name) {
+		if !affected(policy.Exchange, x.Name) {
+			continue
+		}
 		name, ok := v.policies.alternate(x)
 		deduplication := v.exchangeDeduplication(x)
 		if name == x.alternate && ok == x.hasAlternate && deduplication == x.deduplication {
