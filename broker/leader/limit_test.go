@@ -2,6 +2,7 @@ package leader_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -95,6 +96,29 @@ func TestMaxLengthChanges(t *testing.T) {
 		}
 		r.wantMessages(0)
 	})
+}
+
+// The engine serves the group's other queues only between passes, so one pass must not drop a whole backlog.
+func TestLongBacklogIsDroppedInSteps(t *testing.T) {
+	for name, s := range map[string]queue.Settings{"messages": {MaxLength: limit(7)}, "bytes": {MaxLengthBytes: limit(7)}} {
+		subtest(t, name, func(t *testing.T) {
+			const backlog = 200_000
+			log := &slowLog{}
+			r := newRig(t, leader.Config{Log: log})
+			r.configure(s)
+			log.hold(true)
+			for range backlog / 1000 {
+				r.publish(slices.Repeat([]string{"x"}, 1000)...)
+			}
+			synctest.Wait()
+			if left := r.engine.Totals().Ready; left < backlog/4 { // the total subtracts a step twice, because slowLog has applied it
+				t.Errorf("%d messages are left before the first removal is committed", left)
+			}
+			log.hold(false)
+			synctest.Wait()
+			r.wantMessages(7)
+		})
+	}
 }
 
 // With reject-publish, only ready messages count, so a delivery frees capacity at once.

@@ -11,8 +11,6 @@ import (
 const (
 	// expireAtOnce limits the messages that are scanned while the state is locked.
 	expireAtOnce = 4096
-	// expireAhead limits the expired messages whose removal is not committed yet.
-	expireAhead = 64 << 10
 	// ExpiryGrace is how long a message may outlive its TTL when a consumer is waiting for it, but the delivery is held up by the Raft
 	// lease or a commit.
 	ExpiryGrace = time.Second
@@ -86,8 +84,8 @@ func (q *Queue) Expire(restoring bool) {
 	now := q.env.Now().UnixNano()
 	held := restoring && q.expiry.timed && (q.settings.Delays != "" || q.settings.DeadLetters)
 	for more := !q.suspended && !held; more; {
-		if q.leaving > expireAhead {
-			return // the queue is rescheduled when the pending removals commit
+		if q.mustAwaitCommit() {
+			return
 		}
 		var due []queue.Item
 		due, more = q.due(now)

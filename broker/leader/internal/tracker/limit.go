@@ -12,7 +12,8 @@ import (
 const dropAtOnce = 4096
 
 // EnforceLimits applies the length limits of a drop-head queue by dropping the ready messages that would be delivered next. It drops
-// nothing while q.Stalled is set, because a waiting consumer is about to receive those messages.
+// nothing while q.Stalled is set, because a waiting consumer is about to receive those messages. A long backlog takes several
+// passes, and a consumer may get some of the excess in between.
 func (q *Queue) EnforceLimits() {
 	if !q.Limited() || q.settings.Overflow != queue.DropHead || q.Stalled {
 		return
@@ -22,7 +23,7 @@ func (q *Queue) EnforceLimits() {
 	if q.settings.MaxLengthBytes.Set {
 		atOnce = 1 // drop one message at a time, because its size determines whether another must be dropped
 	}
-	for {
+	for !q.mustAwaitCommit() {
 		var drop []queue.Item
 		q.env.Store.With(q.id, func(sq *queue.Queue) {
 			for len(drop) < atOnce && q.overflows(sq, uint64(len(drop))) {

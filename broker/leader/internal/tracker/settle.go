@@ -24,6 +24,12 @@ type settlements struct {
 // Leaving reports whether any settlement is in flight.
 func (q *Queue) Leaving() bool { return q.leaving > 0 }
 
+// removeAhead limits the uncommitted settlements beyond which expiry and length limits pause.
+const removeAhead = 64 << 10
+
+// mustAwaitCommit reports whether a long removal must pause, so that the engine can serve other queues. Committed schedules the next step.
+func (q *Queue) mustAwaitCommit() bool { return q.leaving > removeAhead }
+
 // Returning reports whether any requeue is in flight.
 func (q *Queue) Returning() bool { return q.returning > 0 }
 
