@@ -72,7 +72,7 @@ var Table = [...]struct {
 	{ObjectNotFound, "The route exists, but an object in its path, other than the virtual host, does not", nil},
 	{VHostNotFound, "A virtual host that the request names does not exist. The status depends on the route. " +
 		"A user who may not list all virtual hosts gets this code only if the status or the body also shows it", nil},
-	{NotFound, "Another object that the operation needs does not exist", []int{404}},
+	{NotFound, "Something else that the operation needs does not exist, such as a stream's stored offset or consumer group, or a scheduled message", []int{404}},
 	{MethodNotAllowed, "The route or the object does not allow this method, or the route is disabled", []int{405}},
 	{Conflict, "The state of the cluster or the node does not allow the request, as on a standby", []int{409}},
 	{PreconditionFailed, "A condition does not hold. For example, the object already exists or is protected", []int{412, 428}},

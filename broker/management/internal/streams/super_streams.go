@@ -132,13 +132,13 @@ func partitionArguments(body spec.Object) (map[string]string, error) {
 }
 
 func (s *SuperStreams) delete(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	return s.Operations.Perform(w, r, p["vhost"], func(session *core.Session) (bool, error) {
+	return api.InPath(s.Operations.Perform(w, r, p["vhost"], func(session *core.Session) (bool, error) {
 		err := core.SuperStreams{Session: session}.Delete(r.Context(), p["name"])
 		if errors.Is(err, topology.ErrAccessRefused) && strings.HasPrefix(p["name"], "amq.") {
 			return false, api.BadRequest(fmt.Sprintf("'%s' is not a super stream; the prefix amq. is reserved for built-in exchanges", p["name"]))
 		}
 		return false, refusal(err)
-	})
+	}))
 }
 
 // refusal converts the errors that Operations.Perform does not know.
