@@ -87,6 +87,7 @@ func (q *queueRuntime) refresh() (exists bool) {
 }
 
 // upToDate processes q now if it is scheduled, so that a request does not see messages that should already have expired or been dropped.
+// A removal of very many messages takes several passes, and upToDate does not wait for the later ones.
 func (q *queueRuntime) upToDate() {
 	if _, ok := q.e.dirty[q.id]; ok && q.e.serving {
 		delete(q.e.dirty, q.id)
