@@ -192,6 +192,7 @@ type Config struct {
 	RabbitMQVersion string        // the version reported to clients; default "4.2.0"
 	ClusterName     string        // default "warren"
 	Timeout         time.Duration // time limit of a request; default 10 s
+	MaxEventStreams int           // lowers the limit of 100 event streams, each of which occupies a connection
 	Logger          *slog.Logger  // default slog.Default()
 }
 

@@ -136,3 +136,17 @@ func TestInvalidEventStreamRequestsAreRefused(t *testing.T) {
 		{"GET /api/warren/events?watch=/api/overview&interval=0", 400, `interval must be a number of seconds`},
 	})
 }
+
+func TestEventStreamBeyondALoweredLimitIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.server.cfg.MaxEventStreams = 1
+		w.rewire()
+		ctx, leave := context.WithCancel(t.Context())
+		defer leave()
+		const path = sse.Path + "?watch=/api/whoami"
+		go w.server.Operator().ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil))
+		synctest.Wait()
+		w.steps([]step{{"GET " + path, 503, "its limit of 1 event streams"}})
+	})
+}

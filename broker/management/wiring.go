@@ -88,7 +88,7 @@ func (s *Server) wire() error {
 		s.importer.Routes(),
 		(&transfer.Restore{Defs: defs, Audit: s.audit, Restore: cfg.Restore, Timeout: cfg.Timeout, Importer: s.importer}).Routes(),
 		(&features.API{Defs: defs, RabbitMQVersion: cfg.RabbitMQVersion}).Routes(),
-		(&sse.API{Timeout: cfg.Timeout, Logger: cfg.Logger, Gate: s.gate}).Routes(),
+		(&sse.API{Timeout: cfg.Timeout, Logger: cfg.Logger, Gate: s.gate, Limit: cfg.MaxEventStreams}).Routes(),
 		(&backupAPI{
 			defs: defs, audit: s.audit, mqttStore: cfg.MQTT.Store, mqttFlows: cfg.MQTT.Flows, capture: cfg.Capture, cut: cfg.Cut,
 			restore: cfg.Restore, now: cfg.Core.Clock.Now, version: cfg.Version, timeout: cfg.Timeout,

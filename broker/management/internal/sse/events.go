@@ -23,6 +23,7 @@ type API struct {
 	Timeout time.Duration
 	Logger  *slog.Logger
 	Gate    *api.Gate
+	Limit   int // the maximum number of streams, if it is below MaxStreams; 0 means MaxStreams
 
 	streams atomic.Int32 // open event streams
 }
@@ -71,9 +72,10 @@ func (s *API) events(w http.ResponseWriter, r *http.Request, _ api.Params) error
 	if reason != "" {
 		return api.BadRequest(reason)
 	}
-	if s.streams.Add(1) > MaxStreams {
+	limit := min(cmp.Or(s.Limit, MaxStreams), MaxStreams)
+	if int(s.streams.Add(1)) > limit {
 		s.streams.Add(-1)
-		return api.Unavailable(fmt.Errorf("this node has reached its limit of %d event streams; close one or use another node", MaxStreams))
+		return api.Unavailable(fmt.Errorf("this node has reached its limit of %d event streams; close one or use another node", limit))
 	}
 	defer s.streams.Add(-1)
 	w.Header().Set("Content-Type", "text/event-stream")
