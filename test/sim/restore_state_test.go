@@ -141,6 +141,7 @@ func TestRestoredShovelKeepsItsStreamOffsetAndForwardedMessageCount(t *testing.T
 	acrossRestores(t, func(t *testing.T, cluster *Cluster) {
 		c := shovelScript{cluster, t}
 		c.appendToStream(1, 3)
+		time.Sleep(10 * time.Second) // a shovel that restarts before it knows its offset also reads the few seconds before its first start
 		c.define(`"src-delete-after":9`)
 		c.define(`"src-delete-after":6`) // define the shovel twice, so that its revision number differs from the one that it gets in the restore
 		c.awaitState("running", "")
