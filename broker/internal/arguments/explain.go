@@ -43,14 +43,10 @@ func resolve(in *setting.Inputs, s *setting.Setting) setting.Result {
 		if in.Resolve(setting.DeadLetterExchange).Effective() != nil {
 			r.Ignored = ""
 		}
-	case overriddenWhileSetAside(in, s):
+	case s == setting.MessageTTL, s == setting.DeliveryLimit, s == setting.DeadLetterStrategy:
 		r.Ignored = "a standby has set this queue aside, so it keeps every message"
 	}
 	return r
-}
-
-func overriddenWhileSetAside(in *setting.Inputs, s *setting.Setting) bool {
-	return in.NoDefaults && (s == setting.MessageTTL || s == setting.DeliveryLimit || s == setting.DeadLetterStrategy)
 }
 
 func definition(p *policy.Policy) map[string]any {
@@ -79,7 +75,7 @@ func Explain(t *topology.Topology, q *topology.Queue) (entries []Entry) {
 		switch r := resolve(&in, s); {
 		case r.Source != "" && s.Allowed(setting.InPolicy):
 			entries, listed[s.Name()] = append(entries, Entry{Key: s.Key, Result: r, Overruled: overruled(&in, s, r.Source)}), true
-		case r.Source == "" && in.DefaultMatters(s) && !overriddenWhileSetAside(&in, s):
+		case r.Source == "" && in.DefaultMatters(s):
 			entries = append(entries, Entry{Key: s.Key, Result: setting.Result{Value: s.Default, Source: setting.FromDefault}})
 		}
 	}
