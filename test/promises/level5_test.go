@@ -104,10 +104,14 @@ func (f features) verifyTieredStream() {
 	}
 	f.t.Logf("the copy of %s in %s has an estimated size", s.name, f.vhost)
 	f.verifyStream(s)
-	c := f.connect()
+	c := f.connectStream()
 	defer c.conn.Close()
-	c.publish("", s.name, text(s.body(0)))
+	verified, large := sc.Entry{Offset: 9, Data: dataSection(s.body(9))}, sc.Entry{Offset: 10, Data: dataSection(s.body(0))}
+	c.do(sc.DeclarePublisher, uint8(1), "", s.name)
+	check(f.t, c.conn.SendVersion(sc.Publish, 2, uint8(1), uint32(1), uint64(1), "large", large.Data))
+	c.await(sc.PublishConfirm)
 	f.awaitAtLeast(s.name, "message_bytes_remote", s.padding)
+	c.expectEntries(s.name, append(f.streamEntries(s), verified, large))
 }
 
 func (f features) verifyLevel5() {
