@@ -21,15 +21,17 @@ import (
 type Broker struct {
 	cfg Config
 
-	open     atomic.Int64   // number of open connections
-	heldGets atomic.Int64   // number of unacknowledged messages in all HeldGets
-	buffers  *budget.Budget // Config.Memory, or a budget that enforces only Config.AssemblyTotal
-	windows  windows
-	dirty    dirtySet
-	flows    flowMonitor
-	channels channelCounts
-	revoked  *changeSet  // users whose permissions have changed
-	orphans  chan string // IDs of closed connections whose exclusive queues could not be deleted yet
+	open       atomic.Int64   // number of open connections
+	heldGets   atomic.Int64   // number of unacknowledged messages in all HeldGets
+	buffers    *budget.Budget // Config.Memory, or a budget that enforces only Config.AssemblyTotal
+	windows    windows
+	dirty      dirtySet
+	flows      flowMonitor
+	channels   channelCounts
+	consumers  consumerIndex
+	publishers publisherIndex
+	revoked    *changeSet  // users whose permissions have changed
+	orphans    chan string // IDs of closed connections whose exclusive queues could not be deleted yet
 
 	refusedPublishes, quotaBlocks, slowCloses, ignoredDueTimes, missedMessages auth.Refusals
 
@@ -41,6 +43,7 @@ type Broker struct {
 
 	mu      sync.Mutex
 	clients map[string]*Client // by name
+	byID    map[string]*Client
 }
 
 const (
@@ -66,6 +69,7 @@ func New(cfg Config) (*Broker, error) {
 		revoked:  newChangeSet(),
 		orphans:  make(chan string, maxOrphans),
 		clients:  make(map[string]*Client),
+		byID:     make(map[string]*Client),
 
 		changedSettings: newChangeSet(),
 		hosted:          hostedQueues{home: cfg.Home, live: make(map[queue.ID]*topology.Queue)},

@@ -90,6 +90,7 @@ type Client struct {
 	vhostStats         *stats.VHost                   // nil before Start
 	protocolStats      *stats.Protocol                // nil before Start
 	refused            atomic.Pointer[refusal.Client] // see refusedClient
+	channels           atomic.Int32                   // open channels
 	started            atomic.Bool
 	reading            atomic.Bool // the client's goroutine is in a socket read
 	dirty              atomic.Bool // the client has been active since its statistics were last sampled
@@ -210,7 +211,7 @@ func (c *Client) Start(ctx context.Context) context.Context {
 		c.cfg.Stats.AddChurn(stats.ConnectionCreated, 1)
 		c.protocolStats.Connections.Add(1)
 		c.b.mu.Lock()
-		c.b.clients[c.Info.Name] = c
+		c.b.clients[c.Info.Name], c.b.byID[c.Info.ID] = c, c
 		c.b.mu.Unlock()
 		if closed := c.closedError(); closed != nil { // the cluster has closed or the node has paused since Open
 			c.Disconnect(closed)
@@ -335,6 +336,7 @@ func (c *Client) Close() {
 	for _, s := range c.listSessions() {
 		s.Close()
 	}
+	c.b.consumers.removeAll(c)
 	c.DeleteExclusiveQueues()
 	c.stopExpiry()
 	c.buffer.close()
@@ -346,6 +348,7 @@ func (c *Client) Close() {
 		if c.b.clients[c.Info.Name] == c {
 			delete(c.b.clients, c.Info.Name)
 		}
+		delete(c.b.byID, c.Info.ID)
 		c.b.mu.Unlock()
 		if c.reportsEvents() {
 			c.cfg.Events.ConnectionClosed(c.withProperties())

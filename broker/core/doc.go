@@ -22,5 +22,6 @@
 //
 // Consumer.checking is taken before Consumer.events and meta's state lock. Consumer.events is taken before Consumer.mu, Client.mu and the
 // locks of the consumer's sink, such as amqp10.session.mu. namedSubscription.mu is taken before meta's state lock, edge.Edge.mu or
-// streamtrack.stores.mu. changeSet.mu, hostedQueues.mu and watchedSubscription.mu may be taken under any lock.
+// streamtrack.stores.mu. changeSet.mu, hostedQueues.mu, watchedSubscription.mu, consumerIndex.mu and
+// publisherIndex.mu may be taken under any lock.
 package core

@@ -121,7 +121,7 @@ func (s *Session) catchUp(ctx context.Context, q queue.ID) {
 		return // nothing to wait for, so avoid creating a timer
 	}
 	limit := CatchUpTimeout
-	if s.targets.has(q) || t.latest[q] != nil {
+	if s.targets.mayHave(q) || t.latest[q] != nil {
 		limit = catchUpTargetTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)

@@ -3,7 +3,6 @@ package core
 import (
 	"crypto/tls"
 	"fmt"
-	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
-	"github.com/warrenmq/warren/internal/typed"
 )
 
 // Info describes a connection to operators and to Admission.
@@ -137,11 +135,7 @@ func (c *Client) describe() Info {
 	i, status := *c.infoWithProperties(), c.conn.Status()
 	i.State, i.Pending = "running", status.Pending
 	i.Traffic, i.Reads, i.Writes, i.History = c.traffic.Row(), c.traffic.Reads.Load(), c.traffic.Writes.Load(), &c.history
-	for _, s := range c.listSessions() {
-		if s.options.Channel != 0 {
-			i.Channels++
-		}
-	}
+	i.Channels = int(c.channels.Load())
 	if d, ok := c.conn.(Detailer); ok {
 		i.Details = d.Details()
 	}
@@ -159,12 +153,10 @@ func (c *Client) describe() Info {
 
 // Owners returns the open connections with the given IDs. An exclusive queue identifies its owner by such an ID.
 func (b *Broker) Owners(ids []string) (infos []Info) {
-	wanted := make(map[string]bool, len(ids))
-	for _, id := range ids {
-		wanted[id] = true
-	}
-	for _, c := range b.named("") {
-		if wanted[c.Info.ID] {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		if c := b.byID[id]; c != nil {
 			infos = append(infos, c.Info)
 		}
 	}
@@ -173,12 +165,12 @@ func (b *Broker) Owners(ids []string) (infos []Info) {
 
 // Channels lists the channels of the named open connection, in no particular order. An empty name selects all connections.
 func (b *Broker) Channels(connection string) (list []ChannelInfo) {
-	for _, c := range b.named(connection) {
-		for _, s := range c.listSessions() {
-			if s.options.Channel != 0 {
-				list = append(list, s.describe())
-			}
-		}
+	l := b.Listing()
+	if connection != "" {
+		l.Names = []string{connection}
+	}
+	for c := range l.Channels() {
+		list = append(list, c.Describe())
 	}
 	return list
 }
@@ -220,27 +212,8 @@ func (s *Session) channelHistory() *stats.History {
 
 // Consumers lists the consumers of all open connections, in no particular order.
 func (b *Broker) Consumers() (list []ConsumerInfo) {
-	for _, c := range b.named("") {
-		c.mu.Lock()
-		subscribers, streams := slices.Collect(maps.Keys(c.subscribers)), slices.Clone(c.streamSubscriptions)
-		c.mu.Unlock()
-		for _, k := range streams {
-			list = append(list, k.describe())
-		}
-		for _, k := range subscribers {
-			filter, err := typed.Text(k.Arguments[FilterArgument])
-			if err != nil {
-				filter = k.Filters.Text()
-			}
-			list = append(list, ConsumerInfo{
-				Connection: c.infoWithProperties(), Channel: k.session.options.Channel, Queue: k.Queue.ID, Tag: k.Tag, NoAck: k.NoAck || k.Presettled,
-				Exclusive: k.Exclusive, Prefetch: k.Prefetch, Timeout: k.CurrentTimeout(), Arguments: k.Arguments, Active: k.sub.Active(),
-				Filter: filter, Browse: k.Browse, StreamName: k.StreamName, WaitingForMemory: k.Memory.Waiting(), History: k.session.channelHistory(),
-			})
-			if w, ok := k.sub.(*watchedSubscription); ok {
-				list[len(list)-1].Unacked, list[len(list)-1].NextSeq = new(w.activity().Held), w.nextSeq()
-			}
-		}
+	for k := range b.Listing().Consumers() {
+		list = append(list, k.Describe())
 	}
 	return list
 }
@@ -299,6 +272,9 @@ func (b *Broker) Sessions(connection string) (list []SessionInfo) {
 	return list
 }
 
+// streamProtocol is the Info.Protocol of a StreamLister.
+const streamProtocol = "stream"
+
 // StreamLister is a Conn of the stream protocol.
 type StreamLister interface {
 	// Streams returns the publishers and subscriptions, sorted by ID. It is called on any goroutine after Client.Start, and must not wait for
@@ -342,7 +318,11 @@ type StreamSubscriptionInfo struct {
 // StreamConnections returns the named connection if it uses the stream protocol. If name is "", it returns all such connections, sorted by
 // name.
 func (b *Broker) StreamConnections(name string) (list []StreamConnectionInfo) {
-	for _, c := range b.named(name) {
+	streams := Listing{b: b, Keep: func(i *Info) bool { return i.Protocol == streamProtocol }}
+	if name != "" {
+		streams.Names = []string{name}
+	}
+	for _, c := range streams.clients() {
 		if l, ok := c.conn.(StreamLister); ok {
 			i := StreamConnectionInfo{Info: c.describe()}
 			i.Publishers, i.Subscriptions = l.Streams()

@@ -23,6 +23,13 @@ func (b *Broker) OpenChannels() int {
 	return b.channels.total
 }
 
+// UserChannels returns the number of a user's open channels.
+func (b *Broker) UserChannels(user string) int {
+	b.channels.mu.Lock()
+	defer b.channels.mu.Unlock()
+	return b.channels.byUser[user]
+}
+
 // addChannel adds a channel to the user's and the node's counts. It fails if either channel limit is reached.
 func (c *Client) addChannel(ctx context.Context) error {
 	user, limit, limited, elsewhere := c.Info.User, 0, false, 0
@@ -43,6 +50,7 @@ func (c *Client) addChannel(ctx context.Context) error {
 	}
 	n.byUser[user]++
 	n.total++
+	c.channels.Add(1)
 	c.cfg.Stats.AddChurn(stats.ChannelCreated, 1)
 	return nil
 }
@@ -53,6 +61,7 @@ func (c *Client) removeChannel() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.total--
+	c.channels.Add(-1)
 	n.byUser[c.Info.User]--
 	if n.byUser[c.Info.User] == 0 {
 		delete(n.byUser, c.Info.User)

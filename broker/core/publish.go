@@ -49,7 +49,7 @@ func (s *Session) receipt(tag uint64) confirm.Receipt {
 
 func (s *Session) send(ctx context.Context, p *Publication, r confirm.Receipt) error {
 	m, to := &p.Message, &p.Route
-	s.targets.add(to.Queues)
+	s.addTargets(to.Queues)
 	if len(to.Delayed) > 0 {
 		if len(to.Queues) > 0 {
 			r = r.Split(2)

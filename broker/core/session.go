@@ -116,6 +116,7 @@ func (s *Session) Close() {
 	c.mu.Lock()
 	c.sessions = without(c.sessions, s)
 	c.mu.Unlock()
+	c.b.publishers.remove(s)
 	c.footprint.Release(sessionBytes)
 	if s.options.Channel != 0 {
 		c.removeChannel()

@@ -87,7 +87,7 @@ func (c *Client) NewStreamPublisher(ctx context.Context, stream string, o Stream
 	if err != nil {
 		return nil, err
 	}
-	sp.s.targets.add(sp.p.Route.Queues)
+	sp.s.addTargets(sp.p.Route.Queues)
 	if o.Reference == "" {
 		return sp, nil
 	}

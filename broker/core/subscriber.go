@@ -132,6 +132,7 @@ type Subscriber struct {
 	footprint    int64               // the memory that is charged while the consumer is listed
 	chunks       *StreamSubscription // nil unless the consumer reads chunks for the stream protocol
 	listed       bool                // guarded by Client.mu
+	position     int                 // in the consumerIndex, which guards it; counts from 1, and is 0 if absent
 	current      liveSettings
 	ownTimeout   bool // Timeout does not depend on the queue's settings
 	ownAction    policy.TimeoutAction
@@ -256,6 +257,9 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	default:
 		c.subscribers[k] = struct{}{}
 	}
+	if !c.Info.Internal {
+		c.b.consumers.add(k)
+	}
 	c.footprint.Charge(k.footprint)
 	c.protocolStats.Consumers.Add(1)
 	if !k.Replies && c.reportsEvents() {
@@ -317,6 +321,7 @@ func (k *Subscriber) Unlist() {
 		c.streamSubscriptions = without(c.streamSubscriptions, k.chunks)
 	}
 	delete(c.subscribers, k)
+	c.b.consumers.remove(k)
 	c.footprint.Release(k.footprint)
 	c.protocolStats.Consumers.Add(-1)
 	if !k.Replies && c.reportsEvents() {

@@ -7,53 +7,89 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// targets is the set of queues that a session has published to. Only the client's goroutine changes the set, so that goroutine may read it
-// without the lock.
+// targets is the set of queues that a session has published to. Only the client's goroutine changes the set, under the lock of the
+// publisherIndex, so that goroutine may read it without the lock.
 type targets struct {
-	last queue.ID // the latest target, cached because consecutive messages usually share it
-
-	mu     sync.Mutex
-	queues map[queue.ID]struct{}
+	last       queue.ID // the latest target, cached because consecutive messages usually share it
+	queues     map[queue.ID]struct{}
+	overflowed bool // the set was cleared at least once
 }
 
 // maxTargets limits the target queues tracked per session. The set is cleared when it is full.
 const maxTargets = 1 << 16
 
-func (t *targets) add(ids []queue.ID) {
+// mayHave reports whether the session may have published to a queue. The order of operations depends on it, so it is never wrongly false.
+func (t *targets) mayHave(id queue.ID) bool {
+	_, has := t.queues[id]
+	return has || t.overflowed
+}
+
+func (s *Session) addTargets(ids []queue.ID) {
+	t := &s.targets
 	for _, id := range ids {
 		if id == t.last {
 			continue
 		}
 		t.last = id
-		if _, known := t.queues[id]; known {
-			continue
+		if _, known := t.queues[id]; !known {
+			s.c.b.publishers.add(s, id)
 		}
-		t.mu.Lock()
-		if t.queues == nil || len(t.queues) == maxTargets {
-			t.queues = make(map[queue.ID]struct{})
-		}
-		t.queues[id] = struct{}{}
-		t.mu.Unlock()
 	}
 }
 
-func (t *targets) has(id queue.ID) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	_, has := t.queues[id]
-	return has
+// publisherIndex knows the sessions that have published. It only counts them by queue, because a list for each queue would multiply the
+// memory of many publishers to one fanout exchange.
+type publisherIndex struct {
+	mu       sync.Mutex
+	sessions map[*Session]struct{} // without those of internal clients
+	counts   map[queue.ID]int      // over those sessions
 }
 
-// Publishers counts the open sessions that have published to a queue.
-func (b *Broker) Publishers(to queue.ID) (n int) {
-	for _, c := range b.named("") {
-		for _, s := range c.listSessions() {
-			if s.targets.has(to) {
-				n++
+func (x *publisherIndex) add(s *Session, id queue.ID) {
+	t := &s.targets
+	if len(t.queues) == maxTargets {
+		x.remove(s)
+		t.overflowed = true
+	}
+	if t.queues == nil {
+		t.queues = make(map[queue.ID]struct{})
+	}
+	if s.c.Info.Internal || s.closed {
+		t.queues[id] = struct{}{}
+		return
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.sessions == nil {
+		x.sessions, x.counts = make(map[*Session]struct{}), make(map[queue.ID]int)
+	}
+	t.queues[id], x.sessions[s] = struct{}{}, struct{}{}
+	x.counts[id]++
+}
+
+// remove empties a session's set of targets.
+func (x *publisherIndex) remove(s *Session) {
+	if s.targets.queues == nil {
+		return
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if _, counted := x.sessions[s]; counted {
+		delete(x.sessions, s)
+		for id := range s.targets.queues {
+			if x.counts[id]--; x.counts[id] == 0 {
+				delete(x.counts, id)
 			}
 		}
 	}
-	return n
+	s.targets.queues = nil
+}
+
+// Publishers counts the open sessions that have published to a queue.
+func (b *Broker) Publishers(to queue.ID) int {
+	b.publishers.mu.Lock()
+	defer b.publishers.mu.Unlock()
+	return b.publishers.counts[to]
 }
 
 // PublisherInfo describes an open session that has published to a queue.
@@ -66,32 +102,40 @@ type PublisherInfo struct {
 
 // PublishersTo lists the open sessions that have published to the queues, once for each queue.
 func (b *Broker) PublishersTo(queues []queue.ID) (list []PublisherInfo) {
-	wanted := make(map[queue.ID]struct{}, len(queues))
-	for _, id := range queues {
-		wanted[id] = struct{}{}
-	}
-	for _, c := range b.named("") {
-		for _, s := range c.listSessions() {
-			for _, id := range s.targets.among(wanted) {
-				list = append(list, PublisherInfo{c.infoWithProperties(), s.options.Channel, id, s.channelHistory()})
-			}
-		}
+	for _, p := range b.publishers.find(queues) {
+		s := p.session
+		list = append(list, PublisherInfo{s.c.infoWithProperties(), s.options.Channel, p.queue, s.channelHistory()})
 	}
 	return list
 }
 
-// among returns the targets that are also in wanted. It iterates over the smaller set.
-func (t *targets) among(wanted map[queue.ID]struct{}) (ids []queue.ID) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	smaller, larger := t.queues, wanted
-	if len(smaller) > len(larger) {
-		smaller, larger = larger, smaller
-	}
-	for id := range smaller {
-		if _, both := larger[id]; both {
-			ids = append(ids, id)
+type publisherTo struct {
+	session *Session
+	queue   queue.ID
+}
+
+func (x *publisherIndex) find(queues []queue.ID) (list []publisherTo) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	wanted, total := make(map[queue.ID]struct{}), 0
+	for _, id := range queues {
+		if _, known := wanted[id]; !known && x.counts[id] > 0 {
+			wanted[id], total = struct{}{}, total+x.counts[id]
 		}
 	}
-	return ids
+	for s := range x.sessions {
+		if len(list) == total {
+			break
+		}
+		smaller, larger := s.targets.queues, wanted
+		if len(smaller) > len(larger) {
+			smaller, larger = larger, smaller
+		}
+		for id := range smaller {
+			if _, both := larger[id]; both {
+				list = append(list, publisherTo{s, id})
+			}
+		}
+	}
+	return list
 }

@@ -136,8 +136,8 @@ func (s *Session) routedMessages(messages []Publication, hooks CommitHooks) (rou
 		}
 		if len(p.Route.Queues) > 0 {
 			routed = append(routed, queue.Routed{Queues: p.Route.Queues, Message: p.Message})
-			ordered = ordered || (pending && slices.ContainsFunc(p.Route.Queues, s.targets.has))
-			s.targets.add(p.Route.Queues)
+			ordered = ordered || (pending && slices.ContainsFunc(p.Route.Queues, s.targets.mayHave))
+			s.addTargets(p.Route.Queues)
 		}
 	}
 	return routed, ordered

@@ -71,7 +71,7 @@ func (tx *Transaction) StartSharedCommit(ctx context.Context, others []*Session,
 
 // mayBeOvertakenBy reports whether the session may have publishes in flight to a queue of the given messages.
 func (s *Session) mayBeOvertakenBy(messages []queue.Routed) bool {
-	return s.publishes.pending() && slices.ContainsFunc(messages, func(m queue.Routed) bool { return slices.ContainsFunc(m.Queues, s.targets.has) })
+	return s.publishes.pending() && slices.ContainsFunc(messages, func(m queue.Routed) bool { return slices.ContainsFunc(m.Queues, s.targets.mayHave) })
 }
 
 // awaitOutcomes waits until all channels are closed, which means that the publishes sent before a commit are complete. If the wait times
